@@ -69,7 +69,6 @@ func environment(e Event, home string) ([]string, error) {
 	if err := addTags(vars, e.SelfTags); err != nil {
 		return nil, err
 	}
-	vars["SERF_SELF_ROLE"], vars["SECGOSSIP_SELF_ROLE"] = e.SelfTags["role"], e.SelfTags["role"]
 	list := make([]string, 0, len(vars))
 	for name, value := range vars {
 		list = append(list, name+"="+value)
@@ -78,9 +77,8 @@ func environment(e Event, home string) ([]string, error) {
 	return list, nil
 }
 
-// addTags adds the node's own tags. Two tags can become the same variable
-// ("bad-tag" and "bad_tag"): the one that sorts first wins, so that a script
-// sees the same value on every run. In Serf chance decides.
+// addTags adds the variables for the node's own tags and for its role. If two tags have the same variable
+// ("bad-tag" and "bad_tag"), the tag that sorts first wins, so that a script gets the same value on every run.
 func addTags(vars, tags map[string]string) error {
 	for _, tag := range slices.Sorted(maps.Keys(tags)) {
 		if !tagText(tags[tag]) {
@@ -92,6 +90,9 @@ func addTags(vars, tags map[string]string) error {
 		}
 		vars["SERF_"+name] = tags[tag]
 		vars["SECGOSSIP_"+name] = tags[tag]
+	}
+	for _, prefix := range []string{"SERF_", "SECGOSSIP_"} {
+		vars[prefix+"SELF_ROLE"] = tags["role"]
 	}
 	return nil
 }
