@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect/v2"
-
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/shell"
 )
@@ -63,6 +61,7 @@ func (s *session) askHealth(ctx context.Context) (healthView, error) {
 	return view, err
 }
 
+// healthAndMembers returns the health of the cluster and the list of members that it is based on.
 func (s *session) healthAndMembers(ctx context.Context) (healthView, *secgossipv1.ListMembersResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
@@ -78,7 +77,7 @@ func (s *session) healthAndMembers(ctx context.Context) (healthView, *secgossipv
 		return healthView{}, nil, err
 	}
 	answer, err := s.ListProblems(ctx, new(secgossipv1.ListProblemsRequest))
-	if connect.CodeOf(err) == connect.CodeUnimplemented {
+	if s.isUnknownProcedure(err) {
 		answer, err = &secgossipv1.ListProblemsResponse{Problems: problemsOfOldAgent(a)}, nil
 	}
 	if err != nil {

@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 
+	"connectrpc.com/connect/v2"
+
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/client"
@@ -18,6 +20,14 @@ func (s *session) lookAsHost(socket string) {
 	}
 	s.host = client.OfHost(socket)
 	s.AgentServiceClient = hostCalls{s.AgentServiceClient, s.host}
+}
+
+// isUnknownProcedure reports whether err means that the agent is too old for a procedure of hostCalls. On its
+// socket, an agent answers an unknown procedure with "permission denied".
+func (s *session) isUnknownProcedure(err error) bool {
+	usesSocket := s.host != nil || s.operator == nil
+	code := connect.CodeOf(err)
+	return code == connect.CodeUnimplemented || usesSocket && code == connect.CodePermissionDenied
 }
 
 // Close ends all connections.
