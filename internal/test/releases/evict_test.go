@@ -13,15 +13,16 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// Agents of the first release go on to accept what the key of an evicted keeper signs. Who evicts it is told where.
+// Agents of the first release still accept signatures of an evicted keeper. The command names these agents.
 func TestEvictionOfAKeeperNamesWhoGoesOnToAcceptIt(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	c.must(c.Init(t.Context(), "releases", "web-1"))
 	keeper := c.add("web-1", "")
 	c.must(c.IssueKeeper(t.Context(), "web-1", "web-2"))
-	second := &lab.Node{Name: "web-2", Flags: []string{"--profile", "local", "--retry-join", keeper.Gossip}}
-	c.must(c.Start(t.Context(), second))
-	c.nodes = append(c.nodes, second)
+	otherKeeper := &lab.Node{Name: "web-2", Flags: []string{"--profile", "local", "--retry-join", keeper.Gossip}}
+	c.must(c.Start(t.Context(), otherKeeper))
+	c.nodes = append(c.nodes, otherKeeper)
 	c.must(c.before.IssueNode(t.Context(), "web-1", "web-3"))
 	older := c.add("web-3", c.before.Bin)
 	c.must(c.AwaitAlive(t.Context(), "web-1", c.nodes))
@@ -49,9 +50,9 @@ func TestEvictionOfAKeeperNamesWhoGoesOnToAcceptIt(t *testing.T) {
 	}
 }
 
-// A keeper of the first release does not know who invited whom. It evicts all the same, and commands of either release
-// evict at an agent of the other.
+// A keeper of the first release does not record invitations, so it cannot evict with --with-invited.
 func TestCommandsOfBothReleasesEvictAtAgentsOfTheOther(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	c.must(c.before.Init(t.Context(), "releases", "web-1"))
 	keeper := c.add("web-1", c.before.Bin)
@@ -59,9 +60,7 @@ func TestCommandsOfBothReleasesEvictAtAgentsOfTheOther(t *testing.T) {
 		c.must(c.before.IssueClient(t.Context(), "web-1", name, "members:read"))
 	}
 	c.ask(keeper, "evict", "--client", "alice")
-	if said, err := c.Ask(t.Context(), "alice", keeper, "members"); err == nil {
-		t.Errorf("alice is shown %q", said)
-	}
+	c.checkRefused("alice", keeper)
 	if said, err := c.Ask(t.Context(), "web-1", keeper, "evict", "bob", "--with-invited"); err == nil {
 		t.Errorf("an agent that does not know who invited whom says %q", said)
 	}
@@ -84,8 +83,9 @@ func TestCommandsOfBothReleasesEvictAtAgentsOfTheOther(t *testing.T) {
 	}
 }
 
-// Members of the first release close the connections of an evicted host without a word.
+// Members of the first release close the connections of an evicted host without a reason.
 func TestHostThatOldMembersShutOutSaysWhy(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	c.must(c.before.Init(t.Context(), "releases", "web-1"))
 	keeper := c.add("web-1", c.before.Bin)

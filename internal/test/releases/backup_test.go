@@ -1,0 +1,40 @@
+package releases
+
+import (
+	"os"
+	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/lab"
+)
+
+// A keeper of a release evicts a client and is lost. Today's program restores the keeper from the backup that the
+// release has written. The first release has no backups.
+func TestBackupOfAReleaseRestoresAKeeper(t *testing.T) {
+	forReleases(t, releases[1:], func(t *testing.T, c *cluster) {
+		runOnKeeper := func(commands *lab.Lab, args ...string) {
+			t.Helper()
+			args = append([]string{"--home", c.In("web-1")}, append(args, "--passphrase-file", "-")...)
+			_, err := commands.Run(t.Context(), lab.Command{Args: args, Stdin: "passphrase of the test\n"})
+			c.must(err)
+		}
+		runOnKeeper(c.before, "init", "--cluster", "releases", "--node", "web-1")
+		c.must(c.before.IssueNode(t.Context(), "web-1", "web-2"))
+		c.must(c.before.IssueClient(t.Context(), "web-1", "alice", "members:read"))
+		keeper := c.add("web-1", c.before.Bin)
+		c.ask(keeper, "evict", "--client", "alice")
+		runOnKeeper(c.before, "backup", c.In("web-1.backup"))
+		c.must(keeper.Kill())
+		c.must(os.RemoveAll(c.In("web-1")))
+
+		runOnKeeper(c.Lab, "restore", c.In("web-1.backup"))
+		keeper.Bin = ""
+		c.must(c.Start(t.Context(), keeper))
+		c.checkRefused("alice", keeper) // no other agent runs, so the eviction comes from the backup
+		c.add("web-2", c.before.Bin)
+
+		// Only the restored root key can sign another keeper.
+		runOnKeeper(c.Lab, "pki", "issue", "node", "web-3", "--role", "keeper", "--out", c.In("web-3"))
+		c.addAgent("web-3", "", true)
+		c.checkWorks("restored", keeper)
+	})
+}

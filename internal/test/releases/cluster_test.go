@@ -1,0 +1,175 @@
+package releases
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/lab"
+)
+
+// cluster holds agents of today and of releases. The handler of each agent appends the payload of the event x to a
+// file. The operator's client is in the home of web-1.
+type cluster struct {
+	*testing.T
+	*lab.Lab          // runs today's commands
+	release  release  // the release under test
+	before   *lab.Lab // runs the commands of that release, in the same folder
+	nodes    []*lab.Node
+	fired    []string // payloads of all events so far
+}
+
+// newCluster returns an empty cluster for tests with the first release.
+func newCluster(t *testing.T) *cluster { return newClusterWith(t, first) }
+
+// newClusterWith returns an empty cluster for tests with the release r.
+func newClusterWith(t *testing.T, r release) *cluster {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("builds releases, and starts many processes")
+	}
+	c := &cluster{T: t, Lab: r.ForTest(t, "releases"), release: r}
+	before := *c.Lab
+	c.before, c.Bin = &before, c.build(&program)
+	return c
+}
+
+// build returns the path of a program.
+func (c *cluster) build(b *lab.Binary) string {
+	c.Helper()
+	path, err := b.Path()
+	c.must(err)
+	return path
+}
+
+func (c *cluster) must(err error) {
+	c.Helper()
+	if err != nil {
+		c.Fatal(err)
+	}
+}
+
+// add starts an agent of the program bin, and joins it to the previous agent by a command. An empty bin selects
+// today's program.
+func (c *cluster) add(name, bin string) *lab.Node { return c.addAgent(name, bin, false) }
+
+// addAgent is like add. If usesRetryJoin is true, the agent joins the first agent without a command. An agent needs
+// this if it cannot verify the operator's client before it has joined.
+func (c *cluster) addAgent(name, bin string, usesRetryJoin bool) *lab.Node {
+	c.Helper()
+	output, script := c.Output(name), c.Program(name+".sh")
+	c.must(c.Handlers.Create(output))
+	c.must(c.WriteProgram(name+".sh", fmt.Sprintf("#!/bin/sh\ncat >> %s\n", output)))
+	n := &lab.Node{Name: name, Bin: bin, Flags: []string{
+		"--profile", "local", "--event-handler", "user:x=" + script, "--handler-writable", output,
+		"--skip-leave-on-interrupt", // as when systemd restarts an agent
+	}}
+	if len(c.nodes) > 0 && usesRetryJoin {
+		n.Flags = append(n.Flags, "--retry-join", c.nodes[0].Gossip)
+	}
+	c.must(c.Start(c.Context(), n))
+	if len(c.nodes) > 0 && !usesRetryJoin {
+		c.ask(n, "join", c.nodes[len(c.nodes)-1].Gossip)
+	}
+	c.nodes = append(c.nodes, n)
+	return n
+}
+
+// upgrade stops an agent, and starts today's program with the same home.
+func (c *cluster) upgrade(n *lab.Node) {
+	c.Helper()
+	c.must(n.Stop())
+	n.Bin = ""
+	c.must(c.Start(c.Context(), n))
+}
+
+// ask runs today's command with the operator's client, and returns the output.
+func (c *cluster) ask(at *lab.Node, args ...string) string {
+	c.Helper()
+	output, err := c.Ask(c.Context(), "web-1", at, args...)
+	c.must(err)
+	return output
+}
+
+// fire sends the event x to an agent by the program of commands.
+func (c *cluster) fire(commands *lab.Lab, at *lab.Node, payload string, flags ...string) {
+	c.Helper()
+	_, err := commands.Ask(c.Context(), "web-1", at, slices.Concat([]string{"event", "--coalesce=false"}, flags, []string{"x", payload})...)
+	c.must(err)
+	c.fired = append(c.fired, payload)
+}
+
+// awaitEvents waits until the handler of each agent has run exactly once for each event.
+func (c *cluster) awaitEvents() {
+	c.Helper()
+	want := slices.Sorted(slices.Values(c.fired))
+	c.must(lab.Await(c.Context(), func(context.Context) error {
+		for _, n := range c.nodes {
+			got, err := lab.ReadLines(c.Output(n.Name))
+			if err != nil {
+				return err
+			}
+			if slices.Sort(got); !slices.Equal(got, want) {
+				return fmt.Errorf("the handler of %s ran for %q, want %q", n.Name, got, want)
+			}
+		}
+		return nil
+	}))
+}
+
+// checkWorks fires events at each agent, by today's command and by the command of the release. Then it rotates the
+// gossip key, and waits until all agents have run all events and use the new key. The payloads begin with stage.
+func (c *cluster) checkWorks(stage string, keeper *lab.Node) {
+	c.Helper()
+	c.must(c.AwaitAlive(c.Context(), "web-1", c.nodes))
+	for _, at := range c.nodes {
+		c.fire(c.Lab, at, fmt.Sprintf("%s, at %s, by today's command", stage, at.Name), "--wait")
+		c.fire(c.before, at, fmt.Sprintf("%s, at %s, by the old command", stage, at.Name), "--wait")
+	}
+	c.ask(keeper, "keys", "rotate")
+	c.awaitEvents()
+	for _, n := range c.nodes {
+		c.must(lab.Await(c.Context(), func(ctx context.Context) error {
+			_, err := c.Ask(ctx, "web-1", n, "status", "--wait", "converged")
+			return err
+		}))
+	}
+}
+
+// checkProtocols verifies the protocol versions that an agent shows for its members, in the order of their names.
+func (c *cluster) checkProtocols(at *lab.Node, want ...string) {
+	c.Helper()
+	var list struct{ Members []struct{ Protocol string } }
+	c.must(c.AskJSON(c.Context(), &list, "web-1", at, "members"))
+	var got []string
+	for _, m := range list.Members {
+		got = append(got, m.Protocol)
+	}
+	if !slices.Equal(got, want) {
+		c.Errorf("%s shows the protocols %q, want %q", at.Name, got, want)
+	}
+}
+
+// awaitTags waits until an agent lists all the tags.
+func (c *cluster) awaitTags(at *lab.Node, want ...string) {
+	c.Helper()
+	c.must(lab.Await(c.Context(), func(ctx context.Context) error {
+		got, err := c.Ask(ctx, "web-1", at, "members")
+		for _, tag := range want {
+			if err == nil && !strings.Contains(got, tag) {
+				err = fmt.Errorf("%s shows %q, want the tag %s", at.Name, got, tag)
+			}
+		}
+		return err
+	}))
+}
+
+// checkRefused verifies that an agent refuses a client.
+func (c *cluster) checkRefused(client string, at *lab.Node) {
+	c.Helper()
+	if got, err := c.Ask(c.Context(), client, at, "members"); err == nil {
+		c.Errorf("%s shows %q to %s, want a refusal", at.Name, got, client)
+	}
+}

@@ -1,0 +1,56 @@
+// Package releases tests real agents of all releases together with agents of the working tree ("today"). The tests
+// build each release once from the history of the repository. Agents listen on loopback.
+package releases
+
+import (
+	"os"
+	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/lab"
+)
+
+// release is a released program, which is built at its first use.
+type release struct {
+	*lab.Binary
+	protocol string // as `secgossip members` shows it
+}
+
+var (
+	first  = release{&lab.Binary{Commit: "08d27bf"}, "1.0"}
+	second = release{&lab.Binary{Commit: "f15e8d8"}, "1.6"}
+	latest = release{&lab.Binary{Commit: "3b0696b8"}, "1.8"}
+
+	// releases lists all releases, oldest first.
+	releases = []release{first, second, latest}
+
+	// program is today's program.
+	program lab.Binary
+)
+
+// todaysProtocol is the protocol version of program.
+const todaysProtocol = "1.9"
+
+// runFunc lets one lab.Binary wrap the Run of another, so that each removes its program after the tests.
+type runFunc func() int
+
+func (run runFunc) Run() int { return run() }
+
+func TestMain(m *testing.M) {
+	run := runFunc(func() int { return program.Run(m) })
+	for _, r := range releases {
+		inner := run
+		run = func() int { return r.Run(inner) }
+	}
+	os.Exit(run())
+}
+
+// forReleases runs test in parallel, with a new cluster for each of the releases.
+func forReleases(t *testing.T, releases []release, test func(t *testing.T, c *cluster)) {
+	t.Parallel()
+	for _, r := range releases {
+		t.Run(r.Commit, func(t *testing.T) {
+			t.Parallel()
+			test(t, newClusterWith(t, r))
+		})
+	}
+}
