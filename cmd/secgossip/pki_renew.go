@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/settings"
 )
 
 func newRenewCmd(e *env) *cobra.Command {
@@ -31,11 +32,15 @@ It needs the root: --root-file names a backup that has it. Restart the agent aft
 			if unlock, err = unlockOf(at, unlock); err != nil {
 				return err
 			}
+			dir, err := settings.StateDirOf(at)
+			if err != nil {
+				return err
+			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
 			var until time.Time
 			if err := e.withRoot(ctx, at, rootFile, e.rootPassphrase(ctx, passphraseFile), func(ask home.Passphrase) (err error) {
-				until, err = at.RenewIssuer(unlock, ask, time.Now())
+				until, err = at.RenewIssuer(dir, unlock, ask, time.Now())
 				return err
 			}); err != nil {
 				return err

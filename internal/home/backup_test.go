@@ -223,13 +223,13 @@ func TestIssuerOfTheFirstReleaseIsRenewedWhereTheRootIs(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
 	oneYear(t, h)
 	former, now := mustRead(t, h, fileIssuerCert), time.Now()
-	if _, err := h.RenewIssuer(Unlock{}, ask("wrong horse battery staple"), now); !errors.Is(err, keyring.ErrWrongKey) {
+	if _, err := h.RenewIssuer("", Unlock{}, ask("wrong horse battery staple"), now); !errors.Is(err, keyring.ErrWrongKey) {
 		t.Errorf("with another passphrase: %v", err)
 	}
 	if !bytes.Equal(former, mustRead(t, h, fileIssuerCert)) {
 		t.Error("it has changed all the same")
 	}
-	until, err := h.RenewIssuer(Unlock{}, ask(passphrase), now)
+	until, err := h.RenewIssuer("", Unlock{}, ask(passphrase), now)
 	if err != nil || until.Sub(now) < pki.RootLife-time.Hour {
 		t.Fatalf("until %s: %v", until, err)
 	}
@@ -254,7 +254,7 @@ func TestIssuerOfTheFirstReleaseIsRenewedWhereTheRootIs(t *testing.T) {
 	if all := n.Trust.Authorities(); len(all) != 2 || all[1].NotAfter.Before(later.Add(pki.IssuerLife/2)) {
 		t.Errorf("the node shows %+v", all)
 	}
-	if _, err := copyOf(t, homes(t).node).RenewIssuer(Unlock{}, ask(passphrase), now); !errors.Is(err, ErrMissing) {
+	if _, err := copyOf(t, homes(t).node).RenewIssuer("", Unlock{}, ask(passphrase), now); !errors.Is(err, ErrMissing) {
 		t.Errorf("of a node that is no keeper: %v", err)
 	}
 }

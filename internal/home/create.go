@@ -1,6 +1,7 @@
 package home
 
 import (
+	"cmp"
 	"context"
 	"crypto"
 	"crypto/ed25519"
@@ -11,6 +12,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/issue"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -33,8 +35,10 @@ type InitRequest struct {
 	Life time.Duration // of the certificates of the node and the operator; 0: NodeLife
 }
 
-// operatorName is the name of the first client.
-const operatorName pki.Name = "operator"
+// operatorRequest returns the request for the first client of a cluster, which has all grants.
+func operatorRequest(life time.Duration) rpcauth.TokenRequest {
+	return rpcauth.TokenRequest{Subject: "operator", Grants: []rpcauth.Grant{"admin"}, Life: life}
+}
 
 // Init makes a cluster: its root, this node as keeper with the first epoch, and
 // an operator who may do everything. It overwrites nothing, and leaves nothing
@@ -48,13 +52,11 @@ func (h Home) initialise(req InitRequest, now time.Time) error {
 	if err != nil {
 		return fmt.Errorf("making the root: %w", err)
 	}
-	issuing, err := h.createNode(nodeRequest{name: req.Node, roles: []pki.Role{pki.RoleKeeper}, life: req.Life}, root, now)
+	issuing, err := h.createNode(NodeOrder{Name: req.Node, Keeper: true, Life: req.Life}, nil, root, now)
 	if err != nil {
 		return fmt.Errorf("making node %q: %w", req.Node, err)
 	}
-	token, err := h.createClient(clientRequest{
-		name: operatorName, grants: []rpcauth.Grant{"admin"}, rpcAddr: req.RPCAddr, life: req.Life,
-	}, issuing, now)
+	token, err := h.createClient(operatorRequest(req.Life), req.RPCAddr, issuing, now)
 	if err != nil {
 		return fmt.Errorf("making the operator: %w", err)
 	}
@@ -109,16 +111,9 @@ func authority(trust *pki.Trust, certificate []byte, key *keyring.SigningKey) (*
 	return pki.NewIssuer(certs, key, trust)
 }
 
-type nodeRequest struct {
-	name  pki.Name
-	roles []pki.Role
-	life  time.Duration
-	ring  *keyring.Keyring // the cluster's; nil: this node founds it
-}
-
-// createNode makes a node's keys and files. A keeper gets an issuer, which only
-// the root can make. It returns who may issue here: the new issuer, or by.
-func (h Home) createNode(req nodeRequest, by *pki.Authority, now time.Time) (*pki.Authority, error) {
+// createNode creates the keys and files of a node. If ring is nil, the node founds the cluster. It returns the authority
+// that signed the node: by, or the new issuing key of a keeper.
+func (h Home) createNode(order NodeOrder, ring *keyring.Keyring, by *pki.Authority, now time.Time) (*pki.Authority, error) {
 	if err := os.MkdirAll(h.filePath("node"), 0o700); err != nil {
 		return nil, err
 	}
@@ -127,8 +122,10 @@ func (h Home) createNode(req nodeRequest, by *pki.Authority, now time.Time) (*pk
 		return nil, err
 	}
 	defer locker.Destroy()
-	if hasKeeperRole(req.roles) {
-		if by, err = h.createIssuer(req.name, locker, by, now); err != nil {
+	node := pki.NodeRequest{Name: order.Name, Life: cmp.Or(order.Life, NodeLife)}
+	if order.Keeper {
+		node.Roles = []pki.Role{pki.RoleKeeper}
+		if by, err = h.createIssuer(order.Name, locker, by, now); err != nil {
 			return nil, err
 		}
 	}
@@ -140,24 +137,14 @@ func (h Home) createNode(req nodeRequest, by *pki.Authority, now time.Time) (*pk
 	if err != nil {
 		return nil, err
 	}
-	life := req.life
-	if life == 0 {
-		life = NodeLife
-	}
-	issued, err := by.Node(pki.NodeRequest{
-		Name:         req.name,
-		SigningKey:   signing.Public().(ed25519.PublicKey),
-		AgreementKey: agreement.Public(),
-		Roles:        req.roles,
-		Life:         life,
-	}, now)
+	node.SigningKey, node.AgreementKey = signing.Public().(ed25519.PublicKey), agreement.Public()
+	issued, err := issue.Issue(by, issue.Node{NodeRequest: node}, now)
 	if err != nil {
 		return nil, err
 	}
-	ring := req.ring
 	if ring == nil {
 		ring, err = secgossip.Found(secgossip.Identity{
-			Name: req.name, Credential: issued.Credential, Signing: signing, Agreement: agreement,
+			Name: order.Name, Credential: issued.Credential, Signing: signing, Agreement: agreement,
 		}, by.Trust(), now)
 		if err != nil {
 			return nil, err
@@ -166,7 +153,7 @@ func (h Home) createNode(req nodeRequest, by *pki.Authority, now time.Time) (*pk
 	if _, err := keyring.CreateFile(h.filePath(fileKeyring), locker, ring); err != nil {
 		return nil, err
 	}
-	return by, h.writeNode(locker, signing, agreement, issued)
+	return by, h.writeNode(locker, signing, agreement, &pki.Issued{Chain: issued.Chain, Credential: issued.Credential})
 }
 
 // writeNode writes a node's keys, and what was issued for them.
@@ -179,79 +166,43 @@ func (h Home) writeNode(locker *keyring.Locker, signing *keyring.SigningKey, agr
 	)
 }
 
-func hasKeeperRole(roles []pki.Role) bool {
-	for _, r := range roles {
-		if r == pki.RoleKeeper {
-			return true
-		}
-	}
-	return false
-}
-
-// createIssuer makes a keeper's issuer.
+// createIssuer creates the issuing key of a keeper and its certificates.
 func (h Home) createIssuer(name pki.Name, locker *keyring.Locker, root *pki.Authority, now time.Time) (*pki.Authority, error) {
-	if !root.IsRoot() {
-		return nil, &Problem{
-			Err:  errors.New("only the root can make a keeper"),
-			Next: "run this where ca/root.key.age is",
-		}
-	}
 	key, err := keyring.NewSigningKey()
 	if err != nil {
 		return nil, err
 	}
-	der, err := root.Issuer(name, key.Public().(ed25519.PublicKey), now)
+	years, err := issue.Issue(root, issue.IssuingKey{Name: name, Key: key.Public().(ed25519.PublicKey)}, now)
 	if err != nil {
 		return nil, err
 	}
-	first, err := x509.ParseCertificate(der)
-	if err != nil {
-		return nil, err
-	}
-	years, err := root.IssuerYears(first, now)
-	if err != nil {
-		return nil, err
-	}
-	certs := pki.EncodeCertificates(years)
+	certs := pki.EncodeCertificates(years.Chain)
 	if err := h.writeFile(fileIssuerCert, certs, 0o644); err != nil {
 		return nil, err
 	}
 	if err := keyring.StoreSigningKey(h.filePath(fileIssuerKey), locker, key); err != nil {
 		return nil, err
 	}
-	// What the new issuer signs is verified here at once.
-	if _, err := root.Trust().AddIssuer(years[0], now); err != nil {
+	// The caller verifies signatures of the new key with this trust.
+	if _, err := root.Trust().AddIssuer(years.Chain[0], now); err != nil {
 		return nil, err
 	}
 	return authority(root.Trust(), certs, key)
 }
 
-type clientRequest struct {
-	name    pki.Name
-	grants  []rpcauth.Grant
-	life    time.Duration
-	final   bool // it is not renewed
-	rpcAddr string
-}
-
-// createClient makes a client's key, certificate and token. It returns the token.
-func (h Home) createClient(req clientRequest, by *pki.Authority, now time.Time) ([]byte, error) {
+// createClient creates the key, certificate and token of a client. It returns the token.
+func (h Home) createClient(client rpcauth.TokenRequest, rpcAddr string, by *pki.Authority, now time.Time) ([]byte, error) {
 	key, err := keyring.NewSigningKey()
 	if err != nil {
 		return nil, err
 	}
-	public := key.Public().(ed25519.PublicKey)
-	issued, err := by.Client(pki.ClientRequest{Name: req.name, SigningKey: public, Life: req.life}, now)
+	defer key.Destroy()
+	client.Key = key.Public().(ed25519.PublicKey)
+	issued, err := issue.Issue(by, issue.Client{TokenRequest: client}, now)
 	if err != nil {
 		return nil, err
 	}
-	text, token, err := rpcauth.Mint(by, rpcauth.TokenRequest{
-		Subject: req.name, Key: public, Grants: req.grants, Life: req.life, Final: req.final,
-	}, now)
-	if err != nil {
-		return nil, err
-	}
-	return token, h.writeClient(key, issued.Chain, text, req.rpcAddr)
+	return issued.Token, h.writeClient(key, issued.Chain, rpcauth.TokenText(issued.Token), rpcAddr)
 }
 
 // writeClient writes a client's key, and what was issued for it.

@@ -89,19 +89,15 @@ func (h Home) IssueNode(ctx context.Context, target Home, order NodeOrder, ask P
 		return err
 	}
 	defer ring.Keyring().Destroy()
-	req := nodeRequest{name: order.Name, life: order.Life, ring: ring.Keyring()}
-	if order.Keeper {
-		req.roles = []pki.Role{pki.RoleKeeper}
-	}
 	var token []byte
 	err = target.buildBeside(ctx, func(draft Home) error {
-		by, err := draft.createNode(req, by, now)
+		by, err := draft.createNode(order, ring.Keyring(), by, now)
 		if err != nil {
 			return fmt.Errorf("making node %q: %w", order.Name, err)
 		}
 		if len(order.Grants) > 0 {
-			client := clientRequest{name: order.Name, grants: order.Grants, life: order.Life}
-			if token, err = draft.createClient(client, by, now); err != nil {
+			client := rpcauth.TokenRequest{Subject: order.Name, Grants: order.Grants, Life: order.Life}
+			if token, err = draft.createClient(client, "", by, now); err != nil {
 				return fmt.Errorf("making client %q: %w", order.Name, err)
 			}
 		}
@@ -141,8 +137,8 @@ func (h Home) IssueClient(ctx context.Context, target Home, order ClientOrder, a
 	}
 	var token []byte
 	err = target.buildBeside(ctx, func(draft Home) error {
-		req := clientRequest{name: order.Name, grants: order.Grants, life: order.Life, final: order.Final, rpcAddr: order.RPCAddr}
-		if token, err = draft.createClient(req, by, now); err != nil {
+		client := rpcauth.TokenRequest{Subject: order.Name, Grants: order.Grants, Life: order.Life, Final: order.Final}
+		if token, err = draft.createClient(client, order.RPCAddr, by, now); err != nil {
 			return fmt.Errorf("making client %q: %w", order.Name, err)
 		}
 		return draft.writeFile(fileBundle, bundle, 0o644)
@@ -153,8 +149,17 @@ func (h Home) IssueClient(ctx context.Context, target Home, order ClientOrder, a
 	return err
 }
 
-// issuingAuthority is this node's issuer, or the root when there is none or only
-// the root can do it.
+// loadStanding returns the trust of this home, with the trust lists and revocations that its agent has stored.
+func (h Home) loadStanding(dir StateDir, now time.Time) (*pki.Trust, error) {
+	trust, err := h.loadTrust()
+	if err == nil {
+		trust.SetRevoked(h.readKnownCluster(dir, trust, now).Revoked())
+	}
+	return trust, err
+}
+
+// issuingAuthority opens the issuing key of this host. It opens the root key instead if needRoot is set or the host is
+// not a keeper.
 func (h Home) issuingAuthority(trust *pki.Trust, unlock Unlock, needRoot bool, ask Passphrase) (*pki.Authority, error) {
 	if h.HasIssuer() && !needRoot {
 		return h.LoadIssuer(unlock, trust)

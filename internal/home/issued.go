@@ -57,16 +57,15 @@ func (h Home) TokensByCommands(now time.Time) ([]*rpcauth.Token, error) {
 	return all, err
 }
 
-// ClientSince returns since when there is a client of this name that was issued here and not revoked; zero: there is none.
+// ClientSince returns when this home issued a client of this name that still counts. It returns zero if there is none.
 func (h Home) ClientSince(dir StateDir, name pki.Name, now time.Time) time.Time {
-	trust, err := h.loadTrust()
+	trust, err := h.loadStanding(dir, now)
 	if err != nil {
 		return time.Time{}
 	}
-	trust.SetRevoked(h.readKnownCluster(dir, trust, now).Revoked())
 	tokens, _ := h.IssuedTokens(dir, now) // an error means that less is known
 	for _, token := range tokens {
-		if token.Subject == name && token.CheckRevoked(trust) == nil {
+		if token.Subject == name && token.CheckStanding(trust) == nil {
 			return token.NotBefore.Add(pki.Backdate)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/internal/issue"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -21,9 +21,8 @@ type NarrowOrder struct {
 	Unlisted Unlisted
 }
 
-// NarrowToken writes a new token to a file at path, for the same client and key and for as long as the former one was
-// made for: one that ends before the client's certificate is never renewed. A token that was made to end keeps its end.
-// The former one stays good until it is revoked. It returns the new one.
+// NarrowToken writes a token with fewer grants to a new file at path, and returns the token. The former token stays
+// valid until it is revoked.
 func (h Home) NarrowToken(path string, order NarrowOrder, ask Passphrase, now time.Time) (*rpcauth.Token, error) {
 	all, err := h.IssuedTokens(order.StateDir, now)
 	if err != nil {
@@ -43,33 +42,23 @@ func (h Home) NarrowToken(path string, order NarrowOrder, ask Passphrase, now ti
 	case slices.Equal(order.Grants, former.Grants):
 		return nil, errors.New("these are the grants that the token has: nothing was changed")
 	}
-	trust, err := h.loadTrust()
+	trust, err := h.loadStanding(order.StateDir, now)
 	if err != nil {
 		return nil, err
-	}
-	trust.SetRevoked(h.readKnownCluster(order.StateDir, trust, now).Revoked())
-	if err := former.CheckRevoked(trust); err != nil {
-		return nil, fmt.Errorf("token %s of client %q is %w", order.ID, former.Subject, err)
 	}
 	by, err := h.issuingAuthority(trust, order.Unlock, false, ask)
 	if err != nil {
 		return nil, err
 	}
-	life := min(former.NotAfter.Sub(former.NotBefore)-pki.Backdate, pki.ClientLife)
-	if former.IsFinal() {
-		life = former.NotAfter.Sub(now) + time.Second // which Mint takes off again
-	}
-	text, raw, err := rpcauth.Mint(by, rpcauth.TokenRequest{
-		Subject: former.Subject, Key: former.Key, Grants: order.Grants, Life: life, Final: former.IsFinal(),
-	}, now)
+	issued, err := issue.Issue(by, issue.Narrowing{Former: former, Grants: order.Grants}, now)
 	if err != nil {
 		return nil, err
 	}
-	if err := writeSecret(path, []byte(text+"\n")); errors.Is(err, fs.ErrExist) {
+	if err := writeSecret(path, []byte(rpcauth.TokenText(issued.Token)+"\n")); errors.Is(err, fs.ErrExist) {
 		return nil, &Problem{Err: err, Next: "nothing was changed; name a file that is not there yet"}
 	} else if err != nil {
 		return nil, err
 	}
-	h.listToken(raw, order.Unlisted)
-	return rpcauth.InspectToken(raw)
+	h.listToken(issued.Token, order.Unlisted)
+	return rpcauth.InspectToken(issued.Token)
 }

@@ -121,8 +121,8 @@ func RenewedClient(c *Client, answer []byte, now time.Time) (*Client, error) {
 	return issuedAgain(c, got.Chain, got.Token, now)
 }
 
-// issuedAgain returns a client with another certificate and token, which must be valid, and for
-// the same name and key.
+// issuedAgain returns the client with another certificate and token. Both must be valid, have the same name and key,
+// and count under the trust lists that the client holds.
 func issuedAgain(c *Client, chain [][]byte, token []byte, now time.Time) (*Client, error) {
 	own, err := lockedCertificate(pki.EncodeCertificates(chain), c.Key)
 	if err != nil {
@@ -138,6 +138,11 @@ func issuedAgain(c *Client, chain [][]byte, token []byte, now time.Time) (*Clien
 	}
 	if who.Name != c.Name || !who.Key.Equal(c.Key.Public()) {
 		return nil, fmt.Errorf("%w: a certificate of client %q", pki.ErrMismatch, who.Name)
+	}
+	if inspected, err := rpcauth.InspectToken(token); err == nil {
+		if err := inspected.CheckStanding(c.Trust); err != nil {
+			return nil, fmt.Errorf("a keeper has returned a token that does not count: %w", err)
+		}
 	}
 	renewed := *c
 	renewed.Certificate, renewed.Token = own, rpcauth.TokenText(token)

@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/disk"
+	"github.com/secgossip/secgossip/internal/issue"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 )
 
-// RenewIssuer has the root, which must be in this home too, sign the issuing CA of this keeper again
-// for all the years that the root has left. It returns when the last of them ends. Who becomes a
-// keeper today has them from the start.
-func (h Home) RenewIssuer(unlock Unlock, ask Passphrase, now time.Time) (until time.Time, err error) {
+// RenewIssuer signs the issuing key of this keeper again with the root key, which must be in this home. It returns the
+// end of the last certificate. Only keepers of earlier versions lack the certificates for all years.
+func (h Home) RenewIssuer(dir StateDir, unlock Unlock, ask Passphrase, now time.Time) (until time.Time, err error) {
 	switch {
 	case !h.HasIssuer():
 		return time.Time{}, &Problem{Err: fmt.Errorf("%s is %w as a keeper: it has no issuing CA", h, ErrMissing), Next: "run this on a keeper"}
@@ -23,7 +23,7 @@ func (h Home) RenewIssuer(unlock Unlock, ask Passphrase, now time.Time) (until t
 			Next: "name a backup that has it by --root-file",
 		}
 	}
-	trust, err := h.loadTrust()
+	trust, err := h.loadStanding(dir, now)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -50,11 +50,8 @@ func (h Home) issuerYears(by *pki.Authority, ask Passphrase, now time.Time) ([]b
 		return nil, err
 	}
 	defer root.Signer().(*keyring.SigningKey).Destroy()
-	years, err := root.IssuerYears(by.Certificate(now), now)
-	if err != nil {
-		return nil, err
-	}
-	return pki.EncodeCertificates(years), nil
+	years, err := issue.Issue(root, issue.IssuingKey{Former: by}, now)
+	return pki.EncodeCertificates(years.Chain), err
 }
 
 // showIssuer has trust know the certificate that the issuer of this keeper uses now, for others to

@@ -1,29 +1,29 @@
 package home
 
 import (
-	"crypto/ed25519"
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/issue"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// A backup may be years old when it is needed. What it holds of a keeper has ended by then: the
-// identity of its node after 90 days, that of its issuer after a year. The root, which is in the
-// backup too, signs the issuer again, and that the others. All of them keep their keys and their
-// begin, so nobody comes back by it who was revoked.
+// A backup may be years old. The node certificate of a keeper ends after 90 days, and the certificate of its issuing key
+// after a year. The root key in the backup renews the issuing key, which then renews the node and the client. All keep
+// their keys and their begin, so revocations and trust lists that the backup lacks still apply.
 
-// revive renews the certificates of a keeper in a draft that have ended or should have been renewed.
+// revive renews the overdue certificates of a restored keeper. It skips identities that were revoked or ended.
 func (h Home) revive(restored *Restored, passphrase []byte, now time.Time) error {
 	files, err := h.readFiles()
 	if err != nil {
 		return err
 	}
-	trust, err := h.loadTrust()
+	trust, err := h.loadStanding(h.Inside(), now)
 	if err != nil {
 		return err
 	}
@@ -33,41 +33,40 @@ func (h Home) revive(restored *Restored, passphrase []byte, now time.Time) error
 	}
 	restored.Node = raw.Name
 	if !h.HasIssuer() {
-		return nil // a keeper renews it
+		return nil // a keeper renews the node
 	}
-	// Former certificates are judged by their last moment.
 	former, err := h.formerNode(files, earlierTime(raw.NotAfter, now))
 	if err != nil {
 		return err
 	}
-	trust.SetRevoked(h.readKnownCluster(h.Inside(), trust, now).Revoked())
-	by, renewed, err := h.reviveIssuer(trust, passphrase, now)
-	if err != nil {
+	by, err := h.reviveIssuer(restored, trust, passphrase, now)
+	if restored.Ended = by == nil; err != nil || by == nil {
 		return err
 	}
-	if by == nil {
-		restored.Ended = true
-		return nil
-	}
-	if renewed {
-		restored.Renewed = append(restored.Renewed, "its issuing CA")
-	}
-	if former.Term().Overdue(former.NotAfter, now) && trust.CheckRevoked(pki.KindNode, former.Name, former.SigningKey, former.NotBefore) == nil {
-		issued, err := by.RenewNode(former, now)
-		if err != nil {
-			return fmt.Errorf("renewing node %q: %w", former.Name, err)
-		}
-		err = errors.Join(h.replaceFile(fileNodeCert, pki.EncodeCertificates(issued.Chain)), h.replaceFile(fileNodeCred, issued.Credential))
-		if err != nil {
+	if former.Term().Overdue(former.NotAfter, now) {
+		if err := h.reviveIdentity(restored, "node "+string(former.Name), by, issue.NodeRenewal{Former: former}, now); err != nil {
 			return err
 		}
-		restored.Renewed = append(restored.Renewed, fmt.Sprintf("node %s", former.Name))
 	}
-	name, err := h.reviveClient(trust, by, now)
-	if name != "" {
-		restored.Renewed = append(restored.Renewed, fmt.Sprintf("client %s", name))
+	return h.reviveClient(restored, by, now)
+}
+
+// reviveIdentity renews the node or the client of a restored home, and adds its name to restored.
+func (h Home) reviveIdentity(restored *Restored, name string, by *pki.Authority, order issue.Order, now time.Time) error {
+	issued, err := issue.Issue(by, order, now)
+	switch {
+	case errors.Is(err, pki.ErrRevoked), errors.Is(err, pki.ErrNotListed), errors.Is(err, issue.ErrFinal):
+		return nil // the rest of the backup is still of use, above all the root key
+	case err != nil:
+		return fmt.Errorf("renewing %s: %w", name, err)
 	}
-	return err
+	restored.Renewed = append(restored.Renewed, name)
+	chain := pki.EncodeCertificates(issued.Chain)
+	if issued.Token == nil {
+		return errors.Join(h.replaceFile(fileNodeCert, chain), h.replaceFile(fileNodeCred, issued.Credential))
+	}
+	token := []byte(rpcauth.TokenText(issued.Token) + "\n")
+	return errors.Join(h.replaceFile(fileClientCert, chain), h.replaceFile(fileClientToken, token), h.issuedTokens().Add(issued.Token))
 }
 
 func earlierTime(a, b time.Time) time.Time {
@@ -99,37 +98,37 @@ func (h Home) formerNode(files Files, then time.Time) (*pki.Credential, error) {
 	return former, nil
 }
 
-// reviveIssuer returns the issuer of this home, which it has renewed by the root if it had to. It is
-// nil if that has ended and the root is not here.
-func (h Home) reviveIssuer(trust *pki.Trust, passphrase []byte, now time.Time) (by *pki.Authority, renewed bool, err error) {
-	if by, err = h.openIssuer(trust); err != nil {
-		return nil, false, err
+// reviveIssuer opens the issuing key of this home, and renews its certificates if they are overdue. It returns nil if
+// the certificates have expired and cannot be renewed.
+func (h Home) reviveIssuer(restored *Restored, trust *pki.Trust, passphrase []byte, now time.Time) (*pki.Authority, error) {
+	by, err := h.openIssuer(trust)
+	if err != nil {
+		return nil, err
 	}
 	if issuer := by.Certificate(now); pki.TermOf(issuer).Overdue(issuer.NotAfter, now) && h.HasRoot() {
-		ask := func() ([]byte, error) { return append([]byte(nil), passphrase...), nil }
-		years, err := h.issuerYears(by, ask, now)
+		years, err := h.issuerYears(by, func() ([]byte, error) { return bytes.Clone(passphrase), nil }, now)
 		switch {
-		case errors.Is(err, pki.ErrRootReplaced): // and the new one is not here, or has a passphrase of its own
+		case errors.Is(err, pki.ErrRootReplaced), errors.Is(err, pki.ErrNotListed): // the backup is still restored
 		case err != nil:
-			return nil, false, fmt.Errorf("renewing the issuing CA: %w", err)
+			return nil, fmt.Errorf("renewing the issuing CA: %w", err)
 		default:
 			if err := h.replaceFile(fileIssuerCert, years); err != nil {
-				return nil, false, err
+				return nil, err
 			}
 			if by, err = h.openIssuer(trust); err != nil {
-				return nil, false, err
+				return nil, err
 			}
-			renewed = true
+			restored.Renewed = append(restored.Renewed, "its issuing CA")
 		}
 	}
 	issuer := by.Certificate(now)
 	if errors.Is(pki.CheckTime(issuer.NotBefore, issuer.NotAfter, now), pki.ErrExpired) {
-		return nil, false, nil
+		return nil, nil
 	}
 	if _, err := trust.AddIssuer(issuer.Raw, now); err != nil {
-		return nil, false, h.explainIdentityError(fileIssuerCert, err)
+		return nil, h.explainIdentityError(fileIssuerCert, err)
 	}
-	return by, renewed, nil
+	return by, nil
 }
 
 // openIssuer is LoadIssuer for a home that a backup has just brought, with what opens its files.
@@ -149,63 +148,34 @@ func (h Home) openIssuer(trust *pki.Trust) (*pki.Authority, error) {
 	return h.authority(trust, fileIssuerCert, key)
 }
 
-// reviveClient renews certificate and token of this home's client. It returns whose they are, and
-// nothing if it has renewed none.
-func (h Home) reviveClient(trust *pki.Trust, by *pki.Authority, now time.Time) (pki.Name, error) {
+// reviveClient renews the certificate and token of this home's client if they are overdue.
+func (h Home) reviveClient(restored *Restored, by *pki.Authority, now time.Time) error {
 	text, err := os.ReadFile(h.filePath(fileClientCert))
 	if err != nil {
-		return "", nil // there is none
+		return nil // the home has no client
 	}
 	certs, err := pki.ParseCertificates(text)
 	if err != nil {
-		return "", h.damagedFileError(fileClientCert, err)
+		return h.damagedFileError(fileClientCert, err)
 	}
-	former := certs[0]
-	if !pki.TermOf(former).Overdue(former.NotAfter, now) {
-		return "", nil
-	}
-	id, err := trust.VerifyChain(certs, earlierTime(former.NotAfter, now), pki.KindClient)
-	if errors.Is(err, pki.ErrRevoked) {
-		return "", nil // which the agent will say
-	}
-	if err != nil {
-		return "", h.explainIdentityError(fileClientCert, err)
+	if !pki.TermOf(certs[0]).Overdue(certs[0].NotAfter, now) {
+		return nil
 	}
 	tokenText, err := h.readToken()
 	if err != nil {
-		return "", err
+		return err
 	}
-	raw, err := rpcauth.ParseTokenText(tokenText)
-	if err != nil {
-		return "", err
-	}
-	// The token was signed by the issuer whose certificate is beside the client's.
+	token, _ := rpcauth.ParseTokenText(tokenText) // readToken has parsed it
+	// The issuing key of the client may have expired, so it must not enter the trust of the signer.
 	past, err := h.loadTrust()
 	if err != nil {
-		return "", err
+		return err
 	}
-	for _, issuer := range certs[1:] {
-		if _, err := past.AddIssuer(issuer.Raw, earlierTime(former.NotAfter, now)); err != nil {
-			return "", h.explainIdentityError(fileClientCert, err)
-		}
-	}
-	token, err := rpcauth.NewVerifier(past).VerifyToken(raw, earlierTime(former.NotAfter, now))
-	if err != nil || !token.Key.Equal(ed25519.PublicKey(id.Key)) {
-		return "", h.explainIdentityError(fileClientToken, errors.Join(err, pki.ErrMismatch))
-	}
-	issued, err := by.RenewClient(former, now)
+	order, err := issue.VerifyClient(past, certs, token, earlierTime(certs[0].NotAfter, now))
 	if err != nil {
-		return "", fmt.Errorf("renewing client %q: %w", id.Name, err)
+		return h.explainIdentityError(fileClientCert, err)
 	}
-	renewed, err := rpcauth.Renew(by, token, pki.TermOf(former).Life, now)
-	if err != nil {
-		return "", err
-	}
-	return id.Name, errors.Join(
-		h.replaceFile(fileClientCert, pki.EncodeCertificates(issued.Chain)),
-		h.replaceFile(fileClientToken, []byte(rpcauth.TokenText(renewed)+"\n")),
-		h.issuedTokens().Add(renewed),
-	)
+	return h.reviveIdentity(restored, "client "+string(order.Token.Subject), by, order, now)
 }
 
 // replaceFile writes a file of a draft again, with the mode that it has.

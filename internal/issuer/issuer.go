@@ -18,6 +18,7 @@ import (
 	"github.com/secgossip/secgossip/internal/disk"
 	"github.com/secgossip/secgossip/internal/enroll"
 	"github.com/secgossip/secgossip/internal/enrollments"
+	"github.com/secgossip/secgossip/internal/issue"
 	"github.com/secgossip/secgossip/internal/tokenlist"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -97,6 +98,8 @@ type invitation struct {
 	Names string `cbor:"17,keyasint,omitempty"`
 	Uses  []use  `cbor:"18,keyasint,omitempty"`
 
+	Mark []byte `cbor:"19,keyasint,omitempty"` // see listMark
+
 	// Of the host that has used it.
 	UsedAt    int64    `cbor:"9,keyasint,omitempty"` // seconds since 1970; 0: nobody has
 	Signing   [32]byte `cbor:"10,keyasint"`
@@ -137,10 +140,9 @@ func (i *Issuer) Destroy() {
 // Lost returns why the invitations of an earlier run cannot be used; nil if they can.
 func (i *Issuer) Lost() error { return i.lost }
 
-// Invite takes in an invitation that a client has signed. It replaces one for the same name
-// that nobody has used.
+// Invite verifies and stores an invitation that a client has signed. It replaces an unused invitation for the same name.
 func (i *Issuer) Invite(raw []byte) error {
-	now := i.now()
+	now, mark := i.now(), i.listMark()
 	order, err := i.verifier.VerifyInvitation(raw, now)
 	if err != nil {
 		return err
@@ -169,12 +171,20 @@ func (i *Issuer) Invite(raw []byte) error {
 	next.open = append(next.open, invitation{
 		Kind: order.Kind, Name: order.Name, Grants: order.Grants, Life: order.Life, Ends: order.Ends.Unix(),
 		Knock: order.Knock, Keeper: order.Keeper, Host: order.Host,
-		Order: raw, MayReplace: order.MayReplace(now), Hosts: order.Hosts, Names: order.Names, By: order.Token.Subject,
+		Order: raw, MayReplace: order.MayReplace(now), Hosts: order.Hosts, Names: order.Names, By: order.Token.Subject, Mark: mark,
 	})
 	if next.closeUsed(); len(next.open) > MaxInvitations || len(next.used) > maxUsed {
 		return fmt.Errorf("%w: %d are alive", ErrFull, len(next.open)-1)
 	}
 	return i.saveLocked(next)
+}
+
+// listMark returns the mark of the trust lists, or nil if there is no list. An invitation ends if the mark changes.
+func (i *Issuer) listMark() []byte {
+	if mark := i.by.Trust().ListMark(); mark != (pki.ListMark{}) {
+		return mark[:]
+	}
+	return nil
 }
 
 // checkEnd refuses an invitation that lasts too long. One for a client always has the usual life.
@@ -292,7 +302,7 @@ func (i *Issuer) Enroll(raw []byte, inUse string) (*enroll.Answer, error) {
 	}
 	if err != nil {
 		refusal := enroll.NotNow
-		if errors.Is(err, pki.ErrRevoked) { // the client that has invited
+		if errors.Is(err, pki.ErrRevoked) || errors.Is(err, pki.ErrNotListed) {
 			refusal = enroll.Ended
 		}
 		return &enroll.Answer{Refusal: refusal, Detail: enroll.Detail(err)}, fmt.Errorf("invitation of %q: %w", name, err)
@@ -306,6 +316,9 @@ func (i *Issuer) answerRequest(request *enroll.Request, inUse string, now time.T
 	at := slices.IndexFunc(i.book.open, func(one invitation) bool { return request.Verify(one.verifier(), i.by.Trust().Cluster()) == nil })
 	if at < 0 {
 		return nil, "", errUnknown
+	}
+	if one := i.book.open[at]; !slices.Equal(one.Mark, i.listMark()) {
+		return nil, cmp.Or(one.Name, request.Name), fmt.Errorf("it was made before a theft, and was %w", pki.ErrNotListed)
 	}
 	if i.book.open[at].Hosts > 0 {
 		answer, err := i.answerSharedLocked(at, request, inUse, now)
@@ -379,8 +392,8 @@ var (
 	errNodeOnly = errors.New("the invitation is for a node, and this host asks for a client")
 )
 
-// signPromised issues what an invitation promises, for the keys of a request. by is the client that invites, nil if that is not
-// known.
+// signPromised issues the identity that an invitation promises, for the keys of a request. by is the client that
+// invites, or nil if it is unknown.
 func (i *Issuer) signPromised(one invitation, by *rpcauth.Token, request *enroll.Request, now time.Time) (*enroll.Answer, error) {
 	key := request.Signing[:]
 	if err := i.checkBan(one.Kind, one.Name, key, now); err != nil {
@@ -390,26 +403,22 @@ func (i *Issuer) signPromised(one invitation, by *rpcauth.Token, request *enroll
 		if err := i.checkClientName(one.Name, key, now); err != nil {
 			return nil, err
 		}
-		// A life that somebody has typed is an end. A client that ends invites none that lasts longer.
-		life, final := one.Life, one.Life != 0
+		// A client with an explicit life is not renewed, and invites no client that lasts longer.
+		client := rpcauth.TokenRequest{Subject: one.Name, Key: key, Grants: one.Grants, Life: one.Life, Final: one.Life != 0}
 		if by != nil && by.IsFinal() {
-			life, final = min(cmp.Or(life, pki.ClientLife), by.NotAfter.Sub(now)), true
+			client.Life, client.Final = min(cmp.Or(one.Life, pki.ClientLife), by.NotAfter.Sub(now)), true
 		}
-		issued, err := i.by.Client(pki.ClientRequest{Name: one.Name, SigningKey: key, Life: life}, now)
-		if err != nil {
-			return nil, err
-		}
-		_, token, err := rpcauth.Mint(i.by, rpcauth.TokenRequest{Subject: one.Name, Key: key, Grants: one.Grants, Life: life, Final: final}, now)
-		return &enroll.Answer{Chain: issued.Chain, Token: token}, err
+		return i.answerOrder(issue.Client{TokenRequest: client, Inviter: by}, now)
 	}
 	if request.Agreement == [32]byte{} {
 		return nil, errNodeOnly
 	}
-	issued, err := i.by.Node(pki.NodeRequest{
-		Name: one.Name, SigningKey: key, AgreementKey: request.Agreement, Life: cmp.Or(one.Life, NodeLife),
-	}, now)
-	if err != nil {
-		return nil, err
-	}
-	return &enroll.Answer{Chain: issued.Chain, Credential: issued.Credential}, nil
+	node := pki.NodeRequest{Name: one.Name, SigningKey: key, AgreementKey: request.Agreement, Life: cmp.Or(one.Life, NodeLife)}
+	return i.answerOrder(issue.Node{NodeRequest: node, Inviter: by}, now)
+}
+
+// answerOrder issues an identity and returns it as the answer to a host.
+func (i *Issuer) answerOrder(order issue.Order, now time.Time) (*enroll.Answer, error) {
+	identity, err := issue.Issue(i.by, order, now)
+	return &enroll.Answer{Chain: identity.Chain, Credential: identity.Credential, Token: identity.Token}, err
 }

@@ -3,14 +3,14 @@ package issuer
 import (
 	"crypto/ed25519"
 	"crypto/x509"
-	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/enroll"
 	"github.com/secgossip/secgossip/internal/enrollments"
+	"github.com/secgossip/secgossip/internal/issue"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // Renewed is what a node or a client gets that wants its certificate renewed.
@@ -90,72 +90,36 @@ func (i *Issuer) former(request *enroll.Renewal, now time.Time) (*holder, error)
 }
 
 func (i *Issuer) renewNode(former *pki.Credential, now time.Time) (*enroll.Answer, error) {
-	if err := i.by.Trust().CheckRevoked(former.Kind, former.Name, former.SigningKey, former.NotBefore); err != nil {
-		return nil, fmt.Errorf("node %q was %w", former.Name, err)
-	}
 	if now.Sub(former.NotAfter) > pki.ReturnTime {
 		return nil, fmt.Errorf("the certificate of %q has %w, at %s: it can be renewed for %d days", former.Name, pki.ErrExpired,
 			former.NotAfter.Format(time.RFC3339), pki.ReturnTime/(24*time.Hour))
 	}
-	issued, err := i.by.RenewNode(former, now)
-	if err != nil {
-		return nil, err
+	answer, err := i.answerOrder(issue.NodeRenewal{Former: former}, now)
+	if err == nil {
+		i.noteEnrolled(enrollments.Enrollment{Kind: former.Kind, Name: former.Name, Key: [32]byte(former.SigningKey)}, answer.Chain, nil, now)
 	}
-	i.noteEnrolled(enrollments.Enrollment{Kind: former.Kind, Name: former.Name, Key: [32]byte(former.SigningKey)}, issued.Chain, nil, now)
-	return &enroll.Answer{Chain: issued.Chain, Credential: issued.Credential}, nil
+	return answer, err
 }
 
 // formerClient verifies the certificate and the token of a client, which must be valid now.
 func (i *Issuer) formerClient(request *enroll.Renewal, now time.Time) (*holder, error) {
-	trust := i.by.Trust()
-	own, err := x509.ParseCertificate(request.Certificate)
+	chain, err := x509.ParseCertificates(slices.Concat(request.Certificate, request.Issuer))
 	if err != nil {
 		return nil, err
 	}
-	chain := []*x509.Certificate{own}
-	if len(request.Issuer) > 0 {
-		issuer, err := x509.ParseCertificate(request.Issuer)
-		if err != nil {
-			return nil, err
-		}
-		chain = append(chain, issuer)
-	}
-	who, err := trust.VerifyChain(chain, now, pki.KindClient)
+	order, err := issue.VerifyClient(i.by.Trust(), chain, request.Token, now)
 	if err != nil {
 		return nil, err
 	}
-	if len(request.Issuer) > 0 {
-		_, _ = trust.AddIssuer(request.Issuer, now) // if there is no room for it, the token does not verify
-	}
-	token, err := i.verifier.VerifyToken(request.Token, now)
-	if err != nil {
-		return nil, err
-	}
-	if token.Subject != who.Name || !token.Key.Equal(who.Key) {
-		return nil, fmt.Errorf("%w: the token of %q beside the certificate of %q", pki.ErrMismatch, token.Subject, who.Name)
-	}
-	return &holder{who.Name, who.Key, time.Time{}, func() (*enroll.Answer, error) { return i.renewClient(own, token, now) }}, nil
+	return &holder{order.Token.Subject, order.Token.Key, time.Time{}, func() (*enroll.Answer, error) { return i.renewClient(order, now) }}, nil
 }
 
-var errShorter = errors.New("the token ends before the certificate: it was made for a shorter time, and is not renewed")
-
-func (i *Issuer) renewClient(former *x509.Certificate, token *rpcauth.Token, now time.Time) (*enroll.Answer, error) {
-	sign, life := i.by.RenewClient, pki.TermOf(former).Life
-	if token.NotAfter.Before(former.NotAfter) {
-		if !token.SignerRevoked(i.by.Trust()) {
-			return nil, errShorter
-		}
-		sign, life = i.by.ReplaceClient, token.NotAfter.Sub(now) // nobody else would accept it until its end
+func (i *Issuer) renewClient(order issue.ClientRenewal, now time.Time) (*enroll.Answer, error) {
+	answer, err := i.answerOrder(order, now)
+	if err == nil {
+		token := order.Token
+		_ = i.issued.Add(answer.Token) // a full disk must not lock the client out
+		i.noteEnrolled(enrollments.Enrollment{Kind: pki.KindClient, Name: token.Subject, Key: [32]byte(token.Key), Grants: token.Grants}, answer.Chain, nil, now)
 	}
-	issued, err := sign(former, now)
-	if err != nil {
-		return nil, err
-	}
-	renewed, err := rpcauth.Renew(i.by, token, life, now)
-	if err != nil {
-		return nil, err
-	}
-	_ = i.issued.Add(renewed) // the list is for people: a full disk shuts nobody out
-	i.noteEnrolled(enrollments.Enrollment{Kind: pki.KindClient, Name: token.Subject, Key: [32]byte(token.Key), Grants: token.Grants}, issued.Chain, nil, now)
-	return &enroll.Answer{Chain: issued.Chain, Token: renewed}, nil
+	return answer, err
 }

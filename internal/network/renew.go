@@ -63,9 +63,11 @@ func (a *agent) comeBack(ctx context.Context) error {
 	return nil
 }
 
-// askToReturn asks the issuer of this host, if it is a keeper, and then members at the addresses
-// of the settings and at those where they were before.
+// askToReturn sends a renewal request to the issuer of this host, if it is a keeper. Then it tries the stored addresses
+// of members and the addresses in the settings.
 func (a *agent) askToReturn(ctx context.Context, request []byte) ([]byte, error) {
+	// ReadKnown also loads the stored trust lists, which the issuer needs before it signs.
+	known := secgossip.ReadKnown(a.stateDir.State(), a.identity.Trust, time.Now()).Addresses()
 	var own error
 	if a.mayHaveIssuer() {
 		answer, err := a.runner.Renew(ctx, request)
@@ -74,7 +76,6 @@ func (a *agent) askToReturn(ctx context.Context, request []byte) ([]byte, error)
 		}
 		own = err
 	}
-	known := secgossip.ReadKnown(a.stateDir.State(), a.identity.Trust, time.Now()).Addresses()
 	named, notFound := discover.Finder{Run: a.askProvider}.Find(ctx, append(slices.Clone(a.settings.Join), a.settings.RetryJoin...))
 	config := secgossip.Config{Identity: a.identity.Identity, Trust: a.identity.Trust, Keyring: a.identity.Keyring}
 	answer, err := secgossip.AskToReturn(ctx, config, append(known, named...), request)

@@ -25,8 +25,8 @@ type homeClient struct {
 	later  time.Time // when to look again whether it needs to be renewed
 }
 
-// requestClientRenewal answers with the request of that client if two thirds of its life are over, or the keeper
-// was revoked that has issued it, or writes what a keeper has answered to one.
+// requestClientRenewal returns the renewal request of the client if two thirds of its life are over, or if its keeper
+// was revoked. If m contains the answer of a keeper, it stores the renewed client instead.
 func (c *homeClient) requestClientRenewal(m *link.RenewClient) *link.Issued {
 	now := time.Now()
 	if len(m.Answer) == 0 && now.Before(c.later) {
@@ -38,6 +38,9 @@ func (c *homeClient) requestClientRenewal(m *link.RenewClient) *link.Issued {
 		return &link.Issued{Ask: m.Ask} // there is none, or its next command says what is wrong
 	}
 	defer own.Key.Destroy()
+	for _, list := range c.trust.TrustLists() {
+		_, _ = own.Trust.AddTrustList(list) // the client may not have called an agent since the list was signed
+	}
 	due := home.ClientRenewAt(own, 1)
 	if due.IsZero() || now.Before(due) && !home.ClientSignerRevoked(own, c.trust) {
 		if due.After(now) && due.Before(c.later) {

@@ -23,6 +23,7 @@ var checks = map[string]func(tree) []string{
 	"every package has a comment":       tree.checkComments,
 	"nothing runs before main":          tree.checkInit,
 	"memberlist decides no security":    tree.checkMemberlist,
+	"one function signs identities":     tree.checkSigning,
 	"the top level holds known names":   tree.checkTopLevel,
 	"no file names a machine's folders": tree.checkPaths,
 }

@@ -87,6 +87,10 @@ func TestBrokenTreesAreFound(t *testing.T) {
 		{"a node in the runner, without a name", "internal/runner/b.go", "package runner\nimport . \"" + module + "/secgossip\"\nvar _ = New",
 			"internal/runner/b.go uses ..."},
 		{"what else the runner may use", "internal/runner/b.go", "package runner\nimport \"" + module + "/secgossip\"\nvar _ = secgossip.CheckTags", ""},
+		{"a token from another package", "cmd/secgossip/b.go", "package main\nvar sign = rpcauth.Mint",
+			"cmd/secgossip/b.go signs an identity with Mint"},
+		{"a certificate from another package", "cmd/secgossip/b.go", "package main\nvar _, _ = by.Node(request, now)",
+			"cmd/secgossip/b.go signs an identity with Node"},
 		{"a socket in the runner", "internal/runner/b.go", "package runner\nimport _ \"net\"",
 			"internal/runner imports net, which the layout does not allow"},
 		{"a program in the runner", "internal/runner/b.go", "package runner\nimport _ \"os/exec\"",
@@ -130,6 +134,7 @@ func TestBrokenTreesAreFound(t *testing.T) {
 			problems = append(problems, tree.checkComments()...)
 			problems = append(problems, tree.checkInit()...)
 			problems = append(problems, tree.checkMemberlist()...)
+			problems = append(problems, tree.checkSigning()...)
 			problems = append(problems, tree.checkTopLevel()...)
 			problems = append(problems, tree.checkPaths()...)
 			found := strings.Join(problems, "\n")

@@ -1,0 +1,155 @@
+package home
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/disk"
+	"github.com/secgossip/secgossip/internal/issue"
+	"github.com/secgossip/secgossip/keyring"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// A trust list ends all clients, and may end the only keeper. The functions of this file create both again with the root
+// key. The trust of the root key must hold the new list. The caller holds LockRoot, and the agent may be running.
+
+const (
+	folderFormerClient = "client.old"
+	folderDraft        = "after-theft.tmp-draft" // backups skip names with ".tmp-"
+)
+
+// ReplaceClient creates the client of this home, with the name and grants of the client that Init creates. It moves an
+// existing client to client.old. After a crash the home has the former client, the new client or no client, and the call
+// can be repeated.
+func (h Home) ReplaceClient(root *pki.Authority, now time.Time) error {
+	return h.withDraft(func(draft Home) error {
+		token, err := draft.createClient(operatorRequest(NodeLife), "", root, now)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(syncFolders(string(draft)), h.issuedTokens().Add(token)); err != nil {
+			return err
+		}
+		if err := h.retireClient(); err != nil {
+			return err
+		}
+		return errors.Join(os.Rename(draft.clientFolder(), h.clientFolder()), disk.SyncFolder(string(h)))
+	})
+}
+
+// retireClient moves the client folder to client.old. Without a client folder it keeps an earlier client.old.
+func (h Home) retireClient() error {
+	if !homeFileExists(h.clientFolder()) {
+		return nil
+	}
+	// A renewal that is in progress would write the former certificate into the new folder.
+	lock, err := Home(h.clientFolder()).Lock()
+	if err != nil {
+		return fmt.Errorf("cannot lock %s, which another process may be renewing: %s", h.clientFolder(), err)
+	}
+	defer lock.Close()
+	if err := os.RemoveAll(h.raw(folderFormerClient)); err != nil {
+		return err
+	}
+	return os.Rename(h.clientFolder(), h.raw(folderFormerClient))
+}
+
+// KeeperOrder holds the settings of a host that MakeKeeper needs.
+type KeeperOrder struct {
+	Unlock            Unlock   // opens the files of this home
+	StateDir          StateDir // empty: the home
+	IsKeyringInMemory bool     // the setting `keyring: memory`, which a keeper must not have
+}
+
+// MakeKeeper turns the node of this home into a keeper. It creates an issuing key, and signs the name and keys of the
+// node again with the role keeper. The node must count under the trust list. If the node is a keeper, the error is
+// ErrExists. After a crash the call can be repeated.
+//
+// A running agent must receive the trust list and then a reload to act as a keeper.
+func (h Home) MakeKeeper(root *pki.Authority, order KeeperOrder, now time.Time) error {
+	dir := cmp.Or(order.StateDir, h.Inside())
+	former, err := h.readOrdinaryNode(root.Trust(), dir)
+	if err != nil {
+		return err
+	}
+	node := pki.NodeRequest{
+		Name: former.Name, SigningKey: former.SigningKey, AgreementKey: former.AgreementKey, Roles: []pki.Role{pki.RoleKeeper}, Life: NodeLife,
+	}
+	if order.IsKeyringInMemory {
+		return checkInMemory(&pki.Credential{Roles: node.Roles})
+	}
+	o, err := h.unlockKeys(order.Unlock)
+	if err != nil {
+		return err
+	}
+	defer o.Destroy()
+	// The agent could not open an issuing key that is sealed differently from the node keys.
+	signing, err := keyring.LoadSigningKey(h.filePath(fileSigningKey), o.Locker)
+	if err != nil {
+		return h.explainSealed(o, fileSigningKey, err)
+	}
+	signing.Destroy()
+	return h.withDraft(func(draft Home) error {
+		by, err := draft.createIssuer(former.Name, o.Locker, root, now)
+		if err != nil {
+			return err
+		}
+		defer by.Signer().(*keyring.SigningKey).Destroy()
+		issued, err := issue.Issue(by, issue.Node{NodeRequest: node, Former: former}, now)
+		if err != nil {
+			return err
+		}
+		return h.storeKeeper(draft, dir, Files{Certificate: pki.EncodeCertificates(issued.Chain), Credential: issued.Credential}, now)
+	})
+}
+
+// readOrdinaryNode returns the credential of this home's node. It returns ErrExists if the node is a keeper.
+func (h Home) readOrdinaryNode(trust *pki.Trust, dir StateDir) (*pki.Credential, error) {
+	files, err := h.ReadFiles(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkOurs(h.filePath("node")); err != nil {
+		return nil, &Problem{Err: err, Next: "run this as that user, so that the agent can read the issuing key"}
+	}
+	own, err := trust.ReadVerified(files.Credential)
+	if err != nil {
+		return nil, h.explainIdentityError(fileNodeCred, err)
+	}
+	if own.HasRole(pki.RoleKeeper) && h.HasIssuer() {
+		return nil, fmt.Errorf("node %q is %w as a keeper", own.Name, ErrExists)
+	}
+	return own, nil
+}
+
+// storeKeeper stores the issuing key of a draft and the new identity of the node in one transaction.
+func (h Home) storeKeeper(draft Home, dir StateDir, node Files, now time.Time) error {
+	err := h.replaceFiles(func() ([]disk.File, error) {
+		certs, certErr := os.ReadFile(draft.filePath(fileIssuerCert))
+		key, keyErr := os.ReadFile(draft.filePath(fileIssuerKey))
+		return []disk.File{
+			{Name: fileIssuerCert, Content: certs, Mode: 0o644}, {Name: fileIssuerKey, Content: key},
+			{Name: fileNodeCert, Content: node.Certificate}, {Name: fileNodeCred, Content: node.Credential},
+		}, errors.Join(certErr, keyErr)
+	})
+	// The agent prefers a renewed identity in its state directory if that identity ends later.
+	if err == nil && dir != h.Inside() && homeFileExists(dir.statePath(fileNodeCred)) {
+		return h.KeepRenewed(dir, node, now)
+	}
+	return err
+}
+
+// withDraft calls fill with an empty folder inside the home, and removes the folder afterwards.
+func (h Home) withDraft(fill func(draft Home) error) error {
+	draft := h.raw(folderDraft)
+	if err := os.RemoveAll(draft); err != nil { // left by a crash
+		return err
+	}
+	if err := os.Mkdir(draft, 0o700); err != nil {
+		return err
+	}
+	return errors.Join(fill(Home(draft)), os.RemoveAll(draft))
+}

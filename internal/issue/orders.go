@@ -1,0 +1,133 @@
+package issue
+
+import (
+	"crypto/ed25519"
+	"crypto/x509"
+	"errors"
+	"time"
+
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// ErrFinal is returned for the renewal of a client that was issued for a limited time.
+var ErrFinal = errors.New("the token ends before the certificate: it was made for a shorter time, and is not renewed")
+
+// Node orders the certificate and credential of a node.
+type Node struct {
+	pki.NodeRequest
+	Inviter *rpcauth.Token  // the client that invited the node, if any
+	Former  *pki.Credential // the same node with other roles, if any
+}
+
+func (o Node) sign(by *pki.Authority, now time.Time) (Identity, error) {
+	return nodeIdentity(by.Node(o.NodeRequest, now))
+}
+
+func (o Node) checkBasis(trust *pki.Trust) error {
+	return errors.Join(checkToken(trust, o.Inviter), checkNode(trust, o.Former))
+}
+
+// NodeRenewal orders a later end for a verified node. Name, keys, roles and begin stay.
+type NodeRenewal struct{ Former *pki.Credential }
+
+func (o NodeRenewal) sign(by *pki.Authority, now time.Time) (Identity, error) {
+	return nodeIdentity(by.RenewNode(o.Former, now))
+}
+
+func (o NodeRenewal) checkBasis(trust *pki.Trust) error { return checkNode(trust, o.Former) }
+
+// Client orders the certificate and token of a client.
+type Client struct {
+	rpcauth.TokenRequest
+	Inviter *rpcauth.Token // the client that invited this client, if any
+}
+
+func (o Client) sign(by *pki.Authority, now time.Time) (Identity, error) {
+	issued, err := by.Client(pki.ClientRequest{Name: o.Subject, SigningKey: o.Key, Life: o.Life}, now)
+	if err != nil {
+		return Identity{}, err
+	}
+	_, token, err := rpcauth.Mint(by, o.TokenRequest, now)
+	return Identity{Chain: issued.Chain, Token: token}, err
+}
+
+func (o Client) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.Inviter) }
+
+// ClientRenewal orders a later end for a verified client. Name, key, grants and begin stay.
+type ClientRenewal struct {
+	Certificate *x509.Certificate
+	Token       *rpcauth.Token
+}
+
+func (o ClientRenewal) sign(by *pki.Authority, now time.Time) (Identity, error) {
+	renew, life := by.RenewClient, pki.TermOf(o.Certificate).Life
+	if o.Token.NotAfter.Before(o.Certificate.NotAfter) {
+		if !o.Token.SignerRevoked(by.Trust()) {
+			return Identity{}, ErrFinal
+		}
+		// The client keeps its end, but needs a signer that all hosts accept.
+		renew, life = by.ReplaceClient, o.Token.NotAfter.Sub(now)
+	}
+	issued, err := renew(o.Certificate, now)
+	if err != nil {
+		return Identity{}, err
+	}
+	token, err := rpcauth.Renew(by, o.Token, life, now)
+	return Identity{Chain: issued.Chain, Token: token}, err
+}
+
+func (o ClientRenewal) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.Token) }
+
+// Narrowing orders a token with fewer grants for the client of a former token. A final token keeps its end. Other
+// tokens get the life of the former token, because a token that ends before its certificate is never renewed.
+type Narrowing struct {
+	Former *rpcauth.Token
+	Grants []rpcauth.Grant
+}
+
+func (o Narrowing) sign(by *pki.Authority, now time.Time) (Identity, error) {
+	life := min(o.Former.NotAfter.Sub(o.Former.NotBefore)-pki.Backdate, pki.ClientLife)
+	if o.Former.IsFinal() {
+		life = o.Former.NotAfter.Sub(now) + time.Second // Mint subtracts the second
+	}
+	request := rpcauth.TokenRequest{Subject: o.Former.Subject, Key: o.Former.Key, Grants: o.Grants, Life: life, Final: o.Former.IsFinal()}
+	_, token, err := rpcauth.Mint(by, request, now)
+	return Identity{Token: token}, err
+}
+
+func (o Narrowing) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.Former) }
+
+// IssuingKey orders the certificates of a keeper's issuing key, for all years that the root key has left.
+type IssuingKey struct {
+	Name   pki.Name
+	Key    ed25519.PublicKey
+	Former *pki.Authority // for a renewal, instead of Name and Key
+}
+
+func (o IssuingKey) sign(root *pki.Authority, now time.Time) (Identity, error) {
+	var first *x509.Certificate
+	if o.Former != nil {
+		first = o.Former.Certificate(now)
+	} else if der, err := root.Issuer(o.Name, o.Key, now); err != nil {
+		return Identity{}, err
+	} else if first, err = x509.ParseCertificate(der); err != nil {
+		return Identity{}, err
+	}
+	years, err := root.IssuerYears(first, now)
+	return Identity{Chain: years}, err
+}
+
+func (o IssuingKey) checkBasis(*pki.Trust) error {
+	if o.Former == nil {
+		return nil
+	}
+	return o.Former.CheckListed()
+}
+
+func nodeIdentity(issued *pki.Issued, err error) (Identity, error) {
+	if err != nil {
+		return Identity{}, err
+	}
+	return Identity{Chain: issued.Chain, Credential: issued.Credential}, nil
+}

@@ -1,0 +1,116 @@
+package issuer
+
+import (
+	"crypto"
+	"crypto/ed25519"
+	"crypto/x509"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/enroll"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// signList signs a trust list with the root key of the lab.
+func (l *lab) signList(list pki.TrustList) []byte {
+	l.t.Helper()
+	raw, err := l.by.SignTrustList(list)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	return raw
+}
+
+func (l *lab) addList(raw []byte) {
+	l.t.Helper()
+	if _, err := l.by.Trust().AddTrustList(raw); err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+func wantEnded(t *testing.T, name string, answer *enroll.Answer) {
+	t.Helper()
+	if answer.Refusal != enroll.Ended || len(answer.Chain) > 0 || !strings.Contains(answer.Detail, "trust list") {
+		t.Errorf("%s: got refusal %d with %q, want an end by the trust list", name, answer.Refusal, answer.Detail)
+	}
+}
+
+func TestInvitationsFromBeforeATrustListEnrollNobody(t *testing.T) {
+	l := newLab(t, "admin")
+	i := l.start()
+	requests := map[string][]byte{
+		"without an order": l.request(l.invite(i, rpcauth.Invitation{Kind: pki.KindNode, Name: "web-1"})),
+		"node":             l.request(l.invite(i, node)),
+		"used":             l.request(l.invite(i, rpcauth.Invitation{Kind: pki.KindNode, Name: "web-3"})),
+		"several":          l.requestAs(l.invite(i, l.several(2)), "web-4"),
+	}
+	l.enroll(i, requests["used"], "")
+	i.book.open[0].Order = nil // as the first release stored it
+	l.addList(l.signList(pki.TrustList{}))
+	for name, request := range requests {
+		wantEnded(t, name, l.enroll(i, request, ""))
+	}
+
+	l.token = l.mint("admin")
+	keys := l.invite(i, node)
+	l.credentialOf(l.enroll(l.start(), l.request(keys), "")) // counts, also after a restart
+}
+
+func TestEndedIssuingKeyEnrollsNobody(t *testing.T) {
+	l := newLab(t, "admin")
+	stolen := l.issuer("web-1")
+	l.addList(l.signList(pki.TrustList{Ended: []pki.Listed{pki.Listed(stolen.KeyID())}}))
+	l.token, l.by = l.mint("admin"), stolen
+	i := l.start()
+	wantEnded(t, "node", l.enroll(i, l.request(l.invite(i, node)), ""))
+}
+
+// interruptedKey is a key that calls a function before each signature.
+type interruptedKey struct {
+	crypto.Signer
+	interrupt *func()
+}
+
+func (k interruptedKey) Sign(random io.Reader, message []byte, options crypto.SignerOpts) ([]byte, error) {
+	(*k.interrupt)()
+	return k.Signer.Sign(random, message, options)
+}
+
+// A client gets its token after its certificate. A list that arrives in between would give its mark to the token.
+func TestListThatArrivesDuringAnEnrollmentEndsTheInvitation(t *testing.T) {
+	l := newLab(t, "admin")
+	list, interrupt := l.signList(pki.TrustList{}), func() {}
+	by, err := pki.NewIssuer([]*x509.Certificate{l.by.Certificate(l.now)}, interruptedKey{l.by.Signer(), &interrupt}, l.by.Trust())
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.by = by
+	i := l.start()
+	request := l.request(l.invite(i, rpcauth.Invitation{Kind: pki.KindClient, Name: "mallory", Grants: []rpcauth.Grant{"admin"}}))
+	interrupt = func() { l.addList(list) }
+	wantEnded(t, "client", l.enroll(i, request, ""))
+}
+
+// The first list names a node of the attacker by mistake. The attacker then signs the mark with the stolen key.
+func TestMarkOfAnEndedKeyDoesNotSurviveARenewal(t *testing.T) {
+	l := newLab(t, "admin")
+	stolen, key := l.issuer("web-1"), newKey(t)
+	public := key.Public().(ed25519.PublicKey)
+	l.addList(l.signList(pki.TrustList{Nodes: []pki.Listed{pki.ListedNode("web-2", public)}, Ended: []pki.Listed{pki.Listed(stolen.KeyID())}}))
+	forged, err := stolen.Node(pki.NodeRequest{Name: "web-2", SigningKey: public, AgreementKey: [32]byte{9}, Life: time.Hour}, l.now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	renewed, err := l.start().Renew(l.renewal(key, forged.Credential, l.now))
+	if err != nil {
+		t.Fatal(err)
+	}
+	credential := l.credentialOf(&renewed.Answer)
+	l.addList(l.signList(pki.TrustList{}))
+	if err := l.by.Trust().CheckListed(credential); err == nil {
+		t.Errorf("the node counts under the corrected list, want %v", pki.ErrNotListed)
+	}
+}
