@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/home"
@@ -25,10 +26,15 @@ const (
 	issueWorkers = 16
 )
 
-// issuing is the issuer of a keeper at work.
+// issuing holds the issuer of a keeper and its queue of requests.
 type issuing struct {
-	home     home.Home
-	issuer   *issuer.Issuer // nil: this node is no keeper, or the key cannot be opened
+	home        home.Home
+	unlock      home.Unlock
+	trust       *pki.Trust
+	invitations string // path of the file that stores them
+
+	issuer   atomic.Pointer[issuer.Issuer] // nil: this node is no keeper, or the key cannot be opened
+	opened   chan struct{}                 // closed when issuer is set
 	requests chan link.Message
 	logger   *slog.Logger
 
@@ -37,36 +43,46 @@ type issuing struct {
 	returned map[string]time.Time // when logReturn has named a node
 }
 
-// newIssuing opens the issuer of a home, if that is a keeper's. Without its key the host is a member
-// all the same. invitations is the file that keeps them.
+// newIssuing returns the issuing of a home, with an open issuer if the host is a keeper.
 func newIssuing(at home.Home, unlock home.Unlock, trust *pki.Trust, invitations string, logger *slog.Logger) *issuing {
-	i := &issuing{home: at, requests: make(chan link.Message, issueQueue), logger: logger, returned: make(map[string]time.Time)}
-	if !at.HasIssuer() {
-		return i
+	i := &issuing{
+		home: at, unlock: unlock, trust: trust, invitations: invitations, logger: logger,
+		opened: make(chan struct{}), requests: make(chan link.Message, issueQueue), returned: make(map[string]time.Time),
 	}
-	by, err := at.LoadIssuer(unlock, trust)
-	if err != nil {
-		logger.Error("cannot open the issuer's key: this keeper invites nobody", "error", err)
-		return i
-	}
-	i.issuer = issuer.New(by, invitations, time.Now)
-	if err := i.issuer.Lost(); err != nil {
-		logger.Warn("invitations from before this start cannot be used: make them again", "error", err)
-	}
+	i.openIssuer()
 	return i
+}
+
+// openIssuer opens the issuing key if the home has a key that is not open yet. It runs at the start and at each reload.
+// An error is only logged, because the host stays a member without the key.
+func (i *issuing) openIssuer() {
+	if i.issuer.Load() != nil || !i.home.HasIssuer() {
+		return
+	}
+	by, err := i.home.LoadIssuer(i.unlock, i.trust)
+	if err != nil {
+		i.logger.Error("cannot open the issuer's key: this keeper invites nobody", "error", err)
+		return
+	}
+	opened := issuer.New(by, i.invitations, time.Now)
+	if err := opened.Lost(); err != nil {
+		i.logger.Warn("invitations from before this start cannot be used: make them again", "error", err)
+	}
+	i.issuer.Store(opened)
+	close(i.opened)
 }
 
 // destroyIssuer erases the issuer's key from memory.
 func (i *issuing) destroyIssuer() {
-	if i.issuer != nil {
-		i.issuer.Destroy()
+	if opened := i.issuer.Load(); opened != nil {
+		opened.Destroy()
 	}
 }
 
 // queueIssuing queues a request for the issuer.
 func (i *issuing) queueIssuing(l *link.Link, ask uint64, m link.Message) error {
 	problem := "this node is not a keeper, or its issuer's key cannot be opened"
-	if i.issuer != nil {
+	if i.issuer.Load() != nil {
 		select {
 		case i.requests <- m:
 			return nil
@@ -77,10 +93,12 @@ func (i *issuing) queueIssuing(l *link.Link, ask uint64, m link.Message) error {
 	return l.Send(&link.Issued{Ask: ask, Problem: problem})
 }
 
-// serveIssuing answers the queued requests until ctx ends.
+// serveIssuing waits for the issuer to open, and answers the queued requests until ctx ends.
 func (i *issuing) serveIssuing(ctx context.Context, l *link.Link) {
-	if i.issuer == nil {
+	select {
+	case <-ctx.Done():
 		return
+	case <-i.opened:
 	}
 	i.tellGuests(l)
 	var workers sync.WaitGroup
@@ -115,7 +133,7 @@ func (i *issuing) issueRequests(ctx context.Context, l *link.Link) {
 }
 
 func (i *issuing) inviteAtIssuer(l *link.Link, m *link.Invite) *link.Issued {
-	if err := i.issuer.Invite(m.Raw); err != nil {
+	if err := i.issuer.Load().Invite(m.Raw); err != nil {
 		return refusedMessage(m.Ask, err)
 	}
 	i.tellGuests(l) // before the client hears that the invitation works
@@ -123,7 +141,7 @@ func (i *issuing) inviteAtIssuer(l *link.Link, m *link.Invite) *link.Issued {
 }
 
 func (i *issuing) enrollRequester(l *link.Link, m *link.Enroll) *link.Issued {
-	answer, err := i.issuer.Enroll(m.Raw, m.InUse)
+	answer, err := i.issuer.Load().Enroll(m.Raw, m.InUse)
 	if answer != nil && len(answer.Chain) > 0 {
 		i.tellGuests(l) // how many have come by each
 	}
@@ -137,7 +155,7 @@ func (i *issuing) enrollRequester(l *link.Link, m *link.Enroll) *link.Issued {
 }
 
 func (i *issuing) renewRequester(m *link.Renew) *link.Issued {
-	renewed, err := i.issuer.Renew(m.Raw)
+	renewed, err := i.issuer.Load().Renew(m.Raw)
 	if err != nil {
 		return refusedMessage(m.Ask, err)
 	}
@@ -153,7 +171,7 @@ func (i *issuing) exchangeEnrollments(m *link.Enrolled) *link.Issued {
 	if err != nil {
 		i.logger.Warn("cannot read which clients commands have issued on this host", "error", err)
 	}
-	all, err := i.issuer.Exchange(m.All, byCommands)
+	all, err := i.issuer.Load().Exchange(m.All, byCommands)
 	if err != nil {
 		return refusedMessage(m.Ask, err)
 	}
@@ -199,7 +217,7 @@ func (i *issuing) tellGuests(l *link.Link) {
 	i.telling.Lock()
 	defer i.telling.Unlock()
 	m := new(link.Guests)
-	for _, guest := range i.issuer.Guests() {
+	for _, guest := range i.issuer.Load().Guests() {
 		m.All = append(m.All, link.Guest{
 			Knock: guest.Knock, Keeper: guest.Keeper, Host: guest.Host, Client: guest.IsClient(), Name: guest.Name, Ends: guest.Ends.Unix(),
 			MayReplace: guest.MayReplace, Hosts: guest.Hosts, Used: guest.Used, By: guest.By,

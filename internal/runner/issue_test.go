@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -82,11 +84,39 @@ func TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned(t *testing.T) {
 	check(t, <-h.over)
 }
 
+func TestReloadOpensTheIssuingKeyOfANewKeeper(t *testing.T) {
+	at := newHomeOf(t, time.Now())
+	key := filepath.Join(string(at), "node", "issuer.key.age")
+	check(t, os.Rename(key, key+".away"))
+	h := newBrokenAt(t, at)
+	if answer := h.ask(t, &link.Enrolled{Ask: 1}, nil); answer.Problem == "" {
+		t.Fatalf("without an issuing key: got %+v, want a problem", answer)
+	}
+	check(t, os.Rename(key+".away", key))
+	check(t, h.Send(&link.Reread{Ask: 2}))
+	for isReloaded := false; !isReloaded; {
+		m, err := h.Receive()
+		check(t, err)
+		switch m := m.(type) {
+		case *link.Check:
+			check(t, h.Send(&link.Checked{Number: m.Number}))
+		case *link.Apply:
+			check(t, h.Send(&link.Applied{Number: m.Number}))
+		case *link.Reloaded:
+			isReloaded = true
+		}
+	}
+	if answer := h.ask(t, &link.Enrolled{Ask: 3}, nil); answer.Problem != "" {
+		t.Errorf("after the reload: got the problem %q, want an answer", answer.Problem)
+	}
+}
+
 // Who sends requests without end holds up neither events nor the stop of the agent.
 func TestIssuerWithTooMuchToDoSaysSo(t *testing.T) {
 	ours, theirs := net.Pipe()
 	runner, network := link.New(ours, link.Runner), link.New(theirs, link.Network)
-	i := &issuing{issuer: new(issuer.Issuer), requests: make(chan link.Message, 1)} // which nobody serves
+	i := &issuing{requests: make(chan link.Message, 1)} // which nobody serves
+	i.issuer.Store(new(issuer.Issuer))
 	for ask := range uint64(2) {
 		check(t, i.queueIssuing(runner, ask, &link.Renew{Ask: ask}))
 	}

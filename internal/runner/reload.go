@@ -100,8 +100,8 @@ func (r *Runner) reloadLate() {
 	}
 }
 
-// reloadBoth reads the settings, the node's certificate and credential and the trusted roots
-// again, for both processes. If either process refuses any of it, nothing changes.
+// reloadBoth reads the settings, the node's identity and the trusted roots again, for both processes. It also opens the
+// issuing key of a new keeper. If a process refuses any part, nothing changes.
 func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (Reloaded, error) {
 	unchanged := func(what string, err error) (Reloaded, error) {
 		r.logger.Error(what+" not reloaded: the agent goes on as before", "error", err)
@@ -158,6 +158,7 @@ func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (Reloaded, error)
 	r.level.Set(plan.Level)
 	r.inUse.Store(&settings)
 	problems := []error{use(), tellWanted(l, plan.Handlers)}
+	r.issuing.openIssuer() // before the network process announces the role keeper
 	m, err = r.halves.exchangeHalf(ctx, l, applyTime, &link.Apply{Number: number, Use: true})
 	answer, ok := m.(*link.Applied)
 	switch {
