@@ -1,8 +1,8 @@
-// Package cose signs and reads the one kind of signed object secgossip uses.
+// Package cose signs and reads the signed objects of secgossip.
 //
-// Everything that is signed here (credentials, tokens, events, node records,
-// epoch statements) is a COSE_Sign1 (RFC 9052, section 4.2) in a single, fixed
-// shape, so that there is exactly one encoding of each signed thing:
+// Three small objects carry a signature without an envelope (see SignBare). Every
+// other object, such as a credential, token, event or node record, is a COSE_Sign1
+// (RFC 9052, section 4.2) in one fixed shape, so that it has exactly one encoding:
 //
 //	18([                     tag COSE_Sign1
 //	    h'A2 01 27 04 50 …', protected: {1: -8 (EdDSA), 4: key id, 16 bytes}

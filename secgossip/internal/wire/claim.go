@@ -56,7 +56,7 @@ func IsClaim(evidence []byte) bool {
 // SignClaim signs a claim with the key of its maker.
 func SignClaim(key crypto.Signer, cluster [32]byte, c Claim) ([]byte, error) {
 	raw := c.append(nil)
-	signature, err := key.Sign(nil, append(cose.Context(claimLabel, cluster), raw...), crypto.Hash(0))
+	signature, err := cose.SignBare(key, claimLabel, cluster, raw)
 	if err != nil {
 		return nil, fmt.Errorf("signing a claim: %w", err)
 	}
@@ -95,10 +95,10 @@ func (c Claim) Signer() [8]byte {
 // Verify checks that key signed the claim, for this cluster. The error is cose.ErrSignature.
 func (c SignedClaim) Verify(key [32]byte, cluster [32]byte) error {
 	body, signature := c.Raw[:len(c.Raw)-ed25519.SignatureSize], c.Raw[len(c.Raw)-ed25519.SignatureSize:]
-	if OriginHint(key) != c.Signer() || !ed25519.Verify(key[:], append(cose.Context(claimLabel, cluster), body...), signature) {
+	if OriginHint(key) != c.Signer() {
 		return cose.ErrSignature
 	}
-	return nil
+	return cose.VerifyBare(key, claimLabel, cluster, body, signature)
 }
 
 func (c Claim) append(b []byte) []byte {

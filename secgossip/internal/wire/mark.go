@@ -52,7 +52,7 @@ func MarkEvent(key crypto.Signer, cluster [32]byte, mark Mark, event []byte) ([]
 	if mark.Sequence == 0 || len(event) == 0 || len(event) > MaxEventRaw {
 		return nil, fmt.Errorf("mark of event %d with %d bytes: out of range", mark.Sequence, len(event))
 	}
-	signature, err := key.Sign(nil, mark.toBeSigned(cluster, event), crypto.Hash(0))
+	signature, err := cose.SignBare(key, markLabel, cluster, mark.toBeSigned(event))
 	if err != nil {
 		return nil, fmt.Errorf("signing an origin mark: %w", err)
 	}
@@ -80,10 +80,10 @@ func ParseMarkedEvent(raw []byte) (MarkedEvent, error) {
 // Verify checks that key signed the mark, for this event and this cluster. The
 // error is cose.ErrSignature.
 func (m MarkedEvent) Verify(key [32]byte, cluster [32]byte) error {
-	if OriginHint(key) != m.Node || !ed25519.Verify(key[:], m.toBeSigned(cluster, m.Event), m.Signature[:]) {
+	if OriginHint(key) != m.Node {
 		return cose.ErrSignature
 	}
-	return nil
+	return cose.VerifyBare(key, markLabel, cluster, m.toBeSigned(m.Event), m.Signature[:])
 }
 
 func (m Mark) append(b []byte) []byte {
@@ -92,7 +92,7 @@ func (m Mark) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(b, m.Sequence)
 }
 
-func (m Mark) toBeSigned(cluster [32]byte, event []byte) []byte {
+func (m Mark) toBeSigned(event []byte) []byte {
 	digest := sha256.Sum256(event)
-	return m.append(append(cose.Context(markLabel, cluster), digest[:]...))
+	return m.append(digest[:])
 }

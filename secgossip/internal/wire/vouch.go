@@ -67,9 +67,9 @@ func ParseVouch(payload []byte) (v Vouch, err error) {
 
 var errVouch = errors.New("vouch: neither a question nor an answer")
 
-// SignVouch is what a subject signs for an asker.
+// SignVouch returns the signature by which a subject proves to an asker that the subject is alive.
 func SignVouch(key crypto.Signer, cluster [32]byte, asker [8]byte, nonce [NonceSize]byte) (signature [ed25519.SignatureSize]byte, err error) {
-	raw, err := key.Sign(nil, vouchFor(cluster, asker, nonce), crypto.Hash(0))
+	raw, err := cose.SignBare(key, vouchLabel, cluster, append(asker[:], nonce[:]...))
 	if err != nil {
 		return signature, fmt.Errorf("signing that we are alive: %w", err)
 	}
@@ -78,9 +78,5 @@ func SignVouch(key crypto.Signer, cluster [32]byte, asker [8]byte, nonce [NonceS
 
 // Verify reports whether the subject with this key has signed for this asker.
 func (v Vouch) Verify(subject, cluster [32]byte, asker [8]byte) bool {
-	return ed25519.Verify(subject[:], vouchFor(cluster, asker, v.Nonce), v.Signature[:])
-}
-
-func vouchFor(cluster [32]byte, asker [8]byte, nonce [NonceSize]byte) []byte {
-	return append(append(cose.Context(vouchLabel, cluster), asker[:]...), nonce[:]...)
+	return cose.VerifyBare(subject, vouchLabel, cluster, append(asker[:], v.Nonce[:]...), v.Signature[:]) == nil
 }
