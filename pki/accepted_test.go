@@ -6,6 +6,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/cose"
 )
 
 // revokeKeeper has everything count as revoked that the keeper of the name had by now.
@@ -155,5 +157,32 @@ func TestFullMemoryIsNotSearchedBeforeAnythingHasEnded(t *testing.T) {
 	a.add(acceptedKey{what: [16]byte{15: 1}}, end, testNow)
 	if _, ok := a.all[acceptedKey{}]; !ok {
 		t.Error("it was searched again")
+	}
+}
+
+// An attacker fills the list by a stolen issuing key, and the host restarts. Then another keeper issues as many identities.
+func TestOneIssuingKeyCannotFillTheListOfAcceptedIdentities(t *testing.T) {
+	const stolen, honest = 1, 2
+	end := testNow.Add(day).Unix()
+	key := func(signer byte, i int) acceptedKey {
+		return acceptedKey{cose.KeyID{signer}, [16]byte{byte(i), byte(i >> 8)}}
+	}
+	var before, after Trust
+	for i := range maxAccepted {
+		before.accepted.add(key(stolen, i), end, testNow)
+	}
+	if err := after.Accept(before.Accepted(false), testNow); err != nil {
+		t.Fatal(err)
+	}
+	for i := range maxAccepted {
+		after.accepted.add(key(honest, i), end, testNow)
+		after.accepted.add(key(stolen, maxAccepted+i), end, testNow)
+	}
+	for _, signer := range []byte{stolen, honest} {
+		for i := range 2 * maxAccepted {
+			if got, want := after.accepted.has(key(signer, i), end), i < maxAccepted/2; got != want {
+				t.Fatalf("identity %d of signer %d is accepted: %t, want %t", i, signer, got, want)
+			}
+		}
 	}
 }
