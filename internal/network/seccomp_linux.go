@@ -15,7 +15,7 @@ var deniedCalls = []uint32{
 	unix.SYS_EXECVE, unix.SYS_EXECVEAT,
 	unix.SYS_PTRACE, unix.SYS_PROCESS_VM_READV, unix.SYS_PROCESS_VM_WRITEV, unix.SYS_KCMP, unix.SYS_PIDFD_GETFD,
 	unix.SYS_MOUNT, unix.SYS_UMOUNT2, unix.SYS_PIVOT_ROOT, unix.SYS_CHROOT, unix.SYS_MOVE_MOUNT, unix.SYS_OPEN_TREE,
-	unix.SYS_FSOPEN, unix.SYS_FSMOUNT, unix.SYS_FSCONFIG, unix.SYS_FSPICK, unix.SYS_MOUNT_SETATTR,
+	unix.SYS_FSOPEN, unix.SYS_FSMOUNT, unix.SYS_FSCONFIG, unix.SYS_FSPICK, unix.SYS_MOUNT_SETATTR, unix.SYS_OPEN_TREE_ATTR,
 	unix.SYS_SETNS, unix.SYS_UNSHARE,
 	unix.SYS_BPF, unix.SYS_PERF_EVENT_OPEN, unix.SYS_USERFAULTFD,
 	unix.SYS_IO_URING_SETUP, unix.SYS_IO_URING_ENTER, unix.SYS_IO_URING_REGISTER,
@@ -26,6 +26,9 @@ var deniedCalls = []uint32{
 	unix.SYS_QUOTACTL, unix.SYS_SYSLOG, unix.SYS_SETHOSTNAME, unix.SYS_SETDOMAINNAME,
 	unix.SYS_TRUNCATE, // by name
 }
+
+// lastKnownCall is the highest system call that was reviewed for deniedCalls. The x32 calls of amd64 are higher.
+const lastKnownCall = unix.SYS_RSEQ_SLICE_YIELD
 
 // filterCalls denies these calls to every thread of this process, for good.
 func filterCalls() error {
@@ -55,16 +58,15 @@ const newNamespaces = unix.CLONE_NEWNS | unix.CLONE_NEWCGROUP | unix.CLONE_NEWUT
 // filter is a BPF program that decides about system calls.
 type filter []unix.SockFilter
 
-// callFilter returns that program: denied calls and those of another architecture fail with
-// EPERM, all others pass.
+// callFilter returns the filter of the network process. Denied calls and calls of another architecture fail with EPERM.
+// Calls above lastKnownCall fail with ENOSYS, as on an older kernel.
 func callFilter(arch uint32, denied []uint32) filter {
-	const x32 = 0x40000000 // the x32 calls of amd64; arm64 has none so high
 	var f filter
 	f.loadArgument(dataArch)
 	f = append(f, unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: arch, Jt: 1})
 	f.refuseSyscall(unix.EPERM)
 	f.loadArgument(dataNumber)
-	f.whenLoaded(unix.BPF_JGE, x32, func() { f.refuseSyscall(unix.EPERM) })
+	f.whenLoaded(unix.BPF_JGE, lastKnownCall+1, func() { f.refuseSyscall(unix.ENOSYS) })
 	for _, call := range denied {
 		f.whenLoaded(unix.BPF_JEQ, call, func() { f.refuseSyscall(unix.EPERM) })
 	}

@@ -36,6 +36,11 @@ var neverCalled = []uintptr{
 	unix.SYS_SETHOSTNAME, unix.SYS_SETDOMAINNAME,
 }
 
+// lastKnownCall is the highest system call that was reviewed for neverCalled. The filter answers higher numbers with
+// ENOSYS, like an older kernel, so that programs fall back to older calls. This also refuses the x32 calls of amd64,
+// which are the same calls under higher numbers.
+const lastKnownCall = unix.SYS_RSEQ_SLICE_YIELD
+
 const (
 	// newNamespaces are the flags of clone(2) that make one.
 	newNamespaces = unix.CLONE_NEWNS | unix.CLONE_NEWCGROUP | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC |
@@ -75,9 +80,9 @@ func (f *filter) addWhen(comparison uint16, k uint32, body func()) {
 	(*f)[at].Jf = uint8(len(*f) - at - 1) // No body is longer than a few dozen.
 }
 
-// callFilter refuses what a program must not call. network allows internet sockets, and ask
-// leaves it to the agent to refuse them. truncation refuses truncating files, for a kernel on
-// which nothing else does.
+// callFilter returns the filter for a program. If network is true, the filter allows internet sockets. If ask is true,
+// the kernel asks the agent about these sockets. If truncation is true, the filter refuses to truncate files, which
+// older versions of Landlock cannot do.
 func callFilter(network, ask, truncation bool) filter {
 	var f filter
 	// A program can switch to the system calls of another architecture, in which the
@@ -85,7 +90,7 @@ func callFilter(network, ask, truncation bool) filter {
 	f.loadField(dataArch)
 	f.addWhen(unix.BPF_JEQ, nativeArch, func() {
 		f.loadField(dataNumber)
-		f.addWhen(unix.BPF_JGE, firstForeignCall, func() { f.refuseCall(unix.ENOSYS) })
+		f.addWhen(unix.BPF_JGE, lastKnownCall+1, func() { f.refuseCall(unix.ENOSYS) })
 		f.add(unix.BPF_JMP|unix.BPF_JA, 1)
 	})
 	f.refuseCall(unix.ENOSYS)

@@ -2,11 +2,7 @@ package sandbox
 
 import "golang.org/x/sys/unix"
 
-const (
-	nativeArch = unix.AUDIT_ARCH_X86_64
-	// firstForeignCall begins the numbers of x32, the same calls once more.
-	firstForeignCall = 1 << 30
-)
+const nativeArch = unix.AUDIT_ARCH_X86_64
 
 var openCalls = []openCall{{unix.SYS_OPENAT, 2}, {unix.SYS_OPEN, 1}}
 

@@ -7,36 +7,37 @@ import (
 )
 
 // Threat L08. The x32 calls are the same calls under other numbers. Few kernels have
-// them, so this test interprets the filter itself. Without its rule, mount by x32 would
-// be allowed as an unknown number.
+// them, so this test interprets the filter itself.
 func TestForeignCallsAreRefused(t *testing.T) {
 	for name, row := range map[string]struct {
 		arch, number uint32
 		want         uint32
 	}{
-		"native":              {nativeArch, unix.SYS_GETPID, unix.SECCOMP_RET_ALLOW},
-		"native mount":        {nativeArch, unix.SYS_MOUNT, refusal(unix.EPERM)},
-		"x32":                 {nativeArch, 1<<30 | unix.SYS_GETPID, refusal(unix.ENOSYS)},
-		"x32 mount":           {nativeArch, 1<<30 | unix.SYS_MOUNT, refusal(unix.ENOSYS)},
-		"i386":                {unix.AUDIT_ARCH_I386, 20, refusal(unix.ENOSYS)},
-		"i386 mount":          {unix.AUDIT_ARCH_I386, 21, refusal(unix.ENOSYS)},
-		"number of all bits":  {nativeArch, 1<<32 - 1, refusal(unix.ENOSYS)},
-		"arm under its arch":  {unix.AUDIT_ARCH_AARCH64, unix.SYS_GETPID, refusal(unix.ENOSYS)},
-		"a number of no call": {nativeArch, 1<<30 - 1, unix.SECCOMP_RET_ALLOW}, // The kernel says what it says.
+		"native":             {nativeArch, unix.SYS_GETPID, unix.SECCOMP_RET_ALLOW},
+		"native mount":       {nativeArch, unix.SYS_MOUNT, refusal(unix.EPERM)},
+		"x32":                {nativeArch, 1<<30 | unix.SYS_GETPID, refusal(unix.ENOSYS)},
+		"x32 mount":          {nativeArch, 1<<30 | unix.SYS_MOUNT, refusal(unix.ENOSYS)},
+		"i386":               {unix.AUDIT_ARCH_I386, 20, refusal(unix.ENOSYS)},
+		"i386 mount":         {unix.AUDIT_ARCH_I386, 21, refusal(unix.ENOSYS)},
+		"number of all bits": {nativeArch, 1<<32 - 1, refusal(unix.ENOSYS)},
+		"arm under its arch": {unix.AUDIT_ARCH_AARCH64, unix.SYS_GETPID, refusal(unix.ENOSYS)},
 	} {
 		if got := judge(t, callFilter(false, false, false), row.arch, row.number); got != row.want {
 			t.Errorf("%s: the verdict is %#x, want %#x", name, got, row.want)
 		}
 	}
-	var bare filter // Only what is between the rule and its absence differs.
-	for i, instruction := range callFilter(false, false, false) {
-		if i == 3 && instruction.K == firstForeignCall {
-			instruction.K = 1<<32 - 1
+}
+
+// The kernel of the test has no newer call, so this test interprets the filter too.
+func TestCallsThatAreNewerThanTheBuildAreRefused(t *testing.T) {
+	for number, want := range map[uint32]uint32{
+		lastKnownCall:     unix.SECCOMP_RET_ALLOW,
+		lastKnownCall + 1: refusal(unix.ENOSYS),
+		1<<30 - 1:         refusal(unix.ENOSYS),
+	} {
+		if got := judge(t, callFilter(false, false, false), nativeArch, number); got != want {
+			t.Errorf("call %d: the verdict is %#x, want %#x", number, got, want)
 		}
-		bare = append(bare, instruction)
-	}
-	if got := judge(t, bare, nativeArch, 1<<30|unix.SYS_MOUNT); got != unix.SECCOMP_RET_ALLOW {
-		t.Errorf("without the rule the verdict is %#x: this test shows nothing", got)
 	}
 }
 

@@ -2,10 +2,7 @@ package sandbox
 
 import "golang.org/x/sys/unix"
 
-const (
-	nativeArch       = unix.AUDIT_ARCH_AARCH64
-	firstForeignCall = 1 << 30 // There are none.
-)
+const nativeArch = unix.AUDIT_ARCH_AARCH64
 
 var openCalls = []openCall{{unix.SYS_OPENAT, 2}}
 

@@ -4,10 +4,7 @@ package sandbox
 
 // There is no filter for this architecture: handlers are refused unless the
 // settings say reduced.
-const (
-	nativeArch       = 0
-	firstForeignCall = 0
-)
+const nativeArch = 0
 
 var (
 	openCalls       []openCall
