@@ -1,13 +1,8 @@
 package main
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -22,7 +17,7 @@ type memberList struct {
 }
 
 func (l *memberList) addFlags(flags *pflag.FlagSet) {
-	flags.StringVar(&l.line, "line", "", "print this `TEXT` for each host of the cluster, also for one that failed or restarts. {name}, {addr} and {host} become its own; {host} is the address as in URLs")
+	flags.StringVar(&l.line, "line", "", "print this `TEXT` for each host of the cluster, also for one that failed or restarts. {name}, {addr} and {host} become its own; {host} is the address as in URLs, and {v6} is 6 if it is an IPv6 address")
 	flags.StringVar(&l.head, "head", "", "print this `TEXT` before the lines")
 	flags.StringVar(&l.write, "write", "", "write the lines to `FILE`, as a whole and only if they are others")
 	flags.StringVar(&l.then, "then", "", "run `COMMAND` after FILE has changed. If it fails, FILE gets its former content back")
@@ -30,7 +25,7 @@ func (l *memberList) addFlags(flags *pflag.FlagSet) {
 
 // fields are what a line can name. Tags are not among them: each host chooses its own, and the line mostly becomes part
 // of another program's settings.
-var fields = []string{"{name}", "{addr}", "{host}"}
+var fields = []string{"{name}", "{addr}", "{host}", "{v6}"}
 
 var field = pattern.New(`\{[^{}\s]*\}`)
 
@@ -57,11 +52,11 @@ func (l *memberList) expectedMembersText(views []memberView) string {
 		if err != nil || !v.isExpected() {
 			continue
 		}
-		host := addr.String()
+		host, v6 := addr.String(), ""
 		if addr.Is6() {
-			host = "[" + host + "]"
+			host, v6 = "["+host+"]", "6"
 		}
-		lines = append(lines, strings.NewReplacer("{name}", safe(v.Name), "{addr}", addr.String(), "{host}", host).Replace(l.line)+"\n")
+		lines = append(lines, strings.NewReplacer("{name}", safe(v.Name), "{addr}", addr.String(), "{host}", host, "{v6}", v6).Replace(l.line)+"\n")
 	}
 	slices.Sort(lines)
 	if l.head != "" {
@@ -70,52 +65,12 @@ func (l *memberList) expectedMembersText(views []memberView) string {
 	return strings.Join(lines, "")
 }
 
-// printList prints the list, or brings a file up to date.
+// printList prints the list, or updates its file.
 func (e *env) printList(l memberList, views []memberView) error {
 	text := l.expectedMembersText(views)
 	if l.write == "" {
 		_, err := fmt.Fprint(e.stdout, text)
 		return err
 	}
-	before, err := os.ReadFile(l.write)
-	isNew := errors.Is(err, fs.ErrNotExist)
-	if err != nil && !isNew {
-		return err
-	}
-	if !isNew && string(before) == text {
-		return nil
-	}
-	if err := replaceFile(l.write, []byte(text)); err != nil || l.then == "" {
-		return err
-	}
-	then := exec.Command("/bin/sh", "-c", l.then)
-	then.Stdout, then.Stderr = e.stdout, e.stderr
-	if err := then.Run(); err != nil {
-		undo := func() error { return replaceFile(l.write, before) }
-		if isNew {
-			undo = func() error { return os.Remove(l.write) }
-		}
-		return errors.Join(fmt.Errorf("%s is as before, because this failed: %s: %w", l.write, l.then, err), undo())
-	}
-	return nil
-}
-
-// replaceFile replaces a file that other programs read, in one step and with its mode.
-func replaceFile(path string, content []byte) error {
-	mode := fs.FileMode(0o644)
-	if info, err := os.Stat(path); err == nil {
-		mode = info.Mode().Perm()
-	}
-	draft, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
-	if err != nil {
-		return err
-	}
-	_, err = draft.Write(content)
-	if err = errors.Join(err, draft.Chmod(mode), draft.Sync(), draft.Close()); err == nil {
-		err = os.Rename(draft.Name(), path)
-	}
-	if err != nil {
-		os.Remove(draft.Name())
-	}
-	return err
+	return e.updateListFile(l.write, text, l.then)
 }
