@@ -10,8 +10,9 @@ groups:
     annotations:
       summary: "Cluster {{ $labels.job }} has {{ $value }} problems with {{ $labels.kind }}"
       action: "`secgossip status`, on any host, names each with its next step"
+  # The alert lasts while Prometheus has a sample of an agent, for 30 days at most. Silence it if you remove a cluster.
   - alert: SecgossipNoAgent
-    expr: count by (job) (secgossip_build_info offset 1h) unless count by (job) (secgossip_build_info)
+    expr: count by (job) (last_over_time(secgossip_build_info[30d])) unless count by (job) (secgossip_build_info)
     for: 5m
     labels: {severity: critical}
     annotations:
