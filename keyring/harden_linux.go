@@ -7,9 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Harden closes the ways by which another process could read this one's
-// secrets, and makes sure that they can all be locked. Call it once, before the
-// first secret is made; it changes the whole process.
+// Harden prevents other processes from reading the secrets of this process, and verifies that all secrets can be locked.
+// It changes the whole process. Call it before the first secret is made, and again after a change of the user.
 //
 //   - no core dumps, neither by a file size limit nor by a program of the kernel's;
 //   - not dumpable: other processes of the same user may not trace it or read its
@@ -37,9 +36,13 @@ func Harden(buffers int) error {
 			return fmt.Errorf("raising the limit of locked memory: %w", err)
 		}
 	}
-	// Trying tells more than comparing: what is locked already counts, and a
-	// privileged process has no limit.
-	if err := tryLock(lockedNeed(buffers)); err != nil {
+	// A privileged process has no limit, and a container may forbid locking, so only an attempt is conclusive.
+	attempt := lockedNeed(buffers)
+	if limit.Max >= uint64(attempt) {
+		// At a second call the secrets are locked already, and must not count twice.
+		attempt = lockedNeed(0)
+	}
+	if err := tryLock(attempt); err != nil {
 		return memlockError(err, limit.Max, lockedNeed(buffers))
 	}
 	return nil
