@@ -181,6 +181,10 @@ func (s Settings) Plan() (Plan, error) {
 	p.TombstoneTimeout, err = parseBetween(s.TombstoneTimeout, secgossip.MinReap, secgossip.MaxReap)
 	note("tombstone-timeout", err)
 	noteOwn("unlock-passphrase-file", s.Unlock().Check())
+	note("retry-join", s.checkSize())
+	if count := len(p.Handlers); count > link.MaxHandlers {
+		note("handlers", fmt.Errorf("%d handlers, with those of event-handler: at most %d", count, link.MaxHandlers))
+	}
 	return p, errors.Join(problems...)
 }
 
@@ -213,6 +217,19 @@ func (s Settings) checkCounts() error {
 		}
 	}
 	return errors.Join(problems...)
+}
+
+// checkSize returns an error if the runner cannot send the settings to the network process. Only lists of addresses can
+// be that long.
+func (s Settings) checkSize() error {
+	text, err := s.ForNetwork()
+	if err != nil {
+		return err
+	}
+	if err := link.CheckSettings(text); err != nil {
+		return fmt.Errorf("%w; keep a few addresses, because a host learns all other members from the first that answers", err)
+	}
+	return nil
 }
 
 // problemsOf returns the errors that were joined in one.
