@@ -36,7 +36,7 @@ or, if the invitation was for a client, use the other commands.
 On a host that is a member, a line for a client adds the client beside the node.
 
 A line of "invite --hosts" is for several hosts. Each gets the name of --node, or its
-host name up to the first dot.
+host name up to the first dot, in lower case.
 
 It needs port 7946 of the keeper, and overwrites nothing.`,
 		Example: "  secgossip enroll",
@@ -142,7 +142,7 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Setti
 	return who, err
 }
 
-// nameFor returns the name that this host asks for. It is empty if the invitation has one.
+// nameFor returns the node name that this host requests. The name is empty if the invitation contains a name.
 func nameFor(invitation enroll.Invitation, node string) (pki.Name, error) {
 	if !invitation.Several {
 		if node != "" {
@@ -154,7 +154,7 @@ func nameFor(invitation enroll.Invitation, node string) (pki.Name, error) {
 		return parseName("--node", node)
 	}
 	host, err := os.Hostname()
-	host, _, _ = strings.Cut(host, ".")
+	host, _, _ = strings.Cut(strings.ToLower(host), ".")
 	name, invalid := pki.ParseName(host)
 	if err = cmp.Or(err, invalid); err == nil && host == "localhost" {
 		err = errors.New("every host is called localhost")

@@ -7,17 +7,17 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/systemd"
 )
 
-// whileRead is ctx until nobody reads the output of this command any more. A command that waits for the
-// next thing to print would not notice: `secgossip stream | head -1` would stay, and so would a command
-// that somebody has started by ssh without a terminal, because sshd sends it no signal.
-//
-// Only a pipe or a socket has such a reader. The reader of a service is the journal, which may restart.
+// whileRead returns a context that ends when the reader closes the pipe or socket at stdout. Without it,
+// `secgossip stream | head -1` would run until the next event. So would a command that ssh started without a terminal,
+// because sshd sends no signal. The journal is exempt, because it may restart.
 func (e *env) whileRead(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	out, ok := fileOf(e.stdout)
-	if !ok || os.Getenv("JOURNAL_STREAM") != "" {
+	if !ok || systemd.IsJournal(out) {
 		return ctx, cancel
 	}
 	info, err := out.Stat()

@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/serf/config"
@@ -37,10 +36,12 @@ func (e *env) translated(theirs config.Config, at home.Home) (settings.Settings,
 	return ours.Settings, err
 }
 
-// nodeOf returns the name of the node of a home, or nothing if it has none.
+// nodeOf returns the name of the node of a home, or "" if the home has no node. The certificate in the home may have
+// expired, because the agent stores renewed certificates in its state directory.
 func nodeOf(at home.Home) string {
-	if public, err := at.LoadPublic(at.Inside(), time.Now()); err == nil {
-		return string(public.Name)
+	signer, err := at.Signer(at.Inside())
+	if err != nil {
+		return ""
 	}
-	return ""
+	return signer.Name
 }

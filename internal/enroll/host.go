@@ -150,7 +150,7 @@ func (g *Guest) askAt(ctx context.Context, at netip.AddrPort, keys Keys, want Wa
 		if answer.Refusal == NotNow && want.Agreement == [32]byte{} {
 			return nil, true, refusedClient(answer)
 		}
-		return nil, true, refusalError(answer)
+		return nil, true, refusalError(answer, g.Invitation.Several)
 	}
 	if len(answer.Knock) > 0 {
 		if err := maskKnock(conn, answer.Knock); err != nil {
@@ -343,8 +343,8 @@ func refusedClient(a *Answer) error {
 	}
 }
 
-// refusalError says what a keeper's refusal means.
-func refusalError(a *Answer) error {
+// refusalError returns the error and the hint for a keeper's refusal. isShared is true for an invitation for several hosts.
+func refusalError(a *Answer, isShared bool) error {
 	switch a.Refusal {
 	case Unfit:
 		return &failure{
@@ -367,10 +367,12 @@ func refusalError(a *Answer) error {
 		}
 		return &failure{fmt.Errorf("%w: the invitation has expired", ErrRefused), inviteAgain}
 	case Taken:
-		return &failure{
-			fmt.Errorf("%w: the name is taken: %q", ErrRefused, a.Detail),
-			"invite this host by another name, or stop and evict the host that has it",
+		next := "invite this host by another name, or stop and evict the host that has it"
+		if isShared {
+			// An eviction of a host would also close the invitation that the host has used.
+			next = "run `secgossip enroll --node NAME` with another name and the same line"
 		}
+		return &failure{fmt.Errorf("%w: the name is taken: %q", ErrRefused, a.Detail), next}
 	}
 	return &failure{fmt.Errorf("%w: it cannot sign now: %q", ErrRefused, a.Detail), "the log of the keeper's agent says more"}
 }

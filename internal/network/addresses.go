@@ -103,9 +103,9 @@ type laterAddr string
 func (laterAddr) Network() string  { return "tcp" }
 func (a laterAddr) String() string { return string(a) }
 
-// listenLater returns a listener that tries to listen again and again. reason is why the first attempt failed.
+// listenLater returns a listener that retries listen until it succeeds. reason is the error of the first attempt.
 func (a *agent) listenLater(setting, address string, listen func() (net.Listener, error), reason error) net.Listener {
-	a.runner.Waits(&link.Waiting{Setting: setting, Address: address})
+	a.runner.Waits(&link.Waiting{Setting: setting, Address: address, Taken: isTaken(reason)})
 	failed := func(err error) {
 		switch {
 		case err == nil:

@@ -85,7 +85,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 			return dir.Explain(fmt.Errorf("completing what a killed command has left: %w", err))
 		}
 	}
-	if err := awaitClock(at, manager, logger, signals); err != nil {
+	if err := awaitClock(at, at.StateDir(settings.StateDir), manager, logger, signals); err != nil {
 		return unlessCalledOff(err)
 	}
 	gate := &logs.Gate{To: log}

@@ -58,12 +58,12 @@ func lockSoon(at home.Home, patience time.Duration, logger *slog.Logger, signals
 // clockPause is how often awaitClock looks at the clock.
 const clockPause = time.Second
 
-// awaitClock waits while this node's certificate is not valid yet: a host without a battery
-// starts with a clock that is behind. It leaves every other problem of the home to New.
-func awaitClock(at home.Home, manager *systemd.Manager, logger *slog.Logger, signals <-chan os.Signal) error {
+// awaitClock waits while the newest certificate of this node is not valid yet, because a host without a battery starts
+// with a clock that is behind. New reports all other problems of the home.
+func awaitClock(at home.Home, dir home.StateDir, manager *systemd.Manager, logger *slog.Logger, signals <-chan os.Signal) error {
 	said := false
 	err := awaitCondition(signals, clockPause, func() bool {
-		_, problem := at.LoadPublic(at.Inside(), time.Now())
+		_, problem := at.LoadPublic(dir, time.Now())
 		if !errors.Is(problem, pki.ErrNotYetValid) {
 			return true
 		}

@@ -7,20 +7,21 @@ import (
 	"syscall"
 )
 
-// Log returns where to write the log of a process whose log goes to file. Where that is the
-// journal, each line gets its priority. systemd says so in $JOURNAL_STREAM, and programs
-// inherit that: the file must be the one it names.
+// Log returns the writer for a log that goes to file. If file is the journal, each line gets its priority.
 func Log(file *os.File) io.Writer {
-	named := os.Getenv("JOURNAL_STREAM")
-	if named == "" {
-		return file
+	if IsJournal(file) {
+		return journal{file}
 	}
+	return file
+}
+
+// IsJournal reports whether file is the stream to the journal. Child processes inherit $JOURNAL_STREAM even if their
+// output is a pipe, so IsJournal compares the device and the inode.
+func IsJournal(file *os.File) bool {
 	info, err := file.Stat()
 	if err != nil {
-		return file
+		return false
 	}
-	if stat, ok := info.Sys().(*syscall.Stat_t); !ok || fmt.Sprintf("%d:%d", stat.Dev, stat.Ino) != named {
-		return file
-	}
-	return journal{file}
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	return ok && fmt.Sprintf("%d:%d", stat.Dev, stat.Ino) == os.Getenv("JOURNAL_STREAM")
 }

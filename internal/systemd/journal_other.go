@@ -9,3 +9,6 @@ import (
 
 // Log returns where to write the log.
 func Log(file *os.File) io.Writer { return file }
+
+// IsJournal reports whether file is the stream to the journal, which exists only on Linux.
+func IsJournal(*os.File) bool { return false }
