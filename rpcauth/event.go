@@ -84,7 +84,7 @@ type eventBody struct {
 	Payloads [][]byte    `cbor:"13,keyasint,omitempty"`
 }
 
-// checkOwn allows a payload one place: in the event as long as it fits there.
+// checkOwn returns an error unless the event has either a payload or the digest and size of a payload.
 func (b *eventBody) checkOwn() error {
 	if err := errors.Join(checkTagFilters(b.Tags), b.checkBatch()); err != nil {
 		return err
@@ -94,8 +94,10 @@ func (b *eventBody) checkOwn() error {
 		return nil
 	case len(b.Digest) != sha256.Size:
 		return fmt.Errorf("digest of %d bytes: want %d", len(b.Digest), sha256.Size)
-	case b.Size <= MaxEventPayload || b.Size > MaxLargePayload:
-		return fmt.Errorf("a payload of %d bytes beside the event: %d to %d are allowed", b.Size, MaxEventPayload+1, MaxLargePayload)
+	case b.Size == 0 || b.Size > MaxLargePayload:
+		return fmt.Errorf("a payload of %d bytes beside the event: 1 to %d are allowed", b.Size, MaxLargePayload)
+	case b.Size <= MaxEventPayload && signedSize(b)+int(b.Size) <= maxBatchSize:
+		return fmt.Errorf("a separate payload of %d bytes, although the event has room for it", b.Size)
 	case len(b.Payload) > 0:
 		return errors.New("a payload in the event, and another beside it")
 	}
@@ -165,15 +167,26 @@ func (r *EventRequest) eventBodyOf(rawToken []byte, now time.Time) (*eventBody, 
 	return body, eventKind.check(body)
 }
 
-// SignEvent signs an event with the client's key. It refuses what every node would refuse
-// by its form; grants and the token's own signature are for the nodes to judge. A payload
-// that is longer than MaxEventPayload is not in the result: hand it over beside the event.
+// SignEvent signs an event with the client's key. It refuses a malformed event. The nodes check the grants and the token.
+//
+// If the payload is longer than MaxEventPayload, it is not in the result, and the caller passes it separately. A shorter
+// payload is always in the result: in the signed event, or after it if a long token leaves no room. See SplitEvent.
 func SignEvent(key crypto.Signer, rawToken []byte, req EventRequest, now time.Time) ([]byte, error) {
 	body, err := req.eventBodyOf(rawToken, now)
 	if err != nil {
 		return nil, err
 	}
-	return eventKind.signRequest(key, req.Cluster, body)
+	return body.sign(key, req.Cluster)
+}
+
+// sign returns the signed event, followed by a short payload for which the event has no room.
+func (b *eventBody) sign(key crypto.Signer, cluster pki.ClusterID) ([]byte, error) {
+	payload := b.detachPayload()
+	raw, err := eventKind.signRequest(key, cluster, b)
+	if err != nil {
+		return nil, err
+	}
+	return append(raw, payload...), nil
 }
 
 // VerifyEvent returns the event in raw if a client of this cluster signed it,
@@ -186,6 +199,7 @@ func SignEvent(key crypto.Signer, rawToken []byte, req EventRequest, now time.Ti
 // not.
 func (v *Verifier) VerifyEvent(raw []byte, now time.Time) (*Event, error) {
 	var body eventBody
+	raw, payload := SplitEvent(raw)
 	token, err := v.verifySigned(&eventKind, v.eventContext, raw, &body, now)
 	if err != nil {
 		return nil, err
@@ -210,12 +224,19 @@ func (v *Verifier) VerifyEvent(raw []byte, now time.Time) (*Event, error) {
 		matcher:  matcher,
 	}
 	copy(e.Digest[:], body.Digest)
+	if payload != nil {
+		if err := e.CheckPayload(payload); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
+		}
+		e.Payload = payload
+	}
 	return e, nil
 }
 
 // EventIssued reads when an event was signed, by the clock of its client. Nothing of it is verified.
 func EventIssued(raw []byte) (time.Time, error) {
 	var body eventBody
+	raw, _ = SplitEvent(raw)
 	if _, err := eventKind.parseRequest(raw, &body); err != nil {
 		return time.Time{}, err
 	}
@@ -226,6 +247,7 @@ func EventIssued(raw []byte) (time.Time, error) {
 // Nothing of it is verified.
 func EventID(raw []byte) (string, error) {
 	var body eventBody
+	raw, _ = SplitEvent(raw)
 	if _, err := eventKind.parseRequest(raw, &body); err != nil {
 		return "", err
 	}

@@ -138,6 +138,10 @@ func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait ev
 	if errors.Is(err, client.ErrEvent) {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
+	if err != nil && strings.Contains(err.Error(), "extraneous data") {
+		// An older agent cannot parse a payload that follows its event.
+		return &home.Problem{Err: err, Next: "this payload and the grants of this client are too long for that agent: upgrade all hosts, or shorten the payload"}
+	}
 	if err != nil {
 		return explainUnanswered(event, s.explainCallError(err))
 	}

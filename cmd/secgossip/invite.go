@@ -92,6 +92,11 @@ NAME is a pattern for these names then, and can be left out.`,
 				if order.Grants, err = rpcauth.ParseGrants(grants); err != nil {
 					return fmt.Errorf("%w: --grant: %w", errUsage, err)
 				}
+				for _, name := range names {
+					if err := checkTokenSize(name, order.Grants); err != nil {
+						return err
+					}
+				}
 				order.Kind = pki.KindClient
 			}
 			return e.printInvitations(cmd.Context(), order, names, valid)
@@ -104,6 +109,17 @@ NAME is a pattern for these names then, and can be left out.`,
 	cmd.Flags().StringArrayVar(&grants, "grant", nil, "`GRANT`: what the client may do; repeat for more")
 	cmd.Flags().DurationVar(&order.Life, "life", 0, "`DURATION` after which a client ends, at least 5m. The certificate of a node lasts so long and is renewed (default 30 days)")
 	return cmd
+}
+
+// checkTokenSize returns a usage error if a client could not use its grants, because its token would be too long.
+func checkTokenSize(client pki.Name, grants []rpcauth.Grant) error {
+	if err := rpcauth.CheckTokenSize(client, grants); err != nil {
+		return &home.Problem{
+			Err:  fmt.Errorf("%w: --grant: %w", errUsage, err),
+			Next: "replace several names by a glob, as in --grant 'event:deploy-*'",
+		}
+	}
+	return nil
 }
 
 // invitationView is an invitation as --json shows it.

@@ -116,6 +116,18 @@ func Parse(raw []byte) (Message, error) {
 	}, nil
 }
 
+// Trailer returns the bytes after the message at the start of raw. It returns nil if raw does not start with a message.
+func Trailer(raw []byte) []byte {
+	if len(raw) == 0 || raw[0] != tagSign1 {
+		return nil
+	}
+	rest, err := decoder.UnmarshalFirst(raw[1:], new(sign1))
+	if err != nil {
+		return nil
+	}
+	return rest
+}
+
 // ParseBody is Parse, and reads the payload into body, a pointer, as Unmarshal does.
 func ParseBody(raw []byte, body any) (Message, error) {
 	m, err := Parse(raw)
