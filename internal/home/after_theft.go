@@ -68,7 +68,8 @@ type KeeperOrder struct {
 // node again with the role keeper. The node must count under the trust list. If the node is a keeper, the error is
 // ErrExists. After a crash the call can be repeated.
 //
-// A running agent must receive the trust list and then a reload to act as a keeper.
+// A running agent acts as a keeper after it has received the trust list and then a reload (the call Reload, or SIGHUP).
+// The client of ReplaceClient may ask for the reload.
 func (h Home) MakeKeeper(root *pki.Authority, order KeeperOrder, now time.Time) error {
 	dir := cmp.Or(order.StateDir, h.Inside())
 	former, err := h.readOrdinaryNode(root.Trust(), dir)

@@ -54,9 +54,10 @@ func (h Home) revive(restored *Restored, passphrase []byte, now time.Time) error
 // reviveIdentity renews the node or the client of a restored home, and adds its name to restored.
 func (h Home) reviveIdentity(restored *Restored, name string, by *pki.Authority, order issue.Order, now time.Time) error {
 	issued, err := issue.Issue(by, order, now)
+	_, isClient := order.(issue.ClientRenewal)
 	switch {
-	case errors.Is(err, pki.ErrRevoked), errors.Is(err, pki.ErrNotListed), errors.Is(err, issue.ErrFinal):
-		return nil // the rest of the backup is still of use, above all the root key
+	case errors.Is(err, pki.ErrRevoked), errors.Is(err, pki.ErrNotListed), err != nil && isClient:
+		return nil // the rest of the backup is still of use, and a keeper can issue another client
 	case err != nil:
 		return fmt.Errorf("renewing %s: %w", name, err)
 	}

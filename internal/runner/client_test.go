@@ -4,11 +4,14 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/keyring"
+	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -39,5 +42,27 @@ func TestClientIsLookedAtAgainLaterOrAfterARevocation(t *testing.T) {
 		if !due() {
 			t.Error("an old client is not to be renewed")
 		}
+	}
+}
+
+func TestClientOfTheHomeTakesNoRenewalThatATrustListHasEnded(t *testing.T) {
+	at := newHomeOf(t, time.Now().Add(-70*24*time.Hour)) // its client is due
+	public, err := at.LoadPublic("", time.Now())
+	check(t, err)
+	locker, err := keyring.PassphraseTextLocker([]byte("correct horse battery staple"), 0)
+	check(t, err)
+	key, err := keyring.LoadSigningKey(filepath.Join(string(at), "ca", "root.key.age"), locker)
+	check(t, err)
+	root, err := pki.NewRootAuthority(key, public.Trust)
+	check(t, err)
+	list, err := root.SignTrustList(pki.TrustList{})
+	check(t, err)
+
+	h := newBrokenAt(t, at)
+	request := h.ask(t, &link.RenewClient{Ask: 1}, nil).Answer
+	answer := h.ask(t, &link.Renew{Ask: 2, Raw: request}, nil).Answer
+	check(t, h.Send(&link.Issuer{Certificate: list}))
+	if got := h.ask(t, &link.RenewClient{Ask: 3, Answer: answer}, nil); !strings.Contains(got.Problem, "trust list") {
+		t.Errorf("got the problem %q, want an end by the trust list", got.Problem)
 	}
 }

@@ -1,0 +1,38 @@
+package network
+
+import (
+	"io"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/enroll"
+	"github.com/secgossip/secgossip/keyring"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// An expired keeper renews itself before its node has read the state folder.
+func TestReturningKeeperObeysTheStoredTrustList(t *testing.T) {
+	at := newHome(t)
+	public, err := at.LoadPublic("", time.Now())
+	check(t, err)
+	locker, err := keyring.PassphraseTextLocker([]byte("correct horse battery staple"), 0)
+	check(t, err)
+	key, err := keyring.LoadSigningKey(filepath.Join(string(at), "ca", "root.key.age"), locker)
+	check(t, err)
+	root, err := pki.NewRootAuthority(key, public.Trust)
+	check(t, err)
+	list, err := root.SignTrustList(pki.TrustList{})
+	check(t, err)
+	a, err := Start(at, loopback(), io.Discard)
+	check(t, err)
+	defer a.Close()
+	check(t, secgossip.OpenRevocationList(at.Inside().State(), public.Trust).Update([][]byte{list}, nil))
+
+	request, err := enroll.Renewal{Credential: a.issued.Load().Raw, Issued: time.Now()}.Sign(a.identity.Identity.Signing, public.Trust.Cluster())
+	check(t, err)
+	if _, err := a.askToReturn(t.Context(), request); err == nil {
+		t.Error("got an answer, want no renewal of a node that is not on the list")
+	}
+}
