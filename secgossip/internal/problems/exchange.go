@@ -33,7 +33,7 @@ type Config struct {
 	Name    pki.Name
 	Signing crypto.Signer
 	Cluster pki.ClusterID
-	Boot    [wire.BootSize]byte // of this start
+	Boot    func() [wire.BootSize]byte // returns the boot nonce of this node
 	Logger  *slog.Logger
 	Roster  Roster
 	Gossip  Gossip
@@ -105,7 +105,7 @@ func (e *Exchange) Report(keys []string, own []Problem, joined time.Time) {
 	}
 	e.own.keys, e.own.at = names, now
 	e.own.number++
-	r := wire.HealthReport{Name: string(e.config.Name), Boot: e.config.Boot, Number: e.own.number}
+	r := wire.HealthReport{Name: string(e.config.Name), Boot: e.config.Boot(), Number: e.own.number}
 	for _, p := range byUrgency(own) { // there may be no room for the last ones
 		r.List = append(r.List, wire.HealthProblem{
 			What: strings.ToValidUTF8(p.What, "?"), Next: strings.ToValidUTF8(p.Next, "?"),

@@ -43,7 +43,7 @@ func (c *cluster) start(name pki.Name, boot byte) *Exchange {
 		Name: name, Credential: &pki.Credential{Name: name, SigningKey: c.keys[name].Public().(ed25519.PublicKey)},
 		Record: wire.Record{Boot: nonce},
 	}
-	return New(Config{Name: name, Signing: c.keys[name], Boot: nonce, Logger: slog.New(slog.DiscardHandler), Roster: c, Gossip: c})
+	return New(Config{Name: name, Signing: c.keys[name], Boot: func() [wire.BootSize]byte { return nonce }, Logger: slog.New(slog.DiscardHandler), Roster: c, Gossip: c})
 }
 
 // report has a host report a problem, and returns the packet; without a problem the host is well.

@@ -155,11 +155,11 @@ func (in *Inbox[P]) RemoveEpoch(number uint64) {
 // for it in this epoch, even one removed since, that one stays with its window:
 // a new one would accept everything again.
 func (in *Inbox[P]) AddPeer(r *Receiver, handle P) error {
+	in.mu.Lock()
+	defer in.mu.Unlock()
 	if r.cluster != in.cluster || r.self != in.self {
 		return ErrForeignReceiver
 	}
-	in.mu.Lock()
-	defer in.mu.Unlock()
 	target := in.findLocked(r.epoch)
 	if target == nil {
 		return ErrEpochUnknown
@@ -169,6 +169,19 @@ func (in *Inbox[P]) AddPeer(r *Receiver, handle P) error {
 	}
 	target.add(r, handle)
 	return nil
+}
+
+// SetBoot replaces the boot nonce of this node with a nonce that it has never had. It removes all receivers, and keeps
+// the epochs.
+func (in *Inbox[P]) SetBoot(boot [wire.BootSize]byte) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.self.Boot = boot
+	var emptied []*heldEpoch[P]
+	for _, epoch := range *in.epochs.Load() {
+		emptied = append(emptied, newHeldEpoch[P](epoch.number, epoch.door))
+	}
+	in.epochs.Store(&emptied)
 }
 
 // RemovePeer stops accepting what the node with this key sends, in all epochs.

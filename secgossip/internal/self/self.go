@@ -9,6 +9,7 @@ import (
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -28,22 +29,23 @@ import (
 // higher sequence takes its place.
 type Record struct {
 	config  Config
-	boot    [wire.BootSize]byte // new at every start: no packet of an earlier one opens
 	leaving atomic.Bool
 
+	resumed  chan struct{} // holds a token when another boot nonce is needed
 	overtake chan struct{} // holds a token when a later record is needed
 	announce chan struct{} // holds a token when the cluster has not been told the record
 
 	publishing sync.Mutex // held while a record is signed and admitted
 
 	mu         sync.Mutex
-	credential []byte           // for the next record
-	endpoints  []netip.AddrPort // likewise
-	heard      uint64           // the next record has a sequence above this one
-	record     wire.Record      // in force: the roster has taken it in
-	raw        []byte           // the same, signed
-	offered    []byte           // signed; the roster may refuse it
-	problems   retry.Reminder   // why no record could be signed
+	boot       [wire.BootSize]byte // for the next record; new at every start and after Resume
+	credential []byte              // likewise
+	endpoints  []netip.AddrPort    // likewise
+	heard      uint64              // the next record has a sequence above this one
+	record     wire.Record         // in force: the roster has taken it in
+	raw        []byte              // the same, signed
+	offered    []byte              // signed; the roster may refuse it
+	problems   retry.Reminder      // why no record could be signed
 }
 
 // Config is what a Record needs of its node.
@@ -64,6 +66,10 @@ type Config struct {
 	// Admit puts a record into the roster.
 	Admit func(record []byte, now time.Time) (*guard.Peer, error)
 
+	// BootChanged is called when a record with another boot nonce has come into force. Nil is allowed if Resume is
+	// never called.
+	BootChanged func(boot [wire.BootSize]byte)
+
 	// Announce has memberlist tell the cluster again that this node is alive, with the record
 	// as evidence, and waits so long for a member that takes it.
 	Announce func(wait time.Duration) error
@@ -71,7 +77,10 @@ type Config struct {
 
 // New returns a record that says nothing yet.
 func New(config Config) *Record {
-	r := &Record{config: config, credential: config.Credential, overtake: make(chan struct{}, 1), announce: make(chan struct{}, 1)}
+	r := &Record{
+		config: config, credential: config.Credential,
+		resumed: make(chan struct{}, 1), overtake: make(chan struct{}, 1), announce: make(chan struct{}, 1),
+	}
 	var random [8]byte
 	rand.Read(random[:])
 	r.boot = wire.MakeBoot(random, config.Version)
@@ -103,6 +112,9 @@ func (r *Record) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
+		case <-r.resumed:
+			r.changeBoot()
+			r.complain(r.publishAndAnnounce()) // if it fails, look.C has it repeated
 		case <-r.overtake:
 			r.complain(r.publishAbove(0)) // if it fails, look.C has it repeated
 		case <-r.announce:
@@ -121,7 +133,7 @@ func (r *Record) Run(ctx context.Context) {
 func (r *Record) isOutdated() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.record.Sequence <= r.heard || r.record.Leaving != r.Leaving() ||
+	return r.record.Sequence <= r.heard || r.record.Leaving != r.Leaving() || r.record.Boot != r.boot ||
 		!slices.Equal(r.record.Endpoints, r.endpoints) || !bytes.Equal(r.record.Credential, r.credential)
 }
 
@@ -160,6 +172,19 @@ func (r *Record) Overtake(above uint64) {
 	r.heard = max(r.heard, above, r.record.Sequence)
 	r.mu.Unlock()
 	signal(r.overtake)
+}
+
+// Resume requests a record with another boot nonce, because this host may have resumed from a snapshot.
+func (r *Record) Resume() { signal(r.resumed) }
+
+// changeBoot draws bytes 4 to 7 of the boot nonce again. The first four bytes stay, because they identify this run in
+// events and claims. The time is mixed in, because a snapshot also restores the random generator of the kernel.
+func (r *Record) changeBoot() {
+	var random [4]byte
+	rand.Read(random[:])
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	binary.BigEndian.PutUint32(r.boot[4:], binary.BigEndian.Uint32(random[:])^uint32(r.config.Now().UnixNano()))
 }
 
 // signal puts a token into c, which has room for one.
@@ -219,9 +244,9 @@ func (r *Record) publishAndAnnounce() error {
 	return nil
 }
 
-// publishAbove signs a record with a sequence above the given one and puts it into the roster, in
-// one go: of two records at once the earlier would be refused as overtaken. A record that the roster
-// refuses never is in force, because others would refuse it and all that follow it.
+// publishAbove signs a record with a sequence higher than above, and adds it to the roster. Both steps run under one
+// lock, because the roster refuses records that arrive out of order. If the roster refuses the record, the former
+// record stays in force, because other members would refuse it too.
 func (r *Record) publishAbove(above uint64) error {
 	r.publishing.Lock()
 	defer r.publishing.Unlock()
@@ -234,8 +259,12 @@ func (r *Record) publishAbove(above uint64) error {
 		return err
 	}
 	r.mu.Lock()
-	defer r.mu.Unlock()
+	hasNewBoot := r.raw != nil && r.record.Boot != record.Boot
 	r.record, r.raw = record, r.offered
+	r.mu.Unlock()
+	if hasNewBoot {
+		r.config.BootChanged(record.Boot)
+	}
 	return nil
 }
 
@@ -293,5 +322,12 @@ func (r *Record) Endpoint() netip.AddrPort {
 // Key is the Ed25519 key of this node.
 func (r *Record) Key() [32]byte { return [32]byte(r.config.Signing.Public().(ed25519.PublicKey)) }
 
-// Boot is the nonce of this start.
-func (r *Record) Boot() [wire.BootSize]byte { return r.boot }
+// Boot returns the boot nonce of the record in force, or of the first record before Open.
+func (r *Record) Boot() [wire.BootSize]byte {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.raw == nil {
+		return r.boot
+	}
+	return r.record.Boot
+}

@@ -25,8 +25,7 @@ const maxChecks = 32
 // nothing new about themselves.
 const recheckEvery = time.Minute
 
-// tendPeers looks after the peers until Shutdown: are datagrams getting there, are they
-// still members.
+// tendPeers checks the paths to the peers, their credentials and the clock of this host, until Shutdown.
 func (t *Transport) tendPeers() {
 	paths, credentials := time.NewTicker(tryEvery), time.NewTicker(recheckEvery)
 	defer paths.Stop()
@@ -46,6 +45,9 @@ func (t *Transport) tendPeers() {
 			last = now
 			if clock := t.aheadOfSteady(); (clock - ahead).Abs() >= sleepTime {
 				t.doubtPaths()
+				if clock > ahead {
+					t.config.Resumed()
+				}
 				ahead = clock
 			}
 			// The ticker may be a little early.
@@ -68,7 +70,7 @@ func (t *Transport) Starved(now time.Time) bool {
 	return late > 0 && now.Sub(t.begun) < time.Duration(late)+starvedFor
 }
 
-// sleepTime is for how long this host must have slept for its paths to be checked at once.
+// sleepTime is the smallest jump of the clock that counts as a sleep of this host.
 const sleepTime = 5 * time.Second
 
 // aheadOfSteady is how far this host's clock is ahead of the one that counts since the start.

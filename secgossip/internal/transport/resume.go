@@ -1,0 +1,67 @@
+package transport
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// A virtual machine that resumes from a snapshot of its memory has the packet counters of that time, and would use
+// nonces twice. The node can only notice that its clock jumps ahead. It then signs a record with another boot nonce,
+// which gives new traffic keys with all peers. Protocol 4.8.
+
+// maxResumeSyncs is the maximum number of peers that are dialled at once to show them the new record.
+const maxResumeSyncs = 4
+
+// SetBoot replaces all traffic keys, after this node has signed a record with another boot nonce. Peers need that
+// record to open packets, so SetBoot starts a sync with each peer that has sent a packet.
+func (t *Transport) SetBoot(boot [wire.BootSize]byte) {
+	t.sessions.setBoot(boot)
+	t.startBackground(t.syncWithAll)
+}
+
+// setBoot derives the keys of all sessions again, with another boot nonce of this node. It closes the carriers,
+// because their TLS connections would repeat nonces too.
+func (s *sessions) setBoot(boot [wire.BootSize]byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.config.Party.Boot = boot
+	s.inbox.SetBoot(boot)
+	for _, p := range s.keyedLocked() {
+		for number, sender := range p.senders {
+			s.past[number] += sender.Sealed()
+		}
+		clear(p.senders)
+		for number := range s.epochs {
+			s.keyLocked(p, number)
+		}
+		p.sending.Store(p.senders[s.primary])
+		p.carrier.hangUp()
+	}
+}
+
+// syncWithAll syncs with each peer that has sent a packet, in random order. A peer that is not reached gets the record
+// of this node from other members, or when it dials this node.
+func (t *Transport) syncWithAll() {
+	var syncs sync.WaitGroup
+	defer syncs.Wait()
+	slots := make(chan struct{}, maxResumeSyncs)
+	all := t.sessions.all()
+	for _, i := range rand.Perm(len(all)) {
+		p := all[i]
+		if p.out.Load() || p.last.Load() == 0 {
+			continue
+		}
+		slots <- struct{}{}
+		syncs.Go(func() {
+			defer func() { <-slots }()
+			ctx, cancel := context.WithTimeout(t.ctx, carryTimeout)
+			defer cancel()
+			_, _ = t.Sync(ctx, memberlist.Address{Name: string(p.peer.Load().Name)})
+		})
+	}
+}
