@@ -225,7 +225,7 @@ func TestPacketOfAForeignClusterIsDropped(t *testing.T) {
 			for i := range uint32(10) {
 				x.gossip(twin, ackOf(i))
 			}
-			b.counts("a foreign cluster", nil, map[string]uint64{"drop_door": 10})
+			b.counts("a foreign cluster", nil, map[string]uint64{"drop_door": 10, "strangers_dropped": 1}) // the port check
 			b.nothingHappened("a foreign cluster")
 		})
 	}

@@ -43,13 +43,14 @@ func (p *session) isForwarded(now time.Time) bool {
 // isDirect reports whether packets are known to get to the peer without another member.
 func (p *session) isDirect() bool { return !p.out.Load() && (p.path.isKnown() || p.carrier.isOpen()) }
 
-// noteDial notes whether a stream to a peer could be opened.
+// noteDial records whether a stream to a peer could be opened.
 func (t *Transport) noteDial(ctx context.Context, name pki.Name, err error) {
 	p := t.sessions.get(name)
 	switch {
 	case p == nil || errors.Is(ctx.Err(), context.Canceled): // which says nothing about the peer
 	case err == nil:
 		p.undialled.Store(0)
+		p.port.noteAccepted()
 	default:
 		t.NoteUndialled(name)
 	}

@@ -249,22 +249,6 @@ func (t *Transport) dialBack(ctx context.Context, name pki.Name, at netip.AddrPo
 	return wire.DialStranger
 }
 
-// RefusesConnections reports whether a member's host refuses a connection, at each endpoint: nothing listens there.
-// It does without a handshake, which would take the time of a member that is suspect because it has too little.
-func (t *Transport) RefusesConnections(ctx context.Context, member *guard.Peer) bool {
-	endpoints := t.sessions.endpoints(member)
-	for _, at := range endpoints {
-		conn, err := t.config.Network.Dial(ctx, at)
-		if err == nil {
-			conn.Close()
-		}
-		if !errors.Is(err, syscall.ECONNREFUSED) {
-			return false
-		}
-	}
-	return len(endpoints) > 0
-}
-
 // wayTo is how this node reaches another, by the hint of its key.
 func (t *Transport) wayTo(hint [8]byte) wire.Way {
 	all := t.sessions.all()

@@ -161,6 +161,7 @@ func TestHostRefusesConnectionsIfAllItsEndpointsDo(t *testing.T) {
 		a, b := c.node("a").start(), c.node("b")
 		b.endpoints = []netip.AddrPort{netip.AddrPortFrom(b.addr.Addr(), 1), b.addr}
 		a.learn(b.start())
+		synctest.Wait() // the port check
 		refuses := func(want bool) {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -27,6 +27,7 @@ type session struct {
 	watched atomic.Bool   // path is in Transport.used
 	turn    atomic.Uint32 // which endpoint is dialled second, see endpointsInTurn
 	carrier carrier
+	port    portState
 
 	forwarder atomic.Pointer[forwarder] // who has forwarded a packet of it last; nil: nobody
 	confirmed atomic.Int64              // when it was last told that its forwarded packets arrive, as last; 0: never

@@ -62,6 +62,7 @@ func TestNodeThatGotItsTurnLateIsStarvedForAMinute(t *testing.T) {
 func TestEveryChallengeHasATokenOfItsOwn(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
+		b.stop() // an answer would clear the tokens
 		p := a.sessions.get(b.name)
 		for range 2 {
 			if !a.challenge(p) {

@@ -40,6 +40,9 @@ func EndpointTarget(endpoint netip.AddrPort) Target {
 	return binary.BigEndian.AppendUint16(append(Target{2}, addr[:]...), endpoint.Port())
 }
 
+// PortCheckTarget returns the target of a knock that only checks whether the node of that name accepts connections.
+func PortCheckTarget(name string) Target { return append(Target{3}, name...) }
+
 // MakeKnock makes a knock for one listener of one cluster at a time. random is
 // fresh randomness.
 func MakeKnock(mac MAC, cluster [32]byte, target Target, now time.Time, random [8]byte) Knock {

@@ -1,0 +1,105 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// A host refuses connections after its agent has crashed, and so does a firewall in front of a live agent. To distinguish
+// the two, a node connects once to each start of a peer: the port check. Protocol 6.
+
+const (
+	// maxPortChecks is the maximum number of port checks that run at once.
+	maxPortChecks = 4
+
+	// portCheckTimeout limits a port check at one endpoint. It leaves time for one lost packet.
+	portCheckTimeout = 2 * time.Second
+)
+
+// errPortCheck is returned if the first bytes of a connection are the knock of a port check.
+var errPortCheck = errors.New("port check")
+
+// portState holds the results of connections to one start of a peer. The zero value is ready.
+type portState struct {
+	isChecked   atomic.Bool  // the port check has begun
+	hasAccepted atomic.Bool  // a connection has succeeded
+	refused     atomic.Int64 // time of the first refusal since then, like session.last; 0: none
+}
+
+// noteAccepted records a connection that has succeeded.
+func (s *portState) noteAccepted() {
+	s.hasAccepted.Store(true)
+	s.refused.Store(0)
+}
+
+// isPortOpen reports whether the host of the peer accepts connections of this node while its agent runs. Peers that do
+// not understand port checks count as open. A packet that arrives after a refusal proves that a firewall refuses.
+func (p *session) isPortOpen() bool {
+	if refused := p.port.refused.Load(); refused != 0 && p.last.Load() > refused {
+		return false
+	}
+	return p.port.hasAccepted.Load() || !p.peer.Load().Record.Version().Understands(wire.PortCheck)
+}
+
+// startPortCheck starts the port check of a peer, unless this start of the peer was checked before.
+func (t *Transport) startPortCheck(peer *guard.Peer) {
+	p := t.sessions.get(peer.Name)
+	if p == nil || peer.Record.Leaving || !peer.Record.Version().Understands(wire.PortCheck) || p.port.isChecked.Swap(true) {
+		return
+	}
+	t.startBackground(func() {
+		t.portChecks <- struct{}{}
+		defer func() { <-t.portChecks }()
+		for _, at := range t.sessions.endpointsOf(p) {
+			if p.out.Load() || p.port.hasAccepted.Load() || t.ctx.Err() != nil {
+				return
+			}
+			t.checkPort(p, at)
+		}
+	})
+}
+
+// checkPort connects to one endpoint of a peer. It sends a knock, so that the peer does not count the connection as
+// unauthenticated traffic.
+func (t *Transport) checkPort(p *session, at netip.AddrPort) {
+	ctx, cancel := context.WithTimeout(t.ctx, portCheckTimeout)
+	defer cancel()
+	conn, err := t.config.Network.Dial(ctx, at)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	p.port.noteAccepted()
+	defer endWith(ctx, conn)()
+	target := wire.PortCheckTarget(string(p.peer.Load().Name))
+	_, _ = conn.Write(wire.MakeKnock(t.config.Knock, t.config.Trust.Cluster(), target, t.config.Clock(), [8]byte{}).Append(nil))
+}
+
+// RefusesConnections reports whether the host of a member has stopped accepting connections, at each endpoint. It
+// makes no handshake, because a suspect may be short of processor time.
+func (t *Transport) RefusesConnections(ctx context.Context, member *guard.Peer) bool {
+	p := t.sessions.get(member.Name)
+	if p == nil || !p.isPortOpen() {
+		return false
+	}
+	endpoints := t.sessions.endpointsOf(p)
+	for _, at := range endpoints {
+		conn, err := t.config.Network.Dial(ctx, at)
+		if err == nil {
+			conn.Close()
+			p.port.noteAccepted()
+		}
+		if !errors.Is(err, syscall.ECONNREFUSED) {
+			return false
+		}
+	}
+	p.port.refused.CompareAndSwap(0, int64(t.now().Sub(t.begun)))
+	return len(endpoints) > 0
+}
