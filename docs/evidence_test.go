@@ -6,7 +6,8 @@ var defences = map[string]string{
 	"N02": "TestReplayIsDropped TestDatagramBehindTheWindowIsDropped TestCopiesOpenedAtOnceAreAcceptedOnce " +
 		"TestPeerAddedTwiceKeepsItsWindow TestRecordedTrafficIsNeverAcceptedAgain TestReplayToAnotherNodeIsDropped " +
 		"TestTenThousandReplayedDatagramsChangeNothing TestDocumentIsEnoughToOpenTheVectors",
-	"N03": "TestReplayToRestartedReceiverIsDropped TestReplayFromRestartedSenderIsDropped " +
+	"N03": "TestNodeReplacesItsTrafficKeysWhenItsClockJumpsAhead " +
+		"TestReplayToRestartedReceiverIsDropped TestReplayFromRestartedSenderIsDropped " +
 		"TestRemovedEpochIsNotAddedAgain TestEventIsAcceptedOnceAcrossRestarts " +
 		"TestJournalCutAtEveryByteKeepsWholeEntries TestReplayAcrossRestartIsDropped " +
 		"TestBootNonceThatComesBackGetsNoKeys TestTenThousandReplayedDatagramsChangeNothing " +
@@ -141,7 +142,8 @@ var defences = map[string]string{
 		"TestNodeThatNeverJoinedCanBeRevoked TestEvictedMemberStaysSoWithAnotherRecord " +
 		"TestNewEpochLetsNoRevokedPeerIn TestNodeThatIsRevokedInItsHandshakeIsNotLetIn " +
 		"TestEventOfARevokedClientIsNotDeliveredAfterARestart",
-	"K16": "TestIssuerOfAnEvictedKeeperIsVoid TestWhomAnEvictedKeeperHasIssuedIsRenewedAtOnce " +
+	"K16": "TestOneIssuingKeyCannotFillTheListOfAcceptedIdentities " +
+		"TestIssuerOfAnEvictedKeeperIsVoid TestWhomAnEvictedKeeperHasIssuedIsRenewedAtOnce " +
 		"TestTokenOfARevokedKeeperIsRenewedAndNothingElse " +
 		"TestAfterItsKeeperWasRevokedAnIssuerVouchesForWhoWasKnown TestTokenOfARevokedKeeperIsNotSignedAnew " +
 		"TestProofEndsWithAKeeperThatWasNotNoted TestKeptCredentialEndsWithItsKeeper",
@@ -241,7 +243,8 @@ var defences = map[string]string{
 		"TestRepeatedFailuresAreNotRepeatedWarnings TestHandlerIsDegradedUntilARunEndsByItself " +
 		"TestHandlerIsDegradedWhileItsQueueOverflows BenchmarkHangingHandlers TestUselessPreforkedShimCostsNoRun " +
 		"TestBurstTakesThePreforkedShimAndStartsTheRest",
-	"C15": "TestCopiedHostIsNamedEverywhere TestRecordOfAnotherStartInBetweenIsNoticed " +
+	"C15": "TestSilentCopyOfAHomeIsReportedEverywhere " +
+		"TestCopiedHostIsNamedEverywhere TestRecordOfAnotherStartInBetweenIsNoticed " +
 		"TestBootNonceThatComesBackGetsNoKeys TestOneStartOfAPeerHasOneSenderForGood",
 	"C16": "TestWitnessesTellWhatWasRewritten TestWhatWasDoneToRecordsIsFound TestCheckpointsAreSigned " +
 		"TestRecordsThatAreNotOnDiskGoOnWaiting TestWitnessHearsEachNodeNowAndThen",

@@ -58,6 +58,7 @@ var symptoms = map[string]string{
 	"udp to a member is blocked: its packets go by tcp": "TestStatusNamesTheTroublesOfOtherHosts",
 	"no member can open a TCP connection to this host":  "TestStatusNamesTheTroublesOfOtherHosts",
 	"two hosts run as node NAME":                        "TestScripts/copied",
+	"another host uses the keys of node NAME":           "TestSilentCopyOfAHomeIsReportedEverywhere",
 	"peer rejected":                                     "TestScripts/revoke",
 	"no live keeper":                                    "TestScripts/status",
 	// Other lines of the log.

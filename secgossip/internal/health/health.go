@@ -223,6 +223,7 @@ func (m *Monitor) findProblems() []problem {
 		all = append(all, problem{key: "shut out", what: out.Error(), why: out.why(), next: out.Step(), after: ownExpires, kind: problems.Members})
 	}
 	all = append(all, problemsOfKind(problems.Security, m.copies.copyProblems(m.config.Roster))...)
+	all = append(all, m.impostorProblems()...)
 	all = append(all, problemsOfKind(problems.Certificates, m.expiringCertificates())...)
 	all = append(all, problemsOfKind(problems.Security, m.stillAccepted())...)
 	all = append(all, problemsOfKind(problems.Events, m.missedEvents())...)

@@ -50,6 +50,7 @@ func (t *Transport) handleOwn() {
 		wire.PacketProbe:         t.answerProbe,
 		wire.PacketEcho:          t.takeEcho,
 		wire.PacketReport:        t.takeReport,
+		wire.PacketSighting:      t.takeSighting,
 	} {
 		t.HandlePackets(func(from *guard.Peer, _ wire.PacketType, payload []byte) error { return handle(from, payload) }, kind)
 	}

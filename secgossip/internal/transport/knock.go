@@ -12,10 +12,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// makeKnock makes a knock for a node or, with no name, for an endpoint. It bears the time that
-// the listener's clock shows, as far as that was read: a host whose clock is wrong is
-// reached all the same. A listener that lies about its clock gets a knock that only itself
-// can be opened with.
+// makeKnock returns a knock for the node want, or for the endpoint if want is empty. If the clock of the listener was
+// read, the knock has the time of that clock, so that a host with a wrong clock is reached too. A listener that lies
+// about its clock gets a knock that is valid at no other node.
 func (t *Transport) makeKnock(want pki.Name, endpoint netip.AddrPort, clock *reading) wire.Knock {
 	var now time.Time
 	if clock != nil {
@@ -29,7 +28,7 @@ func (t *Transport) makeKnock(want pki.Name, endpoint netip.AddrPort, clock *rea
 	}
 	var random [8]byte
 	rand.Read(random[:])
-	return wire.MakeKnock(t.config.Knock, t.config.Trust.Cluster(), target, now, random)
+	return wire.MakeKnock(t.config.Knock, t.config.Trust.Cluster(), target, now, t.tagKnock(uint64(now.UnixMilli()), random))
 }
 
 // targets is what a knock that came to the address local may be for: this node,

@@ -28,6 +28,8 @@ type Standing struct {
 	// Ahead is how far ahead the clocks of nodes are whose connections were refused for that, minute by minute until
 	// now. Zero: there are none. An attacker who has recorded a connection can replay it.
 	Ahead time.Duration
+	// Impostor is the latest stream that another host has opened in the name of this node.
+	Impostor Impostor
 }
 
 // standing keeps a Standing but for Datagram, which Transport.datagram has. The zero
@@ -67,6 +69,13 @@ func (s *standing) untimely(ahead time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.now.Ahead = ahead
+}
+
+// noteImpostor records the latest Impostor.
+func (s *standing) noteImpostor(impostor Impostor) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.now.Impostor = impostor
 }
 
 // Standing returns how the other members treat this node.

@@ -93,6 +93,7 @@ func FuzzForwardHasOneEncoding(f *testing.F)         { fuzzCodec(f, "forward") }
 func FuzzAskPartsHasOneEncoding(f *testing.F)        { fuzzCodec(f, "ask parts") }
 func FuzzPartHasOneEncoding(f *testing.F)            { fuzzCodec(f, "part") }
 func FuzzOfferHasOneEncoding(f *testing.F)           { fuzzCodec(f, "offer") }
+func FuzzSightingHasOneEncoding(f *testing.F)        { fuzzCodec(f, "sighting") }
 
 func fuzzCodec(f *testing.F, name string) {
 	for _, v := range vectors(f) { // the ones to refuse are good places to start, too

@@ -47,11 +47,13 @@ const (
 	PacketAskParts PacketType = 27 // an AskParts: some parts of a payload
 	PacketPart     PacketType = 28 // a Part of it
 	PacketOffer    PacketType = 29 // an Offer: a long reply waits for its receiver
+
+	PacketSighting PacketType = 30 // a Sighting: a stream in the receiver's name from an unknown address
 )
 
 // Known reports whether t is one of the packet types above.
 func (t PacketType) Known() bool {
-	return t >= PacketGossip && t <= PacketLacks || t >= PacketQueries && t <= PacketOffer
+	return t >= PacketGossip && t <= PacketLacks || t >= PacketQueries && t <= PacketSighting
 }
 
 // A Door is the first block of a datagram, decrypted: what a receiver must know

@@ -426,6 +426,12 @@ func codecs() []codec {
 			o, err := ParseOffer(raw)
 			return o.Append(nil), err
 		}},
+		{name: "sighting", example: func(testing.TB) []byte {
+			return Sighting{Millis: 1, Random: [8]byte{2}, Source: netip.MustParseAddr("203.0.113.3")}.Append(nil)
+		}, again: func(raw []byte) ([]byte, error) {
+			s, err := ParseSighting(raw)
+			return s.Append(nil), err
+		}},
 	}
 }
 

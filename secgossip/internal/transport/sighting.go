@@ -1,0 +1,69 @@
+package transport
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/binary"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/places"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// Threat C15: an attacker with a copy of a home can open streams as that node and fetch gossip keys, without signing a
+// record. An unknown source address proves nothing, because routers and proxies change addresses. So the listener
+// reports the stream to the node, and the node checks whether it has made the knock. Protocol 5.15.
+
+// Impostor describes a stream in the name of this node that this node has not opened.
+type Impostor struct {
+	Source  netip.Addr // the address that the stream came from
+	Witness pki.Name   // the member that accepted the stream
+	Time    time.Time  // when the report of the witness arrived; zero: there was no such stream
+}
+
+// tagKnock returns the random field of a knock. It keeps the first four bytes, and replaces the others with a MAC. The
+// key of the MAC exists only in the memory of this run, so a copy of the home does not have it.
+func (t *Transport) tagKnock(millis uint64, random [8]byte) [8]byte {
+	mac := hmac.New(sha256.New, t.knockTagKey[:])
+	mac.Write(binary.BigEndian.AppendUint64(random[:4:4], millis))
+	copy(random[4:], mac.Sum(nil))
+	return random
+}
+
+// sendSighting reports a stream to the peer in whose name it was opened, unless it came from an address in the record
+// of that peer. p is the session from before the stream's hello, and may be nil.
+func (t *Transport) sendSighting(p *session, knock wire.Knock, remote net.Addr) {
+	tcp, ok := remote.(*net.TCPAddr)
+	if !ok || p == nil {
+		return
+	}
+	source, record, sender := tcp.AddrPort().Addr(), p.peer.Load().Record, p.sending.Load()
+	isSigned := slices.ContainsFunc(record.Endpoints, func(at netip.AddrPort) bool {
+		return places.SourceOf(at.Addr()) == places.SourceOf(source)
+	})
+	// The sender is nil if the hello has shown another start of the peer.
+	if isSigned || sender == nil || !record.Version().Understands(wire.Sightings) {
+		return
+	}
+	payload := wire.Sighting{Millis: knock.Millis, Random: knock.Random, Source: source}.Append(nil)
+	// All endpoints get the report, because the attacker can redirect the current endpoint by a datagram.
+	for _, at := range t.sessions.reachable(p) {
+		_ = t.sealAndWrite(sender, at, wire.PacketSighting, payload) // the next stream is reported again
+	}
+}
+
+// takeSighting records an Impostor if this run has not made the knock of the reported stream.
+func (t *Transport) takeSighting(from *guard.Peer, payload []byte) error {
+	sighting, err := wire.ParseSighting(payload)
+	// Shortly after the start, a member may still be serving a stream of the previous run.
+	isEarly := t.now().Sub(t.begun) < knockTimeout+handshakeTimeout+streamTimeout
+	if err == nil && !isEarly && sighting.Random != t.tagKnock(sighting.Millis, sighting.Random) {
+		t.standing.noteImpostor(Impostor{Source: sighting.Source, Witness: from.Name, Time: t.now()})
+	}
+	return err
+}
