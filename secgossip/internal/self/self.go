@@ -268,15 +268,19 @@ func (r *Record) publishAbove(above uint64) error {
 	return nil
 }
 
-// signRecordFor signs the record that the roster is to take in.
+// signRecordFor signs the next record, with a sequence higher than above. The roster has not accepted it yet.
 func (r *Record) signRecordFor(above uint64, now time.Time) (wire.Record, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	millis := uint64(now.UnixMilli())
+	if r.raw != nil && r.record.Boot != r.boot {
+		millis = 0 // the clock may have jumped to a wrong time, and a sequence never decreases
+	}
 	record := wire.Record{
 		Name: string(r.config.Name),
 		// above counts for this record alone: one that cannot be exceeded must not stand in the way
 		// of every later record. The roster takes in no such record, so heard is none.
-		Sequence:   max(r.record.Sequence+1, r.heard+1, above+1, uint64(now.UnixMilli())),
+		Sequence:   max(r.record.Sequence+1, r.heard+1, above+1, millis),
 		Boot:       r.boot,
 		Endpoints:  r.endpoints,
 		Credential: r.credential,
