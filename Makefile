@@ -47,6 +47,9 @@ BIN := bin
 # half a gigabyte of modules, and nothing but `make generate` uses it.
 MODULES := $(dir $(wildcard go.mod */go.mod))
 
+# The modules that contain code, for go vet and staticcheck.
+LINTED := . bench compat tools/package
+
 # The packages that other programs may import.
 PUBLIC := secgossip client handler home keyring pki rpcauth
 
@@ -185,13 +188,12 @@ fmt: ## All files are formatted
 
 .PHONY: vet
 vet: ## go vet finds nothing
-	$(GO) vet ./...
-	cd bench && $(GO) vet ./...
-	cd compat && $(GO) vet ./...
+	set -e; for module in $(LINTED); do (cd $$module && $(GO) vet ./...); done
 
 .PHONY: lint
 lint: ## staticcheck finds nothing
-	$(GO) tool -modfile=tools/go.mod staticcheck ./...
+	set -e; staticcheck=$$($(GO) tool -n -modfile=tools/go.mod staticcheck); \
+	for module in $(LINTED); do (cd $$module && "$$staticcheck" ./...); done
 
 .PHONY: imports
 imports: ## The source tree keeps to its layout
