@@ -13,7 +13,7 @@ import (
 type Failure struct {
 	Event string // kind and name, as in user:deploy
 	At    time.Time
-	Why   string // empty: it exited with 0, and its notes say what was refused
+	Why   string // empty: it exited with 0 although something was refused, or it was cut short
 }
 
 // failures holds the failures of one handler by event. The zero value is ready for use.
@@ -68,6 +68,27 @@ func (f *failures) noteResult(r Result) (changed bool) {
 		return false
 	}
 	f.saved = r.Begin
+	return true
+}
+
+// noteUnfinished stores that a run for an event did not end and is not repeated. An earlier failure for the event stays.
+func (r *Runner) noteUnfinished(w *worker, e Event, at time.Time) {
+	if e.Kind != KindQuery && w.failing.addIfAbsent(Failure{Event: e.filterText(), At: at}) {
+		r.saveFailures()
+	}
+}
+
+// addIfAbsent stores a failure unless its event has a failure or the list is full. It reports whether it did.
+func (f *failures) addIfAbsent(one Failure) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if _, exists := f.all[one.Event]; exists || len(f.all) >= maxFailures {
+		return false
+	}
+	if f.all == nil {
+		f.all = make(map[string]Failure)
+	}
+	f.all[one.Event] = one
 	return true
 }
 

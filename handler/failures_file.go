@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/disk"
@@ -15,6 +16,36 @@ import (
 type failuresFile struct {
 	mu    sync.Mutex
 	retry *time.Timer // writes the file again after an error; nil: the file is complete
+
+	isDropDue atomic.Bool // a write for dropped events is scheduled
+}
+
+// savedFailure is an entry of the file: a failure, or the count of dropped events with the time of the latest drop.
+type savedFailure struct {
+	Failure
+	Dropped uint64 `json:",omitempty"`
+}
+
+const (
+	// dropLife is how long dropped events are remembered over a restart. `status` reports them for as long.
+	dropLife = time.Hour
+
+	// dropPause is the time from a dropped event to the write of the file, so that an overflow causes few writes.
+	dropPause = time.Second
+)
+
+// saveDropsSoon schedules a write of the file. It does not wait, so the caller may hold the lock of a queue.
+func (r *Runner) saveDropsSoon() {
+	if r.config.FailuresFile != "" && !r.failuresFile.isDropDue.Swap(true) {
+		time.AfterFunc(dropPause, r.saveDrops)
+	}
+}
+
+// saveDrops writes the file if a write for dropped events is scheduled.
+func (r *Runner) saveDrops() {
+	if r.failuresFile.isDropDue.Swap(false) {
+		r.saveFailures()
+	}
 }
 
 // failuresRetry is the pause before the next attempt to write the file, for example to a full disk.
@@ -28,11 +59,15 @@ func (r *Runner) saveFailures() {
 	}
 	r.failuresFile.mu.Lock()
 	defer r.failuresFile.mu.Unlock()
-	all := make(map[string][]Failure)
+	all := make(map[string][]savedFailure)
 	r.mu.RLock()
 	for _, w := range r.handlers {
-		if failing := w.failing.listFailures(); len(failing) > 0 {
-			all[w.title] = failing
+		for _, one := range w.failing.listFailures() {
+			all[w.title] = append(all[w.title], savedFailure{Failure: one})
+		}
+		if at := w.queue.lastDropped(); time.Since(at) < dropLife {
+			_, count, _ := w.queue.counts()
+			all[w.title] = append(all[w.title], savedFailure{Failure{Event: "dropped events", At: at}, count})
 		}
 	}
 	r.mu.RUnlock()
@@ -72,7 +107,7 @@ func (r *Runner) loadFailures() {
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
-	var all map[string][]Failure
+	var all map[string][]savedFailure
 	if err == nil {
 		err = json.Unmarshal(content, &all)
 	}
@@ -80,9 +115,22 @@ func (r *Runner) loadFailures() {
 		r.logger().Warn("cannot read the failures of handlers from before the restart", "error", err)
 		return
 	}
-	for title, failing := range all {
+	for title, saved := range all {
 		if w := r.findWorker(title); w != nil {
-			w.failing.restoreFailures(failing)
+			w.restoreSaved(saved)
 		}
 	}
+}
+
+// restoreSaved restores the failures and the recently dropped events of a handler.
+func (w *worker) restoreSaved(saved []savedFailure) {
+	var failing []Failure
+	for _, one := range saved {
+		if one.Dropped == 0 {
+			failing = append(failing, one.Failure)
+		} else if time.Since(one.At).Abs() < dropLife {
+			w.queue.restoreDropped(one.Dropped, one.At)
+		}
+	}
+	w.failing.restoreFailures(failing)
 }

@@ -235,6 +235,13 @@ func (q *queue) counts() (waiting int, dropped uint64, overflowing bool) {
 	return len(q.events), q.dropped, q.overflowing
 }
 
+// restoreDropped sets how many events an earlier run of the agent has dropped, and the time of the latest drop.
+func (q *queue) restoreDropped(count uint64, at time.Time) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.dropped, q.droppedAt = count, at
+}
+
 // lastDropped is when an event was lost last; zero: none was.
 func (q *queue) lastDropped() time.Time {
 	q.mu.Lock()

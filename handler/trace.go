@@ -25,7 +25,7 @@ import (
 const traceSuffix = ".run"
 
 // errCutShort is what became of such a run.
-var errCutShort = errors.New("cut short: the agent was killed during the run, which is not repeated")
+var errCutShort = errors.New("cut short: the agent ended during the run, which is not repeated")
 
 // maxCutShort is how many of them are logged one by one.
 const maxCutShort = 10
@@ -57,8 +57,8 @@ func shortTitle(title string) string {
 	return fmt.Sprintf("%x", sum[:4])
 }
 
-// sayCutShort logs the runs that the agent's last end cut short, and puts them into the
-// history. Their files are removed: they are named once.
+// sayCutShort reports the runs that the last end of the agent cut short: in the log, the history and the failures of their
+// handlers. It removes their files, so that each run is reported once.
 func (r *Runner) sayCutShort() {
 	r.mu.RLock()
 	handlers := r.handlers
@@ -76,14 +76,17 @@ func (r *Runner) sayCutShort() {
 		}
 		k, err := readKept(path)
 		id, handler, _ := strings.Cut(id, "-")
-		if err != nil { // a power cut has left only the name; most runs with an id are for events of clients
-			k = kept{Handler: "unknown", Event: Event{Kind: KindUser, EventID: id}}
+		event := k.Event.filterText()
+		if err != nil {
+			// A power cut has left only the name. Most runs with an id are for user events, but the log must not guess.
+			k, event = kept{Handler: "unknown", Event: Event{Kind: KindUser, EventID: id}}, ""
 		}
 		_ = os.Remove(path) // or it is named again
 		result := Result{Handler: RemovedHandler, Event: k.Event, Started: true, ExitCode: -1, Err: errCutShort, Begin: begin}
 		for _, w := range handlers {
 			if shortTitle(w.title) == handler {
 				k.Handler, result.of, result.Program = w.title, w.tally, w.spec.Program
+				r.noteUnfinished(w, k.Event, begin)
 			}
 		}
 		if result.of != nil {
@@ -94,7 +97,7 @@ func (r *Runner) sayCutShort() {
 		}
 		if count++; count <= maxCutShort {
 			r.logger().Warn("handler run was cut short when the agent was killed, and is not repeated",
-				"handler", forLog(k.Handler), "event", k.Event.filterText(), "event_id", k.Event.EventID)
+				"handler", forLog(k.Handler), "event", event, "event_id", k.Event.EventID)
 		}
 	}
 	if count > maxCutShort {

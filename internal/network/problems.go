@@ -165,7 +165,7 @@ func runProblems(handler string, failing []link.Failure) (all []secgossip.Proble
 	if len(undone) > 0 {
 		all = append(all, secgossip.Problem{
 			What: fmt.Sprintf("%s may not have done all of its work for %s", handler, strings.Join(undone, ", ")), Severity: secgossip.SeverityAdvice,
-			Cause: "it was refused something, or left work to a background job, and exited with 0",
+			Cause: "it exited with 0 although it was refused something or left work to a background job, or the agent ended during the run",
 			Next:  "`secgossip handlers runs` names what was refused, and the setting that allows it; then fire the event again",
 		})
 	}
