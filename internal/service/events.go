@@ -73,6 +73,7 @@ func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEvent
 	if err := stream.Send(new(secgossipv1.StreamEventsResponse)); err != nil {
 		return err
 	}
+	losses := lossLog{logger: s.Logger}
 	recheck := time.NewTicker(streamRecheck)
 	defer recheck.Stop()
 	for {
@@ -101,6 +102,7 @@ func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEvent
 			return err
 		}
 		records, dropped := subscriber.Take()
+		losses.add(dropped)
 		if err := stream.Send(&secgossipv1.StreamEventsResponse{Records: records, Dropped: dropped}); err != nil {
 			return err
 		}

@@ -26,6 +26,7 @@ func (s *service) StreamLogs(ctx context.Context, req *secgossipv1.StreamLogsReq
 		return connect.NewError(connect.CodeResourceExhausted, "too many streams are open")
 	}
 	defer reader.Close()
+	losses := lossLog{logger: s.Logger}
 	recheck := time.NewTicker(streamRecheck)
 	defer recheck.Stop()
 	for first := true; ; first = false {
@@ -34,6 +35,7 @@ func (s *service) StreamLogs(ctx context.Context, req *secgossipv1.StreamLogsReq
 		}
 		// The first message also says that the stream has begun.
 		if lines, dropped := reader.Take(); len(lines) > 0 || first {
+			losses.add(dropped)
 			if err := stream.Send(&secgossipv1.StreamLogsResponse{Lines: lines, Dropped: dropped}); err != nil {
 				return err
 			}
