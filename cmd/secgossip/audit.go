@@ -142,6 +142,7 @@ type auditView struct {
 	First     uint64     `json:"first"`
 	Head      audit.Head `json:"head"`
 	Witnesses []string   `json:"witnesses"` // members that have seen some of them
+	Missing   []string   `json:"missing"`   // members that did not answer
 }
 
 func newAuditVerifyCmd(e *env) *cobra.Command {
@@ -152,7 +153,7 @@ func newAuditVerifyCmd(e *env) *cobra.Command {
 first record that is not as it was written. Then it asks the other members how far the
 log was when they last heard of it: whoever is root here can write another history, and
 cannot change what they know. That takes a running agent, and a client with the grant
-query:_witness.`,
+query:_witness. Exit code 5 means that some members did not answer.`,
 		Example: "  secgossip audit verify",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -169,7 +170,8 @@ query:_witness.`,
 				return err
 			}
 			view.Head = head
-			witnessed, asking := e.askWitnesses(cmd.Context(), node)
+			witnessed, missing, asking := e.askWitnesses(cmd.Context(), node)
+			view.Missing = append([]string{}, missing...)
 			for name, heads := range witnessed {
 				if len(heads) > 0 {
 					view.Witnesses = append(view.Witnesses, name)
@@ -183,7 +185,7 @@ query:_witness.`,
 				fmt.Fprintf(w, "Records %d to %d are as they were written.\n", view.First, head.Number)
 				if len(view.Witnesses) > 0 {
 					fmt.Fprintf(w, "Other members have seen them, and say the same: %s.\n", safe(strings.Join(view.Witnesses, ", ")))
-				} else if asking == nil {
+				} else if asking == nil && len(missing) == 0 {
 					fmt.Fprintln(w, "No other member has seen them: some are told every minute.")
 				}
 			}); err != nil {
@@ -192,23 +194,23 @@ query:_witness.`,
 			if asking != nil {
 				e.warn("the other members could not be asked: " + safe(errorText(asking)))
 			}
-			return nil
+			return silentNodesError(missing, "they may have seen other records: run `secgossip audit verify` again when `secgossip members` shows them alive")
 		},
 	}
 }
 
-// askWitnesses returns what other members have heard of the audit log of a node.
-func (e *env) askWitnesses(ctx context.Context, node string) (map[string][]audit.Head, error) {
+// askWitnesses returns the heads of a node's audit log that other members have stored, and the members that did not answer.
+func (e *env) askWitnesses(ctx context.Context, node string) (witnessed map[string][]audit.Head, missing []string, err error) {
 	s, err := e.connect()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer s.Close()
 	if err := s.allUnderstand(ctx, outcome.Since); err != nil {
-		return nil, s.explainCallError(err)
+		return nil, nil, s.explainCallError(err)
 	}
-	witnessed := make(map[string][]audit.Head)
-	_, err = s.Ask(ctx, rpcauth.QueryRequest{Name: rpcauth.WitnessQuery, Payload: []byte(node), Timeout: min(s.timeout, outcomeTimeout)}, client.Asking{
+	witnessed = make(map[string][]audit.Head)
+	missing, err = s.Ask(ctx, rpcauth.QueryRequest{Name: rpcauth.WitnessQuery, Payload: []byte(node), Timeout: min(s.timeout, outcomeTimeout)}, client.Asking{
 		Began: func(string, *secgossipv1.PrepareQueryResponse) {},
 		Replied: func(r client.Reply) {
 			if heads, err := audit.ReadTestimony(r.Payload); r.Kind == client.Answer && err == nil && r.Node != node {
@@ -216,5 +218,5 @@ func (e *env) askWitnesses(ctx context.Context, node string) (map[string][]audit
 			}
 		},
 	})
-	return witnessed, s.explainCallError(err)
+	return witnessed, slices.DeleteFunc(missing, func(name string) bool { return name == node }), s.explainCallError(err)
 }

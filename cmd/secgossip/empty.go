@@ -36,6 +36,21 @@ func (e *env) checkEmptyFlags(cmd *cobra.Command) error {
 	return nil
 }
 
+// parseTagFilter reads a --tag NAME=EXPRESSION that selects hosts. It refuses an empty expression, because
+// `--tag "role=$ROLE"` would select other hosts if the variable is unset.
+func parseTagFilter(text string) (name, expression string, err error) {
+	if name, expression, err = value.ParsePair(text); err != nil {
+		return "", "", fmt.Errorf("%w: --tag %w", errUsage, err)
+	}
+	if expression == "" {
+		return "", "", &home.Problem{
+			Err:  fmt.Errorf("%w: --tag %.64q has an empty expression", errUsage, text),
+			Next: fmt.Sprintf("check the variable that the value comes from, or write --tag '%[1]s=.*' for any value, or --tag '%[1]s=^$' for no value", safe(name)),
+		}
+	}
+	return name, expression, nil
+}
+
 // isEmptyFlag reports whether a flag for texts has no text, or an entry of its list has none.
 func isEmptyFlag(flag *pflag.Flag) bool {
 	if list, is := flag.Value.(pflag.SliceValue); is {

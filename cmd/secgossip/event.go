@@ -108,12 +108,12 @@ the event's id for each.`,
 	return cmd
 }
 
-// tagFilters reads what --tag says.
+// tagFilters parses the values of --tag.
 func tagFilters(texts []string) (filters []rpcauth.TagFilter, err error) {
 	for _, text := range texts {
-		name, expression, err := value.ParsePair(text)
+		name, expression, err := parseTagFilter(text)
 		if err != nil {
-			return nil, fmt.Errorf("%w: --tag %w", errUsage, err)
+			return nil, err
 		}
 		filter, err := rpcauth.ParseTagFilter(name + "=" + expression)
 		if err != nil {

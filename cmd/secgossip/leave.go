@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
 func newLeaveCmd(e *env) *cobra.Command {
@@ -20,22 +21,50 @@ cluster and stops. At its next start it joins nobody, unless --rejoin is set. To
 an agent, use systemctl or SIGINT instead.
 
 When the command ends, the cluster knows that the host has left, and you can switch it
-off. It takes a client. On a host without one, stop the agent, and run "secgossip
+off. Exit code 5 means that the agent has stopped, but reached no member.
+
+It takes a client. On a host without one, stop the agent, and run "secgossip
 force-leave NODE" on the host of a client some seconds later.`,
 		Example: "  secgossip leave",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.explainLeave(e.callAgent(cmd.Context(), func(ctx context.Context, s *session) error {
+				unreached := s.listMembersIfCutOff(ctx)
 				if err := s.LeaveAndStop(ctx); err != nil {
 					return err
 				}
 				e.did("the agent has left and stopped")
-				return e.printResult(map[string]bool{"leaving": true}, func(w io.Writer) {
-					fmt.Fprintln(w, "Graceful leave complete")
-				})
+				if err := e.printResult(map[string]bool{"leaving": true}, func(w io.Writer) {
+					if len(unreached) == 0 {
+						fmt.Fprintln(w, "Graceful leave complete")
+					}
+				}); err != nil {
+					return err
+				}
+				return silentNodesError(unreached, "the agent has stopped, and other hosts count it as failed: run `other: secgossip force-leave NODE` on a host with a client")
 			}))
 		},
 	}
+}
+
+// listMembersIfCutOff returns the failed members if the agent reaches no member, because then no host learns that the agent leaves.
+// It returns nil if the client may not list the members.
+func (s *session) listMembersIfCutOff(ctx context.Context) (failed []string) {
+	if !s.isGranted(rpcauth.MembersRead) {
+		return nil
+	}
+	live := 0
+	for _, m := range s.fetchMembers(ctx) {
+		if m.GetStatus() == "failed" {
+			failed = append(failed, safe(m.GetName()))
+		} else if isLive(m.GetStatus()) {
+			live++
+		}
+	}
+	if live > 1 { // the agent lists itself
+		return nil
+	}
+	return failed
 }
 
 // explainLeave says how a host without a client leaves. Hosts that enrolled have none.

@@ -112,9 +112,9 @@ func (f *memberFilter) compileFilter() error {
 	}
 	f.tagREs = make(map[string]*regexp.Regexp)
 	for _, text := range f.tags {
-		name, expression, err := value.ParsePair(text)
+		name, expression, err := parseTagFilter(text)
 		if err != nil {
-			return fmt.Errorf("%w: --tag %w", errUsage, err)
+			return err
 		}
 		if _, twice := f.tagREs[name]; twice {
 			return fmt.Errorf("%w: --tag %q is given twice", errUsage, name)

@@ -62,6 +62,9 @@ not finished. Hosts remember the latest 4,096 events. It needs a grant event:GLO
 			if err != nil {
 				return s.explainCallError(err)
 			}
+			if !slices.ContainsFunc(hosts, func(h hostOutcome) bool { return h != hostOutcome{Node: h.Node} }) {
+				e.warn("no host reports a handler for this event: the id is wrong, the event is too old or was coalesced, or no handler matches it")
+			}
 			view := map[string]any{"hosts": hosts, "missing": append([]string{}, missing...)}
 			if err := e.printResult(view, func(w io.Writer) { writeTable(w, outcomeRows(hosts)) }); err != nil {
 				return err

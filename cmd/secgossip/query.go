@@ -164,7 +164,7 @@ func queryError(missing []string, unanswered []unansweredView) error {
 	return &home.Problem{Err: err, Next: "a longer --timeout gives their handlers more time; on these hosts, `other: secgossip handlers runs` shows what became of them"}
 }
 
-// askWithWarnings asks a query and warns of replies that are ignored.
+// askWithWarnings sends a query, and warns of ignored replies and of filters that match no member.
 func (e *env) askWithWarnings(ctx context.Context, req *rpcauth.QueryRequest, to client.Asking) (missing []string, err error) {
 	if err := req.Check(); err != nil { // before anything else is wrong
 		return nil, fmt.Errorf("%w: %w", errUsage, err)
@@ -178,6 +178,9 @@ func (e *env) askWithWarnings(ctx context.Context, req *rpcauth.QueryRequest, to
 		e.warn(fmt.Sprintf("reply in the name of node %s ignored: %v", safe(node), err))
 	}
 	missing, err = s.Ask(ctx, *req, to)
+	if err == nil {
+		s.warnOfNoTarget(ctx, e, req.Nodes, req.Tags)
+	}
 	if errors.Is(err, client.ErrQuery) {
 		return nil, fmt.Errorf("%w: %w", errUsage, err)
 	}

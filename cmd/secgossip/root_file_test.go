@@ -29,7 +29,7 @@ func moveRoot(t *testing.T) (at home.Home, backup, pass string) {
 	return at, backup, pass
 }
 
-// interrupt starts a command and waits until it has written a secret. Then it sends SIGINT until the command ends.
+// interrupt starts a command and waits until it has written a secret. Then it sends SIGINT and SIGQUIT until the command ends.
 func interrupt(t *testing.T, hasSecret func() bool, args ...string) {
 	t.Helper()
 	command := exec.Command("secgossip-unabridged", args...)
@@ -45,6 +45,7 @@ func interrupt(t *testing.T, hasSecret func() bool, args ...string) {
 	}
 	for {
 		_ = command.Process.Signal(syscall.SIGINT) // fails if the command has just ended
+		_ = command.Process.Signal(syscall.SIGQUIT)
 		select {
 		case <-ended:
 			return

@@ -31,6 +31,9 @@ node.`,
 		ValidArgsFunction: e.completeMembers(2),
 
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 1 && args[1] == "" {
+				return fmt.Errorf("%w: the second NODE is empty", errUsage)
+			}
 			request := &secgossipv1.EstimateRoundTripRequest{From: args[0]}
 			if len(args) > 1 {
 				request.To = args[1]

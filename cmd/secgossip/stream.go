@@ -53,6 +53,11 @@ deadline.`,
 			for _, arg := range args {
 				filters = append(filters, strings.Split(arg, ",")...)
 			}
+			for _, filter := range filters {
+				if filter == "user:" || filter == "query:" {
+					return fmt.Errorf("%w: %q has no name after the colon; write %s for all names", errUsage, filter, strings.TrimSuffix(filter, ":"))
+				}
+			}
 			open := func(ctx context.Context, s *session) (receiver[*secgossipv1.StreamEventsResponse], error) {
 				return s.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{Filters: filters})
 			}

@@ -68,14 +68,14 @@ func (e *env) warnOfFilter(f *memberFilter, members []*secgossipv1.Member) {
 	e.warnOfUnmatched(members, nil, f.tagREs)
 }
 
-// warnOfNoTarget says which filters of an event fit no member, if the client may list them.
+// warnOfNoTarget warns of the filters of an event or a query that match no member, if the client may list the members.
 func (s *session) warnOfNoTarget(ctx context.Context, e *env, nodes []string, tags []rpcauth.TagFilter) {
 	if len(nodes)+len(tags) == 0 || !s.isGranted(rpcauth.MembersRead) {
 		return
 	}
 	answer, err := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
 	if err != nil {
-		return // the event was fired all the same
+		return // the event or query was sent anyway
 	}
 	expressions := make(map[string]*regexp.Regexp)
 	for _, filter := range tags {

@@ -172,6 +172,10 @@ func (d *decoder) fields(node *yaml.Node, into reflect.Value, wanted string, res
 		switch {
 		case i < 0, key == "-":
 			d.noteMistake(p.key, "unknown key %q%s", key, instead(key, keys))
+		case isNull(p.value) && key == "on":
+			// A template with an unset variable must not make a handler run for all events.
+			addPlaces(places, key, p)
+			into.Field(i).Set(reflect.ValueOf([]string{}))
 		case isNull(p.value): // as if the key were not there
 		default:
 			field := into.Field(i)

@@ -67,8 +67,10 @@ func (s HandlerSettings) spec(what string, actions map[string]string) (handler.S
 	if len(s.Name) > maxHandlerName || strings.ContainsFunc(s.Name, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		note("name", fmt.Errorf("%q: want up to %d letters, digits and signs of ASCII without spaces", s.Name, maxHandlerName))
 	}
-	if len(s.On) == 0 {
+	if s.On == nil {
 		s.On = []string{"*"}
+	} else if len(s.On) == 0 {
+		note("on", errors.New(`the list is empty; name the events, or write "*" for all`))
 	}
 	for _, text := range entries(s.On, value.SplitWords) {
 		kind, name, found := strings.Cut(text, ":")
@@ -76,6 +78,9 @@ func (s HandlerSettings) spec(what string, actions map[string]string) (handler.S
 			kind += ":" + name
 		}
 		filter, err := handler.ParseFilter(kind)
+		if err == nil && found && filter.Name == "" {
+			err = fmt.Errorf("%q has no name after the colon; write %s for all names", text, filter.Kind)
+		}
 		note("on", err)
 		spec.Filters = append(spec.Filters, filter)
 	}

@@ -182,9 +182,6 @@ func (s Settings) Plan() (Plan, error) {
 	note("tombstone-timeout", err)
 	noteOwn("unlock-passphrase-file", s.Unlock().Check())
 	note("retry-join", s.checkSize())
-	if count := len(p.Handlers); count > link.MaxHandlers {
-		note("handlers", fmt.Errorf("%d handlers, with those of event-handler: at most %d", count, link.MaxHandlers))
-	}
 	return p, errors.Join(problems...)
 }
 
