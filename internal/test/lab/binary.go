@@ -19,6 +19,8 @@ type Binary struct {
 	// Commit has the program built as it was then, from the history of the repository.
 	// Empty: as it is.
 	Commit string
+	// File is the path of a program that is already built. If it is set, nothing is built.
+	File string
 
 	once   sync.Once
 	folder string
@@ -33,8 +35,11 @@ const buildTime = 5 * time.Minute
 // as in a source archive, or in a clone of the latest commits only.
 var ErrNoHistory = errors.New("the history of the repository is not here")
 
-// Path returns where the program is.
+// Path returns the absolute path of the program. The first call builds the program.
 func (b *Binary) Path() (string, error) {
+	if b.File != "" {
+		return filepath.Abs(b.File)
+	}
 	b.once.Do(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), buildTime)
 		defer cancel()

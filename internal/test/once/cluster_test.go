@@ -23,7 +23,7 @@ var (
 	cuts    = flag.Int("cuts", 2, "how often the power of a whole cluster is cut")
 	load    = flag.Int("load", 60, "how many events are fired between two cuts at most")
 	burst   = flag.Int("burst", 100, "how many events are fired at once")
-	runtime = flag.Duration("runtime", 5*time.Millisecond, "how long a handler works on each of them")
+	runTime = flag.Duration("runtime", 5*time.Millisecond, "how long a handler works on each of them")
 )
 
 // cluster is agents with a handler each, which notes the id of every event.
@@ -58,7 +58,7 @@ func newCluster(t *testing.T, size int) *cluster {
 		}
 		output := c.Output(name)
 		c.must(account.Create(output))
-		c.must(c.WriteProgram(name+".sh", fmt.Sprintf("#!/bin/sh\necho $SECGOSSIP_EVENT_ID >> %s\nexec sleep %g\n", output, runtime.Seconds())))
+		c.must(c.WriteProgram(name+".sh", fmt.Sprintf("#!/bin/sh\necho $SECGOSSIP_EVENT_ID >> %s\nexec sleep %g\n", output, runTime.Seconds())))
 		settings := fmt.Sprintf("profile: local\nhandlers:\n- {on: 'user:x', run: %s, writable: [%s]}\n", c.Program(name+".sh"), output)
 		c.must(os.WriteFile(home.Home(c.In(name)).Config(), []byte(settings), 0o600))
 		node := &lab.Node{Name: name}

@@ -1,8 +1,8 @@
-// Package once holds tests of real agents that are killed while handlers run: what
-// an event brings about is brought about once.
+// Package once tests real agents that are killed at any moment. Each event must run once, and commands must report
+// the facts.
 //
-// Every step of a run is killed one by one in package handler. Here it is the
-// program itself, its disk, and any moment. Agents listen on loopback.
+// The tests of package handler kill each step of a run in turn. These tests use the whole program and its disk. Agents
+// listen on loopback, or in network namespaces of the test.
 package once
 
 import (
