@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/disk"
@@ -21,14 +22,16 @@ import (
 //	EVENT-ID WAITING RUNS FAILURES DROPPED REMOVED MISSED EXPIRES
 //
 // EXPIRES is in seconds since 1970. The last line of an event counts. The file outlasts a killed agent. It is not synced, so a
-// power cut loses the changes of the last seconds.
+// power cut loses the changes of the last seconds. If the disk refuses a change, the change is written later.
 type outcomeFile struct {
 	path   string // empty: nothing is stored
 	logger *slog.Logger
 
-	file   *os.File // open for writing; nil before the first change
-	lines  int
-	failed bool // the latest change was not written
+	mu        sync.Mutex
+	file      *os.File // open for writing; nil before the first change
+	lines     int
+	unwritten []storedOutcome // the latest changes that the disk has refused, at most maxOutcomeLines
+	retry     *time.Timer     // writes these changes; nil if there are none, and after close
 }
 
 // storedOutcome is a line of the file.
@@ -44,6 +47,9 @@ const (
 
 	// maxOutcomeLines is the number of lines after which the file is written again without old lines.
 	maxOutcomeLines = 8 * maxStoredOutcomes
+
+	// outcomeRetry is the pause between two attempts to write changes that the disk has refused.
+	outcomeRetry = 5 * time.Second
 )
 
 func (s storedOutcome) appendLine(to []byte) []byte {
@@ -91,35 +97,52 @@ func (f *outcomeFile) read() ([]storedOutcome, error) {
 	return all, nil
 }
 
-// add writes a change. The agent goes on if the disk refuses it.
+// add writes a change. If the disk refuses the change, add keeps it for the next attempt.
 func (f *outcomeFile) add(change storedOutcome) {
 	if f.path == "" {
 		return
 	}
-	err := f.write(change)
-	if err != nil && !f.failed {
-		f.logger.Warn("cannot store what handlers have done: a restart forgets it", "file", f.path, "error", err)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.unwritten) > 0 {
+		f.unwritten = append(f.unwritten[max(0, len(f.unwritten)+1-maxOutcomeLines):], change)
+		return
 	}
-	f.failed = err != nil
+	if err := f.writeLocked(change); err != nil {
+		f.logger.Warn("cannot store the results of handlers: the agent retries", "file", f.path, "error", err)
+		f.unwritten, f.retry = []storedOutcome{change}, time.AfterFunc(outcomeRetry, f.retryUnwritten)
+	}
 }
 
-func (f *outcomeFile) write(change storedOutcome) error {
-	if f.file == nil || f.lines >= maxOutcomeLines || f.failed { // after an error the last line may be incomplete
-		if err := f.rewrite(); err != nil {
-			return err
-		}
+func (f *outcomeFile) writeLocked(change storedOutcome) error {
+	if f.file == nil || f.lines >= maxOutcomeLines {
+		return f.rewriteLocked(change)
 	}
 	f.lines++
 	_, err := f.file.Write(change.appendLine(nil))
 	return err
 }
 
-// rewrite replaces the file by one without old lines.
-func (f *outcomeFile) rewrite() error {
+// retryUnwritten writes the changes that the disk has refused, or schedules another attempt.
+func (f *outcomeFile) retryUnwritten() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch {
+	case f.retry == nil: // closed meanwhile
+	case f.rewriteLocked(f.unwritten...) != nil:
+		f.retry.Reset(outcomeRetry)
+	default:
+		f.unwritten, f.retry = nil, nil
+	}
+}
+
+// rewriteLocked replaces the file by a file without old or incomplete lines, and with further changes.
+func (f *outcomeFile) rewriteLocked(changes ...storedOutcome) error {
 	all, err := f.read()
 	if err != nil {
 		return err
 	}
+	all = append(all, changes...)
 	var content []byte
 	for _, one := range all {
 		content = one.appendLine(content)
@@ -128,14 +151,28 @@ func (f *outcomeFile) rewrite() error {
 	if file == nil {
 		return err
 	}
-	f.close()
+	f.closeLocked()
 	f.file, f.lines = file, len(all)
 	return nil
 }
 
+// close makes a last attempt to write the changes that the disk has refused, and closes the file.
 func (f *outcomeFile) close() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.retry != nil {
+		f.retry.Stop()
+		if err := f.rewriteLocked(f.unwritten...); err != nil {
+			f.logger.Warn("cannot store the results of handlers: they are lost", "file", f.path, "count", len(f.unwritten), "error", err)
+		}
+		f.unwritten, f.retry = nil, nil
+	}
+	f.closeLocked()
+}
+
+func (f *outcomeFile) closeLocked() {
 	if f.file != nil {
-		f.file.Close() // nothing more is written, and nothing is synced
+		f.file.Close() // the file is never synced, so there is no error to report
 		f.file = nil
 	}
 }

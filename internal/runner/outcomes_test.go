@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/secgossip/secgossip/handler"
@@ -112,5 +113,29 @@ func TestStoredOutcomesAreThoseOfTheLatestEvents(t *testing.T) {
 	_, sent := restarted(t, path)
 	if _, ok := sent[outcomeNumber(events-1)]; !ok || len(sent) != maxStoredOutcomes {
 		t.Errorf("%d outcomes are known, the latest among them: %t; want %d", len(sent), ok, maxStoredOutcomes)
+	}
+}
+
+func TestOutcomesThatTheDiskRefusedAreStoredLater(t *testing.T) {
+	for name, later := range map[string]func(*progress){
+		"after a pause": func(*progress) { time.Sleep(2 * outcomeRetry) },
+		"at a stop":     (*progress).closeFile,
+	} {
+		t.Run(name, func(t *testing.T) {
+			folder := filepath.Join(t.TempDir(), "missing")
+			path := filepath.Join(folder, "outcomes")
+			synctest.Test(t, func(t *testing.T) {
+				p := storedProgress(path)
+				p.dispatched(eventNumber(1), 1)
+				p.noteRunEnded(handler.Result{Event: eventNumber(1), Started: true, ExitCode: 1})
+				time.Sleep(3 * outcomeRetry / 2)
+				check(t, os.Mkdir(folder, 0o700))
+				later(p)
+			})
+			_, sent := restarted(t, path)
+			if got, want := sent[outcomeNumber(1)], (outcome.Outcome{Runs: 1, Failures: 1}); got != want {
+				t.Errorf("after the restart: got %+v, want %+v", got, want)
+			}
+		})
 	}
 }
