@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -8,6 +9,7 @@ import (
 	"net/netip"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -100,6 +102,7 @@ func (s Settings) Plan() (Plan, error) {
 		noteEntry("advertise", a, err)
 		p.Advertise = append(p.Advertise, at)
 	}
+	noteOwn("advertise", secgossip.CheckAdvertise(p.AdvertisedAddresses()))
 	if s.Profile != "" {
 		p.Profile, err = secgossip.ParseProfile(s.Profile)
 		noteOwn("profile", err)
@@ -294,6 +297,18 @@ func parseAdvertise(s string) (netip.AddrPort, error) {
 		return netip.AddrPort{}, fmt.Errorf("%q: others cannot reach it", s)
 	}
 	return at, err
+}
+
+// AdvertisedAddresses returns the valid addresses of Advertise, each once, because several files may name an address. An
+// address without a port gets the port of Bind.
+func (p Plan) AdvertisedAddresses() (distinct []netip.AddrPort) {
+	for _, at := range p.Advertise {
+		at = netip.AddrPortFrom(at.Addr(), cmp.Or(at.Port(), p.Bind.Port()))
+		if at.IsValid() && !slices.Contains(distinct, at) {
+			distinct = append(distinct, at)
+		}
+	}
+	return distinct
 }
 
 // parseListen reads where to listen: ADDRESS, ADDRESS:PORT or :PORT. The last stands for every address
