@@ -1,6 +1,8 @@
 package secgossip
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -93,4 +95,33 @@ func TestHostThatLeftForGoodIsNotMissedAfterRestarts(t *testing.T) {
 			t.Errorf("the host that was off sees %q, and has the problems %q", off.statuses(), got)
 		}
 	})
+}
+
+// A handler that maintains a list of hosts has seen d join. The agent of that handler is off when d goes.
+func TestHostThatWasOffReportsAMemberThatWentMeanwhile(t *testing.T) {
+	for how, want := range map[string][]string{"leaves": {"member-leave d"}, "is evicted": {"member-evict d", "member-failed d"}} {
+		t.Run(how, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, c *cluster) {
+				a, d, off := c.host("a").start(), c.host("d"), c.host("off")
+				d.start().join(a)
+				off.start().join(a)
+				c.settle()
+				off.stop()
+				if how == "is evicted" {
+					a.revoke(VerbEvict, "d")
+				} else if err := d.node.Leave(); err != nil {
+					t.Fatal(err)
+				}
+				d.stop()
+				time.Sleep(time.Minute)
+				before := len(off.seen.memberEvents())
+				off.start()
+				time.Sleep(2 * time.Minute)
+				got := slices.DeleteFunc(off.seen.memberEvents()[before:], func(event string) bool { return !strings.HasSuffix(event, " d") })
+				if !slices.Equal(got, want) {
+					t.Errorf("got the events %q, want %q", got, want)
+				}
+			})
+		})
+	}
 }

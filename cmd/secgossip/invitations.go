@@ -37,7 +37,7 @@ func shareInvitation(order *rpcauth.Invitation, args []string, client bool) erro
 		return fmt.Errorf("%w: --hosts goes without --client: each client has a line of its own", errUsage)
 	case order.Hosts < 1 || order.Hosts > rpcauth.MaxHosts:
 		return fmt.Errorf("%w: --hosts %d: 1 to %d are possible", errUsage, order.Hosts, rpcauth.MaxHosts)
-	case len(args) > 1:
+	case len(args) > 1, order.Names == "":
 		return fmt.Errorf("%w: --hosts takes one pattern for the names of all hosts, such as 'web-*'", errUsage)
 	}
 	return nil
