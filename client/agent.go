@@ -73,8 +73,8 @@ func (c *callee) check(cert *x509.Certificate) error {
 	}
 }
 
-// checkAnsweringNode learns from an answer which node the client means, and the revocations that this node shows. The error
-// says that the node itself was revoked.
+// checkAnsweringNode stores which node has answered, and the revocations and trust lists of this node. It returns an error
+// if these end the node itself.
 func (c *callee) checkAnsweringNode(call *http.Request, answer *http.Response) error {
 	shown := answer.Header.Get(rpc.RevocationsHeader) // agents of earlier releases show nothing
 	if shown == "" || answer.StatusCode != http.StatusOK || answer.TLS == nil ||
@@ -98,7 +98,7 @@ func (c *callee) checkAnsweringNode(call *http.Request, answer *http.Response) e
 	chain := answer.TLS.PeerCertificates
 	c.operator.Trust.AcceptChain(chain, time.Now())
 	_ = files.KeepRevocations(c.operator, trust.GetIssuers(), trust.GetRevocations()) // in a home that is read-only they hold for this process
-	if _, err := c.operator.Trust.VerifyChain(chain, time.Now(), pki.KindNode); errors.Is(err, pki.ErrRevoked) {
+	if _, err := c.operator.Trust.VerifyChain(chain, time.Now(), pki.KindNode); errors.Is(err, pki.ErrRevoked) || errors.Is(err, pki.ErrNotListed) {
 		return err
 	}
 	known := files.Agent{Addr: c.known.Addr, Node: c.known.Node, Revocations: shown} // which is written below alone

@@ -58,7 +58,7 @@ func TestWhatStandsBesideSerfIsThere(t *testing.T) {
 		}
 	}
 	for _, name := range all(`(?m)^  rpc (\w+)\(`, contract) {
-		ours := []string{"Revoke", "RevokeName", "ListRevocations", "ListHandlers", "ListRuns", "Reload", "Invite", "ListInvitations", "RenewClient", "ProbeMembers", "ReplaceRoot", "ListProblems", "FetchTrust"} // Serf has nothing like it
+		ours := []string{"Revoke", "RevokeName", "ListRevocations", "ListHandlers", "ListRuns", "Reload", "Invite", "ListInvitations", "RenewClient", "ProbeMembers", "ReplaceRoot", "ListProblems", "FetchTrust", "TakeTrustList"} // Serf has nothing like it
 		if !slices.Contains(calls, name) && !slices.Contains(ours, name) {
 			t.Errorf("serf.md does not name %s", name)
 		}

@@ -52,15 +52,17 @@ var symptoms = map[string]string{
 	"is degraded in status":                                  "TestStatusNamesTheTroublesOfOtherHosts",
 	"expired while this host was down or cut off":            "TestScripts/missed",
 	// Members fail, or are missing.
-	"failed in members, and the host is off":            "TestStatusNamesTheTroublesOfOtherHosts",
-	"failed in members, and the host is up":             "TestStatusNamesTheTroublesOfOtherHosts",
-	"flapping in status":                                "TestScripts/problems",
-	"udp to a member is blocked: its packets go by tcp": "TestStatusNamesTheTroublesOfOtherHosts",
-	"no member can open a TCP connection to this host":  "TestStatusNamesTheTroublesOfOtherHosts",
-	"two hosts run as node NAME":                        "TestScripts/copied",
-	"another host uses the keys of node NAME":           "TestSilentCopyOfAHomeIsReportedEverywhere",
-	"peer rejected":                                     "TestScripts/revoke",
-	"no live keeper":                                    "TestScripts/status",
+	"failed in members, and the host is off":                     "TestStatusNamesTheTroublesOfOtherHosts",
+	"failed in members, and the host is up":                      "TestStatusNamesTheTroublesOfOtherHosts",
+	"flapping in status":                                         "TestScripts/problems",
+	"udp to a member is blocked: its packets go by tcp":          "TestStatusNamesTheTroublesOfOtherHosts",
+	"no member can open a TCP connection to this host":           "TestStatusNamesTheTroublesOfOtherHosts",
+	"two hosts run as node NAME":                                 "TestScripts/copied",
+	"another host uses the keys of node NAME":                    "TestSilentCopyOfAHomeIsReportedEverywhere",
+	"peer rejected":                                              "TestScripts/revoke",
+	"no live keeper":                                             "TestScripts/status",
+	"this node is not on the trust list":                         "TestRootKeyRestoresControlAfterATheft",
+	"too old for trust lists, and may still accept the attacker": "TestAgentWithoutTrustListsStaysAMember",
 	// Other lines of the log.
 	"unauthenticated traffic rejected":                                            "TestSymptomsHaveTheCausesOfTheManual",
 	"keyring cannot be written, state file cannot be written":                     "TestMemberWithAFullDiskStaysAndFollows TestAgentThatCanKeepNothingMoreSaysSoAndStays",
@@ -79,6 +81,8 @@ var symptomsInVirtualTime = map[string]string{
 	"connections with a wrong time refused":                         "TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight",
 	// They take ten minutes.
 	"missing that no member has any more": "TestEventsThatNoMemberKeepsAreCounted",
+	// It needs a network split at the right moment.
+	"the trust list has ended statements that this keeper signed without it": "TestKeeperNamesItsStatementsThatTheListHasEnded",
 	// They need a member that lies.
 	"member reports live members as failed":  "TestOneVoiceFailsNobody",
 	"member sent invalid authenticated data": "TestMemberThatIsCaughtIsNotBelievedAboutOthers",

@@ -9,20 +9,21 @@ import (
 
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/ledger"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Keepers are equals: one that was stolen can evict the others, and date that back to before it was
-// evicted itself. The root can end this. It vouches for a keeper that exists for one moment, whose key
-// nobody has afterwards, and what that says comes before whatever other keepers say.
+// Keepers are equals: a stolen keeper can evict the others, and date that before its own eviction. The root key signs a
+// keeper that exists for one moment, and whose key is destroyed afterwards. Its revocations come before those of all other
+// keepers.
 
-// RevokeByRoot signs what an order to evict or ban a node comes to, for Node.TakeRevocations. What that node
-// has said as a keeper would end with it, and the root says it again; but not what is about other keepers,
-// whom a thief evicts first. It returns their names: they are valid again.
+// RevokeByRoot signs the revocations for an order to evict, ban or unban a node, for Node.TakeRevocations. The revocations
+// of an evicted keeper end with it, so the root key signs them again. It omits those about other keepers, because an
+// attacker evicts these first. valid has their names. After the theft of a keeper, use PlanRecovery instead.
 func (k *Known) RevokeByRoot(root *pki.Authority, order Order, now time.Time) (signed [][]byte, valid []string, err error) {
 	refused := func(what string) ([][]byte, []string, error) { return nil, nil, fmt.Errorf("%w: %s", ErrRevoke, what) }
-	if !root.IsRoot() || order.Client || order.Verb != VerbEvict && order.Verb != VerbBan {
-		return refused("the root evicts and bans nodes, and nothing else")
+	if !root.IsRoot() || order.Client || !slices.Contains([]Verb{VerbEvict, VerbBan, VerbUnban}, order.Verb) {
+		return refused("the root key evicts, bans and unbans nodes, and nothing else")
 	}
 	if _, err := pki.ParseName(order.Name); err != nil {
 		return refused(err.Error())
@@ -31,8 +32,12 @@ func (k *Known) RevokeByRoot(root *pki.Authority, order Order, now time.Time) (s
 		Subject: wire.Subject{Kind: wire.KindNode, Name: order.Name}, Verb: wire.VerbEvict, Before: now, Issued: now,
 		Reason: cmp.Or(order.Reason, "operator"),
 	}
-	if order.Verb == VerbBan {
+	switch order.Verb {
+	case VerbBan:
 		said.Verb, said.Before = wire.VerbBan, wire.Forever
+	case VerbUnban:
+		signed, err = k.unbanByRoot(root, said, now)
+		return signed, nil, err
 	}
 	keys := make(map[[32]byte]bool)
 	for _, r := range k.nodes {
@@ -64,12 +69,27 @@ func (k *Known) RevokeByRoot(root *pki.Authority, order Order, now time.Time) (s
 	return signed, valid, err
 }
 
+// unbanByRoot lifts the bans of the name in said.
+func (k *Known) unbanByRoot(root *pki.Authority, said wire.Revocation, now time.Time) ([][]byte, error) {
+	var all []wire.Revocation
+	for _, held := range k.revocations.Of(wire.KindNode, said.Name) {
+		if held.Before.After(now) {
+			said.Subject, said.Verb = held.Subject, wire.VerbUnban
+			all = append(all, said)
+		}
+	}
+	if len(all) == 0 {
+		return nil, fmt.Errorf("%w: no ban of %q is known here", ErrRevoke, said.Name)
+	}
+	return k.signOnce(root, all, now)
+}
+
 // knownAsKeeper reports whether a node of that name has, or had, an issuer.
 func (k *Known) knownAsKeeper(name string) bool {
 	return slices.ContainsFunc(k.trust.Authorities(), func(one pki.Description) bool { return one.Class == "issuer" && string(one.Name) == name })
 }
 
-// signOnce signs revocations as a keeper that the root makes for this, and whose key it forgets.
+// signOnce signs revocations with a new keeper of the root key, and destroys the key of this keeper.
 func (k *Known) signOnce(root *pki.Authority, all []wire.Revocation, now time.Time) (signed [][]byte, err error) {
 	key, err := keyring.NewSigningKey()
 	if err != nil {
@@ -81,9 +101,9 @@ func (k *Known) signOnce(root *pki.Authority, all []wire.Revocation, now time.Ti
 		return nil, err
 	}
 	defer agreement.Destroy()
-	name := pki.Name("root")
+	name := pki.Name(ledger.RootKeeper)
 	if slices.ContainsFunc(all, func(r wire.Revocation) bool { return r.Name == string(name) }) {
-		name = "the-root" // a keeper says nothing about its own name
+		name = ledger.OtherRootKeeper // a keeper cannot revoke its own name
 	}
 	life := pki.MinLife
 	for i := range all {

@@ -7,7 +7,7 @@ import (
 )
 
 // ShutOut is the error of a node that the others do not accept as a member. It wraps
-// pki.ErrRevoked, pki.ErrExpired, pki.ErrNotYetValid, ErrReplaced or ErrNotLetIn. Its method Hint
+// pki.ErrRevoked, pki.ErrNotListed, pki.ErrExpired, pki.ErrNotYetValid, ErrReplaced or ErrNotLetIn. Its method Hint
 // returns the next step, for the operator.
 type ShutOut = health.ShutOut
 

@@ -17,8 +17,8 @@ import (
 // ErrNoKeeper says that no keeper is alive that can do what was asked.
 var ErrNoKeeper = errors.New("no keeper is alive that can do that")
 
-// AskKeeper hands a request for a new certificate to Config.Renew, and then to the keepers that
-// are alive, one after the other, until one answers. What it answers is the caller's to verify.
+// AskKeeper sends a request for a new certificate to Config.Renew, and then to the live keepers, until a keeper answers. The
+// caller must verify the answer.
 func (n *Node) AskKeeper(ctx context.Context, request []byte) (answer []byte, err error) {
 	problems := []error{ErrNoKeeper}
 	if n.config.Renew != nil {
@@ -26,7 +26,9 @@ func (n *Node) AskKeeper(ctx context.Context, request []byte) (answer []byte, er
 		if err == nil {
 			return answer, nil
 		}
-		problems = append(problems, err)
+		if !errors.Is(err, ErrNotKeeper) {
+			problems = append(problems, err)
+		}
 	}
 	if n.hasExpired() {
 		return n.askToReturn(ctx, request)
@@ -134,9 +136,9 @@ func shuffle[T any](all []T) {
 // handOnTime is how long a node may take to hand such a request on.
 const handOnTime = 8 * time.Second
 
-// handOn has a keeper answer a node that returns.
+// handOn forwards the renewal request of a returning node to a keeper.
 func (n *Node) handOn(request []byte) ([]byte, error) {
-	if n.hasExpired() && n.config.Renew == nil {
+	if n.hasExpired() && (n.config.Renew == nil || !n.health.Own().HasRole(pki.RoleKeeper)) {
 		return nil, pki.ErrExpired // it asks for itself
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, handOnTime)

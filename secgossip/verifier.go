@@ -89,6 +89,7 @@ func eventOf(e *rpcauth.Event, raw []byte) Event {
 		Principal:  string(e.Token.Subject),
 		ClientKey:  [32]byte(e.Token.Key),
 		TokenID:    e.Token.ID,
+		Issuer:     e.Token.Signer(),
 		Raw:        raw,
 		Digest:     e.Digest,
 		Size:       e.Size,

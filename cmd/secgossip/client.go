@@ -146,7 +146,7 @@ func (e *env) askAgent(ctx context.Context, f func(ctx context.Context, s *sessi
 // agent can say why, and nobody else has that socket.
 func (e *env) evictedHost(err error) *session {
 	socket := e.hostSocket()
-	if !errors.Is(err, pki.ErrRevoked) || e.rpcAddr != "" || client.CheckSocket(socket) != nil {
+	if !errors.Is(err, pki.ErrRevoked) && !errors.Is(err, pki.ErrNotListed) || e.rpcAddr != "" || client.CheckSocket(socket) != nil {
 		return nil
 	}
 	return e.connectToHost(socket)
@@ -191,7 +191,7 @@ func (s *session) explainCallError(err error) error {
 		return fmt.Errorf("%w: the agent at %s does not accept this client's certificate: %w", errForbidden, s.addr, cause(err))
 	case errors.Is(err, client.ErrOtherNode):
 		return fmt.Errorf("%w: %w", errUnreachable, cause(err)) // with what to do
-	case errors.Is(err, pki.ErrRevoked):
+	case errors.Is(err, pki.ErrRevoked), errors.Is(err, pki.ErrNotListed):
 		return &home.Problem{
 			Err:  fmt.Errorf("%w: %s: do not believe what answers there: %w", errUnreachable, s.addr, cause(err)),
 			Next: "call another agent by --rpc-addr. If the host is yours again, enroll it anew: `keeper: secgossip invite NAME` on a keeper",

@@ -84,10 +84,10 @@ func (e *env) revokeName(ctx context.Context, s *session, req *secgossipv1.Revok
 	return view.asError()
 }
 
-// revokeSigned has the agent take what the root has signed about a host, and a keeper revoke the client of that name:
-// other keepers would renew it.
+// revokeSigned sends the agent the revocations that the root key has signed about a host. It also asks the agent to revoke
+// the client of that name, because other keepers would renew it.
 func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.RevokeRequest, host, withInvited bool) error {
-	if host {
+	if host || req.GetVerb() == "unban" {
 		return e.revoke(ctx, s, req)
 	}
 	answer, err := s.Revoke(ctx, req)
@@ -128,16 +128,15 @@ func (e *env) warnOfSilent(view revokedView, name string) {
 	}
 }
 
-// warnOfKeeper says that a keeper can undo what another keeper has revoked. A client that may not list members is not
-// told.
+// warnOfKeeper warns that a keeper can undo its eviction by another keeper. It needs a client that may list members.
 func (e *env) warnOfKeeper(ctx context.Context, s *session, view revokedView, req *secgossipv1.RevokeRequest) {
 	isHost := func(r revocationView) bool { return r.Kind == "node" && r.Name == req.GetName() }
 	if req.GetVerb() == "unban" || !slices.ContainsFunc(view.Revocations, isHost) {
 		return
 	}
 	if m := s.member(ctx, req.GetName()); m.GetKeeper() {
-		e.warn(fmt.Sprintf("%s was a keeper, and who has its keys can undo this. If it was stolen, have the root sign: `secgossip %s %[1]s --root-file FILE --passphrase-file FILE`",
-			safe(req.GetName()), req.GetVerb()))
+		e.warn(fmt.Sprintf("%s was a keeper, and who has its keys can undo this. If it was stolen, run `secgossip evict %[1]s --root-file FILE --since TIME`",
+			safe(req.GetName())))
 	}
 }
 

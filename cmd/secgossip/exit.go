@@ -42,6 +42,8 @@ var (
 	errUnanswered = errors.New("some nodes did not answer")
 	// errAccepted says that a keeper was evicted, and not for the members that are named.
 	errAccepted = errors.New("some members go on to accept what its issuing CA signs")
+	// errOlder is returned if the named members ignore a trust list.
+	errOlder = errors.New("some hosts are too old for trust lists, and may still accept the attacker")
 )
 
 // silentNodesError is errSilent about the nodes that are missing, with what to do about them;
@@ -60,14 +62,14 @@ var settingsErrors = []error{
 	keyring.ErrPermissions, keyring.ErrWrongKey, keyring.ErrDamaged, keyring.ErrForeign, keyring.ErrNewer,
 	keyring.ErrTooLarge, keyring.ErrPassphrase, keyring.ErrLockedMemory,
 	pki.ErrExpired, pki.ErrNotYetValid, pki.ErrForeign, pki.ErrProfile, pki.ErrMismatch, pki.ErrUnknownSigner,
-	pki.ErrRevoked,
+	pki.ErrRevoked, pki.ErrNotListed, home.ErrTheft,
 	rpcauth.ErrMalformed, enroll.ErrInvitation, enroll.ErrClock,
 }
 
 // exitCode decides what a command's error means to the shell.
 func exitCode(err error) int {
 	switch {
-	case errors.Is(err, errSilent), errors.Is(err, errUnanswered), errors.Is(err, errAccepted):
+	case errors.Is(err, errSilent), errors.Is(err, errUnanswered), errors.Is(err, errAccepted), errors.Is(err, errOlder):
 		return exitSilent
 	case errors.Is(err, errUnreachable), errors.Is(err, errStopped), errors.Is(err, enroll.ErrUnreachable):
 		return exitUnreachable

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/ed25519"
 	"fmt"
 	"io"
 	"slices"
@@ -64,6 +65,7 @@ with their grants. Each keeper lists the clients that it has issued itself.`,
 					return err
 				}
 				views := identitiesOf(members, tokens, revoked.GetRevocations(), time.Now())
+				markEnded(views, at.EndedKeys(dir, tokens, time.Now()))
 				return e.printResult(map[string][]identityView{"identities": views}, func(w io.Writer) { writeTable(w, identityRows(views)) })
 			})
 		},
@@ -104,6 +106,15 @@ func identitiesOf(members *secgossipv1.ListMembersResponse, tokens []*rpcauth.To
 		views = append(views, v)
 	}
 	return views
+}
+
+// markEnded shows the issuers and clients as evicted that a trust list has ended.
+func markEnded(views []identityView, ended []ed25519.PublicKey) {
+	for i, v := range views {
+		if slices.ContainsFunc(ended, func(key ed25519.PublicKey) bool { return fingerprint(key) == v.Fingerprint }) {
+			views[i].Status = "evicted"
+		}
+	}
 }
 
 // tokenView is a client by its token.

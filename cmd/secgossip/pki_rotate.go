@@ -172,6 +172,14 @@ func (r *rootRotation) run(ctx context.Context, s *session) error {
 				"both roots are trusted: type the same again when these hosts are back, or add --without NAME; they then follow later"))
 		}
 	}
+	// Hosts accept no list of a replaced root key, so new hosts would get no list.
+	list, err := next.RepeatTrustList()
+	if list != nil {
+		_, err = s.TakeTrustList(ctx, &secgossipv1.TakeTrustListRequest{List: list})
+	}
+	if err != nil {
+		return err
+	}
 	// An interruption counts before the agent hears that the old root has ended, or after the home has it too.
 	err = next.Finish(func(all [][]byte) error {
 		_, err := s.ReplaceRoot(ctx, &secgossipv1.ReplaceRootRequest{Certificates: all})

@@ -152,9 +152,20 @@ func (l List) Holder(name pki.Name, trust *pki.Trust, now time.Time) *Enrollment
 	return nil
 }
 
-// Stands reports whether something that was issued for it is of use. A node that was away comes back with it.
+// Stands reports whether the identity can still be used. A node that was away can return with an expired certificate.
 func (e *Enrollment) Stands(trust *pki.Trust, now time.Time) bool {
-	return !e.HasEnded(now) && trust.CheckRevoked(e.Kind, e.Name, e.Key[:], time.Unix(e.Begin, 0)) == nil
+	return !e.HasEnded(now) && trust.CheckRevoked(e.Kind, e.Name, e.Key[:], time.Unix(e.Begin, 0)) == nil && !e.isUnlisted(trust)
+}
+
+// isUnlisted reports whether a trust list has ended the identity. The time of issue decides. An enrollment has no mark,
+// because older keepers could not read it then.
+func (e *Enrollment) isUnlisted(trust *pki.Trust) bool {
+	var mark pki.ListMark
+	if e.Before().After(trust.MarkedSince()) {
+		mark = trust.ListMark()
+	}
+	_, err := trust.CheckList(e.Kind, e.Name, e.Key[:], cose.KeyID{}, mark)
+	return err != nil
 }
 
 // Exists says of a client that has a name why no other one gets it.

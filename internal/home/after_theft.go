@@ -16,10 +16,8 @@ import (
 // A trust list ends all clients, and may end the only keeper. The functions of this file create both again with the root
 // key. The trust of the root key must hold the new list. The caller holds LockRoot, and the agent may be running.
 
-const (
-	folderFormerClient = "client.old"
-	folderDraft        = "after-theft.tmp-draft" // backups skip names with ".tmp-"
-)
+// folderDraft holds files that are not complete yet. Backups skip names with ".tmp-".
+const folderDraft = "after-theft.tmp-draft"
 
 // ReplaceClient creates the client of this home, with the name and grants of the client that Init creates. It moves an
 // existing client to client.old. After a crash the home has the former client, the new client or no client, and the call
@@ -51,10 +49,10 @@ func (h Home) retireClient() error {
 		return fmt.Errorf("cannot lock %s, which another process may be renewing: %s", h.clientFolder(), err)
 	}
 	defer lock.Close()
-	if err := os.RemoveAll(h.raw(folderFormerClient)); err != nil {
+	if err := os.RemoveAll(h.raw(dirFormerClient)); err != nil {
 		return err
 	}
-	return os.Rename(h.clientFolder(), h.raw(folderFormerClient))
+	return os.Rename(h.clientFolder(), h.raw(dirFormerClient))
 }
 
 // KeeperOrder holds the settings of a host that MakeKeeper needs.
@@ -120,7 +118,7 @@ func (h Home) readOrdinaryNode(trust *pki.Trust, dir StateDir) (*pki.Credential,
 	if err != nil {
 		return nil, h.explainIdentityError(fileNodeCred, err)
 	}
-	if own.HasRole(pki.RoleKeeper) && h.HasIssuer() {
+	if own.HasRole(pki.RoleKeeper) && h.HasIssuer() && !trust.SignerRevoked(own.Signer()) {
 		return nil, fmt.Errorf("node %q is %w as a keeper", own.Name, ErrExists)
 	}
 	return own, nil

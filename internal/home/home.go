@@ -6,6 +6,7 @@
 //	bundle.pem                      trusted roots, on every host
 //	node/                           this node: certificate, credential, keys, keyring; an issuer on keepers
 //	client/                         an operator: certificate, key, token, the agent's RPC address, which node answers there
+//	client.old/                     the client that a trust list has ended
 //	issued/                         the tokens that were issued here, to list them
 //	state/                          what an agent's network process remembers
 //	runner/                         what its runner remembers
@@ -76,6 +77,7 @@ const (
 	fileClientRPC       = "client/rpc-addr"
 	fileClientAgents    = "client/agents"
 	dirClientState      = "client/state"
+	dirFormerClient     = "client.old"
 	fileSocket          = "agent.sock"
 	dirIssued           = "issued"
 	dirState            = "state"
@@ -106,7 +108,7 @@ func (h Home) ConfigDir() string { return h.filePath(folderConfig) }
 
 // privateFolders are those that nobody but the agent may look into. Scripts that operators keep beside them are in none
 // of these.
-var privateFolders = []string{"ca", "node", "client", dirIssued, dirState, dirRunner}
+var privateFolders = []string{"ca", "node", "client", dirFormerClient, dirIssued, dirState, dirRunner}
 
 // Private are those folders, also if they are not there yet. Where one is a link, as on a volume of Kubernetes, it is
 // the whole home: what it leads to may lie anywhere in it, and elsewhere tomorrow.

@@ -201,7 +201,7 @@ func (h Home) LoadIssuer(unlock Unlock, trust *pki.Trust) (*pki.Authority, error
 	return h.authority(trust, fileIssuerCert, key)
 }
 
-// authority puts the certificate in the file called name and its key together.
+// authority returns the authority of a key and of its certificate in the file name.
 func (h Home) authority(trust *pki.Trust, name string, key *keyring.SigningKey) (*pki.Authority, error) {
 	cert, err := os.ReadFile(h.filePath(name))
 	if err != nil {
@@ -210,6 +210,9 @@ func (h Home) authority(trust *pki.Trust, name string, key *keyring.SigningKey) 
 	by, err := authority(trust, cert, key)
 	if err != nil {
 		return nil, h.explainFileError(name, fmt.Errorf("%q: %w", h.filePath(name), err))
+	}
+	if own, err := h.Signer(h.Inside()); err == nil { // a home without a node only issues
+		by.BindNode(own.Key)
 	}
 	return by, nil
 }

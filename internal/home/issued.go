@@ -65,7 +65,7 @@ func (h Home) ClientSince(dir StateDir, name pki.Name, now time.Time) time.Time 
 	}
 	tokens, _ := h.IssuedTokens(dir, now) // an error means that less is known
 	for _, token := range tokens {
-		if token.Subject == name && token.CheckStanding(trust) == nil {
+		if token.Subject == name && token.CheckRevoked(trust) == nil {
 			return token.NotBefore.Add(pki.Backdate)
 		}
 	}

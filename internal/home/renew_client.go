@@ -140,7 +140,7 @@ func issuedAgain(c *Client, chain [][]byte, token []byte, now time.Time) (*Clien
 		return nil, fmt.Errorf("%w: a certificate of client %q", pki.ErrMismatch, who.Name)
 	}
 	if inspected, err := rpcauth.InspectToken(token); err == nil {
-		if err := inspected.CheckStanding(c.Trust); err != nil {
+		if err := inspected.CheckRevoked(c.Trust); err != nil {
 			return nil, fmt.Errorf("a keeper has returned a token that does not count: %w", err)
 		}
 	}

@@ -219,6 +219,9 @@ func (s *Succession) Reissue(issuers map[pki.Name][16]byte, now time.Time) (coun
 	return count, nil
 }
 
+// RepeatTrustList signs the trust lists in force with the new root key. It returns nil if that is not necessary.
+func (s *Succession) RepeatTrustList() ([]byte, error) { return s.root.RepeatTrustList() }
+
 // Finish has the new root take the place of the old one, whose key is removed. tell hands the certificates to an
 // agent first.
 func (s *Succession) Finish(tell func(certificates [][]byte) error, now time.Time) error {

@@ -42,13 +42,13 @@ func newTheft(t *testing.T, isKeeperStolen bool, stay ...Home) *theft {
 	var list pki.TrustList
 	for _, h := range stay {
 		node := must(h.Signer(h.Inside()))
-		list.Nodes = append(list.Nodes, pki.ListedNode(pki.Name(node.Name), node.Key))
+		list.Nodes = append(list.Nodes, pki.NodeEntry(pki.Name(node.Name), node.Key))
 	}
 	if isKeeperStolen {
-		list.Ended = []pki.Listed{pki.Listed(must(keeper.LoadIssuer(Unlock{}, trust)).KeyID())}
+		list.Ended = []pki.ListEntry{pki.ListEntry(must(keeper.LoadIssuer(Unlock{}, trust)).KeyID())}
 	}
 	root := must(keeper.issuingAuthority(trust, Unlock{}, true, ask(passphrase)))
-	signed := must(root.SignTrustList(list))
+	signed := must(root.SignTrustList(list, time.Now()))
 	must(trust.AddTrustList(signed))
 	return &theft{t, root, signed}
 }
@@ -118,7 +118,7 @@ func TestCommandsIssueIdentitiesThatCountUnderTheStoredList(t *testing.T) {
 	th.acceptClient(node, now)
 	th.acceptKeeper(second, "", now)
 	narrow := NarrowOrder{ID: th.acceptClient(client, now).IDText(), Grants: grants[:1], StateDir: dir}
-	mustSucceed(t, must(keeper.NarrowToken(filepath.Join(t.TempDir(), "token"), narrow, refuseToAsk, now)).CheckStanding(th.root.Trust()))
+	mustSucceed(t, must(keeper.NarrowToken(filepath.Join(t.TempDir(), "token"), narrow, refuseToAsk, now)).CheckRevoked(th.root.Trust()))
 
 	// The new keeper has never run, so its backup has no list.
 	later := now.AddDate(0, 4, 0)
@@ -200,7 +200,7 @@ func TestReplacedClientCountsAndTheFormerClientIsKept(t *testing.T) {
 		if token.Subject != "operator" || !slices.Equal(token.Grants, []rpcauth.Grant{"admin"}) || ClientRenewAt(must(h.LoadClient(now)), 0).IsZero() {
 			t.Errorf("got %+v, want an operator with the grant admin that is renewed", token)
 		}
-		mustBe(t, h.raw(folderFormerClient), wantKept)
+		mustBe(t, h.raw(dirFormerClient), wantKept)
 	}
 	replace(tree(t, h.clientFolder()))
 	kept := tree(t, h.clientFolder())

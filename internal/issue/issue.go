@@ -61,7 +61,7 @@ func checkToken(trust *pki.Trust, token *rpcauth.Token) error {
 	if token == nil {
 		return nil
 	}
-	if err := token.CheckStanding(trust); err != nil {
+	if err := token.CheckRevoked(trust); err != nil {
 		return fmt.Errorf("token %s of client %q is %w", token.IDText(), token.Subject, err)
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"crypto/ed25519"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
@@ -35,7 +36,13 @@ func (o NodeRenewal) sign(by *pki.Authority, now time.Time) (Identity, error) {
 	return nodeIdentity(by.RenewNode(o.Former, now))
 }
 
-func (o NodeRenewal) checkBasis(trust *pki.Trust) error { return checkNode(trust, o.Former) }
+// checkBasis leaves the trust lists to pki.Authority.RenewNode, which applies them after the signature.
+func (o NodeRenewal) checkBasis(trust *pki.Trust) error {
+	if err := trust.CheckRevoked(o.Former.Kind, o.Former.Name, o.Former.SigningKey, o.Former.NotBefore); err != nil {
+		return fmt.Errorf("node %q was %w", o.Former.Name, err)
+	}
+	return nil
+}
 
 // Client orders the certificate and token of a client.
 type Client struct {

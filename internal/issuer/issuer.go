@@ -252,6 +252,8 @@ type Guest struct {
 	Hosts int    // how many it is for, if for several; Name is the glob that their names fit
 	Used  int    // how many hosts have used it
 	By    string // the client that invites; empty if an earlier version has taken it in
+
+	Mark pki.ListMark // of the trust list under which it was made
 }
 
 // IsClient reports whether the invitation is for a client and not for a node.
@@ -268,6 +270,7 @@ func (i *Issuer) Guests() (all []Guest) {
 				Verifier: one.verifier(), Kind: one.Kind, Name: string(one.Name), Ends: time.Unix(one.Ends, 0).UTC(),
 				MayReplace: one.MayReplace, Hosts: one.Hosts, Used: len(one.Uses), By: string(one.By),
 			}
+			copy(guest.Mark[:], one.Mark)
 			if one.Hosts > 0 {
 				guest.Name = one.Names
 			} else if one.UsedAt != 0 {

@@ -3,6 +3,7 @@ package issuer
 import (
 	"crypto/ed25519"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -80,6 +81,9 @@ func (i *Issuer) former(request *enroll.Renewal, now time.Time) (*holder, error)
 		_, _ = trust.AddIssuer(request.Issuer, then) // if it does not verify, the credential does not either
 	}
 	own, err := trust.VerifyFormer(request.Credential, then)
+	if errors.Is(err, pki.ErrNotListed) {
+		err = i.by.CheckRenewal(own)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,8 @@ import (
 // signList signs a trust list with the root key of the lab.
 func (l *lab) signList(list pki.TrustList) []byte {
 	l.t.Helper()
-	raw, err := l.by.SignTrustList(list)
+	raw, err := l.by.SignTrustList(list, l.now)
+	l.now = l.now.Add(time.Second) // the command waits for the next second
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -59,10 +60,27 @@ func TestInvitationsFromBeforeATrustListEnrollNobody(t *testing.T) {
 	l.credentialOf(l.enroll(l.start(), l.request(keys), "")) // counts, also after a restart
 }
 
+func TestNameOfAnEndedClientIsFree(t *testing.T) {
+	l := newLab(t, "admin")
+	i := l.start()
+	enrollAlice := func(want enroll.Refusal) {
+		t.Helper()
+		keys := l.invite(i, rpcauth.Invitation{Kind: pki.KindClient, Name: "alice", Grants: []rpcauth.Grant{"admin"}})
+		if answer := l.enroll(i, l.request(keys), ""); answer.Refusal != want {
+			t.Fatalf("got refusal %d with %q, want %d", answer.Refusal, answer.Detail, want)
+		}
+	}
+	enrollAlice(enroll.Granted)
+	l.addList(l.signList(pki.TrustList{}))
+	l.token = l.mint("admin")
+	enrollAlice(enroll.Granted)
+	enrollAlice(enroll.Taken)
+}
+
 func TestEndedIssuingKeyEnrollsNobody(t *testing.T) {
 	l := newLab(t, "admin")
 	stolen := l.issuer("web-1")
-	l.addList(l.signList(pki.TrustList{Ended: []pki.Listed{pki.Listed(stolen.KeyID())}}))
+	l.addList(l.signList(pki.TrustList{Ended: []pki.ListEntry{pki.ListEntry(stolen.KeyID())}}))
 	l.token, l.by = l.mint("admin"), stolen
 	i := l.start()
 	wantEnded(t, "node", l.enroll(i, l.request(l.invite(i, node)), ""))
@@ -99,7 +117,7 @@ func TestMarkOfAnEndedKeyDoesNotSurviveARenewal(t *testing.T) {
 	l := newLab(t, "admin")
 	stolen, key := l.issuer("web-1"), newKey(t)
 	public := key.Public().(ed25519.PublicKey)
-	l.addList(l.signList(pki.TrustList{Nodes: []pki.Listed{pki.ListedNode("web-2", public)}, Ended: []pki.Listed{pki.Listed(stolen.KeyID())}}))
+	l.addList(l.signList(pki.TrustList{Nodes: []pki.ListEntry{pki.NodeEntry("web-2", public)}, Ended: []pki.ListEntry{pki.ListEntry(stolen.KeyID())}}))
 	forged, err := stolen.Node(pki.NodeRequest{Name: "web-2", SigningKey: public, AgreementKey: [32]byte{9}, Life: time.Hour}, l.now)
 	if err != nil {
 		t.Fatal(err)

@@ -49,9 +49,12 @@ func (a *agent) tellEnrollments(digest [32]byte) ([]byte, error) {
 
 // followEnrollments asks the other keepers now and then, until the agent stops.
 func (a *agent) followEnrollments() {
-	for pause := firstExchange; a.mayHaveIssuer() && retry.Sleep(a.ctx, pause); pause = exchangeEvery {
+	for pause := firstExchange; retry.Sleep(a.ctx, pause); pause = exchangeEvery {
+		if !a.mayHaveIssuer() {
+			continue // a reload can make this host a keeper
+		}
 		if _, _, err := a.enrolled(a.ctx); err != nil && a.ctx.Err() == nil {
-			a.logger.Warn("cannot take in whom other keepers have let in", "error", err)
+			a.logger.Warn("cannot update the enrollment list from other keepers", "error", err)
 		}
 	}
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// renewer renews the certificate of this node by what ask hands to a keeper.
+// renewer returns the renewer of this node's certificate. ask sends a request to a keeper.
 func (a *agent) renewer(ask func(ctx context.Context, request []byte) ([]byte, error)) *renewal.Renewer {
 	return &renewal.Renewer{
 		Trust: a.identity.Trust, Signing: a.identity.Identity.Signing, Current: func() []byte { return a.issued.Load().Raw },
-		Ask: ask, Use: a.useRenewed, Logger: a.logger,
+		Ask: ask, Use: a.useRenewed, Wake: a.renewNow, Logger: a.logger,
 	}
 }
 
@@ -46,6 +46,28 @@ func (a *agent) useRenewed(ctx context.Context, certificate, credential []byte) 
 
 // mayHaveIssuer reports whether this node may have an issuer.
 func (a *agent) mayHaveIssuer() bool { return a.issued.Load().Credential.HasRole(pki.RoleKeeper) }
+
+// renewAtIssuer passes a renewal request to the issuer of this host. A reload can make the host a keeper.
+func (a *agent) renewAtIssuer(request []byte) ([]byte, error) {
+	if !a.mayHaveIssuer() {
+		return nil, secgossip.ErrNotKeeper
+	}
+	return a.runner.Renew(a.ctx, request)
+}
+
+// applyTrustList sends a new trust list to the runner, so that queued events of ended clients do not run. It also wakes
+// the renewer, because the list may have ended the issuer of this node.
+func (a *agent) applyTrustList() {
+	a.runInBackground(func() {
+		if err := a.runner.SendTrust(); err != nil && a.ctx.Err() == nil {
+			a.logger.Warn("cannot send the trust list to the runner", "error", err)
+		}
+		select {
+		case a.renewNow <- struct{}{}:
+		default:
+		}
+	})
+}
 
 // comeBack waits until a keeper has renewed the certificate of this node, if that expired while
 // the host was off: no member would let it in.

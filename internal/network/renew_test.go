@@ -23,7 +23,7 @@ func TestReturningKeeperObeysTheStoredTrustList(t *testing.T) {
 	check(t, err)
 	root, err := pki.NewRootAuthority(key, public.Trust)
 	check(t, err)
-	list, err := root.SignTrustList(pki.TrustList{})
+	list, err := root.SignTrustList(pki.TrustList{}, time.Now())
 	check(t, err)
 	a, err := Start(at, loopback(), io.Discard)
 	check(t, err)

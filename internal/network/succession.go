@@ -97,12 +97,24 @@ func (a *agent) storeIdentity(ctx context.Context) (chain [][]byte, problem stri
 	return chain, ""
 }
 
-// rootState answers how far this node is.
+// issuingKeyID returns the id of this keeper's issuing key, or zeros on other nodes.
+func (a *agent) issuingKeyID() (id [16]byte) {
+	if a.identity.Issuer != id || !a.mayHaveIssuer() {
+		return a.identity.Issuer
+	}
+	// A reload has turned this node into a keeper, and the new issuing key has signed its certificate.
+	if own, err := a.identity.Identity.Certificate(); err == nil {
+		copy(id[:], own.Leaf.AuthorityKeyId)
+	}
+	return id
+}
+
+// rootState returns the progress of this node in the replacement of the root key.
 func (a *agent) rootState([]byte) ([]byte, error) {
 	chain, problem := a.storeIdentity(a.ctx)
 	trust := a.identity.Trust
 	id, _ := trust.NewestRoot()
-	s := succession.State{Root: id, Issuer: a.identity.Issuer, Problem: problem}
+	s := succession.State{Root: id, Issuer: a.issuingKeyID(), Problem: problem}
 	if problem == "" && chain != nil {
 		var certs []*x509.Certificate
 		for _, raw := range chain {

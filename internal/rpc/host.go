@@ -18,15 +18,16 @@ import (
 
 // A host asks its own agent through a socket in the agent's folder. Nobody needs a certificate for
 // that: the kernel lets in whom the modes of socket and folder allow, and nobody else could have
-// put the socket there. What can be asked changes nothing beyond this host.
+// put the socket there. A call changes nothing beyond this host, unless the root key has signed its content.
 
-// hostProcedures can be called through the socket. hostCalls of cmd/secgossip has the same.
+// hostProcedures can be called through the socket. hostCalls of cmd/secgossip has those that need no root key.
 var hostProcedures = [...]string{
 	secgossipv1connect.AgentServiceListMembersProcedure, secgossipv1connect.AgentServiceGetInfoProcedure,
 	secgossipv1connect.AgentServiceEstimateRoundTripProcedure, secgossipv1connect.AgentServiceListKeysProcedure,
 	secgossipv1connect.AgentServiceListRevocationsProcedure, secgossipv1connect.AgentServiceListHandlersProcedure,
 	secgossipv1connect.AgentServiceListRunsProcedure, secgossipv1connect.AgentServiceReloadProcedure,
 	secgossipv1connect.AgentServiceProbeMembersProcedure, secgossipv1connect.AgentServiceListProblemsProcedure,
+	secgossipv1connect.AgentServiceTakeTrustListProcedure,
 }
 
 // hostConnections is how many connections the socket has at once. Others wait for their turn.
@@ -78,8 +79,7 @@ type namedConn struct {
 
 func (c namedConn) RemoteAddr() net.Addr { return c.peer }
 
-// ForHost lets those calls through that a host may make. changes is told of those that change
-// something.
+// ForHost passes on the calls that a host may make without a client. changes receives each call that changes state.
 func ForHost(next http.Handler, changes func(*http.Request)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "close") // an idle one would keep its place from others
@@ -87,7 +87,7 @@ func ForHost(next http.Handler, changes func(*http.Request)) http.Handler {
 			Refuse(w, r, rpcauth.PermissionDenied, "without a client, a host can only look at its agent and reload it")
 			return
 		}
-		if r.URL.Path == secgossipv1connect.AgentServiceReloadProcedure {
+		if r.URL.Path == secgossipv1connect.AgentServiceReloadProcedure || r.URL.Path == secgossipv1connect.AgentServiceTakeTrustListProcedure {
 			changes(r)
 		}
 		next.ServeHTTP(w, r)

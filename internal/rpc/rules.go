@@ -41,6 +41,7 @@ func Rules() map[string]rpcauth.Rule {
 		secgossipv1connect.AgentServiceListInvitationsProcedure: {AnyOf: []rpcauth.Verb{rpcauth.EnrollMint, rpcauth.TokenMint}},
 		secgossipv1connect.AgentServiceRenewClientProcedure:     {Anyone: true, Mutates: true},
 		secgossipv1connect.AgentServiceFetchTrustProcedure:      {Anyone: true},
+		secgossipv1connect.AgentServiceTakeTrustListProcedure:   {AnyOf: []rpcauth.Verb{rpcauth.NodeEvict}, Mutates: true},
 		secgossipv1connect.AgentServiceReplaceRootProcedure:     {AnyOf: []rpcauth.Verb{rpcauth.Admin}, Mutates: true},
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 )
 
-// MaxRequest is the longest request body in bytes, for all but two: a signed event in
+// MaxRequest is the longest request body in bytes, for most calls: a signed event in
 // JSON has 5.5 kB, and the rest is room for requests to come.
 const MaxRequest = 64 << 10
 
-// largeRequest is MaxRequest for FireEvent and RespondQuery: a payload or an answer of 1
+// largeRequest is MaxRequest for FireEvent, RespondQuery and TakeTrustList: a payload or an answer of 1
 // MiB, in the base64 of JSON, and an event.
 const largeRequest = 1<<20*4/3 + 8<<10
 
@@ -72,7 +72,8 @@ func bounded(next http.Handler, body, stall time.Duration) http.Handler {
 			// Errors: both protocols of our server have deadlines.
 			_ = control.SetReadDeadline(time.Now().Add(body))
 			switch r.URL.Path {
-			case secgossipv1connect.AgentServiceFireEventProcedure, secgossipv1connect.AgentServiceRespondQueryProcedure:
+			case secgossipv1connect.AgentServiceFireEventProcedure, secgossipv1connect.AgentServiceRespondQueryProcedure,
+				secgossipv1connect.AgentServiceTakeTrustListProcedure:
 				large := &largeBody{ReadCloser: http.MaxBytesReader(w, r.Body, largeRequest), turns: turns, client: callerOf(r), patience: body / 2} // before the caller gives up
 				defer large.giveBack()
 				r.Body = large

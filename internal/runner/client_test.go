@@ -55,7 +55,7 @@ func TestClientOfTheHomeTakesNoRenewalThatATrustListHasEnded(t *testing.T) {
 	check(t, err)
 	root, err := pki.NewRootAuthority(key, public.Trust)
 	check(t, err)
-	list, err := root.SignTrustList(pki.TrustList{})
+	list, err := root.SignTrustList(pki.TrustList{}, time.Now())
 	check(t, err)
 
 	h := newBrokenAt(t, at)

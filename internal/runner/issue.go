@@ -220,7 +220,7 @@ func (i *issuing) tellGuests(l *link.Link) {
 	for _, guest := range i.issuer.Load().Guests() {
 		m.All = append(m.All, link.Guest{
 			Knock: guest.Knock, Keeper: guest.Keeper, Host: guest.Host, Client: guest.IsClient(), Name: guest.Name, Ends: guest.Ends.Unix(),
-			MayReplace: guest.MayReplace, Hosts: guest.Hosts, Used: guest.Used, By: guest.By,
+			MayReplace: guest.MayReplace, Hosts: guest.Hosts, Used: guest.Used, By: guest.By, Mark: guest.Mark,
 		})
 	}
 	if len(m.All) == 0 {

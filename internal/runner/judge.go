@@ -2,10 +2,12 @@ package runner
 
 import (
 	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"time"
 
+	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -13,6 +15,7 @@ import (
 // judge decides for which events and queries handlers run. It believes nothing that the
 // network process says about them, only what the client has signed.
 type judge struct {
+	trust    *pki.Trust
 	verifier *rpcauth.Verifier
 	node     pki.Name
 	now      func() time.Time
@@ -39,7 +42,7 @@ var (
 func newJudge(trust *pki.Trust, node pki.Name, since, now func() time.Time) *judge {
 	started := time.Now()
 	return &judge{
-		verifier: rpcauth.NewVerifier(trust), node: node, now: now, since: since,
+		trust: trust, verifier: rpcauth.NewVerifier(trust), node: node, now: now, since: since,
 		age:  func() time.Duration { return time.Since(started) },
 		seen: make(map[eventKey]int64),
 	}
@@ -84,6 +87,18 @@ func (j *judge) judgeQuery(raw []byte, tags map[string]string) (*rpcauth.Query, 
 		return nil, fmt.Errorf("query %q: %w", q.Name, err)
 	}
 	return q, nil
+}
+
+// checkListed returns an error if a trust list has ended the client of an event that waits for its handler. It is safe
+// for concurrent use.
+func (j *judge) checkListed(e handler.Event) error {
+	var id [16]byte
+	raw, _ := hex.DecodeString(e.TokenID) // an id that does not read has no mark
+	copy(id[:], raw)
+	if _, err := j.trust.CheckList(pki.KindClient, pki.Name(e.Principal), nil, e.Issuer, rpcauth.TokenMark(id)); err != nil {
+		return fmt.Errorf("not run: client %q was %w", e.Principal, err)
+	}
+	return nil
 }
 
 // admitOnce remembers a verified event or query, or returns why no handler may run for it.

@@ -30,6 +30,9 @@ func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameReq
 	if !ok {
 		return nil, connect.NewError(connect.CodeInvalidArgument, "kind: one of node and client, or nothing")
 	}
+	if err := s.awaitTrustList(ctx, principal); err != nil {
+		return nil, err
+	}
 	return runDetached(ctx, s, func() (*secgossipv1.RevokeNameResponse, error) {
 		what := &revocation{verb: secgossip.Verb(req.GetVerb()), name: req.GetName(), reason: req.GetReason(), caller: principal}
 		s.findIdentity(what, kind)

@@ -16,8 +16,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// Invite accepts an invitation, which the caller must have signed itself. The runner verifies
-// it again: only that process can issue what it promises.
+// Invite accepts an invitation that the caller has signed. The runner verifies it again, because the runner holds the
+// issuing key.
 func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*secgossipv1.InviteResponse, error) {
 	principal, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok {
@@ -29,6 +29,9 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 	}
 	if err != nil {
 		return nil, s.signedRefusal(ctx, err)
+	}
+	if err := s.awaitTrustList(ctx, principal); err != nil {
+		return nil, err
 	}
 	name := string(invitation.Name)
 	if invitation.Hosts > 0 {
@@ -60,7 +63,7 @@ func (s *service) ListInvitations(context.Context, *secgossipv1.ListInvitationsR
 	out, now := new(secgossipv1.ListInvitationsResponse), time.Now()
 	for _, one := range s.Runner.Guests() {
 		id, hosts := rpcauth.InvitationName(one.Host), max(1, one.Hosts)
-		isClosed := s.Trust.CheckRevoked(pki.KindClient, id, nil, time.Unix(0, 0)) != nil
+		isClosed := s.Trust.CheckRevoked(pki.KindClient, id, nil, time.Unix(0, 0)) != nil || one.Mark != s.Trust.ListMark()
 		if one.Ends <= now.Unix() || one.Used >= hosts || isClosed {
 			continue
 		}

@@ -236,15 +236,21 @@ func UnlockOf(at home.Home) (home.Unlock, error) {
 	return settings.Unlock(), err
 }
 
-// StateDirOf returns the state directory of a home, by its settings. An agent may be running
-// there though somebody has made a mistake in them since.
+// StateDirOf returns the state directory of a home, by its settings. It ignores mistakes in other settings, because the
+// agent may have started before they were made.
 func StateDirOf(at home.Home) (home.StateDir, error) {
+	order, err := KeeperOrderOf(at)
+	return order.StateDir, err
+}
+
+// KeeperOrderOf returns the settings of a home that a new keeper needs. It ignores mistakes like StateDirOf.
+func KeeperOrderOf(at home.Home) (home.KeeperOrder, error) {
 	settings, err := ofHome(at)
 	if partly, ok := errors.AsType[*Mistakes](err); ok {
 		settings, err = partly.Rest, nil
 	}
 	if err != nil {
-		return "", err
+		return home.KeeperOrder{}, err
 	}
-	return at.StateDir(settings.StateDir), nil
+	return home.KeeperOrder{Unlock: settings.Unlock(), StateDir: at.StateDir(settings.StateDir), IsKeyringInMemory: settings.Keyring == KeyringMemory}, nil
 }

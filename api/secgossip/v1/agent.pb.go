@@ -5978,7 +5978,7 @@ type FetchTrustResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Revocations of nodes. Behind each one is the credential of the keeper that has signed it.
 	Revocations [][]byte `protobuf:"bytes,1,rep,name=revocations,proto3" json:"revocations,omitempty"`
-	// Certificates in DER of the issuing CAs that have signed these credentials.
+	// Certificates in DER of the issuing CAs that have signed these credentials, and then the trust lists.
 	Issuers [][]byte `protobuf:"bytes,2,rep,name=issuers,proto3" json:"issuers,omitempty"`
 	// Addresses of the node, as it tells them to other members.
 	Addresses     []string `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"`
@@ -6033,6 +6033,135 @@ func (x *FetchTrustResponse) GetIssuers() [][]byte {
 func (x *FetchTrustResponse) GetAddresses() []string {
 	if x != nil {
 		return x.Addresses
+	}
+	return nil
+}
+
+// TakeTrustListRequest carries a trust list.
+type TakeTrustListRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The list as the root key signed it, at most 128 KiB. Without a list the agent only writes the
+	// files from which a command on its host makes a list.
+	List []byte `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"`
+	// Evictions that the root key has signed under the list, each followed by the credential of its signer.
+	Revocations [][]byte `protobuf:"bytes,2,rep,name=revocations,proto3" json:"revocations,omitempty"`
+	// The names of the nodes to wait for, for at most 20 seconds.
+	WaitFor       []string `protobuf:"bytes,3,rep,name=wait_for,json=waitFor,proto3" json:"wait_for,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TakeTrustListRequest) Reset() {
+	*x = TakeTrustListRequest{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[91]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakeTrustListRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakeTrustListRequest) ProtoMessage() {}
+
+func (x *TakeTrustListRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[91]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakeTrustListRequest.ProtoReflect.Descriptor instead.
+func (*TakeTrustListRequest) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{91}
+}
+
+func (x *TakeTrustListRequest) GetList() []byte {
+	if x != nil {
+		return x.List
+	}
+	return nil
+}
+
+func (x *TakeTrustListRequest) GetRevocations() [][]byte {
+	if x != nil {
+		return x.Revocations
+	}
+	return nil
+}
+
+func (x *TakeTrustListRequest) GetWaitFor() []string {
+	if x != nil {
+		return x.WaitFor
+	}
+	return nil
+}
+
+// TakeTrustListResponse names the nodes of wait_for by their answer.
+type TakeTrustListResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The nodes that hold the list.
+	Confirmed []string `protobuf:"bytes,1,rep,name=confirmed,proto3" json:"confirmed,omitempty"`
+	// The nodes whose version ignores trust lists.
+	Older []string `protobuf:"bytes,2,rep,name=older,proto3" json:"older,omitempty"`
+	// The nodes that were not reached. They receive the list at their next contact with any member.
+	Missing       []string `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TakeTrustListResponse) Reset() {
+	*x = TakeTrustListResponse{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[92]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakeTrustListResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakeTrustListResponse) ProtoMessage() {}
+
+func (x *TakeTrustListResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[92]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakeTrustListResponse.ProtoReflect.Descriptor instead.
+func (*TakeTrustListResponse) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{92}
+}
+
+func (x *TakeTrustListResponse) GetConfirmed() []string {
+	if x != nil {
+		return x.Confirmed
+	}
+	return nil
+}
+
+func (x *TakeTrustListResponse) GetOlder() []string {
+	if x != nil {
+		return x.Older
+	}
+	return nil
+}
+
+func (x *TakeTrustListResponse) GetMissing() []string {
+	if x != nil {
+		return x.Missing
 	}
 	return nil
 }
@@ -6460,12 +6589,20 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x12FetchTrustResponse\x12 \n" +
 	"\vrevocations\x18\x01 \x03(\fR\vrevocations\x12\x18\n" +
 	"\aissuers\x18\x02 \x03(\fR\aissuers\x12\x1c\n" +
-	"\taddresses\x18\x03 \x03(\tR\taddresses*y\n" +
+	"\taddresses\x18\x03 \x03(\tR\taddresses\"g\n" +
+	"\x14TakeTrustListRequest\x12\x12\n" +
+	"\x04list\x18\x01 \x01(\fR\x04list\x12 \n" +
+	"\vrevocations\x18\x02 \x03(\fR\vrevocations\x12\x19\n" +
+	"\bwait_for\x18\x03 \x03(\tR\awaitFor\"e\n" +
+	"\x15TakeTrustListResponse\x12\x1c\n" +
+	"\tconfirmed\x18\x01 \x03(\tR\tconfirmed\x12\x14\n" +
+	"\x05older\x18\x02 \x03(\tR\x05older\x12\x18\n" +
+	"\amissing\x18\x03 \x03(\tR\amissing*y\n" +
 	"\fRotationStep\x12\x1d\n" +
 	"\x19ROTATION_STEP_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15ROTATION_STEP_INSTALL\x10\x01\x12\x15\n" +
 	"\x11ROTATION_STEP_USE\x10\x02\x12\x18\n" +
-	"\x14ROTATION_STEP_REMOVE\x10\x032\xed\x13\n" +
+	"\x14ROTATION_STEP_REMOVE\x10\x032\xc7\x14\n" +
 	"\fAgentService\x12L\n" +
 	"\tFireEvent\x12\x1e.secgossip.v1.FireEventRequest\x1a\x1f.secgossip.v1.FireEventResponse\x12O\n" +
 	"\n" +
@@ -6504,7 +6641,8 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\vRenewClient\x12 .secgossip.v1.RenewClientRequest\x1a!.secgossip.v1.RenewClientResponse\x12R\n" +
 	"\vReplaceRoot\x12 .secgossip.v1.ReplaceRootRequest\x1a!.secgossip.v1.ReplaceRootResponse\x12O\n" +
 	"\n" +
-	"FetchTrust\x12\x1f.secgossip.v1.FetchTrustRequest\x1a .secgossip.v1.FetchTrustResponseB=Z;github.com/secgossip/secgossip/api/secgossip/v1;secgossipv1b\x06proto3"
+	"FetchTrust\x12\x1f.secgossip.v1.FetchTrustRequest\x1a .secgossip.v1.FetchTrustResponse\x12X\n" +
+	"\rTakeTrustList\x12\".secgossip.v1.TakeTrustListRequest\x1a#.secgossip.v1.TakeTrustListResponseB=Z;github.com/secgossip/secgossip/api/secgossip/v1;secgossipv1b\x06proto3"
 
 var (
 	file_secgossip_v1_agent_proto_rawDescOnce sync.Once
@@ -6519,7 +6657,7 @@ func file_secgossip_v1_agent_proto_rawDescGZIP() []byte {
 }
 
 var file_secgossip_v1_agent_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 99)
+var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 101)
 var file_secgossip_v1_agent_proto_goTypes = []any{
 	(RotationStep)(0),                 // 0: secgossip.v1.RotationStep
 	(*FireEventRequest)(nil),          // 1: secgossip.v1.FireEventRequest
@@ -6613,38 +6751,40 @@ var file_secgossip_v1_agent_proto_goTypes = []any{
 	(*Problem)(nil),                   // 89: secgossip.v1.Problem
 	(*FetchTrustRequest)(nil),         // 90: secgossip.v1.FetchTrustRequest
 	(*FetchTrustResponse)(nil),        // 91: secgossip.v1.FetchTrustResponse
-	nil,                               // 92: secgossip.v1.ListMembersRequest.TagsEntry
-	nil,                               // 93: secgossip.v1.Member.TagsEntry
-	nil,                               // 94: secgossip.v1.GetInfoResponse.SectionsEntry
-	nil,                               // 95: secgossip.v1.InfoSection.ValuesEntry
-	nil,                               // 96: secgossip.v1.MemberProbe.WaysEntry
-	nil,                               // 97: secgossip.v1.UpdateTagsRequest.SetEntry
-	nil,                               // 98: secgossip.v1.UpdateTagsResponse.TagsEntry
-	nil,                               // 99: secgossip.v1.Problem.CommandsEntry
-	(*timestamppb.Timestamp)(nil),     // 100: google.protobuf.Timestamp
+	(*TakeTrustListRequest)(nil),      // 92: secgossip.v1.TakeTrustListRequest
+	(*TakeTrustListResponse)(nil),     // 93: secgossip.v1.TakeTrustListResponse
+	nil,                               // 94: secgossip.v1.ListMembersRequest.TagsEntry
+	nil,                               // 95: secgossip.v1.Member.TagsEntry
+	nil,                               // 96: secgossip.v1.GetInfoResponse.SectionsEntry
+	nil,                               // 97: secgossip.v1.InfoSection.ValuesEntry
+	nil,                               // 98: secgossip.v1.MemberProbe.WaysEntry
+	nil,                               // 99: secgossip.v1.UpdateTagsRequest.SetEntry
+	nil,                               // 100: secgossip.v1.UpdateTagsResponse.TagsEntry
+	nil,                               // 101: secgossip.v1.Problem.CommandsEntry
+	(*timestamppb.Timestamp)(nil),     // 102: google.protobuf.Timestamp
 }
 var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	5,   // 0: secgossip.v1.FireEventsResponse.answers:type_name -> secgossip.v1.EventAnswer
-	92,  // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
+	94,  // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
 	10,  // 2: secgossip.v1.ListMembersResponse.members:type_name -> secgossip.v1.Member
 	9,   // 3: secgossip.v1.ListMembersResponse.authorities:type_name -> secgossip.v1.Authority
-	100, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
-	100, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
+	102, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
+	102, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
 	8,   // 6: secgossip.v1.Authority.certificate:type_name -> secgossip.v1.Certificate
-	93,  // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
+	95,  // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
 	8,   // 8: secgossip.v1.Member.certificate:type_name -> secgossip.v1.Certificate
 	52,  // 9: secgossip.v1.Member.coordinate:type_name -> secgossip.v1.Coordinate
-	100, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
-	94,  // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
-	95,  // 12: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
+	102, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
+	96,  // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
+	97,  // 12: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
 	16,  // 13: secgossip.v1.StreamEventsResponse.records:type_name -> secgossip.v1.EventRecord
-	100, // 14: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
+	102, // 14: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
 	17,  // 15: secgossip.v1.EventRecord.user:type_name -> secgossip.v1.UserEvent
 	18,  // 16: secgossip.v1.EventRecord.member:type_name -> secgossip.v1.MemberEvent
 	60,  // 17: secgossip.v1.EventRecord.query:type_name -> secgossip.v1.Query
 	75,  // 18: secgossip.v1.EventRecord.epoch:type_name -> secgossip.v1.EpochEvent
-	100, // 19: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
-	100, // 20: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
+	102, // 19: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
+	102, // 20: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
 	10,  // 21: secgossip.v1.MemberEvent.members:type_name -> secgossip.v1.Member
 	0,   // 22: secgossip.v1.RotateKeysRequest.step:type_name -> secgossip.v1.RotationStep
 	23,  // 23: secgossip.v1.RotateKeysResponse.progress:type_name -> secgossip.v1.RotationProgress
@@ -6655,35 +6795,35 @@ var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	29,  // 28: secgossip.v1.RevokeNameResponse.done:type_name -> secgossip.v1.RevokeResponse
 	32,  // 29: secgossip.v1.RevokeNameResponse.invited:type_name -> secgossip.v1.Enrollment
 	32,  // 30: secgossip.v1.RevokeNameResponse.unrecorded:type_name -> secgossip.v1.Enrollment
-	100, // 31: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
+	102, // 31: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
 	35,  // 32: secgossip.v1.ListRevocationsResponse.revocations:type_name -> secgossip.v1.Revocation
-	100, // 33: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
-	100, // 34: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
-	100, // 35: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
+	102, // 33: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
+	102, // 34: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
+	102, // 35: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
 	39,  // 36: secgossip.v1.ListHandlersResponse.handlers:type_name -> secgossip.v1.Handler
 	40,  // 37: secgossip.v1.Handler.layers:type_name -> secgossip.v1.Layer
-	100, // 38: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
+	102, // 38: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
 	43,  // 39: secgossip.v1.ListRunsResponse.runs:type_name -> secgossip.v1.Run
-	100, // 40: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
+	102, // 40: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
 	52,  // 41: secgossip.v1.EstimateRoundTripResponse.from_coordinate:type_name -> secgossip.v1.Coordinate
 	52,  // 42: secgossip.v1.EstimateRoundTripResponse.to_coordinate:type_name -> secgossip.v1.Coordinate
 	50,  // 43: secgossip.v1.ProbeMembersResponse.probes:type_name -> secgossip.v1.MemberProbe
 	51,  // 44: secgossip.v1.MemberProbe.endpoints:type_name -> secgossip.v1.ProbedEndpoint
-	96,  // 45: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
+	98,  // 45: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
 	57,  // 46: secgossip.v1.AskQueryResponse.start:type_name -> secgossip.v1.QueryStart
 	58,  // 47: secgossip.v1.AskQueryResponse.replies:type_name -> secgossip.v1.QueryReply
 	59,  // 48: secgossip.v1.AskQueryResponse.summary:type_name -> secgossip.v1.QuerySummary
 	58,  // 49: secgossip.v1.QuerySummary.unanswered:type_name -> secgossip.v1.QueryReply
-	100, // 50: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
+	102, // 50: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
 	65,  // 51: secgossip.v1.JoinResponse.failures:type_name -> secgossip.v1.JoinFailure
-	97,  // 52: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
-	98,  // 53: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
+	99,  // 52: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
+	100, // 53: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
 	74,  // 54: secgossip.v1.FollowEventResponse.summary:type_name -> secgossip.v1.FollowSummary
 	82,  // 55: secgossip.v1.ListInvitationsResponse.invitations:type_name -> secgossip.v1.OpenInvitation
-	100, // 56: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
+	102, // 56: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
 	89,  // 57: secgossip.v1.ListProblemsResponse.problems:type_name -> secgossip.v1.Problem
-	100, // 58: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
-	99,  // 59: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
+	102, // 58: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
+	101, // 59: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
 	13,  // 60: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
 	1,   // 61: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
 	3,   // 62: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
@@ -6716,39 +6856,41 @@ var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	83,  // 89: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
 	85,  // 90: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
 	90,  // 91: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
-	2,   // 92: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
-	4,   // 93: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
-	7,   // 94: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
-	12,  // 95: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
-	88,  // 96: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
-	15,  // 97: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
-	20,  // 98: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
-	22,  // 99: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
-	26,  // 100: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
-	29,  // 101: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
-	31,  // 102: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
-	34,  // 103: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
-	38,  // 104: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
-	42,  // 105: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
-	45,  // 106: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
-	47,  // 107: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
-	49,  // 108: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
-	54,  // 109: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
-	56,  // 110: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
-	62,  // 111: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
-	64,  // 112: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
-	67,  // 113: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
-	69,  // 114: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
-	71,  // 115: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
-	73,  // 116: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
-	77,  // 117: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
-	79,  // 118: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
-	81,  // 119: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
-	84,  // 120: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
-	86,  // 121: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
-	91,  // 122: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
-	92,  // [92:123] is the sub-list for method output_type
-	61,  // [61:92] is the sub-list for method input_type
+	92,  // 92: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
+	2,   // 93: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
+	4,   // 94: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
+	7,   // 95: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
+	12,  // 96: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
+	88,  // 97: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
+	15,  // 98: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
+	20,  // 99: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
+	22,  // 100: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
+	26,  // 101: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
+	29,  // 102: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
+	31,  // 103: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
+	34,  // 104: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
+	38,  // 105: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
+	42,  // 106: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
+	45,  // 107: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
+	47,  // 108: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
+	49,  // 109: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
+	54,  // 110: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
+	56,  // 111: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
+	62,  // 112: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
+	64,  // 113: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
+	67,  // 114: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
+	69,  // 115: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
+	71,  // 116: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
+	73,  // 117: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
+	77,  // 118: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
+	79,  // 119: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
+	81,  // 120: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
+	84,  // 121: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
+	86,  // 122: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
+	91,  // 123: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
+	93,  // 124: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
+	93,  // [93:125] is the sub-list for method output_type
+	61,  // [61:93] is the sub-list for method input_type
 	61,  // [61:61] is the sub-list for extension type_name
 	61,  // [61:61] is the sub-list for extension extendee
 	0,   // [0:61] is the sub-list for field type_name
@@ -6772,7 +6914,7 @@ func file_secgossip_v1_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_secgossip_v1_agent_proto_rawDesc), len(file_secgossip_v1_agent_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   99,
+			NumMessages:   101,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

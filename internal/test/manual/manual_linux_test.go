@@ -127,6 +127,8 @@ func (h hosts) runStep(t *testing.T, page string, s step, name string) {
 		t.Fatalf("%s, %s: no host %q", page, s.section, name)
 	}
 	script := "set -e; cd; " + s.script
+	// The hosts are younger than the date in the pages.
+	script = strings.ReplaceAll(script, "--since 2026-12-20", "--since 0s")
 	switch name {
 	case "laptop":
 		script = "export SECGOSSIP_HOME=$HOME/.config/secgossip; " + script // as its user has it
@@ -238,6 +240,18 @@ func TestStolenHostsAndLaptopsAreLockedOut(t *testing.T) {
 	h["web-2"].Must("secgossip", "status")
 }
 
+func TestAdministratorWhoLeavesLosesAllAccess(t *testing.T) {
+	h := newHosts(t, "web-1", "web-2", "web-3")
+	h.run(t, "README.md", nil)
+	h["web-1"].Must("sh", "-c", "cd; secgossip pki issue client alice --grant admin --out alice")
+	h.takeBackup("web-2")
+	h.run(t, "docs/administrator.md", nil)
+	h.awaitMembers("web-2", "web-2", "web-3")
+	if out, err := h["web-2"].Run("sh", "-c", "cd; secgossip pki issue node x --role keeper --root-file web-1.backup --passphrase-file root.pass --out x"); err == nil {
+		t.Errorf("the old backup still makes a keeper: %s", out)
+	}
+}
+
 func TestProceduresOfTheManual(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3", "web-4")
 	tryOnOneHost(t, h["web-4"])
@@ -267,13 +281,11 @@ func TestProceduresOfTheManual(t *testing.T) {
 		"Restore a host": func() { loseDisk(h["web-1"]) },
 	})
 	h.awaitMembers("web-1", "web-1", "web-2", "web-3")
-	h.run(t, "docs/keepers.md", map[string]func(){
-		"Replace a lost keeper": func() {
-			h.awaitMembers("web-1", "web-1", "web-2", "web-3")
-			h.takeBackup("web-2")
-			loseDisk(h["web-1"])
-		},
-	})
+	h.run(t, "docs/keepers.md", nil)
+	h.awaitMembers("web-1", "web-1", "web-2", "web-3")
+	h.takeBackup("web-2")
+	loseDisk(h["web-1"])
+	h.run(t, "docs/lost-keeper.md", nil)
 	h.run(t, "docs/root.md", map[string]func(){
 		"Replace a lost root": func() { h.awaitMembers("web-1", "web-1", "web-2", "web-3") },
 	})

@@ -1,6 +1,7 @@
 package firstseen
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -14,7 +15,7 @@ const (
 	File = "first-seen"
 
 	// maxFile is the maximum length of the file, with the longest names and credentials.
-	maxFile = MaxIdentities*(pki.MaxCredential+192) + MaxRevocations*320
+	maxFile = MaxIdentities*(pki.MaxCredential+256) + MaxRevocations*384
 
 	// pageSize is the number of records in one array of the file. This program decodes arrays of up to 4,096 elements.
 	pageSize = 1024
@@ -27,9 +28,19 @@ type Records struct {
 	Revocations []Revocation
 }
 
+// IsRepetition reports whether a revocation only repeats an earlier revocation of another keeper. Keepers and the root key
+// sign the revocations of an evicted keeper again, also those of a stolen keeper.
+func (r Records) IsRepetition(index int) bool {
+	one := &r.Revocations[index]
+	return slices.ContainsFunc(r.Revocations, func(other Revocation) bool {
+		return other.Name == one.Name && other.Kind == one.Kind && other.Key == one.Key && other.Verb == one.Verb && other.Before == one.Before &&
+			other.Mark == one.Mark && other.KeeperKey != one.KeeperKey && other.Issued < one.Issued
+	})
+}
+
 // content is the encoded form of Records.
 type content struct {
-	Began       int64          `cbor:"1,keyasint"` // seconds since 1970
+	Began       int64          `cbor:"1,keyasint"` // milliseconds since 1970
 	Identities  [][]Identity   `cbor:"2,keyasint,omitempty"`
 	Revocations [][]Revocation `cbor:"3,keyasint,omitempty"`
 }
@@ -42,15 +53,15 @@ func (s *Store) Records() Records {
 }
 
 func (s *Store) recordsLocked() Records {
-	r := Records{Began: s.began.Since}
+	r := Records{Began: s.began.Since()}
 	for _, one := range s.identities {
 		r.Identities = append(r.Identities, *one)
 	}
 	for _, one := range s.revocations {
 		r.Revocations = append(r.Revocations, *one)
 	}
-	slices.SortFunc(r.Identities, func(a, b Identity) int { return a.Since.Compare(b.Since) })
-	slices.SortFunc(r.Revocations, func(a, b Revocation) int { return a.Since.Compare(b.Since) })
+	slices.SortFunc(r.Identities, func(a, b Identity) int { return cmp.Compare(a.Milli, b.Milli) })
+	slices.SortFunc(r.Revocations, func(a, b Revocation) int { return cmp.Compare(a.Milli, b.Milli) })
 	return r
 }
 
@@ -69,7 +80,7 @@ func (s *Store) Save() {
 	s.mu.Unlock()
 
 	body, err := cose.Marshal(content{
-		Began:       records.Began.Unix(),
+		Began:       records.Began.UnixMilli(),
 		Identities:  slices.Collect(slices.Chunk(records.Identities, pageSize)),
 		Revocations: slices.Collect(slices.Chunk(records.Revocations, pageSize)),
 	})
@@ -94,12 +105,12 @@ func (s *Store) Load() error {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.began = seen{Since: records.Began}
+		s.began = seen{Milli: records.Began.UnixMilli()}
 		for _, one := range records.Identities {
 			s.identities[identityKey{one.Kind, one.Name, one.Key}] = &one
 		}
 		for _, one := range records.Revocations {
-			s.revocations[revocationKey{identityKey{one.Kind, one.Name, one.Key}, one.KeeperKey, one.Verb}] = &one
+			s.revocations[revocationKey{identityKey{one.Kind, one.Name, one.Key}, one.KeeperKey, one.Issued}] = &one
 		}
 		s.isChanged = false
 		return nil
@@ -122,18 +133,13 @@ func parse(body []byte, now time.Time) (Records, error) {
 	if err := cose.Unmarshal(body, &c); err != nil {
 		return Records{}, err
 	}
-	r := Records{Began: time.Unix(c.Began, 0), Identities: slices.Concat(c.Identities...), Revocations: slices.Concat(c.Revocations...)}
-	limit := func(t *time.Time) {
-		if t.After(now) {
-			*t = now
-		}
-	}
-	limit(&r.Began)
+	latest := now.UnixMilli()
+	r := Records{Began: time.UnixMilli(min(c.Began, latest)), Identities: slices.Concat(c.Identities...), Revocations: slices.Concat(c.Revocations...)}
 	for i := range r.Identities {
-		limit(&r.Identities[i].Since)
+		r.Identities[i].Milli = min(r.Identities[i].Milli, latest)
 	}
 	for i := range r.Revocations {
-		limit(&r.Revocations[i].Since)
+		r.Revocations[i].Milli = min(r.Revocations[i].Milli, latest)
 	}
 	return r, nil
 }

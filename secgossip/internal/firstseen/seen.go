@@ -1,18 +1,52 @@
 package firstseen
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/suspend"
+	"github.com/secgossip/secgossip/pki"
 )
 
-// seen is the time at which this host made a record, by the host's clock.
+// seen holds when this host made a record, and what the trust lists have made of the record since.
 type seen struct {
-	Since time.Time
-	isNew bool // this run made the record, so that a correction of the clock applies to it
+	Milli   int64        // milliseconds since 1970, by the host's clock
+	Mark    pki.ListMark // the mark of the trust lists at that time
+	EndedBy pki.ListMark // the mark of the first trust list that ended the identity or revocation; zero: none
+	isNew   bool         // this run made the record, so that a correction of the clock applies to it
 }
 
-func (s *Store) seenNow() seen { return seen{Since: s.now().Round(0), isNew: true} }
+// Since returns when this host made the record.
+func (s seen) Since() time.Time { return time.UnixMilli(s.Milli) }
+
+func (s *Store) seenNow() seen {
+	return seen{Milli: s.now().UnixMilli(), Mark: s.trust.ListMark(), isNew: true}
+}
+
+// ApplyTrustLists notes which records the present trust lists have ended. A correction of a list may restore the nodes that
+// this list has ended, but no nodes of an earlier theft.
+func (s *Store) ApplyTrustLists() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	mark := s.trust.ListMark()
+	note := func(record *seen, counts bool) {
+		before := record.EndedBy
+		if record.EndedBy = cmp.Or(before, mark); counts {
+			record.EndedBy = pki.ListMark{}
+		}
+		s.isChanged = s.isChanged || record.EndedBy != before
+	}
+	for _, one := range s.identities {
+		if node, err := s.trust.ReadVerified(one.Credential); err == nil {
+			note(&one.seen, s.trust.CheckListed(node) == nil)
+		} else {
+			note(&one.seen, one.Mark == mark)
+		}
+	}
+	for _, one := range s.revocations {
+		note(&one.seen, one.Mark == mark)
+	}
+}
 
 // correctLocked applies a correction of the host's clock to the records of this run. A host may start with a clock that is
 // weeks behind, and a time server corrects it later. Without the correction, new identities would seem to be weeks old.
@@ -35,6 +69,6 @@ func (s *Store) correctLocked() {
 
 func (s *seen) correct(moved time.Duration) {
 	if s.isNew {
-		s.Since = s.Since.Add(moved)
+		s.Milli += moved.Milliseconds()
 	}
 }

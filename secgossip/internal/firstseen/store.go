@@ -5,7 +5,9 @@
 package firstseen
 
 import (
+	"bytes"
 	"context"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -18,13 +20,15 @@ import (
 
 // Identity is a node or client that this host has verified.
 type Identity struct {
-	_          struct{} `cbor:",toarray"`
-	Kind       pki.Kind
-	Name       pki.Name
-	Key        [32]byte   // its signing key
-	Signer     cose.KeyID // the issuing key or root key that signed its first credential or token
-	End        time.Time  // the end of its latest credential or token
-	Credential []byte     // the first credential of a node; empty for a client
+	_      struct{} `cbor:",toarray"`
+	Kind   pki.Kind
+	Name   pki.Name
+	Key    [32]byte   // its signing key
+	Signer cose.KeyID // the issuing key or root key that signed its first credential or token
+	End    time.Time  // the end of its latest credential or token
+
+	Credential []byte         // the latest credential of a node; empty for a client
+	Address    netip.AddrPort // the latest address of a node
 	seen
 }
 
@@ -35,10 +39,17 @@ type Revocation struct {
 	Kind      pki.Kind
 	Name      pki.Name
 	Key       [32]byte // zeros if the statement is about the name alone
+	Before    int64    // identities that were issued before are revoked; milliseconds since 1970
+	Issued    int64    // milliseconds since 1970, by the clock of the keeper
 	Keeper    pki.Name
 	KeeperKey [32]byte
 	Signer    cose.KeyID // the key that signed the credential of the keeper
 	seen
+}
+
+// Revokes reports whether the statement is about the name or key of an identity that was issued at a time.
+func (r *Revocation) Revokes(one *Identity, issued time.Time) bool {
+	return (r.Kind == one.Kind && r.Name == one.Name || r.Key == one.Key) && issued.UnixMilli() < r.Before
 }
 
 const (
@@ -63,6 +74,7 @@ type Store struct {
 	state     kept.Folder
 	unwritten *kept.Unwritten
 	now       func() time.Time
+	trust     Trust
 
 	opened time.Time     // a reading of the steady clock
 	asleep time.Duration // the time that this host had been suspended by then
@@ -86,24 +98,36 @@ type identityKey struct {
 type revocationKey struct {
 	identityKey
 	keeper [32]byte
-	verb   wire.Verb
+	issued int64
+}
+
+// Trust reads credentials that this host has verified, and applies the trust lists.
+type Trust interface {
+	ReadVerified(credential []byte) (*pki.Credential, error)
+	CheckListed(c *pki.Credential) error
+	ListMark() pki.ListMark
 }
 
 // New returns a store that begins to record now. The function now returns the time of the host's clock.
-func New(state kept.Folder, unwritten *kept.Unwritten, now func() time.Time) *Store {
+func New(state kept.Folder, unwritten *kept.Unwritten, trust Trust, now func() time.Time) *Store {
 	s := &Store{
-		state: state, unwritten: unwritten, now: now, opened: time.Now(), asleep: suspend.Total(), shown: now().Round(0),
+		state: state, unwritten: unwritten, now: now, trust: trust, opened: time.Now(), asleep: suspend.Total(), shown: now().Round(0),
 		identities: make(map[identityKey]*Identity), revocations: make(map[revocationKey]*Revocation), isChanged: true,
 	}
 	s.began = s.seenNow()
 	return s
 }
 
-// AddNode records a node whose credential was verified. raw is the signed credential.
-func (s *Store) AddNode(credential *pki.Credential, raw []byte) {
-	s.add(Identity{
-		Kind: pki.KindNode, Name: credential.Name, Key: [32]byte(credential.SigningKey), Signer: credential.Signer(), End: credential.NotAfter, Credential: raw,
-	})
+// AddNode records a node whose record and credential were verified.
+func (s *Store) AddNode(credential *pki.Credential, record wire.Record) {
+	one := Identity{
+		Kind: pki.KindNode, Name: credential.Name, Key: [32]byte(credential.SigningKey), Signer: credential.Signer(), End: credential.NotAfter,
+		Credential: record.Credential,
+	}
+	if len(record.Endpoints) > 0 {
+		one.Address = record.Endpoints[0]
+	}
+	s.add(one)
 }
 
 // AddClient records a client whose token was verified.
@@ -119,6 +143,9 @@ func (s *Store) add(one Identity) {
 		if one.End.After(known.End) {
 			known.End, s.isChanged = one.End, true
 		}
+		if !bytes.Equal(one.Credential, known.Credential) || one.Address != known.Address {
+			known.Credential, known.Address, s.isChanged = one.Credential, one.Address, true
+		}
 		return
 	}
 	if len(s.identities) >= MaxIdentities {
@@ -127,7 +154,7 @@ func (s *Store) add(one Identity) {
 	one.seen = s.seenNow()
 	s.identities[key] = &one
 	if len(s.identities) > MaxIdentities {
-		dropNewest(s.identities, func(one *Identity) (cose.KeyID, time.Time) { return one.Signer, one.Since })
+		dropNewest(s.identities, func(one *Identity) (cose.KeyID, time.Time) { return one.Signer, one.Since() })
 	}
 	s.isChanged = s.isChanged || s.identities[key] != nil
 }
@@ -142,19 +169,48 @@ func (s *Store) forgetEndedLocked() {
 	}
 }
 
-// Trust reads credentials that this host has verified.
-type Trust interface {
-	ReadVerified(credential []byte) (*pki.Credential, error)
+// MayReturn reports whether an identity of a name is a keeper, or has a certificate that a keeper would still renew. The
+// issuing key of a keeper lasts as long as the root key.
+func (s *Store) MayReturn(kind pki.Kind, name pki.Name) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for key, one := range s.identities {
+		if key.kind != kind || key.name != name {
+			continue
+		}
+		node, err := s.trust.ReadVerified(one.Credential)
+		if s.now().Before(one.End.Add(pki.ReturnTime)) || err == nil && node.HasRole(pki.RoleKeeper) {
+			return true
+		}
+	}
+	return false
+}
+
+// Evicted returns the nodes whose names a keeper has evicted, and that no trust list has ended. It omits nodes that no
+// keeper would renew any more.
+func (s *Store) Evicted() (all []Identity) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	names := make(map[pki.Name]bool)
+	for _, one := range s.revocations {
+		names[one.Name] = true
+	}
+	for _, one := range s.identities {
+		if names[one.Name] && one.Address.IsValid() && one.EndedBy == (pki.ListMark{}) && s.now().Before(one.End.Add(pki.ReturnTime)) {
+			all = append(all, *one)
+		}
+	}
+	return all
 }
 
 // AddRevocations records verified revocations. items are pairs of a revocation and the credential of its keeper.
-func (s *Store) AddRevocations(trust Trust, items [][]byte) {
+func (s *Store) AddRevocations(items [][]byte) {
 	for i := 0; i+1 < len(items); i += 2 {
 		signed, err := wire.ParseRevocation(items[i])
 		if err != nil {
 			continue
 		}
-		if keeper, err := trust.ReadVerified(items[i+1]); err == nil {
+		if keeper, err := s.trust.ReadVerified(items[i+1]); err == nil {
 			s.addRevocation(signed.Revocation, keeper)
 		}
 	}
@@ -164,16 +220,16 @@ func (s *Store) addRevocation(r wire.Revocation, keeper *pki.Credential) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	one := &Revocation{
-		Verb: r.Verb, Kind: pki.Kind(r.Kind), Name: pki.Name(r.Name), Key: r.Key,
+		Verb: r.Verb, Kind: pki.Kind(r.Kind), Name: pki.Name(r.Name), Key: r.Key, Before: r.Before.UnixMilli(), Issued: r.Issued.UnixMilli(),
 		Keeper: keeper.Name, KeeperKey: [32]byte(keeper.SigningKey), Signer: keeper.Signer(), seen: s.seenNow(),
 	}
-	key := revocationKey{identityKey{one.Kind, one.Name, one.Key}, one.KeeperKey, one.Verb}
+	key := revocationKey{identityKey{one.Kind, one.Name, one.Key}, one.KeeperKey, one.Issued}
 	if s.revocations[key] != nil {
 		return
 	}
 	s.revocations[key] = one
 	if len(s.revocations) > MaxRevocations {
-		dropNewest(s.revocations, func(one *Revocation) (cose.KeyID, time.Time) { return one.Signer, one.Since })
+		dropNewest(s.revocations, func(one *Revocation) (cose.KeyID, time.Time) { return one.Signer, one.Since() })
 	}
 	s.isChanged = s.isChanged || s.revocations[key] != nil
 }

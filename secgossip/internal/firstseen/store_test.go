@@ -3,6 +3,7 @@ package firstseen
 import (
 	"encoding/binary"
 	"log/slog"
+	"net/netip"
 	"os"
 	"strings"
 	"testing"
@@ -31,7 +32,7 @@ func (h *hostFiles) now() time.Time { return time.Now().Add(h.ahead) }
 
 func (h *hostFiles) start() *Store {
 	h.t.Helper()
-	s := New(h.state, kept.NewUnwritten(h.state.Logger), h.now)
+	s := New(h.state, kept.NewUnwritten(h.state.Logger), noLists{}, h.now)
 	if err := s.Load(); err != nil {
 		h.t.Fatal(err)
 	}
@@ -46,6 +47,13 @@ func (h *hostFiles) read() Records {
 	}
 	return r
 }
+
+// noLists is the trust of a host without trust lists.
+type noLists struct{}
+
+func (noLists) ReadVerified([]byte) (*pki.Credential, error) { return nil, pki.ErrProfile }
+func (noLists) CheckListed(*pki.Credential) error            { return nil }
+func (noLists) ListMark() pki.ListMark                       { return pki.ListMark{} }
 
 func client(name string, key uint32, signer byte) pki.VerifiedClient {
 	public := make([]byte, 32)
@@ -62,7 +70,7 @@ func (r Records) since(t *testing.T, name string) time.Time {
 	t.Helper()
 	for _, one := range r.Identities {
 		if string(one.Name) == name {
-			return one.Since
+			return one.Since()
 		}
 	}
 	t.Fatalf("no record of %s", name)
@@ -75,12 +83,12 @@ func TestRecordsKeepTheirTimesAfterARestart(t *testing.T) {
 		began := time.Now()
 		s := h.start()
 		time.Sleep(time.Hour)
-		s.AddNode(node("web-1", 1), []byte("credential"))
+		s.AddNode(node("web-1", 1), wire.Record{Credential: []byte("credential")})
 		s.addRevocation(wire.Revocation{Verb: wire.VerbEvict, Subject: wire.Subject{Kind: wire.KindNode, Name: "web-9"}}, node("web-1", 1))
 		s.Save()
 		time.Sleep(time.Hour)
 		s = h.start()
-		s.AddNode(node("web-1", 1), []byte("another credential"))
+		s.AddNode(node("web-1", 1), wire.Record{Credential: []byte("another credential")})
 		s.AddClient(client("alice", 1, 1))
 		s.addRevocation(wire.Revocation{Verb: wire.VerbEvict, Subject: wire.Subject{Kind: wire.KindNode, Name: "web-9"}}, node("web-1", 1))
 		s.Save()
@@ -90,13 +98,13 @@ func TestRecordsKeepTheirTimesAfterARestart(t *testing.T) {
 			t.Fatalf("got %+v, want two identities and a revocation, recorded since %s", r, began)
 		}
 		first := r.Identities[0]
-		if first.Name != "web-1" || !first.Since.Equal(began.Add(time.Hour)) || string(first.Credential) != "credential" || first.Kind != pki.KindNode {
-			t.Errorf("got %+v, want the first credential of web-1 after an hour", first)
+		if first.Name != "web-1" || !first.Since().Equal(began.Add(time.Hour)) || string(first.Credential) != "another credential" || first.Kind != pki.KindNode {
+			t.Errorf("got %+v, want the latest credential of web-1, and the time after an hour", first)
 		}
 		if got := r.since(t, "alice"); !got.Equal(began.Add(2 * time.Hour)) {
 			t.Errorf("alice is recorded since %s, want %s", got, began.Add(2*time.Hour))
 		}
-		if got := r.Revocations[0]; got.Keeper != "web-1" || got.Name != "web-9" || !got.Since.Equal(began.Add(time.Hour)) {
+		if got := r.Revocations[0]; got.Keeper != "web-1" || got.Name != "web-9" || !got.Since().Equal(began.Add(time.Hour)) {
 			t.Errorf("got revocation %+v", got)
 		}
 	})
@@ -107,13 +115,13 @@ func TestCorrectionOfTheClockMovesNewRecordsOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost(t)
 		s := h.start()
-		s.AddNode(node("old", 1), nil)
+		s.AddNode(node("old", 1), wire.Record{})
 		s.Save()
 		before := time.Now()
 		time.Sleep(21 * 24 * time.Hour)
 		h.ahead = -21 * 24 * time.Hour
 		s = h.start()
-		s.AddNode(node("new", 2), nil)
+		s.AddNode(node("new", 2), wire.Record{})
 		s.Save()
 		time.Sleep(time.Minute)
 		h.ahead = 0
@@ -132,14 +140,14 @@ func TestFullDiskKeepsRecordsUntilThereIsRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost(t)
 		s := h.start()
-		s.AddNode(node("a", 1), nil)
+		s.AddNode(node("a", 1), wire.Record{})
 		s.Save()
 		inTheWay := h.state.File(File) + ".new" // a folder with this name prevents the replacement of the file
 		if err := os.MkdirAll(inTheWay+"/x", 0o700); err != nil {
 			t.Fatal(err)
 		}
 		want := time.Now()
-		s.AddNode(node("b", 2), nil)
+		s.AddNode(node("b", 2), wire.Record{})
 		s.Save()
 		if got := h.read(); len(got.Identities) != 1 || !s.unwritten.Has(File) {
 			t.Fatalf("the disk has %d identities, want 1 and a report", len(got.Identities))
@@ -159,14 +167,14 @@ func TestDamagedFileIsPutAsideAndRecordingBeginsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost(t)
 		s := h.start()
-		s.AddNode(node("a", 1), nil)
+		s.AddNode(node("a", 1), wire.Record{})
 		s.Save()
 		time.Sleep(time.Hour)
 		if err := h.state.Write(File, []byte("no CBOR")); err != nil {
 			t.Fatal(err)
 		}
 		s = h.start()
-		s.AddNode(node("b", 2), nil)
+		s.AddNode(node("b", 2), wire.Record{})
 		s.Save()
 		if r := h.read(); len(r.Identities) != 1 || !r.Began.Equal(time.Now()) {
 			t.Errorf("got %+v, want records since %s", r, time.Now())
@@ -217,7 +225,7 @@ func TestFullStoreCanBeReadAgain(t *testing.T) {
 		for i := range uint32(MaxIdentities) {
 			one := node(name, 0)
 			binary.BigEndian.PutUint32(one.SigningKey, i)
-			s.AddNode(one, make([]byte, pki.MaxCredential))
+			s.AddNode(one, wire.Record{Credential: make([]byte, pki.MaxCredential), Endpoints: []netip.AddrPort{netip.MustParseAddrPort("[2001:db8::1]:7946")}})
 		}
 		for i := range uint32(MaxRevocations) {
 			r := wire.Revocation{Verb: wire.VerbBan, Subject: wire.Subject{Kind: wire.KindNode, Name: name}}

@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/clock"
+	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/kept"
 	"github.com/secgossip/secgossip/secgossip/internal/ledger"
@@ -63,6 +64,8 @@ type Config struct {
 
 	// Found returns what the program around the node has found on this host. Nil is allowed.
 	Found func() []problems.Problem
+	// FirstSeen returns when this host first verified each identity and revocation.
+	FirstSeen func() firstseen.Records
 	// Exchange tells the other members what is wrong with this host, and the other way round.
 	Exchange Exchange
 }
@@ -89,6 +92,11 @@ type Trust interface {
 	IssuerRevoked(c *pki.Credential) bool
 	// CheckRevoked is that of pki.Trust.
 	CheckRevoked(kind pki.Kind, name pki.Name, key ed25519.PublicKey, notBefore time.Time) error
+	// CheckListed returns an error if a trust list has ended a credential.
+	CheckListed(c *pki.Credential) error
+	// MarkedSince returns the time of the trust list, or the zero time without a list.
+	MarkedSince() time.Time
+	ListMark() pki.ListMark
 }
 
 // Roster holds the records of all nodes, this one included.
@@ -226,6 +234,7 @@ func (m *Monitor) findProblems() []problem {
 	all = append(all, m.impostorProblems()...)
 	all = append(all, problemsOfKind(problems.Certificates, m.expiringCertificates())...)
 	all = append(all, problemsOfKind(problems.Security, m.stillAccepted())...)
+	all = append(all, problemsOfKind(problems.Security, m.trustListProblems())...)
 	all = append(all, problemsOfKind(problems.Events, m.missedEvents())...)
 	all = append(all, m.aboutHost()...)
 	all = append(all, m.aboutCluster()...)

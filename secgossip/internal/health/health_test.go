@@ -52,6 +52,10 @@ type node struct {
 	rootChanging  bool
 }
 
+func (*node) CheckListed(*pki.Credential) error { return nil }
+func (*node) MarkedSince() time.Time            { return time.Time{} }
+func (*node) ListMark() pki.ListMark            { return pki.ListMark{} }
+
 // in runs a story in virtual time, on a node for which all is well.
 func in(t *testing.T, story func(t *testing.T, n *node, m *Monitor)) {
 	t.Helper()
@@ -144,7 +148,7 @@ func TestABanThatIsOlderThanTheIdentityIsLeftToTheOthers(t *testing.T) {
 		n.revocations = []*ledger.Revocation{{Revocation: wire.Revocation{
 			Verb: wire.VerbBan, Keeper: "k\x1b", Issued: time.Now().Add(-time.Hour), Before: time.Now().Add(24 * 365 * time.Hour), Reason: "stolen\x1b",
 		}}}
-		if err := m.CheckRevoked(); err != nil {
+		if err := m.findRevoked(false); err != nil {
 			t.Errorf("before anybody refused it: %v", err)
 		}
 		n.standing.Refusals = 1

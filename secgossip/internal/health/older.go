@@ -13,8 +13,7 @@ import (
 // Threat K16: members of the first release do not judge who has signed a certificate. A thief of a keeper's issuing
 // key can bring a host in through them, after the eviction too.
 
-// StillAccepted returns the keepers that were revoked and whose issuing CAs some members go on to accept, and these
-// members.
+// StillAccepted returns the revoked keepers whose issuing keys some members still accept, and these members.
 func (m *Monitor) StillAccepted() (keepers, by []string) {
 	for _, one := range m.config.Trust.Authorities() {
 		name := string(one.Name)
@@ -25,16 +24,21 @@ func (m *Monitor) StillAccepted() (keepers, by []string) {
 	if len(keepers) == 0 {
 		return nil, nil
 	}
-	for _, member := range m.config.Members.All() {
-		p := m.config.Roster.Get(pki.Name(member.Name))
-		if p != nil && member.State != members.StateGone && member.Status != members.StatusEvicted && !p.Record.Version().Understands(wire.IssuerRevocation) {
-			by = append(by, member.Name)
-		}
-	}
-	if len(by) == 0 {
+	if by = m.olderThan(wire.IssuerRevocation); len(by) == 0 {
 		return nil, nil
 	}
 	return keepers, by
+}
+
+// olderThan returns the names of the members that do not understand a feature.
+func (m *Monitor) olderThan(feature wire.Feature) (names []string) {
+	for _, member := range m.config.Members.All() {
+		p := m.config.Roster.Get(pki.Name(member.Name))
+		if p != nil && member.State != members.StateGone && member.Status != members.StatusEvicted && !p.Record.Version().Understands(feature) {
+			names = append(names, member.Name)
+		}
+	}
+	return names
 }
 
 // stillAccepted is StillAccepted as a problem.

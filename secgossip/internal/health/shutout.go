@@ -16,7 +16,7 @@ import (
 )
 
 // ShutOut is the error of a node that the others do not accept as a member. It wraps
-// pki.ErrRevoked, pki.ErrExpired, pki.ErrNotYetValid, ErrReplaced or ErrNotLetIn.
+// pki.ErrRevoked, pki.ErrNotListed, pki.ErrExpired, pki.ErrNotYetValid, ErrReplaced or ErrNotLetIn.
 type ShutOut struct {
 	what, next string
 	cause      error
@@ -34,11 +34,13 @@ func (s *ShutOut) Hint() string {
 // Step is Hint with the hosts of its commands, as package shell has them.
 func (s *ShutOut) Step() string { return s.next }
 
-// why says how it comes about.
+// why returns the cause, for the operator.
 func (s *ShutOut) why() string {
 	switch {
 	case errors.Is(s.cause, pki.ErrRevoked):
 		return "a keeper revoked the identity of this host"
+	case errors.Is(s.cause, pki.ErrNotListed):
+		return "a keeper was stolen, and the root key has signed a list of the hosts that stay"
 	case errors.Is(s.cause, pki.ErrExpired):
 		return "this host was off, or reached no keeper, when its certificate was to be renewed"
 	case errors.Is(s.cause, pki.ErrNotYetValid):
@@ -57,19 +59,21 @@ var (
 	ErrNotLetIn = errors.New("not let in")
 )
 
-// ShutOut says why the others do not accept this node as a member, nil if they do, as far as it
-// is known. What others say about it counts only with proof: the signed statement of a keeper,
-// or the record of the node that has its name now. If all of them close its connections without
-// a word, that proves nothing, and is said as what it is.
+// ShutOut returns why the other members do not accept this node, or nil if no reason is known. A reason needs proof: a
+// signed revocation, a trust list, or the record of the node that has the name now. If all members close the connections
+// without a reason, the error reports only that.
 func (m *Monitor) ShutOut() *ShutOut {
 	standing := m.config.Transport.Standing()
 	if s := m.findRevoked(standing.Dismissed || isRefusedByAll(standing)); s != nil {
 		return s
 	}
+	if s := Unlisted(m.config.Trust, m.Own()); s != nil {
+		return s
+	}
 	if s := outsideItsLife(m.Own(), m.config.Now()); s != nil {
 		return s
 	}
-	if by := m.replacement.currentHolder(standing.LetIn); by != nil {
+	if by := m.replacement.currentHolder(standing.LetIn); by != nil && m.config.Trust.CheckListed(by.Credential) == nil {
 		return &ShutOut{
 			what: fmt.Sprintf("the name %s was issued anew at %s, and the host at %s uses it: this one is not a member any more",
 				by.Name, minuteText(issuedAt(by.Credential)), by.Record.Endpoints[0]),
@@ -79,14 +83,6 @@ func (m *Monitor) ShutOut() *ShutOut {
 	}
 	if isRefusedByAll(standing) || standing.Dismissed && standing.LetIn.IsZero() {
 		return m.notLetIn(standing)
-	}
-	return nil
-}
-
-// CheckRevoked is why a node does not start: a keeper has revoked its identity.
-func (m *Monitor) CheckRevoked() error {
-	if s := m.findRevoked(false); s != nil {
-		return s
 	}
 	return nil
 }

@@ -99,6 +99,8 @@ const (
 	AgentServiceReplaceRootProcedure = "/secgossip.v1.AgentService/ReplaceRoot"
 	// AgentServiceFetchTrustProcedure is the procedure name of the AgentService's FetchTrust RPC.
 	AgentServiceFetchTrustProcedure = "/secgossip.v1.AgentService/FetchTrust"
+	// AgentServiceTakeTrustListProcedure is the procedure name of the AgentService's TakeTrustList RPC.
+	AgentServiceTakeTrustListProcedure = "/secgossip.v1.AgentService/TakeTrustList"
 )
 
 var (
@@ -319,6 +321,13 @@ var (
 			Procedure:  AgentServiceFetchTrustProcedure,
 		}
 	})
+	agentServiceTakeTrustListSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     v1.File_secgossip_v1_agent_proto.Services().ByName("AgentService").Methods().ByName("TakeTrustList"),
+			Procedure:  AgentServiceTakeTrustListProcedure,
+		}
+	})
 )
 
 // AgentServiceClient is a client for the secgossip.v1.AgentService service.
@@ -426,6 +435,9 @@ type AgentServiceClient interface {
 	// FetchTrust returns what clients judge agents by: the revocations of nodes, as keepers have
 	// signed them, and the addresses of the agent's node. Grant: any.
 	FetchTrust(context.Context, *v1.FetchTrustRequest) (*v1.FetchTrustResponse, error)
+	// TakeTrustList distributes a trust list: the statement of the root key about the nodes that stay
+	// after a theft. Members accept it for its signature. Grant: node:evict.
+	TakeTrustList(context.Context, *v1.TakeTrustListRequest) (*v1.TakeTrustListResponse, error)
 }
 
 // NewAgentServiceClient constructs a client for the secgossip.v1.AgentService service. Multiple
@@ -640,6 +652,9 @@ type AgentServiceHandler interface {
 	// FetchTrust returns what clients judge agents by: the revocations of nodes, as keepers have
 	// signed them, and the addresses of the agent's node. Grant: any.
 	FetchTrust(context.Context, *v1.FetchTrustRequest) (*v1.FetchTrustResponse, error)
+	// TakeTrustList distributes a trust list: the statement of the root key about the nodes that stay
+	// after a theft. Members accept it for its signature. Grant: node:evict.
+	TakeTrustList(context.Context, *v1.TakeTrustListRequest) (*v1.TakeTrustListResponse, error)
 }
 
 // RegisterAgentServiceHandler registers svc as the secgossip.v1.AgentService implementation on
@@ -678,6 +693,7 @@ func RegisterAgentServiceHandler(server *connect.Server, svc AgentServiceHandler
 		connect.Method{Spec: agentServiceRenewClientSpec(), Handler: adapter.renewClient},
 		connect.Method{Spec: agentServiceReplaceRootSpec(), Handler: adapter.replaceRoot},
 		connect.Method{Spec: agentServiceFetchTrustSpec(), Handler: adapter.fetchTrust},
+		connect.Method{Spec: agentServiceTakeTrustListSpec(), Handler: adapter.takeTrustList},
 	)
 }
 
@@ -882,6 +898,10 @@ func (UnimplementedAgentServiceHandler) ReplaceRoot(context.Context, *v1.Replace
 
 func (UnimplementedAgentServiceHandler) FetchTrust(context.Context, *v1.FetchTrustRequest) (*v1.FetchTrustResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, "secgossip.v1.AgentService.FetchTrust is not implemented")
+}
+
+func (UnimplementedAgentServiceHandler) TakeTrustList(context.Context, *v1.TakeTrustListRequest) (*v1.TakeTrustListResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "secgossip.v1.AgentService.TakeTrustList is not implemented")
 }
 
 type agentServiceClient struct {
@@ -1131,6 +1151,14 @@ func (c *agentServiceClient) ReplaceRoot(ctx context.Context, req *v1.ReplaceRoo
 func (c *agentServiceClient) FetchTrust(ctx context.Context, req *v1.FetchTrustRequest) (*v1.FetchTrustResponse, error) {
 	var res v1.FetchTrustResponse
 	if err := c.client.CallUnary(ctx, agentServiceFetchTrustSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+func (c *agentServiceClient) TakeTrustList(ctx context.Context, req *v1.TakeTrustListRequest) (*v1.TakeTrustListResponse, error) {
+	var res v1.TakeTrustListResponse
+	if err := c.client.CallUnary(ctx, agentServiceTakeTrustListSpec(), req, &res); err != nil {
 		return nil, err
 	}
 	return &res, nil
@@ -1484,6 +1512,18 @@ func (h agentServiceHandler) fetchTrust(ctx context.Context, _ connect.Spec, str
 		return err
 	}
 	res, err := h.svc.FetchTrust(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+func (h agentServiceHandler) takeTrustList(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.TakeTrustListRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.TakeTrustList(ctx, &req)
 	if err != nil {
 		return err
 	}

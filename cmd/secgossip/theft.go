@@ -1,0 +1,185 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"github.com/spf13/cobra"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/settings"
+	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// theftCommand is one call of `evict --since` or `evict --stay`, which signs a trust list.
+type theftCommand struct {
+	e        *env
+	req      *secgossipv1.RevokeRequest
+	root     rootFlags
+	since    string
+	stay     []string
+	isDryRun bool
+
+	home   home.Home
+	keeper home.KeeperOrder
+	agent  *session // through the socket of this host, because the attacker may have evicted or banned all clients
+}
+
+func (c *theftCommand) addFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&c.since, "since", "", "sign a trust list; the host was safe until `TIME`")
+	cmd.Flags().StringSliceVar(&c.stay, "stay", nil, "sign a trust list of these `NAMES`, instead of --since")
+	cmd.Flags().BoolVar(&c.isDryRun, "dry-run", false, "show the trust list, and sign nothing")
+}
+
+// isOrdered reports whether the command line has a flag for trust lists.
+func (c *theftCommand) isOrdered(cmd *cobra.Command) bool {
+	return cmd.Flags().Changed("since") || cmd.Flags().Changed("stay") || c.isDryRun
+}
+
+// parseTheft checks the command line.
+func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft home.Theft, err error) {
+	for _, flag := range []string{"list", "client", "with-invited"} {
+		if cmd.Flags().Changed(flag) {
+			return theft, fmt.Errorf("%w: a trust list is for a stolen host, and ends all clients: leave out --%s", errUsage, flag)
+		}
+	}
+	if (c.since == "") == (len(c.stay) == 0) {
+		return theft, fmt.Errorf("%w: a trust list needs either --since TIME or --stay NAMES", errUsage)
+	}
+	if len(c.req.GetReason()) > maxReason {
+		return theft, fmt.Errorf("%w: --reason of %d bytes: at most %d", errUsage, len(c.req.GetReason()), maxReason)
+	}
+	if theft.Name, err = pki.ParseName(args[0]); err != nil {
+		return theft, fmt.Errorf("%w: evict %.64q: %w", errUsage, args[0], err)
+	}
+	for _, name := range c.stay {
+		theft.Stay = append(theft.Stay, strings.ToLower(value.Trim(name)))
+	}
+	if c.since != "" {
+		if theft.Since, err = value.ParsePast(c.since, time.Now()); err != nil {
+			return theft, fmt.Errorf("%w: --since %w", errUsage, err)
+		}
+	}
+	return theft, nil
+}
+
+func (c *theftCommand) run(cmd *cobra.Command, args []string) error {
+	theft, err := c.parseTheft(cmd, args)
+	if err != nil {
+		return err
+	}
+	ctx, stop := untilSignal(cmd.Context())
+	defer stop()
+	if err := c.openHost(); err != nil {
+		return err
+	}
+	defer c.agent.Close()
+	if err := c.checkAgent(ctx); err != nil && !c.isDryRun {
+		return err
+	}
+	plan, err := c.home.PlanRecovery(c.keeper.StateDir, theft, time.Now())
+	if errors.Is(err, home.ErrNoRecords) {
+		err = &home.Problem{Err: err, Next: "use a host that has been a member for longer, or name the hosts that stay: --stay NAME,NAME instead of --since"}
+	}
+	if err != nil {
+		return err
+	}
+	view := newTheftView(theft.Name, plan, c.isDryRun)
+	if !c.isDryRun {
+		c.e.warn(fmt.Sprintf("if %s could log in to this host, as by ssh, press Ctrl-C and use another host: the attacker could read the root key", theft.Name))
+		if err = c.signAndSpread(ctx, plan, view); c.e.done == "" {
+			return err
+		}
+	}
+	return errors.Join(c.e.printResult(view, c.e.withHints(view.show)), err, view.asError())
+}
+
+// openHost reads the settings of this host, and prepares calls to its agent.
+func (c *theftCommand) openHost() (err error) {
+	if c.home, err = c.e.home(); err != nil {
+		return err
+	}
+	if c.keeper, err = settings.KeeperOrderOf(c.home); err != nil {
+		return err
+	}
+	c.agent = c.e.connectToHost(c.keeper.StateDir.Socket())
+	return nil
+}
+
+// checkAgent returns an error unless the agent of this host can accept a trust list. The agent also writes its records.
+func (c *theftCommand) checkAgent(ctx context.Context) error {
+	if err := client.CheckSocket(c.keeper.StateDir.Socket()); err != nil {
+		return &home.Problem{
+			Err:  fmt.Errorf("%w: %w", errUnreachable, err),
+			Next: "run this as root on a host of the cluster whose agent runs: `systemctl start secgossip`. An evicted agent starts, too",
+		}
+	}
+	_, err := c.takeList(ctx, new(secgossipv1.TakeTrustListRequest))
+	if code := connect.CodeOf(err); code == connect.CodePermissionDenied || code == connect.CodeUnimplemented {
+		return &home.Problem{Err: errors.New("the agent of this host is too old for trust lists"), Next: "upgrade it, and run `systemctl restart secgossip`"}
+	}
+	return err
+}
+
+func (c *theftCommand) takeList(ctx context.Context, req *secgossipv1.TakeTrustListRequest) (*secgossipv1.TakeTrustListResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.e.timeout)
+	defer cancel()
+	answer, err := c.agent.TakeTrustList(ctx, req)
+	return answer, c.agent.explainCallError(err)
+}
+
+// signAndSpread signs the list, and waits for the members. The list holds as soon as the agent has it, also after an error.
+func (c *theftCommand) signAndSpread(ctx context.Context, plan *home.Recovery, view *theftView) error {
+	req := new(secgossipv1.TakeTrustListRequest)
+	order := home.RecoveryOrder{Reason: c.req.GetReason(), Keeper: c.keeper, Deliver: func(list []byte, evictions [][]byte) error {
+		req.List, req.Revocations = list, evictions
+		_, err := c.takeList(ctx, req)
+		if err == nil {
+			c.e.did("%s was evicted", view.Name)
+		}
+		return err
+	}}
+	var done home.Recovered
+	err := c.e.withRoot(ctx, c.home, c.root.file, c.e.rootPassphrase(ctx, c.root.passphraseFile), func(ask home.Passphrase) (err error) {
+		done, err = plan.Sign(order, ask)
+		return err
+	})
+	if c.e.done == "" {
+		return err
+	}
+	view.NewClient, view.hadClient, view.NewKeeper = done.HasNewClient, done.HadClient, done.IsNewKeeper
+	if err != nil {
+		err = &home.Problem{Err: err, Next: "the trust list holds. Fix this, and type the same command again"}
+	}
+	err = errors.Join(err, c.activateKeeper(ctx, plan, done))
+	for _, one := range plan.Stay {
+		req.WaitFor = append(req.WaitFor, string(one.Name))
+	}
+	answer, waitErr := c.takeList(ctx, req)
+	if waitErr != nil {
+		answer = &secgossipv1.TakeTrustListResponse{Missing: req.GetWaitFor()}
+	}
+	view.addAnswers(answer)
+	return errors.Join(err, waitErr)
+}
+
+// activateKeeper reloads the agent if this host has become a keeper.
+func (c *theftCommand) activateKeeper(ctx context.Context, plan *home.Recovery, done home.Recovered) error {
+	if !done.IsNewKeeper {
+		return nil
+	}
+	if _, err := c.agent.Reload(ctx, new(secgossipv1.ReloadRequest)); err != nil {
+		return &home.Problem{
+			Err:  fmt.Errorf("%s is a keeper now, but its agent did not reload: %w", plan.Node, c.agent.explainCallError(err)),
+			Next: "run `systemctl restart secgossip`",
+		}
+	}
+	return nil
+}

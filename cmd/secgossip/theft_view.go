@@ -1,0 +1,183 @@
+package main
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// maxTheftRows is the maximum number of rows in a table of identities. An attacker can sign any number of them.
+const maxTheftRows = 20
+
+// theftView is the result of `evict --since`, as --json shows it.
+type theftView struct {
+	Name         string       `json:"name"`
+	DryRun       bool         `json:"dry_run"`
+	Correction   bool         `json:"correction"`
+	ClientsEnded bool         `json:"clients_ended"`
+	Stay         []listedView `json:"stay"`
+	Ended        []listedView `json:"ended"`
+	Bans         []bannedView `json:"bans_ended"`
+	NewClient    bool         `json:"new_client"`
+	NewKeeper    bool         `json:"new_keeper"`
+	Confirmed    []string     `json:"confirmed"`
+	Older        []string     `json:"too_old"`
+	Missing      []string     `json:"missing"`
+
+	node      pki.Name
+	hadClient bool
+}
+
+type listedView struct {
+	Kind         string    `json:"kind"`
+	Name         string    `json:"name"`
+	PrincipalKey string    `json:"principal_key"`
+	KnownSince   time.Time `json:"known_since"`
+	Keeper       bool      `json:"keeper"`
+	Why          string    `json:"why,omitempty"`
+}
+
+type bannedView struct {
+	Kind string `json:"kind"`
+	Name string `json:"name"`
+}
+
+func newTheftView(stolen pki.Name, plan *home.Recovery, isDryRun bool) *theftView {
+	view := &theftView{
+		Name: string(stolen), DryRun: isDryRun, Correction: plan.IsCorrection, ClientsEnded: plan.EndsClients,
+		Stay: listedViews(plan.Stay), Ended: listedViews(plan.Ended), Bans: []bannedView{}, NewKeeper: !plan.HasKeeper, node: plan.Node,
+	}
+	for _, one := range plan.Bans {
+		view.Bans = append(view.Bans, bannedView{one.Kind.String(), string(one.Name)})
+	}
+	view.addAnswers(nil)
+	return view
+}
+
+func listedViews(all []home.RecoveryIdentity) []listedView {
+	views := []listedView{}
+	for _, one := range all {
+		digest := sha256.Sum256(one.Key[:])
+		views = append(views, listedView{one.Kind.String(), string(one.Name), hex.EncodeToString(digest[:]), one.Since.UTC(), one.IsKeeper, one.Why})
+	}
+	return views
+}
+
+func (view *theftView) addAnswers(answer *secgossipv1.TakeTrustListResponse) {
+	view.Confirmed, view.Older = append([]string{}, answer.GetConfirmed()...), append([]string{}, answer.GetOlder()...)
+	view.Missing = append([]string{}, answer.GetMissing()...)
+}
+
+// asError returns the error for the exit code.
+func (view *theftView) asError() error {
+	err := silentNodesError(view.Missing, "no action needed: these hosts get the trust list from the first member they meet. Until then they may accept the attacker")
+	if len(view.Older) > 0 {
+		err = errors.Join(&home.Problem{
+			Err: fmt.Errorf("%w: %s", errOlder, safe(strings.Join(view.Older, ", "))), Next: "upgrade secgossip there now, keepers first",
+		}, err)
+	}
+	return err
+}
+
+func (view *theftView) show(w io.Writer) {
+	view.showSummary(w)
+	if view.DryRun {
+		showIdentities(w, "STAYS", view.Stay, len(view.Stay))
+	}
+	showIdentities(w, "ENDED", view.Ended, maxTheftRows)
+	view.showNextSteps(w)
+	if view.DryRun {
+		return
+	}
+	rows := [][]string{{"NODE", "STATE"}}
+	for _, state := range []struct {
+		text  string
+		names []string
+	}{{"confirmed", view.Confirmed}, {"too old for trust lists: it may still accept the attacker. Upgrade it", view.Older}, {"not reached", view.Missing}} {
+		for _, name := range state.names {
+			rows = append(rows, []string{safe(name), state.text})
+		}
+	}
+	writeTable(w, rows)
+}
+
+func (view *theftView) showSummary(w io.Writer) {
+	nodes := fmt.Sprintf("%d nodes stay", len(view.Stay))
+	if len(view.Stay) == 1 {
+		nodes = "1 node stays"
+	}
+	switch {
+	case view.DryRun && view.ClientsEnded:
+		fmt.Fprintf(w, "%s: dry run, nothing was signed. %s. All clients would end.\n", view.Name, nodes)
+	case view.DryRun:
+		fmt.Fprintf(w, "%s: dry run, nothing was signed. %s. Clients that were invited since the first list stay.\n", view.Name, nodes)
+	case view.ClientsEnded:
+		fmt.Fprintf(w, "%s: evicted. %s. All clients ended.\n", view.Name, nodes)
+	default:
+		fmt.Fprintf(w, "%s: evicted, and the trust list is corrected. %s. Clients that were invited since the first list stay.\n", view.Name, nodes)
+	}
+	if i := slices.IndexFunc(view.Stay, func(one listedView) bool { return one.Name == view.Name }); i >= 0 {
+		fmt.Fprintf(w, "The new %s, known here since %s, stays. If it was stolen too, name a later time.\n", view.Name, formatLocalDate(view.Stay[i].KnownSince))
+	}
+	switch {
+	case view.NewKeeper && view.DryRun:
+		fmt.Fprintf(w, "No keeper stays, so this host, %s, would become a keeper.\n", view.node)
+	case view.NewKeeper:
+		fmt.Fprintf(w, "No other keeper is left, so this host, %s, is a keeper now.\n", view.node)
+	}
+	switch {
+	case view.NewClient && view.hadClient:
+		fmt.Fprintln(w, "This host has a new client, operator. The former client is in client.old.")
+	case view.NewClient:
+		fmt.Fprintln(w, "This host has a new client, operator.")
+	}
+}
+
+// showIdentities prints a table of at most limit identities.
+func showIdentities(w io.Writer, title string, all []listedView, limit int) {
+	if len(all) == 0 {
+		return
+	}
+	rows := [][]string{{title, "KIND", "KNOWN HERE SINCE", "KEY", "WHY"}}
+	for _, one := range all[:min(len(all), limit)] {
+		rows = append(rows, []string{safe(one.Name), one.Kind, formatLocalDate(one.KnownSince), one.PrincipalKey[:8], safe(one.Why)})
+	}
+	writeTable(w, rows)
+	if len(all) > limit {
+		fmt.Fprintf(w, "and %d more; --json shows all\n", len(all)-limit)
+	}
+}
+
+// showNextSteps prints the commands that restore the identities and bans that ended.
+func (view *theftView) showNextSteps(w io.Writer) {
+	var invitations []string
+	for _, one := range view.Ended[:min(len(view.Ended), maxTheftRows)] {
+		line := fmt.Sprintf("secgossip invite %s | ssh root@HOST secgossip enroll", safe(one.Name))
+		if one.Kind == pki.KindClient.String() {
+			line = fmt.Sprintf("secgossip invite client %s --grant GRANT", safe(one.Name))
+		}
+		isTaken := one.Kind == pki.KindClient.String() && one.Name == "operator" ||
+			slices.ContainsFunc(view.Stay, func(other listedView) bool { return other.Name == one.Name && other.Kind == one.Kind })
+		if !isTaken && !slices.Contains(invitations, line) {
+			invitations = append(invitations, line)
+		}
+	}
+	if len(invitations) > 0 {
+		fmt.Fprintf(w, "Invite those whom you know, on a keeper. Move the old home of each away first:\n  %s\n", strings.Join(invitations, "\n  "))
+	}
+	if len(view.Bans) > 0 {
+		fmt.Fprintln(w, "The trust list ends earlier bans. Renew those that you have ordered, on a keeper:")
+	}
+	for _, one := range view.Bans {
+		fmt.Fprintf(w, "  secgossip ban %s %s\n", one.Kind, safe(one.Name))
+	}
+}

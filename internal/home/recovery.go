@@ -1,0 +1,128 @@
+package home
+
+import (
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/secgossip/secgossip/keyring"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// Theft holds the operator's statement about a stolen node.
+type Theft = secgossip.Theft
+
+// RecoveryIdentity is a node or client in a Recovery.
+type RecoveryIdentity = secgossip.RecoveryIdentity
+
+// ErrTheft and ErrNoRecords are returned if a Theft does not fit the records of this host.
+var ErrTheft, ErrNoRecords = secgossip.ErrTheft, secgossip.ErrNoRecords
+
+// Recovery holds the plan for a trust list, which restores control after the theft of a keeper.
+type Recovery struct {
+	*secgossip.Recovery
+	Node pki.Name // the node of this host
+
+	home  Home
+	trust *pki.Trust
+	known *secgossip.Known
+}
+
+// PlanRecovery decides which nodes stay after a theft, by the records of the agent of this home. It changes nothing.
+func (h Home) PlanRecovery(dir StateDir, theft Theft, now time.Time) (*Recovery, error) {
+	files, err := h.ReadFiles(dir)
+	if err != nil {
+		return nil, err
+	}
+	trust, err := h.parseBundle(files.Bundle)
+	if err != nil {
+		return nil, err
+	}
+	if theft.Own, err = trust.ReadVerified(files.Credential); err != nil {
+		return nil, h.explainIdentityError(fileNodeCred, err)
+	}
+	known := h.readKnownCluster(dir, trust, now)
+	plan, err := known.PlanRecovery(theft, now)
+	if err != nil {
+		return nil, err
+	}
+	return &Recovery{Recovery: plan, Node: theft.Own.Name, home: h, trust: trust, known: known}, nil
+}
+
+// RecoveryOrder holds the settings for Recovery.Sign.
+type RecoveryOrder struct {
+	Reason string
+	Keeper KeeperOrder
+
+	// Deliver sends the signed list and evictions to the agent of this home.
+	Deliver func(list []byte, evictions [][]byte) error
+}
+
+// Recovered reports the changes that Recovery.Sign has made to the home.
+type Recovered struct{ HasNewClient, HadClient, IsNewKeeper bool }
+
+// Sign signs the trust list with the root key in this home, and delivers it. Then it creates a client if the list has
+// ended the client of this home, and makes this host a keeper if no keeper stays. After an error it can be called again.
+func (r *Recovery) Sign(order RecoveryOrder, ask Passphrase) (done Recovered, err error) {
+	root, err := r.home.unlockRoot(r.trust, ask)
+	if err != nil {
+		return done, err
+	}
+	defer root.Signer().(*keyring.SigningKey).Destroy()
+	list, evictions, err := r.known.SignRecovery(root, r.Recovery, order.Reason, time.Now())
+	if err != nil {
+		return done, err
+	}
+	if err := order.Deliver(list, evictions); err != nil {
+		return done, err
+	}
+	// Certificates have whole seconds. Those that are issued from now on must not seem older than the list.
+	time.Sleep(min(time.Until(r.trust.MarkedSince()), time.Second))
+	if !r.hasListedClient() {
+		done.HadClient = homeFileExists(r.home.clientFolder())
+		if err := r.home.ReplaceClient(root, time.Now()); err != nil {
+			return done, fmt.Errorf("cannot create a client: %w", err)
+		}
+		done.HasNewClient = true
+	}
+	if !r.HasKeeper {
+		// ErrExists means that an earlier call was interrupted before the agent had read the new issuing key.
+		if err := r.home.MakeKeeper(root, order.Keeper, time.Now()); err != nil && !errors.Is(err, ErrExists) {
+			return done, fmt.Errorf("cannot make this host a keeper: %w", err)
+		}
+		done.IsNewKeeper = true
+	}
+	return done, nil
+}
+
+// hasListedClient reports whether the client of this home counts under the trust list.
+func (r *Recovery) hasListedClient() bool {
+	text, err := r.home.readToken()
+	if err != nil {
+		return false
+	}
+	token, err := inspectToken(text)
+	return err == nil && token.CheckRevoked(r.trust) == nil && token.NotAfter.After(time.Now())
+}
+
+// EndedKeys returns the issuing keys, and the keys of those tokens, that the trust lists of this host have ended.
+func (h Home) EndedKeys(dir StateDir, tokens []*rpcauth.Token, now time.Time) (ended []ed25519.PublicKey) {
+	trust, err := h.loadStanding(dir, now)
+	if err != nil {
+		return nil
+	}
+	for _, one := range trust.Authorities() {
+		if trust.HasEnded(one.Key) {
+			ended = append(ended, one.Key)
+		}
+	}
+	for _, token := range tokens {
+		if errors.Is(token.CheckListKnown(trust), pki.ErrNotListed) {
+			ended = append(ended, token.Key)
+		}
+	}
+	return ended
+}

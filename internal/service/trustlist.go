@@ -1,0 +1,42 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"connectrpc.com/connect/v2"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// spreadTime limits how long TakeTrustList waits for members.
+const spreadTime = 20 * time.Second
+
+// TakeTrustList accepts a trust list and passes it on. The signature of the root key decides, not the caller.
+func (s *service) TakeTrustList(ctx context.Context, req *secgossipv1.TakeTrustListRequest) (*secgossipv1.TakeTrustListResponse, error) {
+	if len(req.GetList()) == 0 {
+		s.Node.SaveRecords()
+		return new(secgossipv1.TakeTrustListResponse), nil
+	}
+	if err := s.Node.TakeTrustList(req.GetList(), req.GetRevocations()); err != nil {
+		return nil, s.refusal(err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, spreadTime)
+	defer cancel()
+	spread := s.Node.SpreadTrustList(ctx, req.GetWaitFor())
+	return &secgossipv1.TakeTrustListResponse{Confirmed: spread.Confirmed, Older: spread.Older, Missing: spread.Missing}, nil
+}
+
+// awaitTrustList returns an error unless this keeper holds the trust list of a client. Invitations and evictions that it
+// signs without the list would not count.
+func (s *service) awaitTrustList(ctx context.Context, caller *rpcauth.Principal) error {
+	switch err := s.Node.AwaitTrustList(ctx, caller.Token); {
+	case errors.Is(err, rpcauth.ErrUnknownList):
+		return connect.NewError(connect.CodeFailedPrecondition, err.Error()+": try again when it has reached a member that has the list")
+	case err != nil:
+		return connect.NewError(connect.CodeUnauthenticated, err.Error())
+	}
+	return nil
+}

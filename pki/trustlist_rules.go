@@ -1,0 +1,86 @@
+package pki
+
+import (
+	"cmp"
+	"crypto/ed25519"
+	"crypto/x509"
+	"fmt"
+	"slices"
+
+	"github.com/secgossip/secgossip/internal/cose"
+)
+
+// ErrNotListed is returned for an identity that a trust list has ended. It wraps ErrSignerRevoked.
+var ErrNotListed = fmt.Errorf("ended by the trust list of the cluster%.0w", ErrSignerRevoked)
+
+// CheckList returns ErrNotListed if a trust list has ended an identity that the signer has signed. isListed reports whether
+// all lists name the identity. Otherwise the signer decides, as without a trust list.
+func (t *Trust) CheckList(kind Kind, name Name, key ed25519.PublicKey, signer cose.KeyID, mark ListMark) (isListed bool, err error) {
+	held := t.heldLists()
+	switch {
+	case len(held.all) == 0:
+		return false, nil
+	case hasEntry(held.ended, KeyEntry(key)):
+		return false, ErrNotListed
+	case kind == KindNode && hasEntry(held.nodes, NodeEntry(name, key)):
+		return true, nil
+	case mark != held.mark, hasEntry(held.ended, ListEntry(signer)):
+		return false, ErrNotListed
+	}
+	return false, nil
+}
+
+// CheckListed is CheckList for a verified credential.
+func (t *Trust) CheckListed(c *Credential) error {
+	_, err := t.CheckList(c.Kind, c.Name, c.SigningKey, c.signer, c.mark())
+	return err
+}
+
+// CheckMember returns ErrRevoked or ErrNotListed if a node whose certificate was verified is not a member any more.
+func (t *Trust) CheckMember(leaf *x509.Certificate) error {
+	id, err := IdentityOf(leaf, t.name)
+	if err != nil {
+		return err
+	}
+	_, err = t.CheckList(id.Kind, id.Name, id.Key, cose.KeyID(leaf.AuthorityKeyId), markOf(leaf))
+	return cmp.Or(t.CheckRevoked(id.Kind, id.Name, id.Key, leaf.NotBefore), err)
+}
+
+// HasEnded reports whether a trust list has ended an issuing key or the key of a node.
+func (t *Trust) HasEnded(key ed25519.PublicKey) bool { return t.isEnded(cose.KeyIDOf(key)) }
+
+func (t *Trust) isEnded(key cose.KeyID) bool { return hasEntry(t.heldLists().ended, ListEntry(key)) }
+
+// IsMarked reports whether the signer of a credential knew the present trust list. It is true if there is no list.
+func (t *Trust) IsMarked(c *Credential) bool {
+	mark := t.ListMark()
+	return mark == ListMark{} || mark == c.mark()
+}
+
+// HasIssuingKey reports whether the keeper of a name has an issuing key that is neither ended nor revoked.
+func (t *Trust) HasIssuingKey(keeper Name) bool {
+	return slices.ContainsFunc(t.unendedIssuers(keeper), func(issuer *x509.Certificate) bool { return !t.keeperRevoked(issuer) })
+}
+
+func (t *Trust) unendedIssuers(keeper Name) []*x509.Certificate {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return slices.DeleteFunc(slices.Clone(t.issuers), func(issuer *x509.Certificate) bool {
+		return issuer.Subject.CommonName != string(keeper) || hasEntry(t.lists.ended, ListEntry(issuer.SubjectKeyId))
+	})
+}
+
+// IsKeeper reports whether a verified credential is that of a keeper. If there is a trust list, the credential must have
+// the name of an issuing key that the list has not ended, or the root key must have signed it.
+func (t *Trust) IsKeeper(c *Credential) bool {
+	return c.Kind == KindNode && c.HasRole(RoleKeeper) && (t.ListMark() == ListMark{} || t.IsByRoot(c) || len(t.unendedIssuers(c.Name)) > 0)
+}
+
+// CountsEviction reports whether the evictions that a keeper signs with a credential count. If there is a trust list, the
+// credential needs the mark. Before the keeper had the list, it may have obeyed a client of the attacker.
+func (t *Trust) CountsEviction(keeper *Credential) bool {
+	return t.ListMark() == ListMark{} || t.IsMarked(keeper) && t.CheckListed(keeper) == nil
+}
+
+// IsRootKey reports whether a key id is that of a root key of the cluster, also of a replaced root key.
+func (t *Trust) IsRootKey(id cose.KeyID) bool { return t.rootsNow().findRoot(id[:]) >= 0 }

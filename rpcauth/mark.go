@@ -1,0 +1,49 @@
+package rpcauth
+
+import (
+	"errors"
+
+	"github.com/secgossip/secgossip/pki"
+)
+
+// ErrUnknownList is returned if a client was issued under a trust list that this host lacks.
+var ErrUnknownList = errors.New("this host has not received the latest trust list yet")
+
+// markAt is the position of the mark in the id of a token. The complement of the mark follows it. So a host without the
+// trust list can distinguish a mark from the random bytes of other ids. Protocol 3.13.
+const markAt = 4
+
+// setMark writes the mark of a trust list into the id of a new token. Without a list the id stays random.
+func setMark(id *[16]byte, mark pki.ListMark) {
+	if mark == (pki.ListMark{}) {
+		return
+	}
+	for i, b := range mark {
+		id[markAt+i], id[markAt+len(mark)+i] = b, ^b
+	}
+}
+
+// TokenMark returns the mark of the trust list under which a token was issued. It is zero if the issuer knew no list.
+func TokenMark(id [16]byte) pki.ListMark {
+	mark, marked := pki.ListMark(id[markAt:]), id
+	if setMark(&marked, mark); marked != id {
+		return pki.ListMark{}
+	}
+	return mark
+}
+
+// CheckListKnown returns pki.ErrNotListed if a trust list has ended the token, and ErrUnknownList if the token has the mark
+// of a list that trust lacks. A keeper signs nothing for such a client, because its signature would not count.
+func (t *Token) CheckListKnown(trust *pki.Trust) error {
+	mark := TokenMark(t.ID)
+	if _, err := trust.CheckList(pki.KindClient, t.Subject, t.Key, t.signer, mark); err != nil {
+		return err
+	}
+	if mark != trust.ListMark() {
+		return ErrUnknownList
+	}
+	return nil
+}
+
+// Signer returns the id of the key that signed the token.
+func (t *Token) Signer() [16]byte { return t.signer }

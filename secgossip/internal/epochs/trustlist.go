@@ -1,0 +1,71 @@
+package epochs
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/transport"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// Spread holds the names of the members by their answer to a trust list.
+type Spread struct {
+	Confirmed []string // they hold the list; this node is included
+	Older     []string // they ignore trust lists
+	Missing   []string // they were not reached
+}
+
+// SpreadTrustList syncs with the named members until all hold the trust lists of this node, or until ctx ends. Each sync
+// begins with the exchange of trust lists.
+func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread Spread) {
+	begin := time.Now()
+	synced := map[pki.Name]bool{r.config.Name: true}
+	for round := 0; ; round++ {
+		var waiting []*guard.Peer
+		spread = Spread{}
+		for _, name := range slices.Sorted(slices.Values(names)) {
+			p := r.config.Roster.Get(pki.Name(name))
+			if p != nil && r.config.Roster.Revoked(p) {
+				p = nil // the attacker's node has this name, until the member calls
+			}
+			// A member behind NAT calls this node. A sync that began before the list has ended after syncTimeout.
+			if p != nil && r.transport.Seen(p).Synced.Sub(begin) > syncTimeout {
+				synced[p.Name] = true
+			}
+			switch isOlder := p != nil && !p.Record.Version().Understands(wire.TrustLists); {
+			case isOlder:
+				spread.Older = append(spread.Older, name)
+			case synced[pki.Name(name)]:
+				spread.Confirmed = append(spread.Confirmed, name)
+			default:
+				spread.Missing = append(spread.Missing, name)
+			}
+			if p != nil && !synced[p.Name] {
+				waiting = append(waiting, p)
+			}
+		}
+		// Older members need the first round too, because it brings them the evictions.
+		if len(spread.Missing) == 0 && round > 0 || ctx.Err() != nil {
+			return spread
+		}
+		for _, name := range r.syncAll(ctx, waiting, func(transport.State) bool { return true }) {
+			synced[name] = true
+		}
+		retry.Sleep(ctx, retryStep)
+	}
+}
+
+// listAskers is the number of members that FetchTrustLists asks.
+const listAskers = 8
+
+// FetchTrustLists syncs with some members, so that this node receives their trust lists.
+func (r *Rotator) FetchTrustLists(ctx context.Context) {
+	peers := slices.Clone(r.config.Members.Peers())
+	rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
+	r.syncAll(ctx, peers[:min(len(peers), listAskers)], func(transport.State) bool { return true })
+}

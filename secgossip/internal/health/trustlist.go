@@ -1,0 +1,101 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/cose"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
+	"github.com/secgossip/secgossip/secgossip/internal/problems"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// repeatWithin limits how long after a trust list a keeper names its statements that the list has ended.
+const repeatWithin = 7 * 24 * time.Hour
+
+// Unlisted returns the error of a node that a trust list has ended, or nil.
+func Unlisted(trust Trust, own *pki.Credential) *ShutOut {
+	if trust.CheckListed(own) == nil {
+		return nil
+	}
+	return &ShutOut{
+		what:  fmt.Sprintf("this node is not on the trust list that the root key signed after a theft, at %s", minuteText(trust.MarkedSince())),
+		next:  newHome(own),
+		cause: pki.ErrNotListed,
+	}
+}
+
+// trustListProblems returns the gaps in the protection by a trust list.
+func (m *Monitor) trustListProblems() (all []problem) {
+	marked := m.config.Trust.MarkedSince()
+	if marked.IsZero() {
+		return nil
+	}
+	if older := strings.Join(m.olderThan(wire.TrustLists), ", "); older != "" {
+		all = append(all, problem{
+			key:  "trust lists",
+			what: "too old for trust lists, and may still accept the attacker: " + older,
+			why:  "older versions ignore the trust list. Invitations and evictions by an older keeper do not count",
+			next: "upgrade secgossip on " + older,
+		})
+	}
+	if m.config.Now().Sub(marked) > repeatWithin || !m.Own().HasRole(pki.RoleKeeper) {
+		return all
+	}
+	records := m.config.FirstSeen()
+	if ended := slices.Concat(m.endedInvitations(records, marked), m.endedEvictions(records)); len(ended) > 0 {
+		all = append(all, problem{
+			key: "before the trust list", shared: true, severity: problems.Warning,
+			what: "the trust list has ended statements that this keeper signed without it: " + strings.Join(ended[:min(len(ended), 8)], ", "),
+			why:  "a keeper without the list may have obeyed a client of the attacker",
+			next: "if you ordered them, repeat them: `keeper: secgossip invite NAME`, `keeper: secgossip evict NAME`. Otherwise this warning ends after a week",
+		})
+	}
+	return all
+}
+
+// endedInvitations names the identities that this keeper enrolled after the root key had signed the list, and that were
+// not invited again.
+func (m *Monitor) endedInvitations(records firstseen.Records, marked time.Time) (names []string) {
+	var own []cose.KeyID
+	for _, one := range m.config.Trust.Authorities() {
+		if one.Class == "issuer" && one.Name == m.config.Name {
+			own = append(own, cose.KeyIDOf(one.Key))
+		}
+	}
+	for _, one := range records.Identities {
+		if one.EndedBy != m.config.Trust.ListMark() || !one.Since().After(marked) || !slices.Contains(own, one.Signer) {
+			continue
+		}
+		isRepeated := slices.ContainsFunc(records.Identities, func(other firstseen.Identity) bool {
+			return other.Kind == one.Kind && other.Name == one.Name && other.EndedBy == pki.ListMark{}
+		})
+		if !isRepeated {
+			names = append(names, fmt.Sprintf("the invitation of %s %s", one.Kind, one.Name))
+		}
+	}
+	return names
+}
+
+// endedEvictions names the nodes that this keeper had evicted, and that are members again.
+func (m *Monitor) endedEvictions(records firstseen.Records) (names []string) {
+	for i, one := range records.Revocations {
+		if one.EndedBy != m.config.Trust.ListMark() || one.Keeper != m.config.Name || one.Kind != pki.KindNode || records.IsRepetition(i) {
+			continue
+		}
+		isBack := slices.ContainsFunc(records.Identities, func(node firstseen.Identity) bool {
+			if node.Name != one.Name || node.EndedBy != (pki.ListMark{}) {
+				return false
+			}
+			c, err := m.config.Trust.ReadVerified(node.Credential)
+			return err == nil && one.Revokes(&node, issuedAt(c)) && m.config.Trust.CheckRevoked(c.Kind, c.Name, c.SigningKey, c.NotBefore) == nil
+		})
+		if name := "the eviction of " + string(one.Name); isBack && one.Verb != wire.VerbUnban && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,56 @@
+package ledger
+
+import (
+	"log/slog"
+
+	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// TrustListsFile is the file in the state folder that holds the body of a FrameTrustLists.
+const TrustListsFile = "trust-lists"
+
+// LearnTrustLists verifies trust lists and stores the new lists. They apply to revocations and members on return.
+func (r *Revocations) LearnTrustLists(lists [][]byte) {
+	isNews := false
+	for _, raw := range lists {
+		added, err := r.config.Trust.AddTrustList(raw)
+		if err != nil {
+			r.config.Logger.Debug("trust list refused", slog.Any("error", err))
+		}
+		isNews = isNews || added
+	}
+	if !isNews {
+		return
+	}
+	r.config.Logger.Info("trust list learned")
+	r.mu.Lock()
+	next := r.dropOutlivedLocked(r.config.Now())
+	r.noted(r.saveAll(r.kept, next))
+	r.inForce.Store(next)
+	r.mu.Unlock()
+	r.changed(nil)
+	if r.onList != nil {
+		r.onList()
+	}
+}
+
+// saveAll writes the trust lists and then the revocations. The revocations that a list has ended stay on disk until the
+// list is there.
+func (r *Revocations) saveAll(folder kept.Folder, revocations *inForce) error {
+	if lists := r.config.Trust.TrustLists(); len(lists) > 0 {
+		if err := folder.Write(TrustListsFile, wire.AppendTrustLists(nil, lists)); err != nil {
+			return err
+		}
+	}
+	return revocations.saveInForce(folder)
+}
+
+// readTrustLists adds the lists of a file to Trust, which verifies them again.
+func (r *Revocations) readTrustLists(body []byte) error {
+	lists, err := wire.ParseTrustLists(body)
+	for _, raw := range lists {
+		_ = r.config.Trust.RestoreTrustList(raw) // members send a list again when its root key is known
+	}
+	return err
+}

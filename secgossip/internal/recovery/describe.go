@@ -1,0 +1,74 @@
+package recovery
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// describe puts the nodes that stay on the list, and collects the identities and bans that end.
+func (p *planner) describe() {
+	for _, n := range p.nodes {
+		one := Identity{Kind: n.Kind, Name: n.Name, Key: n.Key, Since: n.Since(), IsKeeper: n.isKeeper()}
+		if n.stays {
+			p.Plan.Stay = append(p.Plan.Stay, one)
+			p.List.Nodes = append(p.List.Nodes, pki.NodeEntry(n.Name, n.credential.SigningKey))
+		} else if one.Why = p.whyEnded(n); one.Why != "" {
+			one.Why += p.describeIssuer(n)
+			p.Ended = append(p.Ended, one)
+		}
+	}
+	for _, one := range p.records.Identities {
+		stays := one.EndedBy == pki.ListMark{} && !p.EndsClients
+		isEvicted := slices.ContainsFunc(p.evictions, func(r firstseen.Revocation) bool { return r.Revokes(&one, one.Since()) })
+		if one.Kind == pki.KindClient && p.isCurrent(one.EndedBy) && one.End.After(p.now) && !stays && !isEvicted {
+			p.Ended = append(p.Ended, Identity{Kind: one.Kind, Name: one.Name, Key: one.Key, Since: one.Since()})
+		}
+	}
+	for _, r := range p.evictions {
+		stays := r.EndedBy == pki.ListMark{} && !p.EndsClients
+		ban := Identity{Kind: r.Kind, Name: r.Name}
+		if r.Verb == wire.VerbBan && !stays && !slices.Contains(p.Bans, ban) && (r.Kind == pki.KindClient || p.stayingNode(r.Name) == nil) {
+			p.Bans = append(p.Bans, ban)
+		}
+	}
+	slices.SortFunc(p.Plan.Stay, func(a, b Identity) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(p.Ended, func(a, b Identity) int { return b.Since.Compare(a.Since) })
+}
+
+// whyEnded returns why a node does not stay. It is empty for the stolen node, and for nodes that were gone before the theft.
+func (p *planner) whyEnded(n *node) string {
+	isStolen := slices.Contains(p.List.Ended, pki.KeyEntry(n.credential.SigningKey))
+	switch isNew := n.Since().After(p.Since); {
+	case isStolen, !p.isCurrent(n.EndedBy):
+		return ""
+	case p.Since.IsZero() && n.evicted == nil && n.End.Add(pki.ReturnTime).After(p.now):
+		return "not named"
+	case p.Since.IsZero():
+		return ""
+	case n.wasMember && n.evicted.Since().After(p.Since):
+		return "evicted by " + string(n.evicted.Keeper)
+	case isNew && p.stayingNode(n.Name) != nil:
+		return "new; the " + string(n.Name) + " from before stays"
+	case isNew:
+		return "new"
+	}
+	return ""
+}
+
+// describeIssuer returns a remark about the issuing key of a keeper that is not on the list. It is empty for other nodes.
+func (p *planner) describeIssuer(n *node) string {
+	issuers := p.issuers()
+	i := slices.IndexFunc(issuers, n.isSignedByOwn)
+	staying := p.stayingNode(n.Name)
+	switch {
+	case i < 0, n.Name == p.Name, !n.isKeeper(), staying != nil && staying.isKeeper():
+		return ""
+	case p.trust.HasEnded(issuers[i].Key) || slices.Contains(p.List.Ended, pki.KeyEntry(issuers[i].Key)):
+		return "; its issuing key ends"
+	}
+	return "; the root key has made this keeper, so it returns by itself"
+}

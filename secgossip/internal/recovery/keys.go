@@ -1,0 +1,105 @@
+package recovery
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/cose"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// endStolen ends the key of the stolen node, and finds out whether the plan corrects an earlier list.
+func (p *planner) endStolen() error {
+	stolen := p.findStolen()
+	issuers := slices.DeleteFunc(p.issuers(), func(one pki.Description) bool { return one.Name != p.Name })
+	if stolen == nil && len(issuers) == 0 {
+		return fmt.Errorf("%w: this host knows no node %s", ErrTheft, p.Name)
+	}
+	eviction := wire.Revocation{Subject: wire.Subject{Kind: wire.KindNode, Name: string(p.Name)}, Verb: wire.VerbEvict, Before: p.now}
+	if stolen != nil {
+		p.IsCorrection = p.trust.HasEnded(stolen.credential.SigningKey)
+		p.List.Ended = append(p.List.Ended, pki.KeyEntry(stolen.credential.SigningKey))
+		eviction.Key = stolen.Key
+	} else {
+		p.IsCorrection = !slices.ContainsFunc(issuers, func(one pki.Description) bool { return !p.trust.HasEnded(one.Key) })
+	}
+	if p.IsCorrection {
+		eviction.Before = p.trust.MarkedSince() // a later host may have the same name
+	}
+	p.EndsClients, p.Evictions = !p.IsCorrection, append(p.Evictions, eviction)
+	return nil
+}
+
+// findStolen returns the stolen node, or nil. The attacker may have signed further nodes of its name, and the operator may
+// have set up another host of this name.
+func (p *planner) findStolen() (stolen *node) {
+	isNameKept := slices.ContainsFunc(p.Theft.Stay, func(text string) bool { return strings.Split(text, "=")[0] == string(p.Name) })
+	for _, n := range p.nodes {
+		switch {
+		case n.Name != p.Name:
+		case stolen == nil, !n.Since().After(p.Since):
+			stolen = n
+		case p.Since.IsZero() && !isNameKept && p.trust.CheckListed(stolen.credential) != nil && p.trust.CheckListed(n.credential) == nil:
+			stolen = n
+		}
+	}
+	return stolen
+}
+
+func (p *planner) issuers() []pki.Description {
+	return slices.DeleteFunc(p.trust.Authorities(), func(one pki.Description) bool { return one.Class != "issuer" })
+}
+
+// endIssuers ends the issuing keys of all keepers that do not stay. The list ends their evictions, so these keys would count
+// again.
+func (p *planner) endIssuers() {
+	issuers := p.issuers()
+	for _, one := range issuers {
+		switch {
+		case p.trust.HasEnded(one.Key):
+		case !p.keepsIssuer(one, issuers):
+			p.List.Ended, p.EndsClients = append(p.List.Ended, pki.KeyEntry(one.Key)), true
+		case p.stayingNode(one.Name) != nil:
+			p.HasKeeper = p.HasKeeper || p.stayingNode(one.Name).isKeeper()
+		}
+	}
+	// Hosts forget an issuing key that is unused for a year. Only the eviction of its keeper stops such a key.
+	for _, n := range p.nodes {
+		isKnown := slices.ContainsFunc(issuers, func(one pki.Description) bool { return one.Name == n.Name })
+		if n.evicted != nil && n.wasKeeperAt(p.Since) && !n.stays && !isKnown && n.Name != p.Name {
+			p.Evictions = append(p.Evictions, wire.Revocation{
+				Subject: wire.Subject{Kind: wire.KindNode, Name: string(n.Name), Key: n.Key}, Verb: wire.VerbEvict,
+				Before: time.UnixMilli(min(n.evicted.Before, p.now.UnixMilli())),
+			})
+		}
+	}
+}
+
+// isSignedByOwn reports whether an issuing key has the name of the node, and has signed its credential.
+func (n *node) isSignedByOwn(issuer pki.Description) bool {
+	return issuer.Name == n.Name && cose.KeyIDOf(issuer.Key) == n.credential.Signer()
+}
+
+func (n *node) wasKeeperAt(then time.Time) bool { return n.isKeeper() && !n.Since().After(then) }
+
+// keepsIssuer reports whether an issuing key stays valid. Its date can be trusted, because the root key has signed it.
+func (p *planner) keepsIssuer(issuer pki.Description, all []pki.Description) bool {
+	issued := issuer.NotBefore.Add(pki.Backdate)
+	if issuer.Name == p.Name && !p.IsCorrection {
+		return false
+	}
+	if n := p.stayingNode(issuer.Name); n != nil && n.isKeeper() {
+		if n.isSignedByOwn(issuer) || !slices.ContainsFunc(all, n.isSignedByOwn) {
+			return true
+		}
+	}
+	isEvicted := slices.ContainsFunc(p.evictions, func(r firstseen.Revocation) bool {
+		return r.Kind == pki.KindNode && r.Name == issuer.Name && issued.UnixMilli() < r.Before
+	})
+	isNew := !p.Since.IsZero() && issued.After(p.Since) || p.IsCorrection && !issued.Before(p.trust.MarkedSince())
+	return isNew && !isEvicted
+}

@@ -1,0 +1,44 @@
+package secgossip
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
+)
+
+const (
+	// seekPause is the time between two rounds of seekEvicted.
+	seekPause = 5 * time.Second
+
+	// seekAtOnce is the maximum number of addresses in one round.
+	seekAtOnce = 4
+)
+
+// seekEvicted contacts nodes that an attacker may have evicted, until ctx ends. The roster does not store evicted nodes over
+// a restart, so the members might never meet again. A node that is evicted itself asks these nodes for a trust list.
+func (n *Node) seekEvicted(ctx context.Context) {
+	for retry.Sleep(ctx, seekPause) {
+		isEvicted := n.roster.Revoked(n.roster.Get(n.config.Identity.Name))
+		if n.self.Leaving() || !isEvicted && n.config.Trust.ListMark() == (pki.ListMark{}) {
+			continue
+		}
+		lost := slices.DeleteFunc(n.firstSeen.Evicted(), func(one firstseen.Identity) bool {
+			p := n.roster.Get(one.Name)
+			isKnown := p != nil && !n.roster.Revoked(p)
+			return one.Name == n.config.Identity.Name || isKnown || !isEvicted && n.isRevokedNow(one)
+		})
+		for _, i := range rand.Perm(len(lost))[:min(len(lost), seekAtOnce)] {
+			_ = n.detector.Reach(lost[i].Address.String()) // a later round tries again
+		}
+	}
+}
+
+func (n *Node) isRevokedNow(one firstseen.Identity) bool {
+	c, err := n.config.Trust.ReadVerified(one.Credential)
+	return err != nil || n.config.Trust.CheckRevoked(c.Kind, c.Name, c.SigningKey, c.NotBefore) != nil
+}
