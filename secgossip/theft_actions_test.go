@@ -1,0 +1,322 @@
+package secgossip
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/sha256"
+	"crypto/x509"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/issue"
+	"github.com/secgossip/secgossip/keyring"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// theftAction is one step of TestRandomThefts on a host. It does nothing if it is not possible.
+type theftAction func(w *theftWorld, at *actor)
+
+// theftActions returns all actions by their texts. The name of a host follows the text.
+func theftActions() (onAny, onKeepers map[string]theftAction) {
+	onAny = map[string]theftAction{
+		"list on":                     func(w *theftWorld, at *actor) { w.signList(at, oldActors, stolenS) },
+		"list too early on":           func(w *theftWorld, at *actor) { w.signList(at, oldActors&^hostG, stolenS) },
+		"list too late on":            func(w *theftWorld, at *actor) { w.signList(at, w.seenBy(at), stolenS) },
+		"list for stolen b on":        func(w *theftWorld, at *actor) { w.signList(at, w.seenBy(at), keeperB) },
+		"new root key on":             (*theftWorld).replaceRoot,
+		"list of the old root key to": (*theftWorld).forgeList,
+		"restore":                     (*theftWorld).restore,
+		"root key makes keeper r on":  (*theftWorld).makeNewKeeper,
+		"attacker asks for keys at":   (*theftWorld).askForKeys,
+		"s evicts all at":             (*theftWorld).evictAll,
+		"eviction 1 reaches":          func(w *theftWorld, at *actor) { w.sendEviction(at, 0) },
+		"eviction 2 reaches":          func(w *theftWorld, at *actor) { w.sendEviction(at, 1) },
+	}
+	for name, id := range map[string]actorSet{"a": keeperA, "b": keeperB, "h": hostH} {
+		onAny[name+" meets"] = func(w *theftWorld, at *actor) {
+			if at.id != id {
+				w.meet(w.get(id), at)
+			}
+		}
+	}
+	for name, id := range map[string]actorSet{"m": forgedM, "its h": forgedH, "its a": forgedA} {
+		onAny["attacker shows "+name+" to"] = func(w *theftWorld, at *actor) { w.show(at, w.get(id)) }
+	}
+	onKeepers = map[string]theftAction{"x is signed after the end of": (*theftWorld).forgeX, "new gossip key by": (*theftWorld).makeKey}
+	for caller, isAttacker := range map[string]bool{"operator": false, "attacker": true} {
+		onKeepers[caller+" invites at"] = func(w *theftWorld, at *actor) { w.invite(at, isAttacker) }
+		onKeepers[caller+" evicts h at"] = func(w *theftWorld, at *actor) { w.evict(at, w.get(hostH), isAttacker) }
+		onKeepers[caller+" evicts the other keeper at"] = func(w *theftWorld, at *actor) {
+			if at.trust().ListMark() != (pki.ListMark{}) { // earlier, such an eviction is allowed
+				w.evict(at, w.get((keeperA|keeperB)&^at.id), isAttacker)
+			}
+		}
+	}
+	return onAny, onKeepers
+}
+
+// allTheftSteps returns each action for each host, and the sorted texts of these steps.
+func allTheftSteps() (map[string]func(*theftWorld), []string) {
+	steps := make(map[string]func(*theftWorld))
+	onAny, onKeepers := theftActions()
+	for hosts, actions := range map[int]map[string]theftAction{4: onAny, 2: onKeepers} {
+		for text, action := range actions {
+			for i, name := range actorNames[:hosts] {
+				steps[text+" "+name] = func(w *theftWorld) { action(w, w.actors[i]) }
+			}
+		}
+	}
+	return steps, slices.Sorted(maps.Keys(steps))
+}
+
+// seenBy returns the actors that a host has ever verified.
+func (w *theftWorld) seenBy(at *actor) (seen actorSet) {
+	for _, one := range at.host.node.firstSeen.Records().Identities {
+		for _, a := range w.actors {
+			if one.Key == [32]byte(a.public()) {
+				seen |= a.id
+			}
+		}
+	}
+	return seen
+}
+
+// knowsRoot reports whether a host knows the present root key, which is necessary to use it there.
+func (w *theftWorld) knowsRoot(at *actor) bool {
+	newest, _ := at.trust().NewestRoot()
+	return newest == w.rootWith(w.operator).KeyID()
+}
+
+// signList signs a trust list on a host. The operator omits the hosts that an honest keeper has evicted.
+func (w *theftWorld) signList(at *actor, stay, stolen actorSet) {
+	known := w.listsOf(at)
+	ended := combine(known).ended | stolen
+	for _, e := range w.evictions {
+		if !e.isByAttacker && e.reached&at.id != 0 {
+			stay &^= e.whom
+		}
+	}
+	if stay &^= ended; stay&at.id == 0 || !w.knowsRoot(at) || len(w.lists) == pki.MaxTrustLists {
+		return
+	}
+	raw := must(w.rootWith(w.copyTrust(at.trust())).SignTrustList(w.listOf(stay, stolen), time.Now()))(w.t)
+	w.addList(at, raw, listFact{stay: stay, ended: ended, replaces: known})
+}
+
+func (w *theftWorld) listOf(stay, ended actorSet) (list pki.TrustList) {
+	for _, a := range w.each(stay) {
+		list.Nodes = append(list.Nodes, pki.NodeEntry(a.name, a.public()))
+	}
+	for _, a := range w.each(ended) {
+		list.Ended = append(list.Ended, pki.KeyEntry(a.public()), pki.KeyEntry(a.issuingKey.Public().(ed25519.PublicKey)))
+	}
+	return list
+}
+
+func (w *theftWorld) addList(at *actor, raw []byte, fact listFact) {
+	digest := sha256.Sum256(raw)
+	fact.raw, fact.id, fact.root = raw, pki.ListEntry(digest[:]), len(w.rootKeys)-1
+	w.lists = append(w.lists, &fact)
+	_ = at.host.node.TakeTrustList(raw, nil) // the invariants decide whether a refusal matters
+	must(w.operator.AddTrustList(raw))(w.t)
+	w.forgeIdentities()
+}
+
+// replaceRoot takes the steps of `pki rotate`, which waits until all hosts have met.
+func (w *theftWorld) replaceRoot(at *actor) {
+	known, keeperR := w.listsOf(at), w.get(keeperR)
+	all := combine(w.lists)
+	if len(w.rootKeys) > 1 || len(known) < len(w.lists) || all.stay&at.id == 0 || keeperR.issuer != nil && w.seenBy(at)&keeperR.id == 0 {
+		return
+	}
+	key := must(keyring.NewSigningKey())(w.t)
+	learn := func(certificates ...[]byte) {
+		for _, raw := range certificates {
+			must(w.operator.AddIssuer(raw, time.Now()))(w.t)
+		}
+		must(0, at.host.node.TakeRoots(certificates))(w.t)
+	}
+	learn(must(w.rootWith(w.operator).Successor(key, time.Now()))(w.t)...)
+	w.rootKeys = append(w.rootKeys, key)
+	for _, keeper := range w.each((keeperA | keeperB | keeperR.id) &^ all.ended) {
+		if keeper.issuer != nil {
+			raw := must(w.rootWith(w.operator).Reissue(keeper.issuer, time.Now()))(w.t)
+			keeper.issuer = must(x509.ParseCertificate(raw))(w.t)
+			learn(raw)
+		}
+	}
+	if raw := must(w.rootWith(w.operator).RepeatTrustList())(w.t); raw != nil {
+		w.addList(at, raw, listFact{stay: all.stay, ended: all.ended, replaces: known})
+	}
+	learn(must(w.rootWith(w.operator).Retire(time.Now()))(w.t))
+}
+
+// forgeList sends a host a list of the attacker, who has stolen the replaced root key.
+func (w *theftWorld) forgeList(at *actor) {
+	if len(w.rootKeys) > 1 {
+		root := must(pki.NewRootAuthority(w.rootKeys[0], w.trust()))(w.t)
+		at.host.node.revocations.LearnTrustLists([][]byte{must(root.SignTrustList(w.listOf(attackers, keeperA|keeperB), time.Now()))(w.t)})
+	}
+}
+
+// restore gives a host its state from before the theft, if other hosts know all that it forgets. It keeps its gossip keys.
+func (w *theftWorld) restore(at *actor) {
+	for _, list := range w.lists {
+		if !slices.ContainsFunc(w.each(oldActors&^at.id), func(other *actor) bool { return other.trust().HasTrustList(list.id) }) {
+			return
+		}
+	}
+	for i := range w.evictions {
+		if w.evictions[i].reached&^at.id == 0 {
+			return
+		}
+	}
+	for i := range w.evictions {
+		w.evictions[i].reached &^= at.id
+	}
+	at.host.stop()
+	at.host.forget()
+	copyFolder(w.t, at.backup, at.host.state)
+	firstChain := at.certificate.Load().Certificate
+	if at.issuer != nil && len(w.rootKeys) > 1 {
+		// A home keeps the root keys that its certificate needs.
+		settings := at.host.settings
+		at.host.settings = func(config *Config) {
+			config.Trust = must(pki.ParseBundle(w.operator.Bundle()))(w.t)
+			_, _ = config.Trust.AddIssuer(firstChain[1], time.Now())
+			settings(config)
+		}
+	}
+	at.host.start()
+}
+
+func (w *theftWorld) makeNewKeeper(at *actor) {
+	if r := w.get(keeperR); r.issuer == nil && w.knowsRoot(at) {
+		w.makeKeeper(r, w.copyTrust(at.trust()))
+		must(at.trust().AddIssuer(r.issuer.Raw, time.Now()))(w.t)
+		w.accepts(at, r)
+	}
+}
+
+// show shows a node of the attacker to a host. A keeper that accepts the node also renews it.
+func (w *theftWorld) show(at, a *actor) {
+	credential := w.verifies(at, a)
+	if w.accepts(at, a); credential != nil && at.issuer != nil {
+		w.renew(at, at.trust(), a, must(at.trust().ReadVerified(credential))(w.t))
+	}
+}
+
+// authorize returns the token with which a keeper obeys a caller, or nil. The operator has a client of the latest list.
+// The attacker tries a client with the latest mark, and a client from before all lists.
+func (w *theftWorld) authorize(at *actor, isAttacker bool) *rpcauth.Token {
+	signers := []*pki.Authority{w.rootWith(w.operator)}
+	if isAttacker {
+		signers = []*pki.Authority{w.authority(w.get(stolenS), w.operator), w.authority(w.get(stolenS), w.trust())}
+	}
+	ended, cancel := context.WithCancel(w.t.Context())
+	cancel() // no other host is reachable
+	for _, by := range signers {
+		_, raw, err := rpcauth.Mint(by, rpcauth.TokenRequest{Subject: "client", Key: make([]byte, 32), Grants: []rpcauth.Grant{"admin"}}, time.Now())
+		token, err := rpcauth.NewVerifier(at.trust()).VerifyToken(must(raw, err)(w.t), time.Now())
+		if err == nil && at.host.node.AwaitTrustList(ended, token) == nil && w.verifies(at, at) != nil {
+			return token
+		}
+	}
+	return nil
+}
+
+func (w *theftWorld) invite(at *actor, isAttacker bool) {
+	token, guest := w.authorize(at, isAttacker), w.get(invitedN)
+	if isAttacker {
+		guest = w.get(invitedW)
+	}
+	if token == nil {
+		return
+	}
+	request := pki.NodeRequest{Name: guest.name, SigningKey: guest.public(), AgreementKey: [32]byte{9}}
+	issued, err := issue.Issue(w.authority(at, at.trust()), issue.Node{NodeRequest: request, Inviter: token}, time.Now())
+	if err != nil {
+		return
+	}
+	guest.store(issued.Chain, issued.Credential)
+	w.accepts(at, guest)
+	if !isAttacker {
+		w.invitedUnder = combine(w.lists).ended
+	}
+}
+
+func (w *theftWorld) evict(at, whom *actor, isAttacker bool) {
+	if w.authorize(at, isAttacker) == nil || w.verifies(at, whom) == nil {
+		return
+	}
+	said, err := at.host.node.rotator.Enact(Order{Verb: VerbEvict, Name: string(whom.name), Key: [32]byte(whom.public())}, time.Now())
+	if err != nil {
+		return
+	}
+	fact := evictionFact{by: at.id, whom: whom.id, under: combine(w.lists).ended, isByAttacker: isAttacker, reached: at.id}
+	for pair := range slices.Chunk(at.host.node.SignedRevocations(), 2) {
+		if said[0].IsAmong(pair) {
+			fact.items = pair
+		}
+	}
+	w.evictions = append(w.evictions, fact)
+}
+
+// evictAll sends a host the evictions of all honest nodes, signed with each credential of the stolen keeper.
+func (w *theftWorld) evictAll(at *actor) {
+	s := w.get(stolenS)
+	fact := evictionFact{by: s.id, whom: oldActors | invitedN | keeperR, isByAttacker: true}
+	for _, a := range w.each(fact.whom) {
+		raw := must(wire.SignRevocation(s.key, w.operator.Cluster(), wire.Revocation{
+			Verb: wire.VerbEvict, Subject: wire.Subject{Kind: wire.KindNode, Name: string(a.name), Key: [32]byte(a.public())},
+			Before: time.Now().Add(time.Hour), Issued: time.Now(), Keeper: string(s.name), Reason: "stolen",
+		}))(w.t)
+		fact.items = append(fact.items, raw, s.credentials[0], raw, s.credentials[len(s.credentials)-1])
+	}
+	w.evictions = append(w.evictions, fact)
+	w.sendEviction(at, len(w.evictions)-1)
+}
+
+func (w *theftWorld) sendEviction(at *actor, index int) {
+	if index < len(w.evictions) {
+		at.host.node.revocations.Learn(w.evictions[index].items)
+		w.evictions[index].reached |= at.id
+	}
+}
+
+// forgeX signs X with keys that should be of no use: a replaced root key, and the issuing key of a keeper that an honest
+// keeper has evicted.
+func (w *theftWorld) forgeX(keeper *actor) {
+	if len(w.rootKeys) > 1 {
+		w.sign(must(pki.NewRootAuthority(w.rootKeys[0], w.firstRootWith(w.operator)))(w.t), w.get(forgedX))
+	}
+	if slices.ContainsFunc(w.evictions, func(e evictionFact) bool { return e.whom == keeper.id && !e.isByAttacker }) {
+		w.sign(w.authority(keeper, w.operator), w.get(forgedX))
+	}
+}
+
+func (w *theftWorld) makeKey(at *actor) {
+	if len(w.keys) == 2 { // a keyring holds four keys
+		return
+	}
+	if said, _, err := at.host.node.rotator.Begin("operator"); err == nil {
+		w.keys = append(w.keys, keyFact{request: wire.SecretRequest{Number: said.Number, Commitment: said.Commitment}, lists: w.listsOf(at)})
+	}
+}
+
+// askForKeys asks a host for each gossip key, if the host accepts a node of the attacker. A node that the operator has
+// put on a later list may have the key.
+func (w *theftWorld) askForKeys(at *actor) {
+	for i, key := range w.keys {
+		unlisted := attackers
+		if !slices.ContainsFunc(key.lists, func(list *listFact) bool { return !at.trust().HasTrustList(list.id) }) {
+			unlisted &^= combine(w.listsOf(at)).stay
+		}
+		if _, err := at.host.node.ledger.Secret(key.request); err == nil {
+			w.keys[i].isStolen = key.isStolen || slices.ContainsFunc(w.each(unlisted), func(a *actor) bool { return w.verifies(at, a) != nil })
+		}
+	}
+}

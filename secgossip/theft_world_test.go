@@ -1,0 +1,286 @@
+package secgossip
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net"
+	"net/netip"
+	"sync/atomic"
+	"testing/synctest"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/issue"
+	"github.com/secgossip/secgossip/internal/test/memnet"
+	"github.com/secgossip/secgossip/keyring"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// This file has the cluster of TestRandomThefts. Four real nodes run, and they reach each other only when an action lets
+// two of them meet.
+
+// actorSet is a set of nodes. A node is a name with a signing key.
+type actorSet uint16
+
+const (
+	keeperA actorSet = 1 << iota // honest keepers
+	keeperB
+	hostH // honest hosts
+	hostG
+	invitedN // a host that the operator invites
+	keeperR  // a keeper that the root key makes
+	stolenS  // the stolen keeper
+	forgedM  // a new name that the attacker signs
+	forgedH  // the name of H with a key of the attacker
+	forgedA  // the name of A with a key of the attacker
+	invitedW // a host that an honest keeper invites for the attacker
+	forgedX  // signed with a replaced root key, or with the issuing key of an evicted keeper
+
+	oldActors = keeperA | keeperB | hostH | hostG
+	attackers = stolenS | forgedM | forgedH | forgedA | invitedW | forgedX
+)
+
+var actorNames = [...]string{"a", "b", "h", "g", "n", "r", "s", "m", "h", "a", "w", "x"}
+
+// actor is a node with all credentials that were signed for it.
+type actor struct {
+	id          actorSet
+	name        pki.Name
+	key         *keyring.SigningKey
+	credentials [][]byte
+	issuer      *x509.Certificate // only of keepers
+	firstIssuer *x509.Certificate // the same before a new root key has signed it
+	issuingKey  *keyring.SigningKey
+
+	host        *host // only of the four running nodes
+	certificate atomic.Pointer[tls.Certificate]
+	backup      string // a copy of the state from before the theft
+}
+
+func (a *actor) public() ed25519.PublicKey { return a.key.Public().(ed25519.PublicKey) }
+
+// theftWorld holds the actors, and the facts that the invariants need.
+type theftWorld struct {
+	*cluster
+	theftFacts
+	actors   [len(actorNames)]*actor
+	rootKeys []*keyring.SigningKey
+	operator *pki.Trust // has all that the operator has signed
+	meeting  atomic.Pointer[[2]netip.Addr]
+}
+
+// gatedHost is the network of a host that can dial only its partner in a meeting.
+type gatedHost struct {
+	*memnet.Host
+	w *theftWorld
+}
+
+func (g gatedHost) Dial(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+	if pair := g.w.meeting.Load(); pair == nil || *pair != [2]netip.Addr{g.Addr(), to.Addr()} {
+		return nil, errors.New("no route")
+	}
+	return g.Host.Dial(ctx, to)
+}
+
+// newTheftWorld starts the honest hosts. Then the attacker signs its nodes with the issuing key of S.
+func newTheftWorld(c *cluster) *theftWorld {
+	w := &theftWorld{cluster: c, rootKeys: []*keyring.SigningKey{c.root.Signer().(*keyring.SigningKey)}, operator: c.trust()}
+	c.net.Loss(1)
+	for i, name := range actorNames {
+		a := &actor{id: 1 << i, name: pki.Name(name)}
+		if w.actors[i] = a; a.id&oldActors != 0 {
+			a.host = c.host(name)
+			a.key = a.host.identity.Signing.(*keyring.SigningKey)
+		} else {
+			a.key = must(keyring.NewSigningKey())(c.t)
+		}
+	}
+	for _, keeper := range w.each(keeperA | keeperB | stolenS) {
+		w.makeKeeper(keeper, w.operator)
+	}
+	for _, a := range w.each(hostH | hostG) {
+		w.sign(w.authority(w.get(stolenS), w.operator), a)
+	}
+	for _, a := range w.each(oldActors) {
+		a.host.identity.Certificate = func() (*tls.Certificate, error) {
+			return &tls.Certificate{Certificate: a.host.node.config.Trust.Rechained(a.certificate.Load().Certificate), PrivateKey: a.key}, nil
+		}
+		a.host.state = c.t.TempDir()
+		a.host.settings = func(config *Config) {
+			config.Identity.Credential = a.credentials[len(a.credentials)-1]
+			config.Network = gatedHost{c.net.Host(a.host.addr.Addr()), w}
+			for _, keeper := range w.each(keeperA | keeperB | stolenS) {
+				_, _ = config.Trust.AddIssuer(keeper.firstIssuer.Raw, time.Now()) // refused after a new root key
+			}
+		}
+		a.host.start()
+	}
+	for _, a := range w.each(oldActors) {
+		for _, other := range w.each((oldActors | stolenS) &^ a.id) {
+			w.accepts(a, other)
+		}
+		a.host.node.SaveRecords()
+		a.backup = c.t.TempDir()
+		copyFolder(c.t, a.host.state, a.backup)
+	}
+	time.Sleep(time.Second) // of two nodes with one name, the later node wins
+	w.forgeIdentities()
+	return w
+}
+
+func (w *theftWorld) each(set actorSet) (all []*actor) {
+	for _, a := range w.actors {
+		if a.id&set != 0 {
+			all = append(all, a)
+		}
+	}
+	return all
+}
+
+func (w *theftWorld) get(id actorSet) *actor { return w.each(id)[0] }
+
+// copyTrust returns a trust with the root keys, issuers and trust lists of another trust.
+func (w *theftWorld) copyTrust(from *pki.Trust) *pki.Trust {
+	trust := must(pki.ParseBundle(from.Bundle()))(w.t)
+	for _, issuer := range from.Issuers() {
+		_, _ = trust.AddIssuer(issuer, time.Now()) // that of a replaced root key is refused
+	}
+	for _, list := range from.TrustLists() {
+		must(0, trust.RestoreTrustList(list))(w.t)
+	}
+	return trust
+}
+
+// rootWith returns the present root key, as it signs with the lists of a trust.
+func (w *theftWorld) rootWith(trust *pki.Trust) *pki.Authority {
+	return must(pki.NewRootAuthority(w.rootKeys[len(w.rootKeys)-1], trust))(w.t)
+}
+
+// authority returns the issuing key of a keeper, as it signs with the lists of a trust.
+func (w *theftWorld) authority(keeper *actor, lists *pki.Trust) *pki.Authority {
+	by, err := pki.NewAuthority(keeper.issuer, keeper.issuingKey, lists)
+	if err != nil { // the trust lacks the new root key
+		by, err = pki.NewAuthority(keeper.firstIssuer, keeper.issuingKey, lists)
+	}
+	if err != nil { // the trust has replaced the root key of this keeper
+		by = must(pki.NewAuthority(keeper.firstIssuer, keeper.issuingKey, w.firstRootWith(lists)))(w.t)
+	}
+	by.BindNode(keeper.public())
+	return by
+}
+
+// firstRootWith returns a trust that has only the first root key, and a list with the mark of another trust.
+func (w *theftWorld) firstRootWith(lists *pki.Trust) *pki.Trust {
+	trust := w.trust()
+	for _, list := range w.lists {
+		if lists.HasTrustList(list.id) && list.root == 0 {
+			must(trust.AddTrustList(list.raw))(w.t)
+		}
+	}
+	return trust
+}
+
+func (w *theftWorld) makeKeeper(keeper *actor, trust *pki.Trust) {
+	keeper.issuingKey = must(keyring.NewSigningKey())(w.t)
+	der := must(w.rootWith(trust).Issuer(keeper.name, keeper.issuingKey.Public().(ed25519.PublicKey), time.Now()))(w.t)
+	keeper.issuer = must(x509.ParseCertificate(der))(w.t)
+	keeper.firstIssuer = keeper.issuer
+	w.sign(w.authority(keeper, trust), keeper, pki.RoleKeeper)
+}
+
+// sign gives an actor a further credential.
+func (w *theftWorld) sign(by *pki.Authority, a *actor, roles ...pki.Role) {
+	request := pki.NodeRequest{Name: a.name, SigningKey: a.public(), AgreementKey: [32]byte{9}, Roles: roles}
+	if a.host != nil {
+		request.AgreementKey = a.host.identity.Agreement.Public()
+	}
+	issued := must(by.Node(request, time.Now()))(w.t)
+	a.store(issued.Chain, issued.Credential)
+}
+
+func (a *actor) store(chain [][]byte, credential []byte) {
+	a.credentials = append(a.credentials, credential)
+	a.certificate.Store(&tls.Certificate{Certificate: chain})
+}
+
+// forgeIdentities signs the attacker's nodes with the latest mark. The attacker gets each list from a host that refuses it.
+func (w *theftWorld) forgeIdentities() {
+	by := w.authority(w.get(stolenS), w.operator)
+	for _, a := range w.each(stolenS | forgedM | forgedH | forgedA) {
+		w.sign(by, a, pki.RoleKeeper)
+	}
+}
+
+// verifies returns a credential of an actor that counts on a host, or nil.
+func (w *theftWorld) verifies(at, a *actor) []byte {
+	for i := len(a.credentials) - 1; i >= 0; i-- {
+		if _, err := at.trust().VerifyCredential(a.credentials[i], time.Now()); err == nil {
+			return a.credentials[i]
+		}
+		if a.id&attackers == 0 { // an honest node uses only its latest credential
+			break
+		}
+	}
+	return nil
+}
+
+// accepts shows the record of an actor to a host, and reports whether the host then has this actor under its name.
+func (w *theftWorld) accepts(at, a *actor) bool {
+	credential := w.verifies(at, a)
+	if credential == nil {
+		return false
+	}
+	var record []byte
+	if a.host != nil {
+		record = a.host.node.self.Current()
+	} else {
+		record = must(wire.SignRecord(a.key, w.operator.Cluster(), wire.Record{
+			Name: string(a.name), Sequence: uint64(time.Now().UnixMilli()), Credential: credential, Boot: [wire.BootSize]byte{1},
+			Endpoints: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:7946")},
+		}))(w.t)
+	}
+	peer, _ := at.host.node.roster.Admit(record, time.Now()) // with an error it returns the holder of the name
+	return peer != nil && peer.Credential.SigningKey.Equal(a.public())
+}
+
+func (a *actor) trust() *pki.Trust { return a.host.node.config.Trust }
+
+// meet lets two hosts call each other once.
+func (w *theftWorld) meet(x, y *actor) {
+	for _, pair := range [][2]*host{{x.host, y.host}, {y.host, x.host}} {
+		w.meeting.Store(&[2]netip.Addr{pair[0].addr.Addr(), pair[1].addr.Addr()})
+		_, err := pair[0].node.Join(w.t.Context(), []string{pair[1].addr.String()})
+		synctest.Wait()
+		w.meeting.Store(nil)
+		w.renewKeepers()
+		if err == nil {
+			return
+		}
+	}
+}
+
+// renewKeepers renews the certificate of each keeper that lacks the mark, as its agent does.
+func (w *theftWorld) renewKeepers() {
+	for _, keeper := range w.each(keeperA | keeperB) {
+		if w.renewOwn(keeper, keeper.trust()) {
+			must(0, keeper.host.node.Renew(keeper.credentials[len(keeper.credentials)-1]))(w.t)
+		}
+	}
+}
+
+func (w *theftWorld) renewOwn(keeper *actor, trust *pki.Trust) (isRenewed bool) {
+	own := must(trust.ReadVerified(keeper.credentials[len(keeper.credentials)-1]))(w.t)
+	return !trust.IsMarked(own) && w.renew(keeper, trust, keeper, own)
+}
+
+// renew asks a keeper to renew a credential, and reports whether it did.
+func (w *theftWorld) renew(keeper *actor, trust *pki.Trust, a *actor, former *pki.Credential) bool {
+	issued, err := issue.Issue(w.authority(keeper, trust), issue.NodeRenewal{Former: former}, time.Now())
+	if err == nil {
+		a.store(issued.Chain, issued.Credential)
+	}
+	return err == nil
+}
