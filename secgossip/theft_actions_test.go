@@ -180,13 +180,12 @@ func (w *theftWorld) restore(at *actor) {
 	at.host.stop()
 	at.host.forget()
 	copyFolder(w.t, at.backup, at.host.state)
-	firstChain := at.certificate.Load().Certificate
-	if at.issuer != nil && len(w.rootKeys) > 1 {
+	if at.issuer != at.firstIssuer {
 		// A home keeps the root keys that its certificate needs.
 		settings := at.host.settings
 		at.host.settings = func(config *Config) {
 			config.Trust = must(pki.ParseBundle(w.operator.Bundle()))(w.t)
-			_, _ = config.Trust.AddIssuer(firstChain[1], time.Now())
+			must(config.Trust.AddIssuer(at.issuer.Raw, time.Now()))(w.t)
 			settings(config)
 		}
 	}

@@ -165,6 +165,9 @@ func (w *theftWorld) authority(keeper *actor, lists *pki.Trust) *pki.Authority {
 	if err != nil { // the trust lacks the new root key
 		by, err = pki.NewAuthority(keeper.firstIssuer, keeper.issuingKey, lists)
 	}
+	if err == nil {
+		_, _, err = by.Validity(time.Now(), time.Hour)
+	}
 	if err != nil { // the trust has replaced the root key of this keeper
 		by = must(pki.NewAuthority(keeper.firstIssuer, keeper.issuingKey, w.firstRootWith(lists)))(w.t)
 	}

@@ -51,15 +51,15 @@ at once. The next start rejoins by itself, but after "secgossip leave" only with
 			if partly, ok := errors.AsType[*settings.Mistakes](badFile); ok {
 				inFile, readable = partly.Rest, true
 			}
-			badNames := file.CheckNames()
-			if !check && badNames != nil { // earlier releases started, and a member that is missing is worse
-				e.warn(badNames.Error())
-				badNames = nil
+			doubts := errors.Join(file.CheckNames(), inFile.CheckFilters())
+			if !check && doubts != nil { // earlier releases started with these settings
+				e.warn(doubts.Error())
+				doubts = nil
 			}
 			theirs, badTheirs := e.settingsOfSerf(at)
 			all := settings.Default().Merge(inFile).Merge(theirs).Merge(flags)
 			// All at once: nobody likes to be told of one mistake after the other.
-			mistakes := errors.Join(badFile, badNames, badTags, badTheirs)
+			mistakes := errors.Join(badFile, doubts, badTags, badTheirs)
 			if check && readable {
 				if err := agent.Check(at, all, mistakes); err != nil {
 					return err
@@ -77,7 +77,7 @@ at once. The next start rejoins by itself, but after "secgossip leave" only with
 			// The flags of this command line stay over whatever the file says later.
 			again := func() (settings.Settings, error) {
 				inFile, err := file.Reread()
-				return settings.Default().Merge(inFile).Merge(theirs).Merge(flags), err
+				return settings.Default().Merge(inFile).Merge(theirs).Merge(flags), errors.Join(err, inFile.CheckFilters())
 			}
 			return e.runAgent(at, all, again)
 		},

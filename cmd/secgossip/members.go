@@ -60,6 +60,11 @@ func newMembersCmd(e *env) *cobra.Command {
 			if err := cmp.Or(filter.compileFilter(), list.check()); err != nil {
 				return err
 			}
+			for _, text := range filter.tags {
+				if _, expression, _ := value.ParsePair(text); expression == "" {
+					e.warn(fmt.Sprintf("--tag %.64q has an empty expression, which matches each value of the tag", text))
+				}
+			}
 			return e.callToRead(cmd.Context(), func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error {
 				answer, err := agent.ListMembers(ctx, filter.request())
 				if err != nil {
@@ -112,9 +117,9 @@ func (f *memberFilter) compileFilter() error {
 	}
 	f.tagREs = make(map[string]*regexp.Regexp)
 	for _, text := range f.tags {
-		name, expression, err := parseTagFilter(text)
+		name, expression, err := value.ParsePair(text)
 		if err != nil {
-			return err
+			return fmt.Errorf("%w: --tag %w", errUsage, err)
 		}
 		if _, twice := f.tagREs[name]; twice {
 			return fmt.Errorf("%w: --tag %q is given twice", errUsage, name)

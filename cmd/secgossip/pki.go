@@ -62,6 +62,9 @@ there.`,
 				if order.Grants, err = rpcauth.ParseGrants(grants); err != nil {
 					return fmt.Errorf("%w: --grant: %w", errUsage, err)
 				}
+				if err := checkTokenSize(order.Name, order.Grants); err != nil {
+					return err
+				}
 			}
 			if err := needOut(out); err != nil {
 				return err
@@ -150,6 +153,9 @@ token:mint (to invite clients), admin.`,
 			}
 			if order.Grants, err = rpcauth.ParseGrants(grants); err != nil {
 				return fmt.Errorf("%w: --grant: %w", errUsage, err)
+			}
+			if err := checkTokenSize(order.Name, order.Grants); err != nil {
+				return err
 			}
 			if err := needOut(out); err != nil {
 				return err

@@ -67,10 +67,8 @@ func (s HandlerSettings) spec(what string, actions map[string]string) (handler.S
 	if len(s.Name) > maxHandlerName || strings.ContainsFunc(s.Name, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		note("name", fmt.Errorf("%q: want up to %d letters, digits and signs of ASCII without spaces", s.Name, maxHandlerName))
 	}
-	if s.On == nil {
+	if len(s.On) == 0 {
 		s.On = []string{"*"}
-	} else if len(s.On) == 0 {
-		note("on", errors.New(`the list is empty; name the events, or write "*" for all`))
 	}
 	for _, text := range entries(s.On, value.SplitWords) {
 		kind, name, found := strings.Cut(text, ":")
@@ -78,9 +76,6 @@ func (s HandlerSettings) spec(what string, actions map[string]string) (handler.S
 			kind += ":" + name
 		}
 		filter, err := handler.ParseFilter(kind)
-		if err == nil && found && filter.Name == "" {
-			err = fmt.Errorf("%q has no name after the colon; write %s for all names", text, filter.Kind)
-		}
 		note("on", err)
 		spec.Filters = append(spec.Filters, filter)
 	}
@@ -131,6 +126,25 @@ func (s HandlerSettings) spec(what string, actions map[string]string) (handler.S
 	}
 	spec.Settings = own
 	return spec, problems
+}
+
+// CheckFilters reports each handler with an empty `on` or an empty event name. Such a handler runs for all events or
+// names, but the usual cause is a template with an unset variable. Earlier releases accepted these settings, so the agent
+// starts with a warning.
+func (s Settings) CheckFilters() error {
+	var problems []error
+	for i, own := range s.Handlers {
+		place := fmt.Sprintf("%shandlers: number %d: on", own.Places.placeOf("on", ""), i+1)
+		if own.On != nil && len(own.On) == 0 {
+			problems = append(problems, fmt.Errorf(`%s: the list is empty; name the events, or write "*" for all`, place))
+		}
+		for _, text := range entries(own.On, value.SplitWords) {
+			if kind, isCut := strings.CutSuffix(text, ":"); isCut && !strings.Contains(kind, ":") {
+				problems = append(problems, fmt.Errorf("%s: %q has no name after the colon; write %s for all names", place, text, kind))
+			}
+		}
+	}
+	return errors.Join(problems...)
 }
 
 // parseSet reads a setting that may be left out, which stands for the default.
