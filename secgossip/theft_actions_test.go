@@ -102,6 +102,7 @@ func (w *theftWorld) signList(at *actor, stay, stolen actorSet) {
 	if stay &^= ended; stay&at.id == 0 || !w.knowsRoot(at) || len(w.lists) == pki.MaxTrustLists {
 		return
 	}
+	time.Sleep(time.Second) // equal lists of one second would be the same list
 	raw := must(w.rootWith(w.copyTrust(at.trust())).SignTrustList(w.listOf(stay, stolen), time.Now()))(w.t)
 	w.addList(at, raw, listFact{stay: stay, ended: ended, replaces: known})
 }
@@ -162,7 +163,7 @@ func (w *theftWorld) forgeList(at *actor) {
 	}
 }
 
-// restore gives a host its state from before the theft, if other hosts know all that it forgets. It keeps its gossip keys.
+// restore gives a host its state and identity from before the theft, if other hosts know all that it forgets. It keeps its gossip keys.
 func (w *theftWorld) restore(at *actor) {
 	for _, list := range w.lists {
 		if !slices.ContainsFunc(w.each(oldActors&^at.id), func(other *actor) bool { return other.trust().HasTrustList(list.id) }) {
@@ -180,6 +181,7 @@ func (w *theftWorld) restore(at *actor) {
 	at.host.stop()
 	at.host.forget()
 	copyFolder(w.t, at.backup, at.host.state)
+	at.store(at.firstChain, at.credentials[0])
 	if at.issuer != at.firstIssuer {
 		// A home keeps the root keys that its certificate needs.
 		settings := at.host.settings

@@ -57,7 +57,8 @@ type actor struct {
 
 	host        *host // only of the four running nodes
 	certificate atomic.Pointer[tls.Certificate]
-	backup      string // a copy of the state from before the theft
+	backup      string   // a copy of the state from before the theft
+	firstChain  [][]byte // the certificates from before the theft
 }
 
 func (a *actor) public() ed25519.PublicKey { return a.key.Public().(ed25519.PublicKey) }
@@ -123,7 +124,7 @@ func newTheftWorld(c *cluster) *theftWorld {
 			w.accepts(a, other)
 		}
 		a.host.node.SaveRecords()
-		a.backup = c.t.TempDir()
+		a.backup, a.firstChain = c.t.TempDir(), a.certificate.Load().Certificate
 		copyFolder(c.t, a.host.state, a.backup)
 	}
 	time.Sleep(time.Second) // of two nodes with one name, the later node wins
