@@ -192,7 +192,6 @@ func (p *progress) dispatched(e handler.Event, handlers int) {
 	if handlers > 0 {
 		p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
 			o.Waiting += uint32(handlers) - p.takeInterrupted(id, uint32(handlers))
-			o.Missed = 0
 		})
 	}
 }
@@ -225,7 +224,11 @@ func (p *progress) noteRunEnded(result handler.Result) {
 		return // the agent is stopping. The next run of the agent repeats the handler, or ends the wait for it.
 	}
 	p.settle(result.Event, func(o *outcome.Outcome) {
-		if errors.Is(result.Err, handler.ErrRepeated) { // which is no run
+		if errors.Is(result.Err, handler.ErrRepeated) {
+			// A run began before the restart. If its result is lost, the host must not report "no handler".
+			if *o == (outcome.Outcome{}) {
+				o.Runs, o.Missed = 1, 1
+			}
 			return
 		}
 		if o.Runs++; !result.Done() {
