@@ -12,11 +12,9 @@ import (
 	"github.com/secgossip/secgossip/internal/value"
 )
 
-// takesPayload makes cmd a command with the arguments NAME [PAYLOAD]. Scripts have the
-// payload from elsewhere, so it may look like a flag. Flags stand before NAME or after
-// PAYLOAD; between the two one is taken only where it can be nothing else, or if every
-// command has it, as --json. What could be either is refused: an event with another payload
-// than the script gave is worse than none.
+// takesPayload gives cmd the arguments NAME [PAYLOAD]. A payload may look like a flag, because scripts pass on arbitrary
+// text. Flags stand before NAME or after PAYLOAD. Between the two, the command accepts global flags and unambiguous flags.
+// It refuses an ambiguous argument, so that no event gets a wrong payload.
 func takesPayload(cmd *cobra.Command, run func(cmd *cobra.Command, name string, payload []string) error) *cobra.Command {
 	cmd.Flags().SetInterspersed(false) // args begin at NAME, with all that follows it
 	cmd.Args = usageArgs(cobra.MinimumNArgs(1))
@@ -33,6 +31,12 @@ func takesPayload(cmd *cobra.Command, run func(cmd *cobra.Command, name string, 
 		}
 		if len(payload) > 1 {
 			return fmt.Errorf("%w: %d arguments after %.64q, want one payload at most", errUsage, len(payload), args[0])
+		}
+		// The checks of the root command have not seen the flags after NAME.
+		if check := cmd.Root().PersistentPreRunE; check != nil {
+			if err := check(cmd, args); err != nil {
+				return err
+			}
 		}
 		return run(cmd, args[0], payload)
 	}

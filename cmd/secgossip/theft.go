@@ -50,6 +50,9 @@ func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft home
 			return theft, fmt.Errorf("%w: a trust list is for a stolen host, and ends all clients: leave out --%s", errUsage, flag)
 		}
 	}
+	if c.isDryRun && c.since == "" && len(c.stay) == 0 {
+		return theft, fmt.Errorf("%w: --dry-run shows a trust list, and needs --since TIME or --stay NAMES", errUsage)
+	}
 	if (c.since == "") == (len(c.stay) == 0) {
 		return theft, fmt.Errorf("%w: a trust list needs either --since TIME or --stay NAMES", errUsage)
 	}
@@ -94,7 +97,11 @@ func (c *theftCommand) run(cmd *cobra.Command, args []string) error {
 	view := newTheftView(theft.Name, plan, c.isDryRun)
 	if !c.isDryRun {
 		c.e.warn(fmt.Sprintf("if %s could log in to this host, as by ssh, press Ctrl-C and use another host: the attacker could read the root key", theft.Name))
-		if err = c.signAndSpread(ctx, plan, view); c.e.done == "" {
+		err = c.signAndSpread(ctx, plan, view)
+		if c.e.done == "" && ctx.Err() != nil {
+			return &home.Problem{Err: err, Next: "the agent may have the trust list already: type the same command again"}
+		}
+		if c.e.done == "" {
 			return err
 		}
 	}

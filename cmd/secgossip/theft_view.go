@@ -108,6 +108,8 @@ func (view *theftView) show(w io.Writer) {
 		}
 	}
 	writeTable(w, rows)
+	fmt.Fprintln(w, "If one of these hosts is the attacker's, or one of yours is missing, run the command again with an earlier time.")
+	fmt.Fprintln(w, "The hosts need some seconds to connect again and to change the gossip key: `secgossip status --wait converged`")
 }
 
 func (view *theftView) showSummary(w io.Writer) {
@@ -140,6 +142,19 @@ func (view *theftView) showSummary(w io.Writer) {
 	case view.NewClient:
 		fmt.Fprintln(w, "This host has a new client, operator.")
 	}
+	if keepers := view.listKeepers(); view.ClientsEnded && !view.NewKeeper && !slices.Contains(keepers, string(view.node)) {
+		fmt.Fprintf(w, "Only a keeper can invite and ban. To get a client there, run the same command on %s.\n", strings.Join(keepers, " or "))
+	}
+}
+
+// listKeepers returns the names of the keepers that stay.
+func (view *theftView) listKeepers() (names []string) {
+	for _, one := range view.Stay {
+		if one.Keeper {
+			names = append(names, safe(one.Name))
+		}
+	}
+	return names
 }
 
 // showIdentities prints a table of at most limit identities.
@@ -149,7 +164,11 @@ func showIdentities(w io.Writer, title string, all []listedView, limit int) {
 	}
 	rows := [][]string{{title, "KIND", "KNOWN HERE SINCE", "KEY", "WHY"}}
 	for _, one := range all[:min(len(all), limit)] {
-		rows = append(rows, []string{safe(one.Name), one.Kind, formatLocalDate(one.KnownSince), one.PrincipalKey[:8], safe(one.Why)})
+		kind := one.Kind
+		if one.Keeper {
+			kind = "keeper"
+		}
+		rows = append(rows, []string{safe(one.Name), kind, one.KnownSince.Format(time.RFC3339), one.PrincipalKey[:8], safe(one.Why)})
 	}
 	writeTable(w, rows)
 	if len(all) > limit {
@@ -172,7 +191,10 @@ func (view *theftView) showNextSteps(w io.Writer) {
 		}
 	}
 	if len(invitations) > 0 {
-		fmt.Fprintf(w, "Invite those whom you know, on a keeper. Move the old home of each away first:\n  %s\n", strings.Join(invitations, "\n  "))
+		fmt.Fprintf(w, "Some of these may be the attacker's. Invite only your own, on a keeper. Move the old home of each away first:\n  %s\n", strings.Join(invitations, "\n  "))
+	}
+	if view.ClientsEnded {
+		fmt.Fprintln(w, "Clients that this host has not seen end too. They are in no table.")
 	}
 	if len(view.Bans) > 0 {
 		fmt.Fprintln(w, "The trust list ends earlier bans. Renew those that you have ordered, on a keeper:")
