@@ -179,9 +179,8 @@ func TestKeeperOfABackupFromBeforeTheListCountsAfterItLearnsTheList(t *testing.T
 }
 
 func TestClientRejectsARenewalByAKeeperWithoutTheList(t *testing.T) {
-	h, now := copyOf(t, homes(t).node), time.Now()
+	h, now := copyOf(t, homes(t).keeper), time.Now()
 	th := newTheft(t, false, h)
-	mustSucceed(t, h.ReplaceClient(th.root, now))
 	client := must(h.LoadClient(now))
 	chain, token := renewClient(t, homes(t).keeper, client, now)
 	must(client.Trust.AddTrustList(th.list))

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"crypto/ed25519"
 	"io"
 	"path/filepath"
 	"testing"
@@ -23,16 +24,16 @@ func TestReturningKeeperObeysTheStoredTrustList(t *testing.T) {
 	check(t, err)
 	root, err := pki.NewRootAuthority(key, public.Trust)
 	check(t, err)
-	list, err := root.SignTrustList(pki.TrustList{}, time.Now())
-	check(t, err)
 	a, err := Start(at, loopback(), io.Discard)
 	check(t, err)
 	defer a.Close()
+	list, err := root.SignTrustList(pki.TrustList{Ended: []pki.ListEntry{pki.KeyEntry(a.identity.Identity.Signing.Public().(ed25519.PublicKey))}}, time.Now())
+	check(t, err)
 	check(t, secgossip.OpenRevocationList(at.Inside().State(), public.Trust).Update([][]byte{list}, nil))
 
 	request, err := enroll.Renewal{Credential: a.issued.Load().Raw, Issued: time.Now()}.Sign(a.identity.Identity.Signing, public.Trust.Cluster())
 	check(t, err)
 	if _, err := a.askToReturn(t.Context(), request); err == nil {
-		t.Error("got an answer, want no renewal of a node that is not on the list")
+		t.Error("got an answer, want no renewal of a node that the list has ended")
 	}
 }
