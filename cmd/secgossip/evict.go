@@ -61,7 +61,7 @@ func (e *env) revokeName(ctx context.Context, s *session, req *secgossipv1.Revok
 	}
 	view := revokedViewOf(answer.GetDone())
 	view.addInvited(answer)
-	if err := e.showRevoked(view, req); err != nil {
+	if err := e.showRevoked(ctx, s, view, req); err != nil {
 		return err
 	}
 	switch {
@@ -104,7 +104,7 @@ func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.Rev
 		view, view.unknown = done, client.GetUnknown()
 		view.addInvited(client)
 	}
-	if err := e.showRevoked(view, req); err != nil {
+	if err := e.showRevoked(ctx, s, view, req); err != nil {
 		return err
 	}
 	if err != nil {

@@ -31,7 +31,11 @@ func (w *world) evictHost(h *host) {
 		return
 	}
 	h.eviction = eviction{isBegun: true, begun: begun, ended: time.Now(), confirmed: report.Confirmed}
-	w.checkTargets("evict", keeper, filter{}, report.Confirmed, report.Missing)
+	var left []string // evict waits for no host that has left
+	for _, other := range w.hostsWhere(keeper.canListAsLeft) {
+		left = append(left, other.Name)
+	}
+	w.checkTargets("evict", keeper, filter{}, report.Confirmed, report.Missing, left)
 	w.checkReachable("evict", keeper, w.addReachable(reach{}, keeper), report.Confirmed)
 	w.checkExitCode("evict", end, silentIf(len(report.Missing)), report)
 }

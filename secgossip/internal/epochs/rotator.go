@@ -88,8 +88,6 @@ type Followers interface {
 	Peers() []*guard.Peer
 	// Expected names all others that have neither left nor been revoked, by name.
 	Expected() []string
-	// Away names the members whose agents were stopped and are expected back.
-	Away() []string
 }
 
 // Transport is how members hear of epochs, and say how far they are.

@@ -78,16 +78,6 @@ func (l *List) Expected() (names []string) {
 	return names
 }
 
-// Away returns the names of the members whose agents were stopped and are expected back.
-func (l *List) Away() (names []string) {
-	for _, m := range l.All() {
-		if m.Status == StatusLeft && m.State == StateAway {
-			names = append(names, m.Name)
-		}
-	}
-	return names
-}
-
 // OwnTags are the tags of this node.
 func (l *List) OwnTags() map[string]string { return l.config.Tags() }
 
