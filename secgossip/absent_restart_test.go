@@ -10,6 +10,7 @@ import (
 // A host is down, and its certificate has expired. Then an upgrade restarts all other agents. They must still list the host,
 // and `event --wait` must report that it lacks the event.
 func TestDeadHostIsStillListedAfterARestart(t *testing.T) {
+	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
 		c.issueFor(d, "d", time.Hour)

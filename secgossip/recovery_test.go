@@ -40,6 +40,7 @@ func (s *theft) wantPlan(at *host, theft Theft, want string) *Recovery {
 const attackerEnds = "alice, keeper: new, mallory, node: new"
 
 func TestEvictionsOfTheAttackerEndNoHost(t *testing.T) {
+	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.steal()
 		s.launder()
@@ -70,6 +71,7 @@ func TestEvictionsOfHonestKeepersOutlastTheList(t *testing.T) {
 }
 
 func TestCorrectionRestoresOnlyHostsOfTheSameTheft(t *testing.T) {
+	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.steal()
 		s.wantPlan(s.x, Theft{Name: "k", Since: time.Now()}, "a b keeper node x y | alice, mallory")
@@ -146,6 +148,7 @@ func TestHostsThatRestartWhileEvictedMeetAgain(t *testing.T) {
 }
 
 func TestKeeperNamesItsStatementsThatTheListHasEnded(t *testing.T) {
+	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.steal()
 		known, plan, err := c.plan(s.x, Theft{Name: "k", Since: s.since})

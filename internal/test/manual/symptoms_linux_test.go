@@ -79,6 +79,6 @@ systemctl reload secgossip && for event in denied read-only root bash curl; do s
 	keeper.Must("secgossip", "evict", "web-2")
 	shows(other, "this node was evicted by keeper", log, status)
 	other.Must("systemctl", "stop", "secgossip")
-	shows(other, "this node was evicted by keeper", "secgossip agent")
+	shows(other, "this node was evicted by keeper", "secgossip agent --check")
 	shows(keeper, "unauthenticated traffic rejected", log)
 }

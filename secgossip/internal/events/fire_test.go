@@ -81,7 +81,10 @@ func TestEventsAfterARefusedEventAreRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.accepting.Lock()
-		time.AfterFunc(acceptTimeout+time.Second, func() { b.running.Go(b.acceptLoop) }) // the disk is slow
+		b.running.Go(func() {
+			time.Sleep(acceptTimeout + time.Second) // the disk is slow
+			b.acceptLoop()
+		})
 		key := ed25519.PublicKey(append([]byte{1}, make([]byte, ed25519.PublicKeySize-1)...))
 		for i, err := range b.FireAll([][]byte{{1}, {2}, {3}}, key) {
 			if !errors.Is(err, ErrBusy) {

@@ -346,6 +346,7 @@ func TestNodeSetUpAgainGetsNewKeys(t *testing.T) {
 func TestKeysChangeWhilePacketsFly(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
+		c.canWait = false
 		stop := make(chan struct{})
 		for range 2 {
 			go func() {

@@ -82,6 +82,7 @@ func TestShutdownInTheMiddleOfEverythingLeavesNothing(t *testing.T) {
 		for _, n := range []*node{a, d, x} {
 			n.learn(b)
 		}
+		c.canWait = false
 		var others sync.WaitGroup // who waits for b, or is served by it
 		defer others.Wait()
 
