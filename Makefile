@@ -220,7 +220,10 @@ race: ## Tests pass with the race detector, and parsers their seeds
 		./cmd/secgossip ./handler $$($(GO) list ./... | grep -vE '/secgossip/secgossip$$|/($(REAL)|$(WAITING))$$')
 
 # Stories that take long with the race detector. Shorter ones run the same code with it.
-CROWDS := ^Test(FiveSilentOfFifty|CopiedHostIsNamed|ThirtyNodes|BurstOfQueries|EventsAtARateReachThirty|RandomLies|PowerCutInTheMiddle|NothingIsPulled|HostsOutlive|EventsHoursApart|FirstEventAfterARestart|RandomThefts|DeadHostIsStill|AttackerGetsNoGossipKey|CorrectionRestores|TrustListsOfTwo|SecondTrustList|KeeperNamesItsStatements|EvictionsOfTheAttacker|HostFromAnOldBackupLearns|NewRootKeyRepeats)
+CROWDS := ^Test(FiveSilentOfFifty|CopiedHostIsNamed|ThirtyNodes|BurstOfQueries|EventsAtARateReachThirty|RandomLies|PowerCutInTheMiddle|NothingIsPulled|HostsOutlive|EventsHoursApart|FirstEventAfterARestart)
+CROWDS := $(CROWDS)|^Test(RandomThefts|DeadHostIsStill|HostThatFailsDuringAFlood|HostThatLeftForGoodIsNot|RestartsDoNotKeep)
+CROWDS := $(CROWDS)|^Test(AttackerGetsNoGossipKey|CorrectionRestores|TrustListsOfTwo|SecondTrustList|KeeperNamesItsStatements|EvictionsOf(TheAttacker|HonestKeepers))
+CROWDS := $(CROWDS)|^Test(HostFromAnOldBackupLearns|NewRootKeyRepeats|HostGetsItsNameBack|IssuerOfALostKeeper|OnlyKeeperIsStolen)
 
 .PHONY: clusters
 clusters: ## Clusters in virtual time work, small ones with the race detector

@@ -24,7 +24,7 @@ func TestHostRecordsWhenItFirstVerifiedAnIdentity(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.three()
 		times := []time.Time{b.firstSeen(pki.KindNode, "a")}
-		time.Sleep(time.Hour)
+		time.Sleep(time.Minute)
 		alice := c.client("alice", "event:*")
 		if err := alice.fire(a, "deploy", "1"); err != nil {
 			t.Fatal(err)
@@ -32,13 +32,13 @@ func TestHostRecordsWhenItFirstVerifiedAnIdentity(t *testing.T) {
 		late := c.host("late").start().join(a)
 		c.settle()
 		times = append(times, b.firstSeen(pki.KindClient, "alice"), b.firstSeen(pki.KindNode, "late"))
-		if times[0].IsZero() || times[1].Sub(times[0]) < time.Hour || times[2].Sub(times[0]) < time.Hour {
+		if times[0].IsZero() || times[1].Sub(times[0]) < time.Minute || times[2].Sub(times[0]) < time.Minute {
 			t.Fatalf("b records a, alice and late at %v", times)
 		}
 		a.revoke(VerbEvict, "late")
 		late.stop()
 		evicted := time.Now()
-		time.Sleep(time.Hour)
+		time.Sleep(time.Minute)
 		b.stop()
 		b.start()
 		c.settle()
@@ -64,7 +64,7 @@ func TestRecordsBeginWithTheKnownNodesAfterAnUpgrade(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.stop() // b gets nothing from other nodes
-		time.Sleep(time.Hour)
+		time.Sleep(time.Minute)
 		upgraded := time.Now()
 		b.start()
 		r := b.node.firstSeen.Records()

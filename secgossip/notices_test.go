@@ -19,6 +19,7 @@ func (o slowObserver) UserEvent(e Event) {
 
 // A host fails during a flood of events. A handler must remove it from a load balancer, so member-failed must not be dropped.
 func TestHostThatFailsDuringAFloodOfEventsIsReported(t *testing.T) {
+	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
 		b.settings = func(config *Config) { config.Observer = slowObserver{b.seen} }

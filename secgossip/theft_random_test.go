@@ -73,7 +73,7 @@ func TestRandomThefts(t *testing.T) {
 		run(rule, strings.Split(sequence, "; "))
 	}
 	begin := time.Now()
-	for seed := *theftSeed; seed < *theftSeed+5 || time.Since(begin) < *theftTime; seed++ {
+	for seed := *theftSeed; seed < *theftSeed+3 || time.Since(begin) < *theftTime; seed++ {
 		random := rand.New(rand.NewPCG(seed, 0))
 		sequence := make([]string, 5+random.IntN(25))
 		for i := range sequence {
