@@ -204,6 +204,9 @@ func TestSlowClientReceivesEachConfirmation(t *testing.T) {
 		for i, limit := range []time.Duration{time.Minute, time.Minute, time.Minute, 300 * time.Millisecond} {
 			raw := client.sign("deploy", fmt.Sprint(i))
 			must(a.node.Fire(raw, client.public()))(t)
+			if limit < time.Second {
+				time.Sleep(5 * time.Second) // all hosts get the event, because Follow has time to ask only once
+			}
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			var confirmed []string
 			missing, err := a.node.Follow(ctx, raw, client.public(), nil, func(name string) error {
