@@ -219,16 +219,14 @@ race: ## Tests pass with the race detector, and parsers their seeds
 	$(GO) test -timeout 20m -race $(UNWATCHED) -vet=off $(TESTFLAGS) \
 		./cmd/secgossip ./handler $$($(GO) list ./... | grep -vE '/secgossip/secgossip$$|/($(REAL)|$(WAITING))$$')
 
-# Stories that take long with the race detector. Shorter ones run the same code with it.
-CROWDS := ^Test(FiveSilentOfFifty|CopiedHostIsNamed|ThirtyNodes|BurstOfQueries|EventsAtARateReachThirty|RandomLies|PowerCutInTheMiddle|NothingIsPulled|HostsOutlive|EventsHoursApart|FirstEventAfterARestart)
-CROWDS := $(CROWDS)|^Test(RandomThefts|DeadHostIsStill|HostThatFailsDuringAFlood|HostThatLeftForGoodIsNot|RestartsDoNotKeep)
-CROWDS := $(CROWDS)|^Test(AttackerGetsNoGossipKey|CorrectionRestores|TrustListsOfTwo|SecondTrustList|KeeperNamesItsStatements|EvictionsOf(TheAttacker|HonestKeepers))
-CROWDS := $(CROWDS)|^Test(HostFromAnOldBackupLearns|NewRootKeyRepeats|HostGetsItsNameBack|IssuerOfALostKeeper|OnlyKeeperIsStolen)
+# The tests that begin with long(t). The race detector would make them five times slower, and the short tests run the
+# same code with it.
+LONG = $(shell grep -h -B 1 '^.long(t)' secgossip/*_test.go | grep -oE '\<Test[A-Za-z0-9]+' | paste -s -d '|' -)
 
 .PHONY: clusters
-clusters: ## Clusters in virtual time work, small ones with the race detector
-	CGO_ENABLED=1 $(GO) test -timeout 40m -race $(UNWATCHED) -vet=off -skip 'RandomHistories|$(CROWDS)' $(TESTFLAGS) ./secgossip
-	$(GO) test -timeout 40m -vet=off -run '$(CROWDS)' $(TESTFLAGS) ./secgossip
+clusters: ## Clusters in virtual time work, the short ones with the race detector
+	CGO_ENABLED=1 $(GO) test -timeout 40m -race $(UNWATCHED) -vet=off -short -skip 'RandomHistories|RandomThefts' $(TESTFLAGS) ./secgossip
+	@$(GO) test -timeout 40m -vet=off -run '^($(LONG))$$' -skip RandomHistories $(TESTFLAGS) ./secgossip
 
 # The agents are the program as it is built: the detector would only watch what starts them.
 # Their tests mostly wait, so more packages than processors run at once. Package handler uses the

@@ -45,6 +45,7 @@ func TestDeadHostIsStillListedAfterARestart(t *testing.T) {
 
 // An agent that restarts more often than ReconnectTimeout must still forget a failed host.
 func TestRestartsDoNotKeepAFailedHost(t *testing.T) {
+	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
 		for _, h := range []*host{a, b, d} {
@@ -70,6 +71,7 @@ func TestRestartsDoNotKeepAFailedHost(t *testing.T) {
 // One host is off while another host leaves for good. The other members then forget the host that left, and restart. The
 // host that was off must still learn that this host is gone.
 func TestHostThatLeftForGoodIsNotMissedAfterRestarts(t *testing.T) {
+	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d, off := c.host("a"), c.host("b"), c.host("d"), c.host("off")
 		for _, h := range []*host{a, b, d, off} {

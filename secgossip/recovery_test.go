@@ -54,6 +54,7 @@ func TestEvictionsOfTheAttackerEndNoHost(t *testing.T) {
 }
 
 func TestEvictionsOfHonestKeepersOutlastTheList(t *testing.T) {
+	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.steal()
 		s.a.revoke(VerbBan, "y")

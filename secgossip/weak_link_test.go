@@ -10,6 +10,7 @@ import (
 // The link between two halves of a cluster fails for 20 seconds every five minutes. Each half reports
 // members of the other as failed, and neither is to blame.
 func TestNobodyIsBlamedForAWeakLink(t *testing.T) {
+	long(t)
 	for _, count := range []int{1, 6} { // in each half
 		inBubble(t, func(t *testing.T, c *cluster) {
 			var far []netip.Addr
