@@ -90,7 +90,7 @@ clean: ## Remove what was built
 
 # What holds nothing but tests of real agents, which take long; and what else starts other processes
 # and waits for them.
-REAL := field|manual|migration|once|releases|rotations|siege
+REAL := crashes|field|manual|migration|releases|rotations|siege
 WAITING := lab|sandbox|systemd
 
 # make check has go vet look at everything. Each test program has one processor, since there are
@@ -165,7 +165,7 @@ generate: ## Generate the RPC code from api/ again
 .PHONY: api
 api: ## Record the exported API and the RPC, as a part of each release
 	@set -e; mkdir -p bin; for package in $(PUBLIC); do \
-		$(GO) run ./internal/test/exported $$($(GO) list ./$$package) > bin/api_test.go; \
+		$(GO) run ./internal/test/apirecord $$($(GO) list ./$$package) > bin/api_test.go; \
 		mv bin/api_test.go $$package/api_test.go; \
 	done
 	$(GO) test -count 1 ./api/secgossip/v1 -record

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/internal/scalar"
 )
 
 func TestDocumentsNameTestsThatExist(t *testing.T) {
@@ -272,7 +272,7 @@ func TestSettingsOfHandlersAreThoseOfTheAgent(t *testing.T) {
 	}
 	for key, name := range map[string]string{"memory": "DefaultMemory", "file-size": "DefaultFileSize", "scratch-size": "DefaultScratchSize"} {
 		least, _, _ := strings.Cut(defaults[key], ",") // on a host with more memory some are more
-		size, err := value.ParseSize(least)
+		size, err := scalar.ParseSize(least)
 		if value, ok := constants[name]; !ok || err != nil || value.ExactString() != strconv.FormatUint(size, 10) {
 			t.Errorf("handlers.md gives %s the default %s, the code %v", key, defaults[key], value)
 		}
@@ -349,7 +349,7 @@ func TestArrowsPointDownTheMap(t *testing.T) {
 }
 
 func TestLogKeysAreThoseOfTheCode(t *testing.T) {
-	dirs := []string{"../internal/agent", "../internal/runner", "../internal/network", "../internal/service", "../internal/remote", "../internal/logs", "../internal/rpc", "../handler", "../handler/internal/sandbox", "../secgossip"}
+	dirs := []string{"../internal/agent", "../internal/runner", "../internal/network", "../internal/service", "../internal/runnerclient", "../internal/logs", "../internal/rpc", "../handler", "../handler/internal/sandbox", "../secgossip"}
 	core, err := filepath.Glob("../secgossip/internal/*")
 	if err != nil || len(core) == 0 {
 		t.Fatalf("the parts of the core: %q, %v", core, err)

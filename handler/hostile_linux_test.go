@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/secgossip/secgossip/internal/test/fixture"
-	"github.com/secgossip/secgossip/internal/test/hostile"
+	"github.com/secgossip/secgossip/internal/test/hostiletext"
 )
 
 // Threat C12: the same with programs that really run, and nothing else does.
@@ -16,7 +16,7 @@ func TestHostileTextsAreReadByProgramsAndRunByNobody(t *testing.T) {
 	fixture.Long(t)
 	dir := granted(t)
 	canary := filepath.Join(dir, "canary")
-	texts := hostile.Texts(4, hostileTexts, canary)
+	texts := hostiletext.Texts(4, hostileTexts, canary)
 	program := func(form string) Spec {
 		s := everyEvent(script(t, "cat > "+filepath.Join(dir, form)))
 		s.Settings = Settings{Input: Input(form), Writable: []string{dir}}

@@ -12,14 +12,14 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/secgossip/secgossip/internal/test/hostile"
+	"github.com/secgossip/secgossip/internal/test/hostiletext"
 )
 
 const hostileTexts = 2500
 
 // Threat C12: what a handler reads is what was sent, byte for byte, or it is not run.
 func TestHostileTextsReachAHandlerUnchangedOrNotAtAll(t *testing.T) {
-	for _, text := range hostile.Texts(1, hostileTexts, "/canary") {
+	for _, text := range hostiletext.Texts(1, hostileTexts, "/canary") {
 		payload := []byte(text)
 		want := text
 		if !strings.HasSuffix(text, "\n") {
@@ -72,7 +72,7 @@ func TestHostileTextsStayInTheirVariablesOrAreRefused(t *testing.T) {
 	}
 	plain := number(Event{Kind: KindUser, Name: "x"})
 	accepted := 0
-	for _, text := range hostile.Texts(2, hostileTexts, "/canary") {
+	for _, text := range hostiletext.Texts(2, hostileTexts, "/canary") {
 		for what, e := range map[string]Event{
 			"name":      {Kind: KindUser, Name: text},
 			"principal": {Kind: KindUser, Name: "x", Principal: text},
@@ -113,7 +113,7 @@ func TestHostileTextsStayInTheirVariablesOrAreRefused(t *testing.T) {
 func TestHostileTextsSplitNoLineOfTheLog(t *testing.T) {
 	var log bytes.Buffer
 	w := &worker{spec: Spec{Program: "/x"}, queue: newQueue(1), logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))}
-	for _, text := range hostile.Texts(3, hostileTexts, "/canary") {
+	for _, text := range hostiletext.Texts(3, hostileTexts, "/canary") {
 		log.Reset()
 		w.logRun(Result{Event: Event{Kind: KindUser, Name: text}, ExitCode: 1, Stdout: Output{Head: []byte(text)}, Stderr: Output{Head: []byte(text)}, Err: errors.New(text)})
 		w.logRun(Result{Started: true, Event: Event{Kind: KindUser, Name: text}, Stdout: Output{Head: []byte(text)}})

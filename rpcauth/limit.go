@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/secgossip/secgossip/internal/places"
+	"github.com/secgossip/secgossip/internal/slots"
 )
 
 // Threat K08: how many refused attempts are looked at, the rest being turned
@@ -66,7 +66,7 @@ type limiter struct {
 	outdated *rate.Limiter
 	sources  map[netip.Prefix]*rate.Limiter
 	swept    time.Time // when sources was last rid of those with nothing to say
-	standing places.Memory[callerKey, struct{}]
+	standing slots.Memory[callerKey, struct{}]
 	notes    *rate.Limiter // audit records about callers turned away unread
 	skipped  uint64        // such callers since the last record
 }
@@ -76,7 +76,7 @@ func newLimiter() *limiter {
 		total:    rate.NewLimiter(totalRate, totalBurst),
 		outdated: rate.NewLimiter(totalRate, outdatedBurst),
 		sources:  make(map[netip.Prefix]*rate.Limiter),
-		standing: places.Memory[callerKey, struct{}]{Limit: maxStanding},
+		standing: slots.Memory[callerKey, struct{}]{Limit: maxStanding},
 		notes:    rate.NewLimiter(1, 1),
 	}
 }
@@ -170,5 +170,5 @@ func sourceOf(remote string) netip.Prefix {
 	if err != nil {
 		return netip.Prefix{}
 	}
-	return places.SourceOf(addr.Addr())
+	return slots.SourceOf(addr.Addr())
 }

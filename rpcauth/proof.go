@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/places"
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -25,7 +25,7 @@ const maxProofs = 128
 // whose signatures count, when a root is replaced, and that holds proofLife later.
 type proofs struct {
 	mu    sync.Mutex
-	known places.Memory[[sha256.Size]byte, proof]
+	known slots.Memory[[sha256.Size]byte, proof]
 }
 
 type proof struct {
@@ -34,7 +34,7 @@ type proof struct {
 }
 
 func newProofs() *proofs {
-	return &proofs{known: places.Memory[[sha256.Size]byte, proof]{Limit: maxProofs}}
+	return &proofs{known: slots.Memory[[sha256.Size]byte, proof]{Limit: maxProofs}}
 }
 
 // digestOfShown is the digest of what a caller shows: the certificates of its connection, and the token.

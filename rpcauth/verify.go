@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/cose"
-	"github.com/secgossip/secgossip/internal/places"
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -27,7 +27,7 @@ type Verifier struct {
 	decoyKey ed25519.PublicKey
 
 	mu    sync.Mutex
-	known places.Memory[[sha256.Size]byte, knownToken]
+	known slots.Memory[[sha256.Size]byte, knownToken]
 
 	checks atomic.Uint64 // signatures checked so far
 }
@@ -51,7 +51,7 @@ func NewVerifier(trust *pki.Trust) *Verifier {
 		tokenContext: cose.Context(tokenLabel, trust.Cluster()),
 		eventContext: cose.Context(eventLabel, trust.Cluster()),
 		queryContext: cose.Context(queryLabel, trust.Cluster()),
-		known:        places.Memory[[sha256.Size]byte, knownToken]{Limit: knownTokens},
+		known:        slots.Memory[[sha256.Size]byte, knownToken]{Limit: knownTokens},
 	}
 	// The decoy's key is no secret: what it signs is never believed.
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))

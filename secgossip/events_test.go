@@ -19,7 +19,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/memnet"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 func TestEventReachesEveryNodeOnce(t *testing.T) {
@@ -358,8 +358,8 @@ func TestEventThatTheJournalLostIsNotAcceptedAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.crash()
-		path := filepath.Join(a.state, kept.JournalFile)
-		if err := os.Truncate(path, must(os.Stat(path))(t).Size()-kept.EntrySize); err != nil {
+		path := filepath.Join(a.state, persist.JournalFile)
+		if err := os.Truncate(path, must(os.Stat(path))(t).Size()-persist.EntrySize); err != nil {
 			t.Fatal(err)
 		}
 		a.start()

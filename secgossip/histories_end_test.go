@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip/internal/events"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 
 	// repaired is how soon an event is everywhere that gossip lost, also where the disk has room again. One with a
 	// payload beside it may have to wait until others are old enough, by a clock that was ahead when they came.
-	repaired        = 2*kept.RetryEvery + 10*time.Second
+	repaired        = 2*persist.RetryEvery + 10*time.Second
 	payloadRepaired = events.PayloadAge + pki.Tolerance + repaired
 )
 

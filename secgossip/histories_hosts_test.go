@@ -11,7 +11,7 @@ import (
 	"unsafe"
 
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 // historyHost is a host that faults happen to.
@@ -134,7 +134,7 @@ func (r *run) killLocked() {
 
 func writeOrder(path string) int {
 	switch name := filepath.Base(path); {
-	case name == kept.JournalFile:
+	case name == persist.JournalFile:
 		return 2
 	case strings.HasPrefix(name, "events-"):
 		return 1

@@ -4,19 +4,19 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 // Journal remembers which events were accepted, so that none is accepted twice: not from
 // another peer, not by replay, not after a restart. A Node has its own; a program that acts
 // on events may keep another of what it has begun. It is safe for concurrent use.
-type Journal struct{ kept *kept.Journal }
+type Journal struct{ kept *persist.Journal }
 
 // OpenJournal reads a cluster's journal at path, drops what has expired and writes it anew.
 // An empty path keeps it in memory. The error of another cluster's journal is
 // pki.ErrForeign, and the file stays as it is.
 func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, error) {
-	j, err := kept.OpenJournal(path, cluster, now)
+	j, err := persist.OpenJournal(path, cluster, now)
 	if err != nil {
 		return nil, err
 	}

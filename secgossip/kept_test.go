@@ -11,17 +11,17 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 	"github.com/secgossip/secgossip/secgossip/internal/tags"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
 // kept is the state folder of a host, and keptBy the same as another cluster takes it.
-func (h *host) kept() kept.Folder { return h.keptBy(h.c.root.Trust().Cluster()) }
+func (h *host) kept() persist.Folder { return h.keptBy(h.c.root.Trust().Cluster()) }
 
-func (h *host) keptBy(cluster pki.ClusterID) kept.Folder {
-	return kept.Folder{Path: h.state, Cluster: cluster, Logger: slog.New(slog.DiscardHandler)}
+func (h *host) keptBy(cluster pki.ClusterID) persist.Folder {
+	return persist.Folder{Path: h.state, Cluster: cluster, Logger: slog.New(slog.DiscardHandler)}
 }
 
 func TestKeptFileThatIsDamagedIsPutAsideAndSaidOnce(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 // fireAs fires an event of a client whose clock is ahead by so much.
@@ -46,8 +46,8 @@ func TestEventThatFollowsAnotherHasALaterTime(t *testing.T) {
 		follows(a, "at once")
 		follows(b, "at once")
 		// What a crash leaves behind is what is on disk now.
-		body, err := b.kept().Read(kept.ClocksFile, kept.MaxClocksFile)
-		var saved kept.Times
+		body, err := b.kept().Read(persist.ClocksFile, persist.MaxClocksFile)
+		var saved persist.Times
 		if err = errors.Join(err, cose.Unmarshal(body, &saved)); err != nil || saved.Event != first+1 {
 			t.Errorf("b has kept %d (%v), want %d", saved.Event, err, first+1)
 		}
@@ -102,15 +102,15 @@ func TestMembersAndQueriesMoveTheirClocks(t *testing.T) {
 }
 
 func TestKeptClocksOutOfBoundsArePutAsideAndNamed(t *testing.T) {
-	for name, times := range map[string]kept.Times{
+	for name, times := range map[string]persist.Times{
 		"event time 18446744073709551615: 1 to ": {Event: math.MaxUint64, Query: 1, Member: 1},
 		"query time 0: 1 to ":                    {Event: 1, Query: 0, Member: 1},
 		"member time 9223372036854775808: 1 to ": {Event: 1, Query: 1, Member: math.MaxInt64 + 1},
 	} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a := c.host("a")
-			path := filepath.Join(a.state, kept.ClocksFile)
-			if err := a.kept().Write(kept.ClocksFile, must(cose.Marshal(times))(t)); err != nil {
+			path := filepath.Join(a.state, persist.ClocksFile)
+			if err := a.kept().Write(persist.ClocksFile, must(cose.Marshal(times))(t)); err != nil {
 				t.Fatal(err)
 			}
 			log := new(logBuffer)
@@ -132,8 +132,8 @@ func TestKeptClocksOutOfBoundsArePutAsideAndNamed(t *testing.T) {
 func TestClocksOfAnotherClusterStayAsTheyAre(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
-		path := filepath.Join(a.state, kept.ClocksFile)
-		if err := a.keptBy(pki.ClusterID{1}).Write(kept.ClocksFile, must(cose.Marshal(kept.Times{Event: 2, Query: 2, Member: 2}))(t)); err != nil {
+		path := filepath.Join(a.state, persist.ClocksFile)
+		if err := a.keptBy(pki.ClusterID{1}).Write(persist.ClocksFile, must(cose.Marshal(persist.Times{Event: 2, Query: 2, Member: 2}))(t)); err != nil {
 			t.Fatal(err)
 		}
 		before := must(os.ReadFile(path))(t)
@@ -165,7 +165,7 @@ func TestLamportClocksOutlastAClockThatWasSetBack(t *testing.T) {
 		if got := a.node.EventTime(); got != before {
 			t.Errorf("with the clock set they have the time %d, want %d", got, before)
 		}
-		if _, err := os.Stat(filepath.Join(a.state, kept.ClocksFile+".bad")); err == nil {
+		if _, err := os.Stat(filepath.Join(a.state, persist.ClocksFile+".bad")); err == nil {
 			t.Error("the clocks were put aside")
 		}
 	})

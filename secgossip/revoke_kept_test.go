@@ -14,8 +14,8 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
 	"github.com/secgossip/secgossip/secgossip/internal/ledger"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -147,7 +147,7 @@ func TestWhatAVoidKeeperSaidDisplacesNothing(t *testing.T) {
 		unban := evictionOf(x, 50)
 		unban.Verb = wire.VerbUnban
 		r := ledger.NewRevocations(ledger.RevocationsConfig{Trust: c.trust(), Logger: slog.New(slog.DiscardHandler), Now: time.Now})
-		r.Load(kept.Folder{Path: t.TempDir(), Cluster: c.root.Trust().Cluster()}, time.Now())
+		r.Load(persist.Folder{Path: t.TempDir(), Cluster: c.root.Trust().Cluster()}, time.Now())
 		for _, items := range [][][]byte{
 			c.signRevocation(a, ban), c.signRevocation(k, unban), c.signRevocation(a, evictionOf(k, 20)),
 		} {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 // The first keeper is alive, and its disk is full. The next one rotates, and goes on with that until the
@@ -188,7 +188,7 @@ func TestStatusIsRightSoonAfterAKeyringCanBeWrittenAgain(t *testing.T) {
 			t.Errorf("with a full disk status says %v", got)
 		}
 		disk.space()
-		time.Sleep(2 * kept.RetryEvery)
+		time.Sleep(2 * persist.RetryEvery)
 		if got := a.node.Info()["disk"]; len(got) > 0 {
 			t.Errorf("with space status says %v", got)
 		}

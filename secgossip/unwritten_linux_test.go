@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/secgossip/internal/events"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 // fillDisk makes writing to a file that this process has open fail as on a full disk, until
@@ -41,16 +41,16 @@ func TestJournalIsTriedAgainUntilTheDiskTakesIt(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
 		client := c.client("memo", "event:*")
-		space := fillDisk(t, filepath.Join(a.state, kept.JournalFile))
+		space := fillDisk(t, filepath.Join(a.state, persist.JournalFile))
 		if err := client.fire(a, "deploy", "v1"); err == nil {
 			t.Error("an event is accepted that is not on disk")
 		}
-		time.Sleep(2 * kept.RetryEvery)
-		if got := a.node.Info()["disk"][kept.JournalFile]; got == "" {
+		time.Sleep(2 * persist.RetryEvery)
+		if got := a.node.Info()["disk"][persist.JournalFile]; got == "" {
 			t.Errorf("it says nothing of its journal: %q", a.node.Info()["disk"])
 		}
 		space()
-		time.Sleep(2 * kept.RetryEvery)
+		time.Sleep(2 * persist.RetryEvery)
 		if got := a.node.Info()["disk"]; len(got) != 0 {
 			t.Errorf("with space it says %q", got)
 		}
@@ -58,7 +58,7 @@ func TestJournalIsTriedAgainUntilTheDiskTakesIt(t *testing.T) {
 		if err := client.fire(a, "deploy", "v2"); err != nil {
 			t.Error(err)
 		}
-		entries := len(must(os.ReadFile(filepath.Join(a.state, kept.JournalFile)))(t)) / kept.EntrySize
+		entries := len(must(os.ReadFile(filepath.Join(a.state, persist.JournalFile)))(t)) / persist.EntrySize
 		a.crash()
 		a.start()
 		if got := a.node.journal.Len(); got != 1 || entries != 3 {
@@ -72,12 +72,12 @@ func TestJournalThatTakesNoQueryIsNamed(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
 		client := c.client("memo", "query:*")
-		space := fillDisk(t, filepath.Join(a.state, kept.JournalFile))
+		space := fillDisk(t, filepath.Join(a.state, persist.JournalFile))
 		defer space()
 		if _, err := a.node.Ask(client.signQuery(a, "load", nil), client.public()); err == nil {
 			t.Error("a query is accepted that is not on disk")
 		}
-		if got := a.node.Info()["disk"][kept.JournalFile]; got == "" {
+		if got := a.node.Info()["disk"][persist.JournalFile]; got == "" {
 			t.Errorf("it says nothing of its journal: %q", a.node.Info()["disk"])
 		}
 	})
@@ -121,13 +121,13 @@ func TestEventLogThatCannotBeWrittenIsNamedUntilItCan(t *testing.T) {
 			if err := client.fire(a, "deploy", "v2"); err == nil {
 				t.Error("an event is accepted that is not on disk")
 			}
-			time.Sleep(2 * kept.RetryEvery)
+			time.Sleep(2 * persist.RetryEvery)
 			if got := a.node.Info()["disk"]; len(got) != 1 || got[events.LogFiles] == "" {
 				t.Errorf("it says of its disk %q, want why %s cannot be written", got, events.LogFiles)
 			}
 		}
 		space()
-		time.Sleep(2 * kept.RetryEvery)
+		time.Sleep(2 * persist.RetryEvery)
 		if got := a.node.Info()["disk"]; len(got) != 0 {
 			t.Errorf("with space it says %q", got)
 		}

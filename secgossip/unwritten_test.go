@@ -13,8 +13,8 @@ import (
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/events"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
 	"github.com/secgossip/secgossip/secgossip/internal/ledger"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 	"github.com/secgossip/secgossip/secgossip/internal/tags"
 )
@@ -51,7 +51,7 @@ func TestWhatTheDiskDoesNotTakeCountsAndIsWrittenLater(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		before := make(map[string][]byte)
 		var unblock []func()
-		for _, name := range []string{rejoin.RecordsFile, ledger.RevocationsFile, tags.File, kept.ClocksFile} {
+		for _, name := range []string{rejoin.RecordsFile, ledger.RevocationsFile, tags.File, persist.ClocksFile} {
 			before[name], _ = os.ReadFile(filepath.Join(b.state, name)) // none of two of them
 			unblock = append(unblock, b.blocked(name))
 		}
@@ -74,13 +74,13 @@ func TestWhatTheDiskDoesNotTakeCountsAndIsWrittenLater(t *testing.T) {
 			}
 		}
 		disk := b.node.Info()["disk"]
-		if len(disk) != 3 || disk[rejoin.RecordsFile] == "" || disk[ledger.RevocationsFile] == "" || disk[kept.ClocksFile] == "" || b.node.Figures().Unwritten != 3 {
+		if len(disk) != 3 || disk[rejoin.RecordsFile] == "" || disk[ledger.RevocationsFile] == "" || disk[persist.ClocksFile] == "" || b.node.Figures().Unwritten != 3 {
 			t.Errorf("it says of its disk %q and %d", disk, b.node.Figures().Unwritten)
 		}
 		for _, f := range unblock {
 			f()
 		}
-		time.Sleep(2 * kept.RetryEvery)
+		time.Sleep(2 * persist.RetryEvery)
 		if disk := b.node.Info()["disk"]; len(disk) != 0 {
 			t.Errorf("with space it says of its disk %q", disk)
 		}
@@ -111,10 +111,10 @@ func TestEveryKeptFileOfAnotherClusterIsRefusedByName(t *testing.T) {
 		a.stop()
 		b.stop()
 		other := pki.ClusterID{1}
-		for _, name := range []string{rejoin.RecordsFile, tags.File, ledger.RevocationsFile, kept.ClocksFile} {
+		for _, name := range []string{rejoin.RecordsFile, tags.File, ledger.RevocationsFile, persist.ClocksFile} {
 			path := filepath.Join(a.state, name)
 			own := must(os.ReadFile(path))(t)
-			if err := a.keptBy(other).Write(name, own[kept.HeaderSize:]); err != nil {
+			if err := a.keptBy(other).Write(name, own[persist.HeaderSize:]); err != nil {
 				t.Fatal(err)
 			}
 			foreign := must(os.ReadFile(path))(t)
@@ -171,7 +171,7 @@ func TestPayloadThatTheDiskDoesNotTakeIsNamed(t *testing.T) {
 			if err := client.fireLarge(a, "deploy", large); err == nil {
 				t.Error("an event is accepted whose payload is not on disk")
 			}
-			time.Sleep(2 * kept.RetryEvery)
+			time.Sleep(2 * persist.RetryEvery)
 			if got := a.node.Info()["disk"]; got[events.PayloadFiles] == "" {
 				t.Errorf("it says of its disk %q, want why %s cannot be written", got, events.PayloadFiles)
 			}
@@ -179,7 +179,7 @@ func TestPayloadThatTheDiskDoesNotTakeIsNamed(t *testing.T) {
 		if err := os.Rename(full, a.state); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * kept.RetryEvery)
+		time.Sleep(2 * persist.RetryEvery)
 		if got := a.node.Info()["disk"]; len(got) != 0 {
 			t.Errorf("with space it says %q", got)
 		}

@@ -14,8 +14,8 @@ import (
 	"github.com/secgossip/secgossip/internal/agent"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/logs"
+	"github.com/secgossip/secgossip/internal/scalar"
 	"github.com/secgossip/secgossip/internal/settings"
-	"github.com/secgossip/secgossip/internal/value"
 )
 
 func newAgentCmd(e *env) *cobra.Command {
@@ -132,7 +132,7 @@ func parseTags(flag string, list []string) (map[string]string, error) {
 	tags := make(map[string]string)
 	var problems []error
 	for _, text := range list {
-		name, content, err := value.ParsePair(text)
+		name, content, err := scalar.ParsePair(text)
 		if _, twice := tags[name]; twice {
 			problems = append(problems, fmt.Errorf("%s %q is given twice", flag, name))
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/internal/scalar"
 )
 
 // emptyTextFlags are the flags whose value is free text, so that an empty text has a meaning.
@@ -39,7 +39,7 @@ func (e *env) checkEmptyFlags(cmd *cobra.Command) error {
 // parseTagFilter reads a --tag NAME=EXPRESSION that selects hosts. It refuses an empty expression, because
 // `--tag "role=$ROLE"` would select other hosts if the variable is unset.
 func parseTagFilter(text string) (name, expression string, err error) {
-	if name, expression, err = value.ParsePair(text); err != nil {
+	if name, expression, err = scalar.ParsePair(text); err != nil {
 		return "", "", fmt.Errorf("%w: --tag %w", errUsage, err)
 	}
 	if expression == "" {
@@ -55,7 +55,7 @@ func parseTagFilter(text string) (name, expression string, err error) {
 func isEmptyFlag(flag *pflag.Flag) bool {
 	if list, is := flag.Value.(pflag.SliceValue); is {
 		entries := list.GetSlice()
-		return len(entries) == 0 || slices.ContainsFunc(entries, func(entry string) bool { return len(value.SplitWords(entry)) == 0 })
+		return len(entries) == 0 || slices.ContainsFunc(entries, func(entry string) bool { return len(scalar.SplitWords(entry)) == 0 })
 	}
 	return flag.Value.Type() == "string" && flag.Value.String() == ""
 }

@@ -14,7 +14,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/internal/scalar"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -37,7 +37,7 @@ func newEventCmd(e *env) *cobra.Command {
 		if cmd.Flags().Changed("ttl") && req.Life <= 0 {
 			return fmt.Errorf("%w: --ttl=%v: want more than 0 and at most 1h", errUsage, req.Life)
 		}
-		req.Nodes = value.SplitWords(strings.Join(req.Nodes, ","))
+		req.Nodes = scalar.SplitWords(strings.Join(req.Nodes, ","))
 		req.Tags, err = tagFilters(tags)
 		return err
 	}

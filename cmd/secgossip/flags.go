@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/internal/scalar"
 )
 
 // typedFlag reads the value of a flag as settings are read, and has package pflag store it.
@@ -62,17 +62,17 @@ func spelledFor(kind string) func(string) (string, error) {
 	switch {
 	case kind == "duration":
 		return func(text string) (string, error) {
-			d, err := value.ParseDuration(text)
+			d, err := scalar.ParseDuration(text)
 			return d.String(), err
 		}
 	case kind == "bool":
 		return func(text string) (string, error) {
-			yes, err := value.ParseYes(text)
+			yes, err := scalar.ParseYes(text)
 			return strconv.FormatBool(yes), err
 		}
 	case slices.Contains([]string{"int", "uint32"}, kind):
 		return func(text string) (string, error) {
-			n, err := value.ParseNumber(text)
+			n, err := scalar.ParseNumber(text)
 			return strconv.Itoa(n), err
 		}
 	}
@@ -81,9 +81,9 @@ func spelledFor(kind string) func(string) (string, error) {
 
 // asPeopleWrite returns a default as the help shows times.
 func asPeopleWrite(text string) string {
-	d, err := value.ParseDuration(text)
+	d, err := scalar.ParseDuration(text)
 	if err != nil {
 		return text
 	}
-	return value.FormatDuration(d)
+	return scalar.FormatDuration(d)
 }

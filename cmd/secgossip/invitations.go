@@ -10,7 +10,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/enroll"
-	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/internal/scalar"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -19,9 +19,9 @@ import (
 func checkValid(valid time.Duration, client bool) error {
 	switch {
 	case valid < time.Minute || valid > enroll.MaxLife:
-		return fmt.Errorf("%w: --valid %s: 1m to %s are possible", errUsage, value.FormatDuration(valid), value.FormatDuration(enroll.MaxLife))
+		return fmt.Errorf("%w: --valid %s: 1m to %s are possible", errUsage, scalar.FormatDuration(valid), scalar.FormatDuration(enroll.MaxLife))
 	case client && valid > enroll.Life:
-		return fmt.Errorf("%w: --valid: the line of a client is valid for %s at most", errUsage, value.FormatDuration(enroll.Life))
+		return fmt.Errorf("%w: --valid: the line of a client is valid for %s at most", errUsage, scalar.FormatDuration(enroll.Life))
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
-	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/internal/scalar"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -61,7 +61,7 @@ func newMembersCmd(e *env) *cobra.Command {
 				return err
 			}
 			for _, text := range filter.tags {
-				if _, expression, _ := value.ParsePair(text); expression == "" {
+				if _, expression, _ := scalar.ParsePair(text); expression == "" {
 					e.warn(fmt.Sprintf("--tag %.64q has an empty expression, which matches each value of the tag", text))
 				}
 			}
@@ -98,7 +98,7 @@ func newMembersCmd(e *env) *cobra.Command {
 func (f *memberFilter) request() *secgossipv1.ListMembersRequest {
 	req := &secgossipv1.ListMembersRequest{Name: f.name, Status: f.status, Tags: make(map[string]string)}
 	for _, text := range f.tags {
-		name, expression, _ := value.ParsePair(text)
+		name, expression, _ := scalar.ParsePair(text)
 		req.Tags[name] = expression
 	}
 	return req
@@ -117,7 +117,7 @@ func (f *memberFilter) compileFilter() error {
 	}
 	f.tagREs = make(map[string]*regexp.Regexp)
 	for _, text := range f.tags {
-		name, expression, err := value.ParsePair(text)
+		name, expression, err := scalar.ParsePair(text)
 		if err != nil {
 			return fmt.Errorf("%w: --tag %w", errUsage, err)
 		}

@@ -7,13 +7,13 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/secgossip/secgossip/internal/test/hostile"
+	"github.com/secgossip/secgossip/internal/test/hostiletext"
 )
 
 // Threat C13: whatever members and programs say, a terminal only prints it, and no
 // line begins like one of ours.
 func TestHostileTextsOnlyPrint(t *testing.T) {
-	for _, text := range hostile.Texts(5, 2500, "/canary") {
+	for _, text := range hostiletext.Texts(5, 2500, "/canary") {
 		var out bytes.Buffer
 		e := &env{stdout: &out}
 		showHandlers(&out, []handlerView{{Name: text, User: text, Filters: []string{text}, Program: text, Degraded: text, Missing: []string{text}}}, 0)

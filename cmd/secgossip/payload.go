@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/internal/scalar"
 )
 
 // takesPayload gives cmd the arguments NAME [PAYLOAD]. A payload may look like a flag, because scripts pass on arbitrary
@@ -50,7 +50,7 @@ func valueApart(cmd *cobra.Command, name string) (apart *pflag.Flag) {
 		if flag.NoOptDefVal == "" || flag.Value.String() != flag.NoOptDefVal {
 			return
 		}
-		_, notTime := value.ParseDuration(name)
+		_, notTime := scalar.ParseDuration(name)
 		own := cmd.InheritedFlags().Lookup(flag.Name) == nil // the others stand before any name, as --json
 		isYes := name == "true" || name == "false" || own && slices.Contains([]string{"yes", "no", "on", "off"}, name)
 		if isBool := flag.Value.Type() == "bool"; isBool && isYes || !isBool && notTime == nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/reply"
-	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/internal/scalar"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -75,7 +75,7 @@ events to run for first. The output says which.`,
 		if req.Payload, err = e.payload(payload, rpcauth.MaxQueryPayload); err != nil {
 			return err
 		}
-		req.Nodes = value.SplitWords(strings.Join(req.Nodes, ","))
+		req.Nodes = scalar.SplitWords(strings.Join(req.Nodes, ","))
 		if req.Tags, err = tagFilters(tags); err != nil {
 			return err
 		}

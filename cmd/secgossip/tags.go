@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/internal/scalar"
 )
 
 func newTagsCmd(e *env) *cobra.Command {
@@ -31,7 +31,7 @@ are kept: they override the tags of the settings, also after restarts and reload
 				return fmt.Errorf("%w: %w", errUsage, err)
 			}
 			for i, name := range deleted {
-				if deleted[i], err = value.ParseText(name); err != nil {
+				if deleted[i], err = scalar.ParseText(name); err != nil {
 					return fmt.Errorf("%w: --delete %w", errUsage, err)
 				}
 			}

@@ -13,8 +13,8 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/scalar"
 	"github.com/secgossip/secgossip/internal/settings"
-	"github.com/secgossip/secgossip/internal/value"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -63,10 +63,10 @@ func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft home
 		return theft, fmt.Errorf("%w: evict %.64q: %w", errUsage, args[0], err)
 	}
 	for _, name := range c.stay {
-		theft.Stay = append(theft.Stay, strings.ToLower(value.Trim(name)))
+		theft.Stay = append(theft.Stay, strings.ToLower(scalar.Trim(name)))
 	}
 	if c.since != "" {
-		if theft.Since, err = value.ParsePast(c.since, time.Now()); err != nil {
+		if theft.Since, err = scalar.ParsePast(c.since, time.Now()); err != nil {
 			return theft, fmt.Errorf("%w: --since %w", errUsage, err)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/test/hostile"
+	"github.com/secgossip/secgossip/internal/test/hostiletext"
 )
 
 // topPage is a page about a cluster with so many more members than three.
@@ -128,7 +128,7 @@ func TestTopScrollsToTheLastMemberAndNoFurther(t *testing.T) {
 // Whatever comes from the network stays text, and nothing is wider or higher than the terminal.
 func TestTopFitsEveryTerminalWhateverItShows(t *testing.T) {
 	p := topPage(3)
-	for i, text := range hostile.Texts(1, 300, "canary") {
+	for i, text := range hostiletext.Texts(1, 300, "canary") {
 		p.view.Members[0].Name, p.view.Members[1].Tags = text, map[string]string{text: text}
 		p.view.Problem, p.view.Missed = strings.Repeat(text, i%2), text
 		p.view.Health.Warnings[0].What = text

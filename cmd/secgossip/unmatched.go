@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/internal/scalar"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -32,7 +32,7 @@ func (e *env) warnOfUnmatched(members []*secgossipv1.Member, names []string, tag
 				}
 			}
 		}
-		switch nearest := value.Nearest(tag, known); {
+		switch nearest := scalar.Nearest(tag, known); {
 		case len(values) == 0 && nearest != "":
 			e.warn(fmt.Sprintf("no member has a tag %.64q; do you mean %s?", tag, safe(nearest)))
 		case len(values) == 0:
@@ -54,7 +54,7 @@ func namesOf(members []*secgossipv1.Member) []string {
 // noMember says that no member has a name, and which name was probably meant.
 func noMember(name string, members []*secgossipv1.Member) string {
 	text := fmt.Sprintf("no member is called %.64q", name)
-	if nearest := value.Nearest(name, namesOf(members)); nearest != "" {
+	if nearest := scalar.Nearest(name, namesOf(members)); nearest != "" {
 		text += fmt.Sprintf("; do you mean %s?", safe(nearest))
 	}
 	return text

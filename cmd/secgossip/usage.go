@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/internal/scalar"
 )
 
 // commandGroup is a part of the list of commands, in the order in which people need them.
@@ -99,7 +99,7 @@ func typedFlags(cmd *cobra.Command) (names []string) {
 // nearestCommand says which command below cmd a mistyped word probably stands for.
 func nearestCommand(cmd *cobra.Command, word string) string {
 	all := fmt.Sprintf("`%s --help` lists the commands", cmd.CommandPath())
-	if nearest := value.Nearest(word, typedCommands(cmd)); nearest != "" {
+	if nearest := scalar.Nearest(word, typedCommands(cmd)); nearest != "" {
 		return fmt.Sprintf("do you mean `%s %s`? %s", cmd.CommandPath(), nearest, all)
 	}
 	return all

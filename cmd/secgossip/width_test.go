@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/test/hostile"
+	"github.com/secgossip/secgossip/internal/test/hostiletext"
 )
 
 func TestTableIsBrokenBetweenColumnsOnANarrowTerminal(t *testing.T) {
@@ -35,7 +35,7 @@ func TestWrappedTextFitsAndLosesNoWord(t *testing.T) {
 	if got := strings.Join(wrap("no answer from web-2, web-3", 16, 9), "|"); got != "no answer from|  web-2, web-3" {
 		t.Errorf("got %q", got)
 	}
-	for i, text := range hostile.Texts(3, 300, "canary") {
+	for i, text := range hostiletext.Texts(3, 300, "canary") {
 		width := 1 + i%50
 		lines := wrap(text, width, 5)
 		for _, line := range lines[:len(lines)-1] {

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/test/disktest"
-	"github.com/secgossip/secgossip/internal/test/hostile"
+	"github.com/secgossip/secgossip/internal/test/hostiletext"
 )
 
 var (
@@ -61,7 +61,7 @@ func read(dir string) (all []Record, head Head, err error) {
 
 func TestWhatIsWrittenIsReadAgain(t *testing.T) {
 	dir := t.TempDir()
-	texts := hostile.Texts(3, 200, "canary")
+	texts := hostiletext.Texts(3, 200, "canary")
 	for part := range slices.Chunk(texts, 50) { // each by a start of its own
 		l := open(t, dir)
 		for _, text := range part {

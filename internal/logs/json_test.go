@@ -8,12 +8,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/test/hostile"
+	"github.com/secgossip/secgossip/internal/test/hostiletext"
 )
 
 // Whatever a record holds, its line is one object with the same texts.
 func TestHostileTextsStayInTheirFieldOfAJSONLog(t *testing.T) {
-	for _, text := range hostile.Texts(1, 500, "file") {
+	for _, text := range hostiletext.Texts(1, 500, "file") {
 		var out bytes.Buffer
 		slog.New(slog.NewTextHandler(As(JSON, &out), nil)).Warn(text, "node", text, "count", 3)
 		var got map[string]string

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/remote"
+	"github.com/secgossip/secgossip/internal/runnerclient"
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
@@ -39,7 +39,7 @@ func waitingAgent(t *testing.T) (*agent, <-chan *link.Waiting) {
 		check(t, runner.Close())
 		<-done
 	})
-	a := &agent{runner: remote.New(network)}
+	a := &agent{runner: runnerclient.New(network)}
 	a.runner.OnWait(func() {})
 	return a, told
 }

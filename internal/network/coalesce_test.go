@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/remote"
+	"github.com/secgossip/secgossip/internal/runnerclient"
 	"github.com/secgossip/secgossip/internal/service"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -213,7 +213,7 @@ func TestStreamsAreToldOfCoalescedEventsWhenTheirWaveIsOver(t *testing.T) {
 		ours, theirs := net.Pipe()
 		go io.Copy(io.Discard, theirs)
 		l := link.New(ours, link.Network)
-		o := &observer{audits: new(auditor), runner: remote.New(l), hub: service.NewHub(), logger: slog.New(slog.DiscardHandler), nowFunc: time.Now}
+		o := &observer{audits: new(auditor), runner: runnerclient.New(l), hub: service.NewHub(), logger: slog.New(slog.DiscardHandler), nowFunc: time.Now}
 		o.runner.UseTrust(public.Trust)
 		o.gatherEvents()
 		ctx, cancel := context.WithCancel(t.Context())

@@ -13,8 +13,8 @@ import (
 	"github.com/secgossip/secgossip/internal/audit"
 	"github.com/secgossip/secgossip/internal/enroll"
 	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/places"
 	"github.com/secgossip/secgossip/internal/service"
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -26,7 +26,7 @@ type guests struct {
 	ready atomic.Bool // the agent has its node: nobody is served before
 
 	mu   sync.Mutex
-	seen places.Seen // knocks: a recorded one opens nothing
+	seen slots.Seen // knocks: a recorded one opens nothing
 }
 
 // guestOf returns who serves a host that begins with this knock, nil if it was not made with

@@ -11,7 +11,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/enroll"
 	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/remote"
+	"github.com/secgossip/secgossip/internal/runnerclient"
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
@@ -54,7 +54,7 @@ func TestWarningOfASecondHostLastsADay(t *testing.T) {
 
 // Whoever has recorded the knock of an invited host gets no answer, and no host does after its time.
 func TestKnockOfAGuestOpensOnce(t *testing.T) {
-	runner := remote.New(nil)
+	runner := runnerclient.New(nil)
 	g := &guests{agent: &agent{runner: runner}}
 	g.ready.Store(true)
 	keys := enroll.New([32]byte{1}, time.Now().Add(enroll.Life)).Keys()

@@ -11,7 +11,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/remote"
+	"github.com/secgossip/secgossip/internal/runnerclient"
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
@@ -95,7 +95,7 @@ func obey(l *link.Link, order *link.Order, words words, incoming <-chan link.Mes
 		return err
 	}
 	at, stateDir := foldersOf(order)
-	runner := remote.New(l)
+	runner := runnerclient.New(l)
 	servers := new(nameServers)
 	if order.TellServers {
 		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: servers.dialNameServer}
@@ -154,7 +154,7 @@ func obey(l *link.Link, order *link.Order, words words, incoming <-chan link.Mes
 
 // sorted passes answers to the remote and returns commands. It calls stopping as soon as
 // one is to stop, or when no more will come, since the agent may still be starting.
-func sorted(incoming <-chan link.Message, runner *remote.Runner, servers *nameServers, stopping func()) <-chan link.Message {
+func sorted(incoming <-chan link.Message, runner *runnerclient.Runner, servers *nameServers, stopping func()) <-chan link.Message {
 	commands := make(chan link.Message, 8)
 	go func() {
 		defer close(commands)

@@ -14,8 +14,8 @@ import (
 	"github.com/secgossip/secgossip/internal/enroll"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/remote"
 	"github.com/secgossip/secgossip/internal/runner"
+	"github.com/secgossip/secgossip/internal/runnerclient"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -66,7 +66,7 @@ func startReloadable(t *testing.T, at home.Home) *agent {
 		stopped <- runner.Run(host, at, loopback(), nil, io.Discard, nil)
 	}()
 	l := link.New(theirs, link.Network)
-	toRunner := remote.New(l)
+	toRunner := runnerclient.New(l)
 	commands := sorted(receiveFromRunner(l, func() {}), toRunner, new(nameServers), func() {})
 	a, err := startAgent(at, loopback(), toRunner, launch{ctx: context.Background()}, io.Discard)
 	check(t, err)

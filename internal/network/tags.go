@@ -6,13 +6,13 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/secgossip/secgossip/internal/remote"
+	"github.com/secgossip/secgossip/internal/runnerclient"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
 // tags are those of this node. Its settings name some, and clients change them on top.
 type tags struct {
-	runner *remote.Runner
+	runner *runnerclient.Runner
 	now    atomic.Pointer[map[string]string]
 
 	mu       sync.Mutex        // held while they change
@@ -20,7 +20,7 @@ type tags struct {
 }
 
 // newTags returns the tags of the settings. Once the node runs, it knows what clients have changed.
-func newTags(settings map[string]string, runner *remote.Runner) *tags {
+func newTags(settings map[string]string, runner *runnerclient.Runner) *tags {
 	t := &tags{runner: runner, settings: settings}
 	t.now.Store(&settings)
 	return t

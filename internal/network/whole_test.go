@@ -12,8 +12,8 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/remote"
 	"github.com/secgossip/secgossip/internal/runner"
+	"github.com/secgossip/secgossip/internal/runnerclient"
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
@@ -56,7 +56,7 @@ func Start(at home.Home, settings settings.Settings, log io.Writer) (_ *whole, e
 		_, _ = w.runner.Serve(runnerEnd, func() {})
 		_ = runnerEnd.Close()
 	}()
-	remote := remote.New(w.link)
+	remote := runnerclient.New(w.link)
 	incoming := receiveFromRunner(w.link, func() {})
 	go func() {
 		for range sorted(incoming, remote, new(nameServers), func() {}) {

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/places"
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -39,8 +39,8 @@ const Descriptors = maxStrangers + maxConnections + 1 + hostConnections + 1
 type Listener struct {
 	inner   net.Listener
 	config  *tls.Config
-	places  *places.Places
-	known   places.Recent
+	places  *slots.Places
+	known   slots.Recent
 	clients shares
 	ready   chan net.Conn
 	full    chan net.Conn // of clients that hear why there is no room for them
@@ -68,11 +68,11 @@ func NewListener(inner net.Listener, config *tls.Config) *Listener {
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.config.NextProtos = []string{"h2", "http/1.1"}
 	l.config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		hello.Conn.(*places.Conn).Heard()
+		hello.Conn.(*slots.Conn).Heard()
 		return nil, nil // as it is
 	}
-	limits := places.Limits{All: maxStrangers, Each: strangersPerSource, Known: knownPerSource, Reserved: strangersReserved}
-	l.places = places.New(limits, func(source netip.Prefix) bool { return l.known.Has(source, time.Now()) })
+	limits := slots.Limits{All: maxStrangers, Each: strangersPerSource, Known: knownPerSource, Reserved: strangersReserved}
+	l.places = slots.New(limits, func(source netip.Prefix) bool { return l.known.Has(source, time.Now()) })
 	l.running.Go(func() {
 		l.places.Serve(l.ctx, l.inner, func() { l.dropped.Add(1) }, l.admitConnection)
 	})
@@ -118,7 +118,7 @@ func (l *Listener) Counters() map[string]uint64 {
 }
 
 // admitConnection does the handshake, and passes on connections of clients.
-func (l *Listener) admitConnection(raw *places.Conn) {
+func (l *Listener) admitConnection(raw *slots.Conn) {
 	ctx, cancel := context.WithTimeout(l.ctx, handshakeTimeout)
 	defer cancel()
 	conn, err := raw.Handshake(ctx, l.config)
@@ -178,7 +178,7 @@ const fullTimeout = 5 * time.Second
 
 // refuseConnection closes a connection of a client for which there is no room. If that will last, the client
 // hears why, as the answer to its first call.
-func (l *Listener) refuseConnection(raw *places.Conn, conn *tls.Conn, client clientKey) {
+func (l *Listener) refuseConnection(raw *slots.Conn, conn *tls.Conn, client clientKey) {
 	defer raw.Close()
 	l.refused.Add(1)
 	if l.clients.WhyFull(client) == "" {
@@ -216,7 +216,7 @@ func (l *Listener) sayFull(w http.ResponseWriter, r *http.Request) {
 // first request by then, and the kernel takes back what it has not delivered yet when a
 // connection is closed with bytes unread. It takes farewellTimeout at most, and the
 // connection still counts as unauthenticated.
-func sayWhy(raw *places.Conn) {
+func sayWhy(raw *slots.Conn) {
 	tcp, ok := raw.Conn.(*net.TCPConn)
 	if !ok || tcp.CloseWrite() != nil || tcp.SetReadDeadline(time.Now().Add(farewellTimeout)) != nil {
 		return // it is closed already

@@ -13,7 +13,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/enrollments"
-	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/internal/scalar"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
@@ -44,7 +44,7 @@ func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameReq
 		}
 		answer := &secgossipv1.RevokeNameResponse{Unknown: what.unknown, CallerStays: what.callerStays}
 		if what.unknown {
-			answer.Nearest = value.Nearest(what.name, s.knownNames(what))
+			answer.Nearest = scalar.Nearest(what.name, s.knownNames(what))
 		}
 		orders := what.orders()
 		if req.GetWithInvited() {

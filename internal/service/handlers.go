@@ -9,7 +9,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/remote"
+	"github.com/secgossip/secgossip/internal/runnerclient"
 )
 
 // ListHandlers lists the handlers and their status.
@@ -38,7 +38,7 @@ func (s *service) ListRuns(_ context.Context, req *secgossipv1.ListRunsRequest) 
 }
 
 // AnswerRuns answers rpcauth.RunsQuery: as ListRuns, with less of each output.
-func AnswerRuns(runner *remote.Runner, question []byte) ([]byte, error) {
+func AnswerRuns(runner *runnerclient.Runner, question []byte) ([]byte, error) {
 	req := new(secgossipv1.ListRunsRequest)
 	if err := proto.Unmarshal(question, req); err != nil {
 		return nil, err
@@ -66,7 +66,7 @@ func shortenOutput(output []byte, omitted uint64) ([]byte, uint64) {
 	return slices.Concat(output[:answeredOutput/2], output[len(output)-answeredOutput/2:]), omitted + uint64(more)
 }
 
-func listRuns(runner *remote.Runner, req *secgossipv1.ListRunsRequest) (*secgossipv1.ListRunsResponse, error) {
+func listRuns(runner *runnerclient.Runner, req *secgossipv1.ListRunsRequest) (*secgossipv1.ListRunsResponse, error) {
 	ask := &link.Ask{Runs: int(min(req.GetLimit(), defaultRuns)), EventID: req.GetEventId(), Handler: -1, Failing: req.GetFailing()}
 	if ask.Runs == 0 {
 		ask.Runs = defaultRuns

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"unicode"
 
-	"github.com/secgossip/secgossip/internal/test/hostile"
+	"github.com/secgossip/secgossip/internal/test/hostiletext"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
@@ -17,7 +17,7 @@ func TestHostileNamesAndTagsAreRefusedWhereTheyAreRead(t *testing.T) {
 	event := regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:@-]{0,63}$`)
 	name := regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 	accepted := 0
-	for _, text := range hostile.Texts(6, 2500, "/canary") {
+	for _, text := range hostiletext.Texts(6, 2500, "/canary") {
 		if err := rpcauth.CheckEventName(text); err == nil && !event.MatchString(text) {
 			t.Errorf("%q is the name of an event", text)
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/enrollments"
 	"github.com/secgossip/secgossip/internal/logs"
-	"github.com/secgossip/secgossip/internal/remote"
+	"github.com/secgossip/secgossip/internal/runnerclient"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
@@ -24,7 +24,7 @@ import (
 // Config is what the service needs of the agent around it.
 type Config struct {
 	Node     *secgossip.Node
-	Runner   *remote.Runner
+	Runner   *runnerclient.Runner
 	Trust    *pki.Trust
 	Verifier *rpcauth.Verifier
 	Streams  *Hub

@@ -9,8 +9,8 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/secgossip/secgossip/internal/pattern"
+	"github.com/secgossip/secgossip/internal/scalar"
 	"github.com/secgossip/secgossip/internal/serf/config"
-	"github.com/secgossip/secgossip/internal/value"
 )
 
 // maxEntries bounds the keys and list items of a settings file: 1,024 handlers, the most that an
@@ -130,9 +130,9 @@ func (d *decoder) scalarText(node *yaml.Node) string {
 	case node.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0:
 		text = strings.TrimRight(text, "\n")
 	case node.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) != 0:
-		text = value.TrimOdd(text)
+		text = scalar.TrimOdd(text)
 	default:
-		plain, err := value.Unquote(text)
+		plain, err := scalar.Unquote(text)
 		if err != nil {
 			d.noteMistake(node, "%v", err)
 		}
@@ -161,7 +161,7 @@ func (d *decoder) fields(node *yaml.Node, into reflect.Value, wanted string, res
 	places := make(Places)
 	defer into.FieldByName("Places").Set(reflect.ValueOf(places))
 	spelled := func(name string) string {
-		if folded := value.Fold(name); slices.Contains(keys, folded) {
+		if folded := scalar.Fold(name); slices.Contains(keys, folded) {
 			return folded
 		}
 		return name
@@ -209,7 +209,7 @@ func instead(key string, keys []string) string {
 	if text := config.Instead(key); text != "" {
 		return text
 	}
-	if nearest := value.Nearest(key, keys); nearest != "" {
+	if nearest := scalar.Nearest(key, keys); nearest != "" {
 		return "; do you mean " + nearest + "?"
 	}
 	return ""
@@ -217,7 +217,7 @@ func instead(key string, keys []string) string {
 
 // value converts the value of a key to the type of its field.
 func (d *decoder) value(node *yaml.Node, into reflect.Value, key string) {
-	scalar := node.Kind == yaml.ScalarNode
+	isScalar := node.Kind == yaml.ScalarNode
 	switch list := into.Addr().Interface().(type) {
 	case *[]HandlerSettings:
 		d.decodeHandlers(node, list)
@@ -229,7 +229,7 @@ func (d *decoder) value(node *yaml.Node, into reflect.Value, key string) {
 		*list = d.decodeTable(node, key)
 		return
 	}
-	if !scalar {
+	if !isScalar {
 		d.noteMistake(node, "want a text, found %s", nodeKindName(node))
 		return
 	}
@@ -239,13 +239,13 @@ func (d *decoder) value(node *yaml.Node, into reflect.Value, key string) {
 	case reflect.Bool:
 		if text != "" {
 			var yes bool
-			yes, err = value.ParseYes(text)
+			yes, err = scalar.ParseYes(text)
 			into.SetBool(yes)
 		}
 	case reflect.Int:
 		if text != "" {
 			var n int
-			n, err = value.ParseNumber(text)
+			n, err = scalar.ParseNumber(text)
 			into.SetInt(int64(n))
 		}
 	default:
@@ -312,20 +312,20 @@ func (d *decoder) decodeList(node *yaml.Node) []string {
 func (d *decoder) decodeTable(node *yaml.Node, key string) map[string]string {
 	table := make(map[string]string)
 	if node.Kind == yaml.MappingNode {
-		for _, p := range d.mappingPairs(node, value.Compose, 0) {
+		for _, p := range d.mappingPairs(node, scalar.Compose, 0) {
 			switch {
 			case p.value.Kind != yaml.ScalarNode:
 				d.noteMistake(p.value, "want a text, found %s", nodeKindName(p.value))
 			case isNull(p.value) && startsValue().MatchString(p.key.LineComment):
 				d.noteMistake(p.value, "%s: %q is a comment; put quotes around it if it is the value", p.key.Value, p.key.LineComment)
 			default:
-				table[p.key.Value] = value.Compose(d.scalarText(p.value))
+				table[p.key.Value] = scalar.Compose(d.scalarText(p.value))
 			}
 		}
 		return table
 	}
 	for _, text := range d.decodeList(node) {
-		name, content, err := value.ParsePair(text)
+		name, content, err := scalar.ParsePair(text)
 		if _, twice := table[name]; twice {
 			err = fmt.Errorf("%q is set twice", name)
 		}

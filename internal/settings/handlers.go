@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/handler"
-	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/internal/scalar"
 )
 
 // HandlerSettings are those of one handler in a settings file. For what is left out, the
@@ -49,8 +49,8 @@ func (s HandlerSettings) spec(what string, actions map[string]string) (handler.S
 	spec := handler.Spec{Name: s.Name, Program: s.Run}
 	own := handler.Settings{
 		User: s.User, Client: s.Client,
-		Writable: entries(s.Writable, value.SplitPaths), Readable: entries(s.Readable, value.SplitPaths),
-		Input: handler.Input(value.Fold(s.Input)), Sandbox: handler.Sandbox(value.Fold(s.Sandbox)),
+		Writable: entries(s.Writable, scalar.SplitPaths), Readable: entries(s.Readable, scalar.SplitPaths),
+		Input: handler.Input(scalar.Fold(s.Input)), Sandbox: handler.Sandbox(scalar.Fold(s.Sandbox)),
 	}
 	var problems []error
 	note := func(key string, err error) {
@@ -70,16 +70,16 @@ func (s HandlerSettings) spec(what string, actions map[string]string) (handler.S
 	if len(s.On) == 0 {
 		s.On = []string{"*"}
 	}
-	for _, text := range entries(s.On, value.SplitWords) {
+	for _, text := range entries(s.On, scalar.SplitWords) {
 		kind, name, found := strings.Cut(text, ":")
-		if kind = value.Fold(kind); found {
+		if kind = scalar.Fold(kind); found {
 			kind += ":" + name
 		}
 		filter, err := handler.ParseFilter(kind)
 		note("on", err)
 		spec.Filters = append(spec.Filters, filter)
 	}
-	for _, name := range entries(s.Actions, value.SplitWords) {
+	for _, name := range entries(s.Actions, scalar.SplitWords) {
 		line, ok := actions[name]
 		if !ok {
 			note("actions", fmt.Errorf("%q: there is no such action; name its command in `actions` of the file, beside `handlers`", name))
@@ -102,9 +102,9 @@ func (s HandlerSettings) spec(what string, actions map[string]string) (handler.S
 	var err error
 	own.Timeout, err = parseSet(s.Timeout, parseTimeout)
 	note("timeout", err)
-	own.Network, err = parseSet(s.Network, value.ParseYes)
+	own.Network, err = parseSet(s.Network, scalar.ParseYes)
 	note("network", err)
-	own.Idempotent, err = parseSet(s.Idempotent, value.ParseYes)
+	own.Idempotent, err = parseSet(s.Idempotent, scalar.ParseYes)
 	note("idempotent", err)
 	own.Concurrency, err = parseSet(s.Concurrency, parseCount)
 	note("concurrency", err)
@@ -112,13 +112,13 @@ func (s HandlerSettings) spec(what string, actions map[string]string) (handler.S
 	note("queue", err)
 	own.Processes, err = parseSet(s.Processes, parseCount)
 	note("processes", err)
-	own.Memory, err = parseSet(s.Memory, value.ParseSize)
+	own.Memory, err = parseSet(s.Memory, scalar.ParseSize)
 	note("memory", err)
-	own.FileSize, err = parseSet(s.FileSize, value.ParseSize)
+	own.FileSize, err = parseSet(s.FileSize, scalar.ParseSize)
 	note("file-size", err)
 	own.OpenFiles, err = parseSet(s.OpenFiles, parseCount)
 	note("open-files", err)
-	own.ScratchSize, err = parseSet(s.ScratchSize, value.ParseSize)
+	own.ScratchSize, err = parseSet(s.ScratchSize, scalar.ParseSize)
 	note("scratch-size", err)
 	for _, problem := range problemsOf(own.Check()) {
 		key, _, _ := strings.Cut(problem.Error(), " ")
@@ -138,7 +138,7 @@ func (s Settings) CheckFilters() error {
 		if own.On != nil && len(own.On) == 0 {
 			problems = append(problems, fmt.Errorf(`%s: the list is empty; name the events, or write "*" for all`, place))
 		}
-		for _, text := range entries(own.On, value.SplitWords) {
+		for _, text := range entries(own.On, scalar.SplitWords) {
 			if kind, isCut := strings.CutSuffix(text, ":"); isCut && !strings.Contains(kind, ":") {
 				problems = append(problems, fmt.Errorf("%s: %q has no name after the colon; write %s for all names", place, text, kind))
 			}
@@ -157,7 +157,7 @@ func parseSet[T any](text string, read func(string) (T, error)) (got T, err erro
 
 // parseCount reads a number of 1 or more.
 func parseCount(s string) (int, error) {
-	n, err := value.ParseNumber(s)
+	n, err := scalar.ParseNumber(s)
 	if err == nil && n == 0 {
 		err = fmt.Errorf("%q: want a number from 1 up", s)
 	}

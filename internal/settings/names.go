@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/internal/scalar"
 )
 
 // endings are those of the names of settings files, in any case.
@@ -49,7 +49,7 @@ func ConfigOf(at home.Home) string {
 
 // isConfig reports whether a file in a home has the name of the settings file, but for its ending.
 func isConfig(name string) bool {
-	name, _, _ = strings.Cut(value.Fold(name), ".")
+	name, _, _ = strings.Cut(scalar.Fold(name), ".")
 	return name == "config"
 }
 
@@ -96,7 +96,7 @@ func holdsSettings(path string) bool {
 		return false // too large, or no text
 	}
 	for line := range strings.Lines(string(content)) {
-		if part := setting().FindStringSubmatch(line); part != nil && slices.Contains(topKeys, value.Fold(part[1])) {
+		if part := setting().FindStringSubmatch(line); part != nil && slices.Contains(topKeys, scalar.Fold(part[1])) {
 			return true
 		}
 	}

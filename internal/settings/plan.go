@@ -20,7 +20,7 @@ import (
 	"github.com/secgossip/secgossip/internal/logs"
 	"github.com/secgossip/secgossip/internal/metrics"
 	"github.com/secgossip/secgossip/internal/pattern"
-	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/internal/scalar"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -194,7 +194,7 @@ var secondHandler = pattern.New(`[,;]\s+(user|query|member-[a-z]+|epoch|\*)(:[^\
 // checkPath returns an error for a path in the home of a user, which only a shell can resolve, and for an empty path,
 // which would stand for the working directory of the agent.
 func checkPath(path string) error {
-	if value.Trim(path) == "" {
+	if scalar.Trim(path) == "" {
 		return fmt.Errorf("%q: an empty path; name a file or folder, or remove the entry", path)
 	}
 	if strings.HasPrefix(path, "~") {
@@ -255,7 +255,7 @@ func ParseLevel(s string) (slog.Level, error) {
 		"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError,
 		"trace": slog.LevelDebug, "err": slog.LevelError, "warning": slog.LevelWarn,
 	}
-	level, ok := levels[value.Fold(s)]
+	level, ok := levels[scalar.Fold(s)]
 	if !ok {
 		return 0, fmt.Errorf("%q: use debug, info, warn or error", s)
 	}
@@ -264,7 +264,7 @@ func ParseLevel(s string) (slog.Level, error) {
 
 // parseRotateEvery reads how long an epoch is used. Rotation cannot be switched off.
 func parseRotateEvery(s string) (time.Duration, error) {
-	if _, err := value.ParseDuration(s); err != nil {
+	if _, err := scalar.ParseDuration(s); err != nil {
 		return 0, fmt.Errorf("%w; rotation cannot be switched off", err)
 	}
 	return parseBetween(s, secgossip.MinRotateEvery, maxRotateEvery)
@@ -280,9 +280,9 @@ func parseTimeout(s string) (time.Duration, error) { return parseBetween(s, time
 
 // parseBetween reads a time with its unit.
 func parseBetween(s string, least, most time.Duration) (time.Duration, error) {
-	d, err := value.ParseDuration(s)
+	d, err := scalar.ParseDuration(s)
 	if err == nil && (d < least || d > most) {
-		err = fmt.Errorf("%q: from %s to %s", s, value.FormatDuration(least), value.FormatDuration(most))
+		err = fmt.Errorf("%q: from %s to %s", s, scalar.FormatDuration(least), scalar.FormatDuration(most))
 	}
 	if err != nil {
 		return 0, err

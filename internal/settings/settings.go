@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/internal/discover"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/logs"
-	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/internal/scalar"
 )
 
 // Settings are those of an agent. The keys in the settings file are the names of the flags. No
@@ -241,15 +241,15 @@ func (s Settings) withUsualSpelling() Settings {
 	fields := reflect.ValueOf(&s).Elem()
 	for i := range fields.NumField() {
 		if field := fields.Field(i); field.Kind() == reflect.String {
-			field.SetString(value.Trim(field.String()))
+			field.SetString(scalar.Trim(field.String()))
 		}
 	}
 	for _, word := range []*string{&s.Profile, &s.LogLevel, &s.LogFormat, &s.HandlerSandbox, &s.Keyring} {
-		*word = value.Fold(*word)
+		*word = scalar.Fold(*word)
 	}
-	s.Advertise = entries(s.Advertise, value.SplitWords)
+	s.Advertise = entries(s.Advertise, scalar.SplitWords)
 	s.Join, s.RetryJoin = entries(s.Join, splitPlaces), entries(s.RetryJoin, splitPlaces)
-	s.HandlerWritable = entries(s.HandlerWritable, value.SplitPaths)
+	s.HandlerWritable = entries(s.HandlerWritable, scalar.SplitPaths)
 	return s
 }
 
@@ -269,9 +269,9 @@ func entries(list []string, split func(string) []string) (all []string) {
 // blanks, so a program is the last place of a text.
 func splitPlaces(text string) []string {
 	if i := strings.Index(text, "exec:"); i >= 0 {
-		return append(value.SplitWords(text[:i]), value.Trim(text[i:]))
+		return append(scalar.SplitWords(text[:i]), scalar.Trim(text[i:]))
 	}
-	return value.SplitWords(text)
+	return scalar.SplitWords(text)
 }
 
 func mergeNames(below, over map[string]string) map[string]string {

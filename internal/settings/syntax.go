@@ -12,7 +12,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/secgossip/secgossip/internal/pattern"
-	"github.com/secgossip/secgossip/internal/value"
+	"github.com/secgossip/secgossip/internal/scalar"
 )
 
 // syntaxMistakes says what is wrong with a text that is no YAML. Package yaml often notices a
@@ -64,11 +64,11 @@ func slipsIn(content []byte, last int) (slips []mistake) {
 			slips = append(slips, mistake{number, "a comment begins with #, not with //"})
 		}
 		part := setting().FindStringSubmatch(line)
-		if part == nil || !slices.Contains(topKeys, value.Fold(part[1])) && !slices.Contains(handlerKeys, value.Fold(part[1])) {
+		if part == nil || !slices.Contains(topKeys, scalar.Fold(part[1])) && !slices.Contains(handlerKeys, scalar.Fold(part[1])) {
 			continue
 		}
 		if part[2] == "=" || part[3] == "" && part[4] != "" {
-			content, _, more := strings.Cut(value.Trim(part[4]), " ")
+			content, _, more := strings.Cut(scalar.Trim(part[4]), " ")
 			if more {
 				content += " ..." // the arguments of a program may be secret
 			}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/test/hostile"
+	"github.com/secgossip/secgossip/internal/test/hostiletext"
 )
 
 func TestShellReadsTheWordBack(t *testing.T) {
@@ -14,7 +14,7 @@ func TestShellReadsTheWordBack(t *testing.T) {
 		t.Skip(err)
 	}
 	words := []string{"", "/etc/secgossip", "/srv/my home", "it's", "-r"}
-	for _, text := range hostile.Texts(1, 120, "canary") {
+	for _, text := range hostiletext.Texts(1, 120, "canary") {
 		if !strings.Contains(text, "\x00") { // which no argument can hold
 			words = append(words, text)
 		}

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/test/hostile"
+	"github.com/secgossip/secgossip/internal/test/hostiletext"
 )
 
 // browser is a Chromium that does what a person would. It takes commands of its DevTools protocol
@@ -195,7 +195,7 @@ func TestPageInABrowser(t *testing.T) {
 func showHostileTexts(t *testing.T, b *browser) {
 	// Who wrote this wants it to be taken for HTML.
 	attacks := []string{`<img src=x onerror="document.title='caught'">`, `"><script>document.title='caught'</script>`, "</script><b>x</b>"}
-	attacks = append(attacks, hostile.Texts(7, 100, "canary")...)
+	attacks = append(attacks, hostiletext.Texts(7, 100, "canary")...)
 	long := member("a", 0)
 	long["tags"] = map[string]string{"note": strings.Repeat("x", 4000)}
 	var fired sync.Map

@@ -22,8 +22,8 @@ import (
 
 	"github.com/hashicorp/serf/coordinate"
 
-	"github.com/secgossip/secgossip/internal/places"
 	"github.com/secgossip/secgossip/internal/serf"
+	"github.com/secgossip/secgossip/internal/slots"
 )
 
 // Limits on connections. A program is a stranger until it has shaken hands and, if there is a
@@ -72,7 +72,7 @@ type Proxy struct {
 	key       [sha256.Size]byte
 	keyNeeded bool
 	allowed   map[string]bool
-	strangers *places.Places
+	strangers *slots.Places
 	programs  chan struct{} // has one for each that was let in
 }
 
@@ -91,7 +91,7 @@ func New(config Config) (*Proxy, error) {
 		keyNeeded: config.AuthKey != "",
 		allowed:   make(map[string]bool),
 		// All come from loopback, which is one source.
-		strangers: places.New(places.Limits{All: maxStrangers, Each: maxStrangers}, func(netip.Prefix) bool { return false }),
+		strangers: slots.New(slots.Limits{All: maxStrangers, Each: maxStrangers}, func(netip.Prefix) bool { return false }),
 		programs:  make(chan struct{}, maxPrograms),
 	}
 	if p.explain == nil {
@@ -138,7 +138,7 @@ func (p *Proxy) Serve(ctx context.Context, listener net.Listener) {
 	defer awake.Wait()
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { listener.Close() })()
-	p.strangers.Serve(ctx, listener, func() {}, func(place *places.Conn) {
+	p.strangers.Serve(ctx, listener, func() {}, func(place *slots.Conn) {
 		p.serveProgram(ctx, place.Conn, func() { place.GiveBack() }) // one that had to make room is closed
 	})
 	listener.Close()

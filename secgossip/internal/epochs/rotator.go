@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/secgossip/secgossip/internal/places"
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/clock"
@@ -32,11 +32,11 @@ type Rotator struct {
 	ctx       context.Context // ends with the node
 	transport Transport
 
-	statements     *places.Queue[pki.Name, told]     // epoch statements to learn from
-	revocationsIn  *places.Queue[pki.Name, [][]byte] // revocations to learn from
-	epochsToReport chan struct{}                     // we hold other epochs than before
-	epochsToKeep   chan struct{}                     // the same, for the keeper's loop
-	progress       chan struct{}                     // a member said how far it is
+	statements     *slots.Queue[pki.Name, told]     // epoch statements to learn from
+	revocationsIn  *slots.Queue[pki.Name, [][]byte] // revocations to learn from
+	epochsToReport chan struct{}                    // we hold other epochs than before
+	epochsToKeep   chan struct{}                    // the same, for the keeper's loop
+	progress       chan struct{}                    // a member said how far it is
 
 	rotating sync.Mutex // held during a rotation, or a step of one
 	signing  sync.Mutex // held by a step too, and by a keeper that ends what others left
@@ -109,8 +109,8 @@ func New(ctx context.Context, config Config) *Rotator {
 	return &Rotator{
 		config:         config,
 		ctx:            ctx,
-		statements:     places.NewQueue[pki.Name, told](statementQueue),
-		revocationsIn:  places.NewQueue[pki.Name, [][]byte](statementQueue),
+		statements:     slots.NewQueue[pki.Name, told](statementQueue),
+		revocationsIn:  slots.NewQueue[pki.Name, [][]byte](statementQueue),
 		epochsToReport: make(chan struct{}, 1),
 		epochsToKeep:   make(chan struct{}, 1),
 		progress:       make(chan struct{}, 1),

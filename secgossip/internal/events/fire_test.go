@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -33,9 +33,9 @@ func TestEventOfAClientThatWasToldToTryAgainIsNotAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		b := newTestBus(ctx)
-		b.config.Unwritten, b.config.Replay = kept.NewUnwritten(b.logger), true
+		b.config.Unwritten, b.config.Replay = persist.NewUnwritten(b.logger), true
 		b.config.Signing = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
-		if err := b.Open(must(kept.OpenJournal("", b.config.State.Cluster, time.Now()))(t)); err != nil {
+		if err := b.Open(must(persist.OpenJournal("", b.config.State.Cluster, time.Now()))(t)); err != nil {
 			t.Fatal(err)
 		}
 		raw := bytes.Repeat([]byte{1}, ed25519.PublicKeySize)
@@ -71,13 +71,13 @@ func TestEventsAfterARefusedEventAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		b := newTestBus(ctx)
-		b.config.Clocks = kept.NewClocks(kept.Folder{}, time.Now)
+		b.config.Clocks = persist.NewClocks(persist.Folder{}, time.Now)
 		b.config.Notices = make(chan func(), 10)
 		b.config.Replay, b.config.Signing = true, ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 		b.config.Verify = func(raw []byte, now time.Time) (Event, error) {
 			return Event{ID: [16]byte{raw[0]}, ClientKey: [32]byte{1}, Expires: now.Add(time.Minute)}, nil
 		}
-		if err := b.Open(must(kept.OpenJournal("", b.config.State.Cluster, time.Now()))(t)); err != nil {
+		if err := b.Open(must(persist.OpenJournal("", b.config.State.Cluster, time.Now()))(t)); err != nil {
 			t.Fatal(err)
 		}
 		b.accepting.Lock()

@@ -5,7 +5,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/cose"
 	"github.com/secgossip/secgossip/internal/retry"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -15,7 +15,7 @@ const (
 	KnownFile = "tally"
 
 	// maxKnownFile bounds its content.
-	maxKnownFile = wire.MaxTallyBody + maxMissed*(1024+17*kept.MaxMissedIDs) + 64
+	maxKnownFile = wire.MaxTallyBody + maxMissed*(1024+17*persist.MaxMissedIDs) + 64
 
 	// saveEvery is how old what is on disk may be: a node that is killed looks twice at the events of that time.
 	saveEvery = 10 * time.Second
@@ -23,9 +23,9 @@ const (
 
 // known is the content of KnownFile.
 type known struct {
-	At     time.Time     `cbor:"1,keyasint"` // what expired later, of origins that are not in the tally, was missed
-	Tally  []byte        `cbor:"2,keyasint"`
-	Missed []kept.Missed `cbor:"3,keyasint,omitempty"`
+	At     time.Time        `cbor:"1,keyasint"` // what expired later, of origins that are not in the tally, was missed
+	Tally  []byte           `cbor:"2,keyasint"`
+	Missed []persist.Missed `cbor:"3,keyasint,omitempty"`
 }
 
 // loadKnown takes up what this node had when it last ran. Without the file it is new: nothing was for it.

@@ -12,13 +12,13 @@ import (
 
 	"github.com/secgossip/secgossip/internal/test/disktest"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 var logCluster = pki.ClusterID{1, 2, 3}
 
 func entryOf(i int, expires time.Time) loggedEvent {
-	return loggedEvent{key: kept.Key{byte(i), byte(i >> 8), byte(i >> 16)}, expires: expires, raw: fmt.Appendf(nil, "event %d", i), wanted: i%2 == 0}
+	return loggedEvent{key: persist.Key{byte(i), byte(i >> 8), byte(i >> 16)}, expires: expires, raw: fmt.Appendf(nil, "event %d", i), wanted: i%2 == 0}
 }
 
 func openTestLog(t *testing.T, folder string, now time.Time) (*log, []loggedEvent) {
@@ -308,7 +308,7 @@ func TestLogIsReplayedInOrderWhileItGrows(t *testing.T) {
 	for i := range before {
 		add(i)
 	}
-	l.addOthers([]loggedEvent{{key: kept.Key{0xff}, expires: time.Now().Add(time.Hour), raw: []byte("for others")}})
+	l.addOthers([]loggedEvent{{key: persist.Key{0xff}, expires: time.Now().Add(time.Hour), raw: []byte("for others")}})
 	got := 0
 	if err := l.replay(func(e loggedEvent) error {
 		if want := entryOf(got, time.Time{}); got != before && e.key != want.key {
@@ -340,7 +340,7 @@ func TestExpiredEventsStayForAWhile(t *testing.T) {
 	fill := func() {
 		batch := make([]loggedEvent, 1000)
 		for i := range batch {
-			batch[i] = loggedEvent{key: kept.Key{byte(i), byte(i >> 8)}, expires: now.Add(time.Minute), raw: make([]byte, 1000)}
+			batch[i] = loggedEvent{key: persist.Key{byte(i), byte(i >> 8)}, expires: now.Add(time.Minute), raw: make([]byte, 1000)}
 		}
 		if err := l.add(batch, accepted); err != nil {
 			t.Fatal(err)
@@ -372,7 +372,7 @@ func TestExpiredEventsOfTheBacklogStayInTheLog(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	l, _ := openTestLog(t, folder, now)
 	const count = 30_000
-	var acknowledged []kept.Key
+	var acknowledged []persist.Key
 	for i := range count / 1000 {
 		var group []loggedEvent
 		for j := range 1000 {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -38,7 +38,7 @@ const (
 
 // loggedEvent is an event as the log knows it.
 type loggedEvent struct {
-	key     kept.Key
+	key     persist.Key
 	expires time.Time
 	raw     []byte        // with its mark
 	size    int           // bytes of a payload beside it
@@ -65,7 +65,7 @@ func (l *log) read(f *logFile, take func(kind byte, e loggedEvent)) error {
 		if len(content) < len(head) { // it was just made
 			return nil
 		}
-		return fmt.Errorf("%s: %w: it does not begin as a log of events", f.path, kept.ErrDamaged)
+		return fmt.Errorf("%s: %w: it does not begin as a log of events", f.path, persist.ErrDamaged)
 	}
 	expires, err := eachEntry(content[len(head):], take)
 	if expires.After(f.expires) {
@@ -91,7 +91,7 @@ func eachEntry(content []byte, take func(kind byte, e loggedEvent)) (expires tim
 		}
 		kind, e, ok := parseLogEntry(body)
 		if !ok {
-			return expires, fmt.Errorf("%w: an entry of kind %d", kept.ErrDamaged, kind)
+			return expires, fmt.Errorf("%w: an entry of kind %d", persist.ErrDamaged, kind)
 		}
 		if e.expires.After(expires) {
 			expires = e.expires
@@ -106,7 +106,7 @@ func parseLogEntry(body []byte) (kind byte, e loggedEvent, ok bool) {
 	if len(body) < 17 {
 		return 0, e, false
 	}
-	kind, e.key = body[0], kept.Key(body[1:17])
+	kind, e.key = body[0], persist.Key(body[1:17])
 	switch {
 	case kind == logAcknowledged, kind == logWithdrawn:
 		return kind, e, len(body) == 17

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 const (
@@ -21,7 +21,9 @@ const (
 
 // isMadeUpFor reports whether an event was fired after all those that were missed. An earlier one may be delivered again
 // after a restart.
-func isMadeUpFor(one kept.Missed, by Event) bool { return one.Name == by.Name && one.LTime < by.LTime }
+func isMadeUpFor(one persist.Missed, by Event) bool {
+	return one.Name == by.Name && one.LTime < by.LTime
+}
 
 // missed lists what was missed. The zero value is ready.
 type missed struct {
@@ -29,15 +31,15 @@ type missed struct {
 	some  atomic.Bool   // the list is not empty: who delivers events need not lock it otherwise
 
 	mu   sync.Mutex
-	list []kept.Missed // the latest last
+	list []persist.Missed // the latest last
 }
 
 // add puts events into the entry that they belong to, and makes that the latest.
-func (m *missed) add(one kept.Missed) {
+func (m *missed) add(one persist.Missed) {
 	m.count.Add(one.Count)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if i := slices.IndexFunc(m.list, func(e kept.Missed) bool { return e.Name == one.Name && (e.Name != "" || e.Origin == one.Origin) }); i >= 0 {
+	if i := slices.IndexFunc(m.list, func(e persist.Missed) bool { return e.Name == one.Name && (e.Name != "" || e.Origin == one.Origin) }); i >= 0 {
 		before := m.list[i]
 		one.Count += before.Count
 		one.LTime = max(one.LTime, before.LTime)
@@ -45,7 +47,7 @@ func (m *missed) add(one kept.Missed) {
 			one.Issued, one.Principal, one.Origin = before.Issued, before.Principal, before.Origin
 		}
 		one.IDs = slices.Concat(before.IDs, one.IDs)
-		one.IDs = one.IDs[max(0, len(one.IDs)-kept.MaxMissedIDs):]
+		one.IDs = one.IDs[max(0, len(one.IDs)-persist.MaxMissedIDs):]
 		m.list = slices.Delete(m.list, i, i+1)
 	}
 	m.list = append(m.list, one)
@@ -56,7 +58,7 @@ func (m *missed) add(one kept.Missed) {
 }
 
 // remove takes entries out of the list, and reports whether there were any.
-func (m *missed) remove(over func(kept.Missed) bool) bool {
+func (m *missed) remove(over func(persist.Missed) bool) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	before := len(m.list)
@@ -67,9 +69,9 @@ func (m *missed) remove(over func(kept.Missed) bool) bool {
 
 // Missed lists the events that this node should have delivered and did not, the latest last. An entry ends when an
 // event of that name is delivered, and after KeepMissed.
-func (b *Bus) Missed() []kept.Missed {
+func (b *Bus) Missed() []persist.Missed {
 	now := b.config.Now()
-	b.missed.remove(func(one kept.Missed) bool { return now.Sub(one.Noted) >= KeepMissed })
+	b.missed.remove(func(one persist.Missed) bool { return now.Sub(one.Noted) >= KeepMissed })
 	b.missed.mu.Lock()
 	defer b.missed.mu.Unlock()
 	return slices.Clone(b.missed.list)
@@ -81,7 +83,7 @@ func (b *Bus) noteMissed(event Event) {
 		if b.config.Missed != nil && !b.config.Missed(one) {
 			continue
 		}
-		b.missed.add(kept.Missed{Name: one.Name, Principal: one.Principal, Origin: one.Origin, Count: 1, Issued: one.Issued, Noted: b.config.Now(), LTime: one.LTime, IDs: [][16]byte{one.ID}})
+		b.missed.add(persist.Missed{Name: one.Name, Principal: one.Principal, Origin: one.Origin, Count: 1, Issued: one.Issued, Noted: b.config.Now(), LTime: one.LTime, IDs: [][16]byte{one.ID}})
 		b.SaveSoon()
 		b.logger.Debug("event missed", slog.String("event", one.Name), slog.String("principal", one.Principal))
 	}
@@ -91,7 +93,7 @@ func (b *Bus) noteMissed(event Event) {
 func (b *Bus) missUnknown(lost missing) {
 	name := b.origins.originName(lost.origin)
 	now := b.config.Now()
-	b.missed.add(kept.Missed{Origin: cmp.Or(name, "a host that is gone"), Count: lost.count, Issued: now, Noted: now})
+	b.missed.add(persist.Missed{Origin: cmp.Or(name, "a host that is gone"), Count: lost.count, Issued: now, Noted: now})
 	b.SaveSoon()
 	b.logger.Warn("events missing: no member had them", slog.String("node", name), slog.Uint64("count", lost.count))
 }

@@ -7,14 +7,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 func TestMissedEventsAreListedByNameForThreeDays(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	b := &Bus{config: Config{Now: func() time.Time { return now }}}
 	note := func(name, origin string, count uint64) {
-		b.missed.add(kept.Missed{Name: name, Origin: origin, Principal: origin, Count: count, Issued: now, Noted: now})
+		b.missed.add(persist.Missed{Name: name, Origin: origin, Principal: origin, Count: count, Issued: now, Noted: now})
 	}
 	note("deploy", "a", 1)
 	note("", "a", 5)

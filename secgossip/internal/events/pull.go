@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/places"
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -21,8 +21,8 @@ type pulls struct {
 	added chan struct{} // somebody has put one in
 
 	mu      sync.Mutex
-	wanted  map[kept.Key]*pull
-	clients *places.Quota[[32]byte] // who signed their events
+	wanted  map[persist.Key]*pull
+	clients *slots.Quota[[32]byte] // who signed their events
 	running int
 	from    map[string]int   // how many are under way, by member
 	of      map[[32]byte]int // the same, by client
@@ -63,7 +63,7 @@ const (
 )
 
 func newPulls() *pulls {
-	return &pulls{clients: places.NewQuota[[32]byte](MaxPulls, PullsOfOne), added: make(chan struct{}, 1), wanted: make(map[kept.Key]*pull), from: make(map[string]int), of: make(map[[32]byte]int)}
+	return &pulls{clients: slots.NewQuota[[32]byte](MaxPulls, PullsOfOne), added: make(chan struct{}, 1), wanted: make(map[persist.Key]*pull), from: make(map[string]int), of: make(map[[32]byte]int)}
 }
 
 // want has the payload of a verified event pulled. It is false when too many are wanted,

@@ -17,7 +17,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -53,7 +53,7 @@ func (c company) Targets([]string, func(string, map[string]string) bool) (live, 
 func newTestBus(ctx context.Context, members ...pki.Name) *Bus {
 	b := New(ctx, new(sync.WaitGroup), Config{
 		Name: "self", Roster: guard.NewRoster(nil, nil), Members: company(members), Logger: slog.New(slog.DiscardHandler), Now: time.Now,
-		Unwritten: kept.NewUnwritten(slog.New(slog.DiscardHandler)), Relay: gossip.NewRelay("self", company(members)),
+		Unwritten: persist.NewUnwritten(slog.New(slog.DiscardHandler)), Relay: gossip.NewRelay("self", company(members)),
 		Verify: func(raw []byte, now time.Time) (Event, error) {
 			return Event{ClientKey: [32]byte(raw), Expires: now.Add(time.Minute)}, nil
 		},
@@ -149,7 +149,7 @@ func TestClientThatFollowsWithoutEndLeavesRoomForOthers(t *testing.T) {
 			t.Errorf("the first one: %v", err)
 		}
 		for range many.most {
-			if !b.follows.add(kept.Key{1}, &follow{client: [32]byte(many.client)}) {
+			if !b.follows.add(persist.Key{1}, &follow{client: [32]byte(many.client)}) {
 				t.Fatal("there is no room for one")
 			}
 		}

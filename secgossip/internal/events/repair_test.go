@@ -9,7 +9,7 @@ import (
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -30,7 +30,7 @@ func TestTalliesAreRareUntilAnEventComes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		b := newTestBus(ctx, "a")
-		journal, err := kept.OpenJournal("", pki.ClusterID{}, time.Now())
+		journal, err := persist.OpenJournal("", pki.ClusterID{}, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}

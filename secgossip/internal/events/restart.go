@@ -7,7 +7,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -38,7 +38,7 @@ func (b *Bus) loadEvents() error {
 	}
 	b.log.noted = func(err error) { b.config.Unwritten.Note(LogFiles, err) }
 	b.payloads.needed = b.log.backlog.needs
-	var entries []kept.Entry
+	var entries []persist.Entry
 	for _, e := range all {
 		if e.wanted {
 			b.undelivered = append(b.undelivered, e)
@@ -46,7 +46,7 @@ func (b *Bus) loadEvents() error {
 		if !b.config.Now().Before(e.expires) {
 			continue
 		}
-		entries = append(entries, kept.Entry{Key: e.key, Expires: e.expires})
+		entries = append(entries, persist.Entry{Key: e.key, Expires: e.expires})
 	}
 	b.journal.Remember(entries) // a crash may have come between the log and the journal
 	return nil

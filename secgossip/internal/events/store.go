@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -27,14 +27,14 @@ type store struct {
 
 	mu      sync.Mutex
 	origins map[wire.Origin]*originEvents
-	keys    map[kept.Key]struct{} // of the events held
-	ages    list.List             // of *heldEvent, the one taken in first in front
-	bytes   int                   // of the events held
-	shares  map[[8]byte]*share    // of them, by the node of their origin
-	kept    bool                  // what we had before this start was kept; see restoreTally
-	open    bool                  // tick has something to do: an event may be lacking, or wait for its turn
-	heard   time.Time             // when an event was last taken in
-	news    chan struct{}         // holds a token when one was that ended newsLife without any
+	keys    map[persist.Key]struct{} // of the events held
+	ages    list.List                // of *heldEvent, the one taken in first in front
+	bytes   int                      // of the events held
+	shares  map[[8]byte]*share       // of them, by the node of their origin
+	kept    bool                     // what we had before this start was kept; see restoreTally
+	open    bool                     // tick has something to do: an event may be lacking, or wait for its turn
+	heard   time.Time                // when an event was last taken in
+	news    chan struct{}            // holds a token when one was that ended newsLife without any
 }
 
 // share is what of the events held came by one node.
@@ -75,7 +75,7 @@ type past struct {
 type heldEvent struct {
 	origin   wire.Origin
 	sequence uint32
-	key      kept.Key
+	key      persist.Key
 	raw      []byte // with its mark
 	expires  time.Time
 	since    int64 // when it was taken in, in milliseconds since 1970
@@ -130,7 +130,7 @@ const (
 )
 
 func newStore(c *counts) *store {
-	return &store{counts: c, most: maxHeldEvents, origins: make(map[wire.Origin]*originEvents), keys: make(map[kept.Key]struct{}), shares: make(map[[8]byte]*share), news: make(chan struct{}, 1)}
+	return &store{counts: c, most: maxHeldEvents, origins: make(map[wire.Origin]*originEvents), keys: make(map[persist.Key]struct{}), shares: make(map[[8]byte]*share), news: make(chan struct{}, 1)}
 }
 
 // quiet reports whether newsLife has passed without an event.
@@ -246,7 +246,7 @@ func (s *store) noteSaved(m wire.Mark) {
 }
 
 // addOwn takes in an event of our own origin, the next in order.
-func (s *store) addOwn(m wire.Mark, key kept.Key, raw []byte, expires, now time.Time) {
+func (s *store) addOwn(m wire.Mark, key persist.Key, raw []byte, expires, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.ofLocked(m.Origin, past{}, now)
@@ -260,7 +260,7 @@ func (s *store) addOwn(m wire.Mark, key kept.Key, raw []byte, expires, now time.
 
 // restoreEvent takes in an event that was accepted before this start, for members that lack it unless it has expired. Events
 // that are missing before it are asked for and not waited for. They count as missed if restoreTally was called before.
-func (s *store) restoreEvent(m wire.MarkedEvent, key kept.Key, raw []byte, expires, now time.Time) {
+func (s *store) restoreEvent(m wire.MarkedEvent, key persist.Key, raw []byte, expires, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.recallLocked(m.Origin, m.Sequence, expires)
@@ -391,7 +391,7 @@ func (s *store) readyLocked(o *originEvents, now time.Time) []Event {
 
 // completePayload says that the payload of an event is there, and returns what is now to be
 // handed on. waited is false if the event has no turn to wait for.
-func (s *store) completePayload(key kept.Key, now time.Time) (ready []Event, waited bool) {
+func (s *store) completePayload(key persist.Key, now time.Time) (ready []Event, waited bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, o := range s.origins { // two may have marked it
@@ -405,7 +405,7 @@ func (s *store) completePayload(key kept.Key, now time.Time) (ready []Event, wai
 	return ready, waited
 }
 
-func (s *store) holdLocked(o *originEvents, m wire.MarkedEvent, key kept.Key, raw []byte, expires time.Time) {
+func (s *store) holdLocked(o *originEvents, m wire.MarkedEvent, key persist.Key, raw []byte, expires time.Time) {
 	if o.held[m.Sequence] != nil {
 		return
 	}

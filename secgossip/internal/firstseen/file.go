@@ -7,7 +7,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/cose"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 const (
@@ -95,7 +95,7 @@ func (s *Store) Save() {
 	}
 }
 
-// Load reads the records of earlier runs. Errors are those of kept.Folder.Load. Without a file, or with a damaged file, the
+// Load reads the records of earlier runs. Errors are those of persist.Folder.Load. Without a file, or with a damaged file, the
 // store begins to record now.
 func (s *Store) Load() error {
 	return s.state.Load(File, maxFile, func(body []byte) error {
@@ -117,8 +117,8 @@ func (s *Store) Load() error {
 	})
 }
 
-// Read returns the records in a state folder, and changes nothing there. Errors are those of kept.Folder.Read.
-func Read(state kept.Folder, now time.Time) (Records, error) {
+// Read returns the records in a state folder, and changes nothing there. Errors are those of persist.Folder.Read.
+func Read(state persist.Folder, now time.Time) (Records, error) {
 	body, err := state.Read(File, maxFile)
 	if err != nil {
 		return Records{}, err

@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 	"github.com/secgossip/secgossip/internal/suspend"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -71,8 +71,8 @@ const (
 
 // Store holds the records of this host. It is safe for concurrent use.
 type Store struct {
-	state     kept.Folder
-	unwritten *kept.Unwritten
+	state     persist.Folder
+	unwritten *persist.Unwritten
 	now       func() time.Time
 	trust     Trust
 
@@ -109,7 +109,7 @@ type Trust interface {
 }
 
 // New returns a store that begins to record now. The function now returns the time of the host's clock.
-func New(state kept.Folder, unwritten *kept.Unwritten, trust Trust, now func() time.Time) *Store {
+func New(state persist.Folder, unwritten *persist.Unwritten, trust Trust, now func() time.Time) *Store {
 	s := &Store{
 		state: state, unwritten: unwritten, now: now, trust: trust, opened: time.Now(), asleep: suspend.Total(), shown: now().Round(0),
 		identities: make(map[identityKey]*Identity), revocations: make(map[revocationKey]*Revocation), isChanged: true,

@@ -12,27 +12,27 @@ import (
 
 	"github.com/secgossip/secgossip/internal/cose"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
 // hostFiles is the state folder of a host that starts several times.
 type hostFiles struct {
 	t     *testing.T
-	state kept.Folder
+	state persist.Folder
 	ahead time.Duration // how far the host's clock is ahead
 }
 
 func newHost(t *testing.T) *hostFiles {
 	logger := slog.New(slog.DiscardHandler)
-	return &hostFiles{t: t, state: kept.Folder{Path: t.TempDir(), Cluster: pki.ClusterID{7}, Logger: logger}}
+	return &hostFiles{t: t, state: persist.Folder{Path: t.TempDir(), Cluster: pki.ClusterID{7}, Logger: logger}}
 }
 
 func (h *hostFiles) now() time.Time { return time.Now().Add(h.ahead) }
 
 func (h *hostFiles) start() *Store {
 	h.t.Helper()
-	s := New(h.state, kept.NewUnwritten(h.state.Logger), noLists{}, h.now)
+	s := New(h.state, persist.NewUnwritten(h.state.Logger), noLists{}, h.now)
 	if err := s.Load(); err != nil {
 		h.t.Fatal(err)
 	}

@@ -18,9 +18,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/clock"
 	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
 	"github.com/secgossip/secgossip/secgossip/internal/ledger"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 )
@@ -40,8 +40,8 @@ type Config struct {
 	Name        pki.Name
 	Logger      *slog.Logger
 	Now         func() time.Time
-	State       kept.Folder
-	Unwritten   *kept.Unwritten
+	State       persist.Folder
+	Unwritten   *persist.Unwritten
 	Trust       Trust
 	Roster      Roster
 	Revocations Revocations
@@ -54,7 +54,7 @@ type Config struct {
 	// Suspicion is how long memberlist suspects a member at most, among so many.
 	Suspicion func(members int) time.Duration
 	// Missed lists events that this node should have delivered and did not.
-	Missed func() []kept.Missed
+	Missed func() []persist.Missed
 
 	Clock        Clock
 	EpochCreated func() time.Time // the one that this node uses; zero: there is none

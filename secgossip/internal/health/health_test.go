@@ -17,9 +17,9 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/clock"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
 	"github.com/secgossip/secgossip/secgossip/internal/ledger"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -34,7 +34,7 @@ type node struct {
 	seen        transport.Seen
 	endpoint    string // empty: a public one
 	calls       int
-	missed      []kept.Missed
+	missed      []persist.Missed
 	authorities []pki.Description
 
 	created    time.Time // of the epoch
@@ -72,10 +72,10 @@ func in(t *testing.T, story func(t *testing.T, n *node, m *Monitor)) {
 		}
 		logger := slog.New(slog.DiscardHandler)
 		story(t, n, New(Config{
-			Name: "a", Logger: logger, Now: time.Now, State: kept.Folder{}, Unwritten: kept.NewUnwritten(logger),
+			Name: "a", Logger: logger, Now: time.Now, State: persist.Folder{}, Unwritten: persist.NewUnwritten(logger),
 			Trust: n, Roster: n, Revocations: n, Self: n, Members: n, Transport: n,
 			Epoch: func() uint64 { return 1 }, RotateEvery: time.Hour, Suspicion: func(int) time.Duration { return 24 * time.Second },
-			Missed: func() []kept.Missed { return n.missed },
+			Missed: func() []persist.Missed { return n.missed },
 			Clock:  n, EpochCreated: func() time.Time { return n.created }, ActingKeeper: func() string { return n.keeper },
 			Found: func() []problems.Problem { return n.found }, Exchange: n,
 			EpochUsedSince: func() time.Time { return n.epochUsed },
@@ -287,11 +287,11 @@ func TestProblemsAreLoggedOnceADayAndWhenTheyAreOver(t *testing.T) {
 func TestMissedEventsAreNamed(t *testing.T) {
 	in(t, func(t *testing.T, n *node, m *Monitor) {
 		at := time.Date(2026, 12, 22, 11, 40, 0, 0, time.UTC)
-		n.missed = []kept.Missed{{Name: "deploy", Principal: "alice", Count: 1, Issued: at}}
+		n.missed = []persist.Missed{{Name: "deploy", Principal: "alice", Count: 1, Issued: at}}
 		m.says(t, "one", "1 event expired while this host was down or cut off: deploy by alice at 2026-12-22 11:40 UTC")
-		n.missed = append(n.missed, kept.Missed{Name: "tick", Principal: "memo", Count: 7, Issued: at})
+		n.missed = append(n.missed, persist.Missed{Name: "tick", Principal: "memo", Count: 7, Issued: at})
 		m.says(t, "more", "8 events expired while this host was down or cut off: 7 of tick, the last by memo at 2026-12-22 11:40 UTC; deploy by")
-		n.missed = []kept.Missed{{Origin: "b", Count: 300}}
+		n.missed = []persist.Missed{{Origin: "b", Count: 300}}
 		m.says(t, "without names", "300 events missing that no member has any more, taken in by other hosts: 300 from b")
 		n.missed = nil
 		m.says(t, "none", "")

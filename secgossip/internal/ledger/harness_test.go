@@ -12,7 +12,7 @@ import (
 
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 // must fails the test on an error.
@@ -118,7 +118,7 @@ func (c *cluster) epochs(file *keyring.File) *Epochs {
 	r := c.revocations()
 	return NewEpochs(EpochsConfig{
 		Trust: r.config.Trust, File: file, Logger: r.config.Logger, Now: r.config.Now, Revocations: r,
-		Unwritten: kept.NewUnwritten(r.config.Logger),
+		Unwritten: persist.NewUnwritten(r.config.Logger),
 	})
 }
 

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -127,7 +127,7 @@ func TestWhatAVoidKeeperReplacedCountsAgain(t *testing.T) {
 func TestRootIsBelievedThoughAKeeperSaidMore(t *testing.T) {
 	c := newCluster(t, "demo")
 	keepers := c.keepers()
-	folder := kept.Folder{Path: t.TempDir(), Cluster: c.root.Trust().Cluster(), Logger: slog.New(slog.DiscardHandler)}
+	folder := persist.Folder{Path: t.TempDir(), Cluster: c.root.Trust().Cluster(), Logger: slog.New(slog.DiscardHandler)}
 	first, newcomer, restarted := c.revocations(), c.revocations(), c.revocations()
 	if err := first.Load(folder, now); err != nil {
 		t.Fatal(err)
@@ -343,7 +343,7 @@ func TestRevocationsHaveALimit(t *testing.T) {
 	r := c.revocationsWith(slog.New(slog.NewTextHandler(&log, nil)))
 	signed := c.sign(a, said("a ban x 0"))
 	one := must(VerifyRevocation(r.config.Trust, must(wire.ParseRevocation(signed[0]))(t), signed[1], now))(t)
-	unwritten := kept.NewUnwritten(r.config.Logger)
+	unwritten := persist.NewUnwritten(r.config.Logger)
 	r.config.Unwritten = unwritten
 	byRoot := *one
 	byRoot.byRoot = true
@@ -406,7 +406,7 @@ func TestRevocationsAfterARestart(t *testing.T) {
 	c := newCluster(t, "demo")
 	var log strings.Builder
 	logger := slog.New(slog.NewTextHandler(&log, nil))
-	folder := kept.Folder{Path: t.TempDir(), Cluster: c.root.Trust().Cluster(), Logger: logger}
+	folder := persist.Folder{Path: t.TempDir(), Cluster: c.root.Trust().Cluster(), Logger: logger}
 	load := func() *Revocations {
 		t.Helper()
 		r := NewRevocations(RevocationsConfig{Trust: c.root.Trust(), Logger: logger, Now: func() time.Time { return now }})
@@ -430,8 +430,8 @@ func TestRevocationsAfterARestart(t *testing.T) {
 	other := must(wire.BatchRevoked.Append(nil, [][]byte{items[0], items[1], items[2], []byte("x")}))(t)
 	for what, content := range map[string][]byte{
 		"cut off":                        whole[:len(whole)-1],
-		"without the last credential":    append(kept.Header(folder.Cluster, half), half...),
-		"with a credential that is none": append(kept.Header(folder.Cluster, other), other...),
+		"without the last credential":    append(persist.Header(folder.Cluster, half), half...),
+		"with a credential that is none": append(persist.Header(folder.Cluster, other), other...),
 		"of one byte that is different":  append(bytes.Clone(whole[:len(whole)-1]), whole[len(whole)-1]^1),
 	} {
 		log.Reset()
@@ -463,9 +463,9 @@ func TestRevocationsOnADiskThatTakesNothing(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
 	r := c.revocations()
-	unwritten := kept.NewUnwritten(r.config.Logger)
+	unwritten := persist.NewUnwritten(r.config.Logger)
 	r.config.Unwritten = unwritten
-	folder := kept.Folder{Path: filepath.Join(t.TempDir(), "state"), Cluster: c.root.Trust().Cluster(), Logger: r.config.Logger}
+	folder := persist.Folder{Path: filepath.Join(t.TempDir(), "state"), Cluster: c.root.Trust().Cluster(), Logger: r.config.Logger}
 	if err := r.Load(folder, now); err != nil {
 		t.Fatal(err)
 	}

@@ -3,7 +3,7 @@ package ledger
 import (
 	"log/slog"
 
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -37,7 +37,7 @@ func (r *Revocations) LearnTrustLists(lists [][]byte) {
 
 // saveAll writes the trust lists and then the revocations. The revocations that a list has ended stay on disk until the
 // list is there.
-func (r *Revocations) saveAll(folder kept.Folder, revocations *inForce) error {
+func (r *Revocations) saveAll(folder persist.Folder, revocations *inForce) error {
 	if lists := r.config.Trust.TrustLists(); len(lists) > 0 {
 		if err := folder.Write(TrustListsFile, wire.AppendTrustLists(nil, lists)); err != nil {
 			return err

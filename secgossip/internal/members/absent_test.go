@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 // More members are down than a decoded map may have pairs.
@@ -14,7 +14,7 @@ func TestTimesOfManyAbsentMembersAreKnownAfterARestart(t *testing.T) {
 	folder := t.TempDir()
 	const count = 300
 	restart := func(t *testing.T, l lab) {
-		l.config.State, l.config.Unwritten = kept.Folder{Path: folder, Logger: l.logger}, kept.NewUnwritten(l.logger)
+		l.config.State, l.config.Unwritten = persist.Folder{Path: folder, Logger: l.logger}, persist.NewUnwritten(l.logger)
 		for i := range count {
 			name := fmt.Sprintf("down-%d", i)
 			l.record(pki.Name(name), 1, false)

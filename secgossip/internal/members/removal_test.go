@@ -9,7 +9,7 @@ import (
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -47,13 +47,13 @@ func TestOnlyMembersThatAreGoneAreRemoved(t *testing.T) {
 			client byte
 			want   error
 		}{
-			"of another client": {l.removal(1, "d", 5, false), 2, kept.ErrNotYours},
+			"of another client": {l.removal(1, "d", 5, false), 2, persist.ErrNotYours},
 			"of nobody":         {l.removal(1, "x", 5, false), 1, ErrUnknown},
 			"of this node":      {l.removal(1, "a", 5, false), 1, ErrAlive},
 			"of a live member":  {l.removal(1, "b", 5, false), 1, ErrAlive},
 			"of an old record":  {l.removal(1, "d", 4, false), 1, ErrAlive},
 			"of a former key":   {l.removalOf(1, Removal{Node: "d", Sequence: 5, Key: [32]byte{1}}), 1, ErrAlive},
-			"too long":          {l.removalOf(1, Removal{Node: "d", Sequence: 5}, make([]byte, wire.MaxEventRaw)...), 1, kept.ErrTooLarge},
+			"too long":          {l.removalOf(1, Removal{Node: "d", Sequence: 5}, make([]byte, wire.MaxEventRaw)...), 1, persist.ErrTooLarge},
 		} {
 			if status, err := l.Remove(test.raw, key(test.client)); !errors.Is(err, test.want) {
 				t.Errorf("%s: got %q, %v, want %v", name, status, err, test.want)

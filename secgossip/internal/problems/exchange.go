@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/places"
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -21,7 +21,7 @@ import (
 // Exchange tells the other members the problems of this host, and knows those of the others.
 type Exchange struct {
 	config   Config
-	received *places.Queue[pki.Name, []byte] // health reports to verify
+	received *slots.Queue[pki.Name, []byte] // health reports to verify
 
 	mu     sync.Mutex
 	own    ownReport
@@ -89,7 +89,7 @@ const (
 
 // New returns an Exchange that knows no problem.
 func New(config Config) *Exchange {
-	return &Exchange{config: config, received: places.NewQueue[pki.Name, []byte](maxReceived), others: make(map[pki.Name]*report)}
+	return &Exchange{config: config, received: slots.NewQueue[pki.Name, []byte](maxReceived), others: make(map[pki.Name]*report)}
 }
 
 // Report tells the other members the problems of this host: at once if there are others than before, and

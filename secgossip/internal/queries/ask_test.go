@@ -9,14 +9,14 @@ import (
 
 	"github.com/secgossip/secgossip/internal/reply"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
 func TestAskTakesAQueryOnceFromItsClientAtItsOrigin(t *testing.T) {
 	three(t, func(t *testing.T, l *lab, a, b, _ *node) {
 		raw := l.sign(1, a, nil)
-		if _, err := a.Ask(raw, clientKey(2)); !errors.Is(err, kept.ErrNotYours) || strings.Contains(err.Error(), "event") {
+		if _, err := a.Ask(raw, clientKey(2)); !errors.Is(err, persist.ErrNotYours) || strings.Contains(err.Error(), "event") {
 			t.Errorf("another client's: got %v, want ErrNotYours", err)
 		}
 		if _, err := b.Ask(raw, clientKey(1)); !errors.Is(err, ErrOrigin) {
@@ -25,15 +25,15 @@ func TestAskTakesAQueryOnceFromItsClientAtItsOrigin(t *testing.T) {
 		if _, err := a.Ask(raw, clientKey(1)); err != nil {
 			t.Errorf("its own: %v", err)
 		}
-		if _, err := a.Ask(raw, clientKey(1)); !errors.Is(err, kept.ErrDuplicate) {
+		if _, err := a.Ask(raw, clientKey(1)); !errors.Is(err, persist.ErrDuplicate) {
 			t.Errorf("again: got %v, want ErrDuplicate", err)
 		}
 		time.Sleep(time.Minute) // only the journal remembers it
-		if _, err := a.Ask(raw, clientKey(1)); !errors.Is(err, kept.ErrDuplicate) {
+		if _, err := a.Ask(raw, clientKey(1)); !errors.Is(err, persist.ErrDuplicate) {
 			t.Errorf("a minute later: got %v, want ErrDuplicate", err)
 		}
 		old := l.sign(1, a, func(q *Query) { q.Issued = q.Issued.Add(-time.Hour) })
-		if _, err := a.Ask(old, clientKey(1)); !errors.Is(err, kept.ErrStale) {
+		if _, err := a.Ask(old, clientKey(1)); !errors.Is(err, persist.ErrStale) {
 			t.Errorf("from before the journal: got %v, want ErrStale", err)
 		}
 	})
@@ -84,7 +84,7 @@ func TestQueryThatIsAskedAgainStillGetsItsReplies(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := a.Ask(raw, clientKey(1)); !errors.Is(err, kept.ErrDuplicate) {
+		if _, err := a.Ask(raw, clientKey(1)); !errors.Is(err, persist.ErrDuplicate) {
 			t.Errorf("again: got %v, want ErrDuplicate", err)
 		}
 		want := []string{"a acks", "a answers yes", "b acks", "b answers yes", "d acks", "d answers yes"}
@@ -114,7 +114,7 @@ func TestTooLargeAQueryIsRefused(t *testing.T) {
 		l.mu.Lock()
 		l.signed[string(long)] = l.signed[string(short)]
 		l.mu.Unlock()
-		if _, err := a.Ask(long, clientKey(1)); !errors.Is(err, kept.ErrTooLarge) {
+		if _, err := a.Ask(long, clientKey(1)); !errors.Is(err, persist.ErrTooLarge) {
 			t.Errorf("got %v, want ErrTooLarge", err)
 		}
 	})
@@ -189,7 +189,7 @@ func TestNodeCollectsForSoManyQueriesAtOnce(t *testing.T) {
 				t.Fatalf("query %d of %d: %v", i+1, maxAsked, err)
 			}
 		}
-		if _, err := a.Ask(l.sign(3, a, nil), clientKey(3)); !errors.Is(err, kept.ErrBusy) {
+		if _, err := a.Ask(l.sign(3, a, nil), clientKey(3)); !errors.Is(err, persist.ErrBusy) {
 			t.Errorf("one more than %d: got %v, want ErrBusy", maxAsked, err)
 		}
 		time.Sleep(time.Minute)
@@ -204,7 +204,7 @@ func TestClientThatAsksWithoutEndLeavesRoomForOthers(t *testing.T) {
 	three(t, func(t *testing.T, l *lab, a, _, _ *node) {
 		for i := range askedOfOne + 1 {
 			_, err := a.Ask(l.sign(1, a, nil), clientKey(1))
-			if busy := errors.Is(err, kept.ErrBusy); busy != (i == askedOfOne) {
+			if busy := errors.Is(err, persist.ErrBusy); busy != (i == askedOfOne) {
 				t.Errorf("query %d: got %v", i, err)
 			}
 		}

@@ -14,11 +14,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/places"
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -27,19 +27,19 @@ import (
 type Exchange struct {
 	config    Config
 	logger    *slog.Logger
-	journal   *kept.Journal // which events share
+	journal   *persist.Journal // which events share
 	transport Transport
 
-	incoming *places.Queue[pki.Name, packet] // to verify
-	verified places.Seen                     // queries that need not be looked at again
-	added    chan struct{}                   // holds a token when tend has something new to look after
+	incoming *slots.Queue[pki.Name, packet] // to verify
+	verified slots.Seen                     // queries that need not be looked at again
+	added    chan struct{}                  // holds a token when tend has something new to look after
 
 	mu      sync.Mutex
-	heard   map[ID]*heard           // to reply to, or to pass replies on for
-	clients *places.Quota[[32]byte] // who asked those
-	asked   map[ID]*Asked           // by clients of this node
-	pending int                     // bytes of replies that clients have yet to read
-	streams int                     // long replies being sent
+	heard   map[ID]*heard          // to reply to, or to pass replies on for
+	clients *slots.Quota[[32]byte] // who asked those
+	asked   map[ID]*Asked          // by clients of this node
+	pending int                    // bytes of replies that clients have yet to read
+	streams int                    // long replies being sent
 
 	counts  counts
 	ctx     context.Context // ends with the node
@@ -56,7 +56,7 @@ type Config struct {
 	Verify  func(raw []byte, now time.Time) (Query, error)
 	Observe func(Query) // has the observer told of a query for this node; must not block
 
-	Clocks  *kept.Clocks
+	Clocks  *persist.Clocks
 	Gossip  *gossip.Queue
 	Every   time.Duration // between two rounds of gossip
 	Roster  Roster
@@ -123,10 +123,10 @@ func New(ctx context.Context, running *sync.WaitGroup, config Config) *Exchange 
 	return &Exchange{
 		config:   config,
 		logger:   config.Logger,
-		incoming: places.NewQueue[pki.Name, packet](incomingQueue),
+		incoming: slots.NewQueue[pki.Name, packet](incomingQueue),
 		added:    make(chan struct{}, 1),
 		heard:    make(map[ID]*heard),
-		clients:  places.NewQuota[[32]byte](maxHeard, heardOfOne),
+		clients:  slots.NewQuota[[32]byte](maxHeard, heardOfOne),
 		asked:    make(map[ID]*Asked),
 		ctx:      ctx,
 		running:  running,
@@ -134,7 +134,7 @@ func New(ctx context.Context, running *sync.WaitGroup, config Config) *Exchange 
 }
 
 // Start has queries taken in. It returns at once; what it started ends with the context.
-func (x *Exchange) Start(journal *kept.Journal, transport Transport) {
+func (x *Exchange) Start(journal *persist.Journal, transport Transport) {
 	x.journal, x.transport = journal, transport
 	x.running.Go(x.dealWithPackets)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -74,7 +74,7 @@ func (l *lab) start(ctx context.Context, t *testing.T, name pki.Name) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	journal, err := kept.OpenJournal("", pki.ClusterID{}, time.Now())
+	journal, err := persist.OpenJournal("", pki.ClusterID{}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func (l *lab) start(ctx context.Context, t *testing.T, name pki.Name) *node {
 	n.Exchange = New(ctx, &l.running, Config{
 		Name: name, Signing: key, Logger: slog.New(slog.DiscardHandler), Now: time.Now, Verify: l.verify,
 		Observe: func(q Query) { l.running.Go(func() { n.observe(q) }) },
-		Clocks:  kept.NewClocks(kept.Folder{}, time.Now), Gossip: spreader.Queue(wire.PacketQueries, gossip.Never),
+		Clocks:  persist.NewClocks(persist.Folder{}, time.Now), Gossip: spreader.Queue(wire.PacketQueries, gossip.Never),
 		Roster: l, Members: n,
 	})
 	l.mu.Lock()

@@ -8,7 +8,7 @@ import (
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -122,7 +122,7 @@ func (x *Exchange) verifyQuery(raw []byte) (Query, error) {
 	}
 	if len(raw) > wire.MaxQueryRaw {
 		return Query{}, &refusal{
-			fmt.Sprintf("query is too large: %d bytes with signature and token, at most %d", len(raw), wire.MaxQueryRaw), kept.ErrTooLarge,
+			fmt.Sprintf("query is too large: %d bytes with signature and token, at most %d", len(raw), wire.MaxQueryRaw), persist.ErrTooLarge,
 		}
 	}
 	// Timers run by the monotonic clock: setting the clock of the host must not keep a query
@@ -142,9 +142,9 @@ func (x *Exchange) takeQuery(raw []byte) {
 	err = x.acceptQuery(raw, query)
 	switch {
 	case err == nil:
-	case errors.Is(err, kept.ErrDuplicate):
+	case errors.Is(err, persist.ErrDuplicate):
 		x.verified.Add(raw)
-	case errors.Is(err, kept.ErrStale):
+	case errors.Is(err, persist.ErrStale):
 		x.verified.Add(raw)
 		x.counts.refused.Add(1)
 	default:
@@ -160,17 +160,17 @@ func (x *Exchange) takeQuery(raw []byte) {
 // sent again, and after a loss of the journal none from before the start.
 func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 	if query.Issued.Before(x.journal.Since(x.config.Now()).Add(-pki.Tolerance)) {
-		return &refusal{"query was asked before this node began its journal, which does not say whether it was accepted; ask again", kept.ErrStale}
+		return &refusal{"query was asked before this node began its journal, which does not say whether it was accepted; ask again", persist.ErrStale}
 	}
 	h := &heard{query: query, mine: query.For(string(x.config.Name), x.config.Members.OwnTags())}
 	if (h.mine || query.Relay > 0) && !x.remember(h) {
-		return &refusal{"too many queries at once; try again", kept.ErrBusy}
+		return &refusal{"too many queries at once; try again", persist.ErrBusy}
 	}
 	fresh, err := x.journal.Accept(query.ID, query.Expires, x.config.Now())
 	if err != nil || !fresh {
 		x.forgetQuery(h)
 		if err == nil {
-			err = &refusal{"query was accepted before", kept.ErrDuplicate}
+			err = &refusal{"query was accepted before", persist.ErrDuplicate}
 		}
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -27,7 +27,7 @@ func TestQueriesHaveBounds(t *testing.T) {
 // The clock of this host was ahead when its agent started without a journal, and was set right.
 func TestQueriesCountWhenTheClockIsSetBack(t *testing.T) {
 	three(t, func(t *testing.T, l *lab, a, _, _ *node) {
-		journal, err := kept.OpenJournal("", pki.ClusterID{}, time.Now().Add(time.Hour))
+		journal, err := persist.OpenJournal("", pki.ClusterID{}, time.Now().Add(time.Hour))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/reply"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -54,10 +54,10 @@ func (x *Exchange) respond(h *heard) {
 }
 
 // Answer gives this node's answer to a query that the observer was told of: the first one
-// counts. Errors: ErrNoQuery, and kept.ErrTooLarge.
+// counts. Errors: ErrNoQuery, and persist.ErrTooLarge.
 func (x *Exchange) Answer(id ID, payload []byte) error {
 	if len(payload) > reply.MaxPayload {
-		return &refusal{fmt.Sprintf("answer of %d bytes: %d is the most", len(payload), reply.MaxPayload), kept.ErrTooLarge}
+		return &refusal{fmt.Sprintf("answer of %d bytes: %d is the most", len(payload), reply.MaxPayload), persist.ErrTooLarge}
 	}
 	return x.concludeQuery(id, reply.Answer, payload)
 }

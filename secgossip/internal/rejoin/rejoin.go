@@ -18,8 +18,8 @@ import (
 	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 )
 
@@ -45,8 +45,8 @@ type Config struct {
 	Name      pki.Name
 	Logger    *slog.Logger
 	Now       func() time.Time
-	State     kept.Folder
-	Unwritten *kept.Unwritten
+	State     persist.Folder
+	Unwritten *persist.Unwritten
 	Trust     Trust
 	Roster    Roster
 	Self      Self

@@ -18,8 +18,8 @@ import (
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -53,7 +53,7 @@ func finder(folder string, others ...pki.Name) (*Finder, *cluster) {
 	}
 	logger := slog.New(slog.DiscardHandler)
 	return New(Config{
-		Name: "a", Logger: logger, Now: time.Now, State: kept.Folder{Path: folder, Logger: logger}, Unwritten: kept.NewUnwritten(logger),
+		Name: "a", Logger: logger, Now: time.Now, State: persist.Folder{Path: folder, Logger: logger}, Unwritten: persist.NewUnwritten(logger),
 		Trust: c, Roster: c, Self: c, Members: c, Transport: c, Reach: c.reach,
 	}), c
 }

@@ -10,7 +10,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/places"
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
@@ -22,9 +22,9 @@ type Desk struct {
 	config Config
 	parts  partsPulls
 
-	replies   *places.Quota[pki.Name] // that are being read from streams
-	payloads  *places.Quota[pki.Name] // that are being sent
-	histories *places.Quota[pki.Name] // likewise
+	replies   *slots.Quota[pki.Name] // that are being read from streams
+	payloads  *slots.Quota[pki.Name] // that are being sent
+	histories *slots.Quota[pki.Name] // likewise
 }
 
 // Config is what a Desk needs of its node.
@@ -72,9 +72,9 @@ const frameTimeout = 15 * time.Second
 func New(config Config) *Desk {
 	d := &Desk{
 		config:    config,
-		replies:   places.NewQuota[pki.Name](maxReplies, repliesPerMember),
-		payloads:  places.NewQuota[pki.Name](maxPayloads, payloadsPerMember),
-		histories: places.NewQuota[pki.Name](maxHistories, 1),
+		replies:   slots.NewQuota[pki.Name](maxReplies, repliesPerMember),
+		payloads:  slots.NewQuota[pki.Name](maxPayloads, payloadsPerMember),
+		histories: slots.NewQuota[pki.Name](maxHistories, 1),
 	}
 	t := config.Transport
 	t.HandleStreams(d.servePayload, wire.PurposePayload)

@@ -12,13 +12,13 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/cose"
-	"github.com/secgossip/secgossip/secgossip/internal/kept"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 // own are the tags of a node whose state is in a folder. They count what the cluster is told.
 func own(folder string, settings map[string]string, told *int) *Own {
 	return New(Config{
-		Settings: settings, State: kept.Folder{Path: folder, Logger: slog.New(slog.DiscardHandler)}, Logger: slog.New(slog.DiscardHandler),
+		Settings: settings, State: persist.Folder{Path: folder, Logger: slog.New(slog.DiscardHandler)}, Logger: slog.New(slog.DiscardHandler),
 		Announce: func(time.Duration) error { *told++; return nil },
 	})
 }

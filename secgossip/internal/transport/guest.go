@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/places"
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -19,7 +19,7 @@ type Guest func(conn *tls.Conn) error
 const guestTimeout = 10 * time.Second
 
 // serveGuest shakes hands with a guest and has it served. It shows no certificate.
-func (t *Transport) serveGuest(raw *places.Conn, serve Guest) {
+func (t *Transport) serveGuest(raw *slots.Conn, serve Guest) {
 	raw.Heard()
 	ctx, cancel := context.WithTimeout(t.ctx, handshakeTimeout)
 	defer cancel()

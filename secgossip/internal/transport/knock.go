@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/places"
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -52,7 +52,7 @@ func (t *Transport) targets(local net.Addr) []wire.Target {
 // entry lives at least as long as its knock is valid.
 type knockMemory struct {
 	mu     sync.Mutex
-	seen   places.Memory[wire.Knock, struct{}]
+	seen   slots.Memory[wire.Knock, struct{}]
 	turned time.Time
 }
 
@@ -61,7 +61,7 @@ type knockMemory struct {
 const maxKnocks = 65_536
 
 func newKnockMemory() *knockMemory {
-	return &knockMemory{seen: places.Memory[wire.Knock, struct{}]{Limit: maxKnocks}}
+	return &knockMemory{seen: slots.Memory[wire.Knock, struct{}]{Limit: maxKnocks}}
 }
 
 // rememberKnock reports whether the knock was not seen before, and remembers it. When the memory is

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/secgossip/secgossip/internal/places"
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -54,7 +54,7 @@ func (t *Transport) takeDatagram(datagram []byte, from netip.AddrPort) {
 	t.noteReceived(opened.Peer, opened.Type)
 	opened.Peer.heard(from, opened.Epoch)
 	t.datagram.Store(int64(t.now().Sub(t.begun)))
-	t.sources.noteSource(opened.Peer.peer.Load().Name, places.SourceOf(from.Addr()))
+	t.sources.noteSource(opened.Peer.peer.Load().Name, slots.SourceOf(from.Addr()))
 	if err := t.handPacketOn(opened.Peer.peer.Load(), opened.Type, opened.Payload); err != nil {
 		t.counters.add(dropForged)
 	}

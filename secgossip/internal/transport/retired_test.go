@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/places"
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 )
 
@@ -21,7 +21,7 @@ func TestForgottenNodeLeavesNothingBehind(t *testing.T) {
 		if got := a.delivered(); len(got) > 0 {
 			t.Errorf("a packet of a forgotten node was delivered: %x", got)
 		}
-		if seen := a.Seen(peer); seen.Epoch != 0 || a.sources.isMemberSource(places.SourceOf(b.addr.Addr())) {
+		if seen := a.Seen(peer); seen.Epoch != 0 || a.sources.isMemberSource(slots.SourceOf(b.addr.Addr())) {
 			t.Errorf("a still knows %+v", seen)
 		}
 		if got := a.Sealed(1); got != 1 {

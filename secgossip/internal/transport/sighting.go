@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/places"
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -44,7 +44,7 @@ func (t *Transport) sendSighting(p *session, knock wire.Knock, remote net.Addr) 
 	}
 	source, record, sender := tcp.AddrPort().Addr(), p.peer.Load().Record, p.sending.Load()
 	isSigned := slices.ContainsFunc(record.Endpoints, func(at netip.AddrPort) bool {
-		return places.SourceOf(at.Addr()) == places.SourceOf(source)
+		return slots.SourceOf(at.Addr()) == slots.SourceOf(source)
 	})
 	// The sender is nil if the hello has shown another start of the peer.
 	if isSigned || sender == nil || !record.Version().Understands(wire.Sightings) {

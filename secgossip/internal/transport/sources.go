@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"sync"
 
-	"github.com/secgossip/secgossip/internal/places"
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
@@ -52,7 +52,7 @@ func (s *sources) followSourceOf(peer *guard.Peer) {
 	}
 	at.named = at.named[:0]
 	for _, endpoint := range peer.Record.Endpoints {
-		source := places.SourceOf(endpoint.Addr())
+		source := slots.SourceOf(endpoint.Addr())
 		at.named = append(at.named, source)
 		s.count[source]++
 	}

@@ -1,0 +1,79 @@
+package runnerclient
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// evidence is what the runner needs to verify signatures, and what of it the runner has been sent.
+type evidence struct {
+	mu          sync.Mutex
+	trust       *pki.Trust
+	revocations func() [][]byte // nil before UseRevocations
+	issuers     [][]byte
+	revoked     map[[sha256.Size]byte]bool // nil: none yet
+	lookedAt    time.Time
+}
+
+// UseTrust sets whose issuers the runner is sent: it needs them to verify events.
+func (r *Runner) UseTrust(trust *pki.Trust) { r.evidence.trust = trust }
+
+// UseRevocations sets where the revocations come from that the runner is sent.
+func (r *Runner) UseRevocations(revocations func() [][]byte) {
+	r.evidence.mu.Lock()
+	defer r.evidence.mu.Unlock()
+	r.evidence.revocations = revocations
+}
+
+// SendTrust sends the runner all issuers, trust lists and revocations that it lacks.
+func (r *Runner) SendTrust() error { return r.evidence.sendNews(r.link, time.Now(), 0) }
+
+// lookAgain is how often the runner is sent new revocations while events come.
+const lookAgain = time.Second
+
+// sendNews sends new issuers, trust lists and revocations. It skips the revocations if it has compared them within pause.
+func (e *evidence) sendNews(l *link.Link, now time.Time, pause time.Duration) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if issuers := append(e.trust.Issuers(), e.trust.TrustLists()...); !slices.EqualFunc(issuers, e.issuers, bytes.Equal) {
+		for _, issuer := range issuers {
+			if err := l.Send(&link.Issuer{Certificate: issuer}); err != nil {
+				return err
+			}
+		}
+		e.issuers = issuers
+	}
+	if e.revocations == nil || now.Sub(e.lookedAt) < pause {
+		return nil
+	}
+	e.lookedAt = now
+	news := false
+	sent := make(map[[sha256.Size]byte]bool)
+	for pair := range slices.Chunk(e.revocations(), 2) {
+		digest := sha256.Sum256(pair[0])
+		sent[digest] = true
+		if e.revoked[digest] {
+			continue
+		}
+		news = true
+		if err := l.Send(&link.Revocation{Statement: pair[0], Credential: pair[1]}); err != nil {
+			return err
+		}
+	}
+	e.revoked = sent
+	if !news {
+		return nil
+	}
+	for part := range slices.Chunk(e.trust.Accepted(true), link.MaxAccepted) {
+		if err := l.Send(&link.Accepted{All: part}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,63 @@
+package runnerclient
+
+import (
+	"net"
+	"testing"
+
+	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// The runner gets the events that a handler is for, in their order. Of all others the node hears
+// at once that it need not deliver them again.
+func TestRunnerIsSentOnlyWhatAHandlerIsFor(t *testing.T) {
+	for what, test := range map[string]struct {
+		wanted *link.Wanted
+		sent   []string
+	}{
+		"before the runner has said anything": {nil, []string{"deploy", "backup", "deploy"}},
+		"handlers for all events":             {&link.Wanted{All: true}, []string{"deploy", "backup", "deploy"}},
+		"a handler for one name":              {&link.Wanted{Names: []string{"backup"}}, []string{"backup"}},
+		"no handler":                          {new(link.Wanted), nil},
+	} {
+		t.Run(what, func(t *testing.T) {
+			a, b := net.Pipe()
+			network, runner := link.New(a, link.Network), link.New(b, link.Runner)
+			r := New(network)
+			r.UseTrust(new(pki.Trust))
+			acknowledged := 0
+			r.OnAcknowledged(func(keys ...[16]byte) { acknowledged += len(keys) })
+			if test.wanted != nil {
+				r.Hear(test.wanted)
+			}
+			for i, name := range []string{"deploy", "backup", "deploy"} {
+				if err := r.Event(secgossip.Event{ID: [16]byte{byte(i)}, Name: name, Raw: []byte(name)}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for _, want := range test.sent {
+				m, err := runner.Receive()
+				if err != nil {
+					t.Fatal(err)
+				}
+				if got, ok := m.(*link.Signed); !ok || string(got.Raw) != want {
+					t.Errorf("the runner got %+v, want %q", m, want)
+				}
+			}
+			if acknowledged != 3-len(test.sent) {
+				t.Errorf("%d events acknowledged, want those that were not sent", acknowledged)
+			}
+			if err := network.Send(new(link.Final)); err != nil {
+				t.Fatal(err)
+			}
+			if m, err := runner.Receive(); err != nil {
+				t.Error(err)
+			} else if _, ok := m.(*link.Final); !ok {
+				t.Errorf("the runner also got %+v", m)
+			}
+			network.Close()
+			runner.Close()
+		})
+	}
+}

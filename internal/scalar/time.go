@@ -1,0 +1,26 @@
+package scalar
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// ParsePast reads a point in time. It accepts a date, a date with a time, and a duration before now such as 24h. A date
+// means its start. A text without a zone is in UTC.
+func ParsePast(text string, now time.Time) (time.Time, error) {
+	text = Trim(text)
+	if ago, err := ParseDuration(strings.TrimSuffix(text, " ago")); err == nil {
+		return now.Add(-ago), nil
+	}
+	plain := strings.TrimSuffix(strings.ToUpper(text), "UTC")
+	plain = strings.Join(strings.Fields(strings.Replace(plain, "T", " ", 1)), "_")
+	for _, clock := range []string{"", "_15:04", "_15:04:05"} {
+		for _, zone := range []string{"", "Z07:00", "Z0700", "_Z07:00", "_Z0700"} {
+			if t, err := time.Parse(time.DateOnly+clock+zone, plain); err == nil {
+				return t, nil
+			}
+		}
+	}
+	return time.Time{}, fmt.Errorf("%.64q: want a date such as 2026-12-20, a time such as 2026-12-20T14:30Z, or a duration such as 24h", text)
+}

@@ -1,0 +1,49 @@
+package scalar
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+)
+
+func TestPastIsReadInEachSpelling(t *testing.T) {
+	now := time.Date(2026, 12, 25, 12, 0, 0, 0, time.UTC)
+	for want, texts := range map[string][]string{
+		"2026-12-20T00:00:00Z": {"2026-12-20", " 2026-12-20\r\n", "5d 12h", "132h ago"},
+		"2026-12-20T14:30:00Z": {"2026-12-20T14:30", "2026-12-20 14:30 UTC", "2026-12-20t14:30:00z", "2026-12-20T15:30+01:00", "2026-12-20 09:30:00 -0500"},
+		"2026-12-25T12:00:00Z": {"0s"},
+	} {
+		for _, text := range texts {
+			if got, err := ParsePast(text, now); err != nil || got.UTC().Format(time.RFC3339) != want {
+				t.Errorf("%q: got %v (%v), want %s", text, got, err, want)
+			}
+		}
+	}
+	for _, text := range []string{"", "yesterday", "24", "12/20/2026", "2026-13-01", "14:30", "2026-12-20 14:30 CET"} {
+		if got, err := ParsePast(text, now); err == nil {
+			t.Errorf("%q: got %v, want an error", text, got)
+		}
+	}
+}
+
+func TestPastReadsEachTimeThatRFC3339Writes(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 1000 {
+		want := time.Unix(random.Int64N(1<<32), random.Int64N(1e9)).In(time.FixedZone("", (random.IntN(96)-48)*900))
+		if got, err := ParsePast(want.Format(time.RFC3339Nano), time.Now()); err != nil || !got.Equal(want) {
+			t.Fatalf("got %v (%v), want %v", got, err, want)
+		}
+	}
+}
+
+func FuzzParsePast(f *testing.F) {
+	f.Add("2026-12-20 14:30 UTC")
+	f.Add("24h ago")
+	f.Fuzz(func(t *testing.T, text string) {
+		now := time.Unix(1<<30, 0)
+		got, err := ParsePast(text, now)
+		if padded, paddedErr := ParsePast(" "+text+"\n", now); (err == nil) != (paddedErr == nil) || !padded.Equal(got) {
+			t.Errorf("%q with blanks: got %v (%v), want %v (%v)", text, padded, paddedErr, got, err)
+		}
+	})
+}

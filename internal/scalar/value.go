@@ -1,0 +1,161 @@
+// Package scalar reads single values as people type them: times, sizes, numbers, yes and no,
+// names of choices, and lists. Settings and flags go through it alike, so a value means the same in
+// both.
+//
+// A text that can have only one meaning is accepted in any spelling. A text that can have
+// several, such as 256MB, is refused, and the error names an exact spelling.
+package scalar
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/pattern"
+)
+
+var durationPart = pattern.New(`^\s*([0-9]+(?:\.[0-9]*)?|\.[0-9]+)\s*(\pL+)\s*`)
+
+// timeUnits has each unit in the spelling of package time, and how many of those it is. M is
+// missing, because it is a month to some programs and a minute to others.
+var timeUnits = map[string]struct {
+	unit  string
+	count int64
+}{
+	"ns": {"ns", 1}, "us": {"us", 1}, "µs": {"us", 1}, "μs": {"us", 1},
+	"ms": {"ms", 1}, "msec": {"ms", 1}, "millisecond": {"ms", 1}, "milliseconds": {"ms", 1},
+	"s": {"s", 1}, "sec": {"s", 1}, "secs": {"s", 1}, "second": {"s", 1}, "seconds": {"s", 1},
+	"m": {"m", 1}, "min": {"m", 1}, "mins": {"m", 1}, "minute": {"m", 1}, "minutes": {"m", 1},
+	"h": {"h", 1}, "hr": {"h", 1}, "hrs": {"h", 1}, "hour": {"h", 1}, "hours": {"h", 1},
+	"d": {"h", 24}, "day": {"h", 24}, "days": {"h", 24},
+	"w": {"h", 7 * 24}, "wk": {"h", 7 * 24}, "week": {"h", 7 * 24}, "weeks": {"h", 7 * 24},
+}
+
+// ParseDuration reads what time.ParseDuration reads, with the same result. It also reads days,
+// weeks, the names of units, and blanks: 3d, 5min, 1 hour 30 minutes.
+func ParseDuration(text string) (time.Duration, error) {
+	if d, err := time.ParseDuration(text); err == nil {
+		return d, nil
+	}
+	wrong := fmt.Errorf("%.64q: want a time with its unit, such as 30s, 5m or 3d", text)
+	var sum time.Duration
+	rest := Trim(text)
+	if rest == "" {
+		return 0, wrong
+	}
+	for rest != "" {
+		part := durationPart().FindStringSubmatch(rest)
+		if part == nil {
+			return 0, wrong
+		}
+		unit, ok := timeUnits[part[2]]
+		if !ok && part[2] != "M" {
+			unit, ok = timeUnits[strings.ToLower(part[2])]
+		}
+		if !ok {
+			return 0, fmt.Errorf("%.64q: %q is no unit; use s, m, h, d or w, as in 30s, 5m or 3d", text, part[2])
+		}
+		one, err := time.ParseDuration(part[1] + unit.unit)
+		if err != nil || one > (math.MaxInt64-sum)/time.Duration(unit.count) {
+			return 0, fmt.Errorf("%.64q: too long a time", text)
+		}
+		sum += one * time.Duration(unit.count)
+		rest = rest[len(part[0]):]
+	}
+	return sum, nil
+}
+
+// FormatDuration writes a time as people do: 1h and 90 days, not 1h0m0s and 2160h0m0s.
+func FormatDuration(d time.Duration) string {
+	const day = 24 * time.Hour
+	if d%day == 0 && d >= 2*day {
+		return fmt.Sprintf("%d days", d/day)
+	}
+	text := d.String()
+	if d%time.Minute == 0 && d != 0 {
+		text = strings.TrimSuffix(text, "0s")
+	}
+	if d%time.Hour == 0 && d != 0 {
+		text = strings.TrimSuffix(text, "0m")
+	}
+	return text
+}
+
+var size = pattern.New(`^([0-9]+(?:\.[0-9]+)?)\s*([a-zA-Z]+)$`)
+
+// sizeUnits has the power of 1024 of each unit. KB, MB and GB are missing, because some programs
+// count 1000 in them and others 1024.
+var sizeUnits = map[string]int{
+	"b": 0, "byte": 0, "bytes": 0,
+	"k": 1, "ki": 1, "kib": 1, "m": 2, "mi": 2, "mib": 2, "g": 3, "gi": 3, "gib": 3,
+}
+
+// ParseSize reads a number of bytes with its unit: 256MiB, 256M and 256 mib are the same.
+func ParseSize(text string) (uint64, error) {
+	part := size().FindStringSubmatch(Trim(text))
+	if part == nil {
+		return 0, fmt.Errorf("%.64q: want a number with its unit, such as 256MiB or 1GiB", text)
+	}
+	power, ok := sizeUnits[strings.ToLower(part[2])]
+	if !ok {
+		if unit := strings.ToUpper(part[2]); slices.Contains([]string{"KB", "MB", "GB"}, unit) {
+			return 0, fmt.Errorf("%.64q: %s is 1000 or 1024 times as much, by program; write %s%siB", text, part[2], part[1], unit[:1])
+		}
+		return 0, fmt.Errorf("%.64q: %q is no unit; use KiB, MiB or GiB, as in 256MiB", text, part[2])
+	}
+	number, err := strconv.ParseFloat(part[1], 64)
+	number = math.Ldexp(number, 10*power)
+	// A float64 holds each whole number up to 2^53, which is 8 PiB.
+	if err != nil || number < 1 || number > 1<<53 {
+		return 0, fmt.Errorf("%.64q: want at least one byte, and less than 8388608GiB", text)
+	}
+	return uint64(number), nil
+}
+
+// ParseNumber reads a whole number from 0 up. A leading zero has no meaning: 010 is ten.
+// Other bases need their prefix, as in 0x10.
+func ParseNumber(text string) (int, error) {
+	plain := strings.ReplaceAll(strings.TrimPrefix(Trim(text), "+"), "_", "")
+	n, err := strconv.ParseUint(plain, 10, 31)
+	if err != nil {
+		n, err = strconv.ParseUint(plain, 0, 31)
+	}
+	if err != nil {
+		// YAML and JSON also write whole numbers as 5.0 and 1e3. In 1.000 the point may part thousands.
+		f, notFloat := strconv.ParseFloat(plain, 64)
+		if notFloat != nil || f < 0 || f > math.MaxInt32 || f != math.Trunc(f) || strings.Contains(plain, ".000") {
+			return 0, fmt.Errorf("%.64q: want a whole number, such as 10", text)
+		}
+		n = uint64(f)
+	}
+	return int(n), nil
+}
+
+var yesWords = map[string]bool{
+	"yes": true, "true": true, "on": true, "y": true, "t": true, "1": true,
+	"no": false, "false": false, "off": false, "n": false, "f": false, "0": false,
+}
+
+// ParseYes reads yes or no, or another pair of such words.
+func ParseYes(text string) (bool, error) {
+	yes, ok := yesWords[strings.ToLower(Trim(text))]
+	if !ok {
+		return false, fmt.Errorf("%.64q: use yes or no", text)
+	}
+	return yes, nil
+}
+
+// ParseChoice returns the word that a text names, in any case, and with _ or - in it.
+func ParseChoice(text string, words ...string) (string, error) {
+	if word := Fold(text); slices.Contains(words, word) {
+		return word, nil
+	}
+	last := len(words) - 1
+	return "", fmt.Errorf("%.64q: use %s or %s", text, strings.Join(words[:last], ", "), words[last])
+}
+
+// Fold returns a name in the spelling of our settings: lower case, with hyphens.
+func Fold(name string) string { return strings.ReplaceAll(strings.ToLower(Trim(name)), "_", "-") }

@@ -1,0 +1,41 @@
+package slots
+
+// Queue holds what others have sent until it is looked at.
+//
+// Threat C10: the queue is bounded, and one sender has three quarters of it at most. So there is always room for other
+// senders.
+type Queue[K comparable, V any] struct {
+	senders *Quota[K]
+	waiting chan Sent[K, V]
+}
+
+// Sent is what somebody has sent.
+type Sent[K comparable, V any] struct {
+	From K
+	What V
+}
+
+// NewQueue returns a queue for so many things.
+func NewQueue[K comparable, V any](most int) *Queue[K, V] {
+	return &Queue[K, V]{NewQuota[K](most, mostOfOne(most)), make(chan Sent[K, V], most)}
+}
+
+func mostOfOne(most int) int { return most * 3 / 4 }
+
+// Add reports whether there is room for what somebody sends, and queues it. It never waits.
+func (q *Queue[K, V]) Add(from K, what V) bool {
+	if !q.senders.Take(from) {
+		return false
+	}
+	q.waiting <- Sent[K, V]{from, what} // which has room for all that the quota allows
+	return true
+}
+
+// Waiting is where to receive from. Hand to Taken what was received.
+func (q *Queue[K, V]) Waiting() <-chan Sent[K, V] { return q.waiting }
+
+// Taken makes room again for something that was received, and returns it.
+func (q *Queue[K, V]) Taken(s Sent[K, V]) V {
+	q.senders.GiveBack(s.From)
+	return s.What
+}

@@ -1,0 +1,228 @@
+package crashes
+
+import (
+	"context"
+	"crypto/tls"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/test/lab"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+var (
+	cuts    = flag.Int("cuts", 2, "how often the power of a whole cluster is cut")
+	load    = flag.Int("load", 60, "how many events are fired between two cuts at most")
+	burst   = flag.Int("burst", 100, "how many events are fired at once")
+	runTime = flag.Duration("runtime", 5*time.Millisecond, "how long a handler works on each of them")
+)
+
+// cluster is agents with a handler each, which notes the id of every event.
+type cluster struct {
+	*testing.T
+	*lab.Lab
+	nodes    []*lab.Node
+	operator *home.Client
+
+	mu       sync.Mutex
+	accepted []string // ids, in the order of the answers
+}
+
+func newCluster(t *testing.T, size int) *cluster {
+	t.Helper()
+	c := &cluster{T: t, Lab: program.ForTest(t, "accepted")}
+	t.Cleanup(func() {
+		for _, n := range c.nodes {
+			if err := n.Kill(); err != nil {
+				t.Errorf("%s ended by itself: %v", n.Name, err)
+			}
+		}
+	})
+	account, err := lab.HandlerAccount()
+	c.must(err)
+	for i := range size {
+		name := fmt.Sprintf("web-%d", i+1)
+		if i == 0 {
+			c.must(c.Init(t.Context(), "accepted", name))
+		} else {
+			c.must(c.IssueNode(t.Context(), c.nodes[0].Name, name))
+		}
+		output := c.Output(name)
+		c.must(account.Create(output))
+		c.must(c.WriteProgram(name+".sh", fmt.Sprintf("#!/bin/sh\necho $SECGOSSIP_EVENT_ID >> %s\nexec sleep %g\n", output, runTime.Seconds())))
+		settings := fmt.Sprintf("profile: local\nhandlers:\n- {on: 'user:x', run: %s, writable: [%s]}\n", c.Program(name+".sh"), output)
+		c.must(os.WriteFile(home.Home(c.In(name)).Config(), []byte(settings), 0o600))
+		node := &lab.Node{Name: name}
+		if i > 0 {
+			node.Flags = []string{"--retry-join", c.nodes[0].Gossip, "--retry-interval", "1s"}
+		}
+		c.nodes = append(c.nodes, node)
+		c.must(c.Start(t.Context(), node))
+	}
+	c.must(c.AwaitAlive(t.Context(), c.nodes[0].Name, c.nodes))
+	c.operator, err = home.Home(c.In(c.nodes[0].Name)).LoadClient(time.Now())
+	c.must(err)
+	t.Cleanup(c.operator.Key.Destroy)
+	return c
+}
+
+func (c *cluster) must(err error) {
+	c.Helper()
+	if err != nil {
+		c.Fatal(err)
+	}
+}
+
+// fire fires so many events at a node, one after another, until it is not there any more.
+func (c *cluster) fire(ctx context.Context, at *lab.Node, count int) {
+	own := func() (*tls.Certificate, error) { return c.operator.Certificate, nil }
+	client := rpc.NewClient(c.operator.Trust.ClientTLS(own, "", time.Now), at.RPC, func() string { return c.operator.Token })
+	defer client.Close()
+	for range count {
+		token, err := rpcauth.ParseTokenText(c.operator.Token)
+		if err != nil {
+			c.Error(err)
+			return
+		}
+		now := time.Now()
+		raw, err := rpcauth.SignEvent(c.operator.Key, token, rpcauth.EventRequest{
+			Cluster: c.operator.Trust.Cluster(), Name: "x", LTime: uint64(now.UnixMilli()), Life: rpcauth.MaxEventLife,
+		}, now)
+		if err != nil {
+			c.Error(err)
+			return
+		}
+		call, cancel := context.WithTimeout(ctx, 4*callTimeout)
+		answer, err := client.FireEvent(call, &secgossipv1.FireEventRequest{Event: raw})
+		cancel()
+		if err != nil {
+			if ctx.Err() == nil && at.Running() {
+				c.Errorf("an event was refused: %v", err)
+			}
+			return
+		}
+		c.mu.Lock()
+		c.accepted = append(c.accepted, answer.GetEventId())
+		c.mu.Unlock()
+	}
+}
+
+// finished complains while a handler has something to do, or has not seen all events.
+func (c *cluster) finished(ctx context.Context) error {
+	for _, n := range c.nodes {
+		var answer struct {
+			Handlers []struct{ Running, Waiting int }
+		}
+		if err := c.AskJSON(ctx, &answer, c.nodes[0].Name, n, "handlers"); err != nil {
+			return err
+		}
+		for _, h := range answer.Handlers {
+			if h.Running+h.Waiting > 0 {
+				return fmt.Errorf("%s: %d runs, %d wait", n.Name, h.Running, h.Waiting)
+			}
+		}
+		if lost, _ := c.ran(n); lost > 0 && time.Since(c.quiet(n)) < 10*time.Second {
+			return fmt.Errorf("%s has not run %d events", n.Name, lost)
+		}
+	}
+	return nil
+}
+
+// quiet is since when a node's handler has noted nothing.
+func (c *cluster) quiet(n *lab.Node) time.Time {
+	info, err := os.Stat(c.Output(n.Name))
+	c.must(err)
+	return info.ModTime()
+}
+
+// ran counts the accepted events that a node's handler has not seen, and those that it has
+// seen more than once.
+func (c *cluster) ran(n *lab.Node) (never, twice int) {
+	text, err := os.ReadFile(c.Output(n.Name))
+	c.must(err)
+	times := make(map[string]int)
+	for id := range strings.FieldsSeq(string(text)) {
+		times[id]++
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, id := range c.accepted {
+		if times[id] == 0 {
+			never++
+		}
+	}
+	for _, count := range times {
+		if count > 1 {
+			twice++
+		}
+	}
+	return never, twice
+}
+
+func TestEveryEventOfABurstRunsOnce(t *testing.T) {
+	size := 3
+	if testing.Short() {
+		*burst, size = 20, 1
+	}
+	c := newCluster(t, size)
+	var clients sync.WaitGroup
+	const atOnce = 20
+	for i := range atOnce {
+		clients.Go(func() { c.fire(t.Context(), c.nodes[i%len(c.nodes)], *burst/atOnce) })
+	}
+	clients.Wait()
+	c.must(lab.AwaitFor(t.Context(), time.Minute+time.Duration(*burst)*time.Second, c.finished))
+	for _, n := range c.nodes {
+		never, twice := c.ran(n)
+		t.Logf("%s: %d events accepted, %d never ran, %d ran twice", n.Name, len(c.accepted), never, twice)
+		if never+twice > 0 || len(c.accepted) != *burst/atOnce*atOnce {
+			t.Errorf("%s: %d of %d events never ran and %d ran twice", n.Name, never, len(c.accepted), twice)
+		}
+	}
+}
+
+// The power of all hosts is cut while events are fired and run. What a client was told
+// is accepted runs after that, but for what had just begun.
+func TestEventsRunAfterAPowerCutOfAllHosts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts many processes")
+	}
+	c := newCluster(t, 3)
+	for range *cuts {
+		ctx, cancel := context.WithCancel(t.Context())
+		var clients sync.WaitGroup
+		for i := range 6 {
+			clients.Go(func() { c.fire(ctx, c.nodes[i%len(c.nodes)], *load/6) })
+		}
+		time.Sleep(time.Second) // for some load; the moment is no matter
+		for _, n := range c.nodes {
+			c.must(n.Kill())
+		}
+		cancel()
+		clients.Wait()
+		for _, n := range c.nodes {
+			c.must(c.Start(t.Context(), n))
+		}
+		c.must(c.AwaitAlive(t.Context(), c.nodes[0].Name, c.nodes))
+	}
+	c.must(lab.AwaitFor(t.Context(), time.Minute+time.Duration(*cuts**load)*time.Second, c.finished))
+	for _, n := range c.nodes {
+		never, twice := c.ran(n)
+		t.Logf("%s: %d cuts, %d events accepted, %d never ran, %d ran twice", n.Name, *cuts, len(c.accepted), never, twice)
+		if twice > 0 || never > *cuts {
+			t.Errorf("%s: %d of %d events never ran and %d ran twice", n.Name, never, len(c.accepted), twice)
+		}
+	}
+	if entries, err := filepath.Glob(filepath.Join(c.In(c.nodes[0].Name), "state", "events-*.log")); err != nil || len(entries) == 0 {
+		t.Errorf("no events are on disk (%v): this test shows nothing", err)
+	}
+}

@@ -1,0 +1,216 @@
+package failurereport
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/x509"
+	"net/netip"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-msgpack/v2/codec"
+
+	"github.com/secgossip/secgossip/internal/test/memnet"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+func TestMain(m *testing.M) {
+	memnet.OneProcessor()
+	os.Exit(m.Run())
+}
+
+// cluster is a group of nodes that know each other. Packets between them arrive at once, but for those to and from a node
+// that is cut off.
+type cluster struct {
+	root  *pki.Authority
+	nodes map[pki.Name]*node
+}
+
+// node is a Checker and what its memberlist reads.
+type node struct {
+	*Checker
+	c       *cluster
+	ctx     context.Context
+	cutOff  atomic.Bool
+	repeats atomic.Int32 // calls of Self.Repeat
+	passed  atomic.Int32 // probes that were passed on to it
+	refuses atomic.Value // a func() bool: whether its host refuses connections
+	starved atomic.Bool
+	aside   atomic.Int32 // packets that it has sent beside memberlist's
+
+	mu   sync.Mutex
+	read [][]byte // packets
+}
+
+// inBubble runs a story in virtual time.
+func inBubble(t *testing.T, names string, story func(t *testing.T, c *cluster)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		_, key, _ := ed25519.GenerateKey(nil)
+		der := must(pki.NewRoot("demo", key, time.Now()))(t)
+		trust := must(pki.ParseBundle(pki.EncodeCertificates([][]byte{der})))(t)
+		c := &cluster{root: must(pki.NewAuthority(must(x509.ParseCertificate(der))(t), key, trust))(t), nodes: make(map[pki.Name]*node)}
+		var records [][]byte
+		for i, name := range names {
+			records = append(records, c.startNode(t, pki.Name(name), byte(i)))
+		}
+		for _, n := range c.nodes {
+			n.Learn(records)
+		}
+		for _, n := range c.nodes {
+			for _, other := range c.nodes {
+				if other != n {
+					evidence, _ := other.CheckSent(other.peer(n), newAlive(c, other.config.Name, 1))
+					n.Learn(evidence)
+				}
+			}
+		}
+		story(t, c)
+	})
+}
+
+func must[T any](v T, err error) func(t testing.TB) T {
+	return func(t testing.TB) T {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+}
+
+func (c *cluster) startNode(t *testing.T, name pki.Name, number byte) (record []byte) {
+	public, signing, _ := ed25519.GenerateKey(nil)
+	issued := must(c.root.Node(pki.NodeRequest{Name: name, SigningKey: public, AgreementKey: [32]byte{9, number}}, time.Now()))(t)
+	version := wire.Version{Minor: wire.Minor}
+	record = must(wire.SignRecord(signing, c.root.Trust().Cluster(), wire.Record{
+		Name: string(name), Sequence: 1, Boot: wire.MakeBoot([8]byte{number}, version), Credential: issued.Credential,
+		Endpoints: []netip.AddrPort{netip.AddrPortFrom(netip.AddrFrom4([4]byte{203, 0, 113, number}), 7946)},
+	}))(t)
+	n := &node{c: c, ctx: t.Context()}
+	n.refuses.Store(func() bool { return false })
+	roster := guard.NewRoster(c.root.Trust(), nil)
+	n.Checker = New(Config{
+		Name: name, Roster: roster, Self: n, Members: n, Transport: n, ProbeInterval: time.Second, Now: time.Now,
+		Filter: guard.NewFilter(guard.FilterConfig{
+			Self: name, Signing: signing, Cluster: c.root.Trust().Cluster(), Roster: roster, Version: version, Convicted: n.Convicted,
+		}),
+	})
+	go n.Run(t.Context())
+	c.nodes[name] = n
+	return record
+}
+
+// peer is another node as this one knows it.
+func (n *node) peer(other *node) *guard.Peer { return n.config.Roster.Get(other.config.Name) }
+
+// gossip sends a packet of memberlist, and lets it arrive.
+func (n *node) gossip(to *node, packet []byte) {
+	evidence, _ := n.CheckSent(n.peer(to), packet)
+	n.SendAside(n.peer(to), packet, evidence)
+	synctest.Wait()
+}
+
+// countRead returns how often memberlist was handed a packet since the last call.
+func (n *node) countRead(packet []byte) (times int) {
+	synctest.Wait()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, got := range n.read {
+		if slices.Equal(got, packet) {
+			times++
+		}
+	}
+	n.read = nil
+	return times
+}
+
+func (n *node) Repeat() { n.repeats.Add(1) }
+
+func (n *node) Claimed([]guard.Message)      {}
+func (n *node) Convicted(*guard.Peer, error) {}
+func (n *node) Quarantined(pki.Name) bool    { return false }
+
+func (n *node) Send(to *guard.Peer, kind wire.PacketType, payload []byte) error {
+	other := n.c.nodes[to.Name]
+	if n.cutOff.Load() || other.cutOff.Load() {
+		return nil
+	}
+	go func() {
+		if kind == wire.PacketVouch {
+			other.passed.Add(1)
+			_ = other.ReceiveVouch(other.peer(n), kind, payload)
+			return
+		}
+		_ = other.ReceiveGossip(other.peer(n), kind, payload)
+	}()
+	return nil
+}
+
+func (n *node) SendAside(to *guard.Peer, packet []byte, evidence [][]byte) {
+	n.aside.Add(1)
+	payload, err := wire.Gossip{Packet: packet, Evidence: evidence}.Append(nil)
+	if err != nil {
+		panic(err)
+	}
+	_ = n.Send(to, wire.PacketGossip, payload)
+}
+
+func (n *node) Deliver(_ *guard.Peer, messages []guard.Message) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.read = append(n.read, guard.Packet(messages))
+	return true
+}
+
+func (n *node) RefusesConnections(_ context.Context, member *guard.Peer) bool {
+	return n.c.nodes[member.Name].refuses.Load().(func() bool)()
+}
+
+func (n *node) Starved(time.Time) bool { return n.starved.Load() }
+
+func (n *node) CountForged(error) {}
+
+func (n *node) Background(f func(ctx context.Context)) bool {
+	go f(n.ctx)
+	return true
+}
+
+// memberlist's messages, as guard's tests show it to write them.
+
+func encode(kind byte, message any) []byte {
+	var out []byte
+	if err := codec.NewEncoderBytes(&out, new(codec.MsgpackHandle)).Encode(message); err != nil {
+		panic(err)
+	}
+	return append([]byte{kind}, out...)
+}
+
+func newAlive(c *cluster, name pki.Name, incarnation uint32) []byte {
+	return encode(4, struct {
+		Incarnation uint32
+		Node        string
+		Addr        []byte
+		Port        uint16
+		Meta        []byte
+		Vsn         []uint8
+	}{incarnation, string(name), guard.VirtualAddr(c.root.Trust().Cluster(), name).Addr().AsSlice(), guard.VirtualPort, nil, []byte{1, 5, 2, 1, 1, 1}})
+}
+
+type verdict struct {
+	Incarnation uint32
+	Node        string
+	From        string
+}
+
+func newSuspicion(about, by string, incarnation uint32) []byte {
+	return encode(3, verdict{incarnation, about, by})
+}
+func newDeath(about, by string) []byte { return encode(5, verdict{1, about, by}) }

@@ -1,0 +1,53 @@
+package failurereport
+
+import (
+	"testing"
+	"time"
+)
+
+// Threat C02: a member that missed that this node is alive hears it from this node.
+func TestSuspicionAsOfAnEarlierIncarnationIsAnswered(t *testing.T) {
+	inBubble(t, "abd", func(t *testing.T, c *cluster) {
+		a, b, d := c.nodes["a"], c.nodes["b"], c.nodes["d"]
+		before, now := newAlive(c, "b", 1), newAlive(c, "b", 2)
+		b.gossip(a, before)
+		a.countRead(before)
+		a.gossip(b, newSuspicion("b", "a", 1))
+		if got := a.countRead(before); got != 0 {
+			t.Errorf("b answered %d times what its memberlist will contradict", got)
+		}
+		a.cutOff.Store(true)
+		b.gossip(d, now) // and a misses it
+		a.cutOff.Store(false)
+		time.Sleep(time.Minute) // a goes on to remind b of its suspicion
+		if got := a.countRead(now); got != 1 {
+			t.Errorf("b answered %d times, want once", got)
+		}
+		a.gossip(b, newSuspicion("b", "a", 1))
+		a.gossip(b, newSuspicion("b", "a", 1))
+		if got := a.countRead(now); got != 1 {
+			t.Errorf("b answered two suspicions at once %d times, want once", got)
+		}
+	})
+}
+
+// Threat C02: memberlist contradicts a suspicion once, and its queue may drop that. The node says again that it is alive.
+func TestContradictionThatNobodyWasSentIsRepeated(t *testing.T) {
+	inBubble(t, "ab", func(t *testing.T, c *cluster) {
+		a, b := c.nodes["a"], c.nodes["b"]
+		b.gossip(a, newAlive(c, "b", 1))
+		expectRepeat := func(want bool) {
+			t.Helper()
+			time.Sleep(5 * time.Second)
+			if got := b.repeats.Swap(0) > 0; got != want {
+				t.Errorf("b is to say again that it is alive: %t, want %t", got, want)
+			}
+		}
+		expectRepeat(false)
+		a.gossip(b, newSuspicion("b", "a", 1))
+		b.gossip(a, newAlive(c, "b", 2))
+		expectRepeat(false)
+		a.gossip(b, newSuspicion("b", "a", 2))
+		expectRepeat(true)
+	})
+}

@@ -1,0 +1,136 @@
+package failurereport
+
+import (
+	"testing"
+	"time"
+
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
+)
+
+// Threat C02: a suspect hears of the suspicion from each member that suspects it, whoever gossip goes to.
+func TestSuspectIsSentTheSuspicion(t *testing.T) {
+	inBubble(t, "abd", func(t *testing.T, c *cluster) {
+		a, b, d := c.nodes["a"], c.nodes["b"], c.nodes["d"]
+		suspicion := newSuspicion("d", "a", 1)
+		a.gossip(b, suspicion)
+		if got := d.countRead(suspicion); got != 2 {
+			t.Errorf("d was sent it %d times at once, want by a, and by b which has heard it", got)
+		}
+		a.gossip(b, suspicion)
+		if got := d.countRead(suspicion); got != 0 {
+			t.Errorf("d was sent it %d times more when a repeated it", got)
+		}
+		time.Sleep(10*time.Second + time.Second/2)
+		if got, want := d.countRead(suspicion), 10+maxReminders-1; got != want {
+			t.Errorf("d was sent it %d times more in ten seconds, want %d: once a second by a, and by b at first", got, want)
+		}
+		a.gossip(b, newDeath("d", "a"))
+		time.Sleep(time.Minute)
+		if got := d.countRead(suspicion); got != 0 {
+			t.Errorf("d was sent it %d times more when a had given it up", got)
+		}
+	})
+}
+
+// A member that was cut off for longer than others remind it hears of the suspicion when it is back, in time to
+// contradict.
+func TestSuspectThatWasCutOffIsSentTheSuspicion(t *testing.T) {
+	inBubble(t, "abd", func(t *testing.T, c *cluster) {
+		a, b, d := c.nodes["a"], c.nodes["b"], c.nodes["d"]
+		d.cutOff.Store(true)
+		a.gossip(b, newSuspicion("d", "a", 1))
+		time.Sleep(2 * maxReminders * time.Second)
+		d.cutOff.Store(false)
+		time.Sleep(2 * time.Second)
+		if d.countRead(newSuspicion("d", "a", 1)) == 0 {
+			t.Error("d was not sent it")
+		}
+	})
+}
+
+// Threat C02: connections to d are refused in its name, and a does not reach it. The contradiction of d comes in time, since
+// others pass both on at once.
+func TestSuspicionAndContradictionArePassedOnAtOnce(t *testing.T) {
+	inBubble(t, "abde", func(t *testing.T, c *cluster) {
+		a, b, d, e := c.nodes["a"], c.nodes["b"], c.nodes["d"], c.nodes["e"]
+		suspicion, alive := newSuspicion("d", "a", 1), newAlive(c, "d", 2)
+		a.gossip(b, suspicion)
+		if e.countRead(suspicion) == 0 {
+			t.Error("e did not hear from b that d is suspect")
+		}
+		d.gossip(b, alive)
+		if a.countRead(alive) == 0 {
+			t.Error("a did not hear from b that d is alive")
+		}
+	})
+}
+
+// A hundred agents on one busy host would otherwise have time for nothing else.
+func TestStarvedNodePassesOnItsOwnSuspicionsAlone(t *testing.T) {
+	for _, row := range []struct {
+		starved bool
+		from    string
+		want    bool
+	}{{false, "a", true}, {true, "a", false}, {true, "b", true}} {
+		inBubble(t, "abde", func(t *testing.T, c *cluster) {
+			b := c.nodes["b"]
+			b.starved.Store(row.starved)
+			before := b.aside.Load()
+			b.noteStates(must(guard.CheckPacket(newSuspicion("d", row.from, 1), row.from))(t), row.from == "b")
+			if passedOn := b.aside.Load() > before; passedOn != row.want {
+				t.Errorf("starved %t, a suspicion of %s: passed on %t, want %t", row.starved, row.from, passedOn, row.want)
+			}
+		})
+	}
+}
+
+// Threat C02: to refuse connections ends a member only while it is suspect, and if its host does so twice.
+func TestSuspectIsGivenUpWhenItsHostRefusesTwice(t *testing.T) {
+	refuseFor := func(d time.Duration) func(b *node) {
+		return func(b *node) {
+			begun := time.Now()
+			b.refuses.Store(func() bool { return time.Since(begun) < d })
+		}
+	}
+	for claim, test := range map[string]struct {
+		happens func(b *node)
+		want    int
+	}{
+		"its agent has ended": {refuseFor(time.Hour), 1},
+		"it runs":             {refuseFor(0), 0},
+		"it has contradicted": {func(b *node) {
+			refuseFor(time.Hour)(b)
+			b.gossip(b.c.nodes["a"], newAlive(b.c, "b", 2))
+		}, 0},
+		"it starts again in between": {refuseFor(600 * time.Millisecond), 0},
+	} {
+		inBubble(t, "ab", func(t *testing.T, c *cluster) {
+			a, b := c.nodes["a"], c.nodes["b"]
+			a.CheckSent(a.peer(b), newSuspicion("b", "a", 1))
+			test.happens(b)
+			time.Sleep(time.Second)
+			want := guard.Packet([]guard.Message{guard.Death(guard.Message{Node: "b", Incarnation: 1}, "a")})
+			if got := a.countRead(want); got != test.want {
+				t.Errorf("%s: memberlist reads %d times that it is dead, want %d", claim, got, test.want)
+			}
+		})
+	}
+}
+
+// A suspect is reminded for a limited time. Run sleeps afterwards.
+func TestSuspicionIsForgotten(t *testing.T) {
+	inBubble(t, "abd", func(t *testing.T, c *cluster) {
+		a, b, d := c.nodes["a"], c.nodes["b"], c.nodes["d"]
+		a.gossip(b, newSuspicion("d", "a", 1))
+		time.Sleep(2 * forgetAfter)
+		d.countRead(nil)
+		time.Sleep(time.Hour)
+		if got := d.countRead(newSuspicion("d", "a", 1)); got != 0 || len(a.suspects.listSuspects()) != 0 {
+			t.Errorf("d was reminded %d times an hour later", got)
+		}
+		a.gossip(b, newSuspicion("d", "a", 1))
+		if d.countRead(newSuspicion("d", "a", 1)) == 0 {
+			t.Error("a suspicion that comes again later is not sent to d")
+		}
+	})
+}

@@ -1,0 +1,42 @@
+package failurereport
+
+import (
+	"time"
+
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// ReceiveVouch passes on a probe by way of this node, signs one for this node, or has memberlist read that a probe of its
+// own was answered. Packets go to members alone, and are no longer on the way out than they came in.
+func (c *Checker) ReceiveVouch(from *guard.Peer, _ wire.PacketType, payload []byte) error {
+	v, err := wire.ParseVouch(payload)
+	if err != nil {
+		return err
+	}
+	if v.Step == wire.VouchProof {
+		if m, ok := c.config.Filter.Proven(v); ok {
+			c.config.Transport.Deliver(from, []guard.Message{m})
+		}
+		return nil
+	}
+	if !c.config.Filter.Relays(from.Name, time.Now()) {
+		return nil
+	}
+	to := c.config.Roster.Signed(v.Other)
+	switch v.Step {
+	case wire.VouchAsk:
+		v.Step, v.Other = wire.VouchPassOn, from.Origin().Node
+	case wire.VouchPassOn:
+		v.Step, to = wire.VouchSigned, from
+		if v.Signature, err = c.config.Filter.SignAnswer(v); err != nil {
+			return nil // the node is closed, and its key wiped
+		}
+	case wire.VouchSigned:
+		v.Step, v.Other = wire.VouchProof, from.Origin().Node
+	}
+	if to != nil && to.Name != c.config.Name {
+		_ = c.config.Transport.Send(to, wire.PacketVouch, v.Append(nil)) // memberlist has several members asked
+	}
+	return nil
+}

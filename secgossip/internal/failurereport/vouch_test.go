@@ -1,0 +1,25 @@
+package failurereport
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// Threat C08: a member has this node ask others whether they answer now and then, and no more often.
+func TestMemberHasUsPassOnFewQuestions(t *testing.T) {
+	inBubble(t, "abd", func(t *testing.T, c *cluster) {
+		a, b, d := c.nodes["a"], c.nodes["b"], c.nodes["d"]
+		question := wire.Vouch{Step: wire.VouchAsk, Other: b.peer(d).Origin().Node}.Append(nil)
+		for range 100 {
+			if err := a.Send(a.peer(b), wire.PacketVouch, question); err != nil {
+				t.Fatal(err)
+			}
+		}
+		synctest.Wait()
+		if got := d.passed.Load(); got == 0 || got > 20 {
+			t.Errorf("of a hundred questions %d were passed on, want some and few", got)
+		}
+	})
+}

@@ -1,0 +1,39 @@
+package localnode
+
+import (
+	"net/netip"
+	"syscall"
+)
+
+// passingAddresses are the IPv6 addresses of this host that others should not be told: temporary ones, which hide a
+// host and change every day (RFC 8981), those that have been replaced, and those that may turn out to be another host's.
+func passingAddresses() map[netip.Addr]bool {
+	all := make(map[netip.Addr]bool)
+	table, err := syscall.NetlinkRIB(syscall.RTM_GETADDR, syscall.AF_INET6)
+	if err != nil {
+		return all
+	}
+	messages, err := syscall.ParseNetlinkMessage(table)
+	if err != nil {
+		return all
+	}
+	for _, m := range messages {
+		if m.Header.Type != syscall.RTM_NEWADDR || len(m.Data) < syscall.SizeofIfAddrmsg {
+			continue
+		}
+		const passing = syscall.IFA_F_TEMPORARY | syscall.IFA_F_DEPRECATED | syscall.IFA_F_TENTATIVE | syscall.IFA_F_DADFAILED
+		if family, flags := m.Data[0], m.Data[2]; family != syscall.AF_INET6 || flags&passing == 0 { // see rtnetlink(7)
+			continue
+		}
+		attributes, err := syscall.ParseNetlinkRouteAttr(&m)
+		if err != nil {
+			continue
+		}
+		for _, a := range attributes {
+			if addr, ok := netip.AddrFromSlice(a.Value); ok && a.Attr.Type == syscall.IFA_ADDRESS {
+				all[addr] = true
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,8 @@
+//go:build !linux
+
+package localnode
+
+import "net/netip"
+
+// passingAddresses are not known on this system.
+func passingAddresses() map[netip.Addr]bool { return nil }

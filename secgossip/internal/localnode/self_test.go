@@ -1,0 +1,287 @@
+package localnode
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"errors"
+	"log/slog"
+	"math"
+	"net/netip"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// cluster is what others know about a node: they take only later records.
+type cluster struct {
+	mu        sync.Mutex
+	record    wire.Record
+	announced int
+}
+
+var errStale = errors.New("another record is later")
+
+func (c *cluster) admit(raw []byte, _ time.Time) (*guard.Peer, error) {
+	signed, err := wire.ParseRecord(raw)
+	if err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if signed.Sequence <= c.record.Sequence {
+		return nil, errStale
+	}
+	c.record = signed.Record
+	return nil, nil
+}
+
+func (c *cluster) announce(time.Duration) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.announced++
+	return nil
+}
+
+func (c *cluster) endpoints() (texts []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, at := range c.record.Endpoints {
+		texts = append(texts, at.String())
+	}
+	return texts
+}
+
+// host has addresses, which may change.
+type host struct {
+	mu    sync.Mutex
+	addrs []netip.Addr
+}
+
+func (h *host) has(texts ...string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.addrs = nil
+	for _, text := range texts {
+		h.addrs = append(h.addrs, netip.MustParseAddr(text))
+	}
+}
+
+func (h *host) list(only4 bool) []netip.Addr {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(h.addrs), func(a netip.Addr) bool { return only4 && !a.Is4() })
+}
+
+// node returns the record of a node that listens at bind, before Open.
+func node(t *testing.T, bind string, addresses ...string) (*Record, *cluster, *host) {
+	t.Helper()
+	_, key, err := ed25519.GenerateKey(rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, h := new(cluster), new(host)
+	h.has(addresses...)
+	return New(Config{
+		Name: "a", Signing: key, Credential: []byte{1}, Cluster: pki.ClusterID{1}, Logger: slog.New(slog.DiscardHandler), Now: time.Now,
+		Bind: netip.MustParseAddrPort(cmp.Or(bind, "[::]:0")), IPv4First: bind == "", Addresses: h.list, Admit: c.admit, Announce: c.announce,
+	}), c, h
+}
+
+func open(t *testing.T, r *Record) {
+	t.Helper()
+	if err := r.Open(7946); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A host that listens on every address tells the ones it has: public ones first, of the
+// families it listens on, and loopback only if it has nothing else.
+func TestOthersAreToldWhatTheyCanReach(t *testing.T) {
+	for _, test := range []struct {
+		bind string // "" is every address, IPv4 first
+		has  []string
+		want []string
+	}{
+		{"", []string{"127.0.0.1", "::1", "10.0.0.1", "2001:db8::1", "203.0.113.1", "fd00::1"}, []string{"203.0.113.1:7946", "10.0.0.1:7946", "[2001:db8::1]:7946", "[fd00::1]:7946"}},
+		{"", []string{"127.0.0.1", "::1", "2001:db8::1"}, []string{"[2001:db8::1]:7946"}},
+		{"", []string{"10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.5", "10.0.0.6", "10.0.0.7", "10.0.0.8", "2001:db8::1"}, []string{
+			"10.0.0.1:7946", "10.0.0.2:7946", "10.0.0.3:7946", "10.0.0.4:7946", "10.0.0.5:7946", "10.0.0.6:7946", "10.0.0.7:7946", "[2001:db8::1]:7946"}},
+		{"0.0.0.0:0", []string{"127.0.0.1", "10.0.0.1", "203.0.113.1", "2001:db8::1"}, []string{"203.0.113.1:7946", "10.0.0.1:7946"}},
+		{"[::]:0", []string{"127.0.0.1", "::1", "2001:db8::1"}, []string{"[2001:db8::1]:7946"}},
+		{"[::]:0", []string{"203.0.113.1", "fd00::1", "2001:db8::1"}, []string{"203.0.113.1:7946", "[2001:db8::1]:7946", "[fd00::1]:7946"}},
+		{"0.0.0.0:0", []string{"127.0.0.1", "2001:db8::1"}, []string{"127.0.0.1:7946"}},
+		{"203.0.113.9:0", []string{"203.0.113.1"}, []string{"203.0.113.9:7946"}},
+	} {
+		r, c, _ := node(t, test.bind, test.has...)
+		open(t, r)
+		if got := c.endpoints(); !slices.Equal(got, test.want) {
+			t.Errorf("bound to %s with %q: told %q, want %q", test.bind, test.has, got, test.want)
+		}
+	}
+}
+
+// The router has the address that is named, and leads no host behind it to another one there.
+func TestHostBehindARouterAlsoTellsItsPrivateAddress(t *testing.T) {
+	for _, test := range []struct {
+		named string
+		has   []string
+		want  []string
+	}{
+		{"203.0.113.9:17946", []string{"127.0.0.1", "192.168.1.20", "172.17.0.1"}, []string{"203.0.113.9:17946", "192.168.1.20:7946"}},
+		{"203.0.113.9:17946", []string{"203.0.113.9", "10.0.0.1"}, []string{"203.0.113.9:17946"}}, // it is no router's
+		{"203.0.113.9:7946", []string{"203.0.113.1"}, []string{"203.0.113.9:7946"}},
+		{"127.0.0.1:7946", []string{"10.0.0.1"}, []string{"127.0.0.1:7946"}},
+	} {
+		r, c, _ := node(t, "", test.has...)
+		r.config.Advertise = []netip.AddrPort{netip.MustParseAddrPort(test.named)}
+		open(t, r)
+		if got := c.endpoints(); !slices.Equal(got, test.want) {
+			t.Errorf("at %q, and named %s: told %q, want %q", test.has, test.named, got, test.want)
+		}
+	}
+}
+
+func TestHostWithoutAnAddressIsNotStarted(t *testing.T) {
+	r, _, _ := node(t, "0.0.0.0:7946", "2001:db8::1")
+	if err := r.Open(7946); err == nil {
+		t.Error("a node runs that nobody can reach")
+	}
+}
+
+func TestOtherAddressesAreAnnounced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, c, h := node(t, "0.0.0.0:0", "203.0.113.1")
+		open(t, r)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go r.Run(ctx)
+		for _, step := range []struct {
+			has, want []string
+			announced int
+		}{
+			{[]string{"203.0.113.1"}, []string{"203.0.113.1:7946"}, 0},
+			{[]string{"203.0.113.1", "198.51.100.1"}, []string{"203.0.113.1:7946", "198.51.100.1:7946"}, 1},
+			// Without a network it stays with what it said.
+			{nil, []string{"203.0.113.1:7946", "198.51.100.1:7946"}, 1},
+			{[]string{"127.0.0.1"}, []string{"203.0.113.1:7946", "198.51.100.1:7946"}, 1},
+		} {
+			h.has(step.has...)
+			time.Sleep(2 * moveEvery)
+			if got := c.endpoints(); !slices.Equal(got, step.want) || c.announced != step.announced {
+				t.Errorf("with %q: told %q and announced %d times, want %q and %d", step.has, got, c.announced, step.want, step.announced)
+			}
+		}
+	})
+}
+
+func TestSequenceThatCannotBeSignedIsNotKept(t *testing.T) {
+	r, _, _ := node(t, "203.0.113.1:7946")
+	open(t, r)
+	before := r.Current()
+	if err := r.publishAbove(math.MaxInt64); err == nil {
+		t.Fatal("a sequence that is too large was signed")
+	}
+	if !bytes.Equal(r.Current(), before) {
+		t.Error("the record in force is another one")
+	}
+	if err := r.publishAbove(0); err != nil {
+		t.Errorf("the next record: %v", err)
+	}
+}
+
+// Records are signed for several reasons at once, and none gets in another's way.
+func TestRecordsSignedAtOnceAreAllTaken(t *testing.T) {
+	r, _, _ := node(t, "203.0.113.1:7946")
+	open(t, r)
+	var all sync.WaitGroup
+	for range 4 {
+		all.Go(func() {
+			for range 100 {
+				if err := r.publishAbove(0); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	all.Wait()
+}
+
+// An earlier run of the node had its clock ahead, and the cluster holds a record of it.
+func TestALaterRecordIsOvertaken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, c, _ := node(t, "203.0.113.1:7946")
+		open(t, r)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go r.Run(ctx)
+		for name, hear := range map[string]func(sequence uint64){
+			"heard of": func(sequence uint64) { r.Know(&guard.Peer{Record: wire.Record{Sequence: sequence}}) },
+			"refuted":  r.Refute,
+		} {
+			c.mu.Lock()
+			c.record.Sequence += 1_000_000
+			later := c.record.Sequence
+			c.mu.Unlock()
+			hear(later)
+			synctest.Wait()
+			if c.record.Sequence <= later {
+				t.Errorf("%s: the cluster still holds record %d", name, later)
+			}
+		}
+		if c.announced != 1 {
+			t.Errorf("announced %d times, want once, when it was refuted", c.announced)
+		}
+	})
+}
+
+// Two records of a copy come before the node can sign one. It exceeds both.
+func TestTheLatestRecordIsOvertaken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, c, _ := node(t, "203.0.113.1:7946")
+		open(t, r)
+		latest := c.record.Sequence + 1_000_000
+		for _, sequence := range []uint64{latest - 10, latest, latest - 5} {
+			r.Know(&guard.Peer{Record: wire.Record{Sequence: sequence}})
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go r.Run(ctx)
+		synctest.Wait()
+		if c.record.Sequence <= latest {
+			t.Errorf("it signed %d, want more than %d", c.record.Sequence, latest)
+		}
+	})
+}
+
+func TestARecordAfterLeaveStillSaysSo(t *testing.T) {
+	r, c, _ := node(t, "203.0.113.1:7946")
+	open(t, r)
+	if err := r.Leave(); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.publishAbove(0); err != nil {
+		t.Fatal(err)
+	}
+	if !c.record.Leaving {
+		t.Error("a node that left says that it is there")
+	}
+}
+
+// Threat N03: the boot nonce is in every key, and with the one of an earlier start all that was recorded
+// then would open again, and nonces would be used twice.
+func TestEveryStartHasABootNonceOfItsOwn(t *testing.T) {
+	first, _, _ := node(t, "203.0.113.1:7946")
+	if again := New(first.config); again.Boot() == first.Boot() {
+		t.Errorf("two starts have the boot nonce %x", again.Boot())
+	}
+}

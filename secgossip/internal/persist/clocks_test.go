@@ -1,0 +1,47 @@
+package persist
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"github.com/secgossip/secgossip/pki"
+)
+
+// Threat C03: who signs the end of times moves the clocks of others no further than an honest one may.
+func TestNobodyMovesAClockFurtherThanClocksAreApart(t *testing.T) {
+	now := journalNow
+	c := NewClocks(Folder{}, func() time.Time { return now })
+	for _, see := range []func(uint64){c.SeeEvent, c.SeeQuery, c.SeeMember} {
+		see(math.MaxInt64)
+		see(math.MaxUint64)
+	}
+	most := uint64(now.Add(pki.Tolerance).UnixMilli()) + 1
+	now = now.Add(time.Hour)
+	if got, want := c.Times(), (Times{most, most, most}); got != want {
+		t.Errorf("an hour later the clocks show %v, want %v", got, want)
+	}
+}
+
+// What is kept of members is read before the clocks are.
+func TestReadingTheClocksTurnsNoneBack(t *testing.T) {
+	folder := Folder{Path: t.TempDir(), Cluster: journalCluster}
+	start := func() *Clocks { return NewClocks(folder, func() time.Time { return journalNow }) }
+	before := start()
+	if err := before.Load(); err != nil {
+		t.Fatal(err)
+	}
+	before.SeeEvent(10)
+	before.SeeMember(10)
+	if err := before.Save(); err != nil {
+		t.Fatal(err)
+	}
+	after := start()
+	after.SeeMember(20)
+	if err := after.Load(); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := after.Times(), (Times{Event: 11, Query: 1, Member: 21}); got != want {
+		t.Errorf("the clocks show %v, want %v", got, want)
+	}
+}

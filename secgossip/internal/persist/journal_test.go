@@ -1,0 +1,639 @@
+package persist
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/secgossip/secgossip/pki"
+)
+
+var (
+	journalNow     = time.Unix(1_800_000_000, 0)
+	journalCluster = pki.ClusterID{1, 2, 3}
+)
+
+func openTestJournal(t *testing.T, path string, now time.Time) *Journal {
+	t.Helper()
+	j, err := OpenJournal(path, journalCluster, now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { j.Close() })
+	return j
+}
+
+func accept(t *testing.T, j *Journal, key byte, want bool) {
+	t.Helper()
+	got, err := j.Accept(Key{key}, journalNow.Add(time.Hour), journalNow)
+	if err != nil || got != want {
+		t.Errorf("event %d: got %t, %v, want %t", key, got, err, want)
+	}
+}
+
+func TestEventIsAcceptedOnceAcrossRestarts(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "events.journal")
+	j := openTestJournal(t, path, journalNow)
+	accept(t, j, 1, true)
+	accept(t, j, 1, false)
+	accept(t, j, 2, true)
+	// Not closed: the process was killed.
+	j = openTestJournal(t, path, journalNow)
+	accept(t, j, 1, false)
+	accept(t, j, 2, false)
+	accept(t, j, 3, true)
+}
+
+func TestJournalForgetsExpiredEvents(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "events.journal")
+	accept(t, openTestJournal(t, path, journalNow), 1, true)
+	later := openTestJournal(t, path, journalNow.Add(maxAhead+2*time.Hour))
+	if later.Has(Key{1}) {
+		t.Error("an event is remembered a day after it expired")
+	}
+	if info, err := os.Stat(path); err != nil || info.Size() != EntrySize {
+		t.Errorf("the file has %v bytes (%v), want whose it is and no more", info.Size(), err)
+	}
+}
+
+// An event has not expired because the clock of a host was ahead when it started.
+func TestEventIsNotAcceptedAgainAfterAStartWithTheClockAhead(t *testing.T) {
+	path := filepath.Join(t.TempDir(), JournalFile)
+	accept(t, openTestJournal(t, path, journalNow), 1, true)
+	synctest.Test(t, func(t *testing.T) {
+		for range 2 { // and the next start is no better
+			j := openTestJournal(t, path, journalNow.Add(14*time.Hour))
+			j.Expire(journalNow.Add(14 * time.Hour))
+			accept(t, j, 1, false)
+			time.Sleep(sinceLife)
+			if j.Expire(journalNow.Add(sinceLife)); j.Has(Key{1}) {
+				t.Error("an event is remembered when no clock can make it valid again")
+			}
+		}
+	})
+}
+
+// Else such a node would refuse all events until that time has come.
+func TestJournalThatBeganWithTheClockAheadFollowsTheClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), JournalFile)
+		for start := range 2 {
+			j := openTestJournal(t, path, journalNow.Add(2*time.Hour))
+			time.Sleep(time.Minute)
+			for _, ahead := range []time.Duration{0, 2 * time.Hour, -time.Hour, 0} {
+				j.Expire(journalNow.Add(ahead + time.Minute))
+				if got, want := j.Since(journalNow.Add(ahead+time.Minute)), journalNow.Add(ahead); start == 0 && !got.Equal(want) || got.After(want) {
+					t.Errorf("start %d, the clock %v ahead: complete since %v, want %v", start, ahead, got, want)
+				}
+			}
+		}
+	})
+}
+
+// Who was told that an event was refused may fire it again.
+func TestRefusedEventIsNotInTheJournalAfterACrash(t *testing.T) {
+	path := filepath.Join(t.TempDir(), JournalFile)
+	j := openTestJournal(t, path, journalNow)
+	accept(t, j, 1, true)
+	full := errors.New("full")
+	entries := []Entry{{Key{2}, journalNow.Add(time.Hour)}, {Key{3}, journalNow.Add(time.Hour)}}
+	if _, err := j.acceptEntries(entries, journalNow, func(*os.File) error { return full }); !errors.Is(err, full) {
+		t.Errorf("got %v, want %v", err, full)
+	}
+	j = openTestJournal(t, path, journalNow) // the first was not closed: it was killed
+	accept(t, j, 1, false)
+	accept(t, j, 2, true)
+	accept(t, j, 3, true)
+}
+
+// The file of before is whole, and what is accepted goes behind its entries.
+func TestJournalThatCannotBeReplacedAtTheStartGoesOn(t *testing.T) {
+	path := filepath.Join(t.TempDir(), JournalFile)
+	accept(t, openTestJournal(t, path, journalNow), 1, true)
+	// A folder that is not empty cannot be removed, whoever asks.
+	if err := os.MkdirAll(filepath.Join(path+".new", "x"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for key := range byte(3) {
+		j := openTestJournal(t, path, journalNow)
+		accept(t, j, key+1, false)
+		accept(t, j, key+2, true)
+	}
+}
+
+func TestJournalCutAtEveryByteKeepsWholeEntries(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "events.journal")
+	j := openTestJournal(t, path, journalNow)
+	for key := range byte(3) {
+		accept(t, j, key+1, true)
+	}
+	whole, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for n := range len(whole) + 1 {
+		if err := os.WriteFile(path, whole[:n], 0o600); err != nil {
+			t.Fatal(err)
+		}
+		j := openTestJournal(t, path, journalNow)
+		// The first two entries are no events.
+		events := max(0, n/EntrySize-2)
+		if got, want := len(j.seen), events; got != want {
+			t.Errorf("cut to %d bytes: %d events are remembered, want %d", n, got, want)
+		}
+		accept(t, j, 9, true)
+		if got := openTestJournal(t, path, journalNow); len(got.seen) != events+1 {
+			t.Errorf("cut to %d bytes: what was accepted afterwards is not remembered", n)
+		}
+	}
+}
+
+// What a journal does not know at one start it does not know at the next.
+func TestJournalKnowsForAnHourSinceWhenItIsComplete(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "events.journal")
+	since := func(now time.Time, want time.Time, claim string) {
+		t.Helper()
+		if got := openTestJournal(t, path, now).since; !got.Equal(want) {
+			t.Errorf("%s: complete since %v, want %v", claim, got, want)
+		}
+	}
+	later := journalNow.Add(time.Minute)
+	since(journalNow, journalNow, "new")
+	since(later, journalNow, "opened again")
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	content[3] ^= 1
+	if err := os.WriteFile(path, content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	since(later, later, "damaged")
+	since(later.Add(sinceLife-time.Millisecond), later, "while what was before may be valid")
+	since(later.Add(sinceLife), time.Time{}, "after that")
+}
+
+// A file that is there and does not say whose it is, was emptied: all that it knew is lost.
+// One that never was, or was not put in place yet when a crash came, is new.
+func TestEmptiedJournalCountsAsLost(t *testing.T) {
+	later := journalNow.Add(2 * sinceLife)
+	for claim, test := range map[string]struct {
+		change  func(path string) error
+		since   time.Time // as the next start has it
+		damaged bool
+	}{
+		"untouched": {func(string) error { return nil }, time.Time{}, false},
+		"emptied":   {func(path string) error { return os.Truncate(path, 0) }, later, true},
+		"cut short": {func(path string) error { return os.Truncate(path, EntrySize-1) }, later, true},
+		"without its beginning": {func(path string) error {
+			content, err := os.ReadFile(path)
+			if err != nil {
+				return err
+			}
+			return os.WriteFile(path, content[EntrySize:], 0o600)
+		}, later, true},
+		"with an entry that does not read": {func(path string) error {
+			content, err := os.ReadFile(path)
+			if err != nil {
+				return err
+			}
+			return os.WriteFile(path, append(content, bytes.Repeat([]byte("x"), EntrySize)...), 0o600)
+		}, later, true},
+		"gone":             {os.Remove, later, false},
+		"not yet in place": {func(path string) error { return os.Rename(path, path+".new") }, later, false},
+	} {
+		path := filepath.Join(t.TempDir(), "events.journal")
+		open := func(now time.Time) *Journal {
+			j, err := OpenJournal(path, journalCluster, now)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return j
+		}
+		j := open(journalNow)
+		accept(t, j, 1, true)
+		j.Close()
+		j = open(later.Add(-time.Minute)) // since then nothing is missing in it
+		j.Close()
+		if err := test.change(path); err != nil {
+			t.Fatal(err)
+		}
+		for start := range 2 { // and the second start does not know more, and does not complain
+			j = open(later)
+			if !j.since.Equal(test.since) {
+				t.Errorf("%s: complete since %v, want %v", claim, j.since, test.since)
+			}
+			if err := j.Damaged(); (err != nil) != (test.damaged && start == 0) {
+				t.Errorf("%s: at start %d: %v", claim, start, err)
+			}
+			j.Close()
+		}
+	}
+}
+
+// A journal in memory knows nothing of what was before, and one that began while the clock was
+// ahead must not refuse everything until then.
+func TestNoJournalBeginsInTheFuture(t *testing.T) {
+	if got := openTestJournal(t, "", journalNow).since; !got.Equal(journalNow) {
+		t.Errorf("in memory: complete since %v, want %v", got, journalNow)
+	}
+	path := filepath.Join(t.TempDir(), JournalFile)
+	openTestJournal(t, path, journalNow.Add(24*time.Hour)).Close()
+	if got := openTestJournal(t, path, journalNow).since; !got.Equal(journalNow) {
+		t.Errorf("with the clock set back: complete since %v, want %v", got, journalNow)
+	}
+}
+
+func TestDamagedEntryHidesNoOther(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "events.journal")
+	j := openTestJournal(t, path, journalNow)
+	for key := range byte(3) {
+		accept(t, j, key+1, true)
+	}
+	whole, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for bit := range EntrySize * 8 {
+		damaged := bytes.Clone(whole)
+		damaged[3*EntrySize+bit/8] ^= 1 << (bit % 8)
+		if err := os.WriteFile(path, damaged, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		j := openTestJournal(t, path, journalNow)
+		accept(t, j, 1, false)
+		accept(t, j, 3, false)
+		if len(j.seen) != 2 {
+			t.Errorf("bit %d flipped: %d events are remembered, want 2", bit, len(j.seen))
+		}
+	}
+}
+
+func TestDamagedJournalIsPutAsideAndSaidOnce(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "events.journal")
+	j := openTestJournal(t, path, journalNow)
+	accept(t, j, 1, true)
+	if err := j.Damaged(); err != nil {
+		t.Errorf("a new one: got %v", err)
+	}
+	whole, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, content := range [][]byte{bytes.Repeat([]byte("x"), 3*EntrySize), append([]byte{^whole[0]}, whole[1:]...)} {
+		if err := os.WriteFile(path, content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := openTestJournal(t, path, journalNow).Damaged(); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), path) {
+			t.Errorf("file %d: got %v, want that it is damaged, by name", i, err)
+		}
+		if got, err := os.ReadFile(path + ".bad"); err != nil || !bytes.Equal(got, content) {
+			t.Errorf("file %d, put aside: got %x, %v, want it as it was", i, got, err)
+		}
+		if err := openTestJournal(t, path, journalNow).Damaged(); err != nil {
+			t.Errorf("file %d, at the start after that: got %v", i, err)
+		}
+	}
+	// The end of an entry that a crash cut short is no damage.
+	if err := os.WriteFile(path, whole[:len(whole)-1], 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := openTestJournal(t, path, journalNow).Damaged(); err != nil {
+		t.Errorf("cut short: got %v", err)
+	}
+}
+
+func TestEventIsRefusedWhenTheJournalCannotBeWritten(t *testing.T) {
+	j := openTestJournal(t, filepath.Join(t.TempDir(), "events.journal"), journalNow)
+	j.file.Close()
+	ok, err := j.Accept(Key{1}, journalNow.Add(time.Hour), journalNow)
+	if ok || !errors.Is(err, fs.ErrClosed) {
+		t.Errorf("got %t, %v, want a refusal with the cause", ok, err)
+	}
+	if _, known := j.seen[Key{1}]; known {
+		t.Error("the refused event counts as seen")
+	}
+}
+
+func TestJournalIsBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := openTestJournal(t, "", journalNow)
+		for i := range maxJournal {
+			j.seen[Key{byte(i), byte(i >> 8), byte(i >> 16), 1}] = journalNow.Add(time.Hour).UnixMilli()
+		}
+		if ok, err := j.Accept(Key{2}, journalNow.Add(time.Hour), journalNow); ok || !errors.Is(err, errJournalFull) {
+			t.Errorf("got %t, %v, want errJournalFull", ok, err)
+		}
+		// Room comes back with time.
+		time.Sleep(2 * time.Hour)
+		if ok, err := j.Accept(Key{2}, journalNow.Add(3*time.Hour), journalNow.Add(2*time.Hour)); !ok || err != nil {
+			t.Errorf("got %t, %v, want it accepted", ok, err)
+		}
+	})
+}
+
+func TestJournalThatCannotBeOpenedIsAnError(t *testing.T) {
+	if j, err := OpenJournal(filepath.Join(t.TempDir(), "missing", "events.journal"), journalCluster, journalNow); err == nil {
+		j.Close()
+		t.Error("a journal in a folder that is not there was opened")
+	}
+}
+
+// What is read back is what was written, whatever the bytes.
+func FuzzJournalEntry(f *testing.F) {
+	f.Add(appendEntry(nil, Key{1}, journalNow))
+	f.Add(make([]byte, EntrySize))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		key, expires, ok := parseEntry(b)
+		if ok && !bytes.Equal(appendEntry(nil, key, expires), b) {
+			t.Errorf("%x is read and written differently", b)
+		}
+	})
+}
+
+func TestANewEntryBehindManyOldOnesIsNotForgotten(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "events.journal")
+	var content []byte
+	for i := range maxJournal + 10 {
+		content = appendEntry(content, Key{byte(i), byte(i >> 8), byte(i >> 16), 1}, journalNow.Add(-time.Second))
+	}
+	content = appendEntry(content, Key{7}, journalNow.Add(time.Hour))
+	if err := os.WriteFile(path, content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	j := openTestJournal(t, path, journalNow)
+	accept(t, j, 7, false)
+	if len(j.seen) != 1 {
+		t.Errorf("%d events are remembered, want 1", len(j.seen))
+	}
+}
+
+func TestTooLargeAFileIsNotTakenInWhole(t *testing.T) {
+	path := filepath.Join(t.TempDir(), JournalFile)
+	content := appendEntry(nil, Key(journalCluster[:16]), never)
+	for i := range maxJournal + 10 {
+		content = appendEntry(content, Key{byte(i), byte(i >> 8), byte(i >> 16), 1}, journalNow.Add(time.Hour))
+	}
+	if err := os.WriteFile(path, content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got := openTestJournal(t, path, journalNow).Len(); got != maxJournal {
+		t.Errorf("%d events are remembered, want %d", got, maxJournal)
+	}
+}
+
+func TestTooLargeAJournalKeepsWhatExpiresLast(t *testing.T) {
+	j := openTestJournal(t, "", journalNow)
+	for i := range byte(5) {
+		j.seen[Key{i}] = journalNow.Add(time.Duration(i*3%5) * time.Minute).UnixMilli()
+	}
+	trim(j.seen, 2)
+	for i := range byte(5) {
+		if _, kept := j.seen[Key{i}]; kept != (i*3%5 >= 3) {
+			t.Errorf("event that expires in %d minutes: kept %t", i*3%5, kept)
+		}
+	}
+}
+
+func TestJournalFileShrinksWhileRunning(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "events.journal")
+	content := appendEntry(nil, Key(journalCluster[:16]), never)
+	for i := range minCompact/EntrySize + 1 {
+		content = appendEntry(content, Key{byte(i), byte(i >> 8), byte(i >> 16), 1}, journalNow.Add(time.Minute))
+	}
+	if err := os.WriteFile(path, content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	later := journalNow.Add(2 * time.Minute)
+	synctest.Test(t, func(t *testing.T) {
+		j := openTestJournal(t, path, journalNow)
+		j.compact = j.size + EntrySize // one event more and it has grown enough
+		accept(t, j, 2, true)
+		time.Sleep(2 * time.Minute)
+		if ok, err := j.Accept(Key{3}, later.Add(time.Hour), later); !ok || err != nil {
+			t.Fatalf("got %t, %v, want it accepted", ok, err)
+		}
+	})
+	if info, err := os.Stat(path); err != nil || info.Size() != 3*EntrySize {
+		t.Errorf("the file has %d bytes (%v), want whose it is and two events", info.Size(), err)
+	}
+	// What was accepted before and after is in the file that a restart reads.
+	j := openTestJournal(t, path, later)
+	accept(t, j, 2, false)
+	accept(t, j, 3, false)
+}
+
+func TestJournalThatCannotBeWrittenAnewGoesOn(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "events.journal")
+	j := openTestJournal(t, path, journalNow)
+	j.compact = 1
+	// A folder that is not empty cannot be removed, whoever asks.
+	if err := os.MkdirAll(filepath.Join(path+".new", "x"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	accept(t, j, 1, true)
+	accept(t, j, 2, true)
+	if err := os.RemoveAll(path + ".new"); err != nil {
+		t.Fatal(err)
+	}
+	j = openTestJournal(t, path, journalNow)
+	accept(t, j, 1, false)
+	accept(t, j, 2, false)
+}
+
+func TestFullJournalIsSearchedOnceASecond(t *testing.T) {
+	j := openTestJournal(t, "", journalNow)
+	now := journalNow
+	search := func() bool {
+		j.seen[Key{1}] = now.Add(-time.Hour).UnixMilli()
+		j.forgetLocked(now)
+		return len(j.seen) == 0
+	}
+	for _, step := range []struct {
+		wait time.Duration
+		want bool
+	}{{0, true}, {0, false}, {scanInterval - 1, false}, {1, true}, {-time.Hour, true}} {
+		now = now.Add(step.wait)
+		if got := search(); got != step.want {
+			t.Errorf("%v later: searched %t, want %t", step.wait, got, step.want)
+		}
+	}
+}
+
+func TestAFullJournalIsBusy(t *testing.T) {
+	if !errors.Is(errJournalFull, ErrBusy) {
+		t.Errorf("%v is not %v", errJournalFull, ErrBusy)
+	}
+}
+
+// An entry that is written and not synced is lost in a power cut. The null device takes
+// what is written to it, and refuses to sync.
+func TestEventIsAcceptedOnlyOnceItIsSynced(t *testing.T) {
+	j := openTestJournal(t, filepath.Join(t.TempDir(), JournalFile), journalNow)
+	j.file.Close()
+	var err error
+	if j.file, err = os.OpenFile(os.DevNull, os.O_RDWR, 0); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := j.file.WriteAt([]byte{0}, 0); err != nil {
+		t.Skip("this system's null device takes nothing at an offset:", err)
+	}
+	size := j.size
+	if fresh, err := j.Accept([16]byte{1}, journalNow.Add(time.Minute), journalNow); err == nil || fresh {
+		t.Errorf("got %v, %v, want an error: nothing is on disk", fresh, err)
+	}
+	if j.size != size {
+		t.Errorf("the next entry is written at %d, want %d: over the one that was refused", j.size, size)
+	}
+	if err := j.Probe(); err == nil {
+		t.Error("the disk is said to take entries again")
+	}
+}
+
+func TestEventsThatWaitTogetherAreAcceptedOnceEach(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "events.journal")
+	j := openTestJournal(t, path, journalNow)
+	accept(t, j, 1, true)
+	end := journalNow.Add(time.Hour)
+	fresh, err := j.AcceptLogged([]Entry{{Key{1}, end}, {Key{2}, end}, {Key{2}, end}, {Key{3}, end}}, journalNow)
+	if want := []bool{false, true, false, true}; err != nil || !slices.Equal(fresh, want) {
+		t.Errorf("got %v, %v, want %v", fresh, err, want)
+	}
+	again := openTestJournal(t, path, journalNow)
+	for key := range byte(3) {
+		accept(t, again, key+1, false)
+	}
+}
+
+func TestJournalOfAnotherClusterIsRefusedAndStays(t *testing.T) {
+	path := filepath.Join(t.TempDir(), JournalFile)
+	j := openTestJournal(t, path, journalNow)
+	accept(t, j, 1, true)
+	j.Close()
+	before, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := OpenJournal(path, pki.ClusterID{1}, journalNow); !errors.Is(err, pki.ErrForeign) || !strings.Contains(err.Error(), path) {
+		t.Errorf("got %v, want %v with its name", err, pki.ErrForeign)
+	}
+	if got, err := os.ReadFile(path); !bytes.Equal(got, before) {
+		t.Errorf("the journal was touched (%v)", err)
+	}
+}
+
+// What was written without a sync may be zeros after a power cut. That is no damage: the events
+// are on disk elsewhere, and those before it count as ever.
+func TestZerosOfAPowerCutAreNoDamage(t *testing.T) {
+	path := filepath.Join(t.TempDir(), JournalFile)
+	j := openTestJournal(t, path, journalNow)
+	accept(t, j, 1, true)
+	if _, err := j.AcceptLogged([]Entry{{Key{2}, journalNow.Add(time.Hour)}, {Key{3}, journalNow.Add(time.Hour)}}, journalNow); err != nil {
+		t.Fatal(err)
+	}
+	size := j.size
+	j.Close()
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err == nil {
+		_, err = file.WriteAt(make([]byte, 2*EntrySize), size-2*EntrySize)
+		err = errors.Join(err, file.Close())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	again := openTestJournal(t, path, journalNow)
+	if again.Damaged() != nil || !again.since.Equal(j.since) {
+		t.Errorf("the journal is damaged (%v), and complete since %v", again.Damaged(), again.since)
+	}
+	accept(t, again, 1, false)
+	accept(t, again, 2, true)
+}
+
+// What a flood has needed is not kept for good, and what has not expired is.
+func TestJournalGivesUpExpiredEventsWithoutNewOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := openTestJournal(t, "", time.Now())
+		for i, life := range []time.Duration{time.Minute, 3 * time.Minute} {
+			if fresh, err := j.Accept(Key{byte(i + 1)}, time.Now().Add(life), time.Now()); err != nil || !fresh {
+				t.Fatal(fresh, err)
+			}
+		}
+		for _, test := range []struct {
+			after time.Duration
+			want  int
+		}{{0, 2}, {expireEvery + time.Second, 1}, {2 * time.Minute, 0}} {
+			time.Sleep(test.after)
+			if j.Expire(time.Now()); j.Len() != test.want {
+				t.Errorf("after %v more %d events are remembered, want %d", test.after, j.Len(), test.want)
+			}
+		}
+	})
+}
+
+// Threat C05: while the clock of a host is ahead, the journal is tidied. An event that has run must not run again when the
+// clock is right.
+func TestEventIsNotAcceptedAgainAfterTheClockWasAhead(t *testing.T) {
+	for _, full := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			j := openTestJournal(t, "", time.Now())
+			expires := time.Now().Add(time.Hour)
+			fire := func() bool {
+				fresh, err := j.Accept(Key{1}, expires, time.Now())
+				return fresh || err != nil
+			}
+			fire()
+			for range 50 {
+				time.Sleep(time.Minute)
+				ahead := time.Now().Add(24 * time.Hour)
+				if full {
+					j.forgetLocked(ahead)
+				} else {
+					j.Expire(ahead)
+				}
+				if fire() {
+					t.Fatal("the event is accepted again")
+				}
+			}
+			time.Sleep(time.Hour)
+			if j.Expire(time.Now()); j.Len() > 0 {
+				t.Error("the event is remembered when it has expired")
+			}
+		})
+	}
+}
+
+// The clock was behind at the start of the host, and was set right.
+func TestJournalForgetsEventsAfterTheClockWasSetAhead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const behind = 1000 * time.Hour
+		j := openTestJournal(t, "", time.Now().Add(-behind))
+		for i := range 5 * 60 {
+			if _, err := j.Accept(Key{byte(i), byte(i >> 8), 1}, time.Now().Add(5*time.Minute), time.Now()); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Minute)
+			j.Expire(time.Now())
+		}
+		if got := j.Len(); got > 10 {
+			t.Errorf("%d events are remembered, one a minute, which live for five minutes", got)
+		}
+	})
+}
+
+// A new journal knows all that was accepted since it began, also while the host was suspended.
+func TestJournalKnowsItsBeginningAfterASuspension(t *testing.T) {
+	j := openTestJournal(t, "", journalNow)
+	const night = 8 * time.Hour
+	j.steady.asleep -= night
+	if since := j.Since(journalNow.Add(night)); since.After(journalNow) {
+		t.Errorf("it is complete since %v, and began at %v", since, journalNow)
+	}
+}

@@ -1,8 +1,0 @@
-//go:build !linux
-
-package self
-
-import "net/netip"
-
-// passingAddresses are not known on this system.
-func passingAddresses() map[netip.Addr]bool { return nil }
