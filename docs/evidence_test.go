@@ -41,7 +41,7 @@ var defences = map[string]string{
 	"N10": "TestEitherAloneIsRefusedAndAllRefusalsLookAlike TestRefusedPeersAllSeeTheSameAlert " +
 		"TestRefusalArrivesInEveryProtocol TestStrangerWithoutAKnockGetsNoByte TestKnockWithAFlippedBitOpensNothing " +
 		"TestReplayedKnockOpensNothing TestKnockRecordedAtOneNodeOpensNoOther TestKnockForAnEndpointOpensNoOther " +
-		"TestKnocksAreRememberedWhileTheyAreValid TestKnockOfAGuestOpensOnce",
+		"TestKnocksAreRememberedWhileTheyAreValid TestEnrollmentPreambleIsAcceptedOnce",
 	"N11": "TestEveryGenerationHasAKeyOfItsOwn TestClaimOfALaterGenerationCostsNoKey " +
 		"TestConcurrentSealsNeverShareANonce TestWhatCannotBeSealedUsesNoCounter " +
 		"TestSenderStopsBeforeItsCountersRunOut TestEqualPayloadsShareNoBlock " +
@@ -89,7 +89,7 @@ var defences = map[string]string{
 	"N18": "TestOneInvitationMakesAtMostOneIdentity TestInvitationWorksForOneHostAndForTenMinutes " +
 		"TestInvitationCannotBeRepeated TestNewInvitationReplacesTheUnusedOneOfItsName " +
 		"TestInvitationsThatNobodyMaySignAreRefused TestInvitationsAreBounded TestFullDiskIssuesNothing " +
-		"TestNameOfALiveMemberIsNotIssued TestClientCannotHandInAnInvitationOfAnother",
+		"TestNameOfALiveMemberIsNotIssued TestClientCannotSubmitInvitationOfAnotherClient",
 	"N19": "TestGuestTellsNothingToWhoDoesNotProveTheInvitation TestRequestIsForOneConnection " +
 		"TestRequestNeedsInvitationAndKey",
 	"N20": "TestProbesAreBounded",
@@ -152,9 +152,9 @@ var defences = map[string]string{
 		"TestRootIsReplacedWhileAHostIsAway TestRootThatHasEndedIsNoSuccessor TestRootThatWasReplacedDoesNotComeBack",
 	"K19": "TestClientCallsTheNodeThatItMet TestClientRefusesAnAgentThatAnotherHasSeenEvicted TestAnswerOfAnEvictedAgentDoesNotCount " +
 		"TestClientKnowsAgentsThatAnEvictedKeeperHadEnrolled",
-	"K20": "TestWhatAClientHasLetInIsFoundToTheLast TestInviterIsOnRecord TestInvitedGoWithTheirClient TestClientIsRevokedWithItsKey " +
+	"K20": "TestWhatAClientHasLetInIsFoundToTheLast TestInviterIsOnRecord TestInviteesAreRevokedWithTheirClient TestClientIsRevokedWithItsKey " +
 		"TestInvitationOfARevokedClientIsOver TestAllKeepersComeToKnowTheSame",
-	"K21": "TestNameOfAClientIsItsOwn TestNameOfAClientThatACommandHasIssuedIsItsOwn TestInvitedHostTakesTheNameOfNoOther " +
+	"K21": "TestNameOfAClientIsItsOwn TestNameOfAClientThatACommandHasIssuedIsItsOwn TestInvitedHostCannotTakeANameInUse " +
 		"TestNameIsFreeWhenItsNodeIsGoneForGood",
 	"C01": "TestNobodyChangesTheTagsOfAnother TestDeadMemberStaysDead TestClaimHoldsForItsSignerAndClusterOnly " +
 		"TestEveryFlippedBitOfARecordIsRefused TestMalformedRecordIsRefusedThoughItVerifies " +
@@ -219,13 +219,13 @@ var defences = map[string]string{
 		"TestNothingIsPulledForWhatIsNotToBeDelivered TestPayloadsAreBounded " +
 		"TestOneMemberHoldsFewPlacesForPayloads TestClientHearsThatLargeEventsComeTooFast TestReceiptsHaveBounds " +
 		"TestQueueOfLargePayloadsIsBounded TestLargePayloadsOfAStreamAreBounded TestBodiesHaveTheLimitOfTheirCall " +
-		"TestFewLargeRequestsAreHeldAtOnce TestFullWaveOfEventsIsDeliveredAtOnce TestWholeTallyHasItsOwnLimit " +
+		"TestFewLargeRequestsAreHeldAtOnce TestFullBatchOfEventsIsDeliveredAtOnce TestWholeTallyHasItsOwnLimit " +
 		"TestRepairThatDoesNotParseEndsTheStream TestWhoSaysItHasMoreIsAskedAgainOnlyWhenItBroughtSomething " +
 		"TestMemberThatFloodsLosesItsOwnEventsAndNobodyElses TestMemberThatSendsWithoutEndLeavesRoomForOthers " +
 		"TestClientThatAsksWithoutEndLeavesRoomForOthers TestClientWhosePayloadsNobodyGivesHoldsUpNoOther " +
 		"TestClientThatFillsThePayloadsLeavesRoomForOthers TestFollowingEndsWhenTheEventExpires " +
 		"TestTurnsOfClientsThatAreGoneAreForgotten TestAnExpressionThatWouldRunLongIsRefused " +
-		"TestExpressionsThatWouldRunLongAreRefusedByTheAgentToo TestChoosingMembersHasAnEnd " +
+		"TestExpressionsThatWouldRunLongAreRefusedByTheAgentToo TestMemberFilterTimesOut " +
 		"TestSuspicionsOfOneMemberAreFew TestTagsThatOthersPassOnChangeNowAndThen " +
 		"TestTagsOfANewStartCountAsChanges TestRevocationThatIsHeldCostsNoSignature TestEndedQueriesAreFew " +
 		"TestNothingMoreIsTakenForHandlersThatAreBehind",
@@ -236,7 +236,7 @@ var defences = map[string]string{
 		"TestWhatWouldBreakScriptsStaysOutOfTheEnvironment TestTagCannotReplaceAnyOtherVariable " +
 		"TestMembersAreOneLineEachInSerfsForm TestEnvironmentBesideJSONHoldsSixFixedNames " +
 		"TestHostileTextsReachAHandlerUnchangedOrNotAtAll TestHostileTextsStayInTheirVariablesOrAreRefused " +
-		"TestHostileTextsAreReadByProgramsAndRunByNobody TestHostileNamesAndTagsAreRefusedWhereTheyAreRead",
+		"TestHostileTextsAreReadByProgramsAndRunByNobody TestParsersRejectHostileNamesAndTags",
 	"C13": "TestLogHoldsOneEscapedLineForEachRun TestLoggedOutputIsShortAndEscaped TestRefusalTextIsEscaped " +
 		"TestHostileTextsSplitNoLineOfTheLog TestHostileTextsOnlyPrint",
 	"C14": "TestHangingHandlerDelaysNobodyElse TestFullQueueDropsTheOldestAndCounts TestTimeLimitEndsARun " +
@@ -247,7 +247,7 @@ var defences = map[string]string{
 		"TestCopiedHostIsNamedEverywhere TestRecordOfAnotherStartInBetweenIsNoticed " +
 		"TestBootNonceThatComesBackGetsNoKeys TestOneStartOfAPeerHasOneSenderForGood",
 	"C16": "TestWitnessesTellWhatWasRewritten TestWhatWasDoneToRecordsIsFound TestCheckpointsAreSigned " +
-		"TestRecordsThatAreNotOnDiskGoOnWaiting TestWitnessHearsEachNodeNowAndThen",
+		"TestRecordsThatAreNotOnDiskGoOnWaiting TestWitnessIsRateLimitedPerNode",
 	"C18": "TestOneLiarMovesNobodyFar TestNoAnswerMovesUsFurtherThanItTook TestOnlyCoordinatesOfOursAreRead",
 	"C19": "TestRemovalNeedsItsClientAndAMember TestLiveMemberRefutesItsRemoval " +
 		"TestRemovalSaysNothingAboutALaterLife TestPrunedMemberIsForgottenEverywhereAndComesBack " +
@@ -304,7 +304,7 @@ var defences = map[string]string{
 		"TestResealTakesEverythingAlong TestSealOnlyKeepsWhatSealingTakes TestForeignUnlockKeysAreRefused " +
 		"TestEveryFlippedByteOfASealedFileIsRefused TestEveryTruncationOfASealedFileIsRefused TestPassphrasesHaveAFloor " +
 		"TestKeyringOfAnotherClusterIsRefusedThoughItOpens TestEveryKeptFileOfAnotherClusterIsRefusedByName",
-	"L10": "TestMetricsNameNobody TestMetricsAddressNamesWhoMayRead TestNothingButTheFiguresIsServed " +
+	"L10": "TestMetricsContainNoNames TestMetricsAddressNamesWhoMayRead TestNothingButTheFiguresIsServed " +
 		"TestConnectionsAreBounded TestOnlyASocketThatNobodyHasIsTakenOver",
 	"L11": "TestEventIsRefusedWhenTheJournalCannotBeWritten TestFailedSaveChangesNothing " +
 		"TestShortWriteLeavesNothingBehind TestFullDiskKeepsTheWholeOldVersion " +
@@ -327,9 +327,9 @@ var defences = map[string]string{
 		"TestLargeMessagesThatNobodyReadsAreFewer TestLongestRunsFitTheLink TestLargestMessagesFitTheirFrames " +
 		"TestRunnersFolderIsOursAlone TestSilentRunnerIsDescribedByWhatItSaidLast " +
 		"TestReloadThatEitherProcessRefusesChangesNothing TestAnswerToTheWrongHalfIsAnError " +
-		"TestReloadsThatNobodyCanAnswerAreRefused TestNetworkProcessUsesOnlyWhatItHasChecked " +
-		"TestNothingWaitsForASideThatIsStuck TestSettledProcessReachesOnlyWhatItNeeds " +
-		"TestWhatWasNotGivenUpIsNoticed TestProcessesOfAnAgentHaveOnlyWhatTheyNeed " +
+		"TestReloadsThatNobodyCanAnswerAreRefused TestReloadAppliesOnlyCheckedSettings " +
+		"TestNothingWaitsForASideThatIsStuck TestConfinedProcessCanAccessOnlyRequiredFiles " +
+		"TestMissingConfinementIsDetected TestProcessesOfAnAgentHaveOnlyWhatTheyNeed " +
 		"TestKillingEitherProcessEndsBothAndRunsNothingTwice " +
 		"TestUserThatAHomeIsHandedToGetsWhatAnAgentWritesAndNoMore TestRootTakesNoOtherFileOfThatUser " +
 		"TestHandingOverFollowsNoLinks TestRunnerChecksPayloadsAndTagsItself " +
@@ -352,7 +352,7 @@ var claimsOfSerf = map[string]string{
 	"script handlers: environment, member lines, payloads, answers": "TestScriptOf2015RunsUnchanged TestEnvironmentOfEachKindOfEvent TestPayloadEndsInOneNewlineUnlessEmpty " +
 		"TestAHandlerOfAQueryKnowsItAndWhoAsks TestAnswerToAQueryIsStandardOutputAlone " +
 		"TestEventsMatchByKindAndName",
-	"filters and SPEC": "TestSpecsAreReadAsSerfReadsThem TestSpecsThatSerfWouldRefuseAreRefused TestAStreamGetsWhatItsFiltersMatch " +
+	"filters and SPEC": "TestSpecsAreReadAsSerfReadsThem TestSpecsThatSerfWouldRefuseAreRefused TestStreamReceivesOnlyMatchingRecords " +
 		"TestRefusedFilterIsNamedWithTheOnesThereAre",
 	"settings decode, unknown ones are errors, files, addresses, merging": "TestEverySettingCanBeSaidInAFile TestMistakesInAFileAreAllReportedWithTheirLines " +
 		"TestASettingsFileThatOthersCouldWriteIsRefused TestAddresses TestEveryProblemOfTheSettingsIsReportedAtOnce " +
@@ -364,18 +364,18 @@ var claimsOfSerf = map[string]string{
 	"calls without a token":                             "TestWithoutATokenOrACertificateNothingAnswers",
 	"members filtered":                                  "TestMemberFiltersMatchFromEndToEnd TestAnExpressionThatWouldRunLongIsRefused",
 	"monitor: backlog, then live; levels":               "TestMonitorHasWhatTheLogHas TestMonitorMayHearMoreThanTheLogHas TestMonitorIsBounded",
-	"streams, and a stream client that answers":         "TestAStreamGetsWhatItsFiltersMatch TestOnlyAStreamForQueriesMayAnswerOne",
+	"streams, and a stream client that answers":         "TestStreamReceivesOnlyMatchingRecords TestOnlyAStreamForQueriesMayAnswerOne",
 	"query: acks, answers, filters, relay, each node once": "TestEveryNodeAnswersAQuery TestAQueryIsForThoseThatItsFiltersFit TestTheFirstAnswerCounts " +
 		"TestTwoQueriesAtOnceDoNotMix TestThirtyNodesOverALossyNetwork",
 	"names that are reserved": "TestEventNames TestAQueryOutsideItsLimitsIsNotSigned",
 	"the timeout of a query by the size of the cluster; who is silent": "TestTheUsualTimeoutIsSerfs TestFiveSilentOfFiftyAreNamedAndHoldNobodyUp",
 	"reachability, rtt": "TestReachabilityNeedsNothingButAcks TestMembersKnowTheirRoundTrips",
-	"member events coalesced": "TestMemberEventsOfAWaveAreOneOfEachKind TestLongWaveOfMemberEventsIsDeliveredInTime " +
-		"TestSameMemberEventTwiceIsNoNewsAndUpdatesAre",
+	"member events coalesced": "TestMemberEventsAreGroupedByKind TestContinuousMemberEventsAreDeliveredInTime " +
+		"TestRepeatedMemberEventIsDroppedExceptUpdates",
 	"an eviction is missed by nobody who knows Serf's kinds": "TestEvictedNodeIsOutForGood TestEvictionOfAMemberThatFailedIsToldAsThatAlone " +
-		"TestEvictionIsToldBesideSerfsKinds",
-	"user events coalesced": "TestOfCoalescedEventsTheLatestOfANameIsDelivered TestCoalescedEventsThatDoNotStopAreDeliveredInTime " +
-		"TestOnlyEventsThatMayBeAndLiveOnAreGathered",
+		"TestEvictionIsDeliveredInAdditionToSerfKinds",
+	"user events coalesced": "TestOnlyLatestEventOfANameIsDelivered TestCoalescedEventsThatDoNotStopAreDeliveredInTime " +
+		"TestCoalescingNeedsFlagAndEnoughLifetime",
 	"Lamport clocks: they advance, and survive a restart": "TestEventThatFollowsAnotherHasALaterTime TestMembersAndQueriesMoveTheirClocks " +
 		"TestNoLamportTimeMovesAClockToTheEndOfTimes TestKeptClocksOutOfBoundsArePutAsideAndNamed " +
 		"TestLamportTimesOutOfBoundsAreNotSigned",
@@ -408,7 +408,7 @@ var claimsOfSerf = map[string]string{
 	"commands: exit codes, filters, JSON":         "TestScripts TestCallsOfSerfSayTheSame",
 	"handlers and settings that people have":      "TestHandlersForSerfDoTheirWork TestSettingsOfSerfAreTakenOver",
 	"a stranger at a join, on both sides; names, addresses and tags outside their limits": "TestMemberOfAnotherClusterIsNobody TestNamesAreRefusedAndNeverNormalised " +
-		"TestHostileNamesAndTagsAreRefusedWhereTheyAreRead",
+		"TestParsersRejectHostileNamesAndTags",
 	"more than a queue holds": "TestClientWaitsForGossipBeforeAnythingIsLost TestQueriesHaveBounds",
 	"bad coordinates":         "TestOnlyCoordinatesOfOursAreRead TestOneLiarMovesNobodyFar",
 }

@@ -19,27 +19,27 @@ import (
 // be in use by an agent that is about to end. The agent waits for that too, but only for
 // link.TakenPatience, since somebody may have started a second agent by mistake.
 
-// tryAddressEvery is how often a missing address is tried.
-const tryAddressEvery = 250 * time.Millisecond
+// listenRetryInterval is how often a missing address is tried.
+const listenRetryInterval = 250 * time.Millisecond
 
-// isAbsent reports whether an address is not on this host.
-func isAbsent(err error) bool { return errors.Is(err, syscall.EADDRNOTAVAIL) }
+// isAddressMissing reports whether an address is not on this host.
+func isAddressMissing(err error) bool { return errors.Is(err, syscall.EADDRNOTAVAIL) }
 
-// isTaken reports whether another program has the port.
-func isTaken(err error) bool { return errors.Is(err, syscall.EADDRINUSE) }
+// isPortInUse reports whether another program has the port.
+func isPortInUse(err error) bool { return errors.Is(err, syscall.EADDRINUSE) }
 
 // awaitAddress calls listen until it succeeds, fails for a reason that does not pass, or the
 // start is called off.
-func (a *agent) awaitAddress(by launch, setting, address string, listen func() error) error {
+func (a *agent) awaitAddress(options startOptions, setting, address string, listen func() error) error {
 	wait := &link.Waiting{Setting: setting, Address: address}
 	said := false
 	var since time.Time // when the port was first found in use
 	for {
 		err := listen()
-		taken := isTaken(err)
-		if !taken && !isAbsent(err) {
+		taken := isPortInUse(err)
+		if !taken && !isAddressMissing(err) {
 			if said && err == nil {
-				a.calls.waitsFor("")
+				a.dispatcher.setWaitReason("")
 				a.runner.Waits(&link.Waiting{Setting: setting, Address: address, Over: true})
 			}
 			return err
@@ -48,18 +48,18 @@ func (a *agent) awaitAddress(by launch, setting, address string, listen func() e
 			since = time.Time{}
 		} else if since.IsZero() {
 			since = time.Now()
-		} else if time.Since(since) >= by.patience {
+		} else if time.Since(since) >= options.portTimeout {
 			return err
 		}
 		if !said || wait.Taken != taken {
 			said, wait.Taken = true, taken
-			a.calls.waitsFor(waitText(wait))
+			a.dispatcher.setWaitReason(waitText(wait))
 			a.runner.Waits(wait)
 		}
 		select {
-		case <-by.ctx.Done():
+		case <-options.ctx.Done():
 			return link.ErrCalledOff
-		case <-time.After(tryAddressEvery):
+		case <-time.After(listenRetryInterval):
 		}
 	}
 }
@@ -74,10 +74,10 @@ func waitText(w *link.Waiting) string {
 
 // listenOrWait listens for clients or for readers of the metrics. If the address is not on this host
 // yet, it returns a listener that opens later, so that the node can join the cluster.
-func (a *agent) listenOrWait(by launch, setting, address string, listen func() (net.Listener, error)) (net.Listener, error) {
+func (a *agent) listenOrWait(options startOptions, setting, address string, listen func() (net.Listener, error)) (net.Listener, error) {
 	var listener net.Listener
-	err := a.awaitAddress(by, setting, address, func() (err error) {
-		if listener, err = listen(); isAbsent(err) {
+	err := a.awaitAddress(options, setting, address, func() (err error) {
+		if listener, err = listen(); isAddressMissing(err) {
 			listener, err = a.listenLater(setting, address, listen, err), nil
 		}
 		return err
@@ -85,11 +85,11 @@ func (a *agent) listenOrWait(by launch, setting, address string, listen func() (
 	return listener, err
 }
 
-// laterListener is a listener on an address that is not on this host yet, or that another program has.
-type laterListener struct {
-	listen func() (net.Listener, error)
-	absent laterAddr
-	failed func(error) // is called as long as it does not listen, and with nil once it does
+// deferredListener is a listener on an address that is not on this host yet, or that another program has.
+type deferredListener struct {
+	listen       func() (net.Listener, error)
+	placeholder  deferredAddr
+	reportResult func(error) // is called as long as it does not listen, and with nil once it does
 
 	mu     sync.Mutex
 	inner  net.Listener // nil: not yet
@@ -97,38 +97,38 @@ type laterListener struct {
 	once   sync.Once
 }
 
-// laterAddr is how the banner shows such an address.
-type laterAddr string
+// deferredAddr is how the banner shows such an address.
+type deferredAddr string
 
-func (laterAddr) Network() string  { return "tcp" }
-func (a laterAddr) String() string { return string(a) }
+func (deferredAddr) Network() string  { return "tcp" }
+func (a deferredAddr) String() string { return string(a) }
 
 // listenLater returns a listener that retries listen until it succeeds. reason is the error of the first attempt.
 func (a *agent) listenLater(setting, address string, listen func() (net.Listener, error), reason error) net.Listener {
-	a.runner.Waits(&link.Waiting{Setting: setting, Address: address, Taken: isTaken(reason)})
+	a.runner.Waits(&link.Waiting{Setting: setting, Address: address, Taken: isPortInUse(reason)})
 	failed := func(err error) {
 		switch {
 		case err == nil:
-			a.wrong.Clear(setting)
+			a.problems.Clear(setting)
 			a.runner.Waits(&link.Waiting{Setting: setting, Address: address, Over: true})
-		case isAbsent(err):
-			a.wrong.Set(setting, fmt.Sprintf("the address %s (%s) is not on this host: it does not accept connections there", address, setting),
+		case isAddressMissing(err):
+			a.problems.Set(setting, fmt.Sprintf("the address %s (%s) is not on this host: it does not accept connections there", address, setting),
 				"bring its network up, or correct the setting and restart the agent")
 		default: // another program has the port
-			a.wrong.Set(setting, fmt.Sprintf("the agent does not accept connections at %s (%s): %v", address, setting, err),
+			a.problems.Set(setting, fmt.Sprintf("the agent does not accept connections at %s (%s): %v", address, setting, err),
 				"stop the program that has the port, or correct the setting and restart the agent")
 		}
 	}
 	failed(reason)
 	when := " (once this host has it)"
-	if isTaken(reason) {
+	if isPortInUse(reason) {
 		when = " (once the port is free)"
 	}
-	return &laterListener{listen: listen, absent: laterAddr(address + when), closed: make(chan struct{}), failed: failed}
+	return &deferredListener{listen: listen, placeholder: deferredAddr(address + when), closed: make(chan struct{}), reportResult: failed}
 }
 
 // Accept waits for the address too. Call it from one goroutine.
-func (l *laterListener) Accept() (net.Conn, error) {
+func (l *deferredListener) Accept() (net.Conn, error) {
 	for {
 		if inner := l.openListener(); inner != nil {
 			return inner.Accept()
@@ -136,14 +136,14 @@ func (l *laterListener) Accept() (net.Conn, error) {
 		select {
 		case <-l.closed:
 			return nil, net.ErrClosed
-		case <-time.After(tryAddressEvery):
+		case <-time.After(listenRetryInterval):
 		}
 	}
 }
 
 // openListener returns the inner listener. It tries to open it if necessary, and returns nil if
 // that fails.
-func (l *laterListener) openListener() net.Listener {
+func (l *deferredListener) openListener() net.Listener {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	select {
@@ -153,7 +153,7 @@ func (l *laterListener) openListener() net.Listener {
 	}
 	if l.inner == nil {
 		inner, err := l.listen()
-		if l.failed(err); err != nil {
+		if l.reportResult(err); err != nil {
 			return nil
 		}
 		l.inner = inner
@@ -161,7 +161,7 @@ func (l *laterListener) openListener() net.Listener {
 	return l.inner
 }
 
-func (l *laterListener) Close() error {
+func (l *deferredListener) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -171,11 +171,11 @@ func (l *laterListener) Close() error {
 	return l.inner.Close()
 }
 
-func (l *laterListener) Addr() net.Addr {
+func (l *deferredListener) Addr() net.Addr {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.inner == nil {
-		return l.absent
+		return l.placeholder
 	}
 	return l.inner.Addr()
 }
@@ -185,22 +185,22 @@ func listenError(flag string, at netip.AddrPort, err error) error {
 	switch {
 	case errors.Is(err, link.ErrCalledOff):
 		return err
-	case isTaken(err):
-		return takenError(flag, at)
+	case isPortInUse(err):
+		return portInUseError(flag, at)
 	case errors.Is(err, fs.ErrPermission):
-		err = deniedError(flag, at, err)
+		err = portDeniedError(flag, at, err)
 	}
 	return fmt.Errorf("%w: %w", link.ErrSetup, err)
 }
 
-func takenError(flag string, at netip.AddrPort) *home.Problem {
+func portInUseError(flag string, at netip.AddrPort) *home.Problem {
 	return &home.Problem{
 		Err:  fmt.Errorf("address %s is already in use%.0w", at, syscall.EADDRINUSE),
 		Next: fmt.Sprintf("another agent may be running here; stop it, or name another address by --%s", flag),
 	}
 }
 
-func deniedError(flag string, at netip.AddrPort, err error) error {
+func portDeniedError(flag string, at netip.AddrPort, err error) error {
 	return &home.Problem{
 		Err:  fmt.Errorf("address %s: %w", at, err),
 		Next: fmt.Sprintf("the agent listens without root's rights: name a port from 1024 on by --%s, or let everybody have that port: `sysctl net.ipv4.ip_unprivileged_port_start=%d`", flag, at.Port()),

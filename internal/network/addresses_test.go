@@ -44,17 +44,17 @@ func waitingAgent(t *testing.T) (*agent, <-chan *link.Waiting) {
 	return a, told
 }
 
-func TestAnAddressIsWaitedFor(t *testing.T) {
+func TestAgentWaitsForMissingAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, told := waitingAgent(t)
 		there := time.Now().Add(time.Hour)
-		err := a.awaitAddress(launch{ctx: t.Context(), patience: time.Second}, "bind", "192.0.2.1:7946", func() error {
+		err := a.awaitAddress(startOptions{ctx: t.Context(), portTimeout: time.Second}, "bind", "192.0.2.1:7946", func() error {
 			if time.Now().Before(there) {
 				return &net.OpError{Op: "listen", Err: os.NewSyscallError("bind", syscall.EADDRNOTAVAIL)}
 			}
 			return nil
 		})
-		if late := time.Since(there); err != nil || late < 0 || late > tryAddressEvery {
+		if late := time.Since(there); err != nil || late < 0 || late > listenRetryInterval {
 			t.Errorf("it listens %v after the address has come (%v)", late, err)
 		}
 		synctest.Wait()
@@ -67,12 +67,12 @@ func TestAnAddressIsWaitedFor(t *testing.T) {
 	})
 }
 
-func TestATakenPortIsWaitedForSoLong(t *testing.T) {
+func TestWaitForPortInUseTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, told := waitingAgent(t)
 		begin := time.Now()
 		taken := os.NewSyscallError("bind", syscall.EADDRINUSE)
-		err := a.awaitAddress(launch{ctx: t.Context(), patience: link.TakenPatience}, "bind", "127.0.0.1:7946", func() error { return taken })
+		err := a.awaitAddress(startOptions{ctx: t.Context(), portTimeout: link.TakenPatience}, "bind", "127.0.0.1:7946", func() error { return taken })
 		if waited := time.Since(begin); !errors.Is(err, taken) || waited < link.TakenPatience || waited > link.TakenPatience+time.Second {
 			t.Errorf("it gives up after %v with %v", waited, err)
 		}
@@ -83,13 +83,13 @@ func TestATakenPortIsWaitedForSoLong(t *testing.T) {
 	})
 }
 
-func TestAWaitingStartCanBeCalledOff(t *testing.T) {
+func TestWaitForAddressCanBeCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, _ := waitingAgent(t)
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Minute, cancel)
 		begin := time.Now()
-		err := a.awaitAddress(launch{ctx: ctx}, "bind", "192.0.2.1:7946", func() error { return syscall.EADDRNOTAVAIL })
+		err := a.awaitAddress(startOptions{ctx: ctx}, "bind", "192.0.2.1:7946", func() error { return syscall.EADDRNOTAVAIL })
 		if !errors.Is(err, link.ErrCalledOff) || time.Since(begin) != time.Minute {
 			t.Errorf("got %v after %v", err, time.Since(begin))
 		}
@@ -97,7 +97,7 @@ func TestAWaitingStartCanBeCalledOff(t *testing.T) {
 }
 
 // Clients are answered as soon as their address is there; nobody waits for it.
-func TestAListenerMayComeLater(t *testing.T) {
+func TestDeferredListenerOpensWhenAddressAppears(t *testing.T) {
 	a, told := waitingAgent(t)
 	var mu sync.Mutex
 	problem := error(syscall.EADDRNOTAVAIL)
@@ -106,7 +106,7 @@ func TestAListenerMayComeLater(t *testing.T) {
 		defer mu.Unlock()
 		problem = err
 	}
-	listener, err := a.listenOrWait(launch{ctx: t.Context()}, "rpc-addr", "192.0.2.1:7373", func() (net.Listener, error) {
+	listener, err := a.listenOrWait(startOptions{ctx: t.Context()}, "rpc-addr", "192.0.2.1:7373", func() (net.Listener, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		if problem != nil {
@@ -115,7 +115,7 @@ func TestAListenerMayComeLater(t *testing.T) {
 		return net.Listen("tcp", "127.0.0.1:0")
 	})
 	check(t, err)
-	problems := texts(a.wrong.listFound())
+	problems := problemTexts(a.problems.list())
 	if len(problems) != 1 || !strings.Contains(listener.Addr().String(), "once this host has it") {
 		t.Errorf("status shows %q, the banner %q", problems, listener.Addr())
 	}
@@ -132,7 +132,7 @@ func TestAListenerMayComeLater(t *testing.T) {
 	}()
 	fail(syscall.EADDRINUSE) // another program was faster
 	check(t, lab.AwaitFor(t.Context(), 10*time.Second, func(context.Context) error {
-		if problems := texts(a.wrong.listFound()); !strings.Contains(fmt.Sprint(problems), "address already in use") {
+		if problems := problemTexts(a.problems.list()); !strings.Contains(fmt.Sprint(problems), "address already in use") {
 			return fmt.Errorf("while another program has the port, status shows %q", problems)
 		}
 		return nil
@@ -145,7 +145,7 @@ func TestAListenerMayComeLater(t *testing.T) {
 	check(t, err)
 	conn.Close()
 	check(t, <-accepted)
-	if problems = texts(a.wrong.listFound()); len(problems) != 0 {
+	if problems = problemTexts(a.problems.list()); len(problems) != 0 {
 		t.Errorf("status still shows %q", problems)
 	}
 	check(t, listener.Close())

@@ -38,8 +38,8 @@ func loopback() settings.Settings {
 	return settings.Default().Merge(settings.Settings{Bind: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", Profile: string(secgossip.ProfileLocal)})
 }
 
-// silent is a listener that takes connections and says nothing.
-func silent(t *testing.T) (address string, taken <-chan net.Conn) {
+// listenSilently is a listener that takes connections and says nothing.
+func listenSilently(t *testing.T) (address string, taken <-chan net.Conn) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -96,7 +96,7 @@ func TestAnAgentThatStopsLeavesNothingRunning(t *testing.T) {
 // Whoever joins by an address where nobody answers is not held up by that.
 func TestAnAgentThatIsJoiningCanBeStopped(t *testing.T) {
 	at := newHome(t)
-	address, taken := silent(t)
+	address, taken := listenSilently(t)
 	leaks := goleak.IgnoreCurrent()
 	for what, settings := range map[string]settings.Settings{"join": {Join: []string{address}}, "retry-join": {RetryJoin: []string{address}}} {
 		a, err := Start(at, loopback().Merge(settings), io.Discard)
@@ -113,9 +113,9 @@ func TestAnAgentThatIsJoiningCanBeStopped(t *testing.T) {
 	goleak.VerifyNone(t, leaks)
 }
 
-func TestAnAgentThatIsRefusedLeavesNothingRunning(t *testing.T) {
+func TestFailedStartLeavesNothingRunning(t *testing.T) {
 	at, running := newHome(t), newHome(t)
-	taken, _ := silent(t)
+	taken, _ := listenSilently(t)
 	lock, err := running.Lock()
 	check(t, err)
 	defer lock.Close()
@@ -158,12 +158,12 @@ func TestAnAddressThatIsNamedTwiceIsAdvertisedOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := &agent{plan: plan}
-	if got := fmt.Sprint(a.advertise()); got != "[192.0.2.1:7946 192.0.2.1:7947]" {
+	if got := fmt.Sprint(a.advertisedAddresses()); got != "[192.0.2.1:7946 192.0.2.1:7947]" {
 		t.Errorf("got %s", got)
 	}
 }
 
-func TestTheBannerSaysWhoRunsHandlers(t *testing.T) {
+func TestBannerShowsHandlerUsers(t *testing.T) {
 	own := handler.Spec{Settings: handler.Settings{User: "deploy"}}
 	for want, specs := range map[string][]handler.Spec{
 		"none": nil, "1, as ": make([]handler.Spec, 1), "2, as ": {{}, own},
@@ -179,10 +179,10 @@ func TestTheBannerSaysWhoRunsHandlers(t *testing.T) {
 }
 
 // The network process asks and is told of handlers and of runs, whole and in order.
-func TestNetworkProcessIsToldHowHandlersFare(t *testing.T) {
+func TestNetworkProcessReceivesHandlerStatus(t *testing.T) {
 	at := newHome(t)
 	settings := loopback()
-	if canRun(t) {
+	if canRunHandlers(t) {
 		settings.EventHandlers = []string{"member-join=/bin/sh"} // its input is no program: it fails
 	}
 	a, err := Start(at, settings, io.Discard)

@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// showEvery is how often others are told how far the audit log is, if there is news.
-	showEvery = time.Minute
-	// hearEvery is how soon another node may do so again.
-	hearEvery = 30 * time.Second
-	// maxOfOne is how many events and queries of one client have a record of their own in a
+	// announceHeadInterval is how often others are told how far the audit log is, if there is news.
+	announceHeadInterval = time.Minute
+	// minWitnessInterval is how soon another node may do so again.
+	minWitnessInterval = 30 * time.Second
+	// maxRecordsPerClient is how many events and queries of one client have a record of their own in a
 	// second: a client that fires thousands must not push out what others did.
-	maxOfOne = 20
+	maxRecordsPerClient = 20
 )
 
 // auditor writes down what was changed or refused, by whom.
@@ -30,46 +30,46 @@ type auditor struct {
 	dir string
 	log *audit.Log // nil: there is none
 
-	mu     sync.Mutex
-	news   bool                 // since others were told
-	counts map[caller]counted   // of this second
-	heard  map[string]time.Time // when other nodes told us of theirs
+	mu            sync.Mutex
+	hasNewRecords bool                   // since others were told
+	counts        map[caller]recordCount // of this second
+	lastWitnessed map[string]time.Time   // when other nodes told us of theirs
 
-	testifying sync.Mutex // files are read one at a time, for all callers
+	readMu sync.Mutex // files are read one at a time, for all callers
 }
 
 // caller is a client: its name, and the id of its token.
 type caller struct{ name, token string }
 
-// counted are the events and queries of one client within a second.
-type counted struct {
-	records int
-	more    int // events without a record of their own
+// recordCount are the events and queries of one client within a second.
+type recordCount struct {
+	records    int
+	unrecorded int // events without a record of their own
 }
 
 // openAudit continues the audit log. While it cannot be written the agent runs on, and says so.
 func (a *agent) openAudit() {
 	signing := a.identity.Identity.Signing
-	a.audits = &auditor{dir: a.stateDir.State(), counts: make(map[caller]counted), heard: make(map[string]time.Time)}
+	a.audits = &auditor{dir: a.stateDir.State(), counts: make(map[caller]recordCount), lastWitnessed: make(map[string]time.Time)}
 	noted := func(err error) {
 		if err != nil {
-			a.wrong.Set("audit", "the audit log cannot be written: "+err.Error(), disk.Remedy(err)+"; the agent retries every second")
+			a.problems.Set("audit", "the audit log cannot be written: "+err.Error(), disk.Remedy(err)+"; the agent retries every second")
 			return
 		}
-		a.wrong.Clear("audit")
+		a.problems.Clear("audit")
 	}
 	log, err := audit.Open(audit.Config{Dir: a.audits.dir, Signing: signing, Cluster: a.identity.Trust.Cluster(), Now: time.Now, Noted: noted})
 	noted(err)
 	a.audits.log = log
 	a.audits.add(audit.Record{What: "start", By: string(a.identity.Identity.Name)})
-	a.running.Go(func() { log.Run(a.ctx) })
+	a.goroutines.Go(func() { log.Run(a.ctx) })
 }
 
 func (a *auditor) close() error {
 	if a.log == nil {
 		return nil
 	}
-	a.countOthers()
+	a.flushCounts()
 	a.add(audit.Record{What: "stop"})
 	return a.log.Close()
 }
@@ -79,14 +79,14 @@ func (a *auditor) add(r audit.Record) {
 		return
 	}
 	a.mu.Lock()
-	a.news = true
+	a.hasNewRecords = true
 	a.mu.Unlock()
 	a.log.Add(r)
 }
 
-// reading are the beginnings of calls that change nothing, and of those that get a record when it is
+// unauditedPrefixes are the beginnings of calls that change nothing, and of those that get a record when it is
 // known what they are about.
-var reading = []string{"List", "Get", "Stream", "Prepare", "Estimate", "Follow", "FireEvent", "AskQuery", "Invite", "Revoke"}
+var unauditedPrefixes = []string{"List", "Get", "Stream", "Prepare", "Estimate", "Follow", "FireEvent", "AskQuery", "Invite", "Revoke"}
 
 // auditCallDecision notes a decision about a call, and whom that was about if it is known.
 func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, about string) {
@@ -99,7 +99,7 @@ func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, about string) {
 		a.add(record)
 		return
 	}
-	for _, prefix := range reading {
+	for _, prefix := range unauditedPrefixes {
 		if about == "" && strings.HasPrefix(what, prefix) {
 			return
 		}
@@ -115,12 +115,12 @@ func (a *auditor) auditSigned(what string, client caller, name string, id [16]by
 	}
 	a.mu.Lock()
 	if len(a.counts) == 0 {
-		time.AfterFunc(time.Second, a.countOthers)
+		time.AfterFunc(time.Second, a.flushCounts)
 	}
 	its := a.counts[client]
-	full := its.records == maxOfOne
+	full := its.records == maxRecordsPerClient
 	if full {
-		its.more += count
+		its.unrecorded += count
 	} else {
 		its.records++
 	}
@@ -138,15 +138,15 @@ func (a *auditor) auditSigned(what string, client caller, name string, id [16]by
 	a.add(record)
 }
 
-// countOthers ends a second. It notes how many events of each client have no record of their own.
-func (a *auditor) countOthers() {
+// flushCounts ends a second. It notes how many events of each client have no record of their own.
+func (a *auditor) flushCounts() {
 	a.mu.Lock()
 	ended := a.counts
-	a.counts = make(map[caller]counted)
+	a.counts = make(map[caller]recordCount)
 	a.mu.Unlock()
 	for client, its := range ended {
-		if its.more > 0 {
-			a.add(audit.Record{What: "event", By: client.name, Token: client.token, Detail: fmt.Sprintf("%d more within a second", its.more), Count: its.more})
+		if its.unrecorded > 0 {
+			a.add(audit.Record{What: "event", By: client.name, Token: client.token, Detail: fmt.Sprintf("%d more within a second", its.unrecorded), Count: its.unrecorded})
 		}
 	}
 }
@@ -156,17 +156,17 @@ func (a *auditor) witness(node string, record uint64, hash [32]byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := time.Now()
-	if a.log == nil || now.Sub(a.heard[node]) < hearEvery {
+	if a.log == nil || now.Sub(a.lastWitnessed[node]) < minWitnessInterval {
 		return
 	}
-	maps.DeleteFunc(a.heard, func(_ string, last time.Time) bool { return now.Sub(last) >= hearEvery })
-	a.heard[node] = now
+	maps.DeleteFunc(a.lastWitnessed, func(_ string, last time.Time) bool { return now.Sub(last) >= minWitnessInterval })
+	a.lastWitnessed[node] = now
 	a.log.Add(audit.Witnessed(node, audit.Head{Number: record, Hash: hash})) // which is no news for others
 }
 
-// showAuditHead tells other members how far the audit log is, until ctx ends.
-func (a *auditor) showAuditHead(ctx context.Context, node *secgossip.Node) {
-	ticker := time.NewTicker(showEvery)
+// announceHeadLoop tells other members how far the audit log is, until ctx ends.
+func (a *auditor) announceHeadLoop(ctx context.Context, node *secgossip.Node) {
+	ticker := time.NewTicker(announceHeadInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -175,8 +175,8 @@ func (a *auditor) showAuditHead(ctx context.Context, node *secgossip.Node) {
 		case <-ticker.C:
 		}
 		a.mu.Lock()
-		news := a.news
-		a.news = false
+		news := a.hasNewRecords
+		a.hasNewRecords = false
 		a.mu.Unlock()
 		if head := a.auditHead(); news && head.Number > 0 {
 			node.ShowAudit(head.Number, head.Hash)
@@ -191,10 +191,10 @@ func (a *auditor) auditHead() audit.Head {
 	return a.log.Head()
 }
 
-// testify returns what this node has heard of the audit log of another.
-func (a *auditor) testify(node []byte) ([]byte, error) {
-	a.testifying.Lock()
-	defer a.testifying.Unlock()
+// witnessedHeads returns what this node has heard of the audit log of another.
+func (a *auditor) witnessedHeads(node []byte) ([]byte, error) {
+	a.readMu.Lock()
+	defer a.readMu.Unlock()
 	heads, err := audit.HeadsOf(a.dir, string(node))
 	if err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ import (
 // However many events a client signs together, and however many of them have a record: none is
 // missing in the count.
 func TestAuditLogCountsAllEvents(t *testing.T) {
-	const volleys, together = 3 * maxOfOne, 10
+	const volleys, together = 3 * maxRecordsPerClient, 10
 	dir := t.TempDir()
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	synctest.Test(t, func(t *testing.T) {
@@ -27,7 +27,7 @@ func TestAuditLogCountsAllEvents(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		a := &auditor{log: log, counts: make(map[caller]counted)}
+		a := &auditor{log: log, counts: make(map[caller]recordCount)}
 		a.auditSigned("event", caller{"ops", "0a0b"}, "restart", [16]byte{1}, 1, "web-1")
 		time.Sleep(2 * time.Second)
 		for range volleys {
@@ -50,8 +50,8 @@ func TestAuditLogCountsAllEvents(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := 1 + volleys*together; all != want || own != 1+maxOfOne+1 {
-		t.Errorf("%d records of %d events, want %d of %d", own, all, maxOfOne+2, want)
+	if want := 1 + volleys*together; all != want || own != 1+maxRecordsPerClient+1 {
+		t.Errorf("%d records of %d events, want %d of %d", own, all, maxRecordsPerClient+2, want)
 	}
 	if want := "02000000000000000000000000000000 and 9 more through web-1"; details[1] != want {
 		t.Errorf("got %q, want %q", details[1], want)
@@ -59,7 +59,7 @@ func TestAuditLogCountsAllEvents(t *testing.T) {
 }
 
 // A member that tells of its log without end fills nobody else's.
-func TestWitnessHearsEachNodeNowAndThen(t *testing.T) {
+func TestWitnessIsRateLimitedPerNode(t *testing.T) {
 	dir := t.TempDir()
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	synctest.Test(t, func(t *testing.T) {
@@ -67,14 +67,14 @@ func TestWitnessHearsEachNodeNowAndThen(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		a := &auditor{log: log, heard: make(map[string]time.Time)}
+		a := &auditor{log: log, lastWitnessed: make(map[string]time.Time)}
 		for number := range uint64(100) { // of 99 seconds
 			a.witness("web-2", number, [32]byte{})
 			a.witness(fmt.Sprint("gone-", number), number, [32]byte{})
 			time.Sleep(time.Second)
 		}
-		if len(a.heard) > int(hearEvery/time.Second)+1 {
-			t.Errorf("it remembers %d nodes, most of which were heard long ago", len(a.heard))
+		if len(a.lastWitnessed) > int(minWitnessInterval/time.Second)+1 {
+			t.Errorf("it remembers %d nodes, most of which were heard long ago", len(a.lastWitnessed))
 		}
 		if err := log.Close(); err != nil {
 			t.Fatal(err)
@@ -101,15 +101,15 @@ func TestAuditLogIsOpenedWhenTheDiskAllowsIt(t *testing.T) {
 	check(t, err)
 	defer a.Close()
 	isNamed := func() bool {
-		return strings.Contains(fmt.Sprint(texts(a.wrong.listFound())), "the audit log cannot be written")
+		return strings.Contains(fmt.Sprint(problemTexts(a.problems.list())), "the audit log cannot be written")
 	}
 	if !isNamed() {
-		t.Errorf("the problems are %q", texts(a.wrong.listFound()))
+		t.Errorf("the problems are %q", problemTexts(a.problems.list()))
 	}
 	restore()
 	check(t, lab.AwaitFor(t.Context(), 10*time.Second, func(context.Context) error {
 		if isNamed() || a.audits.auditHead().Number < 4 {
-			return fmt.Errorf("the log is at %+v, and the problems are %q", a.audits.auditHead(), texts(a.wrong.listFound()))
+			return fmt.Errorf("the log is at %+v, and the problems are %q", a.audits.auditHead(), problemTexts(a.problems.list()))
 		}
 		return nil
 	}))

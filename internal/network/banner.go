@@ -14,10 +14,10 @@ func (a *agent) banner() string {
 		{"Bind addr", fmt.Sprintf("'%s'", netip.AddrPortFrom(a.plan.Bind.Addr(), a.node.Port()))},
 		{"Advertise addr", fmt.Sprintf("'%s'", a.node.Endpoint())},
 		{"RPC addr", fmt.Sprintf("'%s'", a.rpc.Addr())},
-		{"Encrypted", a.encrypted()},
-		{"Handlers", a.launch.handlers},
+		{"Encrypted", a.encryptionText()},
+		{"Handlers", a.options.handlers},
 		{"Profile", string(a.node.Profile())},
-		{"Certificate", "until " + a.issued.Load().Credential.NotAfter.UTC().Format(time.RFC3339)},
+		{"Certificate", "until " + a.credential.Load().Credential.NotAfter.UTC().Format(time.RFC3339)},
 	}
 	text := "==> secgossip agent running!\n"
 	for _, row := range rows {
@@ -29,9 +29,9 @@ func (a *agent) banner() string {
 	return text + "\n==> Log data will now stream in as it occurs:\n\n"
 }
 
-// encrypted names the cipher of the packets and the epoch of the start. Members may already have
+// encryptionText names the cipher of the packets and the epoch of the start. Members may already have
 // brought a newer one, which the log shows.
-func (a *agent) encrypted() string {
+func (a *agent) encryptionText() string {
 	if a.epoch == 0 {
 		return "AES-256-GCM, no epoch yet"
 	}

@@ -46,11 +46,11 @@ func CheckAddresses(at home.Home, plan settings.Plan) error {
 			err = syscall.EACCES // the agent drops root's privileges before it listens
 		}
 		switch {
-		case err == nil, isTaken(err) && isOwn(at, one.addr):
-		case isAbsent(err):
+		case err == nil, isPortInUse(err) && isOwnAgentListening(at, one.addr):
+		case isAddressMissing(err):
 			problems = append(problems, fmt.Errorf("%s: address %s is not on this host now%.0w", one.flag, one.addr.Addr(), err))
-		case isTaken(err):
-			taken := takenError(one.flag, one.addr)
+		case isPortInUse(err):
+			taken := portInUseError(one.flag, one.addr)
 			if ports.Listener(one.addr.String()) == strconv.Itoa(os.Getpid()) { // by the setting before
 				taken.Next = "two settings name this port: bind, rpc-addr and metrics-addr need one each"
 			} else {
@@ -58,7 +58,7 @@ func CheckAddresses(at home.Home, plan settings.Plan) error {
 			}
 			problems = append(problems, taken)
 		case errors.Is(err, fs.ErrPermission):
-			problems = append(problems, deniedError(one.flag, one.addr, err))
+			problems = append(problems, portDeniedError(one.flag, one.addr, err))
 		default:
 			problems = append(problems, fmt.Errorf("%s: %w", one.flag, err))
 		}
@@ -87,9 +87,9 @@ func tryAddress(at netip.AddrPort, packets bool) (open []io.Closer, err error) {
 	return []io.Closer{listener, conn}, nil
 }
 
-// isOwn reports whether the home's running agent listens at an address. If it cannot be seen
+// isOwnAgentListening reports whether the home's running agent listens at an address. If it cannot be seen
 // who does, it counts as that agent, provided that one runs.
-func isOwn(at home.Home, addr netip.AddrPort) bool {
+func isOwnAgentListening(at home.Home, addr netip.AddrPort) bool {
 	agent := at.LockedBy()
 	if agent == "" {
 		return false

@@ -37,7 +37,7 @@ func TestSecretsAreWipedAtTheEnd(t *testing.T) {
 	}
 }
 
-func TestCloseWaitsForWhatRunsInTheBackground(t *testing.T) {
+func TestCloseWaitsForBackgroundTasks(t *testing.T) {
 	a, err := Start(newHome(t), loopback(), io.Discard)
 	if err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestCloseWaitsForWhatRunsInTheBackground(t *testing.T) {
 	}
 }
 
-func TestAHomeIsReadOnlyByWhoHasItsLock(t *testing.T) {
+func TestSecondAgentDoesNotTouchLockedHome(t *testing.T) {
 	at := newHome(t)
 	running, err := Start(at, loopback(), io.Discard)
 	if err != nil {
@@ -115,7 +115,7 @@ func TestAHomeIsReadOnlyByWhoHasItsLock(t *testing.T) {
 	}
 }
 
-func TestAHomeThatIsNotThereIsAProblemOfTheSetup(t *testing.T) {
+func TestMissingHomeIsASetupError(t *testing.T) {
 	_, err := Start(home.Home(filepath.Join(t.TempDir(), "missing")), loopback(), io.Discard)
 	var problem *home.Problem
 	if !errors.Is(err, link.ErrSetup) || !errors.As(err, &problem) || problem.Hint() == "" {

@@ -17,25 +17,27 @@ import (
 // them coalesced, as from Serf: together, after quantum, or as soon as nothing has come for
 // quiescent. Member events and events of clients are gathered separately.
 const (
-	quantum   = 3 * time.Second
-	quiescent = time.Second
+	coalescePeriod  = 3 * time.Second
+	quiescentPeriod = time.Second
 )
 
-// waves decides when gathered events are delivered.
-type waves struct {
-	wake    chan struct{} // gets a token when something was gathered
-	deliver func()        // delivers everything that was gathered
-	over    atomic.Bool   // set by stopWaves: everything is delivered at once
+// batchTimer decides when gathered events are delivered.
+type batchTimer struct {
+	wake      chan struct{} // gets a token when something was gathered
+	deliver   func()        // delivers everything that was gathered
+	isStopped atomic.Bool   // set by stopWaves: everything is delivered at once
 
-	delivering sync.Mutex // held during a delivery, so that stop waits for it
+	deliverMu sync.Mutex // held during a delivery, so that stop waits for it
 }
 
-func newWaves(deliver func()) *waves { return &waves{wake: make(chan struct{}, 1), deliver: deliver} }
+func newBatchTimer(deliver func()) *batchTimer {
+	return &batchTimer{wake: make(chan struct{}, 1), deliver: deliver}
+}
 
-// gatherReport reports that something was gathered. It is delivered with the rest, or at once after
+// schedule reports that something was gathered. It is delivered with the rest, or at once after
 // stop. Gather it before the call, so that stop misses nothing.
-func (w *waves) gatherReport() {
-	if w.over.Load() {
+func (w *batchTimer) schedule() {
+	if w.isStopped.Load() {
 		w.flush()
 		return
 	}
@@ -45,36 +47,36 @@ func (w *waves) gatherReport() {
 	}
 }
 
-func (w *waves) flush() {
-	w.delivering.Lock()
-	defer w.delivering.Unlock()
+func (w *batchTimer) flush() {
+	w.deliverMu.Lock()
+	defer w.deliverMu.Unlock()
 	w.deliver()
 }
 
-// stopWaves delivers what is gathered. From then on events are delivered at once.
-func (w *waves) stopWaves() {
-	w.over.Store(true)
+// stop delivers what is gathered. From then on events are delivered at once.
+func (w *batchTimer) stop() {
+	w.isStopped.Store(true)
 	w.flush()
 }
 
 // run delivers until ctx ends. Events that are still gathered then are left to stopWaves.
-func (w *waves) run(ctx context.Context) {
+func (w *batchTimer) run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-w.wake:
 		}
-		if !w.awaitWave(ctx) {
+		if !w.awaitBatch(ctx) {
 			return
 		}
 		w.flush()
 	}
 }
 
-// awaitWave waits until it is time to deliver. It returns false when ctx ends.
-func (w *waves) awaitWave(ctx context.Context) bool {
-	longest, quiet := time.NewTimer(quantum), time.NewTimer(quiescent)
+// awaitBatch waits until it is time to deliver. It returns false when ctx ends.
+func (w *batchTimer) awaitBatch(ctx context.Context) bool {
+	longest, quiet := time.NewTimer(coalescePeriod), time.NewTimer(quiescentPeriod)
 	defer longest.Stop()
 	defer quiet.Stop()
 	for {
@@ -86,7 +88,7 @@ func (w *waves) awaitWave(ctx context.Context) bool {
 		case <-quiet.C:
 			return true
 		case <-w.wake:
-			quiet.Reset(quiescent)
+			quiet.Reset(quiescentPeriod)
 		}
 	}
 }
@@ -101,58 +103,58 @@ const (
 	kindQuarantine = "member-quarantine"
 )
 
-// coalescer gathers member events. For each member it holds at most one event of Serf's kinds,
+// memberCoalescer gathers member events. For each member it holds at most one event of Serf's kinds,
 // one of each other kind, and the kind that was delivered last, until the member is reaped.
-type coalescer struct {
-	*waves
-	tell func(kind string, members []secgossip.Member)
+type memberCoalescer struct {
+	*batchTimer
+	emit func(kind string, members []secgossip.Member)
 
 	mu      sync.Mutex
-	pending map[pendingKey]change // the newest event
-	last    map[string]string     // by member: which of Serf's kinds was delivered last
+	pending map[pendingKey]memberChange // the newest event
+	last    map[string]string           // by member: which of Serf's kinds was delivered last
 }
 
 // pendingKey is a member, and the kind unless it is one of Serf's.
-type pendingKey struct{ member, own string }
+type pendingKey struct{ member, extraKind string }
 
-type change struct {
-	kind    string
-	member  secgossip.Member
-	updated bool // an update came after it
+type memberChange struct {
+	kind      string
+	member    secgossip.Member
+	hasUpdate bool // an update came after it
 }
 
-func newCoalescer(tell func(kind string, members []secgossip.Member)) *coalescer {
-	c := &coalescer{tell: tell, pending: make(map[pendingKey]change), last: make(map[string]string)}
-	c.waves = newWaves(c.tellAll)
+func newMemberCoalescer(tell func(kind string, members []secgossip.Member)) *memberCoalescer {
+	c := &memberCoalescer{emit: tell, pending: make(map[pendingKey]memberChange), last: make(map[string]string)}
+	c.batchTimer = newBatchTimer(c.emitPending)
 	return c
 }
 
 // add gathers an event.
-func (c *coalescer) add(kind string, m secgossip.Member) {
+func (c *memberCoalescer) add(kind string, m secgossip.Member) {
 	key := pendingKey{member: m.Name}
 	if kind == kindEvict || kind == kindQuarantine {
-		key.own = kind
+		key.extraKind = kind
 	}
-	next := change{kind: kind, member: m}
+	next := memberChange{kind: kind, member: m}
 	c.mu.Lock()
 	// Long tags come a moment after their member, who has joined all the same.
 	if before, ok := c.pending[key]; ok && kind == kindUpdate && before.kind != kindUpdate {
-		next.kind, next.updated = before.kind, true
+		next.kind, next.hasUpdate = before.kind, true
 	}
 	c.pending[key] = next
 	c.mu.Unlock()
-	c.gatherReport()
+	c.schedule()
 }
 
-func (c *coalescer) tellAll() {
+func (c *memberCoalescer) emitPending() {
 	c.mu.Lock()
 	pending := c.pending
-	c.pending = make(map[pendingKey]change)
+	c.pending = make(map[pendingKey]memberChange)
 	byKind := make(map[string][]secgossip.Member)
 	for key, ch := range pending {
-		if key.own == "" {
+		if key.extraKind == "" {
 			if c.last[key.member] == ch.kind && ch.kind != kindUpdate {
-				if !ch.updated {
+				if !ch.hasUpdate {
 					continue
 				}
 				ch.kind = kindUpdate
@@ -168,7 +170,7 @@ func (c *coalescer) tellAll() {
 	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
 		members := byKind[kind]
 		slices.SortFunc(members, func(a, b secgossip.Member) int { return cmp.Compare(a.Name, b.Name) })
-		c.tell(kind, members)
+		c.emit(kind, members)
 	}
 }
 
@@ -176,39 +178,39 @@ func (c *coalescer) tellAll() {
 // events with the latest Lamport time are delivered. The others count as handled: the node's
 // journal has them.
 type eventCoalescer struct {
-	*waves
-	tell    func(secgossip.Event)
-	leftOut func(secgossip.Event)
+	*batchTimer
+	emit         func(secgossip.Event)
+	onSuperseded func(secgossip.Event)
 
-	mu      sync.Mutex
-	pending []secgossip.Event // in the order of arrival
-	newest  map[string]uint64 // by name: the Lamport time of those in pending
-	bytes   int               // size of pending
+	mu          sync.Mutex
+	pending     []secgossip.Event // in the order of arrival
+	latestLTime map[string]uint64 // by name: the Lamport time of those in pending
+	bytes       int               // size of pending
 }
 
 const (
-	// maxGathered and maxGatheredBytes bound pending. When it is full it is delivered at once,
+	// maxPendingEvents and maxGatheredBytes bound pending. When it is full it is delivered at once,
 	// so that nothing is lost.
-	maxGathered      = 1024
-	maxGatheredBytes = 4 << 20
+	maxPendingEvents = 1024
+	maxPendingBytes  = 4 << 20
 )
 
 func newEventCoalescer(tell, leftOut func(secgossip.Event)) *eventCoalescer {
-	c := &eventCoalescer{tell: tell, leftOut: leftOut, newest: make(map[string]uint64)}
-	c.waves = newWaves(c.tellAll)
+	c := &eventCoalescer{emit: tell, onSuperseded: leftOut, latestLTime: make(map[string]uint64)}
+	c.batchTimer = newBatchTimer(c.emitPending)
 	return c
 }
 
-// gathers reports whether an event is gathered. One that could expire before it is
+// canCoalesce reports whether an event is gathered. One that could expire before it is
 // delivered is not.
-func (c *eventCoalescer) gathers(e secgossip.Event, now time.Time) bool {
-	return e.Coalesce && e.Expires.After(now.Add(quantum+quiescent))
+func (c *eventCoalescer) canCoalesce(e secgossip.Event, now time.Time) bool {
+	return e.Coalesce && e.Expires.After(now.Add(coalescePeriod+quiescentPeriod))
 }
 
 // add gathers an event.
 func (c *eventCoalescer) add(e secgossip.Event) {
 	c.mu.Lock()
-	newest, ok := c.newest[e.Name]
+	newest, ok := c.latestLTime[e.Name]
 	var out []secgossip.Event
 	switch {
 	case ok && e.LTime < newest:
@@ -219,34 +221,34 @@ func (c *eventCoalescer) add(e secgossip.Event) {
 				return false
 			}
 			out = append(out, p)
-			c.bytes -= size(p)
+			c.bytes -= eventSize(p)
 			return true
 		})
 		fallthrough
 	default:
-		c.pending, c.newest[e.Name] = append(c.pending, e), e.LTime
-		c.bytes += size(e)
+		c.pending, c.latestLTime[e.Name] = append(c.pending, e), e.LTime
+		c.bytes += eventSize(e)
 	}
-	full := len(c.pending) >= maxGathered || c.bytes >= maxGatheredBytes
+	full := len(c.pending) >= maxPendingEvents || c.bytes >= maxPendingBytes
 	c.mu.Unlock()
 	for _, e := range out {
-		c.leftOut(e)
+		c.onSuperseded(e)
 	}
 	if full {
 		c.flush()
 		return
 	}
-	c.gatherReport()
+	c.schedule()
 }
 
-func size(e secgossip.Event) int { return len(e.Payload) + len(e.Raw) }
+func eventSize(e secgossip.Event) int { return len(e.Payload) + len(e.Raw) }
 
-func (c *eventCoalescer) tellAll() {
+func (c *eventCoalescer) emitPending() {
 	c.mu.Lock()
 	pending := c.pending
-	c.pending, c.newest, c.bytes = nil, make(map[string]uint64), 0
+	c.pending, c.latestLTime, c.bytes = nil, make(map[string]uint64), 0
 	c.mu.Unlock()
 	for _, e := range pending {
-		c.tell(e)
+		c.emit(e)
 	}
 }

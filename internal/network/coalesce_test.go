@@ -19,12 +19,12 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// coalesced runs a story in virtual time and returns what is delivered: "3s member-join a b".
-func coalesced(t *testing.T, story func(add func(kind string, names ...string))) (got []string, c *coalescer) {
+// runMemberCoalescer runs a story in virtual time and returns what is delivered: "3s member-join a b".
+func runMemberCoalescer(t *testing.T, story func(add func(kind string, names ...string))) (got []string, c *memberCoalescer) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		begin := time.Now()
-		c = newCoalescer(func(kind string, members []secgossip.Member) {
+		c = newMemberCoalescer(func(kind string, members []secgossip.Member) {
 			var names []string
 			for _, m := range members {
 				names = append(names, m.Name)
@@ -53,16 +53,16 @@ func wantDelivered(t *testing.T, got []string, want ...string) {
 	}
 }
 
-func TestMemberEventsOfAWaveAreOneOfEachKind(t *testing.T) {
-	got, _ := coalesced(t, func(add func(string, ...string)) {
+func TestMemberEventsAreGroupedByKind(t *testing.T) {
+	got, _ := runMemberCoalescer(t, func(add func(string, ...string)) {
 		add("member-join", "b", "a", "d")
 		add("member-failed", "d") // the newest counts
 	})
 	wantDelivered(t, got, "1s member-failed d", "1s member-join a b")
 }
 
-func TestLongWaveOfMemberEventsIsDeliveredInTime(t *testing.T) {
-	got, _ := coalesced(t, func(add func(string, ...string)) {
+func TestContinuousMemberEventsAreDeliveredInTime(t *testing.T) {
+	got, _ := runMemberCoalescer(t, func(add func(string, ...string)) {
 		for i := range 8 {
 			add("member-join", fmt.Sprint("n", i))
 			time.Sleep(700 * time.Millisecond)
@@ -71,8 +71,8 @@ func TestLongWaveOfMemberEventsIsDeliveredInTime(t *testing.T) {
 	wantDelivered(t, got, "3s member-join n0 n1 n2 n3 n4", "5.9s member-join n5 n6 n7")
 }
 
-func TestSameMemberEventTwiceIsNoNewsAndUpdatesAre(t *testing.T) {
-	got, c := coalesced(t, func(add func(string, ...string)) {
+func TestRepeatedMemberEventIsDroppedExceptUpdates(t *testing.T) {
+	got, c := runMemberCoalescer(t, func(add func(string, ...string)) {
 		for _, kind := range []string{"member-join", "member-join", "member-update", "member-update", "member-failed", "member-reap"} {
 			add(kind, "a")
 			time.Sleep(10 * time.Second)
@@ -85,7 +85,7 @@ func TestSameMemberEventTwiceIsNoNewsAndUpdatesAre(t *testing.T) {
 }
 
 func TestUpdateRightAfterAJoinDoesNotHideIt(t *testing.T) {
-	got, _ := coalesced(t, func(add func(string, ...string)) {
+	got, _ := runMemberCoalescer(t, func(add func(string, ...string)) {
 		add("member-join", "a")
 		add("member-update", "a")
 		time.Sleep(10 * time.Second)
@@ -97,8 +97,8 @@ func TestUpdateRightAfterAJoinDoesNotHideIt(t *testing.T) {
 }
 
 // An eviction is told beside what Serf calls it, each time that there is one.
-func TestEvictionIsToldBesideSerfsKinds(t *testing.T) {
-	got, _ := coalesced(t, func(add func(string, ...string)) {
+func TestEvictionIsDeliveredInAdditionToSerfKinds(t *testing.T) {
+	got, _ := runMemberCoalescer(t, func(add func(string, ...string)) {
 		for range 2 {
 			add("member-join", "a")
 			time.Sleep(10 * time.Second)
@@ -111,9 +111,9 @@ func TestEvictionIsToldBesideSerfsKinds(t *testing.T) {
 		"21s member-join a", "31s member-evict a", "31s member-failed a")
 }
 
-// gathered runs a story of events in virtual time and returns what is delivered, as
+// runEventCoalescer runs a story of events in virtual time and returns what is delivered, as
 // "1s deploy:2", and what a later event stood for.
-func gathered(t *testing.T, story func(add func(name string, ltime uint64, payload string), c *eventCoalescer)) (got, leftOut []string) {
+func runEventCoalescer(t *testing.T, story func(add func(name string, ltime uint64, payload string), c *eventCoalescer)) (got, leftOut []string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		begin := time.Now()
@@ -133,8 +133,8 @@ func gathered(t *testing.T, story func(add func(name string, ltime uint64, paylo
 	return got, leftOut
 }
 
-func TestOfCoalescedEventsTheLatestOfANameIsDelivered(t *testing.T) {
-	got, leftOut := gathered(t, func(add func(string, uint64, string), _ *eventCoalescer) {
+func TestOnlyLatestEventOfANameIsDelivered(t *testing.T) {
+	got, leftOut := runEventCoalescer(t, func(add func(string, uint64, string), _ *eventCoalescer) {
 		add("deploy", 1, "old")
 		add("restart", 1, "other")
 		add("deploy", 3, "new")
@@ -146,7 +146,7 @@ func TestOfCoalescedEventsTheLatestOfANameIsDelivered(t *testing.T) {
 }
 
 func TestCoalescedEventsThatDoNotStopAreDeliveredInTime(t *testing.T) {
-	got, _ := gathered(t, func(add func(string, uint64, string), _ *eventCoalescer) {
+	got, _ := runEventCoalescer(t, func(add func(string, uint64, string), _ *eventCoalescer) {
 		for i := range uint64(8) {
 			add("deploy", i, fmt.Sprint(i))
 			time.Sleep(700 * time.Millisecond)
@@ -157,15 +157,15 @@ func TestCoalescedEventsThatDoNotStopAreDeliveredInTime(t *testing.T) {
 
 // Threat C10: whoever may fire events of any name makes an agent gather no more than
 // this, and loses none of them.
-func TestFullWaveOfEventsIsDeliveredAtOnce(t *testing.T) {
-	got, leftOut := gathered(t, func(add func(string, uint64, string), _ *eventCoalescer) {
-		for i := range maxGathered + 1 {
+func TestFullBatchOfEventsIsDeliveredAtOnce(t *testing.T) {
+	got, leftOut := runEventCoalescer(t, func(add func(string, uint64, string), _ *eventCoalescer) {
+		for i := range maxPendingEvents + 1 {
 			add(fmt.Sprint("n", i), 1, "")
 		}
-		add("large", 1, strings.Repeat("x", maxGatheredBytes))
+		add("large", 1, strings.Repeat("x", maxPendingBytes))
 	})
-	if len(got) != maxGathered+2 || len(leftOut) != 0 {
-		t.Fatalf("%d are delivered and %d left out, want %d and none", len(got), len(leftOut), maxGathered+2)
+	if len(got) != maxPendingEvents+2 || len(leftOut) != 0 {
+		t.Fatalf("%d are delivered and %d left out, want %d and none", len(got), len(leftOut), maxPendingEvents+2)
 	}
 	for _, g := range got {
 		if !strings.HasPrefix(g, "0s ") {
@@ -174,7 +174,7 @@ func TestFullWaveOfEventsIsDeliveredAtOnce(t *testing.T) {
 	}
 }
 
-func TestOnlyEventsThatMayBeAndLiveOnAreGathered(t *testing.T) {
+func TestCoalescingNeedsFlagAndEnoughLifetime(t *testing.T) {
 	now := time.Now()
 	c := newEventCoalescer(nil, nil)
 	for _, row := range []struct {
@@ -182,29 +182,29 @@ func TestOnlyEventsThatMayBeAndLiveOnAreGathered(t *testing.T) {
 		life     time.Duration
 		want     bool
 	}{{true, time.Minute, true}, {false, time.Minute, false}, {true, 4 * time.Second, false}, {true, -time.Second, false}} {
-		if got := c.gathers(secgossip.Event{Coalesce: row.coalesce, Expires: now.Add(row.life)}, now); got != row.want {
+		if got := c.canCoalesce(secgossip.Event{Coalesce: row.coalesce, Expires: now.Add(row.life)}, now); got != row.want {
 			t.Errorf("coalesce %t, ends in %v: gathered %t, want %t", row.coalesce, row.life, got, row.want)
 		}
 	}
 }
 
-func TestWhatIsGatheredIsDeliveredWhenTheAgentStops(t *testing.T) {
-	got, _ := gathered(t, func(add func(string, uint64, string), c *eventCoalescer) {
+func TestPendingEventsAreDeliveredWhenTheAgentStops(t *testing.T) {
+	got, _ := runEventCoalescer(t, func(add func(string, uint64, string), c *eventCoalescer) {
 		add("deploy", 1, "pending")
-		c.stopWaves()
+		c.stop()
 		add("deploy", 2, "after that")
 	})
 	wantDelivered(t, got, "0s deploy:pending", "0s deploy:after that")
 	var members []string
-	c := newCoalescer(func(kind string, all []secgossip.Member) { members = append(members, kind+" "+all[0].Name) })
+	c := newMemberCoalescer(func(kind string, all []secgossip.Member) { members = append(members, kind+" "+all[0].Name) })
 	c.add("member-join", secgossip.Member{Name: "a"})
-	c.stopWaves()
+	c.stop()
 	c.add("member-leave", secgossip.Member{Name: "a"})
 	wantDelivered(t, members, "member-join a", "member-leave a")
 }
 
 // Streams get an event that may be coalesced when its wave is over, and any other at once.
-func TestStreamsAreToldOfCoalescedEventsWhenTheirWaveIsOver(t *testing.T) {
+func TestStreamsReceiveCoalescedEventsAfterQuiescentPeriod(t *testing.T) {
 	public, err := newHome(t).LoadPublic("", time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -215,7 +215,7 @@ func TestStreamsAreToldOfCoalescedEventsWhenTheirWaveIsOver(t *testing.T) {
 		l := link.New(ours, link.Network)
 		o := &observer{audits: new(auditor), runner: runnerclient.New(l), hub: service.NewHub(), logger: slog.New(slog.DiscardHandler), nowFunc: time.Now}
 		o.runner.UseTrust(public.Trust)
-		o.gatherEvents()
+		o.startCoalescing()
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { o.events.run(ctx) })
@@ -234,7 +234,7 @@ func TestStreamsAreToldOfCoalescedEventsWhenTheirWaveIsOver(t *testing.T) {
 			})
 		}
 		wantDelivered(t, told(), "now")
-		time.Sleep(quiescent)
+		time.Sleep(quiescentPeriod)
 		wantDelivered(t, told(), "deploy")
 		if got := o.coalesced.Load(); got != 1 {
 			t.Errorf("%d events are counted as left out, want 1", got)

@@ -13,20 +13,20 @@ import (
 // list of this one.
 
 const (
-	// firstExchange is how long after its start a keeper asks the others, and exchangeEvery how often after that.
-	firstExchange = 10 * time.Second
-	exchangeEvery = 10 * time.Minute
-	// exchangeTime is how long they may take. Clients wait for it.
-	exchangeTime = 2 * time.Second
+	// firstExchangeDelay is how long after its start a keeper asks the others, and exchangeEvery how often after that.
+	firstExchangeDelay = 10 * time.Second
+	exchangeInterval   = 10 * time.Minute
+	// exchangeTimeout is how long they may take. Clients wait for it.
+	exchangeTimeout = 2 * time.Second
 )
 
-// enrolled returns whom all keepers have let in, and by name the keepers that do not say it now.
-func (a *agent) enrolled(ctx context.Context) (enrollments.List, []string, error) {
+// syncEnrollments returns whom all keepers have let in, and by name the keepers that do not say it now.
+func (a *agent) syncEnrollments(ctx context.Context) (enrollments.List, []string, error) {
 	own, err := a.runner.Exchange(ctx, nil)
 	if err != nil {
 		return nil, nil, err
 	}
-	asking, cancel := context.WithTimeout(ctx, exchangeTime)
+	asking, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	lists, silent := a.node.AskEnrollments(asking, sha256.Sum256(own))
 	for _, list := range lists {
@@ -38,8 +38,8 @@ func (a *agent) enrolled(ctx context.Context) (enrollments.List, []string, error
 	return all, silent, err
 }
 
-// tellEnrollments answers another keeper that asks whom this one has let in.
-func (a *agent) tellEnrollments(digest [32]byte) ([]byte, error) {
+// serveEnrollments answers another keeper that asks whom this one has let in.
+func (a *agent) serveEnrollments(digest [32]byte) ([]byte, error) {
 	own, err := a.runner.Exchange(a.ctx, nil)
 	if err != nil || sha256.Sum256(own) == digest {
 		return nil, err
@@ -47,13 +47,13 @@ func (a *agent) tellEnrollments(digest [32]byte) ([]byte, error) {
 	return own, nil
 }
 
-// followEnrollments asks the other keepers now and then, until the agent stops.
-func (a *agent) followEnrollments() {
-	for pause := firstExchange; retry.Sleep(a.ctx, pause); pause = exchangeEvery {
+// syncEnrollmentsLoop asks the other keepers now and then, until the agent stops.
+func (a *agent) syncEnrollmentsLoop() {
+	for pause := firstExchangeDelay; retry.Sleep(a.ctx, pause); pause = exchangeInterval {
 		if !a.mayHaveIssuer() {
 			continue // a reload can make this host a keeper
 		}
-		if _, _, err := a.enrolled(a.ctx); err != nil && a.ctx.Err() == nil {
+		if _, _, err := a.syncEnrollments(a.ctx); err != nil && a.ctx.Err() == nil {
 			a.logger.Warn("cannot update the enrollment list from other keepers", "error", err)
 		}
 	}

@@ -16,19 +16,19 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// truncateLandlock is the Landlock ABI (Linux 6.2) that also controls truncation. With an
+// landlockTruncateABI is the Landlock ABI (Linux 6.2) that also controls truncation. With an
 // older one the filter of system calls refuses it.
-const truncateLandlock = 3
+const landlockTruncateABI = 3
 
 // fileLayer describes what keeps the network process from files that it does not need.
 type fileLayer struct {
-	by      string // empty: only the modes of the files
-	problem error  // why it is not in force
+	mechanism string // empty: only the modes of the files
+	problem   error  // why it is not in force
 }
 
-func (l fileLayer) enforced() bool { return l.by != "" && l.problem == nil }
+func (l fileLayer) isEnforced() bool { return l.mechanism != "" && l.problem == nil }
 
-func (l fileLayer) isMissing() string {
+func (l fileLayer) missingText() string {
 	const modes = "only the modes of files keep it from others"
 	if l.problem != nil {
 		return fmt.Sprintf("%s: %v", modes, l.problem)
@@ -75,7 +75,7 @@ func restrictFiles(abi int, order *link.Order, socketFolder string) error {
 	if err := os.Mkdir(dir.State(), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	dirs, files := lookUpFiles(at, order.Switch)
+	dirs, files := systemPaths(at, order.Switch)
 	rules := []landlock.Rule{
 		allow(put, filepath.Join(string(dir), "node")),
 		allow(put|look, dir.State()),
@@ -96,13 +96,13 @@ func restrictFiles(abi int, order *link.Order, socketFolder string) error {
 	return nil
 }
 
-// lookUpFiles returns what this process goes on reading: what it takes to look up names
+// systemPaths returns what this process goes on reading: what it takes to look up names
 // and the local time, and the number of processors that it may use. That includes all of
 // /etc and the folder of the list of name servers, since files there are replaced while
 // the agent runs. The exception is a home in /etc whose files the process could read by
 // their modes, because it runs as their owner: then single files are named, and the
 // runner tells it about new name servers.
-func lookUpFiles(at home.Home, switched bool) (dirs, files []string) {
+func systemPaths(at home.Home, switched bool) (dirs, files []string) {
 	dirs = []string{"/usr/share/zoneinfo", "/sys/fs/cgroup"}
 	resolv, err := filepath.EvalSymlinks("/etc/resolv.conf")
 	if err == nil && !strings.HasPrefix(resolv, "/etc/") {

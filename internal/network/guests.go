@@ -19,71 +19,71 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// guests serves hosts that come to the gossip port of a keeper with an invitation. The runner
+// enrollServer serves hosts that come to the gossip port of a keeper with an invitation. The runner
 // decides what they get: this process does not have the issuer's key.
-type guests struct {
-	agent *agent
-	ready atomic.Bool // the agent has its node: nobody is served before
+type enrollServer struct {
+	agent   *agent
+	isReady atomic.Bool // the agent has its node: nobody is served before
 
-	mu   sync.Mutex
-	seen slots.Seen // knocks: a recorded one opens nothing
+	mu            sync.Mutex
+	seenPreambles slots.Seen // knocks: a recorded one opens nothing
 }
 
-// guestOf returns who serves a host that begins with this knock, nil if it was not made with
+// matchPreamble returns who serves a host that begins with this knock, nil if it was not made with
 // an invitation that is alive. Unauthenticated peers can have it called as often as they
 // like.
-func (g *guests) guestOf(knock [enroll.KnockSize]byte) secgossip.Guest {
-	if !g.ready.Load() {
+func (g *enrollServer) matchPreamble(knock [enroll.KnockSize]byte) secgossip.Guest {
+	if !g.isReady.Load() {
 		return nil
 	}
 	now := time.Now().Unix()
 	for _, one := range g.agent.runner.Guests() {
 		v := enroll.Verifier{Knock: one.Knock, Keeper: one.Keeper, Host: one.Host}
-		if now < one.Ends && v.IsKnock(knock) && g.isFirstKnock(knock) {
-			return func(conn *tls.Conn) error { return g.serveGuests(conn, one, v) }
+		if now < one.Ends && v.IsKnock(knock) && g.recordPreamble(knock) {
+			return func(conn *tls.Conn) error { return g.serveEnrollee(conn, one, v) }
 		}
 	}
 	return nil
 }
 
-// isFirstKnock reports whether a knock has not come before.
-func (g *guests) isFirstKnock(knock [enroll.KnockSize]byte) bool {
+// recordPreamble reports whether a knock has not come before.
+func (g *enrollServer) recordPreamble(knock [enroll.KnockSize]byte) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.seen.Has(knock[:]) {
+	if g.seenPreambles.Has(knock[:]) {
 		return false
 	}
-	g.seen.Add(knock[:])
+	g.seenPreambles.Add(knock[:])
 	return true
 }
 
-func (g *guests) serveGuests(conn *tls.Conn, guest link.Guest, v enroll.Verifier) error {
+func (g *enrollServer) serveEnrollee(conn *tls.Conn, guest link.Guest, v enroll.Verifier) error {
 	source, local := conn.RemoteAddr(), conn.LocalAddr()
 	return enroll.Serve(conn, v, g.agent.identity.Trust.Root(), time.Now(), func(request *enroll.Request) (*enroll.Answer, error) {
-		return g.answerGuest(request, guest, source, local)
-	}, g.knockSecret)
+		return g.answerRequest(request, guest, source, local)
+	}, g.preambleSecret)
 }
 
-// knockSecret returns the cluster's knock secret, which a new node needs to reach the others.
-func (g *guests) knockSecret() ([]byte, error) {
+// preambleSecret returns the cluster's knock secret, which a new node needs to reach the others.
+func (g *enrollServer) preambleSecret() ([]byte, error) {
 	secret := bytes.NewBuffer(make([]byte, 0, 32))
 	_, err := g.agent.identity.Keyring.Keyring().Knock().WriteTo(secret)
 	return secret.Bytes(), err
 }
 
-// answerGuest has the runner answer a request, and adds what a node needs to join.
-func (g *guests) answerGuest(request *enroll.Request, guest link.Guest, source, local net.Addr) (*enroll.Answer, error) {
+// answerRequest has the runner answer a request, and adds what a node needs to join.
+func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Guest, source, local net.Addr) (*enroll.Answer, error) {
 	a := g.agent
 	inUse := ""
 	if guest.Hosts > 0 {
 		guest.Name = string(request.Name)
 	}
 	if holder, taken := a.node.Holder(guest.Name); taken && !guest.Client && holder.Key != request.Signing {
-		inUse = service.WhyTaken(holder, guest.MayReplace)
+		inUse = service.NameConflict(holder, guest.MayReplace)
 	}
 	if guest.Client || guest.Hosts > 0 {
 		// Another keeper may have let in a client or a host of this name meanwhile. The runner judges that.
-		if _, _, err := a.enrolled(a.ctx); err != nil {
+		if _, _, err := a.syncEnrollments(a.ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -101,17 +101,17 @@ func (g *guests) answerGuest(request *enroll.Request, guest link.Guest, source, 
 	case enroll.Granted:
 		a.logger.Info("an invited host has its certificate", "subject", guest.Name, "source", source.String())
 		if guest.Client {
-			answer.Join = a.rpcFrom(local)
+			answer.Join = a.rpcAddressesFor(local)
 		} else {
-			met := a.met() // others too, in case this node is away
+			met := a.liveAddresses() // others too, in case this node is away
 			answer.Join, answer.Profile = met[:min(len(met), enroll.MaxJoin)], a.settings.Profile
 		}
 	case enroll.Used:
 		record.Result = "the invitation was used already, " + answer.Detail
-		a.usedTwice(guest.Name, source)
+		a.warnInvitationReused(guest.Name, source)
 	case enroll.Full:
 		record.Result = "the invitation has served all its hosts"
-		a.usedUp(guest, source)
+		a.warnInvitationExhausted(guest, source)
 	default:
 		record.Result = answer.Detail
 		a.logger.Warn("an invited host was refused", "subject", guest.Name, "source", source.String(), "reason", answer.Detail)
@@ -119,9 +119,9 @@ func (g *guests) answerGuest(request *enroll.Request, guest link.Guest, source, 
 	return answer, nil
 }
 
-// rpcFrom returns where a client calls this agent that has come to a local address of the
+// rpcAddressesFor returns where a client calls this agent that has come to a local address of the
 // gossip port. It is nothing if only this host can.
-func (a *agent) rpcFrom(local net.Addr) []string {
+func (a *agent) rpcAddressesFor(local net.Addr) []string {
 	at := a.plan.RPC
 	if tcp, ok := local.(*net.TCPAddr); ok && at.Addr().IsUnspecified() {
 		at = netip.AddrPortFrom(tcp.AddrPort().Addr().Unmap(), at.Port())
@@ -132,16 +132,16 @@ func (a *agent) rpcFrom(local net.Addr) []string {
 	return []string{at.String()}
 }
 
-// usedUp warns that more hosts have come by an invitation than it is for: one of them may not be the operator's.
-func (a *agent) usedUp(guest link.Guest, source net.Addr) {
+// warnInvitationExhausted warns that more hosts have come by an invitation than it is for: one of them may not be the operator's.
+func (a *agent) warnInvitationExhausted(guest link.Guest, source net.Addr) {
 	id := rpcauth.InvitationName(guest.Host)
 	a.warnOfInvitation(string(id),
 		fmt.Sprintf("%s has served all its hosts, %d, and %s at %s got nothing", id, guest.Hosts, guest.Name, source),
 		"look through `secgossip members`, and evict what is not yours. Then invite this host. This warning ends after a day")
 }
 
-// usedTwice warns that two hosts have used one invitation: somebody has read the line.
-func (a *agent) usedTwice(name string, source net.Addr) {
+// warnInvitationReused warns that two hosts have used one invitation: somebody has read the line.
+func (a *agent) warnInvitationReused(name string, source net.Addr) {
 	what := fmt.Sprintf("the invitation of %s was used by a second host, %s, which got nothing", name, source)
 	next := fmt.Sprintf("if %s is not the host that you invited, `secgossip evict %s`, and invite it again. If it is, do nothing: this warning ends after a day", name, name)
 	a.warnOfInvitation(name, what, next)
@@ -151,5 +151,5 @@ func (a *agent) warnOfInvitation(name, what, next string) {
 	const saidFor = 24 * time.Hour
 	a.logger.Error(what, "next", next)
 	end := time.Now().Add(saidFor)
-	a.wrong.SetWhile(func() bool { return time.Now().Before(end) }, "invitation "+name, what, next)
+	a.problems.SetWhile(func() bool { return time.Now().Before(end) }, "invitation "+name, what, next)
 }

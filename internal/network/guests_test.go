@@ -16,7 +16,7 @@ import (
 )
 
 // A client is told of the agent's port only where it can reach it.
-func TestInvitedClientIsToldWhereTheAgentIs(t *testing.T) {
+func TestInvitedClientReceivesReachableRPCAddress(t *testing.T) {
 	for _, test := range []struct {
 		rpc, came string
 		want      []string
@@ -28,7 +28,7 @@ func TestInvitedClientIsToldWhereTheAgentIs(t *testing.T) {
 		{"0.0.0.0:7373", "127.0.0.1:7946", nil},
 	} {
 		a := &agent{plan: settings.Plan{RPC: netip.MustParseAddrPort(test.rpc)}}
-		if got := a.rpcFrom(net.TCPAddrFromAddrPort(netip.MustParseAddrPort(test.came))); !slices.Equal(got, test.want) {
+		if got := a.rpcAddressesFor(net.TCPAddrFromAddrPort(netip.MustParseAddrPort(test.came))); !slices.Equal(got, test.want) {
 			t.Errorf("rpc-addr %s, reached at %s: got %q, want %q", test.rpc, test.came, got, test.want)
 		}
 	}
@@ -38,11 +38,11 @@ func TestInvitedClientIsToldWhereTheAgentIs(t *testing.T) {
 func TestWarningOfASecondHostLastsADay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &agent{logger: slog.New(slog.DiscardHandler)}
-		warned := func() bool { return len(a.wrong.listFound()) > 0 }
+		warned := func() bool { return len(a.problems.list()) > 0 }
 		second := &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}
-		a.usedTwice("web-2", second)
+		a.warnInvitationReused("web-2", second)
 		time.Sleep(23 * time.Hour)
-		a.usedTwice("web-2", second)
+		a.warnInvitationReused("web-2", second)
 		if time.Sleep(23 * time.Hour); !warned() {
 			t.Error("the second warning ended with the first")
 		}
@@ -53,22 +53,22 @@ func TestWarningOfASecondHostLastsADay(t *testing.T) {
 }
 
 // Whoever has recorded the knock of an invited host gets no answer, and no host does after its time.
-func TestKnockOfAGuestOpensOnce(t *testing.T) {
+func TestEnrollmentPreambleIsAcceptedOnce(t *testing.T) {
 	runner := runnerclient.New(nil)
-	g := &guests{agent: &agent{runner: runner}}
-	g.ready.Store(true)
+	g := &enrollServer{agent: &agent{runner: runner}}
+	g.isReady.Store(true)
 	keys := enroll.New([32]byte{1}, time.Now().Add(enroll.Life)).Keys()
 	guest := link.Guest{Knock: keys.Knock, Keeper: keys.Keeper, Host: keys.Host, Ends: time.Now().Add(time.Hour).Unix()}
 	runner.Hear(&link.Guests{All: []link.Guest{guest}})
 	knock := keys.NewKnock()
 	for i, want := range []bool{true, false} {
-		if got := g.guestOf(knock) != nil; got != want {
+		if got := g.matchPreamble(knock) != nil; got != want {
 			t.Errorf("time %d: let in: %t, want %t", i+1, got, want)
 		}
 	}
 	guest.Ends = time.Now().Add(-time.Hour).Unix()
 	runner.Hear(&link.Guests{All: []link.Guest{guest}})
-	if g.guestOf(keys.NewKnock()) != nil {
+	if g.matchPreamble(keys.NewKnock()) != nil {
 		t.Error("a host is let in after its time")
 	}
 }

@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	healthPause = 5 * time.Second // how often the agent looks for changes
-	healthLimit = time.Minute     // how often it reports without a change: three times within WatchdogSec=
+	healthCheckInterval  = 5 * time.Second // how often the agent looks for changes
+	healthReportInterval = time.Minute     // how often it reports without a change: three times within WatchdogSec=
 )
 
-// tellHealth reports the state of this node to the runner until the agent stops.
-func (a *agent) tellHealth(l *link.Link) {
-	look := time.NewTicker(healthPause)
+// reportHealth reports the state of this node to the runner until the agent stops.
+func (a *agent) reportHealth(l *link.Link) {
+	look := time.NewTicker(healthCheckInterval)
 	defer look.Stop()
 	var last *link.Health
 	var told time.Time
 	for {
-		if now := a.healthAnswer(); last == nil || now.Alive != last.Alive || !slices.Equal(now.Problems, last.Problems) || time.Since(told) >= healthLimit {
+		if now := a.healthReport(); last == nil || now.Alive != last.Alive || !slices.Equal(now.Problems, last.Problems) || time.Since(told) >= healthReportInterval {
 			if l.Send(now) != nil {
 				return // the runner is gone, and this process is about to end
 			}
@@ -34,7 +34,7 @@ func (a *agent) tellHealth(l *link.Link) {
 	}
 }
 
-func (a *agent) healthAnswer() *link.Health {
+func (a *agent) healthReport() *link.Health {
 	m := new(link.Health)
 	for _, member := range a.node.Members() {
 		if member.Status.IsLive() {
@@ -43,7 +43,7 @@ func (a *agent) healthAnswer() *link.Health {
 	}
 	for _, problem := range a.node.ListProblems() {
 		if problem.Severity != secgossip.SeverityAdvice {
-			m.Problems = append(m.Problems, a.launch.words.replaceWords(problem.String()))
+			m.Problems = append(m.Problems, a.options.paths.rewrite(problem.String()))
 		}
 	}
 	m.Problems = link.Names(m.Problems)

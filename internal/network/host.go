@@ -18,9 +18,9 @@ func (a *agent) listenHost() {
 	gid, err := groupID(a.settings.LocalGroup)
 	if err != nil {
 		a.logger.Warn("local-group has no access to this agent", "error", err)
-		a.wrong.Set(key, fmt.Sprintf("local-group: %v", err), "name a group that this host has, and restart the agent")
+		a.problems.Set(key, fmt.Sprintf("local-group: %v", err), "name a group that this host has, and restart the agent")
 	}
-	if a.host.Listener, err = rpc.ListenHost(a.stateDir.Socket(), gid); err != nil {
+	if a.hostPort.Listener, err = rpc.ListenHost(a.stateDir.Socket(), gid); err != nil {
 		a.logger.Warn("commands on this host need a client: the socket for them cannot be opened", "error", err)
 	}
 }
@@ -44,11 +44,11 @@ func groupID(name string) (int, error) {
 
 // serveHost answers calls through the socket.
 func (a *agent) serveHost() {
-	if a.host.Listener == nil {
+	if a.hostPort.Listener == nil {
 		return
 	}
-	server := rpc.NewServer(rpc.ForHost(&a.calls, func(r *http.Request) {
+	server := rpc.NewServer(rpc.ForHost(&a.dispatcher, func(r *http.Request) {
 		a.audit(rpcauth.AuditRecord{Verdict: rpcauth.Allowed, What: r.URL.Path, Source: r.RemoteAddr})
 	}))
-	a.host.servePort(a, server, "the socket of this host stopped")
+	a.hostPort.serve(a, server, "the socket of this host stopped")
 }

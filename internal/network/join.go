@@ -22,7 +22,7 @@ import (
 // looks for members that are missing, until the agent stops. Call it only once.
 func (a *agent) Join() <-chan error {
 	joined := make(chan error, 2)
-	a.running.Go(func() {
+	a.goroutines.Go(func() {
 		err := a.joinConfigured()
 		joined <- err
 		if err == nil && len(a.settings.RetryJoin) > 0 {
@@ -30,7 +30,7 @@ func (a *agent) Join() <-chan error {
 			joined <- err
 		}
 		if err == nil {
-			a.joinAgain(slices.Concat(a.settings.Join, a.settings.RetryJoin))
+			a.rejoinLoop(slices.Concat(a.settings.Join, a.settings.RetryJoin))
 		}
 	})
 	return joined
@@ -40,7 +40,7 @@ func (a *agent) joinConfigured() error {
 	if len(a.settings.Join) == 0 {
 		return nil
 	}
-	n, err := a.joinBy(a.settings.Join)
+	n, err := a.joinTargets(a.settings.Join)
 	if errors.Is(err, secgossip.ErrNotNode) && a.node.ShutOut() == nil {
 		// Serf has that port while a cluster moves from it. Other members may come to this node.
 		a.logger.Warn("no member is where join leads", "error", err, "next", "another cluster or another program, such as Serf, has that port: correct `join` in the settings of this host, or leave it out")
@@ -62,9 +62,9 @@ func (a *agent) joinProblem(err error, next string) error {
 	return &home.Problem{Err: err, Next: next}
 }
 
-// joinBy looks up the places and joins by the addresses found. It ignores places that
+// joinTargets looks up the places and joins by the addresses found. It ignores places that
 // cannot be looked up if there are others.
-func (a *agent) joinBy(places []string) (int, error) {
+func (a *agent) joinTargets(places []string) (int, error) {
 	addresses, notFound := discover.Finder{Run: a.askProvider}.Find(a.ctx, places)
 	if len(addresses) == 0 {
 		return 0, notFound
@@ -76,50 +76,50 @@ func (a *agent) joinBy(places []string) (int, error) {
 	return n, err
 }
 
-// attempts decides when to try to join. The pause between two attempts is that of the
+// joinSchedule decides when to try to join. The pause between two attempts is that of the
 // settings, plus or minus a quarter, so that hosts that start together do not collide at
 // every attempt. Since such hosts are usually up a second or two later, there are extra
 // tries between the first and the second attempt, at pauses that double. They do not
 // count as attempts.
-type attempts struct {
-	interval time.Duration
-	count    int       // attempts so far
-	second   time.Time // when the second one is due
-	early    time.Duration
+type joinSchedule struct {
+	interval       time.Duration
+	count          int       // attempts so far
+	secondDue      time.Time // when the second one is due
+	nextEarlyPause time.Duration
 }
 
-// earlyPause is the first of those pauses, plus or minus a half. With an interval of 15 s
+// firstEarlyPause is the first of those pauses, plus or minus a half. With an interval of 15 s
 // there are four extra tries.
-const earlyPause = 500 * time.Millisecond
+const firstEarlyPause = 500 * time.Millisecond
 
-func newAttempts(interval time.Duration, now time.Time) *attempts {
-	a := &attempts{interval: interval, count: 1, early: earlyPause}
-	a.second = now.Add(a.awaitAttempt())
+func newJoinSchedule(interval time.Duration, now time.Time) *joinSchedule {
+	a := &joinSchedule{interval: interval, count: 1, nextEarlyPause: firstEarlyPause}
+	a.secondDue = now.Add(a.regularPause())
 	return a
 }
 
-func (a *attempts) awaitAttempt() time.Duration { return around(a.interval) }
+func (a *joinSchedule) regularPause() time.Duration { return withJitter(a.interval) }
 
-// around returns an interval plus or minus a quarter.
-func around(interval time.Duration) time.Duration { return interval*3/4 + rand.N(interval/2) }
+// withJitter returns an interval plus or minus a quarter.
+func withJitter(interval time.Duration) time.Duration { return interval*3/4 + rand.N(interval/2) }
 
-// planAttempt is how long to wait before the next try, and whether that counts as an attempt.
-func (a *attempts) planAttempt(now time.Time) (pause time.Duration, counts bool) {
+// nextPause is how long to wait before the next try, and whether that counts as an attempt.
+func (a *joinSchedule) nextPause(now time.Time) (pause time.Duration, counts bool) {
 	if a.count > 1 {
 		a.count++
-		return a.awaitAttempt(), true
+		return a.regularPause(), true
 	}
-	pause = a.early/2 + rand.N(a.early)
-	a.early *= 2
-	if left := a.second.Sub(now); pause >= left {
+	pause = a.nextEarlyPause/2 + rand.N(a.nextEarlyPause)
+	a.nextEarlyPause *= 2
+	if left := a.secondDue.Sub(now); pause >= left {
 		a.count++
 		return max(0, left), true
 	}
 	return pause, false
 }
 
-// unanswered is the key of the problem that nobody answers at the addresses to join by.
-const unanswered = "join"
+// joinProblemKey is the key of the problem that nobody answers at the addresses to join by.
+const joinProblemKey = "join"
 
 // isAlone reports whether no other member is alive, whichever side has joined. If the others do
 // not accept this node, it is false: that is reported instead.
@@ -129,41 +129,41 @@ func (a *agent) isAlone() bool {
 	})
 }
 
-// isLooking reports whether this node is alone and has met nobody since its start. Members that it has met and
+// hasMetNoMember reports whether this node is alone and has met nobody since its start. Members that it has met and
 // misses now are a problem of their own.
-func (a *agent) isLooking() bool {
+func (a *agent) hasMetNoMember() bool {
 	return a.isAlone() && !slices.ContainsFunc(a.node.Members(), func(m secgossip.Member) bool {
 		return m.Name != a.node.Name() && m.State != secgossip.StateUnseen
 	})
 }
 
-// joining is a series of attempts to join by some places.
-type joining struct {
+// joiner is a series of attempts to join by some places.
+type joiner struct {
 	*agent
-	places     []string
-	unanswered retry.Reminder
+	targets  []string
+	reminder retry.Reminder
 }
 
 // tryToJoin looks the places up again and joins. It fails if no other member answers. If this node is alone, the
 // log says why when the reason has changed, or once an hour.
-func (j *joining) tryToJoin() (answered int, err error) {
-	answered, err = j.joinBy(j.places)
+func (j *joiner) tryToJoin() (answered int, err error) {
+	answered, err = j.joinTargets(j.targets)
 	if live, _ := j.countMembers(); err == nil && live == 0 {
 		// The list may be the same on all hosts, and so include this one.
 		err = errors.New("only this node answered")
 	}
 	if err == nil {
-		j.wrong.Clear(unanswered)
-		j.unanswered = retry.Reminder{}
+		j.problems.Clear(joinProblemKey)
+		j.reminder = retry.Reminder{}
 		return answered, nil
 	}
 	if j.ctx.Err() != nil {
 		return 0, err
 	}
-	j.wrong.SetWhile(j.isLooking, unanswered, "no member answered yet: "+strings.ReplaceAll(err.Error(), "\n", "; "),
+	j.problems.SetWhile(j.hasMetNoMember, joinProblemKey, "no member answered yet: "+strings.ReplaceAll(err.Error(), "\n", "; "),
 		"start the agent there, open its port, TCP and UDP, or correct `join` and `retry-join` in the settings of this host")
 	level := slog.LevelDebug
-	if j.isAlone() && j.unanswered.IsDue(err, time.Now()) {
+	if j.isAlone() && j.reminder.IsDue(err, time.Now()) {
 		level = slog.LevelWarn
 	}
 	j.logger.Log(j.ctx, level, "no member answered yet", "error", err)
@@ -172,8 +172,8 @@ func (j *joining) tryToJoin() (answered int, err error) {
 
 // retryJoin tries until a member answers.
 func (a *agent) retryJoin() error {
-	series := joining{agent: a, places: a.settings.RetryJoin}
-	attempts, counts := newAttempts(a.plan.RetryInterval, time.Now()), true
+	series := joiner{agent: a, targets: a.settings.RetryJoin}
+	attempts, counts := newJoinSchedule(a.plan.RetryInterval, time.Now()), true
 	for {
 		answered, err := series.tryToJoin()
 		if err == nil {
@@ -188,17 +188,17 @@ func (a *agent) retryJoin() error {
 				"are those agents running, and reached by UDP and TCP? without --retry-max it is tried for ever")
 		}
 		var pause time.Duration
-		if pause, counts = attempts.planAttempt(time.Now()); !retry.Sleep(a.ctx, pause) {
+		if pause, counts = attempts.nextPause(time.Now()); !retry.Sleep(a.ctx, pause) {
 			return nil
 		}
 	}
 }
 
-// joinAgain joins by the places whenever this node is alone or misses members. It knows addresses of
+// rejoinLoop joins by the places whenever this node is alone or misses members. It knows addresses of
 // theirs, which may have changed meanwhile: then only a name leads there.
-func (a *agent) joinAgain(places []string) {
-	series := joining{agent: a, places: places}
-	for len(places) > 0 && retry.Sleep(a.ctx, around(a.plan.RetryInterval)) {
+func (a *agent) rejoinLoop(places []string) {
+	series := joiner{agent: a, targets: places}
+	for len(places) > 0 && retry.Sleep(a.ctx, withJitter(a.plan.RetryInterval)) {
 		live, missing := a.countMembers()
 		// Of all members that miss another, one tries at a time, however many there are.
 		if a.node.ShutOut() != nil || live > 0 && (missing == 0 || rand.N(live+1) > 0) {

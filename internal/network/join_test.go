@@ -22,9 +22,9 @@ func TestTheFirstTriesToJoinAreSooner(t *testing.T) {
 	for range 100 {
 		now := time.Now()
 		begin, early := now, 0
-		a := newAttempts(interval, now)
+		a := newJoinSchedule(interval, now)
 		for {
-			pause, counts := a.planAttempt(now)
+			pause, counts := a.nextPause(now)
 			now = now.Add(pause)
 			if counts {
 				break
@@ -36,7 +36,7 @@ func TestTheFirstTriesToJoinAreSooner(t *testing.T) {
 		if second := now.Sub(begin); early < 3 || early > 6 || a.count != 2 || second < interval*3/4 || second > interval*5/4 {
 			t.Errorf("%d tries before attempt %d, which comes after %v", early, a.count, second)
 		}
-		if pause, counts := a.planAttempt(now); !counts || a.count != 3 || pause < interval*3/4 || pause > interval*5/4 {
+		if pause, counts := a.nextPause(now); !counts || a.count != 3 || pause < interval*3/4 || pause > interval*5/4 {
 			t.Errorf("attempt %d comes after %v", a.count, pause)
 		}
 	}
@@ -48,10 +48,10 @@ func TestProviderFindsTheCluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
-	if !canRun(t) {
+	if !canRunHandlers(t) {
 		t.Skip("programs cannot be confined here")
 	}
-	nobody, _ := silent(t)
+	nobody, _ := listenSilently(t)
 	dir := t.TempDir()
 	check(t, os.Chmod(dir, 0o755)) // the provider's user must come in
 	program := filepath.Join(dir, "nodes")
@@ -99,7 +99,7 @@ func TestANodeThatOnlyReachesItselfHasNotJoined(t *testing.T) {
 	check(t, first.IssueNode(t.Context(), second, home.NodeOrder{Name: "web-2"}, nil, time.Now()))
 	a, err := Start(first, loopback(), io.Discard)
 	check(t, err)
-	own := func(a *whole) []string { return []string{fmt.Sprintf("127.0.0.1:%d", a.node.Port())} }
+	own := func(a *testAgent) []string { return []string{fmt.Sprintf("127.0.0.1:%d", a.node.Port())} }
 	b, err := Start(second, loopback().Merge(settings.Settings{Join: own(a)}), io.Discard)
 	check(t, err)
 	check(t, <-b.Join())

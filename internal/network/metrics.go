@@ -15,14 +15,14 @@ import (
 
 // listenMetrics opens the listener for metrics, if a setting names one. While another program has the port, the
 // agent runs without metrics, and lists that as a problem: figures are no reason to stay out of the cluster.
-func (a *agent) listenMetrics(by launch) error {
+func (a *agent) listenMetrics(options startOptions) error {
 	if a.plan.MetricsNetwork == "" {
 		return nil
 	}
 	open := func() (net.Listener, error) { return metrics.Listen(a.plan.MetricsNetwork, a.plan.MetricsAddr) }
-	listener, err := a.listenOrWait(by, metricsAddr, a.plan.MetricsAddr, func() (net.Listener, error) {
+	listener, err := a.listenOrWait(options, metricsAddr, a.plan.MetricsAddr, func() (net.Listener, error) {
 		listener, err := open()
-		if isTaken(err) {
+		if isPortInUse(err) {
 			return a.listenLater(metricsAddr, a.plan.MetricsAddr, open, err), nil
 		}
 		return listener, err
@@ -33,7 +33,7 @@ func (a *agent) listenMetrics(by launch) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", link.ErrSetup, metricsError(err))
 	}
-	a.metrics.Listener = listener
+	a.metricsPort.Listener = listener
 	return nil
 }
 
@@ -57,14 +57,14 @@ func (a *agent) socketFolder() string {
 
 // serveMetrics answers everybody who reaches that listener.
 func (a *agent) serveMetrics() {
-	if a.metrics.Listener != nil {
-		a.metrics.servePort(a, metrics.NewServer(a.figures, a.ailing), "metrics stopped")
+	if a.metricsPort.Listener != nil {
+		a.metricsPort.serve(a, metrics.NewServer(a.collectMetrics, a.unhealthyReason), "metrics stopped")
 	}
 }
 
-// ailing says why this agent is no working member, empty if it is one. A cluster of one node is
+// unhealthyReason says why this agent is no working member, empty if it is one. A cluster of one node is
 // in order, unless there are others or should be.
-func (a *agent) ailing() string {
+func (a *agent) unhealthyReason() string {
 	if a.node.ShutOut() != nil {
 		return "not accepted by the other members"
 	}
@@ -75,10 +75,10 @@ func (a *agent) ailing() string {
 	return ""
 }
 
-// figures returns all metrics. Threat L10: they are numbers under fixed labels, without
+// collectMetrics returns all metrics. Threat L10: they are numbers under fixed labels, without
 // names of nodes, clients, events or handlers, and their count does not depend on the
 // cluster.
-func (a *agent) figures() []metrics.Metric {
+func (a *agent) collectMetrics() []metrics.Metric {
 	f := a.node.Figures()
 	var asked, unanswered uint64
 	for number := range a.plan.Providers {
@@ -117,7 +117,7 @@ func (a *agent) figures() []metrics.Metric {
 	handlers := map[string]float64{"runs": float64(status.Report.Runs), "failures": float64(status.Report.Failures), "events_dropped": float64(dropped)}
 	providers := map[string]float64{"runs": float64(asked), "failures": float64(unanswered)}
 	all := []metrics.Metric{
-		{Name: "secgossip_build_info", Help: "The version of the agent.", Kind: metrics.Gauge, Label: "version", Values: map[string]float64{a.launch.release: 1}},
+		{Name: "secgossip_build_info", Help: "The version of the agent.", Kind: metrics.Gauge, Label: "version", Values: map[string]float64{a.options.release: 1}},
 		{Name: "secgossip_members", Help: "Members by status.", Kind: metrics.Gauge, Label: "status", Values: members},
 		{Name: "secgossip_members_absent", Help: "Members that are not there: away after a stop, unseen since this agent started, or gone for good.", Kind: metrics.Gauge, Label: "state", Values: states},
 		{Name: "secgossip_problems", Help: "What an operator should mend, by kind, on all hosts of the cluster: see secgossip status.", Kind: metrics.Gauge, Label: "kind", Values: problems},

@@ -23,7 +23,7 @@ import (
 )
 
 // Threat L10: figures are numbers under labels of ours, with no name among them.
-func TestMetricsNameNobody(t *testing.T) {
+func TestMetricsContainNoNames(t *testing.T) {
 	at := newHome(t)
 	leaks := goleak.IgnoreCurrent()
 	dir, err := os.MkdirTemp("", "m") // the path of a socket must be short
@@ -87,7 +87,7 @@ func TestMetricsNameNobody(t *testing.T) {
 }
 
 // A port that another program has is no reason to stay out of the cluster, at any start.
-func TestTakenMetricsPortIsAProblemAndNoMore(t *testing.T) {
+func TestAgentRunsWhileMetricsPortIsInUse(t *testing.T) {
 	other, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)
 	address := other.Addr().String()
@@ -95,7 +95,7 @@ func TestTakenMetricsPortIsAProblemAndNoMore(t *testing.T) {
 	check(t, err)
 	defer a.Close()
 	isListed := func() bool {
-		return slices.ContainsFunc(texts(a.node.ListProblems()), func(what string) bool { return strings.Contains(what, "metrics-addr") })
+		return slices.ContainsFunc(problemTexts(a.node.ListProblems()), func(what string) bool { return strings.Contains(what, "metrics-addr") })
 	}
 	if !isListed() {
 		t.Error("it is not among the problems")
@@ -121,7 +121,7 @@ func TestAlertsAndDashboardNameMetricsThatExist(t *testing.T) {
 	}
 	defer a.Close()
 	served := make(map[string]bool)
-	for _, m := range a.figures() {
+	for _, m := range a.collectMetrics() {
 		served[m.Name] = true
 	}
 	for file, least := range map[string]int{"alerts.yml": 2, "dashboard.json": 10} {
@@ -147,11 +147,11 @@ func TestAgentThatMissesItsClusterIsNotHealthy(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	if why := a.ailing(); why != "" {
+	if why := a.unhealthyReason(); why != "" {
 		t.Errorf("a cluster of one node: %q", why)
 	}
 	a.settings.RetryJoin = []string{"127.0.0.1:1"}
-	if why := a.ailing(); why != "no other member is alive" {
+	if why := a.unhealthyReason(); why != "no other member is alive" {
 		t.Errorf("a node that should have joined others: %q", why)
 	}
 }

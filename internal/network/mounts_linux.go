@@ -13,15 +13,15 @@ import (
 
 // mount is a part of the host's file system that stays visible.
 type mount struct {
-	from, to string
-	write    bool
+	from, to   string
+	isWritable bool
 }
 
 // mountFiles gives this process a file system with only the files that it needs, for kernels
 // without Landlock. It takes CAP_SYS_ADMIN and a mount namespace of its own, outside of which
 // nothing changes.
 func mountFiles(order *link.Order, socketFolder string) fileLayer {
-	layer := fileLayer{by: "mounts of its own"}
+	layer := fileLayer{mechanism: "mounts of its own"}
 	// By paths, since the descriptors of the start lead to the host's mounts.
 	at, dir := home.Home(order.Home), home.StateDir(order.StateDir)
 	node, state := "/agent/node", home.StateDir("/agent").State()
@@ -36,7 +36,7 @@ func mountFiles(order *link.Order, socketFolder string) fileLayer {
 	if socketFolder != "" {
 		mounts = append(mounts, mount{socketFolder, socketFolder, true})
 	}
-	dirs, _ := lookUpFiles(at, true)
+	dirs, _ := systemPaths(at, true)
 	for _, dir := range dirs {
 		mounts = append(mounts, mount{dir, dir, false})
 	}
@@ -63,7 +63,7 @@ func enterRoot(root string, mounts []mount) error {
 		if sources[i] < 0 {
 			continue
 		}
-		if err := bindDescriptor(sources[i], filepath.Join(root, m.to), m.write); err != nil {
+		if err := bindDescriptor(sources[i], filepath.Join(root, m.to), m.isWritable); err != nil {
 			return fmt.Errorf("mounting %s: %w", m.from, err)
 		}
 	}

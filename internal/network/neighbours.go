@@ -13,26 +13,26 @@ import (
 )
 
 const (
-	// lookEvery is how often the agent looks for nodes on the local network, as in Serf.
-	lookEvery = time.Minute
-	// findIfaceEvery is how often it looks for the interface of the settings, if that is missing: at boot
+	// mdnsQueryInterval is how often the agent looks for nodes on the local network, as in Serf.
+	mdnsQueryInterval = time.Minute
+	// ifaceRetryInterval is how often it looks for the interface of the settings, if that is missing: at boot
 	// a wireless one comes later than the agent.
-	findIfaceEvery = 5 * time.Second
+	ifaceRetryInterval = 5 * time.Second
 )
 
-// neighbourhood is the local network, where nodes find each other by multicast DNS.
-type neighbourhood struct {
+// mdnsDiscovery is the local network, where nodes find each other by multicast DNS.
+type mdnsDiscovery struct {
 	*agent
-	announced io.Closer // nil: this node is not announced
-	as        string    // its addresses and those of the interface at that time
+	announcement   io.Closer // nil: this node is not announced
+	announcedAddrs string    // its addresses and those of the interface at that time
 
-	unannounced, unseen, unmet retry.Reminder
+	announceReminder, queryReminder, joinReminder retry.Reminder
 }
 
-// meetNeighbours announces this node by multicast DNS and joins the nodes that it finds,
+// discoverNeighbours announces this node by multicast DNS and joins the nodes that it finds,
 // unless they are members already.
-func (a *agent) meetNeighbours() {
-	local := neighbourhood{agent: a}
+func (a *agent) discoverNeighbours() {
+	local := mdnsDiscovery{agent: a}
 	defer local.withdraw()
 	for pause := time.Duration(0); retry.Sleep(a.ctx, pause); {
 		neighbours := discover.Neighbours{Name: a.settings.Discover}
@@ -45,11 +45,11 @@ func (a *agent) meetNeighbours() {
 		if err == nil {
 			err = local.announceNode(neighbours)
 		}
-		if local.unannounced.IsDue(err, time.Now()) {
+		if local.announceReminder.IsDue(err, time.Now()) {
 			a.logger.Error("cannot announce this node by mDNS yet", "error", err)
 		}
-		if pause = lookEvery; neighbours.Iface == nil && a.settings.MDNSIface != "" {
-			pause = findIfaceEvery
+		if pause = mdnsQueryInterval; neighbours.Iface == nil && a.settings.MDNSIface != "" {
+			pause = ifaceRetryInterval
 			continue
 		}
 		local.joinFound(neighbours)
@@ -58,7 +58,7 @@ func (a *agent) meetNeighbours() {
 
 // announceNode announces this node. It does so again after a change of addresses, because the interface
 // forgets to whom it listens when it is removed, and hears no IPv4 before it has such an address.
-func (n *neighbourhood) announceNode(neighbours discover.Neighbours) error {
+func (n *mdnsDiscovery) announceNode(neighbours discover.Neighbours) error {
 	var addrs []netip.Addr
 	for _, e := range n.node.Endpoints() {
 		addrs = append(addrs, e.Addr())
@@ -73,41 +73,41 @@ func (n *neighbourhood) announceNode(neighbours discover.Neighbours) error {
 		return err
 	}
 	as := fmt.Sprint(addrs, index, theirs)
-	if n.announced != nil && n.as == as {
+	if n.announcement != nil && n.announcedAddrs == as {
 		return nil
 	}
 	n.withdraw()
 	announced, err := neighbours.Announce(n.node.Name(), addrs, n.node.Port())
 	if err == nil {
-		n.announced, n.as = announced, as
+		n.announcement, n.announcedAddrs = announced, as
 	}
 	return err
 }
 
 // withdraw ends the announcement.
-func (n *neighbourhood) withdraw() {
-	if n.announced != nil {
-		n.announced.Close()
-		n.announced = nil
+func (n *mdnsDiscovery) withdraw() {
+	if n.announcement != nil {
+		n.announcement.Close()
+		n.announcement = nil
 	}
 }
 
 // joinFound looks for nodes and joins those that are no members.
-func (n *neighbourhood) joinFound(neighbours discover.Neighbours) {
+func (n *mdnsDiscovery) joinFound(neighbours discover.Neighbours) {
 	found, err := neighbours.Look(n.ctx)
 	if n.ctx.Err() != nil {
 		return
 	}
-	if n.unseen.IsDue(err, time.Now()) {
+	if n.queryReminder.IsDue(err, time.Now()) {
 		n.logger.Warn("cannot look for nodes by mDNS", "error", err)
 	}
-	met := n.met()
+	met := n.liveAddresses()
 	found = slices.DeleteFunc(found, func(address string) bool { return slices.Contains(met, address) })
 	if len(found) == 0 {
 		return
 	}
 	answered, err := n.node.Join(n.ctx, found)
-	if n.unmet.IsDue(err, time.Now()) {
+	if n.joinReminder.IsDue(err, time.Now()) {
 		// Anybody on the local network can announce such an address.
 		n.logger.Warn("cannot join a node found by mDNS", "error", err)
 	}
@@ -116,8 +116,8 @@ func (n *neighbourhood) joinFound(neighbours discover.Neighbours) {
 	}
 }
 
-// met returns the addresses of this node, and then those of the other live members.
-func (a *agent) met() (addresses []string) {
+// liveAddresses returns the addresses of this node, and then those of the other live members.
+func (a *agent) liveAddresses() (addresses []string) {
 	all := a.node.Endpoints()
 	for _, m := range a.node.Members() {
 		if m.Status.IsLive() && m.Endpoint.IsValid() && !slices.Contains(all, m.Endpoint) {

@@ -15,8 +15,8 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// orderTime is how long the network process waits for its order.
-const orderTime = 30 * time.Second
+// orderTimeout is how long the network process waits for its order.
+const orderTimeout = 30 * time.Second
 
 // Run is the life of the network process. It carries out the order of the runner until it is
 // told to stop, a client asks it to leave, or joining fails. lost is called when the runner is
@@ -30,17 +30,17 @@ func Run(l *link.Link, log io.Writer, lost func()) {
 			lost()
 			return
 		}
-	case <-time.After(orderTime):
+	case <-time.After(orderTimeout):
 		lost()
 		return
 	}
-	var words words
+	var paths pathRewriter
 	if order.Switch {
-		words.replacer = strings.NewReplacer(homePath, order.Home, stateDirPath, order.StateDir)
-		log = &renamed{to: log, words: words}
+		paths.replacer = strings.NewReplacer(homePath, order.Home, stateDirPath, order.StateDir)
+		log = &rewritingWriter{to: log, paths: paths}
 	}
-	err := obey(l, order, words, incoming, log)
-	if sent := l.Send(words.final(err)); sent != nil {
+	err := runAgent(l, order, paths, incoming, log)
+	if sent := l.Send(paths.finalMessage(err)); sent != nil {
 		lost()
 	}
 }
@@ -88,8 +88,8 @@ func foldersOf(order *link.Order) (home.Home, home.StateDir) {
 	return homePath, stateDirPath
 }
 
-// obey runs an agent as ordered.
-func obey(l *link.Link, order *link.Order, words words, incoming <-chan link.Message, log io.Writer) error {
+// runAgent runs an agent as ordered.
+func runAgent(l *link.Link, order *link.Order, paths pathRewriter, incoming <-chan link.Message, log io.Writer) error {
 	settings, err := settings.FromRunner(order.Settings)
 	if err != nil {
 		return err
@@ -102,9 +102,9 @@ func obey(l *link.Link, order *link.Order, words words, incoming <-chan link.Mes
 	}
 	starting, callOff := context.WithCancel(context.Background())
 	defer callOff()
-	commands := sorted(incoming, runner, servers, callOff)
-	a, err := startAgent(at, settings, runner, launch{
-		ctx: starting, patience: link.TakenPatience, settle: settleAs(order), handlers: order.Handlers, stateDir: stateDir, release: order.Release, words: words,
+	commands := dispatchMessages(incoming, runner, servers, callOff)
+	a, err := startAgent(at, settings, runner, startOptions{
+		ctx: starting, portTimeout: link.TakenPatience, confine: newConfineFunc(order), handlers: order.Handlers, stateDir: stateDir, release: order.Release, paths: paths,
 	}, log)
 	if errors.Is(err, link.ErrCalledOff) {
 		return nil
@@ -120,7 +120,7 @@ func obey(l *link.Link, order *link.Order, words words, incoming <-chan link.Mes
 	if err := l.Send(&link.Running{Addr: self.Addr().AsSlice(), Port: self.Port()}); err != nil {
 		return errors.Join(err, a.Close())
 	}
-	a.running.Go(func() { a.tellHealth(l) })
+	a.goroutines.Go(func() { a.reportHealth(l) })
 	joined, goes := a.Join(), a.LeaveToReturn
 	for {
 		select {
@@ -132,7 +132,7 @@ func obey(l *link.Link, order *link.Order, words words, incoming <-chan link.Mes
 		case command, ok := <-commands:
 			switch c := command.(type) {
 			case *link.Check, *link.Apply:
-				if err := a.reloadPart(l, c); err != nil {
+				if err := a.handleReloadPhase(l, c); err != nil {
 					return errors.Join(err, a.Close())
 				}
 				continue
@@ -144,7 +144,7 @@ func obey(l *link.Link, order *link.Order, words words, incoming <-chan link.Mes
 			if !ok {
 				return a.Close()
 			}
-		case <-a.Left():
+		case <-a.LeaveRequested():
 			fmt.Fprintln(log, "==> Asked to leave the cluster...")
 			goes = a.Leave
 		}
@@ -152,9 +152,9 @@ func obey(l *link.Link, order *link.Order, words words, incoming <-chan link.Mes
 	}
 }
 
-// sorted passes answers to the remote and returns commands. It calls stopping as soon as
+// dispatchMessages passes answers to the remote and returns commands. It calls stopping as soon as
 // one is to stop, or when no more will come, since the agent may still be starting.
-func sorted(incoming <-chan link.Message, runner *runnerclient.Runner, servers *nameServers, stopping func()) <-chan link.Message {
+func dispatchMessages(incoming <-chan link.Message, runner *runnerclient.Runner, servers *nameServers, stopping func()) <-chan link.Message {
 	commands := make(chan link.Message, 8)
 	go func() {
 		defer close(commands)
@@ -165,7 +165,7 @@ func sorted(incoming <-chan link.Message, runner *runnerclient.Runner, servers *
 			}
 			switch m := m.(type) {
 			case *link.Servers:
-				servers.told.Store(&m.Addresses)
+				servers.addresses.Store(&m.Addresses)
 			case *link.Stop, *link.Check, *link.Apply:
 				select {
 				case commands <- m:
@@ -186,7 +186,7 @@ func leaveAndStop(l *link.Link, a *agent, goes func() error, commands <-chan lin
 	for {
 		select {
 		case err := <-left:
-			close(a.gone)
+			close(a.leaveDone)
 			return errors.Join(err, a.Close())
 		case command, ok := <-commands:
 			switch c := command.(type) {
@@ -204,24 +204,24 @@ func leaveAndStop(l *link.Link, a *agent, goes func() error, commands <-chan lin
 	}
 }
 
-// reloadPart does one of the two parts of a reload and answers it.
-func (a *agent) reloadPart(l *link.Link, half link.Message) error {
+// handleReloadPhase does one of the two parts of a reload and answers it.
+func (a *agent) handleReloadPhase(l *link.Link, half link.Message) error {
 	switch half := half.(type) {
 	case *link.Check:
 		answer := &link.Checked{Number: half.Number}
-		if err := a.check(half); err != nil {
-			answer.Problem, answer.Hint = a.launch.words.textWithHint(err)
+		if err := a.checkReload(half); err != nil {
+			answer.Problem, answer.Hint = a.options.paths.textWithHint(err)
 		}
 		return l.Send(answer)
 	case *link.Apply:
 		if !half.Use {
-			a.checked = nil
+			a.pendingReload = nil
 			return nil
 		}
-		changed, err := a.apply(half.Number)
+		changed, err := a.applyReload(half.Number)
 		answer := &link.Applied{Number: half.Number, Settings: changed}
 		if err != nil {
-			answer.Problem, _ = a.launch.words.textWithHint(err)
+			answer.Problem, _ = a.options.paths.textWithHint(err)
 		}
 		return l.Send(answer)
 	}

@@ -67,13 +67,13 @@ func startReloadable(t *testing.T, at home.Home) *agent {
 	}()
 	l := link.New(theirs, link.Network)
 	toRunner := runnerclient.New(l)
-	commands := sorted(receiveFromRunner(l, func() {}), toRunner, new(nameServers), func() {})
-	a, err := startAgent(at, loopback(), toRunner, launch{ctx: context.Background()}, io.Discard)
+	commands := dispatchMessages(receiveFromRunner(l, func() {}), toRunner, new(nameServers), func() {})
+	a, err := startAgent(at, loopback(), toRunner, startOptions{ctx: context.Background()}, io.Discard)
 	check(t, err)
 	go func() {
 		defer close(exited)
 		for part := range commands {
-			_ = a.reloadPart(l, part) // the reload reports an error
+			_ = a.handleReloadPhase(l, part) // the reload reports an error
 		}
 	}()
 	t.Cleanup(func() {
@@ -133,7 +133,7 @@ func TestRunningNodeActsAsAKeeperAfterAReload(t *testing.T) {
 	}
 
 	trust := other.identity.Trust
-	awaitCondition(t, "the new keeper renews web-3", func() bool { return !trust.IssuerRevoked(other.issued.Load().Credential) })
+	awaitCondition(t, "the new keeper renews web-3", func() bool { return !trust.IssuerRevoked(other.credential.Load().Credential) })
 	invited := startReloadable(t, keeper.inviteNode(t, homes[0], "web-4")) // it has no list yet
 	_, err = invited.node.Join(t.Context(), []string{other.node.Endpoint().String()})
 	check(t, err)

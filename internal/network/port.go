@@ -13,10 +13,10 @@ type port struct {
 	server       *http.Server // nil: nobody is answered yet
 }
 
-// servePort answers until close. stopped is what the log says if it ends before that.
-func (p *port) servePort(a *agent, server *http.Server, stopped string) {
+// serve answers until close. stopped is what the log says if it ends before that.
+func (p *port) serve(a *agent, server *http.Server, stopped string) {
 	p.server = server
-	a.running.Go(func() {
+	a.goroutines.Go(func() {
 		if err := server.Serve(p.Listener); err != nil && !errors.Is(err, http.ErrServerClosed) {
 			a.logger.Error(stopped, "error", err)
 		}

@@ -12,43 +12,43 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// found are the problems that this process has found on its host. The zero value is ready to use.
-type found struct {
+// problemSet are the problems that this process has found on its host. The zero value is ready to use.
+type problemSet struct {
 	mu  sync.Mutex
-	all map[string]foundProblem // by the key that sets and clears it
+	all map[string]localProblem // by the key that sets and clears it
 }
 
-type foundProblem struct {
+type localProblem struct {
 	what, next string
-	holds      func() bool // nil: until it is cleared
+	isActive   func() bool // nil: until it is cleared
 }
 
 // Set reports a problem with its next step. It replaces an earlier one with the same key.
-func (f *found) Set(key, what, next string) { f.SetWhile(nil, key, what, next) }
+func (f *problemSet) Set(key, what, next string) { f.SetWhile(nil, key, what, next) }
 
 // SetWhile is Set for a problem that is over as soon as holds returns false.
-func (f *found) SetWhile(holds func() bool, key, what, next string) {
+func (f *problemSet) SetWhile(holds func() bool, key, what, next string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.all == nil {
-		f.all = make(map[string]foundProblem)
+		f.all = make(map[string]localProblem)
 	}
-	f.all[key] = foundProblem{what, next, holds}
+	f.all[key] = localProblem{what, next, holds}
 }
 
 // Clear removes the problem with that key, if there is one.
-func (f *found) Clear(key string) {
+func (f *problemSet) Clear(key string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.all, key)
 }
 
-// listFound returns the problems that there are now.
-func (f *found) listFound() (all []secgossip.Problem) {
+// list returns the problems that there are now.
+func (f *problemSet) list() (all []secgossip.Problem) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, one := range f.all {
-		if one.holds == nil || one.holds() {
+		if one.isActive == nil || one.isActive() {
 			all = append(all, secgossip.Problem{What: one.what, Next: one.next, Severity: secgossip.SeverityWarning})
 		}
 	}
@@ -58,7 +58,7 @@ func (f *found) listFound() (all []secgossip.Problem) {
 
 // localProblems returns what this agent has found wrong on its host, for the one list that its node keeps.
 func (a *agent) localProblems() []secgossip.Problem {
-	all := a.wrong.listFound()
+	all := a.problems.list()
 	status := a.runner.Status()
 	for _, h := range status.Handlers {
 		all = append(all, handlerProblems(h, time.Now())...)
@@ -66,7 +66,7 @@ func (a *agent) localProblems() []secgossip.Problem {
 	all = append(all, rootAdvice(status.Report)...)
 	all = append(all, restartAdvice(status.Report)...)
 	for i, p := range all {
-		all[i].What, all[i].Next = a.launch.words.replaceWords(p.What), a.launch.words.replaceWords(p.Next)
+		all[i].What, all[i].Next = a.options.paths.rewrite(p.What), a.options.paths.rewrite(p.Next)
 	}
 	return all
 }
@@ -100,10 +100,10 @@ func restartAdvice(report *link.Report) []secgossip.Problem {
 	}}
 }
 
-// lostFor is how long dropped events count as a problem.
-const lostFor = time.Hour
+// dropWarningPeriod is how long dropped events count as a problem.
+const dropWarningPeriod = time.Hour
 
-const nextIfSlow = "make it faster, or let more events wait: `queue` in its settings"
+const slowHandlerHint = "make it faster, or let more events wait: `queue` in its settings"
 
 // handlerProblems returns the problems of a handler. Errors of package handler end with their fix.
 func handlerProblems(h *link.Handler, now time.Time) (all []secgossip.Problem) {
@@ -118,7 +118,7 @@ func handlerProblems(h *link.Handler, now time.Time) (all []secgossip.Problem) {
 		case strings.Contains(what, "time limit"):
 			next = "`secgossip handlers runs` shows its output; make it faster, or allow it more time: `timeout` in its settings"
 		case strings.Contains(what, "dropped"):
-			next = nextIfSlow
+			next = slowHandlerHint
 		default:
 			next = "`secgossip handlers runs` and the log of the agent say more"
 		}
@@ -129,11 +129,11 @@ func handlerProblems(h *link.Handler, now time.Time) (all []secgossip.Problem) {
 	} else { // while it is degraded, that says more
 		all = append(all, runProblems(name, h.Failing)...)
 	}
-	if lost := time.UnixMicro(h.Lost); h.Lost != 0 && now.Sub(lost) < lostFor {
+	if lost := time.UnixMicro(h.Lost); h.Lost != 0 && now.Sub(lost) < dropWarningPeriod {
 		all = append(all, secgossip.Problem{
 			What:     fmt.Sprintf("%s dropped %d events unhandled, the last at %s", name, shown.GetDropped(), lost.UTC().Format(time.RFC3339)),
 			Cause:    "more events came than it could handle",
-			Next:     nextIfSlow,
+			Next:     slowHandlerHint,
 			Severity: secgossip.SeverityWarning,
 		})
 	}

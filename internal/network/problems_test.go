@@ -11,28 +11,28 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// texts returns what problems say.
-func texts(all []secgossip.Problem) (texts []string) {
+// problemTexts returns what problems say.
+func problemTexts(all []secgossip.Problem) (texts []string) {
 	for _, p := range all {
 		texts = append(texts, p.What)
 	}
 	return texts
 }
 
-func TestProblemsAreThereUntilTheyAreCleared(t *testing.T) {
-	var f found
+func TestProblemsAreListedUntilCleared(t *testing.T) {
+	var f problemSet
 	f.Clear("port")
 	f.Set("port", "nobody reaches port 7946", "open it")
 	f.Set("port", "nobody reaches port 7947", "open it")
 	f.Set("clock", "the clock is wrong", "set it")
 	there := true
 	f.SetWhile(func() bool { return there }, "alone", "nobody answers", "wait")
-	if got := texts(f.listFound()); !slices.Equal(got, []string{"nobody answers", "nobody reaches port 7947", "the clock is wrong"}) {
+	if got := problemTexts(f.list()); !slices.Equal(got, []string{"nobody answers", "nobody reaches port 7947", "the clock is wrong"}) {
 		t.Errorf("got %q", got)
 	}
 	there = false
 	f.Clear("port")
-	if got := texts(f.listFound()); !slices.Equal(got, []string{"the clock is wrong"}) {
+	if got := problemTexts(f.list()); !slices.Equal(got, []string{"the clock is wrong"}) {
 		t.Errorf("after two are over: %q", got)
 	}
 }
@@ -53,7 +53,7 @@ func TestProblemsOfHandlersNameTheNextStep(t *testing.T) {
 		{link.Handler{Failing: failing}, "failed for user:deploy at ", "fire the event again"},
 		{link.Handler{Failing: []link.Failure{{Event: "user:deploy", At: now.UnixMicro()}}}, "may not have done all of its work for user:deploy at ", "names what was refused"},
 		{link.Handler{Record: link.HandlerRecord{Shown: &secgossipv1.Handler{Dropped: 7}}, Lost: now.Add(-time.Minute).UnixMicro()}, "dropped 7 events", "`queue`"},
-		{link.Handler{Record: link.HandlerRecord{Shown: &secgossipv1.Handler{Dropped: 7}}, Lost: now.Add(-lostFor).UnixMicro()}, "", ""},
+		{link.Handler{Record: link.HandlerRecord{Shown: &secgossipv1.Handler{Dropped: 7}}, Lost: now.Add(-dropWarningPeriod).UnixMicro()}, "", ""},
 	} {
 		all := handlerProblems(&test.handler, now)
 		if test.what == "" && len(all) == 0 {

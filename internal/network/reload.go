@@ -10,19 +10,19 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// checked is what the runner has sent for a reload and check has accepted. It is not in
+// checkedReload is what the runner has sent for a reload and check has accepted. It is not in
 // use yet.
-type checked struct {
+type checkedReload struct {
 	number   uint64
 	settings settings.Settings
 	plan     settings.Plan
 	identity *home.Fresh
 }
 
-// check is the first part of a reload: it checks what the runner has read, and changes
+// checkReload is the first part of a reload: it checks what the runner has read, and changes
 // nothing.
-func (a *agent) check(c *link.Check) error {
-	a.checked = nil
+func (a *agent) checkReload(c *link.Check) error {
+	a.pendingReload = nil
 	settings, err := settings.FromRunner(c.Settings)
 	if err != nil {
 		return err
@@ -36,7 +36,7 @@ func (a *agent) check(c *link.Check) error {
 	if err != nil {
 		return err
 	}
-	if own := a.issued.Load(); identity.Credential.Term().Signed.Before(own.Credential.Term().Signed) {
+	if own := a.credential.Load(); identity.Credential.Term().Signed.Before(own.Credential.Term().Signed) {
 		// The disk has refused the one in use, or somebody has put back a former one, which ends sooner.
 		certificate, err := a.identity.Identity.Certificate()
 		if err != nil {
@@ -47,14 +47,14 @@ func (a *agent) check(c *link.Check) error {
 			identity = newer
 		}
 	}
-	a.checked = &checked{c.Number, settings, plan, identity}
+	a.pendingReload = &checkedReload{c.Number, settings, plan, identity}
 	return nil
 }
 
-// apply is the second part: it uses what was checked, and returns which settings have changed.
-func (a *agent) apply(number uint64) (changed []string, err error) {
-	next := a.checked
-	a.checked = nil
+// applyReload is the second part: it uses what was checked, and returns which settings have changed.
+func (a *agent) applyReload(number uint64) (changed []string, err error) {
+	next := a.pendingReload
+	a.pendingReload = nil
 	if next == nil || next.number != number {
 		return nil, errors.New("internal error: nothing of that number was checked")
 	}
@@ -71,12 +71,12 @@ func (a *agent) apply(number uint64) (changed []string, err error) {
 }
 
 func (a *agent) useReloaded(identity *home.Fresh) error {
-	a.stored.mu.Lock()
-	defer a.stored.mu.Unlock()
+	a.identityStore.mu.Lock()
+	defer a.identityStore.mu.Unlock()
 	if err := identity.Use(); err != nil {
 		return err
 	}
-	a.issued.Store(identity)
+	a.credential.Store(identity)
 	return nil
 }
 

@@ -16,7 +16,7 @@ import (
 
 // The network process changes nothing either until it is told to, and then only what it
 // has checked.
-func TestNetworkProcessUsesOnlyWhatItHasChecked(t *testing.T) {
+func TestReloadAppliesOnlyCheckedSettings(t *testing.T) {
 	at := newHome(t)
 	a, err := Start(at, loopback(), new(strings.Builder))
 	check(t, err)
@@ -28,23 +28,23 @@ func TestNetworkProcessUsesOnlyWhatItHasChecked(t *testing.T) {
 	text, err := settings.ForNetwork()
 	check(t, err)
 	half := &link.Check{Number: 1, Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential}
-	check(t, a.check(half))
-	if _, err := a.apply(2); err == nil {
+	check(t, a.checkReload(half))
+	if _, err := a.applyReload(2); err == nil {
 		t.Error("what was not checked is used")
 	}
-	if _, err := a.apply(1); err == nil {
+	if _, err := a.applyReload(1); err == nil {
 		t.Error("what was forgotten is used")
 	}
 	if len(a.tags.currentTags()) != 0 {
 		t.Errorf("tags are %v already", a.tags.currentTags())
 	}
-	check(t, a.check(half))
-	changed, err := a.apply(1)
+	check(t, a.checkReload(half))
+	changed, err := a.applyReload(1)
 	if err != nil || strings.Join(changed, " ") != "log-level tag" || a.tags.currentTags()["role"] != "web" {
 		t.Errorf("got %v, %v; tags %v", changed, err, a.tags.currentTags())
 	}
 	half.Credential = []byte("nobody's")
-	if err := a.check(half); err == nil || errors.Is(err, link.ErrSetup) {
+	if err := a.checkReload(half); err == nil || errors.Is(err, link.ErrSetup) {
 		t.Errorf("got %v, want the credential refused", err)
 	}
 }
@@ -56,7 +56,7 @@ func TestRenewedCertificateOutlivesAFullDiskAndAReload(t *testing.T) {
 	a, err := Start(at, loopback(), new(strings.Builder))
 	check(t, err)
 	defer a.Close()
-	former := a.issued.Load()
+	former := a.credential.Load()
 	by, err := at.LoadIssuer(home.Unlock{}, a.identity.Trust)
 	check(t, err)
 	renewed, err := by.RenewNode(former.Credential, time.Now().Add(2*time.Second))
@@ -76,11 +76,11 @@ func TestRenewedCertificateOutlivesAFullDiskAndAReload(t *testing.T) {
 	}
 	text, err := loopback().ForNetwork()
 	check(t, err)
-	check(t, a.check(&link.Check{Number: 1, Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential}))
-	_, err = a.apply(1)
+	check(t, a.checkReload(&link.Check{Number: 1, Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential}))
+	_, err = a.applyReload(1)
 	check(t, err)
 	own, err := a.identity.Identity.Certificate()
-	if check(t, err); !bytes.Equal(a.issued.Load().Raw, renewed.Credential) || !bytes.Equal(own.Certificate[0], renewed.Chain[0]) {
+	if check(t, err); !bytes.Equal(a.credential.Load().Raw, renewed.Credential) || !bytes.Equal(own.Certificate[0], renewed.Chain[0]) {
 		t.Error("the reload has brought back the former certificate")
 	}
 	free()

@@ -16,7 +16,7 @@ import (
 // renewer returns the renewer of this node's certificate. ask sends a request to a keeper.
 func (a *agent) renewer(ask func(ctx context.Context, request []byte) ([]byte, error)) *renewal.Renewer {
 	return &renewal.Renewer{
-		Trust: a.identity.Trust, Signing: a.identity.Identity.Signing, Current: func() []byte { return a.issued.Load().Raw },
+		Trust: a.identity.Trust, Signing: a.identity.Identity.Signing, Current: func() []byte { return a.credential.Load().Raw },
 		Ask: ask, Use: a.useRenewed, Wake: a.renewNow, Logger: a.logger,
 	}
 }
@@ -24,20 +24,20 @@ func (a *agent) renewer(ask func(ctx context.Context, request []byte) ([]byte, e
 // useRenewed uses what a keeper has issued. If the disk does not take it, it is used all the same:
 // the former certificate would end.
 func (a *agent) useRenewed(ctx context.Context, certificate, credential []byte) error {
-	a.stored.mu.Lock()
-	defer a.stored.mu.Unlock()
+	a.identityStore.mu.Lock()
+	defer a.identityStore.mu.Unlock()
 	renewed, err := a.identity.Renewed(certificate, credential, time.Now())
 	if err != nil {
 		return err
 	}
 	if err := a.runner.Keep(ctx, certificate, credential, nil); err != nil {
 		a.logger.Error("the renewed certificate is in use, but not on disk: the agent retries", "error", err)
-		a.stored.refused = true
+		a.identityStore.hasUnsavedRenewal = true
 	}
 	if err := renewed.Use(); err != nil {
 		return err
 	}
-	a.issued.Store(renewed)
+	a.credential.Store(renewed)
 	if a.node == nil {
 		return nil // it will start with it
 	}
@@ -45,7 +45,7 @@ func (a *agent) useRenewed(ctx context.Context, certificate, credential []byte) 
 }
 
 // mayHaveIssuer reports whether this node may have an issuer.
-func (a *agent) mayHaveIssuer() bool { return a.issued.Load().Credential.HasRole(pki.RoleKeeper) }
+func (a *agent) mayHaveIssuer() bool { return a.credential.Load().Credential.HasRole(pki.RoleKeeper) }
 
 // renewAtIssuer passes a renewal request to the issuer of this host. A reload can make the host a keeper.
 func (a *agent) renewAtIssuer(request []byte) ([]byte, error) {
@@ -69,25 +69,25 @@ func (a *agent) applyTrustList() {
 	})
 }
 
-// comeBack waits until a keeper has renewed the certificate of this node, if that expired while
+// awaitRenewalIfExpired waits until a keeper has renewed the certificate of this node, if that expired while
 // the host was off: no member would let it in.
-func (a *agent) comeBack(ctx context.Context) error {
-	own := a.issued.Load().Credential
+func (a *agent) awaitRenewalIfExpired(ctx context.Context) error {
+	own := a.credential.Load().Credential
 	if !errors.Is(pki.CheckTime(own.NotBefore, own.NotAfter, time.Now()), pki.ErrExpired) {
 		return nil
 	}
-	a.calls.waitsFor("the agent is not running yet: its certificate has expired, and it waits for a keeper to renew it")
+	a.dispatcher.setWaitReason("the agent is not running yet: its certificate has expired, and it waits for a keeper to renew it")
 	a.runner.Waits(&link.Waiting{Setting: link.Certificate})
-	if !a.renewer(a.askToReturn).Retry(ctx) {
+	if !a.renewer(a.requestRenewalAfterExpiry).Retry(ctx) {
 		return link.ErrCalledOff
 	}
-	a.calls.waitsFor("")
+	a.dispatcher.setWaitReason("")
 	return nil
 }
 
-// askToReturn sends a renewal request to the issuer of this host, if it is a keeper. Then it tries the stored addresses
+// requestRenewalAfterExpiry sends a renewal request to the issuer of this host, if it is a keeper. Then it tries the stored addresses
 // of members and the addresses in the settings.
-func (a *agent) askToReturn(ctx context.Context, request []byte) ([]byte, error) {
+func (a *agent) requestRenewalAfterExpiry(ctx context.Context, request []byte) ([]byte, error) {
 	// ReadKnown also loads the stored trust lists, which the issuer needs before it signs.
 	known := secgossip.ReadKnown(a.stateDir.State(), a.identity.Trust, time.Now()).Addresses()
 	var own error
@@ -107,12 +107,12 @@ func (a *agent) askToReturn(ctx context.Context, request []byte) ([]byte, error)
 	return answer, nil
 }
 
-// clientPause is how often the agent looks whether the client of its home must be renewed.
-const clientPause = time.Minute
+// clientRenewalInterval is how often the agent looks whether the client of its home must be renewed.
+const clientRenewalInterval = time.Minute
 
 // renewClient has that client renewed, until the agent stops.
 func (a *agent) renewClient() {
-	tick := time.NewTicker(clientPause)
+	tick := time.NewTicker(clientRenewalInterval)
 	defer tick.Stop()
 	for {
 		if err := a.renewClientNow(a.ctx); err != nil && a.ctx.Err() == nil {

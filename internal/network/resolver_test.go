@@ -6,7 +6,7 @@ import (
 )
 
 // The resolver's own idea of a name server is that of a file it may not read.
-func TestResolverAsksTheServersItWasToldOf(t *testing.T) {
+func TestResolverUsesNameServersFromRunner(t *testing.T) {
 	var addresses []string
 	for range 2 {
 		server, err := net.ListenPacket("udp", "127.0.0.1:0")
@@ -22,6 +22,6 @@ func TestResolverAsksTheServersItWasToldOf(t *testing.T) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 		check(t, conn.Close())
-		servers.told.Store(&addresses)
+		servers.addresses.Store(&addresses)
 	}
 }

@@ -30,8 +30,8 @@ var deniedCalls = []uint32{
 // lastKnownCall is the highest system call that was reviewed for deniedCalls. The x32 calls of amd64 are higher.
 const lastKnownCall = unix.SYS_RSEQ_SLICE_YIELD
 
-// filterCalls denies these calls to every thread of this process, for good.
-func filterCalls() error {
+// installSeccompFilter denies these calls to every thread of this process, for good.
+func installSeccompFilter() error {
 	arch := map[string]uint32{"amd64": unix.AUDIT_ARCH_X86_64, "arm64": unix.AUDIT_ARCH_AARCH64}[runtime.GOARCH]
 	if arch == 0 {
 		return fmt.Errorf("no filter for %s", runtime.GOARCH)
@@ -81,18 +81,18 @@ func callFilter(arch uint32, denied []uint32) filter {
 	})
 	// Landlock below ABI 3 controls opening for writing, but not what truncates a file without
 	// that: truncate(2), which is denied above, and these.
-	f.whenLoaded(unix.BPF_JEQ, unix.SYS_OPENAT, func() { f.refuseEmptying(2) })
+	f.whenLoaded(unix.BPF_JEQ, unix.SYS_OPENAT, func() { f.refuseReadOnlyTruncate(2) })
 	if arch == unix.AUDIT_ARCH_X86_64 {
 		const open = 2 // arm64 has no such call
-		f.whenLoaded(unix.BPF_JEQ, open, func() { f.refuseEmptying(1) })
+		f.whenLoaded(unix.BPF_JEQ, open, func() { f.refuseReadOnlyTruncate(1) })
 	}
 	f.allowSyscall()
 	return f
 }
 
-// refuseEmptying decides about a call that opens a file, with the flags in this argument:
+// refuseReadOnlyTruncate decides about a call that opens a file, with the flags in this argument:
 // O_TRUNC is denied without an access mode for writing.
-func (f *filter) refuseEmptying(argument uint32) {
+func (f *filter) refuseReadOnlyTruncate(argument uint32) {
 	f.loadArgument(dataArguments + 8*argument)
 	*f = append(*f, unix.SockFilter{Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: unix.O_TRUNC | unix.O_ACCMODE})
 	for _, mode := range []uint32{unix.O_RDONLY, unix.O_ACCMODE} {
@@ -113,13 +113,15 @@ func (f *filter) loadArgument(offset uint32) {
 	*f = append(*f, unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset})
 }
 
-func (f *filter) endFilter(action uint32) {
+func (f *filter) returnAction(action uint32) {
 	*f = append(*f, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: action})
 }
 
-func (f *filter) allowSyscall() { f.endFilter(unix.SECCOMP_RET_ALLOW) }
+func (f *filter) allowSyscall() { f.returnAction(unix.SECCOMP_RET_ALLOW) }
 
-func (f *filter) refuseSyscall(errno unix.Errno) { f.endFilter(unix.SECCOMP_RET_ERRNO | uint32(errno)) }
+func (f *filter) refuseSyscall(errno unix.Errno) {
+	f.returnAction(unix.SECCOMP_RET_ERRNO | uint32(errno))
+}
 
 // whenLoaded runs body if the loaded value compares with k, and skips it otherwise.
 func (f *filter) whenLoaded(comparison uint16, k uint32, body func()) {

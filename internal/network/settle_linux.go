@@ -18,17 +18,17 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// settleAs drops privileges as ordered, on all threads of this process. If the runner is
+// newConfineFunc drops privileges as ordered, on all threads of this process. If the runner is
 // root it becomes another user. It gives up all capabilities and the way to new ones,
 // closes its memory to other processes, and restricts files and system calls as far as
 // the kernel can. Then it reads the result back from the kernel, and fails if anything
 // differs.
 //
 // It must run on the thread that lasts as long as the process.
-func settleAs(order *link.Order) settle { return settleWith(order, landlockABI()) }
+func newConfineFunc(order *link.Order) confineFunc { return newConfineFuncForABI(order, landlockABI()) }
 
-// settleWith is settleAs for a kernel with this version of Landlock.
-func settleWith(order *link.Order, abi int) settle {
+// newConfineFuncForABI is settleAs for a kernel with this version of Landlock.
+func newConfineFuncForABI(order *link.Order, abi int) confineFunc {
 	return func(socketFolder string) ([]handler.Layer, error) {
 		_, dir := foldersOf(order)
 		var files fileLayer
@@ -36,18 +36,18 @@ func settleWith(order *link.Order, abi int) settle {
 			if err := dir.HandOver(order.UID, order.GID); err != nil {
 				err = fmt.Errorf("handing %s over to user %d: %w", dir, order.UID, err)
 				if errors.Is(err, fs.ErrPermission) {
-					err = &home.Problem{Err: err, Next: rightsOfRoot}
+					err = &home.Problem{Err: err, Next: rootCapabilitiesHint}
 				}
 				return nil, err
 			}
 			if order.OwnMounts {
 				files = mountFiles(order, socketFolder)
 			}
-			if err := become(order.UID, order.GID); err != nil {
+			if err := switchUser(order.UID, order.GID); err != nil {
 				return nil, err
 			}
 		}
-		bounding, err := giveUpCapabilities()
+		bounding, err := dropCapabilities()
 		if err != nil {
 			return nil, err
 		}
@@ -55,35 +55,35 @@ func settleWith(order *link.Order, abi int) settle {
 		if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
 			return nil, fmt.Errorf("parent death signal: %w", err)
 		}
-		if err := keyring.Harden(lockedBuffers); err != nil {
+		if err := keyring.Harden(maxLockedBuffers); err != nil {
 			return nil, err
 		}
 		if abi > 0 {
 			if err := restrictFiles(abi, order, socketFolder); err != nil {
 				return nil, err
 			}
-			files = fileLayer{by: "Landlock"}
+			files = fileLayer{mechanism: "Landlock"}
 		}
-		calls := filterCalls()
-		if abi > 0 && abi < truncateLandlock {
-			files = fileLayer{by: "Landlock and seccomp", problem: calls}
+		calls := installSeccompFilter()
+		if abi > 0 && abi < landlockTruncateABI {
+			files = fileLayer{mechanism: "Landlock and seccomp", problem: calls}
 		}
-		if err := readBack(order, calls == nil); err != nil {
+		if err := verifyConfinement(order, calls == nil); err != nil {
 			return nil, fmt.Errorf("giving up rights did not hold: %w", err)
 		}
 		return layersOf(order, bounding, files, calls), nil
 	}
 }
 
-// become changes the user and the group of this process, and drops all other groups.
-func become(uid, gid int) error {
+// switchUser changes the user and the group of this process, and drops all other groups.
+func switchUser(uid, gid int) error {
 	// Root has no limit of locked memory, but the new user does.
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit); err != nil {
 		return fmt.Errorf("reading the limit of locked memory: %w", err)
 	}
-	if limit.Max < lockedLimit {
-		limit = unix.Rlimit{Cur: lockedLimit, Max: lockedLimit}
+	if limit.Max < memlockLimit {
+		limit = unix.Rlimit{Cur: memlockLimit, Max: memlockLimit}
 		// This fails without CAP_SYS_RESOURCE. Whether there is enough shows later.
 		_ = unix.Setrlimit(unix.RLIMIT_MEMLOCK, &limit)
 	}
@@ -98,25 +98,25 @@ func become(uid, gid int) error {
 	if err != nil {
 		return &home.Problem{
 			Err:  fmt.Errorf("becoming user %d: %w", uid, err),
-			Next: rightsOfRoot,
+			Next: rootCapabilitiesHint,
 		}
 	}
 	return nil
 }
 
-const rightsOfRoot = "an agent that is root needs CAP_SETUID, CAP_SETGID, CAP_CHOWN and CAP_FOWNER; or start it as an ordinary user"
+const rootCapabilitiesHint = "an agent that is root needs CAP_SETUID, CAP_SETGID, CAP_CHOWN and CAP_FOWNER; or start it as an ordinary user"
 
-// lockedLimit is 8 MiB, the default of systemd.
-const lockedLimit = 8 << 20
+// memlockLimit is 8 MiB, the default of systemd.
+const memlockLimit = 8 << 20
 
-// giveUpCapabilities drops the capabilities of all threads, and reports whether the
+// dropCapabilities drops the capabilities of all threads, and reports whether the
 // bounding set is empty. An ordinary user has none, unless a service manager gave it
 // some.
-func giveUpCapabilities() (bounding bool, err error) {
+func dropCapabilities() (bounding bool, err error) {
 	if err := rights.ForbidNewPrivileges(); err != nil {
 		return false, err
 	}
-	if differs, err := threadsDiffer(map[string]string{"CapPrm": none, "CapInh": none}); err != nil {
+	if differs, err := findThreadMismatch(map[string]string{"CapPrm": noCapabilities, "CapInh": noCapabilities}); err != nil {
 		return false, err
 	} else if differs != "" {
 		// The runner or a service manager has left some.
@@ -124,15 +124,15 @@ func giveUpCapabilities() (bounding bool, err error) {
 			return false, err
 		}
 	}
-	differs, err := threadsDiffer(map[string]string{"CapBnd": none})
+	differs, err := findThreadMismatch(map[string]string{"CapBnd": noCapabilities})
 	return differs == "", err
 }
 
-const none = "0000000000000000"
+const noCapabilities = "0000000000000000"
 
-// readBack compares what the kernel reports for every thread with the order.
-func readBack(order *link.Order, filtered bool) error {
-	want := map[string]string{"NoNewPrivs": "1", "CapInh": none, "CapPrm": none, "CapEff": none, "CapAmb": none}
+// verifyConfinement compares what the kernel reports for every thread with the order.
+func verifyConfinement(order *link.Order, filtered bool) error {
+	want := map[string]string{"NoNewPrivs": "1", "CapInh": noCapabilities, "CapPrm": noCapabilities, "CapEff": noCapabilities, "CapAmb": noCapabilities}
 	if order.Switch {
 		want["Uid"] = fmt.Sprintf("%d %[1]d %[1]d %[1]d", order.UID)
 		want["Gid"] = fmt.Sprintf("%d %[1]d %[1]d %[1]d", order.GID)
@@ -141,7 +141,7 @@ func readBack(order *link.Order, filtered bool) error {
 	if filtered {
 		want["Seccomp"] = "2"
 	}
-	if differs, err := threadsDiffer(want); err != nil {
+	if differs, err := findThreadMismatch(want); err != nil {
 		return err
 	} else if differs != "" {
 		return fmt.Errorf("%s is not %q on every thread", differs, want[differs])
@@ -156,9 +156,9 @@ func readBack(order *link.Order, filtered bool) error {
 	return nil
 }
 
-// threadsDiffer compares fields of /proc/PID/status with what they should be for every thread. It returns
+// findThreadMismatch compares fields of /proc/PID/status with what they should be for every thread. It returns
 // one that differs or is missing, and nothing if there is none.
-func threadsDiffer(want map[string]string) (field string, err error) {
+func findThreadMismatch(want map[string]string) (field string, err error) {
 	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil {
 		return "", err
@@ -199,7 +199,7 @@ func layersOf(order *link.Order, bounding bool, files fileLayer, calls error) []
 		layer("privileges", true, "no new privileges, no capabilities", ""),
 		layer("bounding set", bounding, "empty", "left as it was"),
 		layer("memory", true, "not traceable, no core dumps", ""),
-		layer("files", files.enforced(), files.by+": the keyring, state/ and what names need", files.isMissing()),
+		layer("files", files.isEnforced(), files.mechanism+": the keyring, state/ and what names need", files.missingText()),
 		layer("system calls", calls == nil, "no programs, mounts, namespaces, tracing or io_uring", fmt.Sprint(calls)),
 	}
 }

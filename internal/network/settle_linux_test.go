@@ -23,11 +23,11 @@ import (
 // things.
 const probeName = "secgossip-probe"
 
-// tried is what became of them: an error's text, empty if there was none.
-type tried map[string]string
+// probeResults is what became of them: an error's text, empty if there was none.
+type probeResults map[string]string
 
-// trial is what such a process is told, as its only argument.
-type trial struct {
+// probeConfig is what such a process is told, as its only argument.
+type probeConfig struct {
 	Order   link.Order
 	ABI     int    // of the Landlock that it believes in
 	Foreign string // a file that everybody may read and write, and is none of an agent's
@@ -39,13 +39,13 @@ func probe() {
 		return
 	}
 	runtime.LockOSThread()
-	var trial trial
+	var trial probeConfig
 	if err := json.Unmarshal([]byte(os.Args[1]), &trial); err != nil {
 		panic(err)
 	}
 	_, dir := foldersOf(&trial.Order)
 	at := string(dir)
-	out := make(tried)
+	out := make(probeResults)
 	note := func(what string, err error) {
 		out[what] = ""
 		if err != nil {
@@ -56,7 +56,7 @@ func probe() {
 		_, err := os.ReadFile(filepath.Join(at, name))
 		note("read "+name, err)
 	}
-	layers, err := settleWith(&trial.Order, trial.ABI)("")
+	layers, err := newConfineFuncForABI(&trial.Order, trial.ABI)("")
 	note("settle", err)
 	for _, layer := range layers {
 		if layer.Name != "user" && layer.Name != "bounding set" && !layer.Enforced {
@@ -88,11 +88,11 @@ func probe() {
 	note("find its program in memory", findProgramInMemory())
 	note("run", exec.Command("/bin/true").Run())
 	note("unshare", unix.Unshare(unix.CLONE_NEWUSER))
-	note("trace", refused(unix.SYS_PTRACE, unix.PTRACE_PEEKDATA))
-	note("io_uring", refused(unix.SYS_IO_URING_SETUP))
-	note("clone into a namespace", refused(unix.SYS_CLONE, unix.CLONE_NEWUSER|unix.CLONE_FS))
-	note("clone3", refused(unix.SYS_CLONE3))
-	note("openat2", refused(unix.SYS_OPENAT2))
+	note("trace", filterError(unix.SYS_PTRACE, unix.PTRACE_PEEKDATA))
+	note("io_uring", filterError(unix.SYS_IO_URING_SETUP))
+	note("clone into a namespace", filterError(unix.SYS_CLONE, unix.CLONE_NEWUSER|unix.CLONE_FS))
+	note("clone3", filterError(unix.SYS_CLONE3))
+	note("openat2", filterError(unix.SYS_OPENAT2))
 	note("start threads", startThreads())
 	text, err := json.Marshal(out)
 	if err != nil {
@@ -137,9 +137,9 @@ func startThreads() error {
 	return nil
 }
 
-// refused makes a call that makes no sense. Unless the filter refuses it the kernel looks
+// filterError makes a call that makes no sense. Unless the filter refuses it the kernel looks
 // at it and finds another fault.
-func refused(call uintptr, first ...uintptr) error {
+func filterError(call uintptr, first ...uintptr) error {
 	arguments := append(first, 0, 0, 0)
 	switch _, _, errno := unix.Syscall(call, arguments[0], arguments[1], arguments[2]); errno {
 	case unix.EPERM, unix.ENOSYS:
@@ -157,7 +157,7 @@ var privateFiles = []string{
 
 // Threat L12: what is not needed while an agent runs is out of reach, by whatever the
 // kernel has.
-func TestSettledProcessReachesOnlyWhatItNeeds(t *testing.T) {
+func TestConfinedProcessCanAccessOnlyRequiredFiles(t *testing.T) {
 	const ordinary = 61000
 	root := os.Geteuid() == 0
 	for name, test := range map[string]struct {
@@ -189,7 +189,7 @@ func TestSettledProcessReachesOnlyWhatItNeeds(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			trial := trial{Order: link.Order{Home: at, StateDir: at}, ABI: test.abi, Foreign: foreign}
+			trial := probeConfig{Order: link.Order{Home: at, StateDir: at}, ABI: test.abi, Foreign: foreign}
 			cmd := exec.Command("/proc/self/exe")
 			switch {
 			case test.mounts:
@@ -215,7 +215,7 @@ func TestSettledProcessReachesOnlyWhatItNeeds(t *testing.T) {
 			cmd.Stderr = os.Stderr
 			said, err := cmd.Output()
 			check(t, err)
-			var got tried
+			var got probeResults
 			if err := json.Unmarshal(said, &got); err != nil {
 				t.Fatalf("%v: %s", err, said)
 			}
@@ -239,11 +239,11 @@ func TestSettledProcessReachesOnlyWhatItNeeds(t *testing.T) {
 }
 
 // What does not hold is noticed: this process has settled nothing.
-func TestWhatWasNotGivenUpIsNoticed(t *testing.T) {
-	if err := readBack(&link.Order{}, true); err == nil {
+func TestMissingConfinementIsDetected(t *testing.T) {
+	if err := verifyConfinement(&link.Order{}, true); err == nil {
 		t.Error("no filter is missed")
 	}
-	if err := readBack(&link.Order{Switch: true, UID: 61184, GID: 61184}, false); err == nil {
+	if err := verifyConfinement(&link.Order{Switch: true, UID: 61184, GID: 61184}, false); err == nil {
 		t.Error("another user is not missed")
 	}
 }

@@ -5,4 +5,4 @@ package network
 import "github.com/secgossip/secgossip/internal/link"
 
 // settleAs returns nil: on this system the agent is one process, which keeps its user.
-func settleAs(*link.Order) settle { return nil }
+func newConfineFunc(*link.Order) confine { return nil }

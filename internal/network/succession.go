@@ -21,20 +21,20 @@ import (
 
 // storedIdentity is what of the identity of this node is on disk.
 type storedIdentity struct {
-	mu       sync.Mutex        // held while the certificate of this node changes
-	kept     [sha256.Size]byte // the sum of it, once the roots have changed
-	refused  bool              // the disk has refused the renewed certificate in use
-	bundle   []byte            // as it was at the start, or when the log last said that it has changed
-	failures int               // since it was last written
-	reminder retry.Reminder
+	mu                sync.Mutex        // held while the certificate of this node changes
+	digest            [sha256.Size]byte // the sum of it, once the roots have changed
+	hasUnsavedRenewal bool              // the disk has refused the renewed certificate in use
+	bundle            []byte            // as it was at the start, or when the log last said that it has changed
+	failures          int               // since it was last written
+	reminder          retry.Reminder
 }
 
-// storePause is how often the agent looks whether there is something to write.
-const storePause = 10 * time.Second
+// storeInterval is how often the agent looks whether there is something to write.
+const storeInterval = 10 * time.Second
 
-// storeIdentities writes what is new about the roots and about this node, until the agent stops.
-func (a *agent) storeIdentities() {
-	tick := time.NewTicker(storePause)
+// storeIdentityLoop writes what is new about the roots and about this node, until the agent stops.
+func (a *agent) storeIdentityLoop() {
+	tick := time.NewTicker(storeInterval)
 	defer tick.Stop()
 	for {
 		a.storeIdentity(a.ctx)
@@ -49,17 +49,17 @@ func (a *agent) storeIdentities() {
 // storeIdentity writes the certificate of this node and what it needs of the roots that count, unless they are on
 // disk. It returns the chain that this node then has, and why it is not on disk, if it is not.
 func (a *agent) storeIdentity(ctx context.Context) (chain [][]byte, problem string) {
-	a.stored.mu.Lock()
-	defer a.stored.mu.Unlock()
-	trust, issued := a.identity.Trust, a.issued.Load()
+	a.identityStore.mu.Lock()
+	defer a.identityStore.mu.Unlock()
+	trust, issued := a.identity.Trust, a.credential.Load()
 	own, err := a.identity.Identity.Certificate()
-	if err != nil || !trust.IsRootChanging() && !trust.IsRootReplaced() && !a.stored.refused {
+	if err != nil || !trust.IsRootChanging() && !trust.IsRootReplaced() && !a.identityStore.hasUnsavedRenewal {
 		return nil, ""
 	}
 	chain = trust.Rechained(own.Certificate)
 	bundle, certificate := trust.Bundle(), pki.EncodeCertificates(chain)
 	state := sha256.Sum256(slices.Concat(bundle, certificate, issued.Raw))
-	if state == a.stored.kept && !a.stored.refused {
+	if state == a.identityStore.digest && !a.identityStore.hasUnsavedRenewal {
 		return chain, ""
 	}
 	fresh, err := a.identity.Renewed(certificate, issued.Raw, time.Now())
@@ -71,23 +71,23 @@ func (a *agent) storeIdentity(ctx context.Context) (chain [][]byte, problem stri
 	}
 	if err != nil {
 		// The first time, what the new root has signed for the issuer of this node may be still on its way.
-		if a.stored.failures++; a.stored.failures > 1 && ctx.Err() == nil {
-			a.wrong.Set("identity", "the certificate of this node cannot be written: "+err.Error(), disk.Remedy(err)+"; the agent retries every 10 s")
-			if a.stored.reminder.IsDue(err, time.Now()) {
+		if a.identityStore.failures++; a.identityStore.failures > 1 && ctx.Err() == nil {
+			a.problems.Set("identity", "the certificate of this node cannot be written: "+err.Error(), disk.Remedy(err)+"; the agent retries every 10 s")
+			if a.identityStore.reminder.IsDue(err, time.Now()) {
 				a.logger.Error("cannot store the certificate of this node: the agent retries", "error", err)
 			}
 		}
 		return chain, err.Error()
 	}
-	a.wrong.Clear("identity")
-	a.stored.reminder.IsDue(nil, time.Now())
-	a.issued.Store(fresh)
-	if a.stored.refused {
+	a.problems.Clear("identity")
+	a.identityStore.reminder.IsDue(nil, time.Now())
+	a.credential.Store(fresh)
+	if a.identityStore.hasUnsavedRenewal {
 		a.logger.Info("the renewed certificate is on disk now")
 	}
-	a.stored.kept, a.stored.failures, a.stored.refused = state, 0, false
-	if !bytes.Equal(bundle, a.stored.bundle) {
-		a.stored.bundle = bundle
+	a.identityStore.digest, a.identityStore.failures, a.identityStore.hasUnsavedRenewal = state, 0, false
+	if !bytes.Equal(bundle, a.identityStore.bundle) {
+		a.identityStore.bundle = bundle
 		message := "the new root of the cluster has replaced the old one"
 		if trust.IsRootChanging() {
 			message = "the root of the cluster is being replaced: this host trusts both"

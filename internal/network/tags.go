@@ -12,8 +12,8 @@ import (
 
 // tags are those of this node. Its settings name some, and clients change them on top.
 type tags struct {
-	runner *runnerclient.Runner
-	now    atomic.Pointer[map[string]string]
+	runner  *runnerclient.Runner
+	current atomic.Pointer[map[string]string]
 
 	mu       sync.Mutex        // held while they change
 	settings map[string]string // those of the settings in use
@@ -22,16 +22,16 @@ type tags struct {
 // newTags returns the tags of the settings. Once the node runs, it knows what clients have changed.
 func newTags(settings map[string]string, runner *runnerclient.Runner) *tags {
 	t := &tags{runner: runner, settings: settings}
-	t.now.Store(&settings)
+	t.current.Store(&settings)
 	return t
 }
 
 // currentTags returns the tags that the node has.
-func (t *tags) currentTags() map[string]string { return *t.now.Load() }
+func (t *tags) currentTags() map[string]string { return *t.current.Load() }
 
 // set records the tags that the node has and tells the runner.
 func (t *tags) set(all map[string]string) error {
-	t.now.Store(&all)
+	t.current.Store(&all)
 	if err := t.runner.Tags(all); err != nil {
 		return fmt.Errorf("telling the runner of other tags: %w", err)
 	}

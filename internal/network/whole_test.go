@@ -23,22 +23,22 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// whole is an agent with both of its parts in this process, to look inside.
-type whole struct {
+// testAgent is an agent with both of its parts in this process, to look inside.
+type testAgent struct {
 	*agent
-	runner *runner.Runner
-	link   *link.Link // the network process's end
-	served chan struct{}
-	lock   *os.File
+	runner    *runner.Runner
+	link      *link.Link // the network process's end
+	serveDone chan struct{}
+	lock      *os.File
 }
 
 // Start is what Run does up to the banner, in one process.
-func Start(at home.Home, settings settings.Settings, log io.Writer) (_ *whole, err error) {
+func Start(at home.Home, settings settings.Settings, log io.Writer) (_ *testAgent, err error) {
 	plan, err := settings.Plan()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", link.ErrSetup, err)
 	}
-	w := &whole{served: make(chan struct{})}
+	w := &testAgent{serveDone: make(chan struct{})}
 	lock, lockErr := at.Lock()
 	if lockErr != nil && lock == nil && !errors.Is(lockErr, os.ErrNotExist) {
 		return nil, lockErr
@@ -52,27 +52,27 @@ func Start(at home.Home, settings settings.Settings, log io.Writer) (_ *whole, e
 	runnerEnd := link.New(ours, link.Runner)
 	w.link = link.New(theirs, link.Network)
 	go func() {
-		defer close(w.served)
+		defer close(w.serveDone)
 		_, _ = w.runner.Serve(runnerEnd, func() {})
 		_ = runnerEnd.Close()
 	}()
 	remote := runnerclient.New(w.link)
 	incoming := receiveFromRunner(w.link, func() {})
 	go func() {
-		for range sorted(incoming, remote, new(nameServers), func() {}) {
+		for range dispatchMessages(incoming, remote, new(nameServers), func() {}) {
 		}
 	}()
-	if w.agent, err = startAgent(at, settings, remote, launch{ctx: context.Background(), handlers: settings.HandlersText(plan)}, log); err != nil {
-		return nil, errors.Join(err, w.end())
+	if w.agent, err = startAgent(at, settings, remote, startOptions{ctx: context.Background(), handlers: settings.HandlersText(plan)}, log); err != nil {
+		return nil, errors.Join(err, w.stopRunner())
 	}
 	return w, nil
 }
 
-func (w *whole) Close() error { return errors.Join(w.agent.Close(), w.end()) }
+func (w *testAgent) Close() error { return errors.Join(w.agent.Close(), w.stopRunner()) }
 
-func (w *whole) end() error {
+func (w *testAgent) stopRunner() error {
 	_ = w.link.Close() // ends the other one as well
-	<-w.served
+	<-w.serveDone
 	return errors.Join(w.runner.Close(), w.lock.Close())
 }
 
@@ -83,8 +83,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// canRun reports whether handlers can be confined here.
-func canRun(t *testing.T) bool {
+// canRunHandlers reports whether handlers can be confined here.
+func canRunHandlers(t *testing.T) bool {
 	t.Helper()
 	settings := loopback().Merge(settings.Settings{EventHandlers: []string{"member-failed=/bin/true"}})
 	plan, err := settings.Plan()

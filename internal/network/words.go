@@ -9,11 +9,11 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// words replaces the paths by which this process knows its folders by those of the operator, in
+// pathRewriter replaces the paths by which this process knows its folders by those of the operator, in
 // all that it says. The zero value replaces nothing.
-type words struct{ replacer *strings.Replacer }
+type pathRewriter struct{ replacer *strings.Replacer }
 
-func (w words) replaceWords(text string) string {
+func (w pathRewriter) rewrite(text string) string {
 	if w.replacer == nil {
 		return text
 	}
@@ -21,13 +21,13 @@ func (w words) replaceWords(text string) string {
 }
 
 // textWithHint returns the text of an error and its next step.
-func (w words) textWithHint(err error) (problem, next string) {
-	say := func(text string) string { return link.Text(w.replaceWords(text), link.MaxText) }
+func (w pathRewriter) textWithHint(err error) (problem, next string) {
+	say := func(text string) string { return link.Text(w.rewrite(text), link.MaxText) }
 	return say(err.Error()), say(shell.StepOf(err))
 }
 
-// final returns the message that says how the agent ended.
-func (w words) final(err error) *link.Final {
+// finalMessage returns the message that says how the agent ended.
+func (w pathRewriter) finalMessage(err error) *link.Final {
 	if err == nil {
 		return new(link.Final)
 	}
@@ -36,15 +36,15 @@ func (w words) final(err error) *link.Final {
 	return f
 }
 
-// renamed does it for the log. Clients see it through [service.Say].
-type renamed struct {
+// rewritingWriter does it for the log. Clients see it through [service.Say].
+type rewritingWriter struct {
 	to    io.Writer
-	words words
+	paths pathRewriter
 }
 
-func (r *renamed) Write(b []byte) (int, error) {
+func (r *rewritingWriter) Write(b []byte) (int, error) {
 	// In one write: the next writer expects whole lines.
-	if _, err := r.to.Write([]byte(r.words.replaceWords(string(b)))); err != nil {
+	if _, err := r.to.Write([]byte(r.paths.rewrite(string(b)))); err != nil {
 		return 0, err
 	}
 	return len(b), nil

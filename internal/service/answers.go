@@ -20,8 +20,8 @@ type Answers struct {
 	Logger  *slog.Logger
 }
 
-// Take passes on the only answer that handlers give to a query.
-func (a *Answers) Take(answer handler.Answer) {
+// Forward passes on the only answer that handlers give to a query.
+func (a *Answers) Forward(answer handler.Answer) {
 	node := a.Node.Load()
 	id, err := parseQueryID(answer.QueryID)
 	if node == nil || err != nil {
@@ -30,7 +30,7 @@ func (a *Answers) Take(answer handler.Answer) {
 	if answer.Found {
 		err = node.Answer(id, answer.Output)
 	} else {
-		err = a.none(node, id, answer.Failure)
+		err = a.reportNoAnswer(node, id, answer.Failure)
 	}
 	if err != nil { // too late, or a client has answered already
 		a.Logger.Debug("query not answered", "event_id", answer.QueryID, "error", err)
@@ -49,8 +49,8 @@ func (a *Answers) Delay(queryID string, busy bool) {
 	}
 }
 
-// Give answers a query that the agent answers by itself.
-func (a *Answers) Give(q secgossip.Query, answer func(question []byte) ([]byte, error)) {
+// AnswerBuiltin answers a query that the agent answers by itself.
+func (a *Answers) AnswerBuiltin(q secgossip.Query, answer func(question []byte) ([]byte, error)) {
 	node := a.Node.Load()
 	if node == nil {
 		return
@@ -66,11 +66,11 @@ func (a *Answers) Give(q secgossip.Query, answer func(question []byte) ([]byte, 
 	}
 }
 
-// none tells the node that no answer will come, and how a handler failed if one did, unless a client
+// reportNoAnswer tells the node that no answer will come, and how a handler failed if one did, unless a client
 // may still answer.
-func (a *Answers) none(node *secgossip.Node, id secgossip.QueryID, failure string) error {
+func (a *Answers) reportNoAnswer(node *secgossip.Node, id secgossip.QueryID, failure string) error {
 	query, err := node.OpenQuery(id)
-	if err != nil || a.Streams.answers(query.Name) {
+	if err != nil || a.Streams.hasResponder(query.Name) {
 		return err
 	}
 	if failure != "" {

@@ -29,17 +29,17 @@ func TestOnlyAStreamForQueriesMayAnswerOne(t *testing.T) {
 			t.Fatal(err)
 		}
 		s, _ := h.Subscribe(filters)
-		if got := h.answers("load"); got != test.want {
+		if got := h.hasResponder("load"); got != test.want {
 			t.Errorf("filters %q: got %v, want %v", test.filters, got, test.want)
 		}
 		h.unsubscribe(s)
-		if h.answers("load") {
+		if h.hasResponder("load") {
 			t.Errorf("filters %q: a stream that has ended may answer", test.filters)
 		}
 	}
 }
 
-func TestAQueryIDHasOneForm(t *testing.T) {
+func TestMalformedQueryIDIsRejected(t *testing.T) {
 	good := strings.Repeat("0a", 16)
 	if id, err := parseQueryID(good); err != nil || id[0] != 0x0a {
 		t.Errorf("%q: got %x, %v", good, id, err)
@@ -54,5 +54,5 @@ func TestAQueryIDHasOneForm(t *testing.T) {
 // Before the node has started there is nobody to bring an answer to.
 func TestAnAnswerBeforeTheNodeHasStartedIsDropped(t *testing.T) {
 	a := &Answers{Streams: NewHub(), Logger: slog.New(slog.DiscardHandler)}
-	a.Take(handler.Answer{QueryID: strings.Repeat("0a", 16), Found: true})
+	a.Forward(handler.Answer{QueryID: strings.Repeat("0a", 16), Found: true})
 }

@@ -27,9 +27,9 @@ func (s *service) auditChange(ctx context.Context, what, about string, refusal e
 	s.Audit(r, about)
 }
 
-// signedRefusal is refusal for what a client has signed. If it lacks the right, that is noted.
-func (s *service) signedRefusal(ctx context.Context, err error) error {
-	answer := s.refusal(err)
+// auditedRPCError is refusal for what a client has signed. If it lacks the right, that is noted.
+func (s *service) auditedRPCError(ctx context.Context, err error) error {
+	answer := s.rpcError(err)
 	if connect.CodeOf(answer) == connect.CodePermissionDenied {
 		s.auditChange(ctx, "", "", err)
 	}

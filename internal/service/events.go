@@ -27,7 +27,7 @@ func (s *service) FireEvent(ctx context.Context, req *secgossipv1.FireEventReque
 	}
 	event, err := s.Node.FireLarge(req.GetEvent(), req.GetPayload(), principal.Key)
 	if err != nil {
-		return nil, s.signedRefusal(ctx, err)
+		return nil, s.auditedRPCError(ctx, err)
 	}
 	return &secgossipv1.FireEventResponse{EventId: hex.EncodeToString(event.ID[:]), Ltime: event.LTime}, nil
 }
@@ -43,7 +43,7 @@ func (s *service) FireEvents(ctx context.Context, req *secgossipv1.FireEventsReq
 	for i, err := range s.Node.FireAll(req.GetEvents(), principal.Key) {
 		answers[i] = new(secgossipv1.EventAnswer)
 		if err != nil {
-			code := connect.CodeOf(s.refusal(err))
+			code := connect.CodeOf(s.rpcError(err))
 			answers[i].Code, answers[i].Message = code.String(), err.Error()
 			if code == connect.CodePermissionDenied {
 				denied = err
@@ -74,7 +74,7 @@ func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEvent
 		return err
 	}
 	losses := lossLog{logger: s.Logger}
-	recheck := time.NewTicker(streamRecheck)
+	recheck := time.NewTicker(revocationCheckInterval)
 	defer recheck.Stop()
 	for {
 		select {
@@ -84,7 +84,7 @@ func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEvent
 			// Records from before the agent stopped are still sent.
 			for {
 				records, dropped := subscriber.Take()
-				if len(records) == 0 || s.stillGood(ctx) != nil {
+				if len(records) == 0 || s.checkNotRevoked(ctx) != nil {
 					return nil
 				}
 				if err := stream.Send(&secgossipv1.StreamEventsResponse{Records: records, Dropped: dropped}); err != nil {
@@ -92,13 +92,13 @@ func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEvent
 				}
 			}
 		case <-recheck.C:
-			if err := s.stillGood(ctx); err != nil {
+			if err := s.checkNotRevoked(ctx); err != nil {
 				return err
 			}
 			continue
 		case <-subscriber.wake:
 		}
-		if err := s.stillGood(ctx); err != nil {
+		if err := s.checkNotRevoked(ctx); err != nil {
 			return err
 		}
 		records, dropped := subscriber.Take()
@@ -109,13 +109,13 @@ func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEvent
 	}
 }
 
-// streamRecheck is how long the stream of a revoked client lasts at most while there is
+// revocationCheckInterval is how long the stream of a revoked client lasts at most while there is
 // nothing to send.
-const streamRecheck = 5 * time.Second
+const revocationCheckInterval = 5 * time.Second
 
-// stillGood checks again that the client of a stream is not revoked. The gate checked it
+// checkNotRevoked checks again that the client of a stream is not revoked. The gate checked it
 // only when the stream began.
-func (s *service) stillGood(ctx context.Context) error {
+func (s *service) checkNotRevoked(ctx context.Context) error {
 	p, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok || p.Token.CheckRevoked(s.Trust) != nil {
 		return connect.NewError(connect.CodeUnauthenticated, "unauthenticated")

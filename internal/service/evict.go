@@ -37,13 +37,13 @@ func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameReq
 		what := &revocation{verb: secgossip.Verb(req.GetVerb()), name: req.GetName(), reason: req.GetReason(), caller: principal}
 		s.findIdentity(what, kind)
 		switch {
-		case what.callerStays && !what.node:
-			return nil, errOfItself
-		case what.node && what.client && what.name == s.Node.Name():
+		case what.isCallerExempt && !what.isNode:
+			return nil, errRevokeSelf
+		case what.isNode && what.isClient && what.name == s.Node.Name():
 			return nil, connect.NewError(connect.CodeInvalidArgument, "this keeper and a client are called so. A keeper cannot revoke itself: ask another one, or name the kind")
 		}
-		answer := &secgossipv1.RevokeNameResponse{Unknown: what.unknown, CallerStays: what.callerStays}
-		if what.unknown {
+		answer := &secgossipv1.RevokeNameResponse{Unknown: what.isUnknown, CallerStays: what.isCallerExempt}
+		if what.isUnknown {
 			answer.Nearest = scalar.Nearest(what.name, s.knownNames(what))
 		}
 		orders := what.orders()
@@ -51,30 +51,30 @@ func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameReq
 			orders = append(orders, what.ordersForInvited()...)
 		}
 		revoked, err := s.Node.RevokeAll(s.Context, orders)
-		done, err := s.answerRevoked(ctx, revoked, err)
+		done, err := s.revokeResponse(ctx, revoked, err)
 		if err != nil {
 			return nil, err
 		}
 		answer.Done = done
-		if what.verb == secgossip.VerbUnban || !what.client {
+		if what.verb == secgossip.VerbUnban || !what.isClient {
 			return answer, nil
 		}
 		// The client cannot invite any more. Until now it may have.
 		s.askKeepersForEnrollments(what)
 		if more := what.ordersForInvited(); req.GetWithInvited() && len(more) > 0 {
 			revoked, err := s.Node.RevokeAll(s.Context, more)
-			if again, err := s.answerRevoked(ctx, revoked, err); err == nil {
+			if again, err := s.revokeResponse(ctx, revoked, err); err == nil {
 				again.Revocations = append(done.GetRevocations(), again.GetRevocations()...)
 				answer.Done = again
 			}
 		}
 		if what.mayInvite() {
-			answer.Silent = what.silent
+			answer.Silent = what.unreachableKeepers
 		}
-		for _, one := range what.invitedBy() {
+		for _, one := range what.invitees() {
 			answer.Invited = append(answer.Invited, enrollmentMessage(one))
 		}
-		for _, one := range what.unrecorded() {
+		for _, one := range what.possibleInvitees() {
 			answer.Unrecorded = append(answer.Unrecorded, enrollmentMessage(one))
 		}
 		return answer, nil
@@ -86,7 +86,7 @@ func (s *service) knownNames(what *revocation) (names []string) {
 	for _, m := range s.Node.Members() {
 		names = append(names, m.Name)
 	}
-	for _, one := range what.all {
+	for _, one := range what.enrollments {
 		names = append(names, string(one.Name))
 	}
 	return names
@@ -95,7 +95,7 @@ func (s *service) knownNames(what *revocation) (names []string) {
 // anyKind means that a name may stand for a node, a client or both.
 const anyKind pki.Kind = 0
 
-var errOfItself = connect.NewError(connect.CodeOutOfRange, "a client cannot revoke itself; another client with this grant can, and `secgossip pki issue client` on a keeper makes one")
+var errRevokeSelf = connect.NewError(connect.CodeOutOfRange, "a client cannot revoke itself; another client with this grant can, and `secgossip pki issue client` on a keeper makes one")
 
 // revocation is whom a name stands for, and who came by it.
 type revocation struct {
@@ -104,15 +104,15 @@ type revocation struct {
 	reason string
 	caller *rpcauth.Principal
 
-	node, client bool
-	nodeKey      [32]byte // in the record of the node; zeros: there is none
-	unknown      bool     // neither is known, and both are meant
-	callerStays  bool     // a client is meant too, and it is the caller
+	isNode, isClient bool
+	nodeKey          [32]byte // in the record of the node; zeros: there is none
+	isUnknown        bool     // neither is known, and both are meant
+	isCallerExempt   bool     // a client is meant too, and it is the caller
 
-	all    enrollments.List
-	silent []string // keepers that did not say whom they have let in
-	trust  *pki.Trust
-	now    time.Time
+	enrollments        enrollments.List
+	unreachableKeepers []string // keepers that did not say whom they have let in
+	trust              *pki.Trust
+	now                time.Time
 }
 
 // askKeepersForEnrollments asks the keepers whom they have let in.
@@ -120,9 +120,9 @@ func (s *service) askKeepersForEnrollments(r *revocation) {
 	r.trust, r.now = s.Trust, time.Now()
 	all, silent, err := s.Enrolled(s.Context)
 	if err != nil { // a keeper revokes all the same if the key of its issuer cannot be opened
-		all, silent = r.all, []string{s.Node.Name()}
+		all, silent = r.enrollments, []string{s.Node.Name()}
 	}
-	r.all, r.silent = all.And(unlistedHosts(all, s.Node.Members())...), silent
+	r.enrollments, r.unreachableKeepers = all.And(unlistedHosts(all, s.Node.Members())...), silent
 }
 
 // unlistedHosts returns the hosts that no keeper has let in since it keeps a list: an earlier version has enrolled them, or a
@@ -154,7 +154,7 @@ func (s *service) findIdentity(r *revocation, kind pki.Kind) {
 func (r *revocation) chooseIdentity(kind pki.Kind, isNode, wasNode bool, revoked []secgossip.Revocation) {
 	name := pki.Name(r.name)
 	isClient, wasClient := strings.HasPrefix(r.name, string(rpcauth.TokenName(""))) || rpcauth.IsInvitation(r.name), false
-	for _, one := range r.all {
+	for _, one := range r.enrollments {
 		stands := one.Stands(r.trust, r.now)
 		if one.Name == name && one.Kind == pki.KindNode {
 			isNode, wasNode = isNode || stands, true
@@ -174,24 +174,24 @@ func (r *revocation) chooseIdentity(kind pki.Kind, isNode, wasNode bool, revoked
 	if !isNode && !isClient {
 		isNode, isClient = wasNode, wasClient
 	}
-	r.unknown = !isNode && !isClient
-	r.node, r.client = isNode || r.unknown, isClient || r.unknown
+	r.isUnknown = !isNode && !isClient
+	r.isNode, r.isClient = isNode || r.isUnknown, isClient || r.isUnknown
 	if kind != anyKind {
-		r.unknown = kind == pki.KindNode && !isNode && !wasNode || kind == pki.KindClient && !isClient && !wasClient
-		r.node, r.client = kind == pki.KindNode, kind == pki.KindClient
+		r.isUnknown = kind == pki.KindNode && !isNode && !wasNode || kind == pki.KindClient && !isClient && !wasClient
+		r.isNode, r.isClient = kind == pki.KindNode, kind == pki.KindClient
 	}
 	itself := r.name == string(r.caller.Name) || r.name == string(rpcauth.TokenName(r.caller.Token.IDText()))
-	if r.client && itself && r.verb != secgossip.VerbUnban {
-		r.client, r.callerStays = false, true
+	if r.isClient && itself && r.verb != secgossip.VerbUnban {
+		r.isClient, r.isCallerExempt = false, true
 	}
 }
 
 // orders revoke the name, and the keys of the node and the client that have it, whatever name these keys are used under.
 func (r *revocation) orders() (orders []secgossip.Order) {
-	if r.node {
+	if r.isNode {
 		orders = r.ordersFor(pki.KindNode)
 	}
-	if r.client {
+	if r.isClient {
 		orders = append(orders, r.ordersFor(pki.KindClient)...)
 	}
 	return orders
@@ -201,7 +201,7 @@ func (r *revocation) ordersFor(kind pki.Kind) []secgossip.Order {
 	isNode := kind == pki.KindNode
 	byName := secgossip.Order{Verb: r.verb, Client: !isNode, Name: r.name, Reason: r.reason}
 	var byKey []secgossip.Order
-	for _, one := range r.all.Of(kind, pki.Name(r.name)) {
+	for _, one := range r.enrollments.Of(kind, pki.Name(r.name)) {
 		if one.Stands(r.trust, r.now) && (!isNode || one.Key != r.nodeKey) && !r.isCaller(one) && r.verb != secgossip.VerbUnban {
 			order := byName
 			order.Key = one.Key
@@ -219,21 +219,21 @@ func (r *revocation) isCaller(one enrollments.Enrollment) bool {
 	return r.caller.Key.Equal(ed25519.PublicKey(one.Key[:]))
 }
 
-// invitedBy returns whom the client has let in, directly or not, and who was not revoked.
-func (r *revocation) invitedBy() enrollments.List {
-	return r.standing(r.all.LetInBy(pki.Name(r.name), r.caller.Key))
+// invitees returns whom the client has let in, directly or not, and who was not revoked.
+func (r *revocation) invitees() enrollments.List {
+	return r.filterValid(r.enrollments.LetInBy(pki.Name(r.name), r.caller.Key))
 }
 
-func (r *revocation) standing(all enrollments.List) enrollments.List {
+func (r *revocation) filterValid(all enrollments.List) enrollments.List {
 	return slices.DeleteFunc(slices.Clone(all), func(one enrollments.Enrollment) bool { return !one.Stands(r.trust, r.now) })
 }
 
 // ordersForInvited revoke them, and nobody who has one of their names by now.
 func (r *revocation) ordersForInvited() (orders []secgossip.Order) {
-	if !r.client || r.verb == secgossip.VerbUnban {
+	if !r.isClient || r.verb == secgossip.VerbUnban {
 		return nil
 	}
-	for _, one := range r.invitedBy() {
+	for _, one := range r.invitees() {
 		orders = append(orders, secgossip.Order{
 			Verb: secgossip.VerbEvict, Client: one.Kind == pki.KindClient, Name: string(one.Name), Key: one.Key, Before: one.Before(), Reason: r.reason,
 		})
@@ -243,7 +243,7 @@ func (r *revocation) ordersForInvited() (orders []secgossip.Order) {
 
 // mayInvite reports whether the client could let anybody in, as far as this is known.
 func (r *revocation) mayInvite() bool {
-	own := r.all.Of(pki.KindClient, pki.Name(r.name))
+	own := r.enrollments.Of(pki.KindClient, pki.Name(r.name))
 	return len(own) == 0 || slices.ContainsFunc(own, func(one enrollments.Enrollment) bool {
 		return slices.ContainsFunc(one.Grants, func(g rpcauth.Grant) bool {
 			return slices.Contains([]rpcauth.Verb{rpcauth.Admin, rpcauth.EnrollMint, rpcauth.TokenMint}, rpcauth.Verb(g))
@@ -251,15 +251,15 @@ func (r *revocation) mayInvite() bool {
 	})
 }
 
-// unrecorded returns whom the client may have let in: those who came after it, and of whom it is not known who invited
+// possibleInvitees returns whom the client may have let in: those who came after it, and of whom it is not known who invited
 // them.
-func (r *revocation) unrecorded() enrollments.List {
-	own := r.all.Of(pki.KindClient, pki.Name(r.name))
+func (r *revocation) possibleInvitees() enrollments.List {
+	own := r.enrollments.Of(pki.KindClient, pki.Name(r.name))
 	if len(own) == 0 || !r.mayInvite() {
 		return nil
 	}
 	since := slices.MinFunc(own, func(a, b enrollments.Enrollment) int { return cmp.Compare(a.Since, b.Since) }).Since
-	return slices.DeleteFunc(r.standing(r.all), func(one enrollments.Enrollment) bool {
+	return slices.DeleteFunc(r.filterValid(r.enrollments), func(one enrollments.Enrollment) bool {
 		return one.By != "" || one.ByCommand || one.Since < since || r.isCaller(one) || string(one.Name) == r.name
 	})
 }

@@ -13,22 +13,22 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// book is whom a cluster has let in, an hour after each other.
-type book struct {
+// testEnrollments is whom a cluster has let in, an hour after each other.
+type testEnrollments struct {
 	trust *pki.Trust
 	now   time.Time
 	all   enrollments.List
 }
 
-func newBook(t *testing.T) *book {
+func newTestEnrollments(t *testing.T) *testEnrollments {
 	t.Helper()
-	return &book{trust: newClients(t).trust, now: time.Now()}
+	return &testEnrollments{trust: newTestClients(t).trust, now: time.Now()}
 }
 
 func keyOf(name string) (key [32]byte) { return [32]byte(bytes.Repeat([]byte(name+" "), 32)) }
 
-// letIn adds somebody; what is "node", or the grants of a client.
-func (b *book) letIn(what, name, by string) {
+// enroll adds somebody; what is "node", or the grants of a client.
+func (b *testEnrollments) enroll(what, name, by string) {
 	b.now = b.now.Add(time.Hour)
 	one := enrollments.Enrollment{
 		Kind: pki.KindClient, Name: pki.Name(strings.TrimSuffix(name, "'")), Key: keyOf(name),
@@ -46,17 +46,17 @@ func (b *book) letIn(what, name, by string) {
 	b.all = b.all.And(one)
 }
 
-// asked is what a client called operator wants to have done.
-func (b *book) asked(verb secgossip.Verb, name string) *revocation {
+// newRevocation is what a client called operator wants to have done.
+func (b *testEnrollments) newRevocation(verb secgossip.Verb, name string) *revocation {
 	key := keyOf("operator")
 	return &revocation{
-		verb: verb, name: name, all: b.all, trust: b.trust, now: b.now.Add(time.Hour),
+		verb: verb, name: name, enrollments: b.all, trust: b.trust, now: b.now.Add(time.Hour),
 		caller: &rpcauth.Principal{Name: "operator", Key: key[:], Token: &rpcauth.Token{Subject: "operator", Key: key[:]}},
 	}
 }
 
-// text is one order a word: "client:alice:KEY", with the first letters of the key.
-func text(orders []secgossip.Order) string {
+// formatOrders is one order a word: "client:alice:KEY", with the first letters of the key.
+func formatOrders(orders []secgossip.Order) string {
 	var all []string
 	for _, order := range orders {
 		kind, key := pki.KindNode, ""
@@ -71,14 +71,14 @@ func text(orders []secgossip.Order) string {
 	return strings.Join(all, " ")
 }
 
-func TestNameStandsForWhateverHasIt(t *testing.T) {
-	b := newBook(t)
-	b.letIn("admin", "operator", "")
-	b.letIn("admin", "alice", "operator")
-	b.letIn("node", "web-2", "alice")
-	b.letIn("members:read", "web-2", "alice")
-	b.letIn("node", "never-started", "alice")
-	b.letIn("monitor", "ended", "alice")
+func TestRevokedNameResolvesToNodesAndClients(t *testing.T) {
+	b := newTestEnrollments(t)
+	b.enroll("admin", "operator", "")
+	b.enroll("admin", "alice", "operator")
+	b.enroll("node", "web-2", "alice")
+	b.enroll("members:read", "web-2", "alice")
+	b.enroll("node", "never-started", "alice")
+	b.enroll("monitor", "ended", "alice")
 	b.all = b.all.And(enrollments.Enrollment{Kind: pki.KindNode, Name: "ended", Key: keyOf("host"), Since: 1, Begin: 1, End: 2})
 	revoked := []secgossip.Revocation{
 		{Verb: secgossip.VerbBan, Name: "old"}, {Verb: secgossip.VerbBan, Client: true, Name: "alice"}, {Verb: secgossip.VerbEvict, Client: true, Name: "former"},
@@ -106,33 +106,33 @@ func TestNameStandsForWhateverHasIt(t *testing.T) {
 		{verb: "unban", name: "alice", want: "client:alice:"},
 		{verb: "unban", name: "old", want: "node:old:"},
 	} {
-		r := b.asked(test.verb, test.name)
+		r := b.newRevocation(test.verb, test.name)
 		r.nodeKey = test.nodeKey
 		r.chooseIdentity(test.kind, test.nodeKey != [32]byte{}, false, revoked)
-		if got := text(r.orders()); got != test.want || r.unknown != test.unknown {
-			t.Errorf("%s %s %s: got %q, want %q; unknown: %t", test.verb, test.kind, test.name, got, test.want, r.unknown)
+		if got := formatOrders(r.orders()); got != test.want || r.isUnknown != test.unknown {
+			t.Errorf("%s %s %s: got %q, want %q; unknown: %t", test.verb, test.kind, test.name, got, test.want, r.isUnknown)
 		}
 	}
-	itself := b.asked("evict", "operator")
-	if itself.chooseIdentity(anyKind, false, false, nil); !itself.callerStays || itself.node || itself.client {
+	itself := b.newRevocation("evict", "operator")
+	if itself.chooseIdentity(anyKind, false, false, nil); !itself.isCallerExempt || itself.isNode || itself.isClient {
 		t.Errorf("the caller itself: %+v", itself)
 	}
 }
 
 // Whom a client has let in goes with it, but not the caller, and nobody who got one of their names later.
-func TestInvitedGoWithTheirClient(t *testing.T) {
-	b := newBook(t)
-	b.letIn("admin", "alice", "")
-	b.letIn("admin", "operator", "alice")
-	b.letIn("node", "web-1", "operator")
-	b.letIn("admin", "backdoor", "alice")
-	b.letIn("node", "web-2", "backdoor")
-	b.letIn("event:deploy", "ci", "")
-	b.letIn("node", "web-2'", "operator")
-	r := b.asked("evict", "alice")
+func TestInviteesAreRevokedWithTheirClient(t *testing.T) {
+	b := newTestEnrollments(t)
+	b.enroll("admin", "alice", "")
+	b.enroll("admin", "operator", "alice")
+	b.enroll("node", "web-1", "operator")
+	b.enroll("admin", "backdoor", "alice")
+	b.enroll("node", "web-2", "backdoor")
+	b.enroll("event:deploy", "ci", "")
+	b.enroll("node", "web-2'", "operator")
+	r := b.newRevocation("evict", "alice")
 	r.chooseIdentity(anyKind, false, false, nil)
 	orders := r.ordersForInvited()
-	if got, want := text(orders), "client:backdoor:backdoor node:web-2:web-2"; got != want {
+	if got, want := formatOrders(orders), "client:backdoor:backdoor node:web-2:web-2"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	for _, one := range b.all {
@@ -141,18 +141,18 @@ func TestInvitedGoWithTheirClient(t *testing.T) {
 		}
 	}
 	signed := b.now.Add(pki.Backdate)
-	r.all = r.all.And(unlistedHosts(r.all, []secgossip.Member{
+	r.enrollments = r.enrollments.And(unlistedHosts(r.enrollments, []secgossip.Member{
 		{Name: "web-1", Key: keyOf("web-1"), Signed: signed, Until: signed.Add(time.Hour)}, {Name: "keeper", Key: keyOf("k"), Keeper: true, Signed: signed},
 		{Name: "older", Key: keyOf("older"), Signed: signed, Until: signed.Add(time.Hour)}, {Name: "evicted", Key: keyOf("e"), Status: secgossip.StatusEvicted},
 	})...)
 	var unrecorded []string
-	for _, one := range r.unrecorded() {
+	for _, one := range r.possibleInvitees() {
 		unrecorded = append(unrecorded, string(one.Name))
 	}
 	if got := strings.Join(unrecorded, " "); got != "older ci" {
 		t.Errorf("who has let in these is not known: %q", got)
 	}
-	if r := b.asked("evict", "ci"); len(r.unrecorded()) > 0 || r.mayInvite() {
+	if r := b.newRevocation("evict", "ci"); len(r.possibleInvitees()) > 0 || r.mayInvite() {
 		t.Error("a client that cannot invite may have let somebody in")
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-var errFollow = errors.New("1 ms to 1 h are allowed")
+var errFollowTimeout = errors.New("1 ms to 1 h are allowed")
 
 // FollowEvent reports which members have received an event, as they say themselves. The
 // caller must have signed the event.
@@ -24,7 +24,7 @@ func (s *service) FollowEvent(ctx context.Context, req *secgossipv1.FollowEventR
 	}
 	timeout := time.Duration(min(req.GetTimeoutMs(), uint64(24*time.Hour/time.Millisecond))) * time.Millisecond
 	if timeout < time.Millisecond || timeout > rpcauth.MaxEventLife {
-		return s.refusal(fmt.Errorf("timeout of %v: %w", timeout, errFollow))
+		return s.rpcError(fmt.Errorf("timeout of %v: %w", timeout, errFollowTimeout))
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -33,7 +33,7 @@ func (s *service) FollowEvent(ctx context.Context, req *secgossipv1.FollowEventR
 	missing, err := s.Node.Follow(ctx, req.GetEvent(), principal.Key, func(targets []string) {
 		unsent = stream.Send(&secgossipv1.FollowEventResponse{Targets: targets})
 	}, func(node string) error {
-		if err := errors.Join(unsent, s.stillGood(ctx)); err != nil {
+		if err := errors.Join(unsent, s.checkNotRevoked(ctx)); err != nil {
 			return err
 		}
 		return stream.Send(&secgossipv1.FollowEventResponse{Confirmed: []string{node}})
@@ -42,7 +42,7 @@ func (s *service) FollowEvent(ctx context.Context, req *secgossipv1.FollowEventR
 		return err
 	}
 	if err != nil {
-		return s.refusal(err)
+		return s.rpcError(err)
 	}
 	return stream.Send(&secgossipv1.FollowEventResponse{Summary: &secgossipv1.FollowSummary{Missing: missing}})
 }

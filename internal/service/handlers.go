@@ -54,16 +54,16 @@ func AnswerRuns(runner *runnerclient.Runner, question []byte) ([]byte, error) {
 	return proto.Marshal(answer)
 }
 
-// answeredOutput is how much of an output an answer has, in bytes: those of 20 runs fit the 1 MiB of an answer.
-const answeredOutput = 8 << 10
+// maxQueryOutput is how much of an output an answer has, in bytes: those of 20 runs fit the 1 MiB of an answer.
+const maxQueryOutput = 8 << 10
 
 // shortenOutput leaves out the middle of an output, from which some may have been omitted before.
 func shortenOutput(output []byte, omitted uint64) ([]byte, uint64) {
-	more := len(output) - answeredOutput
+	more := len(output) - maxQueryOutput
 	if more <= 0 {
 		return output, omitted
 	}
-	return slices.Concat(output[:answeredOutput/2], output[len(output)-answeredOutput/2:]), omitted + uint64(more)
+	return slices.Concat(output[:maxQueryOutput/2], output[len(output)-maxQueryOutput/2:]), omitted + uint64(more)
 }
 
 func listRuns(runner *runnerclient.Runner, req *secgossipv1.ListRunsRequest) (*secgossipv1.ListRunsResponse, error) {

@@ -13,7 +13,7 @@ import (
 )
 
 // Threat C12: the first that reads names and tags refuses what is none.
-func TestHostileNamesAndTagsAreRefusedWhereTheyAreRead(t *testing.T) {
+func TestParsersRejectHostileNamesAndTags(t *testing.T) {
 	event := regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:@-]{0,63}$`)
 	name := regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 	accepted := 0

@@ -76,7 +76,7 @@ func (h *Hub) publishRecord(e handler.Event, record *secgossipv1.EventRecord) {
 	defer h.mu.Unlock()
 	sized := sizedRecord{EventRecord: record}
 	for s := range h.subscribers {
-		if !wants(s.filters, e) {
+		if !matchesFilters(s.filters, e) {
 			continue
 		}
 		if sized.size == 0 {
@@ -86,16 +86,16 @@ func (h *Hub) publishRecord(e handler.Event, record *secgossipv1.EventRecord) {
 	}
 }
 
-// answers reports whether the client of an open stream may answer a query of this name,
+// hasResponder reports whether the client of an open stream may answer a query of this name,
 // which it shows by a filter for queries. A stream of everything does not count: watching
 // would otherwise hold up every query.
-func (h *Hub) answers(name string) bool {
+func (h *Hub) hasResponder(name string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	query := handler.Event{Kind: handler.KindQuery, Name: name}
 	for s := range h.subscribers {
 		for _, f := range s.filters {
-			if f.Kind == handler.KindQuery && wants([]handler.Filter{f}, query) {
+			if f.Kind == handler.KindQuery && matchesFilters([]handler.Filter{f}, query) {
 				return true
 			}
 		}
@@ -103,7 +103,7 @@ func (h *Hub) answers(name string) bool {
 	return false
 }
 
-func wants(filters []handler.Filter, e handler.Event) bool {
+func matchesFilters(filters []handler.Filter, e handler.Event) bool {
 	return len(filters) == 0 || handler.Spec{Filters: filters}.Matches(e)
 }
 

@@ -45,7 +45,7 @@ func subscribe(t *testing.T, h *Hub, filters ...string) *Subscriber {
 	return s
 }
 
-func TestAStreamThatIsNotReadLosesTheOldestAndIsTold(t *testing.T) {
+func TestSlowStreamDropsOldestRecordsAndReportsCount(t *testing.T) {
 	h := NewHub()
 	slow, quick := subscribe(t, h), subscribe(t, h)
 	const more = 10
@@ -168,7 +168,7 @@ func TestStreamsAreBounded(t *testing.T) {
 	}
 }
 
-func TestAStreamIsWokenOnlyForWhatItHasNotTaken(t *testing.T) {
+func TestStreamIsWokenOnlyForPendingRecords(t *testing.T) {
 	h := NewHub()
 	s := subscribe(t, h)
 	fire(h, 0, 1)
@@ -192,7 +192,7 @@ func TestAClosedStreamGetsNothing(t *testing.T) {
 	}
 }
 
-func TestAStreamGetsWhatItsFiltersMatch(t *testing.T) {
+func TestStreamReceivesOnlyMatchingRecords(t *testing.T) {
 	h := NewHub()
 	for filter, want := range map[string]int{"": 3, "user": 3, "user:1": 1, "*": 3, "member-join": 0, "user:9": 0, "query": 0} {
 		var s *Subscriber
@@ -226,7 +226,7 @@ func TestFiltersAreBounded(t *testing.T) {
 	}
 }
 
-func TestStreamsComeAndGoWhileEventsDo(t *testing.T) {
+func TestStreamsOpenAndCloseDuringPublishing(t *testing.T) {
 	h := NewHub()
 	var group sync.WaitGroup
 	for range 4 {

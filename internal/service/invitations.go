@@ -28,7 +28,7 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 		err = secgossip.ErrNotYours
 	}
 	if err != nil {
-		return nil, s.signedRefusal(ctx, err)
+		return nil, s.auditedRPCError(ctx, err)
 	}
 	if err := s.awaitTrustList(ctx, principal); err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 		name = fmt.Sprintf("%d hosts called %s", invitation.Hosts, invitation.Names)
 	} else if invitation.Kind == pki.KindNode {
 		holder, taken := s.Node.Holder(name)
-		if why := WhyTaken(holder, invitation.MayReplace(time.Now())); taken && why != "" {
+		if why := NameConflict(holder, invitation.MayReplace(time.Now())); taken && why != "" {
 			return nil, connect.NewError(connect.CodeAlreadyExists, why)
 		}
 	} else if all, _, err := s.Enrolled(ctx); err == nil { // else the runner says what is wrong
@@ -78,9 +78,9 @@ func (s *service) ListInvitations(context.Context, *secgossipv1.ListInvitationsR
 	return out, nil
 }
 
-// WhyTaken says why no invited host may take the name of a node; empty: one may. It would shut that node out, so
+// NameConflict says why no invited host may take the name of a node; empty: one may. It would shut that node out, so
 // mayReplace says whether the client that invites may evict the node.
-func WhyTaken(holder secgossip.Member, mayReplace bool) string {
+func NameConflict(holder secgossip.Member, mayReplace bool) string {
 	switch {
 	case holder.Status.IsLive():
 		return fmt.Sprintf("a node called %s is alive at %s", holder.Name, holder.Endpoint)

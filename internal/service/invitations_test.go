@@ -20,58 +20,58 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// clients are those of a cluster that has no node, each with all grants.
-type clients struct {
-	t     *testing.T
-	by    *pki.Authority
-	trust *pki.Trust
+// testClients are those of a cluster that has no node, each with all grants.
+type testClients struct {
+	t         *testing.T
+	authority *pki.Authority
+	trust     *pki.Trust
 }
 
-func newClients(t *testing.T) *clients {
+func newTestClients(t *testing.T) *testClients {
 	t.Helper()
-	c := &clients{t: t}
+	c := &testClients{t: t}
 	der, err := pki.NewRoot("demo", c.key(1), time.Now())
 	c.check(err)
 	c.trust, err = pki.ParseBundle(pki.EncodeCertificates([][]byte{der}))
 	c.check(err)
 	root, err := x509.ParseCertificate(der)
 	c.check(err)
-	c.by, err = pki.NewAuthority(root, c.key(1), c.trust)
+	c.authority, err = pki.NewAuthority(root, c.key(1), c.trust)
 	c.check(err)
 	return c
 }
 
-func (c *clients) check(err error) {
+func (c *testClients) check(err error) {
 	c.t.Helper()
 	if err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-func (c *clients) key(seed byte) ed25519.PrivateKey {
+func (c *testClients) key(seed byte) ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(bytes.Repeat([]byte{seed}, ed25519.SeedSize))
 }
 
-func (c *clients) public(seed byte) ed25519.PublicKey {
+func (c *testClients) public(seed byte) ed25519.PublicKey {
 	return c.key(seed).Public().(ed25519.PublicKey)
 }
 
-func (c *clients) token(name pki.Name, seed byte) []byte {
+func (c *testClients) token(name pki.Name, seed byte) []byte {
 	c.t.Helper()
-	_, raw, err := rpcauth.Mint(c.by, rpcauth.TokenRequest{Subject: name, Key: c.public(seed), Grants: []rpcauth.Grant{"admin"}}, time.Now())
+	_, raw, err := rpcauth.Mint(c.authority, rpcauth.TokenRequest{Subject: name, Key: c.public(seed), Grants: []rpcauth.Grant{"admin"}}, time.Now())
 	c.check(err)
 	return raw
 }
 
 // call has a client call next through the gate of an agent.
-func (c *clients) call(name pki.Name, seed byte, r *http.Request, next http.HandlerFunc) *httptest.ResponseRecorder {
+func (c *testClients) call(name pki.Name, seed byte, r *http.Request, next http.HandlerFunc) *httptest.ResponseRecorder {
 	c.t.Helper()
 	gate, err := rpcauth.NewGate(rpcauth.GateConfig{
 		Verifier: rpcauth.NewVerifier(c.trust), Now: time.Now, Audit: func(rpcauth.AuditRecord) {},
 		Rules: map[string]rpcauth.Rule{r.URL.Path: {AnyOf: []rpcauth.Verb{rpcauth.TokenMint}}},
 	})
 	c.check(err)
-	issued, err := c.by.Client(pki.ClientRequest{Name: name, SigningKey: c.public(seed)}, time.Now())
+	issued, err := c.authority.Client(pki.ClientRequest{Name: name, SigningKey: c.public(seed)}, time.Now())
 	c.check(err)
 	cert, err := x509.ParseCertificate(issued.Chain[0])
 	c.check(err)
@@ -89,8 +89,8 @@ func (c *clients) call(name pki.Name, seed byte, r *http.Request, next http.Hand
 }
 
 // The audit log names who has invited a host: that must be who has signed it.
-func TestClientCannotHandInAnInvitationOfAnother(t *testing.T) {
-	c := newClients(t)
+func TestClientCannotSubmitInvitationOfAnotherClient(t *testing.T) {
+	c := newTestClients(t)
 	invitation, err := rpcauth.SignInvitation(c.key(2), c.token("alice", 2), c.trust.Cluster(), rpcauth.Invitation{
 		Kind: pki.KindClient, Name: "carol", Grants: []rpcauth.Grant{"monitor"}, Ends: time.Now().Add(time.Minute), Host: c.public(4),
 	})
@@ -104,7 +104,7 @@ func TestClientCannotHandInAnInvitationOfAnother(t *testing.T) {
 }
 
 // Who may invite hosts shuts none out with that.
-func TestInvitedHostTakesTheNameOfNoOther(t *testing.T) {
+func TestInvitedHostCannotTakeANameInUse(t *testing.T) {
 	at := netip.MustParseAddrPort("203.0.113.9:7946")
 	for _, test := range []struct {
 		holder     secgossip.Member
@@ -117,7 +117,7 @@ func TestInvitedHostTakesTheNameOfNoOther(t *testing.T) {
 		{secgossip.Member{Name: "web-2", Status: secgossip.StatusFailed}, true, ""},
 		{secgossip.Member{Name: "web-1", Status: secgossip.StatusFailed, Keeper: true}, true, "web-1 is a keeper"},
 	} {
-		if got := WhyTaken(test.holder, test.mayReplace); !strings.Contains(got, test.want) || (got == "") != (test.want == "") {
+		if got := NameConflict(test.holder, test.mayReplace); !strings.Contains(got, test.want) || (got == "") != (test.want == "") {
 			t.Errorf("%+v, %t: got %q, want %q", test.holder, test.mayReplace, got, test.want)
 		}
 	}

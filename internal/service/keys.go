@@ -55,9 +55,9 @@ func (s *service) ListKeys(context.Context, *secgossipv1.ListKeysRequest) (*secg
 // caller disconnects.
 func (s *service) RotateKeys(ctx context.Context, req *secgossipv1.RotateKeysRequest, stream secgossipv1connect.AgentServiceRotateKeysServerStream) error {
 	if req.GetDryRun() {
-		return s.rehearse(ctx, stream)
+		return s.dryRunRotation(ctx, stream)
 	}
-	steps, err := s.steps(req)
+	steps, err := s.rotationFunc(req)
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (s *service) RotateKeys(ctx context.Context, req *secgossipv1.RotateKeysReq
 				}
 			}
 			if end.err != nil {
-				return s.refusal(end.err)
+				return s.rpcError(end.err)
 			}
 			r := end.answer
 			return stream.Send(&secgossipv1.RotateKeysResponse{Summary: &secgossipv1.RotationSummary{
@@ -110,8 +110,8 @@ func (s *service) RotateKeys(ctx context.Context, req *secgossipv1.RotateKeysReq
 	}
 }
 
-// steps returns what the caller asks for: a whole rotation, or one step of it.
-func (s *service) steps(req *secgossipv1.RotateKeysRequest) (func(context.Context, func(secgossip.Progress)) (secgossip.Rotation, error), error) {
+// rotationFunc returns what the caller asks for: a whole rotation, or one step of it.
+func (s *service) rotationFunc(req *secgossipv1.RotateKeysRequest) (func(context.Context, func(secgossip.Progress)) (secgossip.Rotation, error), error) {
 	type report = func(secgossip.Progress)
 	number := req.GetEpoch()
 	switch step := req.GetStep(); {
@@ -129,11 +129,11 @@ func (s *service) steps(req *secgossipv1.RotateKeysRequest) (func(context.Contex
 	return nil, connect.NewError(connect.CodeInvalidArgument, "step: an unknown one, or an epoch to remove is missing")
 }
 
-// rehearse reports which members a rotation would reach.
-func (s *service) rehearse(ctx context.Context, stream secgossipv1connect.AgentServiceRotateKeysServerStream) error {
+// dryRunRotation reports which members a rotation would reach.
+func (s *service) dryRunRotation(ctx context.Context, stream secgossipv1connect.AgentServiceRotateKeysServerStream) error {
 	rehearsal, err := s.Node.Rehearse(ctx)
 	if err != nil {
-		return s.refusal(err)
+		return s.rpcError(err)
 	}
 	out := &secgossipv1.RotateKeysResponse{Summary: &secgossipv1.RotationSummary{
 		Epoch: rehearsal.Epoch, Previous: rehearsal.Previous, Missing: rehearsal.Missing,

@@ -27,10 +27,10 @@ func (s *service) StreamLogs(ctx context.Context, req *secgossipv1.StreamLogsReq
 	}
 	defer reader.Close()
 	losses := lossLog{logger: s.Logger}
-	recheck := time.NewTicker(streamRecheck)
+	recheck := time.NewTicker(revocationCheckInterval)
 	defer recheck.Stop()
 	for first := true; ; first = false {
-		if err := s.stillGood(ctx); err != nil {
+		if err := s.checkNotRevoked(ctx); err != nil {
 			return err
 		}
 		// The first message also says that the stream has begun.

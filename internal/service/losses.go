@@ -5,22 +5,22 @@ import (
 	"time"
 )
 
-// lossLogPause is the minimum time between two log messages about the losses of one stream.
-const lossLogPause = time.Minute
+// lossLogInterval is the minimum time between two log messages about the losses of one stream.
+const lossLogInterval = time.Minute
 
 // lossLog logs the records that a slow client of one stream has lost. The stream itself reports them too, but Serf's
 // protocol cannot forward that count to its clients.
 type lossLog struct {
-	logger *slog.Logger
-	total  uint64
-	logged time.Time
+	logger     *slog.Logger
+	total      uint64
+	lastLogged time.Time
 }
 
 // add counts lost records, and logs the total unless it was logged recently.
 func (l *lossLog) add(lost uint64) {
 	l.total += lost
-	if lost > 0 && time.Since(l.logged) >= lossLogPause {
-		l.logged = time.Now()
+	if lost > 0 && time.Since(l.lastLogged) >= lossLogInterval {
+		l.lastLogged = time.Now()
 		l.logger.Warn("stream lost records because its client reads too slowly", "count", l.total)
 	}
 }

@@ -17,7 +17,7 @@ func TestLossesOfAStreamAreLoggedOnceAMinute(t *testing.T) {
 		losses.add(0)
 		losses.add(10)
 		losses.add(5)
-		time.Sleep(lossLogPause)
+		time.Sleep(lossLogInterval)
 		losses.add(1)
 		got, want := regexp.MustCompile(`count=\d+`).FindAllString(log.String(), -1), []string{"count=10", "count=16"}
 		if !slices.Equal(got, want) {

@@ -59,7 +59,7 @@ func (s *service) UpdateTags(_ context.Context, req *secgossipv1.UpdateTagsReque
 		return nil, connect.NewError(connect.CodeInvalidArgument, err.Error())
 	}
 	if err != nil {
-		return nil, s.refusal(err)
+		return nil, s.rpcError(err)
 	}
 	return &secgossipv1.UpdateTagsResponse{Tags: tags}, nil
 }
@@ -77,18 +77,18 @@ func (s *service) ForceLeave(ctx context.Context, req *secgossipv1.ForceLeaveReq
 	case errors.Is(err, secgossip.ErrAlive):
 		return nil, connect.NewError(connect.CodeFailedPrecondition, err.Error())
 	case err != nil:
-		return nil, s.signedRefusal(ctx, err)
+		return nil, s.auditedRPCError(ctx, err)
 	}
 	return &secgossipv1.ForceLeaveResponse{Status: string(status)}, nil
 }
 
-// chooser selects members by the regular expressions of a client.
-type chooser struct {
+// memberFilter selects members by the regular expressions of a client.
+type memberFilter struct {
 	name, status *regexp.Regexp
 	tags         map[string]*regexp.Regexp
 }
 
-func newChooser(req *secgossipv1.ListMembersRequest) (c chooser, err error) {
+func newMemberFilter(req *secgossipv1.ListMembersRequest) (c memberFilter, err error) {
 	if c.name, err = rpcauth.WholeMatch("name", req.GetName()); err != nil {
 		return c, err
 	}
@@ -107,25 +107,25 @@ func newChooser(req *secgossipv1.ListMembersRequest) (c chooser, err error) {
 	return c, nil
 }
 
-// choosing bounds the time that one request may take: many slow expressions could occupy a
+// filterTimeout bounds the time that one request may take: many slow expressions could occupy a
 // processor for minutes in a large cluster.
-const choosing = 5 * time.Second
+const filterTimeout = 5 * time.Second
 
-func (c chooser) choose(ctx context.Context, members []secgossip.Member) (chosen []secgossip.Member, err error) {
-	ctx, cancel := context.WithTimeout(ctx, choosing)
+func (c memberFilter) apply(ctx context.Context, members []secgossip.Member) (chosen []secgossip.Member, err error) {
+	ctx, cancel := context.WithTimeout(ctx, filterTimeout)
 	defer cancel()
 	for _, m := range members {
 		if ctx.Err() != nil {
-			return nil, connect.NewError(connect.CodeResourceExhausted, fmt.Sprintf("choosing members took more than %v: use fewer or simpler expressions", choosing))
+			return nil, connect.NewError(connect.CodeResourceExhausted, fmt.Sprintf("choosing members took more than %v: use fewer or simpler expressions", filterTimeout))
 		}
-		if c.wants(m) {
+		if c.matches(m) {
 			chosen = append(chosen, m)
 		}
 	}
 	return chosen, nil
 }
 
-func (c chooser) wants(m secgossip.Member) bool {
+func (c memberFilter) matches(m secgossip.Member) bool {
 	if !c.name.MatchString(m.Name) || !c.status.MatchString(string(m.Status)) {
 		return false
 	}
@@ -139,12 +139,12 @@ func (c chooser) wants(m secgossip.Member) bool {
 
 // ListMembers lists the members that match the request.
 func (s *service) ListMembers(ctx context.Context, req *secgossipv1.ListMembersRequest) (*secgossipv1.ListMembersResponse, error) {
-	chooser, err := newChooser(req)
+	chooser, err := newMemberFilter(req)
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err.Error())
 	}
 	out := new(secgossipv1.ListMembersResponse)
-	chosen, err := chooser.choose(ctx, s.Node.Members())
+	chosen, err := chooser.apply(ctx, s.Node.Members())
 	if err != nil {
 		return nil, err
 	}

@@ -10,10 +10,10 @@ import (
 
 // ProbeMembers has members try what gets through to this node. One client at a time may.
 func (s *service) ProbeMembers(ctx context.Context, _ *secgossipv1.ProbeMembersRequest) (*secgossipv1.ProbeMembersResponse, error) {
-	if !s.probing.TryLock() {
+	if !s.probeMu.TryLock() {
 		return nil, connect.NewError(connect.CodeResourceExhausted, "members are being asked already; try again in some seconds")
 	}
-	defer s.probing.Unlock()
+	defer s.probeMu.Unlock()
 	out := new(secgossipv1.ProbeMembersResponse)
 	for _, p := range s.Node.Probes(ctx) {
 		m := &secgossipv1.MemberProbe{Node: p.Node, Ways: p.Ways}

@@ -38,7 +38,7 @@ func (s *service) AskQuery(ctx context.Context, req *secgossipv1.AskQueryRequest
 	}
 	asked, err := s.Node.Ask(req.GetQuery(), principal.Key)
 	if err != nil {
-		return s.signedRefusal(ctx, err)
+		return s.auditedRPCError(ctx, err)
 	}
 	defer asked.Discard()
 	ctx, cancel := context.WithCancel(ctx)
@@ -57,7 +57,7 @@ func (s *service) AskQuery(ctx context.Context, req *secgossipv1.AskQueryRequest
 		if !more {
 			return stream.Send(&secgossipv1.AskQueryResponse{Summary: &secgossipv1.QuerySummary{Missing: asked.Missing(), Unanswered: unansweredReplies(asked)}})
 		}
-		if err := s.stillGood(ctx); err != nil {
+		if err := s.checkNotRevoked(ctx); err != nil {
 			return err
 		}
 		// One reply a message: a reply may have 1 MiB, and a client accepts 4 MiB.
@@ -87,17 +87,17 @@ func (s *service) RespondQuery(ctx context.Context, req *secgossipv1.RespondQuer
 	}
 	id, err := parseQueryID(req.GetQueryId())
 	if err != nil {
-		return nil, s.refusal(err)
+		return nil, s.rpcError(err)
 	}
 	query, err := s.Node.OpenQuery(id)
 	if err != nil {
-		return nil, s.refusal(err)
+		return nil, s.rpcError(err)
 	}
 	if err := principal.Token.Require(rpcauth.AnswerGrant(query.Name)); err != nil {
-		return nil, s.refusal(err)
+		return nil, s.rpcError(err)
 	}
 	if err := s.Node.Answer(id, req.GetPayload()); err != nil {
-		return nil, s.refusal(err)
+		return nil, s.rpcError(err)
 	}
 	s.Logger.Info("query answered by a client", "query", query.Name, "event_id", req.GetQueryId(), "principal", string(principal.Name))
 	return new(secgossipv1.RespondQueryResponse), nil

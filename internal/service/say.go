@@ -9,11 +9,11 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// Say passes what clients are told of files through a function: errors, info and the log.
-func Say(words func(string) string) connect.ServerInterceptor {
+// RewritePaths passes what clients are told of files through a function: errors, info and the log.
+func RewritePaths(words func(string) string) connect.ServerInterceptor {
 	return func(next connect.ServerFunc) connect.ServerFunc {
 		return func(ctx context.Context, spec connect.Spec, stream connect.ServerStream) error {
-			err := next(ctx, spec, said{stream, words})
+			err := next(ctx, spec, rewritingStream{stream, words})
 			if refusal, ok := errors.AsType[*connect.Error](err); ok {
 				return connect.NewError(refusal.Code(), words(refusal.Message()))
 			}
@@ -22,29 +22,29 @@ func Say(words func(string) string) connect.ServerInterceptor {
 	}
 }
 
-// said is a stream whose answers go through words.
-type said struct {
+// rewritingStream is a stream whose answers go through words.
+type rewritingStream struct {
 	connect.ServerStream
-	words func(string) string
+	rewrite func(string) string
 }
 
-func (s said) Send(message any) error {
+func (s rewritingStream) Send(message any) error {
 	switch m := message.(type) {
 	case *secgossipv1.GetInfoResponse:
 		for _, section := range m.GetSections() {
 			values := make(map[string]string, len(section.GetValues()))
 			for name, value := range section.GetValues() {
-				values[s.words(name)] = s.words(value)
+				values[s.rewrite(name)] = s.rewrite(value)
 			}
 			section.Values = values
 		}
 	case *secgossipv1.ListProblemsResponse:
 		for _, p := range m.GetProblems() {
-			p.What, p.Cause, p.Next = s.words(p.GetWhat()), s.words(p.GetCause()), s.words(p.GetNext())
+			p.What, p.Cause, p.Next = s.rewrite(p.GetWhat()), s.rewrite(p.GetCause()), s.rewrite(p.GetNext())
 		}
 	case *secgossipv1.StreamLogsResponse:
 		for i, line := range m.GetLines() {
-			m.Lines[i] = s.words(line)
+			m.Lines[i] = s.rewrite(line)
 		}
 	}
 	return s.ServerStream.Send(message)

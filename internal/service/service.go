@@ -64,15 +64,15 @@ type Config struct {
 type service struct {
 	secgossipv1connect.UnimplementedAgentServiceHandler
 	Config
-	leaving sync.Once
-	probing sync.Mutex // held while members are asked whether they reach this node
+	leaveOnce sync.Once
+	probeMu   sync.Mutex // held while members are asked whether they reach this node
 }
 
 // New returns the service of an agent that runs.
 func New(config Config) secgossipv1connect.AgentServiceHandler { return &service{Config: config} }
 
-// refusal gives an error of the gossip core the code that tells a client what to do.
-func (s *service) refusal(err error) error {
+// rpcError gives an error of the gossip core the code that tells a client what to do.
+func (s *service) rpcError(err error) error {
 	code := connect.CodeInternal
 	switch {
 	case errors.Is(err, rpcauth.ErrGrant), errors.Is(err, secgossip.ErrNotYours):
@@ -88,7 +88,7 @@ func (s *service) refusal(err error) error {
 		code = connect.CodeFailedPrecondition
 	case errors.Is(err, secgossip.ErrStep), errors.Is(err, secgossip.ErrRevoke), errors.Is(err, secgossip.ErrRevocations):
 		code = connect.CodeOutOfRange
-	case errors.Is(err, secgossip.ErrTooLarge), errors.Is(err, secgossip.ErrPayload), errors.Is(err, errFollow), errors.Is(err, secgossip.ErrOrigin), errors.Is(err, errQueryID), isRefusal(err):
+	case errors.Is(err, secgossip.ErrTooLarge), errors.Is(err, secgossip.ErrPayload), errors.Is(err, errFollowTimeout), errors.Is(err, secgossip.ErrOrigin), errors.Is(err, errQueryID), isInvalidSignedMessage(err):
 		code = connect.CodeInvalidArgument
 	default:
 		s.Logger.Error("rpc failed", "error", err)
@@ -96,8 +96,8 @@ func (s *service) refusal(err error) error {
 	return connect.NewError(code, err.Error())
 }
 
-// isRefusal reports whether an event or query itself is at fault.
-func isRefusal(err error) bool {
+// isInvalidSignedMessage reports whether an event or query itself is at fault.
+func isInvalidSignedMessage(err error) bool {
 	for _, target := range []error{
 		rpcauth.ErrMalformed, rpcauth.ErrSignature, rpcauth.ErrExpired, rpcauth.ErrNotYetValid, rpcauth.ErrUnknownSigner,
 		pki.ErrRevoked, pki.ErrSignerRevoked,
@@ -112,7 +112,7 @@ func isRefusal(err error) bool {
 // Leave returns once the cluster knows that this node has left. The caller may then switch
 // the host off.
 func (s *service) Leave(ctx context.Context, _ *secgossipv1.LeaveRequest) (*secgossipv1.LeaveResponse, error) {
-	s.leaving.Do(s.StartLeaving)
+	s.leaveOnce.Do(s.StartLeaving)
 	select {
 	case <-s.Left:
 		return new(secgossipv1.LeaveResponse), nil

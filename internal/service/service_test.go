@@ -9,7 +9,7 @@ import (
 )
 
 // Two may ask an agent to leave at once, say a person and the host's shutdown.
-func TestWhoeverAsksAnAgentToLeaveHearsWhetherItHasLeft(t *testing.T) {
+func TestEveryLeaveCallReportsWhetherTheAgentLeft(t *testing.T) {
 	for _, known := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			starts, left := 0, make(chan struct{})

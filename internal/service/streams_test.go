@@ -25,7 +25,7 @@ func TestQuietStreamOfARevokedClientEnds(t *testing.T) {
 		secgossipv1connect.AgentServiceStreamEventsProcedure, secgossipv1connect.AgentServiceStreamLogsProcedure,
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c := newClients(t)
+			c := newTestClients(t)
 			var revoked atomic.Bool
 			c.trust.SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool {
 				return name == "bob" && revoked.Load()
@@ -40,8 +40,8 @@ func TestQuietStreamOfARevokedClientEnds(t *testing.T) {
 			r.Header.Set("Content-Type", "application/connect+json")
 			begin := time.Now()
 			answer := c.call("bob", 3, r, rpc.Handler(s, logger).ServeHTTP)
-			if took := time.Since(begin); took < after || took > after+streamRecheck || !strings.Contains(answer.Body.String(), "unauthenticated") {
-				t.Errorf("%s: it ended after %v with %q, want within %v after %v", procedure, took, answer.Body, streamRecheck, after)
+			if took := time.Since(begin); took < after || took > after+revocationCheckInterval || !strings.Contains(answer.Body.String(), "unauthenticated") {
+				t.Errorf("%s: it ended after %v with %q, want within %v after %v", procedure, took, answer.Body, revocationCheckInterval, after)
 			}
 		})
 	}

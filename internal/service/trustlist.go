@@ -11,8 +11,8 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// spreadTime limits how long TakeTrustList waits for members.
-const spreadTime = 20 * time.Second
+// spreadTimeout limits how long TakeTrustList waits for members.
+const spreadTimeout = 20 * time.Second
 
 // TakeTrustList accepts a trust list and passes it on. The signature of the root key decides, not the caller.
 func (s *service) TakeTrustList(ctx context.Context, req *secgossipv1.TakeTrustListRequest) (*secgossipv1.TakeTrustListResponse, error) {
@@ -21,9 +21,9 @@ func (s *service) TakeTrustList(ctx context.Context, req *secgossipv1.TakeTrustL
 		return new(secgossipv1.TakeTrustListResponse), nil
 	}
 	if err := s.Node.TakeTrustList(req.GetList(), req.GetRevocations()); err != nil {
-		return nil, s.refusal(err)
+		return nil, s.rpcError(err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, spreadTime)
+	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
 	spread := s.Node.SpreadTrustList(ctx, req.GetWaitFor())
 	return &secgossipv1.TakeTrustListResponse{Confirmed: spread.Confirmed, Older: spread.Older, Missing: spread.Missing}, nil
