@@ -196,9 +196,9 @@ var defences = map[string]string{
 		"TestPayloadThatDoesNotComeHoldsUpTheOthersBriefly TestPayloadThatNobodyGaveIsNamedWhenItsEventExpires " +
 		"TestEventsAreBroughtInASync TestNodeThatNoDatagramReachesHasWhatItMissedWhenItHasJoined " +
 		"TestLongAbsenceIsMadeUpByStreamsAlone TestVisitHasTheTimeThatTheDialLeaves " +
-		"TestEventsFromBeforeAStartAreNotMissedHoweverLateTheNextComes TestWhatIsFromBeforeOurStartIsWaitedForOnce " +
-		"TestOnlyWhatMayStillBeHadIsWaitedFor TestFirstEventAfterARestartWaitsForNothingThatExpired " +
-		"TestEventsHoursApartWaitForNothingAndNoneIsMissed TestClaimOfMoreThanThereWasEndsNoWait",
+		"TestEventsFromBeforeAStartAreNotMissedHoweverLateTheNextComes TestEventsFromBeforeThisRunAreAwaitedOnce " +
+		"TestOnlyObtainableEventsAreAwaited TestFirstEventAfterARestartWaitsForNothingThatExpired " +
+		"TestEventsHoursApartWaitForNothingAndNoneIsMissed TestInflatedSummaryDoesNotReorderLaterEvents",
 	"C07": "TestClaimsOfAStreamCostNoMemory TestStateThatNoMemberWritesIsRefused TestStreamIsScreenedAtBothEnds " +
 		"TestRosterIsFullAt4096Nodes TestDamagedRecordIsRefused TestBatchOverItsLimitsIsRefused",
 	"C08": "TestMemberHasUsProbeNowAndThen TestProbeInAnothersNameIsForged TestEndpointThatIsNoHostIsRefused " +
@@ -209,26 +209,26 @@ var defences = map[string]string{
 		"TestWhatCannotBeRevokedIsRefused TestEveryFlippedBitOfARevocationIsRefused " +
 		"TestImpossibleRevocationIsRefused TestEveryFlippedBitOfAStatementIsRefused TestEveryProcedureHasARule " +
 		"TestEvictedKeeperBeginsNoEpoch",
-	"C10": "TestSenderWithoutEndLeavesRoomForOthers TestFarewellsOfOneMemberArePassedOnOnceAMinute TestTagsChangeNowAndThen TestJournalIsBounded TestABurstOfEventsCostsOneSignatureCheckEach " +
+	"C10": "TestSenderWithoutEndLeavesRoomForOthers TestLeaveMessagesOfOneMemberAreForwardedOnceAMinute TestTagsChangeNowAndThen TestJournalIsBounded TestABurstOfEventsCostsOneSignatureCheckEach " +
 		"TestMemoryIsBoundedAndKeepsWhatIsAskedFor TestOriginThatLiesAboutSequencesHarmsOnlyItsOwn " +
 		"TestEventIsPassedOnUnderOneMarkOnly TestFloodOfTalliesIsAnsweredSoOftenAndNoMore TestStoreIsBounded " +
 		"TestClientWaitsForGossipBeforeAnythingIsLost TestTallyThatNobodyHonestTellsIsRefused " +
-		"TestQueriesHaveBounds TestNodeCollectsForSoManyQueriesAtOnce TestQueriesOfOneClientLeaveRoomForOthers " +
-		"TestAnswersThatNobodyReadsHaveABound TestOneMemberHoldsFewPlacesForReplies " +
+		"TestQueriesHaveBounds TestOpenQueriesAreBounded TestQueriesOfOneClientLeaveRoomForOthers " +
+		"TestUnreadAnswersAreBounded TestOneMemberHoldsFewPlacesForReplies " +
 		"TestQueriesThatHandlersHangOnHaveABound TestAFilterOutsideItsLimitsIsRefused " +
 		"TestNothingIsPulledForWhatIsNotToBeDelivered TestPayloadsAreBounded " +
 		"TestOneMemberHoldsFewPlacesForPayloads TestClientHearsThatLargeEventsComeTooFast TestReceiptsHaveBounds " +
 		"TestQueueOfLargePayloadsIsBounded TestLargePayloadsOfAStreamAreBounded TestBodiesHaveTheLimitOfTheirCall " +
 		"TestFewLargeRequestsAreHeldAtOnce TestFullBatchOfEventsIsDeliveredAtOnce TestWholeTallyHasItsOwnLimit " +
 		"TestRepairThatDoesNotParseEndsTheStream TestWhoSaysItHasMoreIsAskedAgainOnlyWhenItBroughtSomething " +
-		"TestMemberThatFloodsLosesItsOwnEventsAndNobodyElses TestMemberThatSendsWithoutEndLeavesRoomForOthers " +
-		"TestClientThatAsksWithoutEndLeavesRoomForOthers TestClientWhosePayloadsNobodyGivesHoldsUpNoOther " +
+		"TestFloodingMemberLosesOnlyItsOwnEvents TestFloodingMemberLeavesQueueRoomForOthers " +
+		"TestOneClientCannotUseAllQuerySlots TestClientWhosePayloadsNobodyGivesHoldsUpNoOther " +
 		"TestClientThatFillsThePayloadsLeavesRoomForOthers TestFollowingEndsWhenTheEventExpires " +
 		"TestTurnsOfClientsThatAreGoneAreForgotten TestAnExpressionThatWouldRunLongIsRefused " +
 		"TestExpressionsThatWouldRunLongAreRefusedByTheAgentToo TestMemberFilterTimesOut " +
 		"TestSuspicionsOfOneMemberAreFew TestTagsThatOthersPassOnChangeNowAndThen " +
-		"TestTagsOfANewStartCountAsChanges TestRevocationThatIsHeldCostsNoSignature TestEndedQueriesAreFew " +
-		"TestNothingMoreIsTakenForHandlersThatAreBehind",
+		"TestTagsOfANewStartCountAsChanges TestRevocationThatIsHeldCostsNoSignature TestEndedQueriesAreBounded " +
+		"TestFullBacklogRefusesEvents",
 	"C11": "TestWhatMemberlistDoesNotWriteIsRefused TestEveryTruncationOfAPacketIsRefused TestOneByteMoreIsRefused " +
 		"TestEverythingMemberlistWritesIsAccepted FuzzAcceptedPacketsAreWrittenBackTheSame " +
 		"TestPacketThatNobodyHonestSendsIsRefused TestCarriedPacketsAreChecked",
@@ -248,7 +248,7 @@ var defences = map[string]string{
 		"TestBootNonceThatComesBackGetsNoKeys TestOneStartOfAPeerHasOneSenderForGood",
 	"C16": "TestWitnessesTellWhatWasRewritten TestWhatWasDoneToRecordsIsFound TestCheckpointsAreSigned " +
 		"TestRecordsThatAreNotOnDiskGoOnWaiting TestWitnessIsRateLimitedPerNode",
-	"C18": "TestOneLiarMovesNobodyFar TestNoAnswerMovesUsFurtherThanItTook TestOnlyCoordinatesOfOursAreRead",
+	"C18": "TestOneFalseCoordinateDistortsEstimatesLittle TestOneAckMovesTheCoordinateByAtMostHalfItsRoundTrip TestInvalidCoordinatesAreRejected",
 	"C19": "TestRemovalNeedsItsClientAndAMember TestLiveMemberRefutesItsRemoval " +
 		"TestRemovalSaysNothingAboutALaterLife TestPrunedMemberIsForgottenEverywhereAndComesBack " +
 		"TestRemovalIsGoodInItsTime TestRemovalOfAnEarlierRecordIsIgnored TestRemovalThatNobodySignedIsRefused",
@@ -256,7 +256,7 @@ var defences = map[string]string{
 		"TestOnlyWhatNoHonestMemberSendsConvicts TestWhatMemberlistHears " +
 		"TestEntriesAboutOthersAreNotHeardFromQuarantine TestStreamFromQuarantineIsOfItsMemberAlone " +
 		"TestNewIdentityIsNotInQuarantine TestProblemsOfTheClusterAreNamed " +
-		"TestConvictionIsToldOnce",
+		"TestQuarantineIsReportedOnce",
 	"C21": "TestNobodySaysForAnotherThatItHasAnEvent TestWhoLacksThePayloadHasNotTheEvent TestClientIsToldWhoHasItsEvent",
 	"C22": "TestWhoWasEvictedCannotShutOutOthers TestMemberThatGivesNoReasonIsNoted TestReplacedNodeKnowsByWhom " +
 		"TestRevokedNodeIsToldWhyAndNothingElse TestRevokedNodeCannotHoldAPlace " +
@@ -311,11 +311,11 @@ var defences = map[string]string{
 		"TestNodeWithAFullDiskFollowsWhenThereIsSpace TestKeeperWithAFullDiskBeginsNothing " +
 		"TestKeeperWhoseDiskFillsUpInARotationGoesOn TestMemberWithAFullDiskStaysAndFollows " +
 		"TestKeeperWithAFullDiskRefusesToRotate TestNothingRunsWhenItsStartCannotBeWritten " +
-		"TestPayloadThatCannotBeWrittenIsNotThere TestPayloadsOutliveARestart TestScratchOfAKilledAgentIsRemoved " +
+		"TestPayloadThatCannotBeWrittenIsNotStored TestPayloadsOutliveARestart TestScratchOfAKilledAgentIsRemoved " +
 		"TestFullDiskLeavesTheFileOfBefore TestWhatTheDiskDoesNotTakeCountsAndIsWrittenLater " +
 		"TestJournalIsTriedAgainUntilTheDiskTakesIt TestAgentThatCanKeepNothingMoreSaysSoAndStays " +
 		"TestFileIsOnDiskBeforeItsNameAndThenItsFolder TestWriterHearsThatItsFolderIsNotOnDisk " +
-		"TestWhatIsNotOnDiskIsNotDone TestOldestFileOfTheLogGoesOnlyOnceTheRestIsSynced " +
+		"TestWhatIsNotOnDiskIsNotDone TestOldestLogFileIsRemovedOnlyAfterItsEventsAreSynced " +
 		"TestEventThatItsLogDidNotTakeMayBeFiredAgain",
 	"L12": "TestOnlyARenewalOfThisNodeIsKept TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned " +
 		"TestRunnerBelievesOnlyWhatAClientSignedForThisNodeNowAndOnce " +
@@ -389,7 +389,7 @@ var claimsOfSerf = map[string]string{
 	"leave, and return": "TestNodeThatLeavesIsNotCalledFailed TestNodeThatLeftComesBack TestNodeThatLeftMayComeBackAtOnce",
 	"words about a member that come early, late or again: a later one counts, an older one does not, a return undoes a leave": "TestHigherSequenceWinsUnderOneKey TestOlderRecordIsRefused TestLeaveIsBelievedWithTheLeaversRecord " +
 		"TestSameRecordFromTwoSidesIsNewsOnce TestForgottenRecordIsNotTakenAgainAndALaterLifeIs",
-	"a leave that is said again does not go round for ever": "TestRemovalThatIsSaidAgainIsNotPassedOn",
+	"a leave that is said again does not go round for ever": "TestRepeatedRemovalIsNotForwarded",
 	"a new name at a known address":                         "TestNewNameAtTheAddressOfAnotherIsAMemberBesideIt",
 	"reap":                                                  "TestMembersThatAreGoneAreForgottenInTime",
 	"shutdown twice":                                        "TestNodeMayBeClosedTwice",
@@ -410,5 +410,5 @@ var claimsOfSerf = map[string]string{
 	"a stranger at a join, on both sides; names, addresses and tags outside their limits": "TestMemberOfAnotherClusterIsNobody TestNamesAreRefusedAndNeverNormalised " +
 		"TestParsersRejectHostileNamesAndTags",
 	"more than a queue holds": "TestClientWaitsForGossipBeforeAnythingIsLost TestQueriesHaveBounds",
-	"bad coordinates":         "TestOnlyCoordinatesOfOursAreRead TestOneLiarMovesNobodyFar",
+	"bad coordinates":         "TestInvalidCoordinatesAreRejected TestOneFalseCoordinateDistortsEstimatesLittle",
 }

@@ -156,7 +156,7 @@ func TestPayloadThatDoesNotComeHoldsUpTheOthersBriefly(t *testing.T) {
 		time.Sleep(time.Second) // they wait no more
 		wantSums(t, []string{"one:1", "two:2", "three:3"}, b)
 		a.keeps(large, large)
-		time.Sleep(2 * events.PullAgainMax)
+		time.Sleep(2 * events.PullRetryMax)
 		wantSums(t, []string{"one:1", "two:2", "three:3", sumOf("large", large)}, b)
 	})
 }
@@ -205,22 +205,22 @@ func TestNothingIsPulledForWhatIsNotToBeDelivered(t *testing.T) {
 				refused++
 			}
 		}
-		if n, _ := b.node.events.Pulling(); n > events.MaxPulls || refused == 0 {
+		if n, _ := b.node.events.PullStatus(); n > events.MaxPulls || refused == 0 {
 			t.Errorf("%d are wanted and %d refused", n, refused)
 		}
 		c.net.Delay(100*time.Millisecond, 100*time.Millisecond)
 		most, mostOfA := 0, 0
 		for range 200 {
 			time.Sleep(20 * time.Millisecond)
-			_, from := b.node.events.Pulling()
+			_, from := b.node.events.PullStatus()
 			all := 0
 			for _, count := range from {
 				all += count
 			}
 			most, mostOfA = max(most, all), max(mostOfA, from["a"])
 		}
-		if most != events.MaxPulling || mostOfA != events.PullsPerMember {
-			t.Errorf("%d are under way at once, %d from a; want %d and %d", most, mostOfA, events.MaxPulling, events.PullsPerMember)
+		if most != events.MaxActivePulls || mostOfA != events.PullsPerMember {
+			t.Errorf("%d are under way at once, %d from a; want %d and %d", most, mostOfA, events.MaxActivePulls, events.PullsPerMember)
 		}
 	})
 }
@@ -238,7 +238,7 @@ func TestPayloadThatNobodyGaveIsNamedWhenItsEventExpires(t *testing.T) {
 		if got := lines(log, "event expired before its payload arrived", "event=deploy", "node=a"); len(got) != 1 || b.node.events.Counters()["payloads_missing"] != 1 {
 			t.Errorf("b said so %d times, want once", len(got))
 		}
-		if wanted, from := b.node.events.Pulling(); wanted+len(from) > 0 {
+		if wanted, from := b.node.events.PullStatus(); wanted+len(from) > 0 {
 			t.Errorf("b still wants %d payloads, from %v", wanted, from)
 		}
 	})
@@ -279,7 +279,7 @@ func TestClientHearsThatLargeEventsComeTooFast(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
 		const most = 16
-		a.settings = func(config *Config) { config.payloads = most }
+		a.settings = func(config *Config) { config.maxPayloads = most }
 		a.start()
 		b.start().join(a)
 		memo, other := c.client("memo", "event:*"), c.client("other", "event:*")

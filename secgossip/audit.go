@@ -5,17 +5,17 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// witnesses is how many members are told how far an audit log is: who wants to write another history
+// witnessCount is how many members are told how far an audit log is: who wants to write another history
 // unseen has to break into all of them.
-const witnesses = 3
+const witnessCount = 3
 
 // ShowAudit tells a few members how far the audit log of this node is. They hear it by their
 // Config.Witness.
 func (n *Node) ShowAudit(record uint64, hash [32]byte) {
-	told := 0
-	for _, peer := range n.members.Random(2 * witnesses) {
-		if told < witnesses && peer.Record.Version().Understands(wire.Audit) {
-			told++
+	sent := 0
+	for _, peer := range n.members.Random(2 * witnessCount) {
+		if sent < witnessCount && peer.Record.Version().Understands(wire.Audit) {
+			sent++
 			_ = n.transport.Send(peer, wire.PacketAuditHead, wire.AuditHead{Number: record, Hash: hash}.Append(nil)) // others hear the next
 		}
 	}

@@ -28,15 +28,15 @@ func (k *Known) RevokeByRoot(root *pki.Authority, order Order, now time.Time) (s
 	if _, err := pki.ParseName(order.Name); err != nil {
 		return refused(err.Error())
 	}
-	said := wire.Revocation{
+	template := wire.Revocation{
 		Subject: wire.Subject{Kind: wire.KindNode, Name: order.Name}, Verb: wire.VerbEvict, Before: now, Issued: now,
 		Reason: cmp.Or(order.Reason, "operator"),
 	}
 	switch order.Verb {
 	case VerbBan:
-		said.Verb, said.Before = wire.VerbBan, wire.Forever
+		template.Verb, template.Before = wire.VerbBan, wire.Forever
 	case VerbUnban:
-		signed, err = k.unbanByRoot(root, said, now)
+		signed, err = k.unbanByRoot(root, template, now)
 		return signed, nil, err
 	}
 	keys := make(map[[32]byte]bool)
@@ -61,27 +61,27 @@ func (k *Known) RevokeByRoot(root *pki.Authority, order Order, now time.Time) (s
 		keys[[32]byte{}] = true // its name alone
 	}
 	for key := range keys {
-		one := said
+		one := template
 		one.Key = key
 		all = append(all, one)
 	}
-	signed, err = k.signOnce(root, all, now)
+	signed, err = k.signWithOneTimeKeeper(root, all, now)
 	return signed, valid, err
 }
 
 // unbanByRoot lifts the bans of the name in said.
-func (k *Known) unbanByRoot(root *pki.Authority, said wire.Revocation, now time.Time) ([][]byte, error) {
+func (k *Known) unbanByRoot(root *pki.Authority, template wire.Revocation, now time.Time) ([][]byte, error) {
 	var all []wire.Revocation
-	for _, held := range k.revocations.Of(wire.KindNode, said.Name) {
+	for _, held := range k.revocations.Of(wire.KindNode, template.Name) {
 		if held.Before.After(now) {
-			said.Subject, said.Verb = held.Subject, wire.VerbUnban
-			all = append(all, said)
+			template.Subject, template.Verb = held.Subject, wire.VerbUnban
+			all = append(all, template)
 		}
 	}
 	if len(all) == 0 {
-		return nil, fmt.Errorf("%w: no ban of %q is known here", ErrRevoke, said.Name)
+		return nil, fmt.Errorf("%w: no ban of %q is known here", ErrRevoke, template.Name)
 	}
-	return k.signOnce(root, all, now)
+	return k.signWithOneTimeKeeper(root, all, now)
 }
 
 // knownAsKeeper reports whether a node of that name has, or had, an issuer.
@@ -89,8 +89,8 @@ func (k *Known) knownAsKeeper(name string) bool {
 	return slices.ContainsFunc(k.trust.Authorities(), func(one pki.Description) bool { return one.Class == "issuer" && string(one.Name) == name })
 }
 
-// signOnce signs revocations with a new keeper of the root key, and destroys the key of this keeper.
-func (k *Known) signOnce(root *pki.Authority, all []wire.Revocation, now time.Time) (signed [][]byte, err error) {
+// signWithOneTimeKeeper signs revocations with a new keeper of the root key, and destroys the key of this keeper.
+func (k *Known) signWithOneTimeKeeper(root *pki.Authority, all []wire.Revocation, now time.Time) (signed [][]byte, err error) {
 	key, err := keyring.NewSigningKey()
 	if err != nil {
 		return nil, err

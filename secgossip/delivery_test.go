@@ -70,7 +70,7 @@ func TestEventsOutliveAPowerCutOfTheWholeCluster(t *testing.T) {
 func TestLargeEventsThatWaitForHandlersOutliveACrash(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a")
-		a.settings = func(config *Config) { config.Acknowledged, config.payloads = true, 16 }
+		a.settings = func(config *Config) { config.Acknowledged, config.maxPayloads = true, 16 }
 		a.start()
 		client := c.client("memo", "event:*")
 		var want []string

@@ -452,7 +452,7 @@ func (h *host) takes(raw []byte) bool {
 // keeps has a node give content to whoever pulls the payload.
 func (h *host) keeps(content, payload []byte) {
 	h.c.t.Helper()
-	if err := h.node.events.Keep([32]byte{1}, sha256.Sum256(payload), content, time.Now().Add(time.Hour)); err != nil {
+	if err := h.node.events.StorePayload([32]byte{1}, sha256.Sum256(payload), content, time.Now().Add(time.Hour)); err != nil {
 		h.c.t.Fatal(err)
 	}
 }
@@ -472,7 +472,7 @@ func (h *host) record(sequence uint64) []byte {
 
 // pulling reports whether a node lacks a payload.
 func (h *host) pulling() bool {
-	wanted, _ := h.node.events.Pulling()
+	wanted, _ := h.node.events.PullStatus()
 	return wanted > 0
 }
 

@@ -46,7 +46,7 @@ func (h *history) newHost(name string, roles ...pki.Role) *historyHost {
 		m.run = &run{host: m}
 		runs.Store(m.state, m.run)
 		c.Observer, c.Acknowledged = m.handlers.observe(m.run), true
-		c.payloads = mostPayloads
+		c.maxPayloads = mostPayloads
 		c.RotateEvery = 12 * time.Hour
 		c.now = func() time.Time { return nowByWrongClock(time.Duration(m.ahead.Load())) }
 	}

@@ -19,7 +19,7 @@ func (n *Node) Info() map[string]map[string]string {
 		count[m.Status]++
 	}
 	versions := n.members.Versions()
-	quarantine := n.members.Quarantine()
+	quarantine := n.members.ListQuarantined()
 	times := n.clocks.Times()
 	view := n.clock.View()
 	primary := n.config.Keyring.Keyring().Primary()
@@ -34,9 +34,9 @@ func (n *Node) Info() map[string]map[string]string {
 		"members":      strconv.Itoa(len(all)),
 		"revocations":  strconv.Itoa(len(n.revocations.List())),
 		"health_score": strconv.Itoa(n.detector.Health()),
-		"query_queue":  strconv.Itoa(n.queries.Spreading()),
-		"event_queue":  strconv.Itoa(n.events.Spreading()),
-		"intent_queue": strconv.Itoa(n.members.Spreading()),
+		"query_queue":  strconv.Itoa(n.queries.QueueLen()),
+		"event_queue":  strconv.Itoa(n.events.QueueLen()),
+		"intent_queue": strconv.Itoa(n.members.QueueLen()),
 		"quarantined":  strconv.Itoa(len(quarantine)),
 		"event_time":   strconv.FormatUint(times.Event, 10),
 		"query_time":   strconv.FormatUint(times.Query, 10),

@@ -40,14 +40,14 @@ func (c *cluster) fiftyAnd(count int) {
 	liars, others := all[:count], all[count:]
 	mortal, others := others[0], others[1:]
 	usual := c.deaths(mortal, others, func() {})
-	begin, random, told := time.Now(), rand.New(rand.NewPCG(1, 1)), 0
+	begin, random, sent := time.Now(), rand.New(rand.NewPCG(1, 1)), 0
 	lieBy := func(lies map[string]lie) {
 		for _, liar := range liars {
 			for _, to := range others {
 				name := slices.Sorted(maps.Keys(lies))[random.IntN(len(lies))]
 				if about := others[random.IntN(len(others))]; about != to {
 					lies[name](liar, to, about, random)
-					told++
+					sent++
 				}
 			}
 			for _, about := range others[:4] { // who accuses five is caught
@@ -60,7 +60,7 @@ func (c *cluster) fiftyAnd(count int) {
 	}
 	caught := make(map[string]int)
 	for _, h := range others {
-		for name := range h.node.members.Quarantine() {
+		for name := range h.node.members.ListQuarantined() {
 			caught[name]++
 		}
 	}
@@ -91,7 +91,7 @@ func (c *cluster) fiftyAnd(count int) {
 	if found > usual*3/2 {
 		t.Errorf("a dead member is found after %v, want at most 1.5 times %v", found, usual)
 	}
-	t.Logf("%d liars told %d lies in %v: a dead member is found after %v, and without them after %v", count, told, *liarsFor, found, usual)
+	t.Logf("%d liars told %d lies in %v: a dead member is found after %v, and without them after %v", count, sent, *liarsFor, found, usual)
 }
 
 // deaths cuts a member off several times, as a power cut does, and returns how long it takes on average until

@@ -35,7 +35,7 @@ func TestUnsignedReportsCountUntilASettingEndsIt(t *testing.T) {
 				t.Errorf("signed reports only: %t. The tags of b were changed by another: %t", signedOnly, got)
 			}
 			// Its agent is one of ours, and says that the other is dead: that must not be heard.
-			a.node.members.Convicted(a.peer(liar), errors.New("a test"))
+			a.node.members.QuarantineMember(a.peer(liar), errors.New("a test"))
 			old.crash()
 			for range 600 {
 				liar.tell(a, together(50, answer))

@@ -85,7 +85,7 @@ func (h *host) accuses(to, about *host) {
 // caught checks that nobody but these members is in quarantine at a host.
 func (h *host) caught(liars ...string) {
 	h.c.t.Helper()
-	if got := slices.Sorted(maps.Keys(h.node.members.Quarantine())); !slices.Equal(got, liars) {
+	if got := slices.Sorted(maps.Keys(h.node.members.ListQuarantined())); !slices.Equal(got, liars) {
 		h.c.t.Errorf("%s has %q in quarantine, want %q", h.name, got, liars)
 	}
 }
@@ -273,7 +273,7 @@ func TestNobodyVouchesForTheDead(t *testing.T) {
 		all := c.crowd(3)
 		honest, liar, dead := all[0], all[2], all[1]
 		// Its agent is one of ours, and says that the other is dead: that must not be heard.
-		honest.node.members.Convicted(honest.peer(liar), errors.New("a test"))
+		honest.node.members.QuarantineMember(honest.peer(liar), errors.New("a test"))
 		dead.crash()
 		for range 300 {
 			liar.tell(honest, together(50, answer))

@@ -61,7 +61,7 @@ func (c *cluster) fireAroundAbsence(a, b *host, during int, leave, rejoin func()
 func TestAbsentNodeGetsMoreEventsThanMembersHoldInMemory(t *testing.T) {
 	for _, restarted := range []bool{true, false} {
 		inBubble(t, func(t *testing.T, c *cluster) {
-			few := func(config *Config) { config.heldEvents = 50 }
+			few := func(config *Config) { config.maxStoredEvents = 50 }
 			a, b, d := c.host("a"), c.host("b"), c.host("d")
 			for _, h := range []*host{a, b, d} {
 				h.settings = few
@@ -250,7 +250,7 @@ func TestMissedEventsUnderOneSignatureAreCountedEach(t *testing.T) {
 func TestEventsThatWaitForRoomSurviveACrash(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.three()
-		b.settings = func(config *Config) { config.payloads = 2 }
+		b.settings = func(config *Config) { config.maxPayloads = 2 }
 		b.stop()
 		b.start()
 		c.settle()

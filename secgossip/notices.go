@@ -13,11 +13,11 @@ import (
 // notices holds the calls that the observer has yet to receive. Member events and epoch events have a queue of their own, so
 // that a flood of user events can neither delay nor drop them.
 type notices struct {
-	logger  *slog.Logger
-	events  chan func() // user events, which wait for room, and queries
-	changes chan func() // member events and epoch events
-	dropped atomic.Uint64
-	logged  atomic.Int64 // when a dropped call was last logged, in seconds since 1970
+	logger     *slog.Logger
+	events     chan func() // user events, which wait for room, and queries
+	changes    chan func() // member events and epoch events
+	dropped    atomic.Uint64
+	lastLogged atomic.Int64 // when a dropped call was last logged, in seconds since 1970
 }
 
 const (
@@ -27,8 +27,8 @@ const (
 	// maxChangeNotices is the maximum number of member events and epoch events that wait: two for each member of the largest cluster.
 	maxChangeNotices = 2 * wire.MaxRecords
 
-	// noticeLogEvery is the minimum time between two log messages about dropped calls.
-	noticeLogEvery = time.Minute
+	// noticeLogInterval is the minimum time between two log messages about dropped calls.
+	noticeLogInterval = time.Minute
 )
 
 func newNotices(logger *slog.Logger) *notices {
@@ -49,8 +49,8 @@ func (n *notices) add(queue chan<- func(), f func()) {
 	default:
 	}
 	n.dropped.Add(1)
-	now, before := time.Now().Unix(), n.logged.Load()
-	if now-before >= int64(noticeLogEvery/time.Second) && n.logged.CompareAndSwap(before, now) {
+	now, before := time.Now().Unix(), n.lastLogged.Load()
+	if now-before >= int64(noticeLogInterval/time.Second) && n.lastLogged.CompareAndSwap(before, now) {
 		n.logger.Error("handlers and streams miss member events or queries: they are too slow", slog.Uint64("count", n.dropped.Load()))
 	}
 }

@@ -17,8 +17,8 @@ import (
 // maxProbed is how many members are asked at once whether they reach this node.
 const maxProbed = 12
 
-// probeTime is how long they have to answer.
-const probeTime = 8 * time.Second
+// probeTimeout is how long they have to answer.
+const probeTimeout = 8 * time.Second
 
 // Probe is what a member says about its way to this node, and to others.
 type Probe struct {
@@ -43,7 +43,7 @@ var ErrTooOld = errors.New("it runs an older version")
 // Probes asks live members, all of them or 12 by chance, to try whether they reach this node at
 // each of its endpoints. The first answer is this node's own, and has its ways alone.
 func (n *Node) Probes(ctx context.Context) []Probe {
-	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	peers := n.members.Random(maxProbed)
 	slices.SortFunc(peers, func(a, b *guard.Peer) int { return cmp.Compare(a.Name, b.Name) })

@@ -84,8 +84,8 @@ func (p Profile) memberlist() *memberlist.Config {
 // its protocol 5: a type byte and a CRC-32.
 const memberlistChecksum = 5
 
-// profileInForce is the one in force.
-func (c *Config) profileInForce() Profile {
+// effectiveProfile is the one in force.
+func (c *Config) effectiveProfile() Profile {
 	if c.Profile != "" {
 		return c.Profile
 	}

@@ -54,7 +54,7 @@ func TestProfileComesFromTheAddressesThatOthersAreTold(t *testing.T) {
 		"IPv6 named":              {Config{Bind: anywhere, addresses: host(private, public6)}, ProfileInternet},
 		"said otherwise":          {Config{Bind: public, Profile: ProfileLAN}, ProfileLAN},
 	} {
-		if got := row.config.profileInForce(); got != row.want {
+		if got := row.config.effectiveProfile(); got != row.want {
 			t.Errorf("%s: %s, want %s", name, got, row.want)
 		}
 	}

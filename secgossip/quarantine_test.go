@@ -93,7 +93,7 @@ func TestNewIdentityIsNotInQuarantine(t *testing.T) {
 		a, b, d := c.three()
 		d.say(a, "\x02\x01")
 		c.settle()
-		if !a.node.members.Quarantined("d") || b.node.members.Quarantined("d") {
+		if !a.node.members.IsQuarantined("d") || b.node.members.IsQuarantined("d") {
 			t.Error("d is not in quarantine at a, or is at b, to whom it said nothing")
 		}
 		a.revoke(VerbEvict, "d")
@@ -101,7 +101,7 @@ func TestNewIdentityIsNotInQuarantine(t *testing.T) {
 		c.issue(d, "d")
 		d.start().join(a)
 		c.settle()
-		if a.node.members.Quarantined("d") {
+		if a.node.members.IsQuarantined("d") {
 			t.Error("d is still in quarantine")
 		}
 	})

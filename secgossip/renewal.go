@@ -63,7 +63,7 @@ func (n *Node) askToReturn(ctx context.Context, request []byte) ([]byte, error) 
 			nodes = append(nodes, p.Record)
 		}
 	}
-	return AskToReturn(ctx, n.config, toAsk(nodes, n.config.Trust), request)
+	return AskToReturn(ctx, n.config, returnAddresses(nodes, n.config.Trust), request)
 }
 
 // issuerEnd returns when the issuer of a keeper ends, to the month. It has signed the keeper's own
@@ -87,7 +87,7 @@ func AskToReturn(ctx context.Context, config Config, members []string, request [
 		config.Network = transport.Host{}
 	}
 	returning := transport.Returning{
-		Trust: config.Trust, Certificate: config.Identity.Certificate, Knock: config.knockMAC, Network: config.Network,
+		Trust: config.Trust, Certificate: config.Identity.Certificate, Knock: config.preambleMAC, Network: config.Network,
 	}
 	problems := []error{errors.New("no member has answered")}
 	for _, member := range members {
@@ -107,12 +107,12 @@ func AskToReturn(ctx context.Context, config Config, members []string, request [
 	return nil, errors.Join(problems...)
 }
 
-// maxAsked is how many addresses are tried at a time.
-const maxAsked = 8
+// maxReturnAddresses is how many addresses are tried at a time.
+const maxReturnAddresses = 8
 
-// toAsk returns addresses of nodes by which one that has expired may return. The keepers come
+// returnAddresses returns addresses of nodes by which one that has expired may return. The keepers come
 // first, who answer themselves.
-func toAsk(nodes []wire.Record, trust *pki.Trust) []string {
+func returnAddresses(nodes []wire.Record, trust *pki.Trust) []string {
 	var keepers, others []string
 	for _, r := range nodes {
 		to := &others
@@ -126,22 +126,22 @@ func toAsk(nodes []wire.Record, trust *pki.Trust) []string {
 	shuffle(keepers)
 	shuffle(others)
 	all := append(keepers, others...)
-	return all[:min(len(all), maxAsked)]
+	return all[:min(len(all), maxReturnAddresses)]
 }
 
 func shuffle[T any](all []T) {
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 }
 
-// handOnTime is how long a node may take to hand such a request on.
-const handOnTime = 8 * time.Second
+// forwardRenewalTimeout is how long a node may take to hand such a request on.
+const forwardRenewalTimeout = 8 * time.Second
 
-// handOn forwards the renewal request of a returning node to a keeper.
-func (n *Node) handOn(request []byte) ([]byte, error) {
+// forwardRenewal forwards the renewal request of a returning node to a keeper.
+func (n *Node) forwardRenewal(request []byte) ([]byte, error) {
 	if n.hasExpired() && (n.config.Renew == nil || !n.health.Own().HasRole(pki.RoleKeeper)) {
 		return nil, pki.ErrExpired // it asks for itself
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, handOnTime)
+	ctx, cancel := context.WithTimeout(n.ctx, forwardRenewalTimeout)
 	defer cancel()
 	return n.AskKeeper(ctx, request)
 }

@@ -65,12 +65,12 @@ func TestWhoSaysItHasMoreIsAskedAgainOnlyWhenItBroughtSomething(t *testing.T) {
 		a, b, _ := c.three()
 		client := c.client("memo", "event:*")
 		time.Sleep(rejoin.FreshFor + time.Second) // until then they meet anyway
-		lie := b.node.events.Tally()
+		lie := b.node.events.Summary()
 		lie.Entries = append(lie.Entries, wire.TallyEntry{Origin: wire.Origin{Node: lie.To}, Next: 1 << 20})
 		bring := func(items ...[]byte) uint64 {
 			before := b.node.transport.Counters()["streams_opened"]
-			b.node.events.Take(b.node.roster.Get("a"), b.node.events.Tally(), lie, items)
-			time.Sleep(2 * events.MorePause)
+			b.node.events.Take(b.node.roster.Get("a"), b.node.events.Summary(), lie, items)
+			time.Sleep(2 * events.SyncPause)
 			return b.node.transport.Counters()["streams_opened"] - before
 		}
 		news := a.mark(1, client.sign("deploy", ""))

@@ -23,7 +23,7 @@ func TestEventThatNoDatagramBroughtIsRepaired(t *testing.T) {
 			}
 		}
 		time.Sleep(1500 * time.Millisecond)
-		if n := a.node.events.Spreading(); n > 0 {
+		if n := a.node.events.QueueLen(); n > 0 {
 			t.Fatalf("%d events are still gossiped: nothing is lost yet", n)
 		}
 		c.net.Loss(0)
@@ -114,7 +114,7 @@ func TestClientWaitsForGossipBeforeAnythingIsLost(t *testing.T) {
 				t.Fatal(err)
 			}
 			want = append(want, fmt.Sprintf("tick:%d", i))
-			most = max(most, a.node.events.Spreading())
+			most = max(most, a.node.events.QueueLen())
 		}
 		if most > gossip.MaxQueued/2 || time.Since(begin) < gossip.BurstPause {
 			t.Errorf("%d events were queued after %v, want at most %d and the client to wait", most, time.Since(begin), gossip.MaxQueued/2)
@@ -191,7 +191,7 @@ func TestEventIsPassedOnUnderOneMarkOnly(t *testing.T) {
 			b.takes(a.mark(1+i, raw))
 		}
 		time.Sleep(100 * time.Millisecond)
-		if got := d.node.events.Tally().Entries; len(got) != 1 || got[0].Next != 2 || got[0].Above != 0 {
+		if got := d.node.events.Summary().Entries; len(got) != 1 || got[0].Next != 2 || got[0].Above != 0 {
 			t.Errorf("b was sent 20 marks of one event, and d has %+v, want the first", got)
 		}
 	})
@@ -300,7 +300,7 @@ func TestFirstEventAfterARestartWaitsForNothingThatExpired(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		time.Sleep(events.OriginLife + 2*events.MissingAfter)
+		time.Sleep(events.OriginLifetime + 2*events.MissingAfter)
 		b.crash()
 		b.start().join(a)
 		c.settle()
@@ -339,7 +339,7 @@ func TestEventsHoursApartWaitForNothingAndNoneIsMissed(t *testing.T) {
 					}
 				}
 			}
-			time.Sleep(events.OriginLife + 2*events.MissingAfter)
+			time.Sleep(events.OriginLifetime + 2*events.MissingAfter)
 		}
 		for _, h := range []*host{a, b} {
 			if n := h.node.events.Counters()["events_missing"]; n != 0 {

@@ -15,8 +15,8 @@ const (
 	// seekPause is the time between two rounds of seekEvicted.
 	seekPause = 5 * time.Second
 
-	// seekAtOnce is the maximum number of addresses in one round.
-	seekAtOnce = 4
+	// seekBatchSize is the maximum number of addresses in one round.
+	seekBatchSize = 4
 )
 
 // seekEvicted contacts nodes that an attacker may have evicted, until ctx ends. The roster does not store evicted nodes over
@@ -32,7 +32,7 @@ func (n *Node) seekEvicted(ctx context.Context) {
 			isKnown := p != nil && !n.roster.Revoked(p)
 			return one.Name == n.config.Identity.Name || isKnown || !isEvicted && n.isRevokedNow(one)
 		})
-		for _, i := range rand.Perm(len(lost))[:min(len(lost), seekAtOnce)] {
+		for _, i := range rand.Perm(len(lost))[:min(len(lost), seekBatchSize)] {
 			_ = n.detector.Reach(lost[i].Address.String()) // a later round tries again
 		}
 	}

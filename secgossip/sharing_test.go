@@ -16,7 +16,7 @@ func TestClientWhosePayloadsNobodyGivesHoldsUpNoOther(t *testing.T) {
 		c.net.Delay(100*time.Millisecond, 100*time.Millisecond) // the flood's take minutes
 		for i := range uint32(events.MaxPulls) {
 			raw := a.mark(1+i, flood.sign("deploy", string(aPayload(int(i), 600))))
-			if got, want := b.takes(raw), i < events.PullsOfOne; got != want {
+			if got, want := b.takes(raw), i < events.MaxPullsPerClient; got != want {
 				t.Fatalf("event %d of one client is taken: %t", i, got)
 			}
 		}
@@ -27,8 +27,8 @@ func TestClientWhosePayloadsNobodyGivesHoldsUpNoOther(t *testing.T) {
 		}
 		time.Sleep(8 * time.Second)
 		wantSums(t, []string{sumOf("deploy", large)}, b)
-		if wanted, _ := b.node.events.Pulling(); wanted != events.PullsOfOne {
-			t.Errorf("%d payloads are wanted, want the %d of the flood", wanted, events.PullsOfOne)
+		if wanted, _ := b.node.events.PullStatus(); wanted != events.MaxPullsPerClient {
+			t.Errorf("%d payloads are wanted, want the %d of the flood", wanted, events.MaxPullsPerClient)
 		}
 	})
 }

@@ -12,8 +12,8 @@ import (
 // do those of issuers. So that nobody has to wait for the next stream, a node that hears of one calls a few
 // others.
 
-// successionCalls is how many members a node calls then. With three, a thousand have heard after five rounds.
-const successionCalls = 3
+// rootChangeFanout is how many members a node calls then. With three, a thousand have heard after five rounds.
+const rootChangeFanout = 3
 
 // TakeRoots takes in what roots of this cluster have signed about each other and for issuers, in DER, and
 // tells the others. Nobody need be believed for it but the roots. The error says what was not taken.
@@ -25,28 +25,28 @@ func (n *Node) TakeRoots(certificates [][]byte) error {
 		}
 	}
 	n.rejoin.Save() // a backup may come sooner than the next time
-	n.succeeded()
+	n.signalRootChange()
 	return errors.Join(problems...)
 }
 
-// succeeded has a few members called, unless that is about to happen.
-func (n *Node) succeeded() {
+// signalRootChange has a few members called, unless that is about to happen.
+func (n *Node) signalRootChange() {
 	select {
-	case n.successions <- struct{}{}:
+	case n.rootChanges <- struct{}{}:
 	default:
 	}
 }
 
-// tellSuccessions calls members whenever there is news of a root.
-func (n *Node) tellSuccessions(ctx context.Context) {
+// spreadRootChanges calls members whenever there is news of a root.
+func (n *Node) spreadRootChanges(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-n.successions:
+		case <-n.rootChanges:
 		}
 		n.transport.CutOffRevoked() // of a root that was replaced not everything counts any more
-		for _, p := range n.members.Random(successionCalls) {
+		for _, p := range n.members.Random(rootChangeFanout) {
 			// Who is not reached hears of it from others.
 			_, _ = n.transport.Sync(ctx, memberlist.Address{Name: string(p.Name)})
 		}

@@ -34,12 +34,12 @@ func (n *Node) SetTags(all map[string]string) error {
 	return n.tags.SetSettings(all)
 }
 
-// pulled returns what members pull by its digest: tags, or the payload of an event.
-func (n *Node) pulled(digest [32]byte) []byte {
+// lookupByDigest returns what members pull by its digest: tags, or the payload of an event.
+func (n *Node) lookupByDigest(digest [32]byte) []byte {
 	if tags := n.members.Tags(digest); tags != nil {
 		return tags
 	}
-	if reply := n.queries.Offered(digest); reply != nil {
+	if reply := n.queries.OfferedReply(digest); reply != nil {
 		return reply
 	}
 	return n.events.Payload(digest)

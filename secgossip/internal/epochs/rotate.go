@@ -126,7 +126,7 @@ func (r *Rotator) retirement(old keyring.Epoch) wire.Statement {
 // without names the members that are not in reached and did not leave.
 func (r *Rotator) without(reached map[pki.Name]bool) []string {
 	var names []string
-	for _, name := range r.config.Members.Expected() {
+	for _, name := range r.config.Members.ExpectedNames() {
 		if !reached[pki.Name(name)] {
 			names = append(names, name)
 		}

@@ -86,8 +86,8 @@ type Config struct {
 type Followers interface {
 	// Peers returns the live members other than this node, by name.
 	Peers() []*guard.Peer
-	// Expected names all others that have neither left nor been revoked, by name.
-	Expected() []string
+	// ExpectedNames names all others that have neither left nor been revoked, by name.
+	ExpectedNames() []string
 }
 
 // Transport is how members hear of epochs, and say how far they are.

@@ -16,10 +16,10 @@ import (
 )
 
 // Threat C10: what the handlers of a host cannot keep up with is refused before it fills the disk.
-func TestNothingMoreIsTakenForHandlersThatAreBehind(t *testing.T) {
+func TestFullBacklogRefusesEvents(t *testing.T) {
 	l, _ := openTestLog(t, "", time.Now())
-	l.backlog.most = 1
-	if err := l.add([]loggedEvent{entryOf(0, time.Now().Add(time.Hour))}, accepted); err != nil {
+	l.backlog.maxCount = 1
+	if err := l.add([]loggedEvent{testEntry(0, time.Now().Add(time.Hour))}, journalSucceeds); err != nil {
 		t.Fatal(err)
 	}
 	b := &Bus{log: l}
@@ -29,7 +29,7 @@ func TestNothingMoreIsTakenForHandlersThatAreBehind(t *testing.T) {
 }
 
 // A client that hears that the node is busy fires again. Its first event must not run as well.
-func TestEventOfAClientThatWasToldToTryAgainIsNotAccepted(t *testing.T) {
+func TestEventRefusedAsBusyIsNeverAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		b := newTestBus(ctx)
@@ -42,7 +42,7 @@ func TestEventOfAClientThatWasToldToTryAgainIsNotAccepted(t *testing.T) {
 		if err := b.FireAll([][]byte{raw}, ed25519.PublicKey(raw))[0]; !errors.Is(err, ErrBusy) {
 			t.Errorf("got %v, want ErrBusy", err)
 		}
-		b.accepting.Lock()
+		b.acceptMu.Lock()
 		b.running.Go(b.acceptLoop) // which was held up until now
 		time.Sleep(time.Minute)
 		if got := b.journal.Len(); got != 0 {
@@ -60,7 +60,7 @@ func TestTooLargeAnEventIsRefused(t *testing.T) {
 		Now:    time.Now,
 		Verify: func([]byte, time.Time) (Event, error) { return Event{}, nil },
 	}}
-	if _, err := b.check(make([]byte, wire.MaxEventRaw+1), nil, key); !errors.Is(err, ErrTooLarge) {
+	if _, err := b.prepareArrival(make([]byte, wire.MaxEventRaw+1), nil, key); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("got %v, want ErrTooLarge", err)
 	}
 }
@@ -80,7 +80,7 @@ func TestEventsAfterARefusedEventAreRefused(t *testing.T) {
 		if err := b.Open(must(persist.OpenJournal("", b.config.State.Cluster, time.Now()))(t)); err != nil {
 			t.Fatal(err)
 		}
-		b.accepting.Lock()
+		b.acceptMu.Lock()
 		b.running.Go(func() {
 			time.Sleep(acceptTimeout + time.Second) // the disk is slow
 			b.acceptLoop()
@@ -106,10 +106,10 @@ func TestEventsAreWithdrawnFromTheLastOneOn(t *testing.T) {
 		b := newTestBus(t.Context())
 		all := make([]arrival, 5)
 		for i := range all {
-			all[i] = arrival{done: make(chan error, 1), taken: new(atomic.Bool)}
+			all[i] = arrival{done: make(chan error, 1), isClaimed: new(atomic.Bool)}
 		}
 		for i := range 2 { // the disk writes two events, and answers late
-			all[i].claimArrival()
+			all[i].claim()
 			time.AfterFunc(acceptTimeout+time.Second, func() { all[i].done <- nil })
 		}
 		problems := make([]error, len(all))

@@ -15,31 +15,31 @@ import (
 // asker has. Expired events are not delivered: the node learns by them what it has missed.
 
 const (
-	// pastFrom is how many members are asked for what was fired before this start: one may have been away itself.
-	pastFrom = 3
+	// catchUpSources is how many members are asked for what was fired before this start: one may have been away itself.
+	catchUpSources = 3
 
-	// askedAgain is how soon a member is asked again that says it has more and brought nothing. The time
+	// historyRetry is how soon a member is asked again that says it has more and brought nothing. The time
 	// doubles, up to askedAgainMax.
-	askedAgain    = 10 * time.Minute
-	askedAgainMax = 24 * time.Hour
+	historyRetry    = 10 * time.Minute
+	historyRetryMax = 24 * time.Hour
 
-	// gapPatience is how long packets have to bring what is lacking before disks are read for it. It is less than
+	// gapHistoryDelay is how long packets have to bring what is lacking before disks are read for it. It is less than
 	// OrderWait.
-	gapPatience = time.Second
+	gapHistoryDelay = time.Second
 
-	// gapEvery is how often disks are read for what is lacking.
-	gapEvery = 5 * time.Second
+	// gapHistoryInterval is how often disks are read for what is lacking.
+	gapHistoryInterval = 5 * time.Second
 
-	// recentPast is how long ago something may have expired that is asked for while this node runs. Origins that
+	// maxHistoryAge is how long ago something may have expired that is asked for while this node runs. Origins that
 	// run no more are known for longer.
-	recentPast = OriginLife - 10*time.Minute
+	maxHistoryAge = OriginLifetime - 10*time.Minute
 
-	// handTimeout is how long what a log has brought waits for the goroutines that verify events.
-	handTimeout = 10 * time.Second
+	// historyQueueTimeout is how long what a log has brought waits for the goroutines that verify events.
+	historyQueueTimeout = 10 * time.Second
 )
 
-// errBehind means that this node cannot deal with what a member brings. It is asked again later.
-var errBehind = errors.New("this node is busy with earlier events")
+// errVerifierBusy means that this node cannot deal with what a member brings. It is asked again later.
+var errVerifierBusy = errors.New("this node is busy with earlier events")
 
 // History hands over the events of the log that a request is for, with their marks, as many at once as fit a
 // frame. Expired ones come apart. It is for a member, and ends with the error of send.
@@ -80,22 +80,22 @@ func (b *Bus) History(request wire.HistoryRequest, send func(items [][]byte, exp
 		return err
 	}
 	if b.log.folder == "" {
-		items = b.Lacking(request.Tally, wire.MaxRepair)
+		items = b.EventsMissingFrom(request.Tally, wire.MaxRepair)
 	}
 	return flush()
 }
 
 // readHistory takes in what a member has on its disk and this node lacks, of the origins from one hint to another.
 func (b *Bus) readHistory(from *guard.Peer, since time.Time, first, last [8]byte) error {
-	request := wire.HistoryRequest{Since: since, Tally: b.store.wanted(first, last)}
+	request := wire.HistoryRequest{Since: since, Tally: b.store.historySummary(first, last)}
 	return b.transport.History(b.ctx, from, request, func(items [][]byte, expired bool) error {
-		patience := time.NewTimer(handTimeout)
+		patience := time.NewTimer(historyQueueTimeout)
 		defer patience.Stop()
 		for _, item := range items {
 			select {
-			case b.fromStreams <- incoming{raw: item, repaired: true, expired: expired}:
+			case b.streamQueue <- incomingEvent{raw: item, isRepair: true, isExpired: expired}:
 			case <-patience.C:
-				return errBehind
+				return errVerifierBusy
 			case <-b.ctx.Done():
 				return b.ctx.Err()
 			}
@@ -104,55 +104,57 @@ func (b *Bus) readHistory(from *guard.Peer, since time.Time, first, last [8]byte
 	})
 }
 
-// isSettled reports whether members may have something for this node that it lacks: what was fired before its
+// mayHaveMissedEvents reports whether members may have something for this node that it lacks: what was fired before its
 // first start is not for it.
-func (b *Bus) isSettled() bool { return b.origins.missed || b.config.Now().Sub(b.started) > OriginLife }
-
-// recently is since when something may have expired that is asked for while this node runs.
-func (b *Bus) recently() time.Time {
-	if recent := b.config.Now().Add(-recentPast); recent.After(b.started) {
-		return recent
-	}
-	return b.started
+func (b *Bus) mayHaveMissedEvents() bool {
+	return b.origins.hasRunBefore || b.config.Now().Sub(b.startTime) > OriginLifetime
 }
 
-var allHints = [2][8]byte{1: {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}
+// historyCutoff is since when something may have expired that is asked for while this node runs.
+func (b *Bus) historyCutoff() time.Time {
+	if recent := b.config.Now().Add(-maxHistoryAge); recent.After(b.startTime) {
+		return recent
+	}
+	return b.startTime
+}
 
-// readPast takes in what was fired since this node last ran, from the first member that it meets and from others.
-func (b *Bus) readPast(first *guard.Peer) {
+var fullHintRange = [2][8]byte{1: {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}
+
+// catchUp takes in what was fired since this node last ran, from the first member that it meets and from others.
+func (b *Bus) catchUp(first *guard.Peer) {
 	read, asked := 0, map[string]bool{string(b.config.Name): true}
 	for _, from := range append([]*guard.Peer{first}, b.config.Members.Random(wire.MaxRecords)...) {
 		if asked[string(from.Name)] || !from.Record.Version().Understands(wire.History) {
 			continue
 		}
 		asked[string(from.Name)] = true
-		if err := b.readHistory(from, b.since, allHints[0], allHints[1]); err != nil {
+		if err := b.readHistory(from, b.missedSince, fullHintRange[0], fullHintRange[1]); err != nil {
 			b.logger.Debug("events not read", slog.String("node", string(from.Name)), slog.Any("error", err))
 		} else {
 			read++
 		}
-		if read == pastFrom || len(asked) > 2*pastFrom || b.ctx.Err() != nil {
+		if read == catchUpSources || len(asked) > 2*catchUpSources || b.ctx.Err() != nil {
 			break
 		}
 	}
 	if read > 0 || len(asked) == 1 { // or nobody can say it
-		b.behind.Store(false)
+		b.needsCatchUp.Store(false)
 		b.SaveSoon()
 	}
 }
 
-// takeExpired looks at an event of a member's log that has expired. If it was for this node, it is missed. It takes
+// handleExpired looks at an event of a member's log that has expired. If it was for this node, it is missed. It takes
 // its place in the order of its origin either way.
 //
 // Threat C04: the client's signature is verified as of when it was made, so no member can make one up.
-func (b *Bus) takeExpired(raw []byte) {
+func (b *Bus) handleExpired(raw []byte) {
 	marked, err := wire.ParseMarkedEvent(raw)
 	if err != nil {
 		b.counts.refused.Add(1)
 		return
 	}
 	lacking, isKnown := b.store.lacksSequence(marked.Mark)
-	if !lacking || !isKnown && !b.origins.missed || b.verified.Has(raw) {
+	if !lacking || !isKnown && !b.origins.hasRunBefore || b.verifiedEvents.Has(raw) {
 		return
 	}
 	event, err := b.config.VerifyExpired(marked.Event)
@@ -161,10 +163,10 @@ func (b *Bus) takeExpired(raw []byte) {
 		return
 	}
 	if b.config.Now().Before(event.Expires) { // by this clock it has not
-		b.arrive(b.lookAt(incoming{raw: raw, repaired: true}))
+		b.queueArrivals(b.processIncoming(incomingEvent{raw: raw, isRepair: true}))
 		return
 	}
-	b.verified.Add(raw) // other members bring it too
+	b.verifiedEvents.Add(raw) // other members bring it too
 	had := b.journal.Has(event.Key())
 	if origin := b.origins.node(marked.Origin); origin != nil {
 		if marked.Verify(origin.Key(), b.config.State.Cluster) != nil {
@@ -172,10 +174,10 @@ func (b *Bus) takeExpired(raw []byte) {
 			return
 		}
 		event.Origin = string(origin.Name)
-		ready, _ := b.store.add(marked, raw, Event{}, false, b.origins.pastOf(marked.Mark), b.config.Now())
-		b.arrive(ready)
+		ready, _ := b.store.add(marked, raw, Event{}, false, b.origins.baselineFor(marked.Mark), b.config.Now())
+		b.queueArrivals(ready)
 	}
 	if !had && !b.isStale(event, true) && event.isFor(string(b.config.Name), b.config.Members.OwnTags()) {
-		b.noteMissed(event)
+		b.recordMissed(event)
 	}
 }

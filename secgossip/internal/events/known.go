@@ -10,47 +10,47 @@ import (
 )
 
 const (
-	// KnownFile is the name of the file that says which events this node had, so that the next start knows what it
+	// SummaryFile is the name of the file that says which events this node had, so that the next start knows what it
 	// has missed.
-	KnownFile = "tally"
+	SummaryFile = "tally"
 
-	// maxKnownFile bounds its content.
-	maxKnownFile = wire.MaxTallyBody + maxMissed*(1024+17*persist.MaxMissedIDs) + 64
+	// maxSummaryFileSize bounds its content.
+	maxSummaryFileSize = wire.MaxTallyBody + maxMissed*(1024+17*persist.MaxMissedIDs) + 64
 
-	// saveEvery is how old what is on disk may be: a node that is killed looks twice at the events of that time.
-	saveEvery = 10 * time.Second
+	// saveInterval is how old what is on disk may be: a node that is killed looks twice at the events of that time.
+	saveInterval = 10 * time.Second
 )
 
-// known is the content of KnownFile.
-type known struct {
-	At     time.Time        `cbor:"1,keyasint"` // what expired later, of origins that are not in the tally, was missed
-	Tally  []byte           `cbor:"2,keyasint"`
-	Missed []persist.Missed `cbor:"3,keyasint,omitempty"`
+// savedSummary is the content of KnownFile.
+type savedSummary struct {
+	At      time.Time        `cbor:"1,keyasint"` // what expired later, of origins that are not in the tally, was missed
+	Summary []byte           `cbor:"2,keyasint"`
+	Missed  []persist.Missed `cbor:"3,keyasint,omitempty"`
 }
 
-// loadKnown takes up what this node had when it last ran. Without the file it is new: nothing was for it.
-func (b *Bus) loadKnown() error {
-	b.started = b.config.Now()
-	b.since = b.started
-	return b.config.State.Load(KnownFile, maxKnownFile, func(content []byte) error {
-		var k known
+// loadSummary takes up what this node had when it last ran. Without the file it is new: nothing was for it.
+func (b *Bus) loadSummary() error {
+	b.startTime = b.config.Now()
+	b.missedSince = b.startTime
+	return b.config.State.Load(SummaryFile, maxSummaryFileSize, func(content []byte) error {
+		var k savedSummary
 		if err := cose.Unmarshal(content, &k); err != nil {
 			return err
 		}
-		tally, err := wire.ParseWholeTally(k.Tally)
+		summary, err := wire.ParseWholeTally(k.Summary)
 		if err != nil {
 			return err
 		}
-		if k.At.Before(b.since) { // or the clock was ahead then
-			b.since = k.At
+		if k.At.Before(b.missedSince) { // or the clock was ahead then
+			b.missedSince = k.At
 		}
-		b.origins.missed = true
-		b.store.restoreTally(tally, b.since)
+		b.origins.hasRunBefore = true
+		b.store.restoreSummary(summary, b.missedSince)
 		for _, one := range k.Missed {
 			b.missed.add(one)
 			for _, id := range one.IDs {
-				if b.config.Missed != nil {
-					b.config.Missed(Event{ID: id, Name: one.Name})
+				if b.config.OnMissed != nil {
+					b.config.OnMissed(Event{ID: id, Name: one.Name})
 				}
 			}
 		}
@@ -62,7 +62,7 @@ func (b *Bus) loadKnown() error {
 // SaveSoon has saveLoop write KnownFile, also again when the disk has refused it.
 func (b *Bus) SaveSoon() {
 	select {
-	case b.changed <- struct{}{}:
+	case b.saveRequests <- struct{}{}:
 	default: // it will
 	}
 }
@@ -73,28 +73,28 @@ func (b *Bus) saveLoop() {
 		select {
 		case <-b.ctx.Done():
 			return
-		case <-b.changed:
+		case <-b.saveRequests:
 		}
-		if !retry.Sleep(b.ctx, saveEvery) {
+		if !retry.Sleep(b.ctx, saveInterval) {
 			return
 		}
-		b.config.Unwritten.Note(KnownFile, b.saveKnown())
+		b.config.Unwritten.Note(SummaryFile, b.saveSummary())
 	}
 }
 
-func (b *Bus) saveKnown() error {
-	k := known{At: b.config.Now(), Missed: b.Missed()}
-	if b.behind.Load() { // what was missed before this start is still to be read
-		k.At = b.since
+func (b *Bus) saveSummary() error {
+	k := savedSummary{At: b.config.Now(), Missed: b.Missed()}
+	if b.needsCatchUp.Load() { // what was missed before this start is still to be read
+		k.At = b.missedSince
 	}
-	tally, err := b.store.savedTally().AppendWhole(nil)
+	tally, err := b.store.savedSummary().AppendWhole(nil)
 	if err != nil {
 		return err
 	}
-	k.Tally = tally
+	k.Summary = tally
 	content, err := cose.Marshal(k)
 	if err != nil {
 		return err
 	}
-	return b.config.State.Write(KnownFile, content)
+	return b.config.State.Write(SummaryFile, content)
 }

@@ -17,8 +17,8 @@ import (
 
 var logCluster = pki.ClusterID{1, 2, 3}
 
-func entryOf(i int, expires time.Time) loggedEvent {
-	return loggedEvent{key: persist.Key{byte(i), byte(i >> 8), byte(i >> 16)}, expires: expires, raw: fmt.Appendf(nil, "event %d", i), wanted: i%2 == 0}
+func testEntry(i int, expires time.Time) loggedEvent {
+	return loggedEvent{key: persist.Key{byte(i), byte(i >> 8), byte(i >> 16)}, expires: expires, raw: fmt.Appendf(nil, "event %d", i), needsAck: i%2 == 0}
 }
 
 func openTestLog(t *testing.T, folder string, now time.Time) (*log, []loggedEvent) {
@@ -31,18 +31,18 @@ func openTestLog(t *testing.T, folder string, now time.Time) (*log, []loggedEven
 	return l, all
 }
 
-// accepted is how the journal answers whose disk takes everything.
-func accepted() error { return nil }
+// journalSucceeds is how the journal answers whose disk takes everything.
+func journalSucceeds() error { return nil }
 
-// withdrawAsBefore writes what earlier versions wrote when the journal did not take an event of the log.
-func (l *log) withdrawAsBefore(e loggedEvent) {
-	l.ended = appendLogEntry(l.ended, logWithdrawn, e)
-	l.writeEndedLocked()
+// writeLegacyWithdrawal writes what earlier versions wrote when the journal did not take an event of the log.
+func (l *log) writeLegacyWithdrawal(e loggedEvent) {
+	l.pendingAcks = appendLogEntry(l.pendingAcks, logWithdrawn, e)
+	l.flushPendingLocked()
 }
 
 func describe(events []loggedEvent) (texts []string) {
 	for _, e := range events {
-		texts = append(texts, fmt.Sprintf("%s %t", e.raw, e.wanted))
+		texts = append(texts, fmt.Sprintf("%s %t", e.raw, e.needsAck))
 	}
 	return texts
 }
@@ -51,14 +51,14 @@ func TestEventLogHasAfterACrashWhatWasAddedAndNotAcknowledged(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	l, _ := openTestLog(t, folder, now)
 	soon, late := now.Add(time.Minute), now.Add(time.Hour)
-	if err := l.add([]loggedEvent{entryOf(0, late), entryOf(1, late), entryOf(2, soon), entryOf(3, soon)}, accepted); err != nil {
+	if err := l.add([]loggedEvent{testEntry(0, late), testEntry(1, late), testEntry(2, soon), testEntry(3, soon)}, journalSucceeds); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.add([]loggedEvent{entryOf(4, late), entryOf(6, late)}, accepted); err != nil {
+	if err := l.add([]loggedEvent{testEntry(4, late), testEntry(6, late)}, journalSucceeds); err != nil {
 		t.Fatal(err)
 	}
-	l.backlog.acknowledge(entryOf(0, late).key)
-	l.withdrawAsBefore(entryOf(4, late))
+	l.backlog.acknowledge(testEntry(0, late).key)
+	l.writeLegacyWithdrawal(testEntry(4, late))
 	again, all := openTestLog(t, folder, now.Add(2*time.Minute)) // the first was not closed: it was killed
 	if got, want := describe(all), []string{"event 0 false", "event 1 false", "event 2 true", "event 6 true"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
@@ -66,7 +66,7 @@ func TestEventLogHasAfterACrashWhatWasAddedAndNotAcknowledged(t *testing.T) {
 	if got := again.backlog.count; got != 2 {
 		t.Errorf("%d events wait, want the one that has expired and another", got)
 	}
-	again.backlog.acknowledge(entryOf(2, soon).key, entryOf(6, late).key)
+	again.backlog.acknowledge(testEntry(2, soon).key, testEntry(6, late).key)
 	again.expire(now.Add(2 * time.Minute)) // each second; without it, it would be written with the next event
 	_, all = openTestLog(t, folder, now.Add(2*time.Minute))
 	if got, want := describe(all), []string{"event 0 false", "event 1 false", "event 6 false"}; !slices.Equal(got, want) {
@@ -80,7 +80,7 @@ func TestEventLogReadsUpToWhereItWasCut(t *testing.T) {
 	l, _ := openTestLog(t, folder, now)
 	var ends []int64
 	for i := range 5 {
-		if err := l.add([]loggedEvent{entryOf(i, now.Add(time.Hour))}, accepted); err != nil {
+		if err := l.add([]loggedEvent{testEntry(i, now.Add(time.Hour))}, journalSucceeds); err != nil {
 			t.Fatal(err)
 		}
 		ends = append(ends, l.size)
@@ -116,7 +116,7 @@ func TestEventLogReadsUpToWhereItWasCut(t *testing.T) {
 		}
 		_, all, _ := openLog(folder, logCluster, now, func(loggedEvent) {})
 		for i, e := range all {
-			if want := entryOf(i, now); !bytes.Equal(e.raw, want.raw) {
+			if want := testEntry(i, now); !bytes.Equal(e.raw, want.raw) {
 				t.Fatalf("event %d reads %q", i, e.raw)
 			}
 		}
@@ -124,10 +124,10 @@ func TestEventLogReadsUpToWhereItWasCut(t *testing.T) {
 }
 
 // Too many open files, say, are no damage: the next start reads the events.
-func TestEventLogThatCannotBeReadNowStays(t *testing.T) {
+func TestTemporarilyUnreadableEventLogIsKept(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	l, _ := openTestLog(t, folder, now)
-	if err := l.add([]loggedEvent{entryOf(0, now.Add(time.Hour))}, accepted); err != nil {
+	if err := l.add([]loggedEvent{testEntry(0, now.Add(time.Hour))}, journalSucceeds); err != nil {
 		t.Fatal(err)
 	}
 	restore := disktest.MakeUnreadable(t, l.files[0].path)
@@ -143,7 +143,7 @@ func TestEventLogThatCannotBeReadNowStays(t *testing.T) {
 func TestEventLogOfAnotherClusterIsRefused(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	l, _ := openTestLog(t, folder, now)
-	if err := l.add([]loggedEvent{entryOf(0, now.Add(time.Hour))}, accepted); err != nil {
+	if err := l.add([]loggedEvent{testEntry(0, now.Add(time.Hour))}, journalSucceeds); err != nil {
 		t.Fatal(err)
 	}
 	if l, _, err := openLog(folder, pki.ClusterID{9}, now, func(loggedEvent) {}); l != nil || !errors.Is(err, pki.ErrForeign) {
@@ -156,22 +156,22 @@ func TestEventLogOfAnotherClusterIsRefused(t *testing.T) {
 func TestEventLogShrinksAroundEventsThatLiveLong(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	l, _ := openTestLog(t, folder, now)
-	old, withdrawn := entryOf(0, now.Add(time.Hour)), entryOf(1<<20, now.Add(time.Hour))
-	if err := l.add([]loggedEvent{old, withdrawn}, accepted); err != nil {
+	old, withdrawn := testEntry(0, now.Add(time.Hour)), testEntry(1<<20, now.Add(time.Hour))
+	if err := l.add([]loggedEvent{old, withdrawn}, journalSucceeds); err != nil {
 		t.Fatal(err)
 	}
-	l.withdrawAsBefore(withdrawn)
+	l.writeLegacyWithdrawal(withdrawn)
 	l, _ = openTestLog(t, folder, now) // the first was killed
 	number := 1
 	for range 30 {
 		var group []loggedEvent
 		for range 1000 {
-			e := entryOf(number, now.Add(time.Minute))
-			e.raw, e.wanted = bytes.Repeat([]byte{'x'}, 1000), false
+			e := testEntry(number, now.Add(time.Minute))
+			e.raw, e.needsAck = bytes.Repeat([]byte{'x'}, 1000), false
 			group = append(group, e)
 			number++
 		}
-		if err := l.add(group, accepted); err != nil {
+		if err := l.add(group, journalSucceeds); err != nil {
 			t.Fatal(err)
 		}
 		now = now.Add(10 * time.Second)
@@ -200,29 +200,29 @@ func TestEventLogShrinksAroundEventsThatLiveLong(t *testing.T) {
 	}
 }
 
-func TestEventLogSaysWhenTheObserverHasTooMuchToDo(t *testing.T) {
+func TestBacklogReportsWhenItIsFull(t *testing.T) {
 	l, _ := openTestLog(t, "", time.Now())
-	l.backlog.most = 2
+	l.backlog.maxCount = 2
 	for i := range 3 {
-		if l.backlog.isBacklogFull() != (i == 2) {
-			t.Errorf("with %d events it is full: %t", i, l.backlog.isBacklogFull())
+		if l.backlog.isFull() != (i == 2) {
+			t.Errorf("with %d events it is full: %t", i, l.backlog.isFull())
 		}
-		if err := l.add([]loggedEvent{entryOf(2*i, time.Now().Add(time.Hour))}, accepted); err != nil {
+		if err := l.add([]loggedEvent{testEntry(2*i, time.Now().Add(time.Hour))}, journalSucceeds); err != nil {
 			t.Fatal(err)
 		}
 	}
-	l.backlog.acknowledge(entryOf(0, time.Time{}).key, entryOf(2, time.Time{}).key)
-	if l.backlog.isBacklogFull() {
+	l.backlog.acknowledge(testEntry(0, time.Time{}).key, testEntry(2, time.Time{}).key)
+	if l.backlog.isFull() {
 		t.Error("it is full with one event of two")
 	}
 }
 
 func FuzzEventLogReadsWhatItWrites(f *testing.F) {
-	f.Add([]byte("event"), byte(logWanted))
+	f.Add([]byte("event"), byte(logNeedsAck))
 	f.Add([]byte{}, byte(logAcknowledged))
 	f.Fuzz(func(t *testing.T, body []byte, kind byte) {
 		if k, e, ok := parseLogEntry(append([]byte{kind}, body...)); ok {
-			if got := appendLogEntry(nil, k, e); !bytes.Equal(got[logEntryHead+1:], body) {
+			if got := appendLogEntry(nil, k, e); !bytes.Equal(got[logEntryHeaderSize+1:], body) {
 				t.Errorf("%x reads and is written as %x", body, got)
 			}
 		}
@@ -233,12 +233,12 @@ func FuzzEventLogReadsWhatItWrites(f *testing.F) {
 func TestEventsAreInTheLogOnlyOnceTheyAreSynced(t *testing.T) {
 	now := time.Now()
 	l, _ := openTestLog(t, t.TempDir(), now)
-	if err := l.add([]loggedEvent{entryOf(0, now.Add(time.Hour))}, accepted); err != nil {
+	if err := l.add([]loggedEvent{testEntry(0, now.Add(time.Hour))}, journalSucceeds); err != nil {
 		t.Fatal(err)
 	}
 	l.file.Close()
 	l.file = must(os.OpenFile(os.DevNull, os.O_RDWR, 0))(t)
-	if err := l.add([]loggedEvent{entryOf(2, now.Add(time.Hour))}, accepted); err == nil {
+	if err := l.add([]loggedEvent{testEntry(2, now.Add(time.Hour))}, journalSucceeds); err == nil {
 		t.Error("an event counts as on disk that is not")
 	}
 }
@@ -249,21 +249,21 @@ func TestEventThatTheDiskRefusedIsNotThereAfterACrash(t *testing.T) {
 	for what, refuse := range map[string]func(l *log, e loggedEvent) error{
 		"the journal": func(l *log, e loggedEvent) error { return l.add([]loggedEvent{e}, func() error { return full }) },
 		"the log": func(l *log, e loggedEvent) error {
-			return l.writeLocked(appendLogEntry(nil, logWanted, e), e.expires, func(*os.File) error { return full })
+			return l.writeLocked(appendLogEntry(nil, logNeedsAck, e), e.expires, func(*os.File) error { return full })
 		},
 	} {
 		folder, now := t.TempDir(), time.Now()
 		l, _ := openTestLog(t, folder, now)
 		for i := range 4 {
-			e := entryOf(2*i, now.Add(time.Hour))
+			e := testEntry(2*i, now.Add(time.Hour))
 			if i%2 == 1 {
 				if err := refuse(l, e); !errors.Is(err, full) {
 					t.Errorf("%s: got %v, want %v", what, err, full)
 				}
-			} else if err := l.add([]loggedEvent{e}, accepted); err != nil {
+			} else if err := l.add([]loggedEvent{e}, journalSucceeds); err != nil {
 				t.Fatal(err)
 			}
-			l.backlog.acknowledge(entryOf(0, now).key) // it is written with the next one, whatever becomes of that
+			l.backlog.acknowledge(testEntry(0, now).key) // it is written with the next one, whatever becomes of that
 		}
 		_, all := openTestLog(t, folder, now) // the first was not closed: it was killed
 		if got, want := describe(all), []string{"event 0 false", "event 4 true"}; !slices.Equal(got, want) {
@@ -273,11 +273,11 @@ func TestEventThatTheDiskRefusedIsNotThereAfterACrash(t *testing.T) {
 }
 
 // What is still needed of the oldest file is written to another. A power cut must not come between.
-func TestOldestFileOfTheLogGoesOnlyOnceTheRestIsSynced(t *testing.T) {
+func TestOldestLogFileIsRemovedOnlyAfterItsEventsAreSynced(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	for i := range 2 {
 		l, _ := openTestLog(t, folder, now) // each start begins another file
-		if err := l.add([]loggedEvent{entryOf(i, now.Add(time.Hour))}, accepted); err != nil {
+		if err := l.add([]loggedEvent{testEntry(i, now.Add(time.Hour))}, journalSucceeds); err != nil {
 			t.Fatal(err)
 		}
 		if i == 0 {
@@ -298,9 +298,9 @@ func TestLogIsReplayedInOrderWhileItGrows(t *testing.T) {
 	l, _ := openTestLog(t, t.TempDir(), time.Now())
 	large := bytes.Repeat([]byte("x"), 1000)
 	add := func(i int) {
-		e := entryOf(i, time.Now().Add(time.Hour))
+		e := testEntry(i, time.Now().Add(time.Hour))
 		e.raw = append(e.raw, large...)
-		if err := l.add([]loggedEvent{e}, accepted); err != nil {
+		if err := l.add([]loggedEvent{e}, journalSucceeds); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -308,10 +308,10 @@ func TestLogIsReplayedInOrderWhileItGrows(t *testing.T) {
 	for i := range before {
 		add(i)
 	}
-	l.addOthers([]loggedEvent{{key: persist.Key{0xff}, expires: time.Now().Add(time.Hour), raw: []byte("for others")}})
+	l.addRelayed([]loggedEvent{{key: persist.Key{0xff}, expires: time.Now().Add(time.Hour), raw: []byte("for others")}})
 	got := 0
 	if err := l.replay(func(e loggedEvent) error {
-		if want := entryOf(got, time.Time{}); got != before && e.key != want.key {
+		if want := testEntry(got, time.Time{}); got != before && e.key != want.key {
 			t.Errorf("entry %d is %x, want %x", got, e.key, want.key)
 		}
 		if got == before && string(e.raw) != "for others" {
@@ -342,18 +342,18 @@ func TestExpiredEventsStayForAWhile(t *testing.T) {
 		for i := range batch {
 			batch[i] = loggedEvent{key: persist.Key{byte(i), byte(i >> 8)}, expires: now.Add(time.Minute), raw: make([]byte, 1000)}
 		}
-		if err := l.add(batch, accepted); err != nil {
+		if err := l.add(batch, journalSucceeds); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for range 6 { // a file and a half
 		fill()
 	}
-	l.expire(now.Add(keepExpired))
+	l.expire(now.Add(expiredRetention))
 	if len(l.files) != 2 {
 		t.Errorf("%d files, want all 2", len(l.files))
 	}
-	l.expire(now.Add(keepExpired + 2*time.Minute))
+	l.expire(now.Add(expiredRetention + 2*time.Minute))
 	if len(l.files) != 1 {
 		t.Errorf("%d files after a week, want the one that is written to", len(l.files))
 	}
@@ -376,14 +376,14 @@ func TestExpiredEventsOfTheBacklogStayInTheLog(t *testing.T) {
 	for i := range count / 1000 {
 		var group []loggedEvent
 		for j := range 1000 {
-			e := entryOf(i*1000+j, now.Add(5*time.Minute))
-			e.raw, e.wanted = bytes.Repeat([]byte{'x'}, 1000), true
+			e := testEntry(i*1000+j, now.Add(5*time.Minute))
+			e.raw, e.needsAck = bytes.Repeat([]byte{'x'}, 1000), true
 			group = append(group, e)
 			if j%3 == 0 {
 				acknowledged = append(acknowledged, e.key)
 			}
 		}
-		if err := l.add(group, accepted); err != nil {
+		if err := l.add(group, journalSucceeds); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -25,30 +25,30 @@ import (
 // delivered again, and the observer must know that.
 
 const (
-	logMark = "sgevlog1"
+	logMagic = "sgevlog1"
 
 	logAccepted     = 1 // for others
-	logWanted       = 2 // for the observer as well
+	logNeedsAck     = 2 // for the observer as well
 	logAcknowledged = 3
 	logWithdrawn    = 4 // it was not accepted after all; earlier versions wrote that
 
-	logEntryHead = 8
-	maxLogEntry  = 1 + 16 + 8 + wire.MaxMarkedEvent
+	logEntryHeaderSize = 8
+	maxLogEntry        = 1 + 16 + 8 + wire.MaxMarkedEvent
 )
 
 // loggedEvent is an event as the log knows it.
 type loggedEvent struct {
-	key     persist.Key
-	expires time.Time
-	raw     []byte        // with its mark
-	size    int           // bytes of a payload beside it
-	digest  payloadDigest // of that payload
-	count   int           // how many single events it is; 0 counts as one, since a restart does not know
-	wanted  bool          // the observer is to acknowledge it
+	key      persist.Key
+	expires  time.Time
+	raw      []byte        // with its mark
+	size     int           // bytes of a payload beside it
+	digest   payloadDigest // of that payload
+	count    int           // how many single events it is; 0 counts as one, since a restart does not know
+	needsAck bool          // the observer is to acknowledge it
 }
 
 // loggedSize returns the size of the event in the log.
-func (e *loggedEvent) loggedSize() int64 { return int64(logEntryHead + 25 + len(e.raw)) }
+func (e *loggedEvent) loggedSize() int64 { return int64(logEntryHeaderSize + 25 + len(e.raw)) }
 
 // read hands every entry of a file to take, up to the first that does not read.
 func (l *log) read(f *logFile, take func(kind byte, e loggedEvent)) error {
@@ -57,9 +57,9 @@ func (l *log) read(f *logFile, take func(kind byte, e loggedEvent)) error {
 		return fmt.Errorf("event log: %w", err)
 	}
 	f.size = int64(len(content))
-	head := logMark + string(l.cluster[:])
+	head := logMagic + string(l.cluster[:])
 	if !strings.HasPrefix(string(content), head) {
-		if strings.HasPrefix(string(content), logMark) && len(content) >= len(head) {
+		if strings.HasPrefix(string(content), logMagic) && len(content) >= len(head) {
 			return fmt.Errorf("%s: %w: of another cluster; move the file away, or use the home that it belongs to", f.path, pki.ErrForeign)
 		}
 		if len(content) < len(head) { // it was just made
@@ -80,12 +80,12 @@ func (l *log) read(f *logFile, take func(kind byte, e loggedEvent)) error {
 // eachEntry hands over the entries that a file begins with, behind its head, and returns when the last of them
 // expires.
 func eachEntry(content []byte, take func(kind byte, e loggedEvent)) (expires time.Time, err error) {
-	for len(content) >= logEntryHead {
+	for len(content) >= logEntryHeaderSize {
 		size := int(binary.BigEndian.Uint32(content))
-		if size == 0 || size > maxLogEntry || len(content) < logEntryHead+size {
+		if size == 0 || size > maxLogEntry || len(content) < logEntryHeaderSize+size {
 			break // the end, or cut short
 		}
-		body := content[logEntryHead : logEntryHead+size]
+		body := content[logEntryHeaderSize : logEntryHeaderSize+size]
 		if crc32.ChecksumIEEE(body) != binary.BigEndian.Uint32(content[4:]) {
 			break
 		}
@@ -97,7 +97,7 @@ func eachEntry(content []byte, take func(kind byte, e loggedEvent)) (expires tim
 			expires = e.expires
 		}
 		take(kind, e)
-		content = content[logEntryHead+size:]
+		content = content[logEntryHeaderSize+size:]
 	}
 	return expires, nil
 }
@@ -110,22 +110,22 @@ func parseLogEntry(body []byte) (kind byte, e loggedEvent, ok bool) {
 	switch {
 	case kind == logAcknowledged, kind == logWithdrawn:
 		return kind, e, len(body) == 17
-	case kind != logAccepted && kind != logWanted || len(body) < 25:
+	case kind != logAccepted && kind != logNeedsAck || len(body) < 25:
 		return kind, e, false
 	}
-	e.expires, e.raw, e.wanted = time.UnixMilli(int64(binary.BigEndian.Uint64(body[17:]))), body[25:], kind == logWanted
+	e.expires, e.raw, e.needsAck = time.UnixMilli(int64(binary.BigEndian.Uint64(body[17:]))), body[25:], kind == logNeedsAck
 	return kind, e, true
 }
 
 func appendLogEntry(to []byte, kind byte, e loggedEvent) []byte {
 	start := len(to)
-	to = append(to, make([]byte, logEntryHead)...)
+	to = append(to, make([]byte, logEntryHeaderSize)...)
 	to = append(append(to, kind), e.key[:]...)
-	if kind == logAccepted || kind == logWanted {
+	if kind == logAccepted || kind == logNeedsAck {
 		to = binary.BigEndian.AppendUint64(to, uint64(e.expires.UnixMilli()))
 		to = append(to, e.raw...)
 	}
-	body := to[start+logEntryHead:]
+	body := to[start+logEntryHeaderSize:]
 	binary.BigEndian.PutUint32(to[start:], uint32(len(body)))
 	binary.BigEndian.PutUint32(to[start+4:], crc32.ChecksumIEEE(body))
 	return to

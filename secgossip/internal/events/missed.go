@@ -19,23 +19,23 @@ const (
 	maxMissed = 64
 )
 
-// isMadeUpFor reports whether an event was fired after all those that were missed. An earlier one may be delivered again
+// isSupersededBy reports whether an event was fired after all those that were missed. An earlier one may be delivered again
 // after a restart.
-func isMadeUpFor(one persist.Missed, by Event) bool {
+func isSupersededBy(one persist.Missed, by Event) bool {
 	return one.Name == by.Name && one.LTime < by.LTime
 }
 
-// missed lists what was missed. The zero value is ready.
-type missed struct {
-	count atomic.Uint64 // since the start
-	some  atomic.Bool   // the list is not empty: who delivers events need not lock it otherwise
+// missedList lists what was missed. The zero value is ready.
+type missedList struct {
+	count      atomic.Uint64 // since the start
+	hasEntries atomic.Bool   // the list is not empty: who delivers events need not lock it otherwise
 
 	mu   sync.Mutex
 	list []persist.Missed // the latest last
 }
 
 // add puts events into the entry that they belong to, and makes that the latest.
-func (m *missed) add(one persist.Missed) {
+func (m *missedList) add(one persist.Missed) {
 	m.count.Add(one.Count)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -54,16 +54,16 @@ func (m *missed) add(one persist.Missed) {
 	if len(m.list) > maxMissed {
 		m.list = slices.Delete(m.list, 0, 1)
 	}
-	m.some.Store(true)
+	m.hasEntries.Store(true)
 }
 
 // remove takes entries out of the list, and reports whether there were any.
-func (m *missed) remove(over func(persist.Missed) bool) bool {
+func (m *missedList) remove(over func(persist.Missed) bool) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	before := len(m.list)
 	m.list = slices.DeleteFunc(m.list, over)
-	m.some.Store(len(m.list) > 0)
+	m.hasEntries.Store(len(m.list) > 0)
 	return len(m.list) < before
 }
 
@@ -77,10 +77,10 @@ func (b *Bus) Missed() []persist.Missed {
 	return slices.Clone(b.missed.list)
 }
 
-// noteMissed notes that an event for this node has expired undelivered, unless nothing here is for it.
-func (b *Bus) noteMissed(event Event) {
+// recordMissed notes that an event for this node has expired undelivered, unless nothing here is for it.
+func (b *Bus) recordMissed(event Event) {
 	for _, one := range event.Each() {
-		if b.config.Missed != nil && !b.config.Missed(one) {
+		if b.config.OnMissed != nil && !b.config.OnMissed(one) {
 			continue
 		}
 		b.missed.add(persist.Missed{Name: one.Name, Principal: one.Principal, Origin: one.Origin, Count: 1, Issued: one.Issued, Noted: b.config.Now(), LTime: one.LTime, IDs: [][16]byte{one.ID}})
@@ -89,8 +89,8 @@ func (b *Bus) noteMissed(event Event) {
 	}
 }
 
-// missUnknown notes that no member had these events of an origin any more.
-func (b *Bus) missUnknown(lost missing) {
+// recordLost notes that no member had these events of an origin any more.
+func (b *Bus) recordLost(lost lostEvents) {
 	name := b.origins.originName(lost.origin)
 	now := b.config.Now()
 	b.missed.add(persist.Missed{Origin: cmp.Or(name, "a host that is gone"), Count: lost.count, Issued: now, Noted: now})

@@ -29,7 +29,7 @@ func TestMissedEventsAreListedByNameForThreeDays(t *testing.T) {
 		t.Errorf("after three days: got %+v, want what was noted later", got)
 	}
 	now = now.Add(KeepMissed / 2)
-	if got := b.Missed(); len(got) > 0 || b.missed.some.Load() {
+	if got := b.Missed(); len(got) > 0 || b.missed.hasEntries.Load() {
 		t.Errorf("in the end: got %+v", got)
 	}
 	for i := range 2 * maxMissed {
@@ -41,11 +41,11 @@ func TestMissedEventsAreListedByNameForThreeDays(t *testing.T) {
 }
 
 // After a restart a node delivers events again that handlers had not begun with. They do not make up for a later one.
-func TestEarlierEventDoesNotEndAMissedOne(t *testing.T) {
+func TestEarlierEventDoesNotClearAMissedEvent(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // nobody observes
 	b := newTestBus(ctx)
-	b.noteMissed(Event{Name: "deploy", LTime: 5})
+	b.recordMissed(Event{Name: "deploy", LTime: 5})
 	for _, test := range []struct {
 		ltime uint64
 		left  int
@@ -63,9 +63,9 @@ func TestEventWithoutItsPayloadIsMissed(t *testing.T) {
 	for what, lose := range map[string]func(*Bus, Event){
 		"late": func(b *Bus, e Event) {
 			b.running.Go(b.eventLoop)
-			b.pulled <- e
+			b.pulledEvents <- e
 		},
-		"lost": func(b *Bus, e Event) { b.observe(e) },
+		"lost": func(b *Bus, e Event) { b.callObserver(e) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())

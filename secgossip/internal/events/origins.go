@@ -10,31 +10,31 @@ import (
 
 // origins knows whose marks can be verified, and which events are from before this start.
 type origins struct {
-	roster  *guard.Roster
-	now     func() time.Time
-	started time.Time
-	missed  bool // what was fired before our start was for us as well: we were there before
+	roster       *guard.Roster
+	now          func() time.Time
+	startTime    time.Time
+	hasRunBefore bool // what was fired before our start was for us as well: we were there before
 
-	mu     sync.Mutex
-	nodes  map[[8]byte]*guard.Peer // by origin hint
-	before map[[8]byte]startBefore // starts that are not younger than ours; likewise
+	mu          sync.Mutex
+	nodes       map[[8]byte]*guard.Peer // by origin hint
+	earlierRuns map[[8]byte]earlierRun  // starts that are not younger than ours; likewise
 }
 
-// startBefore is a start of an origin that is not younger than ours.
-type startBefore struct {
-	start    uint32
-	complete uint32 // below it a member had everything, and nothing that we lack
+// earlierRun is a start of an origin that is not younger than ours.
+type earlierRun struct {
+	runID         uint32
+	completeBelow uint32 // below it a member had everything, and nothing that we lack
 }
 
 func newOrigins(roster *guard.Roster, now func() time.Time) *origins {
-	return &origins{roster: roster, now: now, started: now(), nodes: make(map[[8]byte]*guard.Peer), before: make(map[[8]byte]startBefore)}
+	return &origins{roster: roster, now: now, startTime: now(), nodes: make(map[[8]byte]*guard.Peer), earlierRuns: make(map[[8]byte]earlierRun)}
 }
 
-// young reports whether this start was a moment ago.
-func (o *origins) young() bool { return o.now().Sub(o.started) < MissingAfter }
+// hasJustStarted reports whether this start was a moment ago.
+func (o *origins) hasJustStarted() bool { return o.now().Sub(o.startTime) < MissingAfter }
 
-// know notes whose marks a new record lets us verify.
-func (o *origins) know(before, now *guard.Peer) {
+// update notes whose marks a new record lets us verify.
+func (o *origins) update(before, now *guard.Peer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if before != nil && before.Key() != now.Key() {
@@ -52,45 +52,45 @@ func (o *origins) know(before, now *guard.Peer) {
 	o.nodes[hint] = now
 	// A node that is heard of shortly after our start was there before it, or might as well
 	// have been.
-	if start := wire.OriginStart(now.Record.Boot); o.young() && o.before[hint].start != start {
-		o.before[hint] = startBefore{start: start}
+	if start := wire.OriginStart(now.Record.Boot); o.hasJustStarted() && o.earlierRuns[hint].runID != start {
+		o.earlierRuns[hint] = earlierRun{runID: start}
 	}
 }
 
 func (o *origins) forgetLocked(hint [8]byte) {
 	delete(o.nodes, hint)
-	delete(o.before, hint)
+	delete(o.earlierRuns, hint)
 }
 
-// pastOf says what is known of events before one that is heard. Events from before the first start of this node do not
+// baselineFor says what is known of events before one that is heard. Events from before the first start of this node do not
 // count as missed.
-func (o *origins) pastOf(m wire.Mark) (known past) {
+func (o *origins) baselineFor(m wire.Mark) (known baseline) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	ran, ok := o.before[m.Node]
-	ok = ok && ran.start == m.Start
-	if ok || o.young() {
-		known.old = m.Sequence
-		if !o.missed {
-			known.quiet = m.Sequence
+	ran, ok := o.earlierRuns[m.Node]
+	ok = ok && ran.runID == m.Start
+	if ok || o.hasJustStarted() {
+		known.oldBelow = m.Sequence
+		if !o.hasRunBefore {
+			known.missedFrom = m.Sequence
 		}
 	}
 	if ok {
 		// Threat C06: who claims to have had more than there was changes the order of
 		// what comes behind this one no further.
-		known.complete = min(ran.complete, m.Sequence)
+		known.completeBelow = min(ran.completeBelow, m.Sequence)
 	}
 	return known
 }
 
-// noteComplete notes by a member's tally what need not be waited for. It has nothing that we lack.
-func (o *origins) noteComplete(theirs wire.Tally) {
+// recordComplete notes by a member's tally what need not be waited for. It has nothing that we lack.
+func (o *origins) recordComplete(theirs wire.Tally) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, e := range theirs.Entries {
-		if ran, ok := o.before[e.Node]; ok && ran.start == e.Start && ran.complete < e.Next {
-			ran.complete = e.Next
-			o.before[e.Node] = ran
+		if ran, ok := o.earlierRuns[e.Node]; ok && ran.runID == e.Start && ran.completeBelow < e.Next {
+			ran.completeBelow = e.Next
+			o.earlierRuns[e.Node] = ran
 		}
 	}
 }

@@ -27,30 +27,30 @@ import (
 // A file is called payload-DIGEST-EXPIRES, SHA-256 in hexadecimal and milliseconds since
 // 1970, and holds nothing but the payload: its name is its checksum.
 type payloads struct {
-	folder    string        // empty: memory only
-	turn      chan struct{} // holds a token while nobody writes
-	refused   int           // bytes of the last payload that the disk did not take; of who holds the token
-	most      int           // maxPayloads, and maxPayloadBytes; a test has fewer
-	mostBytes int
-	needed    func(digest payloadDigest, found bool) bool // backlog.needs
+	folder         string        // empty: memory only
+	writeToken     chan struct{} // holds a token while nobody writes
+	lastFailedSize int           // bytes of the last payload that the disk did not take; of who holds the token
+	maxCount       int           // maxPayloads, and maxPayloadBytes; a test has fewer
+	maxBytes       int
+	isNeeded       func(digest payloadDigest, found bool) bool // backlog.needs
 
-	mu    sync.Mutex
-	held  map[payloadDigest]*heldPayload
-	ages  list.List // of *heldPayload, the one taken in first in front
-	bytes int
+	mu       sync.Mutex
+	byDigest map[payloadDigest]*storedPayload
+	byAge    list.List // of *heldPayload, the one taken in first in front
+	bytes    int
 }
 
 type payloadDigest = [sha256.Size]byte
 
-type heldPayload struct {
-	digest  payloadDigest
-	client  [32]byte // who signed its event; zero, which no key is: found at the start
-	size    int
-	expires time.Time
-	since   time.Time
-	found   bool   // it was there before this start
-	content []byte // nil: in the folder
-	age     *list.Element
+type storedPayload struct {
+	digest           payloadDigest
+	client           [32]byte // who signed its event; zero, which no key is: found at the start
+	size             int
+	expires          time.Time
+	storedAt         time.Time
+	isFromEarlierRun bool   // it was there before this start
+	content          []byte // nil: in the folder
+	ageElement       *list.Element
 }
 
 const (
@@ -77,22 +77,22 @@ const (
 // errPayloadsFull means that large events come faster than they are spread. It is ErrBusy.
 var errPayloadsFull = fmt.Errorf("%w: the payloads of the last minute are %d or have %d MiB", ErrBusy, maxPayloads, maxPayloadBytes>>20)
 
-// errPayloadsOfOne means that those of one client do. It is ErrBusy.
-var errPayloadsOfOne = fmt.Errorf("%w: one client's payloads of the last minute are %d or have %d MiB", ErrBusy,
-	payloadsOfOne(maxPayloads), payloadsOfOne(maxPayloadBytes>>20))
+// errClientPayloadsFull means that those of one client do. It is ErrBusy.
+var errClientPayloadsFull = fmt.Errorf("%w: one client's payloads of the last minute are %d or have %d MiB", ErrBusy,
+	clientShare(maxPayloads), clientShare(maxPayloadBytes>>20))
 
-// payloadsOfOne is how much of a bound is one client's at most. Payloads that were found at the start are in no
+// clientShare is how much of a bound is one client's at most. Payloads that were found at the start are in no
 // client's share, because their clients are not known. So a client may have more than its share until these payloads
 // are a minute old.
-func payloadsOfOne(most int) int { return most * 3 / 4 }
+func clientShare(most int) int { return most * 3 / 4 }
 
 func newPayloads(folder string) *payloads {
 	p := &payloads{
-		folder: folder, turn: make(chan struct{}, 1), held: make(map[payloadDigest]*heldPayload),
-		most: maxPayloads, mostBytes: maxPayloadBytes,
-		needed: func(payloadDigest, bool) bool { return false },
+		folder: folder, writeToken: make(chan struct{}, 1), byDigest: make(map[payloadDigest]*storedPayload),
+		maxCount: maxPayloads, maxBytes: maxPayloadBytes,
+		isNeeded: func(payloadDigest, bool) bool { return false },
 	}
-	p.turn <- struct{}{}
+	p.writeToken <- struct{}{}
 	return p
 }
 
@@ -108,7 +108,7 @@ func (p *payloads) loadPayloads(now time.Time) error {
 	if err != nil {
 		return err
 	}
-	var found []*heldPayload
+	var found []*storedPayload
 	for _, entry := range entries {
 		if !strings.HasPrefix(entry.Name(), payloadPrefix) {
 			continue
@@ -116,9 +116,9 @@ func (p *payloads) loadPayloads(now time.Time) error {
 		h, err := parsePayloadName(entry.Name())
 		info, statErr := entry.Info()
 		if err = errors.Join(err, statErr); err == nil && info.Mode().IsRegular() && info.Size() <= wire.MaxLargePayload && now.Before(h.expires) {
-			h.size, h.since, h.found = int(info.Size()), info.ModTime(), true
-			if h.since.After(now) { // the clock was ahead then
-				h.since = now
+			h.size, h.storedAt, h.isFromEarlierRun = int(info.Size()), info.ModTime(), true
+			if h.storedAt.After(now) { // the clock was ahead then
+				h.storedAt = now
 			}
 			found = append(found, h)
 			continue
@@ -126,58 +126,58 @@ func (p *payloads) loadPayloads(now time.Time) error {
 		_ = os.Remove(filepath.Join(p.folder, entry.Name())) // the next start tries again
 	}
 	// Of those that nothing here needs there may be too many. The ones that expire last stay.
-	slices.SortFunc(found, func(a, b *heldPayload) int { return b.expires.Compare(a.expires) })
+	slices.SortFunc(found, func(a, b *storedPayload) int { return b.expires.Compare(a.expires) })
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, h := range found {
-		full := len(p.held) >= p.most || p.bytes+h.size > p.mostBytes
-		if full && !p.needed(h.digest, true) || p.held[h.digest] != nil {
+		full := len(p.byDigest) >= p.maxCount || p.bytes+h.size > p.maxBytes
+		if full && !p.isNeeded(h.digest, true) || p.byDigest[h.digest] != nil {
 			_ = os.Remove(p.payloadPath(h))
 			continue
 		}
 		p.addLocked(h)
 	}
-	slices.SortFunc(found, func(a, b *heldPayload) int { return a.since.Compare(b.since) })
+	slices.SortFunc(found, func(a, b *storedPayload) int { return a.storedAt.Compare(b.storedAt) })
 	for _, h := range found {
-		if p.held[h.digest] == h {
-			p.ages.MoveToBack(h.age)
+		if p.byDigest[h.digest] == h {
+			p.byAge.MoveToBack(h.ageElement)
 		}
 	}
 	return nil
 }
 
-func (p *payloads) payloadPath(h *heldPayload) string {
+func (p *payloads) payloadPath(h *storedPayload) string {
 	return filepath.Join(p.folder, h.payloadFileName())
 }
 
-func (h *heldPayload) payloadFileName() string {
+func (h *storedPayload) payloadFileName() string {
 	return fmt.Sprintf("%s%x-%d", payloadPrefix, h.digest, h.expires.UnixMilli())
 }
 
-func parsePayloadName(name string) (*heldPayload, error) {
+func parsePayloadName(name string) (*storedPayload, error) {
 	digest, expires, _ := strings.Cut(strings.TrimPrefix(name, payloadPrefix), "-")
 	raw, err := hex.DecodeString(digest)
 	millis, numberErr := strconv.ParseInt(expires, 10, 64)
 	if err != nil || numberErr != nil || len(raw) != sha256.Size {
 		return nil, fmt.Errorf("%q is no payload", name)
 	}
-	h := &heldPayload{digest: payloadDigest(raw), expires: time.UnixMilli(millis)}
+	h := &storedPayload{digest: payloadDigest(raw), expires: time.UnixMilli(millis)}
 	if h.payloadFileName() != name {
 		return nil, fmt.Errorf("%q is not what we call a payload", name) // nor what we would remove
 	}
 	return h, nil
 }
 
-func (p *payloads) addLocked(h *heldPayload) {
-	h.age = p.ages.PushBack(h)
-	p.held[h.digest] = h
+func (p *payloads) addLocked(h *storedPayload) {
+	h.ageElement = p.byAge.PushBack(h)
+	p.byDigest[h.digest] = h
 	p.bytes += h.size
 }
 
-func (p *payloads) removeLocked(h *heldPayload) {
-	if p.held[h.digest] == h {
-		p.ages.Remove(h.age)
-		delete(p.held, h.digest)
+func (p *payloads) removeLocked(h *storedPayload) {
+	if p.byDigest[h.digest] == h {
+		p.byAge.Remove(h.ageElement)
+		delete(p.byDigest, h.digest)
 		p.bytes -= h.size
 	}
 }
@@ -186,41 +186,41 @@ func (p *payloads) removeLocked(h *heldPayload) {
 func (p *payloads) has(digest payloadDigest, size int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	h := p.held[digest]
+	h := p.byDigest[digest]
 	return h != nil && h.size == size
 }
 
-// room reports whether one more payload of this size can be kept for a client.
-func (p *payloads) room(client [32]byte, size int, now time.Time) bool {
+// hasRoom reports whether one more payload of this size can be kept for a client.
+func (p *payloads) hasRoom(client [32]byte, size int, now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.roomLocked(client, size, now) == nil
+	return p.checkRoomLocked(client, size, now) == nil
 }
 
-// roomLocked says why there is none.
+// checkRoomLocked says why there is none.
 //
 // Threat C10: one client, whatever it fires, leaves room for others.
-func (p *payloads) roomLocked(client [32]byte, size int, now time.Time) error {
-	all, own := p.filledLocked(client, func(h *heldPayload) bool { return !h.spare(now) })
+func (p *payloads) checkRoomLocked(client [32]byte, size int, now time.Time) error {
+	all, own := p.usageLocked(client, func(h *storedPayload) bool { return !h.isEvictable(now) })
 	switch {
-	case p.fullOfOne(own, size):
-		return errPayloadsOfOne
-	case p.wouldOverfill(all, size):
+	case p.exceedsClientShare(own, size):
+		return errClientPayloadsFull
+	case p.exceedsTotal(all, size):
 		return errPayloadsFull
 	}
 	return nil
 }
 
-// filled is what some payloads take.
-type filled struct{ count, bytes int }
+// payloadUsage is what some payloads take.
+type payloadUsage struct{ count, bytes int }
 
-func (f *filled) add(h *heldPayload) { f.count, f.bytes = f.count+1, f.bytes+h.size }
+func (f *payloadUsage) add(h *storedPayload) { f.count, f.bytes = f.count+1, f.bytes+h.size }
 
-func (f *filled) remove(h *heldPayload) { f.count, f.bytes = f.count-1, f.bytes-h.size }
+func (f *payloadUsage) remove(h *storedPayload) { f.count, f.bytes = f.count-1, f.bytes-h.size }
 
-// filledLocked is what those payloads take that count, and a client's among them.
-func (p *payloads) filledLocked(client [32]byte, counts func(*heldPayload) bool) (all, own filled) {
-	for _, h := range p.held {
+// usageLocked is what those payloads take that count, and a client's among them.
+func (p *payloads) usageLocked(client [32]byte, counts func(*storedPayload) bool) (all, own payloadUsage) {
+	for _, h := range p.byDigest {
 		if !counts(h) {
 			continue
 		}
@@ -232,32 +232,32 @@ func (p *payloads) filledLocked(client [32]byte, counts func(*heldPayload) bool)
 	return all, own
 }
 
-// wouldOverfill reports whether one more of this size is too much.
-func (p *payloads) wouldOverfill(all filled, size int) bool {
-	return all.count >= p.most || all.bytes+size > p.mostBytes
+// exceedsTotal reports whether one more of this size is too much.
+func (p *payloads) exceedsTotal(all payloadUsage, size int) bool {
+	return all.count >= p.maxCount || all.bytes+size > p.maxBytes
 }
 
-func (p *payloads) fullOfOne(own filled, size int) bool {
-	return own.count >= payloadsOfOne(p.most) || own.bytes+size > payloadsOfOne(p.mostBytes)
+func (p *payloads) exceedsClientShare(own payloadUsage, size int) bool {
+	return own.count >= clientShare(p.maxCount) || own.bytes+size > clientShare(p.maxBytes)
 }
 
-// spare reports whether a payload may go for a newer one.
-func (h *heldPayload) spare(now time.Time) bool {
-	return !now.Before(h.expires) || now.Sub(h.since) >= PayloadAge
+// isEvictable reports whether a payload may go for a newer one.
+func (h *storedPayload) isEvictable(now time.Time) bool {
+	return !now.Before(h.expires) || now.Sub(h.storedAt) >= PayloadAge
 }
 
 // makeRoomLocked takes out what has expired and, if that makes room, the oldest ones of
 // which there are too many: first of the client's own.
-func (p *payloads) makeRoomLocked(client [32]byte, size int, now time.Time) ([]*heldPayload, error) {
+func (p *payloads) makeRoomLocked(client [32]byte, size int, now time.Time) ([]*storedPayload, error) {
 	out := p.expireLocked(now)
-	if err := p.roomLocked(client, size, now); err != nil {
+	if err := p.checkRoomLocked(client, size, now); err != nil {
 		return out, err
 	}
-	mayGo := func(h *heldPayload) bool { return h.spare(now) && !p.needed(h.digest, h.found) }
-	all, own := p.filledLocked(client, func(h *heldPayload) bool { return !h.spare(now) || mayGo(h) })
-	take := func(goes func(*heldPayload) bool) {
-		for e := p.ages.Front(); e != nil; {
-			h := e.Value.(*heldPayload)
+	mayGo := func(h *storedPayload) bool { return h.isEvictable(now) && !p.isNeeded(h.digest, h.isFromEarlierRun) }
+	all, own := p.usageLocked(client, func(h *storedPayload) bool { return !h.isEvictable(now) || mayGo(h) })
+	take := func(goes func(*storedPayload) bool) {
+		for e := p.byAge.Front(); e != nil; {
+			h := e.Value.(*storedPayload)
 			e = e.Next()
 			if !mayGo(h) || !goes(h) {
 				continue
@@ -270,15 +270,15 @@ func (p *payloads) makeRoomLocked(client [32]byte, size int, now time.Time) ([]*
 			}
 		}
 	}
-	take(func(h *heldPayload) bool { return h.client == client && p.fullOfOne(own, size) })
-	take(func(*heldPayload) bool { return p.wouldOverfill(all, size) })
+	take(func(h *storedPayload) bool { return h.client == client && p.exceedsClientShare(own, size) })
+	take(func(*storedPayload) bool { return p.exceedsTotal(all, size) })
 	return out, nil
 }
 
 // expireLocked takes out what has expired and nothing needs.
-func (p *payloads) expireLocked(now time.Time) (out []*heldPayload) {
-	for _, h := range p.held {
-		if !now.Before(h.expires) && !p.needed(h.digest, h.found) {
+func (p *payloads) expireLocked(now time.Time) (out []*storedPayload) {
+	for _, h := range p.byDigest {
+		if !now.Before(h.expires) && !p.isNeeded(h.digest, h.isFromEarlierRun) {
 			p.removeLocked(h)
 			out = append(out, h)
 		}
@@ -286,20 +286,20 @@ func (p *payloads) expireLocked(now time.Time) (out []*heldPayload) {
 	return out
 }
 
-// keepOnDisk keeps a payload whose digest was checked, until its event expires, for the client
+// put keeps a payload whose digest was checked, until its event expires, for the client
 // that signed the event. On return it is on disk. Errors: ErrBusy, and what writing gives.
-func (p *payloads) keepOnDisk(client [32]byte, digest payloadDigest, content []byte, expires, now time.Time) error {
+func (p *payloads) put(client [32]byte, digest payloadDigest, content []byte, expires, now time.Time) error {
 	patience := time.NewTimer(payloadWait)
 	defer patience.Stop()
 	select {
-	case <-p.turn:
-		defer func() { p.turn <- struct{}{} }()
+	case <-p.writeToken:
+		defer func() { p.writeToken <- struct{}{} }()
 	case <-patience.C:
 		return ErrBusy
 	}
-	next := &heldPayload{digest: digest, client: client, size: len(content), expires: expires, since: now}
+	next := &storedPayload{digest: digest, client: client, size: len(content), expires: expires, storedAt: now}
 	p.mu.Lock()
-	before := p.held[digest]
+	before := p.byDigest[digest]
 	if before != nil && !before.expires.Before(expires) {
 		p.mu.Unlock()
 		return nil
@@ -313,7 +313,7 @@ func (p *payloads) keepOnDisk(client [32]byte, digest payloadDigest, content []b
 	if p.folder == "" {
 		next.content = content
 	} else if err := disk.Write(p.payloadPath(next), content); err != nil {
-		p.refused = len(content)
+		p.lastFailedSize = len(content)
 		return fmt.Errorf("keeping a payload: %w", err)
 	}
 	p.replaceSame(next)
@@ -321,30 +321,30 @@ func (p *payloads) keepOnDisk(client [32]byte, digest payloadDigest, content []b
 }
 
 // replaceSame puts a payload that is on disk in the place of the same one that would expire sooner.
-func (p *payloads) replaceSame(next *heldPayload) {
+func (p *payloads) replaceSame(next *storedPayload) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if before := p.held[next.digest]; before != nil {
+	if before := p.byDigest[next.digest]; before != nil {
 		p.removeLocked(before)
-		p.unlink([]*heldPayload{before})
+		p.unlink([]*storedPayload{before})
 	}
 	p.addLocked(next)
 }
 
 // probeDisk reports whether the disk takes as much again as it refused the last time.
 func (p *payloads) probeDisk() error {
-	<-p.turn
-	defer func() { p.turn <- struct{}{} }()
+	<-p.writeToken
+	defer func() { p.writeToken <- struct{}{} }()
 	path := filepath.Join(p.folder, payloadPrefix+"probe") // if it stays, the next start removes it
 	_ = os.Remove(path)
-	if err := disk.WriteNew(path, make([]byte, p.refused), 0o600); err != nil {
+	if err := disk.WriteNew(path, make([]byte, p.lastFailedSize), 0o600); err != nil {
 		return err
 	}
 	return os.Remove(path)
 }
 
 // unlink removes the files of payloads that are not held any more.
-func (p *payloads) unlink(out []*heldPayload) {
+func (p *payloads) unlink(out []*storedPayload) {
 	for _, h := range out {
 		if h.content == nil {
 			_ = os.Remove(p.payloadPath(h)) // the next start tries again
@@ -356,7 +356,7 @@ func (p *payloads) unlink(out []*heldPayload) {
 func (p *payloads) get(digest payloadDigest) []byte {
 	for {
 		p.mu.Lock()
-		h := p.held[digest]
+		h := p.byDigest[digest]
 		p.mu.Unlock()
 		if h == nil {
 			return nil
@@ -376,14 +376,14 @@ func (p *payloads) get(digest payloadDigest) []byte {
 }
 
 // dropUnreadable removes a payload that does not read. It reports whether that was still the one in use.
-func (p *payloads) dropUnreadable(h *heldPayload) bool {
+func (p *payloads) dropUnreadable(h *storedPayload) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.held[h.digest] != h {
+	if p.byDigest[h.digest] != h {
 		return false
 	}
 	p.removeLocked(h)
-	p.unlink([]*heldPayload{h})
+	p.unlink([]*storedPayload{h})
 	return true
 }
 
@@ -395,11 +395,11 @@ func (p *payloads) expire(now time.Time) {
 	p.unlink(out)
 }
 
-// Keep keeps a payload, whose digest was checked, until it expires: for this node and for
+// StorePayload keeps a payload, whose digest was checked, until it expires: for this node and for
 // members that pull it. It counts as one of the client's. Errors: ErrBusy, and what writing
 // gives.
-func (b *Bus) Keep(client, digest [32]byte, content []byte, expires time.Time) error {
-	err := b.payloads.keepOnDisk(client, digest, content, expires, b.config.Now())
+func (b *Bus) StorePayload(client, digest [32]byte, content []byte, expires time.Time) error {
+	err := b.payloads.put(client, digest, content, expires, b.config.Now())
 	if !errors.Is(err, ErrBusy) {
 		b.config.Unwritten.Note(PayloadFiles, err)
 	}
@@ -409,10 +409,10 @@ func (b *Bus) Keep(client, digest [32]byte, content []byte, expires time.Time) e
 // ProbePayloads has Config.Unwritten told whether the disk takes payloads.
 func (b *Bus) ProbePayloads() { b.config.Unwritten.Note(PayloadFiles, b.payloads.probeDisk()) }
 
-// keepPayload keeps the payload of a client's event.
-func (b *Bus) keepPayload(event Event, payload []byte) error {
+// storeClientPayload keeps the payload of a client's event.
+func (b *Bus) storeClientPayload(event Event, payload []byte) error {
 	if len(payload) != event.Size || sha256.Sum256(payload) != event.Digest {
 		return ErrPayload
 	}
-	return b.Keep(event.ClientKey, event.Digest, payload, event.Expires)
+	return b.StorePayload(event.ClientKey, event.Digest, payload, event.Expires)
 }

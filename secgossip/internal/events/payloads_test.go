@@ -13,19 +13,19 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// signer is one of ten clients, by the last digit of a payload.
-func signer(content []byte) [32]byte { return [32]byte{content[len(content)-1]} }
+// clientOf is one of ten clients, by the last digit of a payload.
+func clientOf(content []byte) [32]byte { return [32]byte{content[len(content)-1]} }
 
 func (p *payloads) mustPut(t *testing.T, content []byte, expires, now time.Time) payloadDigest {
 	t.Helper()
 	digest := sha256.Sum256(content)
-	if err := p.keepOnDisk(signer(content), digest, content, expires, now); err != nil {
+	if err := p.put(clientOf(content), digest, content, expires, now); err != nil {
 		t.Fatal(err)
 	}
 	return digest
 }
 
-func files(t *testing.T, folder string) (names []string) {
+func fileNames(t *testing.T, folder string) (names []string) {
 	t.Helper()
 	for _, entry := range must(os.ReadDir(folder))(t) {
 		names = append(names, entry.Name())
@@ -33,10 +33,10 @@ func files(t *testing.T, folder string) (names []string) {
 	return names
 }
 
-// written sets when the payloads in a folder were written, since the clock of these tests is another one.
-func written(t *testing.T, folder string, at time.Time) {
+// setModTimes sets when the payloads in a folder were written, since the clock of these tests is another one.
+func setModTimes(t *testing.T, folder string, at time.Time) {
 	t.Helper()
-	for _, name := range files(t, folder) {
+	for _, name := range fileNames(t, folder) {
 		if err := os.Chtimes(filepath.Join(folder, name), at, at); err != nil {
 			t.Fatal(err)
 		}
@@ -47,22 +47,22 @@ func written(t *testing.T, folder string, at time.Time) {
 func TestOldPayloadsMakeRoomAfterARestart(t *testing.T) {
 	folder, now := t.TempDir(), time.Unix(1_800_000_000, 0)
 	p := newPayloads(folder)
-	p.most = 4
+	p.maxCount = 4
 	var digests []payloadDigest
 	for i := range 4 {
 		age := time.Duration(4-i) * PayloadAge
-		digests = append(digests, p.mustPut(t, aPayload(i, 1000), now.Add(2*time.Hour-age), now.Add(-age)))
-		path := p.payloadPath(p.held[digests[i]])
+		digests = append(digests, p.mustPut(t, testPayload(i, 1000), now.Add(2*time.Hour-age), now.Add(-age)))
+		path := p.payloadPath(p.byDigest[digests[i]])
 		if err := os.Chtimes(path, now.Add(-age), now.Add(-age)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	p = newPayloads(folder)
-	p.most = 4
+	p.maxCount = 4
 	if err := p.loadPayloads(now); err != nil {
 		t.Fatal(err)
 	}
-	p.mustPut(t, aPayload(4, 1000), now.Add(time.Hour), now)
+	p.mustPut(t, testPayload(4, 1000), now.Add(time.Hour), now)
 	for i, digest := range digests {
 		if got, want := p.has(digest, 1000), i > 0; got != want {
 			t.Errorf("payload %d of 4 is there: %t, want %t", i, got, want)
@@ -76,34 +76,34 @@ func TestPayloadsAreBounded(t *testing.T) {
 	for _, folder := range []string{"", t.TempDir()} {
 		now := time.Unix(1_800_000_000, 0)
 		p := newPayloads(folder)
-		p.most = 16
+		p.maxCount = 16
 		var digests []payloadDigest
-		for i := range p.most {
-			digests = append(digests, p.mustPut(t, aPayload(i, 1000), now.Add(time.Hour), now.Add(time.Duration(i)*time.Millisecond)))
+		for i := range p.maxCount {
+			digests = append(digests, p.mustPut(t, testPayload(i, 1000), now.Add(time.Hour), now.Add(time.Duration(i)*time.Millisecond)))
 		}
-		one := aPayload(1000, 1000)
+		one := testPayload(1000, 1000)
 		late := now.Add(PayloadAge - time.Millisecond)
-		if err := p.keepOnDisk(signer(one), sha256.Sum256(one), one, late.Add(time.Hour), late); !errors.Is(err, ErrBusy) || p.room(signer(one), 1000, late) {
-			t.Errorf("one more: got %v, and room is %t; want ErrBusy", err, p.room(signer(one), 1000, late))
+		if err := p.put(clientOf(one), sha256.Sum256(one), one, late.Add(time.Hour), late); !errors.Is(err, ErrBusy) || p.hasRoom(clientOf(one), 1000, late) {
+			t.Errorf("one more: got %v, and room is %t; want ErrBusy", err, p.hasRoom(clientOf(one), 1000, late))
 		}
-		p.mustPut(t, aPayload(3, 1000), now.Add(2*time.Hour), late) // one that is there is kept for longer
+		p.mustPut(t, testPayload(3, 1000), now.Add(2*time.Hour), late) // one that is there is kept for longer
 		later := now.Add(PayloadAge)
-		if !p.room(signer(one), 1000, later) {
+		if !p.hasRoom(clientOf(one), 1000, later) {
 			t.Error("after a minute there is no room for another")
 		}
 		digest := p.mustPut(t, one, later.Add(time.Hour), later)
-		if p.has(digests[0], 1000) || !p.has(digests[1], 1000) || !p.has(digest, 1000) || len(p.held) != p.most || p.ages.Len() != p.most {
-			t.Errorf("%d are held; want %d, and of the oldest that one is gone", len(p.held), p.most)
+		if p.has(digests[0], 1000) || !p.has(digests[1], 1000) || !p.has(digest, 1000) || len(p.byDigest) != p.maxCount || p.byAge.Len() != p.maxCount {
+			t.Errorf("%d are held; want %d, and of the oldest that one is gone", len(p.byDigest), p.maxCount)
 		}
 		if got := p.get(digest); !bytes.Equal(got, one) {
 			t.Errorf("got %d bytes, want those that were put", len(got))
 		}
 		p.expire(now.Add(time.Hour))
-		if len(p.held) != 2 || !p.has(digests[3], 1000) || p.bytes != 2000 {
-			t.Errorf("%d of %d bytes are held when the others have expired, want 2", len(p.held), p.bytes)
+		if len(p.byDigest) != 2 || !p.has(digests[3], 1000) || p.bytes != 2000 {
+			t.Errorf("%d of %d bytes are held when the others have expired, want 2", len(p.byDigest), p.bytes)
 		}
-		if folder != "" && len(files(t, folder)) != 2 {
-			t.Errorf("there are the files %q, want 2", files(t, folder))
+		if folder != "" && len(fileNames(t, folder)) != 2 {
+			t.Errorf("there are the files %q, want 2", fileNames(t, folder))
 		}
 	}
 }
@@ -113,12 +113,12 @@ func TestPayloadsOfOneMiBAreBoundedToo(t *testing.T) {
 	p := newPayloads("")
 	content := make([]byte, wire.MaxLargePayload)
 	for i := range maxPayloadBytes >> 20 {
-		if err := p.keepOnDisk([32]byte{byte(i % 2)}, payloadDigest{byte(i)}, content, now.Add(time.Hour), now); err != nil {
+		if err := p.put([32]byte{byte(i % 2)}, payloadDigest{byte(i)}, content, now.Add(time.Hour), now); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if p.bytes != maxPayloadBytes || p.room([32]byte{1}, 600, now) {
-		t.Errorf("%d bytes are held, and there is room for more: %t", p.bytes, p.room([32]byte{1}, 600, now))
+	if p.bytes != maxPayloadBytes || p.hasRoom([32]byte{1}, 600, now) {
+		t.Errorf("%d bytes are held, and there is room for more: %t", p.bytes, p.hasRoom([32]byte{1}, 600, now))
 	}
 }
 
@@ -127,8 +127,8 @@ func TestPayloadsOfOneMiBAreBoundedToo(t *testing.T) {
 func TestClientThatFillsThePayloadsLeavesRoomForOthers(t *testing.T) {
 	flood, other := [32]byte{1}, [32]byte{2}
 	for claim, bound := range map[string]func(*payloads){
-		"by number": func(p *payloads) { p.most = 16 },
-		"by size":   func(p *payloads) { p.mostBytes = 16_000 },
+		"by number": func(p *payloads) { p.maxCount = 16 },
+		"by size":   func(p *payloads) { p.maxBytes = 16_000 },
 	} {
 		folder := t.TempDir()
 		now := time.Unix(1_800_000_000, 0)
@@ -136,17 +136,17 @@ func TestClientThatFillsThePayloadsLeavesRoomForOthers(t *testing.T) {
 		bound(p)
 		number := 0
 		put := func(client [32]byte) (payloadDigest, error) {
-			content := aPayload(number, 1000)
+			content := testPayload(number, 1000)
 			number++
 			digest := sha256.Sum256(content)
-			return digest, p.keepOnDisk(client, digest, content, now.Add(time.Hour), now)
+			return digest, p.put(client, digest, content, now.Add(time.Hour), now)
 		}
 		spare := must(put(other))(t)
 		oldest := must(put(flood))(t)
 		for i := 1; i < 16; i++ {
 			_, err := put(flood)
-			if busy := errors.Is(err, ErrBusy); busy != (i >= 12) || p.room(flood, 1000, now) != (i < 11) {
-				t.Errorf("%s: payload %d of one client: %v, and there is room for more: %t", claim, i, err, p.room(flood, 1000, now))
+			if busy := errors.Is(err, ErrBusy); busy != (i >= 12) || p.hasRoom(flood, 1000, now) != (i < 11) {
+				t.Errorf("%s: payload %d of one client: %v, and there is room for more: %t", claim, i, err, p.hasRoom(flood, 1000, now))
 			}
 		}
 		for i := 1; i < 4; i++ {
@@ -162,7 +162,7 @@ func TestClientThatFillsThePayloadsLeavesRoomForOthers(t *testing.T) {
 			t.Errorf("%s: a minute later one more: %v; the other's oldest is there: %t, and its own: %t", claim, err, p.has(spare, 1000), p.has(oldest, 1000))
 		}
 		// Nobody knows whose are there after a restart.
-		written(t, folder, now)
+		setModTimes(t, folder, now)
 		p = newPayloads(folder)
 		bound(p)
 		if err := p.loadPayloads(now); err != nil {
@@ -186,7 +186,7 @@ func TestPayloadStaysWhileAnEventNeedsIt(t *testing.T) {
 	b := newBacklog()
 	open := func() *payloads {
 		p := newPayloads(folder)
-		p.most, p.needed = 4, b.needs
+		p.maxCount, p.isNeeded = 4, b.needsPayload
 		if err := p.loadPayloads(now); err != nil {
 			t.Fatal(err)
 		}
@@ -196,7 +196,7 @@ func TestPayloadStaysWhileAnEventNeedsIt(t *testing.T) {
 	var needed []payloadDigest
 	fill := func(from int) {
 		for i := from; i < from+4; i++ {
-			needed = append(needed, p.mustPut(t, aPayload(i, 1000), now.Add(time.Hour), now))
+			needed = append(needed, p.mustPut(t, testPayload(i, 1000), now.Add(time.Hour), now))
 			b.add(loggedEvent{key: [16]byte{byte(i)}, size: 1000, digest: needed[i], count: 1})
 		}
 		now = now.Add(PayloadAge)
@@ -232,19 +232,19 @@ func TestPayloadStaysWhileAnEventNeedsIt(t *testing.T) {
 	for i := range needed {
 		b.acknowledge([16]byte{byte(i)})
 	}
-	if p.expire(now); there() != 0 || len(files(t, folder)) != 0 {
-		t.Errorf("%d payloads and %d files are left when nothing needs them, want none", there(), len(files(t, folder)))
+	if p.expire(now); there() != 0 || len(fileNames(t, folder)) != 0 {
+		t.Errorf("%d payloads and %d files are left when nothing needs them, want none", there(), len(fileNames(t, folder)))
 	}
 }
 
 // An event with the same payload that lives for longer gives the file another name.
-func TestPayloadIsThereWhileItGetsAnotherName(t *testing.T) {
-	p, content, now := newPayloads(t.TempDir()), aPayload(1, 4096), time.Now()
+func TestPayloadStaysReadableWhileItsFileIsReplaced(t *testing.T) {
+	p, content, now := newPayloads(t.TempDir()), testPayload(1, 4096), time.Now()
 	digest := p.mustPut(t, content, now.Add(time.Minute), now)
 	done := make(chan error)
 	go func() {
 		for i := range 3000 {
-			next := &heldPayload{digest: digest, size: len(content), expires: now.Add(time.Minute + time.Duration(i+1)*time.Millisecond), since: now}
+			next := &storedPayload{digest: digest, size: len(content), expires: now.Add(time.Minute + time.Duration(i+1)*time.Millisecond), storedAt: now}
 			if err := os.WriteFile(p.payloadPath(next), content, 0o600); err != nil {
 				done <- err
 				return
@@ -274,10 +274,10 @@ func TestPayloadsOutliveARestart(t *testing.T) {
 	folder := t.TempDir()
 	now := time.Unix(1_800_000_000, 0)
 	p := newPayloads(folder)
-	kept := p.mustPut(t, aPayload(1, 600), now.Add(time.Hour), now)
-	damaged := p.mustPut(t, aPayload(2, 600), now.Add(time.Hour), now)
-	p.mustPut(t, aPayload(3, 600), now.Add(time.Minute), now)
-	path := p.payloadPath(p.held[damaged])
+	kept := p.mustPut(t, testPayload(1, 600), now.Add(time.Hour), now)
+	damaged := p.mustPut(t, testPayload(2, 600), now.Add(time.Hour), now)
+	p.mustPut(t, testPayload(3, 600), now.Add(time.Minute), now)
+	path := p.payloadPath(p.byDigest[damaged])
 	content := must(os.ReadFile(path))(t)
 	content[0] ^= 1
 	for name, content := range map[string][]byte{
@@ -296,22 +296,22 @@ func TestPayloadsOutliveARestart(t *testing.T) {
 	if err := again.loadPayloads(now.Add(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
-	if got := again.get(kept); !bytes.Equal(got, aPayload(1, 600)) {
+	if got := again.get(kept); !bytes.Equal(got, testPayload(1, 600)) {
 		t.Errorf("of what was kept there are %d bytes", len(got))
 	}
 	if got := again.get(damaged); got != nil || again.has(damaged, 600) {
 		t.Errorf("of what is damaged %d bytes are given", len(got))
 	}
-	if got := files(t, folder); len(got) != 2 {
+	if got := fileNames(t, folder); len(got) != 2 {
 		t.Errorf("there are the files %q, want one payload and the other's", got)
 	}
 }
 
-func TestPayloadThatCannotBeWrittenIsNotThere(t *testing.T) {
+func TestPayloadThatCannotBeWrittenIsNotStored(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	p := newPayloads(filepath.Join(t.TempDir(), "gone"))
-	content := aPayload(1, 600)
-	if err := p.keepOnDisk(signer(content), sha256.Sum256(content), content, now.Add(time.Hour), now); err == nil || errors.Is(err, ErrBusy) {
+	content := testPayload(1, 600)
+	if err := p.put(clientOf(content), sha256.Sum256(content), content, now.Add(time.Hour), now); err == nil || errors.Is(err, ErrBusy) {
 		t.Errorf("got %v, want what writing gave", err)
 	}
 	if p.has(sha256.Sum256(content), 600) {
@@ -321,7 +321,7 @@ func TestPayloadThatCannotBeWrittenIsNotThere(t *testing.T) {
 
 // What is read as the name of a payload is what it is written as.
 func FuzzPayloadNameIsWrittenBackTheSame(f *testing.F) {
-	f.Add((&heldPayload{digest: payloadDigest{1}, expires: time.UnixMilli(1_800_000_000_000)}).payloadFileName())
+	f.Add((&storedPayload{digest: payloadDigest{1}, expires: time.UnixMilli(1_800_000_000_000)}).payloadFileName())
 	f.Add("payload-" + strings.Repeat("0", 64) + "-+1")
 	f.Add("payload-" + strings.Repeat("A", 64) + "-1")
 	f.Add("payload--")
@@ -333,10 +333,10 @@ func FuzzPayloadNameIsWrittenBackTheSame(f *testing.F) {
 }
 
 // Whatever else has the name of a payload is not read into memory.
-func TestOnlyFilesOfTheirSizeArePayloads(t *testing.T) {
+func TestOversizedAndIrregularFilesAreNotLoadedAsPayloads(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	name := func(i byte) string {
-		return filepath.Join(folder, (&heldPayload{digest: payloadDigest{i}, expires: now.Add(time.Hour)}).payloadFileName())
+		return filepath.Join(folder, (&storedPayload{digest: payloadDigest{i}, expires: now.Add(time.Hour)}).payloadFileName())
 	}
 	for i, size := range []int64{wire.MaxLargePayload, wire.MaxLargePayload + 1} {
 		if err := os.WriteFile(name(byte(i)), nil, 0o600); err != nil {
@@ -353,7 +353,7 @@ func TestOnlyFilesOfTheirSizeArePayloads(t *testing.T) {
 	if err := p.loadPayloads(now); err != nil {
 		t.Fatal(err)
 	}
-	if !p.has(payloadDigest{0}, wire.MaxLargePayload) || len(p.held) != 1 {
-		t.Errorf("%d payloads were found, want the one that may be", len(p.held))
+	if !p.has(payloadDigest{0}, wire.MaxLargePayload) || len(p.byDigest) != 1 {
+		t.Errorf("%d payloads were found, want the one that may be", len(p.byDigest))
 	}
 }

@@ -21,30 +21,30 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// company are the live members of a test.
-type company []pki.Name
+// fakeMembers are the live members of a test.
+type fakeMembers []pki.Name
 
-func (c company) Peers() []*guard.Peer { return c.Random(len(c)) }
+func (c fakeMembers) Peers() []*guard.Peer { return c.Random(len(c)) }
 
-func (c company) Random(count int) (all []*guard.Peer) {
+func (c fakeMembers) Random(count int) (all []*guard.Peer) {
 	for _, name := range c {
 		all = append(all, &guard.Peer{Name: name})
 	}
 	return all[:min(count, len(all))]
 }
 
-func (c company) Live(name pki.Name) (*guard.Peer, map[string]string) {
+func (c fakeMembers) Live(name pki.Name) (*guard.Peer, map[string]string) {
 	if !slices.Contains(c, name) {
 		return nil, nil
 	}
 	return &guard.Peer{Name: name}, nil
 }
 
-func (c company) Understand(wire.Feature) bool { return true }
+func (c fakeMembers) Understand(wire.Feature) bool { return true }
 
-func (c company) OwnTags() map[string]string { return nil }
+func (c fakeMembers) OwnTags() map[string]string { return nil }
 
-func (c company) Targets([]string, func(string, map[string]string) bool) (live, absent []string, err error) {
+func (c fakeMembers) Targets([]string, func(string, map[string]string) bool) (live, absent []string, err error) {
 	return nil, nil, nil
 }
 
@@ -52,26 +52,26 @@ func (c company) Targets([]string, func(string, map[string]string) bool) (live, 
 // client whose key it is.
 func newTestBus(ctx context.Context, members ...pki.Name) *Bus {
 	b := New(ctx, new(sync.WaitGroup), Config{
-		Name: "self", Roster: guard.NewRoster(nil, nil), Members: company(members), Logger: slog.New(slog.DiscardHandler), Now: time.Now,
-		Unwritten: persist.NewUnwritten(slog.New(slog.DiscardHandler)), Relay: gossip.NewRelay("self", company(members)),
+		Name: "self", Roster: guard.NewRoster(nil, nil), Members: fakeMembers(members), Logger: slog.New(slog.DiscardHandler), Now: time.Now,
+		Unwritten: persist.NewUnwritten(slog.New(slog.DiscardHandler)), Relay: gossip.NewRelay("self", fakeMembers(members)),
 		Verify: func(raw []byte, now time.Time) (Event, error) {
 			return Event{ClientKey: [32]byte(raw), Expires: now.Add(time.Minute)}, nil
 		},
 	})
-	b.transport = dialling{}
+	b.transport = dialTransport{}
 	return b
 }
 
-// dialling is a transport by which all members but one can be dialled.
-type dialling struct {
+// dialTransport is a transport by which all members but one can be dialled.
+type dialTransport struct {
 	Transport
-	not pki.Name
+	unreachable pki.Name
 }
 
-func (d dialling) Dials(p *guard.Peer) bool { return p.Name != d.not }
+func (d dialTransport) Dials(p *guard.Peer) bool { return p.Name != d.unreachable }
 
 // Threat C10.
-func TestMemberThatSendsWithoutEndLeavesRoomForOthers(t *testing.T) {
+func TestFloodingMemberLeavesQueueRoomForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		b := newTestBus(ctx)
@@ -80,18 +80,18 @@ func TestMemberThatSendsWithoutEndLeavesRoomForOthers(t *testing.T) {
 				b.Receive(&guard.Peer{Name: from}, wire.PacketEvents, [][]byte{{byte(i)}})
 			}
 		}
-		send("flood", 2*incomingQueue)
+		send("flood", 2*incomingQueueSize)
 		dropped := b.counts.overflow.Load()
-		send("other", incomingQueue/8)
-		if got := b.counts.overflow.Load(); dropped < incomingQueue || got != dropped {
+		send("other", incomingQueueSize/8)
+		if got := b.counts.overflow.Load(); dropped < incomingQueueSize || got != dropped {
 			t.Errorf("%d events of one member were dropped, and %d of another; want most and none", dropped, got-dropped)
 		}
-		send("other", incomingQueue)
+		send("other", incomingQueueSize)
 		// As many as are taken out have room again, whoever had it.
 		b.running.Go(b.eventLoop)
 		time.Sleep(pace.Gather)
-		if b.counts.refused.Load() != incomingQueue {
-			t.Errorf("%d events were looked at, want the %d for which there was room", b.counts.refused.Load(), incomingQueue)
+		if b.counts.refused.Load() != incomingQueueSize {
+			t.Errorf("%d events were looked at, want the %d for which there was room", b.counts.refused.Load(), incomingQueueSize)
 		}
 		cancel()
 		b.running.Wait()
@@ -101,10 +101,10 @@ func TestMemberThatSendsWithoutEndLeavesRoomForOthers(t *testing.T) {
 // An origin whose streams are slow is waited for a moment, and then others are asked.
 func TestOthersAreAskedWhenTheOriginIsSlowOrAway(t *testing.T) {
 	now := time.Now()
-	w := &pull{event: Event{Origin: "a"}, next: now}
+	w := &pull{event: Event{Origin: "a"}, nextTry: now}
 	b := newTestBus(t.Context(), "a", "d")
 	asked := func(after time.Duration) string {
-		from, soon := b.whoMayHave(w, now.Add(after))
+		from, soon := b.pickPullSource(w, now.Add(after))
 		if from == nil {
 			return fmt.Sprint(soon)
 		}
@@ -118,29 +118,29 @@ func TestOthersAreAskedWhenTheOriginIsSlowOrAway(t *testing.T) {
 		t.Errorf("then %s is asked, want any", got)
 	}
 	w.tries = 2
-	b.pulls.from["a"] = PullsPerMember
-	if got, later := asked(pullPatience-1), asked(pullPatience); got != "true" || later != "d" {
+	b.pulls.activeByMember["a"] = PullsPerMember
+	if got, later := asked(pullOriginWait-1), asked(pullOriginWait); got != "true" || later != "d" {
 		t.Errorf("when a has enough to do: %s, and later %s is asked; want to wait, and d", got, later)
 	}
-	b.pulls.from["a"], b.transport = 0, dialling{not: "a"}
+	b.pulls.activeByMember["a"], b.transport = 0, dialTransport{unreachable: "a"}
 	for tries, want := range map[int]string{0: "d", 2: "a", 4: "d"} {
 		if w.tries = tries; asked(0) != want {
 			t.Errorf("when no stream gets to a, %s is asked after %d tries, want %s", asked(0), tries, want)
 		}
 	}
-	b.config.Members = company{"d"}
+	b.config.Members = fakeMembers{"d"}
 	if got := asked(0); got != "d" {
 		t.Errorf("when a is away %s is asked, want d", got)
 	}
 }
 
 // Threat C10: of one client some are refused when there is room for others yet.
-func TestClientThatFollowsWithoutEndLeavesRoomForOthers(t *testing.T) {
+func TestOneClientCannotUseAllFollowSlots(t *testing.T) {
 	b := newTestBus(t.Context())
 	for _, many := range []struct {
 		client ed25519.PublicKey
 		most   int
-	}{{append(make([]byte, 31), 1), followsOfOne}, {append(make([]byte, 31), 2), maxFollows - followsOfOne}} {
+	}{{append(make([]byte, 31), 1), maxFollowsPerClient}, {append(make([]byte, 31), 2), maxFollows - maxFollowsPerClient}} {
 		tryOne := func() error {
 			_, err := b.Follow(t.Context(), many.client, many.client, nil, nil)
 			return err
@@ -170,7 +170,7 @@ func must[T any](v T, err error) func(t testing.TB) T {
 	}
 }
 
-// aPayload is one of many, of the given size.
-func aPayload(number, size int) []byte {
+// testPayload is one of many, of the given size.
+func testPayload(number, size int) []byte {
 	return append(bytes.Repeat([]byte{'x'}, size-8), fmt.Sprintf("%08d", number)...)
 }

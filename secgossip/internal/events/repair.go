@@ -15,52 +15,52 @@ import (
 // come by stream (stream.go).
 
 const (
-	tallyInterval = time.Second
-	gapInterval   = 200 * time.Millisecond
+	summaryInterval = time.Second
+	gapInterval     = 200 * time.Millisecond
 
-	// After newsLife without an event a node tells what it has only every quietInterval:
+	// After quietAfter without an event a node tells what it has only every quietInterval:
 	// by then each member was told by sixty others, and by streams too.
-	newsLife      = time.Minute
+	quietAfter    = time.Minute
 	quietInterval = 10 * time.Second
 
-	// tallyQueue bounds the tallies that wait for an answer.
-	tallyQueue = 256
+	// summaryQueueSize bounds the tallies that wait for an answer.
+	summaryQueueSize = 256
 
-	// tidyEvery is how often memory is given up that a flood has needed. What was verified is
+	// shrinkInterval is how often memory is given up that a flood has needed. What was verified is
 	// forgotten then, unless it came again: gossip brings an event for some seconds.
-	tidyEvery = time.Minute
+	shrinkInterval = time.Minute
 
-	// maxTallies is how many tallies of one member are answered in a second, and
+	// maxSummariesPerSecond is how many tallies of one member are answered in a second, and
 	// maxAnswer how many bytes each answer has: 512 KiB a second for a member. A
 	// cluster of 4,096 restarted nodes needs 86 packets for one whole tally.
-	maxTallies = 16
-	maxAnswer  = 32 << 10
+	maxSummariesPerSecond = 16
+	maxRepairBytes        = 32 << 10
 )
 
-// heardTally is a member's tally.
-type heardTally struct {
-	from  *guard.Peer
-	tally wire.Tally
-	asks  bool // wants to be told what we lack
+// summaryPacket is a member's tally.
+type summaryPacket struct {
+	from       *guard.Peer
+	summary    wire.Tally
+	wantsReply bool // wants to be told what we lack
 }
 
-// ReceiveTally queues a member's tally.
-func (b *Bus) ReceiveTally(from *guard.Peer, kind wire.PacketType, payload []byte) error {
-	tally, err := wire.ParseTally(payload)
+// ReceiveSummary queues a member's tally.
+func (b *Bus) ReceiveSummary(from *guard.Peer, kind wire.PacketType, payload []byte) error {
+	summary, err := wire.ParseTally(payload)
 	if err != nil {
 		return err
 	}
 	select {
-	case b.tallies <- heardTally{from, tally, kind == wire.PacketTally}:
+	case b.summaries <- summaryPacket{from, summary, kind == wire.PacketTally}:
 	default:
-		b.counts.talliesDropped.Add(1)
+		b.counts.summariesDropped.Add(1)
 	}
 	return nil
 }
 
 // repairLoop tells tallies and answers those of others.
 func (b *Bus) repairLoop() {
-	tick := time.After(tallyInterval)
+	tick := time.After(summaryInterval)
 	var news <-chan struct{}           // nil: there was some
 	answered := make(map[pki.Name]int) // in the second that began at since
 	var since time.Time
@@ -70,36 +70,36 @@ func (b *Bus) repairLoop() {
 		case <-b.ctx.Done():
 			return
 		case <-news:
-			tick, news = time.After(tallyInterval), nil
+			tick, news = time.After(summaryInterval), nil
 		case <-tick:
 			b.journal.Expire(b.config.Now())
 			over := b.journal.Steady(b.config.Now())
 			b.store.expire(b.origins.isRunning, over)
 			b.log.expire(over)
 			b.payloads.expire(over)
-			if now := time.Now(); now.Sub(tidied) >= tidyEvery {
+			if now := time.Now(); now.Sub(tidied) >= shrinkInterval {
 				tidied = now
-				b.verified.Age()
+				b.verifiedEvents.Age()
 				b.store.shrink()
 			}
 			for _, peer := range b.config.Members.Random(1) {
-				b.sendTallies(peer, wire.PacketTally)
+				b.sendSummaries(peer, wire.PacketTally)
 			}
-			if tick, news = time.After(tallyInterval), nil; b.store.quiet(b.config.Now()) {
-				tick, news = time.After(quietInterval), b.store.news
+			if tick, news = time.After(summaryInterval), nil; b.store.isQuiet(b.config.Now()) {
+				tick, news = time.After(quietInterval), b.store.activity
 			}
-		case t := <-b.tallies:
+		case t := <-b.summaries:
 			if now := time.Now(); now.Sub(since) >= time.Second {
 				clear(answered)
 				since = now
 			}
 			// Threat C10: a member that tells tallies without end is answered so often
 			// and no more.
-			if answered[t.from.Name]++; answered[t.from.Name] > maxTallies {
-				b.counts.talliesDropped.Add(1)
+			if answered[t.from.Name]++; answered[t.from.Name] > maxSummariesPerSecond {
+				b.counts.summariesDropped.Add(1)
 				continue
 			}
-			b.answerTally(t)
+			b.answerSummary(t)
 		}
 	}
 }
@@ -109,23 +109,23 @@ func (b *Bus) askForMissingEvents() {
 	origin, since := b.store.originWithMissing()
 	if since.IsZero() && b.config.Relay.IsLossy() {
 		for _, peer := range b.config.Members.Random(1) {
-			b.sendTallies(peer, wire.PacketTally)
+			b.sendSummaries(peer, wire.PacketTally)
 		}
 	}
 	if since.IsZero() {
 		return
 	}
-	from := b.whoHas(origin)
-	b.sendTallies(from, wire.PacketTally)
-	if from != nil && b.config.Now().Sub(since) >= gapPatience {
-		b.askMore(more{from: from, lacking: &origin})
+	from := b.pickRepairSource(origin)
+	b.sendSummaries(from, wire.PacketTally)
+	if from != nil && b.config.Now().Sub(since) >= gapHistoryDelay {
+		b.requestSync(syncRequest{from: from, gapOrigin: &origin})
 	}
 }
 
-func (b *Bus) answerTally(t heardTally) {
-	items, lacking := b.store.eventsLackedBy(t.tally, maxAnswer, onTheWay, b.config.Now())
+func (b *Bus) answerSummary(t summaryPacket) {
+	items, lacking := b.store.eventsLackedBy(t.summary, maxRepairBytes, minRepairAge, b.config.Now())
 	if len(items) > 0 {
-		b.config.Relay.Lost()
+		b.config.Relay.ReportLoss()
 	}
 	for len(items) > 0 {
 		room, count := wire.MaxPayload, 0
@@ -144,17 +144,17 @@ func (b *Bus) answerTally(t heardTally) {
 	}
 	// An answer is not answered with another tally, or two that lack what the other
 	// cannot give would never end.
-	if lacking && t.asks {
-		b.sendTallies(t.from, wire.PacketLacks)
+	if lacking && t.wantsReply {
+		b.sendSummaries(t.from, wire.PacketLacks)
 	}
 }
 
-func (b *Bus) sendTallies(peer *guard.Peer, kind wire.PacketType) {
+func (b *Bus) sendSummaries(peer *guard.Peer, kind wire.PacketType) {
 	if peer == nil {
 		return
 	}
-	for _, tally := range b.store.tallies() {
-		payload, err := tally.Append(nil)
+	for _, summary := range b.store.packetSummaries() {
+		payload, err := summary.Append(nil)
 		if err != nil {
 			panic("internal error: a tally of ours: " + err.Error())
 		}
@@ -164,9 +164,9 @@ func (b *Bus) sendTallies(peer *guard.Peer, kind wire.PacketType) {
 	}
 }
 
-// whoHas picks whom to ask for what is lacking of an origin: the origin itself, or,
+// pickRepairSource picks whom to ask for what is lacking of an origin: the origin itself, or,
 // every other time and when it is away, any member.
-func (b *Bus) whoHas(origin wire.Origin) *guard.Peer {
+func (b *Bus) pickRepairSource(origin wire.Origin) *guard.Peer {
 	if p := b.origins.node(origin); p != nil && rand.IntN(2) == 0 {
 		if live, _ := b.config.Members.Live(p.Name); live != nil {
 			return live

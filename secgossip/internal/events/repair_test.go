@@ -13,20 +13,20 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// sendings counts packets.
-type sendings struct {
+// countingTransport counts packets.
+type countingTransport struct {
 	Transport
 	count atomic.Int32
 }
 
 // Send implements Transport.
-func (s *sendings) Send(*guard.Peer, wire.PacketType, []byte) error {
+func (s *countingTransport) Send(*guard.Peer, wire.PacketType, []byte) error {
 	s.count.Add(1)
 	return nil
 }
 
 // An idle node need not say each second that nothing has changed.
-func TestTalliesAreRareUntilAnEventComes(t *testing.T) {
+func TestSummariesAreRareUntilAnEventArrives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		b := newTestBus(ctx, "a")
@@ -37,7 +37,7 @@ func TestTalliesAreRareUntilAnEventComes(t *testing.T) {
 		if err := b.Open(journal); err != nil {
 			t.Fatal(err)
 		}
-		sent := new(sendings)
+		sent := new(countingTransport)
 		b.transport = sent
 		b.running.Go(b.repairLoop)
 		within := func(d time.Duration) int32 {
@@ -46,14 +46,14 @@ func TestTalliesAreRareUntilAnEventComes(t *testing.T) {
 			synctest.Wait()
 			return sent.count.Load() - before
 		}
-		time.Sleep(newsLife + quietInterval/2)
+		time.Sleep(quietAfter + quietInterval/2)
 		for range 2 {
 			if n := within(time.Minute); n != int32(time.Minute/quietInterval) {
 				t.Errorf("%d tallies in a quiet minute, want one every %v", n, quietInterval)
 			}
 			put(b.store, 1, 1, 1, time.Now())
-			if n := within(newsLife); n < int32(newsLife/tallyInterval)-1 {
-				t.Errorf("%d tallies in the minute after an event, want one every %v", n, tallyInterval)
+			if n := within(quietAfter); n < int32(quietAfter/summaryInterval)-1 {
+				t.Errorf("%d tallies in the minute after an event, want one every %v", n, summaryInterval)
 			}
 			time.Sleep(quietInterval / 2) // no minute begins or ends with a tally
 		}

@@ -14,10 +14,10 @@ import (
 // This file deals with events that were accepted before this start.
 
 const (
-	// verifyAgain and verifyAgainMax bound the time between two attempts to verify events. A member
+	// verifyRetry and verifyAgainMax bound the time between two attempts to verify events. A member
 	// brings the certificates of issuers within seconds after the start, or when it joins.
-	verifyAgain    = time.Second
-	verifyAgainMax = 30 * time.Second
+	verifyRetry    = time.Second
+	verifyRetryMax = 30 * time.Second
 )
 
 // loadEvents reads the event log: events are kept for members that lack them, and delivered if the
@@ -36,12 +36,12 @@ func (b *Bus) loadEvents() error {
 	if err != nil {
 		b.logger.Warn("event log damaged: events that cannot be read are not delivered", slog.Any("error", err))
 	}
-	b.log.noted = func(err error) { b.config.Unwritten.Note(LogFiles, err) }
-	b.payloads.needed = b.log.backlog.needs
+	b.log.onWrite = func(err error) { b.config.Unwritten.Note(LogFiles, err) }
+	b.payloads.isNeeded = b.log.backlog.needsPayload
 	var entries []persist.Entry
 	for _, e := range all {
-		if e.wanted {
-			b.undelivered = append(b.undelivered, e)
+		if e.needsAck {
+			b.undeliveredEvents = append(b.undeliveredEvents, e)
 		}
 		if !b.config.Now().Before(e.expires) {
 			continue
@@ -55,13 +55,13 @@ func (b *Bus) loadEvents() error {
 // deliverUndelivered delivers what the observer has not acknowledged, and goes on with the events that
 // cannot be verified yet.
 func (b *Bus) deliverUndelivered() {
-	later := b.deliverAgain(b.undelivered)
-	b.undelivered = nil
+	later := b.redeliver(b.undeliveredEvents)
+	b.undeliveredEvents = nil
 	if len(later) == 0 {
 		return
 	}
 	b.running.Go(func() {
-		for again := retry.NewTimer(verifyAgain, verifyAgainMax); len(later) > 0; later = b.deliverAgain(later) {
+		for again := retry.NewTimer(verifyRetry, verifyRetryMax); len(later) > 0; later = b.redeliver(later) {
 			again.Failed()
 			select {
 			case <-b.ctx.Done():
@@ -72,14 +72,14 @@ func (b *Bus) deliverUndelivered() {
 	})
 }
 
-// deliverAgain delivers events of before this start, and drops those that have expired or are no longer
+// redeliver delivers events of before this start, and drops those that have expired or are no longer
 // valid. It returns the events that may be verified later.
-func (b *Bus) deliverAgain(events []loggedEvent) (later []loggedEvent) {
+func (b *Bus) redeliver(events []loggedEvent) (later []loggedEvent) {
 	invalid := make(map[string]int) // number of events, by error
 	var valid []Event
 	for _, e := range events {
 		if !b.config.Now().Before(e.expires) {
-			b.missLogged(e)
+			b.recordMissedFromLog(e)
 			b.Acknowledge(e.key)
 			continue
 		}
@@ -88,11 +88,11 @@ func (b *Bus) deliverAgain(events []loggedEvent) (later []loggedEvent) {
 		case err == nil && event.isFor(string(b.config.Name), b.config.Members.OwnTags()):
 			e.size, e.digest, e.count = event.Size, event.Digest, event.eventCount()
 			b.log.backlog.add(e)
-			b.noteAccepted(event)
+			b.notifyAccepted(event)
 			valid = append(valid, event)
 		case err == nil:
 			b.Acknowledge(e.key) // its filters fitted the tags of before
-		case isEarly(err):
+		case mayVerifyLater(err):
 			later = append(later, e)
 		default:
 			invalid[err.Error()]++
@@ -108,15 +108,15 @@ func (b *Bus) deliverAgain(events []loggedEvent) (later []loggedEvent) {
 	return later
 }
 
-// missLogged notes that handlers had not begun with an event of the log when it expired.
-func (b *Bus) missLogged(e loggedEvent) {
+// recordMissedFromLog notes that handlers had not begun with an event of the log when it expired.
+func (b *Bus) recordMissedFromLog(e loggedEvent) {
 	marked, err := wire.ParseMarkedEvent(e.raw)
 	if err != nil {
 		return
 	}
 	if event, err := b.config.VerifyExpired(marked.Event); err == nil { // it is still valid as it was
 		event.Origin = b.origins.originName(marked.Origin)
-		b.noteMissed(event)
+		b.recordMissed(event)
 	}
 }
 
@@ -130,13 +130,13 @@ func (b *Bus) verifyLogged(e loggedEvent) (Event, error) {
 	if err != nil {
 		return Event{}, err
 	}
-	event.marked = e.raw
+	event.originSigned = e.raw
 	event.Origin = b.origins.originName(marked.Origin)
 	return event, nil
 }
 
-// isEarly reports whether an event that does not verify now may do so later: a member has still to bring
+// mayVerifyLater reports whether an event that does not verify now may do so later: a member has still to bring
 // the certificate of an issuer, or the clock of this host is behind.
-func isEarly(err error) bool {
+func mayVerifyLater(err error) bool {
 	return errors.Is(err, pki.ErrUnknownSigner) || errors.Is(err, pki.ErrNotYetValid)
 }

@@ -22,65 +22,65 @@ import (
 // Whether an event was accepted is not its to say but the journal's: what it forgets
 // is at worst looked at again.
 type store struct {
-	counts *counts
-	most   int // maxHeldEvents; a test has fewer
+	counts   *counts
+	maxCount int // maxHeldEvents; a test has fewer
 
-	mu      sync.Mutex
-	origins map[wire.Origin]*originEvents
-	keys    map[persist.Key]struct{} // of the events held
-	ages    list.List                // of *heldEvent, the one taken in first in front
-	bytes   int                      // of the events held
-	shares  map[[8]byte]*share       // of them, by the node of their origin
-	kept    bool                     // what we had before this start was kept; see restoreTally
-	open    bool                     // tick has something to do: an event may be lacking, or wait for its turn
-	heard   time.Time                // when an event was last taken in
-	news    chan struct{}            // holds a token when one was that ended newsLife without any
+	mu              sync.Mutex
+	origins         map[wire.Origin]*originEvents
+	keys            map[persist.Key]struct{} // of the events held
+	byAge           list.List                // of *heldEvent, the one taken in first in front
+	bytes           int                      // of the events held
+	shares          map[[8]byte]*share       // of them, by the node of their origin
+	hasSavedSummary bool                     // what we had before this start was kept; see restoreTally
+	hasPendingWork  bool                     // tick has something to do: an event may be lacking, or wait for its turn
+	lastEventAt     time.Time                // when an event was last taken in
+	activity        chan struct{}            // holds a token when one was that ended newsLife without any
 }
 
 // share is what of the events held came by one node.
 type share struct {
-	ages  list.List // of *heldEvent
+	byAge list.List // of *heldEvent
 	bytes int
 }
 
 // weight is how much of all that may be held a node has, in bytes: whichever of the two
 // bounds it is nearer to.
-func (s *share) weight() int { return max(s.bytes, s.ages.Len()*(maxHeldBytes/maxHeldEvents)) }
+func (s *share) weight() int { return max(s.bytes, s.byAge.Len()*(maxStoredBytes/maxStoredEvents)) }
 
 // originEvents is what is known of one origin's events.
 type originEvents struct {
-	next         uint32    // the lowest sequence that we lack
-	above        sequences // what we have above next
-	quiet        uint32    // below it nothing is missed: we had it in an earlier start, or were not there
-	old          uint32    // below it all is from before our start
-	turn         uint32    // below it nothing is waited for; not less than next
-	begun        time.Time // when it was first heard of since our start; zero: it was not
-	held         map[uint32]*heldEvent
-	waiting      []waitingEvent       // ascending; until next has passed them, or OrderWait
-	unsaved      map[uint32]time.Time // when events expire that are taken in and not on disk yet, by sequence
-	filled       time.Time            // when an event last came that others waited for
-	missingSince time.Time            // when the event `next` was first seen to be missing; zero: none is
-	lost         uint64               // events that were given up, until tick reports them
-	heard        time.Time            // when something of it was last taken in, or the last of that expires
-	idle         bool                 // nothing is held, and nothing was heard for OriginLife
+	next          uint32    // the lowest sequence that we lack
+	above         sequences // what we have above next
+	missedFrom    uint32    // below it nothing is missed: we had it in an earlier start, or were not there
+	oldBelow      uint32    // below it all is from before our start
+	waitFrom      uint32    // below it nothing is waited for; not less than next
+	firstSeen     time.Time // when it was first heard of since our start; zero: it was not
+	stored        map[uint32]*storedEvent
+	waiting       []waitingEvent       // ascending; until next has passed them, or OrderWait
+	unsaved       map[uint32]time.Time // when events expire that are taken in and not on disk yet, by sequence
+	lastGapFilled time.Time            // when an event last came that others waited for
+	missingSince  time.Time            // when the event `next` was first seen to be missing; zero: none is
+	lostCount     uint64               // events that were given up, until tick reports them
+	lastActive    time.Time            // when something of it was last taken in, or the last of that expires
+	isIdle        bool                 // nothing is held, and nothing was heard for OriginLife
 }
 
-// past is what a node knows of what an origin fired before the first event that it hears.
-type past struct {
-	quiet    uint32 // below it nothing is missed: this node was not there
-	old      uint32 // below it all is from before our start, and most of it has expired
-	complete uint32 // below it nothing is waited for: a member had all of it, and brought what there still is
+// baseline is what a node knows of what an origin fired before the first event that it hears.
+type baseline struct {
+	missedFrom    uint32 // below it nothing is missed: this node was not there
+	oldBelow      uint32 // below it all is from before our start, and most of it has expired
+	completeBelow uint32 // below it nothing is waited for: a member had all of it, and brought what there still is
 }
 
-type heldEvent struct {
-	origin   wire.Origin
-	sequence uint32
-	key      persist.Key
-	raw      []byte // with its mark
-	expires  time.Time
-	since    int64 // when it was taken in, in milliseconds since 1970
-	age      *list.Element
-	own      *list.Element // the same, in its share
+type storedEvent struct {
+	origin       wire.Origin
+	sequence     uint32
+	key          persist.Key
+	raw          []byte // with its mark
+	expires      time.Time
+	storedAt     int64 // when it was taken in, in milliseconds since 1970
+	ageElement   *list.Element
+	shareElement *list.Element // the same, in its share
 }
 
 type waitingEvent struct {
@@ -90,12 +90,12 @@ type waitingEvent struct {
 }
 
 const (
-	// maxHeldEvents and maxHeldBytes bound what is kept for others: at 100 events a
+	// maxStoredEvents and maxHeldBytes bound what is kept for others: at 100 events a
 	// second of the default life, 30,000 of them, and 600 bytes each. Beyond it goes the
 	// one taken in first of a node that has more than its share, which is what there is
 	// divided by the nodes that have some.
-	maxHeldEvents = 32_768
-	maxHeldBytes  = 32 << 20
+	maxStoredEvents = 32_768
+	maxStoredBytes  = 32 << 20
 
 	// maxGaps bounds the gaps of one origin that are remembered, 8 bytes each. An origin that
 	// leaves more loses its own events.
@@ -105,9 +105,9 @@ const (
 	// thousands from before them are brought. Members bring again what is beyond that.
 	maxWaiting = 8192
 
-	// maxStarts bounds the starts of one node that are told apart. A member can make
+	// maxRuns bounds the starts of one node that are told apart. A member can make
 	// up starts of itself, and loses its own older ones by that.
-	maxStarts = 8
+	maxRuns = 8
 
 	// OrderWait is how long an event waits for those before it, since it came or since the last of
 	// them did: repair asks five times a second meanwhile.
@@ -121,41 +121,41 @@ const (
 	// of asking. Events that come after that are still accepted.
 	MissingAfter = time.Minute
 
-	// onTheWay is how old an event is before packets bring it: until then gossip may.
-	onTheWay = 100 * time.Millisecond
+	// minRepairAge is how old an event is before packets bring it: until then gossip may.
+	minRepairAge = 100 * time.Millisecond
 
-	// OriginLife is how long an origin that runs no more is remembered after its last event has expired, and
+	// OriginLifetime is how long an origin that runs no more is remembered after its last event has expired, and
 	// how long packets speak of one of which nothing is held: no event lives longer.
-	OriginLife = time.Hour
+	OriginLifetime = time.Hour
 )
 
 func newStore(c *counts) *store {
-	return &store{counts: c, most: maxHeldEvents, origins: make(map[wire.Origin]*originEvents), keys: make(map[persist.Key]struct{}), shares: make(map[[8]byte]*share), news: make(chan struct{}, 1)}
+	return &store{counts: c, maxCount: maxStoredEvents, origins: make(map[wire.Origin]*originEvents), keys: make(map[persist.Key]struct{}), shares: make(map[[8]byte]*share), activity: make(chan struct{}, 1)}
 }
 
-// quiet reports whether newsLife has passed without an event.
-func (s *store) quiet(now time.Time) bool {
+// isQuiet reports whether newsLife has passed without an event.
+func (s *store) isQuiet(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return now.Sub(s.heard) >= newsLife
+	return now.Sub(s.lastEventAt) >= quietAfter
 }
 
-// hearLocked notes that something of an origin is taken in.
-func (s *store) hearLocked(o *originEvents, now time.Time) {
-	if now.Sub(s.heard) >= newsLife {
+// touchLocked notes that something of an origin is taken in.
+func (s *store) touchLocked(o *originEvents, now time.Time) {
+	if now.Sub(s.lastEventAt) >= quietAfter {
 		select {
-		case s.news <- struct{}{}:
+		case s.activity <- struct{}{}:
 		default: // one token is enough
 		}
 	}
-	s.heard, o.idle = now, false
-	if now.After(o.heard) {
-		o.heard = now
+	s.lastEventAt, o.isIdle = now, false
+	if now.After(o.lastActive) {
+		o.lastActive = now
 	}
 }
 
-// ofLocked finds an origin, or makes room for a new one.
-func (s *store) ofLocked(origin wire.Origin, before past, now time.Time) *originEvents {
+// originLocked finds an origin, or makes room for a new one.
+func (s *store) originLocked(origin wire.Origin, before baseline, now time.Time) *originEvents {
 	if o := s.origins[origin]; o != nil {
 		return o
 	}
@@ -165,15 +165,15 @@ func (s *store) ofLocked(origin wire.Origin, before past, now time.Time) *origin
 		if other.Node != origin.Node {
 			continue
 		}
-		if starts == 0 || o.heard.Before(s.origins[oldest].heard) {
+		if starts == 0 || o.lastActive.Before(s.origins[oldest].lastActive) {
 			oldest = other
 		}
 		starts++
 	}
-	if starts >= maxStarts {
+	if starts >= maxRuns {
 		s.dropLocked(oldest)
 	}
-	o := &originEvents{next: 1, quiet: before.quiet, turn: 1, held: make(map[uint32]*heldEvent), unsaved: make(map[uint32]time.Time), heard: now}
+	o := &originEvents{next: 1, missedFrom: before.missedFrom, waitFrom: 1, stored: make(map[uint32]*storedEvent), unsaved: make(map[uint32]time.Time), lastActive: now}
 	s.origins[origin] = o
 	return o
 }
@@ -181,15 +181,15 @@ func (s *store) ofLocked(origin wire.Origin, before past, now time.Time) *origin
 // add takes in an event whose mark was verified, and returns what should be handed on now,
 // in order. One that is not wanted takes its place in the order, and is neither handed on
 // nor kept for others. fresh is false if this very event is held, under any mark.
-func (s *store) add(m wire.MarkedEvent, raw []byte, event Event, wanted bool, before past, now time.Time) (ready []Event, fresh bool) {
+func (s *store) add(m wire.MarkedEvent, raw []byte, event Event, wanted bool, before baseline, now time.Time) (ready []Event, fresh bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	o := s.ofLocked(m.Origin, before, now)
-	if o.begun.IsZero() {
-		o.begun, o.old = now, before.old
-		o.passLocked(before.complete)
+	o := s.originLocked(m.Origin, before, now)
+	if o.firstSeen.IsZero() {
+		o.firstSeen, o.oldBelow = now, before.oldBelow
+		o.stopWaitingLocked(before.completeBelow)
 	}
-	s.hearLocked(o, now)
+	s.touchLocked(o, now)
 	key := event.Key()
 	_, known := s.keys[key]
 	var alone []Event
@@ -197,7 +197,7 @@ func (s *store) add(m wire.MarkedEvent, raw []byte, event Event, wanted bool, be
 		alone = []Event{event}
 		o.unsaved[m.Sequence] = event.Expires
 	}
-	if held := o.held[m.Sequence]; held != nil && !bytes.Equal(held.raw[wire.MarkSize:], m.Event) {
+	if held := o.stored[m.Sequence]; held != nil && !bytes.Equal(held.raw[wire.MarkSize:], m.Event) {
 		// One sequence, two events. A client signed both, so both are delivered; the
 		// second is not passed on as that sequence.
 		s.counts.forked.Add(1)
@@ -210,34 +210,34 @@ func (s *store) add(m wire.MarkedEvent, raw []byte, event Event, wanted bool, be
 	if o.has(m.Sequence) {
 		// Late, or given up before. The journal says whether it is a copy.
 		if wanted && !known {
-			s.holdLocked(o, m, key, raw, event.Expires)
+			s.storeLocked(o, m, key, raw, event.Expires)
 		}
 		return alone, !known
 	}
 	if at == 0 && len(o.waiting) > 0 {
-		o.filled = now
+		o.lastGapFilled = now
 	}
-	s.noteLocked(o, m.Sequence)
-	if o.missingSince.IsZero() && o.lacks() { // an event before this one is missing: its packet was lost, or is late
+	s.addSequenceLocked(o, m.Sequence)
+	if o.missingSince.IsZero() && o.hasGap() { // an event before this one is missing: its packet was lost, or is late
 		o.missingSince = now
 	}
 	if wanted && !known {
-		s.holdLocked(o, m, key, raw, event.Expires)
+		s.storeLocked(o, m, key, raw, event.Expires)
 	}
-	if known && event.lacking { // it waits under one mark, however many there are
+	if known && event.needsPayload { // it waits under one mark, however many there are
 		delete(o.unsaved, m.Sequence)
 	} else if wanted {
 		o.waiting = slices.Insert(o.waiting, at, waitingEvent{m.Sequence, event, now})
 	}
-	if o.passOld(now); m.Sequence >= o.turn { // something before it is lacking, and thousands may wait for that
-		s.open = true
+	if o.stopWaitingForOld(now); m.Sequence >= o.waitFrom { // something before it is lacking, and thousands may wait for that
+		s.hasPendingWork = true
 		return nil, !known
 	}
-	return s.readyLocked(o, now), !known
+	return s.takeReadyLocked(o, now), !known
 }
 
-// noteSaved notes that an event of a member is on disk.
-func (s *store) noteSaved(m wire.Mark) {
+// markSaved notes that an event of a member is on disk.
+func (s *store) markSaved(m wire.Mark) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if o := s.origins[m.Origin]; o != nil {
@@ -249,12 +249,12 @@ func (s *store) noteSaved(m wire.Mark) {
 func (s *store) addOwn(m wire.Mark, key persist.Key, raw []byte, expires, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	o := s.ofLocked(m.Origin, past{}, now)
-	s.hearLocked(o, now)
+	o := s.originLocked(m.Origin, baseline{}, now)
+	s.touchLocked(o, now)
 	o.next = m.Sequence + 1
-	o.passLocked(o.next)
+	o.stopWaitingLocked(o.next)
 	if _, known := s.keys[key]; !known {
-		s.holdLocked(o, wire.MarkedEvent{Mark: m}, key, raw, expires)
+		s.storeLocked(o, wire.MarkedEvent{Mark: m}, key, raw, expires)
 	}
 }
 
@@ -263,114 +263,116 @@ func (s *store) addOwn(m wire.Mark, key persist.Key, raw []byte, expires, now ti
 func (s *store) restoreEvent(m wire.MarkedEvent, key persist.Key, raw []byte, expires, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	o := s.recallLocked(m.Origin, m.Sequence, expires)
-	if !s.kept {
-		o.quiet = max(o.quiet, m.Sequence)
+	o := s.restoreOriginLocked(m.Origin, m.Sequence, expires)
+	if !s.hasSavedSummary {
+		o.missedFrom = max(o.missedFrom, m.Sequence)
 	}
-	s.noteLocked(o, m.Sequence)
-	s.open = s.open || o.lacks()
+	s.addSequenceLocked(o, m.Sequence)
+	s.hasPendingWork = s.hasPendingWork || o.hasGap()
 	if _, known := s.keys[key]; !known && now.Before(expires) {
-		s.holdLocked(o, m, key, raw, expires)
+		s.storeLocked(o, m, key, raw, expires)
 	}
 }
 
-// restoreTally takes up what this node had at a time before this start.
-func (s *store) restoreTally(t wire.Tally, at time.Time) {
+// restoreSummary takes up what this node had at a time before this start.
+func (s *store) restoreSummary(t wire.Tally, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.kept = true
+	s.hasSavedSummary = true
 	for _, e := range t.Entries {
-		o := s.recallLocked(e.Origin, e.Next, at)
-		o.quiet = e.Next
+		o := s.restoreOriginLocked(e.Origin, e.Next, at)
+		o.missedFrom = e.Next
 		if e.Next > o.next {
 			o.next = e.Next
 			o.above.forgetBelow(e.Next)
 		}
 		for ahead := uint32(1); ahead < 64 && ahead <= math.MaxUint32-e.Next; ahead++ {
 			if e.Above>>ahead&1 == 1 {
-				s.noteLocked(o, e.Next+ahead)
+				s.addSequenceLocked(o, e.Next+ahead)
 			}
 		}
-		s.settleLocked(o)
+		s.advanceLocked(o)
 	}
 }
 
-// recallLocked returns an origin of which something was taken in before this start: what was fired before
+// restoreOriginLocked returns an origin of which something was taken in before this start: what was fired before
 // a sequence, and heard at that time.
-func (s *store) recallLocked(origin wire.Origin, sequence uint32, heard time.Time) *originEvents {
-	o := s.ofLocked(origin, past{}, heard)
-	if heard.After(o.heard) {
-		o.heard = heard
+func (s *store) restoreOriginLocked(origin wire.Origin, sequence uint32, heard time.Time) *originEvents {
+	o := s.originLocked(origin, baseline{}, heard)
+	if heard.After(o.lastActive) {
+		o.lastActive = heard
 	}
-	o.passLocked(sequence)
+	o.stopWaitingLocked(sequence)
 	return o
 }
 
 // has reports whether a sequence was taken in or given up.
 func (o *originEvents) has(sequence uint32) bool { return sequence < o.next || o.above.has(sequence) }
 
-// lacks reports whether something is there behind a sequence that is not.
-func (o *originEvents) lacks() bool { return len(o.above) > 0 && o.above[0].first > o.next }
+// hasGap reports whether something is there behind a sequence that is not.
+func (o *originEvents) hasGap() bool { return len(o.above) > 0 && o.above[0].first > o.next }
 
-// noteLocked notes that a sequence is there, and gives up the lowest gaps if there are too many.
-func (s *store) noteLocked(o *originEvents, sequence uint32) {
+// addSequenceLocked notes that a sequence is there, and gives up the lowest gaps if there are too many.
+func (s *store) addSequenceLocked(o *originEvents, sequence uint32) {
 	if o.has(sequence) {
 		return
 	}
 	o.above.add(sequence)
-	for s.settleLocked(o); len(o.above) > maxGaps; s.open = true {
-		s.giveUpLocked(o)
+	for s.advanceLocked(o); len(o.above) > maxGaps; s.hasPendingWork = true {
+		s.skipGapLocked(o)
 	}
 }
 
-// settleLocked moves next over all that follows and is there.
-func (s *store) settleLocked(o *originEvents) {
+// advanceLocked moves next over all that follows and is there.
+func (s *store) advanceLocked(o *originEvents) {
 	if next := o.above.firstMissing(o.next); next > o.next {
 		o.next, o.missingSince = next, time.Time{} // another gap has its own time
 		o.above.forgetBelow(next)
 	}
-	o.passLocked(o.next)
+	o.stopWaitingLocked(o.next)
 }
 
-// giveUpLocked moves next over the first gap. The events that were expected there are lost.
-func (s *store) giveUpLocked(o *originEvents) {
+// skipGapLocked moves next over the first gap. The events that were expected there are lost.
+func (s *store) skipGapLocked(o *originEvents) {
 	to := o.above[0].first
-	if from := max(o.next, o.quiet); to > from {
-		o.lost += uint64(to - from)
+	if from := max(o.next, o.missedFrom); to > from {
+		o.lostCount += uint64(to - from)
 		s.counts.missing.Add(uint64(to - from))
 	}
 	o.next, o.missingSince = to, time.Time{}
-	s.settleLocked(o)
+	s.advanceLocked(o)
 }
 
-// passLocked ends the wait for what is below the given sequence, and for all that
+// stopWaitingLocked ends the wait for what is below the given sequence, and for all that
 // follows and is there.
-func (o *originEvents) passLocked(to uint32) { o.turn = o.above.firstMissing(max(o.turn, o.next, to)) }
+func (o *originEvents) stopWaitingLocked(to uint32) {
+	o.waitFrom = o.above.firstMissing(max(o.waitFrom, o.next, to))
+}
 
-// passOld ends the wait for what an origin fired before our start, if nobody has brought it by
+// stopWaitingForOld ends the wait for what an origin fired before our start, if nobody has brought it by
 // now. It is asked for, but most of it has expired, and every event would wait until it is given
 // up.
-func (o *originEvents) passOld(now time.Time) {
-	if o.turn < o.old && now.Sub(o.begun) >= OrderWait && now.Sub(o.filled) >= OrderWait {
-		o.passLocked(o.old)
+func (o *originEvents) stopWaitingForOld(now time.Time) {
+	if o.waitFrom < o.oldBelow && now.Sub(o.firstSeen) >= OrderWait && now.Sub(o.lastGapFilled) >= OrderWait {
+		o.stopWaitingLocked(o.oldBelow)
 	}
 }
 
-// readyLocked takes out what need not wait any longer: all before its turn, all up to the last one that waited for
+// takeReadyLocked takes out what need not wait any longer: all before its turn, all up to the last one that waited for
 // OrderWait, and the first ones if too many wait. An event whose payload has not come yet stays, and holds up the
 // events behind it for PayloadOrderWait.
-func (s *store) readyLocked(o *originEvents, now time.Time) []Event {
-	o.passOld(now)
+func (s *store) takeReadyLocked(o *originEvents, now time.Time) []Event {
+	o.stopWaitingForOld(now)
 	count := 0
 	for i, w := range o.waiting {
-		if w.event.lacking && now.Sub(w.since) < PayloadOrderWait {
+		if w.event.needsPayload && now.Sub(w.since) < PayloadOrderWait {
 			break
-		} else if w.event.lacking {
+		} else if w.event.needsPayload {
 			continue
 		}
-		if w.sequence < o.turn {
+		if w.sequence < o.waitFrom {
 			count = i + 1
-		} else if now.Sub(w.since) >= OrderWait && now.Sub(o.filled) >= OrderWait || len(o.waiting)-i > maxWaiting {
+		} else if now.Sub(w.since) >= OrderWait && now.Sub(o.lastGapFilled) >= OrderWait || len(o.waiting)-i > maxWaiting {
 			s.counts.unordered.Add(uint64(i + 1 - count))
 			count = i + 1
 		}
@@ -378,14 +380,14 @@ func (s *store) readyLocked(o *originEvents, now time.Time) []Event {
 	var ready []Event
 	var lacking []waitingEvent
 	for _, w := range o.waiting[:count] {
-		if w.event.lacking {
+		if w.event.needsPayload {
 			lacking = append(lacking, w)
 		} else {
 			ready = append(ready, w.event)
 		}
 	}
 	o.waiting = slices.Replace(o.waiting, 0, count, lacking...)
-	s.open = s.open || o.lacks() || len(o.waiting) > 0
+	s.hasPendingWork = s.hasPendingWork || o.hasGap() || len(o.waiting) > 0
 	return ready
 }
 
@@ -396,25 +398,25 @@ func (s *store) completePayload(key persist.Key, now time.Time) (ready []Event, 
 	defer s.mu.Unlock()
 	for _, o := range s.origins { // two may have marked it
 		for i := range o.waiting {
-			if w := &o.waiting[i]; w.event.lacking && w.event.Key() == key {
-				w.event.lacking, waited = false, true
+			if w := &o.waiting[i]; w.event.needsPayload && w.event.Key() == key {
+				w.event.needsPayload, waited = false, true
 			}
 		}
-		ready = append(ready, s.readyLocked(o, now)...)
+		ready = append(ready, s.takeReadyLocked(o, now)...)
 	}
 	return ready, waited
 }
 
-func (s *store) holdLocked(o *originEvents, m wire.MarkedEvent, key persist.Key, raw []byte, expires time.Time) {
-	if o.held[m.Sequence] != nil {
+func (s *store) storeLocked(o *originEvents, m wire.MarkedEvent, key persist.Key, raw []byte, expires time.Time) {
+	if o.stored[m.Sequence] != nil {
 		return
 	}
-	h := &heldEvent{origin: m.Origin, sequence: m.Sequence, key: key, raw: bytes.Clone(raw), expires: expires, since: s.heard.UnixMilli()}
-	if expires.After(o.heard) {
-		o.heard = expires
+	h := &storedEvent{origin: m.Origin, sequence: m.Sequence, key: key, raw: bytes.Clone(raw), expires: expires, storedAt: s.lastEventAt.UnixMilli()}
+	if expires.After(o.lastActive) {
+		o.lastActive = expires
 	}
-	h.age = s.ages.PushBack(h)
-	o.held[m.Sequence] = h
+	h.ageElement = s.byAge.PushBack(h)
+	o.stored[m.Sequence] = h
 	s.keys[key] = struct{}{}
 	s.bytes += len(h.raw)
 	own := s.shares[m.Origin.Node]
@@ -422,19 +424,19 @@ func (s *store) holdLocked(o *originEvents, m wire.MarkedEvent, key persist.Key,
 		own = new(share)
 		s.shares[m.Origin.Node] = own
 	}
-	h.own = own.ages.PushBack(h)
+	h.shareElement = own.byAge.PushBack(h)
 	own.bytes += len(h.raw)
-	for s.ages.Len() > s.most || s.bytes > maxHeldBytes {
-		s.releaseLocked(s.heavyLocked(own).ages.Front().Value.(*heldEvent))
+	for s.byAge.Len() > s.maxCount || s.bytes > maxStoredBytes {
+		s.releaseLocked(s.shareToEvictLocked(own).byAge.Front().Value.(*storedEvent))
 	}
 }
 
-// heavyLocked is a share that is not below the average: this one if it is not, which in a
+// shareToEvictLocked is a share that is not below the average: this one if it is not, which in a
 // flood costs nothing to find out, or the heaviest.
 //
 // Threat C10: a member that floods loses events of its own, and nobody else's.
-func (s *store) heavyLocked(own *share) *share {
-	if own.weight() > maxHeldBytes/len(s.shares) {
+func (s *store) shareToEvictLocked(own *share) *share {
+	if own.weight() > maxStoredBytes/len(s.shares) {
 		return own
 	}
 	for _, other := range s.shares {
@@ -445,23 +447,23 @@ func (s *store) heavyLocked(own *share) *share {
 	return own
 }
 
-func (s *store) releaseLocked(h *heldEvent) {
-	s.ages.Remove(h.age)
+func (s *store) releaseLocked(h *storedEvent) {
+	s.byAge.Remove(h.ageElement)
 	s.bytes -= len(h.raw)
 	own := s.shares[h.origin.Node]
-	own.ages.Remove(h.own)
-	if own.bytes -= len(h.raw); own.ages.Len() == 0 {
+	own.byAge.Remove(h.shareElement)
+	if own.bytes -= len(h.raw); own.byAge.Len() == 0 {
 		delete(s.shares, h.origin.Node)
 	}
 	delete(s.keys, h.key)
 	if o := s.origins[h.origin]; o != nil {
-		delete(o.held, h.sequence)
+		delete(o.stored, h.sequence)
 	}
 }
 
 func (s *store) dropLocked(origin wire.Origin) {
 	o := s.origins[origin]
-	for _, h := range o.held {
+	for _, h := range o.stored {
 		s.releaseLocked(h)
 	}
 	// Events that wait for their turn are not delivered then: a node with eight starts at a
@@ -469,8 +471,8 @@ func (s *store) dropLocked(origin wire.Origin) {
 	delete(s.origins, origin)
 }
 
-// missing is what nobody brought in time.
-type missing struct {
+// lostEvents is what nobody brought in time.
+type lostEvents struct {
 	origin wire.Origin
 	count  uint64
 }
@@ -479,27 +481,27 @@ type missing struct {
 func (s *store) needsTick() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.open
+	return s.hasPendingWork
 }
 
 // tick gives up what nobody brings, and returns what has waited for long enough.
-func (s *store) tick(now time.Time) (ready []Event, lost []missing) {
+func (s *store) tick(now time.Time) (ready []Event, lost []lostEvents) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.open = false
+	s.hasPendingWork = false
 	for origin, o := range s.origins {
 		if !o.missingSince.IsZero() && now.Sub(o.missingSince) >= MissingAfter {
-			s.giveUpLocked(o)
+			s.skipGapLocked(o)
 		}
-		if o.lost > 0 {
-			lost = append(lost, missing{origin, o.lost})
-			o.lost = 0
+		if o.lostCount > 0 {
+			lost = append(lost, lostEvents{origin, o.lostCount})
+			o.lostCount = 0
 		}
-		if o.missingSince.IsZero() && o.lacks() {
+		if o.missingSince.IsZero() && o.hasGap() {
 			o.missingSince = now
 		}
-		o.waiting = slices.DeleteFunc(o.waiting, func(w waitingEvent) bool { return w.event.lacking && !now.Before(w.event.Expires) })
-		ready = append(ready, s.readyLocked(o, now)...)
+		o.waiting = slices.DeleteFunc(o.waiting, func(w waitingEvent) bool { return w.event.needsPayload && !now.Before(w.event.Expires) })
+		ready = append(ready, s.takeReadyLocked(o, now)...)
 	}
 	return ready, lost
 }
@@ -509,8 +511,8 @@ func (s *store) tick(now time.Time) (ready []Event, lost []missing) {
 func (s *store) expire(runs func(wire.Origin) bool, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for e := s.ages.Front(); e != nil; {
-		h := e.Value.(*heldEvent)
+	for e := s.byAge.Front(); e != nil; {
+		h := e.Value.(*storedEvent)
 		e = e.Next()
 		if !now.Before(h.expires) {
 			s.releaseLocked(h)
@@ -518,13 +520,13 @@ func (s *store) expire(runs func(wire.Origin) bool, now time.Time) {
 	}
 	for origin, o := range s.origins {
 		maps.DeleteFunc(o.unsaved, func(_ uint32, expires time.Time) bool { return !now.Before(expires) })
-		if len(o.held) > 0 || len(o.waiting) > 0 || now.Sub(o.heard) <= OriginLife {
+		if len(o.stored) > 0 || len(o.waiting) > 0 || now.Sub(o.lastActive) <= OriginLifetime {
 			continue
 		}
 		if !runs(origin) {
 			delete(s.origins, origin)
-		} else if !o.idle && len(o.above) == 0 { // its next event is the one after its last, whenever that comes
-			o.idle = true
+		} else if !o.isIdle && len(o.above) == 0 { // its next event is the one after its last, whenever that comes
+			o.isIdle = true
 		}
 	}
 }
@@ -535,8 +537,8 @@ func (s *store) shrink() {
 	defer s.mu.Unlock()
 	s.keys = maps.Collect(maps.All(s.keys))
 	for _, o := range s.origins {
-		if !o.idle {
-			o.held, o.above = maps.Collect(maps.All(o.held)), slices.Clone(o.above)
+		if !o.isIdle {
+			o.stored, o.above = maps.Collect(maps.All(o.stored)), slices.Clone(o.above)
 			o.waiting = slices.Clone(o.waiting)
 			o.unsaved = maps.Collect(maps.All(o.unsaved))
 		}
@@ -556,8 +558,8 @@ func (s *store) originWithMissing() (wire.Origin, time.Time) {
 	return wire.Origin{}, time.Time{}
 }
 
-// crowded reports whether an event would have to wait behind more than may wait.
-func (s *store) crowded(m wire.Mark) bool {
+// isWaitListFull reports whether an event would have to wait behind more than may wait.
+func (s *store) isWaitListFull(m wire.Mark) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.origins[m.Origin]
@@ -569,11 +571,11 @@ func (s *store) lacksSequence(m wire.Mark) (lacking, known bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.origins[m.Origin]
-	return o == nil || m.Sequence >= o.quiet && !o.has(m.Sequence), o != nil
+	return o == nil || m.Sequence >= o.missedFrom && !o.has(m.Sequence), o != nil
 }
 
-// wanted is a tally of the nodes from one hint to another that is without gaps from before we were there.
-func (s *store) wanted(first, last [8]byte) wire.Tally {
+// historySummary is a tally of the nodes from one hint to another that is without gaps from before we were there.
+func (s *store) historySummary(first, last [8]byte) wire.Tally {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := wire.Tally{From: first, To: last}
@@ -585,19 +587,19 @@ func (s *store) wanted(first, last [8]byte) wire.Tally {
 			t.To = t.Entries[len(t.Entries)-1].Node // more of that one are known to the journal
 			break
 		}
-		t.Entries = append(t.Entries, s.origins[origin].entryFrom(origin, s.origins[origin].quiet))
+		t.Entries = append(t.Entries, s.origins[origin].entryFrom(origin, s.origins[origin].missedFrom))
 	}
 	return t
 }
 
-// tallies says what we have, of all origins that are not idle: of the others there is
+// packetSummaries says what we have, of all origins that are not idle: of the others there is
 // nothing to be had.
-func (s *store) tallies() []wire.Tally {
+func (s *store) packetSummaries() []wire.Tally {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var order []wire.Origin
 	for origin, o := range s.origins {
-		if !o.idle {
+		if !o.isIdle {
 			order = append(order, origin)
 		}
 	}
@@ -626,15 +628,15 @@ func (s *store) tallies() []wire.Tally {
 	}
 }
 
-// wholeTally says what we have, in one tally.
-func (s *store) wholeTally() wire.Tally { return s.wholeOf((*originEvents).entry) }
+// fullSummary says what we have, in one tally.
+func (s *store) fullSummary() wire.Tally { return s.buildSummary((*originEvents).entry) }
 
-// savedTally says what is also on disk, in one tally: a crash loses the rest.
-func (s *store) savedTally() wire.Tally { return s.wholeOf((*originEvents).savedEntry) }
+// savedSummary says what is also on disk, in one tally: a crash loses the rest.
+func (s *store) savedSummary() wire.Tally { return s.buildSummary((*originEvents).savedEntry) }
 
-// wholeOf puts the entries of all origins into one tally. Of more origins than that can hold those with
+// buildSummary puts the entries of all origins into one tally. Of more origins than that can hold those with
 // the highest hints are left out of its range.
-func (s *store) wholeOf(entry func(*originEvents, wire.Origin) wire.TallyEntry) wire.Tally {
+func (s *store) buildSummary(entry func(*originEvents, wire.Origin) wire.TallyEntry) wire.Tally {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := wire.Tally{To: [8]byte(bytes.Repeat([]byte{0xff}, 8))}
@@ -691,19 +693,19 @@ func (s *store) eventsLackedBy(t wire.Tally, most int, age time.Duration, now ti
 		theirs[e.Origin] = e
 	}
 	for origin, o := range s.origins {
-		if bytes.Compare(origin.Node[:], t.From[:]) < 0 || bytes.Compare(origin.Node[:], t.To[:]) > 0 || len(o.held) == 0 {
+		if bytes.Compare(origin.Node[:], t.From[:]) < 0 || bytes.Compare(origin.Node[:], t.To[:]) > 0 || len(o.stored) == 0 {
 			continue
 		}
 		e, known := theirs[origin]
 		if known && e.Next >= o.next && len(o.above) == 0 {
 			continue
 		}
-		for _, sequence := range slices.Sorted(maps.Keys(o.held)) {
+		for _, sequence := range slices.Sorted(maps.Keys(o.stored)) {
 			if known && e.Has(sequence) {
 				continue
 			}
-			held := o.held[sequence]
-			if !now.Before(held.expires) || now.UnixMilli()-held.since < age.Milliseconds() {
+			held := o.stored[sequence]
+			if !now.Before(held.expires) || now.UnixMilli()-held.storedAt < age.Milliseconds() {
 				continue
 			}
 			if most -= len(held.raw); most < 0 {

@@ -22,7 +22,7 @@ func put(s *store, node byte, start, sequence uint32, now time.Time) []string {
 	event.ClientKey[0] = node
 	binary.BigEndian.PutUint32(event.ID[:], start)
 	binary.BigEndian.PutUint32(event.ID[4:], sequence)
-	ready, _ := s.add(m, append(make([]byte, wire.MarkSize), m.Event...), event, true, past{quiet: 1}, now)
+	ready, _ := s.add(m, append(make([]byte, wire.MarkSize), m.Event...), event, true, baseline{missedFrom: 1}, now)
 	return eventNames(ready)
 }
 
@@ -62,7 +62,7 @@ func TestEventsWaitForThoseBeforeThemAndNoLongerThanOrderWait(t *testing.T) {
 }
 
 // eventLoop is woken by time only while the store says so.
-func TestStoreWaitsWhileAnEventIsLackingOrHasNoTurn(t *testing.T) {
+func TestStoreNeedsTicksWhileAnEventIsMissingOrWaiting(t *testing.T) {
 	s := newStore(new(counts))
 	now := time.Unix(1_800_000_000, 0)
 	for _, step := range []struct {
@@ -89,14 +89,14 @@ func TestStoreWaitsWhileAnEventIsLackingOrHasNoTurn(t *testing.T) {
 	}
 }
 
-func TestWhatIsFromBeforeOurStartIsWaitedForOnce(t *testing.T) {
+func TestEventsFromBeforeThisRunAreAwaitedOnce(t *testing.T) {
 	s := newStore(new(counts))
 	now := time.Unix(1_800_000_000, 0)
 	add := func(sequence uint32, at time.Time) []string {
 		m := wire.MarkedEvent{Mark: wire.Mark{Origin: wire.Origin{Node: [8]byte{1}, Start: 1}, Sequence: sequence}, Event: fmt.Append(nil, sequence)}
 		event := Event{Name: string(m.Event), Expires: at.Add(time.Minute)}
 		binary.BigEndian.PutUint32(event.ID[:], sequence)
-		ready, _ := s.add(m, append(make([]byte, wire.MarkSize), m.Event...), event, true, past{quiet: sequence, old: sequence}, at)
+		ready, _ := s.add(m, append(make([]byte, wire.MarkSize), m.Event...), event, true, baseline{missedFrom: sequence, oldBelow: sequence}, at)
 		return eventNames(ready)
 	}
 	// The first that is heard is 9: what is before it is from before our start.
@@ -134,30 +134,30 @@ func TestWhatIsFromBeforeOurStartIsWaitedForOnce(t *testing.T) {
 func TestStoreIsBounded(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	s := newStore(new(counts))
-	for i := range uint32(maxHeldEvents + 10) {
+	for i := range uint32(maxStoredEvents + 10) {
 		put(s, 1, 1, i+1, now)
 	}
-	if n := s.ages.Len(); n != maxHeldEvents || len(s.keys) != n {
-		t.Errorf("%d events are held and %d keys, want %d", n, len(s.keys), maxHeldEvents)
+	if n := s.byAge.Len(); n != maxStoredEvents || len(s.keys) != n {
+		t.Errorf("%d events are held and %d keys, want %d", n, len(s.keys), maxStoredEvents)
 	}
-	s.expire(nobody, now.Add(time.Hour))
-	if s.ages.Len() != 0 || s.bytes != 0 || len(s.keys) != 0 {
-		t.Errorf("%d events of %d bytes are held after they expired", s.ages.Len(), s.bytes)
+	s.expire(noOriginRuns, now.Add(time.Hour))
+	if s.byAge.Len() != 0 || s.bytes != 0 || len(s.keys) != 0 {
+		t.Errorf("%d events of %d bytes are held after they expired", s.byAge.Len(), s.bytes)
 	}
 	for start := range uint32(100) {
 		put(s, 2, start, 1, now.Add(time.Duration(start)))
 	}
-	if n := len(s.origins); n != 1+maxStarts {
-		t.Errorf("%d origins are remembered, want %d", n, 1+maxStarts)
+	if n := len(s.origins); n != 1+maxRuns {
+		t.Errorf("%d origins are remembered, want %d", n, 1+maxRuns)
 	}
-	s.expire(nobody, now.Add(OriginLife+2*time.Minute))
+	s.expire(noOriginRuns, now.Add(OriginLifetime+2*time.Minute))
 	if n := len(s.origins); n != 0 {
 		t.Errorf("%d origins are remembered for ever", n)
 	}
 }
 
-// heap is how many bytes are in use.
-func heap() int {
+// heapBytes is how many bytes are in use.
+func heapBytes() int {
 	runtime.GC()
 	var now runtime.MemStats
 	runtime.ReadMemStats(&now)
@@ -168,34 +168,34 @@ func TestStoreIsSmallAgainAfterAFlood(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	s := newStore(new(counts))
 	const flood = 8192
-	before := heap()
+	before := heapBytes()
 	for i := range uint32(flood) {
 		put(s, 1, 1, i+2, now) // the first is lacking
 	}
-	s.expire(nobody, now.Add(time.Hour))
+	s.expire(noOriginRuns, now.Add(time.Hour))
 	s.tick(now.Add(time.Hour))
 	s.shrink()
-	if more := heap() - before; more > 64<<10 {
+	if more := heapBytes() - before; more > 64<<10 {
 		t.Errorf("%d KiB are kept of %d events that have expired", more>>10, flood)
 	}
 	put(s, 1, 1, flood+2, now) // it goes on
 }
 
-func nobody(wire.Origin) bool { return false }
+func noOriginRuns(wire.Origin) bool { return false }
 
 // Of an origin that runs and fires nothing packets do not speak, but its place is kept.
-func TestIdleOriginKeepsItsPlace(t *testing.T) {
+func TestIdleOriginKeepsItsSequenceNumber(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	s := newStore(new(counts))
 	entries := func() (packets, streams int) {
-		for _, tally := range s.tallies() {
-			packets += len(tally.Entries)
+		for _, summary := range s.packetSummaries() {
+			packets += len(summary.Entries)
 		}
-		return packets, len(s.wholeTally().Entries)
+		return packets, len(s.fullSummary().Entries)
 	}
 	put(s, 1, 1, 1, now)
 	put(s, 2, 1, 1, now)
-	now = now.Add(OriginLife + 2*time.Minute)
+	now = now.Add(OriginLifetime + 2*time.Minute)
 	s.expire(func(o wire.Origin) bool { return o.Node[0] == 1 }, now)
 	if packets, streams := entries(); packets != 0 || streams != 1 {
 		t.Errorf("packets speak of %d origins and streams of %d, want 0 and 1", packets, streams)
@@ -209,12 +209,12 @@ func TestIdleOriginKeepsItsPlace(t *testing.T) {
 }
 
 // What a member had before the first event that we hear is not waited for; the rest is.
-func TestOnlyWhatMayStillBeHadIsWaitedFor(t *testing.T) {
+func TestOnlyObtainableEventsAreAwaited(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	for complete, want := range map[uint32]int{0: 0, 4: 0, 5: 1} {
 		s := newStore(new(counts))
 		m := wire.MarkedEvent{Mark: wire.Mark{Origin: wire.Origin{Node: [8]byte{1}, Start: 1}, Sequence: 5}}
-		ready, _ := s.add(m, make([]byte, wire.MarkSize), Event{Expires: now.Add(time.Minute)}, true, past{quiet: 5, old: 5, complete: complete}, now)
+		ready, _ := s.add(m, make([]byte, wire.MarkSize), Event{Expires: now.Add(time.Minute)}, true, baseline{missedFrom: 5, oldBelow: 5, completeBelow: complete}, now)
 		if len(ready) != want {
 			t.Errorf("complete below %d: %d of the fifth are handed on, want %d", complete, len(ready), want)
 		}
@@ -222,7 +222,7 @@ func TestOnlyWhatMayStillBeHadIsWaitedFor(t *testing.T) {
 }
 
 // Every origin is in exactly one tally, and no hint between two of them is left out.
-func TestTalliesCoverEveryOrigin(t *testing.T) {
+func TestSummariesCoverEveryOrigin(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	full, empty := newStore(new(counts)), newStore(new(counts))
 	for node := range byte(100) {
@@ -232,11 +232,11 @@ func TestTalliesCoverEveryOrigin(t *testing.T) {
 		}
 	}
 	tell := func(from, to *store) (items int, lacking bool) {
-		for _, tally := range from.tallies() {
-			if _, err := tally.Append(nil); err != nil {
+		for _, summary := range from.packetSummaries() {
+			if _, err := summary.Append(nil); err != nil {
 				t.Fatal(err)
 			}
-			got, lacks := to.eventsLackedBy(tally, maxHeldBytes, 0, now)
+			got, lacks := to.eventsLackedBy(summary, maxStoredBytes, 0, now)
 			items, lacking = items+len(got), lacking || lacks
 		}
 		return items, lacking
@@ -264,7 +264,7 @@ func TestTalliesCoverEveryOrigin(t *testing.T) {
 }
 
 // Threat C10.
-func TestMemberThatFloodsLosesItsOwnEventsAndNobodyElses(t *testing.T) {
+func TestFloodingMemberLosesOnlyItsOwnEvents(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	s := newStore(new(counts))
 	const few = 10
@@ -273,32 +273,32 @@ func TestMemberThatFloodsLosesItsOwnEventsAndNobodyElses(t *testing.T) {
 			put(s, 2+node, 1, i+1, now)
 		}
 	}
-	for start := range uint32(maxStarts) { // it may have several
-		for i := range uint32(maxHeldEvents / 4) {
+	for start := range uint32(maxRuns) { // it may have several
+		for i := range uint32(maxStoredEvents / 4) {
 			put(s, 1, start+1, i+1, now)
 		}
 	}
 	for node := range byte(3) {
-		if got := len(s.origins[wire.Origin{Node: [8]byte{2 + node}, Start: 1}].held); got != few {
+		if got := len(s.origins[wire.Origin{Node: [8]byte{2 + node}, Start: 1}].stored); got != few {
 			t.Errorf("of node %d %d events are held, want all %d", 2+node, got, few)
 		}
 	}
-	if got := s.shares[[8]byte{1}].ages.Len(); got != maxHeldEvents-3*few || s.ages.Len() != maxHeldEvents || len(s.keys) != maxHeldEvents {
-		t.Errorf("of the flood %d events are held, of %d in all, want all the room that the others leave", got, s.ages.Len())
+	if got := s.shares[[8]byte{1}].byAge.Len(); got != maxStoredEvents-3*few || s.byAge.Len() != maxStoredEvents || len(s.keys) != maxStoredEvents {
+		t.Errorf("of the flood %d events are held, of %d in all, want all the room that the others leave", got, s.byAge.Len())
 	}
-	if last := s.origins[wire.Origin{Node: [8]byte{1}, Start: maxStarts}]; len(last.held) != maxHeldEvents/4 {
-		t.Errorf("of its latest %d are held: the oldest go first", len(last.held))
+	if last := s.origins[wire.Origin{Node: [8]byte{1}, Start: maxRuns}]; len(last.stored) != maxStoredEvents/4 {
+		t.Errorf("of its latest %d are held: the oldest go first", len(last.stored))
 	}
 	// Somebody with fewer than that takes room from whoever has most.
-	for i := range uint32(maxHeldEvents / 8) {
+	for i := range uint32(maxStoredEvents / 8) {
 		put(s, 5, 1, i+1, now)
 	}
-	if got := s.shares[[8]byte{5}].ages.Len(); got != maxHeldEvents/8 {
-		t.Errorf("of one with less than its share %d events are held, want %d", got, maxHeldEvents/8)
+	if got := s.shares[[8]byte{5}].byAge.Len(); got != maxStoredEvents/8 {
+		t.Errorf("of one with less than its share %d events are held, want %d", got, maxStoredEvents/8)
 	}
-	s.expire(nobody, now.Add(time.Hour))
-	if s.ages.Len() != 0 || s.bytes != 0 || len(s.keys) != 0 || len(s.shares) != 0 {
-		t.Errorf("%d events of %d bytes and %d shares are left after they expired", s.ages.Len(), s.bytes, len(s.shares))
+	s.expire(noOriginRuns, now.Add(time.Hour))
+	if s.byAge.Len() != 0 || s.bytes != 0 || len(s.keys) != 0 || len(s.shares) != 0 {
+		t.Errorf("%d events of %d bytes and %d shares are left after they expired", s.byAge.Len(), s.bytes, len(s.shares))
 	}
 }
 
@@ -309,7 +309,7 @@ func TestOriginThatLeavesGapsIsRememberedWithinBounds(t *testing.T) {
 		put(s, 1, 1, 2+2*i, now.Add(time.Duration(i)*10*time.Millisecond))
 	}
 	put(s, 1, 1, math.MaxUint32, now)
-	if o := s.origins[wire.Origin{Node: [8]byte{1}, Start: 1}]; len(o.above) > maxGaps || o.lost != maxGaps+1 {
-		t.Errorf("%d gaps are remembered and %d events given up, want %d at most and the rest", len(o.above), o.lost, maxGaps)
+	if o := s.origins[wire.Origin{Node: [8]byte{1}, Start: 1}]; len(o.above) > maxGaps || o.lostCount != maxGaps+1 {
+		t.Errorf("%d gaps are remembered and %d events given up, want %d at most and the rest", len(o.above), o.lostCount, maxGaps)
 	}
 }

@@ -100,7 +100,7 @@ func (c *cluster) startNode(t *testing.T, name pki.Name, number byte) (record []
 	n.Checker = New(Config{
 		Name: name, Roster: roster, Self: n, Members: n, Transport: n, ProbeInterval: time.Second, Now: time.Now,
 		Filter: guard.NewFilter(guard.FilterConfig{
-			Self: name, Signing: signing, Cluster: c.root.Trust().Cluster(), Roster: roster, Version: version, Convicted: n.Convicted,
+			Self: name, Signing: signing, Cluster: c.root.Trust().Cluster(), Roster: roster, Version: version, Convicted: n.QuarantineMember,
 		}),
 	})
 	go n.Run(t.Context())
@@ -134,9 +134,9 @@ func (n *node) countRead(packet []byte) (times int) {
 
 func (n *node) Repeat() { n.repeats.Add(1) }
 
-func (n *node) Claimed([]guard.Message)      {}
-func (n *node) Convicted(*guard.Peer, error) {}
-func (n *node) Quarantined(pki.Name) bool    { return false }
+func (n *node) RecordClaims([]guard.Message)        {}
+func (n *node) QuarantineMember(*guard.Peer, error) {}
+func (n *node) IsQuarantined(pki.Name) bool         { return false }
 
 func (n *node) Send(to *guard.Peer, kind wire.PacketType, payload []byte) error {
 	other := n.c.nodes[to.Name]

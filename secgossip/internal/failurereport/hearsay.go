@@ -44,13 +44,13 @@ type Self interface {
 
 // Members keeps how each member is. None of this blocks.
 type Members interface {
-	// Claimed takes what the memberlist of this node sends about who is suspect or alive, and what it is told about who
+	// RecordClaims takes what the memberlist of this node sends about who is suspect or alive, and what it is told about who
 	// is alive.
-	Claimed(messages []guard.Message)
-	// Convicted notes that a member has sealed for this node what no honest member sends.
-	Convicted(from *guard.Peer, err error)
-	// Quarantined reports whether nothing is believed that a member says about others.
-	Quarantined(name pki.Name) bool
+	RecordClaims(messages []guard.Message)
+	// QuarantineMember notes that a member has sealed for this node what no honest member sends.
+	QuarantineMember(from *guard.Peer, err error)
+	// IsQuarantined reports whether nothing is believed that a member says about others.
+	IsQuarantined(name pki.Name) bool
 }
 
 // Transport sends packets to members, and messages to memberlist.
@@ -95,13 +95,13 @@ func (c *Checker) ReceiveGossip(from *guard.Peer, _ wire.PacketType, payload []b
 	}
 	messages, err := guard.CheckPacket(gossip.Packet, string(from.Name))
 	if guard.Convicts(err) {
-		c.config.Members.Convicted(from, err)
+		c.config.Members.QuarantineMember(from, err)
 	}
 	if err != nil {
 		return err
 	}
 	c.Learn(gossip.Evidence)
-	messages, unproven := c.config.Filter.Hear(from, c.config.Members.Quarantined(from.Name), messages, time.Now())
+	messages, unproven := c.config.Filter.Hear(from, c.config.Members.IsQuarantined(from.Name), messages, time.Now())
 	for _, p := range unproven {
 		c.askToRefute(p)
 	}
@@ -114,7 +114,7 @@ func (c *Checker) ReceiveGossip(from *guard.Peer, _ wire.PacketType, payload []b
 
 // NewStateReader returns what memberlist may read of a stream of a member.
 func (c *Checker) NewStateReader(in io.Reader, from *guard.Peer) io.Reader {
-	return c.config.Filter.NewStateReader(in, from, c.config.Members.Quarantined(from.Name), time.Now(), c.askToRefute)
+	return c.config.Filter.NewStateReader(in, from, c.config.Members.IsQuarantined(from.Name), time.Now(), c.askToRefute)
 }
 
 // ReceiveRecords takes in records and claims that a member has sent ahead of a packet.

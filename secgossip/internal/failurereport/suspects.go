@@ -71,7 +71,7 @@ func (c *Checker) noteStates(messages []guard.Message, own bool) {
 	if !own {
 		messages = slices.DeleteFunc(messages, func(m guard.Message) bool { return m.Kind == guard.Suspect })
 	}
-	c.config.Members.Claimed(messages)
+	c.config.Members.RecordClaims(messages)
 }
 
 // noteState reports whether a member came to be suspect as of a later incarnation than before, or has contradicted that.

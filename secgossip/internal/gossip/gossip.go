@@ -37,7 +37,7 @@ type Transport interface {
 type Spreader struct {
 	config Config
 	queues []*Queue
-	hurry  chan struct{} // holds a token when something new was queued
+	wake   chan struct{} // holds a token when something new was queued
 
 	members   Members // of Run
 	transport Transport
@@ -46,33 +46,33 @@ type Spreader struct {
 const (
 	// With more than burst items in a queue, or one that nobody has got yet, a round follows the
 	// other after BurstPause.
-	burst = 16
+	burstThreshold = 16
 
 	// BurstPause is the time between two rounds while many items wait.
 	BurstPause = 2 * time.Millisecond
 
-	// packets is how many packets of a queue a member gets in one round: 2,000 in a second,
+	// packetsPerRound is how many packets of a queue a member gets in one round: 2,000 in a second,
 	// or 19 Mbit/s. The kernel of a small host has room for ninety until they are read, and
 	// there is room left on the way for membership.
-	packets = 4
+	packetsPerRound = 4
 )
 
 // New returns a Spreader without queues.
 func New(config Config) *Spreader {
-	return &Spreader{config: config, hurry: make(chan struct{}, 1)}
+	return &Spreader{config: config, wake: make(chan struct{}, 1)}
 }
 
-// Otherwise is how members get an item that gossip did not bring them.
-type Otherwise int
+// Fallback is how members get an item that gossip did not bring them.
+type Fallback int
 
 const (
-	Never Otherwise = iota // not soon: the item is sent until all should have it
-	Told                   // its maker tells each member: it is passed on in one round
+	NoFallback   Fallback = iota // not soon: the item is sent until all should have it
+	SentDirectly                 // its maker tells each member: it is passed on in one round
 )
 
 // Queue adds a queue, which is sent after those that are there.
-func (s *Spreader) Queue(kind wire.PacketType, otherwise Otherwise) *Queue {
-	q := &Queue{spreader: s, kind: kind, batch: kind.Batch(), otherwise: otherwise}
+func (s *Spreader) Queue(kind wire.PacketType, fallback Fallback) *Queue {
+	q := &Queue{spreader: s, kind: kind, batch: kind.Batch(), fallback: fallback}
 	s.queues = append(s.queues, q)
 	return q
 }
@@ -81,10 +81,10 @@ func (s *Spreader) Queue(kind wire.PacketType, otherwise Otherwise) *Queue {
 // every interval while something is left.
 func (s *Spreader) Run(ctx context.Context, members Members, transport Transport) {
 	s.members, s.transport = members, transport
-	streams := pace.Of(s.hurry)
+	streams := pace.Of(s.wake)
 	var tick <-chan time.Time // nil: nothing is left
 	for {
-		if tick == nil && s.longest() > 0 {
+		if tick == nil && s.maxQueueLen() > 0 {
 			tick = time.After(s.config.Interval)
 		}
 		select {
@@ -93,16 +93,16 @@ func (s *Spreader) Run(ctx context.Context, members Members, transport Transport
 		case <-tick:
 			tick = nil
 			for _, q := range s.queues {
-				q.sendOnceMore()
+				q.resetRecipients()
 			}
-		case <-s.hurry:
+		case <-s.wake:
 			streams.Wait(ctx)
 			select {
-			case <-s.hurry: // what it was for goes with this round
+			case <-s.wake: // what it was for goes with this round
 			default:
 			}
 		}
-		for s.round() && slices.ContainsFunc(s.queues, (*Queue).presses) {
+		for s.sendRound() && slices.ContainsFunc(s.queues, (*Queue).isUrgent) {
 			select {
 			case <-ctx.Done():
 				return
@@ -112,16 +112,16 @@ func (s *Spreader) Run(ctx context.Context, members Members, transport Transport
 	}
 }
 
-func (s *Spreader) longest() (most int) {
+func (s *Spreader) maxQueueLen() (most int) {
 	for _, q := range s.queues {
 		most = max(most, q.Len())
 	}
 	return most
 }
 
-// round sends what is queued to a few members. It reports whether there was anything to send.
-func (s *Spreader) round() (sent bool) {
-	if s.longest() == 0 { // nearly always, and then nobody need be picked
+// sendRound sends what is queued to a few members. It reports whether there was anything to send.
+func (s *Spreader) sendRound() (sent bool) {
+	if s.maxQueueLen() == 0 { // nearly always, and then nobody need be picked
 		return false
 	}
 	others, peers := s.members.Count()-1, s.members.Random(s.config.Fanout)
@@ -133,13 +133,13 @@ func (s *Spreader) round() (sent bool) {
 			if !peer.Record.Version().Knows(q.kind) {
 				continue
 			}
-			for range packets {
+			for range packetsPerRound {
 				payload, items := q.nextPayload(peer.Name)
 				if payload == nil {
 					break
 				}
 				if s.transport.Send(peer, q.kind, payload) != nil { // nor would the next packet get there
-					q.takeBack(items, peer.Name)
+					q.requeue(items, peer.Name)
 					break
 				}
 				sent = true

@@ -20,10 +20,10 @@ import (
 type network struct {
 	members int
 
-	mu   sync.Mutex
-	out  map[pki.Name]bool // members to which nothing can be sent
-	sent []wire.PacketType
-	got  map[pki.Name]int // events, by member
+	mu          sync.Mutex
+	unreachable map[pki.Name]bool // members to which nothing can be sent
+	sent        []wire.PacketType
+	eventCounts map[pki.Name]int // events, by member
 }
 
 func (n *network) start(ctx context.Context) (events, queries *Queue) {
@@ -34,8 +34,8 @@ func (n *network) start(ctx context.Context) (events, queries *Queue) {
 
 func (n *network) spreader() (s *Spreader, events, queries *Queue) {
 	s = New(Config{Interval: time.Second, Fanout: 3, Retransmit: 4})
-	queries = s.Queue(wire.PacketQueries, Never)
-	events = s.Queue(wire.PacketEvents, Never)
+	queries = s.Queue(wire.PacketQueries, NoFallback)
+	events = s.Queue(wire.PacketEvents, NoFallback)
 	return s, events, queries
 }
 
@@ -55,16 +55,16 @@ func (n *network) Random(count int) []*guard.Peer {
 func (n *network) Send(to *guard.Peer, kind wire.PacketType, payload []byte) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.out[to.Name] {
+	if n.unreachable[to.Name] {
 		return errors.New("no keys")
 	}
 	n.sent = append(n.sent, kind)
 	items, err := kind.Batch().Parse(payload)
 	if kind == wire.PacketEvents {
-		if n.got == nil {
-			n.got = make(map[pki.Name]int)
+		if n.eventCounts == nil {
+			n.eventCounts = make(map[pki.Name]int)
 		}
-		n.got[to.Name] += len(items)
+		n.eventCounts[to.Name] += len(items)
 	}
 	return err
 }
@@ -72,9 +72,9 @@ func (n *network) Send(to *guard.Peer, kind wire.PacketType, payload []byte) err
 // A small cluster need not hear everything eight times.
 func TestMembersGetEventsOnceInABurstAndElseTwice(t *testing.T) {
 	for _, test := range []struct{ events, least, most int }{
-		{1, 4 * passes, 4 * passes},
-		{burst, 4 * passes * burst, 4 * passes * burst},
-		{10 * burst, 4 * 10 * burst, 4 * 11 * burst}, // the last ones are no burst any more
+		{1, 4 * maxSendsPerMember, 4 * maxSendsPerMember},
+		{burstThreshold, 4 * maxSendsPerMember * burstThreshold, 4 * maxSendsPerMember * burstThreshold},
+		{10 * burstThreshold, 4 * 10 * burstThreshold, 4 * 11 * burstThreshold}, // the last ones are no burst any more
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
@@ -91,9 +91,9 @@ func TestMembersGetEventsOnceInABurstAndElseTwice(t *testing.T) {
 			all := 0
 			for i := range n.members {
 				name := pki.Name(fmt.Sprintf("web-%d", i))
-				all += n.got[name]
-				if n.got[name] < test.events {
-					t.Errorf("%d events: %s got %d", test.events, name, n.got[name])
+				all += n.eventCounts[name]
+				if n.eventCounts[name] < test.events {
+					t.Errorf("%d events: %s got %d", test.events, name, n.eventCounts[name])
 				}
 			}
 			if all < test.least || all > test.most {
@@ -127,22 +127,22 @@ func TestNewItemsGoAtOnceAndInOrderOfTheQueues(t *testing.T) {
 	})
 }
 
-func TestWhatExceedsARoundDoesNotWaitForTheInterval(t *testing.T) {
+func TestItemsBeyondOneRoundDoNotWaitForTheInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		n := &network{members: 1}
 		s, events, _ := n.spreader()
-		for range burst {
+		for range burstThreshold {
 			events.Spread(make([]byte, wire.MaxPayload/2)) // one in each packet
 		}
 		go s.Run(ctx, n, n)
-		time.Sleep(burst * BurstPause)
+		time.Sleep(burstThreshold * BurstPause)
 		synctest.Wait()
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if got := n.got["web-0"]; got < burst {
-			t.Errorf("%d of %d events were sent", got, burst)
+		if got := n.eventCounts["web-0"]; got < burstThreshold {
+			t.Errorf("%d of %d events were sent", got, burstThreshold)
 		}
 	})
 }
@@ -167,14 +167,14 @@ func TestItemsLeaveTheQueueOfALoneNodeAtTheirDeadline(t *testing.T) {
 	})
 }
 
-// reach has packets get to these members alone.
-func (n *network) reach(names ...pki.Name) {
+// setReachable has packets get to these members alone.
+func (n *network) setReachable(names ...pki.Name) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.out = make(map[pki.Name]bool)
+	n.unreachable = make(map[pki.Name]bool)
 	for i := range n.members {
 		name := pki.Name(fmt.Sprintf("web-%d", i))
-		n.out[name] = !slices.Contains(names, name)
+		n.unreachable[name] = !slices.Contains(names, name)
 	}
 }
 
@@ -185,19 +185,19 @@ func TestItemsThatCannotBeSentAreSentLater(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			n := &network{members: 3}
-			n.reach(first...)
+			n.setReachable(first...)
 			events, _ := n.start(ctx)
-			for range 2 * burst {
+			for range 2 * burstThreshold {
 				events.Spread(make([]byte, 200))
 			}
 			time.Sleep(500 * time.Millisecond)
-			n.reach("web-0", "web-1", "web-2")
+			n.setReachable("web-0", "web-1", "web-2")
 			time.Sleep(10 * time.Second)
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			for i := range n.members {
-				if name := pki.Name(fmt.Sprintf("web-%d", i)); n.got[name] < 2*burst {
-					t.Errorf("%q were reached first: %s got %d events of %d", first, name, n.got[name], 2*burst)
+				if name := pki.Name(fmt.Sprintf("web-%d", i)); n.eventCounts[name] < 2*burstThreshold {
+					t.Errorf("%q were reached first: %s got %d events of %d", first, name, n.eventCounts[name], 2*burstThreshold)
 				}
 			}
 		})
@@ -210,7 +210,7 @@ func TestItemsThatCannotBeSentLeaveTheQueue(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		n := &network{members: 3}
-		n.reach()
+		n.setReachable()
 		_, queries := n.start(ctx)
 		queries.Spread([]byte("query"))
 		time.Sleep(2 * time.Minute)
@@ -221,13 +221,13 @@ func TestItemsThatCannotBeSentLeaveTheQueue(t *testing.T) {
 }
 
 // Of a hundred agents on one host each would otherwise read a rotation's statements 24 times.
-func TestItemsThatMembersAreToldAreSentInOneRound(t *testing.T) {
+func TestDirectlySentItemsAreGossipedInOneRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		n := &network{members: 99}
 		s, _, queries := n.spreader()
-		epochs := s.Queue(wire.PacketEpochs, Told)
+		epochs := s.Queue(wire.PacketEpochs, SentDirectly)
 		go s.Run(ctx, n, n)
 		epochs.Spread([]byte("statement"), []byte("credential"))
 		queries.Spread([]byte("query"))
@@ -235,8 +235,8 @@ func TestItemsThatMembersAreToldAreSentInOneRound(t *testing.T) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		told := slices.DeleteFunc(slices.Clone(n.sent), func(kind wire.PacketType) bool { return kind != wire.PacketEpochs })
-		if asked := len(n.sent) - len(told); len(told) != 3 || asked != retransmit*4*3 {
-			t.Errorf("the statement was sent %d times and the query %d times, want %d and %d", len(told), asked, 3, retransmit*4*3)
+		if asked := len(n.sent) - len(told); len(told) != 3 || asked != retransmitFactor*4*3 {
+			t.Errorf("the statement was sent %d times and the query %d times, want %d and %d", len(told), asked, 3, retransmitFactor*4*3)
 		}
 	})
 }
@@ -255,7 +255,7 @@ func TestBurstIsSentFasterThanByTheInterval(t *testing.T) {
 		}
 		go s.Run(ctx, n, n)
 		time.Sleep(10 * time.Second)
-		if got := events.Len(); got > burst {
+		if got := events.Len(); got > burstThreshold {
 			t.Errorf("%d items still wait after ten seconds", got)
 		}
 	})

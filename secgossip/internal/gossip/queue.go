@@ -14,43 +14,43 @@ import (
 // Queue holds the items of one kind that are still to be sent. Unlike memberlist's it knows who
 // has an item: most of a small cluster would get each eight times.
 type Queue struct {
-	spreader  *Spreader
-	kind      wire.PacketType
-	batch     wire.Batch
-	otherwise Otherwise
+	spreader *Spreader
+	kind     wire.PacketType
+	batch    wire.Batch
+	fallback Fallback
 
-	mu     sync.Mutex
-	items  []*item // from begin on those sent least often first, and of these the oldest
-	others int     // how many other members there are
+	mu        sync.Mutex
+	items     []*item // from begin on those sent least often first, and of these the oldest
+	peerCount int     // how many other members there are
 }
 
 // item is a payload, or a part of one.
 type item struct {
-	payload []byte
-	sent    int
-	had     []pki.Name // to whom it was sent
-	failed  []pki.Name // to whom it could not be sent since the last interval
-	until   time.Time  // from then on it is no longer sent; zero: it never becomes too old
+	payload   []byte
+	sendCount int
+	sentTo    []pki.Name // to whom it was sent
+	failedTo  []pki.Name // to whom it could not be sent since the last interval
+	deadline  time.Time  // from then on it is no longer sent; zero: it never becomes too old
 }
 
 const (
 	// MaxQueued bounds a queue; beyond it the item sent most often goes first.
 	MaxQueued = 1024
 
-	// retransmit is how much more often items are passed on than memberlist passes on its
+	// retransmitFactor is how much more often items are passed on than memberlist passes on its
 	// own news, which push/pull repairs. Of 30 nodes each sends an item to 16 others at
 	// random; with one datagram in ten lost, one node misses it with a probability of
 	// e^(-16*0.9), and any of them once in 60,000 items. While many items wait it is half of
 	// that.
-	retransmit = 2
+	retransmitFactor = 2
 
-	// passes is how often a member gets an item from one other, the second time after an
+	// maxSendsPerMember is how often a member gets an item from one other, the second time after an
 	// interval, and not while many items wait.
-	passes = 2
+	maxSendsPerMember = 2
 
-	// retryFor is how long an item is kept that could not be sent to a member, which has no keys yet, say. Later the
+	// retryPeriod is how long an item is kept that could not be sent to a member, which has no keys yet, say. Later the
 	// member has met others, and knows from them what there is to know.
-	retryFor = time.Minute
+	retryPeriod = time.Minute
 )
 
 // Spread queues items that belong together and starts the next round now. They travel in
@@ -65,10 +65,10 @@ func (q *Queue) SpreadUntil(deadline time.Time, items ...[]byte) []byte {
 		panic("internal error: an item larger than its limit: " + err.Error())
 	}
 	q.mu.Lock()
-	q.insertLocked(&item{payload: payload, until: deadline})
+	q.insertLocked(&item{payload: payload, deadline: deadline})
 	q.mu.Unlock()
 	select {
-	case q.spreader.hurry <- struct{}{}:
+	case q.spreader.wake <- struct{}{}:
 	default: // one token is enough for several items
 	}
 	return payload
@@ -79,7 +79,7 @@ func (q *Queue) insertLocked(one *item) {
 	if len(q.items) > MaxQueued {
 		most := 0
 		for i, one := range q.items {
-			if one.sent > q.items[most].sent {
+			if one.sendCount > q.items[most].sendCount {
 				most = i
 			}
 		}
@@ -94,22 +94,22 @@ func (q *Queue) Len() int {
 	return len(q.items)
 }
 
-// presses reports whether the next round is to come soon.
-func (q *Queue) presses() bool {
+// isUrgent reports whether the next round is to come soon.
+func (q *Queue) isUrgent() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.items) > burst || slices.ContainsFunc(q.items, func(one *item) bool { return one.sent == 0 })
+	return len(q.items) > burstThreshold || slices.ContainsFunc(q.items, func(one *item) bool { return one.sendCount == 0 })
 }
 
-// sendOnceMore lets members get those items once more that all of them have got, and tries those again to whom an item could
+// resetRecipients lets members get those items once more that all of them have got, and tries those again to whom an item could
 // not be sent.
-func (q *Queue) sendOnceMore() {
+func (q *Queue) resetRecipients() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, one := range q.items {
-		one.failed = nil
-		if len(one.had) >= q.others {
-			one.had = nil
+		one.failedTo = nil
+		if len(one.sentTo) >= q.peerCount {
+			one.sentTo = nil
 		}
 	}
 }
@@ -119,10 +119,10 @@ func (q *Queue) sendOnceMore() {
 func (q *Queue) beginRound(others int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.others = others
+	q.peerCount = others
 	now := time.Now()
-	q.items = slices.DeleteFunc(q.items, func(one *item) bool { return !one.until.IsZero() && !now.Before(one.until) })
-	slices.SortStableFunc(q.items, func(a, b *item) int { return cmp.Compare(a.sent, b.sent) })
+	q.items = slices.DeleteFunc(q.items, func(one *item) bool { return !one.deadline.IsZero() && !now.Before(one.deadline) })
+	slices.SortStableFunc(q.items, func(a, b *item) int { return cmp.Compare(a.sendCount, b.sendCount) })
 }
 
 // nextPayload returns the payload of one packet for a member, nil when there is nothing, and the items in it. Batches
@@ -132,27 +132,27 @@ func (q *Queue) nextPayload(to pki.Name) (payload []byte, items []*item) {
 	defer q.mu.Unlock()
 	most, each := q.limitsLocked()
 	q.items = slices.DeleteFunc(q.items, func(one *item) bool {
-		if len(payload)+len(one.payload) <= wire.MaxPayload && !slices.Contains(one.had, to) && !slices.Contains(one.failed, to) {
+		if len(payload)+len(one.payload) <= wire.MaxPayload && !slices.Contains(one.sentTo, to) && !slices.Contains(one.failedTo, to) {
 			payload, items = append(payload, one.payload...), append(items, one)
-			one.sent++
-			one.had = append(one.had, to)
+			one.sendCount++
+			one.sentTo = append(one.sentTo, to)
 		}
-		return one.sent >= min(most, each*q.others)
+		return one.sendCount >= min(most, each*q.peerCount)
 	})
 	return payload, items
 }
 
-// takeBack notes that items could not be sent to the member that nextPayload was called for. The member is tried again after an
+// requeue notes that items could not be sent to the member that nextPayload was called for. The member is tried again after an
 // interval.
-func (q *Queue) takeBack(items []*item, to pki.Name) {
+func (q *Queue) requeue(items []*item, to pki.Name) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, one := range items {
-		one.sent--
-		one.had = slices.DeleteFunc(one.had, func(name pki.Name) bool { return name == to })
-		one.failed = append(one.failed, to)
-		if one.until.IsZero() {
-			one.until = time.Now().Add(retryFor)
+		one.sendCount--
+		one.sentTo = slices.DeleteFunc(one.sentTo, func(name pki.Name) bool { return name == to })
+		one.failedTo = append(one.failedTo, to)
+		if one.deadline.IsZero() {
+			one.deadline = time.Now().Add(retryPeriod)
 		}
 		if !slices.Contains(q.items, one) {
 			q.insertLocked(one)
@@ -163,12 +163,12 @@ func (q *Queue) takeBack(items []*item, to pki.Name) {
 // limitsLocked returns how often an item is sent at most, in all and to each member. It grows
 // with the digits of the cluster's size, as memberlist has it.
 func (q *Queue) limitsLocked() (most, each int) {
-	if q.otherwise == Told {
+	if q.fallback == SentDirectly {
 		return q.spreader.config.Fanout, 1
 	}
-	most = retransmit * q.spreader.config.Retransmit * len(strconv.Itoa(q.others+1))
-	if len(q.items) > burst {
-		return most / retransmit, 1
+	most = retransmitFactor * q.spreader.config.Retransmit * len(strconv.Itoa(q.peerCount+1))
+	if len(q.items) > burstThreshold {
+		return most / retransmitFactor, 1
 	}
-	return most, passes
+	return most, maxSendsPerMember
 }

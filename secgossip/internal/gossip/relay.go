@@ -19,16 +19,16 @@ import (
 // many copies as there are trees. Repair brings what is lost on all of these ways.
 type Relay struct {
 	self    pki.Name
-	members Live
-	hurry   chan struct{} // holds a token when an event was queued
+	members PeerLister
+	wake    chan struct{} // holds a token when an event was queued
 
-	mu    sync.Mutex
-	lossy time.Time                // until then events need more trees
-	lines map[*guard.Peer][][]byte // the events that wait for each member, each as a batch
+	mu         sync.Mutex
+	lossyUntil time.Time                // until then events need more trees
+	queues     map[*guard.Peer][][]byte // the events that wait for each member, each as a batch
 }
 
-// Live are the live members other than this node.
-type Live interface {
+// PeerLister are the live members other than this node.
+type PeerLister interface {
 	// Peers returns them by name. The caller must not change them.
 	Peers() []*guard.Peer
 }
@@ -51,8 +51,8 @@ const (
 )
 
 // NewRelay returns the relay of a node.
-func NewRelay(self pki.Name, members Live) *Relay {
-	return &Relay{self: self, members: members, hurry: make(chan struct{}, 1), lines: make(map[*guard.Peer][][]byte)}
+func NewRelay(self pki.Name, members PeerLister) *Relay {
+	return &Relay{self: self, members: members, wake: make(chan struct{}, 1), queues: make(map[*guard.Peer][][]byte)}
 }
 
 // Event is one that a node passes on.
@@ -73,48 +73,48 @@ func (r *Relay) Add(event Event) {
 	defer r.mu.Unlock()
 	count := trees
 	switch {
-	case r.longestLocked() > burst: // who lacks one of many notices that at once
+	case r.maxQueueLenLocked() > burstThreshold: // who lacks one of many notices that at once
 		count = 1
-	case time.Now().Before(r.lossy):
+	case time.Now().Before(r.lossyUntil):
 		count = lossyTrees
 	}
 	for _, to := range r.nextInTrees(event, count) {
-		line := append(r.lines[to], batch)
-		r.lines[to] = line[max(0, len(line)-MaxQueued):]
+		line := append(r.queues[to], batch)
+		r.queues[to] = line[max(0, len(line)-MaxQueued):]
 	}
 }
 
-// Hurry sends now what is queued.
-func (r *Relay) Hurry() {
+// Flush sends now what is queued.
+func (r *Relay) Flush() {
 	select {
-	case r.hurry <- struct{}{}:
+	case r.wake <- struct{}{}:
 	default: // one token is enough for several events
 	}
 }
 
-// Lost notes that an event had to be brought: to this node, or to another by this one.
-func (r *Relay) Lost() {
+// ReportLoss notes that an event had to be brought: to this node, or to another by this one.
+func (r *Relay) ReportLoss() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lossy = time.Now().Add(lossyTime)
+	r.lossyUntil = time.Now().Add(lossyTime)
 }
 
 // IsLossy reports whether that was of late.
 func (r *Relay) IsLossy() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return time.Now().Before(r.lossy)
+	return time.Now().Before(r.lossyUntil)
 }
 
 // Len returns how many events wait for the member for which most do.
 func (r *Relay) Len() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.longestLocked()
+	return r.maxQueueLenLocked()
 }
 
-func (r *Relay) longestLocked() (most int) {
-	for _, line := range r.lines {
+func (r *Relay) maxQueueLenLocked() (most int) {
+	for _, line := range r.queues {
 		most = max(most, len(line))
 	}
 	return most
@@ -162,15 +162,15 @@ func (r *Relay) nextInTrees(event Event, trees int) (to []*guard.Peer) {
 
 // Run sends what is queued until ctx ends.
 func (r *Relay) Run(ctx context.Context, transport Transport) {
-	streams := pace.Of(r.hurry)
+	streams := pace.Of(r.wake)
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.hurry:
+		case <-r.wake:
 			streams.Wait(ctx)
 		}
-		for r.round(transport) {
+		for r.sendRound(transport) {
 			select {
 			case <-ctx.Done():
 				return
@@ -186,23 +186,23 @@ type packet struct {
 	payload []byte
 }
 
-// round sends some packets to each member, and reports whether more is left.
-func (r *Relay) round(transport Transport) (left bool) {
+// sendRound sends some packets to each member, and reports whether more is left.
+func (r *Relay) sendRound(transport Transport) (left bool) {
 	var out []packet
 	r.mu.Lock()
-	for to, line := range r.lines { // in random order
-		for count := 0; len(line) > 0 && count < packets && len(out) < relayPackets; count++ {
+	for to, line := range r.queues { // in random order
+		for count := 0; len(line) > 0 && count < packetsPerRound && len(out) < relayPackets; count++ {
 			var payload []byte // batches joined are a batch again
 			for len(line) > 0 && len(payload)+len(line[0]) <= wire.MaxPayload {
 				payload, line = append(payload, line[0]...), line[1:]
 			}
 			out = append(out, packet{to, payload})
 		}
-		if r.lines[to] = line; len(line) == 0 {
-			delete(r.lines, to)
+		if r.queues[to] = line; len(line) == 0 {
+			delete(r.queues, to)
 		}
 	}
-	left = len(r.lines) > 0
+	left = len(r.queues) > 0
 	r.mu.Unlock()
 	for _, p := range out {
 		_ = transport.Send(p.to, wire.PacketEvents, p.payload) // one that has just joined, and has no keys yet, is brought them

@@ -12,10 +12,10 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// crowd are live members, ascending by name.
-type crowd []*guard.Peer
+// peerList are live members, ascending by name.
+type peerList []*guard.Peer
 
-func newCrowd(count int) (all crowd) {
+func newPeerList(count int) (all peerList) {
 	for i := range count {
 		all = append(all, &guard.Peer{Name: pki.Name(fmt.Sprintf("web-%04d", i))})
 	}
@@ -23,15 +23,15 @@ func newCrowd(count int) (all crowd) {
 }
 
 // Peers implements Live.
-func (c crowd) Peers() []*guard.Peer { return c }
+func (c peerList) Peers() []*guard.Peer { return c }
 
 // relayOf is the relay of one of them.
-func (c crowd) relayOf(name pki.Name) *Relay {
+func (c peerList) relayOf(name pki.Name) *Relay {
 	return NewRelay(name, slices.DeleteFunc(slices.Clone(c), func(p *guard.Peer) bool { return p.Name == name }))
 }
 
-// follow passes an event on from member to member. It returns how many copies each gets, and by how many steps the first.
-func (c crowd) follow(event Event, trees int, silent ...pki.Name) (copies, steps map[pki.Name]int) {
+// propagate passes an event on from member to member. It returns how many copies each gets, and by how many steps the first.
+func (c peerList) propagate(event Event, trees int, silent ...pki.Name) (copies, steps map[pki.Name]int) {
 	copies, steps = make(map[pki.Name]int), map[pki.Name]int{event.Origin: 0}
 	for next := []pki.Name{event.Origin}; len(next) > 0; next = next[1:] {
 		if slices.Contains(silent, next[0]) {
@@ -50,11 +50,11 @@ func (c crowd) follow(event Event, trees int, silent ...pki.Name) (copies, steps
 
 func TestEventReachesEveryMemberByEachTree(t *testing.T) {
 	for _, size := range []int{1, 2, 3, 4, 10, 17, 30, 31, 300} {
-		c := newCrowd(size)
+		c := newPeerList(size)
 		for number := range uint32(5) {
 			event := Event{Number: 1<<32 - 1 - number, Origin: c[int(number)*7%size].Name}
 			for count := 1; count <= trees; count++ {
-				copies, steps := c.follow(event, count)
+				copies, steps := c.propagate(event, count)
 				all, longest := 0, 0
 				for _, p := range c {
 					if all += copies[p.Name]; copies[p.Name] == 0 && p.Name != event.Origin {
@@ -73,9 +73,9 @@ func TestEventReachesEveryMemberByEachTree(t *testing.T) {
 // Threat C06: no member is between others and all events of an origin, nor between them and one event.
 func TestNoMemberCanKeepAnEventFromOthers(t *testing.T) {
 	for _, size := range []int{3, 10, 30, 100} {
-		c := newCrowd(size)
+		c := newPeerList(size)
 		for _, silent := range c[1:] {
-			if _, steps := c.follow(Event{Number: 7, Origin: c[0].Name}, trees, silent.Name); len(steps) != size {
+			if _, steps := c.propagate(Event{Number: 7, Origin: c[0].Name}, trees, silent.Name); len(steps) != size {
 				t.Errorf("%d members, and %s passes nothing on: %d have the event", size, silent.Name, len(steps))
 			}
 		}
@@ -84,7 +84,7 @@ func TestNoMemberCanKeepAnEventFromOthers(t *testing.T) {
 
 // A member that leaves right after its event is still where the order of that event begins.
 func TestEventOfAMemberThatHasLeftIsPassedOn(t *testing.T) {
-	c := newCrowd(30)
+	c := newPeerList(30)
 	event := Event{Number: 3, Origin: c[12].Name}
 	left := slices.Delete(slices.Clone(c), 12, 13)
 	copies := make(map[pki.Name]int)
@@ -100,7 +100,7 @@ func TestEventOfAMemberThatHasLeftIsPassedOn(t *testing.T) {
 
 func TestMemberGetsManyEventsInOrderAndInFewPackets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCrowd(2)
+		c := newPeerList(2)
 		n, r := &network{members: 2}, c.relayOf("web-0000")
 		for number := range uint32(MaxQueued + 100) {
 			r.Add(Event{Raw: make([]byte, 100+number%2), Number: number, Origin: "web-0000"})
@@ -109,13 +109,13 @@ func TestMemberGetsManyEventsInOrderAndInFewPackets(t *testing.T) {
 			t.Errorf("%d events wait, want at most %d", r.Len(), MaxQueued)
 		}
 		go r.Run(t.Context(), n)
-		r.Hurry()
+		r.Flush()
 		time.Sleep(time.Second)
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		each := wire.MaxPayload / (wire.LengthSize + 101)
-		if n.got["web-0001"] != MaxQueued || len(n.sent) > MaxQueued/each+1 || r.Len() != 0 {
-			t.Errorf("it got %d of %d events in %d packets", n.got["web-0001"], MaxQueued, len(n.sent))
+		if n.eventCounts["web-0001"] != MaxQueued || len(n.sent) > MaxQueued/each+1 || r.Len() != 0 {
+			t.Errorf("it got %d of %d events in %d packets", n.eventCounts["web-0001"], MaxQueued, len(n.sent))
 		}
 	})
 }

@@ -84,7 +84,7 @@ func (m *Monitor) aboutCluster() (all []problem) {
 			next: "on a keeper, see why in the log of its agent, and `keeper: secgossip keys rotate`",
 		})
 	}
-	if caught := slices.Sorted(maps.Keys(m.config.Members.Quarantine())); len(caught) > 0 {
+	if caught := slices.Sorted(maps.Keys(m.config.Members.ListQuarantined())); len(caught) > 0 {
 		all = append(all, problem{
 			key: "quarantine", kind: problems.Security, derived: true,
 			what: "in quarantine for false reports or invalid data: " + strings.Join(caught, ", "),

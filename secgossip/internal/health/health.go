@@ -123,8 +123,8 @@ type Members interface {
 	Status(name pki.Name) members.Status
 	// All returns every member, this node included.
 	All() []members.Member
-	// Quarantine returns those whose word does not count, each with the time until it does.
-	Quarantine() map[string]string
+	// ListQuarantined returns those whose word does not count, each with the time until it does.
+	ListQuarantined() map[string]string
 	// Count returns how many are alive, this node included.
 	Count() int
 	// Peers returns the other live members, by name.

@@ -324,20 +324,20 @@ func (n *node) Credential() []byte { return nil }
 func (n *node) Endpoint() netip.AddrPort {
 	return netip.MustParseAddrPort(cmp.Or(n.endpoint, "203.0.113.1:7946"))
 }
-func (n *node) Status(pki.Name) members.Status  { return members.StatusAlive }
-func (n *node) Count() int                      { return 2 }
-func (n *node) Peers() []*guard.Peer            { return n.Valid() }
-func (n *node) Random(int) []*guard.Peer        { return n.Valid() }
-func (n *node) Show(*guard.Peer, ...[]byte)     {}
-func (n *node) Port() uint16                    { return 7946 }
-func (n *node) Standing() transport.Standing    { return n.standing }
-func (n *node) Seen(*guard.Peer) transport.Seen { return n.seen }
-func (n *node) CallBack(*guard.Peer) bool       { n.calls++; return true }
-func (n *node) View() clock.View                { return n.clocks }
-func (n *node) Cluster() time.Time              { return time.Now() }
-func (n *node) All() []members.Member           { return n.members }
-func (n *node) Quarantine() map[string]string   { return n.quarantine }
-func (n *node) Others() []problems.Problem      { return n.others }
+func (n *node) Status(pki.Name) members.Status     { return members.StatusAlive }
+func (n *node) Count() int                         { return 2 }
+func (n *node) Peers() []*guard.Peer               { return n.Valid() }
+func (n *node) Random(int) []*guard.Peer           { return n.Valid() }
+func (n *node) Show(*guard.Peer, ...[]byte)        {}
+func (n *node) Port() uint16                       { return 7946 }
+func (n *node) Standing() transport.Standing       { return n.standing }
+func (n *node) Seen(*guard.Peer) transport.Seen    { return n.seen }
+func (n *node) CallBack(*guard.Peer) bool          { n.calls++; return true }
+func (n *node) View() clock.View                   { return n.clocks }
+func (n *node) Cluster() time.Time                 { return time.Now() }
+func (n *node) All() []members.Member              { return n.members }
+func (n *node) ListQuarantined() map[string]string { return n.quarantine }
+func (n *node) Others() []problems.Problem         { return n.others }
 func (n *node) Report(_ []string, own []problems.Problem, joined time.Time) {
 	n.reported, n.joined = own, joined
 }

@@ -32,7 +32,7 @@ func TestTimesOfManyAbsentMembersAreKnownAfterARestart(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		restart(t, l)
 		for i := range count {
-			if got := l.states.missedFor(fmt.Sprintf("down-%d", i)); got != 8*time.Minute {
+			if got := l.states.absenceDuration(fmt.Sprintf("down-%d", i)); got != 8*time.Minute {
 				t.Fatalf("member %d was missed for %v, want 8m", i, got)
 			}
 		}

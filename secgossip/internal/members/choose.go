@@ -11,21 +11,21 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// peers is the answer of Peers, kept until a member is another than before: a node asks for it
+// peerCache is the answer of Peers, kept until a member is another than before: a node asks for it
 // many times a second, and in a large cluster it takes a look at thousands.
-type peers struct {
-	mu   sync.Mutex
-	all  []*guard.Peer // never changed, only replaced
-	asOf uint64        // states.changes when that was put together
+type peerCache struct {
+	mu      sync.Mutex
+	all     []*guard.Peer // never changed, only replaced
+	version uint64        // states.changes when that was put together
 }
 
 // Peers returns the live members other than this node, by name. The caller must not change them.
 func (l *List) Peers() []*guard.Peer {
 	l.peers.mu.Lock()
 	defer l.peers.mu.Unlock()
-	if changes := l.states.changes.Load(); l.peers.asOf != changes { // what changes from now on counts the next time
-		l.peers.all, l.peers.asOf = nil, changes
-		for _, name := range slices.Sorted(slices.Values(l.states.live())) {
+	if changes := l.states.changes.Load(); l.peers.version != changes { // what changes from now on counts the next time
+		l.peers.all, l.peers.version = nil, changes
+		for _, name := range slices.Sorted(slices.Values(l.states.liveNames())) {
 			if p := l.peer(name); p != nil {
 				l.peers.all = append(l.peers.all, p)
 			}
@@ -68,8 +68,8 @@ func (l *List) Live(name pki.Name) (*guard.Peer, map[string]string) {
 	return l.config.Roster.Get(name), tags
 }
 
-// Expected names all others that have neither left nor been evicted, by name.
-func (l *List) Expected() (names []string) {
+// ExpectedNames names all others that have neither left nor been evicted, by name.
+func (l *List) ExpectedNames() (names []string) {
 	for _, m := range l.All() {
 		if m.Status != StatusLeft && m.Status != StatusEvicted && m.Name != string(l.config.Name) {
 			names = append(names, m.Name)
@@ -81,12 +81,12 @@ func (l *List) Expected() (names []string) {
 // OwnTags are the tags of this node.
 func (l *List) OwnTags() map[string]string { return l.config.Tags() }
 
-// choosing is how long Targets takes at most: in a large cluster slow tag filters could each
+// targetsTimeout is how long Targets takes at most: in a large cluster slow tag filters could each
 // keep a processor busy for many seconds.
-const choosing = 5 * time.Second
+const targetsTimeout = 5 * time.Second
 
 // ErrChoosing says that tag filters take too long for a cluster of this size.
-var ErrChoosing = fmt.Errorf("choosing among the members took more than %v: use fewer or simpler tag filters", choosing)
+var ErrChoosing = fmt.Errorf("choosing among the members took more than %v: use fewer or simpler tag filters", targetsTimeout)
 
 // Targets returns the live members that something is for, ascending, and those that cannot get it now:
 // members that have failed or are away, and those that a client named and that are not alive.
@@ -94,7 +94,7 @@ func (l *List) Targets(named []string, isFor func(node string, tags map[string]s
 	alive := make(map[string]bool)
 	begun := time.Now()
 	for _, m := range l.All() {
-		if time.Since(begun) > choosing {
+		if time.Since(begun) > targetsTimeout {
 			return nil, nil, ErrChoosing
 		}
 		tags := m.Tags

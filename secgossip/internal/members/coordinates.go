@@ -26,9 +26,9 @@ type Coordinate = coordinate.Coordinate
 // about itself, and one answer moves this node by at most half of the time that it took, whatever
 // it says.
 type coordinates struct {
-	client *coordinate.Client
-	bad    atomic.Uint64 // claims that no node of ours makes
-	held   atomic.Uint64 // answers that would have moved us further than they may
+	client       *coordinate.Client
+	invalidCount atomic.Uint64 // claims that no node of ours makes
+	clampedCount atomic.Uint64 // answers that would have moved us further than they may
 
 	mu     sync.Mutex
 	claims map[string]*Coordinate // of members that are alive
@@ -93,7 +93,7 @@ func parseCoordinate(b []byte) (*Coordinate, bool) {
 func (c *coordinates) learnCoordinate(name string, payload []byte, rtt time.Duration) {
 	claim, ok := parseCoordinate(payload)
 	if !ok {
-		c.bad.Add(1)
+		c.invalidCount.Add(1)
 		return
 	}
 	c.mu.Lock()
@@ -102,14 +102,14 @@ func (c *coordinates) learnCoordinate(name string, payload []byte, rtt time.Dura
 	before := c.client.GetCoordinate()
 	after, err := c.client.Update(name, claim, rtt)
 	if err != nil {
-		c.bad.Add(1)
+		c.invalidCount.Add(1)
 		return
 	}
-	moved, most := apart(before, after)+math.Abs(after.Height-before.Height), rtt.Seconds()/2
+	moved, most := planarDistance(before, after)+math.Abs(after.Height-before.Height), rtt.Seconds()/2
 	if moved <= most {
 		return
 	}
-	c.held.Add(1)
+	c.clampedCount.Add(1)
 	for i := range after.Vec {
 		after.Vec[i] = before.Vec[i] + (after.Vec[i]-before.Vec[i])*most/moved
 	}
@@ -117,8 +117,8 @@ func (c *coordinates) learnCoordinate(name string, payload []byte, rtt time.Dura
 	_ = c.client.SetCoordinate(after) // It lies between two that are valid.
 }
 
-// apart is the distance without heights, in seconds.
-func apart(a, b *Coordinate) float64 {
+// planarDistance is the distance without heights, in seconds.
+func planarDistance(a, b *Coordinate) float64 {
 	var sum float64
 	for i := range a.Vec {
 		sum += (a.Vec[i] - b.Vec[i]) * (a.Vec[i] - b.Vec[i])

@@ -7,38 +7,38 @@ import (
 	"time"
 )
 
-// place is a node of a made-up network: its round trips are known, its
+// simulatedNode is a node of a made-up network: its round trips are known, its
 // coordinates have to find out.
-type place struct {
+type simulatedNode struct {
 	x, y float64 // milliseconds
 	*coordinates
 }
 
-func (p place) rtt(other place) time.Duration {
+func (p simulatedNode) rtt(other simulatedNode) time.Duration {
 	return time.Duration((1 + math.Hypot(p.x-other.x, p.y-other.y)) * float64(time.Millisecond))
 }
 
-func sites(n int) []place {
+func simulatedNodes(n int) []simulatedNode {
 	random := rand.New(rand.NewPCG(1, 2))
-	all := make([]place, n)
+	all := make([]simulatedNode, n)
 	for i := range all {
-		all[i] = place{x: 200 * random.Float64(), y: 200 * random.Float64(), coordinates: newCoordinates()}
+		all[i] = simulatedNode{x: 200 * random.Float64(), y: 200 * random.Float64(), coordinates: newCoordinates()}
 	}
 	return all
 }
 
-func (p place) says() []byte { return appendCoordinate(nil, p.client.GetCoordinate()) }
+func (p simulatedNode) ackPayload() []byte { return appendCoordinate(nil, p.client.GetCoordinate()) }
 
 // probe lets each probe each other, so often. A probe of a liar is answered with
 // what lie returns.
-func probe(all []place, rounds int, lie func(honest []byte) []byte) {
+func probe(all []simulatedNode, rounds int, lie func(honest []byte) []byte) {
 	for range rounds {
 		for i, a := range all {
 			for j, b := range all {
 				if i == j {
 					continue
 				}
-				said := b.says()
+				said := b.ackPayload()
 				if j == 0 && lie != nil {
 					said = lie(said)
 				}
@@ -48,9 +48,9 @@ func probe(all []place, rounds int, lie func(honest []byte) []byte) {
 	}
 }
 
-// wrong is by how much the estimates between honest nodes are off: the mean of
+// meanRelativeError is by how much the estimates between honest nodes are off: the mean of
 // their shares.
-func wrong(all []place) float64 {
+func meanRelativeError(all []simulatedNode) float64 {
 	var sum, count float64
 	for i, a := range all[1:] {
 		for _, b := range all[1+i+1:] {
@@ -63,17 +63,17 @@ func wrong(all []place) float64 {
 	return sum / count
 }
 
-func TestCoordinatesTellRoundTrips(t *testing.T) {
-	all := sites(10)
-	before := wrong(all)
+func TestCoordinatesEstimateRoundTripTimes(t *testing.T) {
+	all := simulatedNodes(10)
+	before := meanRelativeError(all)
 	probe(all, 50, nil)
-	if after := wrong(all); after > 0.2 || before < 0.9 {
+	if after := meanRelativeError(all); after > 0.2 || before < 0.9 {
 		t.Errorf("estimates are off by %.0f %%, at the beginning by %.0f %%; want at most 20", 100*after, 100*before)
 	}
 }
 
 // Threat C18: one of ten says that it is where it is not.
-func TestOneLiarMovesNobodyFar(t *testing.T) {
+func TestOneFalseCoordinateDistortsEstimatesLittle(t *testing.T) {
 	with := func(change func(c *Coordinate)) func([]byte) []byte {
 		return func(honest []byte) []byte {
 			c, _ := parseCoordinate(honest)
@@ -92,9 +92,9 @@ func TestOneLiarMovesNobodyFar(t *testing.T) {
 		}),
 	} {
 		t.Run(name, func(t *testing.T) {
-			all := sites(10)
+			all := simulatedNodes(10)
 			probe(all, 50, lie)
-			if after := wrong(all); after > 0.6 {
+			if after := meanRelativeError(all); after > 0.6 {
 				t.Errorf("estimates between the honest are off by %.0f %%, want at most 60", 100*after)
 			}
 		})
@@ -103,7 +103,7 @@ func TestOneLiarMovesNobodyFar(t *testing.T) {
 
 // Threat C18: one that stands almost where we stand, and high up, would lift us
 // out of the world.
-func TestNoAnswerMovesUsFurtherThanItTook(t *testing.T) {
+func TestOneAckMovesTheCoordinateByAtMostHalfItsRoundTrip(t *testing.T) {
 	const rtt = 100 * time.Millisecond
 	for name, claim := range map[string]Coordinate{
 		"near and high": {Vec: []float64{2e-6, 0, 0, 0, 0, 0, 0, 0}, Height: rtt.Seconds() / 2},
@@ -116,7 +116,7 @@ func TestNoAnswerMovesUsFurtherThanItTook(t *testing.T) {
 			before := c.client.GetCoordinate()
 			c.learnCoordinate("liar", appendCoordinate(nil, &claim), rtt)
 			after := c.client.GetCoordinate()
-			if moved := apart(before, after) + math.Abs(after.Height-before.Height); moved > rtt.Seconds()/2+1e-9 {
+			if moved := planarDistance(before, after) + math.Abs(after.Height-before.Height); moved > rtt.Seconds()/2+1e-9 {
 				t.Errorf("%s: moved us by %v s in %v", name, moved, rtt)
 				break
 			}
@@ -124,8 +124,8 @@ func TestNoAnswerMovesUsFurtherThanItTook(t *testing.T) {
 	}
 }
 
-func TestAWayThatBecomesShorterIsLearned(t *testing.T) {
-	all := sites(2)
+func TestCoordinatesFollowAShorterRoundTrip(t *testing.T) {
+	all := simulatedNodes(2)
 	all[1].x = all[0].x + 200
 	probe(all, 100, nil)
 	all[1].x, all[1].y = all[0].x+10, all[0].y
@@ -136,7 +136,7 @@ func TestAWayThatBecomesShorterIsLearned(t *testing.T) {
 	}
 }
 
-func TestOnlyCoordinatesOfOursAreRead(t *testing.T) {
+func TestInvalidCoordinatesAreRejected(t *testing.T) {
 	good := appendCoordinate(nil, newCoordinates().client.GetCoordinate())
 	if _, ok := parseCoordinate(good); !ok {
 		t.Fatal("our own is refused")
@@ -170,7 +170,7 @@ func TestOnlyCoordinatesOfOursAreRead(t *testing.T) {
 		}
 		c.learnCoordinate("x", text, time.Millisecond)
 	}
-	if got := c.bad.Load(); got != uint64(len(bad)) || c.claimOf("x") != nil {
+	if got := c.invalidCount.Load(); got != uint64(len(bad)) || c.claimOf("x") != nil {
 		t.Errorf("%d of %d counted, claim %v", got, len(bad), c.claimOf("x"))
 	}
 }

@@ -13,25 +13,25 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// SpreadFarewell tells the others that this node leaves for good. Protocol 3.9.
-func (l *List) SpreadFarewell(raw []byte) { l.config.Removals.Spread(raw) }
+// SpreadLeaveMessage tells the others that this node leaves for good. Protocol 3.9.
+func (l *List) SpreadLeaveMessage(raw []byte) { l.config.Removals.Spread(raw) }
 
-// isFarewell reports whether the node itself has said that it is gone, and no client.
-func (r Removal) isFarewell() bool { return r.ClientKey == [32]byte{} }
+// isLeaveMessage reports whether the node itself has said that it is gone, and no client.
+func (r Removal) isLeaveMessage() bool { return r.ClientKey == [32]byte{} }
 
 // verifyRemoval verifies the word of a client that a member is gone, or of the member itself. A late one is as old as
 // those that are still held, and counts if it was valid when it was signed.
 func (l *List) verifyRemoval(raw []byte, late bool) (Removal, error) {
 	now := l.config.Now()
 	if farewell, err := wire.ParseFarewell(raw); err == nil {
-		return l.verifyFarewell(farewell, now)
+		return l.verifyLeaveMessage(farewell, now)
 	}
 	if late {
-		signed, err := l.config.Signed(raw)
+		signed, err := l.config.SigningTime(raw)
 		if err != nil {
 			return Removal{}, err
 		}
-		if now.Sub(signed) >= l.removalLife() {
+		if now.Sub(signed) >= l.removalLifetime() {
 			return Removal{}, pki.ErrExpired
 		}
 		if signed.Before(now) {
@@ -41,7 +41,7 @@ func (l *List) verifyRemoval(raw []byte, late bool) (Removal, error) {
 	return l.config.Verify(raw, now)
 }
 
-func (l *List) verifyFarewell(farewell wire.SignedFarewell, now time.Time) (Removal, error) {
+func (l *List) verifyLeaveMessage(farewell wire.SignedFarewell, now time.Time) (Removal, error) {
 	p := l.config.Roster.Get(pki.Name(farewell.Name))
 	if p == nil {
 		return Removal{}, ErrUnknown
@@ -58,8 +58,8 @@ func (l *List) Removals() (digest [sha256.Size]byte, items [][]byte) {
 	l.removals.mu.Lock()
 	defer l.removals.mu.Unlock()
 	sum := sha256.New()
-	for _, name := range slices.Sorted(maps.Keys(l.removals.held)) {
-		raw := l.removals.held[name].raw
+	for _, name := range slices.Sorted(maps.Keys(l.removals.byNode)) {
+		raw := l.removals.byNode[name].raw
 		sum.Write(raw)
 		items = append(items, raw)
 	}
@@ -77,7 +77,7 @@ func (l *List) Removals() (digest [sha256.Size]byte, items [][]byte) {
 // LearnRemoval takes in a removal or a farewell that another member holds: this node may have been off when all others
 // heard of it.
 func (l *List) LearnRemoval(raw []byte) error {
-	if l.removals.known.Has(raw) {
+	if l.removals.verified.Has(raw) {
 		return nil
 	}
 	r, err := l.verifyRemoval(raw, true)
@@ -85,8 +85,8 @@ func (l *List) LearnRemoval(raw []byte) error {
 		return nil // the node was forgotten here
 	}
 	if err == nil {
-		l.takeRemoval(signedRemoval{Removal: r, raw: bytes.Clone(raw)})
-		l.tendSoon()
+		l.storeRemoval(signedRemoval{Removal: r, raw: bytes.Clone(raw)})
+		l.requestReap()
 	}
 	return err
 }

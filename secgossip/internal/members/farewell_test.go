@@ -13,8 +13,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// parting is a node that signs its own farewells.
-func (l lab) parting(name pki.Name, sequence uint64, key ed25519.PrivateKey) (farewell []byte) {
+// signLeaveMessage is a node that signs its own farewells.
+func (l lab) signLeaveMessage(name pki.Name, sequence uint64, key ed25519.PrivateKey) (farewell []byte) {
 	l.recordWithKey(name, sequence, true, key.Public().(ed25519.PublicKey))
 	farewell, err := wire.SignFarewell(key, l.config.Cluster, wire.Farewell{Name: string(name), Sequence: sequence})
 	if err != nil {
@@ -24,19 +24,19 @@ func (l lab) parting(name pki.Name, sequence uint64, key ed25519.PrivateKey) (fa
 }
 
 // Threat C10: a member leaves for good without end, each time with another record.
-func TestFarewellsOfOneMemberArePassedOnOnceAMinute(t *testing.T) {
+func TestLeaveMessagesOfOneMemberAreForwardedOnceAMinute(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		_, key, _ := ed25519.GenerateKey(nil)
 		for sequence := range uint64(100) {
-			l.receives("d", [][]byte{l.parting("d", sequence+2, key)})
+			l.receiveRemovals("d", [][]byte{l.signLeaveMessage("d", sequence+2, key)})
 			time.Sleep(100 * time.Millisecond)
 		}
 		if got := l.world.gossip.Len(); got != 1 {
 			t.Errorf("%d farewells of one member were passed on within ten seconds, want 1", got)
 		}
-		time.Sleep(2 * farewellEvery)
-		l.fails("d")
-		l.receives("d", [][]byte{l.parting("d", 200, key)})
+		time.Sleep(2 * leaveMessageInterval)
+		l.notifyLeave("d")
+		l.receiveRemovals("d", [][]byte{l.signLeaveMessage("d", 200, key)})
 		synctest.Wait()
 		if got := l.world.gossip.Len(); got != 2 {
 			t.Errorf("%d farewells were passed on, want one more after a while", got)
@@ -50,7 +50,7 @@ func TestFarewellsOfOneMemberArePassedOnOnceAMinute(t *testing.T) {
 // Threat C10: packets that nobody can look at yet wait in a bounded queue.
 func TestRemovalsOfOneMemberLeaveRoomForOthers(t *testing.T) {
 	l := New(Config{}) // which does not run
-	for range removalQueue {
+	for range removalQueueSize {
 		l.ReceiveRemovals(&guard.Peer{Name: "b"}, wire.PacketRemovals, [][]byte{{1}})
 	}
 	before := l.Counters()["removals_overflow"]
@@ -64,9 +64,9 @@ func TestRemovalsOfOneMemberLeaveRoomForOthers(t *testing.T) {
 func TestRemovalFromAStreamCountsForAsLongAsOthersHoldIt(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		early, late := l.removal(1, "b", 1, false), l.removal(1, "d", 1, false)
-		time.Sleep(l.removalLife() - time.Minute)
-		l.fails("b")
-		l.fails("d")
+		time.Sleep(l.removalLifetime() - time.Minute)
+		l.notifyLeave("b")
+		l.notifyLeave("d")
 		if err := l.LearnRemoval(early); err != nil {
 			t.Error(err)
 		}
@@ -81,16 +81,16 @@ func TestRemovalFromAStreamCountsForAsLongAsOthersHoldIt(t *testing.T) {
 }
 
 // Hosts that are off meanwhile still have the record of a pruned node.
-func TestRemovalIsHeldForOthersAfterItsNodeIsForgotten(t *testing.T) {
+func TestRemovalIsStoredAfterItsNodeIsForgotten(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
-		l.fails("d")
+		l.notifyLeave("d")
 		empty, _ := l.Removals()
-		l.receives("b", [][]byte{l.removal(1, "d", 1, true)})
+		l.receiveRemovals("b", [][]byte{l.removal(1, "d", 1, true)})
 		synctest.Wait()
 		if digest, items := l.Removals(); len(items) != 1 || digest == empty || l.world.Get("d") != nil {
 			t.Errorf("%d removals are held, want that of d, which was pruned", len(items))
 		}
-		time.Sleep(l.removalLife() + 2*tendInterval)
+		time.Sleep(l.removalLifetime() + 2*reapInterval)
 		if digest, items := l.Removals(); len(items) != 0 || digest != empty {
 			t.Errorf("%d removals are held when nobody can need them any more", len(items))
 		}
@@ -98,21 +98,21 @@ func TestRemovalIsHeldForOthersAfterItsNodeIsForgotten(t *testing.T) {
 }
 
 // Hosts that live for minutes say farewell thousands of times a day.
-func TestNewRemovalsTakeThePlaceOfOldOnes(t *testing.T) {
+func TestNewRemovalsReplaceTheOldest(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		for i := range wire.MaxRecords {
 			name := fmt.Sprint("n", i)
-			l.removals.held[name] = signedRemoval{Removal: Removal{Node: name}, until: time.Now().Add(time.Hour + time.Duration(i)*time.Second)}
+			l.removals.byNode[name] = signedRemoval{Removal: Removal{Node: name}, until: time.Now().Add(time.Hour + time.Duration(i)*time.Second)}
 		}
-		l.fails("d")
+		l.notifyLeave("d")
 		if err := l.LearnRemoval(l.removal(1, "d", 1, false)); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		_, first := l.removals.held["n0"]
-		_, second := l.removals.held["n1"]
-		if m, _ := l.Get("d"); m.State != StateGone || first || !second || len(l.removals.held) != wire.MaxRecords {
-			t.Errorf("d is %s, and %d removals are held; the oldest: %t, the next: %t", m.State, len(l.removals.held), first, second)
+		_, first := l.removals.byNode["n0"]
+		_, second := l.removals.byNode["n1"]
+		if m, _ := l.Get("d"); m.State != StateGone || first || !second || len(l.removals.byNode) != wire.MaxRecords {
+			t.Errorf("d is %s, and %d removals are held; the oldest: %t, the next: %t", m.State, len(l.removals.byNode), first, second)
 		}
 	})
 }
@@ -122,7 +122,7 @@ func TestMembersHoldTheSameRemoval(t *testing.T) {
 	var digests [2][32]byte
 	for i := range digests {
 		inLab(t, func(t *testing.T, l lab) {
-			l.fails("d")
+			l.notifyLeave("d")
 			both := [][]byte{l.removal(1, "d", 1, false), l.removal(2, "d", 1, false)}
 			for _, raw := range [][]byte{both[i], both[1-i]} {
 				if err := l.LearnRemoval(raw); err != nil {
@@ -142,14 +142,14 @@ func TestMembersHoldTheSameRemoval(t *testing.T) {
 func TestRemovalEndsWhenItsMemberIsBack(t *testing.T) {
 	for _, prune := range []bool{false, true} {
 		inLab(t, func(t *testing.T, l lab) {
-			l.fails("d")
-			l.receives("b", [][]byte{l.removal(1, "d", 1, prune)})
+			l.notifyLeave("d")
+			l.receiveRemovals("b", [][]byte{l.removal(1, "d", 1, prune)})
 			synctest.Wait()
 			l.record("d", 1, false)
-			l.joins("d")
-			time.Sleep(2 * tendInterval)
-			l.fails("d")
-			time.Sleep(2 * tendInterval)
+			l.notifyJoin("d")
+			time.Sleep(2 * reapInterval)
+			l.notifyLeave("d")
+			time.Sleep(2 * reapInterval)
 			if got, want := l.statuses(), "a alive, b alive, d failed"; got != want {
 				t.Errorf("pruned %t: got %q, want %q", prune, got, want)
 			}
@@ -160,14 +160,14 @@ func TestRemovalEndsWhenItsMemberIsBack(t *testing.T) {
 // It was back for a moment, and only its record came here. Now it is missed.
 func TestRemovedMemberThatSignsAnotherRecordIsExpectedBack(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
-		l.fails("d")
-		l.receives("b", [][]byte{l.removal(1, "d", 1, false)})
+		l.notifyLeave("d")
+		l.receiveRemovals("b", [][]byte{l.removal(1, "d", 1, false)})
 		synctest.Wait()
 		if m, _ := l.Get("d"); m.State != StateGone {
 			t.Fatalf("d is %s, want it gone", m.State)
 		}
 		l.record("d", 2, false)
-		time.Sleep(2 * tendInterval)
+		time.Sleep(2 * reapInterval)
 		if m, _ := l.Get("d"); m.State != StateAway {
 			t.Errorf("d is %s, want it away", m.State)
 		}

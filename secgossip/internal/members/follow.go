@@ -18,30 +18,30 @@ var _ interface {
 } = (*List)(nil)
 
 // NotifyJoin implements memberlist.EventDelegate.
-func (l *List) NotifyJoin(m *memberlist.Node) { l.noteStatus("member-join", StatusAlive, m) }
+func (l *List) NotifyJoin(m *memberlist.Node) { l.recordStatus("member-join", StatusAlive, m) }
 
 // NotifyUpdate implements memberlist.EventDelegate.
-func (l *List) NotifyUpdate(m *memberlist.Node) { l.noteStatus("member-update", StatusAlive, m) }
+func (l *List) NotifyUpdate(m *memberlist.Node) { l.recordStatus("member-update", StatusAlive, m) }
 
 // NotifyLeave implements memberlist.EventDelegate. memberlist does not say why; a member
 // that left said so itself, in its last signed record.
 func (l *List) NotifyLeave(m *memberlist.Node) {
-	defer l.tendSoon()
+	defer l.requestReap()
 	l.coordinates.forgetCoordinate(m.Name)
 	switch p := l.config.Roster.Get(pki.Name(m.Name)); {
 	case p == nil: // forgotten for a new node
 	case l.states.isEvicted(m.Name):
 		l.states.set(m.Name, StatusFailed) // the observer was told when it was evicted
 	case p.Record.Leaving:
-		l.noteStatus("member-leave", StatusLeft, m)
+		l.recordStatus("member-leave", StatusLeft, m)
 	default:
-		l.noteStatus("member-failed", StatusFailed, m)
+		l.recordStatus("member-failed", StatusFailed, m)
 	}
 }
 
-func (l *List) noteStatus(kind string, status Status, m *memberlist.Node) {
+func (l *List) recordStatus(kind string, status Status, m *memberlist.Node) {
 	flapped, evicted := l.states.set(m.Name, status)
-	l.noteTags(m)
+	l.recordTags(m)
 	if flapped {
 		l.flaps.Add(1)
 	}
@@ -71,12 +71,12 @@ func (l *List) NotifyPingComplete(m *memberlist.Node, rtt time.Duration, payload
 	}
 }
 
-// Claimed hears who is called suspect or alive, by our own memberlist and by others.
-func (l *List) Claimed(messages []guard.Message) { l.states.claimed(messages) }
+// RecordClaims hears who is called suspect or alive, by our own memberlist and by others.
+func (l *List) RecordClaims(messages []guard.Message) { l.states.recordClaims(messages) }
 
-// Know hears of each new record of a node. An evicted member that has a new identity counts
+// UpdateRecord hears of each new record of a node. An evicted member that has a new identity counts
 // again as what memberlist says about it.
-func (l *List) Know(now *guard.Peer) {
+func (l *List) UpdateRecord(now *guard.Peer) {
 	l.states.changes.Add(1)
 	if now.Name == l.config.Name || l.config.Roster.Revoked(now) || !l.states.restoreMember(string(now.Name)) {
 		return
@@ -87,10 +87,10 @@ func (l *List) Know(now *guard.Peer) {
 	}
 }
 
-// Evict tells the observer which members were revoked since the last time.
-func (l *List) Evict() {
+// ReportEvictions tells the observer which members were revoked since the last time.
+func (l *List) ReportEvictions() {
 	l.states.changes.Add(1)
-	for _, name := range l.states.metNames() {
+	for _, name := range l.states.memberNames() {
 		p := l.config.Roster.Get(pki.Name(name))
 		if p == nil || !l.config.Roster.Revoked(p) {
 			continue
@@ -108,13 +108,13 @@ func (l *List) Evict() {
 	}
 }
 
-// Convicted hears of a member that has sent what no honest member sends, or that suspects live members
+// QuarantineMember hears of a member that has sent what no honest member sends, or that suspects live members
 // without end. It runs where packets are received.
-func (l *List) Convicted(from *guard.Peer, err error) {
+func (l *List) QuarantineMember(from *guard.Peer, err error) {
 	if !l.quarantine.quarantineMember(from.Name) {
 		return
 	}
-	l.convictions.Add(1)
+	l.quarantineCount.Add(1)
 	why := "member sent invalid authenticated data: its reports about others are ignored for an hour; check its host, or evict it"
 	if guard.Accuses(err) {
 		why = "member reports live members as failed: its reports about others are ignored for an hour; check its network, or evict it"
@@ -126,8 +126,8 @@ func (l *List) Convicted(from *guard.Peer, err error) {
 	}
 }
 
-// Quarantined reports whether a member is in quarantine.
-func (l *List) Quarantined(name pki.Name) bool { return l.quarantine.isQuarantined(name) }
+// IsQuarantined reports whether a member is in quarantine.
+func (l *List) IsQuarantined(name pki.Name) bool { return l.quarantine.isQuarantined(name) }
 
-// Quarantine says of each member in quarantine how long it stays there.
-func (l *List) Quarantine() map[string]string { return l.quarantine.listQuarantined() }
+// ListQuarantined says of each member in quarantine how long it stays there.
+func (l *List) ListQuarantined() map[string]string { return l.quarantine.listQuarantined() }

@@ -25,30 +25,30 @@ import (
 // lab is the List of node a, without memberlist, sockets and certificates.
 type lab struct {
 	*List
-	world *world
+	world *fakeNode
 }
 
-// world is all that a List needs of its node.
-type world struct {
+// fakeNode is all that a List needs of its node.
+type fakeNode struct {
 	gossip *gossip.Queue // of removals
 
-	mu       sync.Mutex
-	records  map[pki.Name]*guard.Peer
-	revoked  map[pki.Name]bool
-	signed   map[string]Removal // what clients signed, by the raw removal
-	paths    transport.Seen     // to every member
-	told     []string           // what the observer was told
-	list     *List
-	refuted  []uint64
-	overtook int
+	mu            sync.Mutex
+	records       map[pki.Name]*guard.Peer
+	revoked       map[pki.Name]bool
+	signed        map[string]Removal // what clients signed, by the raw removal
+	paths         transport.Seen     // to every member
+	observed      []string           // what the observer was told
+	list          *List
+	refuted       []uint64
+	overtakeCount int
 }
 
 // inLab runs a story in virtual time at node a, for which b and d are alive.
 func inLab(t *testing.T, story func(t *testing.T, l lab)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{
-			gossip:  gossip.New(gossip.Config{}).Queue(wire.PacketRemovals, gossip.Never),
+		w := &fakeNode{
+			gossip:  gossip.New(gossip.Config{}).Queue(wire.PacketRemovals, gossip.NoFallback),
 			records: make(map[pki.Name]*guard.Peer), revoked: make(map[pki.Name]bool), signed: make(map[string]Removal),
 		}
 		l := lab{world: w, List: New(Config{
@@ -56,7 +56,7 @@ func inLab(t *testing.T, story func(t *testing.T, l lab)) {
 			Tags:      func() map[string]string { return map[string]string{"role": "own"} },
 			Epoch:     func() uint64 { return 7 },
 			Suspicion: func(int) time.Duration { return 24 * time.Second },
-			Verify:    w.verify, Signed: w.whenSigned, Removals: w.gossip, ReconnectTimeout: 10 * time.Minute, TombstoneTimeout: 5 * time.Minute,
+			Verify:    w.verify, SigningTime: w.whenSigned, Removals: w.gossip, ReconnectTimeout: 10 * time.Minute, TombstoneTimeout: 5 * time.Minute,
 			Notify: func(f func()) { f() }, Observe: w.observe,
 		})}
 		w.list = l.List
@@ -66,9 +66,9 @@ func inLab(t *testing.T, story func(t *testing.T, l lab)) {
 		go l.Run(ctx)
 		for _, name := range []pki.Name{"a", "b", "d"} {
 			l.record(name, 1, false)
-			l.joins(string(name))
+			l.notifyJoin(string(name))
 		}
-		l.news()
+		l.takeObserved()
 		story(t, l)
 	})
 }
@@ -84,12 +84,12 @@ func (l lab) recordWithKey(name pki.Name, sequence uint64, leaving bool, key ed2
 	l.world.mu.Lock()
 	l.world.records[name] = peer
 	l.world.mu.Unlock()
-	l.Know(peer)
+	l.UpdateRecord(peer)
 }
 
-// fails has memberlist say that a member is gone, and joins that it is there.
-func (l lab) fails(name string) { l.NotifyLeave(&memberlist.Node{Name: name}) }
-func (l lab) joins(name string) { l.NotifyJoin(&memberlist.Node{Name: name}) }
+// notifyLeave has memberlist say that a member is gone, and joins that it is there.
+func (l lab) notifyLeave(name string) { l.NotifyLeave(&memberlist.Node{Name: name}) }
+func (l lab) notifyJoin(name string)  { l.NotifyJoin(&memberlist.Node{Name: name}) }
 
 // removal is a client's word that a member is gone, about its record with this sequence.
 func (l lab) removal(client byte, node string, sequence uint64, prune bool) []byte {
@@ -122,22 +122,22 @@ func (l lab) statuses() string {
 	return strings.Join(all, ", ")
 }
 
-// news returns what the observer was told since the last call.
-func (l lab) news() string {
+// takeObserved returns what the observer was told since the last call.
+func (l lab) takeObserved() string {
 	l.world.mu.Lock()
 	defer l.world.mu.Unlock()
-	all := strings.Join(l.world.told, ", ")
-	l.world.told = nil
+	all := strings.Join(l.world.observed, ", ")
+	l.world.observed = nil
 	return all
 }
 
-func (w *world) observe(kind string, m Member) {
+func (w *fakeNode) observe(kind string, m Member) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.told = append(w.told, kind+" "+m.Name)
+	w.observed = append(w.observed, kind+" "+m.Name)
 }
 
-func (w *world) verify(raw []byte, _ time.Time) (Removal, error) {
+func (w *fakeNode) verify(raw []byte, _ time.Time) (Removal, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if r, ok := w.signed[string(raw)]; ok {
@@ -146,38 +146,38 @@ func (w *world) verify(raw []byte, _ time.Time) (Removal, error) {
 	return Removal{}, errors.New("no client signed that")
 }
 
-func (w *world) whenSigned(raw []byte) (time.Time, error) {
+func (w *fakeNode) whenSigned(raw []byte) (time.Time, error) {
 	r, err := w.verify(raw, time.Now())
 	return r.Issued, err
 }
 
 // Pull implements Transport. No member has tags that do not fit its record.
-func (w *world) Pull(context.Context, *guard.Peer, [32]byte, int) ([]byte, error) {
+func (w *fakeNode) Pull(context.Context, *guard.Peer, [32]byte, int) ([]byte, error) {
 	return nil, errors.New("nothing to pull")
 }
 
 // Seen implements Transport.
-func (w *world) Seen(*guard.Peer) transport.Seen {
+func (w *fakeNode) Seen(*guard.Peer) transport.Seen {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.paths
 }
 
-func (w *world) revoke(name pki.Name, revoked bool) {
+func (w *fakeNode) revoke(name pki.Name, revoked bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.revoked[name] = revoked
 }
 
 // Get implements Roster.
-func (w *world) Get(name pki.Name) *guard.Peer {
+func (w *fakeNode) Get(name pki.Name) *guard.Peer {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.records[name]
 }
 
 // All implements Roster.
-func (w *world) All() (all []*guard.Peer) {
+func (w *fakeNode) All() (all []*guard.Peer) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, p := range w.records {
@@ -188,34 +188,34 @@ func (w *world) All() (all []*guard.Peer) {
 }
 
 // Revoked implements Roster.
-func (w *world) Revoked(p *guard.Peer) bool {
+func (w *fakeNode) Revoked(p *guard.Peer) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.revoked[p.Name]
 }
 
 // Forget implements Roster.
-func (w *world) Forget(name pki.Name, _ time.Time) {
+func (w *fakeNode) Forget(name pki.Name, _ time.Time) {
 	w.mu.Lock()
 	p := w.records[name]
 	delete(w.records, name)
 	w.mu.Unlock()
-	w.list.Forgotten(p)
+	w.list.ForgetMember(p)
 }
 
 // Leaving implements Self.
-func (w *world) Leaving() bool { return false }
+func (w *fakeNode) Leaving() bool { return false }
 
 // Refute implements Self.
-func (w *world) Refute(above uint64) {
+func (w *fakeNode) Refute(above uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.refuted = append(w.refuted, above)
 }
 
 // Overtake implements Self.
-func (w *world) Overtake(uint64) {
+func (w *fakeNode) Overtake(uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.overtook++
+	w.overtakeCount++
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // What memberlist says of a member, and what that and keepers have signed, make its status.
-func TestStatusFollowsFromWhatWasSaidAndSigned(t *testing.T) {
+func TestStatusFollowsMemberlistRecordsAndRevocations(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		for _, step := range []struct {
 			name   string
@@ -26,22 +26,22 @@ func TestStatusFollowsFromWhatWasSaidAndSigned(t *testing.T) {
 			told   string
 		}{
 			{"nothing", func() {}, "a alive, b alive, d alive", ""},
-			{"d is suspected", func() { l.Claimed([]guard.Message{{Kind: guard.Suspect, Node: "d", Incarnation: 1}}) }, "a alive, b alive, d suspect", ""},
-			{"d says that it is there", func() { l.Claimed([]guard.Message{{Kind: guard.Alive, Node: "d", Incarnation: 2}}) }, "a alive, b alive, d alive", ""},
-			{"d fails", func() { l.fails("d") }, "a alive, b alive, d failed", "member-failed d"},
+			{"d is suspected", func() { l.RecordClaims([]guard.Message{{Kind: guard.Suspect, Node: "d", Incarnation: 1}}) }, "a alive, b alive, d suspect", ""},
+			{"d says that it is there", func() { l.RecordClaims([]guard.Message{{Kind: guard.Alive, Node: "d", Incarnation: 2}}) }, "a alive, b alive, d alive", ""},
+			{"d fails", func() { l.notifyLeave("d") }, "a alive, b alive, d failed", "member-failed d"},
 			{"b signs that it goes", func() { l.record("b", 2, true) }, "a alive, b leaving, d failed", ""},
-			{"b goes", func() { l.fails("b") }, "a alive, b left, d failed", "member-leave b"},
-			{"d is back", func() { l.joins("d") }, "a alive, b left, d alive", "member-join d"},
-			{"d is evicted", func() { l.world.revoke("d", true); l.Evict(); l.Evict() }, "a alive, b left, d evicted", "member-evict d, member-failed d"},
+			{"b goes", func() { l.notifyLeave("b") }, "a alive, b left, d failed", "member-leave b"},
+			{"d is back", func() { l.notifyJoin("d") }, "a alive, b left, d alive", "member-join d"},
+			{"d is evicted", func() { l.world.revoke("d", true); l.ReportEvictions(); l.ReportEvictions() }, "a alive, b left, d evicted", "member-evict d, member-failed d"},
 			{"it has another identity", func() { l.world.revoke("d", false); l.record("d", 2, false) }, "a alive, b left, d alive", "member-join d"},
-			{"that is evicted too", func() { l.world.revoke("d", true); l.Evict() }, "a alive, b left, d evicted", "member-evict d, member-failed d"},
-			{"and does not answer", func() { l.fails("d") }, "a alive, b left, d evicted", ""},
+			{"that is evicted too", func() { l.world.revoke("d", true); l.ReportEvictions() }, "a alive, b left, d evicted", "member-evict d, member-failed d"},
+			{"and does not answer", func() { l.notifyLeave("d") }, "a alive, b left, d evicted", ""},
 		} {
 			step.change()
 			if got := l.statuses(); got != step.want {
 				t.Errorf("%s: got %q, want %q", step.name, got, step.want)
 			}
-			if got := l.news(); got != step.told {
+			if got := l.takeObserved(); got != step.told {
 				t.Errorf("%s: the observer was told %q, want %q", step.name, got, step.told)
 			}
 		}
@@ -57,20 +57,20 @@ func TestMemberThatFailsWhileItIsEvictedFailsOnce(t *testing.T) {
 			case "eviction":
 				l.config.Notify = func(f func()) {
 					l.config.Notify = func(f func()) { f() }
-					l.fails("d")
+					l.notifyLeave("d")
 					f()
 				}
-				l.Evict()
+				l.ReportEvictions()
 			case "failure":
-				l.fails("d")
-				l.Evict()
+				l.notifyLeave("d")
+				l.ReportEvictions()
 			case "both":
 				var both sync.WaitGroup
-				both.Go(func() { l.fails("d") })
-				both.Go(l.Evict)
+				both.Go(func() { l.notifyLeave("d") })
+				both.Go(l.ReportEvictions)
 				both.Wait()
 			}
-			got := strings.Split(l.news(), ", ")
+			got := strings.Split(l.takeObserved(), ", ")
 			slices.Sort(got)
 			if want := []string{"member-evict d", "member-failed d"}; !slices.Equal(got, want) {
 				t.Errorf("%s first: the observer was told %q, want %q", first, got, want)
@@ -79,7 +79,7 @@ func TestMemberThatFailsWhileItIsEvictedFailsOnce(t *testing.T) {
 	}
 }
 
-func TestPathIsHowPacketsGetThere(t *testing.T) {
+func TestMemberPathMatchesTheTransport(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		for _, test := range []struct {
 			seen transport.Seen
@@ -95,7 +95,7 @@ func TestPathIsHowPacketsGetThere(t *testing.T) {
 			}
 		}
 		l.world.paths = transport.Seen{}
-		l.fails("b")
+		l.notifyLeave("b")
 		for _, name := range []string{"a", "b"} { // this node, and one that is not alive
 			if m, ok := l.Get(name); !ok || m.Path != "" {
 				t.Errorf("there is a path to %s: %q", name, m.Path)
@@ -104,26 +104,26 @@ func TestPathIsHowPacketsGetThere(t *testing.T) {
 	})
 }
 
-func TestMemberThatComesAndGoesIsNamed(t *testing.T) {
+func TestFlappingMemberIsFlagged(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		for i := range maxFlaps {
 			if m, _ := l.Get("d"); m.Flapping {
 				t.Errorf("after %d flaps it is named", i)
 			}
-			l.fails("d")
+			l.notifyLeave("d")
 			time.Sleep(flapWindow - time.Second)
-			l.joins("d")
+			l.notifyJoin("d")
 		}
 		if m, _ := l.Get("d"); !m.Flapping {
 			t.Errorf("d is %+v, want it to flap", m)
 		}
-		l.fails("d")
+		l.notifyLeave("d")
 		time.Sleep(flapWindow)
-		l.joins("d") // late: that is no flap
+		l.notifyJoin("d") // late: that is no flap
 		if got := l.Counters()["flaps"]; got != maxFlaps {
 			t.Errorf("got %d flaps, want %d", got, maxFlaps)
 		}
-		time.Sleep(flapsWithin)
+		time.Sleep(flapPeriod)
 		if m, _ := l.Get("d"); m.Flapping {
 			t.Error("an hour later it is still named")
 		}
@@ -134,8 +134,8 @@ func TestMemberThatComesAndGoesIsNamed(t *testing.T) {
 func TestOnlyLiveMembersAreChosen(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.record("e", 1, false)
-		l.joins("e")
-		l.fails("b")
+		l.notifyJoin("e")
+		l.notifyLeave("b")
 		l.world.revoke("e", true)
 		if got := l.Peers(); len(got) != 1 || got[0].Name != "d" {
 			t.Errorf("got %d, want d alone", len(got))
@@ -152,7 +152,7 @@ func TestOnlyLiveMembersAreChosen(t *testing.T) {
 }
 
 // Who was chosen before is chosen no more once it is gone, and again when it is back, by its newest record.
-func TestChoiceFollowsTheMembers(t *testing.T) {
+func TestPeersFollowMembershipChanges(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		want := func(when string, want ...string) {
 			t.Helper()
@@ -165,27 +165,27 @@ func TestChoiceFollowsTheMembers(t *testing.T) {
 			}
 		}
 		want("at first", "b1", "d1")
-		l.fails("b")
+		l.notifyLeave("b")
 		want("b has failed", "d1")
 		l.record("d", 2, false)
 		want("d has a new record", "d2")
-		l.joins("b")
+		l.notifyJoin("b")
 		want("b is back", "b1", "d2")
 		l.world.revoke("d", true)
-		l.Evict()
+		l.ReportEvictions()
 		want("d was evicted", "b1")
 		l.world.revoke("d", false)
-		l.Evict()
+		l.ReportEvictions()
 		want("and is let in again", "b1", "d2")
 	})
 }
 
 // Each member is chosen once at most, and equally often.
-func TestRandomMembersAreAllAlike(t *testing.T) {
+func TestRandomMembersAreChosenUniformly(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		for _, name := range []pki.Name{"e", "f"} {
 			l.record(name, 1, false)
-			l.joins(string(name))
+			l.notifyJoin(string(name))
 		}
 		const rounds = 6000
 		first, chosen := make(map[pki.Name]int), make(map[pki.Name]int)
@@ -210,9 +210,9 @@ func TestRandomMembersAreAllAlike(t *testing.T) {
 }
 
 // Whoever fires a deploy learns that a failed member does not get it. A member that left does not count.
-func TestFailedMemberIsAmongThoseThatCannotGetIt(t *testing.T) {
+func TestFailedMemberIsAnAbsentTarget(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
-		l.fails("d")
+		l.notifyLeave("d")
 		everybody := func(string, map[string]string) bool { return true }
 		but := func(name string) func(string, map[string]string) bool {
 			return func(node string, _ map[string]string) bool { return node != name }
@@ -236,7 +236,7 @@ func TestFailedMemberIsAmongThoseThatCannotGetIt(t *testing.T) {
 		if _, absent, err := l.Targets(nil, everybody); err != nil || fmt.Sprint(absent) != "[d]" {
 			t.Errorf("a member whose agent was stopped: got absent %q, %v, want d", absent, err)
 		}
-		l.receives("b", [][]byte{l.removal(1, "d", 2, false)})
+		l.receiveRemovals("b", [][]byte{l.removal(1, "d", 2, false)})
 		synctest.Wait()
 		if _, absent, err := l.Targets(nil, everybody); err != nil || len(absent) != 0 {
 			t.Errorf("a member that left for good: got absent %q, %v, want none", absent, err)
@@ -245,15 +245,15 @@ func TestFailedMemberIsAmongThoseThatCannotGetIt(t *testing.T) {
 }
 
 // Tag filters that are slow hold no processor for as long as there are members.
-func TestTargetsAreNotChosenForEver(t *testing.T) {
+func TestTargetSelectionTimesOut(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		slow := func(d time.Duration) func(string, map[string]string) bool {
 			return func(string, map[string]string) bool { time.Sleep(d); return true }
 		}
-		if live, absent, err := l.Targets([]string{"x"}, slow(choosing/4)); err != nil || len(live) != 3 || len(absent) != 1 {
+		if live, absent, err := l.Targets([]string{"x"}, slow(targetsTimeout/4)); err != nil || len(live) != 3 || len(absent) != 1 {
 			t.Errorf("in time: %q, not alive %q, %v", live, absent, err)
 		}
-		if _, _, err := l.Targets(nil, slow(choosing)); !errors.Is(err, ErrChoosing) {
+		if _, _, err := l.Targets(nil, slow(targetsTimeout)); !errors.Is(err, ErrChoosing) {
 			t.Errorf("too slow: %v, want %v", err, ErrChoosing)
 		}
 	})
@@ -263,15 +263,15 @@ func TestTargetsAreNotChosenForEver(t *testing.T) {
 func TestEvictedMemberStaysSoWithAnotherRecord(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.world.revoke("d", true)
-		l.Evict()
-		l.news()
+		l.ReportEvictions()
+		l.takeObserved()
 		l.record("d", 2, false)
-		if got := l.news(); got != "" || l.states.isEvicted("d") != true {
+		if got := l.takeObserved(); got != "" || l.states.isEvicted("d") != true {
 			t.Errorf("the observer was told %q, and that d was evicted is known: %t", got, l.states.isEvicted("d"))
 		}
 		l.world.revoke("d", false)
 		l.record("d", 3, false)
-		if got, want := l.news(), "member-join d"; got != want {
+		if got, want := l.takeObserved(), "member-join d"; got != want {
 			t.Errorf("with a new identity: the observer was told %q, want %q", got, want)
 		}
 	})
@@ -280,9 +280,9 @@ func TestEvictedMemberStaysSoWithAnotherRecord(t *testing.T) {
 // A host that is away keeps its name, also at a member that knows no more of it than its record.
 func TestNameIsFreeWhenItsNodeIsGoneForGood(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
-		l.fails("b")
+		l.notifyLeave("b")
 		l.record("d", 2, true)
-		l.fails("d")
+		l.notifyLeave("d")
 		l.record("met by others", 1, false)
 		l.record("left before", 1, true)
 		l.record("revoked", 1, false)
@@ -292,7 +292,7 @@ func TestNameIsFreeWhenItsNodeIsGoneForGood(t *testing.T) {
 				t.Errorf("%s: got %q, taken: %t; want %q", name, holder.Status, taken, want)
 			}
 		}
-		l.receives("b", [][]byte{l.removal(1, "b", 1, false)})
+		l.receiveRemovals("b", [][]byte{l.removal(1, "b", 1, false)})
 		synctest.Wait()
 		if holder, taken := l.Holder("b"); taken {
 			t.Errorf("b was removed, and counts as %s", holder.Status)

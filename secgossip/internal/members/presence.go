@@ -19,18 +19,18 @@ const (
 )
 
 const (
-	// awayFor is how long a member may be away: longer than a reboot or an upgrade takes. Then it counts as
+	// awayTimeout is how long a member may be away: longer than a reboot or an upgrade takes. Then it counts as
 	// failed.
-	awayFor = 10 * time.Minute
+	awayTimeout = 10 * time.Minute
 
-	// unseenFor is how long a node that starts looks for a member before the member counts as failed: it
+	// unseenTimeout is how long a node that starts looks for a member before the member counts as failed: it
 	// tries all that it knows several times meanwhile.
-	unseenFor = time.Minute
+	unseenTimeout = time.Minute
 )
 
-// Expect makes members of all nodes that are in the roster and were not revoked: they are known from an earlier
+// ExpectKnownNodes makes members of all nodes that are in the roster and were not revoked: they are known from an earlier
 // run. memberlist forgets them at a restart, and ignores what others say of a member that has failed.
-func (l *List) Expect() {
+func (l *List) ExpectKnownNodes() {
 	for _, p := range l.config.Roster.All() {
 		if p.Name != l.config.Name && !l.config.Roster.Revoked(p) {
 			l.states.expectMember(string(p.Name))
@@ -51,27 +51,27 @@ func (l *List) presence(p *guard.Peer) (status Status, state State, since time.T
 		status = StatusEvicted // whatever memberlist has found out yet
 	case one.status == StatusAlive && p.Record.Leaving:
 		status = StatusLeaving
-	case one.status == StatusAlive && l.states.suspect(string(p.Name)):
+	case one.status == StatusAlive && l.states.isSuspect(string(p.Name)):
 		status = StatusSuspect
 	case one.status == StatusAlive:
 		status = StatusAlive
-	case one.gone:
+	case one.isGone:
 		return StatusLeft, StateGone, one.since
 	case p.Record.Leaving, one.status == StatusLeft: // the latter has a new record, and is not back yet
 		if since = one.since; one.status == "" {
 			since = l.signedAt(p.Record, one.since)
 		}
-		return lateStatus(StatusLeft, since, awayFor), StateAway, since
+		return statusWithTimeout(StatusLeft, since, awayTimeout), StateAway, since
 	case one.status == "":
-		return lateStatus(StatusSuspect, one.since, unseenFor), StateUnseen, one.since
+		return statusWithTimeout(StatusSuspect, one.since, unseenTimeout), StateUnseen, one.since
 	default:
 		status = StatusFailed
 	}
 	return status, State(status), one.since
 }
 
-// lateStatus is StatusFailed when a member has been missed for too long, and the given status before.
-func lateStatus(before Status, since time.Time, patience time.Duration) Status {
+// statusWithTimeout is StatusFailed when a member has been missed for too long, and the given status before.
+func statusWithTimeout(before Status, since time.Time, patience time.Duration) Status {
 	if time.Since(since) >= patience {
 		return StatusFailed
 	}
@@ -87,11 +87,11 @@ func (l *List) signedAt(r wire.Record, started time.Time) time.Time {
 	return started
 }
 
-// reportMissed tells the observer once that a member counts as failed which memberlist has not reported so: it
+// reportOverdue tells the observer once that a member counts as failed which memberlist has not reported so: it
 // has been away for too long, or was not met since the start.
-func (l *List) reportMissed(p *guard.Peer) {
+func (l *List) reportOverdue(p *guard.Peer) {
 	status, state, _ := l.presence(p)
-	if status == StatusFailed && (state == StateAway || state == StateUnseen) && l.states.noteMissing(string(p.Name)) {
+	if status == StatusFailed && (state == StateAway || state == StateUnseen) && l.states.markFailureReported(string(p.Name)) {
 		l.queueMemberEvent("member-failed", StatusFailed, string(p.Name))
 	}
 }
@@ -100,12 +100,12 @@ func (l *List) reportMissed(p *guard.Peer) {
 // counts as gone, because it is no member here: only its record came, from a member that still holds it.
 func (l *List) isGone(name pki.Name) bool {
 	one, p := l.states.copyState(string(name)), l.config.Roster.Get(name)
-	return one.gone || !one.isMember() && p != nil && p.Record.Leaving
+	return one.isGone || !one.isMember() && p != nil && p.Record.Leaving
 }
 
 // IsExpected reports whether a node is a member, also if it has failed or is away: it has neither left for good nor
 // been removed.
 func (l *List) IsExpected(name pki.Name) bool {
 	one := l.states.copyState(string(name))
-	return one.isMember() && !one.gone
+	return one.isMember() && !one.isGone
 }

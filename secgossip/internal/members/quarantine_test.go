@@ -32,13 +32,13 @@ func TestQuarantineEndsAnHourAfterTheLastOffence(t *testing.T) {
 }
 
 // A member that goes on lying does not fill the log, nor what observers are told.
-func TestConvictionIsToldOnce(t *testing.T) {
+func TestQuarantineIsReportedOnce(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		for range 10 {
-			l.Convicted(l.world.Get("d"), errors.New("forged"))
+			l.QuarantineMember(l.world.Get("d"), errors.New("forged"))
 		}
-		if got, want := l.news(), "member-quarantine d"; got != want || l.convictions.Load() != 1 {
-			t.Errorf("the observer was told %q, want %q; %d convictions are counted", got, want, l.convictions.Load())
+		if got, want := l.takeObserved(), "member-quarantine d"; got != want || l.quarantineCount.Load() != 1 {
+			t.Errorf("the observer was told %q, want %q; %d convictions are counted", got, want, l.quarantineCount.Load())
 		}
 	})
 }

@@ -13,25 +13,25 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// receives takes in a packet of removals from a member.
-func (l lab) receives(from pki.Name, removals [][]byte) {
+// receiveRemovals takes in a packet of removals from a member.
+func (l lab) receiveRemovals(from pki.Name, removals [][]byte) {
 	l.ReceiveRemovals(&guard.Peer{Name: from}, wire.PacketRemovals, removals)
 }
 
 // What everybody knows is passed on no more, whoever says it again in whatever words.
-func TestRemovalThatIsSaidAgainIsNotPassedOn(t *testing.T) {
+func TestRepeatedRemovalIsNotForwarded(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
-		l.fails("d")
-		l.news()
+		l.notifyLeave("d")
+		l.takeObserved()
 		raw, again := l.removal(1, "d", 1, false), l.removal(2, "d", 1, false)
 		for range 2 {
-			l.receives("b", [][]byte{raw, again})
+			l.receiveRemovals("b", [][]byte{raw, again})
 			synctest.Wait()
 		}
 		if got := l.world.gossip.Len(); got != 1 {
 			t.Errorf("%d removals are passed on, want the first alone", got)
 		}
-		if got := l.news(); got != "member-leave d" || l.Status("d") != StatusLeft {
+		if got := l.takeObserved(); got != "member-leave d" || l.Status("d") != StatusLeft {
 			t.Errorf("the observer was told %q, and d is %s", got, l.Status("d"))
 		}
 	})
@@ -40,7 +40,7 @@ func TestRemovalThatIsSaidAgainIsNotPassedOn(t *testing.T) {
 func TestOnlyMembersThatAreGoneAreRemoved(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.record("d", 5, false)
-		l.fails("d")
+		l.notifyLeave("d")
 		key := func(client byte) []byte { return append([]byte{client}, make([]byte, 31)...) }
 		for name, test := range map[string]struct {
 			raw    []byte
@@ -73,7 +73,7 @@ func TestRemovalOfAnEarlierRecordIsIgnored(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.record("a", 5, false)
 		l.record("d", 5, false)
-		l.receives("b", [][]byte{l.removal(1, "a", 4, false), l.removal(1, "d", 4, false)})
+		l.receiveRemovals("b", [][]byte{l.removal(1, "a", 4, false), l.removal(1, "d", 4, false)})
 		synctest.Wait()
 		if got := l.world.gossip.Len(); got != 0 || len(l.world.refuted) != 0 {
 			t.Errorf("%d removals are passed on, and %d refuted; want none", got, len(l.world.refuted))
@@ -83,7 +83,7 @@ func TestRemovalOfAnEarlierRecordIsIgnored(t *testing.T) {
 
 func TestRemovalThatNobodySignedIsRefused(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
-		l.receives("b", [][]byte{[]byte("forged")})
+		l.receiveRemovals("b", [][]byte{[]byte("forged")})
 		synctest.Wait()
 		if got := l.removals.refused.Load(); got != 1 {
 			t.Errorf("%d removals were refused, want 1", got)
@@ -94,12 +94,12 @@ func TestRemovalThatNobodySignedIsRefused(t *testing.T) {
 // They wait to be verified while the next packets come.
 func TestRemovalsOutliveTheirPacket(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
-		l.fails("d")
+		l.notifyLeave("d")
 		var packet [][]byte
-		for range removalQueue / 2 {
+		for range removalQueueSize / 2 {
 			packet = append(packet, l.removal(1, "d", 1, false))
 		}
-		l.receives("b", packet)
+		l.receiveRemovals("b", packet)
 		for _, raw := range packet {
 			clear(raw)
 		}
@@ -111,7 +111,7 @@ func TestRemovalsOutliveTheirPacket(t *testing.T) {
 }
 
 // The limits are for members that are gone.
-func TestMembersThatAreThereAreNotForgotten(t *testing.T) {
+func TestLiveMembersAreNotForgotten(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		time.Sleep(time.Hour)
 		if got, want := l.statuses(), "a alive, b alive, d alive"; got != want {
@@ -123,12 +123,12 @@ func TestMembersThatAreThereAreNotForgotten(t *testing.T) {
 // A removal of a member that lives holds until that has signed another record.
 func TestRemovalIsRefuted(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
-		l.receives("b", [][]byte{l.removal(1, "a", 3, true), l.removal(1, "b", 1, true), l.removal(1, "d", 1, true)})
+		l.receiveRemovals("b", [][]byte{l.removal(1, "a", 3, true), l.removal(1, "b", 1, true), l.removal(1, "d", 1, true)})
 		synctest.Wait()
 		l.record("b", 2, false)
-		l.fails("b")
-		l.fails("d")
-		time.Sleep(2 * tendInterval)
+		l.notifyLeave("b")
+		l.notifyLeave("d")
+		time.Sleep(2 * reapInterval)
 		if got, want := l.statuses(), "a alive, b failed"; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -139,14 +139,14 @@ func TestRemovalIsRefuted(t *testing.T) {
 }
 
 // Also a node of which there is only a record is forgotten.
-func TestMembersThatAreGoneAreForgottenInTheirTime(t *testing.T) {
+func TestAbsentMembersAreForgottenAfterTheirTimeout(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.record("e", 1, false)
 		l.record("b", 2, true)
-		l.fails("b")
-		l.receives("b", [][]byte{l.removal(1, "b", 2, false)})
-		l.fails("d")
-		l.news()
+		l.notifyLeave("b")
+		l.receiveRemovals("b", [][]byte{l.removal(1, "b", 2, false)})
+		l.notifyLeave("d")
+		l.takeObserved()
 		for _, step := range []struct {
 			after time.Duration
 			want  string
@@ -158,25 +158,25 @@ func TestMembersThatAreGoneAreForgottenInTheirTime(t *testing.T) {
 			{5 * time.Minute, "a alive", "member-reap d", 1},
 		} {
 			time.Sleep(step.after)
-			if got, told := l.statuses(), l.news(); got != step.want || told != step.told || len(l.world.All()) != step.nodes {
+			if got, told := l.statuses(), l.takeObserved(); got != step.want || told != step.told || len(l.world.All()) != step.nodes {
 				t.Errorf("got %q, told %q, %d records; want %q, %q, %d", got, told, len(l.world.All()), step.want, step.told, step.nodes)
 			}
 		}
-		if l.world.overtook == 0 {
+		if l.world.overtakeCount == 0 {
 			t.Error("a may have been cut off, and signs no later record for the others")
 		}
 	})
 }
 
 // memberlist has not met it since the start, so it is this node that reported the failure.
-func TestObserverIsToldThatAMissedMemberIsRemoved(t *testing.T) {
+func TestObserverIsNotifiedWhenAnUnseenMemberIsRemoved(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.record("e", 1, false)
-		l.Expect()
-		time.Sleep(unseenFor + 2*tendInterval)
-		l.receives("b", [][]byte{l.removal(1, "e", 1, false)})
+		l.ExpectKnownNodes()
+		time.Sleep(unseenTimeout + 2*reapInterval)
+		l.receiveRemovals("b", [][]byte{l.removal(1, "e", 1, false)})
 		synctest.Wait()
-		if got, want := l.news(), "member-failed e, member-leave e"; got != want {
+		if got, want := l.takeObserved(), "member-failed e, member-leave e"; got != want {
 			t.Errorf("the observer was told %q, want %q", got, want)
 		}
 	})
@@ -186,9 +186,9 @@ func TestObserverIsToldThatAMissedMemberIsRemoved(t *testing.T) {
 func TestRemovedMembersAreNotExpected(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.record("e", 1, false)
-		l.fails("b")
-		l.fails("d")
-		l.receives("b", [][]byte{l.removal(1, "d", 1, false)})
+		l.notifyLeave("b")
+		l.notifyLeave("d")
+		l.receiveRemovals("b", [][]byte{l.removal(1, "d", 1, false)})
 		synctest.Wait()
 		for name, want := range map[pki.Name]bool{"a": true, "b": true, "d": false, "e": false} {
 			if got := l.IsExpected(name); got != want {
@@ -198,12 +198,12 @@ func TestRemovedMembersAreNotExpected(t *testing.T) {
 	})
 }
 
-func TestLeaveThatIsHeardAfterTheFailureCounts(t *testing.T) {
+func TestLeaveReceivedAfterTheFailureCounts(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
-		l.fails("d")
+		l.notifyLeave("d")
 		l.record("d", 2, true)
-		time.Sleep(2 * tendInterval)
-		if got := l.news(); got != "member-failed d, member-leave d" || l.Status("d") != StatusLeft {
+		time.Sleep(2 * reapInterval)
+		if got := l.takeObserved(); got != "member-failed d, member-leave d" || l.Status("d") != StatusLeft {
 			t.Errorf("the observer was told %q, and d is %s", got, l.Status("d"))
 		}
 	})
@@ -214,8 +214,8 @@ func TestForgottenNodeThatIsGoneIsNotListedAgain(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.record("d", 2, true)
 		l.world.Forget("d", time.Now())
-		l.fails("d")
-		if got := l.states.metNames(); !slices.Equal(got, []string{"a", "b"}) || l.Count() != 2 {
+		l.notifyLeave("d")
+		if got := l.states.memberNames(); !slices.Equal(got, []string{"a", "b"}) || l.Count() != 2 {
 			t.Errorf("%q are listed, and %d alive; want a and b", got, l.Count())
 		}
 	})
@@ -223,35 +223,35 @@ func TestForgottenNodeThatIsGoneIsNotListedAgain(t *testing.T) {
 
 // When there is no room for a new node, one that is gone for good is forgotten, and otherwise the one that has been away
 // for the longest time. One that failed a moment ago, or of which there is only a new record, is not.
-func TestWhoIsForgottenForANewNode(t *testing.T) {
+func TestGoneOrLongestAbsentNodeIsReplacedFirst(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		wants := func(when string, want pki.Name) {
 			t.Helper()
-			if got := l.Dispensable(); got != want {
+			if got := l.PickReplaceable(); got != want {
 				t.Errorf("%s: %q would be forgotten, want %q", when, got, want)
 			}
 		}
 		l.record("d", 2, true)
-		l.fails("d") // for a reboot
-		time.Sleep(dispensableAfter / 2)
-		l.fails("b")
+		l.notifyLeave("d") // for a reboot
+		time.Sleep(replaceableAfter / 2)
+		l.notifyLeave("b")
 		l.record("x", 1, false)
 		wants("so soon", "")
-		time.Sleep(dispensableAfter + time.Second)
+		time.Sleep(replaceableAfter + time.Second)
 		wants("d is away for longer than b", "d")
 		l.record("y", 9, true)
 		wants("y left before this node knew it", "y")
 		l.record("e", 4, false)
-		l.joins("e")
-		l.fails("e")
+		l.notifyJoin("e")
+		l.notifyLeave("e")
 		l.world.revoke("e", true)
 		wants("e was evicted", "e")
-		l.receives("d", [][]byte{l.removal(1, "b", 3, false)})
+		l.receiveRemovals("d", [][]byte{l.removal(1, "b", 3, false)})
 		synctest.Wait()
 		wants("b was removed", "b")
 		l.world.revoke("e", false)
-		l.joins("b")
-		l.joins("d")
+		l.notifyJoin("b")
+		l.notifyJoin("d")
 		l.world.Forget("y", time.Now())
 		wants("b and d are back, and x has not joined", "x")
 	})

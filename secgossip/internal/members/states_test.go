@@ -15,14 +15,14 @@ func TestNoSuspicionOutlastsItsLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newStates(func(int) time.Duration { return 24 * time.Second })
 		m.set("d", StatusAlive)
-		m.claimed([]guard.Message{{Kind: guard.Alive, Node: "d", Incarnation: 1}, {Kind: guard.Suspect, Node: "d", Incarnation: 1}})
+		m.recordClaims([]guard.Message{{Kind: guard.Alive, Node: "d", Incarnation: 1}, {Kind: guard.Suspect, Node: "d", Incarnation: 1}})
 		time.Sleep(23 * time.Second)
-		m.claimed([]guard.Message{{Kind: guard.Suspect, Node: "d", Incarnation: 1}}) // with every probe
-		if !m.suspect("d") {
+		m.recordClaims([]guard.Message{{Kind: guard.Suspect, Node: "d", Incarnation: 1}}) // with every probe
+		if !m.isSuspect("d") {
 			t.Error("d is not suspect")
 		}
 		time.Sleep(time.Second)
-		if m.suspect("d") {
+		if m.isSuspect("d") {
 			t.Error("d is suspect for ever")
 		}
 	})
@@ -39,12 +39,12 @@ func TestListingASuspectTakesTheSameTimeInALargeCluster(t *testing.T) {
 			s.set(names[i], StatusAlive)
 			claims[i] = guard.Message{Kind: guard.Suspect, Node: names[i], Incarnation: 1}
 		}
-		s.claimed(claims)
+		s.recordClaims(claims)
 		best := time.Hour
 		for range 3 {
 			begun := time.Now()
 			for _, name := range names {
-				if !s.suspect(name) {
+				if !s.isSuspect(name) {
 					t.Fatalf("%s is not suspect", name)
 				}
 			}

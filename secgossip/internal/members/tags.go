@@ -20,44 +20,44 @@ import (
 // them. Until then the shortest are known.
 
 const (
-	// fetchesAtOnce is how many members' tags are fetched at the same time.
-	fetchesAtOnce = 4
+	// maxTagFetches is how many members' tags are fetched at the same time.
+	maxTagFetches = 4
 
 	// fetchTimeout is how long one member has to give them.
 	fetchTimeout = 5 * time.Second
 
 	// Those that nobody gave are asked for again, after twice as long each time.
-	refetchFirst = time.Second
-	refetchLast  = time.Minute
+	fetchRetry    = time.Second
+	fetchRetryMax = time.Minute
 )
 
-// noteTags notes the tags that memberlist has of a member.
-func (l *List) noteTags(m *memberlist.Node) {
+// recordTags notes the tags that memberlist has of a member.
+func (l *List) recordTags(m *memberlist.Node) {
 	if m.Name == string(l.config.Name) {
-		l.states.tag(m.Name, l.config.Tags(), tags.Whole{})
+		l.states.setTags(m.Name, l.config.Tags(), tags.Whole{})
 		return
 	}
 	theirs, whole, err := tags.FromMetadata(m.Meta)
 	if err != nil {
 		theirs = map[string]string{} // such a member is refused before memberlist believes in it
 	}
-	if l.states.tag(m.Name, theirs, whole) {
+	if l.states.setTags(m.Name, theirs, whole) {
 		select {
-		case l.lacking <- struct{}{}:
+		case l.tagsMissing <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// tag notes the tags of a member, and whether those are all. It reports whether some must be fetched.
-func (s *states) tag(name string, theirs map[string]string, whole tags.Whole) (lacks bool) {
+// setTags notes the tags of a member, and whether those are all. It reports whether some must be fetched.
+func (s *states) setTags(name string, theirs map[string]string, whole tags.Whole) (lacks bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	one := s.ofLocked(name)
-	if whole == (tags.Whole{}) || whole != one.whole {
-		one.tags, one.whole, one.lacks = theirs, whole, whole != (tags.Whole{})
+	one := s.stateLocked(name)
+	if whole == (tags.Whole{}) || whole != one.fullTags {
+		one.tags, one.fullTags, one.hasPartialTags = theirs, whole, whole != (tags.Whole{})
 	}
-	return one.lacks
+	return one.hasPartialTags
 }
 
 // MemberTags returns the tags that a member had last; nil if they are not known. The caller must not change them.
@@ -71,7 +71,7 @@ func (l *List) MemberTags(name pki.Name) map[string]string {
 func (l *List) RestoreTags(name pki.Name, last map[string]string) {
 	l.states.mu.Lock()
 	defer l.states.mu.Unlock()
-	if one := l.states.ofLocked(string(name)); one.status == "" {
+	if one := l.states.stateLocked(string(name)); one.status == "" {
 		one.tags = last
 	}
 }
@@ -81,21 +81,21 @@ func (s *states) completeTags(name string, whole tags.Whole, all map[string]stri
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	one := s.all[name]
-	if one == nil || one.whole != whole || !one.lacks {
+	if one == nil || one.fullTags != whole || !one.hasPartialTags {
 		return false
 	}
-	one.tags, one.lacks = all, false
+	one.tags, one.hasPartialTags = all, false
 	return true
 }
 
-// withoutAllTags returns the live members whose tags are not all known.
-func (s *states) withoutAllTags() map[string]tags.Whole {
+// incompleteTags returns the live members whose tags are not all known.
+func (s *states) incompleteTags() map[string]tags.Whole {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := make(map[string]tags.Whole)
 	for name, one := range s.all {
-		if one.lacks && one.status == StatusAlive {
-			all[name] = one.whole
+		if one.hasPartialTags && one.status == StatusAlive {
+			all[name] = one.fullTags
 		}
 	}
 	return all
@@ -103,12 +103,12 @@ func (s *states) withoutAllTags() map[string]tags.Whole {
 
 // FetchTags fetches tags that are lacking, until ctx ends.
 func (l *List) FetchTags(ctx context.Context) {
-	again := retry.NewTimer(refetchFirst, refetchLast)
+	again := retry.NewTimer(fetchRetry, fetchRetryMax)
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-l.lacking:
+		case <-l.tagsMissing:
 			again.Succeeded()
 		case <-again.C:
 		}
@@ -124,8 +124,8 @@ func (l *List) FetchTags(ctx context.Context) {
 func (l *List) fetchAll(ctx context.Context) bool {
 	var fetching sync.WaitGroup
 	var missed atomic.Bool
-	slots := make(chan struct{}, fetchesAtOnce)
-	for name, whole := range l.states.withoutAllTags() {
+	slots := make(chan struct{}, maxTagFetches)
+	for name, whole := range l.states.incompleteTags() {
 		slots <- struct{}{}
 		fetching.Go(func() {
 			defer func() { <-slots }()
@@ -175,7 +175,7 @@ func (l *List) Tags(digest [sha256.Size]byte) []byte {
 	l.states.mu.Lock()
 	defer l.states.mu.Unlock()
 	for _, one := range l.states.all {
-		if one.whole.Digest == digest && one.whole.Size > 0 && !one.lacks {
+		if one.fullTags.Digest == digest && one.fullTags.Size > 0 && !one.hasPartialTags {
 			return tags.Encode(one.tags)
 		}
 	}

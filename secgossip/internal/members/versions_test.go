@@ -21,7 +21,7 @@ func TestFeatureForAllWaitsForTheLastMember(t *testing.T) {
 	}
 }
 
-func TestOfManyOlderMembersTheFirstAreNamed(t *testing.T) {
+func TestListOfOlderMembersIsAbbreviated(t *testing.T) {
 	all := make(Versions)
 	for i := range 4096 {
 		all[fmt.Sprintf("web-%04d", i)] = wire.Version{}
@@ -32,7 +32,7 @@ func TestOfManyOlderMembersTheFirstAreNamed(t *testing.T) {
 	}
 }
 
-func TestWhoIsGoneHoldsNothingBack(t *testing.T) {
+func TestGoneMembersDoNotLowerTheLeastVersion(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		held := func(when string, want ...string) {
 			t.Helper()
@@ -41,7 +41,7 @@ func TestWhoIsGoneHoldsNothingBack(t *testing.T) {
 			}
 		}
 		held("all are alive", "a", "b", "d")
-		l.fails("b")
+		l.notifyLeave("b")
 		held("b failed", "a", "b", "d")
 		l.record("b", 2, true)
 		held("b has left", "a", "d")
@@ -61,12 +61,12 @@ func TestFeatureForAllWaitsForThoseThatLeft(t *testing.T) {
 			t.Error("all members understand it, and it is not used")
 		}
 		l.record("b", 2, true) // it runs version 1.0
-		time.Sleep(2 * understoodFor)
+		time.Sleep(2 * featureCacheTime)
 		if l.Understand(newest) {
 			t.Error("it is used, and a member that left does not understand it")
 		}
 		l.world.revoke("b", true)
-		time.Sleep(2 * understoodFor)
+		time.Sleep(2 * featureCacheTime)
 		if !l.Understand(newest) {
 			t.Error("a member that was evicted holds it back")
 		}

@@ -14,7 +14,7 @@ import (
 )
 
 func TestAskTakesAQueryOnceFromItsClientAtItsOrigin(t *testing.T) {
-	three(t, func(t *testing.T, l *lab, a, b, _ *node) {
+	withThreeNodes(t, func(t *testing.T, l *lab, a, b, _ *node) {
 		raw := l.sign(1, a, nil)
 		if _, err := a.Ask(raw, clientKey(2)); !errors.Is(err, persist.ErrNotYours) || strings.Contains(err.Error(), "event") {
 			t.Errorf("another client's: got %v, want ErrNotYours", err)
@@ -40,8 +40,8 @@ func TestAskTakesAQueryOnceFromItsClientAtItsOrigin(t *testing.T) {
 }
 
 func TestTheFirstAnswerCounts(t *testing.T) {
-	three(t, func(t *testing.T, l *lab, a, b, d *node) {
-		answers("yes", a)
+	withThreeNodes(t, func(t *testing.T, l *lab, a, b, d *node) {
+		answerWith("yes", a)
 		// The query is still open when d has said all that it says.
 		b.answer = func(q Query) {
 			time.Sleep(time.Second)
@@ -58,7 +58,7 @@ func TestTheFirstAnswerCounts(t *testing.T) {
 			}
 			// A node that was broken into signs both.
 			d.mu.Lock()
-			h := d.heard[q.ID]
+			h := d.accepted[q.ID]
 			d.mu.Unlock()
 			d.sendOwnReply(h, reply.Answer, []byte("second"))
 			d.sendOwnReply(h, reply.Nothing, nil)
@@ -72,7 +72,7 @@ func TestTheFirstAnswerCounts(t *testing.T) {
 
 // To ask again does not end what is under way.
 func TestQueryThatIsAskedAgainStillGetsItsReplies(t *testing.T) {
-	three(t, func(t *testing.T, l *lab, a, b, d *node) {
+	withThreeNodes(t, func(t *testing.T, l *lab, a, b, d *node) {
 		for _, n := range []*node{a, b, d} {
 			n.answer = func(q Query) {
 				time.Sleep(time.Second)
@@ -95,20 +95,20 @@ func TestQueryThatIsAskedAgainStillGetsItsReplies(t *testing.T) {
 }
 
 // Threat C10: queries that are over are remembered for replies that come again, and not without end.
-func TestEndedQueriesAreFew(t *testing.T) {
-	three(t, func(t *testing.T, l *lab, a, _, _ *node) {
-		for range 2 * maxEnded {
+func TestEndedQueriesAreBounded(t *testing.T) {
+	withThreeNodes(t, func(t *testing.T, l *lab, a, _, _ *node) {
+		for range 2 * maxTrackedQueries {
 			asked := l.ask(t, a, nil)
 			asked.Discard()
 		}
-		if _, asked := a.remembered(); asked > maxEnded+1 {
-			t.Errorf("%d queries are remembered, want %d and the latest at most", asked, maxEnded)
+		if _, asked := a.queryCounts(); asked > maxTrackedQueries+1 {
+			t.Errorf("%d queries are remembered, want %d and the latest at most", asked, maxTrackedQueries)
 		}
 	})
 }
 
 func TestTooLargeAQueryIsRefused(t *testing.T) {
-	three(t, func(t *testing.T, l *lab, a, _, _ *node) {
+	withThreeNodes(t, func(t *testing.T, l *lab, a, _, _ *node) {
 		short := l.sign(1, a, nil)
 		long := append(slices.Clone(short), make([]byte, wire.MaxQueryRaw)...)
 		l.mu.Lock()
@@ -123,7 +123,7 @@ func TestTooLargeAQueryIsRefused(t *testing.T) {
 // Two members may bring one reply at once, and each looks whether it is new before either has taken it.
 // What a client is yet to read does not change with the packet that it came in.
 func TestAReplyIsTakenOnceAndKept(t *testing.T) {
-	three(t, func(t *testing.T, l *lab, a, b, d *node) {
+	withThreeNodes(t, func(t *testing.T, l *lab, a, b, d *node) {
 		l.cut(b, true)
 		l.cut(d, true)
 		asked := l.ask(t, a, func(q *Query) { q.Nodes = []string{"b"} })
@@ -151,25 +151,25 @@ func TestAReplyIsTakenOnceAndKept(t *testing.T) {
 
 // What waits for clients has a bound: an answer that does not fit comes again, until
 // somebody has read.
-func TestAnswersThatNobodyReadsHaveABound(t *testing.T) {
-	three(t, func(t *testing.T, l *lab, a, b, d *node) {
-		answers(strings.Repeat("x", reply.MaxPayload), a, b, d)
+func TestUnreadAnswersAreBounded(t *testing.T) {
+	withThreeNodes(t, func(t *testing.T, l *lab, a, b, d *node) {
+		answerWith(strings.Repeat("x", reply.MaxPayload), a, b, d)
 		unread := func(more int) int {
 			a.mu.Lock()
 			defer a.mu.Unlock()
-			a.pending += more
-			return a.pending
+			a.pendingBytes += more
+			return a.pendingBytes
 		}
-		unread(maxPending - reply.MaxPayload)
+		unread(maxPendingBytes - reply.MaxPayload)
 		asked := l.ask(t, a, func(q *Query) { q.Timeout = time.Minute })
 		time.Sleep(5 * time.Second)
-		if got := unread(0); got > maxPending {
-			t.Errorf("%d bytes wait, %d are the most", got, maxPending)
+		if got := unread(0); got > maxPendingBytes {
+			t.Errorf("%d bytes wait, %d are the most", got, maxPendingBytes)
 		}
 		if len(asked.replies) != 3 {
 			t.Errorf("%d replies wait, want the three acks", len(asked.replies))
 		}
-		unread(reply.MaxPayload - maxPending) // somebody reads
+		unread(reply.MaxPayload - maxPendingBytes) // somebody reads
 		want := []string{"a acks", "a answers xxxxxxxxxx", "b acks", "b answers xxxxxxxxxx", "d acks", "d answers xxxxxxxxxx"}
 		if got := replies(asked); !slices.Equal(got, want) {
 			t.Errorf("got  %q\nwant %q", got, want)
@@ -181,30 +181,30 @@ func TestAnswersThatNobodyReadsHaveABound(t *testing.T) {
 }
 
 // Threat C10: a node collects for so many queries and no more, whoever asks them.
-func TestNodeCollectsForSoManyQueriesAtOnce(t *testing.T) {
-	three(t, func(t *testing.T, l *lab, a, _, _ *node) {
-		for i := range maxAsked {
+func TestOpenQueriesAreBounded(t *testing.T) {
+	withThreeNodes(t, func(t *testing.T, l *lab, a, _, _ *node) {
+		for i := range maxOpenQueries {
 			client := byte(1 + i%2)
 			if _, err := a.Ask(l.sign(client, a, nil), clientKey(client)); err != nil {
-				t.Fatalf("query %d of %d: %v", i+1, maxAsked, err)
+				t.Fatalf("query %d of %d: %v", i+1, maxOpenQueries, err)
 			}
 		}
 		if _, err := a.Ask(l.sign(3, a, nil), clientKey(3)); !errors.Is(err, persist.ErrBusy) {
-			t.Errorf("one more than %d: got %v, want ErrBusy", maxAsked, err)
+			t.Errorf("one more than %d: got %v, want ErrBusy", maxOpenQueries, err)
 		}
 		time.Sleep(time.Minute)
-		if heard, asked := a.remembered(); heard+asked != 0 {
+		if heard, asked := a.queryCounts(); heard+asked != 0 {
 			t.Errorf("%d and %d are remembered a minute later", heard, asked)
 		}
 	})
 }
 
 // Threat C10.
-func TestClientThatAsksWithoutEndLeavesRoomForOthers(t *testing.T) {
-	three(t, func(t *testing.T, l *lab, a, _, _ *node) {
-		for i := range askedOfOne + 1 {
+func TestOneClientCannotUseAllQuerySlots(t *testing.T) {
+	withThreeNodes(t, func(t *testing.T, l *lab, a, _, _ *node) {
+		for i := range maxOpenPerClient + 1 {
 			_, err := a.Ask(l.sign(1, a, nil), clientKey(1))
-			if busy := errors.Is(err, persist.ErrBusy); busy != (i == askedOfOne) {
+			if busy := errors.Is(err, persist.ErrBusy); busy != (i == maxOpenPerClient) {
 				t.Errorf("query %d: got %v", i, err)
 			}
 		}
@@ -219,8 +219,8 @@ func TestClientThatAsksWithoutEndLeavesRoomForOthers(t *testing.T) {
 }
 
 func TestRevokedNodeCannotReply(t *testing.T) {
-	three(t, func(t *testing.T, l *lab, a, b, d *node) {
-		answers("yes", a, b, d)
+	withThreeNodes(t, func(t *testing.T, l *lab, a, b, d *node) {
+		answerWith("yes", a, b, d)
 		l.revoke("d", true)
 		want := []string{"a acks", "a answers yes", "b acks", "b answers yes", "d is missing"}
 		if got := replies(l.ask(t, a, nil)); !slices.Equal(got, want) {

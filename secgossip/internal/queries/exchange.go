@@ -32,14 +32,14 @@ type Exchange struct {
 
 	incoming *slots.Queue[pki.Name, packet] // to verify
 	verified slots.Seen                     // queries that need not be looked at again
-	added    chan struct{}                  // holds a token when tend has something new to look after
+	wake     chan struct{}                  // holds a token when tend has something new to look after
 
-	mu      sync.Mutex
-	heard   map[ID]*heard          // to reply to, or to pass replies on for
-	clients *slots.Quota[[32]byte] // who asked those
-	asked   map[ID]*Asked          // by clients of this node
-	pending int                    // bytes of replies that clients have yet to read
-	streams int                    // long replies being sent
+	mu            sync.Mutex
+	accepted      map[ID]*acceptedQuery  // to reply to, or to pass replies on for
+	clients       *slots.Quota[[32]byte] // who asked those
+	asked         map[ID]*Asked          // by clients of this node
+	pendingBytes  int                    // bytes of replies that clients have yet to read
+	activeStreams int                    // long replies being sent
 
 	counts  counts
 	ctx     context.Context // ends with the node
@@ -56,11 +56,11 @@ type Config struct {
 	Verify  func(raw []byte, now time.Time) (Query, error)
 	Observe func(Query) // has the observer told of a query for this node; must not block
 
-	Clocks  *persist.Clocks
-	Gossip  *gossip.Queue
-	Every   time.Duration // between two rounds of gossip
-	Roster  Roster
-	Members Members
+	Clocks         *persist.Clocks
+	Gossip         *gossip.Queue
+	GossipInterval time.Duration // between two rounds of gossip
+	Roster         Roster
+	Members        Members
 }
 
 // Roster knows the nodes by their signed records.
@@ -123,10 +123,10 @@ func New(ctx context.Context, running *sync.WaitGroup, config Config) *Exchange 
 	return &Exchange{
 		config:   config,
 		logger:   config.Logger,
-		incoming: slots.NewQueue[pki.Name, packet](incomingQueue),
-		added:    make(chan struct{}, 1),
-		heard:    make(map[ID]*heard),
-		clients:  slots.NewQuota[[32]byte](maxHeard, heardOfOne),
+		incoming: slots.NewQueue[pki.Name, packet](incomingQueueSize),
+		wake:     make(chan struct{}, 1),
+		accepted: make(map[ID]*acceptedQuery),
+		clients:  slots.NewQuota[[32]byte](maxAccepted, maxAcceptedPerClient),
 		asked:    make(map[ID]*Asked),
 		ctx:      ctx,
 		running:  running,
@@ -136,7 +136,7 @@ func New(ctx context.Context, running *sync.WaitGroup, config Config) *Exchange 
 // Start has queries taken in. It returns at once; what it started ends with the context.
 func (x *Exchange) Start(journal *persist.Journal, transport Transport) {
 	x.journal, x.transport = journal, transport
-	x.running.Go(x.dealWithPackets)
+	x.running.Go(x.receiveLoop)
 }
 
 // Close returns when no more replies will be started by stream. The context must have ended;
@@ -147,12 +147,12 @@ func (x *Exchange) Close() {
 	defer x.mu.Unlock()
 }
 
-// Spreading returns how many queries are still to be passed on.
-func (x *Exchange) Spreading() int { return x.config.Gossip.Len() }
+// QueueLen returns how many queries are still to be passed on.
+func (x *Exchange) QueueLen() int { return x.config.Gossip.Len() }
 
 // Timeout is how long replies are waited for unless a client says otherwise.
 func (x *Exchange) Timeout() time.Duration {
-	return defaultTimeout(x.config.Every, x.config.Members.Count())
+	return defaultTimeout(x.config.GossipInterval, x.config.Members.Count())
 }
 
 // defaultTimeout grows with the number of digits of the cluster's size, as in Serf: gossip takes longer.
@@ -164,10 +164,10 @@ func defaultTimeout(gossipInterval time.Duration, members int) time.Duration {
 // timeoutMult is Serf's.
 const timeoutMult = 16
 
-// lookAfter has the loop tend to what was just added.
-func (x *Exchange) lookAfter() {
+// wakeLoop has the loop tend to what was just added.
+func (x *Exchange) wakeLoop() {
 	select {
-	case x.added <- struct{}{}:
+	case x.wake <- struct{}{}:
 	default: // one token is enough for several
 	}
 }

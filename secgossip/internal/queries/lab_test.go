@@ -27,10 +27,10 @@ type lab struct {
 	running sync.WaitGroup
 	nodes   []*node
 
-	mu      sync.Mutex
-	signed  map[string]Query // what clients signed, by the raw query
-	off     map[pki.Name]bool
-	revoked map[pki.Name]bool
+	mu       sync.Mutex
+	signed   map[string]Query // what clients signed, by the raw query
+	isCutOff map[pki.Name]bool
+	revoked  map[pki.Name]bool
 }
 
 // node is an Exchange and all that it needs of its node.
@@ -43,19 +43,19 @@ type node struct {
 	answer func(Query) // what the observer does with a query; nil: nothing
 
 	// Guarded by lab.mu.
-	told     []Query // what the observer was told of
-	sent     []wire.PacketType
-	stream   time.Duration  // how long a reply takes by stream
-	streams  map[string]int // replies that are on their way so, by content
-	atOnce   int            // the most of them at one time
-	together bool           // one was sent twice at one time
+	observed           []Query // what the observer was told of
+	sent               []wire.PacketType
+	streamDelay        time.Duration  // how long a reply takes by stream
+	streams            map[string]int // replies that are on their way so, by content
+	maxStreams         int            // the most of them at one time
+	hasDuplicateStream bool           // one was sent twice at one time
 }
 
-// three runs a story in virtual time with the nodes a, b and d.
-func three(t *testing.T, story func(t *testing.T, l *lab, a, b, d *node)) {
+// withThreeNodes runs a story in virtual time with the nodes a, b and d.
+func withThreeNodes(t *testing.T, story func(t *testing.T, l *lab, a, b, d *node)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		l := &lab{signed: make(map[string]Query), off: make(map[pki.Name]bool), revoked: make(map[pki.Name]bool)}
+		l := &lab{signed: make(map[string]Query), isCutOff: make(map[pki.Name]bool), revoked: make(map[pki.Name]bool)}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer func() {
 			cancel()
@@ -86,7 +86,7 @@ func (l *lab) start(ctx context.Context, t *testing.T, name pki.Name) *node {
 	n.Exchange = New(ctx, &l.running, Config{
 		Name: name, Signing: key, Logger: slog.New(slog.DiscardHandler), Now: time.Now, Verify: l.verify,
 		Observe: func(q Query) { l.running.Go(func() { n.observe(q) }) },
-		Clocks:  persist.NewClocks(persist.Folder{}, time.Now), Gossip: spreader.Queue(wire.PacketQueries, gossip.Never),
+		Clocks:  persist.NewClocks(persist.Folder{}, time.Now), Gossip: spreader.Queue(wire.PacketQueries, gossip.NoFallback),
 		Roster: l, Members: n,
 	})
 	l.mu.Lock()
@@ -167,7 +167,7 @@ func (l *lab) find(name pki.Name) *node {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, n := range l.nodes {
-		if n.peer.Name == name && !l.off[name] {
+		if n.peer.Name == name && !l.isCutOff[name] {
 			return n
 		}
 	}
@@ -178,7 +178,7 @@ func (l *lab) find(name pki.Name) *node {
 func (l *lab) cut(n *node, off bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.off[n.peer.Name] = off
+	l.isCutOff[n.peer.Name] = off
 }
 
 // revoke has the identity of a node revoked, or holds it for valid again.
@@ -249,7 +249,7 @@ func (n *node) Send(to *guard.Peer, kind wire.PacketType, payload []byte) error 
 		return nil // lost on the way
 	}
 	if kind == wire.PacketTaken {
-		return at.ReceiveTaken(n.peer, kind, payload)
+		return at.ReceiveConfirmation(n.peer, kind, payload)
 	}
 	if kind == wire.PacketOffer { // for which streams fail
 		return nil
@@ -270,10 +270,10 @@ func (n *node) SendReply(_ context.Context, to *guard.Peer, raw []byte) error {
 	}
 	n.lab.mu.Lock()
 	n.streams[string(raw)]++
-	n.atOnce = max(n.atOnce, len(n.streams))
-	n.together = n.together || n.streams[string(raw)] > 1
+	n.maxStreams = max(n.maxStreams, len(n.streams))
+	n.hasDuplicateStream = n.hasDuplicateStream || n.streams[string(raw)] > 1
 	n.lab.mu.Unlock()
-	time.Sleep(n.stream)
+	time.Sleep(n.streamDelay)
 	n.lab.mu.Lock()
 	delete(n.streams, string(raw))
 	n.lab.mu.Unlock()
@@ -294,29 +294,29 @@ func (n *node) count(kind wire.PacketType) (count int) {
 
 func (n *node) observe(q Query) {
 	n.lab.mu.Lock()
-	n.told = append(n.told, q)
+	n.observed = append(n.observed, q)
 	n.lab.mu.Unlock()
 	if n.answer != nil {
 		n.answer(q)
 	}
 }
 
-// toldOf returns what the observer was told of.
-func (n *node) toldOf() []Query {
+// observedQueries returns what the observer was told of.
+func (n *node) observedQueries() []Query {
 	n.lab.mu.Lock()
 	defer n.lab.mu.Unlock()
-	return slices.Clone(n.told)
+	return slices.Clone(n.observed)
 }
 
-// answers has the observers of nodes answer every query with text.
-func answers(text string, nodes ...*node) {
+// answerWith has the observers of nodes answer every query with text.
+func answerWith(text string, nodes ...*node) {
 	for _, n := range nodes {
 		n.answer = func(q Query) { _ = n.Answer(q.ID, []byte(text)) }
 	}
 }
 
-// says returns a reply that a node has signed.
-func (n *node) says(t *testing.T, r reply.Reply) []byte {
+// signReply returns a reply that a node has signed.
+func (n *node) signReply(t *testing.T, r reply.Reply) []byte {
 	t.Helper()
 	raw, err := reply.Sign(n.key, pki.ClusterID{}, r)
 	if err != nil {
@@ -325,9 +325,9 @@ func (n *node) says(t *testing.T, r reply.Reply) []byte {
 	return raw
 }
 
-// remembered counts the queries that an Exchange has heard and collects for.
-func (x *Exchange) remembered() (heard, asked int) {
+// queryCounts counts the queries that an Exchange has heard and collects for.
+func (x *Exchange) queryCounts() (heard, asked int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return len(x.heard), len(x.asked)
+	return len(x.accepted), len(x.asked)
 }

@@ -55,7 +55,7 @@ func TestNodesThatDoNotAnswerAreNamedWithTheReason(t *testing.T) {
 			want: []string{"b has no answer", "d did not answer: ack"}, deadline: true,
 		},
 	} {
-		three(t, func(t *testing.T, l *lab, a, b, d *node) {
+		withThreeNodes(t, func(t *testing.T, l *lab, a, b, d *node) {
 			if test.old {
 				a.peer.Record.Boot = [wire.BootSize]byte{}
 			}

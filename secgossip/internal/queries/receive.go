@@ -13,20 +13,20 @@ import (
 )
 
 const (
-	// maxHeard is how many queries a node remembers until their deadline: at three
+	// maxAccepted is how many queries a node remembers until their deadline: at three
 	// seconds each, more than 1,000 a second.
-	maxHeard = 4096
+	maxAccepted = 4096
 
-	// heardOfOne is how many of them one client has at most, so that there is room for
+	// maxAcceptedPerClient is how many of them one client has at most, so that there is room for
 	// others whatever it does.
-	heardOfOne = maxHeard / 2
+	maxAcceptedPerClient = maxAccepted / 2
 
-	// incomingQueue bounds the queries and replies that were opened and not yet looked
+	// incomingQueueSize bounds the queries and replies that were opened and not yet looked
 	// at. At 0.15 ms for each, 300 ms of work.
-	incomingQueue = 2048
+	incomingQueueSize = 2048
 
-	// tendInterval is how often replies are sent again and old queries forgotten.
-	tendInterval = 100 * time.Millisecond
+	// tickInterval is how often replies are sent again and old queries forgotten.
+	tickInterval = 100 * time.Millisecond
 )
 
 // packet is one item of a packet about queries.
@@ -36,15 +36,15 @@ type packet struct {
 	raw  []byte
 }
 
-// heard is a query that this node has accepted, until its deadline.
-type heard struct {
-	query Query
-	mine  bool // it is for this node
+// acceptedQuery is a query that this node has accepted, until its deadline.
+type acceptedQuery struct {
+	query         Query
+	isForThisNode bool // it is for this node
 
 	// Guarded by Exchange.mu.
-	answered bool // or it was said that no answer will come
-	out      []*outgoing
-	passed   map[passedReply]bool // what was passed on for others; three at most for each node
+	isAnswered  bool // or it was said that no answer will come
+	unconfirmed []*outgoingReply
+	relayed     map[relayedReply]bool // what was passed on for others; three at most for each node
 }
 
 // Receive takes what packets say about queries. It runs where packets are received: it only
@@ -57,28 +57,28 @@ func (x *Exchange) Receive(from *guard.Peer, kind wire.PacketType, items [][]byt
 	}
 }
 
-// dealWithPackets deals with what members send, and tends to queries while there are any.
-func (x *Exchange) dealWithPackets() {
+// receiveLoop deals with what members send, and tends to queries while there are any.
+func (x *Exchange) receiveLoop() {
 	var tick <-chan time.Time // nil: nothing to look after
 	for {
-		if tick == nil && x.busy() {
-			tick = time.After(tendInterval)
+		if tick == nil && x.hasQueries() {
+			tick = time.After(tickInterval)
 		}
 		select {
 		case <-x.ctx.Done():
 			return
-		case <-x.added:
+		case <-x.wake:
 		case <-tick:
 			tick = nil
-			x.tendQueries(time.Now())
+			x.expireAndResend(time.Now())
 		case sent := <-x.incoming.Waiting():
 			switch in := x.incoming.Taken(sent); in.kind {
 			case wire.PacketQueries:
 				if !x.verified.Has(in.raw) {
-					x.takeQuery(in.raw)
+					x.handleQuery(in.raw)
 				}
 			case wire.PacketReplies:
-				_ = x.takeReply(in.raw) // its node sends it again until it is confirmed
+				_ = x.handleReply(in.raw) // its node sends it again until it is confirmed
 			case wire.PacketRelay:
 				x.relay(in.from, in.raw)
 			}
@@ -86,17 +86,17 @@ func (x *Exchange) dealWithPackets() {
 	}
 }
 
-func (x *Exchange) busy() bool {
+func (x *Exchange) hasQueries() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return len(x.heard)+len(x.asked) > 0
+	return len(x.accepted)+len(x.asked) > 0
 }
 
-// tendQueries forgets queries whose time is over, and sends again what nobody has confirmed.
-func (x *Exchange) tendQueries(now time.Time) {
-	var open []*heard
+// expireAndResend forgets queries whose time is over, and sends again what nobody has confirmed.
+func (x *Exchange) expireAndResend(now time.Time) {
+	var open []*acceptedQuery
 	x.mu.Lock()
-	for _, h := range x.heard {
+	for _, h := range x.accepted {
 		if now.After(h.query.Deadline) {
 			x.forgetLocked(h)
 			continue
@@ -132,8 +132,8 @@ func (x *Exchange) verifyQuery(raw []byte) (Query, error) {
 	return query, nil
 }
 
-// takeQuery verifies and accepts one query from a member.
-func (x *Exchange) takeQuery(raw []byte) {
+// handleQuery verifies and accepts one query from a member.
+func (x *Exchange) handleQuery(raw []byte) {
 	query, err := x.verifyQuery(raw)
 	if err != nil {
 		x.counts.refused.Add(1)
@@ -162,8 +162,8 @@ func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 	if query.Issued.Before(x.journal.Since(x.config.Now()).Add(-pki.Tolerance)) {
 		return &refusal{"query was asked before this node began its journal, which does not say whether it was accepted; ask again", persist.ErrStale}
 	}
-	h := &heard{query: query, mine: query.For(string(x.config.Name), x.config.Members.OwnTags())}
-	if (h.mine || query.Relay > 0) && !x.remember(h) {
+	h := &acceptedQuery{query: query, isForThisNode: query.For(string(x.config.Name), x.config.Members.OwnTags())}
+	if (h.isForThisNode || query.Relay > 0) && !x.remember(h) {
 		return &refusal{"too many queries at once; try again", persist.ErrBusy}
 	}
 	fresh, err := x.journal.Accept(query.ID, query.Expires, x.config.Now())
@@ -178,37 +178,37 @@ func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 	x.config.Clocks.SeeQuery(query.LTime)
 	x.verified.Add(raw) // gossip brings it back
 	x.config.Gossip.SpreadUntil(query.Deadline, raw)
-	if h.mine {
+	if h.isForThisNode {
 		x.respond(h)
 	}
 	return nil
 }
 
 // remember keeps a query until its deadline. It is false when there are too many.
-func (x *Exchange) remember(h *heard) bool {
+func (x *Exchange) remember(h *acceptedQuery) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.heard[h.query.ID] != nil {
+	if x.accepted[h.query.ID] != nil {
 		return true // the journal will say that it is a duplicate
 	}
 	if !x.clients.Take(h.query.ClientKey) {
 		return false
 	}
-	x.heard[h.query.ID] = h
-	x.lookAfter()
+	x.accepted[h.query.ID] = h
+	x.wakeLoop()
 	return true
 }
 
 // forgetQuery undoes remember, unless that found the query there already.
-func (x *Exchange) forgetQuery(h *heard) {
+func (x *Exchange) forgetQuery(h *acceptedQuery) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.heard[h.query.ID] == h {
+	if x.accepted[h.query.ID] == h {
 		x.forgetLocked(h)
 	}
 }
 
-func (x *Exchange) forgetLocked(h *heard) {
-	delete(x.heard, h.query.ID)
+func (x *Exchange) forgetLocked(h *acceptedQuery) {
+	delete(x.accepted, h.query.ID)
 	x.clients.GiveBack(h.query.ClientKey)
 }

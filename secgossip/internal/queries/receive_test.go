@@ -14,7 +14,7 @@ import (
 // Threat C10: packets that nobody can look at yet wait in a bounded queue.
 func TestQueriesHaveBounds(t *testing.T) {
 	x := New(t.Context(), new(sync.WaitGroup), Config{}) // which was not started
-	for i := range incomingQueue {
+	for i := range incomingQueueSize {
 		x.Receive(&guard.Peer{Name: "b"}, wire.PacketQueries, [][]byte{{byte(i)}})
 	}
 	before := x.Counters()["queries_overflow"]
@@ -26,7 +26,7 @@ func TestQueriesHaveBounds(t *testing.T) {
 
 // The clock of this host was ahead when its agent started without a journal, and was set right.
 func TestQueriesCountWhenTheClockIsSetBack(t *testing.T) {
-	three(t, func(t *testing.T, l *lab, a, _, _ *node) {
+	withThreeNodes(t, func(t *testing.T, l *lab, a, _, _ *node) {
 		journal, err := persist.OpenJournal("", pki.ClusterID{}, time.Now().Add(time.Hour))
 		if err != nil {
 			t.Fatal(err)
@@ -42,17 +42,17 @@ func TestQueriesCountWhenTheClockIsSetBack(t *testing.T) {
 func TestQueriesOfOneClientLeaveRoomForOthers(t *testing.T) {
 	x := New(t.Context(), new(sync.WaitGroup), Config{})
 	remember := func(client byte, number int) bool {
-		return x.remember(&heard{query: Query{ID: ID{client, byte(number), byte(number >> 8)}, ClientKey: [32]byte{client}}})
+		return x.remember(&acceptedQuery{query: Query{ID: ID{client, byte(number), byte(number >> 8)}, ClientKey: [32]byte{client}}})
 	}
-	for i := range maxHeard {
-		if got, want := remember(1, i), i < heardOfOne; got != want {
+	for i := range maxAccepted {
+		if got, want := remember(1, i), i < maxAcceptedPerClient; got != want {
 			t.Fatalf("query %d of one client is remembered: %t", i, got)
 		}
 	}
 	if !remember(2, 1) {
 		t.Error("another client's is not remembered")
 	}
-	for _, h := range x.heard {
+	for _, h := range x.accepted {
 		x.forgetQuery(h)
 	}
 	if left := x.clients.InUse(); left != 0 {

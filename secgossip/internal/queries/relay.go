@@ -9,8 +9,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// passedReply is a reply that was passed on.
-type passedReply struct {
+// relayedReply is a reply that was passed on.
+type relayedReply struct {
 	node string
 	kind reply.Kind
 }
@@ -26,10 +26,10 @@ func (x *Exchange) relay(from *guard.Peer, raw []byte) {
 		x.counts.repliesRefused.Add(1)
 		return
 	}
-	passed := passedReply{s.Node, s.Kind}
+	passed := relayedReply{s.Node, s.Kind}
 	x.mu.Lock()
-	h := x.heard[s.Query]
-	if h == nil || h.query.Relay == 0 || time.Now().After(h.query.Deadline) || h.passed[passed] {
+	h := x.accepted[s.Query]
+	if h == nil || h.query.Relay == 0 || time.Now().After(h.query.Deadline) || h.relayed[passed] {
 		x.mu.Unlock()
 		return // late, or sent again: nothing that its sender did wrong
 	}
@@ -39,10 +39,10 @@ func (x *Exchange) relay(from *guard.Peer, raw []byte) {
 		return
 	}
 	x.mu.Lock()
-	if h.passed == nil {
-		h.passed = make(map[passedReply]bool)
+	if h.relayed == nil {
+		h.relayed = make(map[relayedReply]bool)
 	}
-	h.passed[passed] = true
+	h.relayed[passed] = true
 	x.mu.Unlock()
 	origin := x.config.Roster.Get(pki.Name(h.query.Origin))
 	payload, err := wire.BatchReplies.Append(nil, [][]byte{raw})

@@ -10,12 +10,12 @@ import (
 
 // Threat C08: nobody can have a node send what they want to whom they want.
 func TestAReplyIsPassedOnOnceAndToItsOriginOnly(t *testing.T) {
-	three(t, func(t *testing.T, l *lab, a, b, d *node) {
+	withThreeNodes(t, func(t *testing.T, l *lab, a, b, d *node) {
 		relayed := l.ask(t, a, func(q *Query) { q.Nodes, q.Relay = []string{"d"}, 1 })
 		direct := l.ask(t, a, func(q *Query) { q.Nodes = []string{"b", "d"} })
 		time.Sleep(200 * time.Millisecond)
 		sign := func(key *node, query ID, kind reply.Kind) []byte {
-			return key.says(t, reply.Reply{Query: query, Node: "d", Kind: kind})
+			return key.signReply(t, reply.Reply{Query: query, Node: "d", Kind: kind})
 		}
 		before := b.counts.repliesRelayed.Load() // d's ack went this way
 		if before != 1 {

@@ -31,20 +31,20 @@ const (
 	maxStreams = 4
 )
 
-// outgoing is a reply of this node that the origin has not confirmed yet.
-type outgoing struct {
-	kind reply.Kind
-	raw  []byte
-	next time.Time     // when it is sent again
-	wait time.Duration // from then until the time after that
-	busy bool          // it is being sent by stream
-	sent int           // how often it was sent
+// outgoingReply is a reply of this node that the origin has not confirmed yet.
+type outgoingReply struct {
+	kind        reply.Kind
+	raw         []byte
+	nextSend    time.Time     // when it is sent again
+	wait        time.Duration // from then until the time after that
+	isStreaming bool          // it is being sent by stream
+	sendCount   int           // how often it was sent
 
-	offered [sha256.Size]byte // digest of raw, if the origin was told to fetch it; else zero
+	offeredDigest [sha256.Size]byte // digest of raw, if the origin was told to fetch it; else zero
 }
 
 // respond acknowledges a query for this node, and has the observer answer it.
-func (x *Exchange) respond(h *heard) {
+func (x *Exchange) respond(h *acceptedQuery) {
 	if h.query.Ack {
 		x.sendOwnReply(h, reply.Ack, nil)
 	}
@@ -76,8 +76,8 @@ func (x *Exchange) Fail(id ID, how string) error {
 // events that came before. An answer may still come. Errors: ErrNoQuery.
 func (x *Exchange) Delay(id ID, busy bool) error {
 	x.mu.Lock()
-	h := x.heard[id]
-	open := h.openLocked(time.Now())
+	h := x.accepted[id]
+	open := h.isOpenLocked(time.Now())
 	x.mu.Unlock()
 	if !open {
 		return ErrNoQuery
@@ -101,26 +101,26 @@ func understandsReasons(p *guard.Peer) bool {
 func (x *Exchange) Open(id ID) (Query, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	h := x.heard[id]
-	if !h.openLocked(time.Now()) {
+	h := x.accepted[id]
+	if !h.isOpenLocked(time.Now()) {
 		return Query{}, ErrNoQuery
 	}
 	return h.query, nil
 }
 
-// openLocked reports whether this node may still answer. h may be nil.
-func (h *heard) openLocked(now time.Time) bool {
-	return h != nil && h.mine && !h.answered && !h.query.Ping && !now.After(h.query.Deadline)
+// isOpenLocked reports whether this node may still answer. h may be nil.
+func (h *acceptedQuery) isOpenLocked(now time.Time) bool {
+	return h != nil && h.isForThisNode && !h.isAnswered && !h.query.Ping && !now.After(h.query.Deadline)
 }
 
 func (x *Exchange) concludeQuery(id ID, kind reply.Kind, payload []byte) error {
 	x.mu.Lock()
-	h := x.heard[id]
-	if !h.openLocked(time.Now()) {
+	h := x.accepted[id]
+	if !h.isOpenLocked(time.Now()) {
 		x.mu.Unlock()
 		return ErrNoQuery
 	}
-	h.answered = true
+	h.isAnswered = true
 	x.mu.Unlock()
 	if kind.Explains() && !understandsReasons(x.config.Roster.Get(pki.Name(h.query.Origin))) {
 		kind, payload = reply.Nothing, nil
@@ -130,7 +130,7 @@ func (x *Exchange) concludeQuery(id ID, kind reply.Kind, payload []byte) error {
 }
 
 // sendOwnReply signs a reply and sends it, until it is confirmed or the deadline is over.
-func (x *Exchange) sendOwnReply(h *heard, kind reply.Kind, payload []byte) {
+func (x *Exchange) sendOwnReply(h *acceptedQuery, kind reply.Kind, payload []byte) {
 	raw, err := reply.Sign(x.config.Signing, x.config.Cluster, reply.Reply{
 		Query: h.query.ID, Node: string(x.config.Name), Kind: kind, Payload: payload,
 	})
@@ -139,31 +139,31 @@ func (x *Exchange) sendOwnReply(h *heard, kind reply.Kind, payload []byte) {
 		return
 	}
 	x.mu.Lock()
-	h.out = append(h.out, &outgoing{kind: kind, raw: raw, wait: resendAfter})
+	h.unconfirmed = append(h.unconfirmed, &outgoingReply{kind: kind, raw: raw, wait: resendAfter})
 	x.mu.Unlock()
 	x.sendReplies(h, time.Now())
-	x.lookAfter()
+	x.wakeLoop()
 }
 
 // sendReplies sends to the origin what is due.
-func (x *Exchange) sendReplies(h *heard, now time.Time) {
+func (x *Exchange) sendReplies(h *acceptedQuery, now time.Time) {
 	for _, out := range x.takeDueReplies(h, now) {
 		switch {
 		case h.query.Origin == string(x.config.Name):
-			if x.takeReply(out.raw) == nil {
-				x.confirmed(h.query.ID, out.kind)
+			if x.handleReply(out.raw) == nil {
+				x.markConfirmed(h.query.ID, out.kind)
 			}
-		case len(out.raw) <= x.longestPacket(h):
+		case len(out.raw) <= x.maxPacketReplySize(h):
 			x.sendByPacket(h, out.raw, out.relays)
 		default:
-			x.sendByStream(h, out.outgoing)
+			x.sendByStream(h, out.outgoingReply)
 		}
 	}
 }
 
-// longestPacket is how many bytes of a reply a packet to the origin can have. If others may have to forward it, there
+// maxPacketReplySize is how many bytes of a reply a packet to the origin can have. If others may have to forward it, there
 // is a little less room.
-func (x *Exchange) longestPacket(h *heard) int {
+func (x *Exchange) maxPacketReplySize(h *acceptedQuery) int {
 	if origin := x.config.Roster.Get(pki.Name(h.query.Origin)); origin != nil && !x.transport.Dials(origin) {
 		return wire.MaxForwardedPayload - wire.LengthSize
 	}
@@ -172,23 +172,23 @@ func (x *Exchange) longestPacket(h *heard) int {
 
 // dueReply is a reply that is sent now.
 type dueReply struct {
-	*outgoing
+	*outgoingReply
 	relays int // other members that it also goes through
 }
 
 // takeDueReplies takes the replies whose time to be sent has come.
-func (x *Exchange) takeDueReplies(h *heard, now time.Time) []dueReply {
+func (x *Exchange) takeDueReplies(h *acceptedQuery, now time.Time) []dueReply {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	var due []dueReply
-	for _, out := range h.out {
-		if out.busy || now.Before(out.next) {
+	for _, out := range h.unconfirmed {
+		if out.isStreaming || now.Before(out.nextSend) {
 			continue
 		}
-		out.next = now.Add(out.wait)
+		out.nextSend = now.Add(out.wait)
 		out.wait = min(out.wait+out.wait/4, resendAfterMax)
 		relays := h.query.Relay
-		if out.sent++; out.sent > maxRelayed {
+		if out.sendCount++; out.sendCount > maxRelayed {
 			relays = 0
 		}
 		due = append(due, dueReply{out, relays})
@@ -198,7 +198,7 @@ func (x *Exchange) takeDueReplies(h *heard, now time.Time) []dueReply {
 
 // sendByPacket sends a short reply straight to the origin, and through so many other members.
 // Errors do not matter: what is not confirmed is sent again.
-func (x *Exchange) sendByPacket(h *heard, raw []byte, relays int) {
+func (x *Exchange) sendByPacket(h *acceptedQuery, raw []byte, relays int) {
 	payload, err := wire.BatchReplies.Append(nil, [][]byte{raw})
 	if err != nil {
 		panic("internal error: a reply that was measured does not fit: " + err.Error())
@@ -218,24 +218,24 @@ func (x *Exchange) sendByPacket(h *heard, raw []byte, relays int) {
 }
 
 // offerReply tells the origin to fetch a long reply by packets. An origin of an earlier version does not know how.
-func (x *Exchange) offerReply(origin *guard.Peer, out *outgoing) {
+func (x *Exchange) offerReply(origin *guard.Peer, out *outgoingReply) {
 	if !origin.Record.Version().Understands(wire.Parts) {
 		return
 	}
 	digest := sha256.Sum256(out.raw)
 	x.mu.Lock()
-	out.offered = digest
+	out.offeredDigest = digest
 	x.mu.Unlock()
 	_ = x.transport.Send(origin, wire.PacketOffer, wire.Offer{Digest: digest, Size: len(out.raw)}.Append(nil)) // it is offered again
 }
 
-// Offered returns a reply of this node that its origin may fetch, by its digest; nil if there is none.
-func (x *Exchange) Offered(digest [sha256.Size]byte) []byte {
+// OfferedReply returns a reply of this node that its origin may fetch, by its digest; nil if there is none.
+func (x *Exchange) OfferedReply(digest [sha256.Size]byte) []byte {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for _, h := range x.heard {
-		for _, out := range h.out {
-			if out.offered == digest {
+	for _, h := range x.accepted {
+		for _, out := range h.unconfirmed {
+			if out.offeredDigest == digest {
 				return out.raw
 			}
 		}
@@ -245,28 +245,28 @@ func (x *Exchange) Offered(digest [sha256.Size]byte) []byte {
 
 // sendByStream sends a long reply by a stream of its own, and does not wait for it. If no stream gets to the
 // origin, it offers the reply.
-func (x *Exchange) sendByStream(h *heard, out *outgoing) {
+func (x *Exchange) sendByStream(h *acceptedQuery, out *outgoingReply) {
 	origin := x.config.Roster.Get(pki.Name(h.query.Origin))
 	if origin != nil && !x.transport.Dials(origin) {
 		x.offerReply(origin, out)
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if origin == nil || x.streams >= maxStreams || x.ctx.Err() != nil {
+	if origin == nil || x.activeStreams >= maxStreams || x.ctx.Err() != nil {
 		return
 	}
-	x.streams++
-	out.busy = true
+	x.activeStreams++
+	out.isStreaming = true
 	x.running.Go(func() {
 		ctx, cancel := context.WithDeadline(x.ctx, h.query.Deadline)
 		defer cancel()
 		err := x.transport.SendReply(ctx, origin, out.raw)
 		x.mu.Lock()
-		x.streams--
-		out.busy = false
+		x.activeStreams--
+		out.isStreaming = false
 		x.mu.Unlock()
 		if err == nil {
-			x.confirmed(h.query.ID, out.kind)
+			x.markConfirmed(h.query.ID, out.kind)
 			return
 		}
 		x.offerReply(origin, out)
@@ -274,26 +274,26 @@ func (x *Exchange) sendByStream(h *heard, out *outgoing) {
 	})
 }
 
-// confirmed ends the sending of a reply: it has arrived.
-func (x *Exchange) confirmed(id ID, kind reply.Kind) {
+// markConfirmed ends the sending of a reply: it has arrived.
+func (x *Exchange) markConfirmed(id ID, kind reply.Kind) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if h := x.heard[id]; h != nil {
-		h.out = slices.DeleteFunc(h.out, func(out *outgoing) bool { return out.kind == kind })
+	if h := x.accepted[id]; h != nil {
+		h.unconfirmed = slices.DeleteFunc(h.unconfirmed, func(out *outgoingReply) bool { return out.kind == kind })
 	}
 }
 
-// ReceiveTaken notes that a reply has arrived. Only the origin of its query can say so.
-func (x *Exchange) ReceiveTaken(from *guard.Peer, _ wire.PacketType, payload []byte) error {
+// ReceiveConfirmation notes that a reply has arrived. Only the origin of its query can say so.
+func (x *Exchange) ReceiveConfirmation(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 	taken, err := wire.ParseTaken(payload)
 	if err != nil {
 		return err
 	}
 	x.mu.Lock()
-	h := x.heard[taken.Query]
+	h := x.accepted[taken.Query]
 	x.mu.Unlock()
 	if h != nil && h.query.Origin == string(from.Name) {
-		x.confirmed(taken.Query, reply.Kind(taken.Kind))
+		x.markConfirmed(taken.Query, reply.Kind(taken.Kind))
 	}
 	return nil
 }

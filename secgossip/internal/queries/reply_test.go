@@ -13,26 +13,26 @@ import (
 )
 
 func TestAQueryWhoseOriginDiesEndsByItsDeadline(t *testing.T) {
-	three(t, func(t *testing.T, l *lab, a, b, d *node) {
+	withThreeNodes(t, func(t *testing.T, l *lab, a, b, d *node) {
 		l.ask(t, a, nil)
 		time.Sleep(50 * time.Millisecond)
 		l.cut(a, true)
-		if len(b.toldOf()) != 1 || len(d.toldOf()) != 1 {
-			t.Fatalf("b has heard %d queries and d %d, want one", len(b.toldOf()), len(d.toldOf()))
+		if len(b.observedQueries()) != 1 || len(d.observedQueries()) != 1 {
+			t.Fatalf("b has heard %d queries and d %d, want one", len(b.observedQueries()), len(d.observedQueries()))
 		}
-		if err := b.Answer(b.toldOf()[0].ID, []byte("too late")); err != nil {
+		if err := b.Answer(b.observedQueries()[0].ID, []byte("too late")); err != nil {
 			t.Errorf("b answers nobody: %v", err)
 		}
 		time.Sleep(3 * time.Second) // it is not forgotten yet
-		if err := d.Answer(d.toldOf()[0].ID, nil); !errors.Is(err, ErrNoQuery) {
+		if err := d.Answer(d.observedQueries()[0].ID, nil); !errors.Is(err, ErrNoQuery) {
 			t.Errorf("d answers just after the deadline: got %v, want ErrNoQuery", err)
 		}
 		time.Sleep(2 * time.Second)
 		for _, n := range []*node{b, d} {
-			if heard, _ := n.remembered(); heard != 0 {
+			if heard, _ := n.queryCounts(); heard != 0 {
 				t.Errorf("%s still remembers %d queries", n.peer.Name, heard)
 			}
-			if err := n.Answer(n.toldOf()[0].ID, nil); !errors.Is(err, ErrNoQuery) {
+			if err := n.Answer(n.observedQueries()[0].ID, nil); !errors.Is(err, ErrNoQuery) {
 				t.Errorf("%s answers after the deadline: got %v, want ErrNoQuery", n.peer.Name, err)
 			}
 		}
@@ -40,12 +40,12 @@ func TestAQueryWhoseOriginDiesEndsByItsDeadline(t *testing.T) {
 }
 
 func TestAReplyIsSentUntilItIsConfirmed(t *testing.T) {
-	three(t, func(t *testing.T, l *lab, a, b, d *node) {
+	withThreeNodes(t, func(t *testing.T, l *lab, a, b, d *node) {
 		l.cut(a, true) // its gossip is lost
 		asked := l.ask(t, a, func(q *Query) { q.Nodes, q.Ping = []string{"d"}, true })
 		d.Receive(a.peer, wire.PacketQueries, [][]byte{asked.Query.Raw})
 		time.Sleep(time.Millisecond)
-		if err := d.ReceiveTaken(b.peer, wire.PacketTaken, wire.Taken{Query: asked.Query.ID, Kind: uint8(reply.Ack)}.Append(nil)); err != nil { // which is not b's to say
+		if err := d.ReceiveConfirmation(b.peer, wire.PacketTaken, wire.Taken{Query: asked.Query.ID, Kind: uint8(reply.Ack)}.Append(nil)); err != nil { // which is not b's to say
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
@@ -66,12 +66,12 @@ func TestAReplyIsSentUntilItIsConfirmed(t *testing.T) {
 
 // Whoever sends a reply again has not heard that it was taken.
 func TestAReplyThatComesAgainIsConfirmedAgain(t *testing.T) {
-	three(t, func(t *testing.T, l *lab, a, _, d *node) {
+	withThreeNodes(t, func(t *testing.T, l *lab, a, _, d *node) {
 		asked := l.ask(t, a, func(q *Query) { q.Nodes, q.Ping = []string{"d"}, true })
 		if got := replies(asked); !slices.Equal(got, []string{"d acks"}) {
 			t.Fatalf("got %q", got)
 		}
-		ack := d.says(t, reply.Reply{Query: asked.Query.ID, Node: "d", Kind: reply.Ack})
+		ack := d.signReply(t, reply.Reply{Query: asked.Query.ID, Node: "d", Kind: reply.Ack})
 		for want := 1; want <= 3; want++ {
 			time.Sleep(time.Millisecond)
 			if got := a.count(wire.PacketTaken); got != want {
@@ -83,9 +83,9 @@ func TestAReplyThatComesAgainIsConfirmedAgain(t *testing.T) {
 }
 
 func TestFewLongRepliesAreSentAtOnce(t *testing.T) {
-	three(t, func(t *testing.T, l *lab, a, _, d *node) {
-		answers(strings.Repeat("x", 2000), d)
-		d.stream = 2 * time.Second // longer than until a reply is sent again
+	withThreeNodes(t, func(t *testing.T, l *lab, a, _, d *node) {
+		answerWith(strings.Repeat("x", 2000), d)
+		d.streamDelay = 2 * time.Second // longer than until a reply is sent again
 		var all []*Asked
 		for range 2*maxStreams - 1 { // in the end there is room to send one twice
 			all = append(all, l.ask(t, a, func(q *Query) { q.Nodes, q.Timeout = []string{"d"}, time.Minute }))
@@ -95,19 +95,19 @@ func TestFewLongRepliesAreSentAtOnce(t *testing.T) {
 				t.Errorf("got %q", got)
 			}
 		}
-		if d.atOnce != maxStreams || d.together {
-			t.Errorf("%d were on their way at once, want %d; one of them twice: %t", d.atOnce, maxStreams, d.together)
+		if d.maxStreams != maxStreams || d.hasDuplicateStream {
+			t.Errorf("%d were on their way at once, want %d; one of them twice: %t", d.maxStreams, maxStreams, d.hasDuplicateStream)
 		}
 	})
 }
 
 // An origin that has died confirms nothing: it is tried less and less, and others are
 // not asked again and again to pass it on.
-func TestAReplyThatNobodyConfirmsIsSentLessAndLess(t *testing.T) {
+func TestUnconfirmedReplyIsResentWithBackoff(t *testing.T) {
 	x, begin := new(Exchange), time.Now()
-	h := &heard{query: Query{Relay: 255}, out: []*outgoing{{kind: reply.Ack, wait: resendAfter}}}
+	h := &acceptedQuery{query: Query{Relay: 255}, unconfirmed: []*outgoingReply{{kind: reply.Ack, wait: resendAfter}}}
 	var at []string
-	for now := begin; now.Before(begin.Add(20 * time.Second)); now = now.Add(tendInterval) {
+	for now := begin; now.Before(begin.Add(20 * time.Second)); now = now.Add(tickInterval) {
 		for _, due := range x.takeDueReplies(h, now) {
 			at = append(at, fmt.Sprint(now.Sub(begin), " ", due.relays))
 		}
@@ -120,7 +120,7 @@ func TestAReplyThatNobodyConfirmsIsSentLessAndLess(t *testing.T) {
 
 // No node takes a query from then on, so nobody waits for what one might say.
 func TestAQueryIsOpenNoLongerThanItIsValid(t *testing.T) {
-	three(t, func(t *testing.T, l *lab, a, _, _ *node) {
+	withThreeNodes(t, func(t *testing.T, l *lab, a, _, _ *node) {
 		asked := l.ask(t, a, func(q *Query) { q.Timeout, q.Expires = time.Minute, q.Issued.Add(time.Second) })
 		if got, want := time.Until(asked.Query.Deadline), time.Second; got != want {
 			t.Errorf("it is open for %v, want %v", got, want)

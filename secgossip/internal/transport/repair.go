@@ -28,7 +28,7 @@ func (t *Transport) sendTally(conn net.Conn, purpose wire.Purpose) (wire.Tally, 
 	if !purpose.Repairs() {
 		return wire.Tally{}, nil
 	}
-	tally := t.config.Events.Tally()
+	tally := t.config.Events.Summary()
 	body, err := tally.AppendWhole(nil)
 	if err != nil {
 		return wire.Tally{}, err
@@ -49,7 +49,7 @@ func (t *Transport) sendRepair(conn net.Conn, purpose wire.Purpose, theirs wire.
 	if purpose == wire.PurposeRepair {
 		most = wire.MaxRepair
 	}
-	items := t.config.Events.Lacking(theirs, most)
+	items := t.config.Events.EventsMissingFrom(theirs, most)
 	body, err := wire.BatchRepair.Append(nil, items)
 	if err != nil {
 		return err
