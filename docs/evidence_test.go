@@ -190,7 +190,7 @@ var defences = map[string]string{
 		"TestQueryIsTakenUntilItsTimeoutGiveOrTakeTheClocks " +
 		"TestEventsMissedWhileDownAreDeliveredOnceAndToNoNewcomer TestEventsThatWaitTogetherAreAcceptedOnceEach " +
 		"TestLargePayloadMissedWhileDownComesOnceFromWhoeverKeptIt TestEventIsForThoseThatItsFiltersFit " +
-		"TestEventIsForNodesThatItsFiltersFit TestEmptiedJournalCountsAsLost TestKeptEventIsTakenFromDiskBeforeItsRun " +
+		"TestEventIsForNodesThatItsFiltersFit TestEmptiedJournalCountsAsLost TestStoredEventIsRemovedBeforeItsRun " +
 		"TestNoJournalBeginsInTheFuture TestEventThatTheJournalLostIsNotAcceptedAgain",
 	"C06": "TestWithheldEventIsNamedAndHoldsUpTheOthersBriefly TestEventThatNoDatagramBroughtIsRepaired " +
 		"TestPayloadThatDoesNotComeHoldsUpTheOthersBriefly TestPayloadThatNobodyGaveIsNamedWhenItsEventExpires " +
@@ -215,7 +215,7 @@ var defences = map[string]string{
 		"TestClientWaitsForGossipBeforeAnythingIsLost TestTallyThatNobodyHonestTellsIsRefused " +
 		"TestQueriesHaveBounds TestOpenQueriesAreBounded TestQueriesOfOneClientLeaveRoomForOthers " +
 		"TestUnreadAnswersAreBounded TestOneMemberHoldsFewPlacesForReplies " +
-		"TestQueriesThatHandlersHangOnHaveABound TestAFilterOutsideItsLimitsIsRefused " +
+		"TestPendingQueriesAreLimited TestAFilterOutsideItsLimitsIsRefused " +
 		"TestNothingIsPulledForWhatIsNotToBeDelivered TestPayloadsAreBounded " +
 		"TestOneMemberHoldsFewPlacesForPayloads TestClientHearsThatLargeEventsComeTooFast TestReceiptsHaveBounds " +
 		"TestQueueOfLargePayloadsIsBounded TestLargePayloadsOfAStreamAreBounded TestBodiesHaveTheLimitOfTheirCall " +
@@ -233,13 +233,13 @@ var defences = map[string]string{
 		"TestEverythingMemberlistWritesIsAccepted FuzzAcceptedPacketsAreWrittenBackTheSame " +
 		"TestPacketThatNobodyHonestSendsIsRefused TestCarriedPacketsAreChecked",
 	"C12": "TestShellExecutesNothingOfAnEvent TestNamesAreRefusedAndNeverNormalised TestEventNames TestBadTagsAreRefused " +
-		"TestWhatWouldBreakScriptsStaysOutOfTheEnvironment TestTagCannotReplaceAnyOtherVariable " +
-		"TestMembersAreOneLineEachInSerfsForm TestEnvironmentBesideJSONHoldsSixFixedNames " +
+		"TestUnprintableTextStaysOutOfTheEnvironment TestTagCannotReplaceAnyOtherVariable " +
+		"TestMembersAreOneLineEachInSerfsForm TestEnvironmentWithJSONInputHasSixFixedVariables " +
 		"TestHostileTextsReachAHandlerUnchangedOrNotAtAll TestHostileTextsStayInTheirVariablesOrAreRefused " +
-		"TestHostileTextsAreReadByProgramsAndRunByNobody TestParsersRejectHostileNamesAndTags",
+		"TestHostileTextsAreReadButNeverExecuted TestParsersRejectHostileNamesAndTags",
 	"C13": "TestLogHoldsOneEscapedLineForEachRun TestLoggedOutputIsShortAndEscaped TestRefusalTextIsEscaped " +
 		"TestHostileTextsSplitNoLineOfTheLog TestHostileTextsOnlyPrint",
-	"C14": "TestHangingHandlerDelaysNobodyElse TestFullQueueDropsTheOldestAndCounts TestTimeLimitEndsARun " +
+	"C14": "TestHangingHandlerDelaysNoOtherHandler TestFullQueueDropsTheOldestAndCounts TestTimeLimitEndsARun " +
 		"TestRepeatedFailuresAreNotRepeatedWarnings TestHandlerIsDegradedUntilARunEndsByItself " +
 		"TestHandlerIsDegradedWhileItsQueueOverflows BenchmarkHangingHandlers TestUselessPreforkedShimCostsNoRun " +
 		"TestBurstTakesThePreforkedShimAndStartsTheRest",
@@ -287,17 +287,17 @@ var defences = map[string]string{
 	"L08": "TestWritingIsPossibleOnlyWhereItWasGranted TestPrivateDirectoryCannotBeReadWhateverItsModes " +
 		"TestLimitsHold TestForkBombIsHarmless TestHandlerCannotSignalTheAgent TestNothingSurvivesTheEndOfAHandler " +
 		"TestHandlerEndsWithItsAgent TestRemovalStaysInsideTheTree TestLimitsAreThoseOfTheHandler " +
-		"TestReadablePathsAreAllThatIsRead TestNamespaceOfTheAgentIsRefused TestMissingCallFilterIsRefused " +
+		"TestHandlerReadsOnlyItsReadablePaths TestNamespaceOfTheAgentIsRefused TestMissingCallFilterIsRefused " +
 		"TestEscapedProcessDoesNotHoldTheRun TestEscapesAreContained TestHandlersRunInContainersAsPeopleRunThem " +
 		"TestProcessesElsewhereDoNotCount TestNothingOutlivesARun TestNothingOutlivesTheTimeLimit " +
 		"TestCgroupAloneEndsEverything TestUnreadableAgentGivesNamespaces " +
 		"TestCgroupHasItsLimitsFirstAndIsKilledLast TestRunWithoutItsCgroupIsRefused TestForeignCallsAreRefused " +
 		"TestProcessOneHoldsNothingForTheProgram TestOrphansAreReapedWhileTheProgramRuns " +
 		"TestSelfTestFindsEveryLayerThatThisMachineHas TestSelfTestFindsALayerThatDoesNotHold " +
-		"TestEveryTrialSucceedsWithoutALayer TestNetworkIsThereWhenTheSettingsSaySo " +
+		"TestEveryTrialSucceedsWithoutALayer TestNetworkSettingControlsConnections " +
 		"TestRunSaysThatItAskedForTheNetwork TestPreforkedShimHasNothingBeforeItsJob " +
 		"TestPreforkedShimDoesNothingWithoutItsAgent TestPreforkedShimEndsWithItsAgent " +
-		"TestReloadAndCloseLeaveNoShimBehind TestPreforkedShimRunsOneJobAndEnds " +
+		"TestReloadAndCloseEndUnusedShims TestPreforkedShimRunsOneJobAndEnds " +
 		"TestPreforkedShimFromBeforeAChangeIsNotUsed TestProviderIsConfinedAsAHandlerIs " +
 		"TestProviderThatNeverEndsIsKilledInTime TestScratchHoldsSoManyFiles",
 	"L09": "TestNodeOpensWithWhatItWasSealedWithAndNothingElse TestKilledResealLeavesANodeThatOpens " +
@@ -318,29 +318,29 @@ var defences = map[string]string{
 		"TestWhatIsNotOnDiskIsNotDone TestOldestLogFileIsRemovedOnlyAfterItsEventsAreSynced " +
 		"TestEventThatItsLogDidNotTakeMayBeFiredAgain",
 	"L12": "TestOnlyARenewalOfThisNodeIsKept TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned " +
-		"TestRunnerBelievesOnlyWhatAClientSignedForThisNodeNowAndOnce " +
-		"TestRunnerBelievesOnlyQueriesThatAClientSignedForThisNodeNowAndOnce " +
-		"TestRunnerForgetsNoEventThatIsStillValid TestRunnerThatKnowsItsRunsTakesWhatCameWhileItWasAway " +
-		"TestRunnerAsksWhetherAClientWasRevoked TestRunnerRefusesAndCountsWhatItDoesNotBelieve " +
-		"TestRunnerEndsWhenItIsToldWhatNoHonestProcessSays TestWhatNoHonestSideWritesIsRefused " +
-		"FuzzParsedIsWrittenTheSame TestASideThatIsNotReadLosesItsOldestEventsAndNothingElse " +
-		"TestLargeMessagesThatNobodyReadsAreFewer TestLongestRunsFitTheLink TestLargestMessagesFitTheirFrames " +
-		"TestRunnersFolderIsOursAlone TestSilentRunnerIsDescribedByWhatItSaidLast " +
-		"TestReloadThatEitherProcessRefusesChangesNothing TestAnswerToTheWrongHalfIsAnError " +
-		"TestReloadsThatNobodyCanAnswerAreRefused TestReloadAppliesOnlyCheckedSettings " +
-		"TestNothingWaitsForASideThatIsStuck TestConfinedProcessCanAccessOnlyRequiredFiles " +
+		"TestRunnerAcceptsOnlyFreshSignedEventsForThisNodeOnce " +
+		"TestRunnerAcceptsOnlyFreshSignedQueriesForThisNodeOnce " +
+		"TestRunnerForgetsNoEventThatIsStillValid TestRunnerWithACompleteJournalAcceptsEventsFromBeforeItsStart " +
+		"TestRunnerAsksWhetherAClientWasRevoked TestRunnerRefusesAndCountsUnverifiedEvents " +
+		"TestRunnerEndsAtAnInvalidMessage TestDamagedFramesAreRefused " +
+		"FuzzParsedIsWrittenTheSame TestSlowReaderLosesOnlyTheOldestOfferedMessages " +
+		"TestSendQueueIsLimitedInBytes TestLongestRunsFitTheLink TestLargestMessagesFitTheirFrames " +
+		"TestRunnersFolderIsOursAlone TestStatusOfASilentRunnerIsItsLastStatus " +
+		"TestReloadThatEitherProcessRefusesChangesNothing TestReplyToTheWrongReloadPhaseIsAnError " +
+		"TestReloadsOverTheQueueLimitAreRefused TestReloadAppliesOnlyCheckedSettings " +
+		"TestLinkEndsIfTheOtherSideIsStuck TestConfinedProcessCanAccessOnlyRequiredFiles " +
 		"TestMissingConfinementIsDetected TestProcessesOfAnAgentHaveOnlyWhatTheyNeed " +
 		"TestKillingEitherProcessEndsBothAndRunsNothingTwice " +
 		"TestUserThatAHomeIsHandedToGetsWhatAnAgentWritesAndNoMore TestRootTakesNoOtherFileOfThatUser " +
 		"TestHandingOverFollowsNoLinks TestRunnerChecksPayloadsAndTagsItself " +
-		"TestNetworkProcessCanAskProvidersOfTheSettingsAndNothingElse TestPlacesThatAreProgramsAreTheSettingsAlone " +
+		"TestNetworkProcessCanAskProvidersOfTheSettingsAndNothingElse TestProvidersComeOnlyFromTheSettings " +
 		"TestProgramIsRunForWhoeverMayAndForNobodyElse TestRootReadsKeyringsOfTheUserItLetIn " +
-		"TestRunnerChecksWhatIsToldBesideASignature TestEventsOfTwoClientsAreNeverOne " +
-		"TestRunnerKnowsAnEventForAWhileAfterItsEnd TestIssuerWithTooMuchToDoSaysSo",
+		"TestRunnerChecksUnsignedFields TestEventsOfTwoClientsWithOneIDStayDistinct " +
+		"TestRunnerRemembersAnEventAfterItExpires TestIssuerWithAFullQueueRefusesRequests",
 	"L13": "TestProgramsChangeNothingUnlessTheyMay TestOnlyWhoKnowsTheKeyIsAnswered TestOnlyLoopbackIsListenedAt " +
 		"TestProgramGetsPastStrangers TestNobodyIsWaitedForWithoutEnd TestLongRequestIsRefusedAndSaysWhy " +
 		"TestOtherProtocolsAreRefused",
-	"L14": "TestHandlerHasItsActionsRunAndNoOthers TestOnlyWhoHasTheHandleGetsAnAnswer FuzzRequestIsANameOrNothing " +
+	"L14": "TestHandlerCanRequestOnlyItsOwnActions TestOnlyWhoHasTheHandleGetsAnAnswer FuzzRequestIsANameOrNothing " +
 		"TestActionRunsAloneAndAsItself TestActionEndsAtItsLimitAndWithItsAgent TestActionsThatOthersCouldChangeAreRefused",
 }
 
@@ -350,10 +350,10 @@ var defences = map[string]string{
 // things here.
 var claimsOfSerf = map[string]string{
 	"script handlers: environment, member lines, payloads, answers": "TestScriptOf2015RunsUnchanged TestEnvironmentOfEachKindOfEvent TestPayloadEndsInOneNewlineUnlessEmpty " +
-		"TestAHandlerOfAQueryKnowsItAndWhoAsks TestAnswerToAQueryIsStandardOutputAlone " +
+		"TestQueryHandlerReceivesQueryAndPrincipal TestAnswerToAQueryIsStandardOutputAlone " +
 		"TestEventsMatchByKindAndName",
 	"filters and SPEC": "TestSpecsAreReadAsSerfReadsThem TestSpecsThatSerfWouldRefuseAreRefused TestStreamReceivesOnlyMatchingRecords " +
-		"TestRefusedFilterIsNamedWithTheOnesThereAre",
+		"TestErrorForAnUnknownFilterListsValidFilters",
 	"settings decode, unknown ones are errors, files, addresses, merging": "TestEverySettingCanBeSaidInAFile TestMistakesInAFileAreAllReportedWithTheirLines " +
 		"TestASettingsFileThatOthersCouldWriteIsRefused TestAddresses TestEveryProblemOfTheSettingsIsReportedAtOnce " +
 		"TestSettingsOnTopReplaceValuesAndAddToLists",
@@ -383,7 +383,7 @@ var claimsOfSerf = map[string]string{
 		"TestEventsAtARateReachEverybodyOnceInOrder TestTheLargestEventFits " +
 		"TestAnEventOutsideItsLimitsIsNamedBeforeItIsSigned",
 	"no replay without being asked": "TestEventsMissedWhileDownAreDeliveredOnceAndToNoNewcomer TestNewcomerThatAsksForOldEventsGetsEachOnce " +
-		"TestRunnerTakesOldEventsOnlyWhenAskedTo",
+		"TestRunnerAcceptsOldEventsOnlyWithReplay",
 	"statuses": "TestMemberIsSuspectBeforeItFails TestSuspectMemberThatIsThereIsAliveAgain " +
 		"TestMemberThatHasSignedThatItGoesIsLeavingUntilItHas",
 	"leave, and return": "TestNodeThatLeavesIsNotCalledFailed TestNodeThatLeftComesBack TestNodeThatLeftMayComeBackAtOnce",
@@ -399,7 +399,7 @@ var claimsOfSerf = map[string]string{
 		"TestNodeThatMayRejoinKeepsItsRecordsThroughALeave TestWhomANodeHasJoinedIsWrittenAtOnce " +
 		"TestKeptFileThatIsDamagedIsPutAsideAndSaidOnce TestDamagedJournalIsPutAsideAndSaidOnce",
 	"tags reach the others":         "TestNewTagsReachEveryMember",
-	"a slow consumer blocks nobody": "TestAStreamThatIsNotReadIsNotWaitedFor TestHangingHandlerDelaysNobodyElse",
+	"a slow consumer blocks nobody": "TestAStreamThatIsNotReadIsNotWaitedFor TestHangingHandlerDelaysNoOtherHandler",
 	"the keyring file: it is read, follows every step, and a bad one is refused": "TestKeyringComesBackFromItsFile TestDamagedFileFallsBackToItsPreviousVersion TestFileReadsAfterAKillAtAnyStep " +
 		"TestRetiredEpochLeavesBothVersions",
 	"keys: install, use, remove, list": "TestRotationReachesEveryNode TestStepsByHandMakeARotation TestStepsThatAnEpochCannotTakeAreRefused " +

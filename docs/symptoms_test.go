@@ -47,7 +47,7 @@ var symptoms = map[string]string{
 	"secgossip handlers runs --event ID lists no run":        "TestScripts/handlers",
 	"Permission denied, Read-only file system":               "TestSymptomsHaveTheCausesOfTheManual",
 	"may not have done all of its work in status":            "TestSymptomsHaveTheCausesOfTheManual",
-	"no new privileges, Interactive authentication required": "TestSymptomsHaveTheCausesOfTheManual TestRunSaysWhatDidNotComeAbout",
+	"no new privileges, Interactive authentication required": "TestSymptomsHaveTheCausesOfTheManual TestNotesDescribeRefusedWork",
 	"socket: Operation not permitted, curl exits with 7":     "TestSymptomsHaveTheCausesOfTheManual",
 	"is degraded in status":                                  "TestStatusNamesTheTroublesOfOtherHosts",
 	"expired while this host was down or cut off":            "TestScripts/missed",

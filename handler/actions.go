@@ -22,19 +22,19 @@ import (
 // Threat L14: an action has the agent's rights, so a run can name one that its handler's
 // settings have, and say nothing else. See package action.
 
-// command is an action of which one run at a time takes place, whichever handlers ask for it.
-type command struct {
+// sharedAction is an action of which one run at a time takes place, whichever handlers ask for it.
+type sharedAction struct {
 	action.Action
-	turn chan struct{} // holds a token while the next run may begin
+	slot chan struct{} // holds a token while the next run may begin
 
 	mu   sync.Mutex
-	next *commandRun // was asked for, and has not begun; nil: none
+	next *actionRun // was asked for, and has not begun; nil: none
 }
 
-// commandRun is one run of a command, for all who asked before it began.
-type commandRun struct {
+// actionRun is one run of a command, for all who asked before it began.
+type actionRun struct {
 	limit   time.Duration // the longest that one of them allows
-	over    chan struct{} // closed when outcome is there
+	done    chan struct{} // closed when outcome is there
 	outcome action.Outcome
 }
 
@@ -42,19 +42,19 @@ type commandRun struct {
 // service starts: systemd refuses to start one more than five times in ten seconds.
 const actionPause = 2 * time.Second
 
-func newCommand(a action.Action) *command {
-	c := &command{Action: a, turn: make(chan struct{}, 1)}
-	c.turn <- struct{}{}
+func newSharedAction(a action.Action) *sharedAction {
+	c := &sharedAction{Action: a, slot: make(chan struct{}, 1)}
+	c.slot <- struct{}{}
 	return c
 }
 
 // awaitFreshOutcome returns the outcome of a run that begins after this moment: only that one sees what the
 // handler has changed before. asker says in the log who asked.
-func (c *command) awaitFreshOutcome(ctx context.Context, r *Runner, limit time.Duration, asker []any) action.Outcome {
+func (c *sharedAction) awaitFreshOutcome(ctx context.Context, r *Runner, limit time.Duration, asker []any) action.Outcome {
 	c.mu.Lock()
 	run := c.next
 	if run == nil {
-		run = &commandRun{over: make(chan struct{})}
+		run = &actionRun{done: make(chan struct{})}
 		c.next = run
 		// The handler's run, which is one of r.workers, waits for this call.
 		r.workers.Go(func() { c.run(r, run, asker) })
@@ -62,7 +62,7 @@ func (c *command) awaitFreshOutcome(ctx context.Context, r *Runner, limit time.D
 	run.limit = max(run.limit, limit)
 	c.mu.Unlock()
 	select {
-	case <-run.over:
+	case <-run.done:
 		return run.outcome
 	case <-ctx.Done():
 		return action.Refused("nobody waited for its end")
@@ -71,10 +71,10 @@ func (c *command) awaitFreshOutcome(ctx context.Context, r *Runner, limit time.D
 
 // run runs the command when it has its turn, also when nobody waits any more: what the
 // handler has changed is there.
-func (c *command) run(r *Runner, run *commandRun, asker []any) {
-	defer close(run.over)
+func (c *sharedAction) run(r *Runner, run *actionRun, asker []any) {
+	defer close(run.done)
 	select {
-	case <-c.turn:
+	case <-c.slot:
 	case <-r.ctx.Done():
 		run.outcome = action.Refused("not run: the agent is stopping")
 		return
@@ -84,7 +84,7 @@ func (c *command) run(r *Runner, run *commandRun, asker []any) {
 	limit := run.limit
 	c.mu.Unlock()
 	begin := time.Now()
-	defer time.AfterFunc(actionPause, func() { c.turn <- struct{}{} })
+	defer time.AfterFunc(actionPause, func() { c.slot <- struct{}{} })
 	if err := checkPrograms(c.Line); err != nil {
 		run.outcome = action.Refused("not run: " + err.Error())
 	} else {
@@ -103,71 +103,71 @@ func (c *command) run(r *Runner, run *commandRun, asker []any) {
 	r.logger().Log(context.Background(), level, "action done", attrs...)
 }
 
-// commandsFor returns the actions that a handler may ask for. Handlers that may ask for the same
+// actionsFor returns the actions that a handler may ask for. Handlers that may ask for the same
 // one share it, and so does a handler whose settings have changed with what it was before.
-func (r *Runner) commandsFor(spec Spec, others []*worker) map[string]*command {
-	commands := make(map[string]*command)
+func (r *Runner) actionsFor(spec Spec, others []*worker) map[string]*sharedAction {
+	commands := make(map[string]*sharedAction)
 	for name, line := range spec.Settings.Actions {
 		wanted := action.Action{Name: name, Line: line}
 		for _, w := range slices.Concat(r.handlers, others) {
-			if c := w.commands[name]; c != nil && c.Action == wanted {
+			if c := w.actions[name]; c != nil && c.Action == wanted {
 				commands[name] = c
 			}
 		}
 		if commands[name] == nil {
-			commands[name] = newCommand(wanted)
+			commands[name] = newSharedAction(wanted)
 		}
 	}
 	return commands
 }
 
-// asking is the part of a run that has actions run.
-type asking struct {
-	door   *action.Door
-	failed string   // the first action that did not end with 0; complete when the door is closed
-	notes  []string // the reason for each of them; complete when the door is closed
+// actionRequests is the part of a run that has actions run.
+type actionRequests struct {
+	socket       *action.Door
+	firstFailure string   // the first action that did not end with 0; complete when the door is closed
+	notes        []string // the reason for each of them; complete when the door is closed
 }
 
-// openDoor lets a run ask for the actions that its handler may ask for.
-func (w *worker) openDoor(r *Runner, e *Event, run *sandbox.Run) (a *asking, err error) {
-	a = new(asking)
-	if len(w.commands) == 0 {
+// openActionSocket lets a run ask for the actions that its handler may ask for.
+func (w *worker) openActionSocket(r *Runner, e *Event, run *sandbox.Run) (a *actionRequests, err error) {
+	a = new(actionRequests)
+	if len(w.actions) == 0 {
 		return a, nil
 	}
-	a.door, err = action.Open(w.config.SpillDir, func(ctx context.Context, name string) action.Outcome {
+	a.socket, err = action.Open(w.config.SpillDir, func(ctx context.Context, name string) action.Outcome {
 		outcome := action.Refused("its handler may not ask for it; fix: name it by actions in the handler's settings")
 		outcome.Forbidden = true
-		if c := w.commands[name]; c != nil {
+		if c := w.actions[name]; c != nil {
 			asker := []any{"handler", w.number.Load(), "program", w.spec.Program, "event", e.filterText()}
 			if e.EventID != "" {
 				asker = append(asker, "event_id", e.EventID)
 			}
-			outcome = c.awaitFreshOutcome(ctx, r, w.actionTime(r), asker)
+			outcome = c.awaitFreshOutcome(ctx, r, w.actionTimeout(r), asker)
 		}
 		a.noteOutcome(name, outcome)
 		return outcome
 	})
 	if err == nil {
-		run.Passed, run.PassedAs = a.door.Handle(), action.Descriptor
+		run.Passed, run.PassedAs = a.socket.Handle(), action.Descriptor
 	}
 	return a, err
 }
 
-// actionTime is how long an action may take that this handler asks for: as long as a run of the handler,
+// actionTimeout is how long an action may take that this handler asks for: as long as a run of the handler,
 // or of any handler without a time limit of its own. An action is work that the short run of a handler
 // may leave behind.
-func (w *worker) actionTime(r *Runner) time.Duration {
+func (w *worker) actionTimeout(r *Runner) time.Duration {
 	return max(w.spec.Settings.Timeout, time.Duration(r.timeout.Load()))
 }
 
-// mostActionNotes is how many failures of actions the notes on a run name.
-const mostActionNotes = 5
+// maxActionNotes is how many failures of actions the notes on a run name.
+const maxActionNotes = 5
 
-func (a *asking) noteOutcome(name string, outcome action.Outcome) {
-	if outcome.ExitCode == 0 || len(a.notes) == mostActionNotes {
+func (a *actionRequests) noteOutcome(name string, outcome action.Outcome) {
+	if outcome.ExitCode == 0 || len(a.notes) == maxActionNotes {
 		return
 	}
-	a.failed = cmp.Or(a.failed, name)
+	a.firstFailure = cmp.Or(a.firstFailure, name)
 	text := fmt.Sprintf("action %q: exit code %d; the log of the agent has its output", name, outcome.ExitCode)
 	if outcome.Problem != "" {
 		text = fmt.Sprintf("action %q: %s", name, outcome.Problem)
@@ -176,12 +176,12 @@ func (a *asking) noteOutcome(name string, outcome action.Outcome) {
 }
 
 // close ends the requests of a run that is over, and adds the actions that failed to its result.
-func (a *asking) close(result *Result) {
-	if a.door != nil {
-		a.door.Close()
+func (a *actionRequests) close(result *Result) {
+	if a.socket != nil {
+		a.socket.Close()
 	}
 	result.Notes = append(result.Notes, a.notes...)
-	result.failedAction = a.failed
+	result.failedAction = a.firstFailure
 }
 
 // checkActions checks the actions that a handler may ask for. Their programs run with the agent's
@@ -210,7 +210,7 @@ func (c Config) checkRewritable(s Spec) error {
 			}
 		}
 	}
-	return distinct(problems...)
+	return joinDistinct(problems...)
 }
 
 // checkPrograms checks the programs that a command line names by their paths as a handler's
@@ -221,10 +221,10 @@ func checkPrograms(line string) error {
 		return err
 	}
 	for _, p := range programs {
-		if p.first && !filepath.IsAbs(p.path) {
+		if p.isFirst && !filepath.IsAbs(p.path) {
 			return fmt.Errorf("%q is a relative path; fix: write an absolute path", p.path)
 		}
-		if _, err := os.Stat(p.path); p.first && errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(p.path); p.isFirst && errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
@@ -238,7 +238,7 @@ func checkPrograms(line string) error {
 
 // programsIn returns the words of a command line that are paths of programs.
 func programsIn(line string) (programs []string) {
-	words := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(shellSigns, r) })
+	words := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(shellMetacharacters, r) })
 	known, _ := programsOf(line) // checkPrograms reports the error
 	for _, p := range known {
 		words = append(words, p.path)

@@ -20,7 +20,7 @@ import (
 // `secgossip action` does.
 const askProgram = "secgossip-test-ask"
 
-func beAsk() {
+func runAskProgram() {
 	for _, name := range os.Args[1:] {
 		outcome, err := action.Ask(context.Background(), name)
 		if err != nil {
@@ -32,16 +32,16 @@ func beAsk() {
 	os.Exit(0)
 }
 
-func askFor(t *testing.T) string {
+func installAskProgram(t *testing.T) string {
 	return write(t, filepath.Join(folder(t), askProgram), read(t, "/proc/self/exe"), 0o755)
 }
 
 // Threat L14: what runs is the line of the settings, whole and alone, and only for a handler that
 // may ask for it.
-func TestHandlerHasItsActionsRunAndNoOthers(t *testing.T) {
+func TestHandlerCanRequestOnlyItsOwnActions(t *testing.T) {
 	fixture.Long(t)
 	out := filepath.Join(folder(t), "ran") // which no handler may write to
-	ask := askFor(t)
+	ask := installAskProgram(t)
 	line := fmt.Sprintf(`(id -u; cat; echo "$#" "$SERF_EVENT$SECGOSSIP_EVENT" 'a  b') >> %s; exit 3`, out)
 	event := Event{Kind: KindUser, Name: "x", EventID: "0123", Payload: []byte("payload")}
 	ran := fmt.Sprintf("%d\n0  a  b\n", os.Geteuid())
@@ -83,10 +83,10 @@ func TestHandlerHasItsActionsRunAndNoOthers(t *testing.T) {
 }
 
 // Whoever asks while an action waits for its turn shares its next run, which begins afterwards.
-func TestActionThatManyAskForRunsAfterTheLastOfThem(t *testing.T) {
+func TestSharedActionRunsAfterTheLastRequest(t *testing.T) {
 	fixture.Long(t)
-	dir := granted(t)
-	ask := askFor(t)
+	dir := writableFolder(t)
+	ask := installAskProgram(t)
 	spec := everyEvent(fmt.Sprintf("echo x >> %s/asked; %s reload", dir, ask))
 	spec.Settings = Settings{Writable: []string{dir}, Concurrency: 8, Actions: map[string]string{"reload": "wc -l < " + dir + "/asked >> " + dir + "/ran"}}
 	results := make(chan Result, 8)
@@ -107,7 +107,7 @@ func TestActionThatManyAskForRunsAfterTheLastOfThem(t *testing.T) {
 }
 
 func TestActionsThatOthersCouldChangeAreRefused(t *testing.T) {
-	dir, out := folder(t), granted(t)
+	dir, out := folder(t), writableFolder(t)
 	loose := write(t, filepath.Join(dir, "loose"), "#!/bin/sh\n", 0o777)
 	given := write(t, filepath.Join(dir, "given"), "#!/bin/sh\n", 0o755)
 	for line, want := range map[string]string{
@@ -128,7 +128,7 @@ func TestActionsThatOthersCouldChangeAreRefused(t *testing.T) {
 		}
 		r, err := New(Config{Specs: []Spec{spec, other}, ScratchRoot: folder(t)})
 		if err == nil {
-			shut(t, r)
+			closeRunner(t, r)
 		}
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", line, err, want)
@@ -147,17 +147,17 @@ func TestActionMayTakeAsLongAsItsHandler(t *testing.T) {
 		if changes, err := r.Reload([]Spec{short, long}, Settings{Timeout: test.common}); err != nil || !changes.None() {
 			t.Fatalf("got %+v, %v", changes, err)
 		}
-		if a, b := r.handlers[0].actionTime(r), r.handlers[1].actionTime(r); a != test.short || b != test.long {
+		if a, b := r.handlers[0].actionTimeout(r), r.handlers[1].actionTimeout(r); a != test.short || b != test.long {
 			t.Errorf("with %v for all handlers: got %v and %v, want %v and %v", test.common, a, b, test.short, test.long)
 		}
 	}
 }
 
 // A handler with a short time limit does not cut short what another one asks for at the same time.
-func TestActionThatHandlersShareHasTheLongestTimeOfThem(t *testing.T) {
+func TestSharedActionGetsTheLongestTimeout(t *testing.T) {
 	r := launch(t, Config{})
-	c := newCommand(action.Action{Name: "backup", Line: "true"})
-	turn := <-c.turn // another run is under way
+	c := newSharedAction(action.Action{Name: "backup", Line: "true"})
+	turn := <-c.slot // another run is under way
 	var asking sync.WaitGroup
 	for _, limit := range []time.Duration{time.Nanosecond, time.Minute} {
 		asking.Go(func() {
@@ -165,13 +165,13 @@ func TestActionThatHandlersShareHasTheLongestTimeOfThem(t *testing.T) {
 				t.Errorf("got %+v", got)
 			}
 		})
-		until(t, "it has asked", func() bool {
+		waitUntil(t, "it has asked", func() bool {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			return c.next != nil && c.next.limit == limit
 		})
 	}
-	c.turn <- turn
+	c.slot <- turn
 	asking.Wait()
 }
 
@@ -188,7 +188,7 @@ func TestReloadThatLetsAHandlerRewriteAnActionIsRefused(t *testing.T) {
 }
 
 // What is wrong with a handler can be mended at another one.
-func TestReloadOfAnotherHandlerMendsAnAction(t *testing.T) {
+func TestReloadOfAnotherHandlerFixesAnAction(t *testing.T) {
 	given := write(t, filepath.Join(folder(t), "given"), "#!/bin/sh\n", 0o755)
 	asks, writes := everyEvent("true"), everyEvent("false")
 	asks.Settings.Actions, writes.Settings.Writable = map[string]string{"reload": given}, []string{given}
@@ -198,5 +198,5 @@ func TestReloadOfAnotherHandlerMendsAnAction(t *testing.T) {
 	}
 	writes.Settings.Writable = nil
 	reload(t, r, asks, writes)
-	until(t, "it can run", func() bool { return r.Stats()[0].Degraded == "" })
+	waitUntil(t, "it can run", func() bool { return r.Stats()[0].Degraded == "" })
 }

@@ -18,13 +18,13 @@ import (
 // network says of an event is on standard input and in variables, whose values a shell does
 // not execute.
 
-// asWritten finds out whether an operator has written a path or, as for Serf, a command line.
+// detectShell finds out whether an operator has written a path or, as for Serf, a command line.
 // A path is what exists, and a single word that names no program on the handlers' path: such a
 // file does not exist yet, or its name is mistyped.
-func (s Spec) asWritten() Spec {
+func (s Spec) detectShell() Spec {
 	info, err := os.Stat(s.Program)
 	isFile := err == nil && !info.IsDir()
-	isCommand := strings.ContainsAny(s.Program, shellSigns) || isOnPath(s.Program)
+	isCommand := strings.ContainsAny(s.Program, shellMetacharacters) || isOnPath(s.Program)
 	s.Shell = s.Shell || !isFile && isCommand
 	return s
 }
@@ -36,9 +36,9 @@ func isOnPath(word string) bool {
 	})
 }
 
-// shellSigns mean something to a shell outside of quotes, so that no path in a command line
+// shellMetacharacters mean something to a shell outside of quotes, so that no path in a command line
 // has them.
-const shellSigns = " \t\n\"'\\`$&|;<>()*?[]{}#~!"
+const shellMetacharacters = " \t\n\"'\\`$&|;<>()*?[]{}#~!"
 
 // checkCommand checks the programs that a command line runs by their paths, as a handler's program is
 // checked. What else there is in the line is for the shell to find.
@@ -60,23 +60,23 @@ func (s Spec) checkCommand() error {
 // before it.
 func (p program) check() error {
 	switch {
-	case p.first && !filepath.IsAbs(p.path):
+	case p.isFirst && !filepath.IsAbs(p.path):
 		return fmt.Errorf("%q: it begins with a relative path, and runs in an empty folder of its own; fix: write an absolute path", p.path)
 	case !filepath.IsAbs(p.path):
 		return nil
-	case !p.direct:
-		return checkOpenToAll(p.path)
+	case !p.isDirect:
+		return checkNotWorldWritable(p.path)
 	}
 	err := sandbox.Check(p.path, os.Geteuid())
-	if _, unsafe := errors.AsType[*UnsafeError](err); !unsafe && !p.first {
+	if _, unsafe := errors.AsType[*UnsafeError](err); !unsafe && !p.isFirst {
 		return nil
 	}
 	return err
 }
 
-// checkOpenToAll refuses a file that every user of the host can change or exchange. That is the rule for
+// checkNotWorldWritable refuses a file that every user of the host can change or exchange. That is the rule for
 // scripts that an interpreter runs: they may belong to the users who write them.
-func checkOpenToAll(path string) error {
+func checkNotWorldWritable(path string) error {
 	real, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return nil // there is nothing to run

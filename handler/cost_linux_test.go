@@ -17,22 +17,22 @@ import (
 // when it began.
 const stampProgram = "secgossip-test-stamp"
 
-func beStamp() {
-	fmt.Print(int64(monotonic()))
+func runStampProgram() {
+	fmt.Print(int64(monotonicTime()))
 	os.Exit(0)
 }
 
-// monotonic is the time of a clock that all processes of the host share.
-func monotonic() time.Duration {
+// monotonicTime is the time of a clock that all processes of the host share.
+func monotonicTime() time.Duration {
 	const clock = 1 // CLOCK_MONOTONIC
 	var now syscall.Timespec
 	_, _, _ = syscall.Syscall(syscall.SYS_CLOCK_GETTIME, clock, uintptr(unsafe.Pointer(&now)), 0) // There is always one.
 	return time.Duration(now.Nano())
 }
 
-// settling is for what a run leaves to be done after it: else the bare start, which
+// settleTime is for what a run leaves to be done after it: else the bare start, which
 // comes next, would be slowed down by the start of the next shim.
-const settling = preforkRest + 50*time.Millisecond
+const settleTime = preforkDelay + 50*time.Millisecond
 
 // BenchmarkRun compares a run with a bare start of the same program, one after the
 // other, so that both meet the same machine: until the program's first line, from
@@ -48,7 +48,7 @@ func BenchmarkRun(b *testing.B) {
 	}
 	defer journal.Close()
 	r := launch(b, Config{
-		Specs: []Spec{everyEvent(program)}, Journal: &syncing{journal}, Private: []string{folder(b)},
+		Specs: []Spec{everyEvent(program)}, Journal: &syncingJournal{journal}, Private: []string{folder(b)},
 		OnResult: func(r Result) { results <- r },
 	})
 	var bareFirst, bareOver, first, over []time.Duration
@@ -60,22 +60,22 @@ func BenchmarkRun(b *testing.B) {
 		return time.Duration(at) - since
 	}
 	for b.Loop() {
-		time.Sleep(settling)
-		start := monotonic()
+		time.Sleep(settleTime)
+		start := monotonicTime()
 		out, err := exec.Command(program).Output()
 		if err != nil {
 			b.Fatal(err)
 		}
-		bareOver = append(bareOver, monotonic()-start)
+		bareOver = append(bareOver, monotonicTime()-start)
 		bareFirst = append(bareFirst, began(string(out), start))
 
-		start = monotonic()
+		start = monotonicTime()
 		r.Dispatch(Event{Kind: KindUser, Name: "x", EventID: strconv.Itoa(len(first))})
 		result := receive(b, results)
 		if !result.Done() {
 			b.Fatal(result.ExitCode, result.Err, result.Stderr)
 		}
-		over = append(over, monotonic()-start)
+		over = append(over, monotonicTime()-start)
 		first = append(first, began(result.Stdout.String(), start))
 	}
 	median := func(list []time.Duration) float64 {
@@ -90,11 +90,11 @@ func BenchmarkRun(b *testing.B) {
 	b.ReportMetric(median(over)-median(bareOver), "more-over-ms")
 }
 
-// syncing is a journal that does what the agent's does for each run.
-type syncing struct{ file *os.File }
+// syncingJournal is a journal that does what the agent's does for each run.
+type syncingJournal struct{ file *os.File }
 
 // Accept implements Journal.
-func (j *syncing) Accept(key [16]byte, _, _ time.Time) (bool, error) {
+func (j *syncingJournal) Accept(key [16]byte, _, _ time.Time) (bool, error) {
 	if _, err := j.file.Write(key[:]); err != nil {
 		return false, err
 	}

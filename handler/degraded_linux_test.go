@@ -11,19 +11,19 @@ import (
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-// lines is a log that can be read while it is written.
-type lines struct {
+// syncLog is a log that can be read while it is written.
+type syncLog struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (l *lines) Write(b []byte) (int, error) {
+func (l *syncLog) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(b)
 }
 
-func (l *lines) count(text string) int {
+func (l *syncLog) count(text string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return strings.Count(l.text.String(), text)
@@ -31,7 +31,7 @@ func (l *lines) count(text string) int {
 
 func TestHandlerIsDegradedUntilARunEndsByItself(t *testing.T) {
 	fixture.Long(t)
-	log := new(lines)
+	log := new(syncLog)
 	spec := everyEvent(script(t, `[ "$SERF_USER_EVENT" = hang ] && exec sleep 100000; exit 0`))
 	spec.Settings.Timeout = 3 * time.Second // a run that does not hang has all the time it may need
 	results := make(chan Result, 10)
@@ -53,13 +53,13 @@ func TestHandlerIsDegradedUntilARunEndsByItself(t *testing.T) {
 }
 
 func TestHandlerIsDegradedWhileItsQueueOverflows(t *testing.T) {
-	long(t)
-	dir, log := granted(t), new(lines)
+	skipIfShort(t)
+	dir, log := writableFolder(t), new(syncLog)
 	spec := everyEvent(script(t, "until [ -e "+dir+"/go ]; do sleep 0.01; done"))
 	spec.Settings = Settings{Queue: 2, Writable: []string{dir}}
 	r := launch(t, Config{Specs: []Spec{spec}, Logger: slog.New(slog.NewTextHandler(log, nil))})
 	r.Dispatch(Event{Kind: KindUser, Name: "x"})
-	until(t, "one runs", func() bool { return r.Stats()[0].Running == 1 })
+	waitUntil(t, "one runs", func() bool { return r.Stats()[0].Running == 1 })
 	for range 10 {
 		r.Dispatch(Event{Kind: KindUser, Name: "x"})
 	}
@@ -68,12 +68,12 @@ func TestHandlerIsDegradedWhileItsQueueOverflows(t *testing.T) {
 		t.Errorf("got %+v and %d lines, want it degraded, 2 waiting, 8 dropped, one line", stats, log.count("handler is degraded"))
 	}
 	write(t, dir+"/go", "", 0o644)
-	until(t, "it recovers", func() bool { return r.Stats()[0].Degraded == "" })
+	waitUntil(t, "it recovers", func() bool { return r.Stats()[0].Degraded == "" })
 }
 
 // A restart mends nothing. The next run for the event that succeeds does.
-func TestFailuresLastUntilTheyAreMendedAcrossRestarts(t *testing.T) {
-	dir, results := granted(t), make(chan Result, 4)
+func TestFailuresSurviveRestartsUntilARunSucceeds(t *testing.T) {
+	dir, results := writableFolder(t), make(chan Result, 4)
 	spec := everyEvent(script(t, "test -e "+dir+"/mended"))
 	spec.Settings = Settings{Writable: []string{dir}}
 	config := Config{Specs: []Spec{spec}, FailuresFile: t.TempDir() + "/failures", OnResult: func(r Result) { results <- r }}
@@ -89,22 +89,22 @@ func TestFailuresLastUntilTheyAreMendedAcrossRestarts(t *testing.T) {
 		if got := r.Stats()[0].Failing; len(got) != step.failed {
 			t.Errorf("%+v: got %+v", step, got)
 		}
-		shut(t, r)
+		closeRunner(t, r)
 		if !step.runs {
 			write(t, dir+"/mended", "", 0o644)
 		}
 	}
 }
 
-func TestDegradedHandlerSaysSoOncePerChange(t *testing.T) {
-	log := new(lines)
+func TestDegradedStateIsLoggedOncePerChange(t *testing.T) {
+	log := new(syncLog)
 	w := &worker{queue: newQueue(1), logger: slog.New(slog.NewTextHandler(log, nil))}
 	for _, step := range []struct {
 		hung   bool
 		logged int
 	}{{false, 0}, {true, 1}, {true, 1}, {false, 2}, {false, 2}, {true, 3}} {
-		w.hung = step.hung
-		w.judgeHealth()
+		w.hasTimedOut = step.hung
+		w.updateHealth()
 		if got := log.count("handler is degraded") + log.count("handler recovered"); got != step.logged {
 			t.Errorf("hung %t: %d lines so far, want %d", step.hung, got, step.logged)
 		}

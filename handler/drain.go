@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// drainLook is how often Drain looks.
-const drainLook = 20 * time.Millisecond
+// drainPollInterval is how often Drain looks.
+const drainPollInterval = 20 * time.Millisecond
 
 // Drain waits until no handler runs and none has anything to do, or ctx ends. It reports
 // whether that came about. New events may still come: it is for when none do.
 func (r *Runner) Drain(ctx context.Context) bool {
-	look := time.NewTicker(drainLook)
+	look := time.NewTicker(drainPollInterval)
 	defer look.Stop()
-	for !r.idle() {
+	for !r.isIdle() {
 		select {
 		case <-ctx.Done():
 			return false
@@ -23,15 +23,15 @@ func (r *Runner) Drain(ctx context.Context) bool {
 	return true
 }
 
-// idle reports whether no handler has anything that it can do, nor one that was taken out.
+// isIdle reports whether no handler has anything that it can do, nor one that was taken out.
 // The order counts: an event is in hand before it is out of its queue.
-func (r *Runner) idle() bool {
+func (r *Runner) isIdle() bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	for _, w := range r.handlers {
-		if waiting, _, _ := w.queue.counts(); waiting > 0 && w.reason() == "" {
+		if waiting, _, _ := w.queue.counts(); waiting > 0 && w.currentProblem() == "" {
 			return false
 		}
 	}
-	return r.inHand.Load() == 0
+	return r.inProgress.Load() == 0
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestDrainWaitsForWhatRunsAndWhatWaits(t *testing.T) {
+func TestDrainWaitsForRunningAndQueuedEvents(t *testing.T) {
 	results := make(chan Result, 8)
 	r := launch(t, Config{Specs: []Spec{everyEvent(script(t, "sleep 0.1"))}, OnResult: func(r Result) { results <- r }})
 	for range 3 {
@@ -24,8 +24,8 @@ func TestDrainWaitsForWhatRunsAndWhatWaits(t *testing.T) {
 
 func TestDrainEndsThoughAHandlerHangs(t *testing.T) {
 	r := launch(t, Config{Specs: []Spec{everyEvent(install(t, "testdata/hang.sh"))}})
-	r.Dispatch(unique(t))
-	until(t, "it runs", func() bool { return r.Stats()[0].Running == 1 })
+	r.Dispatch(uniqueEvent(t))
+	waitUntil(t, "it runs", func() bool { return r.Stats()[0].Running == 1 })
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if r.Drain(ctx) {
@@ -35,12 +35,12 @@ func TestDrainEndsThoughAHandlerHangs(t *testing.T) {
 
 func TestDrainWaitsForARunOfAHandlerThatIsGone(t *testing.T) {
 	results := make(chan Result, 1)
-	dir := granted(t)
+	dir := writableFolder(t)
 	spec := everyEvent(script(t, "until [ -e "+dir+"/go ]; do sleep 0.01; done"))
 	spec.Settings = Settings{Writable: []string{dir}}
 	r := launch(t, Config{Specs: []Spec{spec}, OnResult: func(r Result) { results <- r }})
-	r.Dispatch(unique(t))
-	until(t, "it runs", func() bool { return r.Stats()[0].Running == 1 })
+	r.Dispatch(uniqueEvent(t))
+	waitUntil(t, "it runs", func() bool { return r.Stats()[0].Running == 1 })
 	reload(t, r)
 	short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()

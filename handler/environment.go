@@ -81,7 +81,7 @@ func environment(e Event, home string) ([]string, error) {
 // ("bad-tag" and "bad_tag"), the tag that sorts first wins, so that a script gets the same value on every run.
 func addTags(vars, tags map[string]string) error {
 	for _, tag := range slices.Sorted(maps.Keys(tags)) {
-		if !tagText(tags[tag]) {
+		if !isValidTagValue(tags[tag]) {
 			return fmt.Errorf("tag %q is %q: control characters do not go into the environment", tag, tags[tag])
 		}
 		name := "TAG_" + variableName(tag)
@@ -116,9 +116,9 @@ func isPrintableText(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
 }
 
-// tagText is what a tag's value may hold: text without control characters,
+// isValidTagValue is what a tag's value may hold: text without control characters,
 // zero bytes and newlines among them. A tab is harmless and existing tags may
 // hold one.
-func tagText(s string) bool {
+func isValidTagValue(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return unicode.IsControl(r) && r != '\t' })
 }

@@ -45,7 +45,7 @@ func TestEnvironmentOfEachKindOfEvent(t *testing.T) {
 	}
 }
 
-func TestWhatWouldBreakScriptsStaysOutOfTheEnvironment(t *testing.T) {
+func TestUnprintableTextStaysOutOfTheEnvironment(t *testing.T) {
 	whole := Event{Kind: KindUser, Name: "deploy", SelfName: "web1", Principal: "ops", EventID: "00", Origin: "web2"}
 	if _, err := environment(whole, "/h"); err != nil {
 		t.Fatal(err)

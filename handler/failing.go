@@ -18,20 +18,20 @@ type Failure struct {
 
 // failures holds the failures of one handler by event. The zero value is ready for use.
 type failures struct {
-	mu    sync.Mutex
-	all   map[string]Failure // by event
-	saved time.Time          // when the latest change was reported, for saveStep
+	mu      sync.Mutex
+	all     map[string]Failure // by event
+	savedAt time.Time          // when the latest change was reported, for saveStep
 }
 
 const (
 	// maxFailures is the maximum number of failures of a handler. The oldest failure is removed first.
 	maxFailures = 16
 
-	// failureLife is how long a failure counts without another run. Operators have seen it by then.
-	failureLife = 24 * time.Hour
+	// failureLifetime is how long a failure counts without another run. Operators have seen it by then.
+	failureLifetime = 24 * time.Hour
 
-	// saveStep limits how often a failure that repeats itself is saved. Each event could write to the disk otherwise.
-	saveStep = time.Hour
+	// failureSaveInterval limits how often a failure that repeats itself is saved. Each event could write to the disk otherwise.
+	failureSaveInterval = time.Hour
 )
 
 // noteResult stores the failure of a run, or removes the failure that a successful run ends. It reports whether the
@@ -44,7 +44,7 @@ func (f *failures) noteResult(r Result) (changed bool) {
 	defer f.mu.Unlock()
 	event := r.Event.filterText()
 	before, failed := f.all[event]
-	if r.Done() && !r.undone && r.failedAction == "" {
+	if r.Done() && !r.isIncomplete && r.failedAction == "" {
 		delete(f.all, event)
 		return failed
 	}
@@ -64,16 +64,16 @@ func (f *failures) noteResult(r Result) (changed bool) {
 	if len(f.all) > maxFailures {
 		delete(f.all, f.listLocked()[0].Event)
 	}
-	if failed && before.Why == why && r.Begin.Sub(f.saved) < saveStep {
+	if failed && before.Why == why && r.Begin.Sub(f.savedAt) < failureSaveInterval {
 		return false
 	}
-	f.saved = r.Begin
+	f.savedAt = r.Begin
 	return true
 }
 
 // noteUnfinished stores that a run for an event did not end and is not repeated. An earlier failure for the event stays.
 func (r *Runner) noteUnfinished(w *worker, e Event, at time.Time) {
-	if e.Kind != KindQuery && w.failing.addIfAbsent(Failure{Event: e.filterText(), At: at}) {
+	if e.Kind != KindQuery && w.recentFailures.addIfAbsent(Failure{Event: e.filterText(), At: at}) {
 		r.saveFailures()
 	}
 }
@@ -111,7 +111,7 @@ func (f *failures) restoreFailures(all []Failure) {
 func (f *failures) listFailures() []Failure {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	maps.DeleteFunc(f.all, func(_ string, one Failure) bool { return time.Since(one.At) >= failureLife })
+	maps.DeleteFunc(f.all, func(_ string, one Failure) bool { return time.Since(one.At) >= failureLifetime })
 	return f.listLocked()
 }
 

@@ -13,7 +13,7 @@ import (
 // The handler exits with 0, because it only requests the action.
 func TestFailedActionIsAFailureOfItsHandler(t *testing.T) {
 	fixture.Long(t)
-	spec := everyEvent(askFor(t) + " reload")
+	spec := everyEvent(installAskProgram(t) + " reload")
 	spec.Settings.Actions = map[string]string{"reload": "exit 3"}
 	results := make(chan Result, 1)
 	r := launch(t, Config{Specs: []Spec{spec}, OnResult: func(r Result) { results <- r }})
@@ -35,12 +35,12 @@ func TestLatestTimeOfARepeatedFailureSurvivesARestart(t *testing.T) {
 			w.recordResult(r, Result{Event: Event{Kind: KindUser, Name: "deploy"}, Started: true, ExitCode: 1, Begin: time.Now()})
 			time.Sleep(time.Hour)
 		}
-		if got := w.failing.listFailures(); len(got) != 1 {
+		if got := w.recentFailures.listFailures(); len(got) != 1 {
 			t.Fatalf("before the restart: got %+v, want one failure", got)
 		}
-		w.failing.restoreFailures(nil)
+		w.recentFailures.restoreFailures(nil)
 		r.loadFailures()
-		if got := w.failing.listFailures(); len(got) != 1 {
+		if got := w.recentFailures.listFailures(); len(got) != 1 {
 			t.Errorf("after the restart: got %+v, want the failure of an hour ago", got)
 		}
 	})
@@ -58,9 +58,9 @@ func TestFailureIsSavedWhenTheDiskHasSpaceAgain(t *testing.T) {
 		}
 		time.Sleep(failuresRetry)
 		synctest.Wait()
-		w.failing.restoreFailures(nil)
+		w.recentFailures.restoreFailures(nil)
 		r.loadFailures()
-		if got := w.failing.listFailures(); len(got) != 1 {
+		if got := w.recentFailures.listFailures(); len(got) != 1 {
 			t.Errorf("after the restart: got %+v, want the failure that the disk did not take at first", got)
 		}
 	})
@@ -77,7 +77,7 @@ func TestFailureForAMemberEventDuringTheStopIsNoProblem(t *testing.T) {
 	r.Stopping()
 	fail(KindMemberLeave, "")
 	fail(KindUser, "deploy")
-	got := w.failing.listFailures()
+	got := w.recentFailures.listFailures()
 	if len(got) != 2 || got[0].Event != "member-failed" || got[1].Event != "user:deploy" {
 		t.Errorf("got the failures %+v, want member-failed from before the stop, and user:deploy", got)
 	}

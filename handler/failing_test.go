@@ -23,7 +23,7 @@ func TestFailureCountsUntilARunForItsEventSucceeds(t *testing.T) {
 			t.Errorf("got %+v", got)
 		}
 		time.Sleep(time.Second)
-		f.noteResult(Result{Event: Event{Kind: KindUser, Name: "refused"}, Started: true, undone: true, Begin: time.Now()})
+		f.noteResult(Result{Event: Event{Kind: KindUser, Name: "refused"}, Started: true, isIncomplete: true, Begin: time.Now()})
 		if got := f.listFailures(); len(got) != 3 || got[2].Event != "user:refused" || got[2].Why != "" {
 			t.Errorf("when a run was refused something and exited with 0: %+v", got)
 		}
@@ -39,7 +39,7 @@ func TestFailureCountsUntilARunForItsEventSucceeds(t *testing.T) {
 		if got := f.listFailures(); len(got) != maxFailures || got[maxFailures-1].Event != fmt.Sprintf("user:%d", 2*maxFailures-1) {
 			t.Errorf("after many: %+v", got)
 		}
-		time.Sleep(failureLife)
+		time.Sleep(failureLifetime)
 		if got := f.listFailures(); len(got) != 0 {
 			t.Errorf("a day later: %+v", got)
 		}
@@ -53,7 +53,7 @@ func TestFailureOfAClockThatWasAheadCountsForADayAtMost(t *testing.T) {
 		if got := f.listFailures(); len(got) != 1 {
 			t.Fatalf("after the restart: got %+v, want the failure", got)
 		}
-		time.Sleep(failureLife)
+		time.Sleep(failureLifetime)
 		if got := f.listFailures(); len(got) != 0 {
 			t.Errorf("a day later: got %+v, want none", got)
 		}

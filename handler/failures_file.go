@@ -27,17 +27,17 @@ type savedFailure struct {
 }
 
 const (
-	// dropLife is how long dropped events are remembered over a restart. `status` reports them for as long.
-	dropLife = time.Hour
+	// dropLifetime is how long dropped events are remembered over a restart. `status` reports them for as long.
+	dropLifetime = time.Hour
 
-	// dropPause is the time from a dropped event to the write of the file, so that an overflow causes few writes.
-	dropPause = time.Second
+	// dropSaveDelay is the time from a dropped event to the write of the file, so that an overflow causes few writes.
+	dropSaveDelay = time.Second
 )
 
 // saveDropsSoon schedules a write of the file. It does not wait, so the caller may hold the lock of a queue.
 func (r *Runner) saveDropsSoon() {
 	if r.config.FailuresFile != "" && !r.failuresFile.isDropDue.Swap(true) {
-		time.AfterFunc(dropPause, r.saveDrops)
+		time.AfterFunc(dropSaveDelay, r.saveDrops)
 	}
 }
 
@@ -62,10 +62,10 @@ func (r *Runner) saveFailures() {
 	all := make(map[string][]savedFailure)
 	r.mu.RLock()
 	for _, w := range r.handlers {
-		for _, one := range w.failing.listFailures() {
+		for _, one := range w.recentFailures.listFailures() {
 			all[w.title] = append(all[w.title], savedFailure{Failure: one})
 		}
-		if at := w.queue.lastDropped(); time.Since(at) < dropLife {
+		if at := w.queue.lastDropped(); time.Since(at) < dropLifetime {
 			_, count, _ := w.queue.counts()
 			all[w.title] = append(all[w.title], savedFailure{Failure{Event: "dropped events", At: at}, count})
 		}
@@ -128,9 +128,9 @@ func (w *worker) restoreSaved(saved []savedFailure) {
 	for _, one := range saved {
 		if one.Dropped == 0 {
 			failing = append(failing, one.Failure)
-		} else if time.Since(one.At).Abs() < dropLife {
+		} else if time.Since(one.At).Abs() < dropLifetime {
 			w.queue.restoreDropped(one.Dropped, one.At)
 		}
 	}
-	w.failing.restoreFailures(failing)
+	w.recentFailures.restoreFailures(failing)
 }

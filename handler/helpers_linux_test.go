@@ -15,13 +15,13 @@ import (
 const patience = fixture.Patience
 
 var (
-	folder, granted, give = fixture.Folder, fixture.Granted, fixture.Give
-	script, install       = fixture.Script, fixture.Install
-	write, read           = fixture.Write, fixture.Read
-	present, isEmpty      = fixture.Present, fixture.IsEmpty
-	mkdir, symlink        = fixture.Mkdir, fixture.Symlink
-	needRoot, until       = fixture.NeedRoot, fixture.Until
-	running, long         = fixture.Running, fixture.Long
+	folder, writableFolder, giveToHandlerUser = fixture.Folder, fixture.Granted, fixture.Give
+	script, install                           = fixture.Script, fixture.Install
+	write, read                               = fixture.Write, fixture.Read
+	fileExists, isEmpty                       = fixture.Present, fixture.IsEmpty
+	mkdir, symlink                            = fixture.Mkdir, fixture.Symlink
+	needRoot, waitUntil                       = fixture.NeedRoot, fixture.Until
+	countProcesses, skipIfShort               = fixture.Running, fixture.Long
 )
 
 func receive[T any](t testing.TB, from <-chan T) T {
@@ -29,8 +29,8 @@ func receive[T any](t testing.TB, from <-chan T) T {
 	return fixture.Receive(t, from)
 }
 
-// keepsFiles reports whether anything here keeps handlers from files.
-var keepsFiles = sync.OnceValue(func() bool {
+// canConfineFiles reports whether anything here keeps handlers from files.
+var canConfineFiles = sync.OnceValue(func() bool {
 	config, err := Config{Specs: []Spec{everyEvent("/bin/true")}, Settings: Settings{Sandbox: Reduced}}.withDefaults()
 	if err != nil {
 		panic(err)
@@ -43,16 +43,16 @@ var keepsFiles = sync.OnceValue(func() bool {
 	if err != nil {
 		return true // The test will say what is wrong.
 	}
-	return enforced(layers, "files")
+	return isEnforced(layers, "files")
 })
 
-func enforced(layers []Layer, name string) bool {
+func isEnforced(layers []Layer, name string) bool {
 	return slices.ContainsFunc(layers, func(l Layer) bool { return l.Name == name && l.Enforced })
 }
 
 func needConfinement(t testing.TB) {
 	t.Helper()
-	if !keepsFiles() {
+	if !canConfineFiles() {
 		t.Skip("needs Landlock or namespaces: nothing here keeps handlers from files")
 	}
 }
@@ -73,14 +73,14 @@ func launch(t testing.TB, config Config) *Runner {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { shut(t, r) })
+	t.Cleanup(func() { closeRunner(t, r) })
 	if err := r.Repeat(); err != nil {
 		t.Fatal(err)
 	}
 	return r
 }
 
-func shut(t testing.TB, r *Runner) {
+func closeRunner(t testing.TB, r *Runner) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -105,8 +105,8 @@ func runConfig(t testing.TB, config Config, e Event) Result {
 	return receive(t, results)
 }
 
-// unique is an event of which no other test knows the name, so that running
+// uniqueEvent is an event of which no other test knows the name, so that running
 // finds what was started for it.
-func unique(t testing.TB) Event {
+func uniqueEvent(t testing.TB) Event {
 	return Event{Kind: KindUser, Name: fmt.Sprintf("%s-%d", t.Name(), os.Getpid())}
 }

@@ -12,9 +12,9 @@ import (
 )
 
 // Threat C12: the same with programs that really run, and nothing else does.
-func TestHostileTextsAreReadByProgramsAndRunByNobody(t *testing.T) {
+func TestHostileTextsAreReadButNeverExecuted(t *testing.T) {
 	fixture.Long(t)
-	dir := granted(t)
+	dir := writableFolder(t)
 	canary := filepath.Join(dir, "canary")
 	texts := hostiletext.Texts(4, hostileTexts, canary)
 	program := func(form string) Spec {

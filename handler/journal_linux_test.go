@@ -20,12 +20,12 @@ import (
 // disk is what survives a kill: the starts in the journal, and the folder of
 // unfinished runs.
 type testDisk struct {
-	mu     sync.Mutex
-	starts map[[16]byte]bool
-	folder string
-	full   bool
-	before func() // called by Accept before it remembers
-	after  func() // and after
+	mu           sync.Mutex
+	starts       map[[16]byte]bool
+	folder       string
+	isFull       bool
+	beforeAccept func() // called by Accept before it remembers
+	afterAccept  func() // and after
 }
 
 func newDisk(t *testing.T) *testDisk {
@@ -34,19 +34,19 @@ func newDisk(t *testing.T) *testDisk {
 
 // Accept implements Journal.
 func (d *testDisk) Accept(key [16]byte, _, _ time.Time) (bool, error) {
-	if d.before != nil {
-		d.before()
+	if d.beforeAccept != nil {
+		d.beforeAccept()
 	}
 	d.mu.Lock()
 	known := d.starts[key]
-	if d.full {
+	if d.isFull {
 		d.mu.Unlock()
 		return false, errors.New("no space left on device")
 	}
 	d.starts[key] = true
 	d.mu.Unlock()
-	if d.after != nil {
-		d.after()
+	if d.afterAccept != nil {
+		d.afterAccept()
 	}
 	return !known, nil
 }
@@ -58,8 +58,8 @@ func (d *testDisk) Has(key [16]byte) bool {
 	return d.starts[key]
 }
 
-// copied is what the disk holds at this moment, as a kill would leave it.
-func (d *testDisk) copied(t *testing.T) *testDisk {
+// snapshot is what the disk holds at this moment, as a kill would leave it.
+func (d *testDisk) snapshot(t *testing.T) *testDisk {
 	t.Helper()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -82,36 +82,36 @@ var oneEvent = Event{Kind: KindUser, Name: "deploy", Payload: []byte("v1"), Prin
 func TestKillAtAnyStepRunsNothingTwice(t *testing.T) {
 	fixture.Long(t)
 	for _, idempotent := range []bool{false, true} {
-		dir := granted(t)
+		dir := writableFolder(t)
 		spec := everyEvent(script(t, fmt.Sprintf("echo run >> %s/runs; until [ -e %[1]s/go ]; do sleep 0.01; done", dir)))
 		spec.Name, spec.Settings = "deploy", Settings{Idempotent: idempotent, Writable: []string{dir}}
 		first := newDisk(t)
 		var mu sync.Mutex // the first steps are the worker's
-		killed := map[string]*testDisk{"before anything": first.copied(t)}
+		killed := map[string]*testDisk{"before anything": first.snapshot(t)}
 		kill := func(step string) {
-			left := first.copied(t)
+			left := first.snapshot(t)
 			mu.Lock()
 			defer mu.Unlock()
 			killed[step] = left
 		}
-		first.before = func() { kill("event kept") }
-		first.after = func() { kill("start written") }
+		first.beforeAccept = func() { kill("event kept") }
+		first.afterAccept = func() { kill("start written") }
 		results := make(chan Result, 10)
 		r := launch(t, first.config(spec, results))
 		r.Dispatch(oneEvent)
-		until(t, "the program runs", func() bool { return present(dir + "/runs") })
+		waitUntil(t, "the program runs", func() bool { return fileExists(dir + "/runs") })
 		kill("running")
 		write(t, dir+"/go", "", 0o644)
 		if got := receive(t, results); !got.Done() {
 			t.Fatalf("the run that is not killed: %v, %s", got.Err, got.Stderr)
 		}
 		kill("over")
-		first.before = func() { kill("event sent again") } // if it asks the journal to accept that at all
+		first.beforeAccept = func() { kill("event sent again") } // if it asks the journal to accept that at all
 		r.Dispatch(oneEvent)
 		if got := receive(t, results); !errors.Is(got.Err, ErrRepeated) {
 			t.Errorf("sent again: got %v, want %v", got.Err, ErrRepeated)
 		}
-		shut(t, r)
+		closeRunner(t, r)
 
 		// How often the program is begun after the restart, when the event is sent again.
 		want := map[string]int{"before anything": 1, "event kept": 1, "start written": 0, "running": 0, "over": 0, "event sent again": 0}
@@ -128,7 +128,7 @@ func TestKillAtAnyStepRunsNothingTwice(t *testing.T) {
 					again.Dispatch(Event{Kind: KindMemberJoin}) // when this one is over, so is all before it
 					for receive(t, results).Event.Kind != KindMemberJoin {
 					}
-					shut(t, again)
+					closeRunner(t, again)
 				}
 				// Three of the runs are those for member events, which have no id.
 				if got := strings.Count(read(t, dir+"/runs"), "run") - 3; got != want[step] {
@@ -142,7 +142,7 @@ func TestKillAtAnyStepRunsNothingTwice(t *testing.T) {
 // Threat L11: with a full disk nothing is run that might be run again.
 func TestNothingRunsWhenItsStartCannotBeWritten(t *testing.T) {
 	d := newDisk(t)
-	d.full = true
+	d.isFull = true
 	spec := everyEvent(script(t, "exit 0"))
 	spec.Settings.Idempotent = true
 	results := make(chan Result, 1)
@@ -152,7 +152,7 @@ func TestNothingRunsWhenItsStartCannotBeWritten(t *testing.T) {
 		t.Errorf("started %t, %v, want the cause", got.Started, got.Err)
 	}
 	isEmpty(t, d.folder)
-	d.full = false
+	d.isFull = false
 	r.Dispatch(oneEvent)
 	if got := receive(t, results); !got.Done() {
 		t.Errorf("with space again: %v", got.Err)
@@ -191,15 +191,15 @@ func TestRunIsIdentifiedByHandlerClientAndEvent(t *testing.T) {
 
 func TestIdempotentRunThatAStopCutShortIsRepeatedOnce(t *testing.T) {
 	fixture.Long(t)
-	d, dir := newDisk(t), granted(t)
+	d, dir := newDisk(t), writableFolder(t)
 	spec := everyEvent(script(t, fmt.Sprintf("echo run >> %s/runs; until [ -e %[1]s/go ]; do sleep 0.01; done", dir)))
 	spec.Settings = Settings{Idempotent: true, Writable: []string{dir}}
 	results := make(chan Result, 10)
 	r := launch(t, d.config(spec, results))
 	r.Dispatch(oneEvent)
 	// The shell makes the file before it writes to it.
-	until(t, "the program runs", func() bool { return present(dir+"/runs") && read(t, dir+"/runs") != "" })
-	shut(t, r)
+	waitUntil(t, "the program runs", func() bool { return fileExists(dir+"/runs") && read(t, dir+"/runs") != "" })
+	closeRunner(t, r)
 	if got := receive(t, results); !errors.Is(got.Err, ErrClosed) {
 		t.Fatalf("got %v, want ErrClosed", got.Err)
 	}
@@ -209,7 +209,7 @@ func TestIdempotentRunThatAStopCutShortIsRepeatedOnce(t *testing.T) {
 	if !got.Done() || got.Event.EventID != oneEvent.EventID || got.Event.Principal != "alice" {
 		t.Errorf("the run that is repeated: %v, event %q of %q", got.Err, got.Event.EventID, got.Event.Principal)
 	}
-	shut(t, r)
+	closeRunner(t, r)
 	launch(t, d.config(spec, results))
 	isEmpty(t, d.folder)
 	if got := strings.Count(read(t, dir+"/runs"), "run"); got != 2 {
@@ -221,7 +221,7 @@ func TestIdempotentRunThatAStopCutShortIsRepeatedOnce(t *testing.T) {
 // By then the start of its run is in the journal.
 func TestEventWhoseProgramCannotBeExecutedRunsOnceAfterARestart(t *testing.T) {
 	for _, idempotent := range []bool{false, true} {
-		d, dir := newDisk(t), granted(t)
+		d, dir := newDisk(t), writableFolder(t)
 		spec := everyEvent(write(t, filepath.Join(folder(t), "deploy"), "\x7fELF", 0o755))
 		spec.Settings = Settings{Idempotent: idempotent, Writable: []string{dir}}
 		results := make(chan Result, 10)
@@ -231,13 +231,13 @@ func TestEventWhoseProgramCannotBeExecutedRunsOnceAfterARestart(t *testing.T) {
 		config.OnBegun = begun.note
 		r := launch(t, config)
 		r.Dispatch(oneEvent)
-		until(t, "the start is in the journal", func() bool { return len(begun.list()) == 1 })
+		waitUntil(t, "the start is in the journal", func() bool { return len(begun.list()) == 1 })
 		for range 2 { // the second restart comes too early as well
-			until(t, "the program cannot be executed", func() bool { return r.Stats()[0].Degraded != "" })
-			shut(t, r)
+			waitUntil(t, "the program cannot be executed", func() bool { return r.Stats()[0].Degraded != "" })
+			closeRunner(t, r)
 			r = launch(t, config)
 		}
-		shut(t, r)
+		closeRunner(t, r)
 		write(t, spec.Program, "echo $SERF_USER_EVENT >> "+dir+"/runs", 0o755)
 		for range 2 {
 			r = launch(t, config)
@@ -245,7 +245,7 @@ func TestEventWhoseProgramCannotBeExecutedRunsOnceAfterARestart(t *testing.T) {
 			r.Dispatch(Event{Kind: KindMemberJoin})
 			for receive(t, results).Event.Kind != KindMemberJoin {
 			}
-			shut(t, r)
+			closeRunner(t, r)
 		}
 		if got, want := read(t, dir+"/runs"), "deploy\n\n\n"; got != want {
 			t.Errorf("idempotent %t: got the runs %q, want %q", idempotent, got, want)
@@ -255,14 +255,14 @@ func TestEventWhoseProgramCannotBeExecutedRunsOnceAfterARestart(t *testing.T) {
 }
 
 // What somebody else left in the folder, and what has expired, is removed and not run.
-func TestOnlyAKeptEventIsRepeated(t *testing.T) {
+func TestOnlyValidStoredEventsAreRepeated(t *testing.T) {
 	d := newDisk(t)
 	spec := everyEvent(script(t, "exit 0"))
 	spec.Settings.Idempotent = true
 	old := oneEvent
 	old.Expires = time.Now().Add(-time.Second)
-	for name, k := range map[string]kept{"a": {Handler: spec.String(), Event: old}, "b": {Handler: "gone", Event: oneEvent}} {
-		if err := keepEvent(filepath.Join(d.folder, name+".json"), k); err != nil {
+	for name, k := range map[string]storedEvent{"a": {Handler: spec.String(), Event: old}, "b": {Handler: "gone", Event: oneEvent}} {
+		if err := storeEvent(filepath.Join(d.folder, name+".json"), k); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -279,29 +279,29 @@ func TestOnlyAKeptEventIsRepeated(t *testing.T) {
 }
 
 // One that is too large was kept by somebody else.
-func TestKeptEventHasALimit(t *testing.T) {
+func TestOversizedStoredEventIsIgnored(t *testing.T) {
 	folder := t.TempDir()
 	large := oneEvent
-	large.Payload = bytes.Repeat([]byte("x"), maxKept)
+	large.Payload = bytes.Repeat([]byte("x"), maxEventFileSize)
 	for name, e := range map[string]Event{"a.json": oneEvent, "b.json": large} {
-		if err := keepEvent(filepath.Join(folder, name), kept{Handler: "x", Event: e}); err != nil {
+		if err := storeEvent(filepath.Join(folder, name), storedEvent{Handler: "x", Event: e}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if all := unfinished(folder, []string{"a.json", "b.json"}); len(all) != 1 || len(all[0].Event.Payload) == maxKept {
+	if all := loadUnfinishedEvents(folder, []string{"a.json", "b.json"}); len(all) != 1 || len(all[0].Event.Payload) == maxEventFileSize {
 		t.Errorf("got %d events, want the first one", len(all))
 	}
 }
 
 // An event that cannot be read now waits for the next start.
-func TestKeptEventThatCannotBeReadStays(t *testing.T) {
+func TestUnreadableStoredEventStaysOnDisk(t *testing.T) {
 	folder := t.TempDir()
 	path := filepath.Join(folder, "a.json")
-	if err := errors.Join(keepEvent(path, kept{Handler: "x"}), os.Chmod(path, 0)); err != nil {
+	if err := errors.Join(storeEvent(path, storedEvent{Handler: "x"}), os.Chmod(path, 0)); err != nil {
 		t.Fatal(err)
 	}
 	_ = disktest.WithoutReading(t, folder, func() error {
-		if all := unfinished(folder, []string{"a.json"}); len(all) != 0 {
+		if all := loadUnfinishedEvents(folder, []string{"a.json"}); len(all) != 0 {
 			t.Errorf("got %d events", len(all))
 		}
 		return nil
@@ -312,12 +312,12 @@ func TestKeptEventThatCannotBeReadStays(t *testing.T) {
 }
 
 // An event that a power cut could put back would run once more.
-func TestKeptEventIsTakenFromDiskBeforeItsRun(t *testing.T) {
+func TestStoredEventIsRemovedBeforeItsRun(t *testing.T) {
 	d := newDisk(t)
 	results := make(chan Result, 1)
 	r := launch(t, d.config(everyEvent(script(t, "exit 0")), results))
 	e := oneEvent
-	e.again, e.file = true, filepath.Join(t.TempDir(), "gone", "a.json") // a folder that cannot be synced
+	e.isInJournal, e.file = true, filepath.Join(t.TempDir(), "gone", "a.json") // a folder that cannot be synced
 	r.handlers[0].queueEvent(e)
 	if got := receive(t, results); got.Started || !errors.Is(got.Err, fs.ErrNotExist) {
 		t.Errorf("started %t, %v, want %v", got.Started, got.Err, fs.ErrNotExist)

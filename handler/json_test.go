@@ -68,7 +68,7 @@ func TestJSONDocumentIsTheOneDescribed(t *testing.T) {
 }
 
 // Threat C12: beside a JSON document nothing that others chose is in the environment.
-func TestEnvironmentBesideJSONHoldsSixFixedNames(t *testing.T) {
+func TestEnvironmentWithJSONInputHasSixFixedVariables(t *testing.T) {
 	got, err := environmentFor(InputJSON, Event{
 		Kind: KindUser, Name: "x", LTime: 1, Principal: "mallory", EventID: "id", Origin: "o",
 		SelfName: "self", SelfTags: map[string]string{"role": "web", "zone": "z"},

@@ -18,8 +18,8 @@ import (
 // have anyway.
 const largeProgram = "secgossip-test-large"
 
-// beLarge takes it, and says what it did not get.
-func beLarge() {
+// runLargeProgram takes it, and says what it did not get.
+func runLargeProgram() {
 	maps := func(size, protection int) error {
 		_, err := syscall.Mmap(-1, 0, size, protection, syscall.MAP_PRIVATE|syscall.MAP_ANONYMOUS|syscall.MAP_NORESERVE)
 		return err
@@ -28,9 +28,9 @@ func beLarge() {
 		"the addresses that .NET reserves":                    func() error { return maps(256<<30, syscall.PROT_NONE) },
 		"the heap with which Java starts":                     func() error { return maps(int(sandbox.HostMemory()/64)+1, syscall.PROT_READ|syscall.PROT_WRITE) },
 		"the stacks of 64 threads":                            func() error { return maps(64*8<<20, syscall.PROT_READ|syscall.PROT_WRITE) },
-		"200 libraries of Java":                               func() error { return opensSelf(200) },
-		"threads for 64 processors":                           func() error { return startsThreads(200) },
-		"the file in memory where .NET puts what it compiles": makesLargeMemoryFile,
+		"200 libraries of Java":                               func() error { return openOwnExecutable(200) },
+		"threads for 64 processors":                           func() error { return startThreads(200) },
+		"the file in memory where .NET puts what it compiles": createLargeMemoryFile,
 	} {
 		if err := take(); err != nil {
 			fmt.Printf("%s: %v\n", what, err)
@@ -39,7 +39,7 @@ func beLarge() {
 	os.Exit(0)
 }
 
-func opensSelf(times int) error {
+func openOwnExecutable(times int) error {
 	for range times {
 		if _, err := syscall.Open("/proc/self/exe", syscall.O_RDONLY, 0); err != nil {
 			return err
@@ -48,9 +48,9 @@ func opensSelf(times int) error {
 	return nil
 }
 
-// startsThreads returns when all threads are there at once. The Go runtime ends the program if it gets
+// startThreads returns when all threads are there at once. The Go runtime ends the program if it gets
 // too few.
-func startsThreads(count int) error {
+func startThreads(count int) error {
 	there := make(chan bool)
 	for range count {
 		go func() {
@@ -69,7 +69,7 @@ func startsThreads(count int) error {
 	return err
 }
 
-func makesLargeMemoryFile() error {
+func createLargeMemoryFile() error {
 	const name = "doublemapper" // the temporary folder is in memory
 	file, err := os.Create(name)
 	if err != nil {
@@ -90,7 +90,7 @@ func TestLargeProgramsFitIntoTheUsualLimits(t *testing.T) {
 
 // Each of these runs reaches one limit, and names its setting.
 func TestRunNamesTheSettingOfTheLimitThatItHasReached(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for setting, row := range map[string]struct {
 		line string
 		own  Settings
@@ -116,7 +116,7 @@ func TestRunNamesTheSettingOfTheLimitThatItHasReached(t *testing.T) {
 	}
 }
 
-func TestLimitsAreRecognisedByWhatLanguagesSay(t *testing.T) {
+func TestLimitsAreRecognizedFromErrorMessages(t *testing.T) {
 	for text, want := range map[string]string{
 		"OSError: [Errno 24] Too many open files: '/x'":                                                                                         "open-files",
 		"Error: EMFILE: too many open files, open '/x'":                                                                                         "open-files",
@@ -155,7 +155,7 @@ func TestLimitsAreRecognisedByWhatLanguagesSay(t *testing.T) {
 func TestHandlerMayNotAskForMoreFilesThanTheAgentHas(t *testing.T) {
 	needConfinement(t)
 	most := sandbox.OpenFilesAllowed()
-	if most >= mostOpenFiles {
+	if most >= maxOpenFiles {
 		t.Skip("this process may open as many files as a handler can ask for")
 	}
 	spec := everyEvent("/bin/true")

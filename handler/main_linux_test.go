@@ -31,19 +31,19 @@ func TestMain(m *testing.M) {
 	late.Close()
 	switch filepath.Base(os.Args[0]) {
 	case stampProgram:
-		beStamp()
+		runStampProgram()
 	case askProgram:
-		beAsk()
+		runAskProgram()
 	case largeProgram:
-		beLarge()
+		runLargeProgram()
 	}
 	if os.Args[0] == doomedAgent {
-		beDoomedAgent(os.Args[1], os.Args[2], os.Args[3], os.Args[4])
+		runDoomedAgent(os.Args[1], os.Args[2], os.Args[3], os.Args[4])
 	}
 	goleak.VerifyTestMain(m)
 }
 
-func beDoomedAgent(program, writable, scratch, kind string) {
+func runDoomedAgent(program, writable, scratch, kind string) {
 	r, err := New(Config{
 		Specs:       []Spec{{Filters: []Filter{{Kind: KindUser}}, Program: program}},
 		Settings:    Settings{Writable: []string{writable}},

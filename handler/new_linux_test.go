@@ -50,12 +50,12 @@ func TestErrorsNameAHandlerAsItsSettingsDo(t *testing.T) {
 	}
 }
 
-func TestWithoutHandlersNothingIsAskedOfTheMachine(t *testing.T) {
+func TestNewWithoutHandlersSkipsHostChecks(t *testing.T) {
 	r, err := New(Config{Settings: Settings{User: "no-such-user", Writable: []string{"/no/such/path"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer shut(t, r)
+	defer closeRunner(t, r)
 	if got := r.Dispatch(Event{Kind: KindUser, Name: "x"}); got != 0 {
 		t.Errorf("%d handlers matched, want none", got)
 	}
@@ -106,10 +106,10 @@ func TestUnusableWritablePathsAreRefused(t *testing.T) {
 
 // A granted file may be gone, or be a link by now, when the event comes.
 func TestWritablePathIsCheckedBeforeEveryRun(t *testing.T) {
-	dir := granted(t)
+	dir := writableFolder(t)
 	file := write(t, filepath.Join(dir, "file"), "", 0o600)
 	target := write(t, filepath.Join(folder(t), "target"), "", 0o666)
-	give(t, file)
+	giveToHandlerUser(t, file)
 	results := make(chan Result, 1)
 	r := launch(t, Config{
 		Specs:    []Spec{everyEvent(script(t, "echo x > "+file))},
@@ -211,8 +211,8 @@ func TestRelativeProgramIsResolvedAtStart(t *testing.T) {
 	}
 }
 
-func TestRehearsalRunsNothing(t *testing.T) {
-	dir := granted(t)
+func TestSelfTestDoesNotRunTheProgram(t *testing.T) {
+	dir := writableFolder(t)
 	launch(t, Config{Specs: []Spec{everyEvent(script(t, "touch "+dir+"/ran"))}, Settings: Settings{Writable: []string{dir}}})
 	isEmpty(t, dir)
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // Each of these runs exits with 0.
-func TestRunSaysWhatDidNotComeAbout(t *testing.T) {
+func TestNotesDescribeRefusedWork(t *testing.T) {
 	fixture.Long(t)
 	closed := write(t, filepath.Join(folder(t), "closed"), "", 0o444)
 	for name, row := range map[string]struct{ handler, want string }{
@@ -48,7 +48,7 @@ func TestRunSaysWhatDidNotComeAbout(t *testing.T) {
 	}
 }
 
-func TestRefusedPathsAreReadFromComplaints(t *testing.T) {
+func TestRefusedPathsAreReadFromStderr(t *testing.T) {
 	for text, want := range map[string][]string{
 		"/bin/sh: 1: cannot create /etc/hosts: Permission denied\n":                                                 {"/etc/hosts"},
 		"/x/handler.sh: line 2: /var/log/x.log: Permission denied":                                                  {"/var/log/x.log"},

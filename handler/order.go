@@ -8,26 +8,26 @@ import (
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
 )
 
-// order has handlers that may write to the same file run one after another, for events in their
+// runOrder has handlers that may write to the same file run one after another, for events in their
 // order, as in Serf: a script that adds a host to a file and one that takes it out must not
 // overtake each other. All others run side by side, and so do runs for queries.
-type order struct {
-	mu       sync.Mutex
-	changed  *sync.Cond            // signalled when a handler may have let others go on
-	rivals   map[*worker][]*worker // of every handler those that may write to the same file
-	running  map[*worker]int       // runs, but for queries; no entry: none
-	entering map[*worker]int       // calls of enter that wait
+type runOrder struct {
+	mu        sync.Mutex
+	changed   *sync.Cond            // signalled when a handler may have let others go on
+	conflicts map[*worker][]*worker // of every handler those that may write to the same file
+	running   map[*worker]int       // runs, but for queries; no entry: none
+	waiting   map[*worker]int       // calls of enter that wait
 }
 
-func newOrder() *order {
-	o := &order{running: make(map[*worker]int), entering: make(map[*worker]int)}
+func newRunOrder() *runOrder {
+	o := &runOrder{running: make(map[*worker]int), waiting: make(map[*worker]int)}
 	o.changed = sync.NewCond(&o.mu)
 	return o
 }
 
 // setHandlers replaces the handlers. Those that a reload has taken out are among them until
 // their last run has ended.
-func (o *order) setHandlers(all []*worker) {
+func (o *runOrder) setHandlers(all []*worker) {
 	rivals := make(map[*worker][]*worker)
 	for i, w := range all {
 		for _, other := range all[:i] {
@@ -39,53 +39,53 @@ func (o *order) setHandlers(all []*worker) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.rivals = rivals
+	o.conflicts = rivals
 	o.changed.Broadcast()
 }
 
 // awaitOrder waits until w may run for e: none of its rivals runs, or has to run for an earlier event
 // first. It reports false if ctx ended. Otherwise call leave after the run.
-func (o *order) awaitOrder(ctx context.Context, w *worker, e Event) bool {
+func (o *runOrder) awaitOrder(ctx context.Context, w *worker, e Event) bool {
 	if e.Kind == KindQuery {
 		return ctx.Err() == nil
 	}
 	defer context.AfterFunc(ctx, o.wakeWaiting)()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	add(o.entering, w, 1)
-	defer add(o.entering, w, -1)
-	for ctx.Err() == nil && slices.ContainsFunc(o.rivals[w], func(rival *worker) bool {
-		return o.running[rival] > 0 || o.isBeforeLocked(rival, w, e.turn)
+	addCount(o.waiting, w, 1)
+	defer addCount(o.waiting, w, -1)
+	for ctx.Err() == nil && slices.ContainsFunc(o.conflicts[w], func(rival *worker) bool {
+		return o.running[rival] > 0 || o.isBeforeLocked(rival, w, e.sequence)
 	}) {
 		o.changed.Wait()
 	}
 	if ctx.Err() != nil {
 		return false
 	}
-	add(o.running, w, 1)
+	addCount(o.running, w, 1)
 	return true
 }
 
 // leaveOrder says that a run has ended, or could not begin.
-func (o *order) leaveOrder(w *worker, e Event) {
+func (o *runOrder) leaveOrder(w *worker, e Event) {
 	if e.Kind == KindQuery {
 		return
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	add(o.running, w, -1)
+	addCount(o.running, w, -1)
 	o.changed.Broadcast()
 }
 
 // wakeWaiting has every handler look again whether it may run.
-func (o *order) wakeWaiting() {
+func (o *runOrder) wakeWaiting() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.changed.Broadcast()
 }
 
-// add changes a count, and removes one that is 0.
-func add(counts map[*worker]int, w *worker, n int) {
+// addCount changes a count, and removes one that is 0.
+func addCount(counts map[*worker]int, w *worker, n int) {
 	if counts[w] += n; counts[w] == 0 {
 		delete(counts, w)
 	}
@@ -94,23 +94,23 @@ func add(counts map[*worker]int, w *worker, n int) {
 // isBeforeLocked reports whether w has still to run for an event that comes before this turn of
 // another handler, or for the same event if w is listed first. A handler that cannot run holds up
 // no other, unless it is about to try again.
-func (o *order) isBeforeLocked(w, other *worker, turn uint64) bool {
-	if w.reason() != "" && o.entering[w] == 0 {
+func (o *runOrder) isBeforeLocked(w, other *worker, turn uint64) bool {
+	if w.currentProblem() != "" && o.waiting[w] == 0 {
 		return false
 	}
-	earliest, ok := w.queue.earliest()
+	earliest, ok := w.queue.earliestSequence()
 	return ok && (earliest < turn || earliest == turn && w.number.Load() < other.number.Load())
 }
 
 // waitsFor returns the numbers of the handlers that keep w from running for its next event.
-func (o *order) waitsFor(w *worker) (numbers []int) {
-	turn, ok := w.queue.earliest()
-	if !ok || w.running.Load() > 0 || w.reason() != "" {
+func (o *runOrder) waitsFor(w *worker) (numbers []int) {
+	turn, ok := w.queue.earliestSequence()
+	if !ok || w.running.Load() > 0 || w.currentProblem() != "" {
 		return nil
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, rival := range o.rivals[w] {
+	for _, rival := range o.conflicts[w] {
 		if o.running[rival] > 0 || o.isBeforeLocked(rival, w, turn) {
 			numbers = append(numbers, int(rival.number.Load()))
 		}

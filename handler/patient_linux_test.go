@@ -37,7 +37,7 @@ func (l *begunList) list() []uint64 {
 // their order.
 func TestEventsWaitForAHandlerThatCannotRun(t *testing.T) {
 	fixture.Long(t)
-	dir := granted(t)
+	dir := writableFolder(t)
 	program := filepath.Join(folder(t), "late.sh")
 	text := "#!/bin/sh\necho $SERF_USER_LTIME >> " + dir + "/order"
 	for name, test := range map[string]struct{ spoil, mend func() }{
@@ -49,7 +49,7 @@ func TestEventsWaitForAHandlerThatCannotRun(t *testing.T) {
 			spec := everyEvent(program)
 			spec.Settings.Writable = []string{dir}
 			var begun begunList
-			log := new(lines)
+			log := new(syncLog)
 			r := launch(t, Config{Specs: []Spec{spec}, Patient: true, OnBegun: begun.note, Logger: slog.New(slog.NewTextHandler(log, nil))})
 			if got := r.Stats()[0].Degraded; !strings.Contains(got, "late.sh") {
 				t.Errorf("degraded: %q, want the reason", got)
@@ -61,7 +61,7 @@ func TestEventsWaitForAHandlerThatCannotRun(t *testing.T) {
 				t.Errorf("%d wait, %v have begun; want 3 and none", got.Waiting, begun.list())
 			}
 			test.mend()
-			until(t, "all have run", func() bool { return r.Stats()[0].Runs == 3 })
+			waitUntil(t, "all have run", func() bool { return r.Stats()[0].Runs == 3 })
 			if got := read(t, dir+"/order"); got != "0\n1\n2\n" {
 				t.Errorf("order %q", got)
 			}
@@ -73,9 +73,9 @@ func TestEventsWaitForAHandlerThatCannotRun(t *testing.T) {
 			}
 			// It is gone while the agent runs.
 			r.Dispatch(Event{Kind: KindUser, Name: "x", LTime: 7})
-			until(t, "it is degraded", func() bool { return r.Stats()[0].Degraded != "" })
+			waitUntil(t, "it is degraded", func() bool { return r.Stats()[0].Degraded != "" })
 			write(t, program, text, 0o755)
-			until(t, "it has run", func() bool { return r.Stats()[0].Runs == 4 })
+			waitUntil(t, "it has run", func() bool { return r.Stats()[0].Runs == 4 })
 			if err := errors.Join(os.Remove(program), os.Remove(dir+"/order")); err != nil {
 				t.Fatal(err)
 			}
@@ -83,7 +83,7 @@ func TestEventsWaitForAHandlerThatCannotRun(t *testing.T) {
 	}
 }
 
-func TestMoreHandlersThanThereMayBeAreRefusedAtOnce(t *testing.T) {
+func TestTooManyHandlersAreRefused(t *testing.T) {
 	if _, err := New(Config{Specs: make([]Spec, maxHandlers+1), Patient: true}); err == nil || !strings.Contains(err.Error(), "at most 1024") {
 		t.Errorf("got %v, want the limit", err)
 	}
@@ -99,9 +99,9 @@ func TestQueryDoesNotWaitForAHandlerThatCannotRun(t *testing.T) {
 	}
 }
 
-func TestDegradedHandlerKeepsNobodyFromStopping(t *testing.T) {
+func TestDegradedHandlerDoesNotDelayAStop(t *testing.T) {
 	r := launch(t, Config{Specs: []Spec{everyEvent("/no/such/program")}, Patient: true})
-	r.Dispatch(unique(t))
+	r.Dispatch(uniqueEvent(t))
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if !r.Drain(ctx) || !r.Finish(ctx) {
@@ -111,9 +111,9 @@ func TestDegradedHandlerKeepsNobodyFromStopping(t *testing.T) {
 
 // An event counts as begun when the last of its handlers has, and one that waited at a
 // stop does not: it is dispatched again after the restart, and runs where it had not.
-func TestWhatHadNotBegunRunsAfterTheRestart(t *testing.T) {
+func TestUnstartedRunsHappenAfterARestart(t *testing.T) {
 	fixture.Long(t)
-	d, quicks, slows := newDisk(t), granted(t), granted(t)
+	d, quicks, slows := newDisk(t), writableFolder(t), writableFolder(t)
 	quick := everyEvent(script(t, "echo $SERF_USER_LTIME >> "+quicks+"/runs"))
 	slow := everyEvent(script(t, "until [ -e "+slows+"/go ]; do sleep 0.01; done; echo $SERF_USER_LTIME >> "+slows+"/runs"))
 	quick.Settings.Writable, slow.Settings.Writable = []string{quicks}, []string{slows}
@@ -129,7 +129,7 @@ func TestWhatHadNotBegunRunsAfterTheRestart(t *testing.T) {
 	for i := range 3 {
 		r.Dispatch(event(i))
 	}
-	until(t, "the quick one is done, the slow one runs", func() bool { s := r.Stats(); return s[0].Runs == 3 && s[1].Running == 1 })
+	waitUntil(t, "the quick one is done, the slow one runs", func() bool { s := r.Stats(); return s[0].Runs == 3 && s[1].Running == 1 })
 	if got := first.list(); !slices.Equal(got, []uint64{0}) {
 		t.Errorf("events %v have begun, want 0 alone", got)
 	}
@@ -139,7 +139,7 @@ func TestWhatHadNotBegunRunsAfterTheRestart(t *testing.T) {
 	if !receive(t, finished) {
 		t.Error("the run that had begun was not waited for")
 	}
-	shut(t, r)
+	closeRunner(t, r)
 	if got := first.list(); !slices.Equal(got, []uint64{0}) {
 		t.Errorf("after the stop events %v have begun, want 0 alone", got)
 	}
@@ -150,8 +150,8 @@ func TestWhatHadNotBegunRunsAfterTheRestart(t *testing.T) {
 	for i := range 3 { // the first as well: that it had begun may not have been heard
 		r.Dispatch(event(i))
 	}
-	until(t, "all have begun", func() bool { return len(second.list()) == 3 })
-	until(t, "all have run", func() bool { return r.Stats()[1].Runs == 2 })
+	waitUntil(t, "all have begun", func() bool { return len(second.list()) == 3 })
+	waitUntil(t, "all have run", func() bool { return r.Stats()[1].Runs == 2 })
 	for _, dir := range []string{quicks, slows} {
 		if got, want := read(t, dir+"/runs"), "0\n1\n2\n"; got != want {
 			t.Errorf("runs:\n%swant:\n%s", got, want)
@@ -167,18 +167,18 @@ func TestWhatHadNotBegunRunsAfterTheRestart(t *testing.T) {
 func TestRunThatAStopInterruptsIsRepeated(t *testing.T) {
 	fixture.Long(t)
 	for _, told := range []bool{true, false} {
-		d, dir := newDisk(t), granted(t)
+		d, dir := newDisk(t), writableFolder(t)
 		spec := everyEvent(script(t, "echo run >> "+dir+"/runs; [ -e "+dir+"/go ] || kill -TERM $$"))
 		spec.Settings = Settings{Idempotent: true, Writable: []string{dir}}
 		results := make(chan Result, 10)
 		r := launch(t, d.config(spec, results))
 		r.Dispatch(oneEvent)
-		until(t, "it has run", func() bool { return present(dir+"/runs") && read(t, dir+"/runs") != "" })
+		waitUntil(t, "it has run", func() bool { return fileExists(dir+"/runs") && read(t, dir+"/runs") != "" })
 		if told {
 			r.Stopping()
 		}
 		receive(t, results)
-		shut(t, r)
+		closeRunner(t, r)
 		write(t, dir+"/go", "", 0o644)
 		r = launch(t, d.config(spec, results))
 		r.Dispatch(Event{Kind: KindMemberJoin}) // behind what is repeated
@@ -186,7 +186,7 @@ func TestRunThatAStopInterruptsIsRepeated(t *testing.T) {
 		if told {
 			want++
 		}
-		until(t, "all has run", func() bool { return r.Stats()[0].Runs == uint64(want-1) })
+		waitUntil(t, "all has run", func() bool { return r.Stats()[0].Runs == uint64(want-1) })
 		if got := strings.Count(read(t, dir+"/runs"), "run"); got != want {
 			t.Errorf("the agent was told to stop: %t; the program ran %d times, want %d", told, got, want)
 		}
@@ -198,7 +198,7 @@ func TestRunThatAStopInterruptsIsRepeated(t *testing.T) {
 // a query: its asker waits.
 func TestHandlersThatShareAFileSeeEventsInOrder(t *testing.T) {
 	fixture.Long(t)
-	dir := granted(t)
+	dir := writableFolder(t)
 	write(t, dir+"/hosts", "", 0o666)
 	on := func(name, text string, writable ...string) Spec {
 		return Spec{Filters: []Filter{{KindUser, name}}, Program: script(t, text), Settings: Settings{Writable: writable}}
@@ -212,7 +212,7 @@ func TestHandlersThatShareAFileSeeEventsInOrder(t *testing.T) {
 	r.Dispatch(Event{Kind: KindUser, Name: "up"})
 	r.Dispatch(Event{Kind: KindUser, Name: "down"})
 	r.Dispatch(Event{Kind: KindQuery, Name: "load"})
-	until(t, "the third has run, and the query", func() bool { return r.Stats()[2].Runs == 1 && r.Stats()[3].Runs == 1 })
+	waitUntil(t, "the third has run, and the query", func() bool { return r.Stats()[2].Runs == 1 && r.Stats()[3].Runs == 1 })
 	for i, want := range [][]int{nil, {0}, nil, nil} {
 		if got := r.Stats()[i].WaitsFor; !slices.Equal(got, want) {
 			t.Errorf("handler %d is said to wait for %d, want %d", i, got, want)
@@ -222,7 +222,7 @@ func TestHandlersThatShareAFileSeeEventsInOrder(t *testing.T) {
 		t.Error("the second did not wait for the first")
 	}
 	write(t, dir+"/go", "", 0o644)
-	until(t, "all have run", func() bool { return r.Stats()[1].Runs == 1 })
+	waitUntil(t, "all have run", func() bool { return r.Stats()[1].Runs == 1 })
 	if got := r.Stats()[1].WaitsFor; len(got) > 0 {
 		t.Errorf("the second is said to wait for %d when it has run", got)
 	}
@@ -232,9 +232,9 @@ func TestHandlersThatShareAFileSeeEventsInOrder(t *testing.T) {
 }
 
 // A handler that cannot run holds up nobody. When it can again, another may be at work on its file.
-func TestHandlerThatCanRunAgainWaitsForWhoeverRuns(t *testing.T) {
+func TestRecoveredHandlerWaitsForAConflictingRun(t *testing.T) {
 	fixture.Long(t)
-	dir, program := granted(t), filepath.Join(folder(t), "late.sh")
+	dir, program := writableFolder(t), filepath.Join(folder(t), "late.sh")
 	late := Spec{Filters: []Filter{{KindUser, "late"}}, Program: program}
 	busy := Spec{Filters: []Filter{{KindUser, "busy"}}, Program: "touch " + dir + "/busy; until [ -e " + dir + "/go ]; do sleep 0.01; done; rm " + dir + "/busy"}
 	write(t, program, "exit 0", 0o755)
@@ -243,18 +243,18 @@ func TestHandlerThatCanRunAgainWaitsForWhoeverRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.Dispatch(Event{Kind: KindUser, Name: "late"})
-	until(t, "it cannot run", func() bool { return r.Stats()[0].Degraded != "" })
+	waitUntil(t, "it cannot run", func() bool { return r.Stats()[0].Degraded != "" })
 	r.Dispatch(Event{Kind: KindUser, Name: "busy"})
-	until(t, "the other runs", func() bool { return present(dir + "/busy") })
+	waitUntil(t, "the other runs", func() bool { return fileExists(dir + "/busy") })
 	write(t, program, "[ ! -e "+dir+"/busy ]", 0o755)
 	w := r.handlers[0]
-	until(t, "it is about to try again", func() bool {
+	waitUntil(t, "it is about to try again", func() bool {
 		r.order.mu.Lock()
 		defer r.order.mu.Unlock()
-		return r.order.entering[w] > 0 || w.runs.Load() > 0
+		return r.order.waiting[w] > 0 || w.runs.Load() > 0
 	})
 	write(t, dir+"/go", "", 0o644)
-	until(t, "it has run", func() bool { return r.Stats()[0].Runs == 1 })
+	waitUntil(t, "it has run", func() bool { return r.Stats()[0].Runs == 1 })
 	if got := r.Stats()[0]; got.Failures > 0 {
 		t.Error("both ran at the same time")
 	}
@@ -263,7 +263,7 @@ func TestHandlerThatCanRunAgainWaitsForWhoeverRuns(t *testing.T) {
 // Of each event it is known for how many handlers it was, and what became of every one of them.
 func TestHandlersThatWillNeverRunAreReported(t *testing.T) {
 	fixture.Long(t)
-	dir := granted(t)
+	dir := writableFolder(t)
 	on := func(name string) Spec {
 		spec := Spec{Name: name, Filters: []Filter{{KindUser, name}}, Program: "touch " + dir + "/" + name + "; until [ -e " + dir + "/go ]; do sleep 0.01; done"}
 		spec.Settings.Writable, spec.Settings.Queue = []string{dir}, 2
@@ -287,14 +287,14 @@ func TestHandlersThatWillNeverRunAreReported(t *testing.T) {
 	})
 	r.Dispatch(Event{Kind: KindUser, Name: "nobody"})
 	r.Dispatch(Event{Kind: KindUser, Name: "busy"})
-	until(t, "it runs", func() bool { return present(dir + "/busy") })
+	waitUntil(t, "it runs", func() bool { return fileExists(dir + "/busy") })
 	next("nobody 0: 0", "busy 0: 1")
 	for i := range 3 {
 		r.Dispatch(Event{Kind: KindUser, Name: "busy", LTime: uint64(i + 1)})
 	}
 	next("busy 1: 1", "busy 2: 1", "busy 3: 1", "busy 1: "+ErrDropped.Error())
 	r.Dispatch(Event{Kind: KindUser, Name: "gone"}) // which waits for the other's earlier events
-	until(t, "it is taken from its queue", func() bool { return r.Stats()[1].Waiting == 0 })
+	waitUntil(t, "it is taken from its queue", func() bool { return r.Stats()[1].Waiting == 0 })
 	r.Dispatch(Event{Kind: KindUser, Name: "gone", LTime: 1})
 	next("gone 0: 1", "gone 1: 1")
 	reload(t, r, on("busy"))

@@ -49,7 +49,7 @@ func (p *Provider) Layers() []Layer { return p.layers }
 // Run runs the program once, and kills it when its time is over or ctx ends. Of its
 // environment, name and tags are this node's.
 func (p *Provider) Run(ctx context.Context, name string, tags map[string]string) Result {
-	run := told(Settings{Input: InputSerf}, "", Event{Kind: kindDiscover, SelfName: name, SelfTags: tags})
+	run := newSandboxRun(Settings{Input: InputSerf}, "", Event{Kind: kindDiscover, SelfName: name, SelfTags: tags})
 	run.Arguments = p.arguments
 	return resultOf(p.confine.Run(ctx, run))
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-// provider makes one of a script.
-func provider(t *testing.T, text string, settings Settings, arguments ...string) *Provider {
+// newScriptProvider makes one of a script.
+func newScriptProvider(t *testing.T, text string, settings Settings, arguments ...string) *Provider {
 	t.Helper()
 	needConfinement(t)
 	p, err := NewProvider(Config{ScratchRoot: folder(t), Settings: settings}, script(t, text), arguments)
@@ -23,7 +23,7 @@ func provider(t *testing.T, text string, settings Settings, arguments ...string)
 }
 
 func TestProviderGetsItsArgumentsAndNoEvent(t *testing.T) {
-	p := provider(t, `echo "$SECGOSSIP_EVENT $SECGOSSIP_SELF_NAME $SECGOSSIP_TAG_ZONE"; echo "$#:$1:$2"; wc -c; id -u`, Settings{}, "--region", "$(id); eu")
+	p := newScriptProvider(t, `echo "$SECGOSSIP_EVENT $SECGOSSIP_SELF_NAME $SECGOSSIP_TAG_ZONE"; echo "$#:$1:$2"; wc -c; id -u`, Settings{}, "--region", "$(id); eu")
 	got := p.Run(t.Context(), "web-1", map[string]string{"zone": "b"})
 	want := "discover web-1 b\n2:--region:$(id); eu\n0\n"
 	if !got.Done() || !strings.HasPrefix(got.Stdout.String(), want) || strings.HasSuffix(got.Stdout.String(), "\n0\n0\n") {
@@ -40,7 +40,7 @@ func TestProviderGetsItsArgumentsAndNoEvent(t *testing.T) {
 // What it prints may be as much as it likes: little of it is kept.
 func TestProviderThatNeverEndsIsKilledInTime(t *testing.T) {
 	fixture.Long(t)
-	p := provider(t, "yes", Settings{Timeout: time.Second})
+	p := newScriptProvider(t, "yes", Settings{Timeout: time.Second})
 	got := p.Run(t.Context(), "web-1", nil)
 	if !errors.Is(got.Err, ErrTimeout) || len(got.Stdout.Bytes()) > 2*sandbox.KeptOutput {
 		t.Errorf("got %v with %d bytes, want %v", got.Err, len(got.Stdout.Bytes()), ErrTimeout)
@@ -48,7 +48,7 @@ func TestProviderThatNeverEndsIsKilledInTime(t *testing.T) {
 	// And with the agent.
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if got := provider(t, "sleep 60", Settings{}).Run(ctx, "web-1", nil); got.Done() {
+	if got := newScriptProvider(t, "sleep 60", Settings{}).Run(ctx, "web-1", nil); got.Done() {
 		t.Errorf("got %+v after the end", got)
 	}
 }

@@ -27,12 +27,12 @@ const maxQueryRuns = 4096
 // queryRuns waits for the handlers that run for each query. The first output counts,
 // as in Serf. The methods do nothing for events that are no queries.
 type queryRuns struct {
-	tell    func(Answer)                    // nil: nobody asks
-	delayed func(queryID string, busy bool) // nil: the same
-	logger  *slog.Logger
+	onAnswer func(Answer)                    // nil: nobody asks
+	onDelay  func(queryID string, busy bool) // nil: the same
+	logger   *slog.Logger
 
-	mu   sync.Mutex
-	left map[string]*queryRun // by the query's id
+	mu      sync.Mutex
+	pending map[string]*queryRun // by the query's id
 }
 
 type queryRun struct {
@@ -44,7 +44,7 @@ type queryRun struct {
 }
 
 func newQueryRuns(config Config) *queryRuns {
-	q := &queryRuns{tell: config.OnAnswer, delayed: config.OnDelay, logger: config.Logger, left: make(map[string]*queryRun)}
+	q := &queryRuns{onAnswer: config.OnAnswer, onDelay: config.OnDelay, logger: config.Logger, pending: make(map[string]*queryRun)}
 	if q.logger == nil {
 		q.logger = slog.New(slog.DiscardHandler)
 	}
@@ -53,49 +53,49 @@ func newQueryRuns(config Config) *queryRuns {
 
 // expectRuns notes how many handlers there are for a query.
 func (q *queryRuns) expectRuns(e Event, handlers int) {
-	if q.tell == nil || e.Kind != KindQuery {
+	if q.onAnswer == nil || e.Kind != KindQuery {
 		return
 	}
 	q.mu.Lock()
-	if len(q.left) >= maxQueryRuns {
-		for id, run := range q.left {
+	if len(q.pending) >= maxQueryRuns {
+		for id, run := range q.pending {
 			if time.Now().After(run.deadline) {
 				q.forgetLocked(id)
 			}
 		}
 	}
 	answer := Answer{QueryID: e.EventID}
-	if full := len(q.left) >= maxQueryRuns; full && handlers > 0 {
+	if full := len(q.pending) >= maxQueryRuns; full && handlers > 0 {
 		answer.Failure, handlers = "too many queries at once", 0
 	}
 	if handlers > 0 {
 		run := &queryRun{handlers: handlers, waiting: handlers, deadline: e.Deadline}
-		if q.delayed != nil && !e.Deadline.IsZero() {
+		if q.onDelay != nil && !e.Deadline.IsZero() {
 			// The asking client stops waiting earlier than this node, by the time that the query took to get here.
-			run.halfTime = time.AfterFunc(time.Until(e.Deadline)/2, func() { q.delay(e.EventID, run) })
+			run.halfTime = time.AfterFunc(time.Until(e.Deadline)/2, func() { q.reportDelay(e.EventID, run) })
 		}
-		q.left[e.EventID] = run
+		q.pending[e.EventID] = run
 	}
 	q.mu.Unlock()
 	if handlers == 0 {
-		q.tell(answer)
+		q.onAnswer(answer)
 	}
 }
 
 func (q *queryRuns) forgetLocked(id string) {
-	if run := q.left[id]; run != nil && run.halfTime != nil {
+	if run := q.pending[id]; run != nil && run.halfTime != nil {
 		run.halfTime.Stop()
 	}
-	delete(q.left, id)
+	delete(q.pending, id)
 }
 
-// delay says that half of the time for an answer has passed without one.
-func (q *queryRuns) delay(id string, run *queryRun) {
+// reportDelay says that half of the time for an answer has passed without one.
+func (q *queryRuns) reportDelay(id string, run *queryRun) {
 	q.mu.Lock()
-	late, busy := q.left[id] == run, run.waiting == run.handlers
+	late, busy := q.pending[id] == run, run.waiting == run.handlers
 	q.mu.Unlock()
 	if late {
-		q.delayed(id, busy)
+		q.onDelay(id, busy)
 	}
 }
 
@@ -103,14 +103,14 @@ func (q *queryRuns) delay(id string, run *queryRun) {
 func (q *queryRuns) noteBegunRun(e Event) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if run := q.left[e.EventID]; run != nil && e.Kind == KindQuery {
+	if run := q.pending[e.EventID]; run != nil && e.Kind == KindQuery {
 		run.waiting--
 	}
 }
 
-// concluded takes what a run has brought.
-func (q *queryRuns) concluded(r Result) {
-	if r.Event.Kind != KindQuery || q.tell == nil {
+// noteResult takes what a run has brought.
+func (q *queryRuns) noteResult(r Result) {
+	if r.Event.Kind != KindQuery || q.onAnswer == nil {
 		return
 	}
 	switch {
@@ -126,11 +126,11 @@ func (q *queryRuns) concluded(r Result) {
 		return
 	}
 	q.mu.Lock()
-	first := q.left[r.Event.EventID] != nil
+	first := q.pending[r.Event.EventID] != nil
 	q.forgetLocked(r.Event.EventID)
 	q.mu.Unlock()
 	if first {
-		q.tell(Answer{QueryID: r.Event.EventID, Output: r.answer, Found: true})
+		q.onAnswer(Answer{QueryID: r.Event.EventID, Output: r.answer, Found: true})
 	}
 }
 
@@ -157,12 +157,12 @@ func (q *queryRuns) noteDroppedRun(e Event, failure string) {
 
 // noteEndedRun says that one handler has nothing to say to e, or how it failed.
 func (q *queryRuns) noteEndedRun(e Event, failure string) {
-	if e.Kind != KindQuery || q.tell == nil {
+	if e.Kind != KindQuery || q.onAnswer == nil {
 		return
 	}
 	q.mu.Lock()
 	last := false
-	if run := q.left[e.EventID]; run != nil {
+	if run := q.pending[e.EventID]; run != nil {
 		if run.failure == "" {
 			run.failure = failure
 		}
@@ -174,6 +174,6 @@ func (q *queryRuns) noteEndedRun(e Event, failure string) {
 	}
 	q.mu.Unlock()
 	if last {
-		q.tell(Answer{QueryID: e.EventID, Failure: failure})
+		q.onAnswer(Answer{QueryID: e.EventID, Failure: failure})
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestAHandlersWholeOutputAnswersAQuery(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	answers, results := make(chan Answer, 4), make(chan Result, 4)
 	r := launch(t, Config{
 		Specs:    []Spec{everyEvent(script(t, `head -c 1048576 /dev/zero | tr '\0' x; echo noise >&2`))},
@@ -28,7 +28,7 @@ func TestAHandlersWholeOutputAnswersAQuery(t *testing.T) {
 	}
 }
 
-func TestAHandlerOfAQueryKnowsItAndWhoAsks(t *testing.T) {
+func TestQueryHandlerReceivesQueryAndPrincipal(t *testing.T) {
 	answers := make(chan Answer, 4)
 	program := script(t, `echo "$SERF_QUERY_NAME $SERF_QUERY_LTIME $SECGOSSIP_QUERY_ID $SECGOSSIP_QUERY_DEADLINE $SECGOSSIP_PRINCIPAL $SECGOSSIP_ORIGIN"`)
 	r := launch(t, Config{Specs: []Spec{everyEvent(program)}, OnAnswer: func(a Answer) { answers <- a }})

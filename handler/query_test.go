@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestAQueryGetsOneAnswerTheFirst(t *testing.T) {
+func TestQueryGetsOnlyTheFirstAnswer(t *testing.T) {
 	query := Event{Kind: KindQuery, Name: "load", EventID: "q", Deadline: time.Now().Add(time.Hour)}
 	printed := func(text string) Result {
 		return Result{Event: query, Started: true, Stdout: Output{Head: []byte(text)}, answer: []byte(text)}
@@ -48,7 +48,7 @@ func TestAQueryGetsOneAnswerTheFirst(t *testing.T) {
 		}})
 		q.expectRuns(query, test.handlers)
 		for _, r := range test.results {
-			q.concluded(r)
+			q.noteResult(r)
 		}
 		if !slices.Equal(got, test.want) {
 			t.Errorf("%s: got %q, want %q", claim, got, test.want)
@@ -96,20 +96,20 @@ func TestAQueryWithoutAnAnswerAfterHalfOfItsTimeIsReported(t *testing.T) {
 
 // Threat C14: what is remembered of queries has a bound, and what is beyond it is
 // answered by nobody.
-func TestQueriesThatHandlersHangOnHaveABound(t *testing.T) {
+func TestPendingQueriesAreLimited(t *testing.T) {
 	none := 0
 	q := newQueryRuns(Config{OnAnswer: func(Answer) { none++ }})
 	for i := range maxQueryRuns + 10 {
 		q.expectRuns(Event{Kind: KindQuery, EventID: fmt.Sprint(i), Deadline: time.Now().Add(time.Hour)}, 1)
 	}
-	if len(q.left) != maxQueryRuns || none != 10 {
-		t.Errorf("%d are remembered and %d were given up, want %d and 10", len(q.left), none, maxQueryRuns)
+	if len(q.pending) != maxQueryRuns || none != 10 {
+		t.Errorf("%d are remembered and %d were given up, want %d and 10", len(q.pending), none, maxQueryRuns)
 	}
-	for _, run := range q.left {
+	for _, run := range q.pending {
 		run.deadline = time.Now().Add(-time.Second)
 	}
 	q.expectRuns(Event{Kind: KindQuery, EventID: "next"}, 1)
-	if len(q.left) != 1 || none != 10 {
-		t.Errorf("%d are remembered when all but one are over", len(q.left))
+	if len(q.pending) != 1 || none != 10 {
+		t.Errorf("%d are remembered when all but one are over", len(q.pending))
 	}
 }

@@ -11,32 +11,32 @@ import (
 // queue holds the events that wait for one handler. Threat C14: push never
 // waits, because membership must not feel a handler that hangs.
 type queue struct {
-	most   int           // events
-	room   int           // bytes of payloads: maxQueuedPayload; a test has less
-	spill  *spill        // for payloads that are too many for memory; nil: they stay there
-	lost   func(Event)   // is told of what had to go; nil: nobody is
-	inHand *atomic.Int64 // counts the events that were taken, until finishEvent
+	maxEvents  int           // events
+	maxBytes   int           // bytes of payloads: maxQueuedPayload; a test has less
+	spill      *spill        // for payloads that are too many for memory; nil: they stay there
+	onDrop     func(Event)   // is told of what had to go; nil: nobody is
+	inProgress *atomic.Int64 // counts the events that were taken, until finishEvent
 
-	mu          sync.Mutex
-	events      []queued // those that wait, oldest first
-	taken       []uint64 // turns of those in hand
-	payload     int      // bytes of their payloads
-	inMemory    int      // bytes of those that are in memory
-	dropped     uint64
-	droppedAt   time.Time // when the last of these was dropped
-	overflowing bool
-	ready       chan struct{} // holds a token when the queue may not be empty
+	mu             sync.Mutex
+	events         []queuedEvent // those that wait, oldest first
+	takenSequences []uint64      // turns of those in hand
+	payloadBytes   int           // bytes of their payloads
+	memoryBytes    int           // bytes of those that are in memory
+	dropped        uint64
+	droppedAt      time.Time // when the last of these was dropped
+	isOverflowing  bool
+	ready          chan struct{} // holds a token when the queue may not be empty
 }
 
-// queued is an event that waits.
-type queued struct {
-	event   Event
-	spilled *spilled // its payload, if that is not in the event
+// queuedEvent is an event that waits.
+type queuedEvent struct {
+	event  Event
+	onDisk *diskPayload // its payload, if that is not in the event
 }
 
-func (e queued) queuedSize() int {
-	if e.spilled != nil {
-		return e.spilled.size
+func (e queuedEvent) queuedSize() int {
+	if e.onDisk != nil {
+		return e.onDisk.size
 	}
 	return len(e.event.Payload)
 }
@@ -51,7 +51,7 @@ const (
 )
 
 func newQueue(most int) *queue {
-	return &queue{most: most, room: maxQueuedPayload, ready: make(chan struct{}, 1), inHand: new(atomic.Int64)}
+	return &queue{maxEvents: most, maxBytes: maxQueuedPayload, ready: make(chan struct{}, 1), inProgress: new(atomic.Int64)}
 }
 
 // pushEvent adds e, in place of the oldest events if there is no room. It reports
@@ -60,21 +60,21 @@ func newQueue(most int) *queue {
 func (q *queue) pushEvent(e Event) (overflowBegins bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	next := queued{event: e}
-	if q.inMemory+len(e.Payload) > maxPayloadInMemory && q.spill != nil && len(e.Payload) > 0 {
-		next.spilled = q.spill.spillPayload(e.Payload) // nil if the disk is full
-		if next.spilled != nil {
+	next := queuedEvent{event: e}
+	if q.memoryBytes+len(e.Payload) > maxPayloadInMemory && q.spill != nil && len(e.Payload) > 0 {
+		next.onDisk = q.spill.spillPayload(e.Payload) // nil if the disk is full
+		if next.onDisk != nil {
 			next.event.Payload = nil
 		}
 	}
-	for len(q.events) > 0 && (len(q.events) >= q.most || q.payload+next.queuedSize() > q.room) {
+	for len(q.events) > 0 && (len(q.events) >= q.maxEvents || q.payloadBytes+next.queuedSize() > q.maxBytes) {
 		oldest := q.removeLocked()
-		oldest.spilled.free()
-		if q.lost != nil {
-			q.lost(oldest.event)
+		oldest.onDisk.free()
+		if q.onDrop != nil {
+			q.onDrop(oldest.event)
 		}
-		overflowBegins = overflowBegins || !q.overflowing
-		q.overflowing = true
+		overflowBegins = overflowBegins || !q.isOverflowing
+		q.isOverflowing = true
 		q.dropped++
 		q.droppedAt = time.Now()
 	}
@@ -88,16 +88,16 @@ func (q *queue) pushEvent(e Event) (overflowBegins bool) {
 func (q *queue) putBack(e Event) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	next := queued{event: e}
-	q.events = append([]queued{next}, q.events...)
+	next := queuedEvent{event: e}
+	q.events = append([]queuedEvent{next}, q.events...)
 	q.countLocked(next, 1)
 	q.wakeWorker()
 }
 
 // countLocked adds what waits to the sums, or takes it out.
-func (q *queue) countLocked(e queued, sign int) {
-	q.payload += sign * e.queuedSize()
-	q.inMemory += sign * len(e.event.Payload)
+func (q *queue) countLocked(e queuedEvent, sign int) {
+	q.payloadBytes += sign * e.queuedSize()
+	q.memoryBytes += sign * len(e.event.Payload)
 }
 
 // takeOver takes the events of another queue, behind which nobody pushes any more, and goes on with its count of
@@ -168,24 +168,24 @@ func (q *queue) takeOldest() (Event, bool) {
 	for len(q.events) > 0 {
 		next := q.removeLocked()
 		if len(q.events) == 0 {
-			q.overflowing = false
+			q.isOverflowing = false
 		} else {
 			q.wakeWorker() // Others may be waiting for the next one.
 		}
-		if next.spilled != nil {
+		if next.onDisk != nil {
 			var err error
-			next.event.Payload, err = next.spilled.readSpilled()
+			next.event.Payload, err = next.onDisk.readSpilled()
 			if err != nil { // Nobody but the disk can have done that.
 				q.dropped++
 				q.droppedAt = time.Now()
-				if q.lost != nil {
-					q.lost(next.event)
+				if q.onDrop != nil {
+					q.onDrop(next.event)
 				}
 				continue
 			}
 		}
-		q.inHand.Add(1)
-		q.taken = append(q.taken, next.event.turn)
+		q.inProgress.Add(1)
+		q.takenSequences = append(q.takenSequences, next.event.sequence)
 		return next.event, true
 	}
 	return Event{}, false
@@ -195,33 +195,33 @@ func (q *queue) takeOldest() (Event, bool) {
 func (q *queue) finishEvent(e Event) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.inHand.Add(-1)
-	if i := slices.Index(q.taken, e.turn); i >= 0 {
-		q.taken = slices.Delete(q.taken, i, i+1)
+	q.inProgress.Add(-1)
+	if i := slices.Index(q.takenSequences, e.sequence); i >= 0 {
+		q.takenSequences = slices.Delete(q.takenSequences, i, i+1)
 	}
 }
 
-// earliest is the turn of the first event that waits or is in hand, queries aside; false:
+// earliestSequence is the turn of the first event that waits or is in hand, queries aside; false:
 // there is none.
-func (q *queue) earliest() (turn uint64, ok bool) {
+func (q *queue) earliestSequence() (turn uint64, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, taken := range q.taken {
+	for _, taken := range q.takenSequences {
 		if taken > 0 && (!ok || taken < turn) {
 			turn, ok = taken, true
 		}
 	}
 	for i := 0; !ok && i < len(q.events); i++ { // what waits came later than what is in hand
-		turn = q.events[i].event.turn
+		turn = q.events[i].event.sequence
 		ok = turn > 0
 	}
 	return turn, ok
 }
 
 // removeLocked takes the oldest event out.
-func (q *queue) removeLocked() queued {
+func (q *queue) removeLocked() queuedEvent {
 	e := q.events[0]
-	q.events[0] = queued{} // Let go of the payload.
+	q.events[0] = queuedEvent{} // Let go of the payload.
 	q.events = q.events[1:]
 	q.countLocked(e, -1)
 	return e
@@ -232,7 +232,7 @@ func (q *queue) removeLocked() queued {
 func (q *queue) counts() (waiting int, dropped uint64, overflowing bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.events), q.dropped, q.overflowing
+	return len(q.events), q.dropped, q.isOverflowing
 }
 
 // restoreDropped sets how many events an earlier run of the agent has dropped, and the time of the latest drop.

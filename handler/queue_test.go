@@ -45,12 +45,12 @@ func TestFullQueueDropsTheOldestAndCounts(t *testing.T) {
 func TestQueueOfLargePayloadsIsBounded(t *testing.T) {
 	const size, most = 100, 10
 	q := newQueue(size)
-	q.room = most << 10
+	q.maxBytes = most << 10
 	for i := range size {
 		q.pushEvent(Event{LTime: uint64(i), Payload: make([]byte, 1<<10)})
 	}
-	if waiting, dropped, overflowing := q.counts(); waiting != most || dropped != size-most || !overflowing || q.payload != q.room {
-		t.Errorf("%d events of %d bytes wait, %d dropped; want %d and the others dropped", waiting, q.payload, dropped, most)
+	if waiting, dropped, overflowing := q.counts(); waiting != most || dropped != size-most || !overflowing || q.payloadBytes != q.maxBytes {
+		t.Errorf("%d events of %d bytes wait, %d dropped; want %d and the others dropped", waiting, q.payloadBytes, dropped, most)
 	}
 	if e, ok := q.takeOldest(); !ok || e.LTime != size-most {
 		t.Errorf("the oldest is event %d, want %d", e.LTime, size-most)
@@ -67,8 +67,8 @@ func TestPayloadsThatAreTooManyForMemoryWaitOnDisk(t *testing.T) {
 	for i := range most + 3 {
 		q.pushEvent(Event{LTime: uint64(i), Payload: payload(i)})
 	}
-	if q.inMemory > maxPayloadInMemory || q.payload != most<<20 {
-		t.Errorf("%d bytes are in memory, %d wait; want at most %d, and %d", q.inMemory, q.payload, maxPayloadInMemory, most<<20)
+	if q.memoryBytes > maxPayloadInMemory || q.payloadBytes != most<<20 {
+		t.Errorf("%d bytes are in memory, %d wait; want at most %d, and %d", q.memoryBytes, q.payloadBytes, maxPayloadInMemory, most<<20)
 	}
 	if names, err := os.ReadDir(folder); err != nil || len(names) > 0 {
 		t.Errorf("the file has a name: %v (%v)", names, err)
@@ -78,12 +78,12 @@ func TestPayloadsThatAreTooManyForMemoryWaitOnDisk(t *testing.T) {
 			t.Fatalf("got event %d with %d bytes, want event %d as it was", e.LTime, len(e.Payload), i)
 		}
 	}
-	if q.inMemory != 0 || q.payload != 0 || q.spill.current != nil {
-		t.Errorf("%d and %d bytes are counted, file %v; want none", q.inMemory, q.payload, q.spill.current)
+	if q.memoryBytes != 0 || q.payloadBytes != 0 || q.spill.current != nil {
+		t.Errorf("%d and %d bytes are counted, file %v; want none", q.memoryBytes, q.payloadBytes, q.spill.current)
 	}
 }
 
-func TestPayloadsStayInMemoryWhereTheDiskTakesNone(t *testing.T) {
+func TestPayloadsStayInMemoryIfSpillingFails(t *testing.T) {
 	q := newQueue(40)
 	q.spill = &spill{folder: filepath.Join(t.TempDir(), "absent")}
 	for i := range 20 {
@@ -96,7 +96,7 @@ func TestPayloadsStayInMemoryWhereTheDiskTakesNone(t *testing.T) {
 	}
 }
 
-func TestQueueForgetsWhatItHandsOut(t *testing.T) {
+func TestQueueReleasesThePayloadOfATakenEvent(t *testing.T) {
 	q := newQueue(2)
 	q.pushEvent(Event{Payload: make([]byte, 1<<20)})
 	held := q.events
@@ -107,7 +107,7 @@ func TestQueueForgetsWhatItHandsOut(t *testing.T) {
 }
 
 // Two runs at once wait for events, and one token wakes one of them.
-func TestWhoeverTakesAnEventWakesTheNext(t *testing.T) {
+func TestTakingAnEventWakesTheNextWorker(t *testing.T) {
 	q := newQueue(2)
 	q.pushEvent(Event{})
 	q.pushEvent(Event{})
@@ -118,7 +118,7 @@ func TestWhoeverTakesAnEventWakesTheNext(t *testing.T) {
 	}
 }
 
-func TestEndedQueueHandsOutNothing(t *testing.T) {
+func TestPopReturnsNothingAfterCancellation(t *testing.T) {
 	q := newQueue(2)
 	ctx, cancel := context.WithCancel(t.Context())
 	waiting := make(chan bool)
@@ -162,13 +162,13 @@ func TestHistoryKeepsTheLatestWithoutPayloads(t *testing.T) {
 }
 
 // Between its queue and its run an event is neither.
-func TestAnEventThatWasTakenIsInHandUntilItIsDone(t *testing.T) {
+func TestTakenEventIsInProgressUntilFinished(t *testing.T) {
 	r := new(Runner)
 	w := &worker{queue: newQueue(2), logger: slog.New(slog.DiscardHandler)}
-	w.queue.inHand, r.handlers = &r.inHand, []*worker{w}
+	w.queue.inProgress, r.handlers = &r.inProgress, []*worker{w}
 	w.queue.pushEvent(Event{})
 	for step, want := range []bool{false, false, true} {
-		if got := r.idle(); got != want {
+		if got := r.isIdle(); got != want {
 			t.Errorf("after %d steps it is idle: %t, want %t", step, got, want)
 		}
 		switch step {

@@ -39,9 +39,9 @@ func TestReloadThatIsRefusedChangesNothing(t *testing.T) {
 	}
 }
 
-func TestHandlerThatIsAsItWasKeepsItsCountersAndItsQueue(t *testing.T) {
+func TestUnchangedHandlerKeepsItsCountersAndQueue(t *testing.T) {
 	fixture.Long(t)
-	dir := granted(t)
+	dir := writableFolder(t)
 	waits := everyEvent(script(t, "until [ -e "+dir+"/go ]; do sleep 0.01; done"))
 	waits.Name, waits.Settings.Writable = "waits", []string{dir}
 	gone, fresh := everyEvent(script(t, "exit 0")), everyEvent(script(t, "exit 0"))
@@ -55,7 +55,7 @@ func TestHandlerThatIsAsItWasKeepsItsCountersAndItsQueue(t *testing.T) {
 	for range 3 {
 		r.Dispatch(Event{Kind: KindUser, Name: "x"})
 	}
-	until(t, "one runs", func() bool { return r.Stats()[1].Running == 1 })
+	waitUntil(t, "one runs", func() bool { return r.Stats()[1].Running == 1 })
 	got := reload(t, r, waits, fresh)
 	if diff := cmp.Diff(Changes{Added: []string{"fresh"}, Removed: []string{"gone"}}, got); diff != "" {
 		t.Errorf("changes (-want +got):\n%s", diff)
@@ -77,9 +77,9 @@ func TestHandlerThatIsAsItWasKeepsItsCountersAndItsQueue(t *testing.T) {
 
 // The run of before goes on with its settings; what waited comes after it, with the
 // new ones.
-func TestChangedHandlerTakesOverWhatWaits(t *testing.T) {
+func TestChangedHandlerTakesOverQueuedEvents(t *testing.T) {
 	fixture.Long(t)
-	dir := granted(t)
+	dir := writableFolder(t)
 	text := fmt.Sprintf("echo begin $SERF_USER_LTIME >> %s/order; until [ -e %[1]s/go ]; do sleep 0.01; done; echo end $SERF_USER_LTIME >> %[1]s/order", dir)
 	before := everyEvent(script(t, text))
 	before.Name, before.Settings.Writable = "deploy", []string{dir}
@@ -90,7 +90,7 @@ func TestChangedHandlerTakesOverWhatWaits(t *testing.T) {
 	results := make(chan Result, 10)
 	r := launch(t, Config{Specs: []Spec{before, other}, OnResult: func(r Result) { results <- r }})
 	r.Dispatch(Event{Kind: KindUser, Name: "x", LTime: 1})
-	until(t, "the first runs", func() bool { return r.Stats()[0].Running == 1 })
+	waitUntil(t, "the first runs", func() bool { return r.Stats()[0].Running == 1 })
 	r.Dispatch(Event{Kind: KindUser, Name: "x", LTime: 2})
 	if got := reload(t, r, after, other); !slices.Equal(got.Changed, []string{"deploy"}) {
 		t.Errorf("changed %q", got.Changed)
@@ -112,14 +112,14 @@ func TestChangedHandlerTakesOverWhatWaits(t *testing.T) {
 	}
 }
 
-func TestRunOfAHandlerThatIsTakenOutIsNotCutShort(t *testing.T) {
-	dir := granted(t)
+func TestRunOfARemovedHandlerIsNotCutShort(t *testing.T) {
+	dir := writableFolder(t)
 	spec := everyEvent(script(t, "until [ -e "+dir+"/go ]; do sleep 0.01; done; echo done"))
 	spec.Settings.Writable = []string{dir}
 	results := make(chan Result, 1)
 	r := launch(t, Config{Specs: []Spec{spec}, OnResult: func(r Result) { results <- r }})
 	r.Dispatch(Event{Kind: KindUser, Name: "x"})
-	until(t, "it runs", func() bool { return r.Stats()[0].Running == 1 })
+	waitUntil(t, "it runs", func() bool { return r.Stats()[0].Running == 1 })
 	reload(t, r)
 	if matched := r.Dispatch(Event{Kind: KindUser, Name: "x"}); matched != 0 {
 		t.Errorf("%d handlers matched, want none", matched)
@@ -147,9 +147,9 @@ func TestReloadDoesNotLetARunOvertakeAnother(t *testing.T) {
 		"the other one is new": {changed, {Name: "new", Filters: second.Filters, Program: second.Program}},
 	} {
 		t.Run(what, func(t *testing.T) {
-			dir := granted(t)
+			dir := writableFolder(t)
 			in := func(specs ...Spec) []Spec {
-				return mapped(specs, func(s Spec) Spec {
+				return mapSlice(specs, func(s Spec) Spec {
 					s.Program, s.Settings.Writable = fmt.Sprintf(s.Program, dir), []string{dir}
 					return s
 				})
@@ -158,7 +158,7 @@ func TestReloadDoesNotLetARunOvertakeAnother(t *testing.T) {
 			ended := make(chan string, 10)
 			r := launch(t, Config{Specs: append(in(first, second), other), OnResult: func(r Result) { ended <- r.Event.filterText() }})
 			r.Dispatch(Event{Kind: KindUser, Name: "first"})
-			until(t, "the first runs", func() bool { return r.Stats()[0].Running == 1 })
+			waitUntil(t, "the first runs", func() bool { return r.Stats()[0].Running == 1 })
 			reload(t, r, append(in(after...), other)...)
 			r.Dispatch(Event{Kind: KindUser, Name: "second"})
 			r.Dispatch(Event{Kind: KindMemberJoin}) // in its time the second would have run
@@ -178,13 +178,13 @@ func TestReloadDoesNotLetARunOvertakeAnother(t *testing.T) {
 
 func TestHandlerThatIsAddedAgainWaitsForItsLastRun(t *testing.T) {
 	fixture.Long(t)
-	dir := granted(t)
+	dir := writableFolder(t)
 	spec := Spec{Name: "deploy", Filters: []Filter{{Kind: KindUser}}, Program: "touch " + dir + "/$SERF_USER_EVENT; until [ -e " + dir + "/go ]; do sleep 0.01; done"}
 	spec.Settings.Writable = []string{dir}
 	other := Spec{Name: "other", Filters: []Filter{{Kind: KindMemberJoin}}, Program: "true"}
 	r := launch(t, Config{Specs: []Spec{other, spec}})
 	r.Dispatch(Event{Kind: KindUser, Name: "first"})
-	until(t, "it runs", func() bool { return present(dir + "/first") })
+	waitUntil(t, "it runs", func() bool { return fileExists(dir + "/first") })
 	reload(t, r, other)
 	reload(t, r, other, spec)
 	spec.Settings.Timeout = time.Minute
@@ -194,12 +194,12 @@ func TestHandlerThatIsAddedAgainWaitsForItsLastRun(t *testing.T) {
 	for range others {
 		r.Dispatch(Event{Kind: KindMemberJoin})
 	}
-	until(t, "the other handler has run", func() bool { return r.Stats()[0].Runs == others })
-	if present(dir + "/second") {
+	waitUntil(t, "the other handler has run", func() bool { return r.Stats()[0].Runs == others })
+	if fileExists(dir + "/second") {
 		t.Error("two runs of one handler overlap")
 	}
 	write(t, dir+"/go", "", 0o644)
-	until(t, "it has run", func() bool { return r.Stats()[1].Runs == 1 })
+	waitUntil(t, "it has run", func() bool { return r.Stats()[1].Runs == 1 })
 }
 
 func TestRunsKeepTheirHandlerWhenNumbersChange(t *testing.T) {
@@ -221,15 +221,15 @@ func TestRunsKeepTheirHandlerWhenNumbersChange(t *testing.T) {
 
 // A handler without a name is called by its program. Another program for the same events goes on with what waits,
 // and with the figures.
-func TestHandlerWithAnotherProgramGoesOn(t *testing.T) {
-	dir := granted(t)
+func TestHandlerWithANewProgramKeepsQueueAndCounters(t *testing.T) {
+	dir := writableFolder(t)
 	spec := Spec{Filters: []Filter{{KindUser, "deploy"}}, Program: "until [ -e " + dir + "/go ]; do sleep 0.01; done; exit 1"}
 	spec.Settings.Writable, spec.Settings.Queue = []string{dir}, 2
 	results := make(chan Result, 10)
 	r := launch(t, Config{Specs: []Spec{spec}, OnResult: func(r Result) { results <- r }})
 	dispatch := func() { r.Dispatch(Event{Kind: KindUser, Name: "deploy"}) }
 	dispatch()
-	until(t, "it runs", func() bool { return r.Stats()[0].Running == 1 })
+	waitUntil(t, "it runs", func() bool { return r.Stats()[0].Running == 1 })
 	for range 3 {
 		dispatch() // for the last there is no room
 	}
@@ -262,7 +262,7 @@ func TestHandlerWithAnotherProgramGoesOn(t *testing.T) {
 	}
 }
 
-func TestHandlerContinuesTheOneThatIsMostLikeIt(t *testing.T) {
+func TestMostSimilarHandlerIsThePredecessor(t *testing.T) {
 	parse := func(texts string) (specs []Spec) {
 		for _, text := range strings.Fields(texts) {
 			name, text, named := strings.Cut(text, "@")
@@ -300,7 +300,7 @@ func TestHandlerContinuesTheOneThatIsMostLikeIt(t *testing.T) {
 		}
 		var got []int
 		now := parse(test.now)
-		for _, old := range continued(before, now, titles(now)) {
+		for _, old := range findPredecessors(before, now, titles(now)) {
 			got = append(got, slices.Index(before, old))
 		}
 		if !slices.Equal(got, test.want) {

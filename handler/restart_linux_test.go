@@ -9,7 +9,7 @@ import (
 
 func TestRunThatAStopKillsIsReportedAfterTheRestart(t *testing.T) {
 	fixture.Long(t)
-	dir := granted(t)
+	dir := writableFolder(t)
 	spec := everyEvent(script(t, fmt.Sprintf("echo run >> %s/runs; exec sleep 600", dir)))
 	spec.Settings = Settings{Writable: []string{dir}}
 	d, file := newDisk(t), t.TempDir()+"/failures"
@@ -20,8 +20,8 @@ func TestRunThatAStopKillsIsReportedAfterTheRestart(t *testing.T) {
 	}
 	r := start()
 	r.Dispatch(oneEvent)
-	until(t, "the program runs", func() bool { return present(dir + "/runs") })
-	shut(t, r)
+	waitUntil(t, "the program runs", func() bool { return fileExists(dir + "/runs") })
+	closeRunner(t, r)
 
 	for restart, wantRuns := range []int{1, 0} {
 		r = start()
@@ -31,7 +31,7 @@ func TestRunThatAStopKillsIsReportedAfterTheRestart(t *testing.T) {
 		if got := r.Stats()[0].Failing; len(got) != 1 || got[0].Event != "user:deploy" {
 			t.Errorf("restart %d: got the failures %+v, want one for user:deploy", restart+1, got)
 		}
-		shut(t, r)
+		closeRunner(t, r)
 	}
 }
 
@@ -45,8 +45,8 @@ func TestDroppedEventsAreReportedAfterARestart(t *testing.T) {
 		r.Dispatch(Event{Kind: KindUser, Name: "deploy"})
 	}
 	before := r.Stats()[0]
-	until(t, "the file is written without a stop", func() bool { return present(config.FailuresFile) })
-	shut(t, r)
+	waitUntil(t, "the file is written without a stop", func() bool { return fileExists(config.FailuresFile) })
+	closeRunner(t, r)
 
 	after := launch(t, config).Stats()[0]
 	if before.Dropped == 0 || after.Dropped != before.Dropped || !after.LastDropped.Equal(before.LastDropped) || len(after.Failing) > 0 {

@@ -41,19 +41,19 @@ type Result struct {
 	// with 1 has no Err.
 	Err error
 
-	Begin     time.Time
-	Duration  time.Duration
-	preforked bool           // its shim was started before the event
-	signal    syscall.Signal // which ended the program; 0: none did
-	of        *tally         // the handler's
+	Begin        time.Time
+	Duration     time.Duration
+	wasPreforked bool             // its shim was started before the event
+	signal       syscall.Signal   // which ended the program; 0: none did
+	counters     *handlerCounters // the handler's
 
 	Stdout Output
 	Stderr Output
 
 	// Notes say what did not come about in the run although it may have exited with 0, such
 	// as a write that was refused, each with what would allow it.
-	Notes  []string
-	undone bool // some of them are about work that was refused or ended
+	Notes        []string
+	isIncomplete bool // some of them are about work that was refused or ended
 
 	failedAction string // the first action of the run that did not end with 0; empty: none
 
@@ -64,19 +64,19 @@ type Result struct {
 
 // resultOf is what became of a run, without what the sandbox does not know.
 func resultOf(r sandbox.Result) Result {
-	notes, undone := notesOn(r)
+	notes, undone := collectNotes(r)
 	return Result{
 		Started: r.Started, ExitCode: r.ExitCode, Err: r.Err, Stdout: r.Stdout, Stderr: r.Stderr,
-		preforked: r.Preforked, signal: r.Signal, answer: r.Whole, Notes: notes, undone: undone,
+		wasPreforked: r.Preforked, signal: r.Signal, answer: r.Whole, Notes: notes, isIncomplete: undone,
 	}
 }
 
 // Done reports whether the program ran and exited with 0.
 func (r Result) Done() bool { return r.Started && r.Err == nil && r.ExitCode == 0 }
 
-// interrupted reports whether the program was ended by a signal that stops programs: by
+// wasInterrupted reports whether the program was ended by a signal that stops programs: by
 // itself, or as a shell says it of one that it has started.
-func (r Result) interrupted() bool {
+func (r Result) wasInterrupted() bool {
 	const shell = 128
 	for _, signal := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGKILL, syscall.SIGTERM} {
 		if r.signal == signal || r.ExitCode == shell+int(signal) {
@@ -91,9 +91,9 @@ type eventError struct{ error }
 
 func (e *eventError) Unwrap() error { return e.error }
 
-// worthAnotherTry reports whether nothing of the program has run for a reason that may
+// isRetryable reports whether nothing of the program has run for a reason that may
 // pass: its program is not there, a disk is full, the host has no room for a process.
-func (r Result) worthAnotherTry() bool {
+func (r Result) isRetryable() bool {
 	if _, unfit := errors.AsType[*eventError](r.Err); unfit || r.Started {
 		return false
 	}

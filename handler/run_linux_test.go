@@ -58,15 +58,15 @@ func TestStreamsCanBeOpenedAgainByName(t *testing.T) {
 // Which of the children there are by then is up to the machine; that all of
 // them go, TestCloseKillsTheWholeGroup shows.
 func TestTimeLimitEndsARun(t *testing.T) {
-	r := runOnce(t, install(t, "testdata/hang.sh"), Settings{Timeout: 300 * time.Millisecond}, unique(t))
+	r := runOnce(t, install(t, "testdata/hang.sh"), Settings{Timeout: 300 * time.Millisecond}, uniqueEvent(t))
 	if !errors.Is(r.Err, ErrTimeout) || r.ExitCode != -1 || r.Done() {
 		t.Fatalf("err %v, exit %d, done %v, want ErrTimeout, -1, false", r.Err, r.ExitCode, r.Done())
 	}
-	until(t, "its children are gone", func() bool { return running(t, unique(t).Name) == 0 })
+	waitUntil(t, "its children are gone", func() bool { return countProcesses(t, uniqueEvent(t).Name) == 0 })
 }
 
-func TestRunThatCannotBeginSaysWhy(t *testing.T) {
-	ran := filepath.Join(granted(t), "ran")
+func TestRunThatCannotStartReportsTheCause(t *testing.T) {
+	ran := filepath.Join(writableFolder(t), "ran")
 	program := script(t, "touch "+ran)
 	r := runOnce(t, program, Settings{Writable: []string{filepath.Dir(ran)}}, Event{Kind: KindUser, Name: "a\nb"})
 	if r.Started || r.Err == nil || !strings.Contains(r.Err.Error(), "_USER_EVENT") || r.ExitCode != -1 {
@@ -75,7 +75,7 @@ func TestRunThatCannotBeginSaysWhy(t *testing.T) {
 	isEmpty(t, filepath.Dir(ran))
 }
 
-func TestHangingHandlerDelaysNobodyElse(t *testing.T) {
+func TestHangingHandlerDelaysNoOtherHandler(t *testing.T) {
 	fixture.Long(t)
 	results := make(chan Result, 1)
 	config := Config{
@@ -94,7 +94,7 @@ func TestHangingHandlerDelaysNobodyElse(t *testing.T) {
 	if got := r.Dispatch(Event{Kind: KindUser, Name: "first"}); got != 1 {
 		t.Fatalf("matched %d, want 1", got)
 	}
-	until(t, "the first event is being handled", func() bool { return r.Stats()[0].Waiting == 0 })
+	waitUntil(t, "the first event is being handled", func() bool { return r.Stats()[0].Waiting == 0 })
 	const flood = 100_000
 	for range flood {
 		r.Dispatch(Event{Kind: KindUser, Name: "x"})
@@ -113,7 +113,7 @@ func TestHangingHandlerDelaysNobodyElse(t *testing.T) {
 
 func TestRunsOfOneHandlerDoNotOverlap(t *testing.T) {
 	fixture.Long(t)
-	dir := granted(t)
+	dir := writableFolder(t)
 	program := script(t, "mkdir "+dir+"/busy || exit 9\nls /usr >/dev/null\nrmdir "+dir+"/busy")
 	const events = 8
 	results := make(chan Result, events)
@@ -136,8 +136,8 @@ func TestRunsOfOneHandlerDoNotOverlap(t *testing.T) {
 	}
 }
 
-func TestCloseKillsTheWholeGroupAndForgetsWhatWaits(t *testing.T) {
-	dir := granted(t)
+func TestCloseKillsTheProcessGroupAndDiscardsTheQueue(t *testing.T) {
+	dir := writableFolder(t)
 	results := make(chan Result, 2)
 	r := launch(t, Config{
 		Specs:    []Spec{everyEvent(install(t, "testdata/hang.sh"))},
@@ -145,29 +145,29 @@ func TestCloseKillsTheWholeGroupAndForgetsWhatWaits(t *testing.T) {
 		OnResult: func(r Result) { results <- r },
 	})
 	children := filepath.Join(dir, "children")
-	first := unique(t)
+	first := uniqueEvent(t)
 	first.Payload = []byte(children)
 	r.Dispatch(first)
 	r.Dispatch(Event{Kind: KindUser, Name: "y"})
-	until(t, "the handler has two children", func() bool {
+	waitUntil(t, "the handler has two children", func() bool {
 		text, _ := os.ReadFile(children)
 		return len(strings.Fields(string(text))) == 2 && strings.HasSuffix(string(text), "\n")
 	})
-	shut(t, r)
+	closeRunner(t, r)
 	if got := receive(t, results); !errors.Is(got.Err, ErrClosed) || !got.Started {
 		t.Errorf("err %v, started %v, want ErrClosed, true", got.Err, got.Started)
 	}
-	until(t, "its children are gone", func() bool { return running(t, first.Name) == 0 })
+	waitUntil(t, "its children are gone", func() bool { return countProcesses(t, first.Name) == 0 })
 	if len(results) != 0 {
 		t.Error("an event that was waiting has been handled after Close")
 	}
 	if got := r.Dispatch(Event{Kind: KindUser, Name: "z"}); got != 0 {
 		t.Errorf("Dispatch after Close matched %d, want 0", got)
 	}
-	shut(t, r)
+	closeRunner(t, r)
 }
 
-func TestCloseDoesNotWaitLongerThanItMay(t *testing.T) {
+func TestCloseReturnsWhenItsContextEnds(t *testing.T) {
 	called, release := make(chan bool), make(chan bool)
 	r := launch(t, Config{
 		Specs:    []Spec{everyEvent(script(t, "exit 0"))},
@@ -198,7 +198,7 @@ func TestRepeatedFailuresAreNotRepeatedWarnings(t *testing.T) {
 // An agent that is killed can end nothing itself.
 func TestHandlerEndsWithItsAgent(t *testing.T) {
 	needConfinement(t)
-	dir, scratch := granted(t), folder(t)
+	dir, scratch := writableFolder(t), folder(t)
 	program := script(t, "echo $$ > "+dir+"/pid\nexec sleep 100000")
 	agent := exec.Command("/proc/self/exe")
 	agent.Args = []string{doomedAgent, program, dir, scratch, string(KindUser)}
@@ -207,16 +207,16 @@ func TestHandlerEndsWithItsAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = agent.Process.Kill() }) // If the test ends before it does so itself.
-	until(t, "the handler runs", func() bool {
+	waitUntil(t, "the handler runs", func() bool {
 		text, _ := os.ReadFile(dir + "/pid")
 		return strings.HasSuffix(string(text), "\n")
 	})
-	until(t, "the handler is found", func() bool { return running(t, scratch) > 0 }) // While it executes sleep it is not.
+	waitUntil(t, "the handler is found", func() bool { return countProcesses(t, scratch) > 0 }) // While it executes sleep it is not.
 	if err := agent.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
 	_ = agent.Wait() // It was killed.
-	until(t, "the handler is gone", func() bool { return running(t, scratch) == 0 })
+	waitUntil(t, "the handler is gone", func() bool { return countProcesses(t, scratch) == 0 })
 }
 
 func TestLogHoldsOneEscapedLineForEachRun(t *testing.T) {
@@ -233,7 +233,7 @@ func TestLogHoldsOneEscapedLineForEachRun(t *testing.T) {
 	for range 4 {
 		receive(t, results)
 	}
-	shut(t, r)
+	closeRunner(t, r)
 	text := log.String()
 	if got := strings.Count(text, "\n"); got != 1+4 || strings.Contains(text, "\x1b") {
 		t.Errorf("%d lines, want one of the self-test and 4 without control characters:\n%s", got, text)

@@ -114,8 +114,8 @@ func (s Spec) checkClient(private []string) error {
 	return nil
 }
 
-// told is a run of a program that is told of e. agent is Config.Agent.
-func told(s Settings, agent string, e Event) sandbox.Run {
+// newSandboxRun is a run of a program that is told of e. agent is Config.Agent.
+func newSandboxRun(s Settings, agent string, e Event) sandbox.Run {
 	return sandbox.Run{Input: func(home, file string) (env []string, stdin []byte, err error) {
 		if env, err = environmentFor(s.Input, e, home); err == nil {
 			stdin, err = inputFor(s.Input, e)

@@ -20,7 +20,7 @@ func TestScriptOf2015RunsUnchanged(t *testing.T) {
 	}
 	t.Cleanup(func() { os.Remove(fixed) })
 	file.Close()
-	give(t, fixed)
+	giveToHandlerUser(t, fixed)
 
 	program := install(t, "testdata/handler.sh")
 	config := Config{Specs: []Spec{everyEvent(program)}, Settings: Settings{Writable: []string{fixed}}}

@@ -4,7 +4,7 @@ import "github.com/secgossip/secgossip/handler/internal/sandbox"
 
 // selfTests has one self-test done for all handlers that are confined the same way: each takes
 // 0.2 s, and whoever reloads the agent waits.
-type selfTests struct{ done []selfTest }
+type selfTests struct{ results []selfTest }
 
 type selfTest struct {
 	confine *sandbox.Confinement
@@ -14,12 +14,12 @@ type selfTest struct {
 
 // testConfinement returns the outcome for a confinement.
 func (t *selfTests) testConfinement(confine *sandbox.Confinement) ([]Layer, error) {
-	for _, one := range t.done {
+	for _, one := range t.results {
 		if confine.TakeSelfTest(one.confine) {
 			return one.layers, one.err
 		}
 	}
 	layers, err := confine.SelfTest()
-	t.done = append(t.done, selfTest{confine, layers, err})
+	t.results = append(t.results, selfTest{confine, layers, err})
 	return layers, err
 }

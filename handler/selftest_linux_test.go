@@ -10,7 +10,7 @@ func TestHandlersThatAreConfinedAlikeShareASelfTest(t *testing.T) {
 		write(t, dir+name, "#!/bin/sh\n", 0o755)
 	}
 	alike := []Spec{{Program: dir + "/a"}, {Program: dir + "/b"}, {Program: dir + "/a", Settings: Settings{Idempotent: true, Queue: 5}}}
-	others := []Spec{{Program: dir + "/a", Settings: Settings{Network: true}}, {Program: "/bin/true"}, {Program: dir + "/a", Settings: Settings{Writable: []string{granted(t)}}}}
+	others := []Spec{{Program: dir + "/a", Settings: Settings{Network: true}}, {Program: "/bin/true"}, {Program: dir + "/a", Settings: Settings{Writable: []string{writableFolder(t)}}}}
 	config, err := Config{Specs: append(alike, others...), ScratchRoot: folder(t)}.withDefaults()
 	if err != nil {
 		t.Fatal(err)
@@ -24,8 +24,8 @@ func TestHandlersThatAreConfinedAlikeShareASelfTest(t *testing.T) {
 		if layers, err := tests.testConfinement(confine); err != nil || len(layers) == 0 {
 			t.Errorf("handler %d: got %v, %v", i, layers, err)
 		}
-		if want := max(1, i-len(alike)+2); len(tests.done) != want {
-			t.Errorf("%d self-tests for %d handlers, want %d", len(tests.done), i+1, want)
+		if want := max(1, i-len(alike)+2); len(tests.results) != want {
+			t.Errorf("%d self-tests for %d handlers, want %d", len(tests.results), i+1, want)
 		}
 	}
 }

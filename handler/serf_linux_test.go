@@ -10,7 +10,7 @@ import (
 // What people who come from Serf have as handlers, and what each must do here. DIR is a folder
 // of root's with the handler's files, OUT one that the handler may write to.
 func TestHandlersForSerf(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	deploy := Event{Kind: KindUser, Name: "deploy", LTime: 7, Payload: []byte("v1")}
 	join := Event{Kind: KindMemberJoin, Members: []Member{{Name: "web1", Role: "web"}, {Name: "web2"}}}
 	ask := Event{Kind: KindQuery, Name: "load"}
@@ -35,7 +35,7 @@ func TestHandlersForSerf(t *testing.T) {
 		"payload is a script":     {handler: "query:sh=/bin/sh", event: Event{Kind: KindQuery, Name: "sh", Payload: []byte("echo x")}, output: "x\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir, out := folder(t), granted(t)
+			dir, out := folder(t), writableFolder(t)
 			place := strings.NewReplacer("DIR", dir, "OUT", out).Replace
 			for file, text := range row.files {
 				write(t, filepath.Join(dir, file), place(text), 0o755)
@@ -52,7 +52,7 @@ func TestHandlersForSerf(t *testing.T) {
 	}
 }
 
-func TestWhatIsACommandLine(t *testing.T) {
+func TestCommandLinesAreDistinguishedFromPaths(t *testing.T) {
 	dir := folder(t)
 	t.Chdir(dir)
 	write(t, "here", "", 0o755)
@@ -62,7 +62,7 @@ func TestWhatIsACommandLine(t *testing.T) {
 		"uname": true, "/no/such/program x": true, "cat|wc": true, "mistyped.sh": false, "/bin/x>y": true, "~/x": true, "/bin/$x": true,
 		"/": false, "cat\t": true, "/a\nb": true,
 	} {
-		if got := (Spec{Program: text}).asWritten().Shell; got != want {
+		if got := (Spec{Program: text}).detectShell().Shell; got != want {
 			t.Errorf("%q: command line %v, want %v", text, got, want)
 		}
 	}
@@ -70,7 +70,7 @@ func TestWhatIsACommandLine(t *testing.T) {
 
 // Threat L06: what a command line begins with is checked as a program by itself is.
 func TestProgramOfACommandLineIsChecked(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	needConfinement(t)
 	program := script(t, "echo $1")
 	results := make(chan Result, 1)
@@ -101,7 +101,7 @@ func TestProgramOfACommandLineIsChecked(t *testing.T) {
 // Threat C12: a shell that has the texts of an event in its variables and on its input
 // executes none of them.
 func TestShellExecutesNothingOfAnEvent(t *testing.T) {
-	out := granted(t)
+	out := writableFolder(t)
 	var tags = make(map[string]string)
 	var payload string
 	for i, text := range []string{"$(touch OUT/x)", "`touch OUT/x`", "; touch OUT/x", "' ; touch OUT/x ; '", "\"; touch OUT/x; \"", "() { :; }; touch OUT/x", "| touch OUT/x", "-c touch OUT/x"} {
@@ -119,8 +119,8 @@ func TestShellExecutesNothingOfAnEvent(t *testing.T) {
 }
 
 // Whatever form a handler's input has, each run gets the members of its time.
-func TestRunReadsTheMembersOfItsTime(t *testing.T) {
-	long(t)
+func TestRunReadsTheCurrentMembers(t *testing.T) {
+	skipIfShort(t)
 	for _, form := range []Input{InputSerf, InputJSON} {
 		now := "before"
 		results := make(chan Result, 1)
@@ -139,7 +139,7 @@ func TestRunReadsTheMembersOfItsTime(t *testing.T) {
 }
 
 func TestHandlerWithAClientFindsItsHome(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	own, secret := folder(t), folder(t)
 	mkdir(t, filepath.Join(own, "client"), 0o755)
 	write(t, filepath.Join(own, "client/token"), "token", 0o644)

@@ -66,13 +66,13 @@ const (
 // The ends of what can be set, beside those of package sandbox: of waiting events and of
 // runs at once there must be an end.
 const (
-	longestTimeout  = time.Hour
-	mostConcurrency = 32
-	maxHandlers     = 1024
-	mostQueue       = 1_000_000
-	mostMemory      = 64 << 30
-	mostFileSize    = 64 << 30
-	mostOpenFiles   = 1 << 20
+	maxTimeout     = time.Hour
+	maxConcurrency = 32
+	maxHandlers    = 1024
+	maxQueue       = 1_000_000
+	maxMemory      = 64 << 30
+	maxFileSize    = 64 << 30
+	maxOpenFiles   = 1 << 20
 )
 
 // Settings are the operator's. The zero value is the strictest.
@@ -168,7 +168,7 @@ func (s Settings) withDefaults() Settings {
 }
 
 // quarterOfHost returns a quarter of the memory of this host, between least and mostMemory.
-func quarterOfHost(least uint64) uint64 { return min(max(least, sandbox.HostMemory()/4), mostMemory) }
+func quarterOfHost(least uint64) uint64 { return min(max(least, sandbox.HostMemory()/4), maxMemory) }
 
 // Check reports every setting that makes no sense on any machine. What was left
 // out is no problem.
@@ -183,14 +183,14 @@ func (s Settings) Check() error {
 	if s.Timeout < 0 {
 		problems = append(problems, fmt.Errorf("handler timeout %v is negative", s.Timeout))
 	}
-	within("timeout", s.Timeout <= longestTimeout, s.Timeout, "1s", "1h")
-	within("concurrency", s.Concurrency >= 1 && s.Concurrency <= mostConcurrency, s.Concurrency, 1, mostConcurrency)
-	within("queue", s.Queue >= 1 && s.Queue <= mostQueue, s.Queue, 1, mostQueue)
-	within("memory", s.Memory >= sandbox.LeastMemory && s.Memory <= mostMemory, s.Memory, "4MiB", "64GiB")
+	within("timeout", s.Timeout <= maxTimeout, s.Timeout, "1s", "1h")
+	within("concurrency", s.Concurrency >= 1 && s.Concurrency <= maxConcurrency, s.Concurrency, 1, maxConcurrency)
+	within("queue", s.Queue >= 1 && s.Queue <= maxQueue, s.Queue, 1, maxQueue)
+	within("memory", s.Memory >= sandbox.LeastMemory && s.Memory <= maxMemory, s.Memory, "4MiB", "64GiB")
 	within("processes", s.Processes >= 1 && s.Processes <= sandbox.MostProcesses, s.Processes, 1, sandbox.MostProcesses)
-	within("open-files", s.OpenFiles >= sandbox.LeastOpenFiles && s.OpenFiles <= mostOpenFiles, s.OpenFiles, sandbox.LeastOpenFiles, mostOpenFiles)
-	within("file-size", s.FileSize >= sandbox.LeastFileSize && s.FileSize <= mostFileSize, s.FileSize, "1KiB", "64GiB")
-	within("scratch-size", s.ScratchSize >= sandbox.LeastScratchSize && s.ScratchSize <= mostMemory, s.ScratchSize, "1MiB", "64GiB")
+	within("open-files", s.OpenFiles >= sandbox.LeastOpenFiles && s.OpenFiles <= maxOpenFiles, s.OpenFiles, sandbox.LeastOpenFiles, maxOpenFiles)
+	within("file-size", s.FileSize >= sandbox.LeastFileSize && s.FileSize <= maxFileSize, s.FileSize, "1KiB", "64GiB")
+	within("scratch-size", s.ScratchSize >= sandbox.LeastScratchSize && s.ScratchSize <= maxMemory, s.ScratchSize, "1MiB", "64GiB")
 	if s.Input != InputSerf && s.Input != InputJSON {
 		problems = append(problems, fmt.Errorf("input %q: it is %q or %q", s.Input, InputSerf, InputJSON))
 	}

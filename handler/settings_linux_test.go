@@ -12,7 +12,7 @@ import (
 )
 
 func TestLimitsAreThoseOfTheHandler(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	program := script(t, "ulimit -Hf; ulimit -Hd")
 	for _, own := range []Settings{{FileSize: 1 << 20, Memory: 512 << 20}, {FileSize: 32 << 20, Memory: 128 << 20}} {
 		r := runConfig(t, Config{Specs: []Spec{{Filters: []Filter{{Kind: kindAny}}, Program: program, Settings: own}}}, Event{Kind: KindUser, Name: "x"})
@@ -26,8 +26,8 @@ func TestLimitsAreThoseOfTheHandler(t *testing.T) {
 	}
 }
 
-func TestReadablePathsAreAllThatIsRead(t *testing.T) {
-	long(t)
+func TestHandlerReadsOnlyItsReadablePaths(t *testing.T) {
+	skipIfShort(t)
 	dir := folder(t)
 	named := write(t, filepath.Join(dir, "named"), "named\n", 0o644)
 	other := write(t, filepath.Join(dir, "other"), "other\n", 0o644)
@@ -60,9 +60,9 @@ func TestPrivateFileCannotBeMadeReadable(t *testing.T) {
 
 // Each run waits until all of them are there, so this ends only when they run at
 // once.
-func TestAsManyRunsAtOnceAsTheSettingsSay(t *testing.T) {
-	long(t)
-	dir := granted(t)
+func TestConcurrencySettingAllowsParallelRuns(t *testing.T) {
+	skipIfShort(t)
+	dir := writableFolder(t)
 	const atOnce = 3
 	program := script(t, fmt.Sprintf(`touch %s/$SERF_USER_LTIME
 until [ $(ls %[1]s | wc -l) -ge %d ]; do sleep 0.01; done`, dir, atOnce))
@@ -80,8 +80,8 @@ until [ $(ls %[1]s | wc -l) -ge %d ]; do sleep 0.01; done`, dir, atOnce))
 	}
 }
 
-func TestNetworkIsThereWhenTheSettingsSaySo(t *testing.T) {
-	long(t)
+func TestNetworkSettingControlsConnections(t *testing.T) {
+	skipIfShort(t)
 	bash, err := exec.LookPath("bash")
 	if err != nil {
 		t.Skip("bash, which can open a connection, is not here")

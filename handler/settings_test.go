@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestSettingsOfAHandlerLieOverThoseOfAll(t *testing.T) {
+func TestHandlerSettingsOverrideCommonSettings(t *testing.T) {
 	got, err := Config{
 		Settings: Settings{User: "all", Writable: []string{"/a"}, Timeout: time.Minute, Sandbox: Reduced},
 		Specs: []Spec{
@@ -44,14 +44,14 @@ func TestSettingsOfAHandlerLieOverThoseOfAll(t *testing.T) {
 }
 
 // What is left out is the strictest there is.
-func TestSettingsThatSayNothingGrantNothing(t *testing.T) {
+func TestEmptySettingsGrantNothing(t *testing.T) {
 	s := Settings{}.withDefaults()
 	if s.Network || s.Idempotent || s.Sandbox != Strict || len(s.Writable) > 0 || s.Client != "" || s.User != "" {
 		t.Errorf("got %+v", s)
 	}
 }
 
-func TestSettingsThatMakeNoSenseAreAllReported(t *testing.T) {
+func TestAllInvalidSettingsAreReported(t *testing.T) {
 	err := Settings{
 		Timeout: 2 * time.Hour, Concurrency: 33, Queue: 1000001, Memory: 1, Processes: -1, OpenFiles: 1, FileSize: 1, ScratchSize: 1, Input: "xml", Sandbox: "off",
 	}.Check()

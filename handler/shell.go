@@ -20,12 +20,12 @@ const maxLine = 16 << 10
 // program is a file that a command line runs, as its text says.
 type program struct {
 	path string
-	// first says that the line begins with the program: nothing can have made the file, or changed
+	// isFirst says that the line begins with the program: nothing can have made the file, or changed
 	// the folder, before.
-	first bool
-	// direct says that the shell executes the file itself. Otherwise it is an argument of a command
+	isFirst bool
+	// isDirect says that the shell executes the file itself. Otherwise it is an argument of a command
 	// that runs other programs, such as python3.
-	direct bool
+	isDirect bool
 }
 
 // shellLine finds the programs of a command line. It follows quotes, assignments, cd and
@@ -98,7 +98,7 @@ func (l *shellLine) addCommand(call *syntax.CallExpr, first bool) {
 			if assign.Value == nil {
 				continue
 			}
-			if words, ok := l.words(assign.Value); ok {
+			if words, ok := l.expandWord(assign.Value); ok {
 				l.variables[assign.Name.Value] = strings.Join(words, " ")
 			}
 		}
@@ -106,17 +106,17 @@ func (l *shellLine) addCommand(call *syntax.CallExpr, first bool) {
 	}
 	var words []string
 	for i, arg := range call.Args {
-		found, ok := l.words(arg)
+		found, ok := l.expandWord(arg)
 		if !ok && i == 0 {
 			return // only the run knows the name of the program
 		}
 		words = append(words, found...)
 	}
 	if len(words) > 1 && words[0] == "cd" {
-		l.folder = l.absolute(words[1])
+		l.folder = l.absolutePath(words[1])
 		return
 	}
-	l.command(words, first, true)
+	l.addPrograms(words, first, true)
 }
 
 // addLoopValues notes the values of a loop's variable that are programs: the loop may run them.
@@ -127,9 +127,9 @@ func (l *shellLine) addLoopValues(loop *syntax.ForClause) {
 	}
 	delete(l.variables, iter.Name.Value)
 	for _, item := range iter.Items {
-		words, _ := l.words(item)
+		words, _ := l.expandWord(item)
 		for _, word := range words {
-			if isFile(l.absolute(word), true) {
+			if isFile(l.absolutePath(word), true) {
 				l.add(word, false, false)
 			}
 		}
@@ -139,21 +139,21 @@ func (l *shellLine) addLoopValues(loop *syntax.ForClause) {
 // Commands that run a program or a script among their arguments. Those that read a script take
 // files that are not executable.
 var (
-	wrappers = strings.Fields("exec command env nohup nice ionice chrt timeout time setsid stdbuf flock xargs find sudo su runuser setpriv chroot unshare busybox watch")
-	readers  = strings.Fields(". source sh ash bash dash ksh zsh perl ruby node php lua awk make")
-	shells   = strings.Fields("sh ash bash dash ksh zsh su runuser")
+	wrappers     = strings.Fields("exec command env nohup nice ionice chrt timeout time setsid stdbuf flock xargs find sudo su runuser setpriv chroot unshare busybox watch")
+	interpreters = strings.Fields(". source sh ash bash dash ksh zsh perl ruby node php lua awk make")
+	shells       = strings.Fields("sh ash bash dash ksh zsh su runuser")
 )
 
-// command notes the program of a command and, if that runs others, those in its arguments.
-func (l *shellLine) command(words []string, first, direct bool) {
+// addPrograms notes the program of a command and, if that runs others, those in its arguments.
+func (l *shellLine) addPrograms(words []string, first, direct bool) {
 	name := words[0]
 	l.add(name, first, direct)
 	name = path.Base(name)
 	if name == "eval" || name == "trap" {
-		l.nested(strings.Join(words[1:], " "))
+		l.readNested(strings.Join(words[1:], " "))
 		return
 	}
-	reads := slices.Contains(readers, name) || strings.HasPrefix(name, "python")
+	reads := slices.Contains(interpreters, name) || strings.HasPrefix(name, "python")
 	if !reads && !slices.Contains(wrappers, name) {
 		return
 	}
@@ -161,21 +161,21 @@ func (l *shellLine) command(words []string, first, direct bool) {
 		isOption := strings.HasPrefix(word, "-") && len(word) > 1
 		switch {
 		case isOption && strings.HasSuffix(word, "c") && slices.Contains(shells, name) && i+2 < len(words):
-			l.nested(words[i+2])
+			l.readNested(words[i+2])
 			return
 		case isOption, strings.Contains(word, "=") && name == "env":
-		case !reads && (isFile(l.absolute(word), true) || isOnPath(word)):
-			l.command(words[i+1:], false, name == "exec" || name == "command" || name == "env")
+		case !reads && (isFile(l.absolutePath(word), true) || isOnPath(word)):
+			l.addPrograms(words[i+1:], false, name == "exec" || name == "command" || name == "env")
 			return
-		case reads && isFile(l.absolute(word), false):
-			l.programs = append(l.programs, program{path: l.absolute(word)})
+		case reads && isFile(l.absolutePath(word), false):
+			l.programs = append(l.programs, program{path: l.absolutePath(word)})
 			return
 		}
 	}
 }
 
-// nested reads a command line in an argument of a shell.
-func (l *shellLine) nested(line string) {
+// readNested reads a command line in an argument of a shell.
+func (l *shellLine) readNested(line string) {
 	if l.depth++; l.depth <= 4 {
 		_ = l.read(line) // the run reports what the shell cannot read
 	}
@@ -187,27 +187,27 @@ func (l *shellLine) add(word string, first, direct bool) {
 		return // the shell looks for it in folders of the system
 	}
 	if !first || filepath.IsAbs(word) {
-		word = l.absolute(word)
+		word = l.absolutePath(word)
 	}
 	l.programs = append(l.programs, program{word, first, direct})
 }
 
-// absolute returns the path of a word after cd. It stays relative if only the run knows the folder.
-func (l *shellLine) absolute(word string) string {
+// absolutePath returns the path of a word after cd. It stays relative if only the run knows the folder.
+func (l *shellLine) absolutePath(word string) string {
 	if filepath.IsAbs(word) {
 		return filepath.Clean(word)
 	}
 	return filepath.Join(l.folder, word)
 }
 
-// words returns what a word of the line stands for, and whether its text says that.
-func (l *shellLine) words(word *syntax.Word) ([]string, bool) {
+// expandWord returns what a word of the line stands for, and whether its text says that.
+func (l *shellLine) expandWord(word *syntax.Word) ([]string, bool) {
 	w := wordText{variables: l.variables}
 	if !w.add(word.Parts, false) {
 		return nil, false
 	}
-	if w.pattern {
-		if matches, err := l.matching(w.escaped.String()); err != nil || len(matches) > 0 {
+	if w.isPattern {
+		if matches, err := l.expandGlob(w.escaped.String()); err != nil || len(matches) > 0 {
 			return matches, err == nil
 		}
 	}
@@ -218,19 +218,19 @@ func (l *shellLine) words(word *syntax.Word) ([]string, bool) {
 			text = account.HomeDir + "/" + rest
 		}
 	}
-	if w.split {
+	if w.isSplit {
 		return strings.Fields(text), true
 	}
 	return []string{text}, true
 }
 
-// matching returns the files that fit a pattern. The time for that is bounded by how many folders
+// expandGlob returns the files that fit a pattern. The time for that is bounded by how many folders
 // may stand for another.
-func (l *shellLine) matching(pattern string) ([]string, error) {
+func (l *shellLine) expandGlob(pattern string) ([]string, error) {
 	if strings.Count(path.Dir(pattern), "*")+strings.Count(path.Dir(pattern), "?")+strings.Count(path.Dir(pattern), "[") > 1 {
 		return nil, errors.New("too many patterns")
 	}
-	return filepath.Glob(l.absolute(pattern))
+	return filepath.Glob(l.absolutePath(pattern))
 }
 
 // maxWord bounds the text of one word, in bytes, as Linux bounds a path. Variables in variables
@@ -242,8 +242,8 @@ type wordText struct {
 	variables map[string]string
 	text      strings.Builder
 	escaped   strings.Builder // the same for path.Match, with quotes as backslashes
-	pattern   bool            // it has *, ? or [ outside of quotes
-	split     bool            // the shell splits it at blanks
+	isPattern bool            // it has *, ? or [ outside of quotes
+	isSplit   bool            // the shell splits it at blanks
 }
 
 // add adds parts, and reports whether all of them can be told.
@@ -251,12 +251,12 @@ func (w *wordText) add(parts []syntax.WordPart, quoted bool) bool {
 	for _, part := range parts {
 		switch part := part.(type) {
 		case *syntax.Lit:
-			w.literal(part.Value, quoted)
+			w.addLiteral(part.Value, quoted)
 		case *syntax.SglQuoted:
 			if part.Dollar {
 				return false
 			}
-			w.quote(part.Value)
+			w.addQuoted(part.Value)
 		case *syntax.DblQuoted:
 			if !w.add(part.Parts, true) {
 				return false
@@ -266,8 +266,8 @@ func (w *wordText) add(parts []syntax.WordPart, quoted bool) bool {
 			if !known || part.Excl || part.Length || part.Width || part.Index != nil || part.Slice != nil || part.Repl != nil || part.Exp != nil {
 				return false
 			}
-			w.quote(text)
-			w.split = w.split || !quoted
+			w.addQuoted(text)
+			w.isSplit = w.isSplit || !quoted
 		default:
 			return false
 		}
@@ -278,28 +278,28 @@ func (w *wordText) add(parts []syntax.WordPart, quoted bool) bool {
 	return true
 }
 
-// literal adds text in which a backslash takes the meaning of the next character.
-func (w *wordText) literal(text string, quoted bool) {
+// addLiteral adds text in which a backslash takes the meaning of the next character.
+func (w *wordText) addLiteral(text string, quoted bool) {
 	for i := 0; i < len(text); i++ {
 		c := text[i : i+1]
 		switch {
 		case c == `\` && i+1 < len(text) && (!quoted || strings.Contains("$`\"\\\n", text[i+1:i+2])):
 			i++
 			if text[i] != '\n' {
-				w.quote(text[i : i+1])
+				w.addQuoted(text[i : i+1])
 			}
 		case !quoted && strings.Contains("*?[", c):
-			w.pattern = true
+			w.isPattern = true
 			w.text.WriteString(c)
 			w.escaped.WriteString(c)
 		default:
-			w.quote(c)
+			w.addQuoted(c)
 		}
 	}
 }
 
-// quote adds text that means itself.
-func (w *wordText) quote(text string) {
+// addQuoted adds text that means itself.
+func (w *wordText) addQuoted(text string) {
 	w.text.WriteString(text)
 	for i := range len(text) {
 		if strings.Contains(`*?[\`, text[i:i+1]) {

@@ -55,7 +55,7 @@ func TestSpecsThatSerfWouldRefuseAreRefused(t *testing.T) {
 }
 
 // An agent starts with them, as earlier releases did, and reports that the handler never runs.
-func TestNamesThatNoEventHasAreFoundByTheCheck(t *testing.T) {
+func TestImpossibleEventNamesAreReported(t *testing.T) {
 	for name, possible := range map[string]bool{
 		"a/b": false, ":b": false, "a b": false, "_x": false, "-x": false, "[ab]": false, "café": false, strings.Repeat("a", 65): false,
 		"deploy": true, "deploy-*": true, "web?": true, "": true, "mamiya:*": true, "bootstrap@DC": true,
@@ -69,7 +69,7 @@ func TestNamesThatNoEventHasAreFoundByTheCheck(t *testing.T) {
 	}
 }
 
-func TestRefusedFilterIsNamedWithTheOnesThereAre(t *testing.T) {
+func TestErrorForAnUnknownFilterListsValidFilters(t *testing.T) {
 	_, err := ParseSpec("user,member-joined=x")
 	if err == nil {
 		t.Fatal("no error")

@@ -18,22 +18,22 @@ type spill struct {
 // spillFile takes payloads until it has spillSize bytes, and is gone with the last of them.
 type spillFile struct {
 	*os.File
-	end  int64
-	held int // payloads that are still wanted
+	end      int64
+	payloads int // payloads that are still wanted
 }
 
 const spillSize = 64 << 20
 
-// spilled is a payload in a file.
-type spilled struct {
-	in   *spill
-	file *spillFile
-	at   int64
-	size int
+// diskPayload is a payload in a file.
+type diskPayload struct {
+	owner  *spill
+	file   *spillFile
+	offset int64
+	size   int
 }
 
 // spillPayload writes a payload to a file. It returns nil if the disk does not take it.
-func (s *spill) spillPayload(payload []byte) *spilled {
+func (s *spill) spillPayload(payload []byte) *diskPayload {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.current == nil || s.current.end >= spillSize {
@@ -52,33 +52,33 @@ func (s *spill) spillPayload(payload []byte) *spilled {
 		s.closeUnusedLocked(file)
 		return nil
 	}
-	p := &spilled{s, file, file.end, len(payload)}
+	p := &diskPayload{s, file, file.end, len(payload)}
 	file.end += int64(len(payload))
-	file.held++
+	file.payloads++
 	return p
 }
 
 // readSpilled reads the payload, and gives its room back.
-func (p *spilled) readSpilled() ([]byte, error) {
+func (p *diskPayload) readSpilled() ([]byte, error) {
 	payload := make([]byte, p.size)
-	_, err := p.file.ReadAt(payload, p.at)
+	_, err := p.file.ReadAt(payload, p.offset)
 	p.free()
 	return payload, err
 }
 
 // free gives the room of a payload back. A nil payload is allowed.
-func (p *spilled) free() {
+func (p *diskPayload) free() {
 	if p == nil {
 		return
 	}
-	p.in.mu.Lock()
-	defer p.in.mu.Unlock()
-	p.file.held--
-	p.in.closeUnusedLocked(p.file)
+	p.owner.mu.Lock()
+	defer p.owner.mu.Unlock()
+	p.file.payloads--
+	p.owner.closeUnusedLocked(p.file)
 }
 
 func (s *spill) closeUnusedLocked(file *spillFile) {
-	if file.held > 0 {
+	if file.payloads > 0 {
 		return
 	}
 	file.Close() // it has no name, so that its room is free now

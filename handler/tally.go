@@ -2,12 +2,12 @@ package handler
 
 import "sync/atomic"
 
-// tally is what a handler has done. It goes on when a reload changes the handler.
-type tally struct {
-	runs     atomic.Uint64
-	failures atomic.Uint64
-	bySpare  atomic.Uint64
-	failing  failures
+// handlerCounters is what a handler has done. It goes on when a reload changes the handler.
+type handlerCounters struct {
+	runs           atomic.Uint64
+	failures       atomic.Uint64
+	preforkedRuns  atomic.Uint64
+	recentFailures failures
 }
 
 // Totals are sums over all handlers since New, with those that a reload has removed. They never fall.

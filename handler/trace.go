@@ -36,13 +36,13 @@ func (w *worker) leaveTrace(e Event) (remove func()) {
 	if _, err := hex.DecodeString(e.EventID); err != nil {
 		return func() {} // it becomes a part of a path
 	}
-	path := filepath.Join(w.unfinished, e.EventID+"-"+shortTitle(w.title)+traceSuffix)
-	text, err := json.Marshal(kept{Handler: w.title, Event: Event{
+	path := filepath.Join(w.unfinishedDir, e.EventID+"-"+shortTitle(w.title)+traceSuffix)
+	text, err := json.Marshal(storedEvent{Handler: w.title, Event: Event{
 		Kind: e.Kind, Name: e.Name, LTime: e.LTime, Principal: e.Principal, EventID: e.EventID,
 	}})
 	if err == nil {
 		if err = os.WriteFile(path, text, 0o600); errors.Is(err, fs.ErrNotExist) { // the first run of this home
-			err = errors.Join(os.MkdirAll(w.unfinished, 0o700), os.WriteFile(path, text, 0o600))
+			err = errors.Join(os.MkdirAll(w.unfinishedDir, 0o700), os.WriteFile(path, text, 0o600))
 		}
 	}
 	if err != nil {
@@ -57,14 +57,14 @@ func shortTitle(title string) string {
 	return fmt.Sprintf("%x", sum[:4])
 }
 
-// sayCutShort reports the runs that the last end of the agent cut short: in the log, the history and the failures of their
+// reportCutShortRuns reports the runs that the last end of the agent cut short: in the log, the history and the failures of their
 // handlers. It removes their files, so that each run is reported once.
-func (r *Runner) sayCutShort() {
+func (r *Runner) reportCutShortRuns() {
 	r.mu.RLock()
 	handlers := r.handlers
 	r.mu.RUnlock()
 	count := 0
-	for _, name := range r.left {
+	for _, name := range r.leftoverFiles {
 		id, isTrace := strings.CutSuffix(name, traceSuffix)
 		if !isTrace {
 			continue
@@ -74,22 +74,22 @@ func (r *Runner) sayCutShort() {
 		if info, err := os.Lstat(path); err == nil {
 			begin = info.ModTime()
 		}
-		k, err := readKept(path)
+		k, err := readEventFile(path)
 		id, handler, _ := strings.Cut(id, "-")
 		event := k.Event.filterText()
 		if err != nil {
 			// A power cut has left only the name. Most runs with an id are for user events, but the log must not guess.
-			k, event = kept{Handler: "unknown", Event: Event{Kind: KindUser, EventID: id}}, ""
+			k, event = storedEvent{Handler: "unknown", Event: Event{Kind: KindUser, EventID: id}}, ""
 		}
 		_ = os.Remove(path) // or it is named again
 		result := Result{Handler: RemovedHandler, Event: k.Event, Started: true, ExitCode: -1, Err: errCutShort, Begin: begin}
 		for _, w := range handlers {
 			if shortTitle(w.title) == handler {
-				k.Handler, result.of, result.Program = w.title, w.tally, w.spec.Program
+				k.Handler, result.counters, result.Program = w.title, w.handlerCounters, w.spec.Program
 				r.noteUnfinished(w, k.Event, begin)
 			}
 		}
-		if result.of != nil {
+		if result.counters != nil {
 			r.history.add(result)
 		}
 		if r.config.OnCutShort != nil {

@@ -19,18 +19,18 @@ func killedRun(t *testing.T, spec Spec, dir string) *testDisk {
 	results := make(chan Result, 1)
 	r := launch(t, d.config(spec, results))
 	r.Dispatch(oneEvent)
-	until(t, "the program runs", func() bool { return present(dir + "/runs") })
-	left := d.copied(t)
+	waitUntil(t, "the program runs", func() bool { return fileExists(dir + "/runs") })
+	left := d.snapshot(t)
 	write(t, dir+"/go", "", 0o644)
 	receive(t, results)
-	shut(t, r)
+	closeRunner(t, r)
 	isEmpty(t, d.folder)
 	return left
 }
 
-func TestRunThatAKillCutShortIsNamedOnce(t *testing.T) {
+func TestRunThatAKillCutShortIsReportedOnce(t *testing.T) {
 	fixture.Long(t)
-	dir := granted(t)
+	dir := writableFolder(t)
 	spec := everyEvent(script(t, fmt.Sprintf("echo run >> %s/runs; until [ -e %[1]s/go ]; do sleep 0.01; done", dir)))
 	spec.Name, spec.Settings = "slow", Settings{Writable: []string{dir}}
 	left := killedRun(t, spec, dir)
@@ -48,14 +48,14 @@ func TestRunThatAKillCutShortIsNamedOnce(t *testing.T) {
 		if len(history) != want || want == 1 && (history[0].Event.EventID != "0a" || history[0].Err != errCutShort || history[0].Event.Principal != "alice") {
 			t.Errorf("start %d: got the history %+v", start+1, history)
 		}
-		shut(t, r)
+		closeRunner(t, r)
 		isEmpty(t, left.folder)
 	}
 }
 
 func TestManyRunsThatWereCutShortAreSummedUp(t *testing.T) {
-	long(t)
-	dir := granted(t)
+	skipIfShort(t)
+	dir := writableFolder(t)
 	spec := everyEvent(script(t, fmt.Sprintf("echo run >> %s/runs; until [ -e %[1]s/go ]; do sleep 0.01; done", dir)))
 	spec.Name, spec.Settings = "slow", Settings{Writable: []string{dir}}
 	left := killedRun(t, spec, dir)

@@ -17,13 +17,13 @@ func TestPreforkedShimRunsOneJobAndEnds(t *testing.T) {
 	r := launch(t, Config{Specs: []Spec{everyEvent(script(t, "echo ran"))}, OnResult: func(r Result) { results <- r }})
 	c := r.handlers[0].confine
 	for range 3 {
-		until(t, "a shim waits", func() bool { return c.Preforked() != 0 })
+		waitUntil(t, "a shim waits", func() bool { return c.Preforked() != 0 })
 		before := c.Preforked()
 		r.Dispatch(Event{Kind: KindUser, Name: "x"})
-		if got := receive(t, results); !got.preforked || got.Stdout.String() != "ran\n" {
-			t.Errorf("by the pre-forked shim %t, %q, %v, want that it ran", got.preforked, got.Stdout, got.Err)
+		if got := receive(t, results); !got.wasPreforked || got.Stdout.String() != "ran\n" {
+			t.Errorf("by the pre-forked shim %t, %q, %v, want that it ran", got.wasPreforked, got.Stdout, got.Err)
 		}
-		until(t, "another shim waits", func() bool { return c.Preforked() != 0 && c.Preforked() != before })
+		waitUntil(t, "another shim waits", func() bool { return c.Preforked() != 0 && c.Preforked() != before })
 		fixture.Gone(t, "the first", before)
 	}
 	if got := r.Stats()[0]; got.BySpare != 3 || got.Runs != 3 {
@@ -31,7 +31,7 @@ func TestPreforkedShimRunsOneJobAndEnds(t *testing.T) {
 	}
 }
 
-func TestReloadAndCloseLeaveNoShimBehind(t *testing.T) {
+func TestReloadAndCloseEndUnusedShims(t *testing.T) {
 	fixture.Long(t)
 	root := folder(t)
 	altered, taken, kept := everyEvent(script(t, "exit 0")), everyEvent(script(t, "exit 0")), everyEvent(script(t, "exit 0"))
@@ -39,7 +39,7 @@ func TestReloadAndCloseLeaveNoShimBehind(t *testing.T) {
 	r := launch(t, Config{Specs: []Spec{altered, taken, kept}, ScratchRoot: root})
 	pids := func() (list []int) {
 		for _, w := range r.handlers {
-			until(t, "a shim waits", func() bool { return w.confine.Preforked() != 0 })
+			waitUntil(t, "a shim waits", func() bool { return w.confine.Preforked() != 0 })
 			list = append(list, w.confine.Preforked())
 		}
 		return list
@@ -52,7 +52,7 @@ func TestReloadAndCloseLeaveNoShimBehind(t *testing.T) {
 	if after[1] != before[2] {
 		t.Error("an unchanged handler has another shim")
 	}
-	shut(t, r)
+	closeRunner(t, r)
 	fixture.Gone(t, "every shim", after...)
 	isEmpty(t, root)
 	r.handlers = nil
@@ -62,7 +62,7 @@ func TestReloadAndCloseLeaveNoShimBehind(t *testing.T) {
 func TestPreforkedShimEndsWithItsAgent(t *testing.T) {
 	fixture.Long(t)
 	needConfinement(t)
-	dir, scratch := granted(t), folder(t)
+	dir, scratch := writableFolder(t), folder(t)
 	agent := exec.Command("/proc/self/exe")
 	agent.Args = []string{doomedAgent, script(t, "touch "+dir+"/ran"), dir, scratch, string(KindMemberJoin)}
 	agent.Stderr = os.Stderr
@@ -71,7 +71,7 @@ func TestPreforkedShimEndsWithItsAgent(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = agent.Process.Kill() }) // If the test ends before it does so itself.
 	var shims []int
-	until(t, "a shim waits", func() bool {
+	waitUntil(t, "a shim waits", func() bool {
 		shims = fixture.Children(t, agent.Process.Pid)
 		for _, pid := range shims {
 			text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
@@ -94,18 +94,18 @@ func TestPreforkedShimEndsWithItsAgent(t *testing.T) {
 // Several events at once: one takes the waiting shim, and the others do not wait for another.
 func TestBurstTakesThePreforkedShimAndStartsTheRest(t *testing.T) {
 	fixture.Long(t)
-	dir := granted(t)
+	dir := writableFolder(t)
 	const atOnce = 3
 	spec := everyEvent(script(t, fmt.Sprintf("touch %s/$SERF_USER_LTIME\nuntil [ -e %[1]s/go ]; do sleep 0.01; done", dir)))
 	spec.Settings = Settings{Concurrency: atOnce, Writable: []string{dir}}
 	results := make(chan Result, atOnce)
 	r := launch(t, Config{Specs: []Spec{spec}, OnResult: func(r Result) { results <- r }})
 	c := r.handlers[0].confine
-	until(t, "a shim waits", func() bool { return c.Preforked() != 0 })
+	waitUntil(t, "a shim waits", func() bool { return c.Preforked() != 0 })
 	for i := range atOnce {
 		r.Dispatch(Event{Kind: KindUser, Name: "x", LTime: uint64(i)})
 	}
-	until(t, "all run", func() bool { names, err := filepath.Glob(dir + "/*"); return err == nil && len(names) == atOnce })
+	waitUntil(t, "all run", func() bool { names, err := filepath.Glob(dir + "/*"); return err == nil && len(names) == atOnce })
 	if pid := c.Preforked(); pid != 0 {
 		t.Errorf("a shim (%d) waits while there are as many runs as there may be", pid)
 	}
@@ -116,7 +116,7 @@ func TestBurstTakesThePreforkedShimAndStartsTheRest(t *testing.T) {
 		if !got.Done() {
 			t.Errorf("exit %d, %v, %s", got.ExitCode, got.Err, got.Stderr)
 		}
-		if got.preforked {
+		if got.wasPreforked {
 			shims++
 		}
 	}

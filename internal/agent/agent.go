@@ -82,6 +82,6 @@ func Find(at home.Home, chosen settings.Settings, known error) Found {
 
 // ReloadBySignal has the agent whose main process is pid read its settings again, and waits
 // for the outcome. It is for ExecReload= of the agent's systemd unit.
-func ReloadBySignal(ctx context.Context, pid int) (runner.Reloaded, error) {
+func ReloadBySignal(ctx context.Context, pid int) (runner.ReloadResult, error) {
 	return runner.ReloadBySignal(ctx, pid)
 }

@@ -44,16 +44,16 @@ const (
 	// maxWaiting is how many messages that may be lost wait to be sent, and how many that
 	// are delivered.
 	maxWaiting = 1024
-	// maxCommands is how many others may. There are never so many, unless the other
+	// maxSentWaiting is how many others may. There are never so many, unless the other
 	// end reads no more.
-	maxCommands = 4096
-	// maxJoined is how many messages are written at once, each of which would wake the other end.
-	maxJoined = 64
+	maxSentWaiting = 4096
+	// maxFramesPerWrite is how many messages are written at once, each of which would wake the other end.
+	maxFramesPerWrite = 64
 	// maxBytes bounds either of them: 64 runs with all of their output are 8 MiB.
 	maxBytes = 12 << 20
-	// stuck is how long the other end may take to read a frame, or to finish one that
+	// frameTimeout is how long the other end may take to read a frame, or to finish one that
 	// it has begun. It does nothing that takes longer than a moment between two.
-	stuck = 30 * time.Second
+	frameTimeout = 30 * time.Second
 )
 
 // ErrClosed says that the link has ended.
@@ -72,17 +72,17 @@ type Link struct {
 	pipe Pipe
 	in   *bufio.Reader
 
-	mu       sync.Mutex
-	queue    []queued
-	loads    [3]load // by class
-	dropped  uint64
-	closing  bool
-	room     *sync.Cond // signalled when there is more room, or the link is closing
-	wake     chan struct{}
-	finished chan struct{} // closed when nothing is sent any more
+	mu        sync.Mutex
+	queue     []queuedFrame
+	loads     [3]load // by class
+	dropped   uint64
+	isClosing bool
+	room      *sync.Cond // signalled when there is more room, or the link is closing
+	wake      chan struct{}
+	finished  chan struct{} // closed when nothing is sent any more
 }
 
-type queued struct {
+type queuedFrame struct {
 	frame []byte
 	class class
 }
@@ -91,16 +91,16 @@ type queued struct {
 type class int
 
 const (
-	offered   class = iota // it takes the place of the oldest of its class
-	sent                   // it is an error: there are never so many
-	delivered              // it waits
+	classOffer   class = iota // it takes the place of the oldest of its class
+	classSend                 // it is an error: there are never so many
+	classDeliver              // it waits
 )
 
 // load is how much of a class waits.
 type load struct{ messages, bytes int }
 
-// isLoadFull reports whether so many messages are too many, with one more of this size.
-func (o load) isLoadFull(most, size int) bool { return o.messages >= most || o.bytes+size > maxBytes }
+// isFull reports whether so many messages are too many, with one more of this size.
+func (o load) isFull(most, size int) bool { return o.messages >= most || o.bytes+size > maxBytes }
 
 // New starts this side's end. Close it.
 func New(pipe Pipe, side Side) *Link {
@@ -111,14 +111,14 @@ func New(pipe Pipe, side Side) *Link {
 }
 
 // Send queues a message that must arrive.
-func (l *Link) Send(m Message) error { return l.enqueue(m, sent) }
+func (l *Link) Send(m Message) error { return l.enqueue(m, classSend) }
 
 // Deliver queues a message that must arrive, and waits for room. An end that takes nothing
 // is gone after a while, and the link with it.
-func (l *Link) Deliver(m Message) error { return l.enqueue(m, delivered) }
+func (l *Link) Deliver(m Message) error { return l.enqueue(m, classDeliver) }
 
 // Offer queues a message in place of the oldest of its like, should there be no room.
-func (l *Link) Offer(m Message) error { return l.enqueue(m, offered) }
+func (l *Link) Offer(m Message) error { return l.enqueue(m, classOffer) }
 
 // Dropped is how many messages were lost so far because the other end was too slow.
 func (l *Link) Dropped() uint64 {
@@ -139,19 +139,19 @@ func (l *Link) enqueue(m Message, class class) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	waiting := &l.loads[class]
-	for class == delivered && waiting.isLoadFull(maxWaiting, len(frame)) && !l.closing {
+	for class == classDeliver && waiting.isFull(maxWaiting, len(frame)) && !l.isClosing {
 		l.room.Wait()
 	}
-	if l.closing {
+	if l.isClosing {
 		return ErrClosed
 	}
-	for class == offered && waiting.isLoadFull(maxWaiting, len(frame)) {
+	for class == classOffer && waiting.isFull(maxWaiting, len(frame)) {
 		l.dropOldestLocked()
 	}
-	if class == sent && waiting.isLoadFull(maxCommands, len(frame)) {
+	if class == classSend && waiting.isFull(maxSentWaiting, len(frame)) {
 		return errors.New("the other process of the agent reads no more")
 	}
-	l.queue = append(l.queue, queued{frame, class})
+	l.queue = append(l.queue, queuedFrame{frame, class})
 	waiting.messages++
 	waiting.bytes += len(frame)
 	l.wakeLocked()
@@ -162,21 +162,21 @@ func (l *Link) enqueue(m Message, class class) error {
 // that may wait.
 func (l *Link) dropOldestLocked() {
 	for i, q := range l.queue {
-		if q.class == offered {
+		if q.class == classOffer {
 			l.queue = slices.Delete(l.queue, i, i+1)
-			l.goneLocked(q)
+			l.noteDequeuedLocked(q)
 			l.dropped++
 			return
 		}
 	}
 }
 
-// goneLocked is called for what waits no more.
-func (l *Link) goneLocked(q queued) {
+// noteDequeuedLocked is called for what waits no more.
+func (l *Link) noteDequeuedLocked(q queuedFrame) {
 	waiting := &l.loads[q.class]
 	waiting.messages--
 	waiting.bytes -= len(q.frame)
-	if q.class == delivered {
+	if q.class == classDeliver {
 		l.room.Broadcast()
 	}
 }
@@ -201,12 +201,12 @@ func (l *Link) writeQueued() {
 			<-l.wake // by enqueue or Close
 			continue
 		}
-		if err := l.pipe.SetWriteDeadline(time.Now().Add(stuck)); err != nil {
+		if err := l.pipe.SetWriteDeadline(time.Now().Add(frameTimeout)); err != nil {
 			return
 		}
 		if _, err := l.pipe.Write(frames); err != nil {
 			l.mu.Lock()
-			l.closing, l.queue, l.loads = true, nil, [3]load{}
+			l.isClosing, l.queue, l.loads = true, nil, [3]load{}
 			l.room.Broadcast()
 			l.mu.Unlock()
 			if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -223,13 +223,13 @@ func (l *Link) joinFrames() (frames []byte, over bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.queue) == 0 {
-		return nil, l.closing
+		return nil, l.isClosing
 	}
-	for i := 0; i < maxJoined && len(l.queue) > 0 && (i == 0 || len(frames)+len(l.queue[0].frame) <= MaxFrame); i++ {
+	for i := 0; i < maxFramesPerWrite && len(l.queue) > 0 && (i == 0 || len(frames)+len(l.queue[0].frame) <= MaxFrame); i++ {
 		q := l.queue[0]
-		l.queue[0] = queued{} // let go of the frame
+		l.queue[0] = queuedFrame{} // let go of the frame
 		l.queue = l.queue[1:]
-		l.goneLocked(q)
+		l.noteDequeuedLocked(q)
 		frames = append(frames, q.frame...)
 	}
 	return frames, false
@@ -239,13 +239,13 @@ func (l *Link) joinFrames() (frames []byte, over bool) {
 // nothing; the error is io.EOF when it has ended. After an error there is nothing to
 // be received any more.
 func (l *Link) Receive() (Message, error) {
-	if err := l.readUntil(time.Time{}); err != nil {
+	if err := l.setReadDeadline(time.Time{}); err != nil {
 		return nil, err
 	}
 	if _, err := l.in.Peek(1); err != nil {
-		return nil, gone(err)
+		return nil, closedAsEOF(err)
 	}
-	if err := l.readUntil(time.Now().Add(stuck)); err != nil {
+	if err := l.setReadDeadline(time.Now().Add(frameTimeout)); err != nil {
 		return nil, err
 	}
 	frame, err := readFrame(l.in)
@@ -259,17 +259,17 @@ func (l *Link) Receive() (Message, error) {
 	return other.Parse(frame)
 }
 
-// readUntil sets the deadline for reading. A pipe whose other end is closed may refuse one,
+// setReadDeadline sets the deadline for reading. A pipe whose other end is closed may refuse one,
 // but what that end sent before can still be read.
-func (l *Link) readUntil(deadline time.Time) error {
-	if err := l.pipe.SetReadDeadline(deadline); err != nil && gone(err) != io.EOF {
+func (l *Link) setReadDeadline(deadline time.Time) error {
+	if err := l.pipe.SetReadDeadline(deadline); err != nil && closedAsEOF(err) != io.EOF {
 		return err
 	}
 	return nil
 }
 
-// gone makes one of the ways to say that nobody is there any more.
-func gone(err error) error {
+// closedAsEOF makes one of the ways to say that nobody is there any more.
+func closedAsEOF(err error) error {
 	for _, way := range []error{io.ErrClosedPipe, os.ErrClosed, syscall.ECONNRESET} {
 		if errors.Is(err, way) {
 			return io.EOF
@@ -292,7 +292,7 @@ func readFrame(from io.Reader) ([]byte, error) {
 	if _, err := io.ReadFull(from, head[4:]); err != nil {
 		return nil, fmt.Errorf("reading a frame: %w", err)
 	}
-	if most := limit(head[4]); int64(size) > int64(most) {
+	if most := maxFrameSize(head[4]); int64(size) > int64(most) {
 		return nil, fmt.Errorf("a frame of %d bytes, of kind %d: %d is the most", size, head[4], most)
 	}
 	frame := make([]byte, size)
@@ -303,19 +303,19 @@ func readFrame(from io.Reader) ([]byte, error) {
 	return frame, nil
 }
 
-// closeTime is how long Close waits for what is queued to be sent.
-const closeTime = 2 * time.Second
+// flushTimeout is how long Close waits for what is queued to be sent.
+const flushTimeout = 2 * time.Second
 
 // Close sends what is queued, for a moment, and ends the link.
 func (l *Link) Close() error {
 	l.mu.Lock()
-	l.closing = true
+	l.isClosing = true
 	l.room.Broadcast()
 	l.wakeLocked()
 	l.mu.Unlock()
 	select {
 	case <-l.finished:
-	case <-time.After(closeTime):
+	case <-time.After(flushTimeout):
 	}
 	err := l.pipe.Close()
 	<-l.finished // a write that waited has ended now

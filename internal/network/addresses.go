@@ -31,7 +31,7 @@ func isPortInUse(err error) bool { return errors.Is(err, syscall.EADDRINUSE) }
 // awaitAddress calls listen until it succeeds, fails for a reason that does not pass, or the
 // start is called off.
 func (a *agent) awaitAddress(options startOptions, setting, address string, listen func() error) error {
-	wait := &link.Waiting{Setting: setting, Address: address}
+	wait := &link.WaitNotice{Setting: setting, Address: address}
 	said := false
 	var since time.Time // when the port was first found in use
 	for {
@@ -40,7 +40,7 @@ func (a *agent) awaitAddress(options startOptions, setting, address string, list
 		if !taken && !isAddressMissing(err) {
 			if said && err == nil {
 				a.dispatcher.setWaitReason("")
-				a.runner.Waits(&link.Waiting{Setting: setting, Address: address, Over: true})
+				a.runner.ReportWait(&link.WaitNotice{Setting: setting, Address: address, IsOver: true})
 			}
 			return err
 		}
@@ -51,22 +51,22 @@ func (a *agent) awaitAddress(options startOptions, setting, address string, list
 		} else if time.Since(since) >= options.portTimeout {
 			return err
 		}
-		if !said || wait.Taken != taken {
-			said, wait.Taken = true, taken
+		if !said || wait.IsInUse != taken {
+			said, wait.IsInUse = true, taken
 			a.dispatcher.setWaitReason(waitText(wait))
-			a.runner.Waits(wait)
+			a.runner.ReportWait(wait)
 		}
 		select {
 		case <-options.ctx.Done():
-			return link.ErrCalledOff
+			return link.ErrStartCanceled
 		case <-time.After(listenRetryInterval):
 		}
 	}
 }
 
 // waitText is the error that clients get meanwhile.
-func waitText(w *link.Waiting) string {
-	if w.Taken {
+func waitText(w *link.WaitNotice) string {
+	if w.IsInUse {
 		return fmt.Sprintf("the agent is not running yet: another program listens on %s (%s)", w.Address, w.Setting)
 	}
 	return fmt.Sprintf("the agent is not running yet: it waits for the address %s (%s), which is not on this host; if it is mistyped, correct the setting and restart the agent", w.Address, w.Setting)
@@ -105,12 +105,12 @@ func (a deferredAddr) String() string { return string(a) }
 
 // listenLater returns a listener that retries listen until it succeeds. reason is the error of the first attempt.
 func (a *agent) listenLater(setting, address string, listen func() (net.Listener, error), reason error) net.Listener {
-	a.runner.Waits(&link.Waiting{Setting: setting, Address: address, Taken: isPortInUse(reason)})
+	a.runner.ReportWait(&link.WaitNotice{Setting: setting, Address: address, IsInUse: isPortInUse(reason)})
 	failed := func(err error) {
 		switch {
 		case err == nil:
 			a.problems.Clear(setting)
-			a.runner.Waits(&link.Waiting{Setting: setting, Address: address, Over: true})
+			a.runner.ReportWait(&link.WaitNotice{Setting: setting, Address: address, IsOver: true})
 		case isAddressMissing(err):
 			a.problems.Set(setting, fmt.Sprintf("the address %s (%s) is not on this host: it does not accept connections there", address, setting),
 				"bring its network up, or correct the setting and restart the agent")
@@ -183,7 +183,7 @@ func (l *deferredListener) Addr() net.Addr {
 // listenError adds a hint to an error of listening.
 func listenError(flag string, at netip.AddrPort, err error) error {
 	switch {
-	case errors.Is(err, link.ErrCalledOff):
+	case errors.Is(err, link.ErrStartCanceled):
 		return err
 	case isPortInUse(err):
 		return portInUseError(flag, at)

@@ -19,10 +19,10 @@ import (
 )
 
 // waitingAgent is an agent that has not started, and what it tells the runner.
-func waitingAgent(t *testing.T) (*agent, <-chan *link.Waiting) {
+func waitingAgent(t *testing.T) (*agent, <-chan *link.WaitNotice) {
 	ours, theirs := net.Pipe()
 	runner, network := link.New(ours, link.Runner), link.New(theirs, link.Network)
-	told := make(chan *link.Waiting, 8)
+	told := make(chan *link.WaitNotice, 8)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -31,7 +31,7 @@ func waitingAgent(t *testing.T) (*agent, <-chan *link.Waiting) {
 			if err != nil {
 				return
 			}
-			told <- m.(*link.Waiting)
+			told <- m.(*link.WaitNotice)
 		}
 	}()
 	t.Cleanup(func() {
@@ -61,7 +61,7 @@ func TestAgentWaitsForMissingAddress(t *testing.T) {
 		if len(told) != 2 {
 			t.Fatalf("the runner was told %d times, want twice", len(told))
 		}
-		if first, last := <-told, <-told; first.Over || first.Taken || !last.Over || last.Address != "192.0.2.1:7946" {
+		if first, last := <-told, <-told; first.IsOver || first.IsInUse || !last.IsOver || last.Address != "192.0.2.1:7946" {
 			t.Errorf("it was told of %+v and %+v", first, last)
 		}
 	})
@@ -72,12 +72,12 @@ func TestWaitForPortInUseTimesOut(t *testing.T) {
 		a, told := waitingAgent(t)
 		begin := time.Now()
 		taken := os.NewSyscallError("bind", syscall.EADDRINUSE)
-		err := a.awaitAddress(startOptions{ctx: t.Context(), portTimeout: link.TakenPatience}, "bind", "127.0.0.1:7946", func() error { return taken })
-		if waited := time.Since(begin); !errors.Is(err, taken) || waited < link.TakenPatience || waited > link.TakenPatience+time.Second {
+		err := a.awaitAddress(startOptions{ctx: t.Context(), portTimeout: link.InUseTimeout}, "bind", "127.0.0.1:7946", func() error { return taken })
+		if waited := time.Since(begin); !errors.Is(err, taken) || waited < link.InUseTimeout || waited > link.InUseTimeout+time.Second {
 			t.Errorf("it gives up after %v with %v", waited, err)
 		}
 		synctest.Wait()
-		if len(told) != 1 || !(<-told).Taken {
+		if len(told) != 1 || !(<-told).IsInUse {
 			t.Error("the runner was not told once that the port is taken")
 		}
 	})
@@ -90,7 +90,7 @@ func TestWaitForAddressCanBeCancelled(t *testing.T) {
 		time.AfterFunc(time.Minute, cancel)
 		begin := time.Now()
 		err := a.awaitAddress(startOptions{ctx: ctx}, "bind", "192.0.2.1:7946", func() error { return syscall.EADDRNOTAVAIL })
-		if !errors.Is(err, link.ErrCalledOff) || time.Since(begin) != time.Minute {
+		if !errors.Is(err, link.ErrStartCanceled) || time.Since(begin) != time.Minute {
 			t.Errorf("got %v after %v", err, time.Since(begin))
 		}
 	})

@@ -188,7 +188,7 @@ func TestNetworkProcessReceivesHandlerStatus(t *testing.T) {
 	a, err := Start(at, settings, io.Discard)
 	check(t, err)
 	defer a.Close()
-	answer, err := a.agent.runner.Ask(&link.Ask{Handler: -1})
+	answer, err := a.agent.runner.Ask(&link.StatusRequest{Handler: -1})
 	check(t, err)
 	if len(answer.Handlers) != len(settings.EventHandlers) {
 		t.Errorf("got %+v", answer)
@@ -199,7 +199,7 @@ func TestNetworkProcessReceivesHandlerStatus(t *testing.T) {
 		}
 	}
 	again := a.agent.runner.Status()
-	if again.Report.Ask != answer.Report.Ask+1 {
-		t.Errorf("question %d is answered by %d", answer.Report.Ask+1, again.Report.Ask)
+	if again.Report.RequestID != answer.Report.RequestID+1 {
+		t.Errorf("question %d is answered by %d", answer.Report.RequestID+1, again.Report.RequestID)
 	}
 }

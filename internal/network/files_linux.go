@@ -55,7 +55,7 @@ func WantsOwnMounts() bool { return os.Geteuid() == 0 && landlockABI() == 0 }
 //
 // In node/ it may write files but not read them, since it has the keys already. Only the two
 // versions of the keyring stay readable.
-func restrictFiles(abi int, order *link.Order, socketFolder string) error {
+func restrictFiles(abi int, order *link.StartConfig, socketFolder string) error {
 	const (
 		look  = llsyscall.AccessFSReadFile | llsyscall.AccessFSReadDir
 		put   = llsyscall.AccessFSWriteFile | llsyscall.AccessFSReadDir | llsyscall.AccessFSRemoveFile | llsyscall.AccessFSMakeReg | llsyscall.AccessFSTruncate
@@ -75,7 +75,7 @@ func restrictFiles(abi int, order *link.Order, socketFolder string) error {
 	if err := os.Mkdir(dir.State(), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	dirs, files := systemPaths(at, order.Switch)
+	dirs, files := systemPaths(at, order.SwitchUser)
 	rules := []landlock.Rule{
 		allow(put, filepath.Join(string(dir), "node")),
 		allow(put|look, dir.State()),

@@ -37,8 +37,8 @@ func (g *enrollServer) matchPreamble(knock [enroll.KnockSize]byte) secgossip.Gue
 		return nil
 	}
 	now := time.Now().Unix()
-	for _, one := range g.agent.runner.Guests() {
-		v := enroll.Verifier{Knock: one.Knock, Keeper: one.Keeper, Host: one.Host}
+	for _, one := range g.agent.runner.Invitations() {
+		v := enroll.Verifier{Knock: one.PreambleKey, Keeper: one.Keeper, Host: one.Host}
 		if now < one.Ends && v.IsKnock(knock) && g.recordPreamble(knock) {
 			return func(conn *tls.Conn) error { return g.serveEnrollee(conn, one, v) }
 		}
@@ -57,7 +57,7 @@ func (g *enrollServer) recordPreamble(knock [enroll.KnockSize]byte) bool {
 	return true
 }
 
-func (g *enrollServer) serveEnrollee(conn *tls.Conn, guest link.Guest, v enroll.Verifier) error {
+func (g *enrollServer) serveEnrollee(conn *tls.Conn, guest link.Invitation, v enroll.Verifier) error {
 	source, local := conn.RemoteAddr(), conn.LocalAddr()
 	return enroll.Serve(conn, v, g.agent.identity.Trust.Root(), time.Now(), func(request *enroll.Request) (*enroll.Answer, error) {
 		return g.answerRequest(request, guest, source, local)
@@ -72,7 +72,7 @@ func (g *enrollServer) preambleSecret() ([]byte, error) {
 }
 
 // answerRequest has the runner answer a request, and adds what a node needs to join.
-func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Guest, source, local net.Addr) (*enroll.Answer, error) {
+func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitation, source, local net.Addr) (*enroll.Answer, error) {
 	a := g.agent
 	inUse := ""
 	if guest.Hosts > 0 {
@@ -133,7 +133,7 @@ func (a *agent) rpcAddressesFor(local net.Addr) []string {
 }
 
 // warnInvitationExhausted warns that more hosts have come by an invitation than it is for: one of them may not be the operator's.
-func (a *agent) warnInvitationExhausted(guest link.Guest, source net.Addr) {
+func (a *agent) warnInvitationExhausted(guest link.Invitation, source net.Addr) {
 	id := rpcauth.InvitationName(guest.Host)
 	a.warnOfInvitation(string(id),
 		fmt.Sprintf("%s has served all its hosts, %d, and %s at %s got nothing", id, guest.Hosts, guest.Name, source),

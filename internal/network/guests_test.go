@@ -58,8 +58,8 @@ func TestEnrollmentPreambleIsAcceptedOnce(t *testing.T) {
 	g := &enrollServer{agent: &agent{runner: runner}}
 	g.isReady.Store(true)
 	keys := enroll.New([32]byte{1}, time.Now().Add(enroll.Life)).Keys()
-	guest := link.Guest{Knock: keys.Knock, Keeper: keys.Keeper, Host: keys.Host, Ends: time.Now().Add(time.Hour).Unix()}
-	runner.Hear(&link.Guests{All: []link.Guest{guest}})
+	guest := link.Invitation{PreambleKey: keys.Knock, Keeper: keys.Keeper, Host: keys.Host, Ends: time.Now().Add(time.Hour).Unix()}
+	runner.HandleMessage(&link.Invitations{All: []link.Invitation{guest}})
 	knock := keys.NewKnock()
 	for i, want := range []bool{true, false} {
 		if got := g.matchPreamble(knock) != nil; got != want {
@@ -67,7 +67,7 @@ func TestEnrollmentPreambleIsAcceptedOnce(t *testing.T) {
 		}
 	}
 	guest.Ends = time.Now().Add(-time.Hour).Unix()
-	runner.Hear(&link.Guests{All: []link.Guest{guest}})
+	runner.HandleMessage(&link.Invitations{All: []link.Invitation{guest}})
 	if g.matchPreamble(keys.NewKnock()) != nil {
 		t.Error("a host is let in after its time")
 	}

@@ -27,7 +27,7 @@ func (a *agent) listenMetrics(options startOptions) error {
 		}
 		return listener, err
 	})
-	if errors.Is(err, link.ErrCalledOff) {
+	if errors.Is(err, link.ErrStartCanceled) {
 		return err
 	}
 	if err != nil {

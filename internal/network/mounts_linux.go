@@ -20,7 +20,7 @@ type mount struct {
 // mountFiles gives this process a file system with only the files that it needs, for kernels
 // without Landlock. It takes CAP_SYS_ADMIN and a mount namespace of its own, outside of which
 // nothing changes.
-func mountFiles(order *link.Order, socketFolder string) fileLayer {
+func mountFiles(order *link.StartConfig, socketFolder string) fileLayer {
 	layer := fileLayer{mechanism: "mounts of its own"}
 	// By paths, since the descriptors of the start lead to the host's mounts.
 	at, dir := home.Home(order.Home), home.StateDir(order.StateDir)

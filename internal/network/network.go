@@ -23,10 +23,10 @@ const orderTimeout = 30 * time.Second
 // gone.
 func Run(l *link.Link, log io.Writer, lost func()) {
 	incoming := receiveFromRunner(l, lost)
-	var order *link.Order
+	var order *link.StartConfig
 	select {
 	case m, ok := <-incoming:
-		if order, ok = m.(*link.Order); !ok {
+		if order, ok = m.(*link.StartConfig); !ok {
 			lost()
 			return
 		}
@@ -35,7 +35,7 @@ func Run(l *link.Link, log io.Writer, lost func()) {
 		return
 	}
 	var paths pathRewriter
-	if order.Switch {
+	if order.SwitchUser {
 		paths.replacer = strings.NewReplacer(homePath, order.Home, stateDirPath, order.StateDir)
 		log = &rewritingWriter{to: log, paths: paths}
 	}
@@ -77,10 +77,10 @@ const (
 )
 
 // foldersOf returns the paths by which this process reaches the folders of its order.
-func foldersOf(order *link.Order) (home.Home, home.StateDir) {
+func foldersOf(order *link.StartConfig) (home.Home, home.StateDir) {
 	at, dir := home.Home(order.Home), home.StateDir(order.StateDir)
 	switch {
-	case !order.Switch:
+	case !order.SwitchUser:
 		return at, dir
 	case dir == at.Inside():
 		return homePath, home.Home(homePath).Inside()
@@ -89,7 +89,7 @@ func foldersOf(order *link.Order) (home.Home, home.StateDir) {
 }
 
 // runAgent runs an agent as ordered.
-func runAgent(l *link.Link, order *link.Order, paths pathRewriter, incoming <-chan link.Message, log io.Writer) error {
+func runAgent(l *link.Link, order *link.StartConfig, paths pathRewriter, incoming <-chan link.Message, log io.Writer) error {
 	settings, err := settings.FromRunner(order.Settings)
 	if err != nil {
 		return err
@@ -97,16 +97,16 @@ func runAgent(l *link.Link, order *link.Order, paths pathRewriter, incoming <-ch
 	at, stateDir := foldersOf(order)
 	runner := runnerclient.New(l)
 	servers := new(nameServers)
-	if order.TellServers {
+	if order.SendsNameServers {
 		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: servers.dialNameServer}
 	}
 	starting, callOff := context.WithCancel(context.Background())
 	defer callOff()
 	commands := dispatchMessages(incoming, runner, servers, callOff)
 	a, err := startAgent(at, settings, runner, startOptions{
-		ctx: starting, portTimeout: link.TakenPatience, confine: newConfineFunc(order), handlers: order.Handlers, stateDir: stateDir, release: order.Release, paths: paths,
+		ctx: starting, portTimeout: link.InUseTimeout, confine: newConfineFunc(order), handlers: order.Handlers, stateDir: stateDir, release: order.Release, paths: paths,
 	}, log)
-	if errors.Is(err, link.ErrCalledOff) {
+	if errors.Is(err, link.ErrStartCanceled) {
 		return nil
 	}
 	if err != nil {
@@ -117,7 +117,7 @@ func runAgent(l *link.Link, order *link.Order, paths pathRewriter, incoming <-ch
 	if err := runner.Members(link.EventKnown, a.node.Members()); err != nil {
 		a.logger.Warn("handlers do not see the members of an earlier run", "error", err)
 	}
-	if err := l.Send(&link.Running{Addr: self.Addr().AsSlice(), Port: self.Port()}); err != nil {
+	if err := l.Send(&link.ReadyNotice{Addr: self.Addr().AsSlice(), Port: self.Port()}); err != nil {
 		return errors.Join(err, a.Close())
 	}
 	a.goroutines.Go(func() { a.reportHealth(l) })
@@ -131,7 +131,7 @@ func runAgent(l *link.Link, order *link.Order, paths pathRewriter, incoming <-ch
 			continue
 		case command, ok := <-commands:
 			switch c := command.(type) {
-			case *link.Check, *link.Apply:
+			case *link.CheckReload, *link.ApplyReload:
 				if err := a.handleReloadPhase(l, c); err != nil {
 					return errors.Join(err, a.Close())
 				}
@@ -166,13 +166,13 @@ func dispatchMessages(incoming <-chan link.Message, runner *runnerclient.Runner,
 			switch m := m.(type) {
 			case *link.Servers:
 				servers.addresses.Store(&m.Addresses)
-			case *link.Stop, *link.Check, *link.Apply:
+			case *link.Stop, *link.CheckReload, *link.ApplyReload:
 				select {
 				case commands <- m:
 				default: // eight are waiting: somebody sends signals without end
 				}
 			default:
-				runner.Hear(m)
+				runner.HandleMessage(m)
 			}
 		}
 	}()
@@ -190,10 +190,10 @@ func leaveAndStop(l *link.Link, a *agent, goes func() error, commands <-chan lin
 			return errors.Join(err, a.Close())
 		case command, ok := <-commands:
 			switch c := command.(type) {
-			case *link.Check:
-				_ = l.Send(&link.Checked{Number: c.Number, Problem: "the agent is about to leave the cluster"}) // an error means that the runner is gone
+			case *link.CheckReload:
+				_ = l.Send(&link.CheckResult{Number: c.Number, Problem: "the agent is about to leave the cluster"}) // an error means that the runner is gone
 				continue
-			case *link.Apply:
+			case *link.ApplyReload:
 				continue // nothing was checked
 			}
 			if ok {
@@ -207,19 +207,19 @@ func leaveAndStop(l *link.Link, a *agent, goes func() error, commands <-chan lin
 // handleReloadPhase does one of the two parts of a reload and answers it.
 func (a *agent) handleReloadPhase(l *link.Link, half link.Message) error {
 	switch half := half.(type) {
-	case *link.Check:
-		answer := &link.Checked{Number: half.Number}
+	case *link.CheckReload:
+		answer := &link.CheckResult{Number: half.Number}
 		if err := a.checkReload(half); err != nil {
 			answer.Problem, answer.Hint = a.options.paths.textWithHint(err)
 		}
 		return l.Send(answer)
-	case *link.Apply:
+	case *link.ApplyReload:
 		if !half.Use {
 			a.pendingReload = nil
 			return nil
 		}
 		changed, err := a.applyReload(half.Number)
-		answer := &link.Applied{Number: half.Number, Settings: changed}
+		answer := &link.ApplyResult{Number: half.Number, Settings: changed}
 		if err != nil {
 			answer.Problem, _ = a.options.paths.textWithHint(err)
 		}

@@ -77,7 +77,7 @@ func startReloadable(t *testing.T, at home.Home) *agent {
 		}
 	}()
 	t.Cleanup(func() {
-		check(t, errors.Join(a.Close(), l.Send(new(link.Final)), <-stopped))
+		check(t, errors.Join(a.Close(), l.Send(new(link.ExitStatus)), <-stopped))
 		_ = l.Close() // the runner has closed the pipe
 	})
 	return a

@@ -129,7 +129,7 @@ func handlerProblems(h *link.Handler, now time.Time) (all []secgossip.Problem) {
 	} else { // while it is degraded, that says more
 		all = append(all, runProblems(name, h.Failing)...)
 	}
-	if lost := time.UnixMicro(h.Lost); h.Lost != 0 && now.Sub(lost) < dropWarningPeriod {
+	if lost := time.UnixMicro(h.LastDropped); h.LastDropped != 0 && now.Sub(lost) < dropWarningPeriod {
 		all = append(all, secgossip.Problem{
 			What:     fmt.Sprintf("%s dropped %d events unhandled, the last at %s", name, shown.GetDropped(), lost.UTC().Format(time.RFC3339)),
 			Cause:    "more events came than it could handle",

@@ -52,8 +52,8 @@ func TestProblemsOfHandlersNameTheNextStep(t *testing.T) {
 		{link.Handler{Record: link.HandlerRecord{Shown: &secgossipv1.Handler{Degraded: "too slow: the oldest events are dropped"}}}, "too slow", "`queue`"},
 		{link.Handler{Failing: failing}, "failed for user:deploy at ", "fire the event again"},
 		{link.Handler{Failing: []link.Failure{{Event: "user:deploy", At: now.UnixMicro()}}}, "may not have done all of its work for user:deploy at ", "names what was refused"},
-		{link.Handler{Record: link.HandlerRecord{Shown: &secgossipv1.Handler{Dropped: 7}}, Lost: now.Add(-time.Minute).UnixMicro()}, "dropped 7 events", "`queue`"},
-		{link.Handler{Record: link.HandlerRecord{Shown: &secgossipv1.Handler{Dropped: 7}}, Lost: now.Add(-dropWarningPeriod).UnixMicro()}, "", ""},
+		{link.Handler{Record: link.HandlerRecord{Shown: &secgossipv1.Handler{Dropped: 7}}, LastDropped: now.Add(-time.Minute).UnixMicro()}, "dropped 7 events", "`queue`"},
+		{link.Handler{Record: link.HandlerRecord{Shown: &secgossipv1.Handler{Dropped: 7}}, LastDropped: now.Add(-dropWarningPeriod).UnixMicro()}, "", ""},
 	} {
 		all := handlerProblems(&test.handler, now)
 		if test.what == "" && len(all) == 0 {

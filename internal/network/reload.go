@@ -21,7 +21,7 @@ type checkedReload struct {
 
 // checkReload is the first part of a reload: it checks what the runner has read, and changes
 // nothing.
-func (a *agent) checkReload(c *link.Check) error {
+func (a *agent) checkReload(c *link.CheckReload) error {
 	a.pendingReload = nil
 	settings, err := settings.FromRunner(c.Settings)
 	if err != nil {

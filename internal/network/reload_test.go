@@ -27,7 +27,7 @@ func TestReloadAppliesOnlyCheckedSettings(t *testing.T) {
 	settings.Tags, settings.LogLevel = map[string]string{"role": "web"}, "debug"
 	text, err := settings.ForNetwork()
 	check(t, err)
-	half := &link.Check{Number: 1, Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential}
+	half := &link.CheckReload{Number: 1, Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential}
 	check(t, a.checkReload(half))
 	if _, err := a.applyReload(2); err == nil {
 		t.Error("what was not checked is used")
@@ -76,7 +76,7 @@ func TestRenewedCertificateOutlivesAFullDiskAndAReload(t *testing.T) {
 	}
 	text, err := loopback().ForNetwork()
 	check(t, err)
-	check(t, a.checkReload(&link.Check{Number: 1, Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential}))
+	check(t, a.checkReload(&link.CheckReload{Number: 1, Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential}))
 	_, err = a.applyReload(1)
 	check(t, err)
 	own, err := a.identity.Identity.Certificate()

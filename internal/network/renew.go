@@ -30,7 +30,7 @@ func (a *agent) useRenewed(ctx context.Context, certificate, credential []byte) 
 	if err != nil {
 		return err
 	}
-	if err := a.runner.Keep(ctx, certificate, credential, nil); err != nil {
+	if err := a.runner.StoreIdentity(ctx, certificate, credential, nil); err != nil {
 		a.logger.Error("the renewed certificate is in use, but not on disk: the agent retries", "error", err)
 		a.identityStore.hasUnsavedRenewal = true
 	}
@@ -77,9 +77,9 @@ func (a *agent) awaitRenewalIfExpired(ctx context.Context) error {
 		return nil
 	}
 	a.dispatcher.setWaitReason("the agent is not running yet: its certificate has expired, and it waits for a keeper to renew it")
-	a.runner.Waits(&link.Waiting{Setting: link.Certificate})
+	a.runner.ReportWait(&link.WaitNotice{Setting: link.Certificate})
 	if !a.renewer(a.requestRenewalAfterExpiry).Retry(ctx) {
-		return link.ErrCalledOff
+		return link.ErrStartCanceled
 	}
 	a.dispatcher.setWaitReason("")
 	return nil
@@ -135,5 +135,5 @@ func (a *agent) renewClientNow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return a.runner.KeepClient(ctx, answer)
+	return a.runner.StoreClient(ctx, answer)
 }

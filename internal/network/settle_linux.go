@@ -25,14 +25,16 @@ import (
 // differs.
 //
 // It must run on the thread that lasts as long as the process.
-func newConfineFunc(order *link.Order) confineFunc { return newConfineFuncForABI(order, landlockABI()) }
+func newConfineFunc(order *link.StartConfig) confineFunc {
+	return newConfineFuncForABI(order, landlockABI())
+}
 
 // newConfineFuncForABI is settleAs for a kernel with this version of Landlock.
-func newConfineFuncForABI(order *link.Order, abi int) confineFunc {
+func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 	return func(socketFolder string) ([]handler.Layer, error) {
 		_, dir := foldersOf(order)
 		var files fileLayer
-		if order.Switch {
+		if order.SwitchUser {
 			if err := dir.HandOver(order.UID, order.GID); err != nil {
 				err = fmt.Errorf("handing %s over to user %d: %w", dir, order.UID, err)
 				if errors.Is(err, fs.ErrPermission) {
@@ -131,9 +133,9 @@ func dropCapabilities() (bounding bool, err error) {
 const noCapabilities = "0000000000000000"
 
 // verifyConfinement compares what the kernel reports for every thread with the order.
-func verifyConfinement(order *link.Order, filtered bool) error {
+func verifyConfinement(order *link.StartConfig, filtered bool) error {
 	want := map[string]string{"NoNewPrivs": "1", "CapInh": noCapabilities, "CapPrm": noCapabilities, "CapEff": noCapabilities, "CapAmb": noCapabilities}
-	if order.Switch {
+	if order.SwitchUser {
 		want["Uid"] = fmt.Sprintf("%d %[1]d %[1]d %[1]d", order.UID)
 		want["Gid"] = fmt.Sprintf("%d %[1]d %[1]d %[1]d", order.GID)
 		want["Groups"] = ""
@@ -186,7 +188,7 @@ func findThreadMismatch(want map[string]string) (field string, err error) {
 }
 
 // layersOf returns what confines this process, for `secgossip info`.
-func layersOf(order *link.Order, bounding bool, files fileLayer, calls error) []handler.Layer {
+func layersOf(order *link.StartConfig, bounding bool, files fileLayer, calls error) []handler.Layer {
 	layer := func(name string, enforced bool, yes, no string) handler.Layer {
 		if enforced {
 			return handler.Layer{Name: name, Enforced: true, Detail: yes}
@@ -194,7 +196,7 @@ func layersOf(order *link.Order, bounding bool, files fileLayer, calls error) []
 		return handler.Layer{Name: name, Detail: no}
 	}
 	return []handler.Layer{
-		layer("user", order.Switch, fmt.Sprintf("user %d, group %d, no other groups", order.UID, order.GID),
+		layer("user", order.SwitchUser, fmt.Sprintf("user %d, group %d, no other groups", order.UID, order.GID),
 			"the user that started the agent, because that is not root"),
 		layer("privileges", true, "no new privileges, no capabilities", ""),
 		layer("bounding set", bounding, "empty", "left as it was"),

@@ -28,7 +28,7 @@ type probeResults map[string]string
 
 // probeConfig is what such a process is told, as its only argument.
 type probeConfig struct {
-	Order   link.Order
+	Order   link.StartConfig
 	ABI     int    // of the Landlock that it believes in
 	Foreign string // a file that everybody may read and write, and is none of an agent's
 }
@@ -189,11 +189,11 @@ func TestConfinedProcessCanAccessOnlyRequiredFiles(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			trial := probeConfig{Order: link.Order{Home: at, StateDir: at}, ABI: test.abi, Foreign: foreign}
+			trial := probeConfig{Order: link.StartConfig{Home: at, StateDir: at}, ABI: test.abi, Foreign: foreign}
 			cmd := exec.Command("/proc/self/exe")
 			switch {
 			case test.mounts:
-				trial.Order.Switch, trial.Order.UID, trial.Order.GID, trial.Order.OwnMounts = true, ordinary, ordinary, true
+				trial.Order.SwitchUser, trial.Order.UID, trial.Order.GID, trial.Order.OwnMounts = true, ordinary, ordinary, true
 				home, err := os.Open(at)
 				check(t, err)
 				defer home.Close()
@@ -240,10 +240,10 @@ func TestConfinedProcessCanAccessOnlyRequiredFiles(t *testing.T) {
 
 // What does not hold is noticed: this process has settled nothing.
 func TestMissingConfinementIsDetected(t *testing.T) {
-	if err := verifyConfinement(&link.Order{}, true); err == nil {
+	if err := verifyConfinement(&link.StartConfig{}, true); err == nil {
 		t.Error("no filter is missed")
 	}
-	if err := verifyConfinement(&link.Order{Switch: true, UID: 61184, GID: 61184}, false); err == nil {
+	if err := verifyConfinement(&link.StartConfig{SwitchUser: true, UID: 61184, GID: 61184}, false); err == nil {
 		t.Error("another user is not missed")
 	}
 }

@@ -64,7 +64,7 @@ func (a *agent) storeIdentity(ctx context.Context) (chain [][]byte, problem stri
 	}
 	fresh, err := a.identity.Renewed(certificate, issued.Raw, time.Now())
 	if err == nil {
-		err = a.runner.Keep(ctx, certificate, issued.Raw, bundle)
+		err = a.runner.StoreIdentity(ctx, certificate, issued.Raw, bundle)
 	}
 	if err == nil {
 		err = fresh.Use()

@@ -27,11 +27,11 @@ func (w pathRewriter) textWithHint(err error) (problem, next string) {
 }
 
 // finalMessage returns the message that says how the agent ended.
-func (w pathRewriter) finalMessage(err error) *link.Final {
+func (w pathRewriter) finalMessage(err error) *link.ExitStatus {
 	if err == nil {
-		return new(link.Final)
+		return new(link.ExitStatus)
 	}
-	f := &link.Final{Setup: errors.Is(err, link.ErrSetup)}
+	f := &link.ExitStatus{Setup: errors.Is(err, link.ErrSetup)}
 	f.Problem, f.Hint = w.textWithHint(err)
 	return f
 }

@@ -18,15 +18,15 @@ import (
 
 // Account is who the network process runs as.
 type Account struct {
-	uid, gid int
-	switched bool // another user than the runner's
+	uid, gid    int
+	isOtherUser bool // another user than the runner's
 }
 
 // The uids that systemd gives to services without an account. The network process of an
 // agent that is root uses one of them if there is no account for it.
 const (
-	firstDynamic = 61184
-	lastDynamic  = 65519
+	firstDynamicUID = 61184
+	lastDynamicUID  = 65519
 )
 
 // chooseAccount decides who the network process runs as. An agent that is not root
@@ -35,7 +35,7 @@ func chooseAccount(at home.Home, chosen settings.Settings, plan settings.Plan) (
 	name := chosen.AgentUser
 	if euid := os.Geteuid(); euid != 0 {
 		if name != "" {
-			uid, _, err := lookUp(name)
+			uid, _, err := lookUpUser(name)
 			if err != nil {
 				return Account{}, fmt.Errorf("agent-user: %w", err)
 			}
@@ -45,7 +45,7 @@ func chooseAccount(at home.Home, chosen settings.Settings, plan settings.Plan) (
 		}
 		return Account{uid: euid, gid: os.Getegid()}, nil
 	}
-	who := Account{switched: true}
+	who := Account{isOtherUser: true}
 	var err error
 	if name == "" {
 		name = settings.DefaultAgentUser
@@ -53,13 +53,13 @@ func chooseAccount(at home.Home, chosen settings.Settings, plan settings.Plan) (
 			return dynamicAccount(at)
 		}
 	}
-	if who.uid, who.gid, err = lookUp(name); err != nil {
+	if who.uid, who.gid, err = lookUpUser(name); err != nil {
 		return Account{}, fmt.Errorf("agent-user: %w", err)
 	}
 	if who.uid == 0 || who.gid == 0 {
 		return Account{}, fmt.Errorf("agent-user %q is root, or in its group: what listens to the network is neither", name)
 	}
-	return who, who.apartFrom(chosen, plan)
+	return who, who.checkDistinctFromHandlers(chosen, plan)
 }
 
 // dynamicAccount returns a uid that no account has. It depends on the path of the home, so
@@ -73,29 +73,29 @@ func dynamicAccount(at home.Home) (Account, error) {
 		path = real
 	}
 	sum := sha256.Sum256([]byte(path))
-	const all = lastDynamic - firstDynamic + 1
+	const all = lastDynamicUID - firstDynamicUID + 1
 	first := int(binary.BigEndian.Uint32(sum[:]) % all)
 	for i := range all {
-		uid := firstDynamic + (first+i)%all
+		uid := firstDynamicUID + (first+i)%all
 		_, noUser := user.LookupId(strconv.Itoa(uid))
 		_, noGroup := user.LookupGroupId(strconv.Itoa(uid))
 		if accounts.IsUnknown(noUser) && accounts.IsUnknown(noGroup) {
-			return Account{uid: uid, gid: uid, switched: true}, nil
+			return Account{uid: uid, gid: uid, isOtherUser: true}, nil
 		}
 	}
 	return Account{}, errors.New("no user is free for the network process; make an account and name it by --agent-user")
 }
 
-// lookUp finds an account by its name or number. A number without an account, as in a
+// lookUpUser finds an account by its name or number. A number without an account, as in a
 // container that has none at all, stands for itself and for a group of the same number.
-func lookUp(name string) (uid, gid int, err error) {
+func lookUpUser(name string) (uid, gid int, err error) {
 	found, err := accounts.User(name)
 	number, notNumber := strconv.ParseUint(name, 10, 31)
 	switch {
 	case accounts.IsUnknown(err) && notNumber == nil:
 		return int(number), int(number), nil
 	case accounts.IsUnknown(err) && name == settings.DefaultHandlerUser:
-		return nobody, nobody, nil
+		return nobodyUID, nobodyUID, nil
 	case err != nil:
 		return 0, 0, fmt.Errorf("user %q: %w", name, err)
 	}
@@ -104,13 +104,13 @@ func lookUp(name string) (uid, gid int, err error) {
 	return uid, gid, errors.Join(uidErr, gidErr)
 }
 
-// nobody is the uid of DefaultHandlerUser where there are no accounts, as in package handler.
-const nobody = 65534
+// nobodyUID is the uid of DefaultHandlerUser where there are no accounts, as in package handler.
+const nobodyUID = 65534
 
-// apartFrom refuses settings by which a handler or a provider would run as the user of
+// checkDistinctFromHandlers refuses settings by which a handler or a provider would run as the user of
 // the network process. Other mistakes in a handler's user are reported by its own check.
-func (who Account) apartFrom(chosen settings.Settings, plan settings.Plan) error {
-	if !who.switched {
+func (who Account) checkDistinctFromHandlers(chosen settings.Settings, plan settings.Plan) error {
+	if !who.isOtherUser {
 		return nil
 	}
 	usual := cmp.Or(chosen.HandlerUser, settings.DefaultHandlerUser)
@@ -122,7 +122,7 @@ func (who Account) apartFrom(chosen settings.Settings, plan settings.Plan) error
 		names = append(names, cmp.Or(spec.Settings.User, usual))
 	}
 	for _, name := range names {
-		if uid, _, err := lookUp(name); err == nil && uid == who.uid {
+		if uid, _, err := lookUpUser(name); err == nil && uid == who.uid {
 			return fmt.Errorf("user %q of a handler is the agent's too: it could reach the agent; name another as handler-user, as the handler's own user, or as agent-user", name)
 		}
 	}

@@ -15,7 +15,7 @@ func TestUserOfTheNetworkProcess(t *testing.T) {
 	who, err := chooseAccount(at, settings.Default(), runs)
 	check(t, err)
 	if os.Geteuid() != 0 {
-		if who.switched || who.uid != os.Geteuid() {
+		if who.isOtherUser || who.uid != os.Geteuid() {
 			t.Errorf("got %+v, want ourselves", who)
 		}
 		if _, err := chooseAccount(at, settings.Settings{AgentUser: "root"}, settings.Plan{}); err == nil {
@@ -25,7 +25,7 @@ func TestUserOfTheNetworkProcess(t *testing.T) {
 	}
 	again, err := chooseAccount(at, settings.Default(), runs)
 	check(t, err)
-	if !who.switched || who.uid == 0 || who != again {
+	if !who.isOtherUser || who.uid == 0 || who != again {
 		t.Errorf("got %+v and %+v, want the same user twice, and not root", who, again)
 	}
 	for name, settings := range map[string]settings.Settings{

@@ -9,11 +9,11 @@ import (
 
 // Account is who the network process runs as: ourselves.
 type Account struct {
-	uid, gid int
-	switched bool
+	uid, gid    int
+	isOtherUser bool
 }
 
-func (Account) apartFrom(settings.Settings, settings.Plan) error { return nil }
+func (Account) checkDistinctFromHandlers(settings.Settings, settings.Plan) error { return nil }
 
 func chooseAccount(home.Home, settings.Settings, settings.Plan) (Account, error) {
 	return Account{}, nil

@@ -19,7 +19,7 @@ func Check(at home.Home, chosen settings.Settings, plan settings.Plan) error {
 	problems := []error{err, checkStateDir(at, chosen.StateDir)}
 	r := &Runner{home: at, stateDir: at.StateDir(chosen.StateDir), settings: chosen, logger: slog.New(slog.DiscardHandler)}
 	handlers, err := handler.New(handler.Config{
-		Specs: plan.Handlers, Settings: chosen.ForHandlers(plan.Timeout), Private: r.private(chosen),
+		Specs: plan.Handlers, Settings: chosen.ForHandlers(plan.Timeout), Private: r.privatePaths(chosen),
 	})
 	problems = append(problems, handlerError(err))
 	asked, askedErr := r.newProviders(plan.Providers, chosen, false)

@@ -15,8 +15,8 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-func TestClientIsLookedAtAgainLaterOrAfterARevocation(t *testing.T) {
-	at := newHomeOf(t, time.Now().Add(-70*24*time.Hour)) // its client is to be renewed
+func TestClientIsCheckedAgainLaterOrAfterARevocation(t *testing.T) {
+	at := newHomeCreatedAt(t, time.Now().Add(-70*24*time.Hour)) // its client is to be renewed
 	young := home.Home(filepath.Join(t.TempDir(), "young"))
 	passphrase := func() ([]byte, error) { return []byte("correct horse battery staple"), nil }
 	check(t, at.IssueClient(context.Background(), young, home.ClientOrder{Name: "operator", Grants: []rpcauth.Grant{"event:*"}}, passphrase, time.Now()))
@@ -24,10 +24,10 @@ func TestClientIsLookedAtAgainLaterOrAfterARevocation(t *testing.T) {
 	check(t, os.Rename(client, old))
 	check(t, os.Rename(filepath.Join(string(young), "client"), client))
 
-	h := newBrokenAt(t, at)
+	h := newFakeNetworkAt(t, at)
 	due := func() bool {
 		t.Helper()
-		return len(h.ask(t, &link.RenewClient{Ask: 1}, nil).Answer) > 0
+		return len(h.ask(t, &link.RenewClient{RequestID: 1}, nil).Answer) > 0
 	}
 	if due() {
 		t.Error("a client that was just issued is to be renewed")
@@ -45,8 +45,8 @@ func TestClientIsLookedAtAgainLaterOrAfterARevocation(t *testing.T) {
 	}
 }
 
-func TestClientOfTheHomeTakesNoRenewalThatATrustListHasEnded(t *testing.T) {
-	at := newHomeOf(t, time.Now().Add(-70*24*time.Hour)) // its client is due
+func TestHomeClientRejectsARenewalThatATrustListInvalidates(t *testing.T) {
+	at := newHomeCreatedAt(t, time.Now().Add(-70*24*time.Hour)) // its client is due
 	public, err := at.LoadPublic("", time.Now())
 	check(t, err)
 	locker, err := keyring.PassphraseTextLocker([]byte("correct horse battery staple"), 0)
@@ -58,11 +58,11 @@ func TestClientOfTheHomeTakesNoRenewalThatATrustListHasEnded(t *testing.T) {
 	list, err := root.SignTrustList(pki.TrustList{}, time.Now())
 	check(t, err)
 
-	h := newBrokenAt(t, at)
-	request := h.ask(t, &link.RenewClient{Ask: 1}, nil).Answer
-	answer := h.ask(t, &link.Renew{Ask: 2, Raw: request}, nil).Answer
+	h := newFakeNetworkAt(t, at)
+	request := h.ask(t, &link.RenewClient{RequestID: 1}, nil).Answer
+	answer := h.ask(t, &link.Renew{RequestID: 2, Raw: request}, nil).Answer
 	check(t, h.Send(&link.Issuer{Certificate: list}))
-	if got := h.ask(t, &link.RenewClient{Ask: 3, Answer: answer}, nil); !strings.Contains(got.Problem, "trust list") {
+	if got := h.ask(t, &link.RenewClient{RequestID: 3, Answer: answer}, nil); !strings.Contains(got.Problem, "trust list") {
 		t.Errorf("got the problem %q, want an end by the trust list", got.Problem)
 	}
 }

@@ -17,13 +17,13 @@ import (
 )
 
 // runEvent runs handlers for an event, if the judge accepts it.
-func (r *Runner) runEvent(m *link.Signed) {
-	e, err := r.judge.judgeEvent(m.Raw, m.Payload, r.tags)
+func (r *Runner) runEvent(m *link.SignedEvent) {
+	e, err := r.verifier.verifyEvent(m.Raw, m.Payload, r.tags)
 	if err == nil && m.Origin != "" {
 		_, err = pki.ParseName(m.Origin) // it becomes an environment variable of the handler
 	}
 	if err != nil {
-		r.refuseSigned(err)
+		r.countRefusal(err)
 		r.progress.noteRefused(m.Raw)
 		r.progress.noteHandlersBegun(m.Number) // nothing is left to do for it
 		return
@@ -37,10 +37,10 @@ func (r *Runner) runEvent(m *link.Signed) {
 	}
 }
 
-// tellWanted tells the network process which events of clients it must pass on: those that a handler
+// sendEventFilter tells the network process which events of clients it must pass on: those that a handler
 // is for.
-func tellWanted(l *link.Link, handlers []handler.Spec) error {
-	m := new(link.Wanted)
+func sendEventFilter(l *link.Link, handlers []handler.Spec) error {
+	m := new(link.EventFilter)
 	for _, spec := range handlers {
 		for _, filter := range spec.Filters {
 			switch only := (handler.Spec{Filters: []handler.Filter{filter}}); {
@@ -52,15 +52,15 @@ func tellWanted(l *link.Link, handlers []handler.Spec) error {
 			}
 		}
 	}
-	if m.All = m.All || len(m.Names) > link.MaxWanted; m.All {
+	if m.All = m.All || len(m.Names) > link.MaxFilterNames; m.All {
 		m.Names = nil
 	}
 	return l.Send(m)
 }
 
-// refuseSigned counts and logs an event or query that the judge did not accept.
-func (r *Runner) refuseSigned(err error) {
-	r.refused++
+// countRefusal counts and logs an event or query that the judge did not accept.
+func (r *Runner) countRefusal(err error) {
+	r.refusedCount++
 	// One line a second: the network process could fill the log otherwise.
 	if now := time.Now(); now.Sub(r.lastWarn) >= time.Second {
 		r.lastWarn = now
@@ -87,17 +87,17 @@ func (r *Runner) eventOf(e *rpcauth.Event) handler.Event {
 // runQuery runs handlers for a query, if the judge accepts it. Otherwise the network process is
 // told at once that no answer will come.
 func (r *Runner) runQuery(m *link.Query) error {
-	q, err := r.judge.judgeQuery(m.Raw, r.tags)
+	q, err := r.verifier.verifyQuery(m.Raw, r.tags)
 	if err == nil && q.ID.String() != m.Query {
 		err = fmt.Errorf("query %q: told as another", q.Name)
 	}
 	if err != nil {
-		r.refuseSigned(err)
+		r.countRefusal(err)
 		return r.link.Load().Send(&link.Answer{Query: m.Query, Failure: "refused by the agent, whose log says why"})
 	}
 	// The network process knows when the query arrived, but cannot make it last longer than
 	// the client has signed.
-	deadline := r.judge.now().Add(q.Timeout)
+	deadline := r.verifier.now().Add(q.Timeout)
 	if told := time.UnixMilli(m.Deadline); told.Before(deadline) {
 		deadline = told
 	}
@@ -119,39 +119,39 @@ func (r *Runner) runQuery(m *link.Query) error {
 	return nil
 }
 
-// passQueryAnswer passes on the answer of the handlers to a query. It may be lost if the network
+// sendQueryAnswer passes on the answer of the handlers to a query. It may be lost if the network
 // process is too slow: then the query ends at its deadline.
-func (r *Runner) passQueryAnswer(a handler.Answer) {
+func (r *Runner) sendQueryAnswer(a handler.Answer) {
 	if l := r.link.Load(); l != nil {
 		_ = l.Offer(&link.Answer{Query: a.QueryID, Output: a.Output, Found: a.Found, Failure: a.Failure})
 	}
 }
 
-// delayed reports that a query has no answer yet. It may be lost likewise.
-func (r *Runner) delayed(queryID string, busy bool) {
+// sendQueryDelay reports that a query has no answer yet. It may be lost likewise.
+func (r *Runner) sendQueryDelay(queryID string, busy bool) {
 	if l := r.link.Load(); l != nil {
-		_ = l.Offer(&link.Delayed{Query: queryID, Busy: busy})
+		_ = l.Offer(&link.QueryDelay{Query: queryID, Busy: busy})
 	}
 }
 
-// memberEvent runs handlers for a member event. Nothing in it is signed: a network process
+// runMemberEvent runs handlers for a member event. Nothing in it is signed: a network process
 // that was taken over can invent it.
-func (r *Runner) memberEvent(m *link.Members) error {
+func (r *Runner) runMemberEvent(m *link.Members) error {
 	kind := handler.Kind(m.Event)
 	if !kind.OfMembers() && m.Event != link.EventKnown {
-		return fmt.Errorf("%w: a member event %q", errTold, m.Event)
+		return fmt.Errorf("%w: a member event %q", errInvalidMessage, m.Event)
 	}
 	e := handler.Event{Kind: kind, SelfName: string(r.public.Name), SelfTags: r.tags}
 	for _, member := range m.Members {
 		_, err := pki.ParseName(member.Name)
 		if err = errors.Join(err, secgossip.CheckTags(member.Tags)); err != nil {
-			return fmt.Errorf("%w: %w", errTold, err)
+			return fmt.Errorf("%w: %w", errInvalidMessage, err)
 		}
 		addr, _ := netip.AddrFromSlice(member.Addr) // invalid if it is unknown
 		e.Members = append(e.Members, handler.Member{Name: member.Name, Addr: addr, Role: member.Tags["role"], Tags: member.Tags})
 	}
 	if len(e.Members) == 0 {
-		return fmt.Errorf("%w: a member event about nobody", errTold)
+		return fmt.Errorf("%w: a member event about nobody", errInvalidMessage)
 	}
 	for _, member := range m.Members {
 		r.members.noteMemberEvent(kind, member)
@@ -162,17 +162,17 @@ func (r *Runner) memberEvent(m *link.Members) error {
 	return nil
 }
 
-// epoch runs handlers for an epoch event. It cannot be verified either, since the runner
+// runEpochEvent runs handlers for an epoch event. It cannot be verified either, since the runner
 // holds no epoch.
-func (r *Runner) epoch(m *link.Epoch) error {
+func (r *Runner) runEpochEvent(m *link.Epoch) error {
 	switch secgossip.EpochAction(m.Action) {
 	case secgossip.EpochInstall, secgossip.EpochUse, secgossip.EpochRemove:
 	default:
-		return fmt.Errorf("%w: the step %q of an epoch", errTold, m.Action)
+		return fmt.Errorf("%w: the step %q of an epoch", errInvalidMessage, m.Action)
 	}
 	if m.Keeper != "" {
 		if _, err := pki.ParseName(m.Keeper); err != nil {
-			return fmt.Errorf("%w: %w", errTold, err)
+			return fmt.Errorf("%w: %w", errInvalidMessage, err)
 		}
 	}
 	r.handlers.Dispatch(handler.Event{

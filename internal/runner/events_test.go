@@ -16,9 +16,9 @@ import (
 )
 
 // Whoever is told too early that events have begun does not deliver them again after a kill.
-func TestEventsUnderOneSignatureHaveBegunWithTheLast(t *testing.T) {
+func TestBatchCountsAsBegunAfterItsLastEvent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &progress{link: func() *link.Link { return nil }, partly: make(map[uint64]int)}
+		p := &progress{link: func() *link.Link { return nil }, unstartedInBatch: make(map[uint64]int)}
 		p.expectHandlers(7, 3)
 		p.expectHandlers(8, 1)
 		for i, test := range []struct {
@@ -29,8 +29,8 @@ func TestEventsUnderOneSignatureHaveBegunWithTheLast(t *testing.T) {
 				t.Errorf("%d: %d have begun, want %d", i, p.numbers, test.want)
 			}
 		}
-		if len(p.partly) > 0 {
-			t.Errorf("%d are kept", len(p.partly))
+		if len(p.unstartedInBatch) > 0 {
+			t.Errorf("%d are kept", len(p.unstartedInBatch))
 		}
 	})
 }
@@ -42,10 +42,10 @@ func TestOutcomesOfManyEventsArriveBeforeTheirEventsHaveBegun(t *testing.T) {
 		const events = 10_000 // more than wait in a link, and more than are remembered when they are over
 		ours, theirs := net.Pipe()
 		runner, network := link.New(ours, link.Runner), link.New(theirs, link.Network)
-		p := &progress{link: func() *link.Link { return runner }, partly: make(map[uint64]int)}
+		p := &progress{link: func() *link.Link { return runner }, unstartedInBatch: make(map[uint64]int)}
 		for i := range events {
 			e := handler.Event{Kind: handler.KindUser, EventID: fmt.Sprintf("%032x", i), Number: uint64(i + 1)}
-			p.dispatched(e, 3)
+			p.noteDispatched(e, 3)
 			p.noteHandlersBegun(e.Number)
 			p.noteRunEnded(handler.Result{Event: e, Started: true})
 			p.noteHandlerDropped(e, handler.ErrDropped)
@@ -64,7 +64,7 @@ func TestOutcomesOfManyEventsArriveBeforeTheirEventsHaveBegun(t *testing.T) {
 					}
 					known[one.Event] = true
 				}
-			case *link.Begun:
+			case *link.BegunEvents:
 				if begun += len(m.Numbers); len(known) < begun {
 					t.Fatalf("%d events have begun, and the outcomes of %d are known", begun, len(known))
 				}
@@ -75,8 +75,8 @@ func TestOutcomesOfManyEventsArriveBeforeTheirEventsHaveBegun(t *testing.T) {
 	})
 }
 
-func TestNetworkProcessIsToldWhichEventsHandlersAreFor(t *testing.T) {
-	for specs, want := range map[string]link.Wanted{
+func TestEventFilterMatchesTheHandlers(t *testing.T) {
+	for specs, want := range map[string]link.EventFilter{
 		"":                              {},
 		"member-join,query=/x":          {},
 		"user:deploy,member-join=/x":    {Names: []string{"deploy"}},
@@ -95,7 +95,7 @@ func TestNetworkProcessIsToldWhichEventsHandlersAreFor(t *testing.T) {
 		}
 		ours, theirs := net.Pipe()
 		runner, network := link.New(ours, link.Runner), link.New(theirs, link.Network)
-		check(t, tellWanted(runner, handlers))
+		check(t, sendEventFilter(runner, handlers))
 		got, err := network.Receive()
 		check(t, err)
 		if !reflect.DeepEqual(got, &want) {

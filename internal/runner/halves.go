@@ -8,24 +8,24 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// errSilent says that the network process has not answered.
-var errSilent = errors.New("the network process of the agent did not answer in time; if the log does not say why, restart the agent")
+// errNoReply says that the network process has not answered.
+var errNoReply = errors.New("the network process of the agent did not answer in time; if the log does not say why, restart the agent")
 
-// halves are the two parts of a reload in the network process, to check and to apply, as one
+// reloadExchange are the two parts of a reload in the network process, to check and to apply, as one
 // goroutine has them done.
-type halves struct {
+type reloadExchange struct {
 	number  uint64            // of the latest reload
-	answers chan link.Message // of the network process
+	replies chan link.Message // of the network process
 }
 
 // nextReload returns the number of the next reload.
-func (h *halves) nextReload() uint64 {
+func (h *reloadExchange) nextReload() uint64 {
 	h.number++
 	return h.number
 }
 
-// exchangeHalf sends one of the two parts and waits for its answer.
-func (h *halves) exchangeHalf(ctx context.Context, l *link.Link, limit time.Duration, m link.Message) (link.Message, error) {
+// request sends one of the two parts and waits for its answer.
+func (h *reloadExchange) request(ctx context.Context, l *link.Link, limit time.Duration, m link.Message) (link.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	if err := l.Send(m); err != nil {
@@ -34,8 +34,8 @@ func (h *halves) exchangeHalf(ctx context.Context, l *link.Link, limit time.Dura
 	for {
 		select {
 		case <-ctx.Done():
-			return nil, errSilent
-		case answer := <-h.answers:
+			return nil, errNoReply
+		case answer := <-h.replies:
 			// Late answers to earlier reloads are dropped.
 			if numberOf(answer) == h.number {
 				return answer, nil
@@ -46,18 +46,18 @@ func (h *halves) exchangeHalf(ctx context.Context, l *link.Link, limit time.Dura
 
 func numberOf(m link.Message) uint64 {
 	switch m := m.(type) {
-	case *link.Checked:
+	case *link.CheckResult:
 		return m.Number
-	case *link.Applied:
+	case *link.ApplyResult:
 		return m.Number
 	}
 	return 0
 }
 
-// queueHalfAnswer queues an answer for exchange, which waits for one at a time. More are dropped.
-func (h *halves) queueHalfAnswer(m link.Message) {
+// queueReply queues an answer for exchange, which waits for one at a time. More are dropped.
+func (h *reloadExchange) queueReply(m link.Message) {
 	select {
-	case h.answers <- m:
+	case h.replies <- m:
 	default:
 	}
 }

@@ -10,20 +10,20 @@ import (
 // `systemctl status` shows the state of the agent in one line. The service manager listens to
 // the runner, which learns from the network process who is in the cluster.
 
-// healthNow handles a report of the network process. That one has come shows the service
+// handleHealth handles a report of the network process. That one has come shows the service
 // manager that both processes are alive.
-func (r *Runner) healthNow(m *link.Health) {
+func (r *Runner) handleHealth(m *link.Health) {
 	r.health.Store(m)
-	r.manager.Status(r.standingLine())
+	r.manager.Status(r.statusLine())
 	r.manager.Alive()
 }
 
-// standingLine returns that line: whether this host is in the cluster, and what is wrong.
-func (r *Runner) standingLine() string {
-	return describeStanding(string(r.public.Trust.ClusterName()), r.health.Load(), r.handlers.Stats())
+// statusLine returns that line: whether this host is in the cluster, and what is wrong.
+func (r *Runner) statusLine() string {
+	return formatStatusLine(string(r.public.Trust.ClusterName()), r.health.Load(), r.handlers.Stats())
 }
 
-func describeStanding(cluster string, health *link.Health, handlers []handler.Stats) string {
+func formatStatusLine(cluster string, health *link.Health, handlers []handler.Stats) string {
 	var text string
 	switch {
 	case health == nil:
@@ -62,14 +62,14 @@ func describeStanding(cluster string, health *link.Health, handlers []handler.St
 // reportWait tells the service manager what the agent waits for at its start. An address
 // in use is waited for only briefly, and then the start fails: until then systemd sees it
 // as starting.
-func (r *Runner) reportWait(m *link.Waiting) {
+func (r *Runner) reportWait(m *link.WaitNotice) {
 	text := fmt.Sprintf("not in '%s' yet: waiting for the address %s (%s)", r.public.Trust.ClusterName(), m.Address, m.Setting)
 	switch {
 	case m.Setting == link.Certificate:
 		r.manager.Waiting(fmt.Sprintf("not in '%s' yet: the certificate of this node has expired, waiting for a keeper to renew it", r.public.Trust.ClusterName()))
-	case m.Over:
-		r.manager.Status(r.standingLine())
-	case m.Taken:
+	case m.IsOver:
+		r.manager.Status(r.statusLine())
+	case m.IsInUse:
 		r.manager.Status(text)
 	default:
 		r.manager.Waiting(text)

@@ -7,7 +7,7 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-func TestStandingAnswersWhetherTheHostIsInTheCluster(t *testing.T) {
+func TestStatusLineShowsClusterMembership(t *testing.T) {
 	one, two := []handler.Stats{{}}, []handler.Stats{{}, {Degraded: "too slow"}}
 	for _, row := range []struct {
 		health   *link.Health
@@ -20,7 +20,7 @@ func TestStandingAnswersWhetherTheHostIsInTheCluster(t *testing.T) {
 		{&link.Health{Alive: 3, Problems: []string{"the clock is wrong"}}, two, "member of 'demo', 3 alive, 2 handlers (1 degraded); to mend: the clock is wrong"},
 		{&link.Health{Alive: 2, Problems: []string{"a", "b", "c"}}, one, "member of 'demo', 2 alive, 1 handler; to mend: a (and 2 more: secgossip status)"},
 	} {
-		if got := describeStanding("demo", row.health, row.handlers); got != row.want {
+		if got := formatStatusLine("demo", row.health, row.handlers); got != row.want {
 			t.Errorf("got  %q\nwant %q", got, row.want)
 		}
 	}

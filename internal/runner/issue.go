@@ -26,8 +26,8 @@ const (
 	issueWorkers = 16
 )
 
-// issuing holds the issuer of a keeper and its queue of requests.
-type issuing struct {
+// issuerService holds the issuer of a keeper and its queue of requests.
+type issuerService struct {
 	home        home.Home
 	unlock      home.Unlock
 	trust       *pki.Trust
@@ -38,16 +38,16 @@ type issuing struct {
 	requests chan link.Message
 	logger   *slog.Logger
 
-	telling  sync.Mutex           // the latest list of invitations is sent last
+	sendMu   sync.Mutex           // the latest list of invitations is sent last
 	mu       sync.Mutex           // guards returned
-	returned map[string]time.Time // when logReturn has named a node
+	loggedAt map[string]time.Time // when logReturn has named a node
 }
 
-// newIssuing returns the issuing of a home, with an open issuer if the host is a keeper.
-func newIssuing(at home.Home, unlock home.Unlock, trust *pki.Trust, invitations string, logger *slog.Logger) *issuing {
-	i := &issuing{
+// newIssuerService returns the issuing of a home, with an open issuer if the host is a keeper.
+func newIssuerService(at home.Home, unlock home.Unlock, trust *pki.Trust, invitations string, logger *slog.Logger) *issuerService {
+	i := &issuerService{
 		home: at, unlock: unlock, trust: trust, invitations: invitations, logger: logger,
-		opened: make(chan struct{}), requests: make(chan link.Message, issueQueue), returned: make(map[string]time.Time),
+		opened: make(chan struct{}), requests: make(chan link.Message, issueQueue), loggedAt: make(map[string]time.Time),
 	}
 	i.openIssuer()
 	return i
@@ -55,7 +55,7 @@ func newIssuing(at home.Home, unlock home.Unlock, trust *pki.Trust, invitations 
 
 // openIssuer opens the issuing key if the home has a key that is not open yet. It runs at the start and at each reload.
 // An error is only logged, because the host stays a member without the key.
-func (i *issuing) openIssuer() {
+func (i *issuerService) openIssuer() {
 	if i.issuer.Load() != nil || !i.home.HasIssuer() {
 		return
 	}
@@ -73,14 +73,14 @@ func (i *issuing) openIssuer() {
 }
 
 // destroyIssuer erases the issuer's key from memory.
-func (i *issuing) destroyIssuer() {
+func (i *issuerService) destroyIssuer() {
 	if opened := i.issuer.Load(); opened != nil {
 		opened.Destroy()
 	}
 }
 
-// queueIssuing queues a request for the issuer.
-func (i *issuing) queueIssuing(l *link.Link, ask uint64, m link.Message) error {
+// queueRequest queues a request for the issuer.
+func (i *issuerService) queueRequest(l *link.Link, ask uint64, m link.Message) error {
 	problem := "this node is not a keeper, or its issuer's key cannot be opened"
 	if i.issuer.Load() != nil {
 		select {
@@ -90,17 +90,17 @@ func (i *issuing) queueIssuing(l *link.Link, ask uint64, m link.Message) error {
 			problem = "the issuer has too much to do: try again"
 		}
 	}
-	return l.Send(&link.Issued{Ask: ask, Problem: problem})
+	return l.Send(&link.IssuerReply{RequestID: ask, Problem: problem})
 }
 
-// serveIssuing waits for the issuer to open, and answers the queued requests until ctx ends.
-func (i *issuing) serveIssuing(ctx context.Context, l *link.Link) {
+// serve waits for the issuer to open, and answers the queued requests until ctx ends.
+func (i *issuerService) serve(ctx context.Context, l *link.Link) {
 	select {
 	case <-ctx.Done():
 		return
 	case <-i.opened:
 	}
-	i.tellGuests(l)
+	i.sendInvitations(l)
 	var workers sync.WaitGroup
 	for range issueWorkers {
 		workers.Go(func() { i.issueRequests(ctx, l) })
@@ -108,9 +108,9 @@ func (i *issuing) serveIssuing(ctx context.Context, l *link.Link) {
 	workers.Wait()
 }
 
-func (i *issuing) issueRequests(ctx context.Context, l *link.Link) {
+func (i *issuerService) issueRequests(ctx context.Context, l *link.Link) {
 	for {
-		var answer *link.Issued
+		var answer *link.IssuerReply
 		select {
 		case <-ctx.Done():
 			return
@@ -122,7 +122,7 @@ func (i *issuing) issueRequests(ctx context.Context, l *link.Link) {
 				answer = i.enrollRequester(l, m)
 			case *link.Renew:
 				answer = i.renewRequester(m)
-			case *link.Enrolled:
+			case *link.EnrollmentList:
 				answer = i.exchangeEnrollments(m)
 			}
 		}
@@ -132,63 +132,63 @@ func (i *issuing) issueRequests(ctx context.Context, l *link.Link) {
 	}
 }
 
-func (i *issuing) inviteAtIssuer(l *link.Link, m *link.Invite) *link.Issued {
+func (i *issuerService) inviteAtIssuer(l *link.Link, m *link.Invite) *link.IssuerReply {
 	if err := i.issuer.Load().Invite(m.Raw); err != nil {
-		return refusedMessage(m.Ask, err)
+		return refusedMessage(m.RequestID, err)
 	}
-	i.tellGuests(l) // before the client hears that the invitation works
-	return &link.Issued{Ask: m.Ask}
+	i.sendInvitations(l) // before the client hears that the invitation works
+	return &link.IssuerReply{RequestID: m.RequestID}
 }
 
-func (i *issuing) enrollRequester(l *link.Link, m *link.Enroll) *link.Issued {
+func (i *issuerService) enrollRequester(l *link.Link, m *link.Enroll) *link.IssuerReply {
 	answer, err := i.issuer.Load().Enroll(m.Raw, m.InUse)
 	if answer != nil && len(answer.Chain) > 0 {
-		i.tellGuests(l) // how many have come by each
+		i.sendInvitations(l) // how many have come by each
 	}
 	if err != nil {
 		i.logger.Warn("an invited host was refused", "error", err)
 	}
 	if answer == nil {
-		return refusedMessage(m.Ask, err)
+		return refusedMessage(m.RequestID, err)
 	}
-	return issuedMessage(m.Ask, answer)
+	return issuedMessage(m.RequestID, answer)
 }
 
-func (i *issuing) renewRequester(m *link.Renew) *link.Issued {
+func (i *issuerService) renewRequester(m *link.Renew) *link.IssuerReply {
 	renewed, err := i.issuer.Load().Renew(m.Raw)
 	if err != nil {
-		return refusedMessage(m.Ask, err)
+		return refusedMessage(m.RequestID, err)
 	}
 	if !renewed.Ended.IsZero() {
-		i.logReturn(string(renewed.Name), renewed.Ended, renewed.Detail)
+		i.logExpiredRenewal(string(renewed.Name), renewed.Ended, renewed.Detail)
 	}
-	return issuedMessage(m.Ask, &renewed.Answer)
+	return issuedMessage(m.RequestID, &renewed.Answer)
 }
 
 // exchangeEnrollments takes in whom another keeper has let in, and answers with all that is known here.
-func (i *issuing) exchangeEnrollments(m *link.Enrolled) *link.Issued {
+func (i *issuerService) exchangeEnrollments(m *link.EnrollmentList) *link.IssuerReply {
 	byCommands, err := i.home.TokensByCommands(time.Now())
 	if err != nil {
 		i.logger.Warn("cannot read which clients commands have issued on this host", "error", err)
 	}
 	all, err := i.issuer.Load().Exchange(m.All, byCommands)
 	if err != nil {
-		return refusedMessage(m.Ask, err)
+		return refusedMessage(m.RequestID, err)
 	}
-	return &link.Issued{Ask: m.Ask, Answer: all}
+	return &link.IssuerReply{RequestID: m.RequestID, Answer: all}
 }
 
-// logReturn logs that a node has asked for a new certificate after its own had expired, and
+// logExpiredRenewal logs that a node has asked for a new certificate after its own had expired, and
 // what it was refused for. There is one line a minute for each node: its holder can ask all the time.
-func (i *issuing) logReturn(node string, ended time.Time, refused string) {
+func (i *issuerService) logExpiredRenewal(node string, ended time.Time, refused string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(i.returned, func(_ string, said time.Time) bool { return now.Sub(said) >= time.Minute })
-	if !i.returned[node].IsZero() {
+	maps.DeleteFunc(i.loggedAt, func(_ string, said time.Time) bool { return now.Sub(said) >= time.Minute })
+	if !i.loggedAt[node].IsZero() {
 		return
 	}
-	i.returned[node] = now
+	i.loggedAt[node] = now
 	logger := i.logger.With("node", node, "until", ended)
 	if refused != "" {
 		logger.Warn("a node whose certificate had expired got no new one", "reason", refused)
@@ -198,28 +198,28 @@ func (i *issuing) logReturn(node string, ended time.Time, refused string) {
 }
 
 // issuedMessage is the message with an answer of the issuer.
-func issuedMessage(ask uint64, answer interface{ Append([]byte) ([]byte, error) }) *link.Issued {
+func issuedMessage(ask uint64, answer interface{ Append([]byte) ([]byte, error) }) *link.IssuerReply {
 	raw, err := answer.Append(nil)
 	if err != nil {
 		return refusedMessage(ask, err)
 	}
-	return &link.Issued{Ask: ask, Answer: raw}
+	return &link.IssuerReply{RequestID: ask, Answer: raw}
 }
 
 // refusedMessage is the message that says why there is no answer.
-func refusedMessage(ask uint64, err error) *link.Issued {
-	return &link.Issued{Ask: ask, Problem: link.Text(err.Error(), link.MaxText)}
+func refusedMessage(ask uint64, err error) *link.IssuerReply {
+	return &link.IssuerReply{RequestID: ask, Problem: link.Text(err.Error(), link.MaxText)}
 }
 
-// tellGuests tells the network process which invitations are alive. Hosts that come with
+// sendInvitations tells the network process which invitations are alive. Hosts that come with
 // another one it closes without a word.
-func (i *issuing) tellGuests(l *link.Link) {
-	i.telling.Lock()
-	defer i.telling.Unlock()
-	m := new(link.Guests)
+func (i *issuerService) sendInvitations(l *link.Link) {
+	i.sendMu.Lock()
+	defer i.sendMu.Unlock()
+	m := new(link.Invitations)
 	for _, guest := range i.issuer.Load().Guests() {
-		m.All = append(m.All, link.Guest{
-			Knock: guest.Knock, Keeper: guest.Keeper, Host: guest.Host, Client: guest.IsClient(), Name: guest.Name, Ends: guest.Ends.Unix(),
+		m.All = append(m.All, link.Invitation{
+			PreambleKey: guest.Knock, Keeper: guest.Keeper, Host: guest.Host, Client: guest.IsClient(), Name: guest.Name, Ends: guest.Ends.Unix(),
 			MayReplace: guest.MayReplace, Hosts: guest.Hosts, Used: guest.Used, By: guest.By, Mark: guest.Mark,
 		})
 	}

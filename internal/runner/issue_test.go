@@ -22,16 +22,16 @@ import (
 
 // ask sends a message and returns what the issuer answers. Invitations that it tells of
 // before go to guests.
-func (h *broken) ask(t *testing.T, m link.Message, guests *[]link.Guest) *link.Issued {
+func (h *fakeNetwork) ask(t *testing.T, m link.Message, guests *[]link.Invitation) *link.IssuerReply {
 	t.Helper()
 	check(t, h.Send(m))
 	for {
 		answer, err := h.Receive()
 		check(t, err)
 		switch answer := answer.(type) {
-		case *link.Guests:
+		case *link.Invitations:
 			*guests = answer.All
-		case *link.Issued:
+		case *link.IssuerReply:
 			return answer
 		}
 	}
@@ -40,7 +40,7 @@ func (h *broken) ask(t *testing.T, m link.Message, guests *[]link.Guest) *link.I
 // Threat L12: who has broken into the network process of a keeper passes on what others have
 // signed, and cannot have anything else issued.
 func TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned(t *testing.T) {
-	h := newBroken(t)
+	h := newFakeNetwork(t)
 	operator, token := h.operator(t)
 	cluster := operator.Trust.Cluster()
 	invitation := enroll.New(cluster, time.Now().Add(enroll.Life))
@@ -56,73 +56,73 @@ func TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned(t *testing.T) {
 	forged, err := rpcauth.SignInvitation(operator.Key, token, [32]byte{1}, order)
 	check(t, err)
 
-	var guests []link.Guest
-	if answer := h.ask(t, &link.Invite{Ask: 1, Raw: forged}, &guests); answer.Ask != 1 || answer.Problem == "" || len(guests) > 0 {
+	var guests []link.Invitation
+	if answer := h.ask(t, &link.Invite{RequestID: 1, Raw: forged}, &guests); answer.RequestID != 1 || answer.Problem == "" || len(guests) > 0 {
 		t.Errorf("an invitation that nobody has signed: got %+v, %+v", answer, guests)
 	}
-	if answer := h.ask(t, &link.Invite{Ask: 2, Raw: raw}, &guests); answer.Ask != 2 || answer.Problem != "" || len(guests) != 1 || guests[0].Name != "web-2" {
+	if answer := h.ask(t, &link.Invite{RequestID: 2, Raw: raw}, &guests); answer.RequestID != 2 || answer.Problem != "" || len(guests) != 1 || guests[0].Name != "web-2" {
 		t.Fatalf("got %+v, %+v", answer, guests)
 	}
 	// What the runner has told of the invitation does not make a request.
 	told := guests[0]
-	stolen := enroll.Invitation{Root: invitation.Root, Secret: [16]byte(told.Knock[:16])}.Keys()
+	stolen := enroll.Invitation{Root: invitation.Root, Secret: [16]byte(told.PreambleKey[:16])}.Keys()
 	want := enroll.Wanted{Signing: own, Agreement: [32]byte{9}}
 	request, err := stolen.Sign(want, [32]byte{}, cluster)
 	check(t, err)
-	if answer := h.ask(t, &link.Enroll{Ask: 3, Raw: request}, &guests); answer.Problem == "" || len(answer.Answer) > 0 {
+	if answer := h.ask(t, &link.Enroll{RequestID: 3, Raw: request}, &guests); answer.Problem == "" || len(answer.Answer) > 0 {
 		t.Errorf("a certificate without the invitation: got %+v", answer)
 	}
 	request, err = keys.Sign(want, [32]byte{}, cluster)
 	check(t, err)
-	answer := h.ask(t, &link.Enroll{Ask: 4, Raw: request}, &guests)
+	answer := h.ask(t, &link.Enroll{RequestID: 4, Raw: request}, &guests)
 	granted, err := enroll.ParseAnswer(answer.Answer)
 	check(t, err)
 	if granted.Refusal != enroll.Granted || len(granted.Credential) == 0 {
 		t.Errorf("got %+v", granted)
 	}
-	check(t, h.Send(new(link.Final)))
-	check(t, <-h.over)
+	check(t, h.Send(new(link.ExitStatus)))
+	check(t, <-h.serveResult)
 }
 
 func TestReloadOpensTheIssuingKeyOfANewKeeper(t *testing.T) {
-	at := newHomeOf(t, time.Now())
+	at := newHomeCreatedAt(t, time.Now())
 	key := filepath.Join(string(at), "node", "issuer.key.age")
 	check(t, os.Rename(key, key+".away"))
-	h := newBrokenAt(t, at)
-	if answer := h.ask(t, &link.Enrolled{Ask: 1}, nil); answer.Problem == "" {
+	h := newFakeNetworkAt(t, at)
+	if answer := h.ask(t, &link.EnrollmentList{RequestID: 1}, nil); answer.Problem == "" {
 		t.Fatalf("without an issuing key: got %+v, want a problem", answer)
 	}
 	check(t, os.Rename(key+".away", key))
-	check(t, h.Send(&link.Reread{Ask: 2}))
+	check(t, h.Send(&link.ReloadRequest{RequestID: 2}))
 	for isReloaded := false; !isReloaded; {
 		m, err := h.Receive()
 		check(t, err)
 		switch m := m.(type) {
-		case *link.Check:
-			check(t, h.Send(&link.Checked{Number: m.Number}))
-		case *link.Apply:
-			check(t, h.Send(&link.Applied{Number: m.Number}))
-		case *link.Reloaded:
+		case *link.CheckReload:
+			check(t, h.Send(&link.CheckResult{Number: m.Number}))
+		case *link.ApplyReload:
+			check(t, h.Send(&link.ApplyResult{Number: m.Number}))
+		case *link.ReloadResult:
 			isReloaded = true
 		}
 	}
-	if answer := h.ask(t, &link.Enrolled{Ask: 3}, nil); answer.Problem != "" {
+	if answer := h.ask(t, &link.EnrollmentList{RequestID: 3}, nil); answer.Problem != "" {
 		t.Errorf("after the reload: got the problem %q, want an answer", answer.Problem)
 	}
 }
 
 // Who sends requests without end holds up neither events nor the stop of the agent.
-func TestIssuerWithTooMuchToDoSaysSo(t *testing.T) {
+func TestIssuerWithAFullQueueRefusesRequests(t *testing.T) {
 	ours, theirs := net.Pipe()
 	runner, network := link.New(ours, link.Runner), link.New(theirs, link.Network)
-	i := &issuing{requests: make(chan link.Message, 1)} // which nobody serves
+	i := &issuerService{requests: make(chan link.Message, 1)} // which nobody serves
 	i.issuer.Store(new(issuer.Issuer))
 	for ask := range uint64(2) {
-		check(t, i.queueIssuing(runner, ask, &link.Renew{Ask: ask}))
+		check(t, i.queueRequest(runner, ask, &link.Renew{RequestID: ask}))
 	}
 	m, err := network.Receive()
 	check(t, err)
-	if answer, ok := m.(*link.Issued); !ok || answer.Ask != 1 || answer.Problem == "" {
+	if answer, ok := m.(*link.IssuerReply); !ok || answer.RequestID != 1 || answer.Problem == "" {
 		t.Errorf("got %+v, want a problem with the second request", m)
 	}
 	check(t, runner.Close())
@@ -131,20 +131,20 @@ func TestIssuerWithTooMuchToDoSaysSo(t *testing.T) {
 
 // Whoever has the key of an expired certificate can ask for another one all the time, and decides neither how much
 // is logged nor how many names are remembered.
-func TestNodeThatReturnsAgainAndAgainIsLoggedOnceAMinute(t *testing.T) {
+func TestRepeatedRenewalOfAnExpiredNodeIsLoggedOnceAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		i := &issuing{logger: slog.New(slog.NewTextHandler(&log, nil)), returned: make(map[string]time.Time)}
+		i := &issuerService{logger: slog.New(slog.NewTextHandler(&log, nil)), loggedAt: make(map[string]time.Time)}
 		for second := range 3 * 60 {
-			i.logReturn("web-1", time.Now(), "revoked")
-			i.logReturn(fmt.Sprint("gone-", second), time.Now(), "revoked")
+			i.logExpiredRenewal("web-1", time.Now(), "revoked")
+			i.logExpiredRenewal(fmt.Sprint("gone-", second), time.Now(), "revoked")
 			time.Sleep(time.Second)
 		}
 		if got := strings.Count(log.String(), "node=web-1"); got != 3 {
 			t.Errorf("%d lines about one node in 3 minutes, want 3", got)
 		}
-		if len(i.returned) > 61 {
-			t.Errorf("%d nodes are remembered, want those of a minute", len(i.returned))
+		if len(i.loggedAt) > 61 {
+			t.Errorf("%d nodes are remembered, want those of a minute", len(i.loggedAt))
 		}
 	})
 }

@@ -36,8 +36,8 @@ func (j *runJournal) openLocked(now time.Time) error {
 	return err
 }
 
-// damageFound returns what was wrong with the file when it was opened, or nil.
-func (j *runJournal) damageFound() error {
+// damage returns what was wrong with the file when it was opened, or nil.
+func (j *runJournal) damage() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.journal == nil {
@@ -46,9 +46,9 @@ func (j *runJournal) damageFound() error {
 	return j.journal.Damaged()
 }
 
-// onRecordSince returns the time since which all runs are on record: now, while the journal cannot be
+// completeSince returns the time since which all runs are on record: now, while the journal cannot be
 // opened.
-func (j *runJournal) onRecordSince() time.Time {
+func (j *runJournal) completeSince() time.Time {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if now := time.Now(); j.openLocked(now) != nil {

@@ -12,18 +12,18 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// judge decides for which events and queries handlers run. It believes nothing that the
+// eventVerifier decides for which events and queries handlers run. It believes nothing that the
 // network process says about them, only what the client has signed.
-type judge struct {
-	trust    *pki.Trust
-	verifier *rpcauth.Verifier
-	node     pki.Name
-	now      func() time.Time
-	age      func() time.Duration // since this start, however the clock was set meanwhile
-	since    func() time.Time     // since when all runs are on record; zero: old events are wanted
+type eventVerifier struct {
+	trust        *pki.Trust
+	signatures   *rpcauth.Verifier
+	node         pki.Name
+	now          func() time.Time
+	uptime       func() time.Duration // since this start, however the clock was set meanwhile
+	journalStart func() time.Time     // since when all runs are on record; zero: old events are wanted
 
-	seen   map[eventKey]int64 // when each expires, in milliseconds since 1970
-	forgot time.Time          // when expired ones were last dropped
+	seen     map[eventKey]int64 // when each expires, in milliseconds since 1970
+	prunedAt time.Time          // when expired ones were last dropped
 }
 
 // eventKey identifies an event or a query: a hash of the client's key and the id.
@@ -34,30 +34,30 @@ type eventKey [16]byte
 const maxSeen = 524_288
 
 var (
-	errOld       = errors.New("older than this agent's journal of runs")
-	errElsewhere = errors.New("for other nodes")
-	errSeen      = errors.New("seen before")
+	errOld         = errors.New("older than this agent's journal of runs")
+	errOtherTarget = errors.New("for other nodes")
+	errSeen        = errors.New("seen before")
 )
 
-func newJudge(trust *pki.Trust, node pki.Name, since, now func() time.Time) *judge {
+func newEventVerifier(trust *pki.Trust, node pki.Name, since, now func() time.Time) *eventVerifier {
 	started := time.Now()
-	return &judge{
-		trust: trust, verifier: rpcauth.NewVerifier(trust), node: node, now: now, since: since,
-		age:  func() time.Duration { return time.Since(started) },
-		seen: make(map[eventKey]int64),
+	return &eventVerifier{
+		trust: trust, signatures: rpcauth.NewVerifier(trust), node: node, now: now, journalStart: since,
+		uptime: func() time.Duration { return time.Since(started) },
+		seen:   make(map[eventKey]int64),
 	}
 }
 
-// judgeEvent returns the event in raw if handlers may run for it on a node with these tags, and
+// verifyEvent returns the event in raw if handlers may run for it on a node with these tags, and
 // remembers it. payload is that of an event which holds only its digest.
 //
 // Threat L12: the network process keeps the journal of events, and could deliver one twice.
 // The judge therefore remembers those since its start, and the journal of runs those of
 // before. Events from before that journal began are refused, less the time by which clocks
 // may differ.
-func (j *judge) judgeEvent(raw, payload []byte, tags map[string]string) (*rpcauth.Event, error) {
+func (j *eventVerifier) verifyEvent(raw, payload []byte, tags map[string]string) (*rpcauth.Event, error) {
 	now := j.now()
-	e, err := j.verifier.VerifyEvent(raw, now)
+	e, err := j.signatures.VerifyEvent(raw, now)
 	if err != nil {
 		return nil, err
 	}
@@ -67,31 +67,31 @@ func (j *judge) judgeEvent(raw, payload []byte, tags map[string]string) (*rpcaut
 		}
 		e.Payload = payload
 	}
-	old := e.Issued.Before(j.since().Add(-pki.Tolerance))
+	old := e.Issued.Before(j.journalStart().Add(-pki.Tolerance))
 	if err := j.admitOnce(keyOfEvent(e), e.For(j.node, tags), old, e.Expires, now); err != nil {
 		return nil, fmt.Errorf("event %q: %w", e.Name, err)
 	}
 	return e, nil
 }
 
-// judgeQuery returns the query in raw if handlers may run for it on a node with these tags, and
+// verifyQuery returns the query in raw if handlers may run for it on a node with these tags, and
 // remembers it. Those from before this start are refused: their time is over.
-func (j *judge) judgeQuery(raw []byte, tags map[string]string) (*rpcauth.Query, error) {
+func (j *eventVerifier) verifyQuery(raw []byte, tags map[string]string) (*rpcauth.Query, error) {
 	now := j.now()
-	q, err := j.verifier.VerifyQuery(raw, now)
+	q, err := j.signatures.VerifyQuery(raw, now)
 	if err != nil {
 		return nil, err
 	}
-	old := q.Issued.Before(now.Add(-j.age() - pki.Tolerance))
+	old := q.Issued.Before(now.Add(-j.uptime() - pki.Tolerance))
 	if err := j.admitOnce(eventKey(q.ID), q.For(j.node, tags), old, q.Expires, now); err != nil {
 		return nil, fmt.Errorf("query %q: %w", q.Name, err)
 	}
 	return q, nil
 }
 
-// checkListed returns an error if a trust list has ended the client of an event that waits for its handler. It is safe
+// checkTrustList returns an error if a trust list has ended the client of an event that waits for its handler. It is safe
 // for concurrent use.
-func (j *judge) checkListed(e handler.Event) error {
+func (j *eventVerifier) checkTrustList(e handler.Event) error {
 	var id [16]byte
 	raw, _ := hex.DecodeString(e.TokenID) // an id that does not read has no mark
 	copy(id[:], raw)
@@ -102,18 +102,18 @@ func (j *judge) checkListed(e handler.Event) error {
 }
 
 // admitOnce remembers a verified event or query, or returns why no handler may run for it.
-func (j *judge) admitOnce(key eventKey, here, old bool, expires, now time.Time) error {
+func (j *eventVerifier) admitOnce(key eventKey, here, old bool, expires, now time.Time) error {
 	_, seen := j.seen[key]
 	switch {
 	case !here:
-		return errElsewhere
+		return errOtherTarget
 	case old:
 		return errOld
 	case seen:
 		return errSeen
 	}
-	if len(j.seen) >= maxSeen && j.lastForgot(now) >= time.Second { // it looks at all of them
-		j.forgetExpired(now)
+	if len(j.seen) >= maxSeen && j.timeSincePrune(now) >= time.Second { // it looks at all of them
+		j.pruneExpired(now)
 	}
 	if len(j.seen) < maxSeen {
 		j.seen[key] = expires.UnixMilli()
@@ -126,22 +126,22 @@ func keyOfEvent(e *rpcauth.Event) eventKey {
 	return eventKey(sum[:])
 }
 
-// forgetEvery is how often tidy has the judge forget.
-const forgetEvery = time.Minute
+// pruneInterval is how often tidy has the judge forget.
+const pruneInterval = time.Minute
 
 // tidy is called now and then, also when no events come.
-func (j *judge) tidy() {
-	if now := j.now(); len(j.seen) > 0 && j.lastForgot(now) >= forgetEvery {
-		j.forgetExpired(now)
+func (j *eventVerifier) tidy() {
+	if now := j.now(); len(j.seen) > 0 && j.timeSincePrune(now) >= pruneInterval {
+		j.pruneExpired(now)
 	}
 }
 
-// lastForgot returns how long ago the judge last forgot events. The clock may have been set back since.
-func (j *judge) lastForgot(now time.Time) time.Duration { return now.Sub(j.forgot).Abs() }
+// timeSincePrune returns how long ago the judge last forgot events. The clock may have been set back since.
+func (j *eventVerifier) timeSincePrune(now time.Time) time.Duration { return now.Sub(j.prunedAt).Abs() }
 
-// forgetExpired gives up the memory of events that have expired. That is some time after they did: a
+// pruneExpired gives up the memory of events that have expired. That is some time after they did: a
 // clock set back a little must not make them valid again.
-func (j *judge) forgetExpired(now time.Time) {
+func (j *eventVerifier) pruneExpired(now time.Time) {
 	over := now.Add(-pki.Tolerance).UnixMilli()
 	live := make(map[eventKey]int64) // the other one keeps the room that it once needed
 	for key, expires := range j.seen {
@@ -149,5 +149,5 @@ func (j *judge) forgetExpired(now time.Time) {
 			live[key] = expires
 		}
 	}
-	j.seen, j.forgot = live, now
+	j.seen, j.prunedAt = live, now
 }

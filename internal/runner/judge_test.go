@@ -88,7 +88,7 @@ func (c *cluster) event(t *testing.T, by *pki.Authority, client string, grant rp
 
 // Threat L12: a network process that was broken into says what it likes. Only what a
 // client has signed for this node, now and once, runs a handler.
-func TestRunnerBelievesOnlyWhatAClientSignedForThisNodeNowAndOnce(t *testing.T) {
+func TestRunnerAcceptsOnlyFreshSignedEventsForThisNodeOnce(t *testing.T) {
 	c, other := newCluster(t, "demo"), newCluster(t, "other")
 	started := today
 	now := today.Add(time.Minute)
@@ -112,21 +112,21 @@ func TestRunnerBelievesOnlyWhatAClientSignedForThisNodeNowAndOnce(t *testing.T) 
 		"not signed":                {unsigned, rpcauth.ErrSignature},
 		"signed for another":        {other.event(t, other.root, "alice", grant, nil, now), errAny},
 		"without the grant":         {c.event(t, c.root, "carol", "event:restart", nil, now), rpcauth.ErrGrant},
-		"for another node":          {c.event(t, c.root, "alice", grant, []string{"web-2"}, now), errElsewhere},
+		"for another node":          {c.event(t, c.root, "alice", grant, []string{"web-2"}, now), errOtherTarget},
 		"expired":                   {c.event(t, c.root, "alice", grant, nil, now.Add(-rpcauth.DefaultEventLife)), rpcauth.ErrExpired},
 		"from the future":           {c.event(t, c.root, "alice", grant, nil, now.Add(pki.Tolerance+time.Second)), rpcauth.ErrNotYetValid},
 		"from before this start":    {c.event(t, c.root, "alice", grant, nil, started.Add(-pki.Tolerance-time.Millisecond)), errOld},
 		"by an issuer of nobody's":  {other.event(t, other.issuer, "alice", grant, nil, now), errAny},
 	} {
 		clock := started
-		j := newJudge(c.trust, "web-1", func() time.Time { return started }, func() time.Time { return clock })
+		j := newEventVerifier(c.trust, "web-1", func() time.Time { return started }, func() time.Time { return clock })
 		clock = now
 		_, err := c.trust.AddIssuer(c.rawIssuer, now)
 		check(t, err)
 		if _, err := c.trust.AddIssuer(other.rawIssuer, now); err == nil {
 			t.Fatal("an issuer of another root is taken in")
 		}
-		e, err := j.judgeEvent(test.raw, nil, nil)
+		e, err := j.verifyEvent(test.raw, nil, nil)
 		switch {
 		case test.want == nil && err != nil:
 			t.Errorf("%s: %v", what, err)
@@ -136,7 +136,7 @@ func TestRunnerBelievesOnlyWhatAClientSignedForThisNodeNowAndOnce(t *testing.T) 
 			t.Errorf("%s: got %+v", what, e)
 		}
 		if err == nil {
-			if _, err := j.judgeEvent(test.raw, nil, nil); !errors.Is(err, errSeen) {
+			if _, err := j.verifyEvent(test.raw, nil, nil); !errors.Is(err, errSeen) {
 				t.Errorf("%s, again: got %v, want %v", what, err, errSeen)
 			}
 		}
@@ -168,10 +168,10 @@ func TestRunnerChecksPayloadsAndTagsItself(t *testing.T) {
 		"with another":           {sign(large), bytes.Repeat([]byte("y"), 1<<20), "", rpcauth.ErrPayload},
 		"with one that it lacks": {sign([]byte("v1")), large, "", rpcauth.ErrPayload},
 		"for such a node":        {sign(large, web), large, "web-old", nil},
-		"for another node":       {sign(large, web), large, "old-web", errElsewhere},
+		"for another node":       {sign(large, web), large, "old-web", errOtherTarget},
 	} {
-		j := newJudge(c.trust, "web-1", complete, begunToday)
-		e, err := j.judgeEvent(test.raw, test.payload, map[string]string{"role": test.role})
+		j := newEventVerifier(c.trust, "web-1", journalAlwaysComplete, begunToday)
+		e, err := j.verifyEvent(test.raw, test.payload, map[string]string{"role": test.role})
 		if !errors.Is(err, test.want) || err == nil && !bytes.Equal(e.Payload, large) {
 			t.Errorf("%s: got %v, want %v, and the payload", what, err, test.want)
 		}
@@ -181,19 +181,19 @@ func TestRunnerChecksPayloadsAndTagsItself(t *testing.T) {
 // begunToday is said by a journal of runs that is new.
 func begunToday() time.Time { return today }
 
-// complete is said by a journal of runs that has always been there.
-func complete() time.Time { return time.Time{} }
+// journalAlwaysComplete is said by a journal of runs that has always been there.
+func journalAlwaysComplete() time.Time { return time.Time{} }
 
 // An event from before this start is only a danger when what ran then is forgotten.
-func TestRunnerThatKnowsItsRunsTakesWhatCameWhileItWasAway(t *testing.T) {
+func TestRunnerWithACompleteJournalAcceptsEventsFromBeforeItsStart(t *testing.T) {
 	c := newCluster(t, "demo")
-	j := newJudge(c.trust, "web-1", complete, begunToday)
+	j := newEventVerifier(c.trust, "web-1", journalAlwaysComplete, begunToday)
 	raw := c.event(t, c.root, "alice", "event:*", nil, today.Add(-rpcauth.DefaultEventLife+time.Second))
-	if _, err := j.judgeEvent(raw, nil, nil); err != nil {
+	if _, err := j.verifyEvent(raw, nil, nil); err != nil {
 		t.Error(err)
 	}
-	j.since, j.seen = begunToday, make(map[eventKey]int64)
-	if _, err := j.judgeEvent(raw, nil, nil); !errors.Is(err, errOld) {
+	j.journalStart, j.seen = begunToday, make(map[eventKey]int64)
+	if _, err := j.verifyEvent(raw, nil, nil); !errors.Is(err, errOld) {
 		t.Errorf("got %v, want %v", err, errOld)
 	}
 }
@@ -205,28 +205,28 @@ var errAny = errors.New("an error")
 func TestRunnerForgetsNoEventThatIsStillValid(t *testing.T) {
 	c := newCluster(t, "demo")
 	now := today
-	j := newJudge(c.trust, "web-1", begunToday, func() time.Time { return now })
+	j := newEventVerifier(c.trust, "web-1", begunToday, func() time.Time { return now })
 	raw := c.event(t, c.root, "alice", "event:*", nil, now)
-	if _, err := j.judgeEvent(raw, nil, nil); err != nil {
+	if _, err := j.verifyEvent(raw, nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	for i := range maxSeen - 1 {
 		j.seen[eventKey{byte(i), byte(i >> 8), byte(i >> 16), 1}] = now.Add(rpcauth.MaxEventLife).UnixMilli()
 	}
-	if _, err := j.judgeEvent(c.event(t, c.root, "alice", "event:*", nil, now), nil, nil); err != nil || len(j.seen) != maxSeen {
+	if _, err := j.verifyEvent(c.event(t, c.root, "alice", "event:*", nil, now), nil, nil); err != nil || len(j.seen) != maxSeen {
 		t.Errorf("one more: %v, and %d are remembered, want %d", err, len(j.seen), maxSeen)
 	}
-	if _, err := j.judgeEvent(raw, nil, nil); !errors.Is(err, errSeen) {
+	if _, err := j.verifyEvent(raw, nil, nil); !errors.Is(err, errSeen) {
 		t.Errorf("got %v, want %v", err, errSeen)
 	}
 	now = now.Add(rpcauth.MaxEventLife + pki.Tolerance + time.Second)
-	if _, err := j.judgeEvent(c.event(t, c.root, "alice", "event:*", nil, now), nil, nil); err != nil {
+	if _, err := j.verifyEvent(c.event(t, c.root, "alice", "event:*", nil, now), nil, nil); err != nil {
 		t.Errorf("later there is no room: %v", err)
 	}
 	if len(j.seen) != 1 {
 		t.Errorf("%d events are remembered, want 1", len(j.seen))
 	}
-	now = now.Add(forgetEvery)
+	now = now.Add(pruneInterval)
 	if j.tidy(); len(j.seen) != 1 {
 		t.Errorf("%d events are remembered while one is valid", len(j.seen))
 	}
@@ -245,15 +245,15 @@ func TestEventRunsOnceAlsoWhenTooManyAreRemembered(t *testing.T) {
 	check(t, err)
 	defer r.Close()
 	for i := range maxSeen {
-		r.judge.seen[eventKey{byte(i), byte(i >> 8), byte(i >> 16), 1}] = time.Now().Add(time.Hour).UnixMilli()
+		r.verifier.seen[eventKey{byte(i), byte(i >> 8), byte(i >> 16), 1}] = time.Now().Add(time.Hour).UnixMilli()
 	}
 	operator, token := operatorOf(t, r)
 	raw, err := rpcauth.SignEvent(operator.Key, token, rpcauth.EventRequest{Cluster: operator.Trust.Cluster(), Name: "deploy"}, time.Now())
 	check(t, err)
-	e, err := r.judge.verifier.VerifyEvent(raw, time.Now())
+	e, err := r.verifier.signatures.VerifyEvent(raw, time.Now())
 	check(t, err)
-	r.runEvent(&link.Signed{Raw: raw})
-	r.runEvent(&link.Signed{Raw: raw})
+	r.runEvent(&link.SignedEvent{Raw: raw})
+	r.runEvent(&link.SignedEvent{Raw: raw})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	over := r.handlers.Drain(ctx)
@@ -264,14 +264,14 @@ func TestEventRunsOnceAlsoWhenTooManyAreRemembered(t *testing.T) {
 
 func TestRunnerAsksWhetherAClientWasRevoked(t *testing.T) {
 	c := newCluster(t, "demo")
-	j := newJudge(c.trust, "web-1", begunToday, begunToday)
+	j := newEventVerifier(c.trust, "web-1", begunToday, begunToday)
 	c.trust.SetRevoked(func(kind pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool {
 		return kind == pki.KindClient && name == "mallory"
 	})
-	if _, err := j.judgeEvent(c.event(t, c.root, "mallory", "event:*", nil, today), nil, nil); !errors.Is(err, pki.ErrRevoked) {
+	if _, err := j.verifyEvent(c.event(t, c.root, "mallory", "event:*", nil, today), nil, nil); !errors.Is(err, pki.ErrRevoked) {
 		t.Errorf("got %v, want %v", err, pki.ErrRevoked)
 	}
-	if _, err := j.judgeEvent(c.event(t, c.root, "alice", "event:*", nil, today), nil, nil); err != nil {
+	if _, err := j.verifyEvent(c.event(t, c.root, "alice", "event:*", nil, today), nil, nil); err != nil {
 		t.Error(err)
 	}
 }
@@ -292,7 +292,7 @@ func (c *cluster) query(t *testing.T, client string, grant rpcauth.Grant, tags [
 }
 
 // Threat L12, of queries.
-func TestRunnerBelievesOnlyQueriesThatAClientSignedForThisNodeNowAndOnce(t *testing.T) {
+func TestRunnerAcceptsOnlyFreshSignedQueriesForThisNodeOnce(t *testing.T) {
 	c, other := newCluster(t, "demo"), newCluster(t, "other")
 	now := today.Add(10 * time.Minute)
 	const grant = "query:load"
@@ -305,16 +305,16 @@ func TestRunnerBelievesOnlyQueriesThatAClientSignedForThisNodeNowAndOnce(t *test
 		"good":                    {good, nil},
 		"for this node":           {c.query(t, "alice", grant, nil, []string{"web-1"}, now), nil},
 		"for nodes of its tags":   {c.query(t, "alice", grant, role("w.b"), nil, now), nil},
-		"for nodes of other tags": {c.query(t, "alice", grant, role("db"), nil, now), errElsewhere},
-		"for another node":        {c.query(t, "alice", grant, nil, []string{"web-2"}, now), errElsewhere},
+		"for nodes of other tags": {c.query(t, "alice", grant, role("db"), nil, now), errOtherTarget},
+		"for another node":        {c.query(t, "alice", grant, nil, []string{"web-2"}, now), errOtherTarget},
 		"of another cluster":      {other.query(t, "alice", grant, nil, nil, now), errAny},
 		"without the grant":       {c.query(t, "carol", "query:other", nil, nil, now), rpcauth.ErrGrant},
 		"an event":                {c.event(t, c.root, "alice", "event:deploy", nil, now), errAny},
 		"expired":                 {c.query(t, "alice", grant, nil, nil, now.Add(-4*time.Minute)), rpcauth.ErrExpired},
 	} {
-		j := newJudge(c.trust, "web-1", complete, func() time.Time { return today })
+		j := newEventVerifier(c.trust, "web-1", journalAlwaysComplete, func() time.Time { return today })
 		j.now = func() time.Time { return now }
-		_, err := j.judgeQuery(test.raw, map[string]string{"role": "web"})
+		_, err := j.verifyQuery(test.raw, map[string]string{"role": "web"})
 		switch {
 		case test.want == nil && err != nil, test.want == errAny && err == nil,
 			test.want != nil && test.want != errAny && !errors.Is(err, test.want):
@@ -322,14 +322,14 @@ func TestRunnerBelievesOnlyQueriesThatAClientSignedForThisNodeNowAndOnce(t *test
 		}
 	}
 
-	j := newJudge(c.trust, "web-1", complete, func() time.Time { return now })
-	if _, err := j.judgeQuery(good, nil); err != nil {
+	j := newEventVerifier(c.trust, "web-1", journalAlwaysComplete, func() time.Time { return now })
+	if _, err := j.verifyQuery(good, nil); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := j.judgeQuery(good, nil); !errors.Is(err, errSeen) {
+	if _, err := j.verifyQuery(good, nil); !errors.Is(err, errSeen) {
 		t.Errorf("a second time: got %v", err)
 	}
-	if _, err := j.judgeQuery(c.query(t, "bob", grant, nil, nil, now.Add(-pki.Tolerance-time.Second)), nil); !errors.Is(err, errOld) {
+	if _, err := j.verifyQuery(c.query(t, "bob", grant, nil, nil, now.Add(-pki.Tolerance-time.Second)), nil); !errors.Is(err, errOld) {
 		t.Errorf("of before the start: got %v", err)
 	}
 }
@@ -338,15 +338,15 @@ func TestRunnerBelievesOnlyQueriesThatAClientSignedForThisNodeNowAndOnce(t *test
 func TestQueriesAreAnsweredAfterAClockWasSetBack(t *testing.T) {
 	c := newCluster(t, "demo")
 	clock := today.Add(2 * time.Hour)
-	j := newJudge(c.trust, "web-1", begunToday, func() time.Time { return clock })
+	j := newEventVerifier(c.trust, "web-1", begunToday, func() time.Time { return clock })
 	clock = today
-	if _, err := j.judgeQuery(c.query(t, "alice", "query:load", nil, nil, today), nil); err != nil {
+	if _, err := j.verifyQuery(c.query(t, "alice", "query:load", nil, nil, today), nil); err != nil {
 		t.Errorf("got %v", err)
 	}
 }
 
 // A client that takes the id of an event of another keeps nobody from hearing that.
-func TestEventsOfTwoClientsAreNeverOne(t *testing.T) {
+func TestEventsOfTwoClientsWithOneIDStayDistinct(t *testing.T) {
 	of := func(client string) eventKey {
 		return keyOfEvent(&rpcauth.Event{ID: [16]byte{1}, Token: &rpcauth.Token{Key: keyOf(client).Public().(ed25519.PublicKey)}})
 	}
@@ -356,18 +356,18 @@ func TestEventsOfTwoClientsAreNeverOne(t *testing.T) {
 }
 
 // When a clock is set back, an event may be valid again.
-func TestRunnerKnowsAnEventForAWhileAfterItsEnd(t *testing.T) {
+func TestRunnerRemembersAnEventAfterItExpires(t *testing.T) {
 	c := newCluster(t, "demo")
 	now := today
-	j := newJudge(c.trust, "web-1", begunToday, func() time.Time { return now })
+	j := newEventVerifier(c.trust, "web-1", begunToday, func() time.Time { return now })
 	raw := c.event(t, c.root, "alice", "event:*", nil, now)
-	if _, err := j.judgeEvent(raw, nil, nil); err != nil {
+	if _, err := j.verifyEvent(raw, nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	now = today.Add(rpcauth.DefaultEventLife + pki.Tolerance - time.Second)
 	j.tidy()
 	now = today.Add(rpcauth.DefaultEventLife - time.Second)
-	if _, err := j.judgeEvent(raw, nil, nil); !errors.Is(err, errSeen) {
+	if _, err := j.verifyEvent(raw, nil, nil); !errors.Is(err, errSeen) {
 		t.Errorf("got %v, want %v", err, errSeen)
 	}
 }

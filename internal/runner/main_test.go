@@ -23,11 +23,11 @@ func TestMain(m *testing.M) {
 // newHome is a home with a cluster of its own.
 func newHome(t *testing.T) home.Home {
 	t.Helper()
-	return newHomeOf(t, time.Now())
+	return newHomeCreatedAt(t, time.Now())
 }
 
-// newHomeOf is one that was made then.
-func newHomeOf(t *testing.T, then time.Time) home.Home {
+// newHomeCreatedAt is one that was made then.
+func newHomeCreatedAt(t *testing.T, then time.Time) home.Home {
 	t.Helper()
 	at := home.Home(filepath.Join(t.TempDir(), "home"))
 	check(t, at.Init(context.Background(), home.InitRequest{
@@ -39,13 +39,13 @@ func newHomeOf(t *testing.T, then time.Time) home.Home {
 // newRunner makes a runner with the settings of loopback and its own.
 func newRunner(t *testing.T, at home.Home, own settings.Settings, log io.Writer) (*Runner, error) {
 	t.Helper()
-	own = loopback().Merge(own)
+	own = loopbackSettings().Merge(own)
 	plan, err := own.Plan()
 	check(t, err)
 	return New(at, own, plan, Account{}, log)
 }
 
-// loopback is settings for an agent that takes any free ports.
-func loopback() settings.Settings {
+// loopbackSettings is settings for an agent that takes any free ports.
+func loopbackSettings() settings.Settings {
 	return settings.Default().Merge(settings.Settings{Bind: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", Profile: string(secgossip.ProfileLocal)})
 }

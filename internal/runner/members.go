@@ -24,8 +24,8 @@ type memberList struct {
 	text    []byte // the snapshot; nil when it is outdated
 }
 
-// maxListed is more members than a cluster has, in whatever state.
-const maxListed = 8192
+// maxListedMembers is more members than a cluster has, in whatever state.
+const maxListedMembers = 8192
 
 // statusAfter is what a member is after an event about it. One that was reaped is forgotten,
 // and other events change no status.
@@ -46,7 +46,7 @@ func (l *memberList) noteMemberEvent(kind handler.Kind, m link.Member) {
 	switch _, listed := l.members[m.Name]; {
 	case kind == handler.KindMemberReap:
 		delete(l.members, m.Name)
-	case !known || !listed && len(l.members) >= maxListed:
+	case !known || !listed && len(l.members) >= maxListedMembers:
 	default:
 		if l.members == nil {
 			l.members = make(map[string]snapshot.Member)
@@ -59,8 +59,8 @@ func (l *memberList) noteMemberEvent(kind handler.Kind, m link.Member) {
 	}
 }
 
-// retag takes in the tags of this node, which nobody changes any more.
-func (l *memberList) retag(tags map[string]string) {
+// setTags takes in the tags of this node, which nobody changes any more.
+func (l *memberList) setTags(tags map[string]string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.tags, l.text = tags, nil

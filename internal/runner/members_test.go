@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/snapshot"
 )
 
-func read(t *testing.T, l *memberList) snapshot.Snapshot {
+func readSnapshot(t *testing.T, l *memberList) snapshot.Snapshot {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "members")
 	if err := os.WriteFile(path, l.snapshotMembers(), 0o600); err != nil {
@@ -29,7 +29,7 @@ func read(t *testing.T, l *memberList) snapshot.Snapshot {
 
 func TestSnapshotFollowsMemberEvents(t *testing.T) {
 	l := memberList{agent: map[string]string{"name": "web1"}}
-	l.retag(map[string]string{"role": "web"})
+	l.setTags(map[string]string{"role": "web"})
 	for _, step := range []struct {
 		kind    handler.Kind
 		name    string
@@ -47,7 +47,7 @@ func TestSnapshotFollowsMemberEvents(t *testing.T) {
 		{handler.KindMemberEvict, "db1", nil, "db1:evicted: "},
 	} {
 		l.noteMemberEvent(step.kind, link.Member{Name: step.name, Addr: []byte{192, 0, 2, 7}, Port: 7946, Tags: step.tags, Status: "suspect"})
-		s, got := read(t, &l), ""
+		s, got := readSnapshot(t, &l), ""
 		for _, m := range s.Members {
 			got += m.Name + ":" + m.Status + ":" + m.Tags["role"] + " "
 			if m.Addr != "192.0.2.7" || m.Port != 7946 {
@@ -61,7 +61,7 @@ func TestSnapshotFollowsMemberEvents(t *testing.T) {
 	want := map[string]map[string]string{
 		"agent": {"name": "web1"}, "tags": {"role": "web"}, "gossip": {"members": "1", "left": "0", "failed": "0", "evicted": "1"},
 	}
-	if diff := cmp.Diff(want, read(t, &l).Info); diff != "" {
+	if diff := cmp.Diff(want, readSnapshot(t, &l).Info); diff != "" {
 		t.Errorf("info (-want +got):\n%s", diff)
 	}
 }
@@ -69,21 +69,21 @@ func TestSnapshotFollowsMemberEvents(t *testing.T) {
 // The network process may be broken into, and this is the memory of the runner.
 func TestSnapshotIsBounded(t *testing.T) {
 	var l memberList
-	for i := range maxListed + 10 {
+	for i := range maxListedMembers + 10 {
 		l.noteMemberEvent(handler.KindMemberJoin, link.Member{Name: strconv.Itoa(i)})
 	}
 	l.noteMemberEvent(handler.KindMemberFailed, link.Member{Name: "0"})
-	if s := read(t, &l); len(s.Members) != maxListed || s.Info["gossip"]["failed"] != "1" {
-		t.Errorf("%d members, %v, want %d, one of them failed", len(s.Members), s.Info, maxListed)
+	if s := readSnapshot(t, &l); len(s.Members) != maxListedMembers || s.Info["gossip"]["failed"] != "1" {
+		t.Errorf("%d members, %v, want %d, one of them failed", len(s.Members), s.Info, maxListedMembers)
 	}
 }
 
 // A query may come before the first member event has passed the wave that it is gathered in.
-func TestHandlersKnowTheirOwnHostFromTheStart(t *testing.T) {
-	h := newBroken(t)
-	check(t, h.Send(&link.Running{Addr: []byte{192, 0, 2, 1}, Port: 7946}))
+func TestSnapshotContainsTheLocalNodeFromTheStart(t *testing.T) {
+	h := newFakeNetwork(t)
+	check(t, h.Send(&link.ReadyNotice{Addr: []byte{192, 0, 2, 1}, Port: 7946}))
 	h.report(t)
-	got := read(t, &h.runner.members).Members
+	got := readSnapshot(t, &h.runner.members).Members
 	want := []snapshot.Member{{Name: string(h.runner.public.Name), Addr: "192.0.2.1", Port: 7946, Status: "alive"}}
 	if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
 		t.Errorf("members (-want +got):\n%s", diff)

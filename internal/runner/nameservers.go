@@ -21,18 +21,18 @@ const resolvConf = "/etc/resolv.conf"
 
 const dnsPort = 53
 
-// namesPause is how often that file is checked for changes, as by Go's resolver.
-const namesPause = 5 * time.Second
+// resolvConfInterval is how often that file is checked for changes, as by Go's resolver.
+const resolvConfInterval = 5 * time.Second
 
-// tellsServers reports whether the network process cannot read a file that replaces
+// mustSendNameServers reports whether the network process cannot read a file that replaces
 // /etc/resolv.conf after its start, and so must be told.
-func (r *Runner) tellsServers() bool {
-	return runtime.GOOS == "linux" && !r.account.switched && r.home.InEtc()
+func (r *Runner) mustSendNameServers() bool {
+	return runtime.GOOS == "linux" && !r.account.isOtherUser && r.home.InEtc()
 }
 
-// tellServers sends the name servers to the network process, at first and after every change,
+// sendNameServers sends the name servers to the network process, at first and after every change,
 // until ctx ends.
-func tellServers(ctx context.Context, l *link.Link, path string, pause time.Duration, logger *slog.Logger) {
+func sendNameServers(ctx context.Context, l *link.Link, path string, pause time.Duration, logger *slog.Logger) {
 	var told []string
 	tick := time.NewTicker(pause)
 	defer tick.Stop()

@@ -15,7 +15,7 @@ import (
 )
 
 // DHCP clients rename a new resolv.conf into place. What it names is asked from then on.
-func TestNameServersOfALaterFileAreAsked(t *testing.T) {
+func TestNameServersOfAReplacedFileAreSent(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "resolv.conf")
 	replace := func(content string) {
 		t.Helper()
@@ -29,7 +29,7 @@ func TestNameServersOfALaterFileAreAsked(t *testing.T) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		tellServers(ctx, runner, path, time.Millisecond, slog.New(slog.NewTextHandler(io.Discard, nil)))
+		sendNameServers(ctx, runner, path, time.Millisecond, slog.New(slog.NewTextHandler(io.Discard, nil)))
 	}()
 	defer func() {
 		cancel()

@@ -37,7 +37,7 @@ type outcomeFile struct {
 // storedOutcome is a line of the file.
 type storedOutcome struct {
 	id      outcome.ID
-	now     outcome.Outcome
+	value   outcome.Outcome
 	expires time.Time
 }
 
@@ -53,14 +53,14 @@ const (
 )
 
 func (s storedOutcome) appendLine(to []byte) []byte {
-	o := s.now
+	o := s.value
 	return fmt.Appendf(to, "%x %d %d %d %d %d %d %d\n", s.id, o.Waiting, o.Runs, o.Failures, o.Dropped, o.Removed, o.Missed, s.expires.Unix())
 }
 
 func parseOutcomeLine(line []byte) (s storedOutcome, err error) {
 	var id []byte
 	var expires int64
-	o := &s.now
+	o := &s.value
 	if _, err = fmt.Sscanf(string(line), "%x %d %d %d %d %d %d %d", &id, &o.Waiting, &o.Runs, &o.Failures, &o.Dropped, &o.Removed, &o.Missed, &expires); err != nil {
 		return s, err
 	}

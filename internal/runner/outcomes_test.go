@@ -18,13 +18,13 @@ import (
 
 func storedProgress(path string) *progress {
 	return &progress{
-		link: func() *link.Link { return nil }, partly: make(map[uint64]int),
-		stored: outcomeFile{path: path, logger: slog.New(slog.DiscardHandler)},
+		link: func() *link.Link { return nil }, unstartedInBatch: make(map[uint64]int),
+		file: outcomeFile{path: path, logger: slog.New(slog.DiscardHandler)},
 	}
 }
 
-// restarted returns the progress of the next run of an agent that was killed, and what the network process receives.
-func restarted(t *testing.T, path string) (*progress, map[outcome.ID]outcome.Outcome) {
+// restartProgress returns the progress of the next run of an agent that was killed, and what the network process receives.
+func restartProgress(t *testing.T, path string) (*progress, map[outcome.ID]outcome.Outcome) {
 	t.Helper()
 	ours, theirs := net.Pipe()
 	runner, network := link.New(ours, link.Runner), link.New(theirs, link.Network)
@@ -58,10 +58,10 @@ func TestOutcomesAreKnownAfterTheAgentWasKilled(t *testing.T) {
 	failed := func(e handler.Event) handler.Result { return handler.Result{Event: e, Started: true, ExitCode: 1} }
 	done := func(e handler.Event) handler.Result { return handler.Result{Event: e, Started: true} }
 	const hasFailed, isCutShort, waits, expires = 1, 2, 3, 4
-	p.dispatched(eventNumber(hasFailed), 1)
+	p.noteDispatched(eventNumber(hasFailed), 1)
 	p.noteRunEnded(failed(eventNumber(hasFailed)))
 	for _, n := range []int{isCutShort, waits, expires} {
-		p.dispatched(eventNumber(n), 2)
+		p.noteDispatched(eventNumber(n), 2)
 		p.noteRunEnded(done(eventNumber(n)))
 	}
 	file, err := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
@@ -70,7 +70,7 @@ func TestOutcomesAreKnownAfterTheAgentWasKilled(t *testing.T) {
 	check(t, err)
 	check(t, file.Close())
 
-	p, sent := restarted(t, path)
+	p, sent := restartProgress(t, path)
 	if got, want := sent[outcomeNumber(hasFailed)], (outcome.Outcome{Runs: 1, Failures: 1}); got != want {
 		t.Errorf("the failed handler: got %+v, want %+v", got, want)
 	}
@@ -78,7 +78,7 @@ func TestOutcomesAreKnownAfterTheAgentWasKilled(t *testing.T) {
 		t.Errorf("the handler that waits: got %+v, want %+v", got, want)
 	}
 	p.noteCutShort(eventNumber(isCutShort))
-	p.dispatched(eventNumber(waits), 2) // the event is delivered again
+	p.noteDispatched(eventNumber(waits), 2) // the event is delivered again
 	p.noteRunEnded(handler.Result{Event: eventNumber(waits), Err: handler.ErrRepeated})
 	p.noteRunEnded(done(eventNumber(waits)))
 	p.endInterrupted(time.Now())
@@ -87,7 +87,7 @@ func TestOutcomesAreKnownAfterTheAgentWasKilled(t *testing.T) {
 	}
 	p.endInterrupted(time.Now().Add(time.Hour))
 
-	_, sent = restarted(t, path)
+	_, sent = restartProgress(t, path)
 	for n, want := range map[int]outcome.Outcome{
 		hasFailed: {Runs: 1, Failures: 1}, isCutShort: {Runs: 2, Missed: 1}, waits: {Runs: 2}, expires: {Runs: 1, Missed: 1},
 	} {
@@ -102,7 +102,7 @@ func TestStoredOutcomesAreThoseOfTheLatestEvents(t *testing.T) {
 	p := storedProgress(path)
 	const events = 3 * maxStoredOutcomes
 	for n := range events {
-		p.dispatched(eventNumber(n), 1)
+		p.noteDispatched(eventNumber(n), 1)
 		p.noteRunEnded(handler.Result{Event: eventNumber(n), Started: true})
 	}
 	content, err := os.ReadFile(path)
@@ -110,7 +110,7 @@ func TestStoredOutcomesAreThoseOfTheLatestEvents(t *testing.T) {
 	if len(content) > 100*maxOutcomeLines {
 		t.Errorf("the file has %d bytes", len(content))
 	}
-	_, sent := restarted(t, path)
+	_, sent := restartProgress(t, path)
 	if _, ok := sent[outcomeNumber(events-1)]; !ok || len(sent) != maxStoredOutcomes {
 		t.Errorf("%d outcomes are known, the latest among them: %t; want %d", len(sent), ok, maxStoredOutcomes)
 	}
@@ -126,13 +126,13 @@ func TestOutcomesThatTheDiskRefusedAreStoredLater(t *testing.T) {
 			path := filepath.Join(folder, "outcomes")
 			synctest.Test(t, func(t *testing.T) {
 				p := storedProgress(path)
-				p.dispatched(eventNumber(1), 1)
+				p.noteDispatched(eventNumber(1), 1)
 				p.noteRunEnded(handler.Result{Event: eventNumber(1), Started: true, ExitCode: 1})
 				time.Sleep(3 * outcomeRetry / 2)
 				check(t, os.Mkdir(folder, 0o700))
 				later(p)
 			})
-			_, sent := restarted(t, path)
+			_, sent := restartProgress(t, path)
 			if got, want := sent[outcomeNumber(1)], (outcome.Outcome{Runs: 1, Failures: 1}); got != want {
 				t.Errorf("after the restart: got %+v, want %+v", got, want)
 			}

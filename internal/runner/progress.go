@@ -25,15 +25,15 @@ type progress struct {
 	outcomes outcome.Book
 
 	mu          sync.Mutex
-	stored      outcomeFile
+	file        outcomeFile
 	interrupted map[outcome.ID]interruption // events whose handlers had not ended at the last stop of the agent
 
-	numbers   []uint64                     // of events whose handlers have begun since the latest report
-	changed   []*link.Outcome              // since the latest report
-	latest    map[outcome.ID]*link.Outcome // the same, by event
-	partly    map[uint64]int               // how many of several events that were signed as one have yet to begin
-	reporting bool                         // a report is due, or is being sent
-	again     bool                         // there is more to report since it began
+	numbers          []uint64                     // of events whose handlers have begun since the latest report
+	changed          []*link.Outcome              // since the latest report
+	latest           map[outcome.ID]*link.Outcome // the same, by event
+	unstartedInBatch map[uint64]int               // how many of several events that were signed as one have yet to begin
+	isReporting      bool                         // a report is due, or is being sent
+	hasMore          bool                         // there is more to report since it began
 }
 
 // interruption counts the handlers of an event that had not ended when the agent stopped. The network process delivers the event
@@ -49,7 +49,7 @@ func (p *progress) expectHandlers(number uint64, count int) {
 	if count > 1 {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.partly[number] = count
+		p.unstartedInBatch[number] = count
 	}
 }
 
@@ -60,18 +60,18 @@ func (p *progress) noteHandlersBegun(number uint64) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if left := p.partly[number]; left > 1 {
-		p.partly[number]--
+	if left := p.unstartedInBatch[number]; left > 1 {
+		p.unstartedInBatch[number]--
 		return
 	}
-	delete(p.partly, number)
+	delete(p.unstartedInBatch, number)
 	p.numbers = append(p.numbers, number)
 	p.reportSoonLocked()
 }
 
 func (p *progress) reportSoonLocked() {
-	if p.again = true; !p.reporting {
-		p.reporting = true
+	if p.hasMore = true; !p.isReporting {
+		p.isReporting = true
 		time.AfterFunc(reportPause, p.reportOutcomes)
 	}
 }
@@ -81,7 +81,7 @@ func (p *progress) reportSoonLocked() {
 func (p *progress) reportOutcomes() {
 	p.mu.Lock()
 	begun := len(p.numbers)
-	p.again = false
+	p.hasMore = false
 	l := p.link()
 	var changed []*link.Outcome
 	if l != nil {
@@ -100,8 +100,8 @@ func (p *progress) reportOutcomes() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.reportBegunLocked(begun)
-	p.reporting = false
-	if p.again {
+	p.isReporting = false
+	if p.hasMore {
 		p.reportSoonLocked()
 	}
 }
@@ -118,7 +118,7 @@ func (p *progress) reportBegunLocked(most int) {
 	l := p.link()
 	for most = min(most, len(p.numbers)); most > 0 && l != nil; {
 		some := p.numbers[:min(most, link.MaxBegun)]
-		if l.Send(&link.Begun{Numbers: some}) != nil {
+		if l.Send(&link.BegunEvents{Numbers: some}) != nil {
 			return // tried again with the next one
 		}
 		p.numbers = p.numbers[len(some):]
@@ -131,20 +131,20 @@ func (p *progress) reportBegunLocked(most int) {
 func (p *progress) restoreOutcomes(l *link.Link) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	all, err := p.stored.read()
+	all, err := p.file.read()
 	if err != nil {
-		p.stored.logger.Warn("cannot read what handlers did before the restart", "file", p.stored.path, "error", err)
+		p.file.logger.Warn("cannot read what handlers did before the restart", "file", p.file.path, "error", err)
 		return nil
 	}
 	p.interrupted = make(map[outcome.ID]interruption)
 	for some := range slices.Chunk(all, link.MaxOutcomes) {
 		message := new(link.Outcomes)
 		for _, one := range some {
-			p.outcomes.Change(one.id, func(o *outcome.Outcome) { *o = one.now })
-			if one.now.Waiting > 0 {
-				p.interrupted[one.id] = interruption{one.now.Waiting, one.expires}
+			p.outcomes.Change(one.id, func(o *outcome.Outcome) { *o = one.value })
+			if one.value.Waiting > 0 {
+				p.interrupted[one.id] = interruption{one.value.Waiting, one.expires}
 			}
-			message.All = append(message.All, link.Outcome{Event: one.id, Now: one.now})
+			message.All = append(message.All, link.Outcome{Event: one.id, Now: one.value})
 		}
 		if err := l.Send(message); err != nil {
 			return err
@@ -169,7 +169,7 @@ func (p *progress) takeInterrupted(id outcome.ID, handlers uint32) uint32 {
 func (p *progress) closeFile() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.stored.close()
+	p.file.close()
 }
 
 // endInterrupted ends the wait for handlers of events that have expired since the agent was stopped.
@@ -187,8 +187,8 @@ func (p *progress) endInterrupted(now time.Time) {
 	}
 }
 
-// dispatched notes for how many handlers an event is.
-func (p *progress) dispatched(e handler.Event, handlers int) {
+// noteDispatched notes for how many handlers an event is.
+func (p *progress) noteDispatched(e handler.Event, handlers int) {
 	if handlers > 0 {
 		p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
 			o.Waiting += uint32(handlers) - p.takeInterrupted(id, uint32(handlers))
@@ -223,7 +223,7 @@ func (p *progress) noteRunEnded(result handler.Result) {
 	if errors.Is(result.Err, handler.ErrClosed) {
 		return // the agent is stopping. The next run of the agent repeats the handler, or ends the wait for it.
 	}
-	p.settle(result.Event, func(o *outcome.Outcome) {
+	p.finishHandler(result.Event, func(o *outcome.Outcome) {
 		if errors.Is(result.Err, handler.ErrRepeated) {
 			// A run began before the restart. If its result is lost, the host must not report "no handler".
 			if *o == (outcome.Outcome{}) {
@@ -239,7 +239,7 @@ func (p *progress) noteRunEnded(result handler.Result) {
 
 // noteHandlerDropped notes that a handler will never run for an event.
 func (p *progress) noteHandlerDropped(e handler.Event, why error) {
-	p.settle(e, func(o *outcome.Outcome) {
+	p.finishHandler(e, func(o *outcome.Outcome) {
 		if errors.Is(why, handler.ErrRemoved) {
 			o.Removed++
 		} else {
@@ -248,8 +248,8 @@ func (p *progress) noteHandlerDropped(e handler.Event, why error) {
 	})
 }
 
-// settle changes the outcome of an event that one handler less has to do with.
-func (p *progress) settle(e handler.Event, f func(*outcome.Outcome)) {
+// finishHandler changes the outcome of an event that one handler less has to do with.
+func (p *progress) finishHandler(e handler.Event, f func(*outcome.Outcome)) {
 	p.changeOutcome(e, func(_ outcome.ID, o *outcome.Outcome) {
 		o.Waiting = max(1, o.Waiting) - 1 // the event may have been forgotten since
 		f(o)
@@ -269,7 +269,7 @@ func (p *progress) changeOutcome(e handler.Event, f func(outcome.ID, *outcome.Ou
 
 func (p *progress) changeLocked(id outcome.ID, expires time.Time, f func(*outcome.Outcome)) {
 	now := p.outcomes.Change(id, f)
-	p.stored.add(storedOutcome{id, now, expires})
+	p.file.add(storedOutcome{id, now, expires})
 	change := p.latest[id]
 	if change == nil {
 		change = &link.Outcome{Event: id}

@@ -12,13 +12,13 @@ import (
 func TestRunThatWasCutShortIsNoSuccessWhenItsEventIsDeliveredAgain(t *testing.T) {
 	for _, hasTrace := range []bool{true, false} {
 		path, e := filepath.Join(t.TempDir(), "outcomes"), eventNumber(1)
-		storedProgress(path).dispatched(e, 1)
+		storedProgress(path).noteDispatched(e, 1)
 
-		p, _ := restarted(t, path)
+		p, _ := restartProgress(t, path)
 		if hasTrace {
 			p.noteCutShort(e)
 		}
-		p.dispatched(e, 1)
+		p.noteDispatched(e, 1)
 		p.noteRunEnded(handler.Result{Event: e, Err: handler.ErrRepeated})
 		if got, want := p.outcomes.Of(outcomeNumber(1)), (outcome.Outcome{Runs: 1, Missed: 1}); got != want {
 			t.Errorf("the run has left a trace: %t; got %+v, want %+v", hasTrace, got, want)

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// providerTime is how long a provider may run: as long as a handler by default.
-	providerTime = handler.DefaultTimeout
+	// providerTimeout is how long a provider may run: as long as a handler by default.
+	providerTimeout = handler.DefaultTimeout
 
 	// providerPause is the shortest time between two runs of a provider, however often it is
 	// asked: the service that it calls may have a rate limit or a price. Meanwhile its latest
@@ -45,10 +45,10 @@ type provider struct {
 	now    func() time.Time
 	logger *slog.Logger
 
-	mu      sync.Mutex // held while it runs
-	last    time.Time  // when the latest run ended; zero: there was none
-	latest  link.Discovered
-	problem string // the latest that was logged
+	mu        sync.Mutex // held while it runs
+	lastRunAt time.Time  // when the latest run ended; zero: there was none
+	latest    link.DiscoverResult
+	problem   string // the latest that was logged
 }
 
 // newProviders checks the programs and tests their sandbox, as for handlers. If patient, one
@@ -62,10 +62,10 @@ func (r *Runner) newProviders(places []string, chosen settings.Settings, patient
 		prepare := func(chosen settings.Settings) (*handler.Provider, error) {
 			program, err := handler.NewProvider(handler.Config{
 				Settings: handler.Settings{
-					User: chosen.HandlerUser, Sandbox: handler.Sandbox(chosen.HandlerSandbox), Timeout: providerTime,
+					User: chosen.HandlerUser, Sandbox: handler.Sandbox(chosen.HandlerSandbox), Timeout: providerTimeout,
 					Network: true, // it asks others for the addresses
 				},
-				Private: r.private(chosen),
+				Private: r.privatePaths(chosen),
 				Logger:  r.logger,
 			}, path, arguments)
 			if err != nil {
@@ -83,9 +83,9 @@ func (r *Runner) newProviders(places []string, chosen settings.Settings, patient
 			r.logger.Warn("provider cannot run; it is tried again when addresses are needed", "error", err)
 		}
 		p.list = append(p.list, &provider{
-			path: path, logger: r.logger, now: time.Now, latest: link.Discovered{Provider: number},
+			path: path, logger: r.logger, now: time.Now, latest: link.DiscoverResult{Provider: number},
 			run: func(ctx context.Context, tags map[string]string) handler.Result {
-				now := *r.inUse.Load() // a reload may have changed the user
+				now := *r.currentSettings.Load() // a reload may have changed the user
 				if program == nil || now.HandlerUser != used.HandlerUser || now.HandlerSandbox != used.HandlerSandbox {
 					if program, err = prepare(now); err != nil {
 						return handler.Result{ExitCode: -1, Err: err}
@@ -102,18 +102,18 @@ func (r *Runner) newProviders(places []string, chosen settings.Settings, patient
 // discover asks a provider, and answers the network process when it has ended. It returns at
 // once, and is only for the goroutine of Serve.
 func (r *Runner) discover(l *link.Link, m *link.Discover) error {
-	if m.Provider >= len(r.asked.list) {
-		return fmt.Errorf("%w: provider %d of %d", errTold, m.Provider, len(r.asked.list))
+	if m.Provider >= len(r.providers.list) {
+		return fmt.Errorf("%w: provider %d of %d", errInvalidMessage, m.Provider, len(r.providers.list))
 	}
-	p, tags := r.asked.list[m.Provider], maps.Clone(r.tags)
+	p, tags := r.providers.list[m.Provider], maps.Clone(r.tags)
 	// No queue: a second question for the same provider gets an error.
 	if !p.mu.TryLock() {
-		return l.Send(&link.Discovered{Ask: m.Ask, Provider: m.Provider, Problem: "it is being asked already"})
+		return l.Send(&link.DiscoverResult{RequestID: m.RequestID, Provider: m.Provider, Problem: "it is being asked already"})
 	}
-	started := r.asked.startProvider(func(ctx context.Context) {
+	started := r.providers.startProvider(func(ctx context.Context) {
 		found := p.findLocked(ctx, tags)
 		p.mu.Unlock()
-		found.Ask = m.Ask
+		found.RequestID = m.RequestID
 		if err := l.Send(&found); err != nil && !errors.Is(err, link.ErrClosed) {
 			r.logger.Error("cannot pass on the addresses of a provider", "program", p.path, "error", err)
 		}
@@ -159,13 +159,13 @@ func (p *providers) close(ctx context.Context) error {
 }
 
 // findLocked runs the provider, unless it ran within providerPause, and returns the answer.
-func (p *provider) findLocked(ctx context.Context, tags map[string]string) link.Discovered {
-	if !p.last.IsZero() && p.now().Sub(p.last) < providerPause {
+func (p *provider) findLocked(ctx context.Context, tags map[string]string) link.DiscoverResult {
+	if !p.lastRunAt.IsZero() && p.now().Sub(p.lastRunAt) < providerPause {
 		return p.latest
 	}
 	result := p.run(ctx, tags)
 	if result.Started { // one that could not start has asked nobody
-		p.last = p.now()
+		p.lastRunAt = p.now()
 	}
 	p.latest.Runs++
 	found, err := printedAddresses(result)
@@ -179,7 +179,7 @@ func (p *provider) findLocked(ctx context.Context, tags map[string]string) link.
 	case p.latest.Problem == "":
 		p.logger.Info("provider recovered", "program", p.path, "addresses", len(found))
 	default:
-		p.logger.Warn("provider failed", "program", p.path, "error", p.latest.Problem, "addresses", len(found), "stderr", fmt.Sprintf("%q", last(result.Stderr.Bytes(), 256)))
+		p.logger.Warn("provider failed", "program", p.path, "error", p.latest.Problem, "addresses", len(found), "stderr", fmt.Sprintf("%q", lastBytes(result.Stderr.Bytes(), 256)))
 	}
 	p.problem = p.latest.Problem
 	return p.latest
@@ -199,8 +199,8 @@ func printedAddresses(result handler.Result) ([]string, error) {
 	return discover.ParseAddresses(result.Stdout.Bytes())
 }
 
-// last returns the end of a text, up to that many bytes.
-func last(text []byte, most int) []byte { return text[max(0, len(text)-most):] }
+// lastBytes returns the end of a text, up to that many bytes.
+func lastBytes(text []byte, most int) []byte { return text[max(0, len(text)-most):] }
 
 // handlerError adds a hint to errors of package handler that have none.
 func handlerError(err error) error {

@@ -19,8 +19,8 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// printed is a provider without a program: what it says is the test's.
-func printed(says func() handler.Result) (*provider, *bytes.Buffer, *int) {
+// newFakeProvider is a provider without a program: what it says is the test's.
+func newFakeProvider(says func() handler.Result) (*provider, *bytes.Buffer, *int) {
 	log, runs := new(bytes.Buffer), new(int)
 	return &provider{
 		path: "/usr/local/bin/nodes", now: time.Now, logger: slog.New(slog.NewTextHandler(log, nil)),
@@ -28,13 +28,13 @@ func printed(says func() handler.Result) (*provider, *bytes.Buffer, *int) {
 	}, log, runs
 }
 
-func prints(text string) handler.Result {
+func resultWithOutput(text string) handler.Result {
 	return handler.Result{Started: true, Stdout: handler.Output{Head: []byte(text)}}
 }
 
-func TestProviderIsRunNoMoreOftenThanItMayBe(t *testing.T) {
+func TestProviderRunsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, _, runs := printed(func() handler.Result { return prints("web-1\n") })
+		p, _, runs := newFakeProvider(func() handler.Result { return resultWithOutput("web-1\n") })
 		for range 100 { // 10 s
 			if found := p.findLocked(t.Context(), nil); !slices.Equal(found.Addresses, []string{"web-1"}) || found.Runs != 1 {
 				t.Fatalf("got %+v", found)
@@ -47,11 +47,11 @@ func TestProviderIsRunNoMoreOftenThanItMayBe(t *testing.T) {
 	})
 }
 
-func TestProviderThatFailsIsSaidOnceForEachChange(t *testing.T) {
+func TestProviderFailureIsLoggedOncePerChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		result := handler.Result{Started: true, ExitCode: 3, Stdout: handler.Output{Head: []byte("web-1\n")}, Stderr: handler.Output{Head: []byte("no\nroute")}}
-		p, log, _ := printed(func() handler.Result { return result })
-		var found link.Discovered
+		p, log, _ := newFakeProvider(func() handler.Result { return result })
+		var found link.DiscoverResult
 		ask := func() {
 			for range 5 {
 				found = p.findLocked(t.Context(), nil)
@@ -64,11 +64,11 @@ func TestProviderThatFailsIsSaidOnceForEachChange(t *testing.T) {
 		}
 		result = handler.Result{ExitCode: -1, Err: handler.ErrTimeout}
 		ask()
-		result = prints("web-1\nhttp://web-2\n")
+		result = resultWithOutput("web-1\nhttp://web-2\n")
 		if ask(); len(found.Addresses) != 1 || found.Failures != 15 {
 			t.Errorf("got %+v, want the good address and a failure for the other", found)
 		}
-		result = prints("web-1\n")
+		result = resultWithOutput("web-1\n")
 		if ask(); found.Problem != "" || found.Failures != 15 || found.Runs != 20 {
 			t.Errorf("got %+v", found)
 		}
@@ -85,16 +85,16 @@ func TestProviderThatFailsIsSaidOnceForEachChange(t *testing.T) {
 
 // Threat L12.
 func TestNetworkProcessCanAskProvidersOfTheSettingsAndNothingElse(t *testing.T) {
-	h := newBroken(t)
+	h := newFakeNetwork(t)
 	release := make(chan struct{})
-	p, _, _ := printed(func() handler.Result { <-release; return prints("web-1\n") })
-	h.runner.asked.list = []*provider{p}
+	p, _, _ := newFakeProvider(func() handler.Result { <-release; return resultWithOutput("web-1\n") })
+	h.runner.providers.list = []*provider{p}
 	for ask := range uint64(100) {
-		check(t, h.Send(&link.Discover{Ask: ask}))
+		check(t, h.Send(&link.Discover{RequestID: ask}))
 	}
 	for ask := range uint64(99) {
 		// Those that were asked while it runs are refused, and wait for nothing.
-		if m := received[*link.Discovered](t, h); m.Ask != ask+1 || !strings.Contains(m.Problem, "already") {
+		if m := receiveMessage[*link.DiscoverResult](t, h); m.RequestID != ask+1 || !strings.Contains(m.Problem, "already") {
 			t.Fatalf("got %+v", m)
 		}
 	}
@@ -102,12 +102,12 @@ func TestNetworkProcessCanAskProvidersOfTheSettingsAndNothingElse(t *testing.T) 
 		t.Errorf("%d events are refused", got)
 	}
 	close(release)
-	if m := received[*link.Discovered](t, h); m.Ask != 0 || !slices.Equal(m.Addresses, []string{"web-1"}) || m.Runs != 1 {
+	if m := receiveMessage[*link.DiscoverResult](t, h); m.RequestID != 0 || !slices.Equal(m.Addresses, []string{"web-1"}) || m.Runs != 1 {
 		t.Errorf("got %+v", m)
 	}
 	check(t, h.Send(&link.Discover{Provider: 1}))
-	if err := <-h.over; !errors.Is(err, errTold) {
-		t.Errorf("one that there is not: got %v, want %v", err, errTold)
+	if err := <-h.serveResult; !errors.Is(err, errInvalidMessage) {
+		t.Errorf("one that there is not: got %v, want %v", err, errInvalidMessage)
 	}
 }
 
@@ -115,13 +115,13 @@ func TestProviderRunsAsTheUserOfTheLatestSettings(t *testing.T) {
 	if os.Geteuid() != 0 || !canRun(t) {
 		t.Skip("needs root, and handlers that can be confined")
 	}
-	h := newBroken(t)
-	p, err := h.runner.newProviders([]string{"exec:/usr/bin/id -un", "exec:/usr/bin/id -un"}, *h.runner.inUse.Load(), false)
+	h := newFakeNetwork(t)
+	p, err := h.runner.newProviders([]string{"exec:/usr/bin/id -un", "exec:/usr/bin/id -un"}, *h.runner.currentSettings.Load(), false)
 	check(t, err)
 	for _, user := range []string{"nobody", "daemon", "nobody"} {
-		now := *h.runner.inUse.Load()
+		now := *h.runner.currentSettings.Load()
 		now.HandlerUser = user
-		h.runner.inUse.Store(&now)
+		h.runner.currentSettings.Store(&now)
 		for _, one := range p.list {
 			if got := one.run(t.Context(), nil); got.Stdout.String() != user+"\n" {
 				t.Errorf("it runs as %q (%v), want %s", got.Stdout, got.Err, user)
@@ -131,13 +131,13 @@ func TestProviderRunsAsTheUserOfTheLatestSettings(t *testing.T) {
 }
 
 func TestRunnerEndsTheProvidersThatRun(t *testing.T) {
-	h := newBroken(t)
-	p, _, _ := printed(nil)
+	h := newFakeNetwork(t)
+	p, _, _ := newFakeProvider(nil)
 	p.run = func(ctx context.Context, _ map[string]string) handler.Result {
 		<-ctx.Done()
 		return handler.Result{ExitCode: -1, Err: handler.ErrClosed}
 	}
-	h.runner.asked.list = []*provider{p}
+	h.runner.providers.list = []*provider{p}
 	check(t, h.Send(new(link.Discover)))
 	h.report(t)
 	check(t, h.runner.Close())
@@ -146,8 +146,8 @@ func TestRunnerEndsTheProvidersThatRun(t *testing.T) {
 	}
 }
 
-func TestPlacesThatAreProgramsAreTheSettingsAlone(t *testing.T) {
-	own := loopback().Merge(settings.Settings{Join: []string{"exec:/b", "web-1"}, RetryJoin: []string{"exec:/a x", "exec:/b", "exec:/a"}})
+func TestProvidersComeOnlyFromTheSettings(t *testing.T) {
+	own := loopbackSettings().Merge(settings.Settings{Join: []string{"exec:/b", "web-1"}, RetryJoin: []string{"exec:/a x", "exec:/b", "exec:/a"}})
 	plan, err := own.Plan()
 	if want := []string{"exec:/b", "exec:/a x", "exec:/a"}; err != nil || !slices.Equal(plan.Providers, want) || plan.RunsAtOnce() != 3 {
 		t.Errorf("got %q, %v, want %q", plan.Providers, err, want)
@@ -163,8 +163,8 @@ func TestPlacesThatAreProgramsAreTheSettingsAlone(t *testing.T) {
 	if _, err := settings.ConfigFor(settings.Settings{RetryJoin: []string{"exec:/bin/sh"}}); !errors.Is(err, discover.ErrNoPrograms) {
 		t.Errorf("an invitation: got %v, want %v", err, discover.ErrNoPrograms)
 	}
-	who := Account{uid: 0, switched: true}
-	if err := who.apartFrom(settings.Settings{HandlerUser: "root"}, plan); err == nil {
+	who := Account{uid: 0, isOtherUser: true}
+	if err := who.checkDistinctFromHandlers(settings.Settings{HandlerUser: "root"}, plan); err == nil {
 		t.Error("a provider may be the user of the network process")
 	}
 }

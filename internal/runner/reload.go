@@ -17,8 +17,8 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// Reloaded is what a reload has changed.
-type Reloaded struct {
+// ReloadResult is what a reload has changed.
+type ReloadResult struct {
 	Handlers handler.Changes
 	Settings []string // of the agent, by their keys: tag, log-level
 	Restart  []string // settings that have changed but need a restart
@@ -30,15 +30,15 @@ var ErrUnchanged = errors.New("nothing was changed")
 // How long the network process may take for its two parts of a reload: to check, and to apply,
 // which tells the cluster about new tags. Either takes a few seconds at most.
 const (
-	checkTime = 10 * time.Second
-	applyTime = 20 * time.Second
+	checkTimeout = 10 * time.Second
+	applyTimeout = 20 * time.Second
 )
 
 // bySignal is the number of a reload that no client asked for.
 const bySignal = 0
 
-// askReload queues a reload. It reports whether there was room.
-func (r *Runner) askReload(ask uint64) bool {
+// queueReload queues a reload. It reports whether there was room.
+func (r *Runner) queueReload(ask uint64) bool {
 	select {
 	case r.reloads <- ask:
 		return true
@@ -47,8 +47,8 @@ func (r *Runner) askReload(ask uint64) bool {
 	}
 }
 
-// reloadAsked does the queued reloads until ctx ends.
-func (r *Runner) reloadAsked(ctx context.Context, l *link.Link) {
+// serveReloads does the queued reloads until ctx ends.
+func (r *Runner) serveReloads(ctx context.Context, l *link.Link) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -63,7 +63,7 @@ func (r *Runner) reloadAsked(ctx context.Context, l *link.Link) {
 			}
 			r.manager.Reloaded()
 			if r.health.Load() != nil { // else the agent is still starting, and the status says what it waits for
-				r.manager.Status(r.standingLine())
+				r.manager.Status(r.statusLine())
 			}
 			if ask == bySignal {
 				continue
@@ -77,40 +77,40 @@ func (r *Runner) reloadAsked(ctx context.Context, l *link.Link) {
 
 // lateReload is a reload that was asked for during the start of the agent, which may wait for an address.
 type lateReload struct {
-	mu      sync.Mutex
-	running bool // the agent has started
-	asked   bool
+	mu          sync.Mutex
+	hasStarted  bool // the agent has started
+	isRequested bool
 }
 
-// reloadWhenRunning has the agent reload once it has started. It is false if it has.
-func (r *Runner) reloadWhenRunning() bool {
-	r.late.mu.Lock()
-	defer r.late.mu.Unlock()
-	r.late.asked = !r.late.running
-	return r.late.asked
+// deferReload has the agent reload once it has started. It is false if it has.
+func (r *Runner) deferReload() bool {
+	r.deferredReload.mu.Lock()
+	defer r.deferredReload.mu.Unlock()
+	r.deferredReload.isRequested = !r.deferredReload.hasStarted
+	return r.deferredReload.isRequested
 }
 
-// reloadLate does such a reload.
-func (r *Runner) reloadLate() {
-	r.late.mu.Lock()
-	defer r.late.mu.Unlock()
-	if r.late.running = true; r.late.asked {
-		r.late.asked = false
-		r.askReload(bySignal) // if there is no room, others follow
+// runDeferredReload does such a reload.
+func (r *Runner) runDeferredReload() {
+	r.deferredReload.mu.Lock()
+	defer r.deferredReload.mu.Unlock()
+	if r.deferredReload.hasStarted = true; r.deferredReload.isRequested {
+		r.deferredReload.isRequested = false
+		r.queueReload(bySignal) // if there is no room, others follow
 	}
 }
 
 // reloadBoth reads the settings, the node's identity and the trusted roots again, for both processes. It also opens the
 // issuing key of a new keeper. If a process refuses any part, nothing changes.
-func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (Reloaded, error) {
-	unchanged := func(what string, err error) (Reloaded, error) {
+func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (ReloadResult, error) {
+	unchanged := func(what string, err error) (ReloadResult, error) {
 		r.logger.Error(what+" not reloaded: the agent goes on as before", "error", err)
-		return Reloaded{}, fmt.Errorf("%w: %w", ErrUnchanged, err)
+		return ReloadResult{}, fmt.Errorf("%w: %w", ErrUnchanged, err)
 	}
-	settings := *r.inUse.Load()
-	if r.reread != nil {
+	settings := *r.currentSettings.Load()
+	if r.rereadSettings != nil {
 		var err error
-		if settings, err = r.reread(); err != nil {
+		if settings, err = r.rereadSettings(); err != nil {
 			return unchanged("settings", err)
 		}
 	}
@@ -118,7 +118,7 @@ func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (Reloaded, error)
 	if err != nil {
 		return unchanged("settings", err)
 	}
-	if err := errors.Join(r.host.CheckDescriptors(plan.RunsAtOnce()), r.account.apartFrom(settings, plan)); err != nil {
+	if err := errors.Join(r.host.CheckDescriptors(plan.RunsAtOnce()), r.account.checkDistinctFromHandlers(settings, plan)); err != nil {
 		return unchanged("settings", err)
 	}
 	files, err := r.home.ReadFiles(r.stateDir)
@@ -129,42 +129,42 @@ func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (Reloaded, error)
 	if err != nil {
 		return unchanged("identity", err)
 	}
-	text, err := forNetwork(settings)
+	text, err := encodeNetworkSettings(settings)
 	if err != nil {
 		return unchanged("settings", err)
 	}
-	number := r.halves.nextReload()
-	m, err := r.halves.exchangeHalf(ctx, l, checkTime, &link.Check{
+	number := r.exchange.nextReload()
+	m, err := r.exchange.request(ctx, l, checkTimeout, &link.CheckReload{
 		Number: number, Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential,
 	})
-	if answer, ok := m.(*link.Checked); err == nil && (!ok || answer.Problem != "") {
-		err = errTold
+	if answer, ok := m.(*link.CheckResult); err == nil && (!ok || answer.Problem != "") {
+		err = errInvalidMessage
 		if ok {
 			err = &home.Problem{Err: errors.New(answer.Problem), Next: answer.Hint}
 		}
 	}
-	if errors.Is(err, errSilent) && r.reloadWhenRunning() {
+	if errors.Is(err, errNoReply) && r.deferReload() {
 		err = errors.New("the agent is still starting: it reads them again as soon as it runs")
 	}
 	if err != nil {
-		return unchanged("identity", errors.Join(err, l.Send(&link.Apply{Number: number})))
+		return unchanged("identity", errors.Join(err, l.Send(&link.ApplyReload{Number: number})))
 	}
 	// This is the last step that can fail, and before it nothing has changed.
 	changes, err := r.handlers.Reload(plan.Handlers, settings.ForHandlers(plan.Timeout))
 	if err != nil {
-		return unchanged("settings", errors.Join(handlerError(err), l.Send(&link.Apply{Number: number})))
+		return unchanged("settings", errors.Join(handlerError(err), l.Send(&link.ApplyReload{Number: number})))
 	}
-	out := Reloaded{Handlers: changes, Restart: otherSettings(r.settings, settings)}
+	out := ReloadResult{Handlers: changes, Restart: settingsNeedingRestart(r.settings, settings)}
 	r.level.Set(plan.Level)
-	r.inUse.Store(&settings)
-	problems := []error{use(), tellWanted(l, plan.Handlers)}
-	r.issuing.openIssuer() // before the network process announces the role keeper
-	m, err = r.halves.exchangeHalf(ctx, l, applyTime, &link.Apply{Number: number, Use: true})
-	answer, ok := m.(*link.Applied)
+	r.currentSettings.Store(&settings)
+	problems := []error{use(), sendEventFilter(l, plan.Handlers)}
+	r.issuer.openIssuer() // before the network process announces the role keeper
+	m, err = r.exchange.request(ctx, l, applyTimeout, &link.ApplyReload{Number: number, Use: true})
+	answer, ok := m.(*link.ApplyResult)
 	switch {
 	case err != nil:
 	case !ok:
-		err = errTold
+		err = errInvalidMessage
 	default:
 		out.Settings = answer.Settings
 		if answer.Problem != "" {
@@ -178,7 +178,7 @@ func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (Reloaded, error)
 }
 
 // logChanges logs what has changed.
-func (r Reloaded) logChanges(logger *slog.Logger) {
+func (r ReloadResult) logChanges(logger *slog.Logger) {
 	for _, change := range []struct {
 		what  string
 		names []string
@@ -196,9 +196,9 @@ func (r Reloaded) logChanges(logger *slog.Logger) {
 }
 
 // toMessage converts it for the client that asked.
-func (r Reloaded) toMessage(ask uint64, err error) *link.Reloaded {
-	m := &link.Reloaded{
-		Ask: ask, Added: link.Names(r.Handlers.Added), Removed: link.Names(r.Handlers.Removed), Changed: link.Names(r.Handlers.Changed),
+func (r ReloadResult) toMessage(ask uint64, err error) *link.ReloadResult {
+	m := &link.ReloadResult{
+		RequestID: ask, Added: link.Names(r.Handlers.Added), Removed: link.Names(r.Handlers.Removed), Changed: link.Names(r.Handlers.Changed),
 		Settings: r.Settings, Restart: r.Restart,
 	}
 	if err != nil {
@@ -207,18 +207,18 @@ func (r Reloaded) toMessage(ask uint64, err error) *link.Reloaded {
 	return m
 }
 
-// live are the fields of Settings that a reload applies.
-var live = []string{
+// reloadableFields are the fields of Settings that a reload applies.
+var reloadableFields = []string{
 	"Tags", "LogLevel", "EventHandlers", "HandlerWritable", "HandlerNetwork", "HandlerUser", "HandlerTimeout", "HandlerSandbox", "Handlers", "Actions",
 	"LeaveOnTerminate", "SkipLeaveOnInterrupt",
 }
 
-// otherSettings returns the keys of all other settings that differ.
-func otherSettings(before, now settings.Settings) (keys []string) {
+// settingsNeedingRestart returns the keys of all other settings that differ.
+func settingsNeedingRestart(before, now settings.Settings) (keys []string) {
 	x, y := reflect.ValueOf(before), reflect.ValueOf(now)
 	for i := range x.NumField() {
 		field := x.Type().Field(i)
-		if field.Tag.Get("yaml") == "-" || slices.Contains(live, field.Name) || x.Field(i).Kind() == reflect.Slice && x.Field(i).Len()+y.Field(i).Len() == 0 {
+		if field.Tag.Get("yaml") == "-" || slices.Contains(reloadableFields, field.Name) || x.Field(i).Kind() == reflect.Slice && x.Field(i).Len()+y.Field(i).Len() == 0 {
 			continue
 		}
 		if !reflect.DeepEqual(x.Field(i).Interface(), y.Field(i).Interface()) {

@@ -29,22 +29,22 @@ const reloadFile = "reload.json"
 
 // reloadRecord is its content.
 type reloadRecord struct {
-	Begun   time.Time `json:"begun"` // identifies the reload
-	Done    bool      `json:"done"`
-	Out     Reloaded  `json:"out"`
-	Problem string    `json:"problem,omitempty"` // empty: the new settings are in use
-	Hint    string    `json:"hint,omitempty"`
+	Begun   time.Time    `json:"begun"` // identifies the reload
+	Done    bool         `json:"done"`
+	Out     ReloadResult `json:"out"`
+	Problem string       `json:"problem,omitempty"` // empty: the new settings are in use
+	Hint    string       `json:"hint,omitempty"`
 }
 
 // recordReload records that a reload begins. The function that it returns records the outcome.
-func recordReload() (done func(Reloaded, error) error) {
+func recordReload() (done func(ReloadResult, error) error) {
 	dir := os.Getenv(runtimeDirectory)
 	if dir == "" {
-		return func(Reloaded, error) error { return nil }
+		return func(ReloadResult, error) error { return nil }
 	}
 	record := reloadRecord{Begun: time.Now()}
 	begun := record.write(dir)
-	return func(out Reloaded, err error) error {
+	return func(out ReloadResult, err error) error {
 		record.Done, record.Out = true, out
 		if err != nil {
 			record.Problem = err.Error()
@@ -74,15 +74,15 @@ func lastReload(dir string) (r reloadRecord, err error) {
 	return r, err
 }
 
-// reloadLook is how often the record is read while waiting.
-const reloadLook = 20 * time.Millisecond
+// reloadPollInterval is how often the record is read while waiting.
+const reloadPollInterval = 20 * time.Millisecond
 
 // ReloadBySignal has the agent whose main process is pid read its settings again, and waits
 // for the outcome. It is for what systemd runs as ExecReload= of the agent's unit.
-func ReloadBySignal(ctx context.Context, pid int) (Reloaded, error) {
+func ReloadBySignal(ctx context.Context, pid int) (ReloadResult, error) {
 	dir := os.Getenv(runtimeDirectory)
 	if dir == "" {
-		return Reloaded{}, &home.Problem{
+		return ReloadResult{}, &home.Problem{
 			Err:  fmt.Errorf("%w: no runtime directory to hear from the agent by", link.ErrSetup),
 			Next: "this is for ExecReload= of a unit that has RuntimeDirectory=secgossip; elsewhere use `secgossip reload`",
 		}
@@ -90,21 +90,21 @@ func ReloadBySignal(ctx context.Context, pid int) (Reloaded, error) {
 	// A reload that is already under way may have read the old settings.
 	before, err := lastReload(dir)
 	if err != nil {
-		return Reloaded{}, err
+		return ReloadResult{}, err
 	}
 	process, err := os.FindProcess(pid)
 	if err != nil {
-		return Reloaded{}, err
+		return ReloadResult{}, err
 	}
 	if err := process.Signal(syscall.SIGHUP); err != nil {
-		return Reloaded{}, fmt.Errorf("agent, process %d: %w", pid, err)
+		return ReloadResult{}, fmt.Errorf("agent, process %d: %w", pid, err)
 	}
-	look := time.NewTicker(reloadLook)
+	look := time.NewTicker(reloadPollInterval)
 	defer look.Stop()
 	for {
 		now, err := lastReload(dir)
 		if err != nil {
-			return Reloaded{}, err
+			return ReloadResult{}, err
 		}
 		if now.Done && !now.Begun.Equal(before.Begun) {
 			if now.Problem != "" {
@@ -113,11 +113,11 @@ func ReloadBySignal(ctx context.Context, pid int) (Reloaded, error) {
 			return now.Out, nil
 		}
 		if err := process.Signal(syscall.Signal(0)); err != nil {
-			return Reloaded{}, errors.New("the agent ended before it had read its settings again")
+			return ReloadResult{}, errors.New("the agent ended before it had read its settings again")
 		}
 		select {
 		case <-ctx.Done():
-			return Reloaded{}, errors.New("the agent has not read its settings again in time: its log may say why")
+			return ReloadResult{}, errors.New("the agent has not read its settings again in time: its log may say why")
 		case <-look.C:
 		}
 	}

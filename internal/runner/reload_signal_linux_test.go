@@ -21,11 +21,11 @@ func TestReloadBySignalWaitsForItsOwnOutcome(t *testing.T) {
 	early := recordReload()
 	go func() {
 		<-signals
-		if err := early(Reloaded{}, nil); err != nil {
+		if err := early(ReloadResult{}, nil); err != nil {
 			t.Error(err)
 		}
 		refused := &home.Problem{Err: errors.New("no such setting"), Next: "correct it"}
-		if err := recordReload()(Reloaded{}, refused); err != nil {
+		if err := recordReload()(ReloadResult{}, refused); err != nil {
 			t.Error(err)
 		}
 	}()

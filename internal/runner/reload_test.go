@@ -12,23 +12,23 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// reloading is a runner that is asked for a reload which adds a handler, and the first
+// beginReload is a runner that is asked for a reload which adds a handler, and the first
 // half of it.
-func reloading(t *testing.T) (*broken, *link.Check) {
+func beginReload(t *testing.T) (*fakeNetwork, *link.CheckReload) {
 	t.Helper()
 	if !canRun(t) {
 		t.Skip("handlers cannot be confined here")
 	}
-	h := newBroken(t)
-	h.runner.reread = func() (settings.Settings, error) {
-		return loopback().Merge(settings.Settings{EventHandlers: []string{"member-failed=/bin/true"}, RPCAddr: "127.0.0.1:1", LeaveOnTerminate: true}), nil
+	h := newFakeNetwork(t)
+	h.runner.rereadSettings = func() (settings.Settings, error) {
+		return loopbackSettings().Merge(settings.Settings{EventHandlers: []string{"member-failed=/bin/true"}, RPCAddr: "127.0.0.1:1", LeaveOnTerminate: true}), nil
 	}
-	check(t, h.Send(&link.Reread{Ask: 5}))
-	return h, received[*link.Check](t, h)
+	check(t, h.Send(&link.ReloadRequest{RequestID: 5}))
+	return h, receiveMessage[*link.CheckReload](t, h)
 }
 
-// received is the next message, which must be one of this type.
-func received[M link.Message](t *testing.T, h *broken) M {
+// receiveMessage is the next message, which must be one of this type.
+func receiveMessage[M link.Message](t *testing.T, h *fakeNetwork) M {
 	t.Helper()
 	m, err := h.Receive()
 	check(t, err)
@@ -43,54 +43,54 @@ func TestReloadThatEitherProcessRefusesChangesNothing(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
-	h, first := reloading(t)
+	h, first := beginReload(t)
 	if settings, err := settings.FromRunner(first.Settings); err != nil || len(settings.EventHandlers) > 0 || len(first.Certificate) == 0 {
 		t.Errorf("got %+v, %v: handlers are no business of the network process", settings, err)
 	}
-	check(t, h.Send(&link.Checked{Number: first.Number - 1})) // of a reload before
-	check(t, h.Send(&link.Checked{Number: first.Number, Problem: "it is of another node"}))
-	if second := received[*link.Apply](t, h); second.Use || second.Number != first.Number {
+	check(t, h.Send(&link.CheckResult{Number: first.Number - 1})) // of a reload before
+	check(t, h.Send(&link.CheckResult{Number: first.Number, Problem: "it is of another node"}))
+	if second := receiveMessage[*link.ApplyReload](t, h); second.Use || second.Number != first.Number {
 		t.Errorf("got %+v, want it forgotten", second)
 	}
-	over := received[*link.Reloaded](t, h)
-	if over.Ask != 5 || !strings.Contains(over.Problem, ErrUnchanged.Error()) || !strings.Contains(over.Problem, "another node") {
+	over := receiveMessage[*link.ReloadResult](t, h)
+	if over.RequestID != 5 || !strings.Contains(over.Problem, ErrUnchanged.Error()) || !strings.Contains(over.Problem, "another node") {
 		t.Errorf("got %+v", over)
 	}
 	if got := len(h.runner.handlers.Stats()); got != 0 {
 		t.Errorf("there are %d handlers, want none", got)
 	}
 	// The other one: what the runner finds wrong, nobody else is asked about.
-	h.runner.reread = func() (settings.Settings, error) {
-		return loopback().Merge(settings.Settings{EventHandlers: []string{"member-failed=/no/such/program"}}), nil
+	h.runner.rereadSettings = func() (settings.Settings, error) {
+		return loopbackSettings().Merge(settings.Settings{EventHandlers: []string{"member-failed=/no/such/program"}}), nil
 	}
-	check(t, h.Send(&link.Reread{Ask: 6}))
-	third := received[*link.Check](t, h)
-	check(t, h.Send(&link.Checked{Number: third.Number}))
-	if fourth := received[*link.Apply](t, h); fourth.Use {
+	check(t, h.Send(&link.ReloadRequest{RequestID: 6}))
+	third := receiveMessage[*link.CheckReload](t, h)
+	check(t, h.Send(&link.CheckResult{Number: third.Number}))
+	if fourth := receiveMessage[*link.ApplyReload](t, h); fourth.Use {
 		t.Errorf("got %+v, want it forgotten", fourth)
 	}
-	if over := received[*link.Reloaded](t, h); !strings.Contains(over.Problem, "/no/such/program") {
+	if over := receiveMessage[*link.ReloadResult](t, h); !strings.Contains(over.Problem, "/no/such/program") {
 		t.Errorf("got %+v", over)
 	}
 }
 
 func TestReloadThatBothProcessesAcceptIsUsedByBoth(t *testing.T) {
-	h, first := reloading(t)
+	h, first := beginReload(t)
 	check(t, os.RemoveAll(filepath.Join(string(h.runner.home), "client"))) // it was there at the start
-	check(t, h.Send(&link.Checked{Number: first.Number}))
-	received[*link.Wanted](t, h) // by the new handlers, from now on
-	if second := received[*link.Apply](t, h); !second.Use || second.Number != first.Number {
+	check(t, h.Send(&link.CheckResult{Number: first.Number}))
+	receiveMessage[*link.EventFilter](t, h) // by the new handlers, from now on
+	if second := receiveMessage[*link.ApplyReload](t, h); !second.Use || second.Number != first.Number {
 		t.Errorf("got %+v, want it used", second)
 	}
-	check(t, h.Send(&link.Applied{Number: first.Number, Settings: []string{"tag"}}))
-	over := received[*link.Reloaded](t, h)
+	check(t, h.Send(&link.ApplyResult{Number: first.Number, Settings: []string{"tag"}}))
+	over := receiveMessage[*link.ReloadResult](t, h)
 	if over.Problem != "" || len(over.Added) != 1 || strings.Join(over.Settings, " ") != "tag" || strings.Join(over.Restart, " ") != "rpc-addr" {
 		t.Errorf("got %+v", over)
 	}
 	if got := len(h.runner.handlers.Stats()); got != 1 {
 		t.Errorf("there are %d handlers, want 1", got)
 	}
-	if _, leave := h.runner.leaves(syscall.SIGTERM); !leave {
+	if _, leave := h.runner.leavesOnSignal(syscall.SIGTERM); !leave {
 		t.Error("leave-on-terminate is not in use")
 	}
 }
@@ -98,61 +98,61 @@ func TestReloadThatBothProcessesAcceptIsUsedByBoth(t *testing.T) {
 // An agent waits at its start for an address or a certificate, and its network process for nothing else.
 func TestReloadDuringASlowStartIsDoneAfterIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := newBroken(t)
-		check(t, h.Send(&link.Reread{Ask: 5}))
-		early := received[*link.Check](t, h)
-		if forgotten := received[*link.Apply](t, h); forgotten.Use || forgotten.Number != early.Number {
+		h := newFakeNetwork(t)
+		check(t, h.Send(&link.ReloadRequest{RequestID: 5}))
+		early := receiveMessage[*link.CheckReload](t, h)
+		if forgotten := receiveMessage[*link.ApplyReload](t, h); forgotten.Use || forgotten.Number != early.Number {
 			t.Errorf("got %+v, want it forgotten", forgotten)
 		}
-		if over := received[*link.Reloaded](t, h); !strings.Contains(over.Problem, "still starting") {
+		if over := receiveMessage[*link.ReloadResult](t, h); !strings.Contains(over.Problem, "still starting") {
 			t.Errorf("got %+v, want that the agent is still starting", over)
 		}
-		check(t, h.Send(new(link.Running)))
-		late := received[*link.Check](t, h)
-		check(t, h.Send(&link.Checked{Number: late.Number}))
-		received[*link.Wanted](t, h)
-		received[*link.Apply](t, h)
-		check(t, h.Send(&link.Applied{Number: late.Number}))
-		check(t, h.Send(&link.Reread{Ask: 6})) // which nobody answers either
-		received[*link.Check](t, h)
-		received[*link.Apply](t, h)
-		if over := received[*link.Reloaded](t, h); !strings.Contains(over.Problem, errSilent.Error()) {
+		check(t, h.Send(new(link.ReadyNotice)))
+		late := receiveMessage[*link.CheckReload](t, h)
+		check(t, h.Send(&link.CheckResult{Number: late.Number}))
+		receiveMessage[*link.EventFilter](t, h)
+		receiveMessage[*link.ApplyReload](t, h)
+		check(t, h.Send(&link.ApplyResult{Number: late.Number}))
+		check(t, h.Send(&link.ReloadRequest{RequestID: 6})) // which nobody answers either
+		receiveMessage[*link.CheckReload](t, h)
+		receiveMessage[*link.ApplyReload](t, h)
+		if over := receiveMessage[*link.ReloadResult](t, h); !strings.Contains(over.Problem, errNoReply.Error()) {
 			t.Errorf("got %+v, want that there is no answer", over)
 		}
 	})
 }
 
 // One answer is one answer: a second is not taken for that to the other half.
-func TestAnswerToTheWrongHalfIsAnError(t *testing.T) {
+func TestReplyToTheWrongReloadPhaseIsAnError(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
-	h, first := reloading(t)
+	h, first := beginReload(t)
 	for range 2 {
-		check(t, h.Send(&link.Checked{Number: first.Number}))
+		check(t, h.Send(&link.CheckResult{Number: first.Number}))
 	}
-	received[*link.Wanted](t, h)
-	received[*link.Apply](t, h)
-	if over := received[*link.Reloaded](t, h); !strings.Contains(over.Problem, errTold.Error()) {
+	receiveMessage[*link.EventFilter](t, h)
+	receiveMessage[*link.ApplyReload](t, h)
+	if over := receiveMessage[*link.ReloadResult](t, h); !strings.Contains(over.Problem, errInvalidMessage.Error()) {
 		t.Errorf("got %+v, want it said that the network process lies", over)
 	}
 }
 
 // Nobody can make reloads pile up.
-func TestReloadsThatNobodyCanAnswerAreRefused(t *testing.T) {
+func TestReloadsOverTheQueueLimitAreRefused(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
-	h, _ := reloading(t)
+	h, _ := beginReload(t)
 	refused := 0
 	for range 3 * link.MaxReloads {
-		check(t, h.Send(&link.Reread{Ask: 7}))
+		check(t, h.Send(&link.ReloadRequest{RequestID: 7}))
 	}
-	check(t, h.Send(&link.Ask{Ask: 1, Handler: -1}))
+	check(t, h.Send(&link.StatusRequest{RequestID: 1, Handler: -1}))
 	for {
 		m, err := h.Receive()
 		check(t, err)
-		if over, ok := m.(*link.Reloaded); ok && strings.Contains(over.Problem, ErrUnchanged.Error()) {
+		if over, ok := m.(*link.ReloadResult); ok && strings.Contains(over.Problem, ErrUnchanged.Error()) {
 			refused++
 		}
 		if _, last := m.(*link.Report); last {

@@ -24,9 +24,9 @@ import (
 	"github.com/secgossip/secgossip/internal/systemd"
 )
 
-// endTime is how long the network process may take to leave the cluster and end. After that it
+// exitTimeout is how long the network process may take to leave the cluster and end. After that it
 // is killed.
-const endTime = 60 * time.Second
+const exitTimeout = 60 * time.Second
 
 // Host does for the runner what this package cannot do, since it may not import what opens
 // sockets.
@@ -74,9 +74,9 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 	}
 	logger := slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: plan.Level}))
 	// The network process shares the lock, which lasts until both have ended.
-	lock, lockErr := lockSoon(at, link.TakenPatience, logger, signals)
+	lock, lockErr := awaitLock(at, link.InUseTimeout, logger, signals)
 	if lockErr != nil && !errors.Is(lockErr, fs.ErrNotExist) {
-		return unlessCalledOff(lockErr)
+		return ignoreCanceledStart(lockErr)
 	}
 	defer lock.Close()
 	if lockErr == nil {
@@ -86,7 +86,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 		}
 	}
 	if err := awaitClock(at, at.StateDir(settings.StateDir), manager, logger, signals); err != nil {
-		return unlessCalledOff(err)
+		return ignoreCanceledStart(err)
 	}
 	gate := &logs.Gate{To: log}
 	defer gate.Release("")
@@ -95,17 +95,17 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 	if err != nil {
 		return err
 	}
-	r.host, r.reread, r.manager = host, reread, manager
+	r.host, r.rereadSettings, r.manager = host, reread, manager
 	if lockErr != nil {
 		return errors.Join(lockErr, r.Close())
 	}
-	text, err := forNetwork(settings)
+	text, err := encodeNetworkSettings(settings)
 	if err != nil {
 		return errors.Join(err, r.Close())
 	}
 	stateLock := lock
 	if r.stateDir != at.Inside() {
-		if stateLock, err = lockSoon(home.Home(r.stateDir), link.TakenPatience, logger, signals); err != nil {
+		if stateLock, err = awaitLock(home.Home(r.stateDir), link.InUseTimeout, logger, signals); err != nil {
 			return errors.Join(err, r.Close())
 		}
 		defer stateLock.Close()
@@ -117,16 +117,16 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 		return errors.Join(fmt.Errorf("starting the network process: %w", err), r.Close())
 	}
 	l := link.New(network.Pipe, link.Runner)
-	err = l.Send(&link.Order{
+	err = l.Send(&link.StartConfig{
 		Home: string(at), Settings: text, Handlers: link.Text(settings.HandlersText(plan)+r.degradedText(), link.MaxText/2),
-		Switch: who.switched, UID: who.uid, GID: who.gid, StateDir: string(r.stateDir), OwnMounts: network.OwnMounts, TellServers: r.tellsServers(),
+		SwitchUser: who.isOtherUser, UID: who.uid, GID: who.gid, StateDir: string(r.stateDir), OwnMounts: network.OwnMounts, SendsNameServers: r.mustSendNameServers(),
 		Release: host.Release,
 	})
 	if err == nil {
 		err = r.progress.restoreOutcomes(l)
 	}
 	if err == nil {
-		err = tellWanted(l, plan.Handlers)
+		err = sendEventFilter(l, plan.Handlers)
 	}
 	if err != nil {
 		err = fmt.Errorf("%w: the settings: %w", link.ErrSetup, err)
@@ -136,32 +136,32 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 	return errors.Join(err, r.endProcesses(l, network))
 }
 
-// forNetwork returns the settings for the network process. The network process starts no program, so it cannot ask LDAP
+// encodeNetworkSettings returns the settings for the network process. The network process starts no program, so it cannot ask LDAP
 // or another directory for the number of a group.
-func forNetwork(s settings.Settings) ([]byte, error) {
+func encodeNetworkSettings(s settings.Settings) ([]byte, error) {
 	if group, err := accounts.Group(s.LocalGroup); err == nil {
 		s.LocalGroup = group.Gid
 	}
 	return s.ForNetwork()
 }
 
-// unlessCalledOff returns err, or nil if the agent was stopped before it had started: that is
+// ignoreCanceledStart returns err, or nil if the agent was stopped before it had started: that is
 // no failure.
-func unlessCalledOff(err error) error {
-	if errors.Is(err, link.ErrCalledOff) {
+func ignoreCanceledStart(err error) error {
+	if errors.Is(err, link.ErrStartCanceled) {
 		return nil
 	}
 	return err
 }
 
-// sameSignal is the time within which two equal signals count as one. Nobody types faster.
-const sameSignal = 100 * time.Millisecond
+// duplicateSignalWindow is the time within which two equal signals count as one. Nobody types faster.
+const duplicateSignalWindow = 100 * time.Millisecond
 
 // superviseNetwork serves the network process, and passes signals on to it, until the agent has
 // ended.
 func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan os.Signal) error {
 	type end struct {
-		final *link.Final
+		final *link.ExitStatus
 		err   error
 	}
 	served := make(chan end, 1)
@@ -186,8 +186,8 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 			case end.final != nil && end.final.Problem == "":
 				return nil
 			case end.final != nil:
-				end.final.Hint = ports.Hint(end.final.Hint, r.holder)
-				return &ended{end.final}
+				end.final.Hint = ports.Hint(end.final.Hint, r.addressHolder)
+				return &exitError{end.final}
 			case errors.Is(end.err, io.EOF):
 				return errors.New("the network process ended by itself")
 			}
@@ -197,21 +197,21 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 		case s := <-signals:
 			if s == syscall.SIGHUP {
 				_, _ = fmt.Fprintln(gate, "==> Caught SIGHUP, reading settings and identity again...")
-				r.askReload(bySignal) // if there is no room, others follow
+				r.queueReload(bySignal) // if there is no room, others follow
 				continue
 			}
 			// A terminal and timeout(1) may send one signal twice, to the process and to its
 			// group. Nobody means the second.
-			if now := time.Now(); s != last || now.Sub(at) > sameSignal {
+			if now := time.Now(); s != last || now.Sub(at) > duplicateSignalWindow {
 				last, at = s, now
 			} else {
 				continue
 			}
 			r.handlers.Stopping()
 			if stops++; overdue == nil {
-				overdue = time.After(endTime)
+				overdue = time.After(exitTimeout)
 			}
-			name, leave := r.leaves(s)
+			name, leave := r.leavesOnSignal(s)
 			what := "stopping"
 			if leave {
 				what = "leaving the cluster"
@@ -226,10 +226,10 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 	}
 }
 
-// leaves reports whether a signal to stop makes the node leave the cluster first. name is the
+// leavesOnSignal reports whether a signal to stop makes the node leave the cluster first. name is the
 // signal's.
-func (r *Runner) leaves(s os.Signal) (name string, leave bool) {
-	now := r.inUse.Load()
+func (r *Runner) leavesOnSignal(s os.Signal) (name string, leave bool) {
+	now := r.currentSettings.Load()
 	if s == syscall.SIGTERM {
 		return "SIGTERM", now.LeaveOnTerminate
 	}
@@ -294,16 +294,16 @@ func (r *Runner) endProcesses(l *link.Link, network *Network) error {
 	return errors.Join(problems...)
 }
 
-// ended is the error with which the network process ended.
-type ended struct{ final *link.Final }
+// exitError is the error with which the network process ended.
+type exitError struct{ final *link.ExitStatus }
 
-func (e *ended) Error() string { return e.final.Problem }
+func (e *exitError) Error() string { return e.final.Problem }
 
-func (e *ended) Hint() string { text, _ := shell.ReadStep(e.final.Hint); return text }
+func (e *exitError) Hint() string { text, _ := shell.ReadStep(e.final.Hint); return text }
 
 // Step is Hint with the hosts of its commands, as package shell has them.
-func (e *ended) Step() string { return e.final.Hint }
+func (e *exitError) Step() string { return e.final.Hint }
 
-func (e *ended) Is(target error) bool {
+func (e *exitError) Is(target error) bool {
 	return target == link.ErrSetup && e.final.Setup
 }

@@ -18,26 +18,26 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// written is a log that is read while others may still write to it.
-type written struct {
+// syncLog is a log that is read while others may still write to it.
+type syncLog struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-func (w *written) Write(b []byte) (int, error) {
+func (w *syncLog) Write(b []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.text.Write(b)
 }
 
-func (w *written) String() string {
+func (w *syncLog) String() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.text.String()
 }
 
-// supervised is a runner with a handler of this text that was told of one event.
-func supervised(t *testing.T, text string) (*Runner, *logs.Gate, *written) {
+// newRunnerWithEvent is a runner with a handler of this text that was told of one event.
+func newRunnerWithEvent(t *testing.T, text string) (*Runner, *logs.Gate, *syncLog) {
 	t.Helper()
 	if !canRun(t) {
 		t.Skip("handlers cannot be confined here")
@@ -50,7 +50,7 @@ func supervised(t *testing.T, text string) (*Runner, *logs.Gate, *written) {
 	program := filepath.Join(dir, "handler.sh")
 	check(t, os.WriteFile(program, []byte("#!/bin/sh\n"+text+"\n"), 0o755))
 	check(t, os.Chmod(program, 0o755))
-	log := new(written)
+	log := new(syncLog)
 	gate := &logs.Gate{To: log}
 	r, err := newRunner(t, newHome(t), settings.Settings{EventHandlers: []string{"member-join=" + program}}, gate)
 	check(t, err)
@@ -68,12 +68,12 @@ func TestHandlersAreWaitedForHoweverTheNetworkProcessEnds(t *testing.T) {
 		t.Skip("takes long: make full runs it")
 	}
 	for what, last := range map[string]link.Message{
-		"well":                     new(link.Final),
-		"with a problem":           &link.Final{Problem: "the disk is gone"},
+		"well":                     new(link.ExitStatus),
+		"with a problem":           &link.ExitStatus{Problem: "the disk is gone"},
 		"without a word":           nil,
 		"with what nobody may say": &link.Members{Event: "member-join"},
 	} {
-		r, gate, _ := supervised(t, "exit 0")
+		r, gate, _ := newRunnerWithEvent(t, "exit 0")
 		ours, theirs := net.Pipe()
 		l, network := link.New(ours, link.Runner), link.New(theirs, link.Network)
 		go func() {
@@ -94,11 +94,11 @@ func TestHandlersAreWaitedForHoweverTheNetworkProcessEnds(t *testing.T) {
 }
 
 // Who stops an agent twice waits for no handler.
-func TestASecondStopDrainsNothing(t *testing.T) {
+func TestSecondStopSignalSkipsTheDrain(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
-	r, gate, log := supervised(t, "sleep 60")
+	r, gate, log := newRunnerWithEvent(t, "sleep 60")
 	ours, theirs := net.Pipe()
 	l, network := link.New(ours, link.Runner), link.New(theirs, link.Network)
 	defer l.Close()
@@ -109,7 +109,7 @@ func TestASecondStopDrainsNothing(t *testing.T) {
 		for range 2 {
 			_, _ = network.Receive() // a test whose stops do not come ends below
 		}
-		_ = network.Send(&link.Final{Problem: "stopped twice"})
+		_ = network.Send(&link.ExitStatus{Problem: "stopped twice"})
 		_ = network.Close()
 	}()
 	if err := r.superviseNetwork(l, gate, signals); err == nil || err.Error() != "stopped twice" {
@@ -126,7 +126,7 @@ func TestAReloadCutsNoHandlerShort(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
-	r, gate, _ := supervised(t, "sleep 0.2")
+	r, gate, _ := newRunnerWithEvent(t, "sleep 0.2")
 	signals := make(chan os.Signal, 1)
 	signals <- syscall.SIGHUP
 	r.drain(gate, signals)
@@ -139,7 +139,7 @@ func TestAReloadCutsNoHandlerShort(t *testing.T) {
 func TestHandlersAreClosedWhileProvidersEnd(t *testing.T) {
 	r, err := newRunner(t, newHome(t), settings.Settings{}, new(strings.Builder))
 	check(t, err)
-	r.asked.startProvider(func(ctx context.Context) {
+	r.providers.startProvider(func(ctx context.Context) {
 		<-ctx.Done()
 		tick := time.NewTicker(time.Millisecond)
 		defer tick.Stop()

@@ -16,21 +16,21 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// broken is a runner, with the test in the place of its network process.
-type broken struct {
+// fakeNetwork is a runner, with the test in the place of its network process.
+type fakeNetwork struct {
 	*link.Link
-	runner *Runner
-	over   chan error
-	log    *bytes.Buffer // read it when over
+	runner      *Runner
+	serveResult chan error
+	log         *bytes.Buffer // read it when over
 }
 
-func newBroken(t *testing.T) *broken {
+func newFakeNetwork(t *testing.T) *fakeNetwork {
 	t.Helper()
-	return newBrokenAt(t, newHome(t))
+	return newFakeNetworkAt(t, newHome(t))
 }
 
 // operator is the client of the home, and the token that it signs with.
-func (h *broken) operator(t *testing.T) (*home.Client, []byte) { return operatorOf(t, h.runner) }
+func (h *fakeNetwork) operator(t *testing.T) (*home.Client, []byte) { return operatorOf(t, h.runner) }
 
 func operatorOf(t *testing.T, r *Runner) (*home.Client, []byte) {
 	t.Helper()
@@ -42,20 +42,20 @@ func operatorOf(t *testing.T, r *Runner) (*home.Client, []byte) {
 	return operator, token
 }
 
-func newBrokenAt(t *testing.T, at home.Home) *broken {
+func newFakeNetworkAt(t *testing.T, at home.Home) *fakeNetwork {
 	t.Helper()
 	log := new(bytes.Buffer)
 	runner, err := newRunner(t, at, settings.Settings{}, log)
 	check(t, err)
 	runner.host.CheckDescriptors = func(int) error { return nil }
-	h := &broken{runner: runner, over: make(chan error, 1), log: log}
+	h := &fakeNetwork{runner: runner, serveResult: make(chan error, 1), log: log}
 	ours, theirs := net.Pipe()
 	h.Link = link.New(theirs, link.Network)
 	go func() {
 		l := link.New(ours, link.Runner)
 		_, err := h.runner.Serve(l, func() {})
 		_ = l.Close()
-		h.over <- err
+		h.serveResult <- err
 	}()
 	t.Cleanup(func() {
 		_ = h.Link.Close()
@@ -65,9 +65,9 @@ func newBrokenAt(t *testing.T, at home.Home) *broken {
 }
 
 // report waits until the runner has done what it was told before.
-func (h *broken) report(t *testing.T) *link.Report {
+func (h *fakeNetwork) report(t *testing.T) *link.Report {
 	t.Helper()
-	check(t, h.Send(&link.Ask{Ask: 1}))
+	check(t, h.Send(&link.StatusRequest{RequestID: 1}))
 	m, err := h.Receive()
 	check(t, err)
 	report, ok := m.(*link.Report)
@@ -78,20 +78,20 @@ func (h *broken) report(t *testing.T) *link.Report {
 }
 
 // Threat L12.
-func TestRunnerRefusesAndCountsWhatItDoesNotBelieve(t *testing.T) {
-	h := newBroken(t)
+func TestRunnerRefusesAndCountsUnverifiedEvents(t *testing.T) {
+	h := newFakeNetwork(t)
 	other := newCluster(t, "demo") // of the same name
 	check(t, h.Send(&link.Issuer{Certificate: other.rawIssuer}))
 	check(t, h.Send(&link.Revocation{Statement: []byte("nobody"), Credential: []byte("nothing")}))
 	for range 10 {
-		check(t, h.Offer(&link.Signed{Raw: other.event(t, other.root, "operator", "event:*", nil, today)}))
+		check(t, h.Offer(&link.SignedEvent{Raw: other.event(t, other.root, "operator", "event:*", nil, today)}))
 	}
-	check(t, h.Offer(&link.Signed{Raw: []byte("event")}))
+	check(t, h.Offer(&link.SignedEvent{Raw: []byte("event")}))
 	if got := h.report(t).Refused; got != 11 {
 		t.Errorf("%d events are counted as refused, want 11", got)
 	}
-	check(t, h.Send(new(link.Final)))
-	if err := <-h.over; err != nil {
+	check(t, h.Send(new(link.ExitStatus)))
+	if err := <-h.serveResult; err != nil {
 		t.Error(err)
 	}
 	if lines := strings.Count(h.log.String(), "no handler is run"); lines == 0 || lines > 2 {
@@ -99,33 +99,33 @@ func TestRunnerRefusesAndCountsWhatItDoesNotBelieve(t *testing.T) {
 	}
 }
 
-func about(event, name string, tags map[string]string) *link.Members {
+func memberEventAbout(event, name string, tags map[string]string) *link.Members {
 	return &link.Members{Event: event, Members: []link.Member{{Name: name, Tags: tags}}}
 }
 
-func TestRunnerEndsWhenItIsToldWhatNoHonestProcessSays(t *testing.T) {
+func TestRunnerEndsAtAnInvalidMessage(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
 	for what, m := range map[string]link.Message{
-		"a user event without a signature": about("user", "web-2", nil),
-		"a query":                          about("query", "web-2", nil),
-		"any event":                        about("*", "web-2", nil),
-		"no name":                          about("member-join", "", nil),
-		"a name with a newline":            about("member-join", "web-2\nweb-3", nil),
-		"a tag with a newline":             about("member-join", "web-2", map[string]string{"role": "a\nb"}),
-		"a member event of epochs":         about("epoch", "web-2", nil),
+		"a user event without a signature": memberEventAbout("user", "web-2", nil),
+		"a query":                          memberEventAbout("query", "web-2", nil),
+		"any event":                        memberEventAbout("*", "web-2", nil),
+		"no name":                          memberEventAbout("member-join", "", nil),
+		"a name with a newline":            memberEventAbout("member-join", "web-2\nweb-3", nil),
+		"a tag with a newline":             memberEventAbout("member-join", "web-2", map[string]string{"role": "a\nb"}),
+		"a member event of epochs":         memberEventAbout("epoch", "web-2", nil),
 		"an unknown step of an epoch":      &link.Epoch{Number: 7, Action: "burn"},
 		"a keeper with a newline":          &link.Epoch{Number: 7, Action: "use", Keeper: "a\nb"},
 		"nobody":                           &link.Members{Event: "member-join"},
 		"tags of its own with a newline":   &link.Tags{Tags: map[string]string{"role": "a\nb"}},
 	} {
-		h := newBroken(t)
+		h := newFakeNetwork(t)
 		check(t, h.Send(m))
 		select {
-		case err := <-h.over:
-			if !errors.Is(err, errTold) {
-				t.Errorf("%s: got %v, want %v", what, err, errTold)
+		case err := <-h.serveResult:
+			if !errors.Is(err, errInvalidMessage) {
+				t.Errorf("%s: got %v, want %v", what, err, errInvalidMessage)
 			}
 		case <-time.After(10 * time.Second):
 			t.Errorf("%s: the runner goes on", what)
@@ -135,14 +135,14 @@ func TestRunnerEndsWhenItIsToldWhatNoHonestProcessSays(t *testing.T) {
 
 // A runner with a new journal takes events of the hour before only if the operator asks
 // for them.
-func TestRunnerTakesOldEventsOnlyWhenAskedTo(t *testing.T) {
+func TestRunnerAcceptsOldEventsOnlyWithReplay(t *testing.T) {
 	c := newCluster(t, "demo")
 	for _, asked := range []bool{false, true} {
 		r, err := newRunner(t, newHome(t), settings.Settings{Replay: asked}, io.Discard)
 		check(t, err)
-		j := newJudge(c.trust, "web-1", r.refusedBefore, begunToday)
-		check(t, r.started.open(today))
-		_, err = j.judgeEvent(c.event(t, c.root, "alice", "event:*", nil, today.Add(-4*time.Minute)), nil, nil)
+		j := newEventVerifier(c.trust, "web-1", r.refusedBefore, begunToday)
+		check(t, r.journal.open(today))
+		_, err = j.verifyEvent(c.event(t, c.root, "alice", "event:*", nil, today.Add(-4*time.Minute)), nil, nil)
 		if (err == nil) != asked {
 			t.Errorf("asked for old events: %t; got %v", asked, err)
 		}
@@ -180,11 +180,11 @@ func TestLongestRunsFitTheLink(t *testing.T) {
 
 // What many events have needed is not kept for good.
 func TestRunnerForgetsRunsForEventsThatHaveExpired(t *testing.T) {
-	h := newBroken(t)
+	h := newFakeNetwork(t)
 	accept := func(want bool) {
 		t.Helper()
 		now := time.Now()
-		if fresh, err := h.runner.started.Accept([16]byte{1}, now.Add(-time.Hour), now); err != nil || fresh != want {
+		if fresh, err := h.runner.journal.Accept([16]byte{1}, now.Add(-time.Hour), now); err != nil || fresh != want {
 			t.Errorf("got %t, %v, want %t", fresh, err, want)
 		}
 	}
@@ -196,13 +196,13 @@ func TestRunnerForgetsRunsForEventsThatHaveExpired(t *testing.T) {
 }
 
 // Threat L12: what the network process adds to something that a client has signed, nobody has signed.
-func TestRunnerChecksWhatIsToldBesideASignature(t *testing.T) {
-	h := newBroken(t)
+func TestRunnerChecksUnsignedFields(t *testing.T) {
+	h := newFakeNetwork(t)
 	operator, token := h.operator(t)
 	event := func(origin string) link.Message {
 		raw, err := rpcauth.SignEvent(operator.Key, token, rpcauth.EventRequest{Cluster: operator.Trust.Cluster(), Name: "deploy"}, time.Now())
 		check(t, err)
-		return &link.Signed{Raw: raw, Origin: origin}
+		return &link.SignedEvent{Raw: raw, Origin: origin}
 	}
 	query := func(other string) link.Message {
 		raw, id, err := rpcauth.SignQuery(operator.Key, token, rpcauth.QueryRequest{
@@ -221,7 +221,7 @@ func TestRunnerChecksWhatIsToldBesideASignature(t *testing.T) {
 		{"a query", query(""), 0}, {"a query by another id", query("0"), 1},
 	} {
 		check(t, h.Send(test.message))
-		check(t, h.Send(&link.Ask{Ask: 1}))
+		check(t, h.Send(&link.StatusRequest{RequestID: 1}))
 		want += test.refused
 		for {
 			m, err := h.Receive()

@@ -28,8 +28,8 @@ func makeStateDir(at home.Home, settings settings.Settings, logger *slog.Logger)
 	return dir, dir.MakeRunner()
 }
 
-// private returns the files and folders that no handler or provider may read.
-func (r *Runner) private(settings settings.Settings) []string {
+// privatePaths returns the files and folders that no handler or provider may read.
+func (r *Runner) privatePaths(settings settings.Settings) []string {
 	private := slices.Concat(r.home.Private(), settings.Unlock().Private())
 	if r.stateDir != r.home.Inside() {
 		private = append(private, r.stateDir.Private()...)

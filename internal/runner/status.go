@@ -14,8 +14,8 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// answerQuestion answers a question of the network process.
-func (r *Runner) answerQuestion(l *link.Link, ask *link.Ask) error {
+// answerStatusRequest answers a question of the network process.
+func (r *Runner) answerStatusRequest(l *link.Link, ask *link.StatusRequest) error {
 	var messages []link.Message
 	if ask.Runs > 0 {
 		for _, run := range r.matchingRuns(ask) {
@@ -24,15 +24,15 @@ func (r *Runner) answerQuestion(l *link.Link, ask *link.Ask) error {
 	} else {
 		for _, s := range r.handlers.Stats() {
 			if s.Handler < link.MaxHandlers {
-				messages = append(messages, handlerMessage(s, ask.Ask))
+				messages = append(messages, handlerMessage(s, ask.RequestID))
 			}
 		}
 	}
 	totals := r.handlers.Totals()
 	end := &link.Report{
-		Ask: ask.Ask, Refused: r.refused, HasRoot: r.home.HasRoot(), HasRootCopies: r.home.HasRootCopies(),
+		RequestID: ask.RequestID, Refused: r.refusedCount, HasRoot: r.home.HasRoot(), HasRootCopies: r.home.HasRootCopies(),
 		Runs: totals.Runs, Failures: totals.Failures, Dropped: totals.Dropped,
-		Restart: otherSettings(r.settings, *r.inUse.Load()),
+		Restart: settingsNeedingRestart(r.settings, *r.currentSettings.Load()),
 	}
 	for _, m := range append(messages, end) {
 		if err := l.Send(m); err != nil {
@@ -58,12 +58,12 @@ func handlerMessage(s handler.Stats, ask uint64) *link.Handler {
 		shown.Filters = append(shown.Filters, filter.String())
 	}
 	shown.Filters = link.Names(shown.Filters[:min(len(shown.Filters), link.MaxName)])
-	m := &link.Handler{Ask: ask, Record: link.HandlerRecord{Shown: shown}, Spec: link.Text(s.Spec.String(), link.MaxText)}
+	m := &link.Handler{RequestID: ask, Record: link.HandlerRecord{Shown: shown}, Spec: link.Text(s.Spec.String(), link.MaxText)}
 	for _, one := range s.Failing[:min(len(s.Failing), link.MaxFailing)] {
 		m.Failing = append(m.Failing, link.Failure{Event: link.Text(one.Event, link.MaxName), At: one.At.UnixMicro(), Why: link.Text(one.Why, link.MaxName)})
 	}
 	if !s.LastDropped.IsZero() {
-		m.Lost = s.LastDropped.UnixMicro()
+		m.LastDropped = s.LastDropped.UnixMicro()
 	}
 	return m
 }
@@ -94,7 +94,7 @@ func runsAs(user string) string {
 }
 
 // matchingRuns returns the latest runs that match the question, newest first.
-func (r *Runner) matchingRuns(ask *link.Ask) (list []*link.Run) {
+func (r *Runner) matchingRuns(ask *link.StatusRequest) (list []*link.Run) {
 	results := r.handlers.History()
 	if ask.Failing {
 		results = failingResults(results)
@@ -104,7 +104,7 @@ func (r *Runner) matchingRuns(ask *link.Ask) (list []*link.Run) {
 		if ask.EventID != "" && !strings.EqualFold(ask.EventID, res.Event.EventID) || ask.Handler >= 0 && ask.Handler != res.Handler {
 			continue
 		}
-		list = append(list, runMessage(res, ask.Ask))
+		list = append(list, runMessage(res, ask.RequestID))
 	}
 	return list
 }
@@ -145,7 +145,7 @@ func runMessage(res handler.Result, ask uint64) *link.Run {
 	if res.Err != nil {
 		shown.Error = link.Text(res.Err.Error(), link.MaxText)
 	}
-	return &link.Run{Ask: ask, Record: link.RunRecord{Shown: shown}}
+	return &link.Run{RequestID: ask, Record: link.RunRecord{Shown: shown}}
 }
 
 // degradedText lists the handlers that cannot run, for the banner.

@@ -8,7 +8,7 @@ import (
 	"github.com/secgossip/secgossip/handler"
 )
 
-func TestARunIsMendedByALaterOneForTheSameEvent(t *testing.T) {
+func TestLaterRunForTheSameEventClearsAFailure(t *testing.T) {
 	run := func(number int, event, program string, exitCode int) handler.Result {
 		return handler.Result{Handler: number, Event: handler.Event{Kind: handler.KindUser, Name: event}, Program: program, Started: true, ExitCode: exitCode}
 	}

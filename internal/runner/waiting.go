@@ -24,7 +24,7 @@ func awaitCondition(signals <-chan os.Signal, pause time.Duration, try func() bo
 			select {
 			case s := <-signals:
 				if s != syscall.SIGHUP { // the settings have yet to be read at all
-					return link.ErrCalledOff
+					return link.ErrStartCanceled
 				}
 			case <-tick.C:
 				waiting = len(signals) > 0 // a signal that came meanwhile counts first
@@ -34,9 +34,9 @@ func awaitCondition(signals <-chan os.Signal, pause time.Duration, try func() bo
 	return nil
 }
 
-// lockSoon locks the home. It waits a while for another agent, which may be about to end, or
+// awaitLock locks the home. It waits a while for another agent, which may be about to end, or
 // killed and not yet gone.
-func lockSoon(at home.Home, patience time.Duration, logger *slog.Logger, signals <-chan os.Signal) (lock *os.File, err error) {
+func awaitLock(at home.Home, patience time.Duration, logger *slog.Logger, signals <-chan os.Signal) (lock *os.File, err error) {
 	deadline, said := time.Now().Add(patience), false
 	stopped := awaitCondition(signals, patience/20, func() bool {
 		lock, err = at.Lock()
@@ -81,20 +81,20 @@ func awaitClock(at home.Home, dir home.StateDir, manager *systemd.Manager, logge
 }
 
 // logWaiting logs what the network process waits for.
-func (r *Runner) logWaiting(m *link.Waiting) {
+func (r *Runner) logWaiting(m *link.WaitNotice) {
 	logger := r.logger.With("setting", m.Setting, "address", m.Address)
-	r.holder = ""
+	r.addressHolder = ""
 	switch {
 	case m.Setting == link.Certificate:
 		r.logger.Warn("the certificate of this node has expired: waiting for a keeper to renew it")
-	case m.Over:
+	case m.IsOver:
 		logger.Info("the address is there: the agent continues")
-	case m.Taken:
+	case m.IsInUse:
 		// The search takes time, and an intact network process asks rarely.
-		if now := time.Now(); now.Sub(r.lookedUp) >= time.Second {
-			r.lookedUp, r.holder = now, ports.Program(m.Address)
+		if now := time.Now(); now.Sub(r.holderLookupAt) >= time.Second {
+			r.holderLookupAt, r.addressHolder = now, ports.Program(m.Address)
 		}
-		logger.Warn("the address is in use: waiting for it", "program", r.holder)
+		logger.Warn("the address is in use: waiting for it", "program", r.addressHolder)
 	default:
 		logger.Warn("the address is not on this host: waiting for it. If it is mistyped, correct the setting and restart the agent")
 	}

@@ -11,34 +11,34 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// evidence is what the runner needs to verify signatures, and what of it the runner has been sent.
-type evidence struct {
-	mu          sync.Mutex
-	trust       *pki.Trust
-	revocations func() [][]byte // nil before UseRevocations
-	issuers     [][]byte
-	revoked     map[[sha256.Size]byte]bool // nil: none yet
-	lookedAt    time.Time
+// trustSender is what the runner needs to verify signatures, and what of it the runner has been sent.
+type trustSender struct {
+	mu              sync.Mutex
+	trust           *pki.Trust
+	revocations     func() [][]byte // nil before UseRevocations
+	issuers         [][]byte
+	sentRevocations map[[sha256.Size]byte]bool // nil: none yet
+	checkedAt       time.Time
 }
 
 // UseTrust sets whose issuers the runner is sent: it needs them to verify events.
-func (r *Runner) UseTrust(trust *pki.Trust) { r.evidence.trust = trust }
+func (r *Runner) UseTrust(trust *pki.Trust) { r.trust.trust = trust }
 
 // UseRevocations sets where the revocations come from that the runner is sent.
 func (r *Runner) UseRevocations(revocations func() [][]byte) {
-	r.evidence.mu.Lock()
-	defer r.evidence.mu.Unlock()
-	r.evidence.revocations = revocations
+	r.trust.mu.Lock()
+	defer r.trust.mu.Unlock()
+	r.trust.revocations = revocations
 }
 
 // SendTrust sends the runner all issuers, trust lists and revocations that it lacks.
-func (r *Runner) SendTrust() error { return r.evidence.sendNews(r.link, time.Now(), 0) }
+func (r *Runner) SendTrust() error { return r.trust.sendChanges(r.link, time.Now(), 0) }
 
-// lookAgain is how often the runner is sent new revocations while events come.
-const lookAgain = time.Second
+// revocationCheckInterval is how often the runner is sent new revocations while events come.
+const revocationCheckInterval = time.Second
 
-// sendNews sends new issuers, trust lists and revocations. It skips the revocations if it has compared them within pause.
-func (e *evidence) sendNews(l *link.Link, now time.Time, pause time.Duration) error {
+// sendChanges sends new issuers, trust lists and revocations. It skips the revocations if it has compared them within pause.
+func (e *trustSender) sendChanges(l *link.Link, now time.Time, pause time.Duration) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if issuers := append(e.trust.Issuers(), e.trust.TrustLists()...); !slices.EqualFunc(issuers, e.issuers, bytes.Equal) {
@@ -49,16 +49,16 @@ func (e *evidence) sendNews(l *link.Link, now time.Time, pause time.Duration) er
 		}
 		e.issuers = issuers
 	}
-	if e.revocations == nil || now.Sub(e.lookedAt) < pause {
+	if e.revocations == nil || now.Sub(e.checkedAt) < pause {
 		return nil
 	}
-	e.lookedAt = now
+	e.checkedAt = now
 	news := false
 	sent := make(map[[sha256.Size]byte]bool)
 	for pair := range slices.Chunk(e.revocations(), 2) {
 		digest := sha256.Sum256(pair[0])
 		sent[digest] = true
-		if e.revoked[digest] {
+		if e.sentRevocations[digest] {
 			continue
 		}
 		news = true
@@ -66,12 +66,12 @@ func (e *evidence) sendNews(l *link.Link, now time.Time, pause time.Duration) er
 			return err
 		}
 	}
-	e.revoked = sent
+	e.sentRevocations = sent
 	if !news {
 		return nil
 	}
 	for part := range slices.Chunk(e.trust.Accepted(true), link.MaxAccepted) {
-		if err := l.Send(&link.Accepted{All: part}); err != nil {
+		if err := l.Send(&link.AcceptedIdentities{All: part}); err != nil {
 			return err
 		}
 	}

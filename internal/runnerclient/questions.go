@@ -7,20 +7,20 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// questions are those of one kind that wait for an answer of the runner. Each has a number, so
+// pendingRequests are those of one kind that wait for an answer of the runner. Each has a number, so
 // that several can be open at once. The zero value is ready.
-type questions[A any] struct {
-	mu    sync.Mutex
-	asked uint64 // the number of the latest
-	open  map[uint64]chan A
+type pendingRequests[A any] struct {
+	mu     sync.Mutex
+	lastID uint64 // the number of the latest
+	open   map[uint64]chan A
 }
 
 // askRunner sends a question with its number, and waits for the answer until ctx ends.
-func (q *questions[A]) askRunner(ctx context.Context, send func(number uint64) error) (answer A, err error) {
+func (q *pendingRequests[A]) askRunner(ctx context.Context, send func(number uint64) error) (answer A, err error) {
 	answered := make(chan A, 1)
 	q.mu.Lock()
-	q.asked++
-	number := q.asked
+	q.lastID++
+	number := q.lastID
 	if q.open == nil {
 		q.open = make(map[uint64]chan A)
 	}
@@ -43,7 +43,7 @@ func (q *questions[A]) askRunner(ctx context.Context, send func(number uint64) e
 }
 
 // passAnswer hands an answer to the caller of ask that waits for it.
-func (q *questions[A]) passAnswer(number uint64, answer A) {
+func (q *pendingRequests[A]) passAnswer(number uint64, answer A) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if waits, ok := q.open[number]; ok {

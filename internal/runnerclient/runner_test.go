@@ -12,22 +12,22 @@ import (
 
 // A runner that says nothing holds up nobody for long, and what is asked then is
 // answered as the last time.
-func TestSilentRunnerIsDescribedByWhatItSaidLast(t *testing.T) {
+func TestStatusOfASilentRunnerIsItsLastStatus(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := net.Pipe()
 		r := New(link.New(a, link.Network))
 		go io.Copy(io.Discard, b)
-		r.status.last = &Status{Handlers: []*link.Handler{{Lost: 7}}, Report: new(link.Report)}
-		if got := r.Status(); len(got.Handlers) != 1 || got.Handlers[0].Lost != 7 {
+		r.status.last = &Status{Handlers: []*link.Handler{{LastDropped: 7}}, Report: new(link.Report)}
+		if got := r.Status(); len(got.Handlers) != 1 || got.Handlers[0].LastDropped != 7 {
 			t.Errorf("got %+v", got)
 		}
-		if _, err := r.Ask(&link.Ask{Handler: -1}); !errors.Is(err, link.ErrNoAnswer) {
+		if _, err := r.Ask(&link.StatusRequest{Handler: -1}); !errors.Is(err, link.ErrNoAnswer) {
 			t.Errorf("got %v, want %v", err, link.ErrNoAnswer)
 		}
 		// What comes too late, or was never asked for, is nobody's answer.
-		r.Hear(&link.Report{Ask: r.status.asked - 1})
-		r.Hear(&link.Report{Ask: r.status.asked + 1})
-		r.Hear(&link.Reloaded{Ask: 1})
+		r.HandleMessage(&link.Report{RequestID: r.status.lastID - 1})
+		r.HandleMessage(&link.Report{RequestID: r.status.lastID + 1})
+		r.HandleMessage(&link.ReloadResult{RequestID: 1})
 		if r.status.answer == nil || r.status.answer.Report != nil {
 			t.Error("the answer to another question is taken")
 		}

@@ -11,15 +11,15 @@ import (
 
 // The runner gets the events that a handler is for, in their order. Of all others the node hears
 // at once that it need not deliver them again.
-func TestRunnerIsSentOnlyWhatAHandlerIsFor(t *testing.T) {
+func TestRunnerReceivesOnlyEventsThatMatchItsFilter(t *testing.T) {
 	for what, test := range map[string]struct {
-		wanted *link.Wanted
+		wanted *link.EventFilter
 		sent   []string
 	}{
 		"before the runner has said anything": {nil, []string{"deploy", "backup", "deploy"}},
-		"handlers for all events":             {&link.Wanted{All: true}, []string{"deploy", "backup", "deploy"}},
-		"a handler for one name":              {&link.Wanted{Names: []string{"backup"}}, []string{"backup"}},
-		"no handler":                          {new(link.Wanted), nil},
+		"handlers for all events":             {&link.EventFilter{All: true}, []string{"deploy", "backup", "deploy"}},
+		"a handler for one name":              {&link.EventFilter{Names: []string{"backup"}}, []string{"backup"}},
+		"no handler":                          {new(link.EventFilter), nil},
 	} {
 		t.Run(what, func(t *testing.T) {
 			a, b := net.Pipe()
@@ -29,7 +29,7 @@ func TestRunnerIsSentOnlyWhatAHandlerIsFor(t *testing.T) {
 			acknowledged := 0
 			r.OnAcknowledged(func(keys ...[16]byte) { acknowledged += len(keys) })
 			if test.wanted != nil {
-				r.Hear(test.wanted)
+				r.HandleMessage(test.wanted)
 			}
 			for i, name := range []string{"deploy", "backup", "deploy"} {
 				if err := r.Event(secgossip.Event{ID: [16]byte{byte(i)}, Name: name, Raw: []byte(name)}); err != nil {
@@ -41,19 +41,19 @@ func TestRunnerIsSentOnlyWhatAHandlerIsFor(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if got, ok := m.(*link.Signed); !ok || string(got.Raw) != want {
+				if got, ok := m.(*link.SignedEvent); !ok || string(got.Raw) != want {
 					t.Errorf("the runner got %+v, want %q", m, want)
 				}
 			}
 			if acknowledged != 3-len(test.sent) {
 				t.Errorf("%d events acknowledged, want those that were not sent", acknowledged)
 			}
-			if err := network.Send(new(link.Final)); err != nil {
+			if err := network.Send(new(link.ExitStatus)); err != nil {
 				t.Fatal(err)
 			}
 			if m, err := runner.Receive(); err != nil {
 				t.Error(err)
-			} else if _, ok := m.(*link.Final); !ok {
+			} else if _, ok := m.(*link.ExitStatus); !ok {
 				t.Errorf("the runner also got %+v", m)
 			}
 			network.Close()

@@ -14,7 +14,7 @@ import (
 
 // ListHandlers lists the handlers and their status.
 func (s *service) ListHandlers(context.Context, *secgossipv1.ListHandlersRequest) (*secgossipv1.ListHandlersResponse, error) {
-	answer, err := s.Runner.Ask(&link.Ask{Handler: -1})
+	answer, err := s.Runner.Ask(&link.StatusRequest{Handler: -1})
 	if err != nil {
 		return nil, noRunnerAnswer(err)
 	}
@@ -67,7 +67,7 @@ func shortenOutput(output []byte, omitted uint64) ([]byte, uint64) {
 }
 
 func listRuns(runner *runnerclient.Runner, req *secgossipv1.ListRunsRequest) (*secgossipv1.ListRunsResponse, error) {
-	ask := &link.Ask{Runs: int(min(req.GetLimit(), defaultRuns)), EventID: req.GetEventId(), Handler: -1, Failing: req.GetFailing()}
+	ask := &link.StatusRequest{Runs: int(min(req.GetLimit(), defaultRuns)), EventID: req.GetEventId(), Handler: -1, Failing: req.GetFailing()}
 	if ask.Runs == 0 {
 		ask.Runs = defaultRuns
 	}

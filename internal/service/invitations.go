@@ -61,7 +61,7 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 // ListInvitations returns the invitations that can still be used at this agent.
 func (s *service) ListInvitations(context.Context, *secgossipv1.ListInvitationsRequest) (*secgossipv1.ListInvitationsResponse, error) {
 	out, now := new(secgossipv1.ListInvitationsResponse), time.Now()
-	for _, one := range s.Runner.Guests() {
+	for _, one := range s.Runner.Invitations() {
 		id, hosts := rpcauth.InvitationName(one.Host), max(1, one.Hosts)
 		isClosed := s.Trust.CheckRevoked(pki.KindClient, id, nil, time.Unix(0, 0)) != nil || one.Mark != s.Trust.ListMark()
 		if one.Ends <= now.Unix() || one.Used >= hosts || isClosed {
