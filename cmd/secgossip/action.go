@@ -48,7 +48,7 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 	}
 	outcome, err := action.Ask(ctx, name)
 	switch {
-	case errors.Is(err, action.ErrNone) && os.Getenv(handedMembers) != "":
+	case errors.Is(err, action.ErrNone) && os.Getenv(snapshotVariable) != "":
 		return &home.Problem{
 			Err:  fmt.Errorf("%w: this handler may ask for no action", errForbidden),
 			Next: "name it by `actions` in the handler's settings, and its command by `actions` beside `handlers`",

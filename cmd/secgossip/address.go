@@ -16,11 +16,11 @@ import (
 // defaultRPC is where an agent listens unless told otherwise.
 const defaultRPC = client.DefaultAddr
 
-// serfAddress is the variable by which scripts for Serf name an agent.
-const serfAddress = "SERF_RPC_ADDR"
+// serfAddrVariable is the variable by which scripts for Serf name an agent.
+const serfAddrVariable = "SERF_RPC_ADDR"
 
-// isHere reports whether an agent on this host could listen at addr.
-func isHere(addr string) bool {
+// isLocalAddress reports whether an agent on this host could listen at addr.
+func isLocalAddress(addr string) bool {
 	at, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return false
@@ -47,8 +47,8 @@ func hostAddresses() (all []netip.AddrPort) {
 	return all
 }
 
-// onlyPrivate returns the first of some addresses if all are private. Otherwise it returns none.
-func onlyPrivate(all []netip.AddrPort) netip.Addr {
+// firstIfAllPrivate returns the first of some addresses if all are private. Otherwise it returns none.
+func firstIfAllPrivate(all []netip.AddrPort) netip.Addr {
 	isPublic := func(at netip.AddrPort) bool { return !at.Addr().IsPrivate() }
 	if len(all) == 0 || slices.ContainsFunc(all, isPublic) {
 		return netip.Addr{}
@@ -59,7 +59,7 @@ func onlyPrivate(all []netip.AddrPort) netip.Addr {
 // agentAddress is where the agent's RPC is, and who says so, for errors. A home that
 // names no other than the default, which every home of ours does, says nothing.
 func (e *env) agentAddress(at home.Home, inHome string) (addr, from string, err error) {
-	theirs := os.Getenv(serfAddress)
+	theirs := os.Getenv(serfAddrVariable)
 	switch {
 	case e.rpcAddr != "":
 		addr = e.rpcAddr
@@ -68,10 +68,10 @@ func (e *env) agentAddress(at home.Home, inHome string) (addr, from string, err 
 	case settings.RPCAddrOf(at) != "":
 		addr, from = settings.RPCAddrOf(at), "config.yaml of the home"
 	case theirs != "":
-		addr, from = theirs, serfAddress
+		addr, from = theirs, serfAddrVariable
 	}
-	if addr = cmp.Or(addr, defaultRPC); from != "" && from != serfAddress && theirs != "" && theirs != addr {
-		e.warn(fmt.Sprintf("%s=%s is ignored: %s says %s; --rpc-addr names another agent", serfAddress, safe(theirs), from, safe(addr)))
+	if addr = cmp.Or(addr, defaultRPC); from != "" && from != serfAddrVariable && theirs != "" && theirs != addr {
+		e.warn(fmt.Sprintf("%s=%s is ignored: %s says %s; --rpc-addr names another agent", serfAddrVariable, safeText(theirs), from, safeText(addr)))
 	}
 	if err := client.CheckAddr(addr); err != nil && from != "" {
 		return "", "", fmt.Errorf("%w: %s: %w", errUsage, from, err)

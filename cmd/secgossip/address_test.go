@@ -32,7 +32,7 @@ func TestWhereTheAgentIs(t *testing.T) {
 		{client: "192.0.2.2:7373", settings: "0.0.0.0:7400", want: "192.0.2.2:7373"},
 		{flag: "192.0.2.3:1", client: "192.0.2.2:7373", settings: "0.0.0.0:7400", serf: "192.0.2.1:7373", want: "192.0.2.3:1"},
 	} {
-		t.Setenv(serfAddress, test.serf)
+		t.Setenv(serfAddrVariable, test.serf)
 		at := home.Home(t.TempDir())
 		if test.settings != "" {
 			if err := os.WriteFile(filepath.Join(string(at), "config.yaml"), []byte("rpc-addr: "+test.settings), 0o600); err != nil {
@@ -42,7 +42,7 @@ func TestWhereTheAgentIs(t *testing.T) {
 		var stderr bytes.Buffer
 		e := &env{stderr: &stderr, rpcAddr: test.flag}
 		got, from, err := e.agentAddress(at, test.client)
-		if got != test.want || (err == nil) != (test.want != "") || (from == serfAddress) != (got != "" && got == test.serf && test.client != got) {
+		if got != test.want || (err == nil) != (test.want != "") || (from == serfAddrVariable) != (got != "" && got == test.serf && test.client != got) {
 			t.Errorf("%+v: got %q from %q, %v", test, got, from, err)
 		}
 		if warned := strings.Contains(stderr.String(), "SERF_RPC_ADDR="+test.serf+" is ignored"); warned != test.warned {
@@ -56,7 +56,7 @@ func TestAnAgentListensWhereItsHostIs(t *testing.T) {
 		"127.0.0.1:4000": true, "0.0.0.0:7373": true, "[::]:7373": true,
 		"192.0.2.1:7373": false, "localhost:7373": false, "": false,
 	} {
-		if got := isHere(addr); got != want {
+		if got := isLocalAddress(addr); got != want {
 			t.Errorf("%q: got %v", addr, got)
 		}
 	}
@@ -71,7 +71,7 @@ func TestPrivateAddressesAreNamedIfThereAreNoOthers(t *testing.T) {
 		for _, text := range strings.Fields(addresses) {
 			all = append(all, netip.MustParseAddrPort(text))
 		}
-		if got := onlyPrivate(all).String(); got != want {
+		if got := firstIfAllPrivate(all).String(); got != want {
 			t.Errorf("%q: got %s, want %s", addresses, got, want)
 		}
 	}

@@ -98,7 +98,7 @@ at once. The next start rejoins by itself, but after "secgossip leave" only with
 	f.BoolVar(&flags.Rejoin, "rejoin", false, "go back to the cluster at the next start even after secgossip leave")
 	f.BoolVar(&flags.Replay, "replay", false, "without an event journal, also accept events fired before this start")
 	f.BoolVar(&flags.SignedOnly, "signed-reports-only", false, "ignore what is said of members without a signature, as older agents do")
-	f.StringVar(&flags.ReconnectTimeout, "reconnect-timeout", "", "remove a failed member after this `DURATION` (default "+asPeopleWrite(defaults.ReconnectTimeout)+")")
+	f.StringVar(&flags.ReconnectTimeout, "reconnect-timeout", "", "remove a failed member after this `DURATION` (default "+formatDefaultDuration(defaults.ReconnectTimeout)+")")
 	f.StringVar(&flags.TombstoneTimeout, "tombstone-timeout", "", "remove a member that left after this `DURATION` (default "+defaults.TombstoneTimeout+")")
 	f.StringArrayVar(&flags.EventHandlers, "event-handler", nil, "`[FILTER=]PROGRAM` to run on events, a path or a command line; several filters have commas between them; repeat for more")
 	f.StringArrayVar(&flags.HandlerWritable, "handler-writable", nil, "`PATH` that handlers may write to; repeat for more")

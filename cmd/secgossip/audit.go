@@ -24,7 +24,7 @@ import (
 )
 
 func newAuditCmd(e *env) *cobra.Command {
-	return group("audit", "Show what was changed and refused on this host, and check the record of it", "  secgossip audit show --since 24h",
+	return newGroupCmd("audit", "Show what was changed and refused on this host, and check the record of it", "  secgossip audit show --since 24h",
 		newAuditShowCmd(e), newAuditVerifyCmd(e))
 }
 
@@ -82,24 +82,24 @@ refusal. Run it as root or as the agent's user. The agent need not run.`,
 // auditLine is a record as text. another says that the client has another token than the one that had its name
 // before: then it may be another client.
 func auditLine(r audit.Record, another bool) string {
-	parts := []string{r.Time.Format(time.RFC3339), safe(r.What)}
+	parts := []string{r.Time.Format(time.RFC3339), safeText(r.What)}
 	if r.Name != "" {
-		parts = append(parts, safe(r.Name))
+		parts = append(parts, safeText(r.Name))
 	}
 	if r.By != "" {
-		parts = append(parts, "by "+safe(r.By))
+		parts = append(parts, "by "+safeText(r.By))
 	}
 	if another {
-		parts = append(parts, "with token "+safe(r.Token))
+		parts = append(parts, "with token "+safeText(r.Token))
 	}
 	if r.Detail != "" {
-		parts = append(parts, "("+safe(r.Detail)+")")
+		parts = append(parts, "("+safeText(r.Detail)+")")
 	}
 	if r.Witness != nil {
 		parts = append(parts, fmt.Sprintf("(its record %d, %v)", r.Witness.Number, r.Witness.Hash))
 	}
 	if r.Result != "" {
-		parts = append(parts, "REFUSED: "+safe(r.Result))
+		parts = append(parts, "REFUSED: "+safeText(r.Result))
 	}
 	return strings.Join(parts, " ")
 }
@@ -184,7 +184,7 @@ query:_witness. Exit code 5 means that some members did not answer.`,
 			if err := e.printResult(view, func(w io.Writer) {
 				fmt.Fprintf(w, "Records %d to %d are as they were written.\n", view.First, head.Number)
 				if len(view.Witnesses) > 0 {
-					fmt.Fprintf(w, "Other members have seen them, and say the same: %s.\n", safe(strings.Join(view.Witnesses, ", ")))
+					fmt.Fprintf(w, "Other members have seen them, and say the same: %s.\n", safeText(strings.Join(view.Witnesses, ", ")))
 				} else if asking == nil && len(missing) == 0 {
 					fmt.Fprintln(w, "No other member has seen them: some are told every minute.")
 				}
@@ -192,7 +192,7 @@ query:_witness. Exit code 5 means that some members did not answer.`,
 				return err
 			}
 			if asking != nil {
-				e.warn("the other members could not be asked: " + safe(errorText(asking)))
+				e.warn("the other members could not be asked: " + safeText(errorText(asking)))
 			}
 			return silentNodesError(missing, "they may have seen other records: run `secgossip audit verify` again when `secgossip members` shows them alive")
 		},
@@ -206,7 +206,7 @@ func (e *env) askWitnesses(ctx context.Context, node string) (witnessed map[stri
 		return nil, nil, err
 	}
 	defer s.Close()
-	if err := s.allUnderstand(ctx, outcome.Since); err != nil {
+	if err := s.checkMemberVersions(ctx, outcome.Since); err != nil {
 		return nil, nil, s.explainCallError(err)
 	}
 	witnessed = make(map[string][]audit.Head)

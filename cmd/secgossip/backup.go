@@ -68,7 +68,7 @@ later.`,
 			if err := home.WriteBackup(out, sealed); err != nil {
 				return err
 			}
-			e.did("a backup was written to %s", out)
+			e.recordChange("a backup was written to %s", out)
 			return e.printResult(map[string]any{"out": out, "root": at.HasRoot()}, func(w io.Writer) {
 				fmt.Fprintf(w, "The backup of %s is in %s. Keep it and its passphrase in two places: whoever has both has this host", at, out)
 				if at.HasRoot() {
@@ -124,7 +124,7 @@ With --root it only puts the cluster's root into the home of a node, to make a k
 				return err
 			}
 			defer clear(order.Passphrase)
-			order.From = untilDone{ctx, order.From}
+			order.From = contextReader{ctx, order.From}
 			if onlyRoot {
 				return e.restoreRoot(ctx, at, order)
 			}
@@ -142,13 +142,13 @@ func (e *env) restoreHome(ctx context.Context, at home.Home, order home.RestoreO
 	if err != nil {
 		return err
 	}
-	e.did("the home %s was restored", at)
+	e.recordChange("the home %s was restored", at)
 	view := map[string]any{
 		"home": string(at), "cluster": restored.Cluster, "node": restored.Node, "made": restored.Made, "root": restored.Root,
 		"renewed": append([]string{}, restored.Renewed...),
 	}
 	return e.printResult(view, e.withHints(func(w io.Writer) {
-		fmt.Fprintf(w, "%s is what it was at %s, in cluster %s.\n", at, formatLocalDate(restored.Made), restored.Cluster)
+		fmt.Fprintf(w, "%s is what it was at %s, in cluster %s.\n", at, formatDate(restored.Made), restored.Cluster)
 		if len(restored.Renewed) > 0 {
 			fmt.Fprintf(w, "Renewed: %s.\n", strings.Join(restored.Renewed, ", "))
 		}
@@ -160,7 +160,7 @@ func (e *env) restoreHome(ctx context.Context, at home.Home, order home.RestoreO
 		}
 		if advertised, err := settings.Advertised(at); err == nil && len(advertised) > 0 {
 			fmt.Fprintf(w, "It tells others that it is at %s. If this host has another address, correct `advertise` in %s first.\n",
-				safe(strings.Join(advertised, ", ")), filepath.Join(string(at), "config.yaml"))
+				safeText(strings.Join(advertised, ", ")), filepath.Join(string(at), "config.yaml"))
 		}
 		if restored.Node != "" {
 			fmt.Fprint(w, "Evictions and bans since then are not in the backup: it learns them from the first member that it meets. If no other host is left,\n"+
@@ -179,7 +179,7 @@ func (e *env) restoreRoot(ctx context.Context, at home.Home, order home.RestoreO
 	if err := at.RestoreRoot(order); err != nil {
 		return err
 	}
-	e.did("the root was put into %s", at)
+	e.recordChange("the root was put into %s", at)
 	return e.printResult(map[string]string{"home": string(at)}, func(w io.Writer) {
 		fmt.Fprintf(w, "The cluster's root is in %s/ca. Make keepers with it, and remove it then.\n", at)
 	})

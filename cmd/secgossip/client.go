@@ -27,8 +27,8 @@ type session struct {
 	addr     string       // as errors show it
 	timeout  time.Duration
 
-	isOwn bool           // the agent is that of the home, on this host
-	host  *client.Client // it, through its socket, if that is used beside the client
+	isLocalAgent bool           // the agent is that of the home, on this host
+	host         *client.Client // it, through its socket, if that is used beside the client
 }
 
 // connect reads the client of the home and prepares calls to the agent.
@@ -36,8 +36,8 @@ func (e *env) connect() (*session, error) {
 	if e.timeout <= 0 {
 		return nil, fmt.Errorf("%w: --timeout %s: want more than nothing", errUsage, e.timeout)
 	}
-	if e.insideRun() {
-		return nil, errInside
+	if e.isHandlerWithoutClient() {
+		return nil, errHandlerHasNoClient
 	}
 	at, err := e.home()
 	if err != nil {
@@ -58,21 +58,21 @@ func (e *env) connect() (*session, error) {
 	agent := client.New(operator, addr)
 	agent.Timeout = e.timeout
 	agent.Busy = func(reason string, pause time.Duration) {
-		e.warn(fmt.Sprintf("the agent is busy (%s); the same event is fired again in %v", safe(reason), pause))
+		e.warn(fmt.Sprintf("the agent is busy (%s); the same event is fired again in %v", safeText(reason), pause))
 	}
-	isOwn := e.rpcAddr == "" && !at.HasClientAlone() && isHere(addr)
-	return &session{Client: agent, operator: operator, addr: shown, timeout: e.timeout, isOwn: isOwn}, nil
+	isOwn := e.rpcAddr == "" && !at.HasClientAlone() && isLocalAddress(addr)
+	return &session{Client: agent, operator: operator, addr: shown, timeout: e.timeout, isLocalAgent: isOwn}, nil
 }
 
-// connectToLook is connect for what a host may ask its own agent without a client. Where there is no
+// connectWithSocket is connect for what a host may ask its own agent without a client. Where there is no
 // client, or one that may do less, it calls the agent through its socket.
-func (e *env) connectToLook() (*session, error) {
+func (e *env) connectWithSocket() (*session, error) {
 	s, err := e.connect()
 	if err == nil {
-		s.lookAsHost(e.hostSocket())
+		s.useHostSocket(e.hostSocket())
 		return s, nil
 	}
-	if e.rpcAddr != "" || errors.Is(err, errUsage) || errors.Is(err, errInside) {
+	if e.rpcAddr != "" || errors.Is(err, errUsage) || errors.Is(err, errHandlerHasNoClient) {
 		return nil, err
 	}
 	socket := e.hostSocket()
@@ -130,21 +130,21 @@ func (e *env) hostSocket() string {
 
 // callAgent runs one call to the agent within the timeout.
 func (e *env) callAgent(ctx context.Context, f func(ctx context.Context, s *session) error) error {
-	return e.callBy(ctx, e.connect, f)
+	return e.callWith(ctx, e.connect, f)
 }
 
-// askAgent is call for what connectToLook is for.
-func (e *env) askAgent(ctx context.Context, f func(ctx context.Context, s *session) error) error {
-	err := e.callBy(ctx, e.connectToLook, f)
-	if own := e.evictedHost(err); own != nil {
-		return e.callBy(ctx, func() (*session, error) { return own, nil }, f)
+// callWithSocket is call for what connectToLook is for.
+func (e *env) callWithSocket(ctx context.Context, f func(ctx context.Context, s *session) error) error {
+	err := e.callWith(ctx, e.connectWithSocket, f)
+	if own := e.socketIfEvicted(err); own != nil {
+		return e.callWith(ctx, func() (*session, error) { return own, nil }, f)
 	}
 	return err
 }
 
-// evictedHost returns a session by the socket of this host if err is that the agent of this host was evicted. The
+// socketIfEvicted returns a session by the socket of this host if err is that the agent of this host was evicted. The
 // agent can say why, and nobody else has that socket.
-func (e *env) evictedHost(err error) *session {
+func (e *env) socketIfEvicted(err error) *session {
 	socket := e.hostSocket()
 	if !errors.Is(err, pki.ErrRevoked) && !errors.Is(err, pki.ErrNotListed) || e.rpcAddr != "" || client.CheckSocket(socket) != nil {
 		return nil
@@ -152,7 +152,7 @@ func (e *env) evictedHost(err error) *session {
 	return e.connectToHost(socket)
 }
 
-func (e *env) callBy(ctx context.Context, open func() (*session, error), f func(ctx context.Context, s *session) error) error {
+func (e *env) callWith(ctx context.Context, open func() (*session, error), f func(ctx context.Context, s *session) error) error {
 	s, err := open()
 	if err != nil {
 		return err
@@ -180,7 +180,7 @@ func (s *session) explainCallError(err error) error {
 		case connect.CodeUnauthenticated:
 			return s.explainRefusal(err)
 		case connect.CodeCanceled: // not by us: then there is no answer
-			return s.stopped()
+			return s.stoppedError()
 		}
 		return err
 	}
@@ -188,42 +188,42 @@ func (s *session) explainCallError(err error) error {
 	var broken *net.OpError // of a stream that was open
 	switch {
 	case isRefusedHandshake(err):
-		return fmt.Errorf("%w: the agent at %s does not accept this client's certificate: %w", errForbidden, s.addr, cause(err))
+		return fmt.Errorf("%w: the agent at %s does not accept this client's certificate: %w", errForbidden, s.addr, rootCause(err))
 	case errors.Is(err, client.ErrOtherNode):
-		return fmt.Errorf("%w: %w", errUnreachable, cause(err)) // with what to do
+		return fmt.Errorf("%w: %w", errUnreachable, rootCause(err)) // with what to do
 	case errors.Is(err, pki.ErrRevoked), errors.Is(err, pki.ErrNotListed):
 		return &home.Problem{
-			Err:  fmt.Errorf("%w: %s: do not believe what answers there: %w", errUnreachable, s.addr, cause(err)),
+			Err:  fmt.Errorf("%w: %s: do not believe what answers there: %w", errUnreachable, s.addr, rootCause(err)),
 			Next: "call another agent by --rpc-addr. If the host is yours again, enroll it anew: `keeper: secgossip invite NAME` on a keeper",
 		}
 	case errors.Is(err, pki.ErrExpired), errors.Is(err, pki.ErrNotYetValid):
 		return &home.Problem{
-			Err: fmt.Errorf("%w: the agent at %s runs, but the cluster does not accept its node: %w", errUnreachable, s.addr, cause(err)),
+			Err: fmt.Errorf("%w: the agent at %s runs, but the cluster does not accept its node: %w", errUnreachable, s.addr, rootCause(err)),
 			Next: "until 30 days after its end a keeper renews its certificate: the log there says what is missing. Later, " +
 				"enroll that host again: `keeper: secgossip invite NAME` on a keeper, and `other: secgossip enroll` there once its home is moved away. If the date here is wrong, set the clock",
 		}
 	case errors.Is(err, pki.ErrRootReplaced):
 		return &home.Problem{
-			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, s.addr, cause(err)),
+			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, s.addr, rootCause(err)),
 			Next: "its agent does not know the new root yet. Have it read its home again: `systemctl reload secgossip` on that host, or SIGHUP",
 		}
 	case errors.Is(err, pki.ErrSignerRevoked):
 		return &home.Problem{
-			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, s.addr, cause(err)),
+			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, s.addr, rootCause(err)),
 			Next: "another keeper gives it a new certificate within a minute: try again then",
 		}
-	case isStranger(err):
+	case isUntrustedCertificate(err):
 		return &home.Problem{
-			Err: fmt.Errorf("%w: %s has no valid certificate of this cluster: %w", errUnreachable, s.addr, cause(err)),
+			Err: fmt.Errorf("%w: %s has no valid certificate of this cluster: %w", errUnreachable, s.addr, rootCause(err)),
 			Next: "another cluster's agent may listen there, or bundle.pem in your home is another cluster's; " +
 				"name the right agent by --rpc-addr",
 		}
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return s.stopped()
+		return s.stoppedError()
 	case errors.Is(err, context.DeadlineExceeded):
 		err = fmt.Errorf("%w: no answer from %s within %s", errUnreachable, s.addr, s.timeout)
 	case errors.As(err, &transport), errors.As(err, &broken), answer.Code() == connect.CodeUnavailable:
-		err = fmt.Errorf("%w: %s: %w", errUnreachable, s.addr, cause(err))
+		err = fmt.Errorf("%w: %s: %w", errUnreachable, s.addr, rootCause(err))
 	default:
 		return err
 	}
@@ -233,8 +233,8 @@ func (s *session) explainCallError(err error) error {
 	}
 }
 
-// stopped says that the agent ended in the middle of a call.
-func (s *session) stopped() error {
+// stoppedError says that the agent ended in the middle of a call.
+func (s *session) stoppedError() error {
 	return &home.Problem{
 		Err:  fmt.Errorf("%w: %s ended before its answer was complete", errStopped, s.addr),
 		Next: "its log says why. What was begun may have been done: `secgossip status` and `secgossip keys list` show how things stand",
@@ -256,9 +256,9 @@ func (s *session) explainRefusal(err error) error {
 	return &home.Problem{Err: err, Next: next}
 }
 
-// cause is the error below the layers of Connect and HTTP, which only repeat the
+// rootCause is the error below the layers of Connect and HTTP, which only repeat the
 // code and the address.
-func cause(err error) error {
+func rootCause(err error) error {
 	var op *net.OpError
 	if errors.As(err, &op) {
 		return op.Err
@@ -281,8 +281,8 @@ func isRefusedHandshake(err error) bool {
 	return strings.Contains(err.Error(), "remote error: tls:")
 }
 
-// isStranger reports whether we turned the agent's certificate away.
-func isStranger(err error) bool {
+// isUntrustedCertificate reports whether we turned the agent's certificate away.
+func isUntrustedCertificate(err error) bool {
 	for _, refusal := range []error{pki.ErrForeign, pki.ErrProfile, pki.ErrMismatch} {
 		if errors.Is(err, refusal) {
 			return true

@@ -120,7 +120,7 @@ func TestUnprintableTextFromTheNetworkIsEscaped(t *testing.T) {
 		"":                "",
 		"with \"quotes\"": `with "quotes"`,
 	} {
-		if got := safe(text); got != want {
+		if got := safeText(text); got != want {
 			t.Errorf("%q: got %s, want %s", text, got, want)
 		}
 	}

@@ -41,19 +41,19 @@ func (e *env) completeRevocable() completer {
 		switch {
 		case len(args) == 0:
 			kinds := []string{"client\tonly the client of the name that follows", "node\tonly the host of the name that follows"}
-			return slices.Concat(kinds, e.listMemberNames(notEvicted...), e.listClientNames())
+			return slices.Concat(kinds, e.listMemberNames(unevictedStatuses...), e.listClientNames())
 		case len(args) > 1:
 			return nil
 		case args[0] == "client":
 			return e.listClientNames()
 		case kindFlags[args[0]] == "host":
-			return e.listMemberNames(notEvicted...)
+			return e.listMemberNames(unevictedStatuses...)
 		}
 		return nil
 	})
 }
 
-var notEvicted = slices.DeleteFunc(slices.Clone(statuses), func(status string) bool { return status == "evicted" })
+var unevictedStatuses = slices.DeleteFunc(slices.Clone(statuses), func(status string) bool { return status == "evicted" })
 
 // completeNodeFlag offers names of members behind a flag.
 func (e *env) completeNodeFlag(cmd *cobra.Command, flag string) {
@@ -118,5 +118,5 @@ func (e *env) listClientNames() (names []string) {
 // askForNames calls the agent. An error means that there are no names to offer.
 func (e *env) askForNames(f func(ctx context.Context, s *session) error) {
 	e.timeout = completionTimeout
-	_ = e.callBy(context.Background(), e.connectToLook, f)
+	_ = e.callWith(context.Background(), e.connectWithSocket, f)
 }

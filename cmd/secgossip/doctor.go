@@ -29,7 +29,7 @@ type doctorView struct {
 	Notes    []doctor.Finding `json:"notes"` // which may be as they should
 	Reach    []doctor.Heard   `json:"reach"` // what members say, the agent's own node first
 
-	silent bool // there are findings, and all are that other nodes do not answer
+	hasOnlySilentNodes bool // there are findings, and all are that other nodes do not answer
 }
 
 func newDoctorCmd(e *env) *cobra.Command {
@@ -54,7 +54,7 @@ out; names and addresses of hosts are in it.`,
 			}
 			for _, list := range [][]doctor.Finding{view.Findings, view.Notes} {
 				for i := range list {
-					list[i].Next = e.here(list[i].Next)
+					list[i].Next = e.localizeHint(list[i].Next)
 				}
 			}
 			if bundle != "" {
@@ -65,20 +65,20 @@ out; names and addresses of hosts are in it.`,
 			if err := e.printResult(view, func(w io.Writer) { describeFindings(w, view) }); err != nil {
 				return err
 			}
-			return view.verdict()
+			return view.asError()
 		},
 	}
 	cmd.Flags().StringVar(&bundle, "bundle", "", "also write a new `FILE` for somebody who helps, without secrets")
 	return cmd
 }
 
-// verdict is nil if nothing is wrong.
-func (v doctorView) verdict() error {
+// asError is nil if nothing is wrong.
+func (v doctorView) asError() error {
 	switch {
 	case len(v.Findings) == 0:
 		return nil
-	case v.silent:
-		return fmt.Errorf("%w: see above", errSilent)
+	case v.hasOnlySilentNodes:
+		return fmt.Errorf("%w: see above", errNotReached)
 	case len(v.Findings) == 1:
 		return errors.New("1 problem was found")
 	}
@@ -88,8 +88,8 @@ func (v doctorView) verdict() error {
 // examine looks at the home, at this host if the home has a node, and at what its agent says.
 func (e *env) examine(ctx context.Context) (doctorView, error) {
 	view := doctorView{Findings: []doctor.Finding{}, Notes: []doctor.Finding{}, Reach: []doctor.Heard{}}
-	if e.insideRun() {
-		return view, errInside
+	if e.isHandlerWithoutClient() {
+		return view, errHandlerHasNoClient
 	}
 	at, err := e.home()
 	if errors.Is(err, keyring.ErrLockedMemory) {
@@ -99,7 +99,7 @@ func (e *env) examine(ctx context.Context) (doctorView, error) {
 	if err != nil {
 		return view, err
 	}
-	if err := e.mayExamine(at); err != nil {
+	if err := e.checkHomeAccess(at); err != nil {
 		return view, err
 	}
 	view.Home = string(at)
@@ -111,8 +111,8 @@ func (e *env) examine(ctx context.Context) (doctorView, error) {
 	return view, nil
 }
 
-// mayExamine says so if the home is not there for this user, and is for another.
-func (e *env) mayExamine(at home.Home) error {
+// checkHomeAccess says so if the home is not there for this user, and is for another.
+func (e *env) checkHomeAccess(at home.Home) error {
 	_, err := at.ReadFiles(at.Inside())
 	switch {
 	case errors.Is(err, fs.ErrPermission):
@@ -120,7 +120,7 @@ func (e *env) mayExamine(at home.Home) error {
 			Err:  fmt.Errorf("%w: %s is another user's", errForbidden, at),
 			Next: fmt.Sprintf("run this as root: `sudo secgossip --home %s doctor`", shell.Quote(string(at))),
 		}
-	case errors.Is(err, home.ErrMissing) && !at.HasClientAlone() && e.usesInstalled(at):
+	case errors.Is(err, home.ErrMissing) && !at.HasClientAlone() && e.hasInstalledHomeOnly(at):
 		return &home.Problem{
 			Err:  fmt.Errorf("%w: this user has no home, and that of this host's agent is %s", errForbidden, home.InstalledHome),
 			Next: "run this as root: `sudo secgossip doctor`",
@@ -129,9 +129,9 @@ func (e *env) mayExamine(at home.Home) error {
 	return nil
 }
 
-// usesInstalled reports whether a home that is not there is only the default of this user, and
+// hasInstalledHomeOnly reports whether a home that is not there is only the default of this user, and
 // the host has another.
-func (e *env) usesInstalled(at home.Home) bool {
+func (e *env) hasInstalledHomeOnly(at home.Home) bool {
 	if e.homeDir != "" || os.Getenv("SECGOSSIP_HOME") != "" || at == home.InstalledHome {
 		return false
 	}
@@ -178,14 +178,14 @@ func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView
 		return
 	}
 	e.warnOfClient(s, &health)
-	view.silent = len(view.Findings) == 0
+	view.hasOnlySilentNodes = len(view.Findings) == 0
 	if health.Members["alive"] > 1 { // they have compared their clocks
 		view.Notes = slices.DeleteFunc(view.Notes, func(f doctor.Finding) bool { return f.Check == doctor.Clock })
 	}
 	view.Notes = append(view.Notes, doctor.Weaker(health.sandbox)...)
 	view.Reach = s.askReachability(ctx)
 	for _, f := range doctor.Reached(view.Reach) {
-		view.Findings, view.silent = append(view.Findings, f), false
+		view.Findings, view.hasOnlySilentNodes = append(view.Findings, f), false
 	}
 	probed := slices.ContainsFunc(view.Reach, func(h doctor.Heard) bool { return len(h.Endpoints) > 0 && h.Problem == "" })
 	for _, warning := range health.Warnings {
@@ -195,7 +195,7 @@ func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView
 		if slices.ContainsFunc(view.Findings, func(f doctor.Finding) bool { return f.What == warning.What }) {
 			continue // the home says it too
 		}
-		view.silent = view.silent && errors.Is(warning.code, errSilent)
+		view.hasOnlySilentNodes = view.hasOnlySilentNodes && errors.Is(warning.code, errNotReached)
 		view.Findings = append(view.Findings, doctor.Reported(warning.What, warning.Cause, warning.step))
 	}
 	for _, advice := range health.Advice {
@@ -230,22 +230,22 @@ func describeFindings(w io.Writer, view doctorView) {
 
 func describeFinding(w io.Writer, title string, f doctor.Finding) {
 	for _, part := range [][2]string{{title, f.What}, {"   cause: ", f.Cause}, {"   do:    ", f.Next}} {
-		io.WriteString(w, wrapped(part[0], part[1]))
+		io.WriteString(w, wrapParagraph(part[0], part[1]))
 	}
 }
 
 // lineWidth is how wide terminals are at least.
 const lineWidth = 80
 
-// wrapped breaks a text into lines, of which the others are as far in as the first. A command
+// wrapParagraph breaks a text into lines, of which the others are as far in as the first. A command
 // stays on one line, so that it can be copied.
-func wrapped(first, text string) string {
+func wrapParagraph(first, text string) string {
 	var out strings.Builder
 	indent := strings.Repeat(" ", len(first))
 	for line := range strings.Lines(text) {
 		out.WriteString(first)
 		column := len(first)
-		for i, word := range wordsOf(safe(strings.TrimSpace(line))) {
+		for i, word := range splitOutsideBackquotes(safeText(strings.TrimSpace(line))) {
 			size := len([]rune(word))
 			switch {
 			case i == 0:
@@ -265,8 +265,8 @@ func wrapped(first, text string) string {
 	return out.String()
 }
 
-// wordsOf splits a text at blanks that are not within backquotes.
-func wordsOf(text string) []string {
+// splitOutsideBackquotes splits a text at blanks that are not within backquotes.
+func splitOutsideBackquotes(text string) []string {
 	quoted := false
 	return strings.FieldsFunc(text, func(r rune) bool {
 		if r == '`' {

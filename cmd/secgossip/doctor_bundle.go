@@ -22,7 +22,7 @@ func (e *env) writeBundle(ctx context.Context, path string, view doctorView) err
 		}
 	}
 	if at == home.InstalledHome {
-		b.AddLog(journal(ctx))
+		b.AddLog(readJournal(ctx))
 	}
 	text, err := b.Encode()
 	if err != nil {
@@ -31,7 +31,7 @@ func (e *env) writeBundle(ctx context.Context, path string, view doctorView) err
 	if err := writeNew(path, string(text)+"\n", 0o600); err != nil {
 		return err
 	}
-	e.did("%s was written", path)
+	e.recordChange("%s was written", path)
 	return nil
 }
 
@@ -77,8 +77,8 @@ func (e *env) addAgent(ctx context.Context, at home.Home, b *doctor.Bundle) erro
 	return nil
 }
 
-// journal is the end of the log of the agent that systemd runs; empty if there is none.
-func journal(ctx context.Context) string {
+// readJournal is the end of the log of the agent that systemd runs; empty if there is none.
+func readJournal(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	lines, _ := exec.CommandContext(ctx, "journalctl", "--no-pager", "--output=cat", "--lines=500", "--unit=secgossip").Output()

@@ -32,8 +32,8 @@ func (s *session) askReachability(ctx context.Context) []doctor.Heard {
 // wayText is how the table shows a way. What is not known is a question mark.
 var wayText = map[string]string{"udp": "ok", "stream": "tcp", "none": "NO", "": "?"}
 
-// shownName is how much of a name the table shows: with 13 nodes it has 80 columns then.
-const shownName = 20
+// maxNameWidth is how much of a name the table shows: with 13 nodes it has 80 columns then.
+const maxNameWidth = 20
 
 // describeReach draws who reaches whom.
 func describeReach(w io.Writer, all []doctor.Heard) {
@@ -47,8 +47,8 @@ func describeReach(w io.Writer, all []doctor.Heard) {
 	}
 	rows := [][]string{title}
 	for i, from := range all {
-		name := safe(from.Node)
-		row := []string{fmt.Sprintf("%d %s", i+1, name[:min(len(name), shownName)])}
+		name := safeText(from.Node)
+		row := []string{fmt.Sprintf("%d %s", i+1, name[:min(len(name), maxNameWidth)])}
 		for j, to := range all {
 			if i == j {
 				row = append(row, "-")

@@ -45,7 +45,7 @@ func parseTagFilter(text string) (name, expression string, err error) {
 	if expression == "" {
 		return "", "", &home.Problem{
 			Err:  fmt.Errorf("%w: --tag %.64q has an empty expression", errUsage, text),
-			Next: fmt.Sprintf("check the variable that the value comes from, or write --tag '%[1]s=.*' for any value, or --tag '%[1]s=^$' for no value", safe(name)),
+			Next: fmt.Sprintf("check the variable that the value comes from, or write --tag '%[1]s=.*' for any value, or --tag '%[1]s=^$' for no value", safeText(name)),
 		}
 	}
 	return name, expression, nil

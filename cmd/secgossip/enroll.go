@@ -24,7 +24,7 @@ import (
 )
 
 func newEnrollCmd(e *env) *cobra.Command {
-	var agent newAgent
+	var agent agentSetup
 	var node string
 	cmd := &cobra.Command{
 		Use:   "enroll",
@@ -59,9 +59,9 @@ It needs port 7946 of the keeper, and overwrites nothing.`,
 			if err != nil {
 				return err
 			}
-			e.did("%s %s was enrolled in %s", who.Kind, who.Name, at)
+			e.recordChange("%s %s was enrolled in %s", who.Kind, who.Name, at)
 			if who.Kind == pki.KindNode {
-				if err := agent.awaitRunning(cmd.Context()); err != nil {
+				if err := agent.startService(cmd.Context()); err != nil {
 					return err
 				}
 			}
@@ -70,7 +70,7 @@ It needs port 7946 of the keeper, and overwrites nothing.`,
 					fmt.Fprintf(w, "You are client %s of cluster %s now. Try:\n  secgossip --home %s members\n", who.Name, who.Cluster, shell.Quote(string(at)))
 					return
 				}
-				fmt.Fprintf(w, "This host is %s now. Everything is in %s. %s", who.Name, at, agent.said(at))
+				fmt.Fprintf(w, "This host is %s now. Everything is in %s. %s", who.Name, at, agent.startText(at))
 			})
 		},
 	}
@@ -165,19 +165,19 @@ func nameFor(invitation enroll.Invitation, node string) (pki.Name, error) {
 	return name, nil
 }
 
-// maxPasted bounds what is read to find an invitation, in bytes. It may be in a mail.
-const maxPasted = 64 << 10
+// maxPasteSize bounds what is read to find an invitation, in bytes. It may be in a mail.
+const maxPasteSize = 64 << 10
 
 // readInvitation reads an invitation from the terminal or from stdin, among any other text. It ends
 // as soon as the invitation is whole: a pipe may stay open.
 func (e *env) readInvitation() (enroll.Invitation, error) {
 	_, typed := e.inputTerminal()
 	if typed {
-		e.askedSecret = true
+		e.hasAskedSecret = true
 		defer e.discardTyped()
 		fmt.Fprint(e.stderr, "Paste the line that `secgossip invite` has printed: ")
 	}
-	text := make([]byte, 0, maxPasted)
+	text := make([]byte, 0, maxPasteSize)
 	defer func() { clear(text) }()
 	for {
 		n, ended := e.stdin.Read(text[len(text):cap(text)])
@@ -193,7 +193,7 @@ func (e *env) readInvitation() (enroll.Invitation, error) {
 		case ended != nil:
 			return invitation, errors.Join(err, ended)
 		case len(text) == cap(text):
-			return invitation, fmt.Errorf("%w; %d bytes were read", err, maxPasted)
+			return invitation, fmt.Errorf("%w; %d bytes were read", err, maxPasteSize)
 		case !typed, isBlank && errors.Is(err, enroll.ErrNone):
 		case isBlank, !errors.Is(err, enroll.ErrPart):
 			return invitation, err

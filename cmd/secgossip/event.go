@@ -61,13 +61,13 @@ the event's id for each.`,
 		Example: "  secgossip event --tag role=web.* --wait=done deploy v1.2.3\n  secgossip event --stdin <events.txt",
 	}, func(cmd *cobra.Command, name string, payload []string) error {
 		var err error
-		if req.Payload, err = e.payload(payload, rpcauth.MaxLargePayload); err != nil {
+		if req.Payload, err = e.readPayload(payload, rpcauth.MaxLargePayload); err != nil {
 			return err
 		}
 		if err = options(cmd); err != nil {
 			return err
 		}
-		if wait.done && !cmd.Flags().Changed("coalesce") {
+		if wait.isForHandlers && !cmd.Flags().Changed("coalesce") {
 			req.Coalesce = false // or a later event could replace the one that is waited for
 		}
 		req.Name = name
@@ -93,7 +93,7 @@ the event's id for each.`,
 			return err
 		}
 		req.Coalesce = req.Coalesce && cmd.Flags().Changed("coalesce") // or handlers would run for the last one alone
-		return e.eventLines(cmd.Context(), req)
+		return e.fireFromStdin(cmd.Context(), req)
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&lines, "stdin", false, "read events from stdin, one a line: NAME PAYLOAD")
@@ -145,8 +145,8 @@ func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait ev
 	if err != nil {
 		return explainUnanswered(event, s.explainCallError(err))
 	}
-	e.did("event %s was sent", event.ID)
-	if wait.limit > 0 && !wait.done && req.Name == doneWord {
+	e.recordChange("event %s was sent", event.ID)
+	if wait.limit > 0 && !wait.isForHandlers && req.Name == doneWord {
 		e.warn(fmt.Sprintf("this was an event called %q; to wait for handlers, write --wait=%s", doneWord, doneWord))
 	}
 	s.warnOfNoTarget(ctx, e, req.Nodes, req.Tags)
@@ -167,7 +167,7 @@ func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait ev
 		view.Confirmed, view.Missing = &confirmed, &missing
 	}
 	var hosts []hostResult
-	if err == nil && wait.done {
+	if err == nil && wait.isForHandlers {
 		hosts, err = s.awaitHandlers(ctx, event.ID, confirmed, missing, deadline, progress)
 		view.Hosts = &hosts
 	}
@@ -176,7 +176,7 @@ func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait ev
 		case err != nil:
 		case len(confirmed)+len(missing) == 0:
 			fmt.Fprintln(w, "It is for no live node: see --node and --tag.")
-		case wait.done:
+		case wait.isForHandlers:
 			writeTable(w, resultRows(hosts))
 		default:
 			fmt.Fprintf(w, "%d of %d nodes have it.\n", len(confirmed), len(confirmed)+len(missing))
@@ -188,7 +188,7 @@ func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait ev
 	if err != nil {
 		return fmt.Errorf("the event was fired; what became of it is not known: %w", err)
 	}
-	if wait.done {
+	if wait.isForHandlers {
 		return resultError(event.ID, hosts)
 	}
 	return silentNodesError(missing, "`secgossip members` shows their status; a host that is back before the event expires receives it then")
@@ -220,16 +220,16 @@ func (s *session) awaitReceipts(ctx context.Context, raw []byte, wait time.Durat
 			return nil, nil, s.streamEnd(err)
 		}
 		for _, name := range batch.GetTargets() {
-			progress.set(nodeProgress{name: safe(name), state: "waiting"})
+			progress.set(nodeProgress{name: safeText(name), state: "waiting"})
 		}
 		for _, name := range batch.GetConfirmed() {
 			confirmed = append(confirmed, name)
-			progress.showState(safe(name), "has it", "", time.Now())
+			progress.showState(safeText(name), "has it", "", time.Now())
 		}
 		if summary := batch.GetSummary(); summary != nil {
 			missing = append(missing, summary.GetMissing()...)
 			for _, name := range missing {
-				progress.set(nodeProgress{name: safe(name), state: "silent"})
+				progress.set(nodeProgress{name: safeText(name), state: "silent"})
 			}
 			slices.Sort(confirmed)
 			return confirmed, missing, nil
@@ -237,19 +237,19 @@ func (s *session) awaitReceipts(ctx context.Context, raw []byte, wait time.Durat
 	}
 }
 
-// payload is the payload argument, or stdin for -, of which so many bytes are read at most.
-func (e *env) payload(args []string, most int64) ([]byte, error) {
+// readPayload is the payload argument, or stdin for -, of which so many bytes are read at most.
+func (e *env) readPayload(args []string, most int64) ([]byte, error) {
 	if len(args) == 0 {
 		return nil, nil
 	}
 	if args[0] != "-" {
 		return []byte(args[0]), nil
 	}
-	return e.stdinUpTo(most)
+	return e.readStdin(most)
 }
 
-// stdinUpTo reads all of stdin.
-func (e *env) stdinUpTo(most int64) ([]byte, error) {
+// readStdin reads all of stdin.
+func (e *env) readStdin(most int64) ([]byte, error) {
 	// One byte more than fits, so that a longer payload is refused and not cut.
 	payload, err := io.ReadAll(io.LimitReader(e.stdin, most+1))
 	if int64(len(payload)) > most {

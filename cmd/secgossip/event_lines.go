@@ -32,17 +32,17 @@ type firedLine struct {
 }
 
 const (
-	// maxGathered is how many lines are fired together at most: those that have come while earlier
+	// maxBatchLines is how many lines are fired together at most: those that have come while earlier
 	// ones were fired. Each may have 1 MiB.
-	maxGathered = 64
+	maxBatchLines = 64
 
-	// maxBeside is how many bytes a line may have beside a payload: a name, and blanks.
-	maxBeside = 1 << 10
+	// maxLineOverhead is how many bytes a line may have beside a payload: a name, and blanks.
+	maxLineOverhead = 1 << 10
 )
 
-// eventLines fires an event for each line of stdin, in their order. A line that is wrong does not
+// fireFromStdin fires an event for each line of stdin, in their order. A line that is wrong does not
 // hold up those behind it; an agent that cannot take events does.
-func (e *env) eventLines(ctx context.Context, req rpcauth.EventRequest) error {
+func (e *env) fireFromStdin(ctx context.Context, req rpcauth.EventRequest) error {
 	s, err := e.connect()
 	if err != nil {
 		return err
@@ -50,9 +50,9 @@ func (e *env) eventLines(ctx context.Context, req rpcauth.EventRequest) error {
 	defer s.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	lines, ended := make(chan eventLine, maxGathered), make(chan error, 1)
+	lines, ended := make(chan eventLine, maxBatchLines), make(chan error, 1)
 	go func() {
-		ended <- readEvents(ctx, textfile.NewLines(e.stdin, rpcauth.MaxLargePayload+maxBeside), req, lines)
+		ended <- readEvents(ctx, textfile.NewLines(e.stdin, rpcauth.MaxLargePayload+maxLineOverhead), req, lines)
 		close(lines)
 	}()
 	var first error
@@ -72,7 +72,7 @@ func (e *env) eventLines(ctx context.Context, req rpcauth.EventRequest) error {
 			}
 			if over {
 				fmt.Fprintf(e.stderr, "secgossip: stopped after line %d\n", all[alike-1].number)
-				return e.saidByLine(first)
+				return e.reportedLineError(first)
 			}
 			all = all[alike:]
 		}
@@ -80,18 +80,18 @@ func (e *env) eventLines(ctx context.Context, req rpcauth.EventRequest) error {
 	if err := <-ended; err != nil {
 		return err
 	}
-	return e.saidByLine(first)
+	return e.reportedLineError(first)
 }
 
-// saidByLine ends the command with the exit code of the first error, and shows what to do about it.
-func (e *env) saidByLine(first error) error {
+// reportedLineError ends the command with the exit code of the first error, and shows what to do about it.
+func (e *env) reportedLineError(first error) error {
 	if first == nil {
 		return nil
 	}
 	if hint := hintOf(first); hint != "" {
-		fmt.Fprintf(e.stderr, "secgossip: hint: %s\n", safeLines(e.here(hint)))
+		fmt.Fprintf(e.stderr, "secgossip: hint: %s\n", safeLines(e.localizeHint(hint)))
 	}
-	return errors.Join(errSaid, first)
+	return errors.Join(errReported, first)
 }
 
 // readEvents reads the lines that name an event, "NAME PAYLOAD", until they end.

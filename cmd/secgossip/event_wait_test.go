@@ -9,7 +9,7 @@ import (
 func TestWaitIsATimeOrForHandlers(t *testing.T) {
 	for text, want := range map[string]eventWait{
 		"10s": {limit: 10 * time.Second}, "5 min": {limit: 5 * time.Minute},
-		"done": {limit: defaultDone, done: true}, "Done": {limit: defaultDone, done: true}, "done:20m": {limit: 20 * time.Minute, done: true},
+		"done": {limit: defaultHandlerWait, isForHandlers: true}, "Done": {limit: defaultHandlerWait, isForHandlers: true}, "done:20m": {limit: 20 * time.Minute, isForHandlers: true},
 		"": {}, "done:": {}, "done20m": {}, "donee": {}, "0s": {}, "done:2h": {}, "30": {},
 	} {
 		var got eventWait

@@ -22,7 +22,7 @@ type invitedView struct {
 	Unrecorded []enrollmentView `json:"unrecorded,omitempty"`     // who goes on, and whose inviter is not known
 	Silent     []string         `json:"silent_keepers,omitempty"` // that did not say whom they have let in
 
-	unknown bool // no host or no client of this name is known
+	isUnknown bool // no host or no client of this name is known
 }
 
 type enrollmentView struct {
@@ -69,15 +69,15 @@ func (e *env) revokeName(ctx context.Context, s *session, req *secgossipv1.Revok
 	case strings.HasPrefix(req.GetName(), string(rpcauth.TokenName(""))):
 		e.warnOfUnknownClient(req.GetName())
 	case answer.GetUnknown() && order.Kind == "client":
-		e.warn(fmt.Sprintf("check the name: no client %s is known. If there is one, it is shut out now", safe(req.GetName())))
+		e.warn(fmt.Sprintf("check the name: no client %s is known. If there is one, it is shut out now", safeText(req.GetName())))
 	case answer.GetUnknown():
-		e.warn(fmt.Sprintf("check the name: no node %s has been a member here, and no such client is known. Whoever has it is shut out now", safe(req.GetName())))
+		e.warn(fmt.Sprintf("check the name: no node %s has been a member here, and no such client is known. Whoever has it is shut out now", safeText(req.GetName())))
 	}
 	if nearest := answer.GetNearest(); nearest != "" {
-		e.warn(fmt.Sprintf("do you mean %s?", safe(nearest)))
+		e.warn(fmt.Sprintf("do you mean %s?", safeText(nearest)))
 	}
 	if answer.GetCallerStays() {
-		e.warn(fmt.Sprintf("client %s goes on, because it runs this command: another client can evict it", safe(req.GetName())))
+		e.warn(fmt.Sprintf("client %s goes on, because it runs this command: another client can evict it", safeText(req.GetName())))
 	}
 	e.warnOfSilent(view, req.GetName())
 	e.warnOfKeeper(ctx, s, view, req)
@@ -101,7 +101,7 @@ func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.Rev
 	if err == nil {
 		done := revokedViewOf(client.GetDone())
 		done.Revocations, done.AcceptedBy = append(view.Revocations, done.Revocations...), view.AcceptedBy
-		view, view.unknown = done, client.GetUnknown()
+		view, view.isUnknown = done, client.GetUnknown()
 		view.addInvited(client)
 	}
 	if err := e.showRevoked(ctx, s, view, req); err != nil {
@@ -109,7 +109,7 @@ func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.Rev
 	}
 	if err != nil {
 		e.warn(fmt.Sprintf("a client called %s goes on, if there is one: %s. On a keeper, run `keeper: secgossip %s %[1]s --client`",
-			safe(req.GetName()), safe(errorText(err)), req.GetVerb()))
+			safeText(req.GetName()), safeText(errorText(err)), req.GetVerb()))
 	}
 	e.warnOfUnknownNode(ctx, s, view, req.GetName())
 	e.warnOfSilent(view, req.GetName())
@@ -118,13 +118,13 @@ func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.Rev
 
 func (view *revokedView) addInvited(answer *secgossipv1.RevokeNameResponse) {
 	view.Invited, view.Unrecorded, view.Silent = enrollmentViews(answer.GetInvited()), enrollmentViews(answer.GetUnrecorded()), answer.GetSilent()
-	view.unknown = answer.GetUnknown()
+	view.isUnknown = answer.GetUnknown()
 }
 
 func (e *env) warnOfSilent(view revokedView, name string) {
 	if len(view.Silent) > 0 {
 		e.warn(fmt.Sprintf("it is not known whom %s has let in through %s: run this again when these keepers answer, and are upgraded",
-			safe(name), safe(strings.Join(view.Silent, ", "))))
+			safeText(name), safeText(strings.Join(view.Silent, ", "))))
 	}
 }
 
@@ -136,7 +136,7 @@ func (e *env) warnOfKeeper(ctx context.Context, s *session, view revokedView, re
 	}
 	if m := s.member(ctx, req.GetName()); m.GetKeeper() {
 		e.warn(fmt.Sprintf("%s was a keeper, and who has its keys can undo this. If it was stolen, run `secgossip evict %[1]s --root-file FILE --since TIME`",
-			safe(req.GetName())))
+			safeText(req.GetName())))
 	}
 }
 
@@ -153,18 +153,18 @@ func enrollmentViews(all []*secgossipv1.Enrollment) (views []enrollmentView) {
 	return views
 }
 
-// whom is the name that was revoked, with the kinds if it stood for a host and a client.
-func (view *revokedView) whom(name string) string {
+// subjectText is the name that was revoked, with the kinds if it stood for a host and a client.
+func (view *revokedView) subjectText(name string) string {
 	var kinds []string
 	for _, r := range view.Revocations {
 		if r.Name == name && !slices.Contains(kinds, r.Kind) {
 			kinds = append(kinds, r.Kind)
 		}
 	}
-	if len(kinds) < 2 || view.unknown {
-		return safe(name)
+	if len(kinds) < 2 || view.isUnknown {
+		return safeText(name)
 	}
-	return safe(name) + ", the host and the client"
+	return safeText(name) + ", the host and the client"
 }
 
 // showInvited says who was evicted together with a client, and who goes on.
@@ -172,18 +172,18 @@ func (view *revokedView) showInvited(w io.Writer, name string) {
 	var with []string
 	for _, r := range view.Revocations {
 		if r.Name != name {
-			with = append(with, r.Kind+" "+safe(r.Name))
+			with = append(with, r.Kind+" "+safeText(r.Name))
 		}
 	}
 	if len(with) > 0 {
-		fmt.Fprintf(w, "Evicted with %s: %s.\n", safe(name), strings.Join(with, ", "))
+		fmt.Fprintf(w, "Evicted with %s: %s.\n", safeText(name), strings.Join(with, ", "))
 	}
 	if len(view.Invited) > 0 {
-		fmt.Fprintf(w, "\n%s has let these in, and they go on. Evict those that you do not trust, or all: `secgossip evict client %s --with-invited`\n", safe(name), safe(name))
+		fmt.Fprintf(w, "\n%s has let these in, and they go on. Evict those that you do not trust, or all: `secgossip evict client %s --with-invited`\n", safeText(name), safeText(name))
 		writeTable(w, enrollmentRows(view.Invited))
 	}
 	if len(view.Unrecorded) > 0 {
-		fmt.Fprintf(w, "\nWho let these in is not on record: an earlier version has enrolled them, or a command has made them. If it was %s, evict them too.\n", safe(name))
+		fmt.Fprintf(w, "\nWho let these in is not on record: an earlier version has enrolled them, or a command has made them. If it was %s, evict them too.\n", safeText(name))
 		writeTable(w, enrollmentRows(view.Unrecorded))
 	}
 }
@@ -203,7 +203,7 @@ func enrollmentRows(all []enrollmentView) [][]string {
 			continue
 		}
 		delete(latest, who)
-		rows = append(rows, []string{one.Kind, safe(one.Name), one.Since.Format("2006-01-02 15:04"), safe(one.By), safe(strings.Join(one.Grants, ","))})
+		rows = append(rows, []string{one.Kind, safeText(one.Name), one.Since.Format("2006-01-02 15:04"), safeText(one.By), safeText(strings.Join(one.Grants, ","))})
 	}
 	return rows
 }

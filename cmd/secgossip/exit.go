@@ -36,14 +36,14 @@ var (
 	errStopped = errors.New("agent stopped")
 	// errForbidden says that the agent turned our certificate away.
 	errForbidden = errors.New("not permitted")
-	// errSilent says that some nodes did not answer.
-	errSilent = errors.New("some nodes were not reached")
+	// errNotReached says that some nodes did not answer.
+	errNotReached = errors.New("some nodes were not reached")
 	// errUnanswered says that some nodes have a query and did not answer it.
 	errUnanswered = errors.New("some nodes did not answer")
-	// errAccepted says that a keeper was evicted, and not for the members that are named.
-	errAccepted = errors.New("some members go on to accept what its issuing CA signs")
-	// errOlder is returned if the named members ignore a trust list.
-	errOlder = errors.New("some hosts are too old for trust lists, and may still accept the attacker")
+	// errIssuerAccepted says that a keeper was evicted, and not for the members that are named.
+	errIssuerAccepted = errors.New("some members go on to accept what its issuing CA signs")
+	// errMembersTooOld is returned if the named members ignore a trust list.
+	errMembersTooOld = errors.New("some hosts are too old for trust lists, and may still accept the attacker")
 )
 
 // silentNodesError is errSilent about the nodes that are missing, with what to do about them;
@@ -52,7 +52,7 @@ func silentNodesError(missing []string, next string) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return &home.Problem{Err: fmt.Errorf("%w: %s", errSilent, strings.Join(missing, ", ")), Next: next}
+	return &home.Problem{Err: fmt.Errorf("%w: %s", errNotReached, strings.Join(missing, ", ")), Next: next}
 }
 
 // settingsErrors say that something in the home, or in what was asked, must be
@@ -69,7 +69,7 @@ var settingsErrors = []error{
 // exitCode decides what a command's error means to the shell.
 func exitCode(err error) int {
 	switch {
-	case errors.Is(err, errSilent), errors.Is(err, errUnanswered), errors.Is(err, errAccepted), errors.Is(err, errOlder):
+	case errors.Is(err, errNotReached), errors.Is(err, errUnanswered), errors.Is(err, errIssuerAccepted), errors.Is(err, errMembersTooOld):
 		return exitSilent
 	case errors.Is(err, errUnreachable), errors.Is(err, errStopped), errors.Is(err, enroll.ErrUnreachable):
 		return exitUnreachable

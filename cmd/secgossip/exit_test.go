@@ -57,7 +57,7 @@ func TestExitCodesTellTheShellWhatToDo(t *testing.T) {
 		{"foreign certificate", fmt.Errorf("x: %w", pki.ErrForeign), exitUsage},
 		{"token that does not read", fmt.Errorf("x: %w", rpcauth.ErrMalformed), exitUsage},
 		{"disk", &fs.PathError{Op: "open", Path: "x", Err: syscall.EIO}, exitFailed},
-		{"some nodes silent", fmt.Errorf("%w: web-1", errSilent), exitSilent},
+		{"some nodes silent", fmt.Errorf("%w: web-1", errNotReached), exitSilent},
 
 		{"no certificate or token", answered(connect.CodeUnauthenticated, "unauthenticated"), exitForbidden},
 		{"no grant", answered(connect.CodePermissionDenied, "needs"), exitForbidden},

@@ -27,16 +27,16 @@ type failingRun struct {
 }
 
 const (
-	// mostFailingHosts is how many hosts are asked for the output of failed handlers: more fail for the same reason.
-	mostFailingHosts = 8
-	// failingOfHost is how many failed runs are shown of each of them.
-	failingOfHost = 4
-	// runsSince is the minor version of the gossip protocol from which on nodes pass on rpcauth.RunsQuery.
-	runsSince = 8
+	// maxFailingHosts is how many hosts are asked for the output of failed handlers: more fail for the same reason.
+	maxFailingHosts = 8
+	// maxFailedRunsPerHost is how many failed runs are shown of each of them.
+	maxFailedRunsPerHost = 4
+	// runsMinorVersion is the minor version of the gossip protocol from which on nodes pass on rpcauth.RunsQuery.
+	runsMinorVersion = 8
 )
 
-// readFailing keeps what failed handlers have written, for as long as their problems are listed.
-func (w *watcher) readFailing(ctx context.Context) {
+// pollFailedRuns keeps what failed handlers have written, for as long as their problems are listed.
+func (w *watcher) pollFailedRuns(ctx context.Context) {
 	if w.session.operator != nil && !w.session.isGranted(rpcauth.Monitor) {
 		return // each try would be refused, and the refusal recorded
 	}
@@ -53,7 +53,7 @@ func (w *watcher) readFailing(ctx context.Context) {
 			continue // the view says it if the agent does not answer
 		}
 		latest = problems
-		w.updateWatched(func(now *watched) { now.failing = runs })
+		w.updateView(func(now *clusterView) { now.failedRuns = runs })
 	}
 }
 
@@ -71,16 +71,16 @@ func failingHosts(h healthView) (hosts []string, problems string) {
 	}
 	slices.Sort(hosts)
 	hosts = slices.Compact(hosts)
-	return hosts[:min(len(hosts), mostFailingHosts)], problems
+	return hosts[:min(len(hosts), maxFailingHosts)], problems
 }
 
 // failingRuns asks the agent for runs on its own host, and the other hosts by a query.
-func (s *session) failingRuns(ctx context.Context, now watched, hosts []string) ([]failingRun, error) {
-	req := &secgossipv1.ListRunsRequest{Failing: true, Limit: failingOfHost}
+func (s *session) failingRuns(ctx context.Context, now clusterView, hosts []string) ([]failingRun, error) {
+	req := &secgossipv1.ListRunsRequest{Failing: true, Limit: maxFailedRunsPerHost}
 	var all []failingRun
 	add := func(node string, runs []*secgossipv1.Run) {
 		for _, run := range runs {
-			all = append(all, viewOfFailing(node, viewOfRun(run)))
+			all = append(all, viewOfFailedRun(node, viewOfRun(run)))
 		}
 	}
 	others := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return host == now.Health.Node })
@@ -91,16 +91,16 @@ func (s *session) failingRuns(ctx context.Context, now watched, hosts []string) 
 		}
 		add(now.Health.Node, answer.GetRuns())
 	}
-	if len(others) > 0 && s.operator != nil && checkVersions(runsSince, now.memberViews()) == nil {
+	if len(others) > 0 && s.operator != nil && checkVersions(runsMinorVersion, now.memberViews()) == nil {
 		if _, err := s.runsOn(ctx, others, req, add); err != nil {
 			return nil, err
 		}
 	}
-	return joinFailing(all), nil
+	return mergeFailedRuns(all), nil
 }
 
-// joinFailing returns runs with the newest first, and those as one that differ by nothing but their hosts.
-func joinFailing(runs []failingRun) (joined []failingRun) {
+// mergeFailedRuns returns runs with the newest first, and those as one that differ by nothing but their hosts.
+func mergeFailedRuns(runs []failingRun) (joined []failingRun) {
 	slices.SortFunc(runs, func(a, b failingRun) int {
 		return cmp.Or(b.Begin.Compare(a.Begin), cmp.Compare(a.Nodes[0], b.Nodes[0]))
 	})
@@ -136,7 +136,7 @@ func (s *session) runsOn(ctx context.Context, hosts []string, req *secgossipv1.L
 
 // runsOfHost asks one host for runs of its handlers.
 func (s *session) runsOfHost(ctx context.Context, host string, req *secgossipv1.ListRunsRequest) (runs []*secgossipv1.Run, err error) {
-	if err := s.allUnderstand(ctx, runsSince); err != nil {
+	if err := s.checkMemberVersions(ctx, runsMinorVersion); err != nil {
 		return nil, err
 	}
 	answered := false
@@ -147,9 +147,9 @@ func (s *session) runsOfHost(ctx context.Context, host string, req *secgossipv1.
 	return runs, err
 }
 
-func viewOfFailing(node string, run runView) failingRun {
+func viewOfFailedRun(node string, run runView) failingRun {
 	view := failingRun{
-		Nodes: []string{safe(node)}, Event: safe(run.eventText()), Begin: run.Begin, Result: safe(run.resultText()), Notes: []string{},
+		Nodes: []string{safeText(node)}, Event: safeText(run.eventText()), Begin: run.Begin, Result: safeText(run.resultText()), Notes: []string{},
 	}
 	if run.Started && run.ExitCode == 0 && run.Error == "" {
 		view.Result += ", but something was refused"
@@ -165,7 +165,7 @@ func viewOfFailing(node string, run runView) failingRun {
 		view.Notes = append(view.Notes, fmt.Sprintf("%d bytes in the middle of the output are not shown", omitted))
 	}
 	for _, note := range run.Notes {
-		view.Notes = append(view.Notes, safe(note))
+		view.Notes = append(view.Notes, safeText(note))
 	}
 	return view
 }

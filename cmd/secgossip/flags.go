@@ -10,14 +10,14 @@ import (
 	"github.com/secgossip/secgossip/internal/scalar"
 )
 
-// typedFlag reads the value of a flag as settings are read, and has package pflag store it.
-type typedFlag struct {
+// lenientFlag reads the value of a flag as settings are read, and has package pflag store it.
+type lenientFlag struct {
 	pflag.Value
-	spelled func(text string) (string, error) // as pflag wants it
+	normalize func(text string) (string, error) // as pflag wants it
 }
 
 // Type is what the help shows behind the name of the flag.
-func (f typedFlag) Type() string {
+func (f lenientFlag) Type() string {
 	switch kind := f.Value.Type(); kind {
 	case "duration":
 		return "DURATION"
@@ -28,8 +28,8 @@ func (f typedFlag) Type() string {
 	}
 }
 
-func (f typedFlag) Set(text string) error {
-	plain, err := f.spelled(text)
+func (f lenientFlag) Set(text string) error {
+	plain, err := f.normalize(text)
 	if err != nil {
 		return err
 	}
@@ -42,10 +42,10 @@ func readFlagsAsSettings(cmd *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
 		flags.VisitAll(func(flag *pflag.Flag) {
 			if flag.Value.Type() == "duration" {
-				flag.DefValue = asPeopleWrite(flag.DefValue)
+				flag.DefValue = formatDefaultDuration(flag.DefValue)
 			}
-			if spelled := spelledFor(flag.Value.Type()); spelled != nil {
-				flag.Value = typedFlag{flag.Value, spelled}
+			if spelled := normalizerFor(flag.Value.Type()); spelled != nil {
+				flag.Value = lenientFlag{flag.Value, spelled}
 			}
 			if flag.DefValue == "0s" {
 				flag.DefValue = "0" // which the help leaves out, for a value that pflag does not know
@@ -57,8 +57,8 @@ func readFlagsAsSettings(cmd *cobra.Command) {
 	}
 }
 
-// spelledFor returns what brings a value of a type into pflag's spelling, or nil.
-func spelledFor(kind string) func(string) (string, error) {
+// normalizerFor returns what brings a value of a type into pflag's spelling, or nil.
+func normalizerFor(kind string) func(string) (string, error) {
 	switch {
 	case kind == "duration":
 		return func(text string) (string, error) {
@@ -79,8 +79,8 @@ func spelledFor(kind string) func(string) (string, error) {
 	return nil
 }
 
-// asPeopleWrite returns a default as the help shows times.
-func asPeopleWrite(text string) string {
+// formatDefaultDuration returns a default as the help shows times.
+func formatDefaultDuration(text string) string {
 	d, err := scalar.ParseDuration(text)
 	if err != nil {
 		return text

@@ -40,7 +40,7 @@ func TestNoFlagReadsItsValueItself(t *testing.T) {
 	check = func(cmd *cobra.Command) {
 		cmd.LocalFlags().VisitAll(func(flag *pflag.Flag) {
 			kind := flag.Value.Type()
-			if _, typed := flag.Value.(typedFlag); !typed && !strings.HasPrefix(kind, "string") && kind != "func" && flag.Name != "help" {
+			if _, typed := flag.Value.(lenientFlag); !typed && !strings.HasPrefix(kind, "string") && kind != "func" && flag.Name != "help" {
 				t.Errorf("%s --%s: %s", cmd.CommandPath(), flag.Name, kind)
 			}
 		})

@@ -43,7 +43,7 @@ func (e *env) forceLeave(ctx context.Context, s *session, node string, prune boo
 	if err != nil {
 		return err
 	}
-	e.did("%s was removed", node)
+	e.recordChange("%s was removed", node)
 	view := struct {
 		Node   string `json:"node"`
 		Status string `json:"status,omitempty"`
@@ -51,9 +51,9 @@ func (e *env) forceLeave(ctx context.Context, s *session, node string, prune boo
 	}{node, status, prune}
 	return e.printResult(view, func(w io.Writer) {
 		if prune {
-			fmt.Fprintf(w, "%s: forgotten\n", safe(node))
+			fmt.Fprintf(w, "%s: forgotten\n", safeText(node))
 			return
 		}
-		fmt.Fprintf(w, "%s: %s\n", safe(node), safe(view.Status))
+		fmt.Fprintf(w, "%s: %s\n", safeText(node), safeText(view.Status))
 	})
 }

@@ -48,7 +48,7 @@ was killed by the time limit, or when events come faster than it runs.`,
 		Example: "  secgossip handlers",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.askAgent(cmd.Context(), func(ctx context.Context, s *session) error {
+			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session) error {
 				answer, err := s.ListHandlers(ctx, new(secgossipv1.ListHandlersRequest))
 				if err != nil {
 					return err
@@ -57,7 +57,7 @@ was killed by the time limit, or when events come faster than it runs.`,
 				for _, h := range answer.GetHandlers() {
 					views = append(views, viewOfHandler(h))
 				}
-				return e.printResult(map[string]any{"handlers": recordsOf(answer.GetHandlers(), viewOfHandler, lastOfHandler)}, e.withHints(func(w io.Writer) { showHandlers(w, views, e.outputWidth()) }))
+				return e.printResult(map[string]any{"handlers": recordsOf(answer.GetHandlers(), viewOfHandler, lastHandlerField)}, e.withHints(func(w io.Writer) { showHandlers(w, views, e.outputWidth()) }))
 			})
 		},
 	}
@@ -96,7 +96,7 @@ func showHandlers(w io.Writer, views []handlerView, width int) {
 		}
 		state := "ok"
 		if v.Degraded != "" {
-			state = "degraded: " + safe(v.Degraded)
+			state = "degraded: " + safeText(v.Degraded)
 		}
 		filters, name, user := strings.Join(v.Filters, ","), v.Name, v.User
 		if name == filters+"="+v.Program {
@@ -106,11 +106,11 @@ func showHandlers(w io.Writer, views []handlerView, width int) {
 			user = "-" // the agent's
 		}
 		rows = append(rows, []string{
-			number(uint64(v.Number)), safe(name), safe(filters), safe(v.Program), safe(user),
-			number(v.Runs), number(v.Failures), number(v.Dropped), number(uint64(v.Running)), number(uint64(v.Waiting)), last, state,
+			formatNumber(uint64(v.Number)), safeText(name), safeText(filters), safeText(v.Program), safeText(user),
+			formatNumber(v.Runs), formatNumber(v.Failures), formatNumber(v.Dropped), formatNumber(uint64(v.Running)), formatNumber(uint64(v.Waiting)), last, state,
 		})
 	}
-	tableWithin(w, withLabels(rows, width), width)
+	writeTableWithin(w, withLabels(rows, width), width)
 	missing := make(map[string][]string) // handlers, by what their sandboxes lack
 	for _, v := range views {
 		if len(v.WaitsFor) > 0 {
@@ -118,8 +118,8 @@ func showHandlers(w io.Writer, views []handlerView, width int) {
 				v.Number, strings.Trim(fmt.Sprint(v.WaitsFor), "[]"))
 		}
 		if len(v.Missing) > 0 {
-			layers := safe(strings.Join(v.Missing, ", "))
-			missing[layers] = append(missing[layers], number(uint64(v.Number)))
+			layers := safeText(strings.Join(v.Missing, ", "))
+			missing[layers] = append(missing[layers], formatNumber(uint64(v.Number)))
 		}
 	}
 	for _, layers := range slices.Sorted(maps.Keys(missing)) {
@@ -127,7 +127,7 @@ func showHandlers(w io.Writer, views []handlerView, width int) {
 	}
 }
 
-func number(n uint64) string { return strconv.FormatUint(n, 10) }
+func formatNumber(n uint64) string { return strconv.FormatUint(n, 10) }
 
 // runView is one run of handlers runs --json.
 type runView struct {
@@ -176,7 +176,7 @@ host, which sends 8 KiB of each output at most.`,
 				req.Handler = &handler
 			}
 			if node != "" {
-				return e.callBy(cmd.Context(), e.connect, func(ctx context.Context, s *session) error {
+				return e.callWith(cmd.Context(), e.connect, func(ctx context.Context, s *session) error {
 					runs, err := s.runsOfHost(ctx, node, req)
 					if err != nil {
 						return err
@@ -184,7 +184,7 @@ host, which sends 8 KiB of each output at most.`,
 					return e.printRuns(runs)
 				})
 			}
-			return e.askAgent(cmd.Context(), func(ctx context.Context, s *session) error {
+			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session) error {
 				answer, err := s.ListRuns(ctx, req)
 				if err != nil {
 					return err
@@ -208,7 +208,7 @@ host, which sends 8 KiB of each output at most.`,
 }
 
 func (e *env) printRuns(runs []*secgossipv1.Run) error {
-	return e.printResult(map[string]any{"runs": recordsOf(runs, viewOfRun, lastOfRun)}, func(w io.Writer) {
+	return e.printResult(map[string]any{"runs": recordsOf(runs, viewOfRun, lastRunField)}, func(w io.Writer) {
 		for _, r := range runs {
 			showRun(w, viewOfRun(r))
 		}
@@ -251,18 +251,18 @@ func showRun(w io.Writer, v runView) {
 	if v.Handler == removedHandler {
 		who = "removed handler"
 	}
-	fmt.Fprintf(w, "%s  %s  %s  %s", v.Begin.UTC().Format(time.RFC3339), who, safe(v.eventText()), safe(v.resultText()))
+	fmt.Fprintf(w, "%s  %s  %s  %s", v.Begin.UTC().Format(time.RFC3339), who, safeText(v.eventText()), safeText(v.resultText()))
 	if v.DurationMS > 0 { // 0: it is not known when it ended
 		fmt.Fprintf(w, "  %.0f ms", v.DurationMS)
 	}
 	if v.EventID != "" {
-		fmt.Fprintf(w, "  by %s  %s", safe(v.Principal), safe(v.EventID))
+		fmt.Fprintf(w, "  by %s  %s", safeText(v.Principal), safeText(v.EventID))
 	}
 	fmt.Fprintln(w)
 	showOutput(w, "stdout", v.Stdout, v.StdoutOmitted)
 	showOutput(w, "stderr", v.Stderr, v.StderrOmitted)
 	for _, note := range v.Notes {
-		fmt.Fprintf(w, "  %s\n", safe(note))
+		fmt.Fprintf(w, "  %s\n", safeText(note))
 	}
 }
 
@@ -281,7 +281,7 @@ func showOutput(w io.Writer, what string, output []byte, omitted uint64) {
 func outputText(output string) string {
 	lines := strings.Split(output, "\n")
 	for i, line := range lines {
-		lines[i] = safe(strings.ReplaceAll(strings.TrimSuffix(line, "\r"), "\t", "    "))
+		lines[i] = safeText(strings.ReplaceAll(strings.TrimSuffix(line, "\r"), "\t", "    "))
 	}
 	return strings.Join(lines, "\n")
 }
@@ -303,7 +303,7 @@ to $MAINPID and waits for the outcome.`,
 			if service {
 				return e.reloadService(cmd.Context())
 			}
-			return e.askAgent(cmd.Context(), func(ctx context.Context, s *session) error {
+			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session) error {
 				answer, err := s.Reload(ctx, new(secgossipv1.ReloadRequest))
 				if err != nil {
 					return err
@@ -340,7 +340,7 @@ func (e *env) printReload(added, removed, changed, settings, restart []string) e
 		{"handler added", added}, {"handler removed", removed}, {"handler changed", changed},
 		{"setting changed", settings}, {"needs a restart", restart},
 	}
-	e.did("the settings were read again")
+	e.recordChange("the settings were read again")
 	view := map[string][]string{}
 	for i, key := range []string{"added", "removed", "changed", "settings", "restart"} {
 		view[key] = append([]string{}, rows[i].names...)
@@ -357,7 +357,7 @@ func showReload(w io.Writer, rows []reloadRow) {
 	nothing := true
 	for _, row := range rows {
 		for _, name := range row.names {
-			fmt.Fprintf(w, "%s: %s\n", row.what, safe(name))
+			fmt.Fprintf(w, "%s: %s\n", row.what, safeText(name))
 			nothing = false
 		}
 	}

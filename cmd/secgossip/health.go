@@ -27,9 +27,9 @@ type healthView struct {
 	Advice       []warningView  `json:"advice"`    // nothing is broken, and there is something to do
 	HeldBack     []warningView  `json:"held_back"` // what waits for an upgrade of some members
 
-	evicted []string
-	alone   bool              // no clock of another member could be compared with this host's
-	sandbox map[string]string // layers of handlers, as info has them
+	evictedNames []string
+	isAlone      bool              // no clock of another member could be compared with this host's
+	sandbox      map[string]string // layers of handlers, as info has them
 }
 
 // warningView is something an operator should do.
@@ -131,7 +131,7 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 		Epoch:   epochs.Primary, AgeSeconds: epochs.AgeSeconds, Keeper: epochs.Keeper,
 		Silent: []string{}, Behind: []string{}, Flapping: []string{}, ClockOffsetS: int64(offset.Seconds()), Warnings: []warningView{},
 		Advice: []warningView{}, HeldBack: []warningView{},
-		alone:   figure("clock", "compared") == "0",
+		isAlone: figure("clock", "compared") == "0",
 		sandbox: a.info.GetSections()["sandbox"].GetValues(),
 	}
 	for _, status := range statuses {
@@ -143,7 +143,7 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 			v.Flapping = append(v.Flapping, m.GetName())
 		}
 		if m.GetStatus() == "evicted" {
-			v.evicted = append(v.evicted, m.GetName())
+			v.evictedNames = append(v.evictedNames, m.GetName())
 		}
 		if m.GetStatus() == "failed" || isLive(m.GetStatus()) && m.GetPath() == "" && m.GetName() != v.Node {
 			v.Silent = append(v.Silent, m.GetName())
@@ -178,7 +178,7 @@ func (v *healthView) add(p *secgossipv1.Problem) {
 		w.Since = &since
 	}
 	if p.GetUnanswered() {
-		w.code = errSilent
+		w.code = errNotReached
 	}
 	if p.GetSeverity() == "advice" {
 		v.Advice = append(v.Advice, w)

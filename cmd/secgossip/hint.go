@@ -8,17 +8,17 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// notCalls are the commands for which --rpc-addr names no agent to call.
-var notCalls = []string{"agent", "init", "enroll"}
+// commandsWithoutCalls are the commands for which --rpc-addr names no agent to call.
+var commandsWithoutCalls = []string{"agent", "init", "enroll"}
 
-// here returns next steps as people read them. Their commands work when they are pasted: those for this host get the
+// localizeHint returns next steps as people read them. Their commands work when they are pasted: those for this host get the
 // --home and the --rpc-addr that were typed.
-func (e *env) here(written string) string {
+func (e *env) localizeHint(written string) string {
 	return shell.AddFlags(written, func(command string) (flags string) {
 		if e.homeDir != "" {
 			flags = "--home " + shell.Quote(e.homeDir) + " "
 		}
-		if e.rpcAddr != "" && !slices.Contains(notCalls, command) {
+		if e.rpcAddr != "" && !slices.Contains(commandsWithoutCalls, command) {
 			flags += "--rpc-addr " + shell.Quote(e.rpcAddr) + " "
 		}
 		return flags
@@ -30,6 +30,6 @@ func (e *env) withHints(text func(io.Writer)) func(io.Writer) {
 	return func(w io.Writer) {
 		var printed strings.Builder
 		text(&printed)
-		io.WriteString(w, e.here(printed.String()))
+		io.WriteString(w, e.localizeHint(printed.String()))
 	}
 }

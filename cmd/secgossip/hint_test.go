@@ -23,11 +23,11 @@ func TestCommandsOfHintsWorkWhenTheyArePasted(t *testing.T) {
 		"set the clock": "set the clock",
 		"on that host, `other: secgossip handlers`\n`secgossip members`": "on that host, `secgossip handlers`\n`" + call + "members`",
 	} {
-		if got := e.here(written); got != want {
+		if got := e.localizeHint(written); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 		plain, _ := shell.ReadStep(written)
-		if got := new(env).here(written); got != plain {
+		if got := new(env).localizeHint(written); got != plain {
 			t.Errorf("nothing was typed, and %q became %q", written, got)
 		}
 	}
@@ -44,7 +44,7 @@ func TestCommandsOfAnAgentsProblemsAreForTheHostThatItNames(t *testing.T) {
 	} {
 		var v healthView
 		v.add(&secgossipv1.Problem{Next: next, Commands: commands})
-		if got := e.here(v.Warnings[0].step); got != want || v.Warnings[0].Next != next {
+		if got := e.localizeHint(v.Warnings[0].step); got != want || v.Warnings[0].Next != next {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}

@@ -67,7 +67,7 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
 	view := importView{File: out, Remarks: []remarkView{}}
-	comment := func(text string) string { return "# " + safe(text) + "\n" } // on one line, whatever it says
+	comment := func(text string) string { return "# " + safeText(text) + "\n" } // on one line, whatever it says
 	text := comment("Settings of Serf, translated from " + strings.Join(paths, " "))
 	for _, remark := range ours.Remarks {
 		view.Remarks = append(view.Remarks, remarkView{remark.Setting, remark.Next})
@@ -93,14 +93,14 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 	if err := writeNew(view.File, text, 0o644); err != nil {
 		return err
 	}
-	e.did("%s was written", view.File)
+	e.recordChange("%s was written", view.File)
 	return e.printResult(view, func(w io.Writer) {
 		fmt.Fprintf(w, "%s has the settings.\n", view.File)
 		if len(view.Remarks) > 0 {
 			fmt.Fprint(w, "\nOther than in Serf:\n")
 		}
 		for _, r := range view.Remarks {
-			fmt.Fprintf(w, "  %s: %s\n", safe(r.Setting), safe(r.Next))
+			fmt.Fprintf(w, "  %s: %s\n", safeText(r.Setting), safeText(r.Next))
 		}
 		fmt.Fprint(w, "\nTry them:\n  secgossip agent --check\n")
 	})

@@ -31,9 +31,9 @@ func newInfoCmd(e *env) *cobra.Command {
 				}
 				return e.printResult(sections, func(w io.Writer) {
 					for _, name := range slices.Sorted(maps.Keys(sections)) {
-						fmt.Fprintf(w, "%s:\n", safe(name))
+						fmt.Fprintf(w, "%s:\n", safeText(name))
 						for _, key := range slices.Sorted(maps.Keys(sections[name])) {
-							fmt.Fprintf(w, "\t%s = %s\n", safe(key), safe(sections[name][key]))
+							fmt.Fprintf(w, "\t%s = %s\n", safeText(key), safeText(sections[name][key]))
 						}
 					}
 				})

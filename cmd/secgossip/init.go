@@ -16,7 +16,7 @@ import (
 func newInitCmd(e *env) *cobra.Command {
 	var cluster, node, passphraseFile string
 	var life time.Duration
-	var agent newAgent
+	var agent agentSetup
 	cmd := &cobra.Command{
 		Use:   "init --cluster NAME --node NAME",
 		Short: "Create a cluster with this host as its first keeper",
@@ -44,7 +44,7 @@ rights. It overwrites nothing, and leaves nothing behind when it fails.`,
 			if err != nil {
 				return err
 			}
-			if isHere(e.rpcAddr) {
+			if isLocalAddress(e.rpcAddr) {
 				first.RPCAddr = e.rpcAddr
 			}
 			if req.Config, err = settings.ConfigFor(first); err != nil {
@@ -62,19 +62,19 @@ rights. It overwrites nothing, and leaves nothing behind when it fails.`,
 			if err := at.Init(ctx, req, time.Now()); err != nil {
 				return err
 			}
-			e.did("cluster %s was made in %s", cluster, at)
-			if err := agent.awaitRunning(cmd.Context()); err != nil {
+			e.recordChange("cluster %s was made in %s", cluster, at)
+			if err := agent.startService(cmd.Context()); err != nil {
 				return err
 			}
 			return e.printResult(map[string]string{"cluster": cluster, "node": node, "home": string(at)}, e.withHints(func(w io.Writer) {
 				fmt.Fprintf(w, "Cluster %s is made, and node %s is its first keeper. Everything is in %s.\n\n", cluster, node, at)
 				if e.rpcAddr != first.RPCAddr {
-					fmt.Fprintf(w, "Commands will call the agent at %s. This host has no such address, so set rpc-addr in config.yaml to one that it has.\n\n", safe(e.rpcAddr))
+					fmt.Fprintf(w, "Commands will call the agent at %s. This host has no such address, so set rpc-addr in config.yaml to one that it has.\n\n", safeText(e.rpcAddr))
 				}
-				if own := onlyPrivate(hostAddresses()); len(first.Advertise) == 0 && own.IsValid() {
-					fmt.Fprintf(w, "Other hosts are told its private address, %s. If some are in other networks, set `advertise` in config.yaml to the public one%s.\n\n", own, agent.restart())
+				if own := firstIfAllPrivate(hostAddresses()); len(first.Advertise) == 0 && own.IsValid() {
+					fmt.Fprintf(w, "Other hosts are told its private address, %s. If some are in other networks, set `advertise` in config.yaml to the public one%s.\n\n", own, agent.restartText())
 				}
-				fmt.Fprintln(w, agent.said(at))
+				fmt.Fprintln(w, agent.startText(at))
 				fmt.Fprint(w, "Then add another host: `secgossip invite NAME` prints a line to paste there, into `other: secgossip enroll`.\n\n")
 				fmt.Fprint(w, "Then move the root's key to a backup: `secgossip pki move-root FILE`. Keep FILE and its passphrase elsewhere: both together bring the cluster back.\n")
 			}))

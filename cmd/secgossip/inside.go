@@ -11,17 +11,17 @@ import (
 	"github.com/secgossip/secgossip/internal/snapshot"
 )
 
-// handedMembers names the file in which the agent tells a handler's run of the cluster.
-const handedMembers = "SECGOSSIP_MEMBERS"
+// snapshotVariable names the file in which the agent tells a handler's run of the cluster.
+const snapshotVariable = "SECGOSSIP_MEMBERS"
 
-// insideRun reports whether this command runs in a handler that has no client: it can call no
+// isHandlerWithoutClient reports whether this command runs in a handler that has no client: it can call no
 // agent then.
-func (e *env) insideRun() bool {
-	return os.Getenv(handedMembers) != "" && e.homeDir == "" && os.Getenv("SECGOSSIP_HOME") == ""
+func (e *env) isHandlerWithoutClient() bool {
+	return os.Getenv(snapshotVariable) != "" && e.homeDir == "" && os.Getenv("SECGOSSIP_HOME") == ""
 }
 
-// errInside says that a handler's run has nothing to call an agent with.
-var errInside = &home.Problem{
+// errHandlerHasNoClient says that a handler's run has nothing to call an agent with.
+var errHandlerHasNoClient = &home.Problem{
 	Err:  errors.New("this handler has no client: it can only ask for `members` and `info`"),
 	Next: "name one by `client` in the handler's settings",
 }
@@ -29,29 +29,29 @@ var errInside = &home.Problem{
 // callToRead calls what only reads about the cluster. In a handler's run without a client the answer
 // is what the agent has handed in.
 func (e *env) callToRead(ctx context.Context, f func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error) error {
-	if !e.insideRun() {
-		return e.askAgent(ctx, func(ctx context.Context, s *session) error { return f(ctx, s) })
+	if !e.isHandlerWithoutClient() {
+		return e.callWithSocket(ctx, func(ctx context.Context, s *session) error { return f(ctx, s) })
 	}
-	s, err := readHanded()
+	s, err := readSnapshot()
 	if err != nil {
 		return err
 	}
 	return f(ctx, s)
 }
 
-func readHanded() (handed, error) {
-	s, err := snapshot.Read(os.Getenv(handedMembers))
-	return handed{snapshot: s}, err
+func readSnapshot() (snapshotClient, error) {
+	s, err := snapshot.Read(os.Getenv(snapshotVariable))
+	return snapshotClient{snapshot: s}, err
 }
 
-// handed answers with a snapshot. It has none of the other calls.
-type handed struct {
+// snapshotClient answers with a snapshot. It has none of the other calls.
+type snapshotClient struct {
 	secgossipv1connect.AgentServiceClient
 	snapshot snapshot.Snapshot
 }
 
 // ListMembers returns all members: the caller filters them again.
-func (h handed) ListMembers(context.Context, *secgossipv1.ListMembersRequest) (*secgossipv1.ListMembersResponse, error) {
+func (h snapshotClient) ListMembers(context.Context, *secgossipv1.ListMembersRequest) (*secgossipv1.ListMembersResponse, error) {
 	answer := new(secgossipv1.ListMembersResponse)
 	for _, m := range h.snapshot.Members {
 		answer.Members = append(answer.Members, &secgossipv1.Member{
@@ -62,7 +62,7 @@ func (h handed) ListMembers(context.Context, *secgossipv1.ListMembersRequest) (*
 }
 
 // GetInfo returns the sections that the snapshot has.
-func (h handed) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgossipv1.GetInfoResponse, error) {
+func (h snapshotClient) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgossipv1.GetInfoResponse, error) {
 	answer := &secgossipv1.GetInfoResponse{Sections: make(map[string]*secgossipv1.InfoSection)}
 	for name, values := range h.snapshot.Info {
 		answer.Sections[name] = &secgossipv1.InfoSection{Values: values}

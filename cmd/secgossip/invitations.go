@@ -15,8 +15,8 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// checkValid refuses times for which no keeper takes an invitation.
-func checkValid(valid time.Duration, client bool) error {
+// checkValidity refuses times for which no keeper takes an invitation.
+func checkValidity(valid time.Duration, client bool) error {
 	switch {
 	case valid < time.Minute || valid > enroll.MaxLife:
 		return fmt.Errorf("%w: --valid %s: 1m to %s are possible", errUsage, scalar.FormatDuration(valid), scalar.FormatDuration(enroll.MaxLife))
@@ -26,8 +26,8 @@ func checkValid(valid time.Duration, client bool) error {
 	return nil
 }
 
-// shareInvitation makes an order for several hosts. args has the pattern for their names, or nothing.
-func shareInvitation(order *rpcauth.Invitation, args []string, client bool) error {
+// prepareSharedInvitation makes an order for several hosts. args has the pattern for their names, or nothing.
+func prepareSharedInvitation(order *rpcauth.Invitation, args []string, client bool) error {
 	order.Names = "*"
 	if len(args) == 1 {
 		order.Names = args[0]
@@ -49,7 +49,7 @@ func (e *env) warnOfUnknownInvitation(ctx context.Context, s *session, id string
 	answer, err := s.ListInvitations(ctx, &secgossipv1.ListInvitationsRequest{})
 	isThis := func(one *secgossipv1.OpenInvitation) bool { return one.GetId() == id }
 	if err == nil && !slices.ContainsFunc(answer.GetInvitations(), isThis) {
-		e.warn(fmt.Sprintf("check the name: %s is not open at this keeper. If it is at another, it is closed there", safe(id)))
+		e.warn(fmt.Sprintf("check the name: %s is not open at this keeper. If it is at another, it is closed there", safeText(id)))
 	}
 }
 
@@ -90,8 +90,8 @@ func (e *env) listInvitations(ctx context.Context) error {
 		rows := [][]string{{"ID", "KIND", "NAME", "HOSTS", "USED", "UNTIL", "INVITED BY"}}
 		for _, one := range views {
 			rows = append(rows, []string{
-				safe(one.ID), one.Kind, safe(one.Name), strconv.Itoa(one.Hosts), strconv.Itoa(one.Used),
-				one.Expires.Local().Format("2006-01-02 15:04"), safe(one.By),
+				safeText(one.ID), one.Kind, safeText(one.Name), strconv.Itoa(one.Hosts), strconv.Itoa(one.Used),
+				one.Expires.Local().Format("2006-01-02 15:04"), safeText(one.By),
 			})
 		}
 		writeTable(w, rows)

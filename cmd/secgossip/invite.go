@@ -64,11 +64,11 @@ NAME is a pattern for these names then, and can be left out.`,
 			} else if isKind {
 				e.warn("this invites a host that is called client, too. To invite a client, say by --grant what it may do")
 			}
-			if err := checkValid(valid, client); err != nil {
+			if err := checkValidity(valid, client); err != nil {
 				return err
 			}
 			if order.Hosts != 0 {
-				if err := shareInvitation(&order, args, client); err != nil {
+				if err := prepareSharedInvitation(&order, args, client); err != nil {
 					return err
 				}
 				return e.printInvitations(cmd.Context(), order, []pki.Name{""}, valid)
@@ -146,7 +146,7 @@ func (e *env) printInvitations(ctx context.Context, order rpcauth.Invitation, na
 	if len(views) == 0 {
 		return refused.asError()
 	}
-	e.did("%d hosts were invited", len(views))
+	e.recordChange("%d hosts were invited", len(views))
 	return errors.Join(e.printResult(map[string][]invitationView{"invitations": views}, func(w io.Writer) {
 		for _, view := range views {
 			if len(names) == 1 {
@@ -155,15 +155,15 @@ func (e *env) printInvitations(ctx context.Context, order rpcauth.Invitation, na
 				fmt.Fprintln(w, view.Name, view.Invitation)
 			}
 		}
-		if at := onlyPrivate(views[0].addresses); at.IsValid() {
+		if at := firstIfAllPrivate(views[0].addresses); at.IsValid() {
 			fmt.Fprintf(e.stderr, "It leads to %s, which other networks do not reach. For a host there, first set `advertise` in config.yaml to the public address of this keeper, and restart its agent.\n", at)
 		}
-		e.sayHowToUse(views[0])
+		e.printInvitationUsage(views[0])
 	}), refused.asError())
 }
 
-// sayHowToUse says what to do with a line, and who else could.
-func (e *env) sayHowToUse(view invitationView) {
+// printInvitationUsage says what to do with a line, and who else could.
+func (e *env) printInvitationUsage(view invitationView) {
 	ends := view.Expires.Local().Format("15:04")
 	if time.Until(view.Expires) > 12*time.Hour {
 		ends = view.Expires.Local().Format("2006-01-02 15:04")

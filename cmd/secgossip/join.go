@@ -48,12 +48,12 @@ func (e *env) joinMembers(ctx context.Context, s *session, addresses []string) e
 		if !strings.Contains(about, f.GetAddress()) {
 			about = f.GetAddress() + ": " + about
 		}
-		fmt.Fprintln(e.stderr, safe(about))
+		fmt.Fprintln(e.stderr, safeText(about))
 	}
 	if view.Contacted == 0 {
 		return fmt.Errorf("no member answered at any of %d addresses", len(addresses))
 	}
-	e.did("the cluster was joined")
+	e.recordChange("the cluster was joined")
 	return e.printResult(view, func(w io.Writer) {
 		fmt.Fprintf(w, "Successfully joined cluster by contacting %d nodes.\n", view.Contacted)
 	})

@@ -17,15 +17,15 @@ import (
 
 func newKeysCmd(e *env) *cobra.Command {
 	steps := hideCommands(newKeysInstallCmd(e), newKeysUseCmd(e), newKeysRemoveCmd(e))
-	return group("keys", "List and rotate gossip keys, which are numbered in epochs", "  secgossip keys list",
+	return newGroupCmd("keys", "List and rotate gossip keys, which are numbered in epochs", "  secgossip keys list",
 		append([]*cobra.Command{newKeysStatusCmd(e), newKeysListCmd(e), newRotateCmd(e), newResealCmd(e)}, steps...)...)
 }
 
 // rotateTimeout is how long a rotation may take when --timeout does not say.
 const rotateTimeout = 2 * time.Minute
 
-// waitLonger gives a command that changes keys on all members a flag --timeout with that default.
-func (e *env) waitLonger(cmd *cobra.Command) {
+// addLongTimeout gives a command that changes keys on all members a flag --timeout with that default.
+func (e *env) addLongTimeout(cmd *cobra.Command) {
 	var limit time.Duration
 	cmd.Flags().DurationVar(&limit, "timeout", rotateTimeout, "how long to wait for the agent")
 	cmd.PreRun = func(*cobra.Command, []string) { e.timeout = limit }
@@ -93,7 +93,7 @@ func (e *env) stepCmd(cmd *cobra.Command, req *secgossipv1.RotateKeysRequest) *c
 		}
 		return e.callAgent(cmd.Context(), func(ctx context.Context, s *session) error { return e.rotateEpoch(ctx, s, req) })
 	}
-	e.waitLonger(cmd)
+	e.addLongTimeout(cmd)
 	return cmd
 }
 
@@ -127,7 +127,7 @@ func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.Rota
 			return err
 		}
 		for _, p := range message.GetProgress() {
-			progress.showState(safe(p.GetNode()), safe(p.GetState()), detail(p.GetDetail()), time.Now())
+			progress.showState(safeText(p.GetNode()), safeText(p.GetState()), detailSuffix(p.GetDetail()), time.Now())
 		}
 		summary = message.GetSummary()
 	}
@@ -137,12 +137,12 @@ func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.Rota
 		DurationMS: summary.GetDurationMs(),
 	}
 	if !req.GetDryRun() {
-		e.did("epoch %d was %s", view.Epoch, stepDone(req.GetStep()))
+		e.recordChange("epoch %d was %s", view.Epoch, stepDone(req.GetStep()))
 	}
 	err = e.printResult(view, e.withHints(func(w io.Writer) {
 		describeRotation(w, view, req)
 		for _, name := range view.Missing {
-			progress.showMissing(safe(name))
+			progress.showMissing(safeText(name))
 		}
 		writeTable(w, progress.rows())
 	}))
@@ -152,11 +152,11 @@ func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.Rota
 	return silentNodesError(view.Missing, "no action needed: nodes that come back fetch the key from the first member they meet")
 }
 
-func detail(text string) string {
+func detailSuffix(text string) string {
 	if text == "" {
 		return ""
 	}
-	return " (" + safe(text) + ")"
+	return " (" + safeText(text) + ")"
 }
 
 func stepDone(step secgossipv1.RotationStep) string {
@@ -175,13 +175,13 @@ func describeRotation(w io.Writer, v summaryView, req *secgossipv1.RotateKeysReq
 	case req.GetDryRun():
 		fmt.Fprintf(w, "A rotation would make epoch %d; nothing was changed.\n", v.Epoch)
 	case req.GetStep() == secgossipv1.RotationStep_ROTATION_STEP_INSTALL:
-		fmt.Fprintf(w, "Epoch %d (%s) is installed %s; activate it with `secgossip keys use`.\n", v.Epoch, safe(v.Fingerprint), took)
+		fmt.Fprintf(w, "Epoch %d (%s) is installed %s; activate it with `secgossip keys use`.\n", v.Epoch, safeText(v.Fingerprint), took)
 	case req.GetStep() == secgossipv1.RotationStep_ROTATION_STEP_REMOVE:
 		fmt.Fprintf(w, "Epoch %d is removed %s.\n", v.Epoch, took)
 	case v.Removed:
-		fmt.Fprintf(w, "Epoch %d (%s) is in use %s; epoch %d is removed.\n", v.Epoch, safe(v.Fingerprint), took, v.Previous)
+		fmt.Fprintf(w, "Epoch %d (%s) is in use %s; epoch %d is removed.\n", v.Epoch, safeText(v.Fingerprint), took, v.Previous)
 	default:
-		fmt.Fprintf(w, "Epoch %d (%s) is in use %s; epoch %d stays.\n", v.Epoch, safe(v.Fingerprint), took, v.Previous)
+		fmt.Fprintf(w, "Epoch %d (%s) is in use %s; epoch %d stays.\n", v.Epoch, safeText(v.Fingerprint), took, v.Previous)
 	}
 }
 
@@ -203,7 +203,7 @@ func newKeysListCmd(e *env) *cobra.Command {
 		Example: "  secgossip keys list --json",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.askAgent(cmd.Context(), func(ctx context.Context, s *session) error {
+			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session) error {
 				answer, err := s.ListKeys(ctx, new(secgossipv1.ListKeysRequest))
 				if err != nil {
 					return err
@@ -225,8 +225,8 @@ func epochRows(views []epochView) [][]string {
 	rows := [][]string{{"EPOCH", "STATE", "CREATED", "FINGERPRINT", "SEEN ON", "SEALED"}}
 	for _, v := range views {
 		rows = append(rows, []string{
-			strconv.FormatUint(v.Number, 10), safe(v.State), v.Created.UTC().Format(time.RFC3339),
-			safe(v.Fingerprint), strconv.Itoa(int(v.HeldBy)), strconv.FormatUint(v.Sealed, 10),
+			strconv.FormatUint(v.Number, 10), safeText(v.State), v.Created.UTC().Format(time.RFC3339),
+			safeText(v.Fingerprint), strconv.Itoa(int(v.HeldBy)), strconv.FormatUint(v.Sealed, 10),
 		})
 	}
 	return rows
@@ -256,7 +256,7 @@ func newKeysStatusCmd(e *env) *cobra.Command {
 		Example: "  secgossip keys status",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.askAgent(cmd.Context(), func(ctx context.Context, s *session) error {
+			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session) error {
 				answer, err := s.ListKeys(ctx, new(secgossipv1.ListKeysRequest))
 				if err != nil {
 					return err
@@ -296,16 +296,16 @@ func describeStatus(w io.Writer, v statusView) {
 	if v.Primary == 0 {
 		fmt.Fprintln(w, "No gossip key yet: the agent fetches it from the first member it meets.")
 	} else {
-		fmt.Fprintf(w, "Epoch %d (%s) is in use, for %s now.\n", v.Primary, safe(v.Fingerprint), age)
+		fmt.Fprintf(w, "Epoch %d (%s) is in use, for %s now.\n", v.Primary, safeText(v.Fingerprint), age)
 	}
 	if v.Keeper == "" {
 		fmt.Fprintln(w, "No live keeper: keys are not rotated until one is back.")
 	} else {
-		fmt.Fprintf(w, "%s rotates when it is %s old.\n", safe(v.Keeper), time.Duration(v.RotateEveryS)*time.Second)
+		fmt.Fprintf(w, "%s rotates when it is %s old.\n", safeText(v.Keeper), time.Duration(v.RotateEveryS)*time.Second)
 	}
 	rows := [][]string{{"NODE", "STATUS", "EPOCH", "STATE"}}
 	for _, n := range v.Nodes {
-		rows = append(rows, []string{safe(n.Node), safe(n.Status), strconv.FormatUint(n.Epoch, 10), n.State})
+		rows = append(rows, []string{safeText(n.Node), safeText(n.Status), strconv.FormatUint(n.Epoch, 10), n.State})
 	}
 	writeTable(w, rows)
 }

@@ -33,7 +33,7 @@ force-leave NODE" on the host of a client some seconds later.`,
 				if err := s.LeaveAndStop(ctx); err != nil {
 					return err
 				}
-				e.did("the agent has left and stopped")
+				e.recordChange("the agent has left and stopped")
 				if err := e.printResult(map[string]bool{"leaving": true}, func(w io.Writer) {
 					if len(unreached) == 0 {
 						fmt.Fprintln(w, "Graceful leave complete")
@@ -56,7 +56,7 @@ func (s *session) listMembersIfCutOff(ctx context.Context) (failed []string) {
 	live := 0
 	for _, m := range s.fetchMembers(ctx) {
 		if m.GetStatus() == "failed" {
-			failed = append(failed, safe(m.GetName()))
+			failed = append(failed, safeText(m.GetName()))
 		} else if isLive(m.GetStatus()) {
 			live++
 		}

@@ -33,7 +33,7 @@ func writePages(dir string, cmd *cobra.Command) error {
 	if err := os.WriteFile(filepath.Join(dir, pageName(cmd)+".1"), manPage(cmd), 0o644); err != nil {
 		return err
 	}
-	for _, below := range listed(cmd) {
+	for _, below := range documentedCommands(cmd) {
 		if err := writePages(dir, below); err != nil {
 			return err
 		}
@@ -41,8 +41,8 @@ func writePages(dir string, cmd *cobra.Command) error {
 	return nil
 }
 
-// listed are the commands below one that have a manual page.
-func listed(cmd *cobra.Command) (all []*cobra.Command) {
+// documentedCommands are the commands below one that have a manual page.
+func documentedCommands(cmd *cobra.Command) (all []*cobra.Command) {
 	for _, below := range cmd.Commands() {
 		if _, hidden := below.Annotations[hasManPage]; hidden || below.IsAvailableCommand() {
 			all = append(all, below)
@@ -67,9 +67,9 @@ func manPage(cmd *cobra.Command) []byte {
 	fmt.Fprintf(&out, ".B %s\n", roff(cmd.UseLine()))
 	if cmd.Long != "" {
 		heading("DESCRIPTION")
-		out.WriteString(asWritten(cmd.Long))
+		out.WriteString(preformatted(cmd.Long))
 	}
-	if below := listed(cmd); len(below) > 0 {
+	if below := documentedCommands(cmd); len(below) > 0 {
 		heading("COMMANDS")
 		for _, one := range below {
 			entry(strings.TrimPrefix(one.CommandPath(), cmd.CommandPath()+" "), one.Short)
@@ -89,7 +89,7 @@ func manPage(cmd *cobra.Command) []byte {
 		}
 	}
 	heading("EXAMPLES")
-	out.WriteString(asWritten(cmd.Example))
+	out.WriteString(preformatted(cmd.Example))
 	if cmd.HasParent() {
 		heading(`"SEE ALSO"`)
 		fmt.Fprintf(&out, ".BR %s (1)\n", roff(pageName(cmd.Parent())))
@@ -97,8 +97,8 @@ func manPage(cmd *cobra.Command) []byte {
 	return out.Bytes()
 }
 
-// asWritten keeps the lines of a text.
-func asWritten(text string) string { return ".nf\n" + roff(text) + "\n.fi\n" }
+// preformatted keeps the lines of a text.
+func preformatted(text string) string { return ".nf\n" + roff(text) + "\n.fi\n" }
 
 // roff escapes text for a manual page: no line of it is a request.
 func roff(text string) string {

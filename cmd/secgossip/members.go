@@ -79,8 +79,8 @@ func newMembersCmd(e *env) *cobra.Command {
 				if list.line != "" {
 					return e.printList(list, viewsOf(chosen))
 				}
-				return e.printResult(map[string]any{"members": recordsOf(chosen, viewOfMember, lastOfMember)}, func(w io.Writer) {
-					tableWithin(w, memberRows(viewsOf(chosen), detailed), e.outputWidth())
+				return e.printResult(map[string]any{"members": recordsOf(chosen, viewOfMember, lastMemberField)}, func(w io.Writer) {
+					writeTableWithin(w, memberRows(viewsOf(chosen), detailed), e.outputWidth())
 				})
 			})
 		},
@@ -160,7 +160,7 @@ func viewsOf(members []*secgossipv1.Member) []memberView {
 }
 
 func (v memberView) address() string {
-	return net.JoinHostPort(safe(v.Addr), strconv.Itoa(int(v.Port)))
+	return net.JoinHostPort(safeText(v.Addr), strconv.Itoa(int(v.Port)))
 }
 
 // isGone reports whether a member has left for good.
@@ -191,13 +191,13 @@ func statusText(v memberView) string {
 	switch v.State {
 	case "away":
 		if v.Status == "failed" {
-			return safe(v.Status) + " (did not come back from a restart)"
+			return safeText(v.Status) + " (did not come back from a restart)"
 		}
-		return safe(v.Status) + " (expected back)"
+		return safeText(v.Status) + " (expected back)"
 	case "unseen":
-		return safe(v.Status) + " (not seen since this agent started)"
+		return safeText(v.Status) + " (not seen since this agent started)"
 	}
-	return safe(v.Status)
+	return safeText(v.Status)
 }
 
 func (f *memberFilter) matchesMember(m *secgossipv1.Member) bool {
@@ -232,18 +232,18 @@ func memberRows(views []memberView, detailed bool) [][]string {
 	var rows [][]string
 	for _, v := range views {
 		row := []string{
-			safe(v.Name),
+			safeText(v.Name),
 			v.address(),
 			statusText(v),
-			safe(tagText(v.Tags)),
+			safeText(tagText(v.Tags)),
 		}
 		if detailed {
-			row = append(row, fmt.Sprintf("Epoch: %d", v.Epoch), "Key: "+safe(v.PrincipalKey), pathText(v.Path))
+			row = append(row, fmt.Sprintf("Epoch: %d", v.Epoch), "Key: "+safeText(v.PrincipalKey), pathText(v.Path))
 			if v.Protocol != "" {
-				row = append(row, "Protocol: "+safe(v.Protocol))
+				row = append(row, "Protocol: "+safeText(v.Protocol))
 			}
 			if v.Release != "" {
-				row = append(row, "Release: "+safe(v.Release))
+				row = append(row, "Release: "+safeText(v.Release))
 			}
 		}
 		rows = append(rows, row)
@@ -261,7 +261,7 @@ func pathText(path string) string {
 	case "forwarded":
 		return "Path: forwarded (by way of other members)"
 	}
-	return "Path: " + safe(path)
+	return "Path: " + safeText(path)
 }
 
 // tagText is k=v,k=v in the order of the names.

@@ -12,33 +12,33 @@ import (
 
 // memberList is a list of hosts for another program, such as a proxy.
 type memberList struct {
-	line, head  string
-	write, then string
+	line, head    string
+	path, command string
 }
 
 func (l *memberList) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&l.line, "line", "", "print this `TEXT` for each host of the cluster, also for one that failed or restarts. {name}, {addr} and {host} become its own; {host} is the address as in URLs, and {v6} is 6 if it is an IPv6 address")
 	flags.StringVar(&l.head, "head", "", "print this `TEXT` before the lines")
-	flags.StringVar(&l.write, "write", "", "write the lines to `FILE`, as a whole and only if they are others")
-	flags.StringVar(&l.then, "then", "", "run `COMMAND` after FILE has changed. If it fails, FILE gets its former content back")
+	flags.StringVar(&l.path, "write", "", "write the lines to `FILE`, as a whole and only if they are others")
+	flags.StringVar(&l.command, "then", "", "run `COMMAND` after FILE has changed. If it fails, FILE gets its former content back")
 }
 
-// fields are what a line can name. Tags are not among them: each host chooses its own, and the line mostly becomes part
+// linePlaceholders are what a line can name. Tags are not among them: each host chooses its own, and the line mostly becomes part
 // of another program's settings.
-var fields = []string{"{name}", "{addr}", "{host}", "{v6}"}
+var linePlaceholders = []string{"{name}", "{addr}", "{host}", "{v6}"}
 
-var field = pattern.New(`\{[^{}\s]*\}`)
+var placeholderPattern = pattern.New(`\{[^{}\s]*\}`)
 
 func (l *memberList) check() error {
 	switch {
-	case l.line == "" && (l.head != "" || l.write != ""):
+	case l.line == "" && (l.head != "" || l.path != ""):
 		return fmt.Errorf("%w: --head and --write go with --line", errUsage)
-	case l.write == "" && l.then != "":
+	case l.path == "" && l.command != "":
 		return fmt.Errorf("%w: --then goes with --write", errUsage)
 	}
-	for _, name := range field().FindAllString(l.line, -1) {
-		if !slices.Contains(fields, name) {
-			return fmt.Errorf("%w: --line: unknown %s; there are %s", errUsage, name, strings.Join(fields, ", "))
+	for _, name := range placeholderPattern().FindAllString(l.line, -1) {
+		if !slices.Contains(linePlaceholders, name) {
+			return fmt.Errorf("%w: --line: unknown %s; there are %s", errUsage, name, strings.Join(linePlaceholders, ", "))
 		}
 	}
 	return nil
@@ -56,7 +56,7 @@ func (l *memberList) expectedMembersText(views []memberView) string {
 		if addr.Is6() {
 			host, v6 = "["+host+"]", "6"
 		}
-		lines = append(lines, strings.NewReplacer("{name}", safe(v.Name), "{addr}", addr.String(), "{host}", host, "{v6}", v6).Replace(l.line)+"\n")
+		lines = append(lines, strings.NewReplacer("{name}", safeText(v.Name), "{addr}", addr.String(), "{host}", host, "{v6}", v6).Replace(l.line)+"\n")
 	}
 	slices.Sort(lines)
 	if l.head != "" {
@@ -68,9 +68,9 @@ func (l *memberList) expectedMembersText(views []memberView) string {
 // printList prints the list, or updates its file.
 func (e *env) printList(l memberList, views []memberView) error {
 	text := l.expectedMembersText(views)
-	if l.write == "" {
+	if l.path == "" {
 		_, err := fmt.Fprint(e.stdout, text)
 		return err
 	}
-	return e.updateListFile(l.write, text, l.then)
+	return e.updateListFile(l.path, text, l.command)
 }

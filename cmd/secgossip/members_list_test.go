@@ -24,7 +24,7 @@ func TestListHasTheExpectedMembers(t *testing.T) {
 	if got := list.expectedMembersText(views); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
-	for _, wrong := range []memberList{{line: "{name} {role}"}, {write: "hosts"}, {line: "{name}", then: "true"}} {
+	for _, wrong := range []memberList{{line: "{name} {role}"}, {path: "hosts"}, {line: "{name}", command: "true"}} {
 		if err := wrong.check(); !errors.Is(err, errUsage) {
 			t.Errorf("%+v: got %v", wrong, err)
 		}
@@ -45,7 +45,7 @@ func TestListIsWrittenOnlyWhenItChanges(t *testing.T) {
 	} {
 		var out bytes.Buffer
 		e := &env{stdout: &out, stderr: &out}
-		err := e.printList(memberList{line: "{name}", write: file, then: step.then}, []memberView{{Name: step.name, Addr: "192.0.2.1", Status: "alive"}})
+		err := e.printList(memberList{line: "{name}", path: file, command: step.then}, []memberView{{Name: step.name, Addr: "192.0.2.1", Status: "alive"}})
 		runs += out.Len()
 		got, _ := os.ReadFile(file)
 		if string(got) != step.want || runs != step.runs || (err == nil) != (step.then == "printf x") {

@@ -45,7 +45,7 @@ func (e *env) showLog(batch *secgossipv1.StreamLogsResponse) error {
 		if e.json {
 			err = json.NewEncoder(e.stdout).Encode(map[string]string{"line": line})
 		} else {
-			_, err = fmt.Fprintln(e.stdout, safe(line))
+			_, err = fmt.Fprintln(e.stdout, safeText(line))
 		}
 		if err != nil {
 			return err

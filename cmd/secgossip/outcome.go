@@ -86,7 +86,7 @@ func parseEventID(text string) (id outcome.ID, err error) {
 
 // awaitOutcome asks until no handler has still to run, if it is to wait.
 func (s *session) awaitOutcome(ctx context.Context, id outcome.ID, wait bool) (hosts []hostOutcome, missing []string, err error) {
-	if err := s.allUnderstand(ctx, outcome.Since); err != nil {
+	if err := s.checkMemberVersions(ctx, outcome.Since); err != nil {
 		return nil, nil, err
 	}
 	for deadline := time.Now().Add(s.timeout); ; retry.Sleep(ctx, pollEvery) {
@@ -127,9 +127,9 @@ func (s *session) outcomes(ctx context.Context, ids []outcome.ID) (all [][]hostO
 // outcomeTimeout is how long hosts are waited for that do not answer: others do in milliseconds.
 const outcomeTimeout = 3 * time.Second
 
-// allUnderstand is checkVersions for the members that there are now. A client that may not list them gets the
+// checkMemberVersions is checkVersions for the members that there are now. A client that may not list them gets the
 // answers of those that understand.
-func (s *session) allUnderstand(ctx context.Context, minor int) error {
+func (s *session) checkMemberVersions(ctx context.Context, minor int) error {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	answer, err := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
@@ -145,23 +145,23 @@ func (s *session) allUnderstand(ctx context.Context, minor int) error {
 // checkVersions returns an error if a host would not pass a query of our own on, since it is older than this minor
 // version of the protocol.
 func checkVersions(minor int, members []memberView) error {
-	if older := olderThan(minor, members); len(older) > 0 {
+	if older := membersOlderThan(minor, members); len(older) > 0 {
 		return &home.Problem{Err: errors.New("some hosts have an older version, which cannot say it"), Next: "upgrade secgossip on " + strings.Join(older, ", ")}
 	}
 	return nil
 }
 
-// olderThan names the members whose protocol is older than this minor version. Those that are gone do not count.
-func olderThan(minor int, members []memberView) (older []string) {
+// membersOlderThan names the members whose protocol is older than this minor version. Those that are gone do not count.
+func membersOlderThan(minor int, members []memberView) (older []string) {
 	for _, m := range members {
-		if _, theirs, _ := strings.Cut(m.Protocol, "."); !m.isGone() && !atLeast(theirs, minor) {
-			older = append(older, safe(m.Name))
+		if _, theirs, _ := strings.Cut(m.Protocol, "."); !m.isGone() && !isAtLeast(theirs, minor) {
+			older = append(older, safeText(m.Name))
 		}
 	}
 	return older
 }
 
-func atLeast(text string, least int) bool {
+func isAtLeast(text string, least int) bool {
 	n, err := strconv.Atoi(text)
 	return err == nil && n >= least
 }
@@ -169,7 +169,7 @@ func atLeast(text string, least int) bool {
 func outcomeRows(hosts []hostOutcome) [][]string {
 	rows := [][]string{{"NODE", "WAITING", "RUNS", "FAILURES", "DROPPED", "REMOVED"}}
 	for _, h := range hosts {
-		rows = append(rows, []string{safe(h.Node), fmt.Sprint(h.Waiting), fmt.Sprint(h.Runs), fmt.Sprint(h.Failures), fmt.Sprint(h.Dropped), fmt.Sprint(h.Removed)})
+		rows = append(rows, []string{safeText(h.Node), fmt.Sprint(h.Waiting), fmt.Sprint(h.Runs), fmt.Sprint(h.Failures), fmt.Sprint(h.Dropped), fmt.Sprint(h.Removed)})
 	}
 	return rows
 }

@@ -55,9 +55,9 @@ func writeTable(w io.Writer, rows [][]string) {
 	t.Flush()
 }
 
-// safe makes text that came from the network fit for a terminal: with anything
+// safeText makes text that came from the network fit for a terminal: with anything
 // unprintable in it, it is shown quoted and escaped.
-func safe(s string) string {
+func safeText(s string) string {
 	for _, r := range s {
 		if !isSafe(r) {
 			return strconv.QuoteToASCII(s)
@@ -68,14 +68,14 @@ func safe(s string) string {
 
 func isSafe(r rune) bool { return unicode.IsPrint(r) && r != unicode.ReplacementChar }
 
-// formatLocalDate is a time as people read it.
-func formatLocalDate(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
+// formatDate is a time as people read it.
+func formatDate(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
 // safeLines is safe for each line of a text of several.
 func safeLines(s string) string {
 	lines := strings.Split(s, "\n")
 	for i, line := range lines {
-		lines[i] = safe(line)
+		lines[i] = safeText(line)
 	}
 	return strings.Join(lines, "\n  ")
 }

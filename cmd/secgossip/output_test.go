@@ -22,7 +22,7 @@ func TestHostileTextsOnlyPrint(t *testing.T) {
 		heads++
 		showRun(&out, runView{Begin: time.Unix(0, 0), Event: "user", Name: text, Principal: text, EventID: text, Error: text, Stdout: []byte(text), Stderr: []byte(text)})
 		heads++
-		if _, err := e.stdout.Write([]byte(formatAuditRecord(recordView{Type: "user", Name: text, Principal: text, Payload: []byte(text)}) + "\n")); err != nil {
+		if _, err := e.stdout.Write([]byte(formatRecord(recordView{Type: "user", Name: text, Principal: text, Payload: []byte(text)}) + "\n")); err != nil {
 			t.Fatal(err)
 		}
 		heads++

@@ -11,11 +11,11 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// lookAsHost has a session ask the agent of this host through its socket, where the client of the home may do less
+// useHostSocket has a session ask the agent of this host through its socket, where the client of the home may do less
 // than the host itself. Only a user who may open the socket gains by that, and the audit log names this user. All
 // other calls stay the client's.
-func (s *session) lookAsHost(socket string) {
-	if !s.isOwn || s.isGranted(rpcauth.Admin) || client.CheckSocket(socket) != nil {
+func (s *session) useHostSocket(socket string) {
+	if !s.isLocalAgent || s.isGranted(rpcauth.Admin) || client.CheckSocket(socket) != nil {
 		return
 	}
 	s.host = client.OfHost(socket)

@@ -95,7 +95,7 @@ func (e *env) askPassphrase(ctx context.Context, prompt string) ([]byte, error) 
 			Next: "name a file by --passphrase-file, or - to read it from stdin",
 		}
 	}
-	e.askedSecret = true
+	e.hasAskedSecret = true
 	before, err := term.GetState(fd)
 	if err != nil {
 		return nil, err
@@ -131,13 +131,13 @@ func waitFor[T any](ctx context.Context, read func() (T, error)) (T, error) {
 	}
 }
 
-// untilDone is a reader that fails when its context ends, even if a read from a pipe or terminal is blocked.
-type untilDone struct {
+// contextReader is a reader that fails when its context ends, even if a read from a pipe or terminal is blocked.
+type contextReader struct {
 	ctx context.Context
 	io.Reader
 }
 
-func (r untilDone) Read(p []byte) (int, error) {
+func (r contextReader) Read(p []byte) (int, error) {
 	buffer := make([]byte, len(p)) // a blocked read keeps it
 	n, err := waitFor(r.ctx, func() (int, error) { return r.Reader.Read(buffer) })
 	return copy(p, buffer[:n]), err

@@ -19,7 +19,7 @@ func takesPayload(cmd *cobra.Command, run func(cmd *cobra.Command, name string, 
 	cmd.Flags().SetInterspersed(false) // args begin at NAME, with all that follows it
 	cmd.Args = usageArgs(cobra.MinimumNArgs(1))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if flag := valueApart(cmd, args[0]); flag != nil {
+		if flag := flagMissingEquals(cmd, args[0]); flag != nil {
 			return fmt.Errorf("%w: %s would be the name here; write --%s=%s", errUsage, args[0], flag.Name, args[0])
 		}
 		payload := args[1:]
@@ -43,9 +43,9 @@ func takesPayload(cmd *cobra.Command, run func(cmd *cobra.Command, name string, 
 	return cmd
 }
 
-// valueApart is the flag before NAME whose value NAME seems to be: of a flag that needs
+// flagMissingEquals is the flag before NAME whose value NAME seems to be: of a flag that needs
 // no value, one is only taken behind =.
-func valueApart(cmd *cobra.Command, name string) (apart *pflag.Flag) {
+func flagMissingEquals(cmd *cobra.Command, name string) (apart *pflag.Flag) {
 	cmd.Flags().Visit(func(flag *pflag.Flag) {
 		if flag.NoOptDefVal == "" || flag.Value.String() != flag.NoOptDefVal {
 			return

@@ -153,7 +153,7 @@ func TestCommandLinesForSerfAreSpelledAsOurs(t *testing.T) {
 		"":                 "",
 	} {
 		e := &env{stderr: io.Discard}
-		if got := strings.Join(e.spellFlags(newRootCmd(e), strings.Fields(line)), " "); got != want {
+		if got := strings.Join(e.normalizeFlags(newRootCmd(e), strings.Fields(line)), " "); got != want {
 			t.Errorf("%q: got %q, want %q", line, got, want)
 		}
 	}

@@ -16,10 +16,10 @@ import (
 )
 
 func newPKICmd(e *env) *cobra.Command {
-	issue := group("issue", "Issue an identity for a node or a client", "  secgossip pki issue client deployer --grant event:deploy --out deployer",
+	issue := newGroupCmd("issue", "Issue an identity for a node or a client", "  secgossip pki issue client deployer --grant event:deploy --out deployer",
 		newIssueNodeCmd(e), newIssueClientCmd(e))
 	repairs := hideCommands(newNarrowCmd(e), newRenewCmd(e))
-	return group("pki", "Show who has which rights and until when, issue identities, and replace the root", "  secgossip pki list",
+	return newGroupCmd("pki", "Show who has which rights and until when, issue identities, and replace the root", "  secgossip pki list",
 		append([]*cobra.Command{newPKIListCmd(e), newInspectCmd(e), issue, newMoveRootCmd(e), newRotateRootCmd(e)}, repairs...)...)
 }
 
@@ -89,11 +89,11 @@ there.`,
 			}); err != nil {
 				return err
 			}
-			e.did("the home of node %s was made in %s", order.Name, out)
+			e.recordChange("the home of node %s was made in %s", order.Name, out)
 			if holder := at.Holder(order.StateDir, order.Name, time.Now()); holder != "" {
 				fmt.Fprintf(e.stderr, "secgossip: warning: node %s exists: %s.\n"+
 					"  Used on another host, the new identity shuts that one out. To renew its certificate, put %s/node in the place of node/ in its home.\n",
-					order.Name, safe(holder), safe(out))
+					order.Name, safeText(holder), safeText(out))
 			}
 			return e.printResult(map[string]string{"node": args[0], "out": out}, func(w io.Writer) {
 				fmt.Fprintf(w, "The home of node %s is in %s. Copy it to its host as /etc/secgossip, delete it here, and start it there:\n", args[0], out)
@@ -174,10 +174,10 @@ token:mint (to invite clients), admin.`,
 			}); err != nil {
 				return err
 			}
-			e.did("the home of client %s was made in %s", order.Name, out)
+			e.recordChange("the home of client %s was made in %s", order.Name, out)
 			if !former.IsZero() {
 				e.warn(fmt.Sprintf("another client %s exists since %s. Log and handlers tell the two apart by their tokens alone: evict the former, or use another name",
-					order.Name, formatLocalDate(former)))
+					order.Name, formatDate(former)))
 			}
 			return e.printResult(map[string]string{"client": args[0], "out": out}, func(w io.Writer) {
 				fmt.Fprintf(w, "The home of client %s is in %s. Use it with:\n  secgossip --home %s event NAME\n", args[0], out, shell.Quote(string(out)))

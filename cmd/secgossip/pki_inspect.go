@@ -31,7 +31,7 @@ token; - is stdin. It verifies nothing, needs no agent, and never shows a key.`,
 		Example: "  secgossip pki inspect /etc/secgossip/node/node.crt",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
-			content, err := e.readInspected(args[0])
+			content, err := e.readInspectInput(args[0])
 			if err != nil {
 				return err
 			}
@@ -69,14 +69,14 @@ func (e *env) warnOfRenewed(path string, content []byte) {
 	if err != nil || bytes.Equal(content, files.Certificate) || bytes.Equal(content, files.Credential) {
 		return
 	}
-	e.warn("this was renewed: the agent uses " + safe(filepath.Join(string(dir), "node", name)))
+	e.warn("this was renewed: the agent uses " + safeText(filepath.Join(string(dir), "node", name)))
 }
 
-// maxInspected is more than any file that it can be about has, in bytes.
-const maxInspected = 64 << 10
+// maxInspectSize is more than any file that it can be about has, in bytes.
+const maxInspectSize = 64 << 10
 
-// readInspected reads the file, or stdin.
-func (e *env) readInspected(name string) ([]byte, error) {
+// readInspectInput reads the file, or stdin.
+func (e *env) readInspectInput(name string) ([]byte, error) {
 	from := e.stdin
 	if name != "-" {
 		info, err := os.Stat(name)
@@ -93,16 +93,16 @@ func (e *env) readInspected(name string) ([]byte, error) {
 		defer file.Close()
 		from = file
 	}
-	content, err := io.ReadAll(io.LimitReader(from, maxInspected+1))
-	if err == nil && len(content) > maxInspected {
-		err = fmt.Errorf("%w: %q is longer than %d bytes: it is neither a certificate nor a token", errUsage, name, maxInspected)
+	content, err := io.ReadAll(io.LimitReader(from, maxInspectSize+1))
+	if err == nil && len(content) > maxInspectSize {
+		err = fmt.Errorf("%w: %q is longer than %d bytes: it is neither a certificate nor a token", errUsage, name, maxInspectSize)
 	}
 	return content, err
 }
 
 var (
-	errSecret  = fmt.Errorf("%w: it is a private key or an encrypted file, and shows nothing", errUsage)
-	errNothing = fmt.Errorf("%w: it is neither a certificate nor a credential nor a token", errUsage)
+	errSecretFile    = fmt.Errorf("%w: it is a private key or an encrypted file, and shows nothing", errUsage)
+	errUnknownFormat = fmt.Errorf("%w: it is neither a certificate nor a credential nor a token", errUsage)
 )
 
 // inspect says what content is about.
@@ -123,12 +123,12 @@ func inspect(content []byte, now time.Time) ([]identityView, error) {
 		return []identityView{tokenView(token, now)}, nil
 	}
 	if bytes.HasPrefix(content, []byte("age-encryption.org/")) || bytes.Contains(content, []byte("PRIVATE KEY-----")) || bytes.Contains(content, []byte("AGE-SECRET-KEY-")) {
-		return nil, errSecret
+		return nil, errSecretFile
 	}
 	certs, err := pki.ParseCertificates(content)
 	if err != nil {
 		if !bytes.Contains(content, []byte("CERTIFICATE")) {
-			return nil, errNothing
+			return nil, errUnknownFormat
 		}
 		return nil, fmt.Errorf("%w: %w", errUsage, err)
 	}
@@ -157,8 +157,8 @@ func (v identityView) withTerm(term pki.Term, until, now time.Time) identityView
 func (v identityView) lines() (rows [][]string) {
 	for _, row := range [][]string{
 		{"kind", v.Kind}, {"name", v.Name}, {"cluster", v.Cluster}, {"rights", v.rights()}, {"token", v.Token},
-		{"signed", formatLocalDate(v.Signed)},
-		{"until", formatLocalDate(v.Until)}, {"left", leftText(v)}, {"key", v.Fingerprint},
+		{"signed", formatDate(v.Signed)},
+		{"until", formatDate(v.Until)}, {"left", remainingText(v)}, {"key", v.Fingerprint},
 	} {
 		if row[1] != "" {
 			rows = append(rows, row)

@@ -62,7 +62,7 @@ func TestFilesOfAHomeSayWhoseTheyAre(t *testing.T) {
 			t.Errorf("%s: got %q (%v), want %q", test.name, text, err, test.want)
 		}
 	}
-	for name, want := range map[string]error{"client/client.key": errSecret, "node/unlock.key": errSecret, "node/signing.key.age": errSecret, "client/rpc-addr": errNothing} {
+	for name, want := range map[string]error{"client/client.key": errSecretFile, "node/unlock.key": errSecretFile, "node/signing.key.age": errSecretFile, "client/rpc-addr": errUnknownFormat} {
 		if _, err := inspect(file(name), time.Now()); !errors.Is(err, want) || !errors.Is(err, errUsage) {
 			t.Errorf("%s: got %v, want %v", name, err, want)
 		}
@@ -85,7 +85,7 @@ func FuzzInspect(f *testing.F) {
 			t.Errorf("%v, and %v", err, views)
 		}
 		for _, v := range views {
-			if v.Name == "" || safe(v.Name) != v.Name {
+			if v.Name == "" || safeText(v.Name) != v.Name {
 				t.Errorf("a name of %q", v.Name)
 			}
 			for _, grant := range v.Grants {

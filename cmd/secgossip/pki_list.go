@@ -55,7 +55,7 @@ with their grants. Each keeper lists the clients that it has issued itself.`,
 			if err != nil {
 				return err
 			}
-			return e.askAgent(cmd.Context(), func(ctx context.Context, s *session) error {
+			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session) error {
 				members, err := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
 				if err != nil {
 					return err
@@ -144,10 +144,10 @@ func identityRows(views []identityView) [][]string {
 	for _, v := range views {
 		left, until := "", ""
 		if !v.Until.IsZero() {
-			left, until = leftText(v), v.Until.Format("2006-01-02 15:04")
+			left, until = remainingText(v), v.Until.Format("2006-01-02 15:04")
 		}
 		rows = append(rows, []string{
-			safe(v.Kind), safe(v.Name), safe(v.rights()), left, until, safe(v.Status), safe(v.Fingerprint[:min(16, len(v.Fingerprint))]), v.Token,
+			safeText(v.Kind), safeText(v.Name), safeText(v.rights()), left, until, safeText(v.Status), safeText(v.Fingerprint[:min(16, len(v.Fingerprint))]), v.Token,
 		})
 	}
 	return rows
@@ -165,8 +165,8 @@ func (v identityView) rights() string {
 	return strings.Join(all, ",")
 }
 
-// leftText is what is left of a life, as people count it.
-func leftText(v identityView) string {
+// remainingText is what is left of a life, as people count it.
+func remainingText(v identityView) string {
 	left := time.Duration(v.Left) * time.Second
 	text := "ended"
 	switch {

@@ -55,7 +55,7 @@ that need it take the file: see --root-file.`,
 			if err := at.MoveRoot(args[0], order, passphraseFile, time.Now()); err != nil {
 				return err
 			}
-			e.did("the root was moved to %s", args[0])
+			e.recordChange("the root was moved to %s", args[0])
 			return e.printResult(map[string]string{"out": args[0]}, func(w io.Writer) {
 				fmt.Fprintf(w, "The cluster's root is in %s, and no longer in %s.\n"+
 					"Copy that file and its passphrase to two places elsewhere, and delete them here: whoever has both has the cluster.\n", args[0], at)
@@ -98,7 +98,7 @@ func (e *env) withRoot(ctx context.Context, at home.Home, file string, ask home.
 		return err
 	}
 	defer clear(passphrase)
-	return at.WithRoot(home.RestoreOrder{From: untilDone{ctx, backup}, Passphrase: passphrase}, func() error {
+	return at.WithRoot(home.RestoreOrder{From: contextReader{ctx, backup}, Passphrase: passphrase}, func() error {
 		return f(func() ([]byte, error) { return bytes.Clone(passphrase), nil })
 	})
 }

@@ -48,7 +48,7 @@ revoke the old one with "secgossip evict --client token.ID".`,
 			if err != nil {
 				return err
 			}
-			e.did("a token was written to %s", out)
+			e.recordChange("a token was written to %s", out)
 			return e.printResult(map[string]string{"client": string(token.Subject), "token_id": token.IDText(), "out": out}, func(w io.Writer) {
 				fmt.Fprintf(w, "The new token of client %s is in %s. Put it in the place of client/token there. Then revoke the former one:\n"+
 					"  secgossip evict --client %s\n", token.Subject, out, rpcauth.TokenName(args[0]))

@@ -45,9 +45,9 @@ It needs the root: --root-file names a backup that has it. Restart the agent aft
 			}); err != nil {
 				return err
 			}
-			e.did("the issuing CA of this keeper was renewed")
+			e.recordChange("the issuing CA of this keeper was renewed")
 			return e.printResult(map[string]time.Time{"until": until}, func(w io.Writer) {
-				fmt.Fprintf(w, "The issuing CA of this keeper lasts until %s. Restart the agent to use it.\n", formatLocalDate(until))
+				fmt.Fprintf(w, "The issuing CA of this keeper lasts until %s. Restart the agent to use it.\n", formatDate(until))
 			})
 		},
 	}

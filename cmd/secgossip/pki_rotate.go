@@ -23,18 +23,18 @@ import (
 
 // rootRotation is one call of `pki rotate`.
 type rootRotation struct {
-	e                       *env
-	rootFile                string
-	passphraseFile, newFile string
-	root                    home.Passphrase // of the old root
-	status, dryRun, again   bool
-	without                 []string
-	known                   []string // nodes that the agent of this home knows, and may not have met since its start
-	reached                 string   // what there is if it is interrupted now
+	e                                *env
+	rootFile                         string
+	passphraseFile, newFile          string
+	root                             home.Passphrase // of the old root
+	isStatusOnly, isDryRun, isRepeat bool
+	skippedNodes                     []string
+	knownNodes                       []string // nodes that the agent of this home knows, and may not have met since its start
+	stageText                        string   // what there is if it is interrupted now
 }
 
 func newRotateRootCmd(e *env) *cobra.Command {
-	r := &rootRotation{e: e, reached: "nothing was changed"}
+	r := &rootRotation{e: e, stageText: "nothing was changed"}
 	cmd := &cobra.Command{
 		Use:   "rotate",
 		Short: "Replace the root of the cluster",
@@ -66,7 +66,7 @@ not have it.`,
 				return err
 			}
 			file := r.rootFile
-			if r.status {
+			if r.isStatusOnly {
 				file = ""
 			}
 			err = e.withRoot(ctx, at, file, e.rootPassphrase(ctx, r.passphraseFile), func(ask home.Passphrase) error {
@@ -74,7 +74,7 @@ not have it.`,
 				return r.run(ctx, s)
 			})
 			if err != nil && ctx.Err() != nil {
-				return fmt.Errorf("interrupted; %s", r.reached)
+				return fmt.Errorf("interrupted; %s", r.stageText)
 			}
 			return s.explainCallError(err)
 		},
@@ -82,12 +82,12 @@ not have it.`,
 	cmd.Flags().StringVar(&r.passphraseFile, "passphrase-file", "", "`FILE` with the old root's passphrase, - for stdin")
 	rootFileFlag(cmd, &r.rootFile)
 	cmd.Flags().StringVar(&r.newFile, "new-passphrase-file", "", "`FILE` with the passphrase for the new root")
-	e.waitLonger(cmd)
-	cmd.Flags().BoolVar(&r.status, "status", false, "show how far each member is, and change nothing")
-	cmd.Flags().BoolVar(&r.dryRun, "dry-run", false, "check what can be checked, and change nothing")
-	cmd.Flags().StringSliceVar(&r.without, "without", nil, "do not wait for the member `NAME`; can be repeated")
+	e.addLongTimeout(cmd)
+	cmd.Flags().BoolVar(&r.isStatusOnly, "status", false, "show how far each member is, and change nothing")
+	cmd.Flags().BoolVar(&r.isDryRun, "dry-run", false, "check what can be checked, and change nothing")
+	cmd.Flags().StringSliceVar(&r.skippedNodes, "without", nil, "do not wait for the member `NAME`; can be repeated")
 	e.completeNodeFlag(cmd, "without")
-	cmd.Flags().BoolVar(&r.again, "again", false, "replace a root that has replaced another, or begin anew")
+	cmd.Flags().BoolVar(&r.isRepeat, "again", false, "replace a root that has replaced another, or begin anew")
 	return cmd
 }
 
@@ -98,16 +98,16 @@ type rootMember struct {
 	State   string `json:"state"`
 	Problem string `json:"problem,omitempty"`
 
-	said *succession.State // nil: it has not answered
+	report *succession.State // nil: it has not answered
 }
 
 // What a member is, in the order in which it comes to be so.
 const (
-	rootNotHeard = "not reached"
-	rootBehind   = "trusts the old root"
-	rootBoth     = "trusts both"
-	rootReady    = "ready"
-	rootReplaced = "done"
+	rootNotReached = "not reached"
+	rootBehind     = "trusts the old root"
+	rootBoth       = "trusts both"
+	rootReady      = "ready"
+	rootReplaced   = "done"
 )
 
 // rootView is how far a rotation is, as --json shows it.
@@ -128,7 +128,7 @@ func (r *rootRotation) run(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	if r.known, err = at.KnownNodes(dir, time.Now()); err != nil {
+	if r.knownNodes, err = at.KnownNodes(dir, time.Now()); err != nil {
 		return err
 	}
 	members, err := r.countedMembers(ctx, s)
@@ -136,13 +136,13 @@ func (r *rootRotation) run(ctx context.Context, s *session) error {
 		return err
 	}
 	trust := s.operator.Trust
-	if r.status {
+	if r.isStatusOnly {
 		return r.printRotation(trust, members, nil)
 	}
 	order := home.SuccessionOrder{
-		Trust: trust, Again: r.again, WorkFactor: r.e.workFactor, Root: r.root,
+		Trust: trust, Again: r.isRepeat, WorkFactor: r.e.workFactor, Root: r.root,
 		NewRoot: func() ([]byte, error) {
-			if at.HasNextRoot() || at.IsSucceeded(trust) && !r.again {
+			if at.HasNextRoot() || at.IsSucceeded(trust) && !r.isRepeat {
 				return r.e.passphrase(ctx, r.newFile, "Passphrase of the new root's key: ")
 			}
 			return r.e.newPassphrase(ctx, r.newFile, "Passphrase for the new root's key: ")
@@ -151,7 +151,7 @@ func (r *rootRotation) run(ctx context.Context, s *session) error {
 	if err := errors.Join(at.CheckSuccession(order), r.checkWithout(members)); err != nil {
 		return err
 	}
-	if r.dryRun {
+	if r.isDryRun {
 		return r.printRotation(trust, members, nil)
 	}
 	next, err := at.Succeed(order, time.Now())
@@ -162,7 +162,7 @@ func (r *rootRotation) run(ctx context.Context, s *session) error {
 	progress := newProgress(r.e.stderr, time.Now())
 	deadline := time.Now().Add(s.timeout)
 	if trust.IsRootChanging() {
-		r.reached = "both roots are trusted: type the same again to go on"
+		r.stageText = "both roots are trusted: type the same again to go on"
 		members, missing, err := r.awaitStates(ctx, s, next, progress, deadline, rootReady, rootReplaced)
 		if err != nil {
 			return err
@@ -188,8 +188,8 @@ func (r *rootRotation) run(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	r.e.did("the root was replaced")
-	r.reached = "the root was replaced, and hosts hear of it by themselves"
+	r.e.recordChange("the root was replaced")
+	r.stageText = "the root was replaced, and hosts hear of it by themselves"
 	members, missing, err := r.awaitStates(ctx, s, next, progress, deadline, rootReplaced)
 	if err != nil {
 		return err
@@ -208,8 +208,8 @@ func (r *rootRotation) awaitStates(ctx context.Context, s *session, next *home.S
 		}
 		issuers := make(map[pki.Name][16]byte)
 		for _, m := range members {
-			if m.said != nil && m.said.Issuer != ([16]byte{}) {
-				issuers[pki.Name(m.Node)] = m.said.Issuer
+			if m.report != nil && m.report.Issuer != ([16]byte{}) {
+				issuers[pki.Name(m.Node)] = m.report.Issuer
 			}
 		}
 		signed, err := next.Reissue(issuers, time.Now())
@@ -225,9 +225,9 @@ func (r *rootRotation) awaitStates(ctx context.Context, s *session, next *home.S
 		}
 		var missing []string
 		for _, m := range members {
-			progress.updateNode(safe(m.Node), m.State, detail(m.Problem))
-			if !slices.Contains(states, m.State) && !slices.Contains(r.without, m.Node) {
-				missing = append(missing, safe(m.Node))
+			progress.updateNode(safeText(m.Node), m.State, detailSuffix(m.Problem))
+			if !slices.Contains(states, m.State) && !slices.Contains(r.skippedNodes, m.Node) {
+				missing = append(missing, safeText(m.Node))
 			}
 		}
 		if len(missing) == 0 || time.Now().After(deadline) {
@@ -251,15 +251,15 @@ func (r *rootRotation) countedMembers(ctx context.Context, s *session) (members 
 	listed := viewsOf(answer.GetMembers())
 	for _, m := range listed {
 		if !m.isGone() {
-			members = append(members, rootMember{Node: m.Name, Status: m.Status, State: rootNotHeard})
+			members = append(members, rootMember{Node: m.Name, Status: m.Status, State: rootNotReached})
 		}
 	}
-	for _, name := range r.known {
+	for _, name := range r.knownNodes {
 		if !slices.ContainsFunc(listed, func(m memberView) bool { return m.Name == name }) {
-			members = append(members, rootMember{Node: name, Status: "away", State: rootNotHeard})
+			members = append(members, rootMember{Node: name, Status: "away", State: rootNotReached})
 		}
 	}
-	if older := olderThan(succession.Since, listed); len(older) > 0 {
+	if older := membersOlderThan(succession.Since, listed); len(older) > 0 {
 		return nil, &home.Problem{
 			Err:  fmt.Errorf("some hosts have an older version, which cannot follow another root: %s", strings.Join(older, ", ")),
 			Next: "upgrade secgossip there; or, if they are gone for good, `secgossip evict` them. Nothing was changed",
@@ -274,7 +274,7 @@ func (r *rootRotation) countedMembers(ctx context.Context, s *session) (members 
 			if reply.Kind != client.Answer || err != nil || i < 0 {
 				return
 			}
-			members[i].said, members[i].Problem, members[i].State = &said, said.Problem, rootBehind
+			members[i].report, members[i].Problem, members[i].State = &said, said.Problem, rootBehind
 			switch {
 			case said.Root != newest || !s.operator.Trust.IsRootChanging() && !s.operator.Trust.IsRootReplaced():
 			case !said.Ready:
@@ -291,7 +291,7 @@ func (r *rootRotation) countedMembers(ctx context.Context, s *session) (members 
 
 // checkWithout refuses names that nobody has: a wrong letter would leave the right host behind.
 func (r *rootRotation) checkWithout(members []rootMember) error {
-	for _, name := range r.without {
+	for _, name := range r.skippedNodes {
 		if !slices.ContainsFunc(members, func(m rootMember) bool { return m.Node == name }) {
 			return fmt.Errorf("%w: --without %.64q: no member has this name", errUsage, name)
 		}
@@ -310,10 +310,10 @@ func (r *rootRotation) printRotation(trust *pki.Trust, members []rootMember, mis
 		view.Phase, text = "replaced", "The root was replaced"
 	}
 	return r.e.printResult(view, func(w io.Writer) {
-		fmt.Fprintf(w, "%s. The newest one, %s, lasts until %s.\n", text, view.Root[:16], formatLocalDate(until))
+		fmt.Fprintf(w, "%s. The newest one, %s, lasts until %s.\n", text, view.Root[:16], formatDate(until))
 		rows := [][]string{{"NODE", "STATUS", "STATE", "PROBLEM"}}
 		for _, m := range members {
-			rows = append(rows, []string{safe(m.Node), safe(m.Status), m.State, safe(m.Problem)})
+			rows = append(rows, []string{safeText(m.Node), safeText(m.Status), m.State, safeText(m.Problem)})
 		}
 		writeTable(w, rows)
 	})

@@ -13,37 +13,37 @@ import (
 // progress shows how far each node is: on a terminal in a line of its own that
 // changes, elsewhere in a line for each change. Texts are safe already.
 type progress struct {
-	out      io.Writer
-	terminal bool
-	begun    time.Time
-	nodes    []nodeProgress // in the order in which they were first heard of
-	drawn    int            // lines on the terminal
+	out        io.Writer
+	isTerminal bool
+	startTime  time.Time
+	nodes      []nodeProgress // in the order in which they were first heard of
+	drawnLines int            // lines on the terminal
 }
 
 type nodeProgress struct {
 	name, state string
-	after       time.Duration
+	elapsed     time.Duration
 }
 
 func newProgress(out io.Writer, begun time.Time) *progress {
 	file, ok := out.(*os.File)
-	return &progress{out: out, terminal: ok && term.IsTerminal(int(file.Fd())), begun: begun}
+	return &progress{out: out, isTerminal: ok && term.IsTerminal(int(file.Fd())), startTime: begun}
 }
 
 // showState shows that a node has come to a state.
 func (p *progress) showState(node, state, detail string, now time.Time) {
-	p.set(nodeProgress{node, state, now.Sub(p.begun)})
-	if !p.terminal {
+	p.set(nodeProgress{node, state, now.Sub(p.startTime)})
+	if !p.isTerminal {
 		fmt.Fprintf(p.out, "%s: %s%s\n", node, state, detail)
 		return
 	}
-	if p.drawn > 0 {
-		fmt.Fprintf(p.out, "\x1b[%dA", p.drawn) // up to the first of our lines
+	if p.drawnLines > 0 {
+		fmt.Fprintf(p.out, "\x1b[%dA", p.drawnLines) // up to the first of our lines
 	}
 	for _, n := range p.nodes {
 		fmt.Fprintf(p.out, "\r\x1b[K%s: %s\n", n.name, n.state)
 	}
-	p.drawn = len(p.nodes)
+	p.drawnLines = len(p.nodes)
 }
 
 // updateNode is note for a node that may be where it was.
@@ -81,8 +81,8 @@ func (p *progress) rows() [][]string {
 	rows := [][]string{{"NODE", "STATE", "SECONDS"}}
 	for _, n := range p.nodes {
 		seconds := "-"
-		if n.after > 0 {
-			seconds = strconv.FormatFloat(n.after.Seconds(), 'f', 2, 64)
+		if n.elapsed > 0 {
+			seconds = strconv.FormatFloat(n.elapsed.Seconds(), 'f', 2, 64)
 		}
 		rows = append(rows, []string{n.name, n.state, seconds})
 	}

@@ -37,19 +37,19 @@ type unansweredView struct {
 	Detail string `json:"detail,omitempty"` // how a handler failed
 }
 
-// reasons are the words for why a host did not answer: in JSON, and for people.
-var reasons = map[reply.Kind][2]string{
+// unansweredReasons are the words for why a host did not answer: in JSON, and for people.
+var unansweredReasons = map[reply.Kind][2]string{
 	client.Running: {"running", "its handler was still running"},
 	client.Busy:    {"busy", "its handler had events to run for first"},
 	client.Failed:  {"failed", "its handler failed"},
 	client.Ack:     {"silent", "it has the query, and said nothing more in time"},
 }
 
-func unansweredBy(r client.Reply) (view unansweredView, text string) {
-	reason := reasons[r.Kind]
+func describeUnanswered(r client.Reply) (view unansweredView, text string) {
+	reason := unansweredReasons[r.Kind]
 	view = unansweredView{Node: r.Node, Reason: reason[0], Detail: string(r.Payload)}
 	if text = reason[1]; view.Detail != "" {
-		text += ": " + safe(view.Detail)
+		text += ": " + safeText(view.Detail)
 	}
 	return view, text
 }
@@ -72,7 +72,7 @@ events to run for first. The output says which.`,
 		Example: "  secgossip query --tag role=web.* load 1m",
 	}, func(cmd *cobra.Command, name string, payload []string) error {
 		var err error
-		if req.Payload, err = e.payload(payload, rpcauth.MaxQueryPayload); err != nil {
+		if req.Payload, err = e.readPayload(payload, rpcauth.MaxQueryPayload); err != nil {
 			return err
 		}
 		req.Nodes = scalar.SplitWords(strings.Join(req.Nodes, ","))
@@ -106,14 +106,14 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 	missing, err := e.askWithWarnings(ctx, req, client.Asking{
 		Began: func(id string, _ *secgossipv1.PrepareQueryResponse) {
 			view.QueryID = id
-			e.did("query %s was sent", id)
+			e.recordChange("query %s was sent", id)
 			say("Query '%s' dispatched", req.Name)
 		},
 		Replied: func(r client.Reply) {
 			switch r.Kind {
 			case client.Ack:
 				view.Acks = append(view.Acks, r.Node)
-				say("Ack from '%s'", safe(r.Node))
+				say("Ack from '%s'", safeText(r.Node))
 			case client.Answer:
 				if utf8.Valid(r.Payload) {
 					view.Responses[r.Node] = string(r.Payload)
@@ -123,13 +123,13 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 					}
 					view.Binary[r.Node] = r.Payload
 				}
-				say("Response from '%s': %s", safe(r.Node), safeLines(strings.TrimSuffix(string(r.Payload), "\n")))
+				say("Response from '%s': %s", safeText(r.Node), safeLines(strings.TrimSuffix(string(r.Payload), "\n")))
 			}
 		},
 		Unanswered: func(r client.Reply) {
-			one, why := unansweredBy(r)
+			one, why := describeUnanswered(r)
 			view.Unanswered = append(view.Unanswered, one)
-			say("No answer from '%s': %s", safe(r.Node), why)
+			say("No answer from '%s': %s", safeText(r.Node), why)
 		},
 	})
 	if err != nil {
@@ -155,11 +155,11 @@ func queryError(missing []string, unanswered []unansweredView) error {
 	}
 	var nodes []string
 	for _, one := range unanswered {
-		nodes = append(nodes, safe(one.Node))
+		nodes = append(nodes, safeText(one.Node))
 	}
 	err := fmt.Errorf("%w: %s", errUnanswered, strings.Join(nodes, ", "))
 	if len(missing) > 0 {
-		err = fmt.Errorf("%w: %s; %w", errSilent, strings.Join(missing, ", "), err)
+		err = fmt.Errorf("%w: %s; %w", errNotReached, strings.Join(missing, ", "), err)
 	}
 	return &home.Problem{Err: err, Next: "a longer --timeout gives their handlers more time; on these hosts, `other: secgossip handlers runs` shows what became of them"}
 }
@@ -175,7 +175,7 @@ func (e *env) askWithWarnings(ctx context.Context, req *rpcauth.QueryRequest, to
 	}
 	defer s.Close()
 	to.Doubted = func(node string, err error) {
-		e.warn(fmt.Sprintf("reply in the name of node %s ignored: %v", safe(node), err))
+		e.warn(fmt.Sprintf("reply in the name of node %s ignored: %v", safeText(node), err))
 	}
 	missing, err = s.Ask(ctx, *req, to)
 	if err == nil {
@@ -188,7 +188,7 @@ func (e *env) askWithWarnings(ctx context.Context, req *rpcauth.QueryRequest, to
 }
 
 // warn tells the operator of what goes on.
-func (e *env) warn(text string) { fmt.Fprintln(e.stderr, "secgossip: "+e.here(text)) }
+func (e *env) warn(text string) { fmt.Fprintln(e.stderr, "secgossip: "+e.localizeHint(text)) }
 
 func newRespondCmd(e *env) *cobra.Command {
 	return takesPayload(&cobra.Command{
@@ -202,7 +202,7 @@ first answer of a host counts. PAYLOAD - reads the answer from stdin, up to 1 Mi
 		if raw, err := hex.DecodeString(id); err != nil || len(raw) != len(rpcauth.QueryID{}) {
 			return fmt.Errorf("%w: query id %.40q: want 32 hexadecimal digits, as stream shows them", errUsage, id)
 		}
-		payload, err := e.payload(args, reply.MaxPayload)
+		payload, err := e.readPayload(args, reply.MaxPayload)
 		if err != nil {
 			return err
 		}
@@ -210,7 +210,7 @@ first answer of a host counts. PAYLOAD - reads the answer from stdin, up to 1 Mi
 			if _, err := s.RespondQuery(ctx, &secgossipv1.RespondQueryRequest{QueryId: id, Payload: payload}); err != nil {
 				return err
 			}
-			e.did("the response to query %s was sent", id)
+			e.recordChange("the response to query %s was sent", id)
 			return e.printResult(struct {
 				QueryID string `json:"query_id"`
 			}{id}, func(w io.Writer) { fmt.Fprintln(w, "Response sent") })

@@ -61,7 +61,7 @@ func (e *env) reachability(ctx context.Context, verbose bool) error {
 			view.Acks = append(view.Acks, r.Node)
 			last = time.Now()
 			if verbose {
-				say("\tAck from '%s'", safe(r.Node))
+				say("\tAck from '%s'", safeText(r.Node))
 			}
 		},
 	})
@@ -84,7 +84,7 @@ func (e *env) reachability(ctx context.Context, verbose bool) error {
 	}
 	say("Received less acks than live members! Missing acks from:")
 	for _, name := range missing {
-		say("\t%s", safe(name))
+		say("\t%s", safeText(name))
 	}
 	return silentNodesError(missing, "`secgossip members` shows whether they failed meanwhile, and by which path packets get to them")
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/secgossip/secgossip/internal/systemd"
 )
 
-// whileRead returns a context that ends when the reader closes the pipe or socket at stdout. Without it,
+// untilStdoutClosed returns a context that ends when the reader closes the pipe or socket at stdout. Without it,
 // `secgossip stream | head -1` would run until the next event. So would a command that ssh started without a terminal,
 // because sshd sends no signal. The journal is exempt, because it may restart.
-func (e *env) whileRead(ctx context.Context) (context.Context, context.CancelFunc) {
+func (e *env) untilStdoutClosed(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	out, ok := fileOf(e.stdout)
 	if !ok || systemd.IsJournal(out) {

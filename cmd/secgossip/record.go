@@ -11,17 +11,17 @@ import (
 
 // The last field of each record of the API that its view knows. Views have the names and the order of the releases.
 const (
-	lastOfHandler protoreflect.FieldNumber = 15
-	lastOfRun     protoreflect.FieldNumber = 16
-	lastOfMember  protoreflect.FieldNumber = 17
+	lastHandlerField protoreflect.FieldNumber = 15
+	lastRunField     protoreflect.FieldNumber = 16
+	lastMemberField  protoreflect.FieldNumber = 17
 )
 
 // record is a record of the API as --json shows it: its view, and behind that the fields that the API has got since. So
 // a new field is declared in agent.proto alone, and is shown.
 type record struct {
-	view    any
-	message protoreflect.Message
-	last    protoreflect.FieldNumber
+	view      any
+	message   protoreflect.Message
+	lastField protoreflect.FieldNumber
 }
 
 // recordsOf returns records for --json.
@@ -41,7 +41,7 @@ func (r record) MarshalJSON() ([]byte, error) {
 	fields := r.message.Descriptor().Fields()
 	for i := range fields.Len() {
 		field := fields.Get(i)
-		if field.Number() <= r.last || !r.message.Has(field) {
+		if field.Number() <= r.lastField || !r.message.Has(field) {
 			continue
 		}
 		value, err := json.Marshal(valueOf(field, r.message.Get(field)))

@@ -29,7 +29,7 @@ func TestFieldsThatTheAPIHasGotSinceAreShown(t *testing.T) {
 	}
 	released := &secgossipv1.Member{Name: "web-1", RecordSequence: 9, Keeper: true}
 	view, err := json.Marshal(viewOfMember(released))
-	if got, wrong := json.Marshal(recordsOf([]*secgossipv1.Member{released}, viewOfMember, lastOfMember)); err != nil || wrong != nil || string(got) != "["+string(view)+"]" {
+	if got, wrong := json.Marshal(recordsOf([]*secgossipv1.Member{released}, viewOfMember, lastMemberField)); err != nil || wrong != nil || string(got) != "["+string(view)+"]" {
 		t.Errorf("got %s, want the view alone: %s", got, view)
 	}
 }

@@ -66,7 +66,7 @@ changes no settings, and prints those that the agent then needs.`,
 			if err != nil {
 				return err
 			}
-			e.did("the files of %s/node were sealed with the %s", at, with)
+			e.recordChange("the files of %s/node were sealed with the %s", at, with)
 			return e.printResult(map[string]string{"home": string(at), "sealed_with": with}, func(w io.Writer) {
 				fmt.Fprintf(w, "The files of %s/node are sealed with the %s now. ", at, with)
 				describeUnlock(w, to)

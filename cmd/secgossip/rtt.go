@@ -38,7 +38,7 @@ node.`,
 			if len(args) > 1 {
 				request.To = args[1]
 			}
-			return e.askAgent(cmd.Context(), func(ctx context.Context, s *session) error {
+			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session) error {
 				answer, err := s.EstimateRoundTrip(ctx, request)
 				if connect.CodeOf(err) == connect.CodeNotFound {
 					e.warnOfUnmatched(s.fetchMembers(ctx), args, nil)
@@ -48,7 +48,7 @@ node.`,
 				}
 				view := rttView{From: answer.GetFrom(), To: answer.GetTo(), Milli: 1000 * answer.GetRttS()}
 				return e.printResult(view, func(w io.Writer) {
-					fmt.Fprintf(w, "Estimated %s <-> %s rtt: %.3f ms\n", safe(view.From), safe(view.To), view.Milli)
+					fmt.Fprintf(w, "Estimated %s <-> %s rtt: %.3f ms\n", safeText(view.From), safeText(view.To), view.Milli)
 				})
 			})
 		},

@@ -40,21 +40,21 @@ func (e *env) runSerf(args []string, limit time.Duration) int {
 			s.Close()
 		}
 	}()
-	read, stop := e.whileRead(context.Background())
+	read, stop := e.untilStdoutClosed(context.Background())
 	defer stop()
 	return command.Run(command.Host{
 		Read:   read,
 		Stdout: forTerminal(e.stdout),
 		Stderr: e.stderr,
 		Connect: func(addr string) (_ serf.Agent, err error) {
-			if reads := len(args) > 0 && (args[0] == "members" || args[0] == "info"); reads && e.insideRun() {
-				handed, err := readHanded()
+			if reads := len(args) > 0 && (args[0] == "members" || args[0] == "info"); reads && e.isHandlerWithoutClient() {
+				handed, err := readSnapshot()
 				return serf.New(&client.Client{AgentServiceClient: handed}), err
 			}
 			e.rpcAddr = addr
 			open := e.connect
 			if slices.Contains([]string{"members", "info", "keys", "rtt"}, args[0]) {
-				open = e.connectToLook
+				open = e.connectWithSocket
 			}
 			if s, err = open(); err != nil {
 				return serf.Agent{}, err
@@ -69,7 +69,7 @@ func (e *env) runSerf(args []string, limit time.Duration) int {
 			if s != nil {
 				err = s.explainCallError(err)
 			}
-			return safeLines(e.here(hintOf(err)))
+			return safeLines(e.localizeHint(hintOf(err)))
 		},
 		RunAgent: e.serfAgent,
 	}, args)
@@ -106,7 +106,7 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 		if err != nil {
 			return inHome, err
 		}
-		ours, err := e.translated(theirs.Merge(flags), at)
+		ours, err := e.translateSerfSettings(theirs.Merge(flags), at)
 		ours.LogFormat = logs.Text // it becomes that of Serf
 		return settings.Default().Merge(inHome).Merge(ours), err
 	}
@@ -147,14 +147,14 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 // forTerminal makes what the cluster says harmless to a terminal. Programs get it as it is.
 func forTerminal(w io.Writer) io.Writer {
 	if file, ok := fileOf(w); ok && term.IsTerminal(int(file.Fd())) {
-		return printable{w}
+		return printableWriter{w}
 	}
 	return w
 }
 
-type printable struct{ io.Writer }
+type printableWriter struct{ io.Writer }
 
-func (p printable) Write(text []byte) (int, error) {
+func (p printableWriter) Write(text []byte) (int, error) {
 	shown := strings.Map(func(r rune) rune {
 		if r == '\n' || r == '\t' || isSafe(r) {
 			return r
@@ -165,8 +165,8 @@ func (p printable) Write(text []byte) (int, error) {
 	return len(text), err
 }
 
-// errSaid is the error of a command that has said itself what is wrong.
-var errSaid = errors.New("said already")
+// errReported is the error of a command that has said itself what is wrong.
+var errReported = errors.New("said already")
 
 // withFormat adds Serf's flag --format to a command. A call with it is one for Serf: it gets
 // what Serf prints, and Serf's exit code.
@@ -199,7 +199,7 @@ func (e *env) withFormat(cmd *cobra.Command) *cobra.Command {
 			limit = e.timeout
 		}
 		if e.runSerf(append(line, args...), limit) != exitDone {
-			return errSaid
+			return errReported
 		}
 		return nil
 	}

@@ -41,7 +41,7 @@ Programs can read. What else they may do, --allow says, by the names of Serf's c
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			// It tells programs where we are, and not where the agent is.
-			if err := os.Unsetenv(serfAddress); err != nil {
+			if err := os.Unsetenv(serfAddrVariable); err != nil {
 				return err
 			}
 			key, err := authKey(keyFile)
@@ -56,7 +56,7 @@ Programs can read. What else they may do, --allow says, by the names of Serf's c
 			explain := func(err error) string {
 				err = s.explainCallError(err)
 				if hint := hintOf(err); hint != "" {
-					return errorText(err) + "; " + e.here(hint)
+					return errorText(err) + "; " + e.localizeHint(hint)
 				}
 				return errorText(err)
 			}
@@ -75,11 +75,11 @@ Programs can read. What else they may do, --allow says, by the names of Serf's c
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
 			defer stop()
-			ctx, cancel := e.whileRead(ctx)
+			ctx, cancel := e.untilStdoutClosed(ctx)
 			defer cancel()
 			view := proxyView{Listen: listener.Addr().String(), Agent: s.addr, Allow: allow}
 			if err := e.printResult(view, func(w io.Writer) {
-				fmt.Fprintf(w, "Programs for Serf reach the agent at %s through %s\n", safe(view.Agent), view.Listen)
+				fmt.Fprintf(w, "Programs for Serf reach the agent at %s through %s\n", safeText(view.Agent), view.Listen)
 			}); err != nil {
 				return err
 			}

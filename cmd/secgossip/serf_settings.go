@@ -23,12 +23,12 @@ func (e *env) settingsOfSerf(at home.Home) (settings.Settings, error) {
 	if err := flags.Parse(e.serfFlags); err != nil {
 		return settings.Settings{}, err
 	}
-	return e.translated(theirs, at)
+	return e.translateSerfSettings(theirs, at)
 }
 
-// translated returns settings of Serf's in our terms, and tells the operator of those that
+// translateSerfSettings returns settings of Serf's in our terms, and tells the operator of those that
 // have no place here.
-func (e *env) translated(theirs config.Config, at home.Home) (settings.Settings, error) {
+func (e *env) translateSerfSettings(theirs config.Config, at home.Home) (settings.Settings, error) {
 	ours, err := settings.FromSerf(theirs, config.Host{Node: nodeOf(at), Open: settings.ReadTrusted})
 	for _, remark := range ours.Remarks {
 		e.warn(fmt.Sprintf("%s: %s", remark.Setting, shell.WriteStep(remark.Next, nil)))

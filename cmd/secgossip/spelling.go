@@ -11,24 +11,24 @@ import (
 
 // serfFlag is a flag of a command of Serf's that ours does not have.
 type serfFlag struct {
-	command string // empty: each
-	name    string
-	value   bool   // it takes one
-	ours    string // what stands for it, before the value
-	next    string // or what to do instead; the command runs without it
+	command     string // empty: each
+	name        string
+	hasValue    bool   // it takes one
+	replacement string // what stands for it, before the value
+	hint        string // or what to do instead; the command runs without it
 }
 
 var serfFlags = []serfFlag{
-	{command: "members", name: "role", value: true, ours: "--tag=role="},
-	{command: "keys", name: "list", ours: "list"},
-	{command: "join", name: "replay", next: "replay is a setting of the agent"},
-	{name: "rpc-auth", value: true, next: "not needed: client/ in the home says who calls"},
+	{command: "members", name: "role", hasValue: true, replacement: "--tag=role="},
+	{command: "keys", name: "list", replacement: "list"},
+	{command: "join", name: "replay", hint: "replay is a setting of the agent"},
+	{name: "rpc-auth", hasValue: true, hint: "not needed: client/ in the home says who calls"},
 }
 
-// spellFlags returns a command line in the spelling of package pflag, which wants two dashes
+// normalizeFlags returns a command line in the spelling of package pflag, which wants two dashes
 // before a long flag: scripts for Serf have one. Flags that only Serf has are replaced or
 // explained, all at once.
-func (e *env) spellFlags(root *cobra.Command, args []string) (out []string) {
+func (e *env) normalizeFlags(root *cobra.Command, args []string) (out []string) {
 	cmd := root
 	for len(args) > 0 {
 		arg := args[0]
@@ -45,7 +45,7 @@ func (e *env) spellFlags(root *cobra.Command, args []string) (out []string) {
 		}
 		name, value, given := strings.Cut(strings.TrimPrefix(arg[1:], "-"), "=")
 		ours, theirs := cmd.Flag(name), serfFlagOf(cmd, name)
-		takesValue := ours != nil && ours.NoOptDefVal == "" || ours == nil && theirs != nil && theirs.value
+		takesValue := ours != nil && ours.NoOptDefVal == "" || ours == nil && theirs != nil && theirs.hasValue
 		if takesValue && !given && len(args) > 0 {
 			value, args, given = args[0], args[1:], true
 		}
@@ -57,10 +57,10 @@ func (e *env) spellFlags(root *cobra.Command, args []string) (out []string) {
 		switch {
 		case ours != nil || theirs == nil:
 			out = append(out, "--"+arg)
-		case theirs.next != "":
-			e.warn(fmt.Sprintf("-%s: %s", name, theirs.next))
-		case theirs.ours != "":
-			args = append([]string{theirs.ours + value}, args...)
+		case theirs.hint != "":
+			e.warn(fmt.Sprintf("-%s: %s", name, theirs.hint))
+		case theirs.replacement != "":
+			args = append([]string{theirs.replacement + value}, args...)
 		default:
 			e.serfFlags = append(e.serfFlags, "-"+arg)
 		}
@@ -88,7 +88,7 @@ func subcommand(cmd *cobra.Command, name string) *cobra.Command {
 func serfFlagOf(cmd *cobra.Command, name string) *serfFlag {
 	if cmd.Name() == "agent" {
 		if known, takesValue := config.HasFlag(name); known {
-			return &serfFlag{name: name, value: takesValue}
+			return &serfFlag{name: name, hasValue: takesValue}
 		}
 		return nil
 	}

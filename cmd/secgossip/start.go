@@ -18,21 +18,21 @@ import (
 // service is the unit of packaging/. It runs the agent of home.InstalledHome.
 const service = "secgossip.service"
 
-// newAgent is what init and enroll are told about the agent of a new home.
-type newAgent struct {
+// agentSetup is what init and enroll are told about the agent of a new home.
+type agentSetup struct {
 	advertise string
 	handlers  []string
-	wanted    bool // started as a service
+	isService bool // started as a service
 }
 
-func (a *newAgent) addFlags(flags *pflag.FlagSet) {
+func (a *agentSetup) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&a.advertise, "advertise", "", "public `ADDRESS[:PORT]` others reach this node at; written to config.yaml")
 	flags.StringArrayVar(&a.handlers, "event-handler", nil, "`[FILTER=]PROGRAM` to run on events; written to config.yaml; repeat for more")
-	flags.BoolVar(&a.wanted, "start", false, "start the agent, and at every boot: systemctl enable --now secgossip")
+	flags.BoolVar(&a.isService, "start", false, "start the agent, and at every boot: systemctl enable --now secgossip")
 }
 
 // firstSettings are those that the flags name.
-func (a *newAgent) firstSettings() (settings.Settings, error) {
+func (a *agentSetup) firstSettings() (settings.Settings, error) {
 	reached, runs := settings.Settings{Advertise: advertisedAddresses(a.advertise)}, settings.Settings{EventHandlers: a.handlers}
 	if _, err := settings.ConfigFor(reached); err != nil {
 		return reached, fmt.Errorf("%w: --advertise: %w", errUsage, err)
@@ -51,8 +51,8 @@ func advertisedAddresses(flag string) []string {
 }
 
 // check reports why the agent could not be started, before anything is made.
-func (a *newAgent) check(at home.Home) error {
-	if !a.wanted || hasService(at) {
+func (a *agentSetup) check(at home.Home) error {
+	if !a.isService || hasService(at) {
 		return nil
 	}
 	return &home.Problem{
@@ -65,9 +65,9 @@ func hasService(at home.Home) bool {
 	return filepath.Clean(string(at)) == home.InstalledHome && exec.Command("systemctl", "cat", service).Run() == nil
 }
 
-// awaitRunning waits until the agent runs.
-func (a *newAgent) awaitRunning(ctx context.Context) error {
-	if !a.wanted {
+// startService waits until the agent runs.
+func (a *agentSetup) startService(ctx context.Context) error {
+	if !a.isService {
 		return nil
 	}
 	out, err := exec.CommandContext(ctx, "systemctl", "enable", "--now", service).CombinedOutput()
@@ -80,18 +80,18 @@ func (a *newAgent) awaitRunning(ctx context.Context) error {
 	return nil
 }
 
-// restart is what a changed setting takes.
-func (a *newAgent) restart() string {
-	if a.wanted {
+// restartText is what a changed setting takes.
+func (a *agentSetup) restartText() string {
+	if a.isService {
 		return ", and run: systemctl restart secgossip"
 	}
 	return ""
 }
 
-// said tells how the agent is started, or that it runs.
-func (a *newAgent) said(at home.Home) string {
+// startText tells how the agent is started, or that it runs.
+func (a *agentSetup) startText(at home.Home) string {
 	switch {
-	case a.wanted:
+	case a.isService:
 		return "Its agent runs, and starts at every boot.\n"
 	case hasService(at):
 		return "Start its agent:\n  systemctl enable --now secgossip\n"

@@ -43,13 +43,13 @@ or until a node is evicted and all live members use an epoch that it does not ge
 			if err != nil {
 				return err
 			}
-			s, err := e.connectToLook()
+			s, err := e.connectWithSocket()
 			if err != nil {
 				return err
 			}
 			defer s.Close()
 			view, err := s.waitUntil(cmd.Context(), reached)
-			if own := e.evictedHost(err); own != nil {
+			if own := e.socketIfEvicted(err); own != nil {
 				defer own.Close()
 				s = own
 				view, err = s.waitUntil(cmd.Context(), reached)
@@ -63,7 +63,7 @@ or until a node is evicted and all live members use an epoch that it does not ge
 			e.warnOfClient(s, &view)
 			for _, list := range [][]warningView{view.Warnings, view.HeldBack, view.Advice} {
 				for i := range list {
-					list[i].Next = e.here(list[i].step)
+					list[i].Next = e.localizeHint(list[i].step)
 				}
 			}
 			if err := e.printResult(view, func(w io.Writer) { describeHealth(w, view) }); err != nil {
@@ -71,9 +71,9 @@ or until a node is evicted and all live members use an epoch that it does not ge
 			}
 			switch {
 			case wait == "":
-				return view.verdict()
+				return view.asError()
 			case !reached(view):
-				return view.notReached(wait, e.timeout)
+				return view.timeoutError(wait, e.timeout)
 			}
 			return nil // what was waited for is there
 		},
@@ -102,7 +102,7 @@ func conditionFor(word string) (func(healthView) bool, error) {
 	}
 	if name, ok := strings.CutPrefix(word, "evicted="); ok && name != "" {
 		return func(v healthView) bool {
-			return slices.Contains(v.evicted, name) && len(v.Behind) == 0
+			return slices.Contains(v.evictedNames, name) && len(v.Behind) == 0
 		}, nil
 	}
 	return nil, fmt.Errorf("%w: --wait %q: use converged, rotated or evicted=NAME", errUsage, word)
@@ -148,7 +148,7 @@ func (e *env) warnOfClient(s *session, v *healthView) {
 			"`keeper: secgossip pki issue client %s --grant GRANT --out DIR`; then put DIR/client in the place of client/ here", s.operator.Name)
 		next, _ := shell.ReadStep(step)
 		v.Warnings = append(v.Warnings, warningView{
-			What:  fmt.Sprintf("client %s, who runs this command, expires at %s", s.operator.Name, formatLocalDate(until)),
+			What:  fmt.Sprintf("client %s, who runs this command, expires at %s", s.operator.Name, formatDate(until)),
 			Cause: "it has reached no keeper since it was to be renewed, or its files cannot be written",
 			Next:  next, step: step,
 			Severity: "warning", code: errUnhealthy,
@@ -156,9 +156,9 @@ func (e *env) warnOfClient(s *session, v *healthView) {
 	}
 }
 
-// verdict is nil for a healthy cluster. What only an operator mends counts more than
+// asError is nil for a healthy cluster. What only an operator mends counts more than
 // nodes that are silent.
-func (v healthView) verdict() error {
+func (v healthView) asError() error {
 	if len(v.Warnings) == 0 {
 		return nil
 	}
@@ -169,10 +169,10 @@ func (v healthView) verdict() error {
 	return &home.Problem{Err: fmt.Errorf("%w: %s", worst.code, worst.What), Next: worst.step}
 }
 
-func (v healthView) notReached(wait string, timeout time.Duration) error {
+func (v healthView) timeoutError(wait string, timeout time.Duration) error {
 	err := fmt.Errorf("not %s within %s", wait, timeout)
 	if wait == "converged" {
-		err = fmt.Errorf("%w: not converged within %s: %s", errSilent, timeout, strings.Join(slices.Concat(v.Silent, v.Behind), ", "))
+		err = fmt.Errorf("%w: not converged within %s: %s", errNotReached, timeout, strings.Join(slices.Concat(v.Silent, v.Behind), ", "))
 	}
 	return &home.Problem{Err: err, Next: "`secgossip keys status` shows each node; wait longer by --timeout"}
 }
@@ -191,15 +191,15 @@ func membersText(count map[string]int) string {
 
 // clockText compares the clock of the agent's host with those of the other members.
 func (v healthView) clockText() string {
-	if v.alone {
+	if v.isAlone {
 		return "not compared: no other member is alive"
 	}
 	return fmt.Sprintf("%d s from the cluster's", v.ClockOffsetS)
 }
 
-// calmText says in one line how a cluster without warnings is. It is empty if there are warnings or advice, which say
+// summaryText says in one line how a cluster without warnings is. It is empty if there are warnings or advice, which say
 // that.
-func (v healthView) calmText() string {
+func (v healthView) summaryText() string {
 	suspects := v.Members["suspect"]
 	switch {
 	case len(v.Warnings) > 0:
@@ -218,28 +218,28 @@ func describeHealth(w io.Writer, v healthView) {
 		epoch = fmt.Sprintf("%d, in use for %s", v.Epoch, time.Duration(v.AgeSeconds)*time.Second)
 	}
 	writeTable(w, [][]string{
-		{"cluster", safe(v.Cluster)},
-		{"node", safe(v.Node)},
+		{"cluster", safeText(v.Cluster)},
+		{"node", safeText(v.Node)},
 		{"members", membersText(v.Members)},
 		{"epoch", epoch},
-		{"acting keeper", safe(cmp.Or(v.Keeper, "NONE"))},
+		{"acting keeper", safeText(cmp.Or(v.Keeper, "NONE"))},
 		{"clock", v.clockText()},
 	})
-	if calm := v.calmText(); calm != "" {
+	if calm := v.summaryText(); calm != "" {
 		fmt.Fprintf(w, "\n%s\n", calm)
 	}
 	for _, warning := range v.Warnings {
-		fmt.Fprintf(w, "\nWARNING: %s.\n  next: %s\n", safe(warning.What), safe(warning.Next))
+		fmt.Fprintf(w, "\nWARNING: %s.\n  next: %s\n", safeText(warning.What), safeText(warning.Next))
 	}
 	for _, advice := range v.Advice {
-		fmt.Fprintf(w, "\nTO DO: %s.\n  next: %s\n", safe(advice.What), safe(advice.Next))
+		fmt.Fprintf(w, "\nTO DO: %s.\n  next: %s\n", safeText(advice.What), safeText(advice.Next))
 	}
 	// One upgrade brings several features.
 	byNext := make(map[string]string)
 	for _, feature := range v.HeldBack {
-		byNext[feature.Next] += fmt.Sprintf("Note: %s.\n", safe(feature.What))
+		byNext[feature.Next] += fmt.Sprintf("Note: %s.\n", safeText(feature.What))
 	}
 	for _, next := range slices.Sorted(maps.Keys(byNext)) {
-		fmt.Fprintf(w, "\n%s  next: %s\n", byNext[next], safe(next))
+		fmt.Fprintf(w, "\n%s  next: %s\n", byNext[next], safeText(next))
 	}
 }

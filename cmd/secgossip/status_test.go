@@ -62,7 +62,7 @@ func TestStatusShowsWhatTheAgentListsAndSaysSoByItsExitCode(t *testing.T) {
 		view := healthOf(answers, now)
 		var said strings.Builder
 		describeHealth(&said, view)
-		err := view.verdict()
+		err := view.asError()
 		code := exitDone
 		if err != nil {
 			code = exitCode(err)
@@ -83,7 +83,7 @@ func TestStatusDoesNotSayThatAllIsWellWhileMembersAreSuspect(t *testing.T) {
 	view := healthOf(answers, time.Now())
 	var said strings.Builder
 	describeHealth(&said, view)
-	if err := view.verdict(); err != nil || strings.Contains(said.String(), "All is well") || !strings.Contains(said.String(), "No answer yet from 1 of the members") {
+	if err := view.asError(); err != nil || strings.Contains(said.String(), "All is well") || !strings.Contains(said.String(), "No answer yet from 1 of the members") {
 		t.Errorf("got %q (%v)", said.String(), err)
 	}
 }
@@ -107,7 +107,7 @@ func TestStatusNamesWhatWaitsForUpgrades(t *testing.T) {
 		view := healthOf(answers, time.Now())
 		var said strings.Builder
 		describeHealth(&said, view)
-		if err := view.verdict(); err != nil || !strings.HasSuffix(said.String(), test.says) {
+		if err := view.asError(); err != nil || !strings.HasSuffix(said.String(), test.says) {
 			t.Errorf("%v: got %q (%v), want %q at the end and no error", test.section, said.String(), err, test.says)
 		}
 	}

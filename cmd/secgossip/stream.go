@@ -78,7 +78,7 @@ func followStream[T any](ctx context.Context, e *env, open func(context.Context,
 	defer s.Close()
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	ctx, cancel := e.whileRead(ctx)
+	ctx, cancel := e.untilStdoutClosed(ctx)
 	defer cancel()
 	stream, err := open(ctx, s)
 	if ctx.Err() != nil {
@@ -105,7 +105,7 @@ func followStream[T any](ctx context.Context, e *env, open func(context.Context,
 // other reason.
 func (s *session) streamEnd(err error) error {
 	if errors.Is(err, io.EOF) {
-		return s.stopped()
+		return s.stoppedError()
 	}
 	return s.explainCallError(err)
 }
@@ -122,7 +122,7 @@ func (e *env) showNotice(batch *secgossipv1.StreamEventsResponse) error {
 			}
 			continue
 		}
-		if _, err := fmt.Fprintln(e.stdout, formatAuditRecord(view)); err != nil {
+		if _, err := fmt.Fprintln(e.stdout, formatRecord(view)); err != nil {
 			return err
 		}
 	}
@@ -150,21 +150,23 @@ func viewOf(record *secgossipv1.EventRecord) recordView {
 	return view
 }
 
-// formatAuditRecord is one record for a person.
-func formatAuditRecord(v recordView) string { return v.Seen.UTC().Format(time.RFC3339) + " " + what(v) }
+// formatRecord is one record for a person.
+func formatRecord(v recordView) string {
+	return v.Seen.UTC().Format(time.RFC3339) + " " + recordText(v)
+}
 
-func what(v recordView) string {
+func recordText(v recordView) string {
 	switch v.Type {
 	case "user":
-		return fmt.Sprintf("user %s by %s: %s", safe(v.Name), safe(v.Principal), payloadText(v.Payload))
+		return fmt.Sprintf("user %s by %s: %s", safeText(v.Name), safeText(v.Principal), payloadText(v.Payload))
 	case "query":
-		return fmt.Sprintf("query %s %s by %s: %s", safe(v.EventID), safe(v.Name), safe(v.Principal), payloadText(v.Payload))
+		return fmt.Sprintf("query %s %s by %s: %s", safeText(v.EventID), safeText(v.Name), safeText(v.Principal), payloadText(v.Payload))
 	case "epoch":
-		return fmt.Sprintf("epoch %s %d by %s: %s", safe(v.Action), v.Epoch, safe(v.Keeper), safe(v.Reason))
+		return fmt.Sprintf("epoch %s %d by %s: %s", safeText(v.Action), v.Epoch, safeText(v.Keeper), safeText(v.Reason))
 	}
-	text := safe(v.Type)
+	text := safeText(v.Type)
 	for _, m := range v.Members {
-		text += " " + safe(m.Name)
+		text += " " + safeText(m.Name)
 	}
 	return text
 }
@@ -174,7 +176,7 @@ func payloadText(payload []byte) string {
 	if len(payload) > rpcauth.MaxEventPayload {
 		return fmt.Sprintf("%d bytes, SHA-256 %x", len(payload), sha256.Sum256(payload))
 	}
-	if text := safe(string(payload)); text == string(payload) {
+	if text := safeText(string(payload)); text == string(payload) {
 		return text
 	}
 	if len(payload) > 32 {

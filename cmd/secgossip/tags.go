@@ -41,12 +41,12 @@ are kept: they override the tags of the settings, also after restarts and reload
 				if err != nil {
 					return err
 				}
-				e.did("the tags were changed")
+				e.recordChange("the tags were changed")
 				now := orEmpty(answer.GetTags())
 				return e.printResult(map[string]map[string]string{"tags": now}, func(w io.Writer) {
 					fmt.Fprintln(w, "Successfully updated agent tags")
 					for _, name := range slices.Sorted(maps.Keys(now)) {
-						fmt.Fprintf(w, "    %s = %s\n", safe(name), safe(now[name]))
+						fmt.Fprintf(w, "    %s = %s\n", safeText(name), safeText(now[name]))
 					}
 				})
 			})

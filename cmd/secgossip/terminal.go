@@ -23,9 +23,9 @@ const pasteTime = 200 * time.Millisecond
 // discardTyped drops what was typed and not read, if a secret was asked for at the terminal. The shell
 // would take the rest of a secret for a command, and write it to its history.
 func (e *env) discardTyped() {
-	if fd, ok := e.inputTerminal(); ok && e.askedSecret {
+	if fd, ok := e.inputTerminal(); ok && e.hasAskedSecret {
 		time.Sleep(pasteTime)
 		discardInput(fd)
-		e.askedSecret = false
+		e.hasAskedSecret = false
 	}
 }

@@ -38,8 +38,8 @@ func (c *theftCommand) addFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&c.isDryRun, "dry-run", false, "show the trust list, and sign nothing")
 }
 
-// isOrdered reports whether the command line has a flag for trust lists.
-func (c *theftCommand) isOrdered(cmd *cobra.Command) bool {
+// isRequested reports whether the command line has a flag for trust lists.
+func (c *theftCommand) isRequested(cmd *cobra.Command) bool {
 	return cmd.Flags().Changed("since") || cmd.Flags().Changed("stay") || c.isDryRun
 }
 
@@ -98,10 +98,10 @@ func (c *theftCommand) run(cmd *cobra.Command, args []string) error {
 	if !c.isDryRun {
 		c.e.warn(fmt.Sprintf("if %s could log in to this host, as by ssh, press Ctrl-C and use another host: the attacker could read the root key", theft.Name))
 		err = c.signAndSpread(ctx, plan, view)
-		if c.e.done == "" && ctx.Err() != nil {
+		if c.e.change == "" && ctx.Err() != nil {
 			return &home.Problem{Err: err, Next: "the agent may have the trust list already: type the same command again"}
 		}
-		if c.e.done == "" {
+		if c.e.change == "" {
 			return err
 		}
 	}
@@ -149,7 +149,7 @@ func (c *theftCommand) signAndSpread(ctx context.Context, plan *home.Recovery, v
 		req.List, req.Revocations = list, evictions
 		_, err := c.takeList(ctx, req)
 		if err == nil {
-			c.e.did("%s was evicted", view.Name)
+			c.e.recordChange("%s was evicted", view.Name)
 		}
 		return err
 	}}
@@ -158,7 +158,7 @@ func (c *theftCommand) signAndSpread(ctx context.Context, plan *home.Recovery, v
 		done, err = plan.Sign(order, ask)
 		return err
 	})
-	if c.e.done == "" {
+	if c.e.change == "" {
 		return err
 	}
 	view.NewClient, view.hadClient, view.NewKeeper = done.HasNewClient, done.HadClient, done.IsNewKeeper

@@ -82,7 +82,7 @@ func (view *theftView) asError() error {
 	err := silentNodesError(view.Missing, "no action needed: these hosts get the trust list from the first member they meet. Until then they may accept the attacker")
 	if len(view.Older) > 0 {
 		err = errors.Join(&home.Problem{
-			Err: fmt.Errorf("%w: %s", errOlder, safe(strings.Join(view.Older, ", "))), Next: "upgrade secgossip there now, keepers first",
+			Err: fmt.Errorf("%w: %s", errMembersTooOld, safeText(strings.Join(view.Older, ", "))), Next: "upgrade secgossip there now, keepers first",
 		}, err)
 	}
 	return err
@@ -104,7 +104,7 @@ func (view *theftView) show(w io.Writer) {
 		names []string
 	}{{"confirmed", view.Confirmed}, {"too old for trust lists: it may still accept the attacker. Upgrade it", view.Older}, {"not reached", view.Missing}} {
 		for _, name := range state.names {
-			rows = append(rows, []string{safe(name), state.text})
+			rows = append(rows, []string{safeText(name), state.text})
 		}
 	}
 	writeTable(w, rows)
@@ -128,7 +128,7 @@ func (view *theftView) showSummary(w io.Writer) {
 		fmt.Fprintf(w, "%s: evicted, and the trust list is corrected. %s. Clients that were invited since the first list stay.\n", view.Name, nodes)
 	}
 	if i := slices.IndexFunc(view.Stay, func(one listedView) bool { return one.Name == view.Name }); i >= 0 {
-		fmt.Fprintf(w, "The new %s, known here since %s, stays. If it was stolen too, name a later time.\n", view.Name, formatLocalDate(view.Stay[i].KnownSince))
+		fmt.Fprintf(w, "The new %s, known here since %s, stays. If it was stolen too, name a later time.\n", view.Name, formatDate(view.Stay[i].KnownSince))
 	}
 	switch {
 	case view.NewKeeper && view.DryRun:
@@ -151,7 +151,7 @@ func (view *theftView) showSummary(w io.Writer) {
 func (view *theftView) listKeepers() (names []string) {
 	for _, one := range view.Stay {
 		if one.Keeper {
-			names = append(names, safe(one.Name))
+			names = append(names, safeText(one.Name))
 		}
 	}
 	return names
@@ -168,7 +168,7 @@ func showIdentities(w io.Writer, title string, all []listedView, limit int) {
 		if one.Keeper {
 			kind = "keeper"
 		}
-		rows = append(rows, []string{safe(one.Name), kind, one.KnownSince.Format(time.RFC3339), one.PrincipalKey[:8], safe(one.Why)})
+		rows = append(rows, []string{safeText(one.Name), kind, one.KnownSince.Format(time.RFC3339), one.PrincipalKey[:8], safeText(one.Why)})
 	}
 	writeTable(w, rows)
 	if len(all) > limit {
@@ -180,9 +180,9 @@ func showIdentities(w io.Writer, title string, all []listedView, limit int) {
 func (view *theftView) showNextSteps(w io.Writer) {
 	var invitations []string
 	for _, one := range view.Ended[:min(len(view.Ended), maxTheftRows)] {
-		line := fmt.Sprintf("secgossip invite %s | ssh root@HOST secgossip enroll", safe(one.Name))
+		line := fmt.Sprintf("secgossip invite %s | ssh root@HOST secgossip enroll", safeText(one.Name))
 		if one.Kind == pki.KindClient.String() {
-			line = fmt.Sprintf("secgossip invite client %s --grant GRANT", safe(one.Name))
+			line = fmt.Sprintf("secgossip invite client %s --grant GRANT", safeText(one.Name))
 		}
 		isTaken := one.Kind == pki.KindClient.String() && one.Name == "operator" ||
 			slices.ContainsFunc(view.Stay, func(other listedView) bool { return other.Name == one.Name && other.Kind == one.Kind })
@@ -200,6 +200,6 @@ func (view *theftView) showNextSteps(w io.Writer) {
 		fmt.Fprintln(w, "The trust list ends earlier bans. Renew those that you have ordered, on a keeper:")
 	}
 	for _, one := range view.Bans {
-		fmt.Fprintf(w, "  secgossip ban %s %s\n", one.Kind, safe(one.Name))
+		fmt.Fprintf(w, "  secgossip ban %s %s\n", one.Kind, safeText(one.Name))
 	}
 }

@@ -26,7 +26,7 @@ Where the output is no terminal, it shows the state of this moment once.`,
 		Example: "  secgossip top",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := e.connectToLook()
+			s, err := e.connectWithSocket()
 			if err != nil {
 				return err
 			}
@@ -67,11 +67,11 @@ func (e *env) terminal() (in, out *os.File, ok bool) {
 // What a terminal is told, in the words of ECMA-48 and xterm. The other screen keeps what was on
 // the first one.
 const (
-	otherScreen = "\x1b[?1049h\x1b[?25l"
-	firstScreen = "\x1b[?25h\x1b[?1049l"
-	toTop       = "\x1b[H"
-	clearLine   = "\x1b[K"
-	clearBelow  = "\x1b[J"
+	enterAlternateScreen = "\x1b[?1049h\x1b[?25l"
+	leaveAlternateScreen = "\x1b[?25h\x1b[?1049l"
+	cursorHome           = "\x1b[H"
+	clearLine            = "\x1b[K"
+	clearBelow           = "\x1b[J"
 )
 
 // showTop draws until q is typed or ctx ends.
@@ -81,8 +81,8 @@ func showTop(ctx context.Context, w *watcher, in, out *os.File) error {
 		return err
 	}
 	defer term.Restore(int(in.Fd()), before)
-	fmt.Fprint(out, otherScreen)
-	defer fmt.Fprint(out, firstScreen)
+	fmt.Fprint(out, enterAlternateScreen)
+	defer fmt.Fprint(out, leaveAlternateScreen)
 
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -97,7 +97,7 @@ func showTop(ctx context.Context, w *watcher, in, out *os.File) error {
 		if p.width, p.height, err = term.GetSize(int(out.Fd())); err != nil {
 			return err
 		}
-		if _, err := fmt.Fprint(out, toTop+strings.Join(p.lines(), clearLine+"\r\n")+clearLine+clearBelow); err != nil {
+		if _, err := fmt.Fprint(out, cursorHome+strings.Join(p.lines(), clearLine+"\r\n")+clearLine+clearBelow); err != nil {
 			return err
 		}
 		select {
@@ -107,7 +107,7 @@ func showTop(ctx context.Context, w *watcher, in, out *os.File) error {
 		case <-w.changed:
 			retry.Sleep(ctx, drawEvery)
 		case key := <-keys:
-			if !p.press(key) {
+			if !p.handleKey(key) {
 				return nil
 			}
 		}

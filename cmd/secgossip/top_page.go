@@ -8,30 +8,30 @@ import (
 
 // page is what top shows, in lines that fit the terminal.
 type page struct {
-	view          watched
+	view          clusterView
 	now           time.Time
 	width, height int // a height of 0: as many lines as it takes
-	first         int // the first member shown
+	firstMember   int // the first member shown
 }
 
-// press does what a key asks for. It is false for those that end top.
-func (p *page) press(key string) bool {
+// handleKey does what a key asks for. It is false for those that end top.
+func (p *page) handleKey(key string) bool {
 	step := max(1, p.height/3)
 	switch key {
 	case "q", "Q", "\x03", "\x04", "\x1b": // also Ctrl-C, Ctrl-D and Escape
 		return false
 	case "\x1b[A", "\x1bOA", "k":
-		p.first--
+		p.firstMember--
 	case "\x1b[B", "\x1bOB", "j":
-		p.first++
+		p.firstMember++
 	case "\x1b[5~":
-		p.first -= step
+		p.firstMember -= step
 	case "\x1b[6~", " ":
-		p.first += step
+		p.firstMember += step
 	case "\x1b[H", "\x1b[1~", "g":
-		p.first = 0
+		p.firstMember = 0
 	}
-	p.first = max(0, min(p.first, len(p.view.Members)-1))
+	p.firstMember = max(0, min(p.firstMember, len(p.view.Members)-1))
 	return true
 }
 
@@ -55,7 +55,7 @@ func (p page) lines() []string {
 		all = all[:min(len(all), p.height)]
 	}
 	for i, line := range all {
-		all[i] = fit(line, p.width)
+		all[i] = cutToWidth(line, p.width)
 	}
 	return all
 }
@@ -64,25 +64,25 @@ func (p page) headLines() []string {
 	h := p.view.Health
 	epoch := "no gossip key yet"
 	if h.Epoch > 0 {
-		epoch = fmt.Sprintf("epoch %d for %s", h.Epoch, age(time.Duration(h.AgeSeconds)*time.Second+p.now.Sub(p.view.Seen)))
+		epoch = fmt.Sprintf("epoch %d for %s", h.Epoch, formatAge(time.Duration(h.AgeSeconds)*time.Second+p.now.Sub(p.view.Seen)))
 	}
-	lines := []string{fmt.Sprintf("%s at %s: %s; %s", safe(h.Cluster), safe(h.Node), membersText(h.Members), epoch)}
+	lines := []string{fmt.Sprintf("%s at %s: %s; %s", safeText(h.Cluster), safeText(h.Node), membersText(h.Members), epoch)}
 	if p.view.Problem != "" {
-		return append(lines, fmt.Sprintf("NO ANSWER for %s: %s", age(p.now.Sub(p.view.Seen)), safe(p.view.Problem)))
+		return append(lines, fmt.Sprintf("NO ANSWER for %s: %s", formatAge(p.now.Sub(p.view.Seen)), safeText(p.view.Problem)))
 	}
-	if calm := h.calmText(); calm != "" {
+	if calm := h.summaryText(); calm != "" {
 		lines = append(lines, calm)
 	}
 	word, problems := "WARNING: ", h.Warnings
 	if len(problems) == 0 {
 		word, problems = "TO DO: ", h.Advice
 	}
-	for _, problem := range problems[:min(len(problems), mostProblems)] {
-		text := word + safe(strings.ReplaceAll(problem.What, "`", ""))
+	for _, problem := range problems[:min(len(problems), maxProblems)] {
+		text := word + safeText(strings.ReplaceAll(problem.What, "`", ""))
 		lines = append(lines, wrap(text, p.width, problemLines)...)
 	}
-	lines = append(lines, p.failing()...)
-	if more := len(problems) - mostProblems; more > 0 {
+	lines = append(lines, p.failedRunLines()...)
+	if more := len(problems) - maxProblems; more > 0 {
 		return append(lines, fmt.Sprintf("%d more, and the next steps: secgossip status", more))
 	}
 	if len(problems) > 0 {
@@ -92,16 +92,16 @@ func (p page) headLines() []string {
 }
 
 const (
-	// mostProblems is how many problems are shown: members and events need room too.
-	mostProblems = 3
+	// maxProblems is how many problems are shown: members and events need room too.
+	maxProblems = 3
 	// problemLines is how many lines each of them may take.
 	problemLines = 2
 )
 
-// failing shows the end of what failed handlers wrote: more of it on a high terminal.
-func (p page) failing() (lines []string) {
+// failedRunLines shows the end of what failed handlers wrote: more of it on a high terminal.
+func (p page) failedRunLines() (lines []string) {
 	most := max(1, (p.height-24)/8)
-	for _, run := range p.view.failing[:min(len(p.view.failing), mostProblems)] {
+	for _, run := range p.view.failedRuns[:min(len(p.view.failedRuns), maxProblems)] {
 		lines = append(lines, fmt.Sprintf("%s, %s, %s:", strings.Join(run.Nodes, ", "), run.Event, run.Result))
 		output := strings.Split(run.Output, "\n")
 		for _, line := range output[max(0, len(output)-most):] {
@@ -118,7 +118,7 @@ func (p page) memberLines(height int) []string {
 	}
 	shown, below := p.view.Members, 0
 	if more := len(shown) - (height - 1); more > 0 {
-		from := min(p.first, more)
+		from := min(p.firstMember, more)
 		shown, below = shown[from:from+height-1], more-from
 	}
 	// A narrow terminal cuts what matters least.
@@ -139,7 +139,7 @@ func (p page) memberLines(height int) []string {
 			rtt = fmt.Sprintf("%.1f ms", *m.RTT*1000)
 		}
 		rows = append(rows, []string{
-			shorten(safe(m.Name), longestCell), safe(status), m.address(), rtt, shorten(safe(tagText(m.Tags)), longestCell),
+			shorten(safeText(m.Name), maxCellWidth), safeText(status), m.address(), rtt, shorten(safeText(tagText(m.Tags)), maxCellWidth),
 			orDash(m.Release), fmt.Sprint(m.Epoch), orDash(m.Path),
 		})
 	}
@@ -152,28 +152,28 @@ func (p page) memberLines(height int) []string {
 	return lines
 }
 
-// longestCell is how long a name and tags can be beside the other columns.
-const longestCell = 32
+// maxCellWidth is how long a name and tags can be beside the other columns.
+const maxCellWidth = 32
 
 func (p page) recentEventLines() []string {
 	lines := []string{"EVENTS (times in UTC)"}
 	if p.view.Missed != "" && p.view.Problem == "" {
-		lines[0] += ": " + safe(p.view.Missed)
+		lines[0] += ": " + safeText(p.view.Missed)
 	}
 	for _, event := range p.view.Events {
-		lines = append(lines, event.Seen.UTC().Format(time.TimeOnly)+" "+ranText(p.view.Outcomes[event.EventID])+what(event))
+		lines = append(lines, event.Seen.UTC().Format(time.TimeOnly)+" "+outcomeText(p.view.Outcomes[event.EventID])+recordText(event))
 	}
 	return lines
 }
 
-// ranText says in few words on how many hosts handlers ran for an event.
-func ranText(hosts []hostOutcome) string {
+// outcomeText says in few words on how many hosts handlers ran for an event.
+func outcomeText(hosts []hostOutcome) string {
 	var ran, busy, dropped int
 	var failed []string
 	for _, h := range hosts {
 		switch {
 		case h.Failures > 0:
-			failed = append(failed, safe(h.Node))
+			failed = append(failed, safeText(h.Node))
 		case h.Waiting > 0:
 			busy++
 		case h.Dropped+h.Removed > 0:
@@ -184,8 +184,8 @@ func ranText(hosts []hostOutcome) string {
 	}
 	var parts []string
 	if len(failed) > 0 {
-		parts = append(parts, "FAILED on "+strings.Join(failed[:min(len(failed), mostNamed)], ", "))
-		if more := len(failed) - mostNamed; more > 0 {
+		parts = append(parts, "FAILED on "+strings.Join(failed[:min(len(failed), maxNamedHosts)], ", "))
+		if more := len(failed) - maxNamedHosts; more > 0 {
 			parts[0] += fmt.Sprintf(" and %d more", more)
 		}
 	}
@@ -204,18 +204,18 @@ func ranText(hosts []hostOutcome) string {
 	return "[" + strings.Join(parts, ", ") + "] "
 }
 
-// mostNamed is how many hosts are named where a handler failed.
-const mostNamed = 3
+// maxNamedHosts is how many hosts are named where a handler failed.
+const maxNamedHosts = 3
 
 func orDash(s string) string {
 	if s == "" {
 		return "-"
 	}
-	return safe(s)
+	return safeText(s)
 }
 
-// age is a duration as people say it: the two largest units.
-func age(d time.Duration) string {
+// formatAge is a duration as people say it: the two largest units.
+func formatAge(d time.Duration) string {
 	d = max(0, d).Truncate(time.Second)
 	if days := int(d.Hours()) / 24; days > 0 {
 		return fmt.Sprintf("%dd%dh", days, int(d.Hours())%24)

@@ -24,7 +24,7 @@ func topPage(more int) page {
 	members.Members[1].Status = "left"
 	members.Members[2].Status = "failed"
 	answers.problems = []*secgossipv1.Problem{{What: "no answer from d", Next: "look there", Unanswered: true}}
-	return page{now: now, width: 80, height: 24, view: watched{
+	return page{now: now, width: 80, height: 24, view: clusterView{
 		Seen: now, Health: healthOf(answers, now), Members: watchMembers(members.GetMembers(), "a"),
 	}}
 }
@@ -35,11 +35,11 @@ func userRecord(payload string) *secgossipv1.EventRecord {
 
 func TestTopShowsTroubleFirstAndTheNewestEvent(t *testing.T) {
 	p := topPage(200)
-	for i := range 2 * watchedEvents {
+	for i := range 2 * maxWatchedEvents {
 		p.view.Events = addEvents(p.view.Events, []*secgossipv1.EventRecord{userRecord(fmt.Sprint("v", 2*i)), userRecord(fmt.Sprint("v", 2*i+1))})
 	}
-	if len(p.view.Events) != watchedEvents {
-		t.Errorf("%d events are kept, want %d", len(p.view.Events), watchedEvents)
+	if len(p.view.Events) != maxWatchedEvents {
+		t.Errorf("%d events are kept, want %d", len(p.view.Events), maxWatchedEvents)
 	}
 	lines := p.lines()
 	text := strings.Join(lines, "\n")
@@ -48,7 +48,7 @@ func TestTopShowsTroubleFirstAndTheNewestEvent(t *testing.T) {
 		t.Errorf("the failed member is not the first:\n%s", text)
 	}
 	events := slices.Index(lines, "EVENTS (times in UTC)")
-	if events < 0 || !strings.HasSuffix(lines[events+1], fmt.Sprint("by ops: v", 4*watchedEvents-1)) {
+	if events < 0 || !strings.HasSuffix(lines[events+1], fmt.Sprint("by ops: v", 4*maxWatchedEvents-1)) {
 		t.Errorf("the newest event is not the first:\n%s", text)
 	}
 	if !strings.Contains(text, "WARNING: no answer from d") || !strings.Contains(text, "more below") {
@@ -66,7 +66,7 @@ func TestTopSaysWhatIsToBeDoneWhenNothingIsBroken(t *testing.T) {
 	} {
 		answers := healthyAnswers(time.Now())
 		answers.problems = test.problems
-		p := page{now: time.Now(), width: 80, height: 24, view: watched{Seen: time.Now(), Health: healthOf(answers, time.Now())}}
+		p := page{now: time.Now(), width: 80, height: 24, view: clusterView{Seen: time.Now(), Health: healthOf(answers, time.Now())}}
 		if got := p.headLines(); len(got) < 2 || got[1] != test.says {
 			t.Errorf("got %q, want %q", got, test.says)
 		}
@@ -78,7 +78,7 @@ func TestTopShowsWhatFailedHandlersWrote(t *testing.T) {
 	run := runView{Started: true, Event: "user", Name: "deploy", ExitCode: 1, Stdout: []byte("begin\n"), Stderr: []byte("one\n\tdisk\x1b[2J full\r\n")}
 	other := run
 	other.Stdout = []byte("other\n")
-	p.view.failing = joinFailing([]failingRun{viewOfFailing("d", run), viewOfFailing("c", other), viewOfFailing("b", run), viewOfFailing("b", run)})
+	p.view.failedRuns = mergeFailedRuns([]failingRun{viewOfFailedRun("d", run), viewOfFailedRun("c", other), viewOfFailedRun("b", run), viewOfFailedRun("b", run)})
 	for height, want := range map[int]string{24: "b, d, user:deploy, exit 1:\n    \"    disk\\x1b[2J full\"\n", 50: "exit 1:\n    begin\n    one\n    \"    disk"} {
 		p.height = height
 		if text := strings.Join(p.lines(), "\n"); !strings.Contains(text, want) {
@@ -107,7 +107,7 @@ func TestTopSaysWhatBecameOfAnEvent(t *testing.T) {
 func TestTopScrollsToTheLastMemberAndNoFurther(t *testing.T) {
 	p := topPage(200)
 	for range 1000 {
-		if !p.press("\x1b[B") {
+		if !p.handleKey("\x1b[B") {
 			t.Fatal("an arrow key ends it")
 		}
 	}
@@ -115,12 +115,12 @@ func TestTopScrollsToTheLastMemberAndNoFurther(t *testing.T) {
 		t.Errorf("the last member, who has left, is not there:\n%s", text)
 	}
 	for range 1000 {
-		p.press("\x1b[A")
+		p.handleKey("\x1b[A")
 	}
 	if text := strings.Join(p.lines(), "\n"); !strings.Contains(text, "\nd ") {
 		t.Errorf("the first member is not there again:\n%s", text)
 	}
-	if p.press("q") {
+	if p.handleKey("q") {
 		t.Error("q does not end it")
 	}
 }
@@ -132,7 +132,7 @@ func TestTopFitsEveryTerminalWhateverItShows(t *testing.T) {
 		p.view.Members[0].Name, p.view.Members[1].Tags = text, map[string]string{text: text}
 		p.view.Problem, p.view.Missed = strings.Repeat(text, i%2), text
 		p.view.Health.Warnings[0].What = text
-		p.view.failing = []failingRun{viewOfFailing(text, runView{Event: text, Error: text, Stdout: []byte(text)})}
+		p.view.failedRuns = []failingRun{viewOfFailedRun(text, runView{Event: text, Error: text, Stdout: []byte(text)})}
 		p.view.Events = addEvents(p.view.Events, []*secgossipv1.EventRecord{userRecord(text)})
 		p.width, p.height = i%90, i%40
 		lines := p.lines()
@@ -140,7 +140,7 @@ func TestTopFitsEveryTerminalWhateverItShows(t *testing.T) {
 			t.Fatalf("%d lines on a terminal of %d", len(lines), p.height)
 		}
 		for _, line := range lines {
-			if len([]rune(line)) > p.width || safe(line) != line {
+			if len([]rune(line)) > p.width || safeText(line) != line {
 				t.Fatalf("a terminal of %d columns gets %q", p.width, line)
 			}
 		}

@@ -32,7 +32,7 @@ From another host, forward the port: ssh -L 7375:127.0.0.1:7375 HOST`,
 		Example: "  secgossip ui",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := e.connectToLook()
+			s, err := e.connectWithSocket()
 			if err != nil {
 				return err
 			}
@@ -48,9 +48,9 @@ From another host, forward the port: ssh -L 7375:127.0.0.1:7375 HOST`,
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
 			defer stop()
-			ctx, cancel := e.whileRead(ctx)
+			ctx, cancel := e.untilStdoutClosed(ctx)
 			defer cancel()
-			w, mayFire := newWatcher(s), s.mayFire()
+			w, mayFire := newWatcher(s), s.canFire()
 			page := &ui.Page{View: func() any { return pageOf(w.latestView(), mayFire) }, Do: s.actForPage}
 			view := struct {
 				URL string `json:"url"`
@@ -59,7 +59,7 @@ From another host, forward the port: ssh -L 7375:127.0.0.1:7375 HOST`,
 				return err
 			}
 			go w.run(ctx)
-			go w.keepStreaming(ctx, w.readRefused, func(now *watched, problem string) { now.refused = []string{problem} })
+			go w.keepStreaming(ctx, w.readWarnings, func(now *clusterView, problem string) { now.warningLines = []string{problem} })
 			return page.Serve(ctx, listener)
 		},
 	}
@@ -69,8 +69,8 @@ From another host, forward the port: ssh -L 7375:127.0.0.1:7375 HOST`,
 
 // pageView is what the page gets, as JSON.
 type pageView struct {
-	watched
-	Members     []placedMember  `json:"members"`
+	clusterView
+	Members     []mappedMember  `json:"members"`
 	Failing     []failingRun    `json:"failing"`
 	Events      []eventView     `json:"events"`
 	Authorities []authorityView `json:"authorities"`
@@ -78,9 +78,9 @@ type pageView struct {
 	May         []string        `json:"may"` // what can be done: event, or nothing
 }
 
-type placedMember struct {
+type mappedMember struct {
 	watchedMember
-	Place *place `json:"place"` // null when it is not known
+	Place *mapPosition `json:"place"` // null when it is not known
 }
 
 type eventView struct {
@@ -95,10 +95,10 @@ type authorityView struct {
 	Overdue bool      `json:"overdue"`
 }
 
-func pageOf(now watched, mayFire bool) pageView {
-	out := pageView{watched: now, Members: placed(now.Members), Failing: append([]failingRun{}, now.failing...), Events: []eventView{}, Authorities: []authorityView{}, Refused: append([]string{}, now.refused...), May: []string{}}
+func pageOf(now clusterView, mayFire bool) pageView {
+	out := pageView{clusterView: now, Members: mapMembers(now.Members), Failing: append([]failingRun{}, now.failedRuns...), Events: []eventView{}, Authorities: []authorityView{}, Refused: append([]string{}, now.warningLines...), May: []string{}}
 	for _, event := range now.Events {
-		text := what(event)
+		text := recordText(event)
 		event.Payload = nil // the text shows it
 		out.Events = append(out.Events, eventView{event, text})
 	}
@@ -111,8 +111,8 @@ func pageOf(now watched, mayFire bool) pageView {
 	return out
 }
 
-// mayFire reports whether the client may fire any events. The agent judges each.
-func (s *session) mayFire() bool { return s.isGranted(rpcauth.FireEvent) }
+// canFire reports whether the client may fire any events. The agent judges each.
+func (s *session) canFire() bool { return s.isGranted(rpcauth.FireEvent) }
 
 // isGranted reports whether the token of the client has a verb. Without it, a call would be refused, and
 // the refusal recorded.
@@ -142,20 +142,20 @@ func (s *session) actForPage(ctx context.Context, action string, input map[strin
 	return fmt.Sprintf("Event %s was sent.", event.ID), nil
 }
 
-// keptRefusals is how many lines of the log the page shows.
-const keptRefusals = 50
+// maxWarningLines is how many lines of the log the page shows.
+const maxWarningLines = 50
 
-// readRefused follows the warnings in the log. Refusals are among them.
-func (w *watcher) readRefused(ctx context.Context) error {
+// readWarnings follows the warnings in the log. Refusals are among them.
+func (w *watcher) readWarnings(ctx context.Context) error {
 	stream, err := w.session.StreamLogs(ctx, &secgossipv1.StreamLogsRequest{Level: "warn"})
 	return readAll(w.session, stream, err, func(batch *secgossipv1.StreamLogsResponse) {
 		var lines []string
 		for _, line := range slices.Backward(batch.GetLines()) {
-			lines = append(lines, safe(line))
+			lines = append(lines, safeText(line))
 		}
-		w.updateWatched(func(now *watched) {
-			lines = append(lines, now.refused...)
-			now.refused = lines[:min(len(lines), keptRefusals)]
+		w.updateView(func(now *clusterView) {
+			lines = append(lines, now.warningLines...)
+			now.warningLines = lines[:min(len(lines), maxWarningLines)]
 		})
 	})
 }

@@ -2,38 +2,38 @@ package main
 
 import "math"
 
-// place is where a member is on the map of round trips.
-type place struct {
+// mapPosition is where a member is on the map of round trips.
+type mapPosition struct {
 	X      float64   `json:"x"` // on the page, in no unit
 	Y      float64   `json:"y"`
 	Vector []float64 `json:"vector"` // in seconds
 	Height float64   `json:"height"`
 }
 
-// placed puts members on a map. Coordinates have eight dimensions: the map shows the two in which
+// mapMembers puts members on a map. Coordinates have eight dimensions: the map shows the two in which
 // members are furthest apart.
-func placed(members []watchedMember) []placedMember {
-	out := make([]placedMember, len(members))
+func mapMembers(members []watchedMember) []mappedMember {
+	out := make([]mappedMember, len(members))
 	var known [][]float64
 	for _, m := range members {
-		if m.at != nil {
-			known = append(known, m.at.Vec)
+		if m.coordinate != nil {
+			known = append(known, m.coordinate.Vec)
 		}
 	}
-	centred := centre(known)
-	first := widest(centred, nil)
-	second := widest(centred, first)
+	centred := centerPoints(known)
+	first := principalAxis(centred, nil)
+	second := principalAxis(centred, first)
 	for i, next := 0, 0; i < len(members); i++ {
 		out[i].watchedMember = members[i]
-		if at := members[i].at; at != nil {
-			out[i].Place = &place{dot(centred[next], first), dot(centred[next], second), at.Vec, at.Height}
+		if at := members[i].coordinate; at != nil {
+			out[i].Place = &mapPosition{dot(centred[next], first), dot(centred[next], second), at.Vec, at.Height}
 			next++
 		}
 	}
 	return out
 }
 
-func centre(points [][]float64) [][]float64 {
+func centerPoints(points [][]float64) [][]float64 {
 	if len(points) == 0 {
 		return nil
 	}
@@ -52,9 +52,9 @@ func centre(points [][]float64) [][]float64 {
 	return out
 }
 
-// widest returns the direction in which points spread most, at a right angle to another unless that
+// principalAxis returns the direction in which points spread most, at a right angle to another unless that
 // is nil. It multiplies a vector with their covariance until that points there.
-func widest(points [][]float64, not []float64) []float64 {
+func principalAxis(points [][]float64, not []float64) []float64 {
 	if len(points) == 0 {
 		return nil
 	}

@@ -16,10 +16,10 @@ func TestMapShowsWhatIsFarApart(t *testing.T) {
 		for d := range at.Vec {
 			at.Vec[d] = x / math.Sqrt(float64(len(at.Vec)))
 		}
-		members = append(members, watchedMember{at: at})
+		members = append(members, watchedMember{coordinate: at})
 	}
 	members = slices.Insert(members, 1, watchedMember{}) // who has not answered a probe yet
-	all := placed(members)
+	all := mapMembers(members)
 	if all[1].Place != nil {
 		t.Error("a member without a coordinate is on the map")
 	}
@@ -29,7 +29,7 @@ func TestMapShowsWhatIsFarApart(t *testing.T) {
 	if near, far := apart(0, 3), apart(0, 2); math.Abs(near-0.001) > 1e-6 || math.Abs(far-0.1) > 1e-6 {
 		t.Errorf("neighbours are %v apart, and the others %v", near, far)
 	}
-	if one := placed(members[:1]); one[0].Place == nil || one[0].Place.X != 0 {
+	if one := mapMembers(members[:1]); one[0].Place == nil || one[0].Place.X != 0 {
 		t.Errorf("alone: %+v", one[0].Place)
 	}
 }

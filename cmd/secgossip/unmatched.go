@@ -34,7 +34,7 @@ func (e *env) warnOfUnmatched(members []*secgossipv1.Member, names []string, tag
 		}
 		switch nearest := scalar.Nearest(tag, known); {
 		case len(values) == 0 && nearest != "":
-			e.warn(fmt.Sprintf("no member has a tag %.64q; do you mean %s?", tag, safe(nearest)))
+			e.warn(fmt.Sprintf("no member has a tag %.64q; do you mean %s?", tag, safeText(nearest)))
 		case len(values) == 0:
 			e.warn(fmt.Sprintf("no member has a tag %.64q", tag))
 		case !slices.ContainsFunc(values, expression.MatchString):
@@ -55,7 +55,7 @@ func namesOf(members []*secgossipv1.Member) []string {
 func noMember(name string, members []*secgossipv1.Member) string {
 	text := fmt.Sprintf("no member is called %.64q", name)
 	if nearest := scalar.Nearest(name, namesOf(members)); nearest != "" {
-		text += fmt.Sprintf("; do you mean %s?", safe(nearest))
+		text += fmt.Sprintf("; do you mean %s?", safeText(nearest))
 	}
 	return text
 }

@@ -20,13 +20,13 @@ type commandGroup struct {
 
 // commandList is the list of commands that the program shows when nobody names one.
 type commandList struct {
-	often  []commandGroup // each command has a line that says when to use it
-	seldom []commandGroup // only the names
+	commonGroups []commandGroup // each command has a line that says when to use it
+	otherGroups  []commandGroup // only the names
 }
 
 // addTo adds the commands to root, whose help then shows this list.
 func (l commandList) addTo(root *cobra.Command) {
-	for _, groups := range [][]commandGroup{l.often, l.seldom} {
+	for _, groups := range [][]commandGroup{l.commonGroups, l.otherGroups} {
 		for _, group := range groups {
 			root.AddCommand(group.commands...)
 		}
@@ -43,14 +43,14 @@ func (l commandList) addTo(root *cobra.Command) {
 
 func (l commandList) write(w io.Writer, root *cobra.Command) {
 	fmt.Fprintf(w, "Usage:\n  %s COMMAND [ARGUMENT...]\n", root.Name())
-	for _, group := range l.often {
+	for _, group := range l.commonGroups {
 		fmt.Fprintf(w, "\n%s:\n", group.title)
 		for _, cmd := range group.commands {
 			fmt.Fprintf(w, "  %-12s %s\n", cmd.Name(), cmd.Short)
 		}
 	}
 	fmt.Fprintln(w, "\nMore commands:")
-	for _, group := range l.seldom {
+	for _, group := range l.otherGroups {
 		var names []string
 		for _, cmd := range group.commands {
 			names = append(names, cmd.Name())
@@ -78,11 +78,11 @@ func showHelp(cmd *cobra.Command, wrong string) error {
 	if cmd.Flags().NFlag() > 0 {
 		return err
 	}
-	return errors.Join(errSaid, err, cmd.Help())
+	return errors.Join(errReported, err, cmd.Help())
 }
 
-// typedCommands returns the names of the commands below one that people type.
-func typedCommands(cmd *cobra.Command) (names []string) {
+// visibleCommands returns the names of the commands below one that people type.
+func visibleCommands(cmd *cobra.Command) (names []string) {
 	for _, below := range cmd.Commands() {
 		if below.IsAvailableCommand() {
 			names = append(names, below.Name())
@@ -91,7 +91,7 @@ func typedCommands(cmd *cobra.Command) (names []string) {
 	return names
 }
 
-func typedFlags(cmd *cobra.Command) (names []string) {
+func flagNames(cmd *cobra.Command) (names []string) {
 	cmd.Flags().VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })
 	return names
 }
@@ -99,7 +99,7 @@ func typedFlags(cmd *cobra.Command) (names []string) {
 // nearestCommand says which command below cmd a mistyped word probably stands for.
 func nearestCommand(cmd *cobra.Command, word string) string {
 	all := fmt.Sprintf("`%s --help` lists the commands", cmd.CommandPath())
-	if nearest := scalar.Nearest(word, typedCommands(cmd)); nearest != "" {
+	if nearest := scalar.Nearest(word, visibleCommands(cmd)); nearest != "" {
 		return fmt.Sprintf("do you mean `%s %s`? %s", cmd.CommandPath(), nearest, all)
 	}
 	return all

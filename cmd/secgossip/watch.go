@@ -24,12 +24,12 @@ const (
 	// watchOutcomes is how often hosts are asked what became of new events. Each time all
 	// of them answer.
 	watchOutcomes = 5 * time.Second
-	// watchedEvents is how many of the latest events are kept.
-	watchedEvents = 200
+	// maxWatchedEvents is how many of the latest events are kept.
+	maxWatchedEvents = 200
 )
 
-// watched is the cluster as one agent sees it, at one moment.
-type watched struct {
+// clusterView is the cluster as one agent sees it, at one moment.
+type clusterView struct {
 	Seen    time.Time       `json:"seen"`    // when the agent last answered; zero if it has not yet
 	Problem string          `json:"problem"` // why it does not; empty when it does
 	Health  healthView      `json:"health"`
@@ -39,12 +39,12 @@ type watched struct {
 
 	Outcomes map[string][]hostOutcome `json:"outcomes"` // of the latest events, by their ids
 
-	failing     []failingRun // the newest first
-	authorities []*secgossipv1.Authority
-	refused     []string // lines of the agent's log about what it refused, and warnings; the newest first
+	failedRuns   []failingRun // the newest first
+	authorities  []*secgossipv1.Authority
+	warningLines []string // lines of the agent's log about what it refused, and warnings; the newest first
 }
 
-func (w watched) memberViews() (views []memberView) {
+func (w clusterView) memberViews() (views []memberView) {
 	for _, m := range w.Members {
 		views = append(views, m.memberView)
 	}
@@ -61,7 +61,7 @@ type watchedMember struct {
 	Until    time.Time `json:"until"` // when its certificate ends
 	Overdue  bool      `json:"overdue"`
 
-	at *coordinate.Coordinate
+	coordinate *coordinate.Coordinate
 }
 
 // watcher keeps a watched up to date.
@@ -70,24 +70,24 @@ type watcher struct {
 	changed chan struct{} // has a token when there is something new
 	members chan struct{} // has a token when members have changed
 
-	mu  sync.Mutex
-	now watched
+	mu   sync.Mutex
+	view clusterView
 }
 
 func newWatcher(s *session) *watcher {
-	return &watcher{session: s, changed: make(chan struct{}, 1), members: make(chan struct{}, 1), now: watched{Events: []recordView{}}}
+	return &watcher{session: s, changed: make(chan struct{}, 1), members: make(chan struct{}, 1), view: clusterView{Events: []recordView{}}}
 }
 
 // latestView returns the newest view, which is no longer changed.
-func (w *watcher) latestView() watched {
+func (w *watcher) latestView() clusterView {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.now
+	return w.view
 }
 
-func (w *watcher) updateWatched(f func(now *watched)) {
+func (w *watcher) updateView(f func(now *clusterView)) {
 	w.mu.Lock()
-	f(&w.now)
+	f(&w.view)
 	w.mu.Unlock()
 	select {
 	case w.changed <- struct{}{}:
@@ -101,7 +101,7 @@ func (w *watcher) askStatus(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	w.updateWatched(func(now *watched) {
+	w.updateView(func(now *clusterView) {
 		if now.Problem = ""; err != nil {
 			now.Problem = errorText(w.session.explainCallError(err))
 			return
@@ -116,10 +116,10 @@ func (w *watcher) askStatus(ctx context.Context) error {
 func (w *watcher) run(ctx context.Context) {
 	var beside sync.WaitGroup
 	beside.Go(func() {
-		w.keepStreaming(ctx, w.readEvents, func(now *watched, problem string) { now.Missed = problem })
+		w.keepStreaming(ctx, w.readEvents, func(now *clusterView, problem string) { now.Missed = problem })
 	})
 	beside.Go(func() { w.askOutcomes(ctx) })
-	beside.Go(func() { w.readFailing(ctx) })
+	beside.Go(func() { w.pollFailedRuns(ctx) })
 	defer beside.Wait()
 	for ctx.Err() == nil {
 		_ = w.askStatus(ctx) // the view says it
@@ -133,7 +133,7 @@ func (w *watcher) run(ctx context.Context) {
 }
 
 // keepStreaming keeps a stream open as well as it can, and has it noted why there is none.
-func (w *watcher) keepStreaming(ctx context.Context, read func(context.Context) error, note func(now *watched, problem string)) {
+func (w *watcher) keepStreaming(ctx context.Context, read func(context.Context) error, note func(now *clusterView, problem string)) {
 	for ; ctx.Err() == nil; retry.Sleep(ctx, watchEvery) {
 		err := read(ctx)
 		if ctx.Err() != nil {
@@ -145,7 +145,7 @@ func (w *watcher) keepStreaming(ctx context.Context, read func(context.Context) 
 		if forbidden {
 			problem = "this takes a client with the grant monitor"
 		}
-		w.updateWatched(func(now *watched) { note(now, problem) })
+		w.updateView(func(now *clusterView) { note(now, problem) })
 		if forbidden {
 			return
 		}
@@ -155,7 +155,7 @@ func (w *watcher) keepStreaming(ctx context.Context, read func(context.Context) 
 func (w *watcher) readEvents(ctx context.Context) error {
 	stream, err := w.session.StreamEvents(ctx, new(secgossipv1.StreamEventsRequest))
 	return readAll(w.session, stream, err, func(batch *secgossipv1.StreamEventsResponse) {
-		w.updateWatched(func(now *watched) {
+		w.updateView(func(now *clusterView) {
 			if now.Missed = ""; batch.GetDropped() > 0 {
 				now.Missed = "too many events: some are not shown"
 			}
@@ -204,7 +204,7 @@ func (w *watcher) askOutcomes(ctx context.Context) {
 		if err != nil {
 			continue // the client may not ask
 		}
-		w.updateWatched(func(now *watched) {
+		w.updateView(func(now *clusterView) {
 			outcomes := make(map[string][]hostOutcome)
 			for _, event := range now.Events {
 				if known := now.Outcomes[event.EventID]; known != nil {
@@ -229,18 +229,18 @@ func isEventFinished(event recordView, hosts []hostOutcome) bool {
 // addEvents returns the latest events with records before them, which are in the order in which
 // they came.
 func addEvents(events []recordView, records []*secgossipv1.EventRecord) []recordView {
-	all := make([]recordView, 0, min(len(events)+len(records), watchedEvents))
+	all := make([]recordView, 0, min(len(events)+len(records), maxWatchedEvents))
 	for _, record := range slices.Backward(records) {
-		if len(all) == watchedEvents {
+		if len(all) == maxWatchedEvents {
 			return all
 		}
 		all = append(all, viewOf(record))
 	}
-	return append(all, events[:min(len(events), watchedEvents-len(all))]...)
+	return append(all, events[:min(len(events), maxWatchedEvents-len(all))]...)
 }
 
-// trouble orders members: those that need somebody come first.
-var trouble = map[string]int{"failed": -3, "suspect": -2, "leaving": -1, "alive": 0, "left": 1, "evicted": 2}
+// statusOrder orders members: those that need somebody come first.
+var statusOrder = map[string]int{"failed": -3, "suspect": -2, "leaving": -1, "alive": 0, "left": 1, "evicted": 2}
 
 func watchMembers(members []*secgossipv1.Member, self string) []watchedMember {
 	out := make([]watchedMember, len(members))
@@ -249,19 +249,19 @@ func watchMembers(members []*secgossipv1.Member, self string) []watchedMember {
 		out[i] = watchedMember{
 			memberView: viewOfMember(m), Flapping: m.GetFlapping(), Keeper: m.GetKeeper(),
 			Until: m.GetCertificate().GetUntil().AsTime(), Overdue: m.GetCertificate().GetOverdue(),
-			at: coordinateOf(m.GetCoordinate()),
+			coordinate: coordinateOf(m.GetCoordinate()),
 		}
 		if m.GetName() == self {
-			here = out[i].at
+			here = out[i].coordinate
 		}
 	}
 	for i, m := range out {
 		out[i].Presence = presenceText(m)
 		if m.Name != self && isLive(m.Status) {
-			out[i].RTT = roundTrip(here, m.at)
+			out[i].RTT = roundTrip(here, m.coordinate)
 		}
 	}
-	slices.SortStableFunc(out, func(a, b watchedMember) int { return cmp.Compare(trouble[a.Status], trouble[b.Status]) })
+	slices.SortStableFunc(out, func(a, b watchedMember) int { return cmp.Compare(statusOrder[a.Status], statusOrder[b.Status]) })
 	return out
 }
 

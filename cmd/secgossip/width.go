@@ -37,8 +37,8 @@ func widthOfRune(r rune) int {
 	return 1
 }
 
-// fit cuts a line to a width.
-func fit(line string, width int) string {
+// cutToWidth cuts a line to a width.
+func cutToWidth(line string, width int) string {
 	columns := 0
 	for i, r := range line {
 		if columns += widthOfRune(r); columns > width {
@@ -53,14 +53,14 @@ func shorten(text string, width int) string {
 	if widthOf(text) <= width {
 		return text
 	}
-	return fit(text, width-3) + "..."
+	return cutToWidth(text, width-3) + "..."
 }
 
 // wrap breaks a text between its words into lines of a width, all but the first indented. The last line may be
 // longer.
 func wrap(text string, width, lines int) (all []string) {
 	for len(all) < lines-1 && widthOf(text) > width {
-		end := strings.LastIndexByte(fit(text, width+1), ' ')
+		end := strings.LastIndexByte(cutToWidth(text, width+1), ' ')
 		if end <= len(wrapIndent) {
 			break // a word that is longer than a line
 		}
@@ -89,9 +89,9 @@ func withLabels(rows [][]string, width int) [][]string {
 	return out
 }
 
-// tableWithin writes rows in columns, as writeTable does. Columns that do not fit the width of a terminal go to indented
+// writeTableWithin writes rows in columns, as writeTable does. Columns that do not fit the width of a terminal go to indented
 // lines below each row. With a width of 0 all of them fit.
-func tableWithin(w io.Writer, rows [][]string, width int) {
+func writeTableWithin(w io.Writer, rows [][]string, width int) {
 	widths := columnWidths(rows)
 	breaks := lineBreaks(widths, width)
 	if len(breaks) == 0 {
