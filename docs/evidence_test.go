@@ -131,11 +131,11 @@ var defences = map[string]string{
 		"TestWhatAVoidKeeperSaidDisplacesNothing TestEvictionIsNeverEarlierThanTheOneBefore " +
 		"TestRevocationOutlivesARestartWithoutItsKeepersIssuer TestRevocationOutlivesItsKeepersIssuer " +
 		"TestTokenOfARevokedClientIsRefused TestQuietStreamOfARevokedClientEnds TestRevokedClientIsNotHeard TestRevocationOfOnePartHoldsInBoth " +
-		"TestRandomRevocationsInAnyOrderComeToTheSame TestSecretIsGivenByThoseWhoKnowItsRevocations " +
+		"TestRandomRevocationsConvergeInAnyOrder TestSecretIsWithheldUntilItsRevocationsAreKnown " +
 		"TestEpochFollowsARevocationThatWasCutShort TestKeepersThatRevokeAtOnceEndWithOne " +
 		"TestRevocationClosesStreamsAtOnce TestNoSecretIsServedToWhoWasRevokedMeanwhile " +
 		"TestRevocationsAreToldInASync TestRevokedNodeIsNotPassedOn TestDamagedRevocationsAreLearnedAgain " +
-		"TestRevocationHoldsThoughItCannotBeWritten TestRevocationsAreForgottenWhenNothingIsLeftToVoid " +
+		"TestRevocationHoldsThoughItCannotBeWritten TestRevocationsAreDroppedAfterAllCertificatesExpire " +
 		"TestRevocationCountsAtTheNextVerification TestRevokedPeerIsShutOutOfWhatRuns " +
 		"TestUnmarshalRefusesASecondEncoding TestClaimsInAnotherEncodingAreRefused " +
 		"TestSigningKeysOfOtherLengthsOrEncodingsAreRefused TestTokenTextHasOneForm " +
@@ -147,7 +147,7 @@ var defences = map[string]string{
 		"TestTokenOfARevokedKeeperIsRenewedAndNothingElse " +
 		"TestAfterItsKeeperWasRevokedAnIssuerVouchesForWhoWasKnown TestTokenOfARevokedKeeperIsNotSignedAnew " +
 		"TestProofEndsWithAKeeperThatWasNotNoted TestKeptCredentialEndsWithItsKeeper",
-	"K17": "TestRootHasTheLastWordOnAStolenKeeper TestRootIsBelievedThoughAKeeperSaidMore",
+	"K17": "TestRootHasTheLastWordOnAStolenKeeper TestRootRevocationSurvivesALaterKeeperRevocation",
 	"K18": "TestOnlyRootsReplaceRoots TestIssuerIsReissuedForItsKeeper TestReplacedRootSignsNothingThatIsBelieved " +
 		"TestRootIsReplacedWhileAHostIsAway TestRootThatHasEndedIsNoSuccessor TestRootThatWasReplacedDoesNotComeBack",
 	"K19": "TestClientCallsTheNodeThatItMet TestClientRefusesAnAgentThatAnotherHasSeenEvicted TestAnswerOfAnEvictedAgentDoesNotCount " +
@@ -227,7 +227,7 @@ var defences = map[string]string{
 		"TestTurnsOfClientsThatAreGoneAreForgotten TestAnExpressionThatWouldRunLongIsRefused " +
 		"TestExpressionsThatWouldRunLongAreRefusedByTheAgentToo TestMemberFilterTimesOut " +
 		"TestSuspicionsOfOneMemberAreFew TestTagsThatOthersPassOnChangeNowAndThen " +
-		"TestTagsOfANewStartCountAsChanges TestRevocationThatIsHeldCostsNoSignature TestEndedQueriesAreBounded " +
+		"TestTagsOfANewStartCountAsChanges TestKnownRevocationIsNotVerifiedAgain TestEndedQueriesAreBounded " +
 		"TestFullBacklogRefusesEvents",
 	"C11": "TestWhatMemberlistDoesNotWriteIsRefused TestEveryTruncationOfAPacketIsRefused TestOneByteMoreIsRefused " +
 		"TestEverythingMemberlistWritesIsAccepted FuzzAcceptedPacketsAreWrittenBackTheSame " +

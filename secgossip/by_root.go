@@ -72,7 +72,7 @@ func (k *Known) RevokeByRoot(root *pki.Authority, order Order, now time.Time) (s
 // unbanByRoot lifts the bans of the name in said.
 func (k *Known) unbanByRoot(root *pki.Authority, template wire.Revocation, now time.Time) ([][]byte, error) {
 	var all []wire.Revocation
-	for _, held := range k.revocations.Of(wire.KindNode, template.Name) {
+	for _, held := range k.revocations.ByName(wire.KindNode, template.Name) {
 		if held.Before.After(now) {
 			template.Subject, template.Verb = held.Subject, wire.VerbUnban
 			all = append(all, template)

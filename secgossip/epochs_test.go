@@ -242,8 +242,8 @@ func TestStatementsOfOthersThanKeepersAreIgnored(t *testing.T) {
 			b.gossips(wire.PacketEpochs, pair[0], pair[1])
 			c.settle()
 			for _, h := range []*host{a, d} {
-				if got := h.epochs(); got != "1*" || h.node.ledger.Pending() > 0 {
-					t.Errorf("%s: %s holds %q and waits for %d", name, h.name, got, h.node.ledger.Pending())
+				if got := h.epochs(); got != "1*" || h.node.ledger.PendingCount() > 0 {
+					t.Errorf("%s: %s holds %q and waits for %d", name, h.name, got, h.node.ledger.PendingCount())
 				}
 			}
 		}

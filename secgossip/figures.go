@@ -31,12 +31,12 @@ func (n *Node) Figures() Figures {
 		States:      make(map[State]int),
 		Epoch:       primary.Number,
 		Age:         age,
-		Sealed:      n.rotator.Sealed(primary.Number, age),
+		Sealed:      n.rotator.SealedCount(primary.Number, age),
 		Rotations:   n.rotator.Rotations(),
 		ClockOffset: n.clock.View().Offset,
 		Unwritten:   n.unwritten.Count(),
-		Overdue:     n.health.Overdue(),
-		Until:       n.health.Own().NotAfter,
+		Overdue:     n.health.OverdueCount(),
+		Until:       n.health.OwnCredential().NotAfter,
 		Counters:    n.counters(),
 	}
 	for _, m := range n.Members() {

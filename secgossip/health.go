@@ -17,7 +17,7 @@ var (
 	ErrReplaced = health.ErrReplaced
 
 	// ErrNotLetIn says that members do not let this node in, without saying why.
-	ErrNotLetIn = health.ErrNotLetIn
+	ErrNotLetIn = health.ErrRefused
 )
 
 // Authorities returns what signs certificates in this cluster: the root, and the issuer of each

@@ -193,7 +193,7 @@ func differing(hosts []*historyHost) (problems []string) {
 func unreplaced(hosts, evicted []*historyHost) (problems []string) {
 	for _, m := range hosts {
 		_, primary := m.node.EpochState()
-		if sum, _ := m.node.revocations.Sum(); m.node.ledger.Revoked(primary) != sum {
+		if sum, _ := m.node.revocations.Sum(); m.node.ledger.RevocationSum(primary) != sum {
 			problems = append(problems, fmt.Sprintf("%s uses epoch %d, from before the last revocation: it has %s", m.name, primary, m.epochs()))
 		}
 	}

@@ -59,7 +59,7 @@ func (n *Node) Info() map[string]map[string]string {
 			"id":      n.config.Trust.Cluster().String(),
 			"keeper":  fmt.Sprint(n.rotator.IsKeeper()),
 
-			"certificate_until": n.health.Own().NotAfter.UTC().Format(time.RFC3339),
+			"certificate_until": n.health.OwnCredential().NotAfter.UTC().Format(time.RFC3339),
 		},
 		"gossip": gossip,
 		"keys": {

@@ -71,15 +71,15 @@ func TestRotationThatWasCutShortIsResumed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			a.node.rotator.Carry(t.Context(), install, StepInstalled, func(Progress) {}, epochs.Installed(begin.Number))
+			a.node.rotator.Distribute(t.Context(), install, StepInstalled, func(Progress) {}, epochs.HasInstalled(begin.Number))
 			a.crash()
 			if got := d.epochs(); got != "1* 2" {
 				t.Fatalf("d holds %q, want %q", got, "1* 2")
 			}
-			time.Sleep(epochs.Unfinished / 2)
+			time.Sleep(epochs.UnfinishedAfter / 2)
 			if !another {
 				a.start().join(d)
-				time.Sleep(epochs.Unfinished / 4)
+				time.Sleep(epochs.UnfinishedAfter / 4)
 			}
 			if got := primaries(b, d); len(got) != 1 || !strings.HasPrefix(got[0], "2 ") {
 				t.Errorf("another keeper %t: they seal with %q, want epoch 2", another, got)

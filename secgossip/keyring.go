@@ -12,7 +12,7 @@ import (
 // Found makes the keyring of a new cluster: a knock secret, and epoch 1 in use,
 // with the statements of the keeper that founds it.
 func Found(founder Identity, trust *pki.Trust, now time.Time) (*keyring.Keyring, error) {
-	return ledger.Found(ledger.Founder{Name: founder.Name, Credential: founder.Credential, Signing: founder.Signing}, trust, now)
+	return ledger.NewClusterKeyring(ledger.Founder{Name: founder.Name, Credential: founder.Credential, Signing: founder.Signing}, trust, now)
 }
 
 // CheckKeyring reports pki.ErrForeign when an epoch of a keyring was not announced in

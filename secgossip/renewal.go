@@ -49,7 +49,7 @@ func (n *Node) AskKeeper(ctx context.Context, request []byte) (answer []byte, er
 		}
 		problems = append(problems, err)
 	}
-	if len(keepers) == 0 && n.config.Trust.IssuerRevoked(n.health.Own()) {
+	if len(keepers) == 0 && n.config.Trust.IssuerRevoked(n.health.OwnCredential()) {
 		return n.askToReturn(ctx, request) // nobody may know this node from before
 	}
 	return nil, errors.Join(problems...)
@@ -74,7 +74,7 @@ func (n *Node) issuerEnd(p *guard.Peer) time.Time {
 
 // hasExpired reports whether members accept the certificate of this node no more.
 func (n *Node) hasExpired() bool {
-	own := n.health.Own()
+	own := n.health.OwnCredential()
 	return errors.Is(pki.CheckTime(own.NotBefore, own.NotAfter, n.config.now()), pki.ErrExpired)
 }
 
@@ -138,7 +138,7 @@ const forwardRenewalTimeout = 8 * time.Second
 
 // forwardRenewal forwards the renewal request of a returning node to a keeper.
 func (n *Node) forwardRenewal(request []byte) ([]byte, error) {
-	if n.hasExpired() && (n.config.Renew == nil || !n.health.Own().HasRole(pki.RoleKeeper)) {
+	if n.hasExpired() && (n.config.Renew == nil || !n.health.OwnCredential().HasRole(pki.RoleKeeper)) {
 		return nil, pki.ErrExpired // it asks for itself
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, forwardRenewalTimeout)

@@ -36,7 +36,7 @@ func TestWhoFollowedAKeeperThatWasEvictedElsewhereComesBack(t *testing.T) {
 						t.Errorf("%s sees %q, want %q", h.name, got, want)
 					}
 				}
-				if a.node.ledger.Revoked(mustPrimary(a)) != a.revoked() {
+				if a.node.ledger.RevocationSum(mustPrimary(a)) != a.revoked() {
 					t.Error("the epoch in use does not cover the revocation")
 				}
 				if got := primaries(a, d, e); len(got) != 1 {

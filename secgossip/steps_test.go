@@ -55,7 +55,7 @@ func TestOperatorIsNotRefusedForWhatAKeeperDoesByItself(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.rotate(a)
-		time.Sleep(epochs.Unfinished)
+		time.Sleep(epochs.UnfinishedAfter)
 		c.net.Delay(200*time.Millisecond, 200*time.Millisecond) // asking takes a while
 		for range 60 {
 			if _, err := a.node.Use(t.Context(), 1, nothing); !errors.Is(err, ErrStep) {

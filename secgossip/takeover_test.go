@@ -25,7 +25,7 @@ func TestNextKeeperRotatesWhileTheFirstCannotWrite(t *testing.T) {
 		d.start().join(a)
 		c.settle()
 		disk.full()
-		time.Sleep(DefaultRotateEvery + epochs.Patience + time.Minute)
+		time.Sleep(DefaultRotateEvery + epochs.TakeoverDelay + time.Minute)
 		if got := primaries(b, d); len(got) != 1 || !strings.HasPrefix(got[0], "2 ") {
 			t.Errorf("two minutes after epoch 1 had its time b and d seal with %q, want epoch 2", got)
 		}
@@ -69,7 +69,7 @@ func TestEvictedNodesEpochGoesOutOfUseThoughAKeeperCannotWrite(t *testing.T) {
 		must(b.node.rotator.Enact(Order{Verb: VerbEvict, Name: "d"}, time.Now()))(t)
 		time.Sleep(time.Second)
 		b.crash()
-		time.Sleep(epochs.Patience + time.Minute)
+		time.Sleep(epochs.TakeoverDelay + time.Minute)
 		if got := mustPrimary(k); got != 2 {
 			t.Errorf("two minutes after d was evicted keeper c seals with epoch %d, want 2", got)
 		}
@@ -90,7 +90,7 @@ func TestKeepersThatActAtOnceComeToOneEpoch(t *testing.T) {
 			b.start().join(a)
 			d.start().join(a)
 			disk.full()
-			time.Sleep(DefaultRotateEvery + epochs.Patience - epochs.KeepEvery)
+			time.Sleep(DefaultRotateEvery + epochs.TakeoverDelay - epochs.KeepEvery)
 			for range 20_000 {
 				if b.epochs() != "1*" {
 					break
@@ -156,7 +156,7 @@ func TestRevocationsAreSignedAgainByAKeeperThatCanWrite(t *testing.T) {
 		if err := os.Rename(a.state, a.state+".gone"); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(epochs.Patience - epochs.KeepEvery)
+		time.Sleep(epochs.TakeoverDelay - epochs.KeepEvery)
 		if got := len(lines(log, "level=ERROR", "cannot sign revocations again")); got != 1 {
 			t.Errorf("in a minute it is logged %d times that revocations cannot be signed again, want once", got)
 		}

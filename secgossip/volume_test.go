@@ -46,11 +46,11 @@ func TestMembersThatWereNotHeardAreAsked(t *testing.T) {
 		time.Sleep(rejoin.FreshFor) // until then nodes that are there are asked in any case
 		heard := func(h *host) time.Time { return a.node.transport.Seen(a.node.roster.Get(h.identity.Name)).Synced }
 		before := []time.Time{heard(b), heard(d)}
-		a.node.rotator.HearSome(t.Context(), time.Minute)
+		a.node.rotator.SyncStaleMembers(t.Context(), time.Minute)
 		if !heard(b).Equal(before[0]) || !heard(d).Equal(before[1]) {
 			t.Error("members that were just heard are asked")
 		}
-		a.node.rotator.HearSome(t.Context(), time.Second)
+		a.node.rotator.SyncStaleMembers(t.Context(), time.Second)
 		if !heard(b).After(before[0]) || !heard(d).After(before[1]) {
 			t.Errorf("heard at %v and %v, as before: members that were not heard for long are not asked", heard(b), heard(d))
 		}

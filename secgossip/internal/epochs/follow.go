@@ -22,8 +22,8 @@ import (
 // older view of the keyring that came last would take an epoch from the
 // transport, which never takes that one back.
 func (r *Rotator) Follow() {
-	r.following.Lock()
-	defer r.following.Unlock()
+	r.followMu.Lock()
+	defer r.followMu.Unlock()
 	ring := r.config.Keyring.Keyring()
 	held := make(map[uint64]seal.EpochSecret)
 	for _, info := range ring.List() {
@@ -32,14 +32,14 @@ func (r *Rotator) Follow() {
 		}
 	}
 	primary := r.config.Ledger.State().Primary
-	if r.followed != 0 && r.followed != primary {
+	if r.lastPrimary != 0 && r.lastPrimary != primary {
 		r.rotations.Add(1)
 	}
-	if r.followed != primary {
+	if r.lastPrimary != primary {
 		r.inUse.Store(&epochInUse{primary, time.Now()})
 	}
-	r.tellEpochs(ring.List(), r.followed, primary)
-	r.followed = primary
+	r.notifyEpochChanges(ring.List(), r.lastPrimary, primary)
+	r.lastPrimary = primary
 	r.transport.SetEpochs(primary, held)
 	wakeReader(r.epochsToReport)
 	wakeReader(r.epochsToKeep)
@@ -72,9 +72,9 @@ type Event struct {
 	Fingerprint string
 }
 
-// tellEpochs tells the observer what is other than when it was last told. What a node
+// notifyEpochChanges tells the observer what is other than when it was last told. What a node
 // has when it starts is no news.
-func (r *Rotator) tellEpochs(list []keyring.EpochInfo, before, primary uint64) {
+func (r *Rotator) notifyEpochChanges(list []keyring.EpochInfo, before, primary uint64) {
 	now := make(map[uint64]Event)
 	var news []Event
 	add := func(e Event, action Action) {
@@ -85,26 +85,26 @@ func (r *Rotator) tellEpochs(list []keyring.EpochInfo, before, primary uint64) {
 		install, _ := r.config.Ledger.InstallStatement(info.Number)
 		e := Event{Number: info.Number, Reason: install.Reason, Keeper: install.Keeper, Fingerprint: info.Fingerprint}
 		now[info.Number] = e
-		told, held := r.epochsTold[info.Number]
+		told, held := r.lastEpochs[info.Number]
 		if !held || told.Fingerprint != e.Fingerprint { // of two keepers' epochs of one number it is the other
 			add(e, Install)
 		}
 	}
-	if e, held := now[primary]; held && (before != primary || r.epochsTold[primary].Fingerprint != e.Fingerprint) {
+	if e, held := now[primary]; held && (before != primary || r.lastEpochs[primary].Fingerprint != e.Fingerprint) {
 		add(e, Use)
 	}
-	for _, number := range slices.Sorted(maps.Keys(r.epochsTold)) {
+	for _, number := range slices.Sorted(maps.Keys(r.lastEpochs)) {
 		if _, held := now[number]; !held {
-			add(r.epochsTold[number], Remove)
+			add(r.lastEpochs[number], Remove)
 		}
 	}
-	first := r.epochsTold == nil
-	r.epochsTold = now
+	first := r.lastEpochs == nil
+	r.lastEpochs = now
 	if first {
 		return
 	}
 	for _, e := range news {
-		r.config.Told(e)
+		r.config.OnEvent(e)
 	}
 }
 
@@ -115,8 +115,8 @@ const (
 
 	// Each change is told so often, with pauses, because of the datagrams of many
 	// nodes some are lost.
-	reports     = 3
-	reportPause = 300 * time.Millisecond
+	reportRepeats = 3
+	reportPause   = 300 * time.Millisecond
 )
 
 // reportLoop tells the keepers how far we are whenever that changes, so that a keeper that
@@ -130,7 +130,7 @@ func (r *Rotator) reportLoop() {
 		case <-r.ctx.Done():
 			return
 		case <-r.epochsToReport:
-			left = reports
+			left = reportRepeats
 		case <-pause.C:
 		}
 		if left == 0 {
@@ -152,13 +152,13 @@ func (r *Rotator) reportState() {
 	}
 }
 
-// HearReport wakes a rotation that waits for members to follow.
-func (r *Rotator) HearReport() { wakeReader(r.progress) }
+// NoteReport wakes a rotation that waits for members to follow.
+func (r *Rotator) NoteReport() { wakeReader(r.progress) }
 
 // PassOn spreads statements that were news to us.
 func (r *Rotator) PassOn(items [][]byte) {
 	for i := 0; i+1 < len(items); i += 2 {
-		r.config.Epochs.Spread(items[i], items[i+1])
+		r.config.EpochQueue.Spread(items[i], items[i+1])
 	}
 }
 
@@ -169,13 +169,13 @@ func (r *Rotator) ReceiveStatements(from *guard.Peer, _ wire.PacketType, items [
 		r.statementsBad.Add(1)
 		return
 	}
-	if !r.statements.Add(from.Name, told{from, items}) { // they come again, and every stream brings them too
+	if !r.statements.Add(from.Name, receivedStatements{from, items}) { // they come again, and every stream brings them too
 		r.statementsBad.Add(1)
 	}
 }
 
-// told is epoch statements and who passed them on.
-type told struct {
+// receivedStatements is epoch statements and who passed them on.
+type receivedStatements struct {
 	from  *guard.Peer
 	items [][]byte
 }
@@ -215,15 +215,15 @@ func (r *Rotator) catchUp(from *guard.Peer, wanted []wire.SecretRequest) {
 	}
 }
 
-// elsewhereTries is how often other members are asked for an epoch. At first they may lack it too.
-const elsewhereTries = 6
+// catchUpAttempts is how often other members are asked for an epoch. At first they may lack it too.
+const catchUpAttempts = 6
 
 // catchUpElsewhere syncs with other members than the one that has told of an epoch, because that one cannot be
 // dialled. It is false if no other can be. If all of them lack the epoch, the next sync brings it.
 func (r *Rotator) catchUpElsewhere(wanted []wire.SecretRequest) bool {
 	others := slices.DeleteFunc(slices.Clone(r.config.Members.Peers()), func(p *guard.Peer) bool { return !r.transport.Dials(p) })
 	pause := 50 * time.Millisecond
-	for try := 0; try < elsewhereTries && len(others) > 0 && retry.Sleep(r.ctx, pause); try++ {
+	for try := 0; try < catchUpAttempts && len(others) > 0 && retry.Sleep(r.ctx, pause); try++ {
 		ctx, cancel := context.WithTimeout(r.ctx, syncTimeout)
 		_, _ = r.transport.Sync(ctx, memberlist.Address{Name: string(others[rand.IntN(len(others))].Name)}) // another is next
 		cancel()

@@ -18,9 +18,9 @@ const (
 	// KeepEvery is how often a keeper looks for something to do.
 	KeepEvery = 5 * time.Second
 
-	// Unfinished is how old a rotation is that nobody is busy with any more, though
+	// UnfinishedAfter is how old a rotation is that nobody is busy with any more, though
 	// the keeper that began it is alive: two steps of it have had all their time.
-	Unfinished = 2 * RotateDeadline
+	UnfinishedAfter = 2 * RotateDeadline
 
 	// finishEvery is how often the members that lack an epoch are asked again.
 	finishEvery = 30 * time.Second
@@ -40,13 +40,13 @@ func (r *Rotator) Keep() {
 		case <-r.ctx.Done():
 			return
 		case <-r.epochsToKeep:
-			if before, acts := r.keepersBefore(); acts && before == 0 && !r.config.Leaving() {
-				r.sayInUse(turns)
+			if before, acts := r.keepersBefore(); acts && before == 0 && !r.config.IsLeaving() {
+				r.announcePrimary(turns)
 			}
 			continue
 		case <-ticker.C:
 		}
-		if r.config.Leaving() {
+		if r.config.IsLeaving() {
 			return
 		}
 		if r.isEpochOlder(r.config.Clock.Now(), r.config.RotateEvery) && time.Since(warned) >= WarnEvery && r.ActingKeeper() == "" {
@@ -59,28 +59,28 @@ func (r *Rotator) Keep() {
 			clear(turns.since)
 			continue
 		}
-		if r.config.Ledger.Lags() { // what is due here may be done
+		if r.config.Ledger.IsBehind() { // what is due here may be done
 			r.syncSome(r.ctx, 0, 1)
 		}
 		now := r.config.Clock.Cluster()
-		if _, unsaid := r.config.Ledger.Unannounced(now); turns.isOurs(taskAnnounce, unsaid, before) {
-			r.sayInUse(turns)
+		if _, unsaid := r.config.Ledger.UnannouncedInstall(now); turns.shouldAct(taskAnnounce, unsaid, before) {
+			r.announcePrimary(turns)
 		}
-		if turns.isOurs(taskSignAgain, len(r.orphans(now)) > 0, before) {
-			turns.noteAttempt(taskSignAgain, r.config.Logger, "cannot sign revocations again", r.adopt(now))
+		if turns.shouldAct(taskSignAgain, len(r.revocationsToSignAgain(now)) > 0, before) {
+			turns.noteAttempt(taskSignAgain, r.config.Logger, "cannot sign revocations again", r.signRevocationsAgain(now))
 		}
-		reason := r.whyRotate(now)
+		reason := r.rotationReason(now)
 		sum, _ := r.config.Revocations.Sum()
 		switch {
-		case turns.isOurs(taskRotate, reason != "" && !turns.isAnswered(reason, sum, before), r.keepersToWaitFor(before, now)):
-			r.rotateAlone(turns, reason)
+		case turns.shouldAct(taskRotate, reason != "" && !turns.hasRotatedFor(reason, sum, before), r.keepersToWaitFor(before, now)):
+			r.rotateAutomatically(turns, reason)
 		case time.Since(asked) >= finishEvery:
 			asked = time.Now()
-			if older := r.leftOver(now); turns.isOurs(taskFinish, len(older) > 0 && (before == 0 || !r.waitsForSomebody()), before) {
+			if older := r.leftoverEpochs(now); turns.shouldAct(taskFinish, len(older) > 0 && (before == 0 || !r.hasLaggingMember()), before) {
 				r.finishRotation(turns, older)
 			}
 		case before == 0:
-			r.HearSome(r.ctx, unheardAfter)
+			r.SyncStaleMembers(r.ctx, staleSyncAge)
 		}
 	}
 }
@@ -94,23 +94,23 @@ func (r *Rotator) keepersToWaitFor(before int, now time.Time) int {
 	return before
 }
 
-// whyRotate says why a rotation is due, or nothing.
-func (r *Rotator) whyRotate(now time.Time) string {
-	install, begun := r.config.Ledger.Begun(now)
+// rotationReason says why a rotation is due, or nothing.
+func (r *Rotator) rotationReason(now time.Time) string {
+	install, begun := r.config.Ledger.UnusedInstall(now)
 	primary := r.config.Keyring.Keyring().Primary()
 	age := now.Sub(primary.Created)
 	switch {
 	case r.isEpochOlder(now, r.config.RotateEvery), r.isFromFuture(now):
 		return "age"
-	case dueByVolume(r.Sealed(primary.Number, age), age, r.config.VolumeMark):
+	case dueByVolume(r.SealedCount(primary.Number, age), age, r.config.VolumeMark):
 		return "volume"
-	case r.uncovered(now):
-		return revoked
+	case r.isEpochExposed(now):
+		return reasonRevocation
 	case r.isUnderFormerRoot(primary.Number):
 		return "new root"
-	case primary.Number > 0 && primary.Number <= r.config.Ledger.ToPass() && age >= Unfinished: // no more often: the key may be a thief's
-		return revoked
-	case begun && install.Reason != byHand && (now.Sub(install.Issued) >= Unfinished || r.abandoned(install)):
+	case primary.Number > 0 && primary.Number <= r.config.Ledger.HighestRevoked() && age >= UnfinishedAfter: // no more often: the key may be a thief's
+		return reasonRevocation
+	case begun && install.Reason != reasonByHand && (now.Sub(install.Issued) >= UnfinishedAfter || r.isAbandoned(install)):
 		return "resumed" // the keeper that began it has stopped
 	}
 	return ""
@@ -128,27 +128,27 @@ func (r *Rotator) isUnderFormerRoot(number uint64) bool {
 	return held && err == nil && trust.IssuerRevoked(keeper) && !trust.IssuerRevoked(own)
 }
 
-// abandoned reports whether the keeper that began a rotation cannot be at it any
+// isAbandoned reports whether the keeper that began a rotation cannot be at it any
 // more: it is not alive, or it is this node, which then has no other under way. Who
 // sees nobody, as just after a start, does not know.
-func (r *Rotator) abandoned(install *ledger.Statement) bool {
+func (r *Rotator) isAbandoned(install *ledger.Statement) bool {
 	if len(r.config.Members.Peers()) == 0 {
 		return false
 	}
 	return install.Keeper == string(r.config.Name) || !slices.Contains(r.liveKeepers(), install.Keeper)
 }
 
-// uncovered reports whether somebody may have the epoch in use who is revoked by now, and
+// isEpochExposed reports whether somebody may have the epoch in use who is revoked by now, and
 // nobody is about to replace it. The keeper that signed the revocation has keepEvery for
 // that.
-func (r *Rotator) uncovered(now time.Time) bool {
+func (r *Rotator) isEpochExposed(now time.Time) bool {
 	sum, since := r.config.Revocations.Sum()
 	held := now.Sub(since) // negative if the clock was ahead then
-	if r.config.Ledger.Revoked(r.config.Ledger.State().Primary) == sum || held >= 0 && held < KeepEvery {
+	if r.config.Ledger.RevocationSum(r.config.Ledger.State().Primary) == sum || held >= 0 && held < KeepEvery {
 		return false
 	}
-	begun, ok := r.config.Ledger.Begun(now)
-	return !ok || begun.Revoked != sum || now.Sub(begun.Issued) >= Unfinished
+	begun, ok := r.config.Ledger.UnusedInstall(now)
+	return !ok || begun.Revoked != sum || now.Sub(begun.Issued) >= UnfinishedAfter
 }
 
 // isEpochOlder reports whether the epoch in use is so old. None is never.
@@ -164,8 +164,8 @@ func (r *Rotator) isFromFuture(now time.Time) bool {
 	return r.config.Keyring.Keyring().Primary().Created.After(now.Add(pki.Tolerance)) && r.config.Clock.View().Clocks > 1
 }
 
-// rotateAlone rotates without an operator, and logs it.
-func (r *Rotator) rotateAlone(turns *turns, reason string) {
+// rotateAutomatically rotates without an operator, and logs it.
+func (r *Rotator) rotateAutomatically(turns *keeperTurns, reason string) {
 	begin := time.Now()
 	sum, _ := r.config.Revocations.Sum()
 	rotation, err := r.rotateBecause(r.ctx, reason, func(Progress) {})
@@ -181,7 +181,7 @@ func (r *Rotator) rotateAlone(turns *turns, reason string) {
 	if err != nil {
 		return
 	}
-	turns.covered = sum
+	turns.rotatedFor = sum
 	if len(rotation.Missing) > 0 {
 		r.config.Logger.Warn("epoch rotated, and some members do not use it yet", slog.Uint64("epoch", rotation.Epoch),
 			slog.String("reason", reason), slog.String("waiting", strings.Join(rotation.Missing, ",")))
@@ -191,14 +191,14 @@ func (r *Rotator) rotateAlone(turns *turns, reason string) {
 		slog.Duration("duration", time.Since(begin)))
 }
 
-// sayInUse says of the epoch in use that it is, if no keeper has yet: of two epochs of
+// announcePrimary says of the epoch in use that it is, if no keeper has yet: of two epochs of
 // one number it is the one that counts, and the word was about the other.
-func (r *Rotator) sayInUse(turns *turns) {
-	install, ok := r.config.Ledger.Unannounced(r.config.Clock.Cluster())
-	if !ok || !r.signing.TryLock() { // somebody is at it
+func (r *Rotator) announcePrimary(turns *keeperTurns) {
+	install, ok := r.config.Ledger.UnannouncedInstall(r.config.Clock.Cluster())
+	if !ok || !r.signMu.TryLock() { // somebody is at it
 		return
 	}
-	defer r.signing.Unlock()
+	defer r.signMu.Unlock()
 	use, err := r.signAndApply(install.Statement, wire.ActionUse)
 	if errors.Is(err, ledger.ErrUnwritten) {
 		return // the ledger said so
@@ -209,40 +209,40 @@ func (r *Rotator) sayInUse(turns *turns) {
 	}
 }
 
-// leftOver lists the epochs that a rotation left because a live member lacked the one in use. It is
+// leftoverEpochs lists the epochs that a rotation left because a live member lacked the one in use. It is
 // empty while somebody may still be at that rotation.
-func (r *Rotator) leftOver(now time.Time) []keyring.EpochInfo {
+func (r *Rotator) leftoverEpochs(now time.Time) []keyring.EpochInfo {
 	ring := r.config.Keyring.Keyring()
 	primary := ring.Primary()
-	install, ok := r.config.Ledger.Installed(primary.Number, now)
+	install, ok := r.config.Ledger.VerifiedInstall(primary.Number, now)
 	switch {
-	case r.config.Ledger.WhyUsed() == byHand && !r.isEpochOlder(now, r.config.RotateEvery):
+	case r.config.Ledger.UseReason() == reasonByHand && !r.isEpochOlder(now, r.config.RotateEvery):
 		return nil // its operator does that
-	case now.Sub(primary.Created) < Unfinished && !(ok && r.abandoned(install)):
+	case now.Sub(primary.Created) < UnfinishedAfter && !(ok && r.isAbandoned(install)):
 		return nil
 	}
 	return slices.DeleteFunc(ring.List(), func(e keyring.EpochInfo) bool { return e.Number >= primary.Number })
 }
 
-// waitsForSomebody reports whether a live member is known to lack the epoch in use.
-func (r *Rotator) waitsForSomebody() bool {
+// hasLaggingMember reports whether a live member is known to lack the epoch in use.
+func (r *Rotator) hasLaggingMember() bool {
 	primary := r.config.Ledger.State().Primary
-	return slices.ContainsFunc(r.config.Members.Peers(), func(p *guard.Peer) bool { return !using(primary)(r.transport.Seen(p).Said) })
+	return slices.ContainsFunc(r.config.Members.Peers(), func(p *guard.Peer) bool { return !isUsing(primary)(r.transport.Seen(p).Said) })
 }
 
 // finishRotation removes older epochs as soon as no live member needs them.
-func (r *Rotator) finishRotation(turns *turns, older []keyring.EpochInfo) {
+func (r *Rotator) finishRotation(turns *keeperTurns, older []keyring.EpochInfo) {
 	ring := r.config.Keyring.Keyring()
-	if len(r.behind(r.ctx, ring.Primary().Number)) > 0 || !r.signing.TryLock() { // or somebody is at it
+	if len(r.laggingMembers(r.ctx, ring.Primary().Number)) > 0 || !r.signMu.TryLock() { // or somebody is at it
 		return
 	}
-	defer r.signing.Unlock()
+	defer r.signMu.Unlock()
 	for _, info := range older {
 		epoch, held := ring.Get(info.Number)
 		if !held {
 			continue
 		}
-		remove, err := r.signAndApply(r.retirement(epoch), wire.ActionRemove)
+		remove, err := r.signAndApply(r.removeStatement(epoch), wire.ActionRemove)
 		if errors.Is(err, ledger.ErrUnwritten) {
 			return // the ledger said so
 		}

@@ -75,13 +75,13 @@ func (r *Rotator) Rotate(ctx context.Context, report func(Progress)) (Rotation, 
 
 // rotateBecause is Rotate, for a reason that the statement gives.
 func (r *Rotator) rotateBecause(ctx context.Context, reason string, report func(Progress)) (Rotation, error) {
-	return r.takeEpochStep(func() (Rotation, error) { return r.allSteps(ctx, reason, report) })
+	return r.takeEpochStep(func() (Rotation, error) { return r.runAllSteps(ctx, reason, report) })
 }
 
-// allSteps is a whole rotation.
-func (r *Rotator) allSteps(ctx context.Context, reason string, report func(Progress)) (Rotation, error) {
+// runAllSteps is a whole rotation.
+func (r *Rotator) runAllSteps(ctx context.Context, reason string, report func(Progress)) (Rotation, error) {
 	old := r.config.Keyring.Keyring().Primary()
-	retire := r.retirement(old)
+	retire := r.removeStatement(old)
 	begin, install, err := r.Begin(reason)
 	if err != nil {
 		return Rotation{}, err
@@ -90,7 +90,7 @@ func (r *Rotator) allSteps(ctx context.Context, reason string, report func(Progr
 	if epoch, ok := r.config.Keyring.Keyring().Get(begin.Number); ok {
 		rotation.Fingerprint = epoch.Secret.Fingerprint()
 	}
-	r.Carry(ctx, install, StepInstalled, report, Installed(begin.Number))
+	r.Distribute(ctx, install, StepInstalled, report, HasInstalled(begin.Number))
 	if err := ctx.Err(); err != nil {
 		return rotation, err // nobody is made to use what nobody may have
 	}
@@ -99,8 +99,8 @@ func (r *Rotator) allSteps(ctx context.Context, reason string, report func(Progr
 	if err != nil {
 		return rotation, err
 	}
-	reached, behind := r.Carry(ctx, use, StepUsing, report, using(begin.Number))
-	rotation.Using, rotation.Missing = len(reached)+1, r.without(reached)
+	reached, behind := r.Distribute(ctx, use, StepUsing, report, isUsing(begin.Number))
+	rotation.Using, rotation.Missing = len(reached)+1, r.missingMembers(reached)
 	if behind {
 		return rotation, nil
 	}
@@ -108,13 +108,13 @@ func (r *Rotator) allSteps(ctx context.Context, reason string, report func(Progr
 	if err != nil {
 		return rotation, err
 	}
-	_, behind = r.Carry(ctx, remove, StepRemoved, report, removed(old.Number))
+	_, behind = r.Distribute(ctx, remove, StepRemoved, report, hasRemoved(old.Number))
 	rotation.Removed = !behind
 	return rotation, nil
 }
 
-// retirement is what is said to remove an epoch.
-func (r *Rotator) retirement(old keyring.Epoch) wire.Statement {
+// removeStatement is what is said to remove an epoch.
+func (r *Rotator) removeStatement(old keyring.Epoch) wire.Statement {
 	return wire.Statement{
 		Number:     old.Number,
 		Previous:   r.config.Ledger.PreviousDigest(old.Number),
@@ -123,8 +123,8 @@ func (r *Rotator) retirement(old keyring.Epoch) wire.Statement {
 	}
 }
 
-// without names the members that are not in reached and did not leave.
-func (r *Rotator) without(reached map[pki.Name]bool) []string {
+// missingMembers names the members that are not in reached and did not leave.
+func (r *Rotator) missingMembers(reached map[pki.Name]bool) []string {
 	var names []string
 	for _, name := range r.config.Members.ExpectedNames() {
 		if !reached[pki.Name(name)] {
@@ -138,9 +138,9 @@ func (r *Rotator) without(reached map[pki.Name]bool) []string {
 // rotation left unused. It returns what members are told about it from then on, and the
 // statement that installs it.
 func (r *Rotator) Begin(reason string) (wire.Statement, *ledger.Statement, error) {
-	sum, named := r.config.Revocations.Naming(r.config.Clock.Cluster())
+	sum, named := r.config.Revocations.NamedRevocations(r.config.Clock.Cluster())
 	// One that was begun before the last revocation may be with whom that is about.
-	if install, ok := r.config.Ledger.Begun(r.config.Clock.Cluster()); ok && install.Revoked == sum && install.Number > r.config.Ledger.ToPass() {
+	if install, ok := r.config.Ledger.UnusedInstall(r.config.Clock.Cluster()); ok && install.Revoked == sum && install.Number > r.config.Ledger.HighestRevoked() {
 		return install.Statement, install, nil
 	}
 	highest := r.config.Ledger.State().Highest
@@ -149,7 +149,7 @@ func (r *Rotator) Begin(reason string) (wire.Statement, *ledger.Statement, error
 		return wire.Statement{}, nil, err
 	}
 	said := wire.Statement{
-		Number:     r.config.Ledger.Next(),
+		Number:     r.config.Ledger.NextNumber(),
 		Previous:   r.config.Ledger.InstallDigest(highest),
 		Commitment: secret.Commitment(),
 		Reason:     reason,
@@ -193,25 +193,25 @@ func (r *Rotator) signAndApply(s wire.Statement, action wire.Action) (*ledger.St
 }
 
 // How far a member must be for a step to be done.
-func Installed(number uint64) func(transport.State) bool {
+func HasInstalled(number uint64) func(transport.State) bool {
 	return func(s transport.State) bool { return s.Highest >= number }
 }
 
-func using(number uint64) func(transport.State) bool {
+func isUsing(number uint64) func(transport.State) bool {
 	return func(s transport.State) bool { return s.Primary >= number }
 }
 
-func removed(number uint64) func(transport.State) bool {
+func hasRemoved(number uint64) func(transport.State) bool {
 	return func(s transport.State) bool { return s.Lowest > number }
 }
 
-// Carry spreads a statement and waits for every live member to say that it is done, or for
+// Distribute spreads a statement and waits for every live member to say that it is done, or for
 // the deadline. A member that does not say so in time is brought up to date by stream. It
 // returns the others that are done, and whether a live one is not.
-func (r *Rotator) Carry(ctx context.Context, s *ledger.Statement, step Step, report func(Progress), done func(transport.State) bool) (reached map[pki.Name]bool, behind bool) {
+func (r *Rotator) Distribute(ctx context.Context, s *ledger.Statement, step Step, report func(Progress), done func(transport.State) bool) (reached map[pki.Name]bool, behind bool) {
 	ctx, cancel := context.WithTimeout(ctx, RotateDeadline)
 	defer cancel()
-	payload := r.config.Epochs.Spread(s.Raw, s.Credential)
+	payload := r.config.EpochQueue.Spread(s.Raw, s.Credential)
 	told := make(map[pki.Name]bool)
 	report(Progress{Node: string(r.config.Name), Step: step})
 	reached = make(map[pki.Name]bool)
@@ -257,7 +257,7 @@ func (r *Rotator) Carry(ctx context.Context, s *ledger.Statement, step Step, rep
 // sendStatement sends a statement to members that are not done, until maxTold of them have been told.
 // Gossip gets to the others, and to those whose datagram was lost.
 func (r *Rotator) sendStatement(waiting []*guard.Peer, told map[pki.Name]bool, payload []byte) {
-	left := maxTold
+	left := maxDirectSends
 	for _, p := range waiting {
 		if told[p.Name] {
 			left--
@@ -274,16 +274,16 @@ func (r *Rotator) sendStatement(waiting []*guard.Peer, told map[pki.Name]bool, p
 
 // announceStatement tells all members of a statement for which nobody waits.
 func (r *Rotator) announceStatement(s *ledger.Statement) {
-	payload := r.config.Epochs.Spread(s.Raw, s.Credential)
+	payload := r.config.EpochQueue.Spread(s.Raw, s.Credential)
 	for _, p := range r.config.Members.Peers() {
 		_ = r.transport.Send(p, wire.PacketEpochs, payload)
 	}
 }
 
 const (
-	// maxTold is how many members a keeper tells itself before the first of them have followed. Of
+	// maxDirectSends is how many members a keeper tells itself before the first of them have followed. Of
 	// an install each of them fetches the secret from it at once.
-	maxTold = 128
+	maxDirectSends = 128
 
 	// reportWithin is how long nobody says that it has followed before all who have
 	// not are asked. Fetching a secret takes six round trips.
@@ -321,7 +321,7 @@ func (r *Rotator) Rehearse(ctx context.Context) (Rehearsal, error) {
 		reached[name] = true
 		all.Reached = append(all.Reached, string(name))
 	}
-	all.Missing = r.without(reached)
+	all.Missing = r.missingMembers(reached)
 	return all, nil
 }
 

@@ -32,19 +32,19 @@ type Rotator struct {
 	ctx       context.Context // ends with the node
 	transport Transport
 
-	statements     *slots.Queue[pki.Name, told]     // epoch statements to learn from
-	revocationsIn  *slots.Queue[pki.Name, [][]byte] // revocations to learn from
-	epochsToReport chan struct{}                    // we hold other epochs than before
-	epochsToKeep   chan struct{}                    // the same, for the keeper's loop
-	progress       chan struct{}                    // a member said how far it is
+	statements     *slots.Queue[pki.Name, receivedStatements] // epoch statements to learn from
+	revocationsIn  *slots.Queue[pki.Name, [][]byte]           // revocations to learn from
+	epochsToReport chan struct{}                              // we hold other epochs than before
+	epochsToKeep   chan struct{}                              // the same, for the keeper's loop
+	progress       chan struct{}                              // a member said how far it is
 
-	rotating sync.Mutex // held during a rotation, or a step of one
-	signing  sync.Mutex // held by a step too, and by a keeper that ends what others left
-	revoking sync.Mutex // held while a revocation is signed and taken in
+	rotateMu sync.Mutex // held during a rotation, or a step of one
+	signMu   sync.Mutex // held by a step too, and by a keeper that ends what others left
+	revokeMu sync.Mutex // held while a revocation is signed and taken in
 
-	following  sync.Mutex
-	followed   uint64           // the epoch in use that was last followed; guarded by following
-	epochsTold map[uint64]Event // the epochs held when that was last told, by number; likewise
+	followMu    sync.Mutex
+	lastPrimary uint64           // the epoch in use that was last followed; guarded by following
+	lastEpochs  map[uint64]Event // the epochs held when that was last told, by number; likewise
 
 	inUse atomic.Pointer[epochInUse]
 
@@ -70,16 +70,16 @@ type Config struct {
 	RotateEvery time.Duration // how long an epoch is used
 	VolumeMark  uint64        // how many datagrams are sealed with it; 0: as many as usual
 
-	Ledger      *ledger.Epochs
-	Revocations *ledger.Revocations
-	Clock       *clock.Clock
-	Roster      *guard.Roster
-	Members     Followers
-	Epochs      *gossip.Queue // for epoch statements
-	Revoked     *gossip.Queue // for revocations
+	Ledger          *ledger.Epochs
+	Revocations     *ledger.Revocations
+	Clock           *clock.Clock
+	Roster          *guard.Roster
+	Members         Followers
+	EpochQueue      *gossip.Queue // for epoch statements
+	RevocationQueue *gossip.Queue // for revocations
 
-	Told    func(Event) // told of each step of an epoch's life on this node
-	Leaving func() bool // whether this node leaves the cluster
+	OnEvent   func(Event) // told of each step of an epoch's life on this node
+	IsLeaving func() bool // whether this node leaves the cluster
 }
 
 // Followers are the members that an epoch is for.
@@ -109,7 +109,7 @@ func New(ctx context.Context, config Config) *Rotator {
 	return &Rotator{
 		config:         config,
 		ctx:            ctx,
-		statements:     slots.NewQueue[pki.Name, told](statementQueue),
+		statements:     slots.NewQueue[pki.Name, receivedStatements](statementQueue),
 		revocationsIn:  slots.NewQueue[pki.Name, [][]byte](statementQueue),
 		epochsToReport: make(chan struct{}, 1),
 		epochsToKeep:   make(chan struct{}, 1),

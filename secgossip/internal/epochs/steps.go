@@ -18,19 +18,19 @@ import (
 // another point.
 var ErrStep = errors.New("not possible for this epoch")
 
-// byHand is the reason of an epoch that waits for its operator: until the next rotation
+// reasonByHand is the reason of an epoch that waits for its operator: until the next rotation
 // is due no keeper uses it by itself, or removes the one before it.
-const byHand = "by hand"
+const reasonByHand = "by hand"
 
 // Install makes a new epoch, or takes one that nobody uses yet, and has every live
 // node fetch it. Errors: those of Rotate.
 func (r *Rotator) Install(ctx context.Context, report func(Progress)) (Rotation, error) {
 	return r.takeEpochStep(func() (Rotation, error) {
-		begin, install, err := r.Begin(byHand)
+		begin, install, err := r.Begin(reasonByHand)
 		if err != nil {
 			return Rotation{}, err
 		}
-		reached, _ := r.Carry(ctx, install, StepInstalled, report, Installed(begin.Number))
+		reached, _ := r.Distribute(ctx, install, StepInstalled, report, HasInstalled(begin.Number))
 		return r.stepDone(begin.Number, reached), nil
 	})
 }
@@ -43,7 +43,7 @@ func (r *Rotator) Use(ctx context.Context, number uint64, report func(Progress))
 		if number == 0 {
 			number = highest
 		}
-		install, ok := r.config.Ledger.Installed(number, r.config.Clock.Cluster())
+		install, ok := r.config.Ledger.VerifiedInstall(number, r.config.Clock.Cluster())
 		switch {
 		case !ok:
 			return Rotation{}, fmt.Errorf("%w: epoch %d is not held here", ErrStep, number)
@@ -54,7 +54,7 @@ func (r *Rotator) Use(ctx context.Context, number uint64, report func(Progress))
 		if err != nil {
 			return Rotation{}, err
 		}
-		reached, _ := r.Carry(ctx, use, StepUsing, report, using(number))
+		reached, _ := r.Distribute(ctx, use, StepUsing, report, isUsing(number))
 		done := r.stepDone(number, reached)
 		done.Previous = primary
 		return done, nil
@@ -73,14 +73,14 @@ func (r *Rotator) Remove(ctx context.Context, number uint64, report func(Progres
 		case number >= primary:
 			return Rotation{}, fmt.Errorf("%w: epoch %d is in use or is yet to be", ErrStep, number)
 		}
-		if behind := r.behind(ctx, primary); len(behind) > 0 {
+		if behind := r.laggingMembers(ctx, primary); len(behind) > 0 {
 			return Rotation{}, fmt.Errorf("%w: epoch %d is needed by %s", ErrStep, number, strings.Join(behind, ", "))
 		}
-		remove, err := r.signAndApply(r.retirement(epoch), wire.ActionRemove)
+		remove, err := r.signAndApply(r.removeStatement(epoch), wire.ActionRemove)
 		if err != nil {
 			return Rotation{}, err
 		}
-		reached, behind := r.Carry(ctx, remove, StepRemoved, report, removed(number))
+		reached, behind := r.Distribute(ctx, remove, StepRemoved, report, hasRemoved(number))
 		done := r.stepDone(number, reached)
 		done.Previous, done.Removed = number, !behind
 		return done, nil
@@ -98,29 +98,29 @@ func (r *Rotator) takeEpochStep(take func() (Rotation, error)) (Rotation, error)
 	if err := r.config.Clock.Check(); err != nil {
 		return Rotation{}, err
 	}
-	if !r.rotating.TryLock() {
+	if !r.rotateMu.TryLock() {
 		return Rotation{}, ErrRotating
 	}
-	defer r.rotating.Unlock()
-	r.signing.Lock()
-	defer r.signing.Unlock()
+	defer r.rotateMu.Unlock()
+	r.signMu.Lock()
+	defer r.signMu.Unlock()
 	return take()
 }
 
 func (r *Rotator) stepDone(number uint64, reached map[pki.Name]bool) Rotation {
-	done := Rotation{Epoch: number, Using: len(reached) + 1, Missing: r.without(reached)}
+	done := Rotation{Epoch: number, Using: len(reached) + 1, Missing: r.missingMembers(reached)}
 	if epoch, ok := r.config.Keyring.Keyring().Get(number); ok {
 		done.Fingerprint = epoch.Secret.Fingerprint()
 	}
 	return done
 }
 
-// behind names the live members that do not seal with an epoch or a later one, after
+// laggingMembers names the live members that do not seal with an epoch or a later one, after
 // bringing them up to date if that is possible.
-func (r *Rotator) behind(ctx context.Context, number uint64) (names []string) {
+func (r *Rotator) laggingMembers(ctx context.Context, number uint64) (names []string) {
 	peers := r.config.Members.Peers()
 	done := make(map[pki.Name]bool)
-	for _, name := range r.syncAll(ctx, peers, using(number)) {
+	for _, name := range r.syncAll(ctx, peers, isUsing(number)) {
 		done[name] = true
 	}
 	for _, p := range peers {

@@ -13,8 +13,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Spread holds the names of the members by their answer to a trust list.
-type Spread struct {
+// SpreadResult holds the names of the members by their answer to a trust list.
+type SpreadResult struct {
 	Confirmed []string // they hold the list; this node is included
 	Older     []string // they ignore trust lists
 	Missing   []string // they were not reached
@@ -22,12 +22,12 @@ type Spread struct {
 
 // SpreadTrustList syncs with the named members until all hold the trust lists of this node, or until ctx ends. Each sync
 // begins with the exchange of trust lists.
-func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread Spread) {
+func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread SpreadResult) {
 	begin := time.Now()
 	synced := map[pki.Name]bool{r.config.Name: true}
 	for round := 0; ; round++ {
 		var waiting []*guard.Peer
-		spread = Spread{}
+		spread = SpreadResult{}
 		for _, name := range slices.Sorted(slices.Values(names)) {
 			p := r.config.Roster.Get(pki.Name(name))
 			if p != nil && r.config.Roster.Revoked(p) {
@@ -60,12 +60,12 @@ func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread S
 	}
 }
 
-// listAskers is the number of members that FetchTrustLists asks.
-const listAskers = 8
+// trustListSources is the number of members that FetchTrustLists asks.
+const trustListSources = 8
 
 // FetchTrustLists syncs with some members, so that this node receives their trust lists.
 func (r *Rotator) FetchTrustLists(ctx context.Context) {
 	peers := slices.Clone(r.config.Members.Peers())
 	rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
-	r.syncAll(ctx, peers[:min(len(peers), listAskers)], func(transport.State) bool { return true })
+	r.syncAll(ctx, peers[:min(len(peers), trustListSources)], func(transport.State) bool { return true })
 }

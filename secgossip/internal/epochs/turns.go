@@ -16,9 +16,9 @@ import (
 // while longer than the one before it, and then does it too. If two act at once, the ledger brings the
 // cluster to one epoch again.
 
-// Patience is how long a keeper leaves what is due to each keeper before it. A rotation is in use after two
+// TakeoverDelay is how long a keeper leaves what is due to each keeper before it. A rotation is in use after two
 // steps at the latest, which have RotateDeadline each.
-const Patience = time.Minute
+const TakeoverDelay = time.Minute
 
 // task is a kind of work that keepers do by themselves.
 type task int
@@ -30,19 +30,19 @@ const (
 	taskSignAgain             // the revocations that newcomers do not believe
 )
 
-// turns is what a keeper remembers of this work. It is for one goroutine.
-type turns struct {
-	since    map[task]time.Time // when this node saw that the work is due
-	failures map[task]*retry.Reminder
-	covered  [wire.RevokedSize]byte // the revocations for which this node last made an epoch by itself
+// keeperTurns is what a keeper remembers of this work. It is for one goroutine.
+type keeperTurns struct {
+	since      map[task]time.Time // when this node saw that the work is due
+	failures   map[task]*retry.Reminder
+	rotatedFor [wire.RevokedSize]byte // the revocations for which this node last made an epoch by itself
 }
 
-func newKeeperTurns() *turns {
-	return &turns{since: make(map[task]time.Time), failures: make(map[task]*retry.Reminder)}
+func newKeeperTurns() *keeperTurns {
+	return &keeperTurns{since: make(map[task]time.Time), failures: make(map[task]*retry.Reminder)}
 }
 
-// isOurs reports whether this node is to do what is due, with so many keepers before it.
-func (t *turns) isOurs(what task, due bool, before int) bool {
+// shouldAct reports whether this node is to do what is due, with so many keepers before it.
+func (t *keeperTurns) shouldAct(what task, due bool, before int) bool {
 	if !due {
 		delete(t.since, what)
 		return false
@@ -50,17 +50,17 @@ func (t *turns) isOurs(what task, due bool, before int) bool {
 	if _, known := t.since[what]; !known {
 		t.since[what] = time.Now()
 	}
-	return time.Since(t.since[what]) >= time.Duration(before)*Patience
+	return time.Since(t.since[what]) >= time.Duration(before)*TakeoverDelay
 }
 
-// isAnswered reports whether this node has made an epoch for these revocations, and others before it have
+// hasRotatedFor reports whether this node has made an epoch for these revocations, and others before it have
 // replaced that. They know other revocations: the keepers would replace each other's epochs for ever.
-func (t *turns) isAnswered(reason string, revocations [wire.RevokedSize]byte, before int) bool {
-	return reason == revoked && before > 0 && revocations == t.covered
+func (t *keeperTurns) hasRotatedFor(reason string, revocations [wire.RevokedSize]byte, before int) bool {
+	return reason == reasonRevocation && before > 0 && revocations == t.rotatedFor
 }
 
 // noteAttempt notes how an attempt ended. A failure that lasts is logged seldom.
-func (t *turns) noteAttempt(what task, logger *slog.Logger, message string, err error) {
+func (t *keeperTurns) noteAttempt(what task, logger *slog.Logger, message string, err error) {
 	if t.failures[what] == nil {
 		t.failures[what] = new(retry.Reminder)
 	}
@@ -104,20 +104,20 @@ func (r *Rotator) actingOrder() []string {
 	view := r.config.Clock.View()
 	for _, p := range r.config.Members.Peers() {
 		if p.Credential.HasRole(pki.RoleKeeper) && r.config.Clock.IsRight(view, p) {
-			add(p.Name, r.lags(p))
+			add(p.Name, r.isLagging(p))
 		}
 	}
 	if r.IsKeeper() && !view.IsOff() {
-		add(r.config.Name, r.config.Ledger.Lags())
+		add(r.config.Name, r.config.Ledger.IsBehind())
 	}
 	slices.Sort(follow)
 	slices.Sort(lag)
 	return append(follow, lag...)
 }
 
-// lags reports whether a member still says that it uses an older epoch, after it had the time to follow.
-func (r *Rotator) lags(p *guard.Peer) bool {
+// isLagging reports whether a member still says that it uses an older epoch, after it had the time to follow.
+func (r *Rotator) isLagging(p *guard.Peer) bool {
 	inUse := r.inUse.Load()
 	seen := r.transport.Seen(p)
-	return inUse != nil && seen.Said.Primary < inUse.number && seen.Synced.Sub(inUse.since) >= Unfinished
+	return inUse != nil && seen.Said.Primary < inUse.number && seen.Synced.Sub(inUse.since) >= UnfinishedAfter
 }

@@ -19,35 +19,35 @@ func TestKeepersTakeTurns(t *testing.T) {
 			turns := newKeeperTurns()
 			for range 2 {
 				due := time.Now()
-				for !turns.isOurs(taskRotate, true, before) && time.Since(due) < time.Hour {
+				for !turns.shouldAct(taskRotate, true, before) && time.Since(due) < time.Hour {
 					time.Sleep(time.Second)
 				}
-				if got, want := time.Since(due), time.Duration(before)*Patience; got != want {
+				if got, want := time.Since(due), time.Duration(before)*TakeoverDelay; got != want {
 					t.Errorf("with %d keepers before it a keeper waits for %v, want %v", before, got, want)
 				}
 				time.Sleep(time.Hour)
-				turns.isOurs(taskRotate, false, before)
+				turns.shouldAct(taskRotate, false, before)
 			}
 		}
 	})
 }
 
 // Two keepers that know different revocations would replace each other's epochs for ever.
-func TestKeeperAnswersRevocationsOnce(t *testing.T) {
+func TestLaterKeeperRotatesOnceForTheSameRevocations(t *testing.T) {
 	turns := newKeeperTurns()
-	turns.covered = [wire.RevokedSize]byte{1}
+	turns.rotatedFor = [wire.RevokedSize]byte{1}
 	for _, test := range []struct {
 		reason string
 		sum    byte
 		before int
 		want   bool
 	}{
-		{revoked, 1, 1, true},
-		{revoked, 2, 1, false}, // others than those that it made an epoch for
-		{revoked, 1, 0, false}, // the first keeper has the last word
+		{reasonRevocation, 1, 1, true},
+		{reasonRevocation, 2, 1, false}, // others than those that it made an epoch for
+		{reasonRevocation, 1, 0, false}, // the first keeper has the last word
 		{"age", 1, 1, false},
 	} {
-		if got := turns.isAnswered(test.reason, [wire.RevokedSize]byte{test.sum}, test.before); got != test.want {
+		if got := turns.hasRotatedFor(test.reason, [wire.RevokedSize]byte{test.sum}, test.before); got != test.want {
 			t.Errorf("%+v: got %v", test, got)
 		}
 	}

@@ -36,17 +36,17 @@ const (
 	// maxAge keeps the sum from overflowing: 2^18 * 2^26 s, of 2^12 members.
 	maxAge = 1 << 26 * time.Second
 
-	// A member that was not heard for unheardAfter is asked by the acting keeper,
+	// A member that was not heard for staleSyncAge is asked by the acting keeper,
 	// askAtOnce of them every keepEvery: 1,920 in that time, and the 4,096 of the
 	// largest cluster in twice as long. Small clusters hear each other anyway,
 	// because memberlist has each node sync with another twice a minute.
-	unheardAfter = 10 * time.Minute
-	askAtOnce    = syncWorkers
+	staleSyncAge  = 10 * time.Minute
+	syncsPerRound = syncWorkers
 )
 
-// Sealed is how many datagrams are known to be sealed in an epoch: by us, and by each
+// SealedCount is how many datagrams are known to be sealed in an epoch: by us, and by each
 // live member as it last said, where that is about this epoch.
-func (r *Rotator) Sealed(number uint64, age time.Duration) uint64 {
+func (r *Rotator) SealedCount(number uint64, age time.Duration) uint64 {
 	var said []uint64
 	for _, p := range r.config.Members.Peers() {
 		if state := r.transport.Seen(p).Said; state.Primary == number {
@@ -71,8 +71,10 @@ func dueByVolume(sealed uint64, age time.Duration, mark uint64) bool {
 	return age >= minVolumeAge && sealed >= mark
 }
 
-// HearSome asks a few of the live members that were not heard for so long.
-func (r *Rotator) HearSome(ctx context.Context, long time.Duration) { r.syncSome(ctx, long, askAtOnce) }
+// SyncStaleMembers asks a few of the live members that were not heard for so long.
+func (r *Rotator) SyncStaleMembers(ctx context.Context, long time.Duration) {
+	r.syncSome(ctx, long, syncsPerRound)
+}
 
 // syncSome syncs with at most so many of the live members that were not heard for so long.
 func (r *Rotator) syncSome(ctx context.Context, long time.Duration, count int) {

@@ -14,8 +14,8 @@ import (
 // ownExpires is the key of the problem that this node's certificate expires.
 const ownExpires = "own certificate"
 
-// Own returns this node's credential that is in force.
-func (m *Monitor) Own() *pki.Credential {
+// OwnCredential returns this node's credential that is in force.
+func (m *Monitor) OwnCredential() *pki.Credential {
 	own, err := m.config.Trust.ReadVerified(m.config.Self.Credential())
 	if err != nil {
 		return new(pki.Credential) // it was verified before it came to be in force
@@ -28,11 +28,11 @@ func isRenewalOverdue(c *pki.Credential, now time.Time) bool {
 	return c.Term().Overdue(c.NotAfter, now)
 }
 
-// Overdue returns how many members, this node included, have a certificate that should have been
+// OverdueCount returns how many members, this node included, have a certificate that should have been
 // renewed, or has expired.
-func (m *Monitor) Overdue() int {
+func (m *Monitor) OverdueCount() int {
 	count := len(m.overdueOthers(m.config.Now()))
-	if isRenewalOverdue(m.Own(), m.config.Now()) {
+	if isRenewalOverdue(m.OwnCredential(), m.config.Now()) {
 		count++
 	}
 	return count
@@ -79,12 +79,12 @@ func (m *Monitor) Authorities() (all []pki.Description) {
 func (m *Monitor) expiringCertificates() []problem {
 	now := m.config.Now()
 	var all []problem
-	if own := m.Own(); isRenewalOverdue(own, now) && outsideItsLife(own, now) == nil {
+	if own := m.OwnCredential(); isRenewalOverdue(own, now) && validityError(own, now) == nil {
 		all = append(all, problem{
 			key: ownExpires, severity: problems.Warning,
-			what: fmt.Sprintf("the certificate of this node ends at %s: then no member accepts it", minuteText(own.NotAfter)),
-			why:  "it has reached no keeper since it was to be renewed",
-			next: "let it reach a keeper, which renews it. Or, before that, " + newHome(own),
+			summary: fmt.Sprintf("the certificate of this node ends at %s: then no member accepts it", minuteText(own.NotAfter)),
+			cause:   "it has reached no keeper since it was to be renewed",
+			next:    "let it reach a keeper, which renews it. Or, before that, " + reenrollHint(own),
 		})
 	}
 	var others []string
@@ -94,9 +94,9 @@ func (m *Monitor) expiringCertificates() []problem {
 	if len(others) > 0 {
 		all = append(all, problem{
 			key: "others' certificates", severity: problems.Warning,
-			what: "certificates end: " + few(others),
-			why:  "these hosts are off, or reach no keeper",
-			next: "a keeper renews them when these hosts reach it: see their logs. One that is off for more than 30 days after the end has to be enrolled again",
+			summary: "certificates end: " + joinFirst(others),
+			cause:   "these hosts are off, or reach no keeper",
+			next:    "a keeper renews them when these hosts reach it: see their logs. One that is off for more than 30 days after the end has to be enrolled again",
 		})
 	}
 	return append(all, m.expiringAuthorities(now)...)
@@ -107,9 +107,9 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem) {
 	if m.config.Trust.IsRootChanging() {
 		all = append(all, problem{
 			key: "two roots", severity: problems.Warning,
-			what: "the root of the cluster is being replaced, and the old one is still trusted",
-			why:  "`secgossip pki rotate` runs, was interrupted, or waits for hosts that are away",
-			next: "if it does not run, type the same `other: secgossip pki rotate` again on the host where it began; with --status it shows how far each host is",
+			summary: "the root of the cluster is being replaced, and the old one is still trusted",
+			cause:   "`secgossip pki rotate` runs, was interrupted, or waits for hosts that are away",
+			next:    "if it does not run, type the same `other: secgossip pki rotate` again on the host where it began; with --status it shows how far each host is",
 		})
 	}
 	var issuers []string
@@ -120,9 +120,9 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem) {
 		case one.Class == "root":
 			all = append(all, problem{
 				key: "root", severity: problems.Warning,
-				what: fmt.Sprintf("the root of the cluster %s, and all its certificates with it", endsAt(one.NotAfter, now)),
-				why:  "a root lasts for ten years",
-				next: "where the root is, replace it: `root: secgossip pki rotate`",
+				summary: fmt.Sprintf("the root of the cluster %s, and all its certificates with it", endsAt(one.NotAfter, now)),
+				cause:   "a root lasts for ten years",
+				next:    "where the root is, replace it: `root: secgossip pki rotate`",
 			})
 		default:
 			issuers = append(issuers, fmt.Sprintf("that of %s %s", one.Name, endsAt(one.NotAfter, now)))
@@ -131,9 +131,9 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem) {
 	if len(issuers) > 0 {
 		all = append(all, problem{
 			key: "issuers", severity: problems.Warning,
-			what: "issuing CAs of keepers end: " + few(issuers),
-			why:  "only the root can renew them",
-			next: "on each of them, run `other: secgossip pki renew --root-file FILE` with a backup that has the root, and restart the agent",
+			summary: "issuing CAs of keepers end: " + joinFirst(issuers),
+			cause:   "only the root can renew them",
+			next:    "on each of them, run `other: secgossip pki renew --root-file FILE` with a backup that has the root, and restart the agent",
 		})
 	}
 	return all
@@ -146,8 +146,8 @@ func endsAt(end, now time.Time) string {
 	return "ends at " + minuteText(end)
 }
 
-// few joins a list of which the first say enough.
-func few(all []string) string {
+// joinFirst joins a list of which the first say enough.
+func joinFirst(all []string) string {
 	const most = 8
 	if more := len(all) - most; more > 0 {
 		all = append(all[:most:most], fmt.Sprintf("and those of %d more", more))
@@ -155,8 +155,8 @@ func few(all []string) string {
 	return strings.Join(all, ", ")
 }
 
-// newHome says how the node of a credential comes by a new identity.
-func newHome(own *pki.Credential) string {
+// reenrollHint says how the node of a credential comes by a new identity.
+func reenrollHint(own *pki.Credential) string {
 	if own.HasRole(pki.RoleKeeper) {
 		return fmt.Sprintf("where the root is, `root: secgossip pki issue node %s --role keeper --out DIR`; then put DIR/node in the place of node/ in the home here", own.Name)
 	}

@@ -11,93 +11,93 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
 )
 
-// aboutHost lists what only this host can find out about itself.
-func (m *Monitor) aboutHost() (all []problem) {
+// hostProblems lists what only this host can find out about itself.
+func (m *Monitor) hostProblems() (all []problem) {
 	if files := m.config.Unwritten.Reasons(); len(files) > 0 {
 		var reasons []string
 		for _, file := range slices.Sorted(maps.Keys(files)) {
 			reasons = append(reasons, fmt.Sprintf("%s (%s)", file, files[file]))
 		}
 		all = append(all, problem{
-			key: "files", kind: problems.Disk, shared: true, derived: true,
-			what: "files cannot be written: " + strings.Join(reasons, ", "),
-			why:  "the disk of this host is full or read-only",
-			next: m.config.Unwritten.Remedy() + "; the agent retries every few seconds",
+			key: "files", kind: problems.Disk, isShared: true, isDerived: true,
+			summary: "files cannot be written: " + strings.Join(reasons, ", "),
+			cause:   "the disk of this host is full or read-only",
+			next:    m.config.Unwritten.Remedy() + "; the agent retries every few seconds",
 		})
 	}
 	view := m.config.Clock.View()
 	switch {
 	case view.IsOff():
 		all = append(all, problem{
-			key: "clock", kind: problems.Clock, shared: true, derived: true,
-			what: fmt.Sprintf("the clock of this host is wrong: those of most members are %v ahead of it", view.Offset.Round(time.Second)),
-			why:  "nothing keeps that clock right",
-			next: "set the clock of that host: `timedatectl set-ntp true`",
+			key: "clock", kind: problems.Clock, isShared: true, isDerived: true,
+			summary: fmt.Sprintf("the clock of this host is wrong: those of most members are %v ahead of it", view.Offset.Round(time.Second)),
+			cause:   "nothing keeps that clock right",
+			next:    "set the clock of that host: `timedatectl set-ntp true`",
 		})
 	case !view.IsSure():
 		all = append(all, problem{
-			key: "clocks", kind: problems.Clock, derived: true,
-			what: "clocks differ, and most of them do not agree with this agent's",
-			why:  "nothing keeps the clocks of some hosts right",
-			next: "set the clocks; `secgossip info` shows how many were compared",
+			key: "clocks", kind: problems.Clock, isDerived: true,
+			summary: "clocks differ, and most of them do not agree with this agent's",
+			cause:   "nothing keeps the clocks of some hosts right",
+			next:    "set the clocks; `secgossip info` shows how many were compared",
 		})
 	}
 	// A stranger can repeat a recorded connection. So this counts only while no other member is alive, which is a
 	// problem anyway, and has no clock to compare.
 	if ahead := m.config.Transport.Standing().Ahead; ahead != 0 && m.config.Members.Count() == 1 {
 		all = append(all, problem{
-			key: "untimely", kind: problems.Clock, derived: true,
-			what: fmt.Sprintf("members do not reach this host because clocks differ: theirs are %v ahead of it", ahead),
-			why:  "the clock of this host is wrong, or those of the others are",
-			next: "set the clock of this host: `timedatectl set-ntp true`. If it is right, set theirs",
+			key: "untimely", kind: problems.Clock, isDerived: true,
+			summary: fmt.Sprintf("members do not reach this host because clocks differ: theirs are %v ahead of it", ahead),
+			cause:   "the clock of this host is wrong, or those of the others are",
+			next:    "set the clock of this host: `timedatectl set-ntp true`. If it is right, set theirs",
 		})
 	}
-	if m.config.Found == nil {
+	if m.config.AgentProblems == nil {
 		return all
 	}
-	for _, p := range m.config.Found() {
+	for _, p := range m.config.AgentProblems() {
 		all = append(all, problem{
-			key: "agent: " + p.What, kind: p.Kind, shared: true,
-			what: p.What, why: p.Cause, next: p.Next, severity: p.Severity,
+			key: "agent: " + p.What, kind: p.Kind, isShared: true,
+			summary: p.What, cause: p.Cause, next: p.Next, severity: p.Severity,
 		})
 	}
 	return all
 }
 
-// aboutCluster lists what each member finds out about the cluster.
-func (m *Monitor) aboutCluster() (all []problem) {
+// clusterProblems lists what each member finds out about the cluster.
+func (m *Monitor) clusterProblems() (all []problem) {
 	epoch := m.config.Epoch()
 	if epoch == 0 {
 		all = append(all, problem{
-			key: "no epoch", kind: problems.Keys, derived: true,
-			what: "this agent has no gossip key yet: it fetches one from the first member it meets",
-			why:  "it has met none yet",
-			next: "name members in retry-join of its config.yaml, and read its log",
+			key: "no epoch", kind: problems.Keys, isDerived: true,
+			summary: "this agent has no gossip key yet: it fetches one from the first member it meets",
+			cause:   "it has met none yet",
+			next:    "name members in retry-join of its config.yaml, and read its log",
 		})
 	}
 	all = append(all, m.missingKeeper()...)
 	if age := m.config.Clock.Cluster().Sub(m.config.EpochCreated()); epoch > 0 && age > 2*m.config.RotateEvery {
 		all = append(all, problem{
-			key: "old epoch", kind: problems.Keys, derived: true,
-			what: fmt.Sprintf("epoch %d should have been replaced", epoch),
-			why:  "the keepers cannot write their keyrings, or do not reach most members",
-			next: "on a keeper, see why in the log of its agent, and `keeper: secgossip keys rotate`",
+			key: "old epoch", kind: problems.Keys, isDerived: true,
+			summary: fmt.Sprintf("epoch %d should have been replaced", epoch),
+			cause:   "the keepers cannot write their keyrings, or do not reach most members",
+			next:    "on a keeper, see why in the log of its agent, and `keeper: secgossip keys rotate`",
 		})
 	}
 	if caught := slices.Sorted(maps.Keys(m.config.Members.ListQuarantined())); len(caught) > 0 {
 		all = append(all, problem{
-			key: "quarantine", kind: problems.Security, derived: true,
-			what: "in quarantine for false reports or invalid data: " + strings.Join(caught, ", "),
-			why:  "these hosts, or their networks, are compromised or faulty",
-			next: "check these hosts; `secgossip evict NAME` revokes one. This agent's log says what each has sent",
+			key: "quarantine", kind: problems.Security, isDerived: true,
+			summary: "in quarantine for false reports or invalid data: " + strings.Join(caught, ", "),
+			cause:   "these hosts, or their networks, are compromised or faulty",
+			next:    "check these hosts; `secgossip evict NAME` revokes one. This agent's log says what each has sent",
 		})
 	}
 	return append(all, m.unansweredMembers(epoch)...)
 }
 
-// settleFor is how long a member may take to be reached and to use the gossip key, from when it or this node has
+// settleTime is how long a member may take to be reached and to use the gossip key, from when it or this node has
 // started, or the key was replaced. Both usually take a second.
-const settleFor = 10 * time.Second
+const settleTime = 10 * time.Second
 
 // missingKeeper says that no keeper can act, unless one is restarting.
 func (m *Monitor) missingKeeper() []problem {
@@ -105,10 +105,10 @@ func (m *Monitor) missingKeeper() []problem {
 		return nil
 	}
 	return []problem{{
-		key: "keeper", kind: problems.Keys, derived: true,
-		what: "no live keeper with a correct clock: gossip keys are not rotated",
-		why:  "the agents of all keepers are off, or their clocks are wrong",
-		next: "start the agent of a keeper; where the root is, `root: secgossip pki issue node NAME --role keeper --out DIR` makes another",
+		key: "keeper", kind: problems.Keys, isDerived: true,
+		summary: "no live keeper with a correct clock: gossip keys are not rotated",
+		cause:   "the agents of all keepers are off, or their clocks are wrong",
+		next:    "start the agent of a keeper; where the root is, `root: secgossip pki issue node NAME --role keeper --out DIR` makes another",
 	}}
 }
 
@@ -119,14 +119,14 @@ func isRestartingKeeper(member members.Member) bool {
 
 // isSettling reports whether a member has just started, or this node has and may still meet the member.
 func isSettling(member members.Member) bool {
-	return (member.Status.IsLive() || member.State == members.StateUnseen) && time.Since(member.Since) < settleFor
+	return (member.Status.IsLive() || member.State == members.StateUnseen) && time.Since(member.Since) < settleTime
 }
 
 // unansweredMembers names the members that failed, that this host does not reach, or that are behind with the
 // gossip key.
 func (m *Monitor) unansweredMembers(epoch uint64) (all []problem) {
 	var silent, behind, flapping []string
-	isNewEpoch := time.Since(m.config.EpochUsedSince()) < settleFor
+	isNewEpoch := time.Since(m.config.EpochUsedSince()) < settleTime
 	for _, member := range m.config.Members.All() {
 		if member.Flapping && member.Status.IsLive() {
 			flapping = append(flapping, member.Name)
@@ -144,26 +144,26 @@ func (m *Monitor) unansweredMembers(epoch uint64) (all []problem) {
 	}
 	if len(silent) > 0 {
 		all = append(all, problem{
-			key: "silent", kind: problems.Members, unanswered: true, derived: true,
-			what: "no answer from " + strings.Join(silent, ", "),
-			why:  "their agents are off, or a firewall is between them and this host",
-			next: "`secgossip members --detailed` shows their addresses; look at their agents",
+			key: "silent", kind: problems.Members, isUnanswered: true, isDerived: true,
+			summary: "no answer from " + strings.Join(silent, ", "),
+			cause:   "their agents are off, or a firewall is between them and this host",
+			next:    "`secgossip members --detailed` shows their addresses; look at their agents",
 		})
 	}
 	if len(flapping) > 0 {
 		all = append(all, problem{
-			key: "flapping", kind: problems.Members, severity: problems.Advice, derived: true, // they answer now
-			what: "flapping: " + strings.Join(flapping, ", ") + " failed and came back within a minute, three times in an hour",
-			why:  "their agents crash, or they or their networks are overloaded",
-			next: "read the log of their agents, and look at their load. This ends an hour after the first of the three",
+			key: "flapping", kind: problems.Members, severity: problems.Advice, isDerived: true, // they answer now
+			summary: "flapping: " + strings.Join(flapping, ", ") + " failed and came back within a minute, three times in an hour",
+			cause:   "their agents crash, or they or their networks are overloaded",
+			next:    "read the log of their agents, and look at their load. This ends an hour after the first of the three",
 		})
 	}
 	if len(behind) > 0 {
 		all = append(all, problem{
-			key: "behind", kind: problems.Keys, unanswered: true, derived: true,
-			what: fmt.Sprintf("not known to use epoch %d: %s", epoch, strings.Join(behind, ", ")),
-			why:  "they were away when it was distributed, or are busy",
-			next: "they fetch it by themselves within seconds; `secgossip status --wait converged` waits for it",
+			key: "behind", kind: problems.Keys, isUnanswered: true, isDerived: true,
+			summary: fmt.Sprintf("not known to use epoch %d: %s", epoch, strings.Join(behind, ", ")),
+			cause:   "they were away when it was distributed, or are busy",
+			next:    "they fetch it by themselves within seconds; `secgossip status --wait converged` waits for it",
 		})
 	}
 	return all

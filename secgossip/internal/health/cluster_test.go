@@ -45,9 +45,9 @@ func TestProblemsOfTheClusterAreNamed(t *testing.T) {
 			n.found = []problems.Problem{{What: "handler 0 cannot run", Cause: "it is not executable", Next: "chmod +x", Severity: problems.Warning}}
 		}, says: "handler 0 cannot run", shared: true},
 	} {
-		in(t, func(t *testing.T, n *node, m *Monitor) {
+		runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 			test.change(n, m)
-			m.says(t, test.name, test.says)
+			m.expectProblem(t, test.name, test.says)
 			if all := m.List(); len(all) == 1 && all[0].Unanswered != test.silent {
 				t.Errorf("%s: unanswered %t, want %t", test.name, all[0].Unanswered, test.silent)
 			}
@@ -61,8 +61,8 @@ func TestProblemsOfTheClusterAreNamed(t *testing.T) {
 
 // Clients of the first releases find some problems by themselves, and take each that info has for one that only
 // an operator mends.
-func TestInfoRepeatsNothingThatReleasedClientsFindOut(t *testing.T) {
-	in(t, func(t *testing.T, n *node, m *Monitor) {
+func TestInfoOmitsProblemsThatOldClientsDerive(t *testing.T) {
+	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		n.keeper = ""
 		n.found = []problems.Problem{{What: "the root is here", Next: "export it", Severity: problems.Advice}}
 		n.others = []problems.Problem{{Nodes: []string{"b"}, What: "its disk is full", Next: "free space", Severity: problems.Critical}}
@@ -77,17 +77,17 @@ func TestInfoRepeatsNothingThatReleasedClientsFindOut(t *testing.T) {
 }
 
 func TestProblemHasTheTimeWhenItWasFirstSeen(t *testing.T) {
-	in(t, func(t *testing.T, n *node, m *Monitor) {
+	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		start := time.Now()
 		n.keeper = ""
-		m.first.keepCurrent(m.findProblems())
+		m.problemTimes.keepCurrent(m.findProblems())
 		time.Sleep(time.Hour)
-		m.first.keepCurrent(m.findProblems())
+		m.problemTimes.keepCurrent(m.findProblems())
 		if all := m.List(); len(all) != 1 || !all[0].Since.Equal(start) {
 			t.Errorf("got %+v, want since %v", all, start)
 		}
 		n.keeper = "a"
-		m.first.keepCurrent(m.findProblems())
+		m.problemTimes.keepCurrent(m.findProblems())
 		n.keeper = ""
 		if all := m.List(); len(all) != 1 || !all[0].Since.Equal(time.Now()) || !strings.Contains(all[0].What, "keeper") {
 			t.Errorf("when it is back: %+v", all)
@@ -113,23 +113,23 @@ func TestRestartsAndNewKeysAreNoProblems(t *testing.T) {
 		}, "not known to use epoch 1: b"},
 		{"the keeper has started", func(n *node, _ *members.Member) { n.keeper = "" }, "no live keeper"},
 	} {
-		in(t, func(t *testing.T, n *node, m *Monitor) {
+		runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 			changed := b
 			changed.Since = time.Now()
 			test.change(n, &changed)
 			n.members = []members.Member{changed}
-			time.Sleep(settleFor - time.Millisecond)
-			m.says(t, test.name, "")
+			time.Sleep(settleTime - time.Millisecond)
+			m.expectProblem(t, test.name, "")
 			time.Sleep(time.Millisecond)
-			m.says(t, test.name+", and that lasts", test.says)
+			m.expectProblem(t, test.name+", and that lasts", test.says)
 		})
 	}
-	in(t, func(t *testing.T, n *node, m *Monitor) {
+	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		away := b
 		away.Status, away.State, away.Path, away.Since, n.keeper = members.StatusLeft, members.StateAway, "", time.Now(), ""
 		n.members = []members.Member{away}
 		time.Sleep(time.Minute)
-		m.says(t, "while the keeper restarts", "")
+		m.expectProblem(t, "while the keeper restarts", "")
 		n.members[0].Status = members.StatusFailed
 		if all := m.findProblems(); len(all) != 2 {
 			t.Errorf("when it does not come back: got %+v, want that it and a keeper are missing", all)
@@ -137,8 +137,8 @@ func TestRestartsAndNewKeysAreNoProblems(t *testing.T) {
 	})
 }
 
-func TestReportSaysWhenTheLatestMemberJoined(t *testing.T) {
-	in(t, func(t *testing.T, n *node, m *Monitor) {
+func TestReportContainsTheLatestJoinTime(t *testing.T) {
+	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		now := time.Now()
 		n.members = []members.Member{
 			{Name: "b", Status: members.StatusAlive, Since: now.Add(-time.Minute)},
@@ -154,7 +154,7 @@ func TestReportSaysWhenTheLatestMemberJoined(t *testing.T) {
 // The log calls an error what somebody must act on.
 func TestAdviceIsNoErrorInTheLog(t *testing.T) {
 	var out bytes.Buffer
-	make(problemLog).logChanged(slog.New(slog.NewTextHandler(&out, nil)), []problem{{key: "x", what: "the root is here", next: "move it", severity: problems.Advice}})
+	make(problemLog).logChanged(slog.New(slog.NewTextHandler(&out, nil)), []problem{{key: "x", summary: "the root is here", next: "move it", severity: problems.Advice}})
 	if !strings.Contains(out.String(), "level=WARN") {
 		t.Errorf("logged %q", out.String())
 	}

@@ -27,12 +27,12 @@ import (
 
 // Monitor looks for problems of a node.
 type Monitor struct {
-	config      Config
-	started     time.Time
-	replacement replacement
-	copies      copies
-	port        port
-	first       firstSeen
+	config       Config
+	started      time.Time
+	replacement  replacement
+	copies       copyDetector
+	port         portCheck
+	problemTimes problemTimes
 }
 
 // Config is what a Monitor needs of its node.
@@ -53,8 +53,8 @@ type Config struct {
 	RotateEvery time.Duration // how long one is used
 	// Suspicion is how long memberlist suspects a member at most, among so many.
 	Suspicion func(members int) time.Duration
-	// Missed lists events that this node should have delivered and did not.
-	Missed func() []persist.Missed
+	// MissedEvents lists events that this node should have delivered and did not.
+	MissedEvents func() []persist.Missed
 
 	Clock        Clock
 	EpochCreated func() time.Time // the one that this node uses; zero: there is none
@@ -62,8 +62,8 @@ type Config struct {
 	// EpochUsedSince returns when this node began to use its epoch.
 	EpochUsedSince func() time.Time
 
-	// Found returns what the program around the node has found on this host. Nil is allowed.
-	Found func() []problems.Problem
+	// AgentProblems returns what the program around the node has found on this host. Nil is allowed.
+	AgentProblems func() []problems.Problem
 	// FirstSeen returns when this host first verified each identity and revocation.
 	FirstSeen func() firstseen.Records
 	// Exchange tells the other members what is wrong with this host, and the other way round.
@@ -150,31 +150,31 @@ func New(config Config) *Monitor { return &Monitor{config: config, started: conf
 // problem is something that an operator should mend. `secgossip status` shows all there are; the
 // log has each once a day.
 type problem struct {
-	key  string // what it is about: the words may change while it lasts
-	what string
-	why  string // how that comes about
-	next string // the next step, as package shell reads it
-	kind problems.Kind
+	key     string // what it is about: the words may change while it lasts
+	summary string
+	cause   string // how that comes about
+	next    string // the next step, as package shell reads it
+	kind    problems.Kind
 
-	severity   problems.Severity // empty: problems.Critical
-	unanswered bool              // members do not answer
-	shared     bool              // the other members are told: they cannot find it out by themselves
-	// derived says that the part of the node which has the problem logs it, and that released clients find it
+	severity     problems.Severity // empty: problems.Critical
+	isUnanswered bool              // members do not answer
+	isShared     bool              // the other members are told: they cannot find it out by themselves
+	// isDerived says that the part of the node which has the problem logs it, and that released clients find it
 	// out by themselves, from other answers of the agent.
-	derived bool
+	isDerived bool
 
-	after string // the key of a problem that has become this one
+	replaces string // the key of a problem that has become this one
 }
 
-// sayAgainEvery is how often the log repeats a problem that lasts.
-const sayAgainEvery = 24 * time.Hour
+// logRepeatInterval is how often the log repeats a problem that lasts.
+const logRepeatInterval = 24 * time.Hour
 
 // List returns all problems that there are now: those of this host and of the cluster, and those that other hosts
 // report.
 func (m *Monitor) List() []problems.Problem {
 	var own []problems.Problem
 	for _, p := range m.findProblems() {
-		own = append(own, m.describePeer(p))
+		own = append(own, m.describeProblem(p))
 	}
 	return problems.Merge(string(m.config.Name), own, m.config.Exchange.Others())
 }
@@ -185,8 +185,8 @@ func (m *Monitor) List() []problems.Problem {
 func (m *Monitor) Info() (next, causes map[string]string) {
 	var all []problems.Problem
 	for _, p := range m.findProblems() {
-		if !p.derived {
-			all = append(all, m.describePeer(p))
+		if !p.isDerived {
+			all = append(all, m.describeProblem(p))
 		}
 	}
 	next, causes = make(map[string]string), make(map[string]string)
@@ -198,11 +198,11 @@ func (m *Monitor) Info() (next, causes map[string]string) {
 	return next, causes
 }
 
-func (m *Monitor) describePeer(p problem) problems.Problem {
+func (m *Monitor) describeProblem(p problem) problems.Problem {
 	next, commands := shell.ReadStep(p.next)
 	return problems.Problem{
-		What: p.what, Cause: p.why, Next: next, Commands: commands, Severity: cmp.Or(p.severity, problems.Critical), Kind: cmp.Or(p.kind, problems.Other),
-		Since: m.first.sinceWhen(p.key), Unanswered: p.unanswered,
+		What: p.summary, Cause: p.cause, Next: next, Commands: commands, Severity: cmp.Or(p.severity, problems.Critical), Kind: cmp.Or(p.kind, problems.Other),
+		Since: m.problemTimes.sinceWhen(p.key), Unanswered: p.isUnanswered,
 	}
 }
 
@@ -211,8 +211,8 @@ func (m *Monitor) reportProblems(all []problem) {
 	var keys []string
 	var own []problems.Problem
 	for _, p := range all {
-		if p.shared {
-			keys, own = append(keys, p.key), append(own, m.describePeer(p))
+		if p.isShared {
+			keys, own = append(keys, p.key), append(own, m.describeProblem(p))
 		}
 	}
 	var joined time.Time
@@ -228,20 +228,20 @@ func (m *Monitor) findProblems() []problem {
 	var all []problem
 	out := m.ShutOut()
 	if out != nil {
-		all = append(all, problem{key: "shut out", what: out.Error(), why: out.why(), next: out.Step(), after: ownExpires, kind: problems.Members})
+		all = append(all, problem{key: "shut out", summary: out.Error(), cause: out.causeText(), next: out.Step(), replaces: ownExpires, kind: problems.Members})
 	}
 	all = append(all, problemsOfKind(problems.Security, m.copies.copyProblems(m.config.Roster))...)
 	all = append(all, m.impostorProblems()...)
 	all = append(all, problemsOfKind(problems.Certificates, m.expiringCertificates())...)
-	all = append(all, problemsOfKind(problems.Security, m.stillAccepted())...)
+	all = append(all, problemsOfKind(problems.Security, m.revokedIssuerProblems())...)
 	all = append(all, problemsOfKind(problems.Security, m.trustListProblems())...)
 	all = append(all, problemsOfKind(problems.Events, m.missedEvents())...)
-	all = append(all, m.aboutHost()...)
-	all = append(all, m.aboutCluster()...)
+	all = append(all, m.hostProblems()...)
+	all = append(all, m.clusterProblems()...)
 	// Nobody talks to a node that is shut out. Nor do datagrams get to one of which there was a
 	// copy, until the epoch of that time is gone. Neither says anything about ports.
-	if out == nil && time.Since(m.copies.lastSignOf(m.config.Name)) > 2*m.config.RotateEvery {
-		all = append(all, problemsOfKind(problems.Network, m.unreached())...)
+	if out == nil && time.Since(m.copies.lastEvidenceOf(m.config.Name)) > 2*m.config.RotateEvery {
+		all = append(all, problemsOfKind(problems.Network, m.networkProblems())...)
 	}
 	return all
 }
@@ -254,14 +254,14 @@ func problemsOfKind(kind problems.Kind, all []problem) []problem {
 	return all
 }
 
-// firstSeen remembers since when there have been problems, by their keys. The zero value is ready.
-type firstSeen struct {
+// problemTimes remembers since when there have been problems, by their keys. The zero value is ready.
+type problemTimes struct {
 	mu  sync.Mutex
 	all map[string]time.Time
 }
 
 // sinceWhen returns since when there has been a problem: now, if it is new.
-func (f *firstSeen) sinceWhen(key string) time.Time {
+func (f *problemTimes) sinceWhen(key string) time.Time {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if since, ok := f.all[key]; ok {
@@ -271,7 +271,7 @@ func (f *firstSeen) sinceWhen(key string) time.Time {
 }
 
 // keepCurrent notes which problems there are now, and forgets all others.
-func (f *firstSeen) keepCurrent(now []problem) {
+func (f *problemTimes) keepCurrent(now []problem) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	before := f.all
@@ -285,12 +285,12 @@ func (f *firstSeen) keepCurrent(now []problem) {
 	}
 }
 
-// lookEvery is how often a Monitor looks for problems.
-const lookEvery = 5 * time.Second
+// checkInterval is how often a Monitor looks for problems.
+const checkInterval = 5 * time.Second
 
 // Run logs problems, and what is over, until ctx ends.
 func (m *Monitor) Run(ctx context.Context) {
-	ticker := time.NewTicker(lookEvery)
+	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
 	said := make(problemLog)
 	saved := m.replacement.currentHolder(time.Time{}) // as Load read it
@@ -303,20 +303,20 @@ func (m *Monitor) Run(ctx context.Context) {
 		saved = m.saveReplacement(saved)
 		m.port.testPort(m.config.Members.Peers(), m.config.Transport)
 		all := m.findProblems()
-		m.first.keepCurrent(all)
+		m.problemTimes.keepCurrent(all)
 		m.reportProblems(all)
-		said.logChanged(m.config.Logger, slices.DeleteFunc(all, func(p problem) bool { return p.derived }))
+		said.logChanged(m.config.Logger, slices.DeleteFunc(all, func(p problem) bool { return p.isDerived }))
 	}
 }
 
 // problemLog remembers what the log says of each problem. There are no more than a few for each
 // member.
-type problemLog map[string]*saidProblem
+type problemLog map[string]*loggedProblem
 
-type saidProblem struct {
-	at   time.Time // when it was last said
-	what string
-	open bool // and that it is over was not
+type loggedProblem struct {
+	at      time.Time // when it was last said
+	summary string
+	isOpen  bool // and that it is over was not
 }
 
 // logChanged logs problems that are new or have lasted for a day, and those that are over. One that
@@ -325,22 +325,22 @@ func (l problemLog) logChanged(logger *slog.Logger, all []problem) {
 	now := time.Now()
 	there := make(map[string]bool)
 	for _, p := range all {
-		there[p.key], there[p.after] = true, true
-		if s := l[p.key]; s == nil || now.Sub(s.at) >= sayAgainEvery {
-			l[p.key] = &saidProblem{now, p.what, true}
+		there[p.key], there[p.replaces] = true, true
+		if s := l[p.key]; s == nil || now.Sub(s.at) >= logRepeatInterval {
+			l[p.key] = &loggedProblem{now, p.summary, true}
 			level := slog.LevelError
 			if cmp.Or(p.severity, problems.Critical) != problems.Critical {
 				level = slog.LevelWarn
 			}
 			next, _ := shell.ReadStep(p.next)
-			logger.Log(context.Background(), level, p.what, slog.String("next", next))
+			logger.Log(context.Background(), level, p.summary, slog.String("next", next))
 		}
 	}
 	for key, s := range l {
-		if s.open && !there[key] {
-			s.open = false
-			logger.Info("problem solved", slog.String("problem", s.what))
+		if s.isOpen && !there[key] {
+			s.isOpen = false
+			logger.Info("problem solved", slog.String("problem", s.summary))
 		}
 	}
-	maps.DeleteFunc(l, func(key string, s *saidProblem) bool { return !there[key] && now.Sub(s.at) >= sayAgainEvery })
+	maps.DeleteFunc(l, func(key string, s *loggedProblem) bool { return !there[key] && now.Sub(s.at) >= logRepeatInterval })
 }

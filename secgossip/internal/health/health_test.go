@@ -56,8 +56,8 @@ func (*node) CheckListed(*pki.Credential) error { return nil }
 func (*node) MarkedSince() time.Time            { return time.Time{} }
 func (*node) ListMark() pki.ListMark            { return pki.ListMark{} }
 
-// in runs a story in virtual time, on a node for which all is well.
-func in(t *testing.T, story func(t *testing.T, n *node, m *Monitor)) {
+// runMonitorTest runs a story in virtual time, on a node for which all is well.
+func runMonitorTest(t *testing.T, story func(t *testing.T, n *node, m *Monitor)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		issued := time.Now().Add(-pki.Backdate)
@@ -75,28 +75,28 @@ func in(t *testing.T, story func(t *testing.T, n *node, m *Monitor)) {
 			Name: "a", Logger: logger, Now: time.Now, State: persist.Folder{}, Unwritten: persist.NewUnwritten(logger),
 			Trust: n, Roster: n, Revocations: n, Self: n, Members: n, Transport: n,
 			Epoch: func() uint64 { return 1 }, RotateEvery: time.Hour, Suspicion: func(int) time.Duration { return 24 * time.Second },
-			Missed: func() []persist.Missed { return n.missed },
-			Clock:  n, EpochCreated: func() time.Time { return n.created }, ActingKeeper: func() string { return n.keeper },
-			Found: func() []problems.Problem { return n.found }, Exchange: n,
+			MissedEvents: func() []persist.Missed { return n.missed },
+			Clock:        n, EpochCreated: func() time.Time { return n.created }, ActingKeeper: func() string { return n.keeper },
+			AgentProblems: func() []problems.Problem { return n.found }, Exchange: n,
 			EpochUsedSince: func() time.Time { return n.epochUsed },
 		}))
 	})
 }
 
-// says checks that there is one problem, which has this text and a next step; none if it is "".
-func (m *Monitor) says(t *testing.T, when, text string) {
+// expectProblem checks that there is one problem, which has this text and a next step; none if it is "".
+func (m *Monitor) expectProblem(t *testing.T, when, text string) {
 	t.Helper()
 	all := m.findProblems()
 	if text == "" && len(all) == 0 {
 		return
 	}
-	if len(all) != 1 || text == "" || !strings.Contains(all[0].what, text) || all[0].next == "" || all[0].why == "" {
+	if len(all) != 1 || text == "" || !strings.Contains(all[0].summary, text) || all[0].next == "" || all[0].cause == "" {
 		t.Errorf("%s: got %+v, want %q", when, all, text)
 	}
 }
 
 func TestCertificatesThatExpireSoonAreNamed(t *testing.T) {
-	in(t, func(t *testing.T, n *node, m *Monitor) {
+	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		for _, step := range []struct {
 			after time.Duration
 			want  string
@@ -106,24 +106,24 @@ func TestCertificatesThatExpireSoonAreNamed(t *testing.T) {
 			{19 * 24 * time.Hour, "that of b ends at"},
 		} {
 			time.Sleep(step.after)
-			m.says(t, step.after.String()+" later", step.want)
+			m.expectProblem(t, step.after.String()+" later", step.want)
 		}
-		if got := m.Overdue(); got != 1 {
+		if got := m.OverdueCount(); got != 1 {
 			t.Errorf("%d certificates are overdue, want that of b", got)
 		}
 		n.b.Credential.NotAfter = time.Now().Add(time.Hour * 24 * 365)
-		m.says(t, "when b was renewed", "")
+		m.expectProblem(t, "when b was renewed", "")
 		time.Sleep(2 * 24 * time.Hour)
-		m.says(t, "with a third of its own life left", "the certificate of this node ends at")
+		m.expectProblem(t, "with a third of its own life left", "the certificate of this node ends at")
 		time.Sleep(30 * 24 * time.Hour)
-		m.says(t, "after that", "the certificate of this node has expired")
+		m.expectProblem(t, "after that", "the certificate of this node has expired")
 	})
 }
 
 // The same holds for what signs certificates. Of a keeper's issuers the latest counts, and keepers
 // that are gone do not.
 func TestAuthoritiesThatExpireSoonAreNamed(t *testing.T) {
-	in(t, func(t *testing.T, n *node, m *Monitor) {
+	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		n.own.NotAfter = n.own.NotAfter.Add(24 * 365 * time.Hour) // another story
 		n.b.Credential.NotAfter, n.b.Credential.Roles = n.own.NotAfter, []pki.Role{pki.RoleKeeper}
 		lives := func(class string, name pki.Name, life time.Duration) pki.Description {
@@ -132,19 +132,19 @@ func TestAuthoritiesThatExpireSoonAreNamed(t *testing.T) {
 		}
 		n.authorities = []pki.Description{lives("root", "demo", 900*time.Hour), lives("issuer", "b", 300*time.Hour)}
 		time.Sleep(190 * time.Hour)
-		m.says(t, "before a third is left", "")
+		m.expectProblem(t, "before a third is left", "")
 		time.Sleep(20 * time.Hour)
-		m.says(t, "then", "issuing CAs of keepers end: that of b ends at")
+		m.expectProblem(t, "then", "issuing CAs of keepers end: that of b ends at")
 		n.authorities = append(n.authorities, lives("issuer", "b", 9000*time.Hour))
-		m.says(t, "with a new issuer", "")
+		m.expectProblem(t, "with a new issuer", "")
 		time.Sleep(400 * time.Hour)
-		m.says(t, "later", "the root of the cluster ends at")
+		m.expectProblem(t, "later", "the root of the cluster ends at")
 	})
 }
 
 // A ban from before the node was issued counts only if a member refuses the node for it.
-func TestABanThatIsOlderThanTheIdentityIsLeftToTheOthers(t *testing.T) {
-	in(t, func(t *testing.T, n *node, m *Monitor) {
+func TestBanOlderThanTheIdentityCountsOnlyAfterARefusal(t *testing.T) {
+	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		n.revocations = []*ledger.Revocation{{Revocation: wire.Revocation{
 			Verb: wire.VerbBan, Keeper: "k\x1b", Issued: time.Now().Add(-time.Hour), Before: time.Now().Add(24 * 365 * time.Hour), Reason: "stolen\x1b",
 		}}}
@@ -163,8 +163,8 @@ func TestABanThatIsOlderThanTheIdentityIsLeftToTheOthers(t *testing.T) {
 }
 
 // One connection that a member closes proves nothing: it may be busy, or starting again.
-func TestRefusalsCountWhenNobodyLetsTheNodeIn(t *testing.T) {
-	in(t, func(t *testing.T, n *node, m *Monitor) {
+func TestRefusalsCountIfNoMemberAcceptsTheNode(t *testing.T) {
+	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		now := time.Now()
 		for _, test := range []struct {
 			standing transport.Standing
@@ -173,13 +173,13 @@ func TestRefusalsCountWhenNobodyLetsTheNodeIn(t *testing.T) {
 			{transport.Standing{}, false},
 			{transport.Standing{Refusals: 1, Refused: now, RefusedSince: now}, false},
 			{transport.Standing{Refusals: 1, Refused: now, RefusedSince: now, Dismissed: true}, true},
-			{transport.Standing{Refusals: refusedOften, Refused: now.Add(refusedFor), RefusedSince: now}, true},
+			{transport.Standing{Refusals: minRefusals, Refused: now.Add(minRefusalTime), RefusedSince: now}, true},
 			{transport.Standing{LetIn: now, Refusals: 1, Refused: now, RefusedSince: now}, false},
-			{transport.Standing{LetIn: now, Refusals: refusedOften, Refused: now.Add(time.Second), RefusedSince: now}, false},
-			{transport.Standing{LetIn: now, Refusals: refusedOften, Refused: now.Add(refusedFor), RefusedSince: now}, true},
+			{transport.Standing{LetIn: now, Refusals: minRefusals, Refused: now.Add(time.Second), RefusedSince: now}, false},
+			{transport.Standing{LetIn: now, Refusals: minRefusals, Refused: now.Add(minRefusalTime), RefusedSince: now}, true},
 		} {
 			n.standing = test.standing
-			if s := m.ShutOut(); (s != nil) != test.out || s != nil && !errors.Is(s, ErrNotLetIn) {
+			if s := m.ShutOut(); (s != nil) != test.out || s != nil && !errors.Is(s, ErrRefused) {
 				t.Errorf("%+v: got %v, want out %t", test.standing, s, test.out)
 			}
 		}
@@ -187,14 +187,14 @@ func TestRefusalsCountWhenNobodyLetsTheNodeIn(t *testing.T) {
 }
 
 // The other host has the name for good when members still let this one in, ten minutes on.
-func TestReplacementIsForgottenWhenOthersLetTheNodeIn(t *testing.T) {
-	in(t, func(t *testing.T, n *node, m *Monitor) {
+func TestReplacementIsForgottenIfMembersAcceptTheNode(t *testing.T) {
+	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		m.Replaced(n.b)
 		for _, step := range []struct {
 			letIn bool
 			out   bool
 		}{{false, true}, {true, false}} {
-			time.Sleep(replacedFor + time.Second)
+			time.Sleep(replacedGrace + time.Second)
 			if step.letIn {
 				n.standing.LetIn = time.Now()
 			}
@@ -206,58 +206,58 @@ func TestReplacementIsForgottenWhenOthersLetTheNodeIn(t *testing.T) {
 }
 
 // Each start of a copied host replaces the other.
-func TestCopiesAreFoundByTheirStarts(t *testing.T) {
-	in(t, func(t *testing.T, n *node, m *Monitor) {
+func TestCopiesAreDetectedByAlternatingRuns(t *testing.T) {
+	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		first, second := n.b, *n.b
 		second.Record.Boot = [wire.BootSize]byte{2}
-		m.Know(nil, first)
-		m.Know(first, &second)
-		m.says(t, "after a restart", "")
-		m.Know(&second, first)
-		m.says(t, "when the first start is back", "two hosts run as node b")
-		time.Sleep(copyFor + time.Second)
-		m.says(t, "later", "")
+		m.NoteRecord(nil, first)
+		m.NoteRecord(first, &second)
+		m.expectProblem(t, "after a restart", "")
+		m.NoteRecord(&second, first)
+		m.expectProblem(t, "when the first start is back", "two hosts run as node b")
+		time.Sleep(copyReportTime + time.Second)
+		m.expectProblem(t, "later", "")
 	})
 }
 
 // A clock that was ahead makes a node go back once, and once more when it overtakes itself. A copy whose clock
 // is ahead goes on.
-func TestRecordsThatAreAheadAreNoSignOfACopyUntilTheyGoOn(t *testing.T) {
-	in(t, func(t *testing.T, n *node, m *Monitor) {
+func TestFutureRecordsIndicateACopyOnlyIfRepeated(t *testing.T) {
+	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		sequence := uint64(time.Now().Add(time.Hour).UnixMilli())
 		before := n.b
 		for step, want := range []string{"", "", "", "two hosts run as node b"} {
 			sequence++
 			now := *before
 			now.Record.Boot, now.Record.Sequence = [wire.BootSize]byte{byte(1 + (step+1)%2)}, sequence
-			m.Know(before, &now)
-			m.says(t, fmt.Sprintf("after start %d", step+2), want)
+			m.NoteRecord(before, &now)
+			m.expectProblem(t, fmt.Sprintf("after start %d", step+2), want)
 			before = &now
 		}
 	})
 }
 
 // Three members are asked for a stream, and none comes.
-func TestPortIsClosedWhenNoStreamComesThatWasAskedFor(t *testing.T) {
-	in(t, func(t *testing.T, n *node, m *Monitor) {
-		for range 2 * enoughCalls {
-			m.says(t, "until all were asked", "")
+func TestPortIsReportedClosedIfNoMemberCallsBack(t *testing.T) {
+	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
+		for range 2 * minCalls {
+			m.expectProblem(t, "until all were asked", "")
 			n.standing.Datagram = time.Now()
 			m.port.testPort(n.Peers(), n)
-			time.Sleep(lookEvery)
+			time.Sleep(checkInterval)
 		}
-		time.Sleep(callTime)
-		m.says(t, "then", "no member can open a TCP connection")
-		if n.calls != enoughCalls {
-			t.Errorf("it asked %d times, want %d", n.calls, enoughCalls)
+		time.Sleep(callTimeout)
+		m.expectProblem(t, "then", "no member can open a TCP connection")
+		if n.calls != minCalls {
+			t.Errorf("it asked %d times, want %d", n.calls, minCalls)
 		}
 		n.endpoint = "192.168.7.2:7946"
 		for at, want := range map[string]string{"192.168.7.3:7946": "no member can open a TCP connection", "203.0.113.2:7946": ""} {
 			n.seen.Endpoint = netip.MustParseAddrPort(at)
-			m.says(t, "at a private address, with a member at "+at, want)
+			m.expectProblem(t, "at a private address, with a member at "+at, want)
 		}
 		n.standing.Stream = time.Now()
-		m.says(t, "when one comes", "")
+		m.expectProblem(t, "when one comes", "")
 	})
 }
 
@@ -265,7 +265,7 @@ func TestProblemsAreLoggedOnceADayAndWhenTheyAreOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		logger, said := slog.New(slog.NewTextHandler(&out, nil)), make(problemLog)
-		there := []problem{{key: "x", what: "it burns", next: "put it out"}}
+		there := []problem{{key: "x", summary: "it burns", next: "put it out"}}
 		var got []int // lines after each hour
 		for hour := range 30 {
 			if hour == 26 {
@@ -285,25 +285,25 @@ func TestProblemsAreLoggedOnceADayAndWhenTheyAreOver(t *testing.T) {
 }
 
 func TestMissedEventsAreNamed(t *testing.T) {
-	in(t, func(t *testing.T, n *node, m *Monitor) {
+	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		at := time.Date(2026, 12, 22, 11, 40, 0, 0, time.UTC)
 		n.missed = []persist.Missed{{Name: "deploy", Principal: "alice", Count: 1, Issued: at}}
-		m.says(t, "one", "1 event expired while this host was down or cut off: deploy by alice at 2026-12-22 11:40 UTC")
+		m.expectProblem(t, "one", "1 event expired while this host was down or cut off: deploy by alice at 2026-12-22 11:40 UTC")
 		n.missed = append(n.missed, persist.Missed{Name: "tick", Principal: "memo", Count: 7, Issued: at})
-		m.says(t, "more", "8 events expired while this host was down or cut off: 7 of tick, the last by memo at 2026-12-22 11:40 UTC; deploy by")
+		m.expectProblem(t, "more", "8 events expired while this host was down or cut off: 7 of tick, the last by memo at 2026-12-22 11:40 UTC; deploy by")
 		n.missed = []persist.Missed{{Origin: "b", Count: 300}}
-		m.says(t, "without names", "300 events missing that no member has any more, taken in by other hosts: 300 from b")
+		m.expectProblem(t, "without names", "300 events missing that no member has any more, taken in by other hosts: 300 from b")
 		n.missed = nil
-		m.says(t, "none", "")
+		m.expectProblem(t, "none", "")
 	})
 }
 
-func TestRootIsNotReplacedHalfwayInSilence(t *testing.T) {
-	in(t, func(t *testing.T, n *node, m *Monitor) {
+func TestUnfinishedRootRotationIsReported(t *testing.T) {
+	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		n.rootChanging = true
-		m.says(t, "while two roots are trusted", "the old one is still trusted")
+		m.expectProblem(t, "while two roots are trusted", "the old one is still trusted")
 		n.rootChanging = false
-		m.says(t, "when one has taken the place of the other", "")
+		m.expectProblem(t, "when one has taken the place of the other", "")
 	})
 }
 

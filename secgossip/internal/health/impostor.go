@@ -7,22 +7,22 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
 )
 
-// impostorFor is how long a stream of an impostor is reported. An attacker needs only one stream for each gossip key.
-const impostorFor = 24 * time.Hour
+// impostorReportTime is how long a stream of an impostor is reported. An attacker needs only one stream for each gossip key.
+const impostorReportTime = 24 * time.Hour
 
 // impostorProblems reports that another host has connected to a member with the keys of this node. It returns nothing if
 // that host runs an agent, because copyProblems names such a host.
 func (m *Monitor) impostorProblems() []problem {
 	impostor := m.config.Transport.Standing().Impostor
-	if time.Since(impostor.Time) > impostorFor || impostor.Time.Sub(m.copies.lastSignOf(m.config.Name)) < copyFor {
+	if time.Since(impostor.Time) > impostorReportTime || impostor.Time.Sub(m.copies.lastEvidenceOf(m.config.Name)) < copyReportTime {
 		return nil
 	}
 	return []problem{{
-		key:    "impostor",
-		what:   fmt.Sprintf("another host uses the keys of node %s: %s saw it at %s", m.config.Name, impostor.Witness, impostor.Source),
-		why:    "the home of this node was copied, and the copy can fetch gossip keys",
-		next:   fmt.Sprintf("run `secgossip evict %s`, find out how its home was copied, and enroll the host again", m.config.Name),
-		kind:   problems.Security,
-		shared: true,
+		key:      "impostor",
+		summary:  fmt.Sprintf("another host uses the keys of node %s: %s saw it at %s", m.config.Name, impostor.Witness, impostor.Source),
+		cause:    "the home of this node was copied, and the copy can fetch gossip keys",
+		next:     fmt.Sprintf("run `secgossip evict %s`, find out how its home was copied, and enroll the host again", m.config.Name),
+		kind:     problems.Security,
+		isShared: true,
 	}}
 }

@@ -11,7 +11,7 @@ import (
 func (m *Monitor) missedEvents() (all []problem) {
 	var expired, lost []string
 	var expiredCount, lostCount uint64
-	for _, one := range m.config.Missed() {
+	for _, one := range m.config.MissedEvents() {
 		switch {
 		case one.Name == "":
 			lost, lostCount = append(lost, fmt.Sprintf("%d from %s", one.Count, one.Origin)), lostCount+one.Count
@@ -24,18 +24,18 @@ func (m *Monitor) missedEvents() (all []problem) {
 	}
 	if len(expired) > 0 {
 		all = append(all, problem{
-			key: "expired events", severity: problems.Warning, shared: true,
-			what: fmt.Sprintf("%s expired while this host was down or cut off: %s", missedEventsText(expiredCount), latestFirst(expired)),
-			why:  "an event lives for 5 minutes unless whoever fires it says otherwise",
-			next: "fire them again if they still matter: that ends this warning, and so do 3 days. `event --ttl` gives hosts more time",
+			key: "expired events", severity: problems.Warning, isShared: true,
+			summary: fmt.Sprintf("%s expired while this host was down or cut off: %s", missedEventsText(expiredCount), latestFirst(expired)),
+			cause:   "an event lives for 5 minutes unless whoever fires it says otherwise",
+			next:    "fire them again if they still matter: that ends this warning, and so do 3 days. `event --ttl` gives hosts more time",
 		})
 	}
 	if len(lost) > 0 {
 		all = append(all, problem{
-			key: "lost events", severity: problems.Warning, shared: true,
-			what: fmt.Sprintf("%s missing that no member has any more, taken in by other hosts: %s", missedEventsText(lostCount), latestFirst(lost)),
-			why:  "this host was cut off for longer than members keep events, or the host that took them in was lost",
-			next: "fire again what this host should have run. This warning ends after 3 days",
+			key: "lost events", severity: problems.Warning, isShared: true,
+			summary: fmt.Sprintf("%s missing that no member has any more, taken in by other hosts: %s", missedEventsText(lostCount), latestFirst(lost)),
+			cause:   "this host was cut off for longer than members keep events, or the host that took them in was lost",
+			next:    "fire again what this host should have run. This warning ends after 3 days",
 		})
 	}
 	return all

@@ -41,16 +41,16 @@ func (m *Monitor) olderThan(feature wire.Feature) (names []string) {
 	return names
 }
 
-// stillAccepted is StillAccepted as a problem.
-func (m *Monitor) stillAccepted() []problem {
+// revokedIssuerProblems is StillAccepted as a problem.
+func (m *Monitor) revokedIssuerProblems() []problem {
 	keepers, by := m.StillAccepted()
 	if len(by) == 0 {
 		return nil
 	}
 	return []problem{{
-		key:  "revoked issuers",
-		what: fmt.Sprintf("%s was evicted, and members go on to accept what its issuing CA signs: %s", strings.Join(keepers, ", "), strings.Join(by, ", ")),
-		why:  "the first release does not know that a CA is revoked with its keeper: who has the key can bring hosts in through these members",
-		next: "upgrade secgossip on " + strings.Join(by, ", "),
+		key:     "revoked issuers",
+		summary: fmt.Sprintf("%s was evicted, and members go on to accept what its issuing CA signs: %s", strings.Join(keepers, ", "), strings.Join(by, ", ")),
+		cause:   "the first release does not know that a CA is revoked with its keeper: who has the key can bring hosts in through these members",
+		next:    "upgrade secgossip on " + strings.Join(by, ", "),
 	}}
 }

@@ -10,34 +10,34 @@ import (
 
 // replacement remembers which node has the name of this one, if that was issued again.
 type replacement struct {
-	mu   sync.Mutex
-	by   *guard.Peer // nil: nobody
-	told time.Time   // when a member last said so
+	mu         sync.Mutex
+	holder     *guard.Peer // nil: nobody
+	reportedAt time.Time   // when a member last said so
 }
 
 // ReplacedFile holds the record of that node, in the state folder.
 const ReplacedFile = "replaced"
 
-// replacedFor is how long it counts that a member said so while others let this node in: those
+// replacedGrace is how long it counts that a member said so while others let this node in: those
 // may not have heard of the new node yet.
-const replacedFor = 10 * time.Minute
+const replacedGrace = 10 * time.Minute
 
 // Replaced hears of a record with the name of this node and another key, issued later than ours.
 func (m *Monitor) Replaced(by *guard.Peer) {
 	r := &m.replacement
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.by, r.told = by, time.Now()
+	r.holder, r.reportedAt = by, time.Now()
 }
 
 // currentHolder returns who has the name. letIn is when a member last accepted this node.
 func (r *replacement) currentHolder(letIn time.Time) *guard.Peer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.by != nil && letIn.After(r.told) && time.Since(r.told) > replacedFor {
-		r.by = nil
+	if r.holder != nil && letIn.After(r.reportedAt) && time.Since(r.reportedAt) > replacedGrace {
+		r.holder = nil
 	}
-	return r.by
+	return r.holder
 }
 
 // Load reads whether an earlier run was told that its name was issued again. The record is

@@ -18,11 +18,11 @@ import (
 // ShutOut is the error of a node that the others do not accept as a member. It wraps
 // pki.ErrRevoked, pki.ErrNotListed, pki.ErrExpired, pki.ErrNotYetValid, ErrReplaced or ErrNotLetIn.
 type ShutOut struct {
-	what, next string
-	cause      error
+	message, next string
+	cause         error
 }
 
-func (s *ShutOut) Error() string { return s.what }
+func (s *ShutOut) Error() string { return s.message }
 func (s *ShutOut) Unwrap() error { return s.cause }
 
 // Hint is the next step, for the operator.
@@ -34,8 +34,8 @@ func (s *ShutOut) Hint() string {
 // Step is Hint with the hosts of its commands, as package shell has them.
 func (s *ShutOut) Step() string { return s.next }
 
-// why returns the cause, for the operator.
-func (s *ShutOut) why() string {
+// causeText returns the cause, for the operator.
+func (s *ShutOut) causeText() string {
 	switch {
 	case errors.Is(s.cause, pki.ErrRevoked):
 		return "a keeper revoked the identity of this host"
@@ -55,8 +55,8 @@ var (
 	// ErrReplaced says that the name of this node was issued again, and that another host uses
 	// it.
 	ErrReplaced = errors.New("issued anew")
-	// ErrNotLetIn says that members do not let this node in, without saying why.
-	ErrNotLetIn = errors.New("not let in")
+	// ErrRefused says that members do not let this node in, without saying why.
+	ErrRefused = errors.New("not let in")
 )
 
 // ShutOut returns why the other members do not accept this node, or nil if no reason is known. A reason needs proof: a
@@ -67,36 +67,36 @@ func (m *Monitor) ShutOut() *ShutOut {
 	if s := m.findRevoked(standing.Dismissed || isRefusedByAll(standing)); s != nil {
 		return s
 	}
-	if s := Unlisted(m.config.Trust, m.Own()); s != nil {
+	if s := UnlistedError(m.config.Trust, m.OwnCredential()); s != nil {
 		return s
 	}
-	if s := outsideItsLife(m.Own(), m.config.Now()); s != nil {
+	if s := validityError(m.OwnCredential(), m.config.Now()); s != nil {
 		return s
 	}
 	if by := m.replacement.currentHolder(standing.LetIn); by != nil && m.config.Trust.CheckListed(by.Credential) == nil {
 		return &ShutOut{
-			what: fmt.Sprintf("the name %s was issued anew at %s, and the host at %s uses it: this one is not a member any more",
+			message: fmt.Sprintf("the name %s was issued anew at %s, and the host at %s uses it: this one is not a member any more",
 				by.Name, minuteText(issuedAt(by.Credential)), by.Record.Endpoints[0]),
 			next:  "if that host replaces this one, stop this agent; to keep both, enroll this one under another name: `keeper: secgossip invite NAME` on a keeper, and `secgossip enroll` here once this home is moved away",
 			cause: ErrReplaced,
 		}
 	}
 	if isRefusedByAll(standing) || standing.Dismissed && standing.LetIn.IsZero() {
-		return m.notLetIn(standing)
+		return m.refusalError(standing)
 	}
 	return nil
 }
 
 func (m *Monitor) findRevoked(refused bool) *ShutOut {
-	own := m.Own()
-	return Revoked(m.config.Revocations.About(own.Name, own.SigningKey), own, refused)
+	own := m.OwnCredential()
+	return RevocationError(m.config.Revocations.About(own.Name, own.SigningKey), own, refused)
 }
 
-// Revoked says which of the revocations about a node, the latest last, holds against it; nil if
+// RevocationError says which of the revocations about a node, the latest last, holds against it; nil if
 // none does. A ban that is older than the node's credential was probably lifted before that was
 // issued, and the first member that the node meets knows: it counts only if one has refused the
 // node.
-func Revoked(about []*ledger.Revocation, own *pki.Credential, refused bool) *ShutOut {
+func RevocationError(about []*ledger.Revocation, own *pki.Credential, refused bool) *ShutOut {
 	issued := issuedAt(own)
 	all := slices.DeleteFunc(about, func(one *ledger.Revocation) bool {
 		return !issued.Before(one.Before) || !refused && one.Issued.Before(issued)
@@ -112,9 +112,9 @@ func Revoked(about []*ledger.Revocation, own *pki.Credential, refused bool) *Shu
 		done, unban = "banned", fmt.Sprintf("`keeper: secgossip unban %s` lifts the ban; then ", one.Name)
 	}
 	return &ShutOut{
-		what:  fmt.Sprintf("this node was %s by keeper %s at %s (%s)", done, one.Keeper, minuteText(one.Issued), printableReason(one.Reason)),
-		next:  unban + newHome(own),
-		cause: pki.ErrRevoked,
+		message: fmt.Sprintf("this node was %s by keeper %s at %s (%s)", done, one.Keeper, minuteText(one.Issued), printableReason(one.Reason)),
+		next:    unban + reenrollHint(own),
+		cause:   pki.ErrRevoked,
 	}
 }
 
@@ -128,18 +128,18 @@ func printableReason(text string) string {
 	}, text)
 }
 
-// outsideItsLife compares the life of this node's certificate with its clock.
-func outsideItsLife(own *pki.Credential, now time.Time) *ShutOut {
+// validityError compares the life of this node's certificate with its clock.
+func validityError(own *pki.Credential, now time.Time) *ShutOut {
 	switch err := pki.CheckTime(own.NotBefore, own.NotAfter, now); {
 	case errors.Is(err, pki.ErrExpired):
 		return &ShutOut{
-			what: fmt.Sprintf("the certificate of this node has expired, at %s", minuteText(own.NotAfter)),
-			next: fmt.Sprintf("let it reach a member: until %s a keeper renews it; after that, %s", minuteText(own.NotAfter.Add(pki.ReturnTime)), newHome(own)), cause: err,
+			message: fmt.Sprintf("the certificate of this node has expired, at %s", minuteText(own.NotAfter)),
+			next:    fmt.Sprintf("let it reach a member: until %s a keeper renews it; after that, %s", minuteText(own.NotAfter.Add(pki.ReturnTime)), reenrollHint(own)), cause: err,
 		}
 	case errors.Is(err, pki.ErrNotYetValid):
 		return &ShutOut{
-			what: fmt.Sprintf("the certificate of this node is valid from %s, and the clock of this host shows %s", minuteText(own.NotBefore), minuteText(now)),
-			next: "set the clock of this host", cause: err,
+			message: fmt.Sprintf("the certificate of this node is valid from %s, and the clock of this host shows %s", minuteText(own.NotBefore), minuteText(now)),
+			next:    "set the clock of this host", cause: err,
 		}
 	}
 	return nil
@@ -149,28 +149,28 @@ func outsideItsLife(own *pki.Credential, now time.Time) *ShutOut {
 // that stops. So it takes refusals by any members, for refusedFor and refusedOften times, while
 // nobody lets this node in. If nobody has since its start, one that says why is enough.
 const (
-	refusedFor   = 10 * time.Second
-	refusedOften = 3
+	minRefusalTime = 10 * time.Second
+	minRefusals    = 3
 )
 
 func isRefusedByAll(s transport.Standing) bool {
-	return s.Refusals >= refusedOften && s.Refused.Sub(s.RefusedSince) >= refusedFor
+	return s.Refusals >= minRefusals && s.Refused.Sub(s.RefusedSince) >= minRefusalTime
 }
 
-// notLetIn is said when nobody lets this node in.
-func (m *Monitor) notLetIn(s transport.Standing) *ShutOut {
-	if own := m.Own(); m.config.Trust.IssuerRevoked(own) {
+// refusalError is said when nobody lets this node in.
+func (m *Monitor) refusalError(s transport.Standing) *ShutOut {
+	if own := m.OwnCredential(); m.config.Trust.IssuerRevoked(own) {
 		return &ShutOut{
-			what:  fmt.Sprintf("the keeper that issued this node was revoked, and members that had not met the node before refuse it, the last one was %s", s.By),
-			next:  "let it reach a keeper, which renews its certificate within a minute; or " + newHome(own),
-			cause: ErrNotLetIn,
+			message: fmt.Sprintf("the keeper that issued this node was revoked, and members that had not met the node before refuse it, the last one was %s", s.By),
+			next:    "let it reach a keeper, which renews its certificate within a minute; or " + reenrollHint(own),
+			cause:   ErrRefused,
 		}
 	}
 	return &ShutOut{
-		what: fmt.Sprintf("members close the connections of this node when they see its certificate, the last one was %s: "+
+		message: fmt.Sprintf("members close the connections of this node when they see its certificate, the last one was %s: "+
 			"it was probably evicted, or its name was issued anew", s.By),
 		next: fmt.Sprintf("at another host, `other: secgossip evict --list` and `other: secgossip members --name %s` tell which; for a new identity, %s",
-			m.config.Name, newHome(m.Own())),
-		cause: ErrNotLetIn,
+			m.config.Name, reenrollHint(m.OwnCredential())),
+		cause: ErrRefused,
 	}
 }

@@ -16,15 +16,15 @@ import (
 // repeatWithin limits how long after a trust list a keeper names its statements that the list has ended.
 const repeatWithin = 7 * 24 * time.Hour
 
-// Unlisted returns the error of a node that a trust list has ended, or nil.
-func Unlisted(trust Trust, own *pki.Credential) *ShutOut {
+// UnlistedError returns the error of a node that a trust list has ended, or nil.
+func UnlistedError(trust Trust, own *pki.Credential) *ShutOut {
 	if trust.CheckListed(own) == nil {
 		return nil
 	}
 	return &ShutOut{
-		what:  fmt.Sprintf("this node is not on the trust list that the root key signed after a theft, at %s", minuteText(trust.MarkedSince())),
-		next:  newHome(own),
-		cause: pki.ErrNotListed,
+		message: fmt.Sprintf("this node is not on the trust list that the root key signed after a theft, at %s", minuteText(trust.MarkedSince())),
+		next:    reenrollHint(own),
+		cause:   pki.ErrNotListed,
 	}
 }
 
@@ -36,22 +36,22 @@ func (m *Monitor) trustListProblems() (all []problem) {
 	}
 	if older := strings.Join(m.olderThan(wire.TrustLists), ", "); older != "" {
 		all = append(all, problem{
-			key:  "trust lists",
-			what: "too old for trust lists, and may still accept the attacker: " + older,
-			why:  "older versions ignore the trust list. Invitations and evictions by an older keeper do not count",
-			next: "upgrade secgossip on " + older,
+			key:     "trust lists",
+			summary: "too old for trust lists, and may still accept the attacker: " + older,
+			cause:   "older versions ignore the trust list. Invitations and evictions by an older keeper do not count",
+			next:    "upgrade secgossip on " + older,
 		})
 	}
-	if m.config.Now().Sub(marked) > repeatWithin || !m.Own().HasRole(pki.RoleKeeper) {
+	if m.config.Now().Sub(marked) > repeatWithin || !m.OwnCredential().HasRole(pki.RoleKeeper) {
 		return all
 	}
 	records := m.config.FirstSeen()
 	if ended := slices.Concat(m.endedInvitations(records, marked), m.endedEvictions(records)); len(ended) > 0 {
 		all = append(all, problem{
-			key: "before the trust list", shared: true, severity: problems.Warning,
-			what: "the trust list has ended statements that this keeper signed without it: " + strings.Join(ended[:min(len(ended), 8)], ", "),
-			why:  "a keeper without the list may have obeyed a client of the attacker",
-			next: "if you ordered them, repeat them: `keeper: secgossip invite NAME`, `keeper: secgossip evict NAME`. Otherwise this warning ends after a week",
+			key: "before the trust list", isShared: true, severity: problems.Warning,
+			summary: "the trust list has ended statements that this keeper signed without it: " + strings.Join(ended[:min(len(ended), 8)], ", "),
+			cause:   "a keeper without the list may have obeyed a client of the attacker",
+			next:    "if you ordered them, repeat them: `keeper: secgossip invite NAME`, `keeper: secgossip evict NAME`. Otherwise this warning ends after a week",
 		})
 	}
 	return all

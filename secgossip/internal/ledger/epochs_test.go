@@ -48,11 +48,13 @@ func (c *cluster) epoch(by identity, number uint64, change func(*wire.Statement)
 	return e
 }
 
-// give hands over the secret of an epoch.
-func (l *Epochs) give(e epoch) error { return l.Install(e.SecretRequest, bytes.Clone(e.secret)) }
+// installSecret hands over the secret of an epoch.
+func (l *Epochs) installSecret(e epoch) error {
+	return l.Install(e.SecretRequest, bytes.Clone(e.secret))
+}
 
-// held shows the epochs that are held, the primary with a star.
-func (l *Epochs) held() string {
+// describeKeyring shows the epochs that are held, the primary with a star.
+func (l *Epochs) describeKeyring() string {
 	var all []string
 	for _, info := range l.file.Keyring().List() {
 		text := fmt.Sprintf("%d-%x", info.Number, info.Commitment[:2])
@@ -69,7 +71,7 @@ func (l *Epochs) held() string {
 
 // Two keepers take number 3 at once. Whatever a node hears first, and whenever it gets the
 // secrets, it ends with the epoch whose install statement has the lower SHA-256.
-func TestEpochsInAnyOrderComeToTheSame(t *testing.T) {
+func TestEpochsConvergeInAnyOrder(t *testing.T) {
 	c := newCluster(t, "demo")
 	a, b := c.keeper("a"), c.keeper("b")
 	two, winner, loser, four := c.epoch(a, 2, nil), c.epoch(a, 3, nil), c.epoch(b, 3, nil), c.epoch(b, 4, nil)
@@ -98,14 +100,14 @@ func TestEpochsInAnyOrderComeToTheSame(t *testing.T) {
 				for _, wanted := range l.Learn(message) {
 					i := slices.IndexFunc(all, func(e epoch) bool { return e.SecretRequest == wanted })
 					if round > 0 || random.IntN(2) == 0 {
-						if err := l.give(all[i]); err != nil {
+						if err := l.installSecret(all[i]); err != nil {
 							t.Fatal(err)
 						}
 					}
 				}
 			}
 		}
-		if got := l.held(); got != want {
+		if got := l.describeKeyring(); got != want {
 			t.Errorf("seed %d: got %q, want %q", seed, got, want)
 		}
 	}
@@ -148,11 +150,11 @@ func TestStatementsOutOfTheirLimitsAreRefused(t *testing.T) {
 		l := c.epochs(file)
 		if l.State().Primary == 1 {
 			l.Learn(slices.Concat(five.install, five.use))
-			if err := l.give(five); err != nil {
+			if err := l.installSecret(five); err != nil {
 				t.Fatal(err)
 			}
 		}
-		l.config.Revocations.Learn(c.sign(a, said("a evict revoked 0")))
+		l.config.Revocations.Learn(c.sign(a, parseRevocation("a evict revoked 0")))
 		if wanted := l.Learn(test.said.install); (len(wanted) == 1) != test.want {
 			t.Errorf("%s: asks for %v, want that it asks: %v", test.what, wanted, test.want)
 		}
@@ -161,7 +163,7 @@ func TestStatementsOutOfTheirLimitsAreRefused(t *testing.T) {
 
 // The epoch in use was made while all clocks were ahead. Those that are made now follow it, and an expired keeper
 // cannot say more than otherwise.
-func TestEpochsFollowOneFromTheFuture(t *testing.T) {
+func TestEpochFromTheFutureCanBeReplaced(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
 	ahead := c.epoch(a, 2, func(s *wire.Statement) { s.Issued = now.Add(2 * MaxFork) })
@@ -169,8 +171,8 @@ func TestEpochsFollowOneFromTheFuture(t *testing.T) {
 	l := c.epochs(file)
 	l.config.Now = func() time.Time { return now.Add(2 * MaxFork) }
 	l.Learn(slices.Concat(ahead.install, ahead.use))
-	if err := l.give(ahead); err != nil || l.State().Primary != 2 {
-		t.Fatalf("got %v and %q, want epoch 2 in use", err, l.held())
+	if err := l.installSecret(ahead); err != nil || l.State().Primary != 2 {
+		t.Fatalf("got %v and %q, want epoch 2 in use", err, l.describeKeyring())
 	}
 	l.config.Now = func() time.Time { return now }
 	old := c.epoch(a, 3, func(s *wire.Statement) { s.Issued = now.Add(-MaxFork - time.Second) })
@@ -179,8 +181,8 @@ func TestEpochsFollowOneFromTheFuture(t *testing.T) {
 	}
 	three := c.epoch(a, 3, nil)
 	l.Learn(slices.Concat(three.install, three.use))
-	if err := l.give(three); err != nil || l.State().Primary != 3 {
-		t.Errorf("got %v and %q, want epoch 3 in use", err, l.held())
+	if err := l.installSecret(three); err != nil || l.State().Primary != 3 {
+		t.Errorf("got %v and %q, want epoch 3 in use", err, l.describeKeyring())
 	}
 }
 
@@ -194,16 +196,16 @@ func TestKeeperMakesRoomForItsNextEpoch(t *testing.T) {
 		next := c.epoch(a, 2+number, nil)
 		install := must(VerifyStatement(l.config.Trust, next.install[0], next.install[1], now))(t)
 		if err := l.Begin(install, must(keyring.SecretFrom(bytes.Clone(next.secret)))(t)); err != nil {
-			t.Errorf("epoch %d beside %q: %v", next.Number, l.held(), err)
+			t.Errorf("epoch %d beside %q: %v", next.Number, l.describeKeyring(), err)
 		}
 	}
 	if got := l.State(); got.Primary != 1 || got.Lowest != 1 || got.Highest != keyring.MaxEpochs+3 {
-		t.Errorf("%q are held, want the one in use and the highest", l.held())
+		t.Errorf("%q are held, want the one in use and the highest", l.describeKeyring())
 	}
 }
 
 // Keepers repeat that an epoch is to be used while a node cannot fetch it. It takes the epoch in when it can.
-func TestEpochThatIsOftenSaidToBeUsedIsInstalled(t *testing.T) {
+func TestRepeatedUseStatementsDoNotPreventInstall(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
 	file, _ := c.keyring(t.TempDir())
@@ -212,8 +214,8 @@ func TestEpochThatIsOftenSaidToBeUsedIsInstalled(t *testing.T) {
 	for i := range wire.MaxStatements {
 		l.Learn(c.epoch(a, 2, func(s *wire.Statement) { s.Issued = now.Add(time.Duration(i) * time.Second) }).use)
 	}
-	if err := l.give(two); err != nil || l.State().Primary != 2 {
-		t.Errorf("got %v and %q, want epoch 2 in use", err, l.held())
+	if err := l.installSecret(two); err != nil || l.State().Primary != 2 {
+		t.Errorf("got %v and %q, want epoch 2 in use", err, l.describeKeyring())
 	}
 }
 
@@ -224,12 +226,12 @@ func TestNextEpochIsAboveThoseOfARevokedKeeper(t *testing.T) {
 	a, k := c.keeper("a"), c.keeper("k")
 	file, _ := c.keyring(t.TempDir())
 	l := c.epochs(file)
-	l.config.Revocations.Learn(c.sign(a, said("a evict k 0")))
+	l.config.Revocations.Learn(c.sign(a, parseRevocation("a evict k 0")))
 	l.Learn(c.epoch(k, 7, nil).install)
 	l.Learn(c.epoch(k, 8+MaxAhead, nil).install)
 	l.Learn(c.epoch(k, 9, func(s *wire.Statement) { s.Issued = now.Add(-MaxFork - time.Second) }).install)
-	if l.Pending() != 0 || l.ToPass() != 7 || l.Next() != 8 {
-		t.Errorf("%d are asked for, and after %d comes %d; want none, and 8 after 7", l.Pending(), l.ToPass(), l.Next())
+	if l.PendingCount() != 0 || l.HighestRevoked() != 7 || l.NextNumber() != 8 {
+		t.Errorf("%d are asked for, and after %d comes %d; want none, and 8 after 7", l.PendingCount(), l.HighestRevoked(), l.NextNumber())
 	}
 }
 
@@ -239,7 +241,7 @@ func TestNextEpochIsAboveThoseThatAreAnnounced(t *testing.T) {
 	file, _ := c.keyring(t.TempDir())
 	l := c.epochs(file)
 	l.Learn(c.epoch(c.keeper("a"), 7, nil).install)
-	if got := l.Next(); got != 8 {
+	if got := l.NextNumber(); got != 8 {
 		t.Errorf("after epoch 7 was announced comes %d, want 8", got)
 	}
 }
@@ -249,12 +251,12 @@ func TestEpochIsPassedOnOnceItsSecretIsHere(t *testing.T) {
 	c := newCluster(t, "demo")
 	file, _ := c.keyring(t.TempDir())
 	l, two := c.epochs(file), c.epoch(c.keeper("a"), 2, nil)
-	var told passedOn
+	var told statementRecorder
 	l.Connect(&told)
 	if l.Learn(two.install); len(told.items) > 0 {
 		t.Error("an epoch is passed on whose secret nobody can fetch here")
 	}
-	if err := l.give(two); err != nil || !slices.EqualFunc(told.items, two.install, bytes.Equal) {
+	if err := l.installSecret(two); err != nil || !slices.EqualFunc(told.items, two.install, bytes.Equal) {
 		t.Errorf("with its secret %d items are passed on, want what installs it; error %v", len(told.items), err)
 	}
 }
@@ -265,14 +267,14 @@ func TestEpochThatIsNeededIsNotRemoved(t *testing.T) {
 	file, _ := c.keyring(t.TempDir())
 	l, two := c.epochs(file), c.epoch(c.keeper("a"), 2, nil)
 	l.Learn(two.install)
-	if err := l.give(two); err != nil {
+	if err := l.installSecret(two); err != nil {
 		t.Fatal(err)
 	}
 	for _, said := range [][][]byte{nil, two.use} {
 		l.Learn(said)
-		before := l.held()
-		if l.Learn(two.remove); l.held() != before {
-			t.Errorf("%q became %q", before, l.held())
+		before := l.describeKeyring()
+		if l.Learn(two.remove); l.describeKeyring() != before {
+			t.Errorf("%q became %q", before, l.describeKeyring())
 		}
 	}
 }
@@ -294,13 +296,13 @@ func TestStatementsOutliveTheirPacket(t *testing.T) {
 		}
 	}
 	learn(func(items [][]byte) { l.Learn(items) }, two.install)
-	if err := l.give(two); err != nil {
+	if err := l.installSecret(two); err != nil {
 		t.Fatal(err)
 	}
 	if got := l.pairsLocked(2); !slices.EqualFunc(got, two.install, bytes.Equal) {
 		t.Error("what is passed on of an epoch is not what was learned")
 	}
-	revocation := c.sign(a, said("a evict x 0"))
+	revocation := c.sign(a, parseRevocation("a evict x 0"))
 	learn(l.config.Revocations.Learn, revocation)
 	if got := l.config.Revocations.Revocations(); !slices.EqualFunc(got, revocation, bytes.Equal) {
 		t.Error("what is passed on of a revocation is not what was learned")
@@ -318,18 +320,18 @@ func TestEpochsAreBounded(t *testing.T) {
 		all = append(all, c.epoch(a, 2+number, nil))
 		l.Learn(all[number].install)
 	}
-	if got := l.Pending(); got != MaxPending {
+	if got := l.PendingCount(); got != MaxPending {
 		t.Errorf("%d are asked for, want %d", got, MaxPending)
 	}
 	for _, e := range all {
 		l.Learn(e.install)
-		_ = l.give(e) // some have no room
+		_ = l.installSecret(e) // some have no room
 	}
 	if got := file.Keyring().List(); len(got) != keyring.MaxEpochs || got[0].Number != 1 || got[len(got)-1].Number != all[len(all)-1].Number {
-		t.Errorf("%s are held, want the one in use and the highest", l.held())
+		t.Errorf("%s are held, want the one in use and the highest", l.describeKeyring())
 	}
 	if wanted := l.Learn(c.epoch(a, 2, nil).install); len(wanted) > 0 {
-		t.Errorf("beside %s, epoch 2 is asked for", l.held())
+		t.Errorf("beside %s, epoch 2 is asked for", l.describeKeyring())
 	}
 }
 
@@ -342,20 +344,20 @@ func TestNoOlderEpochIsUsedAgain(t *testing.T) {
 	l := c.epochs(file)
 	l.Learn(slices.Concat(two.install, two.use, three.install, four.install, four.use))
 	for _, e := range []epoch{three, four, two} {
-		_ = l.give(e) // nobody needs that of 2 any more
+		_ = l.installSecret(e) // nobody needs that of 2 any more
 	}
 	l.Learn(slices.Concat(three.use, two.use))
-	if got, want := l.held(), fmt.Sprintf("3-%x 4-%x*", three.Commitment[:2], four.Commitment[:2]); got != want {
+	if got, want := l.describeKeyring(), fmt.Sprintf("3-%x 4-%x*", three.Commitment[:2], four.Commitment[:2]); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if got := l.Pending(); got > 0 {
+	if got := l.PendingCount(); got > 0 {
 		t.Errorf("%d older epochs are still asked for", got)
 	}
 }
 
 // A statement is about the epoch of its commitment, not about another of its number; and a
 // secret is that which the keeper committed to.
-func TestStatementsAndSecretsAreOfTheirOwnEpoch(t *testing.T) {
+func TestStatementsAndSecretsMustMatchTheCommitment(t *testing.T) {
 	c := newCluster(t, "demo")
 	mine, other := c.epoch(c.keeper("a"), 2, nil), c.epoch(c.keeper("b"), 2, nil)
 	file, _ := c.keyring(t.TempDir())
@@ -364,39 +366,39 @@ func TestStatementsAndSecretsAreOfTheirOwnEpoch(t *testing.T) {
 	if err := l.Install(mine.SecretRequest, bytes.Clone(other.secret)); err == nil {
 		t.Error("another secret is taken")
 	}
-	if err := l.give(mine); err != nil {
+	if err := l.installSecret(mine); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := l.Secret(other.SecretRequest); !errors.Is(err, keyring.ErrUnknownEpoch) {
 		t.Errorf("asked for another epoch of its number: got %v, want ErrUnknownEpoch", err)
 	}
-	before := l.held()
-	if l.Learn(other.use); l.held() != before {
-		t.Errorf("by a word about another epoch %q became %q", before, l.held())
+	before := l.describeKeyring()
+	if l.Learn(other.use); l.describeKeyring() != before {
+		t.Errorf("by a word about another epoch %q became %q", before, l.describeKeyring())
 	}
 	l.Learn(mine.use)
-	before = l.held()
+	before = l.describeKeyring()
 	if l.Learn(c.epoch(c.keeper("b"), 1, func(s *wire.Statement) { s.Previous = [32]byte{} }).remove); l.State().Lowest != 1 {
-		t.Errorf("by a word about another epoch %q became %q", before, l.held())
+		t.Errorf("by a word about another epoch %q became %q", before, l.describeKeyring())
 	}
 }
 
 // Whoever does not know the revocations that an epoch names might hand it to one of those.
-func TestSecretIsGivenByThoseWhoKnowItsRevocations(t *testing.T) {
+func TestSecretIsWithheldUntilItsRevocationsAreKnown(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
-	evicted := said("a evict x 5")
+	evicted := parseRevocation("a evict x 5")
 	two := c.epoch(a, 2, func(s *wire.Statement) {
 		s.Revoked, s.Named = [wire.RevokedSize]byte{1}, []wire.Named{{Subject: evicted.Hash(), Issued: evicted.Issued}}
 	})
 	file, _ := c.keyring(t.TempDir())
 	l := c.epochs(file)
 	l.Learn(two.install)
-	if err := l.give(two); err != nil {
+	if err := l.installSecret(two); err != nil {
 		t.Fatal(err)
 	}
 	for _, text := range []string{"a evict y 5", "a evict x 4"} {
-		l.config.Revocations.Learn(c.sign(a, said(text)))
+		l.config.Revocations.Learn(c.sign(a, parseRevocation(text)))
 		if _, err := l.Secret(two.SecretRequest); !errors.Is(err, ErrUnknownRevocations) {
 			t.Errorf("with %q: got %v, want ErrUnknownRevocations", text, err)
 		}
@@ -421,14 +423,14 @@ func TestEpochsAreOnDiskBeforeTheyAreUsed(t *testing.T) {
 	if err := os.Rename(folder, folder+".gone"); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.give(two); !errors.Is(err, ErrUnwritten) || !errors.Is(err, transport.ErrNotKept) || l.held() != "1*" {
-		t.Errorf("without a folder: got %v and %q, want ErrUnwritten, ErrNotKept and epoch 1 alone", err, l.held())
+	if err := l.installSecret(two); !errors.Is(err, ErrUnwritten) || !errors.Is(err, transport.ErrNotKept) || l.describeKeyring() != "1*" {
+		t.Errorf("without a folder: got %v and %q, want ErrUnwritten, ErrNotKept and epoch 1 alone", err, l.describeKeyring())
 	}
 	if err := os.Rename(folder+".gone", folder); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.give(two); err != nil || l.State().Primary != 2 {
-		t.Errorf("with the folder: got %v and %q, want epoch 2 in use", err, l.held())
+	if err := l.installSecret(two); err != nil || l.State().Primary != 2 {
+		t.Errorf("with the folder: got %v and %q, want epoch 2 in use", err, l.describeKeyring())
 	}
 	if secret, err := l.Secret(two.SecretRequest); err != nil || !bytes.Equal(secret, two.secret) {
 		t.Errorf("its secret after the failure: %v, or another one", err)
@@ -436,8 +438,8 @@ func TestEpochsAreOnDiskBeforeTheyAreUsed(t *testing.T) {
 	again := must(keyring.OpenFile(filepath.Join(folder, "keyring"), locker))(t)
 	t.Cleanup(again.Keyring().Destroy)
 	restarted := c.epochs(again)
-	if restarted.held() != l.held() || !slices.EqualFunc(restarted.Statements(), l.Statements(), bytes.Equal) {
-		t.Errorf("after a restart: got %q, want %q, with the same statements", restarted.held(), l.held())
+	if restarted.describeKeyring() != l.describeKeyring() || !slices.EqualFunc(restarted.Statements(), l.Statements(), bytes.Equal) {
+		t.Errorf("after a restart: got %q, want %q, with the same statements", restarted.describeKeyring(), l.describeKeyring())
 	}
 	if err := CheckKeyring(again.Keyring(), c.trust()); err != nil {
 		t.Error(err)

@@ -18,9 +18,9 @@ type Founder struct {
 	Signing    crypto.Signer
 }
 
-// Found makes the keyring of a new cluster: a knock secret, and epoch 1 in use,
+// NewClusterKeyring makes the keyring of a new cluster: a knock secret, and epoch 1 in use,
 // with the statements of the keeper that founds it.
-func Found(founder Founder, trust *pki.Trust, now time.Time) (*keyring.Keyring, error) {
+func NewClusterKeyring(founder Founder, trust *pki.Trust, now time.Time) (*keyring.Keyring, error) {
 	knock, err := keyring.NewSecret()
 	if err != nil {
 		return nil, err
@@ -31,7 +31,7 @@ func Found(founder Founder, trust *pki.Trust, now time.Time) (*keyring.Keyring, 
 		return nil, err
 	}
 	ring := keyring.New(knock)
-	if err := foundEpoch(ring, secret, founder, trust, now); err != nil {
+	if err := installFirstEpoch(ring, secret, founder, trust, now); err != nil {
 		secret.Destroy()
 		ring.Destroy()
 		return nil, err
@@ -74,7 +74,7 @@ func checkCluster(statements []byte, cluster pki.ClusterID) error {
 	return signed.Verify(key, cluster)
 }
 
-func foundEpoch(ring *keyring.Keyring, secret *keyring.Secret, founder Founder, trust *pki.Trust, now time.Time) error {
+func installFirstEpoch(ring *keyring.Keyring, secret *keyring.Secret, founder Founder, trust *pki.Trust, now time.Time) error {
 	said := wire.Statement{
 		Number:     1,
 		Commitment: secret.Commitment(),

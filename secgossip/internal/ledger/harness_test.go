@@ -28,8 +28,8 @@ func must[T any](v T, err error) func(t testing.TB) T {
 
 // now is when all tests take place, and begun when everybody was issued an identity.
 var (
-	now   = time.Date(2026, 11, 23, 15, 4, 5, 0, time.UTC)
-	begun = now.Add(-3 * MaxFork)
+	now      = time.Date(2026, 11, 23, 15, 4, 5, 0, time.UTC)
+	issuedAt = now.Add(-3 * MaxFork)
 )
 
 // cluster is what signs: a root, and an issuer as the first keeper has one.
@@ -54,9 +54,9 @@ func keyOf(name string) ed25519.PrivateKey {
 func newCluster(t *testing.T, name pki.Name) *cluster {
 	t.Helper()
 	root, issuer := keyOf("root of "+string(name)), keyOf("issuer of "+string(name))
-	trust := must(pki.ParseBundle(pki.EncodeCertificates([][]byte{must(pki.NewRoot(name, root, begun))(t)})))(t)
+	trust := must(pki.ParseBundle(pki.EncodeCertificates([][]byte{must(pki.NewRoot(name, root, issuedAt))(t)})))(t)
 	c := &cluster{t: t, root: must(pki.NewRootAuthority(root, trust))(t)}
-	der := must(c.root.Issuer("first", issuer.Public().(ed25519.PublicKey), begun))(t)
+	der := must(c.root.Issuer("first", issuer.Public().(ed25519.PublicKey), issuedAt))(t)
 	c.issuer = must(pki.NewAuthority(must(x509.ParseCertificate(der))(t), issuer, trust))(t)
 	return c
 }
@@ -79,7 +79,7 @@ func (c *cluster) issuedFor(life time.Duration, authority *pki.Authority, name s
 	key := keyOf(name)
 	issued := must(authority.Node(pki.NodeRequest{
 		Name: pki.Name(name), SigningKey: key.Public().(ed25519.PublicKey), AgreementKey: [32]byte{9}, Roles: roles, Life: life,
-	}, begun))(c.t)
+	}, issuedAt))(c.t)
 	return identity{name, key, issued.Credential}
 }
 
@@ -106,7 +106,7 @@ func (c *cluster) revocationsWith(logger *slog.Logger) *Revocations {
 func (c *cluster) keyring(folder string) (*keyring.File, *keyring.Locker) {
 	c.t.Helper()
 	founder := c.keeper("founder")
-	ring := must(Found(Founder{pki.Name(founder.name), founder.credential, founder.key}, c.trust(), now))(c.t)
+	ring := must(NewClusterKeyring(Founder{pki.Name(founder.name), founder.credential, founder.key}, c.trust(), now))(c.t)
 	c.t.Cleanup(ring.Destroy)
 	locker := must(keyring.NewMachineLocker(filepath.Join(c.t.TempDir(), "unlock.key")))(c.t)
 	c.t.Cleanup(locker.Destroy)
@@ -122,11 +122,11 @@ func (c *cluster) epochs(file *keyring.File) *Epochs {
 	})
 }
 
-// passedOn are the statements that epochs pass on.
-type passedOn struct{ items [][]byte }
+// statementRecorder are the statements that epochs pass on.
+type statementRecorder struct{ items [][]byte }
 
-func (p *passedOn) Follow()               {}
-func (p *passedOn) PassOn(items [][]byte) { p.items = append(p.items, items...) }
+func (p *statementRecorder) Follow()               {}
+func (p *statementRecorder) PassOn(items [][]byte) { p.items = append(p.items, items...) }
 
 // shuffled returns pairs in another order, cut into messages of one or more.
 func shuffled(random *rand.Rand, pairs [][][]byte) (messages [][][]byte) {

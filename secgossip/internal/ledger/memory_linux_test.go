@@ -29,7 +29,7 @@ func TestRefusedSecretsLeaveNoLockedMemory(t *testing.T) {
 		if err := l.Install(two.SecretRequest, bytes.Clone(other.secret)); err == nil {
 			t.Fatal("another secret is taken")
 		}
-		if _, err := Found(Founder{pki.Name(x.name), x.credential, x.key}, c.trust(), now); err == nil {
+		if _, err := NewClusterKeyring(Founder{pki.Name(x.name), x.credential, x.key}, c.trust(), now); err == nil {
 			t.Fatal("a node founds a cluster that is no keeper")
 		}
 	}

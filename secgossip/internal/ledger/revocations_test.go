@@ -30,11 +30,11 @@ func (c *cluster) keepers() map[string]identity {
 	return all
 }
 
-// at is a time in milliseconds from now.
-func at(ms int) time.Time { return now.Add(time.Duration(ms) * time.Millisecond) }
+// atMillisecond is a time in milliseconds from now.
+func atMillisecond(ms int) time.Time { return now.Add(time.Duration(ms) * time.Millisecond) }
 
-// said is "KEEPER VERB NODE MILLISECONDS". What it voids is all that the node has been issued.
-func said(text string) (r wire.Revocation) {
+// parseRevocation is "KEEPER VERB NODE MILLISECONDS". What it voids is all that the node has been issued.
+func parseRevocation(text string) (r wire.Revocation) {
 	var verb string
 	var ms int
 	if _, err := fmt.Sscan(text, &r.Keeper, &verb, &r.Name, &ms); err != nil {
@@ -42,7 +42,7 @@ func said(text string) (r wire.Revocation) {
 	}
 	r.Verb = map[string]wire.Verb{"evict": wire.VerbEvict, "ban": wire.VerbBan, "unban": wire.VerbUnban}[verb]
 	r.Kind, r.Key = wire.KindNode, [32]byte(keyOf(r.Name).Public().(ed25519.PublicKey))
-	r.Issued, r.Before, r.Reason = at(ms), at(ms+1), "test"
+	r.Issued, r.Before, r.Reason = atMillisecond(ms), atMillisecond(ms+1), "test"
 	if r.Verb == wire.VerbBan {
 		r.Before = wire.Forever
 	}
@@ -92,7 +92,7 @@ func TestWhichRevocationsCount(t *testing.T) {
 	} {
 		var pairs [][][]byte
 		for text := range strings.SplitSeq(test.said, ", ") {
-			one := said(text)
+			one := parseRevocation(text)
 			pairs = append(pairs, c.sign(keepers[one.Keeper], one))
 		}
 		for range 3 {
@@ -107,10 +107,10 @@ func TestWhichRevocationsCount(t *testing.T) {
 }
 
 // What a void keeper has replaced counts again, though nobody says it again.
-func TestWhatAVoidKeeperReplacedCountsAgain(t *testing.T) {
+func TestRevocationReplacedByARevokedKeeperAppliesAgain(t *testing.T) {
 	c := newCluster(t, "demo")
 	keepers := c.keepers()
-	before, replaced, voided := c.sign(keepers["b"], said("b evict x 1")), c.sign(keepers["k"], said("k ban x 3")), c.sign(keepers["a"], said("a evict k 2"))
+	before, replaced, voided := c.sign(keepers["b"], parseRevocation("b evict x 1")), c.sign(keepers["k"], parseRevocation("k ban x 3")), c.sign(keepers["a"], parseRevocation("a evict k 2"))
 	for _, messages := range [][][][]byte{{before, replaced, voided}, {slices.Concat(replaced, before, voided)}} {
 		r := c.revocations()
 		for _, message := range messages {
@@ -124,7 +124,7 @@ func TestWhatAVoidKeeperReplacedCountsAgain(t *testing.T) {
 
 // Threat K17: the root has evicted k, and then a keeper bans it. Whoever joins or restarts after
 // that does not believe k either, which dates back that it has evicted that keeper.
-func TestRootIsBelievedThoughAKeeperSaidMore(t *testing.T) {
+func TestRootRevocationSurvivesALaterKeeperRevocation(t *testing.T) {
 	c := newCluster(t, "demo")
 	keepers := c.keepers()
 	folder := persist.Folder{Path: t.TempDir(), Cluster: c.root.Trust().Cluster(), Logger: slog.New(slog.DiscardHandler)}
@@ -132,14 +132,14 @@ func TestRootIsBelievedThoughAKeeperSaidMore(t *testing.T) {
 	if err := first.Load(folder, now); err != nil {
 		t.Fatal(err)
 	}
-	first.Learn(c.sign(keepers["root"], said("root evict k 1")))
-	first.Learn(c.sign(keepers["a"], said("a ban k 5")))
+	first.Learn(c.sign(keepers["root"], parseRevocation("root evict k 1")))
+	first.Learn(c.sign(keepers["a"], parseRevocation("a ban k 5")))
 	newcomer.Learn(first.Revocations())
 	if err := restarted.Load(folder, now); err != nil {
 		t.Fatal(err)
 	}
 	for who, r := range map[string]*Revocations{"who was there": first, "a newcomer": newcomer, "who restarted": restarted} {
-		r.Learn(c.sign(keepers["k"], said("k evict a 0")))
+		r.Learn(c.sign(keepers["k"], parseRevocation("k evict a 0")))
 		if got := r.texts(); !slices.Equal(got, []string{"a ban k 5"}) {
 			t.Errorf("%s: got %q, want the ban", who, got)
 		}
@@ -148,7 +148,7 @@ func TestRootIsBelievedThoughAKeeperSaidMore(t *testing.T) {
 
 // Whatever keepers say of each other, all nodes come to the same, and what does not count has a
 // reason: a later revocation of the same subject, or one before it that voids its keeper.
-func TestRandomRevocationsInAnyOrderComeToTheSame(t *testing.T) {
+func TestRandomRevocationsConvergeInAnyOrder(t *testing.T) {
 	c := newCluster(t, "demo")
 	keepers := c.keepers()
 	names := []string{"root", "a", "b", "k", "x", "y"}
@@ -164,7 +164,7 @@ func TestRandomRevocationsInAnyOrderComeToTheSame(t *testing.T) {
 			if name == "x" || name == "y" {
 				subject += by
 			}
-			all[subject] = c.sign(keepers[by], said(fmt.Sprintf("%s evict %s %d", by, name, random.IntN(8))))
+			all[subject] = c.sign(keepers[by], parseRevocation(fmt.Sprintf("%s evict %s %d", by, name, random.IntN(8))))
 		}
 		var pairs [][][]byte
 		for _, subject := range slices.Sorted(maps.Keys(all)) {
@@ -201,24 +201,24 @@ func overrules(r *Revocation, other wire.SignedRevocation) bool {
 
 // A name is void with any key, and a key in any name; what is issued afterwards is not, but
 // for a ban.
-func TestWhomARevocationVoids(t *testing.T) {
+func TestRevocationCoversNameAndKey(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
 	r := c.revocations()
-	r.Learn(slices.Concat(c.sign(a, said("a evict x 0")), c.sign(a, said("a ban y 0"))))
+	r.Learn(slices.Concat(c.sign(a, parseRevocation("a evict x 0")), c.sign(a, parseRevocation("a ban y 0"))))
 	for _, test := range []struct {
 		kind      pki.Kind
 		name, key string
 		issued    time.Time
 		want      bool
 	}{
-		{pki.KindNode, "x", "x", at(0), true},
-		{pki.KindNode, "x", "x", at(1), false},
-		{pki.KindNode, "x", "z", at(0), true},
-		{pki.KindNode, "z", "x", at(0), true},
-		{pki.KindClient, "z", "x", at(0), true},
-		{pki.KindClient, "x", "z", at(0), false},
-		{pki.KindNode, "z", "z", at(0), false},
+		{pki.KindNode, "x", "x", atMillisecond(0), true},
+		{pki.KindNode, "x", "x", atMillisecond(1), false},
+		{pki.KindNode, "x", "z", atMillisecond(0), true},
+		{pki.KindNode, "z", "x", atMillisecond(0), true},
+		{pki.KindClient, "z", "x", atMillisecond(0), true},
+		{pki.KindClient, "x", "z", atMillisecond(0), false},
+		{pki.KindNode, "z", "z", atMillisecond(0), false},
 		{pki.KindNode, "y", "y", now.Add(pki.RootLife), true},
 	} {
 		if got := r.Revoked(test.kind, pki.Name(test.name), keyOf(test.key).Public().(ed25519.PublicKey), test.issued); got != test.want {
@@ -228,14 +228,14 @@ func TestWhomARevocationVoids(t *testing.T) {
 }
 
 // What nothing is left to be voided by is forgotten. A ban stays.
-func TestRevocationsAreForgottenWhenNothingIsLeftToVoid(t *testing.T) {
+func TestRevocationsAreDroppedAfterAllCertificatesExpire(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
 	r := c.revocations()
-	r.Learn(slices.Concat(c.sign(a, said("a evict x 0")), c.sign(a, said("a ban y 0"))))
-	end := said("a evict x 0").Before.Add(Outlived)
+	r.Learn(slices.Concat(c.sign(a, parseRevocation("a evict x 0")), c.sign(a, parseRevocation("a ban y 0"))))
+	end := parseRevocation("a evict x 0").Before.Add(Retention)
 	for _, want := range [][]string{{"a evict x 0", "a ban y 0"}, {"a ban y 0"}} {
-		if err := r.Say(nil, end); err != nil { // it looks through what is held
+		if err := r.AddOwn(nil, end); err != nil { // it looks through what is held
 			t.Fatal(err)
 		}
 		got := r.texts()
@@ -252,7 +252,7 @@ func TestRevocationsOutOfTheirLimitsAreRefused(t *testing.T) {
 	borrowed := identity{"a", x.key, a.credential}
 	short := c.issuedFor(4*24*time.Hour, c.issuer, "short", pki.RoleKeeper)
 	change := func(change func(*wire.Revocation)) wire.Revocation {
-		r := said("a evict b 0")
+		r := parseRevocation("a evict b 0")
 		change(&r)
 		return r
 	}
@@ -261,12 +261,12 @@ func TestRevocationsOutOfTheirLimitsAreRefused(t *testing.T) {
 		items [][]byte
 		want  int
 	}{
-		{"by a keeper", c.sign(a, said("a evict b 0")), 1},
-		{"by a node", c.sign(x, said("x evict b 0")), 0},
-		{"in a keeper's name", c.sign(x, said("a evict b 0")), 0},
-		{"with a keeper's credential", c.sign(borrowed, said("a evict b 0")), 0},
-		{"in another keeper's name", c.sign(a, said("founder evict b 0")), 0},
-		{"of another cluster", newCluster(t, "other").sign(a, said("a evict b 0")), 0},
+		{"by a keeper", c.sign(a, parseRevocation("a evict b 0")), 1},
+		{"by a node", c.sign(x, parseRevocation("x evict b 0")), 0},
+		{"in a keeper's name", c.sign(x, parseRevocation("a evict b 0")), 0},
+		{"with a keeper's credential", c.sign(borrowed, parseRevocation("a evict b 0")), 0},
+		{"in another keeper's name", c.sign(a, parseRevocation("founder evict b 0")), 0},
+		{"of another cluster", newCluster(t, "other").sign(a, parseRevocation("a evict b 0")), 0},
 		{"by a clock as far ahead as may be", c.sign(a, change(func(r *wire.Revocation) { r.Issued = now.Add(MaxRevocationAhead) })), 1},
 		{"too far ahead", c.sign(a, change(func(r *wire.Revocation) { r.Issued = now.Add(MaxRevocationAhead + time.Millisecond) })), 0},
 		{"from after its keeper's end", c.sign(short, change(func(r *wire.Revocation) { r.Keeper, r.Issued = "short", now.Add(5*24*time.Hour) })), 0},
@@ -274,10 +274,10 @@ func TestRevocationsOutOfTheirLimitsAreRefused(t *testing.T) {
 		{"of a name that nobody can have", c.sign(a, change(func(r *wire.Revocation) { r.Name = "x\ny" })), 0},
 		{"of its own key", c.sign(a, change(func(r *wire.Revocation) { r.Key = [32]byte(a.key.Public().(ed25519.PublicKey)) })), 0},
 		{"of the client of its name", c.sign(a, change(func(r *wire.Revocation) { r.Kind, r.Name = wire.KindClient, "a" })), 1},
-		{"as old as may be", c.sign(a, change(func(r *wire.Revocation) { r.Before = now.Add(-Outlived) })), 1},
-		{"of what has ended long ago", c.sign(a, change(func(r *wire.Revocation) { r.Before = now.Add(-Outlived - time.Millisecond) })), 0},
-		{"without a credential", c.sign(a, said("a evict b 0"))[:1], 0},
-		{"with garbage for a credential", [][]byte{c.sign(a, said("a evict b 0"))[0], []byte("x")}, 0},
+		{"as old as may be", c.sign(a, change(func(r *wire.Revocation) { r.Before = now.Add(-Retention) })), 1},
+		{"of what has ended long ago", c.sign(a, change(func(r *wire.Revocation) { r.Before = now.Add(-Retention - time.Millisecond) })), 0},
+		{"without a credential", c.sign(a, parseRevocation("a evict b 0"))[:1], 0},
+		{"with garbage for a credential", [][]byte{c.sign(a, parseRevocation("a evict b 0"))[0], []byte("x")}, 0},
 		{"garbage", [][]byte{[]byte("x"), a.credential}, 0},
 	} {
 		r := c.revocations()
@@ -288,15 +288,15 @@ func TestRevocationsOutOfTheirLimitsAreRefused(t *testing.T) {
 }
 
 // Gossip brings each revocation many times.
-func TestRevocationThatIsHeldCostsNoSignature(t *testing.T) {
+func TestKnownRevocationIsNotVerifiedAgain(t *testing.T) {
 	c := newCluster(t, "demo")
 	var log strings.Builder
 	r := c.revocationsWith(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	a := c.keeper("a")
-	r.Learn(c.sign(a, said("a evict x 1")))
+	r.Learn(c.sign(a, parseRevocation("a evict x 1")))
 	log.Reset()
 	for _, text := range []string{"a evict x 1", "a evict x 0"} {
-		if r.Learn([][]byte{c.sign(a, said(text))[0], []byte("no credential")}); log.Len() > 0 {
+		if r.Learn([][]byte{c.sign(a, parseRevocation(text))[0], []byte("no credential")}); log.Len() > 0 {
 			t.Errorf("%q again is looked at: %s", text, log.String())
 		}
 	}
@@ -308,7 +308,7 @@ func TestFormerRevocationsAreFew(t *testing.T) {
 	r := c.revocations()
 	for ms := range 20 {
 		by := c.keeper(fmt.Sprint("k", ms/2)) // each says it twice
-		r.Learn(c.sign(by, said(fmt.Sprintf("%s evict x %d", by.name, ms))))
+		r.Learn(c.sign(by, parseRevocation(fmt.Sprintf("%s evict x %d", by.name, ms))))
 	}
 	var got []string
 	for one := r.List()[0]; one != nil; one = one.former {
@@ -321,15 +321,15 @@ func TestFormerRevocationsAreFew(t *testing.T) {
 
 // A keeper that was evicted and issued anew is believed at once, though certificates begin a little
 // before they are issued.
-func TestKeeperThatWasIssuedAnewIsBelieved(t *testing.T) {
+func TestReissuedKeeperIsTrusted(t *testing.T) {
 	c := newCluster(t, "demo")
 	r := c.revocations()
-	r.Learn(c.sign(c.keeper("a"), said("a evict k 0")))
+	r.Learn(c.sign(c.keeper("a"), parseRevocation("a evict k 0")))
 	key := keyOf("k anew")
 	issued := must(c.issuer.Node(pki.NodeRequest{
 		Name: "k", SigningKey: key.Public().(ed25519.PublicKey), AgreementKey: [32]byte{9}, Roles: []pki.Role{pki.RoleKeeper},
 	}, now.Add(time.Second)))(t)
-	r.Learn(c.sign(identity{"k", key, issued.Credential}, said("k evict x 1500")))
+	r.Learn(c.sign(identity{"k", key, issued.Credential}, parseRevocation("k evict x 1500")))
 	if got, want := r.texts(), []string{"a evict k 0", "k evict x 1500"}; !slices.Equal(got, want) {
 		t.Errorf("%q counts, want %q", got, want)
 	}
@@ -341,22 +341,22 @@ func TestRevocationsHaveALimit(t *testing.T) {
 	a := c.keeper("a")
 	var log strings.Builder
 	r := c.revocationsWith(slog.New(slog.NewTextHandler(&log, nil)))
-	signed := c.sign(a, said("a ban x 0"))
+	signed := c.sign(a, parseRevocation("a ban x 0"))
 	one := must(VerifyRevocation(r.config.Trust, must(wire.ParseRevocation(signed[0]))(t), signed[1], now))(t)
 	unwritten := persist.NewUnwritten(r.config.Logger)
 	r.config.Unwritten = unwritten
 	byRoot := *one
-	byRoot.byRoot = true
+	byRoot.isByRoot = true
 	for i := range wire.MaxRevocations { // to sign them all would take longer than the other tests
 		another := *one
 		another.former = &byRoot
-		another.Subject = said(fmt.Sprintf("a ban x%d 0", i)).Subject
-		r.held[another.Subject] = &another
+		another.Subject = parseRevocation(fmt.Sprintf("a ban x%d 0", i)).Subject
+		r.bySubject[another.Subject] = &another
 	}
 	for range 2 {
-		r.Learn(c.sign(a, said("a ban more 1")))
+		r.Learn(c.sign(a, parseRevocation("a ban more 1")))
 	}
-	r.Learn(c.sign(a, said("a unban x7 1")))
+	r.Learn(c.sign(a, parseRevocation("a unban x7 1")))
 	if got := r.texts(); len(got) != wire.MaxRevocations || !slices.Contains(got, "a unban x7 1") {
 		t.Errorf("%d are held, want %d, and the unban among them", len(got), wire.MaxRevocations)
 	}
@@ -366,7 +366,7 @@ func TestRevocationsHaveALimit(t *testing.T) {
 	if got := strings.Count(log.String(), "revocation not accepted"); got != 1 {
 		t.Errorf("the limit is logged %d times, want once", got)
 	}
-	if err := r.Say([]*Revocation{one}, now); !errors.Is(err, ErrRevocations) {
+	if err := r.AddOwn([]*Revocation{one}, now); !errors.Is(err, ErrRevocations) {
 		t.Errorf("one more of our own: got %v, want ErrRevocations", err)
 	}
 }
@@ -376,19 +376,19 @@ func TestRevocationsHaveALimit(t *testing.T) {
 func TestKeeperThatFilledTheListCanBeRevoked(t *testing.T) {
 	c := newCluster(t, "demo")
 	a, k := c.keeper("a"), c.keeper("k")
-	eviction := c.sign(a, said("a evict k 0"))
+	eviction := c.sign(a, parseRevocation("a evict k 0"))
 	for _, by := range []string{"itself", "another node"} {
 		r := c.revocations()
-		signed := c.sign(k, said("k ban x 1"))
+		signed := c.sign(k, parseRevocation("k ban x 1"))
 		one := must(VerifyRevocation(r.config.Trust, must(wire.ParseRevocation(signed[0]))(t), signed[1], now))(t)
 		for i := range wire.MaxRevocations {
 			another := *one
-			another.Subject = said(fmt.Sprintf("k ban x%d 0", i)).Subject
-			r.held[another.Subject] = &another
+			another.Subject = parseRevocation(fmt.Sprintf("k ban x%d 0", i)).Subject
+			r.bySubject[another.Subject] = &another
 		}
 		if by == "itself" {
 			own := must(VerifyRevocation(r.config.Trust, must(wire.ParseRevocation(eviction[0]))(t), eviction[1], now))(t)
-			if err := r.Say([]*Revocation{own}, now); err != nil {
+			if err := r.AddOwn([]*Revocation{own}, now); err != nil {
 				t.Error(err)
 			}
 		} else {
@@ -419,7 +419,7 @@ func TestRevocationsAfterARestart(t *testing.T) {
 	if err := first.Load(folder, now); err != nil {
 		t.Fatal(err)
 	}
-	first.Learn(slices.Concat(c.sign(c.keeper("a"), said("a ban x 1")), c.sign(c.keeper("b"), said("b evict y 2"))))
+	first.Learn(slices.Concat(c.sign(c.keeper("a"), parseRevocation("a ban x 1")), c.sign(c.keeper("b"), parseRevocation("b evict y 2"))))
 	if again := load(); len(again.List()) != 2 || again.Digest() != first.Digest() || log.Len() > 0 {
 		t.Errorf("after a restart %q counts, want %q; log: %s", again.texts(), first.texts(), log.String())
 	}
@@ -459,7 +459,7 @@ func TestRevocationsAfterARestart(t *testing.T) {
 
 // A disk that takes nothing keeps nobody valid whom others have revoked; but a keeper says
 // nothing that it cannot keep.
-func TestRevocationsOnADiskThatTakesNothing(t *testing.T) {
+func TestUnwritableDiskBlocksOnlyOwnRevocations(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
 	r := c.revocations()
@@ -469,13 +469,13 @@ func TestRevocationsOnADiskThatTakesNothing(t *testing.T) {
 	if err := r.Load(folder, now); err != nil {
 		t.Fatal(err)
 	}
-	signed := must(wire.ParseRevocation(c.sign(a, said("a evict y 1"))[0]))(t)
+	signed := must(wire.ParseRevocation(c.sign(a, parseRevocation("a evict y 1"))[0]))(t)
 	own := must(VerifyRevocation(r.config.Trust, signed, a.credential, now))(t)
-	if err := r.Say([]*Revocation{own}, now); err == nil || len(r.List()) > 0 || !unwritten.Has(RevocationsFile) {
+	if err := r.AddOwn([]*Revocation{own}, now); err == nil || len(r.List()) > 0 || !unwritten.Has(RevocationsFile) {
 		t.Errorf("of our own: got %v, and %q counts, or that is not noted", err, r.texts())
 	}
 	unwritten.Mark(RevocationsFile, nil)
-	if r.Learn(c.sign(a, said("a evict x 1"))); len(r.List()) != 1 || !unwritten.Has(RevocationsFile) {
+	if r.Learn(c.sign(a, parseRevocation("a evict x 1"))); len(r.List()) != 1 || !unwritten.Has(RevocationsFile) {
 		t.Errorf("of others: %q counts, want that it does and is noted", r.texts())
 	}
 	if err := os.Mkdir(folder.Path, 0o700); err != nil {

@@ -26,10 +26,10 @@ func (r *Revocations) LearnTrustLists(lists [][]byte) {
 	r.config.Logger.Info("trust list learned")
 	r.mu.Lock()
 	next := r.dropOutlivedLocked(r.config.Now())
-	r.noted(r.saveAll(r.kept, next))
-	r.inForce.Store(next)
+	r.noteWrite(r.saveAll(r.folder, next))
+	r.active.Store(next)
 	r.mu.Unlock()
-	r.changed(nil)
+	r.notifyChanged(nil)
 	if r.onList != nil {
 		r.onList()
 	}
@@ -37,13 +37,13 @@ func (r *Revocations) LearnTrustLists(lists [][]byte) {
 
 // saveAll writes the trust lists and then the revocations. The revocations that a list has ended stay on disk until the
 // list is there.
-func (r *Revocations) saveAll(folder persist.Folder, revocations *inForce) error {
+func (r *Revocations) saveAll(folder persist.Folder, revocations *revocationSet) error {
 	if lists := r.config.Trust.TrustLists(); len(lists) > 0 {
 		if err := folder.Write(TrustListsFile, wire.AppendTrustLists(nil, lists)); err != nil {
 			return err
 		}
 	}
-	return revocations.saveInForce(folder)
+	return revocations.save(folder)
 }
 
 // readTrustLists adds the lists of a file to Trust, which verifies them again.
