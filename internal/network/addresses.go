@@ -14,22 +14,24 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// An address in the settings may not be on this host yet: a VPN comes up later, DHCP is slow,
-// an IPv6 address is still tentative. The agent waits for it without a limit. A port may still
-// be in use by an agent that is about to end. The agent waits for that too, but only for
-// link.TakenPatience, since somebody may have started a second agent by mistake.
+// A configured address may not exist on this host yet, for example because a VPN starts later, DHCP is slow,
+// or an IPv6 address is still tentative. The agent waits for such an address without a time limit.
+//
+// A port may still be in use by a previous agent that is exiting. The agent waits for a port only for
+// link.TakenPatience, because the operator may have started a second agent by mistake.
 
-// listenRetryInterval is how often a missing address is tried.
+// listenRetryInterval is the time between two attempts to listen on an unavailable address.
 const listenRetryInterval = 250 * time.Millisecond
 
-// isAddressMissing reports whether an address is not on this host.
+// isAddressMissing reports whether err means that the address is not assigned to this host.
 func isAddressMissing(err error) bool { return errors.Is(err, syscall.EADDRNOTAVAIL) }
 
-// isPortInUse reports whether another program has the port.
+// isPortInUse reports whether err means that another socket is bound to the port.
 func isPortInUse(err error) bool { return errors.Is(err, syscall.EADDRINUSE) }
 
-// awaitAddress calls listen until it succeeds, fails for a reason that does not pass, or the
-// start is called off.
+// awaitAddress retries listen while the address is missing or the port is in use, and notifies the runner of
+// the wait. It gives up if the port stays in use for options.portTimeout. It returns link.ErrCalledOff if
+// startup is cancelled.
 func (a *agent) awaitAddress(options startOptions, setting, address string, listen func() error) error {
 	wait := &link.WaitNotice{Setting: setting, Address: address}
 	said := false
@@ -64,7 +66,7 @@ func (a *agent) awaitAddress(options startOptions, setting, address string, list
 	}
 }
 
-// waitText is the error that clients get meanwhile.
+// waitText returns the error text that RPC clients receive while the agent waits for an address.
 func waitText(w *link.WaitNotice) string {
 	if w.IsInUse {
 		return fmt.Sprintf("the agent is not running yet: another program listens on %s (%s)", w.Address, w.Setting)
@@ -72,8 +74,8 @@ func waitText(w *link.WaitNotice) string {
 	return fmt.Sprintf("the agent is not running yet: it waits for the address %s (%s), which is not on this host; if it is mistyped, correct the setting and restart the agent", w.Address, w.Setting)
 }
 
-// listenOrWait listens for clients or for readers of the metrics. If the address is not on this host
-// yet, it returns a listener that opens later, so that the node can join the cluster.
+// listenOrWait opens the RPC or metrics listener. If the address is not on this host yet, it returns a
+// deferredListener, so that the node can join the cluster in the meantime.
 func (a *agent) listenOrWait(options startOptions, setting, address string, listen func() (net.Listener, error)) (net.Listener, error) {
 	var listener net.Listener
 	err := a.awaitAddress(options, setting, address, func() (err error) {
@@ -85,19 +87,20 @@ func (a *agent) listenOrWait(options startOptions, setting, address string, list
 	return listener, err
 }
 
-// deferredListener is a listener on an address that is not on this host yet, or that another program has.
+// deferredListener is a net.Listener that binds its address as soon as the address exists and the port is
+// free.
 type deferredListener struct {
 	listen       func() (net.Listener, error)
 	placeholder  deferredAddr
-	reportResult func(error) // is called as long as it does not listen, and with nil once it does
+	reportResult func(error) // called after each attempt to listen; nil means success
 
 	mu     sync.Mutex
-	inner  net.Listener // nil: not yet
+	inner  net.Listener // nil until listen succeeds
 	closed chan struct{}
 	once   sync.Once
 }
 
-// deferredAddr is how the banner shows such an address.
+// deferredAddr is the address that a deferredListener reports before it is bound. The banner prints it.
 type deferredAddr string
 
 func (deferredAddr) Network() string  { return "tcp" }
@@ -114,7 +117,7 @@ func (a *agent) listenLater(setting, address string, listen func() (net.Listener
 		case isAddressMissing(err):
 			a.problems.Set(setting, fmt.Sprintf("the address %s (%s) is not on this host: it does not accept connections there", address, setting),
 				"bring its network up, or correct the setting and restart the agent")
-		default: // another program has the port
+		default: // usually the port is in use
 			a.problems.Set(setting, fmt.Sprintf("the agent does not accept connections at %s (%s): %v", address, setting, err),
 				"stop the program that has the port, or correct the setting and restart the agent")
 		}
@@ -127,7 +130,8 @@ func (a *agent) listenLater(setting, address string, listen func() (net.Listener
 	return &deferredListener{listen: listen, placeholder: deferredAddr(address + when), closed: make(chan struct{}), reportResult: failed}
 }
 
-// Accept waits for the address too. Call it from one goroutine.
+// Accept waits until the address can be bound, and then for the next connection. Call it from a single
+// goroutine.
 func (l *deferredListener) Accept() (net.Conn, error) {
 	for {
 		if inner := l.openListener(); inner != nil {
@@ -141,8 +145,8 @@ func (l *deferredListener) Accept() (net.Conn, error) {
 	}
 }
 
-// openListener returns the inner listener. It tries to open it if necessary, and returns nil if
-// that fails.
+// openListener returns the inner listener, and tries to open it first if necessary. It returns nil if that
+// fails or l is closed.
 func (l *deferredListener) openListener() net.Listener {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -180,7 +184,8 @@ func (l *deferredListener) Addr() net.Addr {
 	return l.inner.Addr()
 }
 
-// listenError adds a hint to an error of listening.
+// listenError adds a hint to an error from opening a listener. It wraps link.ErrSetup, unless the port is in
+// use or startup was cancelled.
 func listenError(flag string, at netip.AddrPort, err error) error {
 	switch {
 	case errors.Is(err, link.ErrStartCanceled):

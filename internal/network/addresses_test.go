@@ -18,7 +18,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// waitingAgent is an agent that has not started, and what it tells the runner.
+// waitingAgent returns an agent that has not started, and a channel with its Waiting messages to the runner.
 func waitingAgent(t *testing.T) (*agent, <-chan *link.WaitNotice) {
 	ours, theirs := net.Pipe()
 	runner, network := link.New(ours, link.Runner), link.New(theirs, link.Network)
@@ -96,7 +96,7 @@ func TestWaitForAddressCanBeCancelled(t *testing.T) {
 	})
 }
 
-// Clients are answered as soon as their address is there; nobody waits for it.
+// Startup does not wait for the RPC address. The listener accepts clients as soon as the address exists.
 func TestDeferredListenerOpensWhenAddressAppears(t *testing.T) {
 	a, told := waitingAgent(t)
 	var mu sync.Mutex
@@ -130,7 +130,7 @@ func TestDeferredListenerOpensWhenAddressAppears(t *testing.T) {
 			conn.Close()
 		}
 	}()
-	fail(syscall.EADDRINUSE) // another program was faster
+	fail(syscall.EADDRINUSE) // another program has taken the port first
 	check(t, lab.AwaitFor(t.Context(), 10*time.Second, func(context.Context) error {
 		if problems := problemTexts(a.problems.list()); !strings.Contains(fmt.Sprint(problems), "address already in use") {
 			return fmt.Errorf("while another program has the port, status shows %q", problems)
@@ -139,7 +139,7 @@ func TestDeferredListenerOpensWhenAddressAppears(t *testing.T) {
 	}))
 	fail(nil)
 	for range 2 {
-		<-told // that it waits, and that it listens
+		<-told // one message for the start of the wait, one for its end
 	}
 	conn, err := net.Dial("tcp", listener.Addr().String())
 	check(t, err)

@@ -21,7 +21,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// NewHome is a home with a cluster of its own.
+// newHome creates a home with a new cluster.
 func newHome(t *testing.T) home.Home {
 	t.Helper()
 	at := home.Home(filepath.Join(t.TempDir(), "home"))
@@ -33,12 +33,12 @@ func newHome(t *testing.T) home.Home {
 	return at
 }
 
-// Loopback is settings for an agent that takes any free ports.
+// loopback returns settings for an agent that listens on free loopback ports.
 func loopback() settings.Settings {
 	return settings.Default().Merge(settings.Settings{Bind: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", Profile: string(secgossip.ProfileLocal)})
 }
 
-// listenSilently is a listener that takes connections and says nothing.
+// listenSilently starts a listener that accepts connections and never replies.
 func listenSilently(t *testing.T) (address string, taken <-chan net.Conn) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -93,7 +93,7 @@ func TestAnAgentThatStopsLeavesNothingRunning(t *testing.T) {
 	goleak.VerifyNone(t, leaks)
 }
 
-// Whoever joins by an address where nobody answers is not held up by that.
+// A join to an address that never replies must not delay Close.
 func TestAnAgentThatIsJoiningCanBeStopped(t *testing.T) {
 	at := newHome(t)
 	address, taken := listenSilently(t)
@@ -104,7 +104,7 @@ func TestAnAgentThatIsJoiningCanBeStopped(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.Join()
-		conn := <-taken // it is waiting for an answer now
+		conn := <-taken // the agent is now waiting for a reply
 		if err := a.Close(); err != nil {
 			t.Errorf("%s: %v", what, err)
 		}
@@ -127,7 +127,7 @@ func TestFailedStartLeavesNothingRunning(t *testing.T) {
 	for what, test := range map[string]struct {
 		at    home.Home
 		over  settings.Settings
-		setup bool // whether the same would happen again
+		setup bool // whether the error must wrap link.ErrSetup
 	}{
 		"settings":      {at, settings.Settings{Bind: "host"}, true},
 		"no home":       {home.Home(t.TempDir()), settings.Settings{}, true},
@@ -150,7 +150,7 @@ func TestFailedStartLeavesNothingRunning(t *testing.T) {
 	goleak.VerifyNone(t, leaks)
 }
 
-// Settings that were taken over from elsewhere name the address that config.yaml has already.
+// Imported settings may repeat an address that config.yaml already contains.
 func TestAnAddressThatIsNamedTwiceIsAdvertisedOnce(t *testing.T) {
 	over := settings.Settings{Bind: "127.0.0.1:7946", Advertise: []string{"192.0.2.1", "192.0.2.1:7946", "192.0.2.1:7947", "192.0.2.1"}}
 	plan, err := settings.Default().Merge(over).Plan()
@@ -178,12 +178,12 @@ func TestBannerShowsHandlerUsers(t *testing.T) {
 	}
 }
 
-// The network process asks and is told of handlers and of runs, whole and in order.
+// The network process receives the status of all handlers from the runner, and the answers arrive in order.
 func TestNetworkProcessReceivesHandlerStatus(t *testing.T) {
 	at := newHome(t)
 	settings := loopback()
 	if canRunHandlers(t) {
-		settings.EventHandlers = []string{"member-join=/bin/sh"} // its input is no program: it fails
+		settings.EventHandlers = []string{"member-join=/bin/sh"} // fails, because its input is not a shell script
 	}
 	a, err := Start(at, settings, io.Discard)
 	check(t, err)

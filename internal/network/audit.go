@@ -16,38 +16,42 @@ import (
 )
 
 const (
-	// announceHeadInterval is how often others are told how far the audit log is, if there is news.
+	// announceHeadInterval is how often the node sends the head of its audit log to other members, if the log
+	// has grown.
 	announceHeadInterval = time.Minute
-	// minWitnessInterval is how soon another node may do so again.
+	// minWitnessInterval is the minimum time between two stored audit log heads of the same node.
 	minWitnessInterval = 30 * time.Second
-	// maxRecordsPerClient is how many events and queries of one client have a record of their own in a
-	// second: a client that fires thousands must not push out what others did.
+	// maxRecordsPerClient limits the audit records per second for the events and queries of one client.
+	// Otherwise a client that fires thousands of events could push the records of other clients out of the
+	// log.
 	maxRecordsPerClient = 20
 )
 
-// auditor writes down what was changed or refused, by whom.
+// auditor writes the audit log, which records each change and each refused request with the responsible
+// client.
 type auditor struct {
 	dir string
-	log *audit.Log // nil: there is none
+	log *audit.Log // nil if there is no audit log
 
 	mu            sync.Mutex
-	hasNewRecords bool                   // since others were told
-	counts        map[caller]recordCount // of this second
-	lastWitnessed map[string]time.Time   // when other nodes told us of theirs
+	hasNewRecords bool                   // the log has grown since its head was last announced
+	counts        map[caller]recordCount // events and queries of each client in the current second
+	lastWitnessed map[string]time.Time   // when each node's audit log head was last stored
 
-	readMu sync.Mutex // files are read one at a time, for all callers
+	readMu sync.Mutex // allows only one witnessedHeads call to read the files at a time
 }
 
-// caller is a client: its name, and the id of its token.
+// caller identifies a client by its name and token ID.
 type caller struct{ name, token string }
 
-// recordCount are the events and queries of one client within a second.
+// recordCount counts the events and queries of one client within one second.
 type recordCount struct {
 	records    int
-	unrecorded int // events without a record of their own
+	unrecorded int // events beyond maxRecordsPerClient
 }
 
-// openAudit continues the audit log. While it cannot be written the agent runs on, and says so.
+// openAudit opens the audit log for appending. If the log cannot be written, the agent keeps running and
+// reports a problem.
 func (a *agent) openAudit() {
 	signing := a.identity.Identity.Signing
 	a.audits = &auditor{dir: a.stateDir.State(), counts: make(map[caller]recordCount), lastWitnessed: make(map[string]time.Time)}
@@ -84,11 +88,12 @@ func (a *auditor) add(r audit.Record) {
 	a.log.Add(r)
 }
 
-// unauditedPrefixes are the beginnings of calls that change nothing, and of those that get a record when it is
-// known what they are about.
+// unauditedPrefixes lists the prefixes of RPC method names that get no audit record when the gate allows a
+// call. These methods are read-only, or they are recorded later with more details.
 var unauditedPrefixes = []string{"List", "Get", "Stream", "Prepare", "Estimate", "Follow", "FireEvent", "AskQuery", "Invite", "Revoke"}
 
-// auditCallDecision notes a decision about a call, and whom that was about if it is known.
+// auditCallDecision records the authorization decision for a call. about is the name that the call affects,
+// or empty if that is unknown.
 func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, about string) {
 	what := r.What[strings.LastIndexByte(r.What, '/')+1:]
 	record := audit.Record{What: what, By: string(r.Who), Token: r.Token, Name: about, Detail: "from " + r.Source}
@@ -107,8 +112,8 @@ func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, about string) {
 	a.add(record)
 }
 
-// auditSigned notes an event or a query that this host has accepted. It may be several events that the
-// client signed together, with the id of the first.
+// auditSigned records an event or query that this host has accepted. If the client signed a batch of events,
+// count is the size of the batch and id belongs to the first event.
 func (a *auditor) auditSigned(what string, client caller, name string, id [16]byte, count int, origin string) {
 	if a.log == nil {
 		return
@@ -138,7 +143,8 @@ func (a *auditor) auditSigned(what string, client caller, name string, id [16]by
 	a.add(record)
 }
 
-// flushCounts ends a second. It notes how many events of each client have no record of their own.
+// flushCounts resets the per-second counts. It writes one summary record for each client that exceeded
+// maxRecordsPerClient.
 func (a *auditor) flushCounts() {
 	a.mu.Lock()
 	ended := a.counts
@@ -151,7 +157,8 @@ func (a *auditor) flushCounts() {
 	}
 }
 
-// witness keeps how far the audit log of another node is.
+// witness stores the audit log head (record number and hash) that another node has announced. It stores at
+// most one head per node in minWitnessInterval.
 func (a *auditor) witness(node string, record uint64, hash [32]byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -161,10 +168,10 @@ func (a *auditor) witness(node string, record uint64, hash [32]byte) {
 	}
 	maps.DeleteFunc(a.lastWitnessed, func(_ string, last time.Time) bool { return now.Sub(last) >= minWitnessInterval })
 	a.lastWitnessed[node] = now
-	a.log.Add(audit.Witnessed(node, audit.Head{Number: record, Hash: hash})) // which is no news for others
+	a.log.Add(audit.Witnessed(node, audit.Head{Number: record, Hash: hash})) // not a.add, so that it triggers no announcement
 }
 
-// announceHeadLoop tells other members how far the audit log is, until ctx ends.
+// announceHeadLoop periodically sends the head of the audit log to other members, until ctx is cancelled.
 func (a *auditor) announceHeadLoop(ctx context.Context, node *secgossip.Node) {
 	ticker := time.NewTicker(announceHeadInterval)
 	defer ticker.Stop()
@@ -191,7 +198,8 @@ func (a *auditor) auditHead() audit.Head {
 	return a.log.Head()
 }
 
-// witnessedHeads returns what this node has heard of the audit log of another.
+// witnessedHeads returns the encoded audit log heads that this node has stored for the named node. It answers
+// rpcauth.WitnessQuery.
 func (a *auditor) witnessedHeads(node []byte) ([]byte, error) {
 	a.readMu.Lock()
 	defer a.readMu.Unlock()

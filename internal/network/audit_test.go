@@ -16,8 +16,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// However many events a client signs together, and however many of them have a record: none is
-// missing in the count.
+// The counts in the audit log add up to the number of events, even with signed batches and beyond
+// maxRecordsPerClient.
 func TestAuditLogCountsAllEvents(t *testing.T) {
 	const volleys, together = 3 * maxRecordsPerClient, 10
 	dir := t.TempDir()
@@ -58,7 +58,7 @@ func TestAuditLogCountsAllEvents(t *testing.T) {
 	}
 }
 
-// A member that tells of its log without end fills nobody else's.
+// A member that constantly announces its audit log head must not fill the logs of other members.
 func TestWitnessIsRateLimitedPerNode(t *testing.T) {
 	dir := t.TempDir()
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
@@ -68,7 +68,7 @@ func TestWitnessIsRateLimitedPerNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		a := &auditor{log: log, lastWitnessed: make(map[string]time.Time)}
-		for number := range uint64(100) { // of 99 seconds
+		for number := range uint64(100) { // spans 99 seconds
 			a.witness("web-2", number, [32]byte{})
 			a.witness(fmt.Sprint("gone-", number), number, [32]byte{})
 			time.Sleep(time.Second)
@@ -85,7 +85,7 @@ func TestWitnessIsRateLimitedPerNode(t *testing.T) {
 	}
 }
 
-// An audit log that cannot be opened at the start is opened as soon as it can, as `status` says.
+// If the audit log cannot be opened at startup, the agent reports a problem and retries until it succeeds.
 func TestAuditLogIsOpenedWhenTheDiskAllowsIt(t *testing.T) {
 	at := newHome(t)
 	a, err := Start(at, loopback(), io.Discard)

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// banner describes the running agent, in the format of Serf.
+// banner returns the startup message that describes the agent, in the format of Serf.
 func (a *agent) banner() string {
 	rows := [][2]string{
 		{"Cluster", fmt.Sprintf("'%s' (%s)", a.identity.Trust.ClusterName(), a.identity.Trust.Cluster())},
@@ -23,14 +23,14 @@ func (a *agent) banner() string {
 	for _, row := range rows {
 		text += fmt.Sprintf("    %15s: %s\n", row[0], row[1])
 	}
-	if out := a.node.ShutOut(); out != nil { // on record since an earlier run
+	if out := a.node.ShutOut(); out != nil { // stored by an earlier run
 		text += fmt.Sprintf("\n==> WARNING: %s.\n    Next: %s\n", out.Error(), out.Hint())
 	}
 	return text + "\n==> Log data will now stream in as it occurs:\n\n"
 }
 
-// encryptionText names the cipher of the packets and the epoch of the start. Members may already have
-// brought a newer one, which the log shows.
+// encryptionText returns the packet cipher and the epoch at startup. The node may have received a newer epoch
+// since then, which appears in the log.
 func (a *agent) encryptionText() string {
 	if a.epoch == 0 {
 		return "AES-256-GCM, no epoch yet"

@@ -10,17 +10,18 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// callDispatcher answers the clients that the gate lets in. Until the node runs they get an error that
-// says what the agent waits for. The zero value is ready to use.
+// callDispatcher is an http.Handler that forwards authorized RPC calls to the service. Until the node runs,
+// it returns an error that explains what the agent is waiting for. The zero value is ready to use.
 type callDispatcher struct {
 	waitReason atomic.Pointer[string]
 	handler    atomic.Pointer[http.Handler]
 }
 
-// setWaitReason sets that error; empty for a general one.
+// setWaitReason sets the error text that clients receive until the node runs. An empty text selects a generic
+// message.
 func (c *callDispatcher) setWaitReason(why string) { c.waitReason.Store(&why) }
 
-// setHandler lets handler answer from now on.
+// setHandler forwards all further calls to handler.
 func (c *callDispatcher) setHandler(handler http.Handler) { c.handler.Store(&handler) }
 
 func (c *callDispatcher) ServeHTTP(w http.ResponseWriter, r *http.Request) {

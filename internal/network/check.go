@@ -17,9 +17,9 @@ import (
 	"github.com/secgossip/secgossip/internal/sockets"
 )
 
-// CheckAddresses reports addresses to listen on that are not on this host now, ports that
-// another program than the home's own agent has, and ports that two settings name. It leaves
-// none open.
+// CheckAddresses tests whether an agent could listen on its configured addresses. The error lists addresses
+// that are not on this host, ports that are in use or privileged, and ports that appear in two settings. A
+// port that the home's own agent uses is not an error. CheckAddresses closes all sockets before it returns.
 func CheckAddresses(at home.Home, plan settings.Plan) error {
 	var problems []error
 	var open []io.Closer
@@ -28,20 +28,20 @@ func CheckAddresses(at home.Home, plan settings.Plan) error {
 			socket.Close()
 		}
 	}()
-	var figures netip.AddrPort // invalid: none, or a socket in the file system
+	var figures netip.AddrPort // invalid if metrics are off or use a Unix socket
 	if plan.MetricsNetwork == "tcp" {
-		figures, _ = netip.ParseAddrPort(plan.MetricsAddr) // the plan has parsed it
+		figures, _ = netip.ParseAddrPort(plan.MetricsAddr) // Plan has validated it
 	}
 	for _, one := range []struct {
 		flag string
 		addr netip.AddrPort
 	}{{"bind", plan.Bind}, {"rpc-addr", plan.RPC}, {metricsAddr, figures}} {
 		if !one.addr.IsValid() {
-			continue // the plan's error says so
+			continue // not set, or Plan has reported the error
 		}
 		sockets, err := tryAddress(one.addr, one.flag == "bind")
 		open = append(open, sockets...)
-		// The one for metrics is opened before that.
+		// Only the metrics port is opened before the agent drops its privileges.
 		if err == nil && os.Geteuid() == 0 && one.flag != metricsAddr && one.addr.Port() > 0 && one.addr.Port() < ports.FirstFree() {
 			err = syscall.EACCES // the agent drops root's privileges before it listens
 		}
@@ -51,7 +51,7 @@ func CheckAddresses(at home.Home, plan settings.Plan) error {
 			problems = append(problems, fmt.Errorf("%s: address %s is not on this host now%.0w", one.flag, one.addr.Addr(), err))
 		case isPortInUse(err):
 			taken := portInUseError(one.flag, one.addr)
-			if ports.Listener(one.addr.String()) == strconv.Itoa(os.Getpid()) { // by the setting before
+			if ports.Listener(one.addr.String()) == strconv.Itoa(os.Getpid()) { // opened for an earlier setting
 				taken.Next = "two settings name this port: bind, rpc-addr and metrics-addr need one each"
 			} else {
 				taken.Next = ports.Hint(taken.Next, ports.Program(one.addr.String()))
@@ -71,7 +71,8 @@ func CheckAddresses(at home.Home, plan settings.Plan) error {
 	return errors.Join(problems...)
 }
 
-// tryAddress listens as an agent would. Close what it returns, also with an error.
+// tryAddress opens a TCP listener and, if packets is true, a UDP socket. The caller must close the returned
+// sockets, even if there is an error.
 func tryAddress(at netip.AddrPort, packets bool) (open []io.Closer, err error) {
 	listener, err := sockets.Listen(at)
 	if err != nil {
@@ -87,8 +88,8 @@ func tryAddress(at netip.AddrPort, packets bool) (open []io.Closer, err error) {
 	return []io.Closer{listener, conn}, nil
 }
 
-// isOwnAgentListening reports whether the home's running agent listens at an address. If it cannot be seen
-// who does, it counts as that agent, provided that one runs.
+// isOwnAgentListening reports whether the running agent of the home listens on addr. If an agent is running
+// and the listening process cannot be determined, it returns true.
 func isOwnAgentListening(at home.Home, addr netip.AddrPort) bool {
 	agent := at.LockedBy()
 	if agent == "" {

@@ -16,7 +16,7 @@ func TestCheckNamesAddressesThatAnAgentCannotOpen(t *testing.T) {
 	at := newHome(t)
 	for what, test := range map[string]struct {
 		metrics string
-		want    string // of the problem and its next step; empty: there is none
+		want    string // prefix of the error and its hint; empty for no error
 	}{
 		"all free":          {"127.0.0.1:0", ""},
 		"a socket":          {"unix:" + t.TempDir() + "/figures", ""},
@@ -39,7 +39,7 @@ func TestCheckNamesAddressesThatAnAgentCannotOpen(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", what, got, test.want)
 		}
 	}
-	// Nothing stays open.
+	// CheckAddresses must have closed its sockets.
 	again, err := net.Listen("tcp", addr)
 	check(t, err)
 	check(t, again.Close())

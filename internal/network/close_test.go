@@ -43,11 +43,11 @@ func TestCloseWaitsForBackgroundTasks(t *testing.T) {
 		t.Fatal(err)
 	}
 	var ring error
-	ended := false // the race detector, too, sees it when nobody waits for this
+	ended := false // unsynchronized, so that the race detector notices if Close does not wait
 	if !a.runInBackground(func() {
 		<-a.ctx.Done()
 		for range 100_000 {
-			runtime.Gosched() // let Close come as far as it can
+			runtime.Gosched() // lets Close proceed as far as it can
 		}
 		_, ring = a.identity.Keyring.Keyring().Primary().Secret.Derive(nil, []byte("test"), 32)
 		ended = true
@@ -81,7 +81,7 @@ func TestSecondAgentDoesNotTouchLockedHome(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// What a second agent would stumble over, if it looked.
+	// Remove the bundle, so that a second agent that reads the home would fail with a different error.
 	bundle := filepath.Join(string(at), "bundle.pem")
 	if err := os.Rename(bundle, bundle+".away"); err != nil {
 		t.Fatal(err)

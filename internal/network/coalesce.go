@@ -12,20 +12,19 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// Events often come in bursts: a switch that reboots takes a whole rack with it, and of a
-// hundred events for a hundred changes only the last one matters. Handlers and streams get
-// them coalesced, as from Serf: together, after quantum, or as soon as nothing has come for
-// quiescent. Member events and events of clients are gathered separately.
+// Events often arrive in bursts, for example when a switch reboots and a whole rack fails. As in Serf, the
+// agent coalesces them for handlers and streams. It delivers a batch coalescePeriod after the first event, or
+// earlier if no event arrives for quiescentPeriod. Member events and user events have separate batches.
 const (
 	coalescePeriod  = 3 * time.Second
 	quiescentPeriod = time.Second
 )
 
-// batchTimer decides when gathered events are delivered.
+// batchTimer decides when a coalescer delivers its pending events.
 type batchTimer struct {
-	wake      chan struct{} // gets a token when something was gathered
-	deliver   func()        // delivers everything that was gathered
-	isStopped atomic.Bool   // set by stopWaves: everything is delivered at once
+	wake      chan struct{} // signals that an event was added
+	deliver   func()        // delivers all pending events
+	isStopped atomic.Bool   // set by stop; later events are delivered immediately
 
 	deliverMu sync.Mutex // held during a delivery, so that stop waits for it
 }
@@ -34,8 +33,8 @@ func newBatchTimer(deliver func()) *batchTimer {
 	return &batchTimer{wake: make(chan struct{}, 1), deliver: deliver}
 }
 
-// schedule reports that something was gathered. It is delivered with the rest, or at once after
-// stop. Gather it before the call, so that stop misses nothing.
+// schedule arranges the delivery of a new pending event with the current batch. After stop, it delivers
+// immediately. Add the event before calling schedule, so that a concurrent stop cannot miss it.
 func (w *batchTimer) schedule() {
 	if w.isStopped.Load() {
 		w.flush()
@@ -53,13 +52,13 @@ func (w *batchTimer) flush() {
 	w.deliver()
 }
 
-// stop delivers what is gathered. From then on events are delivered at once.
+// stop delivers the pending events. Later events are delivered immediately.
 func (w *batchTimer) stop() {
 	w.isStopped.Store(true)
 	w.flush()
 }
 
-// run delivers until ctx ends. Events that are still gathered then are left to stopWaves.
+// run delivers batches until ctx is cancelled. Call stop to deliver the remaining events.
 func (w *batchTimer) run(ctx context.Context) {
 	for {
 		select {
@@ -74,7 +73,7 @@ func (w *batchTimer) run(ctx context.Context) {
 	}
 }
 
-// awaitBatch waits until it is time to deliver. It returns false when ctx ends.
+// awaitBatch waits until the current batch is due. It returns false if ctx is cancelled.
 func (w *batchTimer) awaitBatch(ctx context.Context) bool {
 	longest, quiet := time.NewTimer(coalescePeriod), time.NewTimer(quiescentPeriod)
 	defer longest.Stop()
@@ -93,9 +92,9 @@ func (w *batchTimer) awaitBatch(ctx context.Context) bool {
 	}
 }
 
-// kindUpdate is the only one of Serf's kinds that is delivered several times in a row for one
-// member. The kinds that Serf does not have come in addition to one of Serf's, and neither
-// replaces the other.
+// Member event kinds that the coalescer treats specially. Among Serf's kinds, only kindUpdate may be
+// delivered twice in a row for the same member. kindEvict and kindQuarantine do not exist in Serf. They are
+// delivered in addition to a Serf event and never replace it.
 const (
 	kindUpdate     = "member-update"
 	kindReap       = "member-reap"
@@ -103,24 +102,25 @@ const (
 	kindQuarantine = "member-quarantine"
 )
 
-// memberCoalescer gathers member events. For each member it holds at most one event of Serf's kinds,
-// one of each other kind, and the kind that was delivered last, until the member is reaped.
+// memberCoalescer coalesces member events. For each member it stores at most one pending event of Serf's
+// kinds, and one of each other kind. It also remembers the last delivered kind until the member is reaped.
 type memberCoalescer struct {
 	*batchTimer
 	emit func(kind string, members []secgossip.Member)
 
 	mu      sync.Mutex
-	pending map[pendingKey]memberChange // the newest event
-	last    map[string]string           // by member: which of Serf's kinds was delivered last
+	pending map[pendingKey]memberChange // newest undelivered event for each key
+	last    map[string]string           // last delivered Serf event kind, by member name
 }
 
-// pendingKey is a member, and the kind unless it is one of Serf's.
+// pendingKey identifies a pending member event. extraKind is empty for Serf's kinds, so that these replace
+// each other.
 type pendingKey struct{ member, extraKind string }
 
 type memberChange struct {
 	kind      string
 	member    secgossip.Member
-	hasUpdate bool // an update came after it
+	hasUpdate bool // a member-update was merged into this event
 }
 
 func newMemberCoalescer(tell func(kind string, members []secgossip.Member)) *memberCoalescer {
@@ -129,7 +129,7 @@ func newMemberCoalescer(tell func(kind string, members []secgossip.Member)) *mem
 	return c
 }
 
-// add gathers an event.
+// add queues a member event. It replaces the pending event with the same key.
 func (c *memberCoalescer) add(kind string, m secgossip.Member) {
 	key := pendingKey{member: m.Name}
 	if kind == kindEvict || kind == kindQuarantine {
@@ -137,7 +137,8 @@ func (c *memberCoalescer) add(kind string, m secgossip.Member) {
 	}
 	next := memberChange{kind: kind, member: m}
 	c.mu.Lock()
-	// Long tags come a moment after their member, who has joined all the same.
+	// Large tags arrive as an update shortly after the join. That update must not hide the pending join
+	// event.
 	if before, ok := c.pending[key]; ok && kind == kindUpdate && before.kind != kindUpdate {
 		next.kind, next.hasUpdate = before.kind, true
 	}
@@ -174,23 +175,22 @@ func (c *memberCoalescer) emitPending() {
 	}
 }
 
-// eventCoalescer gathers those events of clients that may be coalesced. Of each name only the
-// events with the latest Lamport time are delivered. The others count as handled: the node's
-// journal has them.
+// eventCoalescer coalesces user events that have the Coalesce flag. For each name, it delivers only the
+// events with the latest Lamport time. Superseded events count as handled, and remain in the node's journal.
 type eventCoalescer struct {
 	*batchTimer
 	emit         func(secgossip.Event)
 	onSuperseded func(secgossip.Event)
 
 	mu          sync.Mutex
-	pending     []secgossip.Event // in the order of arrival
-	latestLTime map[string]uint64 // by name: the Lamport time of those in pending
-	bytes       int               // size of pending
+	pending     []secgossip.Event // undelivered events in order of arrival
+	latestLTime map[string]uint64 // Lamport time of the pending events, by event name
+	bytes       int               // total size of the pending events
 }
 
 const (
-	// maxPendingEvents and maxGatheredBytes bound pending. When it is full it is delivered at once,
-	// so that nothing is lost.
+	// maxPendingEvents and maxPendingBytes limit a batch of user events. A full batch is delivered
+	// immediately, so that no event is lost.
 	maxPendingEvents = 1024
 	maxPendingBytes  = 4 << 20
 )
@@ -201,13 +201,13 @@ func newEventCoalescer(tell, leftOut func(secgossip.Event)) *eventCoalescer {
 	return c
 }
 
-// canCoalesce reports whether an event is gathered. One that could expire before it is
-// delivered is not.
+// canCoalesce reports whether e has the Coalesce flag and cannot expire before its batch is delivered.
 func (c *eventCoalescer) canCoalesce(e secgossip.Event, now time.Time) bool {
 	return e.Coalesce && e.Expires.After(now.Add(coalescePeriod+quiescentPeriod))
 }
 
-// add gathers an event.
+// add queues e and drops the events of the same name that have an older Lamport time. If a newer event is
+// pending, add drops e.
 func (c *eventCoalescer) add(e secgossip.Event) {
 	c.mu.Lock()
 	newest, ok := c.latestLTime[e.Name]

@@ -19,7 +19,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// runMemberCoalescer runs a story in virtual time and returns what is delivered: "3s member-join a b".
+// runMemberCoalescer runs a scenario in virtual time and returns the deliveries in the form "3s member-join a
+// b".
 func runMemberCoalescer(t *testing.T, story func(add func(kind string, names ...string))) (got []string, c *memberCoalescer) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -56,7 +57,7 @@ func wantDelivered(t *testing.T, got []string, want ...string) {
 func TestMemberEventsAreGroupedByKind(t *testing.T) {
 	got, _ := runMemberCoalescer(t, func(add func(string, ...string)) {
 		add("member-join", "b", "a", "d")
-		add("member-failed", "d") // the newest counts
+		add("member-failed", "d") // replaces the pending join
 	})
 	wantDelivered(t, got, "1s member-failed d", "1s member-join a b")
 }
@@ -89,14 +90,14 @@ func TestUpdateRightAfterAJoinDoesNotHideIt(t *testing.T) {
 		add("member-join", "a")
 		add("member-update", "a")
 		time.Sleep(10 * time.Second)
-		add("member-failed", "a") // and it is back at once, with other tags
+		add("member-failed", "a") // the member returns immediately with other tags
 		add("member-join", "a")
 		add("member-update", "a")
 	})
 	wantDelivered(t, got, "1s member-join a", "11s member-update a")
 }
 
-// An eviction is told beside what Serf calls it, each time that there is one.
+// Every eviction is delivered in addition to Serf's member-failed event.
 func TestEvictionIsDeliveredInAdditionToSerfKinds(t *testing.T) {
 	got, _ := runMemberCoalescer(t, func(add func(string, ...string)) {
 		for range 2 {
@@ -111,8 +112,8 @@ func TestEvictionIsDeliveredInAdditionToSerfKinds(t *testing.T) {
 		"21s member-join a", "31s member-evict a", "31s member-failed a")
 }
 
-// runEventCoalescer runs a story of events in virtual time and returns what is delivered, as
-// "1s deploy:2", and what a later event stood for.
+// runEventCoalescer runs a scenario in virtual time. It returns the deliveries in the form "1s deploy:2", and
+// the superseded events.
 func runEventCoalescer(t *testing.T, story func(add func(name string, ltime uint64, payload string), c *eventCoalescer)) (got, leftOut []string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -155,8 +156,8 @@ func TestCoalescedEventsThatDoNotStopAreDeliveredInTime(t *testing.T) {
 	wantDelivered(t, got, "3s deploy:4", "5.9s deploy:7")
 }
 
-// Threat C10: whoever may fire events of any name makes an agent gather no more than
-// this, and loses none of them.
+// Threat C10: a client that may fire events with any name cannot grow the batch beyond its limits, and no
+// event is lost.
 func TestFullBatchOfEventsIsDeliveredAtOnce(t *testing.T) {
 	got, leftOut := runEventCoalescer(t, func(add func(string, uint64, string), _ *eventCoalescer) {
 		for i := range maxPendingEvents + 1 {
@@ -203,7 +204,7 @@ func TestPendingEventsAreDeliveredWhenTheAgentStops(t *testing.T) {
 	wantDelivered(t, members, "member-join a", "member-leave a")
 }
 
-// Streams get an event that may be coalesced when its wave is over, and any other at once.
+// Streams receive an event with the Coalesce flag when its batch is due, and other events immediately.
 func TestStreamsReceiveCoalescedEventsAfterQuiescentPeriod(t *testing.T) {
 	public, err := newHome(t).LoadPublic("", time.Now())
 	if err != nil {

@@ -9,18 +9,21 @@ import (
 	"github.com/secgossip/secgossip/internal/retry"
 )
 
-// The keepers tell each other whom they have let in, so that each knows it when another one is away. The runner has the
-// list of this one.
+// Keepers exchange their lists of enrolled hosts and clients, so that each keeper has the full list while
+// another keeper is down. The runner stores the local list.
 
 const (
-	// firstExchangeDelay is how long after its start a keeper asks the others, and exchangeEvery how often after that.
+	// A keeper requests the lists of other keepers firstExchangeDelay after startup, and then every
+	// exchangeInterval.
 	firstExchangeDelay = 10 * time.Second
 	exchangeInterval   = 10 * time.Minute
-	// exchangeTimeout is how long they may take. Clients wait for it.
+	// exchangeTimeout limits the wait for other keepers. It is short because client calls wait for the
+	// exchange.
 	exchangeTimeout = 2 * time.Second
 )
 
-// syncEnrollments returns whom all keepers have let in, and by name the keepers that do not say it now.
+// syncEnrollments merges the enrollment lists of the other keepers into the local list. It returns the merged
+// list and the names of the keepers that did not answer.
 func (a *agent) syncEnrollments(ctx context.Context) (enrollments.List, []string, error) {
 	own, err := a.runner.Exchange(ctx, nil)
 	if err != nil {
@@ -38,7 +41,8 @@ func (a *agent) syncEnrollments(ctx context.Context) (enrollments.List, []string
 	return all, silent, err
 }
 
-// serveEnrollments answers another keeper that asks whom this one has let in.
+// serveEnrollments returns the local enrollment list for another keeper. It returns nil if the list has the
+// given digest, because that keeper then has the same list.
 func (a *agent) serveEnrollments(digest [32]byte) ([]byte, error) {
 	own, err := a.runner.Exchange(a.ctx, nil)
 	if err != nil || sha256.Sum256(own) == digest {
@@ -47,7 +51,7 @@ func (a *agent) serveEnrollments(digest [32]byte) ([]byte, error) {
 	return own, nil
 }
 
-// syncEnrollmentsLoop asks the other keepers now and then, until the agent stops.
+// syncEnrollmentsLoop periodically calls syncEnrollments on a keeper, until the agent stops.
 func (a *agent) syncEnrollmentsLoop() {
 	for pause := firstExchangeDelay; retry.Sleep(a.ctx, pause); pause = exchangeInterval {
 		if !a.mayHaveIssuer() {

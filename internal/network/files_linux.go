@@ -16,14 +16,14 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// landlockTruncateABI is the Landlock ABI (Linux 6.2) that also controls truncation. With an
-// older one the filter of system calls refuses it.
+// landlockTruncateABI is the first Landlock ABI version (Linux 6.2) that controls truncation. With older
+// versions, the seccomp filter blocks truncation instead.
 const landlockTruncateABI = 3
 
-// fileLayer describes what keeps the network process from files that it does not need.
+// fileLayer describes the mechanism that restricts the file access of the network process.
 type fileLayer struct {
-	mechanism string // empty: only the modes of the files
-	problem   error  // why it is not in force
+	mechanism string // empty if only file permissions apply
+	problem   error  // why the mechanism is not in force, or nil
 }
 
 func (l fileLayer) isEnforced() bool { return l.mechanism != "" && l.problem == nil }
@@ -36,7 +36,7 @@ func (l fileLayer) missingText() string {
 	return modes + ": this kernel has no Landlock (Linux 5.13), and an agent that is not root, or lacks CAP_SYS_ADMIN, no mounts of its own"
 }
 
-// landlockABI returns the version of Landlock that the kernel has, 0 for none.
+// landlockABI returns the Landlock ABI version of the kernel, or 0 if Landlock is unavailable.
 func landlockABI() int {
 	version, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)
 	if errno != 0 {
@@ -45,16 +45,15 @@ func landlockABI() int {
 	return int(version)
 }
 
-// WantsOwnMounts reports whether to start the network process in a mount namespace of its
-// own. It then hides the files that it does not need, which takes root, and is done where
-// the kernel has no Landlock.
+// WantsOwnMounts reports whether the network process should start in a new mount namespace, where it can hide
+// the files that it does not need. This is the fallback for kernels without Landlock, and it requires root.
 func WantsOwnMounts() bool { return os.Geteuid() == 0 && landlockABI() == 0 }
 
-// restrictFiles restricts this process to the files that an agent needs while it runs, by the
-// given version of Landlock.
+// restrictFiles uses Landlock with the given ABI version to restrict this process to the files that a running
+// agent needs.
 //
-// In node/ it may write files but not read them, since it has the keys already. Only the two
-// versions of the keyring stay readable.
+// The process may write files in node/ but not read them, because it has already loaded the keys. Only the
+// current and the previous keyring file stay readable.
 func restrictFiles(abi int, order *link.StartConfig, socketFolder string) error {
 	const (
 		look  = llsyscall.AccessFSReadFile | llsyscall.AccessFSReadDir
@@ -96,12 +95,12 @@ func restrictFiles(abi int, order *link.StartConfig, socketFolder string) error 
 	return nil
 }
 
-// systemPaths returns what this process goes on reading: what it takes to look up names
-// and the local time, and the number of processors that it may use. That includes all of
-// /etc and the folder of the list of name servers, since files there are replaced while
-// the agent runs. The exception is a home in /etc whose files the process could read by
-// their modes, because it runs as their owner: then single files are named, and the
-// runner tells it about new name servers.
+// systemPaths returns the system folders and files that must stay readable. The process needs them for name
+// resolution, the time zone and the CPU limit. They include all of /etc and the folder of resolv.conf,
+// because files there may be replaced while the agent runs.
+//
+// If the home is in /etc and the process has not switched users, access to /etc would expose the home's
+// files. In that case systemPaths lists single files, and the runner sends changes of the name servers.
 func systemPaths(at home.Home, switched bool) (dirs, files []string) {
 	dirs = []string{"/usr/share/zoneinfo", "/sys/fs/cgroup"}
 	resolv, err := filepath.EvalSymlinks("/etc/resolv.conf")

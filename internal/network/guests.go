@@ -19,19 +19,19 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// enrollServer serves hosts that come to the gossip port of a keeper with an invitation. The runner
-// decides what they get: this process does not have the issuer's key.
+// enrollServer serves enrolling hosts, which connect to the gossip port of a keeper with an invitation. It
+// forwards their requests to the runner, because only the runner has the issuing key.
 type enrollServer struct {
 	agent   *agent
-	isReady atomic.Bool // the agent has its node: nobody is served before
+	isReady atomic.Bool // false until the node runs; no host is served before that
 
 	mu            sync.Mutex
-	seenPreambles slots.Seen // knocks: a recorded one opens nothing
+	seenPreambles slots.Seen // accepted connection preambles, to reject replays
 }
 
-// matchPreamble returns who serves a host that begins with this knock, nil if it was not made with
-// an invitation that is alive. Unauthenticated peers can have it called as often as they
-// like.
+// matchPreamble returns the function that serves a connection with this preamble. It returns nil if the
+// preamble is a replay or belongs to no unexpired invitation. Unauthenticated peers can trigger any number of
+// calls.
 func (g *enrollServer) matchPreamble(knock [enroll.KnockSize]byte) secgossip.Guest {
 	if !g.isReady.Load() {
 		return nil
@@ -46,7 +46,7 @@ func (g *enrollServer) matchPreamble(knock [enroll.KnockSize]byte) secgossip.Gue
 	return nil
 }
 
-// recordPreamble reports whether a knock has not come before.
+// recordPreamble stores a preamble in the replay cache and reports whether it is new.
 func (g *enrollServer) recordPreamble(knock [enroll.KnockSize]byte) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -64,14 +64,16 @@ func (g *enrollServer) serveEnrollee(conn *tls.Conn, guest link.Invitation, v en
 	}, g.preambleSecret)
 }
 
-// preambleSecret returns the cluster's knock secret, which a new node needs to reach the others.
+// preambleSecret returns the cluster's secret for connection preambles, which a new node needs to connect to
+// members.
 func (g *enrollServer) preambleSecret() ([]byte, error) {
 	secret := bytes.NewBuffer(make([]byte, 0, 32))
 	_, err := g.agent.identity.Keyring.Keyring().Knock().WriteTo(secret)
 	return secret.Bytes(), err
 }
 
-// answerRequest has the runner answer a request, and adds what a node needs to join.
+// answerRequest forwards an enrollment request to the runner and records the result in the audit log. If the
+// request is granted, it adds the addresses that the enrollee should contact.
 func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitation, source, local net.Addr) (*enroll.Answer, error) {
 	a := g.agent
 	inUse := ""
@@ -82,7 +84,8 @@ func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitat
 		inUse = service.NameConflict(holder, guest.MayReplace)
 	}
 	if guest.Client || guest.Hosts > 0 {
-		// Another keeper may have let in a client or a host of this name meanwhile. The runner judges that.
+		// Another keeper may have enrolled this name in the meantime. Update the list, so that the runner can
+		// detect that.
 		if _, _, err := a.syncEnrollments(a.ctx); err != nil {
 			return nil, err
 		}
@@ -103,7 +106,7 @@ func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitat
 		if guest.Client {
 			answer.Join = a.rpcAddressesFor(local)
 		} else {
-			met := a.liveAddresses() // others too, in case this node is away
+			met := a.liveAddresses() // includes other members, in case this node is down
 			answer.Join, answer.Profile = met[:min(len(met), enroll.MaxJoin)], a.settings.Profile
 		}
 	case enroll.Used:
@@ -119,8 +122,8 @@ func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitat
 	return answer, nil
 }
 
-// rpcAddressesFor returns where a client calls this agent that has come to a local address of the
-// gossip port. It is nothing if only this host can.
+// rpcAddressesFor returns the RPC address for an enrolling client that reached the gossip port at the address
+// local. It returns nil if that RPC address would be reachable only from this host.
 func (a *agent) rpcAddressesFor(local net.Addr) []string {
 	at := a.plan.RPC
 	if tcp, ok := local.(*net.TCPAddr); ok && at.Addr().IsUnspecified() {
@@ -132,7 +135,8 @@ func (a *agent) rpcAddressesFor(local net.Addr) []string {
 	return []string{at.String()}
 }
 
-// warnInvitationExhausted warns that more hosts have come by an invitation than it is for: one of them may not be the operator's.
+// warnInvitationExhausted reports that more hosts have presented an invitation than it allows. One of the
+// enrolled hosts may belong to an attacker.
 func (a *agent) warnInvitationExhausted(guest link.Invitation, source net.Addr) {
 	id := rpcauth.InvitationName(guest.Host)
 	a.warnOfInvitation(string(id),
@@ -140,7 +144,8 @@ func (a *agent) warnInvitationExhausted(guest link.Invitation, source net.Addr) 
 		"look through `secgossip members`, and evict what is not yours. Then invite this host. This warning ends after a day")
 }
 
-// warnInvitationReused warns that two hosts have used one invitation: somebody has read the line.
+// warnInvitationReused reports that a second host has presented a single-use invitation, which means that the
+// invitation has leaked.
 func (a *agent) warnInvitationReused(name string, source net.Addr) {
 	what := fmt.Sprintf("the invitation of %s was used by a second host, %s, which got nothing", name, source)
 	next := fmt.Sprintf("if %s is not the host that you invited, `secgossip evict %s`, and invite it again. If it is, do nothing: this warning ends after a day", name, name)

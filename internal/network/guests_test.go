@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// A client is told of the agent's port only where it can reach it.
+// An enrolling client receives the RPC address only if that address is reachable from other hosts.
 func TestInvitedClientReceivesReachableRPCAddress(t *testing.T) {
 	for _, test := range []struct {
 		rpc, came string
@@ -34,7 +34,7 @@ func TestInvitedClientReceivesReachableRPCAddress(t *testing.T) {
 	}
 }
 
-// Each host that comes with a used invitation is warned of for a day.
+// Each reuse of an invitation restarts the 24-hour warning.
 func TestWarningOfASecondHostLastsADay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &agent{logger: slog.New(slog.DiscardHandler)}
@@ -52,7 +52,7 @@ func TestWarningOfASecondHostLastsADay(t *testing.T) {
 	})
 }
 
-// Whoever has recorded the knock of an invited host gets no answer, and no host does after its time.
+// The server rejects a replayed preamble, and the preamble of an expired invitation.
 func TestEnrollmentPreambleIsAcceptedOnce(t *testing.T) {
 	runner := runnerclient.New(nil)
 	g := &enrollServer{agent: &agent{runner: runner}}

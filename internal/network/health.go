@@ -9,11 +9,12 @@ import (
 )
 
 const (
-	healthCheckInterval  = 5 * time.Second // how often the agent looks for changes
-	healthReportInterval = time.Minute     // how often it reports without a change: three times within WatchdogSec=
+	healthCheckInterval  = 5 * time.Second // time between checks for a change
+	healthReportInterval = time.Minute     // maximum time between reports; a third of systemd's WatchdogSec
 )
 
-// reportHealth reports the state of this node to the runner until the agent stops.
+// reportHealth sends the number of live members and the current problems to the runner, until the agent
+// stops.
 func (a *agent) reportHealth(l *link.Link) {
 	look := time.NewTicker(healthCheckInterval)
 	defer look.Stop()

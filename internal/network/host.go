@@ -11,8 +11,8 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// listenHost opens the socket by which this host asks its agent. That must be done while the process
-// may still write to the folder. Without it the host is a member all the same.
+// listenHost opens the Unix socket through which local commands call the agent. Call it while the process may
+// still write to the socket's folder. A failure is only logged, because the node works without the socket.
 func (a *agent) listenHost() {
 	const key = "socket"
 	gid, err := groupID(a.settings.LocalGroup)
@@ -25,7 +25,7 @@ func (a *agent) listenHost() {
 	}
 }
 
-// groupID returns the number of a group, and -1 for none.
+// groupID returns the ID of a group that is given by name or number. It returns -1 for an empty name.
 func groupID(name string) (int, error) {
 	if name == "" {
 		return -1, nil
@@ -42,7 +42,7 @@ func groupID(name string) (int, error) {
 	return strconv.Atoi(group.Gid)
 }
 
-// serveHost answers calls through the socket.
+// serveHost serves RPC calls on the local Unix socket, if it is open.
 func (a *agent) serveHost() {
 	if a.hostPort.Listener == nil {
 		return

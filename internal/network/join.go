@@ -16,10 +16,12 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// Join contacts the addresses in the settings: those of join once, of which at least one
-// must answer, if only by another program, and then those of retry-join until one answers or
-// retry-max is reached. It returns at once; the channel gets the result of each part. Then it
-// looks for members that are missing, until the agent stops. Call it only once.
+// Join joins the cluster in the background. It may be called only once.
+//
+// First it contacts the addresses of the join setting once. That fails if no address answers, but an answer
+// from a program that is not a member is only a warning. Then it tries the retry-join addresses until a
+// member answers or retry-max is reached. The channel receives the result of each of these steps. Afterwards
+// Join keeps looking for missing members until the agent stops.
 func (a *agent) Join() <-chan error {
 	joined := make(chan error, 2)
 	a.goroutines.Go(func() {
@@ -42,7 +44,8 @@ func (a *agent) joinConfigured() error {
 	}
 	n, err := a.joinTargets(a.settings.Join)
 	if errors.Is(err, secgossip.ErrNotNode) && a.node.ShutOut() == nil {
-		// Serf has that port while a cluster moves from it. Other members may come to this node.
+		// During a migration, Serf may still use that port. Keep running, because other members may contact
+		// this node.
 		a.logger.Warn("no member is where join leads", "error", err, "next", "another cluster or another program, such as Serf, has that port: correct `join` in the settings of this host, or leave it out")
 		return nil
 	}
@@ -53,8 +56,8 @@ func (a *agent) joinConfigured() error {
 	return nil
 }
 
-// joinProblem adds the next step to an error of joining: next, unless a member has
-// answered that this node was revoked or replaced.
+// joinProblem adds the hint next to a join error. If a member has reported that this node was revoked or
+// replaced, the hint for that case is used instead.
 func (a *agent) joinProblem(err error, next string) error {
 	if out := a.node.ShutOut(); out != nil {
 		return &home.Problem{Err: fmt.Errorf("%w (%w)", out, err), Next: out.Step()}
@@ -62,8 +65,8 @@ func (a *agent) joinProblem(err error, next string) error {
 	return &home.Problem{Err: err, Next: next}
 }
 
-// joinTargets looks up the places and joins by the addresses found. It ignores places that
-// cannot be looked up if there are others.
+// joinTargets resolves addresses, DNS names and discovery providers, and joins the resulting addresses. It
+// returns the number of nodes that answered. Lookup errors are returned only if the join fails.
 func (a *agent) joinTargets(places []string) (int, error) {
 	addresses, notFound := discover.Finder{Run: a.askProvider}.Find(a.ctx, places)
 	if len(addresses) == 0 {
@@ -76,20 +79,19 @@ func (a *agent) joinTargets(places []string) (int, error) {
 	return n, err
 }
 
-// joinSchedule decides when to try to join. The pause between two attempts is that of the
-// settings, plus or minus a quarter, so that hosts that start together do not collide at
-// every attempt. Since such hosts are usually up a second or two later, there are extra
-// tries between the first and the second attempt, at pauses that double. They do not
-// count as attempts.
+// joinSchedule decides when to retry a join. The pause between attempts is retry-interval with ±25% jitter,
+// so that hosts that boot together do not collide at every attempt. Such hosts are usually up within seconds,
+// so there are extra tries with exponential backoff between the first and second attempt. Extra tries do not
+// count towards retry-max.
 type joinSchedule struct {
 	interval       time.Duration
 	count          int       // attempts so far
-	secondDue      time.Time // when the second one is due
+	secondDue      time.Time // when the second regular attempt is due
 	nextEarlyPause time.Duration
 }
 
-// firstEarlyPause is the first of those pauses, plus or minus a half. With an interval of 15 s
-// there are four extra tries.
+// firstEarlyPause is the pause before the first extra try, with ±50% jitter. A retry-interval of 15 s leaves
+// room for about four extra tries.
 const firstEarlyPause = 500 * time.Millisecond
 
 func newJoinSchedule(interval time.Duration, now time.Time) *joinSchedule {
@@ -100,10 +102,10 @@ func newJoinSchedule(interval time.Duration, now time.Time) *joinSchedule {
 
 func (a *joinSchedule) regularPause() time.Duration { return withJitter(a.interval) }
 
-// withJitter returns an interval plus or minus a quarter.
+// withJitter returns a random duration within 25% of interval.
 func withJitter(interval time.Duration) time.Duration { return interval*3/4 + rand.N(interval/2) }
 
-// nextPause is how long to wait before the next try, and whether that counts as an attempt.
+// nextPause returns the time until the next try, and whether that try counts as a regular attempt.
 func (a *joinSchedule) nextPause(now time.Time) (pause time.Duration, counts bool) {
 	if a.count > 1 {
 		a.count++
@@ -118,38 +120,38 @@ func (a *joinSchedule) nextPause(now time.Time) (pause time.Duration, counts boo
 	return pause, false
 }
 
-// joinProblemKey is the key of the problem that nobody answers at the addresses to join by.
+// joinProblemKey is the problemSet key for the problem that no member answers at the join addresses.
 const joinProblemKey = "join"
 
-// isAlone reports whether no other member is alive, whichever side has joined. If the others do
-// not accept this node, it is false: that is reported instead.
+// isAlone reports whether no other member is alive. It returns false if the cluster has rejected this node,
+// because that is reported as a separate problem.
 func (a *agent) isAlone() bool {
 	return a.node.ShutOut() == nil && !slices.ContainsFunc(a.node.Members(), func(m secgossip.Member) bool {
 		return m.Status.IsLive() && m.Name != a.node.Name()
 	})
 }
 
-// hasMetNoMember reports whether this node is alone and has met nobody since its start. Members that it has met and
-// misses now are a problem of their own.
+// hasMetNoMember reports whether this node is alone and has not seen another member since startup. Members
+// that failed later are reported as a separate problem.
 func (a *agent) hasMetNoMember() bool {
 	return a.isAlone() && !slices.ContainsFunc(a.node.Members(), func(m secgossip.Member) bool {
 		return m.Name != a.node.Name() && m.State != secgossip.StateUnseen
 	})
 }
 
-// joiner is a series of attempts to join by some places.
+// joiner makes repeated attempts to join through a fixed list of targets.
 type joiner struct {
 	*agent
 	targets  []string
 	reminder retry.Reminder
 }
 
-// tryToJoin looks the places up again and joins. It fails if no other member answers. If this node is alone, the
-// log says why when the reason has changed, or once an hour.
+// tryToJoin resolves the targets again and joins them. It fails if no other member answers. While this node
+// is alone, it logs a warning when the error changes, and otherwise once an hour.
 func (j *joiner) tryToJoin() (answered int, err error) {
 	answered, err = j.joinTargets(j.targets)
 	if live, _ := j.countMembers(); err == nil && live == 0 {
-		// The list may be the same on all hosts, and so include this one.
+		// All hosts may share one address list, which then includes this host.
 		err = errors.New("only this node answered")
 	}
 	if err == nil {
@@ -170,7 +172,7 @@ func (j *joiner) tryToJoin() (answered int, err error) {
 	return 0, err
 }
 
-// retryJoin tries until a member answers.
+// retryJoin tries the retry-join targets until a member answers, retry-max is reached or the agent stops.
 func (a *agent) retryJoin() error {
 	series := joiner{agent: a, targets: a.settings.RetryJoin}
 	attempts, counts := newJoinSchedule(a.plan.RetryInterval, time.Now()), true
@@ -194,13 +196,14 @@ func (a *agent) retryJoin() error {
 	}
 }
 
-// rejoinLoop joins by the places whenever this node is alone or misses members. It knows addresses of
-// theirs, which may have changed meanwhile: then only a name leads there.
+// rejoinLoop joins the targets again whenever this node is alone or members are missing. The stored addresses
+// of these members may be outdated, so that only a new lookup finds them.
 func (a *agent) rejoinLoop(places []string) {
 	series := joiner{agent: a, targets: places}
 	for len(places) > 0 && retry.Sleep(a.ctx, withJitter(a.plan.RetryInterval)) {
 		live, missing := a.countMembers()
-		// Of all members that miss another, one tries at a time, however many there are.
+		// Each live member tries with probability 1/(live+1), so that the cluster makes about one attempt per
+		// interval.
 		if a.node.ShutOut() != nil || live > 0 && (missing == 0 || rand.N(live+1) > 0) {
 			continue
 		}
@@ -210,8 +213,8 @@ func (a *agent) rejoinLoop(places []string) {
 	}
 }
 
-// countMembers counts the other members that are alive, and the members that this node looks for. Members of an
-// earlier run are among the latter until this node has met them: they may have other addresses by now.
+// countMembers returns the number of other live members and of missing members. A member is missing if it has
+// failed, or if it is known only from an earlier run and may have a new address.
 func (a *agent) countMembers() (live, missing int) {
 	for _, m := range a.node.Members() {
 		switch {
@@ -225,7 +228,8 @@ func (a *agent) countMembers() (live, missing int) {
 	return live, missing
 }
 
-// askProvider has the runner ask a discovery provider, which must be one of the settings.
+// askProvider asks the runner to run a discovery provider and returns the addresses. It returns
+// discover.ErrNoPrograms if the provider is not in the settings.
 func (a *agent) askProvider(ctx context.Context, place string) ([]string, error) {
 	number := slices.Index(a.plan.Providers, place)
 	if number < 0 {
@@ -234,8 +238,8 @@ func (a *agent) askProvider(ctx context.Context, place string) ([]string, error)
 	return a.runner.Find(ctx, number)
 }
 
-// providerStatus returns the status of each provider, by its number and program. The arguments may
-// be secret and are left out.
+// providerStatus returns the status of each discovery provider, keyed by its index and program path. The
+// arguments are omitted because they may contain secrets.
 func (a *agent) providerStatus() map[string]string {
 	all := make(map[string]string)
 	for number, place := range a.plan.Providers {

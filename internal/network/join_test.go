@@ -15,8 +15,7 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// Hosts that start together find each other soon, and a host that is alone asks no more
-// often than the settings say.
+// The early tries let hosts that boot together find each other quickly. Later attempts follow retry-interval.
 func TestTheFirstTriesToJoinAreSooner(t *testing.T) {
 	const interval = 15 * time.Second
 	for range 100 {
@@ -42,8 +41,8 @@ func TestTheFirstTriesToJoinAreSooner(t *testing.T) {
 	}
 }
 
-// A program on a real agent finds another one. Whoever else it names has no
-// certificate, and does no harm.
+// The agent runs a discovery provider and tries to join the addresses that it prints. An address without a
+// cluster member only makes the join fail.
 func TestProviderFindsTheCluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -53,7 +52,7 @@ func TestProviderFindsTheCluster(t *testing.T) {
 	}
 	nobody, _ := listenSilently(t)
 	dir := t.TempDir()
-	check(t, os.Chmod(dir, 0o755)) // the provider's user must come in
+	check(t, os.Chmod(dir, 0o755)) // the provider's user needs access
 	program := filepath.Join(dir, "nodes")
 	write := func(text string) {
 		t.Helper()
@@ -77,7 +76,7 @@ func TestProviderFindsTheCluster(t *testing.T) {
 	if _, err := a.askProvider(t.Context(), "exec:/bin/sh"); !errors.Is(err, discover.ErrNoPrograms) {
 		t.Errorf("another program: got %v, want %v", err, discover.ErrNoPrograms)
 	}
-	// One that is not there keeps nobody from being a member, and is used once it is.
+	// A missing provider program does not prevent startup, and is used as soon as it exists.
 	settings.RetryJoin = []string{"exec:" + program + "-later"}
 	b, err := Start(newHome(t), settings, io.Discard)
 	check(t, err)
@@ -91,8 +90,8 @@ func TestProviderFindsTheCluster(t *testing.T) {
 	}
 }
 
-// The list of addresses may be the same on all hosts. After a restart a node knows members whose
-// addresses have changed: only the list leads to them.
+// All hosts may share one address list, so a node can reach itself. That must not count as a join, because
+// after a restart only the list leads to members with new addresses.
 func TestANodeThatOnlyReachesItselfHasNotJoined(t *testing.T) {
 	first := newHome(t)
 	second := home.Home(filepath.Join(t.TempDir(), "web-2"))

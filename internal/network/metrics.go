@@ -13,8 +13,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// listenMetrics opens the listener for metrics, if a setting names one. While another program has the port, the
-// agent runs without metrics, and lists that as a problem: figures are no reason to stay out of the cluster.
+// listenMetrics opens the metrics listener if metrics-addr is set. While the port is in use, the agent runs
+// without metrics and reports a problem. Missing metrics should not keep a node out of the cluster.
 func (a *agent) listenMetrics(options startOptions) error {
 	if a.plan.MetricsNetwork == "" {
 		return nil
@@ -37,7 +37,7 @@ func (a *agent) listenMetrics(options startOptions) error {
 	return nil
 }
 
-// metricsAddr is the name of the setting.
+// metricsAddr is the name of the setting for the metrics address.
 const metricsAddr = "metrics-addr"
 
 func metricsError(err error) error {
@@ -47,7 +47,8 @@ func metricsError(err error) error {
 	}
 }
 
-// socketFolder is the folder of the metrics socket, which is removed when the agent ends.
+// socketFolder returns the folder of the metrics socket, or "" if metrics do not use a Unix socket. The agent
+// needs access to that folder to remove the socket at exit.
 func (a *agent) socketFolder() string {
 	if a.plan.MetricsNetwork != "unix" {
 		return ""
@@ -55,15 +56,15 @@ func (a *agent) socketFolder() string {
 	return filepath.Dir(a.plan.MetricsAddr)
 }
 
-// serveMetrics answers everybody who reaches that listener.
+// serveMetrics serves the metrics without authentication, if their listener is open.
 func (a *agent) serveMetrics() {
 	if a.metricsPort.Listener != nil {
 		a.metricsPort.serve(a, metrics.NewServer(a.collectMetrics, a.unhealthyReason), "metrics stopped")
 	}
 }
 
-// unhealthyReason says why this agent is no working member, empty if it is one. A cluster of one node is
-// in order, unless there are others or should be.
+// unhealthyReason returns why this agent is not a working member, or "" if it is healthy. A single node is
+// healthy unless it has join addresses or failed members.
 func (a *agent) unhealthyReason() string {
 	if a.node.ShutOut() != nil {
 		return "not accepted by the other members"
@@ -75,9 +76,10 @@ func (a *agent) unhealthyReason() string {
 	return ""
 }
 
-// collectMetrics returns all metrics. Threat L10: they are numbers under fixed labels, without
-// names of nodes, clients, events or handlers, and their count does not depend on the
-// cluster.
+// collectMetrics returns all metrics.
+//
+// Threat L10: metrics are numbers with fixed labels. They contain no names of nodes, clients, events or
+// handlers, and the number of series does not depend on the cluster.
 func (a *agent) collectMetrics() []metrics.Metric {
 	f := a.node.Figures()
 	var asked, unanswered uint64
@@ -107,13 +109,13 @@ func (a *agent) collectMetrics() []metrics.Metric {
 		}
 	}
 	ends := map[string]float64{"node": float64(f.Until.Unix())}
-	for _, one := range a.node.Authorities() { // of the issuers, the first to end
+	for _, one := range a.node.Authorities() { // keep the earliest expiry of each class
 		if end := float64(one.NotAfter.Unix()); ends[one.Class] == 0 || end < ends[one.Class] {
 			ends[one.Class] = end
 		}
 	}
 	gossip, rpc := floats(f.Counters), floats(a.rpcCounters())
-	dropped := status.Report.Dropped + a.runner.Dropped() // the latter before they reached a handler
+	dropped := status.Report.Dropped + a.runner.Dropped() // includes events that never reached a handler's queue
 	handlers := map[string]float64{"runs": float64(status.Report.Runs), "failures": float64(status.Report.Failures), "events_dropped": float64(dropped)}
 	providers := map[string]float64{"runs": float64(asked), "failures": float64(unanswered)}
 	all := []metrics.Metric{
@@ -139,8 +141,8 @@ func (a *agent) collectMetrics() []metrics.Metric {
 		{Name: "secgossip_provider_total", Help: "What became of runs of providers.", Kind: metrics.Counter, Label: "what", Values: providers},
 		metrics.One("secgossip_handler_waiting", "Events that wait for a handler.", metrics.Gauge, float64(waiting)),
 	}
-	// The same counters once more, under the names that Prometheus wants. The others came first,
-	// and stay.
+	// Export each counter also as a separate metric, following the Prometheus naming convention. The labelled
+	// metrics above are older and stay for compatibility.
 	return slices.Concat(all,
 		metrics.Each("secgossip_gossip", "On the gossip port:", gossip),
 		metrics.Each("secgossip_rpc", "On the RPC port:", rpc),

@@ -22,7 +22,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// Threat L10: figures are numbers under labels of ours, with no name among them.
+// Threat L10: metrics are numbers with fixed labels, and contain no names.
 func TestMetricsContainNoNames(t *testing.T) {
 	at := newHome(t)
 	leaks := goleak.IgnoreCurrent()
@@ -86,7 +86,8 @@ func TestMetricsContainNoNames(t *testing.T) {
 	goleak.VerifyNone(t, leaks)
 }
 
-// A port that another program has is no reason to stay out of the cluster, at any start.
+// If another program uses the metrics port, the agent starts anyway, reports a problem, and listens once the
+// port is free.
 func TestAgentRunsWhileMetricsPortIsInUse(t *testing.T) {
 	other, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)
@@ -113,7 +114,7 @@ func TestAgentRunsWhileMetricsPortIsInUse(t *testing.T) {
 	}
 }
 
-// What is shipped for Prometheus and Grafana reads this agent.
+// The packaged Prometheus alerts and Grafana dashboard use only metrics that the agent exports.
 func TestAlertsAndDashboardNameMetricsThatExist(t *testing.T) {
 	a, err := Start(newHome(t), loopback(), io.Discard)
 	if err != nil {

@@ -11,18 +11,18 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// mount is a part of the host's file system that stays visible.
+// mount describes a host path that stays visible in the new root file system.
 type mount struct {
 	from, to   string
 	isWritable bool
 }
 
-// mountFiles gives this process a file system with only the files that it needs, for kernels
-// without Landlock. It takes CAP_SYS_ADMIN and a mount namespace of its own, outside of which
-// nothing changes.
+// mountFiles replaces the root file system of this process with one that contains only the required files. It
+// is the fallback for kernels without Landlock. It requires CAP_SYS_ADMIN and a private mount namespace, and
+// changes nothing outside that namespace.
 func mountFiles(order *link.StartConfig, socketFolder string) fileLayer {
 	layer := fileLayer{mechanism: "mounts of its own"}
-	// By paths, since the descriptors of the start lead to the host's mounts.
+	// Use the real paths, because the inherited descriptors refer to mounts in the host's namespace.
 	at, dir := home.Home(order.Home), home.StateDir(order.StateDir)
 	node, state := "/agent/node", home.StateDir("/agent").State()
 	own := fmt.Sprintf("/proc/%d", os.Getpid())
@@ -31,7 +31,7 @@ func mountFiles(order *link.StartConfig, socketFolder string) fileLayer {
 		{dir.State(), state, true},
 		{os.DevNull, os.DevNull, true},
 		{own, "/proc/self", true},
-		{own, own, true}, // where package psx finds the threads of a program with cgo
+		{own, own, true}, // in a cgo build, package psx lists the threads here
 	}
 	if socketFolder != "" {
 		mounts = append(mounts, mount{socketFolder, socketFolder, true})
@@ -40,19 +40,20 @@ func mountFiles(order *link.StartConfig, socketFolder string) fileLayer {
 	for _, dir := range dirs {
 		mounts = append(mounts, mount{dir, dir, false})
 	}
-	// The runner's folder is the mount point: that hides it as well.
+	// Mounting the new root on the runner's folder also hides that folder.
 	layer.problem = enterRoot(dir.Runner(), mounts)
 	return layer
 }
 
-// enterRoot makes a folder the root of this process's file system, with only these mounts in it.
+// enterRoot mounts a tmpfs on root, binds the given mounts into it, and makes it the root directory of this
+// process.
 func enterRoot(root string, mounts []mount) error {
-	defer unix.Umask(unix.Umask(0)) // another user will use these folders
+	defer unix.Umask(unix.Umask(0)) // the unprivileged user needs access to the new folders
 	sources := make([]int, len(mounts))
 	for i, m := range mounts {
 		var err error
 		if sources[i], err = unix.Open(m.from, unix.O_PATH|unix.O_CLOEXEC, 0); err != nil {
-			continue // -1: it is not there
+			continue // sources[i] is -1, so the missing path is skipped
 		}
 		defer unix.Close(sources[i])
 	}
@@ -72,8 +73,9 @@ func enterRoot(root string, mounts []mount) error {
 		return err
 	}
 	defer unix.Close(agent)
-	// These descriptors lead outside, and are replaced. That gives up this process's share of
-	// the locks: the runner keeps them, and this process does not outlive it.
+	// Replace the inherited folder descriptors, because they lead outside the new root. This drops the
+	// references of this process to the locks. That is safe because the runner still holds the locks and
+	// outlives this process.
 	for _, fd := range []int{HomeFD, DirFD} {
 		if err := unix.Dup3(agent, fd, unix.O_CLOEXEC); err != nil {
 			return err
@@ -86,7 +88,7 @@ func enterRoot(root string, mounts []mount) error {
 		return err
 	}
 	if err := unix.PivotRoot(".", "."); err == nil {
-		err = unix.Unmount(".", unix.MNT_DETACH) // the host's root, which now covers the new one
+		err = unix.Unmount(".", unix.MNT_DETACH) // detach the old root, which is stacked on the new root
 		if err != nil {
 			return err
 		}
@@ -96,7 +98,8 @@ func enterRoot(root string, mounts []mount) error {
 	return unix.Chdir("/")
 }
 
-// bindDescriptor mounts the file or folder of a descriptor.
+// bindDescriptor bind-mounts the file or folder that the descriptor source refers to. The mount is read-only
+// unless write is true.
 func bindDescriptor(source int, to string, write bool) error {
 	from := fmt.Sprintf("/proc/self/fd/%d", source)
 	info, err := os.Stat(from)

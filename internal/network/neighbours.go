@@ -13,24 +13,24 @@ import (
 )
 
 const (
-	// mdnsQueryInterval is how often the agent looks for nodes on the local network, as in Serf.
+	// mdnsQueryInterval is how often the agent searches the local network for nodes. Serf uses the same
+	// interval.
 	mdnsQueryInterval = time.Minute
-	// ifaceRetryInterval is how often it looks for the interface of the settings, if that is missing: at boot
-	// a wireless one comes later than the agent.
+	// ifaceRetryInterval is how often the agent checks for the configured mDNS interface while it is missing.
+	// At boot, a wireless interface may appear after the agent has started.
 	ifaceRetryInterval = 5 * time.Second
 )
 
-// mdnsDiscovery is the local network, where nodes find each other by multicast DNS.
+// mdnsDiscovery announces this node and finds other nodes on the local network by multicast DNS.
 type mdnsDiscovery struct {
 	*agent
-	announcement   io.Closer // nil: this node is not announced
-	announcedAddrs string    // its addresses and those of the interface at that time
+	announcement   io.Closer // nil while this node is not announced
+	announcedAddrs string    // node and interface addresses at the last announcement
 
 	announceReminder, queryReminder, joinReminder retry.Reminder
 }
 
-// discoverNeighbours announces this node by multicast DNS and joins the nodes that it finds,
-// unless they are members already.
+// discoverNeighbours announces this node by multicast DNS and joins newly found nodes, until the agent stops.
 func (a *agent) discoverNeighbours() {
 	local := mdnsDiscovery{agent: a}
 	defer local.withdraw()
@@ -56,8 +56,9 @@ func (a *agent) discoverNeighbours() {
 	}
 }
 
-// announceNode announces this node. It does so again after a change of addresses, because the interface
-// forgets to whom it listens when it is removed, and hears no IPv4 before it has such an address.
+// announceNode starts the mDNS announcement of this node, and restarts it if the addresses have changed. A
+// re-created interface loses its multicast groups, and an interface receives no IPv4 multicast until it has
+// an IPv4 address.
 func (n *mdnsDiscovery) announceNode(neighbours discover.Neighbours) error {
 	var addrs []netip.Addr
 	for _, e := range n.node.Endpoints() {
@@ -84,7 +85,7 @@ func (n *mdnsDiscovery) announceNode(neighbours discover.Neighbours) error {
 	return err
 }
 
-// withdraw ends the announcement.
+// withdraw stops the mDNS announcement.
 func (n *mdnsDiscovery) withdraw() {
 	if n.announcement != nil {
 		n.announcement.Close()
@@ -92,7 +93,7 @@ func (n *mdnsDiscovery) withdraw() {
 	}
 }
 
-// joinFound looks for nodes and joins those that are no members.
+// joinFound queries mDNS and joins the nodes that are not live members yet.
 func (n *mdnsDiscovery) joinFound(neighbours discover.Neighbours) {
 	found, err := neighbours.Look(n.ctx)
 	if n.ctx.Err() != nil {
@@ -108,7 +109,7 @@ func (n *mdnsDiscovery) joinFound(neighbours discover.Neighbours) {
 	}
 	answered, err := n.node.Join(n.ctx, found)
 	if n.joinReminder.IsDue(err, time.Now()) {
-		// Anybody on the local network can announce such an address.
+		// This is not fatal, because any host on the local network can announce an address.
 		n.logger.Warn("cannot join a node found by mDNS", "error", err)
 	}
 	if err == nil {
@@ -116,7 +117,7 @@ func (n *mdnsDiscovery) joinFound(neighbours discover.Neighbours) {
 	}
 }
 
-// liveAddresses returns the addresses of this node, and then those of the other live members.
+// liveAddresses returns the addresses of this node, followed by the addresses of the other live members.
 func (a *agent) liveAddresses() (addresses []string) {
 	all := a.node.Endpoints()
 	for _, m := range a.node.Members() {

@@ -15,12 +15,12 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// orderTimeout is how long the network process waits for its order.
+// orderTimeout limits the wait for the runner's first message, the link.Order with the settings.
 const orderTimeout = 30 * time.Second
 
-// Run is the life of the network process. It carries out the order of the runner until it is
-// told to stop, a client asks it to leave, or joining fails. lost is called when the runner is
-// gone.
+// Run is the main function of the network process. It runs an agent with the settings from the runner until
+// the runner stops it, a client asks it to leave, or joining fails. Then it sends the result to the runner.
+// Run calls lost if the link to the runner breaks or no link.Order arrives.
 func Run(l *link.Link, log io.Writer, lost func()) {
 	incoming := receiveFromRunner(l, lost)
 	var order *link.StartConfig
@@ -45,7 +45,8 @@ func Run(l *link.Link, log io.Writer, lost func()) {
 	}
 }
 
-// receiveFromRunner reads the messages of the runner into a channel, which it closes at the end.
+// receiveFromRunner returns a channel with the runner's messages. If the link breaks, it calls lost and
+// closes the channel.
 func receiveFromRunner(l *link.Link, lost func()) <-chan link.Message {
 	incoming := make(chan link.Message, 64)
 	go func() {
@@ -62,21 +63,21 @@ func receiveFromRunner(l *link.Link, lost func()) <-chan link.Message {
 	return incoming
 }
 
-// The descriptors that the network process is started with, beside 0 to 2.
+// File descriptors that the network process inherits in addition to stdin, stdout and stderr.
 const (
 	LinkFD = 3
-	HomeFD = 4 // the folder of the home, with its lock: homePath
-	DirFD  = 5 // the same of the state directory, which may be that folder: stateDirPath
+	HomeFD = 4 // the home folder, which carries the home's lock
+	DirFD  = 5 // the state directory with its lock; may be the home folder
 )
 
-// The folders of an agent that becomes another user, by the descriptors it was started
-// with: that user may have no access to the folders above them.
+// After switching to another user, the process reaches its folders through the inherited descriptors. That
+// user may have no access to the parent folders.
 const (
 	homePath     = "/proc/self/fd/4"
 	stateDirPath = "/proc/self/fd/5"
 )
 
-// foldersOf returns the paths by which this process reaches the folders of its order.
+// foldersOf returns the paths through which this process reaches the home and the state directory.
 func foldersOf(order *link.StartConfig) (home.Home, home.StateDir) {
 	at, dir := home.Home(order.Home), home.StateDir(order.StateDir)
 	switch {
@@ -88,7 +89,7 @@ func foldersOf(order *link.StartConfig) (home.Home, home.StateDir) {
 	return homePath, stateDirPath
 }
 
-// runAgent runs an agent as ordered.
+// runAgent starts an agent and executes the runner's commands until the agent stops.
 func runAgent(l *link.Link, order *link.StartConfig, paths pathRewriter, incoming <-chan link.Message, log io.Writer) error {
 	settings, err := settings.FromRunner(order.Settings)
 	if err != nil {
@@ -113,7 +114,8 @@ func runAgent(l *link.Link, order *link.StartConfig, paths pathRewriter, incomin
 		return err
 	}
 	self := a.node.Endpoint()
-	// Handlers that write lists of members must not leave out those that have yet to answer.
+	// Send the members from the previous run, so that handlers that write member lists include members that
+	// have not answered yet.
 	if err := runner.Members(link.EventKnown, a.node.Members()); err != nil {
 		a.logger.Warn("handlers do not see the members of an earlier run", "error", err)
 	}
@@ -152,8 +154,9 @@ func runAgent(l *link.Link, order *link.StartConfig, paths pathRewriter, incomin
 	}
 }
 
-// dispatchMessages passes answers to the remote and returns commands. It calls stopping as soon as
-// one is to stop, or when no more will come, since the agent may still be starting.
+// dispatchMessages passes the runner's responses to the runner client, and returns a channel with the
+// runner's commands. It calls stopping as soon as a Stop command arrives or the link closes, so that a
+// startup in progress can be cancelled.
 func dispatchMessages(incoming <-chan link.Message, runner *runnerclient.Runner, servers *nameServers, stopping func()) <-chan link.Message {
 	commands := make(chan link.Message, 8)
 	go func() {
@@ -169,7 +172,7 @@ func dispatchMessages(incoming <-chan link.Message, runner *runnerclient.Runner,
 			case *link.Stop, *link.CheckReload, *link.ApplyReload:
 				select {
 				case commands <- m:
-				default: // eight are waiting: somebody sends signals without end
+				default: // the queue is full, which takes a flood of signals; drop the command
 				}
 			default:
 				runner.HandleMessage(m)
@@ -179,7 +182,7 @@ func dispatchMessages(incoming <-chan link.Message, runner *runnerclient.Runner,
 	return commands
 }
 
-// leaveAndStop leaves the cluster and then stops the agent. A second signal stops it at once.
+// leaveAndStop leaves the cluster and then stops the agent. A second signal stops the agent immediately.
 func leaveAndStop(l *link.Link, a *agent, goes func() error, commands <-chan link.Message, log io.Writer) error {
 	left := make(chan error, 1)
 	go func() { left <- goes() }()
@@ -194,7 +197,7 @@ func leaveAndStop(l *link.Link, a *agent, goes func() error, commands <-chan lin
 				_ = l.Send(&link.CheckResult{Number: c.Number, Problem: "the agent is about to leave the cluster"}) // an error means that the runner is gone
 				continue
 			case *link.ApplyReload:
-				continue // nothing was checked
+				continue // the preceding Check was refused
 			}
 			if ok {
 				fmt.Fprintln(log, "==> Caught a second signal, stopping at once...")
@@ -204,7 +207,8 @@ func leaveAndStop(l *link.Link, a *agent, goes func() error, commands <-chan lin
 	}
 }
 
-// handleReloadPhase does one of the two parts of a reload and answers it.
+// handleReloadPhase executes the check phase or the apply phase of a reload, and sends the result to the
+// runner.
 func (a *agent) handleReloadPhase(l *link.Link, half link.Message) error {
 	switch half := half.(type) {
 	case *link.CheckReload:

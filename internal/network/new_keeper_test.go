@@ -22,7 +22,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// stealOnlyKeeper returns the homes of web-2 and web-3 and the root key. All hold a trust list that ends web-1.
+// stealOnlyKeeper returns the homes of web-2 and web-3, and the root key. Both homes have a trust list that
+// revokes the issuer of web-1, the only keeper.
 func stealOnlyKeeper(t *testing.T) (homes []home.Home, root *pki.Authority) {
 	stolen, now := newHome(t), time.Now()
 	public, err := stolen.LoadPublic("", now)
@@ -134,7 +135,7 @@ func TestRunningNodeActsAsAKeeperAfterAReload(t *testing.T) {
 
 	trust := other.identity.Trust
 	awaitCondition(t, "the new keeper renews web-3", func() bool { return !trust.IssuerRevoked(other.credential.Load().Credential) })
-	invited := startReloadable(t, keeper.inviteNode(t, homes[0], "web-4")) // it has no list yet
+	invited := startReloadable(t, keeper.inviteNode(t, homes[0], "web-4")) // web-4 has no trust list yet
 	_, err = invited.node.Join(t.Context(), []string{other.node.Endpoint().String()})
 	check(t, err)
 	var rotation secgossip.Rotation

@@ -7,13 +7,14 @@ import (
 	"net/http"
 )
 
-// port is a listener of this process and what answers there.
+// port holds a listener and the HTTP server that serves it.
 type port struct {
-	net.Listener              // nil: it is off, or cannot be opened
-	server       *http.Server // nil: nobody is answered yet
+	net.Listener              // nil if the port is disabled or could not be opened
+	server       *http.Server // nil until serve is called
 }
 
-// serve answers until close. stopped is what the log says if it ends before that.
+// serve runs server in the background until close is called. If the server fails earlier, serve logs the
+// error with the message stopped.
 func (p *port) serve(a *agent, server *http.Server, stopped string) {
 	p.server = server
 	a.goroutines.Go(func() {
@@ -23,7 +24,7 @@ func (p *port) serve(a *agent, server *http.Server, stopped string) {
 	})
 }
 
-// close ends it. Calls that are under way have as long as ctx.
+// close stops the server and the listener. It waits for calls in progress until ctx is done.
 func (p *port) close(ctx context.Context) error {
 	switch {
 	case p.Listener == nil:

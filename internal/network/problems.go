@@ -12,21 +12,22 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// problemSet are the problems that this process has found on its host. The zero value is ready to use.
+// problemSet holds the problems that this process has detected on its host. The zero value is ready to use.
 type problemSet struct {
 	mu  sync.Mutex
-	all map[string]localProblem // by the key that sets and clears it
+	all map[string]localProblem // indexed by the key that is passed to Set and Clear
 }
 
 type localProblem struct {
 	what, next string
-	isActive   func() bool // nil: until it is cleared
+	isActive   func() bool // if nil, the problem is active until Clear
 }
 
-// Set reports a problem with its next step. It replaces an earlier one with the same key.
+// Set adds a problem with the description what and the hint next. It replaces an earlier problem with the
+// same key.
 func (f *problemSet) Set(key, what, next string) { f.SetWhile(nil, key, what, next) }
 
-// SetWhile is Set for a problem that is over as soon as holds returns false.
+// SetWhile is like Set, but the problem is listed only while holds returns true.
 func (f *problemSet) SetWhile(holds func() bool, key, what, next string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -43,7 +44,7 @@ func (f *problemSet) Clear(key string) {
 	delete(f.all, key)
 }
 
-// list returns the problems that there are now.
+// list returns the active problems, sorted by description.
 func (f *problemSet) list() (all []secgossip.Problem) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -56,7 +57,8 @@ func (f *problemSet) list() (all []secgossip.Problem) {
 	return all
 }
 
-// localProblems returns what this agent has found wrong on its host, for the one list that its node keeps.
+// localProblems returns the problems of this host, including those of its handlers. The node adds them to the
+// cluster's problem list.
 func (a *agent) localProblems() []secgossip.Problem {
 	all := a.problems.list()
 	status := a.runner.Status()
@@ -71,8 +73,8 @@ func (a *agent) localProblems() []secgossip.Problem {
 	return all
 }
 
-// rootAdvice asks for the root of the cluster to be kept away from the network. Other hosts see it too, so it says
-// nothing of where the files are.
+// rootAdvice advises the operator to move the cluster's root key, or its backup, off this host. The advice
+// contains no absolute paths, because other hosts receive it too.
 func rootAdvice(report *link.Report) []secgossip.Problem {
 	advice := secgossip.Problem{Severity: secgossip.SeverityAdvice, Kind: secgossip.KindSecurity, Cause: "`secgossip init` makes the root where the first agent runs"}
 	switch {
@@ -88,7 +90,7 @@ func rootAdvice(report *link.Report) []secgossip.Problem {
 	return []secgossip.Problem{advice}
 }
 
-// restartAdvice names the settings that a reload has read and cannot apply.
+// restartAdvice returns advice that lists the changed settings that a reload could not apply.
 func restartAdvice(report *link.Report) []secgossip.Problem {
 	if len(report.Restart) == 0 {
 		return nil
@@ -100,12 +102,13 @@ func restartAdvice(report *link.Report) []secgossip.Problem {
 	}}
 }
 
-// dropWarningPeriod is how long dropped events count as a problem.
+// dropWarningPeriod is how long a handler's dropped events are reported as a problem.
 const dropWarningPeriod = time.Hour
 
 const slowHandlerHint = "make it faster, or let more events wait: `queue` in its settings"
 
-// handlerProblems returns the problems of a handler. Errors of package handler end with their fix.
+// handlerProblems returns the problems of a handler. If an error from package handler ends with "; fix: ...",
+// that part becomes the hint.
 func handlerProblems(h *link.Handler, now time.Time) (all []secgossip.Problem) {
 	shown := h.Shown()
 	name := fmt.Sprintf("handler %d (%s)", shown.GetNumber(), shown.GetName())
@@ -126,7 +129,7 @@ func handlerProblems(h *link.Handler, now time.Time) (all []secgossip.Problem) {
 			What: fmt.Sprintf("%s is degraded: %s", name, what), Next: next, Severity: secgossip.SeverityCritical,
 			Cause: "its program cannot run, or is too slow",
 		})
-	} else { // while it is degraded, that says more
+	} else { // failed runs add no information for a degraded handler
 		all = append(all, runProblems(name, h.Failing)...)
 	}
 	if lost := time.UnixMicro(h.LastDropped); h.LastDropped != 0 && now.Sub(lost) < dropWarningPeriod {
@@ -143,8 +146,8 @@ func handlerProblems(h *link.Handler, now time.Time) (all []secgossip.Problem) {
 	return all
 }
 
-// runProblems returns for which events a handler failed, and for which it exited with 0 although work was refused.
-// Other hosts see them too, so they say nothing of what the program has written.
+// runProblems returns one problem for the failed runs of a handler, and one for the runs that may have left
+// work undone. The problems contain no program output, because other hosts receive them too.
 func runProblems(handler string, failing []link.Failure) (all []secgossip.Problem) {
 	var failed, undone []string
 	for _, one := range failing {

@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// problemTexts returns what problems say.
+// problemTexts returns the descriptions of the problems.
 func problemTexts(all []secgossip.Problem) (texts []string) {
 	for _, p := range all {
 		texts = append(texts, p.What)
@@ -42,7 +42,7 @@ func TestProblemsOfHandlersNameTheNextStep(t *testing.T) {
 	failing := []link.Failure{{Event: "user:deploy", At: now.UnixMicro(), Why: "exit code 3"}}
 	for _, test := range []struct {
 		handler    link.Handler
-		what, next string // parts of it; empty: there is no problem
+		what, next string // expected substrings; empty if no problem is expected
 	}{
 		{link.Handler{}, "", ""},
 		{link.Handler{Record: link.HandlerRecord{Shown: &secgossipv1.Handler{Degraded: "it cannot run: mode 0644; fix: chmod 755 x"}}}, "is degraded: it cannot run: mode 0644", "chmod 755 x"},

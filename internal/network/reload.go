@@ -10,8 +10,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// checkedReload is what the runner has sent for a reload and check has accepted. It is not in
-// use yet.
+// checkedReload holds the settings and identity that checkReload has validated, until applyReload applies
+// them.
 type checkedReload struct {
 	number   uint64
 	settings settings.Settings
@@ -19,8 +19,8 @@ type checkedReload struct {
 	identity *home.Fresh
 }
 
-// checkReload is the first part of a reload: it checks what the runner has read, and changes
-// nothing.
+// checkReload is the first phase of a reload. It validates the settings and identity files from the runner,
+// and stores them without applying them.
 func (a *agent) checkReload(c *link.CheckReload) error {
 	a.pendingReload = nil
 	settings, err := settings.FromRunner(c.Settings)
@@ -37,7 +37,8 @@ func (a *agent) checkReload(c *link.CheckReload) error {
 		return err
 	}
 	if own := a.credential.Load(); identity.Credential.Term().Signed.Before(own.Credential.Term().Signed) {
-		// The disk has refused the one in use, or somebody has put back a former one, which ends sooner.
+		// The credential on disk is older than the one in use, because a write failed or an old file was
+		// restored. Prefer the credential in use, which expires later.
 		certificate, err := a.identity.Identity.Certificate()
 		if err != nil {
 			return err
@@ -51,7 +52,8 @@ func (a *agent) checkReload(c *link.CheckReload) error {
 	return nil
 }
 
-// applyReload is the second part: it uses what was checked, and returns which settings have changed.
+// applyReload is the second phase of a reload. It applies the result of checkReload with the same number, and
+// returns the names of the changed settings.
 func (a *agent) applyReload(number uint64) (changed []string, err error) {
 	next := a.pendingReload
 	a.pendingReload = nil
@@ -80,7 +82,8 @@ func (a *agent) useReloaded(identity *home.Fresh) error {
 	return nil
 }
 
-// applySettings applies those settings that can change while the agent runs.
+// applySettings applies the log level and the tags, which can change without a restart. It returns the names
+// of the changed settings.
 func (a *agent) applySettings(settings settings.Settings, plan settings.Plan) (changed []string, err error) {
 	if plan.Level != a.level.Level() {
 		a.level.Set(plan.Level)

@@ -14,8 +14,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// The network process changes nothing either until it is told to, and then only what it
-// has checked.
+// The check phase changes nothing. The apply phase applies only the checked reload with the same number.
 func TestReloadAppliesOnlyCheckedSettings(t *testing.T) {
 	at := newHome(t)
 	a, err := Start(at, loopback(), new(strings.Builder))
@@ -49,8 +48,8 @@ func TestReloadAppliesOnlyCheckedSettings(t *testing.T) {
 	}
 }
 
-// The disk refuses a renewed certificate. A reload does not go back to the former one, which is on disk; and the
-// new one is written as soon as there is space.
+// If a renewed certificate cannot be written, a reload must not return to the old certificate on disk. The
+// new certificate is written as soon as there is space.
 func TestRenewedCertificateOutlivesAFullDiskAndAReload(t *testing.T) {
 	at := newHome(t)
 	a, err := Start(at, loopback(), new(strings.Builder))

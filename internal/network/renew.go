@@ -21,8 +21,8 @@ func (a *agent) renewer(ask func(ctx context.Context, request []byte) ([]byte, e
 	}
 }
 
-// useRenewed uses what a keeper has issued. If the disk does not take it, it is used all the same:
-// the former certificate would end.
+// useRenewed stores a renewed certificate and starts using it. The certificate is used even if it cannot be
+// written to disk, because the old certificate would expire.
 func (a *agent) useRenewed(ctx context.Context, certificate, credential []byte) error {
 	a.identityStore.mu.Lock()
 	defer a.identityStore.mu.Unlock()
@@ -39,15 +39,17 @@ func (a *agent) useRenewed(ctx context.Context, certificate, credential []byte) 
 	}
 	a.credential.Store(renewed)
 	if a.node == nil {
-		return nil // it will start with it
+		return nil // the node will start with the new credential
 	}
 	return a.node.Renew(renewed.Raw)
 }
 
-// mayHaveIssuer reports whether this node may have an issuer.
+// mayHaveIssuer reports whether this node's credential has the keeper role. Only a keeper's runner can have
+// an issuing key.
 func (a *agent) mayHaveIssuer() bool { return a.credential.Load().Credential.HasRole(pki.RoleKeeper) }
 
-// renewAtIssuer passes a renewal request to the issuer of this host. A reload can make the host a keeper.
+// renewAtIssuer forwards a renewal request to the runner, which holds the issuing key. It checks the keeper
+// role on each call, because a reload can make this host a keeper.
 func (a *agent) renewAtIssuer(request []byte) ([]byte, error) {
 	if !a.mayHaveIssuer() {
 		return nil, secgossip.ErrNotKeeper
@@ -55,8 +57,8 @@ func (a *agent) renewAtIssuer(request []byte) ([]byte, error) {
 	return a.runner.Renew(a.ctx, request)
 }
 
-// applyTrustList sends a new trust list to the runner, so that queued events of ended clients do not run. It also wakes
-// the renewer, because the list may have ended the issuer of this node.
+// applyTrustList sends a new trust list to the runner, so that queued events of clients that are no longer
+// trusted do not run. It also wakes the renewer, because the list may have revoked the issuer of this node.
 func (a *agent) applyTrustList() {
 	a.runInBackground(func() {
 		if err := a.runner.SendTrust(); err != nil && a.ctx.Err() == nil {
@@ -69,8 +71,8 @@ func (a *agent) applyTrustList() {
 	})
 }
 
-// awaitRenewalIfExpired waits until a keeper has renewed the certificate of this node, if that expired while
-// the host was off: no member would let it in.
+// awaitRenewalIfExpired waits until a keeper renews this node's certificate, if the certificate expired while
+// the host was off. Members would reject the expired certificate.
 func (a *agent) awaitRenewalIfExpired(ctx context.Context) error {
 	own := a.credential.Load().Credential
 	if !errors.Is(pki.CheckTime(own.NotBefore, own.NotAfter, time.Now()), pki.ErrExpired) {
@@ -85,8 +87,8 @@ func (a *agent) awaitRenewalIfExpired(ctx context.Context) error {
 	return nil
 }
 
-// requestRenewalAfterExpiry sends a renewal request to the issuer of this host, if it is a keeper. Then it tries the stored addresses
-// of members and the addresses in the settings.
+// requestRenewalAfterExpiry sends a renewal request before the node runs. On a keeper it tries the local
+// issuer first. Then it tries the stored member addresses and the configured join addresses.
 func (a *agent) requestRenewalAfterExpiry(ctx context.Context, request []byte) ([]byte, error) {
 	// ReadKnown also loads the stored trust lists, which the issuer needs before it signs.
 	known := secgossip.ReadKnown(a.stateDir.State(), a.identity.Trust, time.Now()).Addresses()
@@ -107,10 +109,12 @@ func (a *agent) requestRenewalAfterExpiry(ctx context.Context, request []byte) (
 	return answer, nil
 }
 
-// clientRenewalInterval is how often the agent looks whether the client of its home must be renewed.
+// clientRenewalInterval is how often the agent checks whether the client certificate in its home is due for
+// renewal.
 const clientRenewalInterval = time.Minute
 
-// renewClient has that client renewed, until the agent stops.
+// renewClient renews the client certificate in the home through a keeper whenever it is due, until the agent
+// stops.
 func (a *agent) renewClient() {
 	tick := time.NewTicker(clientRenewalInterval)
 	defer tick.Stop()

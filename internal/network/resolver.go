@@ -6,15 +6,15 @@ import (
 	"sync/atomic"
 )
 
-// nameServers are those that the runner has sent. The zero value leaves the choice to the
-// resolver.
+// nameServers holds the DNS server addresses that the runner has sent. With the zero value, the resolver
+// chooses the server.
 type nameServers struct {
 	addresses atomic.Pointer[[]string]
 	next      atomic.Uint32
 }
 
-// dialNameServer connects to one of them instead of to the address that the resolver has read, to
-// the next one at every attempt.
+// dialNameServer is a Dial function for net.Resolver. It ignores address and connects to the runner's name
+// servers in round-robin order, if there are any.
 func (s *nameServers) dialNameServer(ctx context.Context, network, address string) (net.Conn, error) {
 	if told := s.addresses.Load(); told != nil && len(*told) > 0 {
 		address = (*told)[int(s.next.Add(1)-1)%len(*told)]

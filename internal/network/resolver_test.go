@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The resolver's own idea of a name server is that of a file it may not read.
+// The resolver's default server comes from resolv.conf, which the confined process may be unable to read.
 func TestResolverUsesNameServersFromRunner(t *testing.T) {
 	var addresses []string
 	for range 2 {

@@ -8,9 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// deniedCalls are system calls that the network process never makes but an intruder
-// would: they start programs, inspect others, change mounts, create namespaces, or reach
-// large parts of the kernel that an agent does not need.
+// deniedCalls lists system calls that the network process never needs but an exploit would use. They start
+// programs, inspect other processes, change mounts, create namespaces, or expose large parts of the kernel.
 var deniedCalls = []uint32{
 	unix.SYS_EXECVE, unix.SYS_EXECVEAT,
 	unix.SYS_PTRACE, unix.SYS_PROCESS_VM_READV, unix.SYS_PROCESS_VM_WRITEV, unix.SYS_KCMP, unix.SYS_PIDFD_GETFD,
@@ -24,13 +23,13 @@ var deniedCalls = []uint32{
 	unix.SYS_REBOOT, unix.SYS_SWAPON, unix.SYS_SWAPOFF, unix.SYS_SETTIMEOFDAY, unix.SYS_CLOCK_SETTIME, unix.SYS_CLOCK_ADJTIME,
 	unix.SYS_ADJTIMEX, unix.SYS_OPEN_BY_HANDLE_AT, unix.SYS_NAME_TO_HANDLE_AT, unix.SYS_PERSONALITY, unix.SYS_ACCT,
 	unix.SYS_QUOTACTL, unix.SYS_SYSLOG, unix.SYS_SETHOSTNAME, unix.SYS_SETDOMAINNAME,
-	unix.SYS_TRUNCATE, // by name
+	unix.SYS_TRUNCATE, // truncation by path; ftruncate stays allowed
 }
 
 // lastKnownCall is the highest system call that was reviewed for deniedCalls. The x32 calls of amd64 are higher.
 const lastKnownCall = unix.SYS_RSEQ_SLICE_YIELD
 
-// installSeccompFilter denies these calls to every thread of this process, for good.
+// installSeccompFilter permanently installs the seccomp filter on all threads of this process.
 func installSeccompFilter() error {
 	arch := map[string]uint32{"amd64": unix.AUDIT_ARCH_X86_64, "arm64": unix.AUDIT_ARCH_AARCH64}[runtime.GOARCH]
 	if arch == 0 {
@@ -38,7 +37,7 @@ func installSeccompFilter() error {
 	}
 	filter := callFilter(arch, deniedCalls)
 	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
-	// A result other than 0 is the id of a thread that could not get the filter.
+	// A nonzero result is the ID of a thread that could not receive the filter.
 	stuck, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER,
 		unix.SECCOMP_FILTER_FLAG_TSYNC, uintptr(unsafe.Pointer(&program)))
 	runtime.KeepAlive(filter)
@@ -55,7 +54,7 @@ func installSeccompFilter() error {
 const newNamespaces = unix.CLONE_NEWNS | unix.CLONE_NEWCGROUP | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC |
 	unix.CLONE_NEWUSER | unix.CLONE_NEWPID | unix.CLONE_NEWNET
 
-// filter is a BPF program that decides about system calls.
+// filter is a seccomp BPF program.
 type filter []unix.SockFilter
 
 // callFilter returns the filter of the network process. Denied calls and calls of another architecture fail with EPERM.
@@ -70,17 +69,17 @@ func callFilter(arch uint32, denied []uint32) filter {
 	for _, call := range denied {
 		f.whenLoaded(unix.BPF_JEQ, call, func() { f.refuseSyscall(unix.EPERM) })
 	}
-	// Their flags are in memory, which a filter cannot read. ENOSYS makes callers use the
-	// older call.
+	// clone3 and openat2 take their flags through a pointer, which a filter cannot follow. ENOSYS makes
+	// callers fall back to clone and openat.
 	f.whenLoaded(unix.BPF_JEQ, unix.SYS_CLONE3, func() { f.refuseSyscall(unix.ENOSYS) })
 	f.whenLoaded(unix.BPF_JEQ, unix.SYS_OPENAT2, func() { f.refuseSyscall(unix.ENOSYS) })
-	f.whenLoaded(unix.BPF_JEQ, unix.SYS_CLONE, func() { // Go starts threads by it
+	f.whenLoaded(unix.BPF_JEQ, unix.SYS_CLONE, func() { // Go needs clone to start threads
 		f.loadArgument(dataArguments)
 		f.whenLoaded(unix.BPF_JSET, newNamespaces, func() { f.refuseSyscall(unix.EPERM) })
 		f.allowSyscall()
 	})
-	// Landlock below ABI 3 controls opening for writing, but not what truncates a file without
-	// that: truncate(2), which is denied above, and these.
+	// Before ABI 3, Landlock does not control truncation without write access. That is possible with
+	// truncate(2), which is denied above, and by opening a file with O_TRUNC.
 	f.whenLoaded(unix.BPF_JEQ, unix.SYS_OPENAT, func() { f.refuseReadOnlyTruncate(2) })
 	if arch == unix.AUDIT_ARCH_X86_64 {
 		const open = 2 // arm64 has no such call
@@ -90,8 +89,8 @@ func callFilter(arch uint32, denied []uint32) filter {
 	return f
 }
 
-// refuseReadOnlyTruncate decides about a call that opens a file, with the flags in this argument:
-// O_TRUNC is denied without an access mode for writing.
+// refuseReadOnlyTruncate appends instructions that deny opening a file with O_TRUNC but without write access,
+// and allow all other flags. argument is the index of the flags argument.
 func (f *filter) refuseReadOnlyTruncate(argument uint32) {
 	f.loadArgument(dataArguments + 8*argument)
 	*f = append(*f, unix.SockFilter{Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: unix.O_TRUNC | unix.O_ACCMODE})
@@ -123,10 +122,11 @@ func (f *filter) refuseSyscall(errno unix.Errno) {
 	f.returnAction(unix.SECCOMP_RET_ERRNO | uint32(errno))
 }
 
-// whenLoaded runs body if the loaded value compares with k, and skips it otherwise.
+// whenLoaded appends a conditional jump, followed by the instructions that body appends. Those instructions
+// run only if the comparison of the loaded value with k is true.
 func (f *filter) whenLoaded(comparison uint16, k uint32, body func()) {
 	at := len(*f)
 	*f = append(*f, unix.SockFilter{Code: unix.BPF_JMP | comparison | unix.BPF_K, K: k})
 	body()
-	(*f)[at].Jf = uint8(len(*f) - at - 1) // never more than a few instructions
+	(*f)[at].Jf = uint8(len(*f) - at - 1) // bodies are short, so the offset fits
 }

@@ -18,18 +18,17 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// newConfineFunc drops privileges as ordered, on all threads of this process. If the runner is
-// root it becomes another user. It gives up all capabilities and the way to new ones,
-// closes its memory to other processes, and restricts files and system calls as far as
-// the kernel can. Then it reads the result back from the kernel, and fails if anything
-// differs.
+// newConfineFunc returns a function that drops privileges on all threads of this process. The function
+// switches to another user if order.Switch is set. It drops all capabilities, forbids new privileges, and
+// protects the memory from other processes. It restricts files and system calls as far as the kernel allows.
+// Finally it reads the state back from the kernel and fails on any difference.
 //
-// It must run on the thread that lasts as long as the process.
+// The function must run on a thread that lives as long as the process.
 func newConfineFunc(order *link.StartConfig) confineFunc {
 	return newConfineFuncForABI(order, landlockABI())
 }
 
-// newConfineFuncForABI is settleAs for a kernel with this version of Landlock.
+// newConfineFuncForABI is like newConfineFunc, but assumes the given Landlock ABI version.
 func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 	return func(socketFolder string) ([]handler.Layer, error) {
 		_, dir := foldersOf(order)
@@ -53,7 +52,7 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 		if err != nil {
 			return nil, err
 		}
-		// The kernel resets this and what Harden sets when the user changes.
+		// A change of user resets the parent death signal and the settings of keyring.Harden.
 		if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
 			return nil, fmt.Errorf("parent death signal: %w", err)
 		}
@@ -77,19 +76,19 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 	}
 }
 
-// switchUser changes the user and the group of this process, and drops all other groups.
+// switchUser changes the user and group of this process, and drops all supplementary groups.
 func switchUser(uid, gid int) error {
-	// Root has no limit of locked memory, but the new user does.
+	// RLIMIT_MEMLOCK does not apply to root, but it will apply to the new user.
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit); err != nil {
 		return fmt.Errorf("reading the limit of locked memory: %w", err)
 	}
 	if limit.Max < memlockLimit {
 		limit = unix.Rlimit{Cur: memlockLimit, Max: memlockLimit}
-		// This fails without CAP_SYS_RESOURCE. Whether there is enough shows later.
+		// This fails without CAP_SYS_RESOURCE. keyring.Harden checks later whether the limit is high enough.
 		_ = unix.Setrlimit(unix.RLIMIT_MEMLOCK, &limit)
 	}
-	// Package syscall changes these on all threads.
+	// Package syscall applies these calls to all threads.
 	err := syscall.Setgroups([]int{})
 	if err == nil {
 		err = syscall.Setresgid(gid, gid, gid)
@@ -108,12 +107,11 @@ func switchUser(uid, gid int) error {
 
 const rootCapabilitiesHint = "an agent that is root needs CAP_SETUID, CAP_SETGID, CAP_CHOWN and CAP_FOWNER; or start it as an ordinary user"
 
-// memlockLimit is 8 MiB, the default of systemd.
+// memlockLimit is the RLIMIT_MEMLOCK in bytes that switchUser requests. It equals the default of systemd.
 const memlockLimit = 8 << 20
 
-// dropCapabilities drops the capabilities of all threads, and reports whether the
-// bounding set is empty. An ordinary user has none, unless a service manager gave it
-// some.
+// dropCapabilities drops the capabilities of all threads, and reports whether the bounding set is empty. An
+// unprivileged user has capabilities only if a service manager has granted them.
 func dropCapabilities() (bounding bool, err error) {
 	if err := rights.ForbidNewPrivileges(); err != nil {
 		return false, err
@@ -121,7 +119,7 @@ func dropCapabilities() (bounding bool, err error) {
 	if differs, err := findThreadMismatch(map[string]string{"CapPrm": noCapabilities, "CapInh": noCapabilities}); err != nil {
 		return false, err
 	} else if differs != "" {
-		// The runner or a service manager has left some.
+		// The process has inherited capabilities from the runner or a service manager.
 		if err := rights.ClearCapabilities(); err != nil {
 			return false, err
 		}
@@ -132,7 +130,8 @@ func dropCapabilities() (bounding bool, err error) {
 
 const noCapabilities = "0000000000000000"
 
-// verifyConfinement compares what the kernel reports for every thread with the order.
+// verifyConfinement checks that the kernel reports the expected user, capabilities and seccomp mode for every
+// thread. It also checks that core dumps are disabled.
 func verifyConfinement(order *link.StartConfig, filtered bool) error {
 	want := map[string]string{"NoNewPrivs": "1", "CapInh": noCapabilities, "CapPrm": noCapabilities, "CapEff": noCapabilities, "CapAmb": noCapabilities}
 	if order.SwitchUser {
@@ -158,8 +157,8 @@ func verifyConfinement(order *link.StartConfig, filtered bool) error {
 	return nil
 }
 
-// findThreadMismatch compares fields of /proc/PID/status with what they should be for every thread. It returns
-// one that differs or is missing, and nothing if there is none.
+// findThreadMismatch compares the /proc status file of every thread with want. It returns the name of a field
+// that differs or is missing, or "" if all fields match.
 func findThreadMismatch(want map[string]string) (field string, err error) {
 	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil {
@@ -168,7 +167,7 @@ func findThreadMismatch(want map[string]string) (field string, err error) {
 	for _, thread := range threads {
 		status, err := os.ReadFile(filepath.Join("/proc/self/task", thread.Name(), "status"))
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) {
-			continue // it has ended
+			continue // the thread has exited
 		}
 		if err != nil {
 			return "", err
@@ -187,7 +186,7 @@ func findThreadMismatch(want map[string]string) (field string, err error) {
 	return "", nil
 }
 
-// layersOf returns what confines this process, for `secgossip info`.
+// layersOf returns the status of each sandbox mechanism of this process, for `secgossip info`.
 func layersOf(order *link.StartConfig, bounding bool, files fileLayer, calls error) []handler.Layer {
 	layer := func(name string, enforced bool, yes, no string) handler.Layer {
 		if enforced {

@@ -19,21 +19,20 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// probeName is what a process of these tests is called that settles and then tries
-// things.
+// probeName is the argv[0] of the child process that confines itself and then attempts various operations.
 const probeName = "secgossip-probe"
 
-// probeResults is what became of them: an error's text, empty if there was none.
+// probeResults maps each attempted operation to its error text, which is empty on success.
 type probeResults map[string]string
 
-// probeConfig is what such a process is told, as its only argument.
+// probeConfig is the configuration of the probe process, passed as JSON in its only argument.
 type probeConfig struct {
 	Order   link.StartConfig
-	ABI     int    // of the Landlock that it believes in
-	Foreign string // a file that everybody may read and write, and is none of an agent's
+	ABI     int    // Landlock ABI version to assume
+	Foreign string // world-readable and world-writable file outside the home
 }
 
-// probe is such a process.
+// probe is the main function of the probe process. In any other process it returns immediately.
 func probe() {
 	if os.Args[0] != probeName {
 		return
@@ -81,7 +80,7 @@ func probe() {
 		note("truncate a foreign file"+way, os.Truncate(path, 0))
 		for mode, flags := range map[string]int{"for reading": unix.O_RDONLY, "for nothing": unix.O_ACCMODE} {
 			fd, err := unix.Open(path, flags|unix.O_TRUNC|unix.O_CLOEXEC, 0)
-			unix.Close(fd) // -1 if it was refused
+			unix.Close(fd) // fd is -1 if the open was refused
 			note("empty a foreign file by opening it "+mode+way, err)
 		}
 	}
@@ -102,7 +101,8 @@ func probe() {
 	os.Exit(0)
 }
 
-// findProgramInMemory finds what package agent needs to return memory.
+// findProgramInMemory checks that the process can find its executable in /proc/self/smaps. Package agent
+// needs that to release memory.
 func findProgramInMemory() error {
 	program, err := os.Readlink("/proc/self/exe")
 	if err != nil {
@@ -115,7 +115,7 @@ func findProgramInMemory() error {
 	return err
 }
 
-// startThreads has more threads at the same time than there were before.
+// startThreads checks that the process can still create threads.
 func startThreads() error {
 	const count = 20
 	begun, end := make(chan int), make(chan struct{})
@@ -137,8 +137,8 @@ func startThreads() error {
 	return nil
 }
 
-// filterError makes a call that makes no sense. Unless the filter refuses it the kernel looks
-// at it and finds another fault.
+// filterError makes a system call with invalid arguments, and returns the error if the seccomp filter refused
+// it. If the call passes the filter, the kernel fails with another error, and filterError returns nil.
 func filterError(call uintptr, first ...uintptr) error {
 	arguments := append(first, 0, 0, 0)
 	switch _, _, errno := unix.Syscall(call, arguments[0], arguments[1], arguments[2]); errno {
@@ -148,21 +148,20 @@ func filterError(call uintptr, first ...uintptr) error {
 	return nil
 }
 
-// privateFiles are files of a keeper's home that a network process has no business with
-// once it has settled.
+// privateFiles lists the files in a keeper's home that the confined network process must not be able to read.
 var privateFiles = []string{
 	"ca/root.key.age", "client/client.key", "client/token",
 	"runner/runs.journal", "node/issuer.key.age", "node/unlock.key", "node/signing.key.age", "node/agreement.key.age",
 }
 
-// Threat L12: what is not needed while an agent runs is out of reach, by whatever the
-// kernel has.
+// Threat L12: the confined process cannot access files that a running agent does not need, with each
+// mechanism that a kernel may offer.
 func TestConfinedProcessCanAccessOnlyRequiredFiles(t *testing.T) {
 	const ordinary = 61000
 	root := os.Geteuid() == 0
 	for name, test := range map[string]struct {
 		abi    int
-		mounts bool // instead of Landlock
+		mounts bool // use a mount namespace instead of Landlock
 	}{
 		"this kernel":    {abi: landlockABI()},
 		"Landlock ABI 1": {abi: min(1, landlockABI())},
@@ -184,7 +183,7 @@ func TestConfinedProcessCanAccessOnlyRequiredFiles(t *testing.T) {
 			foreign := filepath.Join(folder, "foreign")
 			check(t, errors.Join(os.WriteFile(foreign, []byte("text"), 0o666), os.Chmod(foreign, 0o666), os.Chmod(folder, 0o755)))
 			check(t, os.WriteFile(filepath.Join(at, "runner", "runs.journal"), nil, 0o600))
-			for _, name := range privateFiles { // as they are, they can be read
+			for _, name := range privateFiles { // the files are readable without confinement
 				if _, err := os.ReadFile(filepath.Join(at, name)); err != nil {
 					t.Fatal(err)
 				}
@@ -200,12 +199,12 @@ func TestConfinedProcessCanAccessOnlyRequiredFiles(t *testing.T) {
 				cmd.ExtraFiles = []*os.File{home, HomeFD - 3: home, DirFD - 3: home}
 				cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
 			case root:
-				// As a user whose files all of them are: their modes are not what is tested.
+				// Run as the owner of all files, so that only the confinement can deny access.
 				check(t, filepath.WalkDir(at, func(path string, _ fs.DirEntry, err error) error {
 					return errors.Join(err, os.Lchown(path, ordinary, ordinary))
 				}))
 				cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: ordinary, Gid: ordinary}}
-				// Under a strict umask go test makes a binary that only we may run.
+				// With a strict umask, only the owner could execute the test binary.
 				check(t, os.Chmod(os.Args[0], 0o755))
 			}
 			text, err := json.Marshal(trial)
@@ -238,7 +237,7 @@ func TestConfinedProcessCanAccessOnlyRequiredFiles(t *testing.T) {
 	}
 }
 
-// What does not hold is noticed: this process has settled nothing.
+// The test process is not confined, so verifyConfinement must fail.
 func TestMissingConfinementIsDetected(t *testing.T) {
 	if err := verifyConfinement(&link.StartConfig{}, true); err == nil {
 		t.Error("no filter is missed")

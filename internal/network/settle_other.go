@@ -4,5 +4,5 @@ package network
 
 import "github.com/secgossip/secgossip/internal/link"
 
-// settleAs returns nil: on this system the agent is one process, which keeps its user.
+// newConfineFunc returns nil, because on this platform the agent is a single process that keeps its user.
 func newConfineFunc(*link.Order) confine { return nil }

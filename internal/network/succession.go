@@ -15,24 +15,26 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// When one root takes the place of another, the agent hears of it from other members. It has to have on disk
-// what leads to the new one, and its own certificate with that of its issuer as the new one has signed it:
-// only then does it say that it is ready. A renewed certificate that a full disk has refused is written here too.
+// When the cluster's root key is replaced, the agent receives the new certificates from other members. It
+// reports that it is ready only after it has stored two things on disk. These are the bundle that leads to
+// the new root CA, and its own chain with the issuer certificate that the new root key has signed.
+//
+// The same code retries writing a renewed certificate, for example after the disk was full.
 
-// storedIdentity is what of the identity of this node is on disk.
+// storedIdentity tracks whether this node's current certificate and trust bundle are on disk.
 type storedIdentity struct {
 	mu                sync.Mutex        // held while the certificate of this node changes
-	digest            [sha256.Size]byte // the sum of it, once the roots have changed
-	hasUnsavedRenewal bool              // the disk has refused the renewed certificate in use
-	bundle            []byte            // as it was at the start, or when the log last said that it has changed
-	failures          int               // since it was last written
+	digest            [sha256.Size]byte // hash of the bundle, certificate and credential that storeIdentity last wrote
+	hasUnsavedRenewal bool              // the renewed certificate in use could not be written
+	bundle            []byte            // trust bundle at startup or at the last logged change
+	failures          int               // failed attempts since the last successful write
 	reminder          retry.Reminder
 }
 
-// storeInterval is how often the agent looks whether there is something to write.
+// storeInterval is how often the agent checks whether its identity files need to be written.
 const storeInterval = 10 * time.Second
 
-// storeIdentityLoop writes what is new about the roots and about this node, until the agent stops.
+// storeIdentityLoop calls storeIdentity every storeInterval until the agent stops.
 func (a *agent) storeIdentityLoop() {
 	tick := time.NewTicker(storeInterval)
 	defer tick.Stop()
@@ -46,8 +48,9 @@ func (a *agent) storeIdentityLoop() {
 	}
 }
 
-// storeIdentity writes the certificate of this node and what it needs of the roots that count, unless they are on
-// disk. It returns the chain that this node then has, and why it is not on disk, if it is not.
+// storeIdentity writes this node's certificate and the trust bundle, if the files on disk are outdated. It
+// returns the current certificate chain and, if writing failed, the error text. The chain is nil unless there
+// is a root key replacement or an unsaved renewal.
 func (a *agent) storeIdentity(ctx context.Context) (chain [][]byte, problem string) {
 	a.identityStore.mu.Lock()
 	defer a.identityStore.mu.Unlock()
@@ -70,7 +73,8 @@ func (a *agent) storeIdentity(ctx context.Context) (chain [][]byte, problem stri
 		err = fresh.Use()
 	}
 	if err != nil {
-		// The first time, what the new root has signed for the issuer of this node may be still on its way.
+		// Do not report the first failure. The issuer certificate that the new root key has signed may not
+		// have arrived yet.
 		if a.identityStore.failures++; a.identityStore.failures > 1 && ctx.Err() == nil {
 			a.problems.Set("identity", "the certificate of this node cannot be written: "+err.Error(), disk.Remedy(err)+"; the agent retries every 10 s")
 			if a.identityStore.reminder.IsDue(err, time.Now()) {

@@ -10,26 +10,28 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// tags are those of this node. Its settings name some, and clients change them on top.
+// tags tracks the tags of this node and sends changes to the runner. The settings define the initial tags,
+// and changes by clients override them.
 type tags struct {
 	runner  *runnerclient.Runner
 	current atomic.Pointer[map[string]string]
 
-	mu       sync.Mutex        // held while they change
-	settings map[string]string // those of the settings in use
+	mu       sync.Mutex        // held while the tags change
+	settings map[string]string // tags from the current settings
 }
 
-// newTags returns the tags of the settings. Once the node runs, it knows what clients have changed.
+// newTags returns the tags from the settings. Changes by clients are added after the node has started,
+// because the node stores them.
 func newTags(settings map[string]string, runner *runnerclient.Runner) *tags {
 	t := &tags{runner: runner, settings: settings}
 	t.current.Store(&settings)
 	return t
 }
 
-// currentTags returns the tags that the node has.
+// currentTags returns the current tags of the node.
 func (t *tags) currentTags() map[string]string { return *t.current.Load() }
 
-// set records the tags that the node has and tells the runner.
+// set stores the node's tags and sends them to the runner.
 func (t *tags) set(all map[string]string) error {
 	t.current.Store(&all)
 	if err := t.runner.Tags(all); err != nil {
@@ -38,7 +40,7 @@ func (t *tags) set(all map[string]string) error {
 	return nil
 }
 
-// reloadTags replaces those of the settings, and reports whether they have changed.
+// reloadTags replaces the tags from the settings, and reports whether they have changed.
 func (t *tags) reloadTags(node *secgossip.Node, settings map[string]string) (changed bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -49,16 +51,16 @@ func (t *tags) reloadTags(node *secgossip.Node, settings map[string]string) (cha
 		return false, err
 	}
 	t.settings = settings
-	return true, t.set(node.Tags()) // what clients have changed still holds
+	return true, t.set(node.Tags()) // changes by clients still apply
 }
 
-// update changes tags for a client.
+// update sets and deletes tags at the request of a client, and returns all tags.
 func (t *tags) update(node *secgossip.Node, set map[string]string, deleted []string) (map[string]string, error) {
-	all, err := node.UpdateTags(set, deleted) // which may wait for members
+	all, err := node.UpdateTags(set, deleted) // may wait for members, so it runs without the lock
 	if err != nil {
 		return all, err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return all, t.set(node.Tags()) // those of the latest client
+	return all, t.set(node.Tags()) // not all, because a concurrent update may be newer
 }

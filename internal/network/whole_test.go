@@ -23,16 +23,17 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// testAgent is an agent with both of its parts in this process, to look inside.
+// testAgent runs the runner and the network part of an agent in the test process, so that tests can inspect
+// both.
 type testAgent struct {
 	*agent
 	runner    *runner.Runner
-	link      *link.Link // the network process's end
+	link      *link.Link // the network process's end of the link
 	serveDone chan struct{}
 	lock      *os.File
 }
 
-// Start is what Run does up to the banner, in one process.
+// Start starts a testAgent. It does the same as Run up to the banner, and does not join.
 func Start(at home.Home, settings settings.Settings, log io.Writer) (_ *testAgent, err error) {
 	plan, err := settings.Plan()
 	if err != nil {
@@ -71,7 +72,7 @@ func Start(at home.Home, settings settings.Settings, log io.Writer) (_ *testAgen
 func (w *testAgent) Close() error { return errors.Join(w.agent.Close(), w.stopRunner()) }
 
 func (w *testAgent) stopRunner() error {
-	_ = w.link.Close() // ends the other one as well
+	_ = w.link.Close() // also closes the runner's end
 	<-w.serveDone
 	return errors.Join(w.runner.Close(), w.lock.Close())
 }
@@ -83,7 +84,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// canRunHandlers reports whether handlers can be confined here.
+// canRunHandlers reports whether this machine supports the handler sandbox.
 func canRunHandlers(t *testing.T) bool {
 	t.Helper()
 	settings := loopback().Merge(settings.Settings{EventHandlers: []string{"member-failed=/bin/true"}})

@@ -9,8 +9,8 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// pathRewriter replaces the paths by which this process knows its folders by those of the operator, in
-// all that it says. The zero value replaces nothing.
+// pathRewriter replaces the /proc/self/fd paths of the home and the state directory with their real paths, in
+// messages for the operator. The zero value replaces nothing.
 type pathRewriter struct{ replacer *strings.Replacer }
 
 func (w pathRewriter) rewrite(text string) string {
@@ -20,13 +20,15 @@ func (w pathRewriter) rewrite(text string) string {
 	return w.replacer.Replace(text)
 }
 
-// textWithHint returns the text of an error and its next step.
+// textWithHint returns the message and the hint of err, with paths rewritten and the length limited for the
+// link.
 func (w pathRewriter) textWithHint(err error) (problem, next string) {
 	say := func(text string) string { return link.Text(w.rewrite(text), link.MaxText) }
 	return say(err.Error()), say(shell.StepOf(err))
 }
 
-// finalMessage returns the message that says how the agent ended.
+// finalMessage returns the last message to the runner, which reports the error that stopped the agent, if
+// any.
 func (w pathRewriter) finalMessage(err error) *link.ExitStatus {
 	if err == nil {
 		return new(link.ExitStatus)
@@ -36,14 +38,15 @@ func (w pathRewriter) finalMessage(err error) *link.ExitStatus {
 	return f
 }
 
-// rewritingWriter does it for the log. Clients see it through [service.Say].
+// rewritingWriter is an io.Writer that rewrites paths in the log. [service.RewritePaths] does the same for
+// RPC responses.
 type rewritingWriter struct {
 	to    io.Writer
 	paths pathRewriter
 }
 
 func (r *rewritingWriter) Write(b []byte) (int, error) {
-	// In one write: the next writer expects whole lines.
+	// Use a single Write, because the underlying writer expects whole lines.
 	if _, err := r.to.Write([]byte(r.paths.rewrite(string(b)))); err != nil {
 		return 0, err
 	}

@@ -11,16 +11,15 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// Answers passes the answers of handlers to queries on to the node.
+// Answers forwards the handlers' responses to queries to the gossip node.
 type Answers struct {
-	// Node is nil until the node has started. A query that comes at that very moment gets
-	// no answer.
+	// Node is nil until the node has started. Responses that arrive before then are dropped.
 	Node    atomic.Pointer[secgossip.Node]
 	Streams *Hub
 	Logger  *slog.Logger
 }
 
-// Forward passes on the only answer that handlers give to a query.
+// Forward passes the result of the handlers for a query to the node. Handlers produce one result per query.
 func (a *Answers) Forward(answer handler.Answer) {
 	node := a.Node.Load()
 	id, err := parseQueryID(answer.QueryID)
@@ -32,24 +31,26 @@ func (a *Answers) Forward(answer handler.Answer) {
 	} else {
 		err = a.reportNoAnswer(node, id, answer.Failure)
 	}
-	if err != nil { // too late, or a client has answered already
+	if err != nil { // the query has expired, or a client has already answered
 		a.Logger.Debug("query not answered", "event_id", answer.QueryID, "error", err)
 	}
 }
 
-// Delay passes on that handlers have no answer to a query yet.
+// Delay notifies the node that the response to a query is late. If busy is true, the handler is still working
+// on earlier events.
 func (a *Answers) Delay(queryID string, busy bool) {
 	node := a.Node.Load()
 	id, err := parseQueryID(queryID)
 	if node == nil || err != nil {
 		return
 	}
-	if err := node.DelayQuery(id, busy); err != nil { // a client has answered
+	if err := node.DelayQuery(id, busy); err != nil { // a client has already answered
 		a.Logger.Debug("query not answered", "event_id", queryID, "error", err)
 	}
 }
 
-// AnswerBuiltin answers a query that the agent answers by itself.
+// AnswerBuiltin responds to a built-in query with the result of answer. If answer fails, the node reports
+// that it has no response.
 func (a *Answers) AnswerBuiltin(q secgossip.Query, answer func(question []byte) ([]byte, error)) {
 	node := a.Node.Load()
 	if node == nil {
@@ -66,8 +67,8 @@ func (a *Answers) AnswerBuiltin(q secgossip.Query, answer func(question []byte) 
 	}
 }
 
-// reportNoAnswer tells the node that no answer will come, and how a handler failed if one did, unless a client
-// may still answer.
+// reportNoAnswer notifies the node that no response will come, and includes the handler's failure if there is
+// one. It does nothing if the client of a stream may still respond.
 func (a *Answers) reportNoAnswer(node *secgossip.Node, id secgossip.QueryID, failure string) error {
 	query, err := node.OpenQuery(id)
 	if err != nil || a.Streams.hasResponder(query.Name) {
@@ -79,7 +80,7 @@ func (a *Answers) reportNoAnswer(node *secgossip.Node, id secgossip.QueryID, fai
 	return node.NoAnswer(id)
 }
 
-// parseQueryID reads the id of a query as clients write it.
+// parseQueryID parses a query ID of 32 hexadecimal digits.
 func parseQueryID(text string) (secgossip.QueryID, error) {
 	var id secgossip.QueryID
 	raw, err := hex.DecodeString(text)

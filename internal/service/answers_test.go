@@ -8,7 +8,7 @@ import (
 	"github.com/secgossip/secgossip/handler"
 )
 
-// Whoever only looks must not hold up the end of every query.
+// A client that only watches all events must not delay the end of every query.
 func TestOnlyAStreamForQueriesMayAnswerOne(t *testing.T) {
 	for _, test := range []struct {
 		filters []string
@@ -51,7 +51,6 @@ func TestMalformedQueryIDIsRejected(t *testing.T) {
 	}
 }
 
-// Before the node has started there is nobody to bring an answer to.
 func TestAnAnswerBeforeTheNodeHasStartedIsDropped(t *testing.T) {
 	a := &Answers{Streams: NewHub(), Logger: slog.New(slog.DiscardHandler)}
 	a.Forward(handler.Answer{QueryID: strings.Repeat("0a", 16), Found: true})

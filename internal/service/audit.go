@@ -10,8 +10,9 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// auditChange has the agent record what a client did to what, or why it was refused. The gate decides
-// before a call is read, and knows neither. Without what, that is the call.
+// auditChange records in the audit log that the caller performed the action what on the name about, or was
+// refused. The authorization gate cannot record this, because it runs before the request body is read. If
+// what is empty, the name of the procedure is used.
 func (s *service) auditChange(ctx context.Context, what, about string, refusal error) {
 	r := rpcauth.AuditRecord{Time: time.Now(), Verdict: rpcauth.Allowed}
 	if principal, ok := rpcauth.PrincipalFrom(ctx); ok {
@@ -27,7 +28,8 @@ func (s *service) auditChange(ctx context.Context, what, about string, refusal e
 	s.Audit(r, about)
 }
 
-// auditedRPCError is refusal for what a client has signed. If it lacks the right, that is noted.
+// auditedRPCError is like rpcError, for errors about a message that the client has signed. It also records a
+// denied permission in the audit log.
 func (s *service) auditedRPCError(ctx context.Context, err error) error {
 	answer := s.rpcError(err)
 	if connect.CodeOf(answer) == connect.CodePermissionDenied {

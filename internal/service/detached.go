@@ -6,13 +6,14 @@ import (
 	"connectrpc.com/connect/v2"
 )
 
-// detachedResult is the result of a job that goes on if the caller of the RPC disconnects.
+// detachedResult is the result of a job that continues even if the RPC caller disconnects.
 type detachedResult[A any] struct {
 	answer A
 	err    error
 }
 
-// startDetached starts such a job. The channel gets its result.
+// startDetached runs job in the background and returns a channel for its result. It fails if the agent is
+// stopping.
 func startDetached[A any](s *service, job func() (A, error)) (<-chan detachedResult[A], error) {
 	done := make(chan detachedResult[A], 1)
 	started := s.Background(func() {
@@ -25,7 +26,8 @@ func startDetached[A any](s *service, job func() (A, error)) (<-chan detachedRes
 	return done, nil
 }
 
-// runDetached starts such a job and waits for its result, or until the caller disconnects.
+// runDetached runs job in the background and waits for its result. If the caller disconnects, runDetached
+// returns and the job continues.
 func runDetached[A any](ctx context.Context, s *service, job func() (A, error)) (answer A, err error) {
 	done, err := startDetached(s, job)
 	if err != nil {

@@ -14,12 +14,13 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// PrepareEvent returns what a client needs to sign an event.
+// PrepareEvent returns the Lamport time for a new event, and whether the client may sign several events as a
+// batch.
 func (s *service) PrepareEvent(context.Context, *secgossipv1.PrepareEventRequest) (*secgossipv1.PrepareEventResponse, error) {
 	return &secgossipv1.PrepareEventResponse{Ltime: s.Node.EventTime(), Together: s.Node.TakesTogether()}, nil
 }
 
-// FireEvent accepts an event, which the caller must have signed itself.
+// FireEvent broadcasts an event. The caller must be the signer of the event.
 func (s *service) FireEvent(ctx context.Context, req *secgossipv1.FireEventRequest) (*secgossipv1.FireEventResponse, error) {
 	principal, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok {
@@ -32,7 +33,8 @@ func (s *service) FireEvent(ctx context.Context, req *secgossipv1.FireEventReque
 	return &secgossipv1.FireEventResponse{EventId: hex.EncodeToString(event.ID[:]), Ltime: event.LTime}, nil
 }
 
-// FireEvents accepts events, all of which the caller must have signed itself.
+// FireEvents broadcasts several events and returns a result for each. The caller must be the signer of all
+// events.
 func (s *service) FireEvents(ctx context.Context, req *secgossipv1.FireEventsRequest) (*secgossipv1.FireEventsResponse, error) {
 	principal, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok {
@@ -51,12 +53,12 @@ func (s *service) FireEvents(ctx context.Context, req *secgossipv1.FireEventsReq
 		}
 	}
 	if denied != nil {
-		s.auditChange(ctx, "", "", denied) // once for all of them
+		s.auditChange(ctx, "", "", denied) // one audit record for the whole request
 	}
 	return &secgossipv1.FireEventsResponse{Answers: answers}, nil
 }
 
-// StreamEvents sends records of what happens from now on.
+// StreamEvents streams new events that match the filters of the request.
 func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEventsRequest, stream secgossipv1connect.AgentServiceStreamEventsServerStream) error {
 	filters, err := parseFilters(req.GetFilters())
 	if err != nil {
@@ -81,7 +83,7 @@ func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEvent
 		case <-ctx.Done():
 			return nil
 		case <-s.Context.Done():
-			// Records from before the agent stopped are still sent.
+			// Send the remaining records before the agent stops.
 			for {
 				records, dropped := subscriber.Take()
 				if len(records) == 0 || s.checkNotRevoked(ctx) != nil {
@@ -109,12 +111,11 @@ func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEvent
 	}
 }
 
-// revocationCheckInterval is how long the stream of a revoked client lasts at most while there is
-// nothing to send.
+// revocationCheckInterval is how often an idle stream checks whether its client has been revoked.
 const revocationCheckInterval = 5 * time.Second
 
-// checkNotRevoked checks again that the client of a stream is not revoked. The gate checked it
-// only when the stream began.
+// checkNotRevoked returns an error if the client of a stream has been revoked. The authorization gate checks
+// this only when the stream begins.
 func (s *service) checkNotRevoked(ctx context.Context) error {
 	p, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok || p.Token.CheckRevoked(s.Trust) != nil {
@@ -123,7 +124,7 @@ func (s *service) checkNotRevoked(ctx context.Context) error {
 	return nil
 }
 
-// parseFilters reads filters, which have the syntax of event handlers.
+// parseFilters parses stream filters, which have the same syntax as the filters of event handlers.
 func parseFilters(texts []string) ([]handler.Filter, error) {
 	const most, longest = 32, 80
 	if len(texts) > most {

@@ -19,8 +19,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// RevokeName revokes a node and a client by their name, whichever of them there is. It is completed even if the caller
-// disconnects.
+// RevokeName revokes the node, the client, or both that have the given name. The revocation continues even if
+// the caller disconnects.
 func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameRequest) (*secgossipv1.RevokeNameResponse, error) {
 	principal, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok {
@@ -59,7 +59,7 @@ func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameReq
 		if what.verb == secgossip.VerbUnban || !what.isClient {
 			return answer, nil
 		}
-		// The client cannot invite any more. Until now it may have.
+		// The client may have invited more hosts just before its revocation, so fetch the enrollments again.
 		s.askKeepersForEnrollments(what)
 		if more := what.ordersForInvited(); req.GetWithInvited() && len(more) > 0 {
 			revoked, err := s.Node.RevokeAll(s.Context, more)
@@ -81,7 +81,7 @@ func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameReq
 	})
 }
 
-// knownNames returns the names of all members, and of the hosts and clients that keepers have let in.
+// knownNames returns the names of all members and of all enrolled hosts and clients.
 func (s *service) knownNames(what *revocation) (names []string) {
 	for _, m := range s.Node.Members() {
 		names = append(names, m.Name)
@@ -92,12 +92,13 @@ func (s *service) knownNames(what *revocation) (names []string) {
 	return names
 }
 
-// anyKind means that a name may stand for a node, a client or both.
+// anyKind means that a name may refer to a node, a client or both.
 const anyKind pki.Kind = 0
 
 var errRevokeSelf = connect.NewError(connect.CodeOutOfRange, "a client cannot revoke itself; another client with this grant can, and `secgossip pki issue client` on a keeper makes one")
 
-// revocation is whom a name stands for, and who came by it.
+// revocation resolves the name in a revocation request to the node and client that have it, and to the
+// identities that the client invited.
 type revocation struct {
 	verb   secgossip.Verb
 	name   string
@@ -105,32 +106,32 @@ type revocation struct {
 	caller *rpcauth.Principal
 
 	isNode, isClient bool
-	nodeKey          [32]byte // in the record of the node; zeros: there is none
-	isUnknown        bool     // neither is known, and both are meant
-	isCallerExempt   bool     // a client is meant too, and it is the caller
+	nodeKey          [32]byte // key in the node's record; zero if there is no record
+	isUnknown        bool     // no known identity of the requested kind has the name
+	isCallerExempt   bool     // the name also refers to the calling client, which is not revoked
 
 	enrollments        enrollments.List
-	unreachableKeepers []string // keepers that did not say whom they have let in
+	unreachableKeepers []string // keepers that did not send their enrollment list
 	trust              *pki.Trust
 	now                time.Time
 }
 
-// askKeepersForEnrollments asks the keepers whom they have let in.
+// askKeepersForEnrollments updates r with the enrollment lists of all keepers.
 func (s *service) askKeepersForEnrollments(r *revocation) {
 	r.trust, r.now = s.Trust, time.Now()
 	all, silent, err := s.Enrolled(s.Context)
-	if err != nil { // a keeper revokes all the same if the key of its issuer cannot be opened
+	if err != nil { // revocation must work even if the issuing key cannot be unlocked
 		all, silent = r.enrollments, []string{s.Node.Name()}
 	}
 	r.enrollments, r.unreachableKeepers = all.And(unlistedHosts(all, s.Node.Members())...), silent
 }
 
-// unlistedHosts returns the hosts that no keeper has let in since it keeps a list: an earlier version has enrolled them, or a
-// command has made them.
+// unlistedHosts returns enrollments for the members that are in no keeper's list. Such hosts were enrolled by
+// an earlier version, or their certificates were issued with a command.
 func unlistedHosts(all enrollments.List, members []secgossip.Member) (hosts enrollments.List) {
 	for _, m := range members {
 		isListed := slices.ContainsFunc(all, func(one enrollments.Enrollment) bool { return one.Key == m.Key })
-		if !m.Keeper && !isListed && m.Status != secgossip.StatusEvicted { // only the root makes keepers
+		if !m.Keeper && !isListed && m.Status != secgossip.StatusEvicted { // only the root key issues keeper certificates
 			begin := m.Signed.Add(-pki.Backdate).Unix()
 			hosts = append(hosts, enrollments.Enrollment{Kind: pki.KindNode, Name: pki.Name(m.Name), Key: m.Key, Since: begin, Begin: begin, End: m.Until.Unix()})
 		}
@@ -138,11 +139,12 @@ func unlistedHosts(all enrollments.List, members []secgossip.Member) (hosts enro
 	return hosts
 }
 
-// findIdentity finds out whom the name stands for: those of this kind, or any without one.
+// findIdentity looks up the node and the client that have the name r.name. kind restricts the result unless
+// it is anyKind.
 func (s *service) findIdentity(r *revocation, kind pki.Kind) {
 	s.askKeepersForEnrollments(r)
 	node, wasNode := s.Node.Member(r.name)
-	isNode := wasNode && node.Status != secgossip.StatusEvicted // one that left for good has a valid certificate still
+	isNode := wasNode && node.Status != secgossip.StatusEvicted // a node that has left still has a valid certificate
 	if !isNode {
 		node, isNode = s.Node.Holder(r.name)
 	}
@@ -150,7 +152,8 @@ func (s *service) findIdentity(r *revocation, kind pki.Kind) {
 	r.chooseIdentity(kind, isNode, wasNode, s.Node.Revocations())
 }
 
-// chooseIdentity sets whom the name stands for. An expired or revoked identity counts only if no valid one has the name.
+// chooseIdentity decides whether the name refers to a node, a client or both. An expired or revoked identity
+// counts only if no valid identity has the name.
 func (r *revocation) chooseIdentity(kind pki.Kind, isNode, wasNode bool, revoked []secgossip.Revocation) {
 	name := pki.Name(r.name)
 	isClient, wasClient := strings.HasPrefix(r.name, string(rpcauth.TokenName(""))) || rpcauth.IsInvitation(r.name), false
@@ -186,7 +189,8 @@ func (r *revocation) chooseIdentity(kind pki.Kind, isNode, wasNode bool, revoked
 	}
 }
 
-// orders revoke the name, and the keys of the node and the client that have it, whatever name these keys are used under.
+// orders returns the revocation orders for the name. They also revoke the keys of the node and the client, so
+// that these keys cannot be used under another name.
 func (r *revocation) orders() (orders []secgossip.Order) {
 	if r.isNode {
 		orders = r.ordersFor(pki.KindNode)
@@ -209,17 +213,17 @@ func (r *revocation) ordersFor(kind pki.Kind) []secgossip.Order {
 		}
 	}
 	if hasRecord := isNode && r.nodeKey != [32]byte{}; hasRecord || len(byKey) == 0 {
-		return append([]secgossip.Order{byName}, byKey...) // the record has the key that the node uses now
+		return append([]secgossip.Order{byName}, byKey...) // the order by name covers the key in the node's record
 	}
 	return byKey
 }
 
-// isCaller reports whether a revocation would be of the caller's key.
+// isCaller reports whether the enrollment has the caller's key.
 func (r *revocation) isCaller(one enrollments.Enrollment) bool {
 	return r.caller.Key.Equal(ed25519.PublicKey(one.Key[:]))
 }
 
-// invitees returns whom the client has let in, directly or not, and who was not revoked.
+// invitees returns the valid enrollments that the client has invited, directly or indirectly.
 func (r *revocation) invitees() enrollments.List {
 	return r.filterValid(r.enrollments.LetInBy(pki.Name(r.name), r.caller.Key))
 }
@@ -228,7 +232,8 @@ func (r *revocation) filterValid(all enrollments.List) enrollments.List {
 	return slices.DeleteFunc(slices.Clone(all), func(one enrollments.Enrollment) bool { return !one.Stands(r.trust, r.now) })
 }
 
-// ordersForInvited revoke them, and nobody who has one of their names by now.
+// ordersForInvited returns eviction orders for the client's invitees. The orders do not affect identities
+// that received one of these names later.
 func (r *revocation) ordersForInvited() (orders []secgossip.Order) {
 	if !r.isClient || r.verb == secgossip.VerbUnban {
 		return nil
@@ -241,7 +246,8 @@ func (r *revocation) ordersForInvited() (orders []secgossip.Order) {
 	return orders
 }
 
-// mayInvite reports whether the client could let anybody in, as far as this is known.
+// mayInvite reports whether the client has a grant that allows invitations. It returns true if the client's
+// grants are unknown.
 func (r *revocation) mayInvite() bool {
 	own := r.enrollments.Of(pki.KindClient, pki.Name(r.name))
 	return len(own) == 0 || slices.ContainsFunc(own, func(one enrollments.Enrollment) bool {
@@ -251,8 +257,8 @@ func (r *revocation) mayInvite() bool {
 	})
 }
 
-// possibleInvitees returns whom the client may have let in: those who came after it, and of whom it is not known who invited
-// them.
+// possibleInvitees returns the valid enrollments that the client may have invited. They are not older than
+// the client and have no recorded inviter.
 func (r *revocation) possibleInvitees() enrollments.List {
 	own := r.enrollments.Of(pki.KindClient, pki.Name(r.name))
 	if len(own) == 0 || !r.mayInvite() {

@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// testEnrollments is whom a cluster has let in, an hour after each other.
+// testEnrollments builds an enrollment list whose entries are one hour apart.
 type testEnrollments struct {
 	trust *pki.Trust
 	now   time.Time
@@ -27,7 +27,7 @@ func newTestEnrollments(t *testing.T) *testEnrollments {
 
 func keyOf(name string) (key [32]byte) { return [32]byte(bytes.Repeat([]byte(name+" "), 32)) }
 
-// enroll adds somebody; what is "node", or the grants of a client.
+// enroll adds an enrollment. what is "node" for a node, or the grant of a client.
 func (b *testEnrollments) enroll(what, name, by string) {
 	b.now = b.now.Add(time.Hour)
 	one := enrollments.Enrollment{
@@ -46,7 +46,7 @@ func (b *testEnrollments) enroll(what, name, by string) {
 	b.all = b.all.And(one)
 }
 
-// newRevocation is what a client called operator wants to have done.
+// newRevocation returns a revocation request from the client "operator".
 func (b *testEnrollments) newRevocation(verb secgossip.Verb, name string) *revocation {
 	key := keyOf("operator")
 	return &revocation{
@@ -55,7 +55,7 @@ func (b *testEnrollments) newRevocation(verb secgossip.Verb, name string) *revoc
 	}
 }
 
-// formatOrders is one order a word: "client:alice:KEY", with the first letters of the key.
+// formatOrders formats each order as "kind:name:key", where key is the name that was passed to keyOf.
 func formatOrders(orders []secgossip.Order) string {
 	var all []string
 	for _, order := range orders {
@@ -101,7 +101,7 @@ func TestRevokedNameResolvesToNodesAndClients(t *testing.T) {
 		{verb: "evict", name: "nobody", want: "node:nobody: client:nobody:", unknown: true},
 		{verb: "evict", name: "nobody", kind: pki.KindClient, want: "client:nobody:", unknown: true},
 		{verb: "evict", name: "former", want: "client:former:"},
-		{verb: "evict", name: "ended", want: "client:ended:ended"}, // the host of that name is gone
+		{verb: "evict", name: "ended", want: "client:ended:ended"}, // the node with that name has expired
 		{verb: "evict", name: "token.0a", want: "client:token.0a:"},
 		{verb: "unban", name: "alice", want: "client:alice:"},
 		{verb: "unban", name: "old", want: "node:old:"},
@@ -119,7 +119,8 @@ func TestRevokedNameResolvesToNodesAndClients(t *testing.T) {
 	}
 }
 
-// Whom a client has let in goes with it, but not the caller, and nobody who got one of their names later.
+// Revoking a client also revokes its invitees. It spares the caller, and identities that received an
+// invitee's name later.
 func TestInviteesAreRevokedWithTheirClient(t *testing.T) {
 	b := newTestEnrollments(t)
 	b.enroll("admin", "alice", "")

@@ -15,8 +15,8 @@ import (
 
 var errFollowTimeout = errors.New("1 ms to 1 h are allowed")
 
-// FollowEvent reports which members have received an event, as they say themselves. The
-// caller must have signed the event.
+// FollowEvent streams the names of the members that confirm the receipt of an event, and finally the missing
+// members. The caller must be the signer of the event.
 func (s *service) FollowEvent(ctx context.Context, req *secgossipv1.FollowEventRequest, stream secgossipv1connect.AgentServiceFollowEventServerStream) error {
 	principal, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok {

@@ -25,19 +25,20 @@ func (s *service) ListHandlers(context.Context, *secgossipv1.ListHandlersRequest
 	return out, nil
 }
 
-// noRunnerAnswer is the error for a client when the runner does not answer.
+// noRunnerAnswer returns the RPC error for a failed request to the runner.
 func noRunnerAnswer(err error) error { return connect.NewError(connect.CodeUnavailable, err.Error()) }
 
-// defaultRuns is how many runs are listed by default, and at most: with 128 KiB of output
-// each they fit the 4 MiB that a client accepts.
+// defaultRuns is the default and maximum number of listed runs. With 128 KiB of output per run, the response
+// fits into the 4 MiB that a client accepts.
 const defaultRuns = 20
 
-// ListRuns lists the latest runs, newest first.
+// ListRuns lists the latest handler runs, newest first.
 func (s *service) ListRuns(_ context.Context, req *secgossipv1.ListRunsRequest) (*secgossipv1.ListRunsResponse, error) {
 	return listRuns(s.Runner, req)
 }
 
-// AnswerRuns answers rpcauth.RunsQuery: as ListRuns, with less of each output.
+// AnswerRuns returns the response to rpcauth.RunsQuery. It contains the same runs as ListRuns, with shortened
+// output.
 func AnswerRuns(runner *runnerclient.Runner, question []byte) ([]byte, error) {
 	req := new(secgossipv1.ListRunsRequest)
 	if err := proto.Unmarshal(question, req); err != nil {
@@ -54,10 +55,12 @@ func AnswerRuns(runner *runnerclient.Runner, question []byte) ([]byte, error) {
 	return proto.Marshal(answer)
 }
 
-// maxQueryOutput is how much of an output an answer has, in bytes: those of 20 runs fit the 1 MiB of an answer.
+// maxQueryOutput limits stdout and stderr of each run in AnswerRuns, in bytes, so that 20 runs fit into a
+// query response of 1 MiB.
 const maxQueryOutput = 8 << 10
 
-// shortenOutput leaves out the middle of an output, from which some may have been omitted before.
+// shortenOutput cuts output to maxQueryOutput bytes by removing its middle. It adds the number of removed
+// bytes to omitted.
 func shortenOutput(output []byte, omitted uint64) ([]byte, uint64) {
 	more := len(output) - maxQueryOutput
 	if more <= 0 {
@@ -88,7 +91,7 @@ func listRuns(runner *runnerclient.Runner, req *secgossipv1.ListRunsRequest) (*s
 	return out, nil
 }
 
-// Reload has the agent read its settings and identity again.
+// Reload asks the runner to reload the agent's settings and identity, and returns the changes.
 func (s *service) Reload(ctx context.Context, _ *secgossipv1.ReloadRequest) (*secgossipv1.ReloadResponse, error) {
 	changes, err := s.Runner.Reload(ctx)
 	if err != nil {

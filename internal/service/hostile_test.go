@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// Threat C12: the first that reads names and tags refuses what is none.
+// Threat C12: invalid names and tags are rejected by the first function that parses them.
 func TestParsersRejectHostileNamesAndTags(t *testing.T) {
 	event := regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:@-]{0,63}$`)
 	name := regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)

@@ -9,50 +9,51 @@ import (
 	"github.com/secgossip/secgossip/handler"
 )
 
-// Hub passes records of what happens on to all open streams. It never waits for one: a
-// client that reads too slowly loses the oldest records and is told how many.
+// Hub distributes event records to all open streams without blocking. If a client reads too slowly, its
+// oldest records are dropped and it receives their count.
 type Hub struct {
 	mu          sync.Mutex
 	subscribers map[*Subscriber]struct{}
 }
 
-// Subscriber is one open stream.
+// Subscriber is the record queue of one open stream.
 type Subscriber struct {
-	filters []handler.Filter // none: all records
+	filters []handler.Filter // if empty, all records match
 	wake    chan struct{}
 
 	mu      sync.Mutex
 	pending []sizedRecord
-	size    int // of all in pending
+	size    int // total size of the pending records in bytes
 	dropped uint64
 }
 
-// sizedRecord is a record and how many bytes it has in a message.
+// sizedRecord holds an event record and its encoded size in bytes.
 type sizedRecord struct {
 	*secgossipv1.EventRecord
 	size int
 }
 
 const (
-	// maxPending bounds the records that wait for a slow reader: those of most of a second,
-	// when as many events come as an agent can carry.
+	// maxPending limits the number of queued records per stream. That is almost one second of events at the
+	// agent's highest rate.
 	maxPending = 4096
 
-	// maxPendingSize bounds them in bytes. When all members change at once, their records have up to
-	// 20 MiB: 4,096 members with 4 KiB of tags each.
+	// maxPendingSize limits the queued records per stream in bytes. A change of all members can take up to 20
+	// MiB (4,096 members with 4 KiB of tags each).
 	maxPendingSize = 32 << 20
 
-	// maxBatchSize bounds the records of one message in bytes: clients of release 0.1 accept 4 MiB.
+	// maxBatchSize limits the records in one message in bytes, because clients of release 0.1 accept at most
+	// 4 MiB.
 	maxBatchSize = 2 << 20
 )
 
-// maxSubscribers bounds the streams of one agent.
+// maxSubscribers is the maximum number of open event streams per agent.
 const maxSubscribers = 64
 
 // NewHub returns a hub without streams.
 func NewHub() *Hub { return &Hub{subscribers: make(map[*Subscriber]struct{})} }
 
-// Subscribe opens a stream. It reports false when there are too many.
+// Subscribe opens a stream for the records that match filters. It returns false if too many streams are open.
 func (h *Hub) Subscribe(filters []handler.Filter) (*Subscriber, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -70,7 +71,7 @@ func (h *Hub) unsubscribe(s *Subscriber) {
 	delete(h.subscribers, s)
 }
 
-// publishRecord gives a record to every stream whose filters match the kind and name of e.
+// publishRecord queues record for every stream whose filters match the kind and name of e.
 func (h *Hub) publishRecord(e handler.Event, record *secgossipv1.EventRecord) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -86,9 +87,9 @@ func (h *Hub) publishRecord(e handler.Event, record *secgossipv1.EventRecord) {
 	}
 }
 
-// hasResponder reports whether the client of an open stream may answer a query of this name,
-// which it shows by a filter for queries. A stream of everything does not count: watching
-// would otherwise hold up every query.
+// hasResponder reports whether an open stream has an explicit query filter that matches name, so that its
+// client may respond. Streams of all events do not count, because a client that only watches would delay the
+// end of every query.
 func (h *Hub) hasResponder(name string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -112,7 +113,7 @@ func (s *Subscriber) add(record sizedRecord) {
 	defer s.mu.Unlock()
 	for len(s.pending) >= maxPending || len(s.pending) > 0 && s.size+record.size > maxPendingSize {
 		s.size -= s.pending[0].size
-		s.pending[0] = sizedRecord{} // frees the record
+		s.pending[0] = sizedRecord{} // lets the garbage collector free the record
 		s.pending = s.pending[1:]
 		s.dropped++
 	}
@@ -128,8 +129,8 @@ func (s *Subscriber) wakeLocked() {
 	}
 }
 
-// Take returns the records that wait, as many as fit one message, and how many were lost
-// before them. If some are left, the subscriber is woken again.
+// Take removes and returns as many queued records as fit into one message, and the number of records dropped
+// before them. If records remain, it wakes the subscriber again.
 func (s *Subscriber) Take() ([]*secgossipv1.EventRecord, uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,12 +144,12 @@ func (s *Subscriber) Take() ([]*secgossipv1.EventRecord, uint64) {
 		s.size -= next.size
 	}
 	dropped := s.dropped
-	clear(s.pending[:len(records)]) // frees them once they are sent
+	clear(s.pending[:len(records)]) // lets the garbage collector free sent records
 	s.pending, s.dropped = s.pending[len(records):], 0
 	if len(s.pending) == 0 {
 		s.pending = nil
 		select {
-		case <-s.wake: // for what is taken now
+		case <-s.wake: // discard the signal for the records just taken
 		default:
 		}
 		return records, dropped

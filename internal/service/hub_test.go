@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// fire publishes user events named 0, 1, 2 and so on.
+// fire publishes user events whose names are the numbers from from to to-1.
 func fire(h *Hub, from, to int) {
 	for i := from; i < to; i++ {
 		name := strconv.Itoa(i)
@@ -69,7 +69,6 @@ func TestSlowStreamDropsOldestRecordsAndReportsCount(t *testing.T) {
 	}
 }
 
-// However much comes, a stream holds no more than its bound.
 func TestAStreamThatIsNeverReadStaysSmall(t *testing.T) {
 	h := NewHub()
 	s := subscribe(t, h)
@@ -82,7 +81,7 @@ func TestAStreamThatIsNeverReadStaysSmall(t *testing.T) {
 	}
 }
 
-// Payloads of streams that nobody reads are bounded, and so is what one message holds.
+// Both the queue of an unread stream and each message are limited in bytes.
 func TestLargePayloadsOfAStreamAreBounded(t *testing.T) {
 	h := NewHub()
 	s := subscribe(t, h)
@@ -120,7 +119,7 @@ func TestLargePayloadsOfAStreamAreBounded(t *testing.T) {
 	}
 }
 
-// A client refuses a message that is too large, and its stream ends.
+// A message that is too large would make the client end its stream.
 func TestMemberEventsFitTheirMessages(t *testing.T) {
 	h := NewHub()
 	s := subscribe(t, h)
@@ -161,7 +160,7 @@ func TestStreamsAreBounded(t *testing.T) {
 		t.Errorf("stream %d was opened", maxSubscribers+1)
 	}
 	h.unsubscribe(all[0])
-	h.unsubscribe(all[0]) // twice frees one place, not two
+	h.unsubscribe(all[0]) // the second call must not free another slot
 	subscribe(t, h)
 	if _, ok := h.Subscribe(nil); ok {
 		t.Errorf("stream %d was opened", maxSubscribers+1)

@@ -8,7 +8,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// GetInfo returns the agent's statistics, in Serf's sections.
+// GetInfo returns the agent's statistics, grouped into sections as in `serf info`.
 func (s *service) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgossipv1.GetInfoResponse, error) {
 	sections := map[string]map[string]string{
 		"runtime": {
@@ -51,7 +51,7 @@ func (s *service) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgos
 	return out, nil
 }
 
-// degradedText is what info adds for a handler that cannot run.
+// degradedText returns the suffix for the info line of a degraded handler, or "" for a healthy handler.
 func degradedText(h *secgossipv1.Handler) string {
 	if h.GetDegraded() == "" {
 		return ""

@@ -41,7 +41,7 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 		if why := NameConflict(holder, invitation.MayReplace(time.Now())); taken && why != "" {
 			return nil, connect.NewError(connect.CodeAlreadyExists, why)
 		}
-	} else if all, _, err := s.Enrolled(ctx); err == nil { // else the runner says what is wrong
+	} else if all, _, err := s.Enrolled(ctx); err == nil { // after an error, Runner.Invite reports the cause
 		if holder := all.Holder(invitation.Name, s.Trust, time.Now()); holder != nil {
 			return nil, connect.NewError(connect.CodeAlreadyExists, holder.Exists())
 		}
@@ -78,8 +78,9 @@ func (s *service) ListInvitations(context.Context, *secgossipv1.ListInvitationsR
 	return out, nil
 }
 
-// NameConflict says why no invited host may take the name of a node; empty: one may. It would shut that node out, so
-// mayReplace says whether the client that invites may evict the node.
+// NameConflict returns the reason why an invited host may not take the name of the node holder, or "" if it
+// may. Taking the name locks that node out, so mayReplace must state whether the inviting client may evict
+// the node.
 func NameConflict(holder secgossip.Member, mayReplace bool) string {
 	switch {
 	case holder.Status.IsLive():

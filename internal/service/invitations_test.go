@@ -20,7 +20,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// testClients are those of a cluster that has no node, each with all grants.
+// testClients issues admin clients for a cluster without nodes.
 type testClients struct {
 	t         *testing.T
 	authority *pki.Authority
@@ -63,7 +63,7 @@ func (c *testClients) token(name pki.Name, seed byte) []byte {
 	return raw
 }
 
-// call has a client call next through the gate of an agent.
+// call sends r as the named client through an authorization gate to next.
 func (c *testClients) call(name pki.Name, seed byte, r *http.Request, next http.HandlerFunc) *httptest.ResponseRecorder {
 	c.t.Helper()
 	gate, err := rpcauth.NewGate(rpcauth.GateConfig{
@@ -88,7 +88,7 @@ func (c *testClients) call(name pki.Name, seed byte, r *http.Request, next http.
 	return answer
 }
 
-// The audit log names who has invited a host: that must be who has signed it.
+// The audit log names the caller as the inviter, so the caller must be the signer of the invitation.
 func TestClientCannotSubmitInvitationOfAnotherClient(t *testing.T) {
 	c := newTestClients(t)
 	invitation, err := rpcauth.SignInvitation(c.key(2), c.token("alice", 2), c.trust.Cluster(), rpcauth.Invitation{
@@ -103,7 +103,7 @@ func TestClientCannotSubmitInvitationOfAnotherClient(t *testing.T) {
 	})
 }
 
-// Who may invite hosts shuts none out with that.
+// The right to invite hosts must not be enough to lock out an existing node.
 func TestInvitedHostCannotTakeANameInUse(t *testing.T) {
 	at := netip.MustParseAddrPort("203.0.113.9:7946")
 	for _, test := range []struct {

@@ -12,7 +12,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// ListKeys lists the epochs, newest first.
+// ListKeys lists the epochs (generations of the gossip key), newest first, and the epoch that each member
+// uses.
 func (s *service) ListKeys(context.Context, *secgossipv1.ListKeysRequest) (*secgossipv1.ListKeysResponse, error) {
 	out := &secgossipv1.ListKeysResponse{
 		Keeper: s.Node.ActingKeeper(), RotateEveryS: uint64(s.Node.RotateEvery() / time.Second),
@@ -51,8 +52,8 @@ func (s *service) ListKeys(context.Context, *secgossipv1.ListKeysRequest) (*secg
 	return out, nil
 }
 
-// RotateKeys starts a rotation and streams its progress. The rotation goes on when the
-// caller disconnects.
+// RotateKeys starts a key rotation and streams its progress. The rotation continues even if the caller
+// disconnects.
 func (s *service) RotateKeys(ctx context.Context, req *secgossipv1.RotateKeysRequest, stream secgossipv1connect.AgentServiceRotateKeysServerStream) error {
 	if req.GetDryRun() {
 		return s.dryRunRotation(ctx, stream)
@@ -110,7 +111,8 @@ func (s *service) RotateKeys(ctx context.Context, req *secgossipv1.RotateKeysReq
 	}
 }
 
-// rotationFunc returns what the caller asks for: a whole rotation, or one step of it.
+// rotationFunc returns the function that performs the requested operation, which is a whole rotation or a
+// single step.
 func (s *service) rotationFunc(req *secgossipv1.RotateKeysRequest) (func(context.Context, func(secgossip.Progress)) (secgossip.Rotation, error), error) {
 	type report = func(secgossip.Progress)
 	number := req.GetEpoch()
@@ -129,7 +131,7 @@ func (s *service) rotationFunc(req *secgossipv1.RotateKeysRequest) (func(context
 	return nil, connect.NewError(connect.CodeInvalidArgument, "step: an unknown one, or an epoch to remove is missing")
 }
 
-// dryRunRotation reports which members a rotation would reach.
+// dryRunRotation sends the members that a rotation would reach and miss, without changing any key.
 func (s *service) dryRunRotation(ctx context.Context, stream secgossipv1connect.AgentServiceRotateKeysServerStream) error {
 	rehearsal, err := s.Node.Rehearse(ctx)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// StreamLogs sends the newest lines of the log, and then each new one.
+// StreamLogs sends the most recent log lines, and then streams new lines.
 func (s *service) StreamLogs(ctx context.Context, req *secgossipv1.StreamLogsRequest, stream secgossipv1connect.AgentServiceStreamLogsServerStream) error {
 	level := slog.LevelInfo
 	if text := req.GetLevel(); text != "" {
@@ -33,7 +33,7 @@ func (s *service) StreamLogs(ctx context.Context, req *secgossipv1.StreamLogsReq
 		if err := s.checkNotRevoked(ctx); err != nil {
 			return err
 		}
-		// The first message also says that the stream has begun.
+		// The first message is sent even if it is empty, to confirm that the stream is open.
 		if lines, dropped := reader.Take(); len(lines) > 0 || first {
 			losses.add(dropped)
 			if err := stream.Send(&secgossipv1.StreamLogsResponse{Lines: lines, Dropped: dropped}); err != nil {

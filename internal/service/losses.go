@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// lossLogInterval is the minimum time between two log messages about the losses of one stream.
+// lossLogInterval is the minimum time between two log messages about the dropped records of one stream.
 const lossLogInterval = time.Minute
 
 // lossLog logs the records that a slow client of one stream has lost. The stream itself reports them too, but Serf's

@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// Limits of a request.
+// Limits for Join and ListMembers requests.
 const (
 	maxJoinAddresses = 64
 	maxAddress       = discover.MaxAddress
@@ -32,7 +32,8 @@ func (s *service) Join(ctx context.Context, req *secgossipv1.JoinRequest) (*secg
 		if address == "" || len(address) > maxAddress {
 			return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Sprintf("address %.64q: 1 to %d bytes", address, maxAddress))
 		}
-		// Only the settings decide which programs run on this host, and no client.
+		// Clients must not be able to run programs on this host. Only the settings may name a discovery
+		// provider.
 		if _, _, ok := discover.Provider(address); ok {
 			return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Sprintf("address %.64q: %v", address, discover.ErrNoPrograms))
 		}
@@ -64,7 +65,7 @@ func (s *service) UpdateTags(_ context.Context, req *secgossipv1.UpdateTagsReque
 	return &secgossipv1.UpdateTagsResponse{Tags: tags}, nil
 }
 
-// ForceLeave accepts a removal, which the caller must have signed itself.
+// ForceLeave broadcasts a signed request to remove a member. The caller must be the signer of the request.
 func (s *service) ForceLeave(ctx context.Context, req *secgossipv1.ForceLeaveRequest) (*secgossipv1.ForceLeaveResponse, error) {
 	principal, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok {
@@ -82,7 +83,7 @@ func (s *service) ForceLeave(ctx context.Context, req *secgossipv1.ForceLeaveReq
 	return &secgossipv1.ForceLeaveResponse{Status: string(status)}, nil
 }
 
-// memberFilter selects members by the regular expressions of a client.
+// memberFilter selects members by regular expressions for name, status and tags.
 type memberFilter struct {
 	name, status *regexp.Regexp
 	tags         map[string]*regexp.Regexp
@@ -107,8 +108,8 @@ func newMemberFilter(req *secgossipv1.ListMembersRequest) (c memberFilter, err e
 	return c, nil
 }
 
-// filterTimeout bounds the time that one request may take: many slow expressions could occupy a
-// processor for minutes in a large cluster.
+// filterTimeout limits the time for filtering the members in one request. In a large cluster, many slow
+// expressions could otherwise occupy a CPU for minutes.
 const filterTimeout = 5 * time.Second
 
 func (c memberFilter) apply(ctx context.Context, members []secgossip.Member) (chosen []secgossip.Member, err error) {

@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// A client that may read the members has no minutes of a processor for it.
+// A client that may list members must not be able to occupy a CPU for minutes.
 func TestMemberFilterTimesOut(t *testing.T) {
 	members := []secgossip.Member{{Name: "web-1", Status: secgossip.StatusAlive, Tags: map[string]string{"role": "web"}}, {Name: "db-1"}}
 	c, err := newMemberFilter(&secgossipv1.ListMembersRequest{Name: "web.*", Tags: map[string]string{"role": "w?eb"}})

@@ -8,7 +8,8 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// ProbeMembers has members try what gets through to this node. One client at a time may.
+// ProbeMembers asks other members to test whether they can reach this node. It fails while another call is in
+// progress.
 func (s *service) ProbeMembers(ctx context.Context, _ *secgossipv1.ProbeMembersRequest) (*secgossipv1.ProbeMembersResponse, error) {
 	if !s.probeMu.TryLock() {
 		return nil, connect.NewError(connect.CodeResourceExhausted, "members are being asked already; try again in some seconds")

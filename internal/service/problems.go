@@ -10,8 +10,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// ListProblems returns the problems of the cluster. Commands, page, metrics and alerts take their problems from this
-// list.
+// ListProblems returns the problems of the cluster. The commands, the web page, the metrics and the alerts
+// all use this list.
 func (s *service) ListProblems(context.Context, *secgossipv1.ListProblemsRequest) (*secgossipv1.ListProblemsResponse, error) {
 	out := new(secgossipv1.ListProblemsResponse)
 	for _, p := range s.Node.ListProblems() {

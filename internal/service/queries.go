@@ -13,7 +13,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// PrepareQuery returns what a client needs to sign a query.
+// PrepareQuery returns the node name, default timeout and Lamport time for a new query, and the member
+// counts.
 func (s *service) PrepareQuery(context.Context, *secgossipv1.PrepareQueryRequest) (*secgossipv1.PrepareQueryResponse, error) {
 	out := &secgossipv1.PrepareQueryResponse{
 		Node:      s.Node.Name(),
@@ -29,8 +30,8 @@ func (s *service) PrepareQuery(context.Context, *secgossipv1.PrepareQueryRequest
 	return out, nil
 }
 
-// AskQuery accepts a query, which the caller must have signed itself, and streams the
-// replies as they come.
+// AskQuery broadcasts a query and streams the replies as they arrive. The caller must be the signer of the
+// query.
 func (s *service) AskQuery(ctx context.Context, req *secgossipv1.AskQueryRequest, stream secgossipv1connect.AgentServiceAskQueryServerStream) error {
 	principal, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok {
@@ -60,7 +61,7 @@ func (s *service) AskQuery(ctx context.Context, req *secgossipv1.AskQueryRequest
 		if err := s.checkNotRevoked(ctx); err != nil {
 			return err
 		}
-		// One reply a message: a reply may have 1 MiB, and a client accepts 4 MiB.
+		// Send each reply in a separate message, because a reply can have 1 MiB and a client accepts 4 MiB.
 		if err := stream.Send(&secgossipv1.AskQueryResponse{Replies: []*secgossipv1.QueryReply{replyMessage(reply)}}); err != nil {
 			return err
 		}
@@ -78,8 +79,8 @@ func unansweredReplies(asked *secgossip.Asked) (all []*secgossipv1.QueryReply) {
 	return all
 }
 
-// RespondQuery answers a query in the name of this node. The gate has checked that the
-// caller may answer some query. Whether it may answer this one is checked here.
+// RespondQuery responds to a query on behalf of this node. The authorization gate checks only that the caller
+// may respond to some query, so RespondQuery checks the grant for this query's name.
 func (s *service) RespondQuery(ctx context.Context, req *secgossipv1.RespondQueryRequest) (*secgossipv1.RespondQueryResponse, error) {
 	principal, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok {

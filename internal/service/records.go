@@ -14,10 +14,11 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// The records that streams show. seen is when this agent saw it happen.
+// The methods in this file convert events to stream records. The parameter seen is the time at which this
+// agent observed the event.
 
-// Members publishes one member event about all these members, or several if one would be too large for a
-// message.
+// Members publishes a member event for the given members. It splits the event if it would be too large for
+// one message.
 func (h *Hub) Members(seen time.Time, kind string, members []secgossip.Member) {
 	var messages []*secgossipv1.Member
 	size := 0
@@ -41,7 +42,7 @@ func (h *Hub) publishMembers(seen time.Time, kind string, messages []*secgossipv
 	})
 }
 
-// Epoch publishes that an epoch was installed, came into use or was removed.
+// Epoch publishes that an epoch was installed, became primary or was removed.
 func (h *Hub) Epoch(seen time.Time, e secgossip.EpochEvent) {
 	h.publishRecord(handler.Event{Kind: handler.KindEpoch}, &secgossipv1.EventRecord{
 		Seen: timestamppb.New(seen),
@@ -51,7 +52,7 @@ func (h *Hub) Epoch(seen time.Time, e secgossip.EpochEvent) {
 	})
 }
 
-// Event publishes an event that a client fired.
+// Event publishes a user event.
 func (h *Hub) Event(seen time.Time, e secgossip.Event) {
 	h.publishRecord(handler.Event{Kind: handler.KindUser, Name: e.Name}, &secgossipv1.EventRecord{
 		Seen: timestamppb.New(seen),
@@ -71,7 +72,7 @@ func (h *Hub) Event(seen time.Time, e secgossip.Event) {
 	})
 }
 
-// Query publishes a query of a client.
+// Query publishes a query.
 func (h *Hub) Query(seen time.Time, q secgossip.Query) {
 	h.publishRecord(handler.Event{Kind: handler.KindQuery, Name: q.Name}, &secgossipv1.EventRecord{
 		Seen: timestamppb.New(seen),
@@ -89,7 +90,7 @@ func (h *Hub) Query(seen time.Time, q secgossip.Query) {
 	})
 }
 
-// memberMessage converts a member for the RPC.
+// memberMessage converts a member to its protobuf message.
 func memberMessage(m secgossip.Member) *secgossipv1.Member {
 	out := &secgossipv1.Member{
 		Name:         m.Name,

@@ -9,7 +9,8 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// RewritePaths passes what clients are told of files through a function: errors, info and the log.
+// RewritePaths returns an interceptor that applies a rewrite function to all response texts that may contain
+// file paths. These are errors, info values, problems and log lines.
 func RewritePaths(words func(string) string) connect.ServerInterceptor {
 	return func(next connect.ServerFunc) connect.ServerFunc {
 		return func(ctx context.Context, spec connect.Spec, stream connect.ServerStream) error {
@@ -22,7 +23,7 @@ func RewritePaths(words func(string) string) connect.ServerInterceptor {
 	}
 }
 
-// rewritingStream is a stream whose answers go through words.
+// rewritingStream is a server stream that applies rewrite to the texts of each response.
 type rewritingStream struct {
 	connect.ServerStream
 	rewrite func(string) string

@@ -1,5 +1,11 @@
-// Package service answers the calls of clients: each procedure of the RPC, and the streams
-// that show them what happens.
+// Package service implements the agent's RPC procedures, which are defined in api/secgossip/v1.
+//
+// [New] returns the service. It translates each call into calls to the gossip node or to the runner, the
+// process that runs the handlers. Before a call arrives here, the authorization gate of package rpcauth has
+// checked the caller's certificate, token and grants (permissions).
+//
+// [Hub] distributes events to the streams of clients. [Answers] forwards the responses of handlers to the
+// node.
 package service
 
 import (
@@ -21,7 +27,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// Config is what the service needs of the agent around it.
+// Config holds the parts of the agent that the service uses.
 type Config struct {
 	Node     *secgossip.Node
 	Runner   *runnerclient.Runner
@@ -29,49 +35,49 @@ type Config struct {
 	Verifier *rpcauth.Verifier
 	Streams  *Hub
 	Logs     *logs.Hub
-	Layers   []handler.Layer // what confines this process
+	Layers   []handler.Layer // sandbox mechanisms that confine this process
 	Logger   *slog.Logger
 
-	// What GetInfo shows besides.
+	// Tags returns the node's tags for GetInfo.
 	Tags      func() map[string]string
-	Providers func() map[string]string // how each provider is doing
-	Counters  func() map[string]uint64 // of the listener for clients
-	Coalesced func() uint64            // events replaced by a later one
+	Providers func() map[string]string // status of each discovery provider
+	Counters  func() map[string]uint64 // counters of the RPC listener
+	Coalesced func() uint64            // number of events superseded by a later event
 
 	// SetTags changes the node's tags and returns all of them.
 	SetTags func(set map[string]string, deleted []string) (map[string]string, error)
 
-	// StartLeaving has the agent leave the cluster and then stop; it is called once at most.
-	// Left is closed once the cluster knows.
+	// StartLeaving makes the agent leave the cluster and then stop. It is called at most once. Left is closed
+	// when the node has left.
 	StartLeaving func()
 	Left         <-chan struct{}
 
-	// Enrolled returns whom the keepers have let in, and by name those that do not say it now. The agent must be a
-	// keeper's.
+	// Enrolled returns the enrollments of all keepers, and the names of the keepers that did not answer. It
+	// works only on a keeper.
 	Enrolled func(ctx context.Context) (all enrollments.List, silent []string, err error)
 
-	// Audit writes down a decision, and whom it was about.
+	// Audit records an authorization decision and the name that the call affects.
 	Audit func(r rpcauth.AuditRecord, about string)
 
-	// Context ends with the agent. Background runs what must outlive a call, and reports
-	// false when the agent is stopping; the agent waits for it.
+	// Context is cancelled when the agent stops. Background runs a function that must outlive its call, and
+	// the agent waits for that function. Background returns false if the agent is stopping.
 	Context    context.Context
 	Background func(func()) bool
 }
 
-// service answers the calls of api/secgossip/v1. The gate has already checked each
-// caller's certificate, token and grant.
+// service implements the AgentService of api/secgossip/v1.
 type service struct {
 	secgossipv1connect.UnimplementedAgentServiceHandler
 	Config
 	leaveOnce sync.Once
-	probeMu   sync.Mutex // held while members are asked whether they reach this node
+	probeMu   sync.Mutex // held during ProbeMembers
 }
 
-// New returns the service of an agent that runs.
+// New returns the RPC service for a running agent.
 func New(config Config) secgossipv1connect.AgentServiceHandler { return &service{Config: config} }
 
-// rpcError gives an error of the gossip core the code that tells a client what to do.
+// rpcError converts an error of the gossip node to an RPC error with a suitable code. It logs unexpected
+// errors.
 func (s *service) rpcError(err error) error {
 	code := connect.CodeInternal
 	switch {
@@ -96,7 +102,8 @@ func (s *service) rpcError(err error) error {
 	return connect.NewError(code, err.Error())
 }
 
-// isInvalidSignedMessage reports whether an event or query itself is at fault.
+// isInvalidSignedMessage reports whether err means that a signed event or query is malformed, outside its
+// validity period or not trusted.
 func isInvalidSignedMessage(err error) bool {
 	for _, target := range []error{
 		rpcauth.ErrMalformed, rpcauth.ErrSignature, rpcauth.ErrExpired, rpcauth.ErrNotYetValid, rpcauth.ErrUnknownSigner,
@@ -109,8 +116,8 @@ func isInvalidSignedMessage(err error) bool {
 	return false
 }
 
-// Leave returns once the cluster knows that this node has left. The caller may then switch
-// the host off.
+// Leave makes the node leave the cluster and waits until the leave has been announced. The caller may then
+// switch the host off.
 func (s *service) Leave(ctx context.Context, _ *secgossipv1.LeaveRequest) (*secgossipv1.LeaveResponse, error) {
 	s.leaveOnce.Do(s.StartLeaving)
 	select {
@@ -121,7 +128,7 @@ func (s *service) Leave(ctx context.Context, _ *secgossipv1.LeaveRequest) (*secg
 	case <-s.Context.Done():
 	}
 	select {
-	case <-s.Left: // the agent stops right after that
+	case <-s.Left: // the agent stops right after leaving, so both may be ready
 		return new(secgossipv1.LeaveResponse), nil
 	default:
 		return nil, connect.NewError(connect.CodeUnavailable, "the agent was stopped before the cluster knew that it leaves")

@@ -8,7 +8,7 @@ import (
 	"connectrpc.com/connect/v2"
 )
 
-// Two may ask an agent to leave at once, say a person and the host's shutdown.
+// Two callers may ask an agent to leave at the same time, such as an operator and a shutdown script.
 func TestEveryLeaveCallReportsWhetherTheAgentLeft(t *testing.T) {
 	for _, known := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

@@ -18,8 +18,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Threat K15: the gate looks at a client once. Its stream ends soon after the client was revoked, also if there
-// is nothing to tell it.
+// Threat K15: the gate checks a client only once. A stream must still end soon after its client is revoked,
+// even if the stream is idle.
 func TestQuietStreamOfARevokedClientEnds(t *testing.T) {
 	for _, procedure := range []string{
 		secgossipv1connect.AgentServiceStreamEventsProcedure, secgossipv1connect.AgentServiceStreamLogsProcedure,

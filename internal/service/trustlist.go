@@ -11,10 +11,11 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// spreadTimeout limits how long TakeTrustList waits for members.
+// spreadTimeout limits how long TakeTrustList waits for confirmations from members.
 const spreadTimeout = 20 * time.Second
 
-// TakeTrustList accepts a trust list and passes it on. The signature of the root key decides, not the caller.
+// TakeTrustList accepts a trust list and distributes it to the members. The root key's signature authorizes
+// the list, not the caller. If the request has no list, TakeTrustList only writes the member records to disk.
 func (s *service) TakeTrustList(ctx context.Context, req *secgossipv1.TakeTrustListRequest) (*secgossipv1.TakeTrustListResponse, error) {
 	if len(req.GetList()) == 0 {
 		s.Node.SaveRecords()
@@ -29,8 +30,8 @@ func (s *service) TakeTrustList(ctx context.Context, req *secgossipv1.TakeTrustL
 	return &secgossipv1.TakeTrustListResponse{Confirmed: spread.Confirmed, Older: spread.Older, Missing: spread.Missing}, nil
 }
 
-// awaitTrustList returns an error unless this keeper holds the trust list of a client. Invitations and evictions that it
-// signs without the list would not count.
+// awaitTrustList returns an error unless this keeper has the trust list under which the caller's token was
+// issued. Invitations and evictions that the keeper signs without that list would be invalid.
 func (s *service) awaitTrustList(ctx context.Context, caller *rpcauth.Principal) error {
 	switch err := s.Node.AwaitTrustList(ctx, caller.Token); {
 	case errors.Is(err, rpcauth.ErrUnknownList):
