@@ -18,9 +18,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Follow makes the transport follow the keyring. One caller at a time: an
-// older view of the keyring that came last would take an epoch from the
-// transport, which never takes that one back.
+// Follow passes the current epochs of the keyring to the transport. Calls are serialized, because a stale
+// list would remove an epoch, and the transport never accepts a removed epoch again.
 func (r *Rotator) Follow() {
 	r.followMu.Lock()
 	defer r.followMu.Unlock()
@@ -45,7 +44,7 @@ func (r *Rotator) Follow() {
 	wakeReader(r.epochsToKeep)
 }
 
-// UsedSince returns when this node began to use its epoch; the zero time if it has none.
+// UsedSince returns when this node switched to its primary epoch, or the zero time if it has no epoch.
 func (r *Rotator) UsedSince() time.Time {
 	if inUse := r.inUse.Load(); inUse != nil {
 		return inUse.since
@@ -53,27 +52,27 @@ func (r *Rotator) UsedSince() time.Time {
 	return time.Time{}
 }
 
-// Action is a step of an epoch's life, as a node takes it.
+// Action is a step in the life cycle of an epoch on one node.
 type Action string
 
-// The actions, in the order of that life.
+// The actions, in the order in which they happen.
 const (
 	Install Action = "install"
 	Use     Action = "use"
 	Remove  Action = "remove"
 )
 
-// Event says which step of which epoch this node has taken. It shows no key.
+// Event reports that this node has installed, used or removed an epoch. It contains no secret.
 type Event struct {
 	Number      uint64
 	Action      Action
-	Reason      string // why the epoch was made, as its keeper said; empty if that is not known
-	Keeper      string // who made it
+	Reason      string // the keeper's reason for the epoch; empty if unknown
+	Keeper      string // name of the keeper that created the epoch
 	Fingerprint string
 }
 
-// notifyEpochChanges tells the observer what is other than when it was last told. What a node
-// has when it starts is no news.
+// notifyEpochChanges calls Config.OnEvent for each change since the previous call. The first call only
+// records the initial epochs.
 func (r *Rotator) notifyEpochChanges(list []keyring.EpochInfo, before, primary uint64) {
 	now := make(map[uint64]Event)
 	var news []Event
@@ -86,7 +85,7 @@ func (r *Rotator) notifyEpochChanges(list []keyring.EpochInfo, before, primary u
 		e := Event{Number: info.Number, Reason: install.Reason, Keeper: install.Keeper, Fingerprint: info.Fingerprint}
 		now[info.Number] = e
 		told, held := r.lastEpochs[info.Number]
-		if !held || told.Fingerprint != e.Fingerprint { // of two keepers' epochs of one number it is the other
+		if !held || told.Fingerprint != e.Fingerprint { // another keeper's epoch may have replaced this number
 			add(e, Install)
 		}
 	}
@@ -109,18 +108,18 @@ func (r *Rotator) notifyEpochChanges(list []keyring.EpochInfo, before, primary u
 }
 
 const (
-	// maxReports bounds the keepers that are told how far we are. A cluster has
-	// three; one that is not told asks.
+	// maxReports is the maximum number of keepers that receive this node's epoch state. A cluster usually has
+	// three keepers, and a keeper without a report asks for the state.
 	maxReports = 16
 
-	// Each change is told so often, with pauses, because of the datagrams of many
-	// nodes some are lost.
+	// Each change is reported reportRepeats times with reportPause in between, because packets get lost when
+	// many nodes report at once.
 	reportRepeats = 3
 	reportPause   = 300 * time.Millisecond
 )
 
-// reportLoop tells the keepers how far we are whenever that changes, so that a keeper that
-// rotates need not ask.
+// reportLoop sends this node's epoch state to the keepers whenever it changes, so that a rotating keeper does
+// not have to poll.
 func (r *Rotator) reportLoop() {
 	pause := time.NewTimer(0)
 	defer pause.Stop()
@@ -152,39 +151,40 @@ func (r *Rotator) reportState() {
 	}
 }
 
-// NoteReport wakes a rotation that waits for members to follow.
+// NoteReport wakes a rotation that waits for members to report their epoch state.
 func (r *Rotator) NoteReport() { wakeReader(r.progress) }
 
-// PassOn spreads statements that were news to us.
+// PassOn gossips new epoch statements. items holds pairs of statement and credential.
 func (r *Rotator) PassOn(items [][]byte) {
 	for i := 0; i+1 < len(items); i += 2 {
 		r.config.EpochQueue.Spread(items[i], items[i+1])
 	}
 }
 
-// ReceiveStatements queues statements from a packet. When they announce an epoch that we lack, its
-// secret is fetched by stream from the member that sent them.
+// ReceiveStatements queues the epoch statements of a packet. If they announce an unknown epoch, statementLoop
+// fetches its secret from the sender over a stream.
 func (r *Rotator) ReceiveStatements(from *guard.Peer, _ wire.PacketType, items [][]byte) {
 	if len(items)%2 != 0 {
 		r.statementsBad.Add(1)
 		return
 	}
-	if !r.statements.Add(from.Name, receivedStatements{from, items}) { // they come again, and every stream brings them too
+	if !r.statements.Add(from.Name, receivedStatements{from, items}) { // if dropped, gossip or the next sync repeats them
 		r.statementsBad.Add(1)
 	}
 }
 
-// receivedStatements is epoch statements and who passed them on.
+// receivedStatements holds the epoch statements of one packet and their sender.
 type receivedStatements struct {
 	from  *guard.Peer
 	items [][]byte
 }
 
-// statementQueue bounds the statements that wait for their signatures to be
-// checked and, rarely, for the disk.
+// statementQueue is the size of the queues in which received statements wait for signature verification and,
+// rarely, a disk write.
 const statementQueue = 64
 
-// statementLoop learns from packets, away from the goroutine that receives them.
+// statementLoop applies the queued epoch statements, so that the goroutine that receives packets never
+// blocks.
 func (r *Rotator) statementLoop() {
 	for {
 		select {
@@ -199,9 +199,9 @@ func (r *Rotator) statementLoop() {
 	}
 }
 
-// catchUp syncs with a member that knows more than we do. One at a time: what
-// one sync brings, the next need not. After a failure it pauses, so that nobody
-// can make us dial and log without end.
+// catchUp syncs with a member to fetch missing epochs. Calls run one at a time, because one sync may make the
+// next unnecessary. After a failure it pauses, so that a member cannot cause a flood of connections and log
+// lines.
 func (r *Rotator) catchUp(from *guard.Peer, wanted []wire.SecretRequest) {
 	if !r.transport.Dials(from) && r.catchUpElsewhere(wanted) {
 		return
@@ -215,17 +215,19 @@ func (r *Rotator) catchUp(from *guard.Peer, wanted []wire.SecretRequest) {
 	}
 }
 
-// catchUpAttempts is how often other members are asked for an epoch. At first they may lack it too.
+// catchUpAttempts is the maximum number of syncs in catchUpElsewhere. The first members that it asks may not
+// have the epoch yet.
 const catchUpAttempts = 6
 
-// catchUpElsewhere syncs with other members than the one that has told of an epoch, because that one cannot be
-// dialled. It is false if no other can be. If all of them lack the epoch, the next sync brings it.
+// catchUpElsewhere fetches missing epochs from random members, for the case that the announcing member cannot
+// be dialled. It returns false if no member can be dialled. If all attempts fail, a later sync delivers the
+// epoch.
 func (r *Rotator) catchUpElsewhere(wanted []wire.SecretRequest) bool {
 	others := slices.DeleteFunc(slices.Clone(r.config.Members.Peers()), func(p *guard.Peer) bool { return !r.transport.Dials(p) })
 	pause := 50 * time.Millisecond
 	for try := 0; try < catchUpAttempts && len(others) > 0 && retry.Sleep(r.ctx, pause); try++ {
 		ctx, cancel := context.WithTimeout(r.ctx, syncTimeout)
-		_, _ = r.transport.Sync(ctx, memberlist.Address{Name: string(others[rand.IntN(len(others))].Name)}) // another is next
+		_, _ = r.transport.Sync(ctx, memberlist.Address{Name: string(others[rand.IntN(len(others))].Name)}) // on error, try another member
 		cancel()
 		if highest, _ := r.epochNumbers(); highest >= wanted[0].Number {
 			break
@@ -235,7 +237,7 @@ func (r *Rotator) catchUpElsewhere(wanted []wire.SecretRequest) bool {
 	return len(others) > 0
 }
 
-// epochNumbers returns the highest epoch held and the one in use.
+// epochNumbers returns the numbers of the highest stored epoch and the primary epoch.
 func (r *Rotator) epochNumbers() (highest, primary uint64) {
 	state := r.config.Ledger.State()
 	return state.Highest, state.Primary

@@ -15,21 +15,22 @@ import (
 )
 
 const (
-	// KeepEvery is how often a keeper looks for something to do.
+	// KeepEvery is the interval at which a keeper checks for due work.
 	KeepEvery = 5 * time.Second
 
-	// UnfinishedAfter is how old a rotation is that nobody is busy with any more, though
-	// the keeper that began it is alive: two steps of it have had all their time.
+	// UnfinishedAfter is the age at which a rotation counts as abandoned, even if its keeper is alive. By
+	// then the deadlines of two steps have passed.
 	UnfinishedAfter = 2 * RotateDeadline
 
-	// finishEvery is how often the members that lack an epoch are asked again.
+	// finishEvery is the interval between attempts to finish a rotation that some members have not followed.
 	finishEvery = 30 * time.Second
 
-	// WarnEvery is how often it is said that nobody can rotate.
+	// WarnEvery is the interval between warnings that no keeper can rotate.
 	WarnEvery = time.Hour
 )
 
-// Keep does a keeper's work until the node closes or leaves.
+// Keep runs the periodic tasks of a keeper until the node closes or leaves. On other nodes it only warns if a
+// rotation is due and no keeper is alive.
 func (r *Rotator) Keep() {
 	ticker := time.NewTicker(KeepEvery)
 	defer ticker.Stop()
@@ -59,7 +60,7 @@ func (r *Rotator) Keep() {
 			clear(turns.since)
 			continue
 		}
-		if r.config.Ledger.IsBehind() { // what is due here may be done
+		if r.config.Ledger.IsBehind() { // another keeper may have done the due work already
 			r.syncSome(r.ctx, 0, 1)
 		}
 		now := r.config.Clock.Cluster()
@@ -85,8 +86,8 @@ func (r *Rotator) Keep() {
 	}
 }
 
-// keepersToWaitFor returns how many of the keepers before this node may see that a rotation is due. An epoch from the
-// future may be held by this node alone, because nodes whose clocks were right have refused it.
+// keepersToWaitFor returns how many of the preceding keepers can see that a rotation is due. It returns 0 if
+// the primary epoch is dated in the future, because nodes with correct clocks have rejected that epoch.
 func (r *Rotator) keepersToWaitFor(before int, now time.Time) int {
 	if r.isFromFuture(now) {
 		return 0
@@ -94,7 +95,7 @@ func (r *Rotator) keepersToWaitFor(before int, now time.Time) int {
 	return before
 }
 
-// rotationReason says why a rotation is due, or nothing.
+// rotationReason returns the reason why a rotation is due, or "" if no rotation is due.
 func (r *Rotator) rotationReason(now time.Time) string {
 	install, begun := r.config.Ledger.UnusedInstall(now)
 	primary := r.config.Keyring.Keyring().Primary()
@@ -108,16 +109,16 @@ func (r *Rotator) rotationReason(now time.Time) string {
 		return reasonRevocation
 	case r.isUnderFormerRoot(primary.Number):
 		return "new root"
-	case primary.Number > 0 && primary.Number <= r.config.Ledger.HighestRevoked() && age >= UnfinishedAfter: // no more often: the key may be a thief's
+	case primary.Number > 0 && primary.Number <= r.config.Ledger.HighestRevoked() && age >= UnfinishedAfter: // rate-limited: an attacker may hold the revoked key
 		return reasonRevocation
 	case begun && install.Reason != reasonByHand && (now.Sub(install.Issued) >= UnfinishedAfter || r.isAbandoned(install)):
-		return "resumed" // the keeper that began it has stopped
+		return "resumed" // the keeper that began the rotation has stopped
 	}
 	return ""
 }
 
-// isUnderFormerRoot reports whether a newcomer would not believe who made an epoch, because only a root vouches
-// for that keeper that is being replaced, or was; and would believe this node.
+// isUnderFormerRoot reports whether new members would trust this node but not the creator of an epoch. This
+// happens if the creator's certificate depends on a root key that is or was being replaced.
 func (r *Rotator) isUnderFormerRoot(number uint64) bool {
 	trust := r.config.Trust
 	if !trust.IsRootChanging() && !trust.IsRootReplaced() {
@@ -128,9 +129,9 @@ func (r *Rotator) isUnderFormerRoot(number uint64) bool {
 	return held && err == nil && trust.IssuerRevoked(keeper) && !trust.IssuerRevoked(own)
 }
 
-// isAbandoned reports whether the keeper that began a rotation cannot be at it any
-// more: it is not alive, or it is this node, which then has no other under way. Who
-// sees nobody, as just after a start, does not know.
+// isAbandoned reports whether the keeper that began a rotation has stopped working on it. This is the case if
+// that keeper is not alive or is this node. A node without live peers, for example just after startup, cannot
+// decide and returns false.
 func (r *Rotator) isAbandoned(install *ledger.Statement) bool {
 	if len(r.config.Members.Peers()) == 0 {
 		return false
@@ -138,9 +139,8 @@ func (r *Rotator) isAbandoned(install *ledger.Statement) bool {
 	return install.Keeper == string(r.config.Name) || !slices.Contains(r.liveKeepers(), install.Keeper)
 }
 
-// isEpochExposed reports whether somebody may have the epoch in use who is revoked by now, and
-// nobody is about to replace it. The keeper that signed the revocation has keepEvery for
-// that.
+// isEpochExposed reports whether a revoked node may have the primary epoch and no rotation is about to
+// replace it. The keeper that signed the revocation gets KeepEvery to begin that rotation.
 func (r *Rotator) isEpochExposed(now time.Time) bool {
 	sum, since := r.config.Revocations.Sum()
 	held := now.Sub(since) // negative if the clock was ahead then
@@ -151,20 +151,21 @@ func (r *Rotator) isEpochExposed(now time.Time) bool {
 	return !ok || begun.Revoked != sum || now.Sub(begun.Issued) >= UnfinishedAfter
 }
 
-// isEpochOlder reports whether the epoch in use is so old. None is never.
+// isEpochOlder reports whether the primary epoch has reached the given age. It returns false if there is no
+// epoch.
 func (r *Rotator) isEpochOlder(now time.Time, age time.Duration) bool {
 	primary := r.config.Keyring.Keyring().Primary()
 	return primary.Number > 0 && now.Sub(primary.Created) >= age
 }
 
-// isFromFuture reports whether the epoch in use was made while the clocks were ahead. Newcomers do not
-// accept it, and it would be used for too long. A node that is alone cannot know: its own clock may be
-// behind, as on a host that has just started.
+// isFromFuture reports whether the primary epoch was created while the clocks were ahead. New members reject
+// such an epoch, and it would stay in use for too long. A node that is alone returns false, because its own
+// clock may be behind, as on a host that has just booted.
 func (r *Rotator) isFromFuture(now time.Time) bool {
 	return r.config.Keyring.Keyring().Primary().Created.After(now.Add(pki.Tolerance)) && r.config.Clock.View().Clocks > 1
 }
 
-// rotateAutomatically rotates without an operator, and logs it.
+// rotateAutomatically runs a rotation that no operator has requested, and logs the result.
 func (r *Rotator) rotateAutomatically(turns *keeperTurns, reason string) {
 	begin := time.Now()
 	sum, _ := r.config.Revocations.Sum()
@@ -172,9 +173,9 @@ func (r *Rotator) rotateAutomatically(turns *keeperTurns, reason string) {
 	switch {
 	case r.ctx.Err() != nil:
 		return
-	case errors.Is(err, ErrRotating): // another rotation does it
+	case errors.Is(err, ErrRotating): // another rotation is running
 		return
-	case errors.Is(err, ledger.ErrUnwritten): // the ledger said so
+	case errors.Is(err, ledger.ErrUnwritten): // the ledger has logged the error
 		return
 	}
 	turns.noteAttempt(taskRotate, r.config.Logger.With(slog.String("reason", reason)), "rotation failed; the agent retries", err)
@@ -191,17 +192,17 @@ func (r *Rotator) rotateAutomatically(turns *keeperTurns, reason string) {
 		slog.Duration("duration", time.Since(begin)))
 }
 
-// announcePrimary says of the epoch in use that it is, if no keeper has yet: of two epochs of
-// one number it is the one that counts, and the word was about the other.
+// announcePrimary signs a use statement for the primary epoch if it has none. The statement is missing if the
+// epoch won against another epoch with the same number.
 func (r *Rotator) announcePrimary(turns *keeperTurns) {
 	install, ok := r.config.Ledger.UnannouncedInstall(r.config.Clock.Cluster())
-	if !ok || !r.signMu.TryLock() { // somebody is at it
+	if !ok || !r.signMu.TryLock() { // if locked, a rotation step is running
 		return
 	}
 	defer r.signMu.Unlock()
 	use, err := r.signAndApply(install.Statement, wire.ActionUse)
 	if errors.Is(err, ledger.ErrUnwritten) {
-		return // the ledger said so
+		return // the ledger has logged the error
 	}
 	turns.noteAttempt(taskAnnounce, r.config.Logger, "cannot announce the active epoch", err)
 	if err == nil {
@@ -209,31 +210,31 @@ func (r *Rotator) announcePrimary(turns *keeperTurns) {
 	}
 }
 
-// leftoverEpochs lists the epochs that a rotation left because a live member lacked the one in use. It is
-// empty while somebody may still be at that rotation.
+// leftoverEpochs returns the old epochs that a rotation did not remove because a live member lacked the new
+// epoch. It returns nil while a keeper or operator may still be working on that rotation.
 func (r *Rotator) leftoverEpochs(now time.Time) []keyring.EpochInfo {
 	ring := r.config.Keyring.Keyring()
 	primary := ring.Primary()
 	install, ok := r.config.Ledger.VerifiedInstall(primary.Number, now)
 	switch {
 	case r.config.Ledger.UseReason() == reasonByHand && !r.isEpochOlder(now, r.config.RotateEvery):
-		return nil // its operator does that
+		return nil // the operator removes the old epoch
 	case now.Sub(primary.Created) < UnfinishedAfter && !(ok && r.isAbandoned(install)):
 		return nil
 	}
 	return slices.DeleteFunc(ring.List(), func(e keyring.EpochInfo) bool { return e.Number >= primary.Number })
 }
 
-// hasLaggingMember reports whether a live member is known to lack the epoch in use.
+// hasLaggingMember reports whether a live member has not reported that it uses the primary epoch.
 func (r *Rotator) hasLaggingMember() bool {
 	primary := r.config.Ledger.State().Primary
 	return slices.ContainsFunc(r.config.Members.Peers(), func(p *guard.Peer) bool { return !isUsing(primary)(r.transport.Seen(p).Said) })
 }
 
-// finishRotation removes older epochs as soon as no live member needs them.
+// finishRotation removes the older epochs if no live member needs them any more.
 func (r *Rotator) finishRotation(turns *keeperTurns, older []keyring.EpochInfo) {
 	ring := r.config.Keyring.Keyring()
-	if len(r.laggingMembers(r.ctx, ring.Primary().Number)) > 0 || !r.signMu.TryLock() { // or somebody is at it
+	if len(r.laggingMembers(r.ctx, ring.Primary().Number)) > 0 || !r.signMu.TryLock() { // if locked, a rotation step is running
 		return
 	}
 	defer r.signMu.Unlock()
@@ -244,7 +245,7 @@ func (r *Rotator) finishRotation(turns *keeperTurns, older []keyring.EpochInfo) 
 		}
 		remove, err := r.signAndApply(r.removeStatement(epoch), wire.ActionRemove)
 		if errors.Is(err, ledger.ErrUnwritten) {
-			return // the ledger said so
+			return // the ledger has logged the error
 		}
 		turns.noteAttempt(taskFinish, r.config.Logger.With(slog.Uint64("epoch", info.Number)), "epoch not removed", err)
 		if err != nil {

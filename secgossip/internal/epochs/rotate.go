@@ -19,17 +19,16 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// ErrNotKeeper says that this node may not start epochs. Ask a keeper.
+// ErrNotKeeper is returned if an operation requires a keeper and this node is not a keeper.
 var ErrNotKeeper = errors.New("this node is not a keeper")
 
-// ErrRotating says that a rotation is under way on this node.
+// ErrRotating is returned if a rotation is already running on this node.
 var ErrRotating = errors.New("a rotation is under way")
 
-// ErrNoEpoch says that this node has no epoch yet, so it cannot know which one comes
-// next.
+// ErrNoEpoch is returned if this node has no epoch yet and so cannot choose the next epoch number.
 var ErrNoEpoch = errors.New("this node has no epoch yet; it fetches one from the first member it meets")
 
-// Step is how far a node has come in a rotation.
+// Step is the stage that a node has reached in a rotation.
 type Step string
 
 // The steps of a rotation.
@@ -39,46 +38,44 @@ const (
 	StepRemoved   Step = "removed"
 )
 
-// Progress is one node having reached one step.
+// Progress reports that a node has reached a step.
 type Progress struct {
 	Node string
 	Step Step
 }
 
-// Rotation says how a rotation ended.
+// Rotation is the result of a rotation or of one of its steps.
 type Rotation struct {
-	Epoch       uint64 // the new epoch
-	Previous    uint64 // the one before
-	Fingerprint string // of the new epoch
-	Using       int    // nodes that seal with the new epoch, this one included
-	// Missing are the members that do not use it, by name: live ones that did
-	// not follow, and failed ones. All of them fetch it when they next meet
-	// anybody.
+	Epoch       uint64 // number of the new epoch
+	Previous    uint64 // number of the previous epoch
+	Fingerprint string // fingerprint of the new epoch
+	Using       int    // number of nodes that encrypt with the new epoch, including this node
+	// Missing holds the sorted names of the members that do not use the new epoch, because they failed or did
+	// not follow. They fetch the epoch in their next sync with any member.
 	Missing []string
-	Removed bool // whether the previous epoch is gone
+	Removed bool // whether all live nodes have removed the previous epoch
 }
 
-// RotateDeadline bounds each step of a rotation; after it the nodes that did not
-// follow are named.
+// RotateDeadline limits each step of a rotation. Nodes that have not followed by then are reported as
+// missing.
 const RotateDeadline = 20 * time.Second
 
-// Rotate makes a new epoch and carries it through its life: every live node
-// installs it, every live node seals with it, then the old one is removed. It
-// tells report of each step, which must not block.
+// Rotate replaces the gossip key in three steps. All live nodes install a new epoch, then encrypt with it,
+// and then remove the old epoch. Rotate calls report for each node and step, and report must not block.
 //
-// While a live node does not follow, the old epoch stays, so that nothing it
-// sends is lost. Errors: ErrNotKeeper, ErrRotating, or that of our
-// own keyring; the rotation may then be started again.
+// If a live node does not follow, the old epoch stays, so that the packets of that node can still be
+// decrypted. The errors include ErrNotKeeper, ErrNoEpoch, ErrRotating and errors of the local keyring. After
+// an error, Rotate may be called again.
 func (r *Rotator) Rotate(ctx context.Context, report func(Progress)) (Rotation, error) {
 	return r.rotateBecause(ctx, "operator", report)
 }
 
-// rotateBecause is Rotate, for a reason that the statement gives.
+// rotateBecause is like Rotate, but puts the given reason into the statements.
 func (r *Rotator) rotateBecause(ctx context.Context, reason string, report func(Progress)) (Rotation, error) {
 	return r.takeEpochStep(func() (Rotation, error) { return r.runAllSteps(ctx, reason, report) })
 }
 
-// runAllSteps is a whole rotation.
+// runAllSteps runs the install, use and remove steps of a rotation.
 func (r *Rotator) runAllSteps(ctx context.Context, reason string, report func(Progress)) (Rotation, error) {
 	old := r.config.Keyring.Keyring().Primary()
 	retire := r.removeStatement(old)
@@ -92,9 +89,9 @@ func (r *Rotator) runAllSteps(ctx context.Context, reason string, report func(Pr
 	}
 	r.Distribute(ctx, install, StepInstalled, report, HasInstalled(begin.Number))
 	if err := ctx.Err(); err != nil {
-		return rotation, err // nobody is made to use what nobody may have
+		return rotation, err // do not activate an epoch that members may lack
 	}
-	begin.Reason = reason // it may have been begun by hand, and then an operator would have to finish it
+	begin.Reason = reason // a resumed manual rotation must not wait for an operator again
 	use, err := r.signAndApply(begin, wire.ActionUse)
 	if err != nil {
 		return rotation, err
@@ -113,7 +110,7 @@ func (r *Rotator) runAllSteps(ctx context.Context, reason string, report func(Pr
 	return rotation, nil
 }
 
-// removeStatement is what is said to remove an epoch.
+// removeStatement returns the unsigned statement that removes an epoch.
 func (r *Rotator) removeStatement(old keyring.Epoch) wire.Statement {
 	return wire.Statement{
 		Number:     old.Number,
@@ -123,7 +120,7 @@ func (r *Rotator) removeStatement(old keyring.Epoch) wire.Statement {
 	}
 }
 
-// missingMembers names the members that are not in reached and did not leave.
+// missingMembers returns the names of the expected members that are not in reached.
 func (r *Rotator) missingMembers(reached map[pki.Name]bool) []string {
 	var names []string
 	for _, name := range r.config.Members.ExpectedNames() {
@@ -134,12 +131,11 @@ func (r *Rotator) missingMembers(reached map[pki.Name]bool) []string {
 	return names
 }
 
-// Begin makes a new epoch and installs it here, or continues with one that an earlier
-// rotation left unused. It returns what members are told about it from then on, and the
-// statement that installs it.
+// Begin creates an epoch and installs it on this node, or resumes an unused epoch of an earlier rotation. It
+// returns the template for further statements about the epoch, and the signed install statement.
 func (r *Rotator) Begin(reason string) (wire.Statement, *ledger.Statement, error) {
 	sum, named := r.config.Revocations.NamedRevocations(r.config.Clock.Cluster())
-	// One that was begun before the last revocation may be with whom that is about.
+	// Do not resume an epoch from before the latest revocation, because the revoked node may have it.
 	if install, ok := r.config.Ledger.UnusedInstall(r.config.Clock.Cluster()); ok && install.Revoked == sum && install.Number > r.config.Ledger.HighestRevoked() {
 		return install.Statement, install, nil
 	}
@@ -167,7 +163,7 @@ func (r *Rotator) Begin(reason string) (wire.Statement, *ledger.Statement, error
 	return said, install, nil
 }
 
-// signStatement makes a statement of ours.
+// signStatement signs s with the given action, this node's name and the cluster time.
 func (r *Rotator) signStatement(s wire.Statement, action wire.Action) (*ledger.Statement, error) {
 	s.Action, s.Keeper, s.Issued = action, string(r.config.Name), r.config.Clock.Cluster()
 	if action != wire.ActionInstall {
@@ -180,7 +176,7 @@ func (r *Rotator) signStatement(s wire.Statement, action wire.Action) (*ledger.S
 	return ledger.VerifyStatement(r.config.Trust, raw, r.config.Credential(), r.config.Clock.Cluster())
 }
 
-// signAndApply signs a statement and applies it here first.
+// signAndApply signs a statement and applies it to the local ledger.
 func (r *Rotator) signAndApply(s wire.Statement, action wire.Action) (*ledger.Statement, error) {
 	signed, err := r.signStatement(s, action)
 	if err != nil {
@@ -192,7 +188,8 @@ func (r *Rotator) signAndApply(s wire.Statement, action wire.Action) (*ledger.St
 	return signed, nil
 }
 
-// How far a member must be for a step to be done.
+// HasInstalled returns a function that reports whether a member has installed the given epoch or a later
+// epoch.
 func HasInstalled(number uint64) func(transport.State) bool {
 	return func(s transport.State) bool { return s.Highest >= number }
 }
@@ -205,9 +202,9 @@ func hasRemoved(number uint64) func(transport.State) bool {
 	return func(s transport.State) bool { return s.Lowest > number }
 }
 
-// Distribute spreads a statement and waits for every live member to say that it is done, or for
-// the deadline. A member that does not say so in time is brought up to date by stream. It
-// returns the others that are done, and whether a live one is not.
+// Distribute gossips a statement and waits until done is true for all live members, for at most
+// RotateDeadline. It syncs with members that do not report in time. It returns the other members that are
+// done, and whether any live member is not done.
 func (r *Rotator) Distribute(ctx context.Context, s *ledger.Statement, step Step, report func(Progress), done func(transport.State) bool) (reached map[pki.Name]bool, behind bool) {
 	ctx, cancel := context.WithTimeout(ctx, RotateDeadline)
 	defer cancel()
@@ -254,8 +251,8 @@ func (r *Rotator) Distribute(ctx context.Context, s *ledger.Statement, step Step
 	}
 }
 
-// sendStatement sends a statement to members that are not done, until maxTold of them have been told.
-// Gossip gets to the others, and to those whose datagram was lost.
+// sendStatement sends a statement directly to waiting members, so that at most maxDirectSends of them have it
+// outstanding. Gossip reaches the remaining members and covers lost packets.
 func (r *Rotator) sendStatement(waiting []*guard.Peer, told map[pki.Name]bool, payload []byte) {
 	left := maxDirectSends
 	for _, p := range waiting {
@@ -272,7 +269,7 @@ func (r *Rotator) sendStatement(waiting []*guard.Peer, told map[pki.Name]bool, p
 	}
 }
 
-// announceStatement tells all members of a statement for which nobody waits.
+// announceStatement sends a statement to all members and does not wait for their reports.
 func (r *Rotator) announceStatement(s *ledger.Statement) {
 	payload := r.config.EpochQueue.Spread(s.Raw, s.Credential)
 	for _, p := range r.config.Members.Peers() {
@@ -281,27 +278,27 @@ func (r *Rotator) announceStatement(s *ledger.Statement) {
 }
 
 const (
-	// maxDirectSends is how many members a keeper tells itself before the first of them have followed. Of
-	// an install each of them fetches the secret from it at once.
+	// maxDirectSends is the maximum number of members that have received a statement directly and not yet
+	// followed it. After an install statement, all these members fetch the secret from the keeper at once.
 	maxDirectSends = 128
 
-	// reportWithin is how long nobody says that it has followed before all who have
-	// not are asked. Fetching a secret takes six round trips.
+	// reportWithin is how long a keeper waits without progress before it syncs with the remaining members.
+	// Fetching a secret takes six round trips.
 	reportWithin = time.Second
 
-	// retryStep is the pause before asking again the members that are behind.
+	// retryStep is the pause before the next sync with the members that are behind.
 	retryStep = 200 * time.Millisecond
 )
 
-// Rehearsal says whom a rotation would reach.
+// Rehearsal is the result of a dry run of a rotation.
 type Rehearsal struct {
-	Epoch    uint64 // the number the new epoch would get
+	Epoch    uint64 // number that the new epoch would get
 	Previous uint64
 	Reached  []string
-	Missing  []string // known, not left, and not reached now
+	Missing  []string // members that have not left and were not reached
 }
 
-// Rehearse changes nothing and asks every member whether it would follow.
+// Rehearse checks which members a rotation would reach. It does not create an epoch.
 func (r *Rotator) Rehearse(ctx context.Context) (Rehearsal, error) {
 	if err := errors.Join(r.needKeeper(), r.needEpoch()); err != nil {
 		return Rehearsal{}, err
@@ -326,14 +323,14 @@ func (r *Rotator) Rehearse(ctx context.Context) (Rehearsal, error) {
 }
 
 const (
-	// syncWorkers is how many members are brought up to date at once.
+	// syncWorkers is the maximum number of concurrent syncs in syncAll.
 	syncWorkers = 16
 
-	// syncTimeout bounds one exchange with one member.
+	// syncTimeout limits one sync with one member.
 	syncTimeout = 10 * time.Second
 )
 
-// syncAll syncs with each peer and returns the names of those that are done.
+// syncAll syncs with all peers and returns the sorted names of the peers whose state satisfies done.
 func (r *Rotator) syncAll(ctx context.Context, peers []*guard.Peer, done func(transport.State) bool) []pki.Name {
 	var mu sync.Mutex
 	var names []pki.Name
@@ -359,7 +356,8 @@ func (r *Rotator) syncAll(ctx context.Context, peers []*guard.Peer, done func(tr
 	return names
 }
 
-// needKeeper is ErrNotKeeper with the names of those to ask instead.
+// needKeeper returns nil on a keeper. On other nodes it returns ErrNotKeeper with the names of the live
+// keepers.
 func (r *Rotator) needKeeper() error {
 	if r.IsKeeper() {
 		return nil
@@ -379,7 +377,7 @@ func (r *Rotator) IsKeeper() bool {
 	return p != nil && p.Credential.HasRole(pki.RoleKeeper) && !r.config.Roster.Revoked(p)
 }
 
-// keepers names the live keepers, for an operator.
+// keepers returns the names of the live keepers for an error message, or a placeholder if there are none.
 func (r *Rotator) keepers() []string {
 	if names := r.liveKeepers(); len(names) > 0 {
 		return names
@@ -387,7 +385,7 @@ func (r *Rotator) keepers() []string {
 	return []string{"not in sight"}
 }
 
-// liveKeepers names the live keepers other than us.
+// liveKeepers returns the names of the live keepers other than this node.
 func (r *Rotator) liveKeepers() []string {
 	var names []string
 	for _, p := range r.config.Members.Peers() {

@@ -1,5 +1,11 @@
-// Package epochs carries the keys of a cluster through their lives: a keeper makes an epoch,
-// every member fetches and uses it, and the one before is forgotten.
+// Package epochs rotates the gossip keys of a cluster and revokes identities.
+//
+// An epoch is one numbered gossip key, and a keeper is a node that may create epochs. In a rotation, a keeper
+// signs three statements: install the new epoch, use it, and remove the old epoch. Members gossip the
+// statements, fetch the secret over a stream, and report their progress to the keepers.
+//
+// Every node has a [Rotator], which passes received statements to package ledger and the resulting keys to
+// the transport. On a keeper, [Rotator.Keep] also starts the rotations that are due.
 package epochs
 
 import (
@@ -24,84 +30,84 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Rotator has a node follow the epochs that keepers make and, on a keeper, makes them: when
-// the one in use has had its time, when an operator asks, and after a revocation, which it
-// signs too.
+// Rotator keeps the epochs of a node up to date. On a keeper it also signs revocations and creates epochs. It
+// creates an epoch when the primary epoch is due, on request, and after a revocation.
 type Rotator struct {
 	config    Config
-	ctx       context.Context // ends with the node
+	ctx       context.Context // canceled when the node closes
 	transport Transport
 
-	statements     *slots.Queue[pki.Name, receivedStatements] // epoch statements to learn from
-	revocationsIn  *slots.Queue[pki.Name, [][]byte]           // revocations to learn from
-	epochsToReport chan struct{}                              // we hold other epochs than before
-	epochsToKeep   chan struct{}                              // the same, for the keeper's loop
-	progress       chan struct{}                              // a member said how far it is
+	statements     *slots.Queue[pki.Name, receivedStatements] // received epoch statements that await verification
+	revocationsIn  *slots.Queue[pki.Name, [][]byte]           // received revocations that await verification
+	epochsToReport chan struct{}                              // wakes reportLoop when the epochs have changed
+	epochsToKeep   chan struct{}                              // wakes Keep when the epochs have changed
+	progress       chan struct{}                              // wakes Distribute when a member has reported its state
 
-	rotateMu sync.Mutex // held during a rotation, or a step of one
-	signMu   sync.Mutex // held by a step too, and by a keeper that ends what others left
-	revokeMu sync.Mutex // held while a revocation is signed and taken in
+	rotateMu sync.Mutex // held during a rotation or a single step
+	signMu   sync.Mutex // held during a rotation, a step, or the cleanup after a rotation
+	revokeMu sync.Mutex // held while a revocation is signed and stored
 
 	followMu    sync.Mutex
-	lastPrimary uint64           // the epoch in use that was last followed; guarded by following
-	lastEpochs  map[uint64]Event // the epochs held when that was last told, by number; likewise
+	lastPrimary uint64           // primary epoch at the last Follow; guarded by followMu
+	lastEpochs  map[uint64]Event // epochs at the last Follow, by number; guarded by followMu
 
 	inUse atomic.Pointer[epochInUse]
 
-	rotations     atomic.Uint64 // times that another epoch came into use
-	statementsBad atomic.Uint64 // packets of epoch statements or revocations that do not pair up
+	rotations     atomic.Uint64 // number of changes of the primary epoch
+	statementsBad atomic.Uint64 // statement or revocation packets that were malformed or found the queue full
 }
 
-// epochInUse is the epoch that this node uses, and since when.
+// epochInUse holds the number of the primary epoch and the time at which this node switched to it.
 type epochInUse struct {
 	number uint64
 	since  time.Time
 }
 
-// Config is what a Rotator needs of its node.
+// Config holds the settings and dependencies of a Rotator.
 type Config struct {
 	Name       pki.Name
 	Signing    crypto.Signer
-	Credential func() []byte // the one in force
+	Credential func() []byte // returns this node's current credential
 	Trust      *pki.Trust
 	Keyring    *keyring.File
 	Logger     *slog.Logger
 
-	RotateEvery time.Duration // how long an epoch is used
-	VolumeMark  uint64        // how many datagrams are sealed with it; 0: as many as usual
+	RotateEvery time.Duration // age at which an epoch is replaced
+	VolumeMark  uint64        // cluster-wide packet count at which an epoch is replaced; default: volumeMark
 
 	Ledger          *ledger.Epochs
 	Revocations     *ledger.Revocations
 	Clock           *clock.Clock
 	Roster          *guard.Roster
 	Members         Followers
-	EpochQueue      *gossip.Queue // for epoch statements
-	RevocationQueue *gossip.Queue // for revocations
+	EpochQueue      *gossip.Queue // gossip queue for epoch statements
+	RevocationQueue *gossip.Queue // gossip queue for revocations
 
-	OnEvent   func(Event) // told of each step of an epoch's life on this node
-	IsLeaving func() bool // whether this node leaves the cluster
+	OnEvent   func(Event) // called when this node installs, uses or removes an epoch
+	IsLeaving func() bool // reports whether this node is leaving the cluster
 }
 
-// Followers are the members that an epoch is for.
+// Followers lists the members that must follow a rotation.
 type Followers interface {
-	// Peers returns the live members other than this node, by name.
+	// Peers returns the live members other than this node, sorted by name.
 	Peers() []*guard.Peer
-	// ExpectedNames names all others that have neither left nor been revoked, by name.
+	// Expected returns the sorted names of all other members that have not left and are not revoked.
 	ExpectedNames() []string
 }
 
-// Transport is how members hear of epochs, and say how far they are.
+// Transport is the part of the transport that exchanges epochs and epoch states with members.
 type Transport interface {
 	Send(to *guard.Peer, kind wire.PacketType, payload []byte) error
 	Report(to *guard.Peer) error
 	Sync(ctx context.Context, with memberlist.Address) (transport.State, error)
 	Seen(peer *guard.Peer) transport.Seen
-	Dials(peer *guard.Peer) bool // whether a stream to it can probably be opened
+	Dials(peer *guard.Peer) bool // reports whether a stream to peer can probably be opened
 	Sealed(epoch uint64) uint64
 	SetEpochs(primary uint64, held map[uint64]seal.EpochSecret)
 }
 
-// New returns a Rotator that does nothing yet. ctx ends with the node.
+// New returns an idle Rotator. Call Connect and then Learn to start it. ctx must be canceled when the node
+// closes.
 func New(ctx context.Context, config Config) *Rotator {
 	if config.VolumeMark == 0 {
 		config.VolumeMark = volumeMark
@@ -117,27 +123,29 @@ func New(ctx context.Context, config Config) *Rotator {
 	}
 }
 
-// Connect gives it the transport, which then has the epochs that are held.
+// Connect sets the transport and passes the stored epochs to it.
 func (r *Rotator) Connect(transport Transport) {
 	r.transport = transport
 	r.Follow()
 }
 
-// Learn learns from packets, and tells keepers how far this node is, until the node closes.
+// Learn starts the goroutines that apply received statements and report this node's epoch state to the
+// keepers. They run until the node closes.
 func (r *Rotator) Learn(running *sync.WaitGroup) {
 	running.Go(r.statementLoop)
 	running.Go(r.revocationLoop)
 	running.Go(r.reportLoop)
 }
 
-// Rotations counts how often another epoch came into use.
+// Rotations returns how often the primary epoch has changed.
 func (r *Rotator) Rotations() uint64 { return r.rotations.Load() }
 
-// BadStatements counts the packets of epoch statements or revocations that do not pair up.
+// BadStatements returns the number of dropped statement and revocation packets. A packet is dropped if it has
+// an odd number of items or the queue is full.
 func (r *Rotator) BadStatements() uint64 { return r.statementsBad.Load() }
 
-// wakeReader tells the reader of c, which has room for one, that there is something to do. One
-// word is enough for several things.
+// wakeReader signals the reader of c without blocking. c must have a buffer of one, so that several signals
+// merge.
 func wakeReader(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

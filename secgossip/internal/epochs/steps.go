@@ -10,20 +10,18 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// The steps of a rotation one at a time, for an operator who wants to look in
-// between. Each is as durable as the whole, and the next rotation goes on from
-// wherever they were left.
+// This file runs the steps of a rotation separately, so that an operator can inspect the cluster in between.
+// Each step is as durable as a full rotation, and the next rotation continues after the last completed step.
 
-// ErrStep says that an epoch cannot take a step: it is not held, or its life is at
-// another point.
+// ErrStep is returned if an epoch is not stored or is in the wrong state for the requested step.
 var ErrStep = errors.New("not possible for this epoch")
 
-// reasonByHand is the reason of an epoch that waits for its operator: until the next rotation
-// is due no keeper uses it by itself, or removes the one before it.
+// reasonByHand is the reason in a manual rotation. Until the next rotation is due, keepers neither activate
+// such an epoch nor remove its predecessor automatically.
 const reasonByHand = "by hand"
 
-// Install makes a new epoch, or takes one that nobody uses yet, and has every live
-// node fetch it. Errors: those of Rotate.
+// Install creates an epoch, or resumes an unused epoch, and distributes it to all live nodes. It returns the
+// same errors as Rotate.
 func (r *Rotator) Install(ctx context.Context, report func(Progress)) (Rotation, error) {
 	return r.takeEpochStep(func() (Rotation, error) {
 		begin, install, err := r.Begin(reasonByHand)
@@ -35,8 +33,8 @@ func (r *Rotator) Install(ctx context.Context, report func(Progress)) (Rotation,
 	})
 }
 
-// Use has every live node seal with an installed epoch, 0 being the highest. Errors:
-// those of Rotate, ErrStep.
+// Use makes an installed epoch the primary on all live nodes. Number 0 means the highest epoch. It returns
+// ErrStep or the errors of Rotate.
 func (r *Rotator) Use(ctx context.Context, number uint64, report func(Progress)) (Rotation, error) {
 	return r.takeEpochStep(func() (Rotation, error) {
 		highest, primary := r.epochNumbers()
@@ -61,8 +59,8 @@ func (r *Rotator) Use(ctx context.Context, number uint64, report func(Progress))
 	})
 }
 
-// Remove has every live node forget an epoch that none of them seals with any more.
-// Errors: those of Rotate, ErrStep, which names who still needs it.
+// Remove removes an old epoch from all live nodes. If live members still encrypt with an old epoch, it
+// returns ErrStep with their names. It can also return the errors of Rotate.
 func (r *Rotator) Remove(ctx context.Context, number uint64, report func(Progress)) (Rotation, error) {
 	return r.takeEpochStep(func() (Rotation, error) {
 		primary := r.config.Keyring.Keyring().Primary().Number
@@ -87,7 +85,8 @@ func (r *Rotator) Remove(ctx context.Context, number uint64, report func(Progres
 	})
 }
 
-// takeEpochStep runs a step, or all of them, where that may be: on a keeper, and one at a time.
+// takeEpochStep calls take if this node is a keeper with an epoch and a usable clock, and no other rotation
+// is running.
 func (r *Rotator) takeEpochStep(take func() (Rotation, error)) (Rotation, error) {
 	if err := r.needKeeper(); err != nil {
 		return Rotation{}, err
@@ -115,8 +114,8 @@ func (r *Rotator) stepDone(number uint64, reached map[pki.Name]bool) Rotation {
 	return done
 }
 
-// laggingMembers names the live members that do not seal with an epoch or a later one, after
-// bringing them up to date if that is possible.
+// laggingMembers syncs with all live members and returns the names of the members that are not confirmed to
+// use epoch number or a later epoch.
 func (r *Rotator) laggingMembers(ctx context.Context, number uint64) (names []string) {
 	peers := r.config.Members.Peers()
 	done := make(map[pki.Name]bool)

@@ -13,11 +13,11 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// SpreadResult holds the names of the members by their answer to a trust list.
+// SpreadResult holds the names of the members, grouped by whether they have received a trust list.
 type SpreadResult struct {
-	Confirmed []string // they hold the list; this node is included
-	Older     []string // they ignore trust lists
-	Missing   []string // they were not reached
+	Confirmed []string // members that have the list, including this node
+	Older     []string // members whose version ignores trust lists
+	Missing   []string // members that were not reached
 }
 
 // SpreadTrustList syncs with the named members until all hold the trust lists of this node, or until ctx ends. Each sync
@@ -31,9 +31,10 @@ func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread S
 		for _, name := range slices.Sorted(slices.Values(names)) {
 			p := r.config.Roster.Get(pki.Name(name))
 			if p != nil && r.config.Roster.Revoked(p) {
-				p = nil // the attacker's node has this name, until the member calls
+				p = nil // the attacker's node has this name until the real member connects
 			}
-			// A member behind NAT calls this node. A sync that began before the list has ended after syncTimeout.
+			// A member behind NAT opens the sync itself. Count only syncs that ended more than syncTimeout
+			// after begin, because an earlier sync may have missed the list.
 			if p != nil && r.transport.Seen(p).Synced.Sub(begin) > syncTimeout {
 				synced[p.Name] = true
 			}

@@ -11,37 +11,39 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Every keeper looks for what is due. The first one by name does it at once. It may be alive and still not
-// be able to: its disk is full, or its release does not know that this is due. So each other keeper waits a
-// while longer than the one before it, and then does it too. If two act at once, the ledger brings the
-// cluster to one epoch again.
+// Every keeper checks for due tasks, and the first keeper by name acts at once. That keeper may be alive but
+// unable to act, because its disk is full or its version lacks the task. Each further keeper therefore waits
+// TakeoverDelay longer than its predecessor and then acts, too. If two keepers act at once, the ledger
+// selects one of their epochs.
 
-// TakeoverDelay is how long a keeper leaves what is due to each keeper before it. A rotation is in use after two
-// steps at the latest, which have RotateDeadline each.
+// TakeoverDelay is how long a keeper waits for each preceding keeper to do a due task. It exceeds the two
+// steps of RotateDeadline that a rotation needs to activate an epoch.
 const TakeoverDelay = time.Minute
 
-// task is a kind of work that keepers do by themselves.
+// task is a kind of work that keepers do automatically.
 type task int
 
 const (
-	taskAnnounce  task = iota // say that the epoch in use is, for members that were away
-	taskRotate                // make the next epoch
-	taskFinish                // remove the epochs that a rotation left
-	taskSignAgain             // the revocations that newcomers do not believe
+	taskAnnounce  task = iota // sign a missing use statement for the primary epoch
+	taskRotate                // create the next epoch
+	taskFinish                // remove the old epochs that a rotation left
+	taskSignAgain             // re-sign revocations that new members would reject
 )
 
-// keeperTurns is what a keeper remembers of this work. It is for one goroutine.
+// keeperTurns tracks since when each task is due and which tasks keep failing. It is not safe for concurrent
+// use.
 type keeperTurns struct {
-	since      map[task]time.Time // when this node saw that the work is due
+	since      map[task]time.Time // when this node first saw that the task is due
 	failures   map[task]*retry.Reminder
-	rotatedFor [wire.RevokedSize]byte // the revocations for which this node last made an epoch by itself
+	rotatedFor [wire.RevokedSize]byte // revocation checksum at this node's last automatic rotation
 }
 
 func newKeeperTurns() *keeperTurns {
 	return &keeperTurns{since: make(map[task]time.Time), failures: make(map[task]*retry.Reminder)}
 }
 
-// shouldAct reports whether this node is to do what is due, with so many keepers before it.
+// shouldAct reports whether a task is due and the preceding keepers have had their time. before is the number
+// of these keepers.
 func (t *keeperTurns) shouldAct(what task, due bool, before int) bool {
 	if !due {
 		delete(t.since, what)
@@ -53,13 +55,13 @@ func (t *keeperTurns) shouldAct(what task, due bool, before int) bool {
 	return time.Since(t.since[what]) >= time.Duration(before)*TakeoverDelay
 }
 
-// hasRotatedFor reports whether this node has made an epoch for these revocations, and others before it have
-// replaced that. They know other revocations: the keepers would replace each other's epochs for ever.
+// hasRotatedFor reports whether this node has already rotated for these revocations and is not the first
+// keeper. Without this check, keepers with different revocations would replace each other's epochs forever.
 func (t *keeperTurns) hasRotatedFor(reason string, revocations [wire.RevokedSize]byte, before int) bool {
 	return reason == reasonRevocation && before > 0 && revocations == t.rotatedFor
 }
 
-// noteAttempt notes how an attempt ended. A failure that lasts is logged seldom.
+// noteAttempt records the result of a task. It rate-limits the log messages about a lasting failure.
 func (t *keeperTurns) noteAttempt(what task, logger *slog.Logger, message string, err error) {
 	if t.failures[what] == nil {
 		t.failures[what] = new(retry.Reminder)
@@ -68,12 +70,12 @@ func (t *keeperTurns) noteAttempt(what task, logger *slog.Logger, message string
 		logger.Error(message, slog.Any("error", err))
 	}
 	if err == nil {
-		delete(t.since, what) // the keepers before this one have their time again
+		delete(t.since, what) // the preceding keepers get their full delay again
 	}
 }
 
-// keepersBefore counts the keepers that act before this node. It is false if this node does not act,
-// because it is no keeper or not sure of the time. On other nodes, which are most, it looks at nobody.
+// keepersBefore returns the number of keepers that act before this node. acts is false if this node is not a
+// keeper or is unsure of the time. In that case, which is the common case, it does not scan the members.
 func (r *Rotator) keepersBefore() (before int, acts bool) {
 	if !r.IsKeeper() || !r.config.Clock.View().IsSure() {
 		return 0, false
@@ -82,7 +84,7 @@ func (r *Rotator) keepersBefore() (before int, acts bool) {
 	return before, before >= 0
 }
 
-// ActingKeeper names the keeper that acts first. It is empty when there is none.
+// ActingKeeper returns the name of the keeper that acts first, or "" if no keeper can act.
 func (r *Rotator) ActingKeeper() string {
 	if order := r.actingOrder(); len(order) > 0 {
 		return order[0]
@@ -90,8 +92,8 @@ func (r *Rotator) ActingKeeper() string {
 	return ""
 }
 
-// actingOrder names the keepers that are alive and whose clock is right, this node included, in the order
-// in which they act: by name, but those last that do not follow rotations.
+// actingOrder returns the names of the live keepers with a correct clock, including this node, in the order
+// in which they act. The order is by name, but keepers with an outdated epoch come last.
 func (r *Rotator) actingOrder() []string {
 	var follow, lag []string
 	add := func(name pki.Name, lags bool) {
@@ -115,7 +117,8 @@ func (r *Rotator) actingOrder() []string {
 	return append(follow, lag...)
 }
 
-// isLagging reports whether a member still says that it uses an older epoch, after it had the time to follow.
+// isLagging reports whether a member still reported an older epoch after it had enough time to follow the
+// rotation.
 func (r *Rotator) isLagging(p *guard.Peer) bool {
 	inUse := r.inUse.Load()
 	seen := r.transport.Seen(p)

@@ -11,8 +11,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// The first keeper does at once what is due, and each other one leaves it a while to those before it: again
-// whenever something new is due.
+// The first keeper does a due task at once. Every other keeper waits TakeoverDelay for each preceding keeper,
+// each time that the task becomes due.
 func TestKeepersTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for before := range 3 {
@@ -32,7 +32,7 @@ func TestKeepersTakeTurns(t *testing.T) {
 	})
 }
 
-// Two keepers that know different revocations would replace each other's epochs for ever.
+// Otherwise two keepers with different revocations would replace each other's epochs forever.
 func TestLaterKeeperRotatesOnceForTheSameRevocations(t *testing.T) {
 	turns := newKeeperTurns()
 	turns.rotatedFor = [wire.RevokedSize]byte{1}
@@ -43,8 +43,8 @@ func TestLaterKeeperRotatesOnceForTheSameRevocations(t *testing.T) {
 		want   bool
 	}{
 		{reasonRevocation, 1, 1, true},
-		{reasonRevocation, 2, 1, false}, // others than those that it made an epoch for
-		{reasonRevocation, 1, 0, false}, // the first keeper has the last word
+		{reasonRevocation, 2, 1, false}, // the revocations have changed since the rotation
+		{reasonRevocation, 1, 0, false}, // the first keeper always rotates
 		{"age", 1, 1, false},
 	} {
 		if got := turns.hasRotatedFor(test.reason, [wire.RevokedSize]byte{test.sum}, test.before); got != test.want {

@@ -11,14 +11,14 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
 )
 
-// ownExpires is the key of the problem that this node's certificate expires.
+// ownExpires is the problem key for the upcoming expiry of this node's certificate.
 const ownExpires = "own certificate"
 
-// OwnCredential returns this node's credential that is in force.
+// OwnCredential returns this node's current credential.
 func (m *Monitor) OwnCredential() *pki.Credential {
 	own, err := m.config.Trust.ReadVerified(m.config.Self.Credential())
 	if err != nil {
-		return new(pki.Credential) // it was verified before it came to be in force
+		return new(pki.Credential) // unreachable: the credential was verified before use
 	}
 	return own
 }
@@ -28,8 +28,8 @@ func isRenewalOverdue(c *pki.Credential, now time.Time) bool {
 	return c.Term().Overdue(c.NotAfter, now)
 }
 
-// OverdueCount returns how many members, this node included, have a certificate that should have been
-// renewed, or has expired.
+// OverdueCount returns the number of members, including this node, whose certificate is overdue for renewal
+// or has expired.
 func (m *Monitor) OverdueCount() int {
 	count := len(m.overdueOthers(m.config.Now()))
 	if isRenewalOverdue(m.OwnCredential(), m.config.Now()) {
@@ -38,7 +38,7 @@ func (m *Monitor) OverdueCount() int {
 	return count
 }
 
-// overdueOthers returns the credentials of the other members that should have been renewed.
+// overdueOthers returns the credentials of other members that are overdue for renewal.
 func (m *Monitor) overdueOthers(now time.Time) (all []*pki.Credential) {
 	for _, p := range m.config.Roster.Valid() {
 		if p.Name == m.config.Name || !isRenewalOverdue(p.Credential, now) {
@@ -51,8 +51,9 @@ func (m *Monitor) overdueOthers(now time.Time) (all []*pki.Credential) {
 	return all
 }
 
-// Authorities returns what signs certificates in this cluster now: the root, or two while one takes the
-// place of the other, the older first; and of each keeper that is a member the issuer that ends last.
+// Authorities returns the current certificate authorities of the cluster. These are the root CA and, for each
+// keeper that is a member, the issuer that expires last. During a root rotation there are two root CAs, the
+// older first.
 func (m *Monitor) Authorities() (all []pki.Description) {
 	for _, one := range m.config.Trust.Authorities() {
 		if one.Class == "issuer" {
@@ -73,9 +74,8 @@ func (m *Monitor) Authorities() (all []pki.Description) {
 	return all
 }
 
-// expiringCertificates lists the certificates that should have been renewed: this node's and those
-// of others, whose operators may look here and not there; and what signs them. It also names others
-// whose certificates have expired: they are shut out.
+// expiringCertificates returns problems for overdue or expired certificates of this node, other members and
+// the authorities. It includes other members, because their operator may look only at this host.
 func (m *Monitor) expiringCertificates() []problem {
 	now := m.config.Now()
 	var all []problem
@@ -102,7 +102,8 @@ func (m *Monitor) expiringCertificates() []problem {
 	return append(all, m.expiringAuthorities(now)...)
 }
 
-// expiringAuthorities lists what signs certificates and ends soon.
+// expiringAuthorities returns problems for root CAs and issuers that expire soon, and for an unfinished root
+// rotation.
 func (m *Monitor) expiringAuthorities(now time.Time) (all []problem) {
 	if m.config.Trust.IsRootChanging() {
 		all = append(all, problem{
@@ -116,7 +117,7 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem) {
 	for _, one := range m.Authorities() {
 		switch {
 		case !one.Term.Overdue(one.NotAfter, now):
-		case one.Class == "root" && m.config.Trust.IsRootChanging(): // it is being replaced
+		case one.Class == "root" && m.config.Trust.IsRootChanging(): // already being replaced
 		case one.Class == "root":
 			all = append(all, problem{
 				key: "root", severity: problems.Warning,
@@ -146,7 +147,7 @@ func endsAt(end, now time.Time) string {
 	return "ends at " + minuteText(end)
 }
 
-// joinFirst joins a list of which the first say enough.
+// joinFirst joins the first eight entries of a list and appends the number of omitted entries.
 func joinFirst(all []string) string {
 	const most = 8
 	if more := len(all) - most; more > 0 {
@@ -155,7 +156,7 @@ func joinFirst(all []string) string {
 	return strings.Join(all, ", ")
 }
 
-// reenrollHint says how the node of a credential comes by a new identity.
+// reenrollHint returns the instructions for giving this node a new identity.
 func reenrollHint(own *pki.Credential) string {
 	if own.HasRole(pki.RoleKeeper) {
 		return fmt.Sprintf("where the root is, `root: secgossip pki issue node %s --role keeper --out DIR`; then put DIR/node in the place of node/ in the home here", own.Name)
@@ -163,8 +164,8 @@ func reenrollHint(own *pki.Credential) string {
 	return fmt.Sprintf("on a keeper, `keeper: secgossip invite %s`. Here, move the home away, run `secgossip enroll`, paste the line, and put config.yaml back", own.Name)
 }
 
-// issuedAt is when a credential was issued.
+// issuedAt returns when a credential was issued, which is pki.Backdate after the start of its validity.
 func issuedAt(c *pki.Credential) time.Time { return c.NotBefore.Add(pki.Backdate) }
 
-// minuteText is a time as operators read it.
+// minuteText formats a time in UTC, to the minute.
 func minuteText(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }

@@ -11,7 +11,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
 )
 
-// hostProblems lists what only this host can find out about itself.
+// hostProblems returns the local problems of this host: unwritable files, a wrong clock, and the problems
+// that the agent reports.
 func (m *Monitor) hostProblems() (all []problem) {
 	if files := m.config.Unwritten.Reasons(); len(files) > 0 {
 		var reasons []string
@@ -42,8 +43,9 @@ func (m *Monitor) hostProblems() (all []problem) {
 			next:    "set the clocks; `secgossip info` shows how many were compared",
 		})
 	}
-	// A stranger can repeat a recorded connection. So this counts only while no other member is alive, which is a
-	// problem anyway, and has no clock to compare.
+	// An unauthenticated peer can fake this condition by replaying a recorded connection. Report it only
+	// while no other member is alive, because then no other clock is available and the node has a problem
+	// anyway.
 	if ahead := m.config.Transport.Standing().Ahead; ahead != 0 && m.config.Members.Count() == 1 {
 		all = append(all, problem{
 			key: "untimely", kind: problems.Clock, isDerived: true,
@@ -64,7 +66,7 @@ func (m *Monitor) hostProblems() (all []problem) {
 	return all
 }
 
-// clusterProblems lists what each member finds out about the cluster.
+// clusterProblems returns the problems of the cluster that every member can detect by itself.
 func (m *Monitor) clusterProblems() (all []problem) {
 	epoch := m.config.Epoch()
 	if epoch == 0 {
@@ -95,11 +97,11 @@ func (m *Monitor) clusterProblems() (all []problem) {
 	return append(all, m.unansweredMembers(epoch)...)
 }
 
-// settleTime is how long a member may take to be reached and to use the gossip key, from when it or this node has
-// started, or the key was replaced. Both usually take a second.
+// settleTime is how long a member may be unreachable or lack the gossip key before that is a problem. It
+// counts from the startup of either node or from a key rotation. Members usually need one second.
 const settleTime = 10 * time.Second
 
-// missingKeeper says that no keeper can act, unless one is restarting.
+// missingKeeper returns a problem if no keeper can act and no keeper is restarting.
 func (m *Monitor) missingKeeper() []problem {
 	if m.config.ActingKeeper() != "" || slices.ContainsFunc(m.config.Members.All(), isRestartingKeeper) {
 		return nil
@@ -117,13 +119,14 @@ func isRestartingKeeper(member members.Member) bool {
 	return member.Keeper && (isAway || isSettling(member))
 }
 
-// isSettling reports whether a member has just started, or this node has and may still meet the member.
+// isSettling reports whether a member or this node started less than settleTime ago, so that the two may not
+// have met yet.
 func isSettling(member members.Member) bool {
 	return (member.Status.IsLive() || member.State == members.StateUnseen) && time.Since(member.Since) < settleTime
 }
 
-// unansweredMembers names the members that failed, that this host does not reach, or that are behind with the
-// gossip key.
+// unansweredMembers returns problems for members that have failed, are unreachable, are flapping or use
+// another epoch.
 func (m *Monitor) unansweredMembers(epoch uint64) (all []problem) {
 	var silent, behind, flapping []string
 	isNewEpoch := time.Since(m.config.EpochUsedSince()) < settleTime
@@ -152,7 +155,7 @@ func (m *Monitor) unansweredMembers(epoch uint64) (all []problem) {
 	}
 	if len(flapping) > 0 {
 		all = append(all, problem{
-			key: "flapping", kind: problems.Members, severity: problems.Advice, isDerived: true, // they answer now
+			key: "flapping", kind: problems.Members, severity: problems.Advice, isDerived: true, // advice only: the members answer now
 			summary: "flapping: " + strings.Join(flapping, ", ") + " failed and came back within a minute, three times in an hour",
 			cause:   "their agents crash, or they or their networks are overloaded",
 			next:    "read the log of their agents, and look at their load. This ends an hour after the first of the three",

@@ -25,7 +25,7 @@ func TestProblemsOfTheClusterAreNamed(t *testing.T) {
 		change func(n *node, m *Monitor)
 		says   string
 		silent bool // the problem is that members do not answer
-		shared bool // the others are told
+		shared bool // the problem is sent to other members
 	}{
 		{name: "nothing", change: func(*node, *Monitor) {}},
 		{name: "no keeper", change: func(n *node, _ *Monitor) { n.keeper = "" }, says: "no live keeper"},
@@ -59,8 +59,8 @@ func TestProblemsOfTheClusterAreNamed(t *testing.T) {
 	}
 }
 
-// Clients of the first releases find some problems by themselves, and take each that info has for one that only
-// an operator mends.
+// Early clients derive some problems themselves. They treat every problem in the info response as a problem
+// that needs an operator.
 func TestInfoOmitsProblemsThatOldClientsDerive(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		n.keeper = ""
@@ -95,7 +95,7 @@ func TestProblemHasTheTimeWhenItWasFirstSeen(t *testing.T) {
 	})
 }
 
-// What takes a moment in a healthy cluster is no problem: a start, a restart, a new key.
+// Short transitions in a healthy cluster are not reported: a startup, a restart or a key rotation.
 func TestRestartsAndNewKeysAreNoProblems(t *testing.T) {
 	b := members.Member{Name: "b", Keeper: true, Status: members.StatusAlive, State: "alive", Path: members.PathUDP, Epoch: 1}
 	for _, test := range []struct {
@@ -151,7 +151,7 @@ func TestReportContainsTheLatestJoinTime(t *testing.T) {
 	})
 }
 
-// The log calls an error what somebody must act on.
+// The log level ERROR is reserved for problems that require action.
 func TestAdviceIsNoErrorInTheLog(t *testing.T) {
 	var out bytes.Buffer
 	make(problemLog).logChanged(slog.New(slog.NewTextHandler(&out, nil)), []problem{{key: "x", summary: "the root is here", next: "move it", severity: problems.Advice}})

@@ -14,51 +14,53 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// copyDetector finds identities that two hosts use: a home or a virtual machine was copied. Each of the
-// two signs a later record than the other's as soon as it hears of that. So everybody, the two
-// included, sees one start of the node replace the other and come back, or hears of the other one when the
-// first has signed again. An honest node goes back to an earlier start only if its clock was set back between
-// the two and a record of the earlier one comes late: once, and once more when it overtakes that. The zero
-// value is ready.
+// copyDetector detects identities that two hosts use because a home folder or a virtual machine was copied.
+// The zero value is ready to use.
+//
+// When either host receives the other's record, it signs a later record. Every node therefore sees the two
+// runs alternate, or receives a record of one run while the other run is active. A single host returns to an
+// earlier run only if its clock was set back and a record of that run arrives late. That causes two returns
+// at most: the late record, and the record that overtakes it.
 type copyDetector struct {
 	mu  sync.Mutex
-	all map[pki.Name]*runHistory // of nodes that have started again, so there are no more than those
+	all map[pki.Name]*runHistory // only nodes that were seen with more than one run
 }
 
-// runHistory are the last two starts of a node.
+// runHistory tracks how the records of a node switch between its last two runs.
 type runHistory struct {
-	formerBoot   [wire.BootSize]byte // the one before the latest
-	returns      int                 // how often the node went back to that, each time within copyFor
-	lastReturn   time.Time           // when it last did
-	lastEvidence time.Time           // when there last was a sign that both run; zero: never
-	addresses    [2]netip.AddrPort   // where the two say that they are
+	formerBoot   [wire.BootSize]byte // boot nonce of the run before the latest run
+	returns      int                 // number of returns to the former run, at most copyReportTime apart
+	lastReturn   time.Time           // time of the last return to the former run
+	lastEvidence time.Time           // when both runs were last seen active; zero if never
+	addresses    [2]netip.AddrPort   // addresses that the two runs advertise
 }
 
-// copyReportTime is how long after the last sign of a copy it counts as there. While both run, one
-// overtakes the other whenever a stream tells it, so twice a minute or so.
+// copyReportTime is how long a copy is reported after the last evidence. While both hosts run, a sync
+// produces new evidence about twice a minute.
 const copyReportTime = 3 * time.Minute
 
-// copyFanout is how many members are told of a copy by each that comes to know of it. With each telling eight,
-// all but one in thousands hear it at once.
+// copyFanout is the number of members that each node notifies when it detects a copy. With eight, only about
+// one member in thousands is missed.
 const copyFanout = 8
 
-// NoteRecord hears of each new record of a node; before is nil for a new node. It runs before packets for the node
-// go to where the new record has it.
+// NoteRecord checks a new record of a node for evidence of a copy. before is nil for a new node. NoteRecord
+// must be called before the transport switches to the address in the new record.
 //
-// Threat C15: records spread by streams, so it would take a minute until a large cluster knows of a copy.
+// Threat C15: NoteRecord sends the evidence to members directly, because syncs alone would need a minute in a
+// large cluster.
 func (m *Monitor) NoteRecord(before, now *guard.Peer) {
 	if before == nil || before.Record.Boot == now.Record.Boot || before.Key() != now.Key() {
 		return
 	}
 	if before.Record.Endpoints[0] != now.Record.Endpoints[0] {
-		m.config.Transport.Show(before, now.Raw) // if it still runs there, it signs a later one
+		m.config.Transport.Show(before, now.Raw) // if the old run is still active, it signs a later record
 	}
 	if m.copies.noteRun(before, now, now.IsAhead(m.config.Now())) {
 		m.spreadCopyEvidence(before, now)
 	}
 }
 
-// NoteConcurrentRun hears that a node has signed a record of another start than the one that is known, while that ran.
+// NoteConcurrentRun records that two runs of a node have signed records at the same time.
 func (m *Monitor) NoteConcurrentRun(held, other *guard.Peer) {
 	if held.Key() == other.Key() && m.copies.noteCopy(held, other) {
 		m.spreadCopyEvidence(other, held)
@@ -71,11 +73,12 @@ func (m *Monitor) spreadCopyEvidence(earlier, later *guard.Peer) {
 	}
 }
 
-// minReturns is how often a node goes back to an earlier start until that is a sign of a copy, if its records
-// are ahead of the time.
+// minReturns is the number of returns to an earlier run that indicates a copy if the node's records are dated
+// in the future.
 const minReturns = 3
 
-// noteRun takes in another start of a node. It reports whether that is the first sign of a copy.
+// noteRun records that a node's record has switched to another run. It reports whether this is new evidence
+// of a copy that was not being reported.
 func (c *copyDetector) noteRun(before, now *guard.Peer, ahead bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -93,7 +96,7 @@ func (c *copyDetector) noteRun(before, now *guard.Peer, ahead bool) bool {
 	return (!ahead || s.returns >= minReturns) && s.noteEvidence(before, now)
 }
 
-// noteCopy takes in two starts that run at once. It reports whether that is the first sign of it.
+// noteCopy records that two runs of a node are active at once. It reports whether the copy is newly detected.
 func (c *copyDetector) noteCopy(one, other *guard.Peer) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -117,7 +120,7 @@ func (s *runHistory) noteEvidence(one, other *guard.Peer) (first bool) {
 	return first
 }
 
-// lastEvidenceOf returns when there last was a sign of a copy of a node. Zero: never.
+// lastEvidenceOf returns the time of the last evidence that a node has a copy, or the zero time.
 func (c *copyDetector) lastEvidenceOf(name pki.Name) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,7 +130,8 @@ func (c *copyDetector) lastEvidenceOf(name pki.Name) time.Time {
 	return time.Time{}
 }
 
-// copyProblems names the copies that run now. It forgets nodes that the roster has forgotten.
+// copyProblems returns a problem for each node that currently has a copy. It also drops the history of nodes
+// that are no longer in the roster.
 func (c *copyDetector) copyProblems(roster Roster) []problem {
 	c.mu.Lock()
 	defer c.mu.Unlock()

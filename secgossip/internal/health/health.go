@@ -1,5 +1,9 @@
-// Package health finds what an operator should mend: about a node, such as that the other members do not accept
-// it, that its port is closed or its disk full, and about the cluster, such as a member that does not answer.
+// Package health detects problems that an operator should fix. A problem concerns either the local node, such
+// as a closed port or a full disk, or the cluster, such as an unreachable member.
+//
+// [Monitor.List] computes the current problems from the sources in [Config], for `secgossip status`.
+// [Monitor.Run] checks periodically, logs the changes, and shares the local problems with other members
+// through package problems. [Monitor.ShutOut] explains why the cluster rejects the node.
 package health
 
 import (
@@ -25,7 +29,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 )
 
-// Monitor looks for problems of a node.
+// Monitor detects the problems of a node and its cluster.
 type Monitor struct {
 	config       Config
 	started      time.Time
@@ -35,7 +39,7 @@ type Monitor struct {
 	problemTimes problemTimes
 }
 
-// Config is what a Monitor needs of its node.
+// Config holds the dependencies of a Monitor.
 type Config struct {
 	Name        pki.Name
 	Logger      *slog.Logger
@@ -49,24 +53,24 @@ type Config struct {
 	Members     Members
 	Transport   Transport
 
-	Epoch       func() uint64 // the one that this node uses
-	RotateEvery time.Duration // how long one is used
-	// Suspicion is how long memberlist suspects a member at most, among so many.
+	Epoch       func() uint64 // returns the number of the primary epoch (gossip key)
+	RotateEvery time.Duration // age at which an epoch is replaced
+	// Suspicion returns memberlist's maximum suspicion timeout for a cluster of the given size.
 	Suspicion func(members int) time.Duration
-	// MissedEvents lists events that this node should have delivered and did not.
+	// MissedEvents returns the events that this node should have delivered but did not.
 	MissedEvents func() []persist.Missed
 
 	Clock        Clock
-	EpochCreated func() time.Time // the one that this node uses; zero: there is none
-	ActingKeeper func() string    // empty: no keeper can act
+	EpochCreated func() time.Time // returns the creation time of the primary epoch, or zero
+	ActingKeeper func() string    // returns the keeper that rotates keys, or "" if no keeper can
 	// EpochUsedSince returns when this node began to use its epoch.
 	EpochUsedSince func() time.Time
 
-	// AgentProblems returns what the program around the node has found on this host. Nil is allowed.
+	// AgentProblems returns the problems that the embedding program has found on this host. It may be nil.
 	AgentProblems func() []problems.Problem
 	// FirstSeen returns when this host first verified each identity and revocation.
 	FirstSeen func() firstseen.Records
-	// Exchange tells the other members what is wrong with this host, and the other way round.
+	// Exchange shares the problems of this host with the other members and collects their problems.
 	Exchange Exchange
 }
 
@@ -76,21 +80,21 @@ type Clock interface {
 	Cluster() time.Time
 }
 
-// Exchange is that of package problems.
+// Exchange is the part of problems.Exchange that a Monitor uses.
 type Exchange interface {
 	Report(keys []string, own []problems.Problem, joined time.Time)
 	Others() []problems.Problem
 }
 
-// Trust reads credentials that were verified, and knows who signs them.
+// Trust is the part of pki.Trust that a Monitor uses.
 type Trust interface {
 	ReadVerified(credential []byte) (*pki.Credential, error)
 	Authorities() []pki.Description
-	// IsRootChanging reports whether one root is about to take the place of another.
+	// IsRootChanging reports whether a root rotation is in progress.
 	IsRootChanging() bool
-	// IssuerRevoked reports whether the keeper was revoked that has issued a credential.
+	// IssuerRevoked reports whether the keeper that issued a credential is revoked.
 	IssuerRevoked(c *pki.Credential) bool
-	// CheckRevoked is that of pki.Trust.
+	// CheckRevoked returns an error if the identity is revoked.
 	CheckRevoked(kind pki.Kind, name pki.Name, key ed25519.PublicKey, notBefore time.Time) error
 	// CheckListed returns an error if a trust list has ended a credential.
 	CheckListed(c *pki.Credential) error
@@ -99,78 +103,77 @@ type Trust interface {
 	ListMark() pki.ListMark
 }
 
-// Roster holds the records of all nodes, this one included.
+// Roster holds the records of all nodes, including this node.
 type Roster interface {
 	Get(name pki.Name) *guard.Peer
-	Valid() []*guard.Peer // that were not revoked
+	Valid() []*guard.Peer // returns the nodes that are not revoked
 	Admit(record []byte, now time.Time) (*guard.Peer, error)
 }
 
-// Revocations are those that hold.
+// Revocations looks up the revocations that are in effect.
 type Revocations interface {
 	About(name pki.Name, key ed25519.PublicKey) []*ledger.Revocation
 }
 
-// Self is what this node says about itself.
+// Self provides the credential and the advertised address of this node.
 type Self interface {
 	Credential() []byte
 	Endpoint() netip.AddrPort
 }
 
-// Members are those that this node knows.
+// Members is this node's view of the cluster membership.
 type Members interface {
-	// Status returns what memberlist says about a node, nothing if it has not met the node.
+	// Status returns memberlist's status of a node, or "" if the node is unknown.
 	Status(name pki.Name) members.Status
-	// All returns every member, this node included.
+	// All returns all members, including this node.
 	All() []members.Member
-	// ListQuarantined returns those whose word does not count, each with the time until it does.
+	// Quarantine returns the members whose reports are ignored, each with the remaining time.
 	ListQuarantined() map[string]string
-	// Count returns how many are alive, this node included.
+	// Count returns the number of live members, including this node.
 	Count() int
-	// Peers returns the other live members, by name.
+	// Peers returns the other live members, sorted by name.
 	Peers() []*guard.Peer
-	// Random returns up to so many of them in random order.
+	// Random returns up to count other live members in random order.
 	Random(count int) []*guard.Peer
 }
 
-// Transport knows what gets through to the others, and from them.
+// Transport reports the connectivity between this node and the other members.
 type Transport interface {
 	Port() uint16
 	Standing() transport.Standing
 	Seen(p *guard.Peer) transport.Seen
-	// CallBack asks a member to open a stream to this node. It is false if it cannot.
+	// CallBack asks a member to open a stream to this node. It returns false if the request cannot be sent.
 	CallBack(p *guard.Peer) bool
-	// Show sends records of nodes to a member.
+	// Show sends signed node records to a member.
 	Show(to *guard.Peer, records ...[]byte)
 }
 
-// New returns a Monitor of a node that starts now.
+// New returns a Monitor for a node that is starting.
 func New(config Config) *Monitor { return &Monitor{config: config, started: config.Now()} }
 
-// problem is something that an operator should mend. `secgossip status` shows all there are; the
-// log has each once a day.
+// problem is a condition that an operator should fix. `secgossip status` shows all current problems, and the
+// log repeats each problem once a day.
 type problem struct {
-	key     string // what it is about: the words may change while it lasts
+	key     string // stable identifier; the summary may change while the problem lasts
 	summary string
-	cause   string // how that comes about
-	next    string // the next step, as package shell reads it
+	cause   string // likely cause
+	next    string // next step for the operator, in the format of shell.ReadStep
 	kind    problems.Kind
 
-	severity     problems.Severity // empty: problems.Critical
-	isUnanswered bool              // members do not answer
-	isShared     bool              // the other members are told: they cannot find it out by themselves
-	// isDerived says that the part of the node which has the problem logs it, and that released clients find it
-	// out by themselves, from other answers of the agent.
+	severity     problems.Severity // default: problems.Critical
+	isUnanswered bool              // the problem is that members do not answer
+	isShared     bool              // sent to the other members, which cannot detect it
+	// isDerived reports whether released clients derive the problem from other answers of the agent. The
+	// Monitor does not log such a problem, because the affected component logs it.
 	isDerived bool
 
-	replaces string // the key of a problem that has become this one
+	replaces string // key of an earlier problem that has turned into this problem
 }
 
-// logRepeatInterval is how often the log repeats a problem that lasts.
+// logRepeatInterval is the interval at which the log repeats a lasting problem.
 const logRepeatInterval = 24 * time.Hour
 
-// List returns all problems that there are now: those of this host and of the cluster, and those that other hosts
-// report.
+// List returns the current problems of this host and the cluster, and the problems that other hosts report.
 func (m *Monitor) List() []problems.Problem {
 	var own []problems.Problem
 	for _, p := range m.findProblems() {
@@ -179,9 +182,9 @@ func (m *Monitor) List() []problems.Problem {
 	return problems.Merge(string(m.config.Name), own, m.config.Exchange.Others())
 }
 
-// Info returns the texts of problems, each with its next step and its cause, for clients that do not ask for the list.
-// Clients of the first releases work out the derived problems themselves, and show a warning for each problem that Info
-// returns.
+// Info returns the next step and the cause of each problem, keyed by its text, for clients that do not call
+// List. It omits advice and derived problems, because early clients derive these problems themselves and warn
+// about every entry.
 func (m *Monitor) Info() (next, causes map[string]string) {
 	var all []problems.Problem
 	for _, p := range m.findProblems() {
@@ -206,7 +209,7 @@ func (m *Monitor) describeProblem(p problem) problems.Problem {
 	}
 }
 
-// reportProblems tells the other members what is wrong with this host.
+// reportProblems passes the shared problems of this host to the Exchange.
 func (m *Monitor) reportProblems(all []problem) {
 	var keys []string
 	var own []problems.Problem
@@ -238,15 +241,15 @@ func (m *Monitor) findProblems() []problem {
 	all = append(all, problemsOfKind(problems.Events, m.missedEvents())...)
 	all = append(all, m.hostProblems()...)
 	all = append(all, m.clusterProblems()...)
-	// Nobody talks to a node that is shut out. Nor do datagrams get to one of which there was a
-	// copy, until the epoch of that time is gone. Neither says anything about ports.
+	// Skip the network checks if missing traffic has another cause. Members send nothing to a rejected node.
+	// After a copy of this node has run, packets do not arrive until the epoch of that time is removed.
 	if out == nil && time.Since(m.copies.lastEvidenceOf(m.config.Name)) > 2*m.config.RotateEvery {
 		all = append(all, problemsOfKind(problems.Network, m.networkProblems())...)
 	}
 	return all
 }
 
-// problemsOfKind makes problems those of one kind.
+// problemsOfKind sets the kind of all problems and returns the slice.
 func problemsOfKind(kind problems.Kind, all []problem) []problem {
 	for i := range all {
 		all[i].kind = kind
@@ -254,13 +257,13 @@ func problemsOfKind(kind problems.Kind, all []problem) []problem {
 	return all
 }
 
-// problemTimes remembers since when there have been problems, by their keys. The zero value is ready.
+// problemTimes stores when each current problem first appeared, by key. The zero value is ready to use.
 type problemTimes struct {
 	mu  sync.Mutex
 	all map[string]time.Time
 }
 
-// sinceWhen returns since when there has been a problem: now, if it is new.
+// sinceWhen returns when a problem first appeared, or the current time for a new problem.
 func (f *problemTimes) sinceWhen(key string) time.Time {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -270,7 +273,7 @@ func (f *problemTimes) sinceWhen(key string) time.Time {
 	return time.Now()
 }
 
-// keepCurrent notes which problems there are now, and forgets all others.
+// keepCurrent records the current problems and forgets all other problems.
 func (f *problemTimes) keepCurrent(now []problem) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -285,15 +288,16 @@ func (f *problemTimes) keepCurrent(now []problem) {
 	}
 }
 
-// checkInterval is how often a Monitor looks for problems.
+// checkInterval is the interval at which a Monitor checks for problems.
 const checkInterval = 5 * time.Second
 
-// Run logs problems, and what is over, until ctx ends.
+// Run checks for problems until ctx ends. It logs new and solved problems, and reports shared problems to the
+// other members.
 func (m *Monitor) Run(ctx context.Context) {
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
 	said := make(problemLog)
-	saved := m.replacement.currentHolder(time.Time{}) // as Load read it
+	saved := m.replacement.currentHolder(time.Time{}) // the record that Load has read
 	for {
 		select {
 		case <-ctx.Done():
@@ -309,18 +313,17 @@ func (m *Monitor) Run(ctx context.Context) {
 	}
 }
 
-// problemLog remembers what the log says of each problem. There are no more than a few for each
-// member.
+// problemLog records when each problem was logged, by key. It holds at most a few entries per member.
 type problemLog map[string]*loggedProblem
 
 type loggedProblem struct {
-	at      time.Time // when it was last said
+	at      time.Time // when the problem was last logged
 	summary string
-	isOpen  bool // and that it is over was not
+	isOpen  bool // "problem solved" has not been logged yet
 }
 
-// logChanged logs problems that are new or have lasted for a day, and those that are over. One that
-// comes and goes is logged once a day too.
+// logChanged logs new problems, solved problems, and problems that were last logged a day ago. A problem that
+// comes and goes is also logged only once a day.
 func (l problemLog) logChanged(logger *slog.Logger, all []problem) {
 	now := time.Now()
 	there := make(map[string]bool)

@@ -25,19 +25,19 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// node is all that the Monitor of node a needs, in a cluster with b.
+// node fakes all dependencies of the Monitor of node a, in a cluster with node b.
 type node struct {
 	own         *pki.Credential
 	b           *guard.Peer
 	revocations []*ledger.Revocation
 	standing    transport.Standing
 	seen        transport.Seen
-	endpoint    string // empty: a public one
+	endpoint    string // advertised address; default: a public address
 	calls       int
 	missed      []persist.Missed
 	authorities []pki.Description
 
-	created    time.Time // of the epoch
+	created    time.Time // creation time of the epoch
 	keeper     string
 	clocks     clock.View
 	members    []members.Member
@@ -45,8 +45,8 @@ type node struct {
 	found      []problems.Problem
 	reported   []problems.Problem
 	others     []problems.Problem
-	joined     time.Time // when the latest member joined, as reported
-	epochUsed  time.Time // since when the node uses its epoch
+	joined     time.Time // join time passed to Report
+	epochUsed  time.Time // when the node switched to its epoch
 
 	issuerRevoked bool
 	rootChanging  bool
@@ -56,7 +56,7 @@ func (*node) CheckListed(*pki.Credential) error { return nil }
 func (*node) MarkedSince() time.Time            { return time.Time{} }
 func (*node) ListMark() pki.ListMark            { return pki.ListMark{} }
 
-// runMonitorTest runs a story in virtual time, on a node for which all is well.
+// runMonitorTest runs a test in virtual time, with a node that initially has no problems.
 func runMonitorTest(t *testing.T, story func(t *testing.T, n *node, m *Monitor)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -83,7 +83,8 @@ func runMonitorTest(t *testing.T, story func(t *testing.T, n *node, m *Monitor))
 	})
 }
 
-// expectProblem checks that there is one problem, which has this text and a next step; none if it is "".
+// expectProblem checks that there is exactly one problem, with this text, a cause and a next step. If text is
+// empty, it checks that there is no problem.
 func (m *Monitor) expectProblem(t *testing.T, when, text string) {
 	t.Helper()
 	all := m.findProblems()
@@ -101,7 +102,7 @@ func TestCertificatesThatExpireSoonAreNamed(t *testing.T) {
 			after time.Duration
 			want  string
 		}{
-			{40 * 24 * time.Hour, ""}, // a renewal at the last moment takes a moment
+			{40 * 24 * time.Hour, ""}, // a renewal that has just become due is not overdue
 			{2 * time.Hour, "that of b ends at"},
 			{19 * 24 * time.Hour, "that of b ends at"},
 		} {
@@ -120,11 +121,10 @@ func TestCertificatesThatExpireSoonAreNamed(t *testing.T) {
 	})
 }
 
-// The same holds for what signs certificates. Of a keeper's issuers the latest counts, and keepers
-// that are gone do not.
+// Root CAs and issuers are reported like node certificates. Only the latest issuer of a keeper counts.
 func TestAuthoritiesThatExpireSoonAreNamed(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
-		n.own.NotAfter = n.own.NotAfter.Add(24 * 365 * time.Hour) // another story
+		n.own.NotAfter = n.own.NotAfter.Add(24 * 365 * time.Hour) // keep node certificates out of this test
 		n.b.Credential.NotAfter, n.b.Credential.Roles = n.own.NotAfter, []pki.Role{pki.RoleKeeper}
 		lives := func(class string, name pki.Name, life time.Duration) pki.Description {
 			now := time.Now()
@@ -142,7 +142,7 @@ func TestAuthoritiesThatExpireSoonAreNamed(t *testing.T) {
 	})
 }
 
-// A ban from before the node was issued counts only if a member refuses the node for it.
+// A ban that is older than the node's certificate counts only after a member has refused the node.
 func TestBanOlderThanTheIdentityCountsOnlyAfterARefusal(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		n.revocations = []*ledger.Revocation{{Revocation: wire.Revocation{
@@ -162,7 +162,7 @@ func TestBanOlderThanTheIdentityCountsOnlyAfterARefusal(t *testing.T) {
 	})
 }
 
-// One connection that a member closes proves nothing: it may be busy, or starting again.
+// One closed connection proves nothing, because the member may be busy or restarting.
 func TestRefusalsCountIfNoMemberAcceptsTheNode(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		now := time.Now()
@@ -186,7 +186,8 @@ func TestRefusalsCountIfNoMemberAcceptsTheNode(t *testing.T) {
 	})
 }
 
-// The other host has the name for good when members still let this one in, ten minutes on.
+// If members accept this node more than replacedGrace after the report, the node is no longer considered
+// replaced.
 func TestReplacementIsForgottenIfMembersAcceptTheNode(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		m.Replaced(n.b)
@@ -205,7 +206,7 @@ func TestReplacementIsForgottenIfMembersAcceptTheNode(t *testing.T) {
 	})
 }
 
-// Each start of a copied host replaces the other.
+// The records of a host and its copy replace each other in turn.
 func TestCopiesAreDetectedByAlternatingRuns(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		first, second := n.b, *n.b
@@ -220,8 +221,8 @@ func TestCopiesAreDetectedByAlternatingRuns(t *testing.T) {
 	})
 }
 
-// A clock that was ahead makes a node go back once, and once more when it overtakes itself. A copy whose clock
-// is ahead goes on.
+// A clock that was ahead causes up to two returns to an earlier run. A copy whose clock is ahead causes more
+// returns.
 func TestFutureRecordsIndicateACopyOnlyIfRepeated(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		sequence := uint64(time.Now().Add(time.Hour).UnixMilli())
@@ -237,7 +238,7 @@ func TestFutureRecordsIndicateACopyOnlyIfRepeated(t *testing.T) {
 	})
 }
 
-// Three members are asked for a stream, and none comes.
+// The node requests three callbacks, and no stream arrives.
 func TestPortIsReportedClosedIfNoMemberCallsBack(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		for range 2 * minCalls {
@@ -266,7 +267,7 @@ func TestProblemsAreLoggedOnceADayAndWhenTheyAreOver(t *testing.T) {
 		var out bytes.Buffer
 		logger, said := slog.New(slog.NewTextHandler(&out, nil)), make(problemLog)
 		there := []problem{{key: "x", summary: "it burns", next: "put it out"}}
-		var got []int // lines after each hour
+		var got []int // number of log lines after each hour
 		for hour := range 30 {
 			if hour == 26 {
 				there = nil

@@ -7,11 +7,12 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
 )
 
-// impostorReportTime is how long a stream of an impostor is reported. An attacker needs only one stream for each gossip key.
+// impostorReportTime is how long a connection from an impostor is reported. It is long because an attacker
+// needs only one connection for each gossip key.
 const impostorReportTime = 24 * time.Hour
 
-// impostorProblems reports that another host has connected to a member with the keys of this node. It returns nothing if
-// that host runs an agent, because copyProblems names such a host.
+// impostorProblems returns a problem if another host has connected to a member with the keys of this node. It
+// returns nil if that host runs an agent, because copyProblems reports such a host.
 func (m *Monitor) impostorProblems() []problem {
 	impostor := m.config.Transport.Standing().Impostor
 	if time.Since(impostor.Time) > impostorReportTime || impostor.Time.Sub(m.copies.lastEvidenceOf(m.config.Name)) < copyReportTime {

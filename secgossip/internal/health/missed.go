@@ -7,7 +7,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
 )
 
-// missedEvents lists the events that handlers of this host did not run for because it was off or cut off.
+// missedEvents returns problems for the events that this host missed while it was down or partitioned.
 func (m *Monitor) missedEvents() (all []problem) {
 	var expired, lost []string
 	var expiredCount, lostCount uint64
@@ -48,7 +48,8 @@ func missedEventsText(count uint64) string {
 	return fmt.Sprintf("%d events", count)
 }
 
-// latestFirst joins the last entries of a list, the latest first.
+// latestFirst joins the last five entries of a list in reverse order and appends the number of omitted
+// entries.
 func latestFirst(all []string) string {
 	const most = 5
 	var some []string

@@ -10,8 +10,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Threat K16: members of the first release do not judge who has signed a certificate. A thief of a keeper's issuing
-// key can bring a host in through them, after the eviction too.
+// Threat K16: members that run the first release do not check whether the issuer of a certificate is revoked.
+// An attacker with a keeper's issuing key can add a host through these members, even after the keeper's
+// eviction.
 
 // StillAccepted returns the revoked keepers whose issuing keys some members still accept, and these members.
 func (m *Monitor) StillAccepted() (keepers, by []string) {
@@ -41,7 +42,7 @@ func (m *Monitor) olderThan(feature wire.Feature) (names []string) {
 	return names
 }
 
-// revokedIssuerProblems is StillAccepted as a problem.
+// revokedIssuerProblems returns the result of StillAccepted as a problem.
 func (m *Monitor) revokedIssuerProblems() []problem {
 	keepers, by := m.StillAccepted()
 	if len(by) == 0 {

@@ -13,33 +13,32 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// portCheck is what a node knows about whether others reach its port. If it is closed, the node is a
-// member all the same, by the streams that it opens itself, but others cannot get from it what
-// they need. Datagrams of others come all the time. Streams may not, so when none has come for
-// long, it asks members to open one.
+// portCheck tests whether other members can reach this node's TCP port. A node with a closed port stays a
+// member through its outgoing streams, but other members cannot fetch data from it. Incoming streams are
+// rare, so after a long silence the node asks members to open a stream.
 type portCheck struct {
 	mu         sync.Mutex
-	lastCheck  time.Time // when it last looked
-	peersSince time.Time // since when others are alive, without a gap; zero: nobody is
-	calls      int       // members asked to open a stream since one last came
-	lastCall   time.Time // when the last was
+	lastCheck  time.Time // time of the last testPort call
+	peersSince time.Time // since when peers have been alive without a gap; zero if there are none
+	calls      int       // callback requests since the last incoming stream
+	lastCall   time.Time // time of the last callback request
 }
 
 const (
-	// maxStreamSilence is how long no member may have opened a stream before some are asked.
+	// maxStreamSilence is the time without an incoming stream after which the node requests callbacks.
 	maxStreamSilence = 10 * time.Minute
-	// minCalls is how many are asked before it counts that none comes.
+	// minCalls is the number of unanswered callback requests after which the port counts as closed.
 	minCalls = 3
-	// callTimeout is how long one has: to dial takes it 5 s at most.
+	// callTimeout is how long the node waits for a callback. The member's dial takes at most 5 s.
 	callTimeout = 10 * time.Second
 )
 
-// testPort asks one of the live members to open a stream if it is time to.
+// testPort asks a random live member to open a stream to this node, if a request is due.
 func (p *portCheck) testPort(peers []*guard.Peer, transport Transport) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now, stream := time.Now(), transport.Standing().Stream
-	if len(peers) == 0 || now.Sub(p.lastCheck) > 3*checkInterval { // alone, or this host was asleep
+	if len(peers) == 0 || now.Sub(p.lastCheck) > 3*checkInterval { // no peers, or this host was suspended
 		p.peersSince, p.calls = time.Time{}, 0
 	} else if p.peersSince.IsZero() {
 		p.peersSince = now
@@ -58,8 +57,9 @@ func (p *portCheck) testPort(peers []*guard.Peer, transport Transport) {
 	}
 }
 
-// isBehindRouter reports whether a router is between this host and others: they have public addresses, and this
-// host tells a private one. Then no stream of theirs can get here, and packets get here by those that this host has sent.
+// isBehindRouter reports whether this host advertises a private address while some member has a public
+// address. Such a host is behind NAT, so it receives no streams, and receives packets only in reply to its
+// own packets.
 func (m *Monitor) isBehindRouter() bool {
 	return m.config.Self.Endpoint().Addr().IsPrivate() && slices.ContainsFunc(m.config.Members.Peers(), func(p *guard.Peer) bool {
 		at := m.config.Transport.Seen(p).Endpoint.Addr()
@@ -67,7 +67,7 @@ func (m *Monitor) isBehindRouter() bool {
 	})
 }
 
-// networkProblems says that nothing from the others comes in, or nothing from here gets out.
+// networkProblems returns problems for blocked incoming TCP, incoming UDP and outgoing UDP.
 func (m *Monitor) networkProblems() []problem {
 	m.port.mu.Lock()
 	company, calls, called := m.port.peersSince, m.port.calls, m.port.lastCall
@@ -82,21 +82,21 @@ func (m *Monitor) networkProblems() []problem {
 	if calls >= minCalls && time.Since(called) >= callTimeout && standing.Stream.Before(called) && !m.isBehindRouter() {
 		all = append(all, problem{key: "tcp", summary: fmt.Sprintf("no member can open a TCP connection to this host at %s", at), cause: "a firewall, or port mapping that does not lead here", next: open, severity: problems.Warning, isShared: true})
 	}
-	// Only members that use our epoch understand us, and are understood.
+	// Only members with the same epoch can exchange packets with this node.
 	heard, blocked, epoch := false, true, m.config.Epoch()
 	for _, p := range m.config.Members.Peers() {
 		if seen := transport.Seen(p); seen.Epoch == epoch {
 			heard = true
-			if seen.Way != wire.WayTCP { // where nothing gets, there is nobody
+			if seen.Way != wire.WayTCP { // only a working TCP fallback proves that UDP is blocked
 				blocked = false
-				break // as nearly always the first one
+				break // usually at the first peer
 			}
 		}
 	}
 	if !heard {
 		return all
 	}
-	// By then a member that sends nothing would have failed.
+	// After this time, memberlist would have declared a silent member failed.
 	patience := m.config.Suspicion(m.config.Members.Count()) + 2*checkInterval
 	if time.Since(company) >= patience && time.Since(standing.Datagram) >= patience {
 		all = append(all, problem{key: "udp", summary: fmt.Sprintf("no UDP packet of the other members reaches this host at %s", at), cause: "a firewall, or port mapping that forwards TCP alone", next: open, severity: problems.Warning, isShared: true})
@@ -117,7 +117,7 @@ func (m *Monitor) networkProblems() []problem {
 	return all
 }
 
-// shareFamily reports whether a node has an address of a family of which any of the others has one too.
+// shareFamily reports whether own has an address family, IPv4 or IPv6, in common with any of the other nodes.
 func shareFamily(own *guard.Peer, others []*guard.Peer) bool {
 	families := make(map[bool]bool)
 	for _, at := range own.Record.Endpoints {

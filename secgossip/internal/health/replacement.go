@@ -8,21 +8,21 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// replacement remembers which node has the name of this one, if that was issued again.
+// replacement tracks the node that has taken over this node's name with a newer certificate.
 type replacement struct {
 	mu         sync.Mutex
-	holder     *guard.Peer // nil: nobody
-	reportedAt time.Time   // when a member last said so
+	holder     *guard.Peer // the node that now has the name, or nil
+	reportedAt time.Time   // when a member last sent the record of the holder
 }
 
-// ReplacedFile holds the record of that node, in the state folder.
+// ReplacedFile is the state file that holds the record of the node that has taken over this node's name.
 const ReplacedFile = "replaced"
 
-// replacedGrace is how long it counts that a member said so while others let this node in: those
-// may not have heard of the new node yet.
+// replacedGrace is how long a reported replacement stays valid while other members still accept this node.
+// These members may not have received the new record yet.
 const replacedGrace = 10 * time.Minute
 
-// Replaced hears of a record with the name of this node and another key, issued later than ours.
+// Replaced records that another node has this node's name, with a different key and a later certificate.
 func (m *Monitor) Replaced(by *guard.Peer) {
 	r := &m.replacement
 	r.mu.Lock()
@@ -30,7 +30,8 @@ func (m *Monitor) Replaced(by *guard.Peer) {
 	r.holder, r.reportedAt = by, time.Now()
 }
 
-// currentHolder returns who has the name. letIn is when a member last accepted this node.
+// currentHolder returns the node that has taken over the name, or nil. letIn is when a member last accepted
+// this node. An acceptance after the report clears the replacement once replacedGrace has passed.
 func (r *replacement) currentHolder(letIn time.Time) *guard.Peer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -40,16 +41,17 @@ func (r *replacement) currentHolder(letIn time.Time) *guard.Peer {
 	return r.holder
 }
 
-// Load reads whether an earlier run was told that its name was issued again. The record is
-// verified again: the home may have the new identity by now, or the other one may have expired.
+// Load reads the replacement record that an earlier run has stored. It verifies the record again, because
+// this host may have the new identity by now, or the other certificate may have expired.
 func (m *Monitor) Load() error {
 	return m.config.State.Load(ReplacedFile, wire.MaxRecord, func(raw []byte) error {
-		_, _ = m.config.Roster.Admit(raw, m.config.Now()) // which has Replaced called
+		_, _ = m.config.Roster.Admit(raw, m.config.Now()) // calls Replaced if the record still applies
 		return nil
 	})
 }
 
-// saveReplacement keeps for the next start who has the name. It returns whom the file names.
+// saveReplacement updates ReplacedFile if the holder of the name differs from saved. It returns the node that
+// the file now contains.
 func (m *Monitor) saveReplacement(saved *guard.Peer) *guard.Peer {
 	by := m.replacement.currentHolder(m.config.Transport.Standing().LetIn)
 	if by == saved {

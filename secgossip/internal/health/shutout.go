@@ -15,8 +15,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// ShutOut is the error of a node that the others do not accept as a member. It wraps
-// pki.ErrRevoked, pki.ErrNotListed, pki.ErrExpired, pki.ErrNotYetValid, ErrReplaced or ErrNotLetIn.
+// ShutOut is the error of a node that the cluster does not accept as a member. It wraps pki.ErrRevoked,
+// pki.ErrNotListed, pki.ErrExpired, pki.ErrNotYetValid, ErrReplaced or ErrRefused.
 type ShutOut struct {
 	message, next string
 	cause         error
@@ -25,16 +25,16 @@ type ShutOut struct {
 func (s *ShutOut) Error() string { return s.message }
 func (s *ShutOut) Unwrap() error { return s.cause }
 
-// Hint is the next step, for the operator.
+// Hint returns the next step for the operator, as plain text.
 func (s *ShutOut) Hint() string {
 	text, _ := shell.ReadStep(s.next)
 	return text
 }
 
-// Step is Hint with the hosts of its commands, as package shell has them.
+// Step is like Hint, but keeps the prefixes that mark on which host each command runs. See shell.ReadStep.
 func (s *ShutOut) Step() string { return s.next }
 
-// causeText returns the cause, for the operator.
+// causeText returns the cause as text for the operator.
 func (s *ShutOut) causeText() string {
 	switch {
 	case errors.Is(s.cause, pki.ErrRevoked):
@@ -52,10 +52,9 @@ func (s *ShutOut) causeText() string {
 }
 
 var (
-	// ErrReplaced says that the name of this node was issued again, and that another host uses
-	// it.
+	// ErrReplaced is the cause of a ShutOut if another host has a newer certificate for this node's name.
 	ErrReplaced = errors.New("issued anew")
-	// ErrRefused says that members do not let this node in, without saying why.
+	// ErrRefused is the cause of a ShutOut if members reject this node without proof of a reason.
 	ErrRefused = errors.New("not let in")
 )
 
@@ -92,10 +91,9 @@ func (m *Monitor) findRevoked(refused bool) *ShutOut {
 	return RevocationError(m.config.Revocations.About(own.Name, own.SigningKey), own, refused)
 }
 
-// RevocationError says which of the revocations about a node, the latest last, holds against it; nil if
-// none does. A ban that is older than the node's credential was probably lifted before that was
-// issued, and the first member that the node meets knows: it counts only if one has refused the
-// node.
+// RevocationError returns the error for the latest revocation in about that applies to own, or nil. about
+// must be sorted oldest first. A ban that is older than the credential applies only if refused is true,
+// because such a ban was probably lifted before the credential was issued.
 func RevocationError(about []*ledger.Revocation, own *pki.Credential, refused bool) *ShutOut {
 	issued := issuedAt(own)
 	all := slices.DeleteFunc(about, func(one *ledger.Revocation) bool {
@@ -118,7 +116,7 @@ func RevocationError(about []*ledger.Revocation, own *pki.Credential, refused bo
 	}
 }
 
-// printableReason is a keeper's text, for a line of ours.
+// printableReason replaces the unprintable characters in a keeper's text with '?'.
 func printableReason(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {
@@ -128,7 +126,7 @@ func printableReason(text string) string {
 	}, text)
 }
 
-// validityError compares the life of this node's certificate with its clock.
+// validityError returns an error if this node's certificate is expired or not yet valid at now.
 func validityError(own *pki.Credential, now time.Time) *ShutOut {
 	switch err := pki.CheckTime(own.NotBefore, own.NotAfter, now); {
 	case errors.Is(err, pki.ErrExpired):
@@ -145,9 +143,9 @@ func validityError(own *pki.Credential, now time.Time) *ShutOut {
 	return nil
 }
 
-// Members of the first release close connections without a word, and so does one that is busy, or
-// that stops. So it takes refusals by any members, for refusedFor and refusedOften times, while
-// nobody lets this node in. If nobody has since its start, one that says why is enough.
+// A node counts as rejected after minRefusals refusals over minRefusalTime with no acceptance in between. One
+// closed connection proves nothing, because busy, stopping and first-release members also close connections
+// silently. If no member has accepted the node since its startup, one explicit refusal is enough.
 const (
 	minRefusalTime = 10 * time.Second
 	minRefusals    = 3
@@ -157,7 +155,7 @@ func isRefusedByAll(s transport.Standing) bool {
 	return s.Refusals >= minRefusals && s.Refused.Sub(s.RefusedSince) >= minRefusalTime
 }
 
-// refusalError is said when nobody lets this node in.
+// refusalError returns the error for a node that no member accepts.
 func (m *Monitor) refusalError(s transport.Standing) *ShutOut {
 	if own := m.OwnCredential(); m.config.Trust.IssuerRevoked(own) {
 		return &ShutOut{

@@ -13,10 +13,11 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// repeatWithin limits how long after a trust list a keeper names its statements that the list has ended.
+// repeatWithin is how long after a trust list a keeper reminds the operator of its invitations and evictions
+// that the list has cancelled.
 const repeatWithin = 7 * 24 * time.Hour
 
-// UnlistedError returns the error of a node that a trust list has ended, or nil.
+// UnlistedError returns an error if a trust list has ended the credential own, and nil otherwise.
 func UnlistedError(trust Trust, own *pki.Credential) *ShutOut {
 	if trust.CheckListed(own) == nil {
 		return nil
@@ -28,7 +29,8 @@ func UnlistedError(trust Trust, own *pki.Credential) *ShutOut {
 	}
 }
 
-// trustListProblems returns the gaps in the protection by a trust list.
+// trustListProblems returns problems for members that ignore the trust list, and for this keeper's statements
+// that the list has cancelled.
 func (m *Monitor) trustListProblems() (all []problem) {
 	marked := m.config.Trust.MarkedSince()
 	if marked.IsZero() {

@@ -19,14 +19,15 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// epoch is what a keeper says about one, each with its credential, and the secret.
+// epoch holds the secret of a test epoch and its three signed statements, each with the keeper's credential.
 type epoch struct {
 	wire.SecretRequest
 	secret               []byte
 	install, use, remove [][]byte
 }
 
-// epoch makes one that a keeper has begun. change, if any, is made to what it says.
+// epoch creates an epoch that the given keeper signs. If change is not nil, it modifies the statement before
+// signing.
 func (c *cluster) epoch(by identity, number uint64, change func(*wire.Statement)) epoch {
 	c.t.Helper()
 	raw := sha256.Sum256(fmt.Append(nil, by.name, number))
@@ -48,18 +49,18 @@ func (c *cluster) epoch(by identity, number uint64, change func(*wire.Statement)
 	return e
 }
 
-// installSecret hands over the secret of an epoch.
+// installSecret passes the secret of e to Install.
 func (l *Epochs) installSecret(e epoch) error {
 	return l.Install(e.SecretRequest, bytes.Clone(e.secret))
 }
 
-// describeKeyring shows the epochs that are held, the primary with a star.
+// describeKeyring returns the stored epochs as text. A star marks the primary.
 func (l *Epochs) describeKeyring() string {
 	var all []string
 	for _, info := range l.file.Keyring().List() {
 		text := fmt.Sprintf("%d-%x", info.Number, info.Commitment[:2])
 		if info.Number == 1 {
-			text = "1" // each node of these tests has its own
+			text = "1" // the secret of epoch 1 differs between test nodes
 		}
 		if info.Primary {
 			text += "*"
@@ -69,8 +70,8 @@ func (l *Epochs) describeKeyring() string {
 	return strings.Join(all, " ")
 }
 
-// Two keepers take number 3 at once. Whatever a node hears first, and whenever it gets the
-// secrets, it ends with the epoch whose install statement has the lower SHA-256.
+// Two keepers create epoch 3 at the same time. In every order of statements and secrets, a node ends up with
+// the epoch whose install statement has the lower SHA-256.
 func TestEpochsConvergeInAnyOrder(t *testing.T) {
 	c := newCluster(t, "demo")
 	a, b := c.keeper("a"), c.keeper("b")
@@ -95,7 +96,7 @@ func TestEpochsConvergeInAnyOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 		l := c.epochs(file)
-		for round := range 4 { // members tell each other again what they hold
+		for round := range 4 { // members repeat their statements
 			for _, message := range shuffled(random, said) {
 				for _, wanted := range l.Learn(message) {
 					i := slices.IndexFunc(all, func(e epoch) bool { return e.SecretRequest == wanted })
@@ -113,8 +114,8 @@ func TestEpochsConvergeInAnyOrder(t *testing.T) {
 	}
 }
 
-// What a keeper may not say, or says too early, too late or about a number that is too high
-// or taken, has no node ask for a secret. What is just within the limits has.
+// A node requests no secret if the signer is not authorized, or the time or number of the statement is out of
+// range. It does request the secret of a statement that is just within the limits.
 func TestStatementsOutOfTheirLimitsAreRefused(t *testing.T) {
 	c := newCluster(t, "demo")
 	a, x := c.keeper("a"), c.node("x")
@@ -161,8 +162,8 @@ func TestStatementsOutOfTheirLimitsAreRefused(t *testing.T) {
 	}
 }
 
-// The epoch in use was made while all clocks were ahead. Those that are made now follow it, and an expired keeper
-// cannot say more than otherwise.
+// The primary epoch was created while all clocks were ahead. A current epoch can replace it, and the limit on
+// backdated statements still applies.
 func TestEpochFromTheFutureCanBeReplaced(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
@@ -186,7 +187,7 @@ func TestEpochFromTheFutureCanBeReplaced(t *testing.T) {
 	}
 }
 
-// Rotations that were cut short fill the keyring with epochs that nobody uses. A keeper can begin another one.
+// Interrupted rotations fill the keyring with unused epochs. A keeper can still begin another epoch.
 func TestKeeperMakesRoomForItsNextEpoch(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
@@ -204,7 +205,8 @@ func TestKeeperMakesRoomForItsNextEpoch(t *testing.T) {
 	}
 }
 
-// Keepers repeat that an epoch is to be used while a node cannot fetch it. It takes the epoch in when it can.
+// Keepers repeat the use statement while a node cannot fetch the secret. The node installs the epoch when the
+// secret arrives.
 func TestRepeatedUseStatementsDoNotPreventInstall(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
@@ -219,8 +221,8 @@ func TestRepeatedUseStatementsDoNotPreventInstall(t *testing.T) {
 	}
 }
 
-// A keeper that was revoked may have been followed by members that have not heard of it. The
-// next epoch is above what it made.
+// Members that did not know of a keeper's revocation may have installed its epochs. The next epoch must have
+// a higher number.
 func TestNextEpochIsAboveThoseOfARevokedKeeper(t *testing.T) {
 	c := newCluster(t, "demo")
 	a, k := c.keeper("a"), c.keeper("k")
@@ -235,7 +237,7 @@ func TestNextEpochIsAboveThoseOfARevokedKeeper(t *testing.T) {
 	}
 }
 
-// A keeper that has yet to fetch what another one has begun does not take its number.
+// A keeper does not reuse the number of another keeper's epoch whose secret it has not fetched yet.
 func TestNextEpochIsAboveThoseThatAreAnnounced(t *testing.T) {
 	c := newCluster(t, "demo")
 	file, _ := c.keyring(t.TempDir())
@@ -246,7 +248,7 @@ func TestNextEpochIsAboveThoseThatAreAnnounced(t *testing.T) {
 	}
 }
 
-// Members that hear of an epoch from us fetch it from us.
+// Members fetch the secret of an epoch from the node that sent them the install statement.
 func TestEpochIsPassedOnOnceItsSecretIsHere(t *testing.T) {
 	c := newCluster(t, "demo")
 	file, _ := c.keyring(t.TempDir())
@@ -261,7 +263,7 @@ func TestEpochIsPassedOnOnceItsSecretIsHere(t *testing.T) {
 	}
 }
 
-// No word of a keeper takes away the epoch in use, or one that is to be used next.
+// A remove statement removes neither the primary epoch nor a later epoch.
 func TestEpochThatIsNeededIsNotRemoved(t *testing.T) {
 	c := newCluster(t, "demo")
 	file, _ := c.keyring(t.TempDir())
@@ -279,7 +281,7 @@ func TestEpochThatIsNeededIsNotRemoved(t *testing.T) {
 	}
 }
 
-// What is kept of a packet does not change with it, and does not keep it in memory.
+// Stored statements are copies, so they neither change with the packet buffer nor keep it in memory.
 func TestStatementsOutliveTheirPacket(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
@@ -309,7 +311,7 @@ func TestStatementsOutliveTheirPacket(t *testing.T) {
 	}
 }
 
-// Keepers that announce without end fill neither what is asked for nor the keyring.
+// However many epochs keepers announce, the pending epochs and the keyring stay within their limits.
 func TestEpochsAreBounded(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
@@ -325,7 +327,7 @@ func TestEpochsAreBounded(t *testing.T) {
 	}
 	for _, e := range all {
 		l.Learn(e.install)
-		_ = l.installSecret(e) // some have no room
+		_ = l.installSecret(e) // fails for the epochs that have no room
 	}
 	if got := file.Keyring().List(); len(got) != keyring.MaxEpochs || got[0].Number != 1 || got[len(got)-1].Number != all[len(all)-1].Number {
 		t.Errorf("%s are held, want the one in use and the highest", l.describeKeyring())
@@ -335,7 +337,7 @@ func TestEpochsAreBounded(t *testing.T) {
 	}
 }
 
-// Words and secrets that come late change nothing about a later epoch that is in use.
+// Late statements and secrets of older epochs do not change the primary epoch.
 func TestNoOlderEpochIsUsedAgain(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
@@ -344,7 +346,7 @@ func TestNoOlderEpochIsUsedAgain(t *testing.T) {
 	l := c.epochs(file)
 	l.Learn(slices.Concat(two.install, two.use, three.install, four.install, four.use))
 	for _, e := range []epoch{three, four, two} {
-		_ = l.installSecret(e) // nobody needs that of 2 any more
+		_ = l.installSecret(e) // epoch 2 is obsolete and may be rejected
 	}
 	l.Learn(slices.Concat(three.use, two.use))
 	if got, want := l.describeKeyring(), fmt.Sprintf("3-%x 4-%x*", three.Commitment[:2], four.Commitment[:2]); got != want {
@@ -355,8 +357,8 @@ func TestNoOlderEpochIsUsedAgain(t *testing.T) {
 	}
 }
 
-// A statement is about the epoch of its commitment, not about another of its number; and a
-// secret is that which the keeper committed to.
+// A statement applies only to the epoch with its commitment, not to another epoch with the same number. A
+// secret must match the commitment, too.
 func TestStatementsAndSecretsMustMatchTheCommitment(t *testing.T) {
 	c := newCluster(t, "demo")
 	mine, other := c.epoch(c.keeper("a"), 2, nil), c.epoch(c.keeper("b"), 2, nil)
@@ -383,7 +385,7 @@ func TestStatementsAndSecretsMustMatchTheCommitment(t *testing.T) {
 	}
 }
 
-// Whoever does not know the revocations that an epoch names might hand it to one of those.
+// A node that lacks the revocations that an epoch names might give the secret to a revoked node.
 func TestSecretIsWithheldUntilItsRevocationsAreKnown(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
@@ -409,7 +411,7 @@ func TestSecretIsWithheldUntilItsRevocationsAreKnown(t *testing.T) {
 	}
 }
 
-// An epoch is used when it is on disk, and is there after a restart with all that was said of it.
+// An epoch is used only after it is on disk. It survives a restart with all its statements.
 func TestEpochsAreOnDiskBeforeTheyAreUsed(t *testing.T) {
 	c := newCluster(t, "demo")
 	folder := filepath.Join(t.TempDir(), "state")

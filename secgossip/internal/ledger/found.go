@@ -18,8 +18,8 @@ type Founder struct {
 	Signing    crypto.Signer
 }
 
-// NewClusterKeyring makes the keyring of a new cluster: a knock secret, and epoch 1 in use,
-// with the statements of the keeper that founds it.
+// NewClusterKeyring creates the keyring of a new cluster. The keyring holds the secret for connection
+// preambles, and epoch 1 as the primary, with statements signed by founder.
 func NewClusterKeyring(founder Founder, trust *pki.Trust, now time.Time) (*keyring.Keyring, error) {
 	knock, err := keyring.NewSecret()
 	if err != nil {
@@ -39,16 +39,16 @@ func NewClusterKeyring(founder Founder, trust *pki.Trust, now time.Time) (*keyri
 	return ring, nil
 }
 
-// CheckKeyring reports pki.ErrForeign when an epoch of a keyring was not announced in
-// this cluster: two hosts may be opened by one passphrase and be of two clusters. A
-// statement is bound to its cluster by what it signs. Whether its keeper is believed
-// is not asked here: that needs issuers which a node may have yet to hear of, and a
-// credential which may have expired since.
+// CheckKeyring returns pki.ErrForeign if the keyring holds an epoch of another cluster. Decrypting the file
+// does not prove this, because two clusters may use the same passphrase.
+//
+// The check relies on the signature of a statement, which covers the cluster ID. It does not verify the
+// keeper's credential, because the issuer may be unknown and the credential may have expired.
 func CheckKeyring(ring *keyring.Keyring, trust *pki.Trust) error {
 	for _, info := range ring.List() {
 		epoch, _ := ring.Get(info.Number)
 		if len(epoch.Statement) == 0 {
-			continue // the first epoch of a cluster may have none
+			continue // the first epoch of a cluster may have no statements
 		}
 		if err := checkCluster(epoch.Statement, trust.Cluster()); err != nil {
 			return fmt.Errorf("epoch %d is %w: %w", info.Number, pki.ErrForeign, err)
@@ -57,7 +57,7 @@ func CheckKeyring(ring *keyring.Keyring, trust *pki.Trust) error {
 	return nil
 }
 
-// checkCluster checks that the first statement about an epoch was made in a cluster.
+// checkCluster verifies that the first statement of an epoch was signed for cluster.
 func checkCluster(statements []byte, cluster pki.ClusterID) error {
 	pairs, err := wire.BatchStatements.Parse(statements)
 	if err != nil || len(pairs) < 2 {

@@ -26,26 +26,27 @@ func must[T any](v T, err error) func(t testing.TB) T {
 	}
 }
 
-// now is when all tests take place, and begun when everybody was issued an identity.
+// now is the fixed time of all tests. issuedAt is when all test identities were issued.
 var (
 	now      = time.Date(2026, 11, 23, 15, 4, 5, 0, time.UTC)
 	issuedAt = now.Add(-3 * MaxFork)
 )
 
-// cluster is what signs: a root, and an issuer as the first keeper has one.
+// cluster holds the certificate authorities of a test cluster: the root CA and the issuer of the first
+// keeper.
 type cluster struct {
 	t            *testing.T
 	root, issuer *pki.Authority
 }
 
-// identity is a node as others know it, and its key.
+// identity holds the name, private key and credential of a test node.
 type identity struct {
 	name       string
 	key        ed25519.PrivateKey
 	credential []byte
 }
 
-// keyOf is the key that a name has in every test.
+// keyOf derives a deterministic private key from a name.
 func keyOf(name string) ed25519.PrivateKey {
 	seed := sha256.Sum256([]byte(name))
 	return ed25519.NewKeyFromSeed(seed[:])
@@ -61,7 +62,7 @@ func newCluster(t *testing.T, name pki.Name) *cluster {
 	return c
 }
 
-// node issues an identity, which the issuer signs.
+// node returns a new node identity that the issuer has signed.
 func (c *cluster) node(name string, roles ...pki.Role) identity {
 	c.t.Helper()
 	return c.signedBy(c.issuer, name, roles...)
@@ -83,7 +84,7 @@ func (c *cluster) issuedFor(life time.Duration, authority *pki.Authority, name s
 	return identity{name, key, issued.Credential}
 }
 
-// trust is what a node of the cluster believes.
+// trust returns a new trust store with the root CA and the issuer.
 func (c *cluster) trust() *pki.Trust {
 	c.t.Helper()
 	trust := must(pki.ParseBundle(c.root.Trust().Bundle()))(c.t)
@@ -91,7 +92,7 @@ func (c *cluster) trust() *pki.Trust {
 	return trust
 }
 
-// revocations are those of a node that has heard of none.
+// revocations returns an empty Revocations.
 func (c *cluster) revocations() *Revocations { return c.revocationsWith(slog.New(slog.DiscardHandler)) }
 
 func (c *cluster) revocationsWith(logger *slog.Logger) *Revocations {
@@ -102,7 +103,7 @@ func (c *cluster) revocationsWith(logger *slog.Logger) *Revocations {
 	return r
 }
 
-// keyring makes one in a folder, with epoch 1 in use.
+// keyring creates a keyring file in folder, with epoch 1 as the primary.
 func (c *cluster) keyring(folder string) (*keyring.File, *keyring.Locker) {
 	c.t.Helper()
 	founder := c.keeper("founder")
@@ -113,7 +114,7 @@ func (c *cluster) keyring(folder string) (*keyring.File, *keyring.Locker) {
 	return must(keyring.CreateFile(filepath.Join(folder, "keyring"), locker, ring))(c.t), locker
 }
 
-// epochs are those of a node with this keyring.
+// epochs returns a new Epochs that uses file.
 func (c *cluster) epochs(file *keyring.File) *Epochs {
 	r := c.revocations()
 	return NewEpochs(EpochsConfig{
@@ -122,13 +123,13 @@ func (c *cluster) epochs(file *keyring.File) *Epochs {
 	})
 }
 
-// statementRecorder are the statements that epochs pass on.
+// statementRecorder is a Follower that records the statements passed to PassOn.
 type statementRecorder struct{ items [][]byte }
 
 func (p *statementRecorder) Follow()               {}
 func (p *statementRecorder) PassOn(items [][]byte) { p.items = append(p.items, items...) }
 
-// shuffled returns pairs in another order, cut into messages of one or more.
+// shuffled shuffles pairs and splits them into messages of one or more pairs.
 func shuffled(random *rand.Rand, pairs [][][]byte) (messages [][][]byte) {
 	for _, i := range random.Perm(len(pairs)) {
 		if len(messages) == 0 || random.IntN(2) == 0 {

@@ -9,7 +9,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// lockedMemory is how much this process has locked.
+// lockedMemory returns the amount of memory that this process has locked.
 func lockedMemory(t *testing.T) string {
 	t.Helper()
 	_, rest, _ := strings.Cut(string(must(os.ReadFile("/proc/self/status"))(t)), "VmLck:")
@@ -17,7 +17,7 @@ func lockedMemory(t *testing.T) string {
 	return strings.TrimSpace(line)
 }
 
-// A secret that is not taken is wiped, and gives back what it locked; the limit is small.
+// A rejected secret must release its locked memory, because the limit on locked memory is small.
 func TestRefusedSecretsLeaveNoLockedMemory(t *testing.T) {
 	c := newCluster(t, "demo")
 	two, other, x := c.epoch(c.keeper("a"), 2, nil), c.epoch(c.keeper("b"), 2, nil), c.node("x")

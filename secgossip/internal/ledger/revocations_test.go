@@ -21,7 +21,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// keepers of these tests. The root vouches for the one of its name itself.
+// keepers returns the test keepers by name. The root key has signed the keeper "root" directly.
 func (c *cluster) keepers() map[string]identity {
 	all := map[string]identity{"root": c.signedBy(c.root, "root", pki.RoleKeeper)}
 	for _, name := range []string{"a", "b", "k"} {
@@ -30,10 +30,11 @@ func (c *cluster) keepers() map[string]identity {
 	return all
 }
 
-// atMillisecond is a time in milliseconds from now.
+// atMillisecond returns the time ms milliseconds after now.
 func atMillisecond(ms int) time.Time { return now.Add(time.Duration(ms) * time.Millisecond) }
 
-// parseRevocation is "KEEPER VERB NODE MILLISECONDS". What it voids is all that the node has been issued.
+// parseRevocation parses "KEEPER VERB NODE MILLISECONDS". The result revokes all identities that the node was
+// issued until then.
 func parseRevocation(text string) (r wire.Revocation) {
 	var verb string
 	var ms int
@@ -49,13 +50,13 @@ func parseRevocation(text string) (r wire.Revocation) {
 	return r
 }
 
-// sign returns a revocation with the credential of its keeper.
+// sign returns the signed revocation and the credential of its keeper.
 func (c *cluster) sign(by identity, r wire.Revocation) [][]byte {
 	c.t.Helper()
 	return [][]byte{must(wire.SignRevocation(by.key, c.root.Trust().Cluster(), r))(c.t), by.credential}
 }
 
-// texts is what counts, as said reads it.
+// texts returns the revocations in effect, in the format of parseRevocation.
 func (r *Revocations) texts() (all []string) {
 	for _, one := range r.List() {
 		all = append(all, fmt.Sprintf("%s %s %s %d", one.Keeper, one.Verb, one.Name, one.Issued.Sub(now).Milliseconds()))
@@ -63,8 +64,8 @@ func (r *Revocations) texts() (all []string) {
 	return all
 }
 
-// learnAll takes in revocations in some order, and again until nothing changes: members that
-// differ tell each other all they hold.
+// learnAll passes the revocations to Learn in random order until nothing changes, like members that sync
+// until their digests match.
 func (r *Revocations) learnAll(random *rand.Rand, pairs [][][]byte) {
 	for range 10 {
 		before := r.Digest()
@@ -77,7 +78,7 @@ func (r *Revocations) learnAll(random *rand.Rand, pairs [][][]byte) {
 	}
 }
 
-// Protocol 3.8, rule by rule, in whatever order the statements come.
+// Each case tests one rule of Protocol 3.8, with the revocations in random order.
 func TestWhichRevocationsCount(t *testing.T) {
 	c := newCluster(t, "demo")
 	keepers := c.keepers()
@@ -106,7 +107,7 @@ func TestWhichRevocationsCount(t *testing.T) {
 	}
 }
 
-// What a void keeper has replaced counts again, though nobody says it again.
+// If a keeper is revoked, the revocation that it had replaced applies again without being sent again.
 func TestRevocationReplacedByARevokedKeeperAppliesAgain(t *testing.T) {
 	c := newCluster(t, "demo")
 	keepers := c.keepers()
@@ -122,8 +123,8 @@ func TestRevocationReplacedByARevokedKeeperAppliesAgain(t *testing.T) {
 	}
 }
 
-// Threat K17: the root has evicted k, and then a keeper bans it. Whoever joins or restarts after
-// that does not believe k either, which dates back that it has evicted that keeper.
+// Threat K17: the root key evicts k, and then keeper a bans k. A node that joins or restarts afterwards must
+// also reject a backdated eviction of a by k.
 func TestRootRevocationSurvivesALaterKeeperRevocation(t *testing.T) {
 	c := newCluster(t, "demo")
 	keepers := c.keepers()
@@ -146,15 +147,15 @@ func TestRootRevocationSurvivesALaterKeeperRevocation(t *testing.T) {
 	}
 }
 
-// Whatever keepers say of each other, all nodes come to the same, and what does not count has a
-// reason: a later revocation of the same subject, or one before it that voids its keeper.
+// Keepers revoke each other at random, and all nodes reach the same state. A revocation is ignored only if a
+// later revocation has the same subject or an earlier revocation has revoked its keeper.
 func TestRandomRevocationsConvergeInAnyOrder(t *testing.T) {
 	c := newCluster(t, "demo")
 	keepers := c.keepers()
 	names := []string{"root", "a", "b", "k", "x", "y"}
 	for seed := range uint64(30) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		all := make(map[string][][]byte) // by subject: each keeper is revoked once, the others again and again
+		all := make(map[string][][]byte) // by subject; only x and y are revoked more than once
 		for range 3 + random.IntN(8) {
 			by, name := names[random.IntN(4)], names[1+random.IntN(5)]
 			if by == name {
@@ -187,7 +188,7 @@ func TestRandomRevocationsConvergeInAnyOrder(t *testing.T) {
 	}
 }
 
-// overrules reports whether what counts leaves no room for another revocation.
+// overrules reports whether r, which is in effect, cancels other.
 func overrules(r *Revocation, other wire.SignedRevocation) bool {
 	order := cmp.Or(r.Issued.Compare(other.Issued), bytes.Compare(other.Digest[:], r.digest[:]))
 	if r.Subject == other.Subject {
@@ -199,8 +200,8 @@ func overrules(r *Revocation, other wire.SignedRevocation) bool {
 	return order < 0 && r.Name == other.Keeper
 }
 
-// A name is void with any key, and a key in any name; what is issued afterwards is not, but
-// for a ban.
+// A name is revoked with every key, and a key under every name. Identities that are issued later stay valid,
+// except after a ban.
 func TestRevocationCoversNameAndKey(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
@@ -227,7 +228,7 @@ func TestRevocationCoversNameAndKey(t *testing.T) {
 	}
 }
 
-// What nothing is left to be voided by is forgotten. A ban stays.
+// An eviction is dropped when all certificates that it could revoke have expired. A ban stays.
 func TestRevocationsAreDroppedAfterAllCertificatesExpire(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
@@ -235,7 +236,7 @@ func TestRevocationsAreDroppedAfterAllCertificatesExpire(t *testing.T) {
 	r.Learn(slices.Concat(c.sign(a, parseRevocation("a evict x 0")), c.sign(a, parseRevocation("a ban y 0"))))
 	end := parseRevocation("a evict x 0").Before.Add(Retention)
 	for _, want := range [][]string{{"a evict x 0", "a ban y 0"}, {"a ban y 0"}} {
-		if err := r.AddOwn(nil, end); err != nil { // it looks through what is held
+		if err := r.AddOwn(nil, end); err != nil { // drops the expired revocations
 			t.Fatal(err)
 		}
 		got := r.texts()
@@ -287,7 +288,7 @@ func TestRevocationsOutOfTheirLimitsAreRefused(t *testing.T) {
 	}
 }
 
-// Gossip brings each revocation many times.
+// Gossip delivers each revocation many times, so duplicates must be cheap.
 func TestKnownRevocationIsNotVerifiedAgain(t *testing.T) {
 	c := newCluster(t, "demo")
 	var log strings.Builder
@@ -302,12 +303,12 @@ func TestKnownRevocationIsNotVerifiedAgain(t *testing.T) {
 	}
 }
 
-// Of what was said of one subject before, the latest of a few other keepers is kept.
+// For each subject, only the latest revocations of a few other keepers are stored as fallbacks.
 func TestFormerRevocationsAreFew(t *testing.T) {
 	c := newCluster(t, "demo")
 	r := c.revocations()
 	for ms := range 20 {
-		by := c.keeper(fmt.Sprint("k", ms/2)) // each says it twice
+		by := c.keeper(fmt.Sprint("k", ms/2)) // each keeper signs twice
 		r.Learn(c.sign(by, parseRevocation(fmt.Sprintf("%s evict x %d", by.name, ms))))
 	}
 	var got []string
@@ -319,8 +320,7 @@ func TestFormerRevocationsAreFew(t *testing.T) {
 	}
 }
 
-// A keeper that was evicted and issued anew is believed at once, though certificates begin a little
-// before they are issued.
+// An evicted keeper with a new certificate is trusted at once, although certificates are backdated slightly.
 func TestReissuedKeeperIsTrusted(t *testing.T) {
 	c := newCluster(t, "demo")
 	r := c.revocations()
@@ -335,7 +335,7 @@ func TestReissuedKeeperIsTrusted(t *testing.T) {
 	}
 }
 
-// A full list takes in what is about somebody who is on it, and nobody else.
+// When the list is full, it accepts revocations only for subjects that it already contains.
 func TestRevocationsHaveALimit(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
@@ -347,7 +347,7 @@ func TestRevocationsHaveALimit(t *testing.T) {
 	r.config.Unwritten = unwritten
 	byRoot := *one
 	byRoot.isByRoot = true
-	for i := range wire.MaxRevocations { // to sign them all would take longer than the other tests
+	for i := range wire.MaxRevocations { // unsigned copies, because signing is too slow
 		another := *one
 		another.former = &byRoot
 		another.Subject = parseRevocation(fmt.Sprintf("a ban x%d 0", i)).Subject
@@ -371,8 +371,7 @@ func TestRevocationsHaveALimit(t *testing.T) {
 	}
 }
 
-// A stolen keeper revokes as many names as there is room for. It can be revoked all the same, which
-// ends what it said.
+// A stolen keeper fills the list with revocations. It can still be revoked, which cancels its revocations.
 func TestKeeperThatFilledTheListCanBeRevoked(t *testing.T) {
 	c := newCluster(t, "demo")
 	a, k := c.keeper("a"), c.keeper("k")
@@ -400,8 +399,8 @@ func TestKeeperThatFilledTheListCanBeRevoked(t *testing.T) {
 	}
 }
 
-// What was learned is there after a restart, without a keeper's issuer too. A damaged file is
-// put aside and named; another cluster's stays and is an error.
+// Revocations survive a restart, even if their keeper's issuer is unknown. A damaged file is renamed and
+// logged. A file of another cluster stays in place and causes an error.
 func TestRevocationsAfterARestart(t *testing.T) {
 	c := newCluster(t, "demo")
 	var log strings.Builder
@@ -457,8 +456,8 @@ func TestRevocationsAfterARestart(t *testing.T) {
 	}
 }
 
-// A disk that takes nothing keeps nobody valid whom others have revoked; but a keeper says
-// nothing that it cannot keep.
+// If the disk cannot be written, revocations from other nodes still take effect. The node's own revocations
+// fail.
 func TestUnwritableDiskBlocksOnlyOwnRevocations(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")

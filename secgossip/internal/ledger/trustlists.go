@@ -10,7 +10,8 @@ import (
 // TrustListsFile is the file in the state folder that holds the body of a FrameTrustLists.
 const TrustListsFile = "trust-lists"
 
-// LearnTrustLists verifies trust lists and stores the new lists. They apply to revocations and members on return.
+// LearnTrustLists verifies trust lists and stores the new lists. When it returns, the lists apply to
+// revocations and members.
 func (r *Revocations) LearnTrustLists(lists [][]byte) {
 	isNews := false
 	for _, raw := range lists {
@@ -35,8 +36,8 @@ func (r *Revocations) LearnTrustLists(lists [][]byte) {
 	}
 }
 
-// saveAll writes the trust lists and then the revocations. The revocations that a list has ended stay on disk until the
-// list is there.
+// saveAll writes the trust lists and then the revocations. Because of this order, the revocations that a list
+// has ended stay on disk until the list is stored.
 func (r *Revocations) saveAll(folder persist.Folder, revocations *revocationSet) error {
 	if lists := r.config.Trust.TrustLists(); len(lists) > 0 {
 		if err := folder.Write(TrustListsFile, wire.AppendTrustLists(nil, lists)); err != nil {
