@@ -63,7 +63,7 @@ func (c *callee) check(cert *x509.Certificate) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	got := cert.Subject.CommonName
-	if c.known.Fits(got) {
+	if c.known.MatchesNode(got) {
 		return nil
 	}
 	return &home.Problem{
@@ -97,7 +97,7 @@ func (c *callee) checkAnsweringNode(call *http.Request, answer *http.Response) e
 	}
 	chain := answer.TLS.PeerCertificates
 	c.operator.Trust.AcceptChain(chain, time.Now())
-	_ = files.KeepRevocations(c.operator, trust.GetIssuers(), trust.GetRevocations()) // in a home that is read-only they hold for this process
+	_ = files.StoreRevocations(c.operator, trust.GetIssuers(), trust.GetRevocations()) // in a home that is read-only they hold for this process
 	if _, err := c.operator.Trust.VerifyChain(chain, time.Now(), pki.KindNode); errors.Is(err, pki.ErrRevoked) || errors.Is(err, pki.ErrNotListed) {
 		return err
 	}
@@ -105,7 +105,7 @@ func (c *callee) checkAnsweringNode(call *http.Request, answer *http.Response) e
 	if known.Node == "" {
 		known.Node = c.nodeAt(ctx, chain[0].Subject.CommonName, trust.GetAddresses())
 	}
-	_ = files.KeepAgent(c.operator, known) // likewise
+	_ = files.StoreAgent(c.operator, known) // likewise
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.known, c.named = known, false
@@ -136,7 +136,7 @@ func (c *callee) nodeAt(ctx context.Context, node string, addresses []string) st
 	}
 	var own, others []netip.Addr
 	for _, at := range all {
-		isOwn := at.IsLoopback() && files.NodeBeside(c.operator) == node || slices.ContainsFunc(addresses, func(text string) bool {
+		isOwn := at.IsLoopback() && files.LocalNodeName(c.operator) == node || slices.ContainsFunc(addresses, func(text string) bool {
 			address, err := netip.ParseAddrPort(text)
 			return err == nil && address.Addr().Unmap() == at.Unmap()
 		})

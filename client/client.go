@@ -100,7 +100,7 @@ func New(operator *home.Client, addr string) *Client {
 	own := func() (*tls.Certificate, error) { return c.current.Load().Certificate, nil }
 	callee := newCallee(operator, addr)
 	c.connection = rpc.NewClient(callee.tls(own), callee.known.Addr, c.token)
-	c.connection.Renew, c.connection.Judge, callee.fetch = c.renewAtOnce, callee.checkAnsweringNode, c.connection.FetchTrust
+	c.connection.Renew, c.connection.CheckResponse, callee.fetch = c.renewAtOnce, callee.checkAnsweringNode, c.connection.FetchTrust
 	c.AgentServiceClient = c.connection.AgentServiceClient
 	c.renewByTimer()
 	return c
@@ -142,7 +142,7 @@ func (c *Client) Close() {
 	c.connection.Close()
 	c.firing.stopTasks()
 	if c.operator != nil {
-		_ = files.KeepBundle(c.operator) // where it cannot be written, the next client meets the root again
+		_ = files.StoreBundle(c.operator) // where it cannot be written, the next client meets the root again
 		c.operator.Key.Destroy()
 	}
 }

@@ -24,20 +24,20 @@ var defences = map[string]string{
 	"N06": "TestReplayedHeaderWithOtherBodyIsDroppedAtTheWindow TestWindowIsLikeASetOfTheNewestCounters",
 	"N07": "TestUnwantedFrameIsRefusedByItsHeader TestOverlongMessagesAreRefusedBeforeTheyAreDecoded " +
 		"TestBatchOverItsLimitsIsRefused TestABodyOverTheLimitIsCutOff TestTooLongARequestIsRefused " +
-		"TestACompressedRequestIsRefused TestStreamEndsAtItsLimit TestStrangersOfTheRPCAreGoneInTime " +
+		"TestACompressedRequestIsRefused TestStreamEndsAtItsLimit TestUnauthenticatedConnectionsAreClosedInTime " +
 		"TestNobodyStaysUnproven TestHeadersHaveALimit",
-	"N08": "BenchmarkConnections TestABodyThatDoesNotComeIsNotWaitedFor TestABodyThatNobodyReadsIsNotWaitedForEither " +
+	"N08": "BenchmarkConnections TestABodyThatDoesNotComeIsNotWaitedFor TestUnreadBodyAlsoTimesOut " +
 		"TestAReaderThatStopsIsNotWaitedFor TestAStreamThatIsNotReadIsNotWaitedFor TestSlowKnockIsCutOff " +
 		"TestOneSourceGetsItsShareOfConnections TestStrangersTogetherAreBounded TestMemberThatStallsIsCutOff " +
 		"TestOneMemberGetsItsShareOfStreams TestPeerThatNeverAnswersCannotHoldADial " +
-		"TestPeerThatNeverReadsHoldsUpNobodyElse TestQueueOfACarrierDropsTheOldest TestWhoMakesRoom " +
+		"TestPeerThatNeverReadsHoldsUpNobodyElse TestQueueOfACarrierDropsTheOldest TestFullPoolEvictsTheRightConnection " +
 		"TestNewcomerGetsInThroughACrowd TestSourcesOfMembersAreKnown TestNobodyStaysUnproven " +
-		"TestClientGetsInThroughACrowd TestClientThatWasLetInHasAReserve TestConnectionsOfClientsAreBounded " +
-		"TestCallsAreAnsweredThroughACrowd TestRecentSourcesAreBounded TestServeNeitherSpinsNorEnds " +
+		"TestClientConnectsDuringConnectionFlood TestKnownSourceGetsReservedSlot TestConnectionsOfClientsAreBounded " +
+		"TestCallsAreAnsweredDuringConnectionFlood TestRecentSourcesAreBounded TestServeNeitherSpinsNorEnds " +
 		"TestEightHandlersFitInTheDefaultLimit TestTooFewDescriptorsAreRefusedWithWhatToDo TestSilentOnesMakeRoomFirst " +
-		"TestServeWaitsForWhoMakesRoom TestCarriersLeaveRoomForOtherStreams TestCarrierWithoutPacketsEnds " +
+		"TestServeWaitsForEvictedHandler TestCarriersLeaveRoomForOtherStreams TestCarrierWithoutPacketsEnds " +
 		"TestCarriersThatWeOpenAreBounded",
-	"N09": "TestHandshakeThatWaitsHasNoTurn TestHandshakesOfAThiefDelayNoMember TestClientGetsInThroughACrowd",
+	"N09": "TestHandshakeThatWaitsHasNoTurn TestHandshakesOfAThiefDelayNoMember TestClientConnectsDuringConnectionFlood",
 	"N10": "TestEitherAloneIsRefusedAndAllRefusalsLookAlike TestRefusedPeersAllSeeTheSameAlert " +
 		"TestRefusalArrivesInEveryProtocol TestStrangerWithoutAKnockGetsNoByte TestKnockWithAFlippedBitOpensNothing " +
 		"TestReplayedKnockOpensNothing TestKnockRecordedAtOneNodeOpensNoOther TestKnockForAnEndpointOpensNoOther " +
@@ -120,7 +120,7 @@ var defences = map[string]string{
 	"K11": "TestBadCertificatesAreRefused TestBadCertificatesEndHandshakesInBothDirections " +
 		"TestEveryFlippedBitOfACertificateIsRefused TestWeakSigningKeysVerifyForgeriesAndAreRefused " +
 		"TestWeakAgreementKeysAreRefused TestNodeWhoseCredentialEndsIsHeardAgainOnceRenewed " +
-		"TestCertificatesAndRootsAreAskedForAtEveryHandshake TestReloadOfWhatDoesNotBelongChangesNothing",
+		"TestCertificatesAndRootsAreAskedForAtEveryHandshake TestReloadOfForeignIdentityChangesNothing",
 	"K12": "TestOnlyTheRootMakesIssuers TestOnlyIssuersOfTheRootAreLearned TestIssuersAreBoundedAndExpiredOnesMakeRoom " +
 		"TestProfileIsWhatTheStandardLibraryWrites",
 	"K15": "TestTokensAreRevokedOneByOne TestRenewedIdentityKeepsItsBegin " +
@@ -209,8 +209,8 @@ var defences = map[string]string{
 		"TestWhatCannotBeRevokedIsRefused TestEveryFlippedBitOfARevocationIsRefused " +
 		"TestImpossibleRevocationIsRefused TestEveryFlippedBitOfAStatementIsRefused TestEveryProcedureHasARule " +
 		"TestEvictedKeeperBeginsNoEpoch",
-	"C10": "TestSenderWithoutEndLeavesRoomForOthers TestLeaveMessagesOfOneMemberAreForwardedOnceAMinute TestTagsChangeNowAndThen TestJournalIsBounded TestABurstOfEventsCostsOneSignatureCheckEach " +
-		"TestMemoryIsBoundedAndKeepsWhatIsAskedFor TestOriginThatLiesAboutSequencesHarmsOnlyItsOwn " +
+	"C10": "TestFloodingSenderLeavesRoomForOthers TestLeaveMessagesOfOneMemberAreForwardedOnceAMinute TestTagsChangeNowAndThen TestJournalIsBounded TestABurstOfEventsCostsOneSignatureCheckEach " +
+		"TestMemoryIsBoundedAndKeepsUsedKeys TestOriginThatLiesAboutSequencesHarmsOnlyItsOwn " +
 		"TestEventIsPassedOnUnderOneMarkOnly TestFloodOfTalliesIsAnsweredSoOftenAndNoMore TestStoreIsBounded " +
 		"TestClientWaitsForGossipBeforeAnythingIsLost TestTallyThatNobodyHonestTellsIsRefused " +
 		"TestQueriesHaveBounds TestOpenQueriesAreBounded TestQueriesOfOneClientLeaveRoomForOthers " +
@@ -224,7 +224,7 @@ var defences = map[string]string{
 		"TestFloodingMemberLosesOnlyItsOwnEvents TestFloodingMemberLeavesQueueRoomForOthers " +
 		"TestOneClientCannotUseAllQuerySlots TestClientWhosePayloadsNobodyGivesHoldsUpNoOther " +
 		"TestClientThatFillsThePayloadsLeavesRoomForOthers TestFollowingEndsWhenTheEventExpires " +
-		"TestTurnsOfClientsThatAreGoneAreForgotten TestAnExpressionThatWouldRunLongIsRefused " +
+		"TestLimiterRemovesIdleClients TestAnExpressionThatWouldRunLongIsRefused " +
 		"TestExpressionsThatWouldRunLongAreRefusedByTheAgentToo TestMemberFilterTimesOut " +
 		"TestSuspicionsOfOneMemberAreFew TestTagsThatOthersPassOnChangeNowAndThen " +
 		"TestTagsOfANewStartCountAsChanges TestKnownRevocationIsNotVerifiedAgain TestEndedQueriesAreBounded " +
@@ -263,7 +263,7 @@ var defences = map[string]string{
 		"TestRevokedRecordIsAdmittedOfOurselvesAlone",
 	"C23": "TestNobodyElseLowersTheVersionOfAPeer TestBootNonceWithoutTheMarkIsOfVersion10",
 	"L01": "TestWithoutTLSNobodyIsLetIn TestGateOverTLS TestPrincipalIsOnlyBehindTheGate " +
-		"TestHostChangesNothingButItsAgent TestHostSpellsProceduresInOneWay",
+		"TestHostSocketAllowsOnlyLocalProcedures TestHostSocketRejectsEscapedPaths",
 	"L02": "TestSecretFileIsOursAlone TestEveryReaderRefusesUnsafeFiles TestNothingPrintsASecret " +
 		"TestKeysAreNotPrinted TestRootMayLetAGroupRead TestBadUnlockFilesAreRefusedWithoutAWordOfThem " +
 		"TestPrivateFileCannotBeReadAndItsNeighboursCan TestPrivateFileCannotBeMadeReadable " +
@@ -283,7 +283,7 @@ var defences = map[string]string{
 		"TestProgramIsCheckedBeforeEveryRun TestProgramOfACommandLineIsChecked",
 	"L07": "TestEveryReaderRefusesUnsafeFiles TestSecretsOnVolumes TestLinksOfOthersAreNotFollowed " +
 		"TestStagedFileTakesOnlyAFreeName TestEveryWriterRefusesToOverwrite TestUnusableWritablePathsAreRefused " +
-		"TestWritablePathIsCheckedBeforeEveryRun TestNewFileIsMadeWhereNothingIs TestStateThatOthersCouldWriteIsRefused",
+		"TestWritablePathIsCheckedBeforeEveryRun TestWriteNewDoesNotOverwrite TestStateThatOthersCouldWriteIsRefused",
 	"L08": "TestWritingIsPossibleOnlyWhereItWasGranted TestPrivateDirectoryCannotBeReadWhateverItsModes " +
 		"TestLimitsHold TestForkBombIsHarmless TestHandlerCannotSignalTheAgent TestNothingSurvivesTheEndOfAHandler " +
 		"TestHandlerEndsWithItsAgent TestRemovalStaysInsideTheTree TestLimitsAreThoseOfTheHandler " +
@@ -300,22 +300,22 @@ var defences = map[string]string{
 		"TestReloadAndCloseEndUnusedShims TestPreforkedShimRunsOneJobAndEnds " +
 		"TestPreforkedShimFromBeforeAChangeIsNotUsed TestProviderIsConfinedAsAHandlerIs " +
 		"TestProviderThatNeverEndsIsKilledInTime TestScratchHoldsSoManyFiles",
-	"L09": "TestNodeOpensWithWhatItWasSealedWithAndNothingElse TestKilledResealLeavesANodeThatOpens " +
-		"TestResealTakesEverythingAlong TestSealOnlyKeepsWhatSealingTakes TestForeignUnlockKeysAreRefused " +
+	"L09": "TestNodeUnlocksOnlyWithItsOwnSecret TestKilledResealLeavesANodeThatOpens " +
+		"TestResealReencryptsAllSecretFiles TestSealOnlyKeepsWhatSealingTakes TestForeignUnlockKeysAreRefused " +
 		"TestEveryFlippedByteOfASealedFileIsRefused TestEveryTruncationOfASealedFileIsRefused TestPassphrasesHaveAFloor " +
 		"TestKeyringOfAnotherClusterIsRefusedThoughItOpens TestEveryKeptFileOfAnotherClusterIsRefusedByName",
-	"L10": "TestMetricsContainNoNames TestMetricsAddressNamesWhoMayRead TestNothingButTheFiguresIsServed " +
-		"TestConnectionsAreBounded TestOnlyASocketThatNobodyHasIsTakenOver",
+	"L10": "TestMetricsContainNoNames TestMetricsAddressMustBeSpecific TestOnlyMetricsAndHealthAreServed " +
+		"TestConnectionsAreBounded TestOnlyStaleSocketIsReplaced",
 	"L11": "TestEventIsRefusedWhenTheJournalCannotBeWritten TestFailedSaveChangesNothing " +
 		"TestShortWriteLeavesNothingBehind TestFullDiskKeepsTheWholeOldVersion " +
 		"TestNodeWithAFullDiskFollowsWhenThereIsSpace TestKeeperWithAFullDiskBeginsNothing " +
 		"TestKeeperWhoseDiskFillsUpInARotationGoesOn TestMemberWithAFullDiskStaysAndFollows " +
 		"TestKeeperWithAFullDiskRefusesToRotate TestNothingRunsWhenItsStartCannotBeWritten " +
 		"TestPayloadThatCannotBeWrittenIsNotStored TestPayloadsOutliveARestart TestScratchOfAKilledAgentIsRemoved " +
-		"TestFullDiskLeavesTheFileOfBefore TestWhatTheDiskDoesNotTakeCountsAndIsWrittenLater " +
+		"TestFullDiskKeepsTheOldFile TestWhatTheDiskDoesNotTakeCountsAndIsWrittenLater " +
 		"TestJournalIsTriedAgainUntilTheDiskTakesIt TestAgentThatCanKeepNothingMoreSaysSoAndStays " +
 		"TestFileIsOnDiskBeforeItsNameAndThenItsFolder TestWriterHearsThatItsFolderIsNotOnDisk " +
-		"TestWhatIsNotOnDiskIsNotDone TestOldestLogFileIsRemovedOnlyAfterItsEventsAreSynced " +
+		"TestFailedFolderSyncIsAnError TestOldestLogFileIsRemovedOnlyAfterItsEventsAreSynced " +
 		"TestEventThatItsLogDidNotTakeMayBeFiredAgain",
 	"L12": "TestOnlyARenewalOfThisNodeIsKept TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned " +
 		"TestRunnerAcceptsOnlyFreshSignedEventsForThisNodeOnce " +
@@ -325,16 +325,16 @@ var defences = map[string]string{
 		"TestRunnerEndsAtAnInvalidMessage TestDamagedFramesAreRefused " +
 		"FuzzParsedIsWrittenTheSame TestSlowReaderLosesOnlyTheOldestOfferedMessages " +
 		"TestSendQueueIsLimitedInBytes TestLongestRunsFitTheLink TestLargestMessagesFitTheirFrames " +
-		"TestRunnersFolderIsOursAlone TestStatusOfASilentRunnerIsItsLastStatus " +
+		"TestRunnerFolderMustBePrivate TestStatusOfASilentRunnerIsItsLastStatus " +
 		"TestReloadThatEitherProcessRefusesChangesNothing TestReplyToTheWrongReloadPhaseIsAnError " +
 		"TestReloadsOverTheQueueLimitAreRefused TestReloadAppliesOnlyCheckedSettings " +
 		"TestLinkEndsIfTheOtherSideIsStuck TestConfinedProcessCanAccessOnlyRequiredFiles " +
 		"TestMissingConfinementIsDetected TestProcessesOfAnAgentHaveOnlyWhatTheyNeed " +
 		"TestKillingEitherProcessEndsBothAndRunsNothingTwice " +
-		"TestUserThatAHomeIsHandedToGetsWhatAnAgentWritesAndNoMore TestRootTakesNoOtherFileOfThatUser " +
+		"TestAgentUserCanAccessOnlyKeyringAndState TestRootAcceptsOnlyKeyringFromAgentUser " +
 		"TestHandingOverFollowsNoLinks TestRunnerChecksPayloadsAndTagsItself " +
 		"TestNetworkProcessCanAskProvidersOfTheSettingsAndNothingElse TestProvidersComeOnlyFromTheSettings " +
-		"TestProgramIsRunForWhoeverMayAndForNobodyElse TestRootReadsKeyringsOfTheUserItLetIn " +
+		"TestProviderRunsOnlyIfFinderAllowsIt TestRootReadsKeyringsOfTheUserItLetIn " +
 		"TestRunnerChecksUnsignedFields TestEventsOfTwoClientsWithOneIDStayDistinct " +
 		"TestRunnerRemembersAnEventAfterItExpires TestIssuerWithAFullQueueRefusesRequests",
 	"L13": "TestProgramsChangeNothingUnlessTheyMay TestOnlyWhoKnowsTheKeyIsAnswered TestOnlyLoopbackIsListenedAt " +
@@ -354,16 +354,16 @@ var claimsOfSerf = map[string]string{
 		"TestEventsMatchByKindAndName",
 	"filters and SPEC": "TestSpecsAreReadAsSerfReadsThem TestSpecsThatSerfWouldRefuseAreRefused TestStreamReceivesOnlyMatchingRecords " +
 		"TestErrorForAnUnknownFilterListsValidFilters",
-	"settings decode, unknown ones are errors, files, addresses, merging": "TestEverySettingCanBeSaidInAFile TestMistakesInAFileAreAllReportedWithTheirLines " +
+	"settings decode, unknown ones are errors, files, addresses, merging": "TestEverySettingCanBeSetInAFile TestMistakesInAFileAreAllReportedWithTheirLines " +
 		"TestASettingsFileThatOthersCouldWriteIsRefused TestAddresses TestEveryProblemOfTheSettingsIsReportedAtOnce " +
 		"TestSettingsOnTopReplaceValuesAndAddToLists",
 	"join and retry-join that fail; the agent gives up": "TestJoinSaysWhyNobodyAnswered TestScripts",
-	"the addresses that others are told":                "TestOthersAreToldWhatTheyCanReach TestPlacesThatCannotBeAreRefused TestPlacesStandForTheAddressesOfNow",
+	"the addresses that others are told":                "TestOthersAreToldWhatTheyCanReach TestInvalidTargetsAreRefused TestTargetsAreResolvedOnEachCall",
 	"mDNS":                                              "TestNeighboursFindEachOther",
 	"tags persist, bad ones are refused":                "TestTagFlags TestTagsOfClientsOutliveRestartsAndReloads TestBadTagsAreRefused TestABadTagIsNamedOnce",
 	"calls without a token":                             "TestWithoutATokenOrACertificateNothingAnswers",
 	"members filtered":                                  "TestMemberFiltersMatchFromEndToEnd TestAnExpressionThatWouldRunLongIsRefused",
-	"monitor: backlog, then live; levels":               "TestMonitorHasWhatTheLogHas TestMonitorMayHearMoreThanTheLogHas TestMonitorIsBounded",
+	"monitor: backlog, then live; levels":               "TestReaderGetsSameLinesAsLog TestReaderLevelIsIndependentOfLogLevel TestMonitorIsBounded",
 	"streams, and a stream client that answers":         "TestStreamReceivesOnlyMatchingRecords TestOnlyAStreamForQueriesMayAnswerOne",
 	"query: acks, answers, filters, relay, each node once": "TestEveryNodeAnswersAQuery TestAQueryIsForThoseThatItsFiltersFit TestTheFirstAnswerCounts " +
 		"TestTwoQueriesAtOnceDoNotMix TestThirtyNodesOverALossyNetwork",

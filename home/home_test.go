@@ -95,7 +95,7 @@ func TestTheExampleAnswersQueriesAndFiresEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer self.Destroy()
-	told := heard{observer{make(chan secgossip.Query, 16)}, make(chan string, 1)}
+	told := eventObserver{observer{make(chan secgossip.Query, 16)}, make(chan string, 1)}
 	defer close(told.queries)
 	node, err := secgossip.New(secgossip.Config{
 		Identity: self.Identity, Trust: self.Trust, Keyring: self.Keyring, StateDir: first.State(),
@@ -136,13 +136,13 @@ func TestTheExampleAnswersQueriesAndFiresEvents(t *testing.T) {
 	}
 }
 
-// heard is the observer of the example, and passes events on too.
-type heard struct {
+// eventObserver is the observer of the example, and passes events on too.
+type eventObserver struct {
 	observer
 	events chan string
 }
 
-func (h heard) UserEvent(e secgossip.Event) { h.events <- e.Name }
+func (h eventObserver) UserEvent(e secgossip.Event) { h.events <- e.Name }
 
 func readCredential(t *testing.T, at home.Home) string {
 	t.Helper()
@@ -166,7 +166,7 @@ func awaitStatus(t *testing.T, node *secgossip.Node, name string, want secgossip
 	t.Fatalf("%s is not %s: %+v", name, want, node.Members())
 }
 
-func TestWhatIsWrongWithAHomeComesWithTheNextStep(t *testing.T) {
+func TestHomeErrorsIncludeTheNextStep(t *testing.T) {
 	empty := home.Home(t.TempDir())
 	_, node := empty.LoadNode(home.Unlock{})
 	_, client := empty.LoadClient()

@@ -175,7 +175,7 @@ func RemoveTemporary(path string) error {
 }
 
 // stageSealed writes content beside path, in a new file that nobody else can read.
-func stageSealed(path string, content []byte) (disk.Staged, error) {
+func stageSealed(path string, content []byte) (disk.StagedFile, error) {
 	staged, err := disk.Stage(path, path+temporarySuffix+rand.Text(), content)
 	if err != nil {
 		return staged, withPath(path, err)

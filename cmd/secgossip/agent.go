@@ -150,7 +150,7 @@ func (e *env) runAgent(at home.Home, all settings.Settings, again func() (settin
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer signal.Stop(signals)
-	e.stderr = logs.As(all.LogFormat, e.stderr) // also for the error that may end it
+	e.stderr = logs.NewFormatWriter(all.LogFormat, e.stderr) // also for the error that may end it
 	fmt.Fprintln(e.stderr, "==> Starting secgossip agent...")
 	return agent.Run(release(), at, all, again, e.stderr, signals)
 }

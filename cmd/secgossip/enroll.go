@@ -111,7 +111,7 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Setti
 		},
 		Waiting: func(err error) { e.warn(fmt.Sprintf("asking the keeper again: %v", err)) },
 	}
-	err = at.Enroll(ctx, func(keys home.NewKeys) (*home.Admitted, error) {
+	err = at.Enroll(ctx, func(keys home.NewKeys) (*home.IssuedIdentity, error) {
 		want := enroll.Wanted{Signing: keys.Signing, Name: name}
 		if keys.Agreement != nil {
 			want.Agreement = keys.Agreement.Public()
@@ -121,7 +121,7 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Setti
 			return nil, err
 		}
 		who = got.Identity
-		admitted := &home.Admitted{Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential, Knock: got.Knock, Token: got.Token}
+		admitted := &home.IssuedIdentity{Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential, Knock: got.Knock, Token: got.Token}
 		if who.Kind == pki.KindClient {
 			admitted.RPCAddr = cmp.Or(e.rpcAddr, defaultRPC)
 			if clientAlone {

@@ -44,7 +44,7 @@ there.`,
 			if err != nil {
 				return err
 			}
-			order := home.NodeOrder{Life: life, Unlisted: e.warnOfUnlisted}
+			order := home.NodeOrder{Life: life, OnUnlisted: e.warnOfUnlisted}
 			if err := checkLife(life); err != nil {
 				return err
 			}
@@ -141,7 +141,7 @@ token:mint (to invite clients), admin.`,
 			if err != nil {
 				return err
 			}
-			order := home.ClientOrder{Life: life, Final: cmd.Flags().Changed("life"), RPCAddr: e.clientRPC(), Unlisted: e.warnOfUnlisted}
+			order := home.ClientOrder{Life: life, Final: cmd.Flags().Changed("life"), RPCAddr: e.clientRPC(), OnUnlisted: e.warnOfUnlisted}
 			if err := checkLife(life); err != nil {
 				return err
 			}

@@ -29,7 +29,7 @@ revoke the old one with "secgossip evict --client token.ID".`,
 			if err != nil {
 				return err
 			}
-			order := home.NarrowOrder{ID: args[0], Unlisted: e.warnOfUnlisted}
+			order := home.NarrowOrder{ID: args[0], OnUnlisted: e.warnOfUnlisted}
 			if order.Grants, err = rpcauth.ParseGrants(grants); err != nil {
 				return fmt.Errorf("%w: --grant: %w", errUsage, err)
 			}

@@ -153,7 +153,7 @@ func (c *theftCommand) signAndSpread(ctx context.Context, plan *home.Recovery, v
 		}
 		return err
 	}}
-	var done home.Recovered
+	var done home.RecoveryResult
 	err := c.e.withRoot(ctx, c.home, c.root.file, c.e.rootPassphrase(ctx, c.root.passphraseFile), func(ask home.Passphrase) (err error) {
 		done, err = plan.Sign(order, ask)
 		return err
@@ -178,7 +178,7 @@ func (c *theftCommand) signAndSpread(ctx context.Context, plan *home.Recovery, v
 }
 
 // activateKeeper reloads the agent if this host has become a keeper.
-func (c *theftCommand) activateKeeper(ctx context.Context, plan *home.Recovery, done home.Recovered) error {
+func (c *theftCommand) activateKeeper(ctx context.Context, plan *home.Recovery, done home.RecoveryResult) error {
 	if !done.IsNewKeeper {
 		return nil
 	}

@@ -124,7 +124,7 @@ func networkMain() {
 	// A terminal sends these signals to both processes. The runner handles them.
 	signal.Ignore(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	logs.SurviveBrokenPipe()
-	log := logs.NewLines(logs.As(os.Args[1], systemd.Log(os.Stderr)))
+	log := logs.NewLines(logs.NewFormatWriter(os.Args[1], systemd.Log(os.Stderr)))
 	keepTrim()
 	unix.CloseOnExec(network.LinkFD)
 	unix.CloseOnExec(network.HomeFD)

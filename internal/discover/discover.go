@@ -21,8 +21,8 @@ const (
 	// needed to find a cluster, and each is dialled.
 	MaxAddresses = 64
 
-	// lookupTime bounds one lookup.
-	lookupTime = 5 * time.Second
+	// lookupTimeout bounds one lookup.
+	lookupTimeout = 5 * time.Second
 )
 
 // A Finder turns the places of the settings into addresses. The zero value asks
@@ -37,8 +37,8 @@ type Finder struct {
 // ErrNoPrograms says that a place is a program, where none may be named.
 var ErrNoPrograms = errors.New("a program is named by the settings of its own host alone: --join, --retry-join")
 
-// CheckPlace refuses a place that can never be found.
-func CheckPlace(place string) error {
+// CheckTarget refuses a place that can never be found.
+func CheckTarget(place string) error {
 	if strings.HasPrefix(place, execPrefix) {
 		return checkProvider(place)
 	}
@@ -71,9 +71,9 @@ func (f Finder) Find(ctx context.Context, places []string) ([]string, error) {
 	var problems []error
 	for _, place := range places {
 		if _, _, ok := Provider(place); ok {
-			found, err := f.provided(ctx, place)
+			found, err := f.runProvider(ctx, place)
 			if err != nil {
-				problems = append(problems, fmt.Errorf("asking %q: %w", placeName(place), err))
+				problems = append(problems, fmt.Errorf("asking %q: %w", targetName(place), err))
 			}
 			addresses = append(addresses, found...)
 			continue
@@ -83,7 +83,7 @@ func (f Finder) Find(ctx context.Context, places []string) ([]string, error) {
 			addresses = append(addresses, place)
 			continue
 		}
-		found, err := f.srv(ctx, name)
+		found, err := f.resolveSRV(ctx, name)
 		if err != nil {
 			problems = append(problems, fmt.Errorf("looking up %q: %w", place, err))
 		}
@@ -92,8 +92,8 @@ func (f Finder) Find(ctx context.Context, places []string) ([]string, error) {
 	return addresses, errors.Join(problems...)
 }
 
-// provided returns what a provider prints.
-func (f Finder) provided(ctx context.Context, place string) ([]string, error) {
+// runProvider returns what a provider prints.
+func (f Finder) runProvider(ctx context.Context, place string) ([]string, error) {
 	if f.Run == nil {
 		return nil, ErrNoPrograms
 	}
@@ -104,9 +104,9 @@ func (f Finder) provided(ctx context.Context, place string) ([]string, error) {
 	return found, err
 }
 
-// srv returns host and port of each record, in the order of priority and weight.
-func (f Finder) srv(ctx context.Context, name string) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookupTime)
+// resolveSRV returns host and port of each record, in the order of priority and weight.
+func (f Finder) resolveSRV(ctx context.Context, name string) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	lookup := f.LookupSRV
 	if lookup == nil {

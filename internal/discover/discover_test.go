@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestPlacesStandForTheAddressesOfNow(t *testing.T) {
+func TestTargetsAreResolvedOnEachCall(t *testing.T) {
 	records := []*net.SRV{{Target: "web-1.example.org.", Port: 7946}, {Target: "2001:db8::1", Port: 1}, {Target: ".", Port: 7946}, {Target: "web-3.", Port: 0}}
 	f := Finder{LookupSRV: func(_ context.Context, service, proto, name string) (string, []*net.SRV, error) {
 		if service != "" || proto != "" || name != "_secgossip._tcp.example.org" {
@@ -47,7 +47,7 @@ func TestInvalidRecordHidesNoOther(t *testing.T) {
 	}
 }
 
-func TestOnePlaceStandsForSoManyAddressesAtMost(t *testing.T) {
+func TestAddressesPerTargetAreLimited(t *testing.T) {
 	f := Finder{LookupSRV: func(context.Context, string, string, string) (string, []*net.SRV, error) {
 		return "", slices.Repeat([]*net.SRV{{Target: "web-1.", Port: 7946}}, 10_000), nil
 	}}
@@ -56,17 +56,17 @@ func TestOnePlaceStandsForSoManyAddressesAtMost(t *testing.T) {
 	}
 }
 
-func TestPlacesThatCannotBeAreRefused(t *testing.T) {
+func TestInvalidTargetsAreRefused(t *testing.T) {
 	for _, place := range []string{
 		"srv:", "srv:a b", "srv:a:7946", "srv:a/b",
 		"", "web 1", "web-1:", "web-1:0", "web-1:65536", "0.0.0.0", "dns:web-1", "https://web-1", strings.Repeat("a", MaxAddress+1),
 	} {
-		if CheckPlace(place) == nil {
+		if CheckTarget(place) == nil {
 			t.Errorf("%q is taken", place)
 		}
 	}
 	for _, place := range []string{"srv:_secgossip._tcp.example.org", "web-1", "web-1:7946", "203.0.113.7", "203.0.113.7:7946", "2001:db8::1", "[2001:db8::1]:7946", "fe80::1%eth0", "[fe80::1%eth0]:7946"} {
-		if err := CheckPlace(place); err != nil {
+		if err := CheckTarget(place); err != nil {
 			t.Errorf("%q: %v", place, err)
 		}
 	}

@@ -42,8 +42,8 @@ func Provider(place string) (program string, arguments []string, ok bool) {
 	return fields[0], fields[1:], true
 }
 
-// placeName is what a place is called: the arguments of a provider are the operator's alone.
-func placeName(place string) string {
+// targetName is what a place is called: the arguments of a provider are the operator's alone.
+func targetName(place string) string {
 	if program, _, ok := Provider(place); ok {
 		return execPrefix + program
 	}
@@ -54,11 +54,11 @@ func checkProvider(place string) error {
 	program, arguments, _ := Provider(place)
 	switch {
 	case !strings.HasPrefix(program, "/"):
-		return fmt.Errorf("%q: want %s/PATH [ARGUMENT...], the absolute path of a program", placeName(place), execPrefix)
+		return fmt.Errorf("%q: want %s/PATH [ARGUMENT...], the absolute path of a program", targetName(place), execPrefix)
 	case len(place) > maxCommand || len(arguments) > maxArguments:
-		return fmt.Errorf("%q: at most %d arguments, and %d bytes in all", placeName(place)[:min(len(placeName(place)), 64)], maxArguments, maxCommand)
+		return fmt.Errorf("%q: at most %d arguments, and %d bytes in all", targetName(place)[:min(len(targetName(place)), 64)], maxArguments, maxCommand)
 	case !utf8.ValidString(place) || strings.ContainsFunc(place, unicode.IsControl):
-		return fmt.Errorf("%q: a character that is none", placeName(place))
+		return fmt.Errorf("%q: a character that is none", targetName(place))
 	}
 	return nil
 }

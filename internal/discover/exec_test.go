@@ -21,16 +21,16 @@ func TestProviderIsAProgramAndItsArguments(t *testing.T) {
 		"exec:", "exec: ", "exec:nodes", "exec:./nodes", "exec:/nodes a\x00b", "exec:/nodes \xff", "exec:/nodes \x1b[2J",
 		"exec:/nodes" + strings.Repeat(" a", maxArguments+1), "exec:/" + strings.Repeat("a", maxCommand),
 	} {
-		if CheckPlace(place) == nil {
+		if CheckTarget(place) == nil {
 			t.Errorf("%.80q is taken", place)
 		}
 	}
-	if err := CheckPlace("exec:/usr/local/bin/nodes --region eu"); err != nil {
+	if err := CheckTarget("exec:/usr/local/bin/nodes --region eu"); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestWhatAProviderPrintsIsAddressesOrRefused(t *testing.T) {
+func TestProviderOutputIsValidatedByLine(t *testing.T) {
 	good := "# of this morning\n203.0.113.7:7946\n\n  [2001:db8::1]:7946\t\r\n2001:db8::2\n[2001:db8::3]\nweb-1.example.org:7946 # the first\nweb_2\n203.0.113.7:7946\n"
 	got, err := ParseAddresses([]byte(good))
 	want := []string{"203.0.113.7:7946", "[2001:db8::1]:7946", "2001:db8::2", "[2001:db8::3]", "web-1.example.org:7946", "web_2"}
@@ -62,7 +62,7 @@ func TestWhatAProviderPrintsIsAddressesOrRefused(t *testing.T) {
 	}
 }
 
-func TestProviderNamesSoManyAddressesAtMost(t *testing.T) {
+func TestProviderAddressesAreLimited(t *testing.T) {
 	var text strings.Builder
 	for i := range 10 * MaxAddresses {
 		fmt.Fprintf(&text, "web-%d\n", i)
@@ -76,7 +76,7 @@ func TestProviderNamesSoManyAddressesAtMost(t *testing.T) {
 	}
 }
 
-func TestProgramIsRunForWhoeverMayAndForNobodyElse(t *testing.T) {
+func TestProviderRunsOnlyIfFinderAllowsIt(t *testing.T) {
 	place := "exec:/usr/local/bin/nodes --password x"
 	if got, err := (Finder{}).Find(t.Context(), []string{place, "web-9"}); !errors.Is(err, ErrNoPrograms) || !slices.Equal(got, []string{"web-9"}) {
 		t.Errorf("got %q, %v, want %v", got, err, ErrNoPrograms)

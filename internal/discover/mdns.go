@@ -63,17 +63,17 @@ type closer func() error
 
 func (c closer) Close() error { return c() }
 
-// listenTime is how long answers are waited for.
-const listenTime = 2 * time.Second
+// queryTimeout is how long answers are waited for.
+const queryTimeout = 2 * time.Second
 
-// Look asks the link once and returns the addresses of those who answered within
+// Query asks the link once and returns the addresses of those who answered within
 // two seconds, at most MaxAddresses.
-func (n Neighbours) Look(ctx context.Context) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*listenTime)
+func (n Neighbours) Query(ctx context.Context) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*queryTimeout)
 	defer cancel()
 	entries := make(chan *mdns.ServiceEntry, MaxAddresses) // mdns drops what does not fit
 	query := &mdns.QueryParam{
-		Service: n.service(), Timeout: listenTime, Interface: n.Iface, Entries: entries, Logger: discardLogger(),
+		Service: n.service(), Timeout: queryTimeout, Interface: n.Iface, Entries: entries, Logger: discardLogger(),
 	}
 	err := mdns.QueryContext(ctx, query)
 	if err != nil && ctx.Err() == nil {

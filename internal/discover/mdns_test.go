@@ -26,7 +26,7 @@ func TestNeighboursFindEachOther(t *testing.T) {
 	defer said.Close()
 	deadline := time.Now().Add(30 * time.Second)
 	for {
-		found, err := ours.Look(t.Context())
+		found, err := ours.Query(t.Context())
 		if err == nil && slices.Contains(found, "127.0.0.1:7946") {
 			break
 		}
@@ -34,12 +34,12 @@ func TestNeighboursFindEachOther(t *testing.T) {
 			t.Skipf("multicast does not come back on loopback: %q, %v", found, err)
 		}
 	}
-	if found, _ := others.Look(t.Context()); len(found) > 0 {
+	if found, _ := others.Query(t.Context()); len(found) > 0 {
 		t.Errorf("another cluster finds %q", found)
 	}
 }
 
-func TestNamesForNeighbours(t *testing.T) {
+func TestInvalidMDNSNamesAreRefused(t *testing.T) {
 	for _, name := range []string{"", "Demo", "a.b", "a b", "a_b", strings.Repeat("a", 41)} {
 		if CheckNeighbours(name) == nil {
 			t.Errorf("%q is taken", name)

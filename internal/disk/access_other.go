@@ -8,8 +8,8 @@ import (
 )
 
 // giveAccess does nothing: who may read a file is up to the access list of its folder.
-func giveAccess(string, fs.FileInfo) error { return nil }
+func copyPermissions(string, fs.FileInfo) error { return nil }
 
-func isOurs(fs.FileInfo) bool { return true }
+func hasTrustedOwner(fs.FileInfo) bool { return true }
 
-func openAtOnce(path string) (*os.File, error) { return os.Open(path) }
+func openNonblocking(path string) (*os.File, error) { return os.Open(path) }

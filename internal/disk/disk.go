@@ -13,17 +13,17 @@ import (
 	"runtime"
 )
 
-// Staged is a complete new file, on disk under a temporary name.
-type Staged struct{ temporary, path string }
+// StagedFile is a complete new file, on disk under a temporary name.
+type StagedFile struct{ temporary, path string }
 
-// steps are those at which a disk can be full.
-type steps struct {
+// fileOps are those at which a disk can be full.
+type fileOps struct {
 	write  func(*os.File, []byte) error
 	sync   func(*os.File) error
 	rename func(from, to string) error
 }
 
-var diskSteps = steps{
+var defaultFileOps = fileOps{
 	write:  func(f *os.File, content []byte) error { _, err := f.Write(content); return err },
 	sync:   (*os.File).Sync,
 	rename: os.Rename,
@@ -31,24 +31,24 @@ var diskSteps = steps{
 
 // Stage writes content for path to a new file of mode 0600 with a temporary name in the
 // same folder. Discard ends it in any case.
-func Stage(path, temporary string, content []byte) (Staged, error) {
-	return Staged{temporary, path}, WriteNew(temporary, content, 0o600)
+func Stage(path, temporary string, content []byte) (StagedFile, error) {
+	return StagedFile{temporary, path}, WriteNew(temporary, content, 0o600)
 }
 
 // Replace gives the file its name, in place of what had it.
-func (s Staged) Replace() error { return os.Rename(s.temporary, s.path) }
+func (s StagedFile) Replace() error { return os.Rename(s.temporary, s.path) }
 
 // Create gives the file its name unless something has it, which is fs.ErrExist: a link
 // refuses that in one step, also for a symbolic link that leads nowhere.
-func (s Staged) Create() error { return os.Link(s.temporary, s.path) }
+func (s StagedFile) Create() error { return os.Link(s.temporary, s.path) }
 
 // Discard removes the temporary name. Nothing depends on its success: nobody reads there.
-func (s Staged) Discard() { os.Remove(s.temporary) }
+func (s StagedFile) Discard() { os.Remove(s.temporary) }
 
 // WriteNew writes a file that does not exist yet. Its folder is not synced: after several
 // files there, call SyncFolder once.
 func WriteNew(path string, content []byte, mode fs.FileMode) error {
-	file, err := diskSteps.createFile(path, content, mode)
+	file, err := defaultFileOps.createFile(path, content, mode)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func WriteNew(path string, content []byte, mode fs.FileMode) error {
 
 // createFile writes a new file, or leaves none. It is opened for writing only: an agent that
 // has given up its rights may not read its own secrets again.
-func (s steps) createFile(path string, content []byte, mode fs.FileMode) (*os.File, error) {
+func (s fileOps) createFile(path string, content []byte, mode fs.FileMode) (*os.File, error) {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
 		return nil, err
@@ -81,10 +81,10 @@ func (s steps) createFile(path string, content []byte, mode fs.FileMode) (*os.Fi
 // The temporary name is always path.new, so a crash leaves one such file at most, and only
 // one caller at a time may replace a path.
 func Replace(path string, content []byte) (*os.File, error) {
-	return diskSteps.writeBeside(path, content)
+	return defaultFileOps.replace(path, content)
 }
 
-func (s steps) writeBeside(path string, content []byte) (*os.File, error) {
+func (s fileOps) replace(path string, content []byte) (*os.File, error) {
 	temporary := path + ".new"
 	if err := os.Remove(temporary); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err

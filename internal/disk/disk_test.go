@@ -58,22 +58,22 @@ func TestFileThatCannotBeReplacedStaysAsItWas(t *testing.T) {
 
 // Wherever replacing a file is cut short by a full disk, the one of before is whole, and
 // nothing lies beside it that another attempt could not do without.
-func TestFullDiskLeavesTheFileOfBefore(t *testing.T) {
+func TestFullDiskKeepsTheOldFile(t *testing.T) {
 	full := func(path string) error { return &os.PathError{Op: "write", Path: path, Err: syscall.ENOSPC} }
-	for name, spoil := range map[string]func(*steps){
-		"write": func(s *steps) {
+	for name, spoil := range map[string]func(*fileOps){
+		"write": func(s *fileOps) {
 			s.write = func(f *os.File, b []byte) error { f.Write(b[:len(b)/2]); return full(f.Name()) }
 		},
-		"sync":   func(s *steps) { s.sync = func(f *os.File) error { return full(f.Name()) } },
-		"rename": func(s *steps) { s.rename = func(from, _ string) error { return full(from) } },
+		"sync":   func(s *fileOps) { s.sync = func(f *os.File) error { return full(f.Name()) } },
+		"rename": func(s *fileOps) { s.rename = func(from, _ string) error { return full(from) } },
 	} {
 		path := filepath.Join(t.TempDir(), "kept")
 		if err := Write(path, []byte("before")); err != nil {
 			t.Fatal(err)
 		}
-		s := diskSteps
+		s := defaultFileOps
 		spoil(&s)
-		if file, err := s.writeBeside(path, []byte("afterwards")); file != nil || !errors.Is(err, syscall.ENOSPC) {
+		if file, err := s.replace(path, []byte("afterwards")); file != nil || !errors.Is(err, syscall.ENOSPC) {
 			t.Errorf("%s: got %v, %v, want %v", name, file, err, syscall.ENOSPC)
 		}
 		if got, err := os.ReadFile(path); string(got) != "before" {
@@ -117,15 +117,15 @@ func TestFileIsOnDiskBeforeItsNameAndThenItsFolder(t *testing.T) {
 		t.Fatal(err)
 	}
 	var did []string
-	s := steps{
-		write: func(f *os.File, b []byte) error { did = append(did, "write"); return diskSteps.write(f, b) },
-		sync:  func(f *os.File) error { did = append(did, "sync"); return diskSteps.sync(f) },
+	s := fileOps{
+		write: func(f *os.File, b []byte) error { did = append(did, "write"); return defaultFileOps.write(f, b) },
+		sync:  func(f *os.File) error { did = append(did, "sync"); return defaultFileOps.sync(f) },
 		rename: func(from, to string) error {
 			did = append(did, "rename")
 			return errors.Join(os.Rename(from, to), os.Rename(folder, folder+".away")) // so that it cannot be synced
 		},
 	}
-	file, err := s.writeBeside(filepath.Join(folder, "file"), []byte("x"))
+	file, err := s.replace(filepath.Join(folder, "file"), []byte("x"))
 	if file == nil || !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("got %v, %v, want the file, and that its folder is not on disk", file, err)
 	}
@@ -138,7 +138,7 @@ func TestFileIsOnDiskBeforeItsNameAndThenItsFolder(t *testing.T) {
 }
 
 // Whatever lies under the name of a new file, a link that leads elsewhere included, is left alone.
-func TestNewFileIsMadeWhereNothingIs(t *testing.T) {
+func TestWriteNewDoesNotOverwrite(t *testing.T) {
 	folder := t.TempDir()
 	precious, link := filepath.Join(folder, "precious"), filepath.Join(folder, "link")
 	if err := errors.Join(os.WriteFile(precious, []byte("precious"), 0o644), os.Symlink(precious, link)); err != nil {

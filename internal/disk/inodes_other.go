@@ -3,4 +3,4 @@
 package disk
 
 // takesNoFiles is not known here.
-func takesNoFiles(string) bool { return false }
+func isOutOfInodes(string) bool { return false }

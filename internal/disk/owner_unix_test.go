@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestRootIsNotToldToTakeAFileFromAnAgentOfAnotherUser(t *testing.T) {
+func TestRemedyForRootAvoidsChownInAnotherUsersFolder(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, to give files away")
 	}

@@ -21,7 +21,7 @@ func TestRemedyIsForTheCause(t *testing.T) {
 }
 
 // Mail and sessions leave so many small files that a disk has room, and no inode.
-func TestDiskWithoutInodesIsNotToldToFreeSpace(t *testing.T) {
+func TestRemedyDetectsMissingInodes(t *testing.T) {
 	folder := mountTmpfs(t, "nr_inodes=3")
 	var err error
 	for i := 0; err == nil && i < 10; i++ {

@@ -29,13 +29,13 @@ const (
 	ListName     = "transaction" // the name of the list
 	StagedSuffix = ".staged"     // what the name of new content ends in
 
-	// writerPatience is how long a transaction waits for another one in the same folder, and readerPatience
+	// writerTimeout is how long a transaction waits for another one in the same folder, and readerPatience
 	// how long a reader waits for one that is moving files. Both take some milliseconds.
-	writerPatience = 3 * time.Second
-	readerPatience = time.Second
+	writerTimeout = 3 * time.Second
+	readerTimeout = time.Second
 
-	// maxTogether bounds what is read of a list or of a file in a transaction, in bytes.
-	maxTogether = 1 << 20
+	// maxTransactionFile bounds what is read of a list or of a file in a transaction, in bytes.
+	maxTransactionFile = 1 << 20
 )
 
 // File says what becomes of one file in a transaction.
@@ -54,10 +54,10 @@ type entry struct {
 
 // transaction is the list of a folder, opened and locked.
 type transaction struct {
-	folder    string
-	list      *os.File
-	entries   []entry
-	committed bool
+	folder      string
+	list        *os.File
+	entries     []entry
+	isCommitted bool
 }
 
 // Transact replaces files of a folder together. It first ends what a killed transaction has left there. Then
@@ -103,11 +103,11 @@ func Locate(folder, name string) string {
 	}
 	defer list.Close()
 	t := &transaction{folder: folder, list: list}
-	if t.read(); !t.committed {
+	if t.read(); !t.isCommitted {
 		return path
 	}
 	// Whoever moves the files holds the lock. Afterwards the list is gone.
-	if lock(list, false, readerPatience) && !isAt(list, list.Name()) {
+	if lock(list, false, readerTimeout) && !isStillAtPath(list, list.Name()) {
 		return path
 	}
 	complete, unread := t.isComplete()
@@ -115,7 +115,7 @@ func Locate(folder, name string) string {
 	if i < 0 || unread == nil && !complete {
 		return path
 	}
-	staged := t.staged(t.entries[i]) // where nothing is, if the file is removed
+	staged := t.stagedPath(t.entries[i]) // where nothing is, if the file is removed
 	inPlace, err := t.isInPlace(t.entries[i])
 	if inPlace || errors.Join(unread, err) != nil && !fileExists(staged) {
 		return path
@@ -131,11 +131,11 @@ func openTransaction(folder string, create int) (*transaction, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !lock(list, true, writerPatience) {
+		if !lock(list, true, writerTimeout) {
 			list.Close()
 			return nil, fmt.Errorf("another process is replacing files in %q", folder)
 		}
-		if isAt(list, path) {
+		if isStillAtPath(list, path) {
 			t := &transaction{folder: folder, list: list}
 			return t, t.read()
 		}
@@ -143,8 +143,8 @@ func openTransaction(folder string, create int) (*transaction, error) {
 	}
 }
 
-// isAt reports whether a path still leads to an open file.
-func isAt(file *os.File, path string) bool {
+// isStillAtPath reports whether a path still leads to an open file.
+func isStillAtPath(file *os.File, path string) bool {
 	opened, err := file.Stat()
 	named, nameErr := os.Lstat(path)
 	return err == nil && nameErr == nil && os.SameFile(opened, named)
@@ -153,7 +153,7 @@ func isAt(file *os.File, path string) bool {
 // read parses the list. A first line that is not whole stands for nothing: no file was staged before it was
 // on disk.
 func (t *transaction) read() error {
-	raw, err := io.ReadAll(io.LimitReader(t.list, maxTogether))
+	raw, err := io.ReadAll(io.LimitReader(t.list, maxTransactionFile))
 	if err != nil {
 		return err
 	}
@@ -162,20 +162,20 @@ func (t *transaction) read() error {
 	if json.Unmarshal(line, &entries) != nil || slices.ContainsFunc(entries, func(e entry) bool { return !filepath.IsLocal(filepath.FromSlash(e.Name)) }) {
 		return nil
 	}
-	t.entries, t.committed = entries, string(rest) == commitLine(line)
+	t.entries, t.isCommitted = entries, string(rest) == commitLine(line)
 	return nil
 }
 
 // commitLine is the second line of a list.
-func commitLine(first []byte) string { return "committed " + sumOf(first) + "\n" }
+func commitLine(first []byte) string { return "committed " + hashContent(first) + "\n" }
 
 // commit stages files up to the point of no return.
 func (t *transaction) commit(files []File) error {
 	var entries []entry
 	var changed []File
 	for _, f := range files {
-		e := entry{Name: f.Name, Sum: sumOf(f.Content), Removed: f.Content == nil}
-		former, err := sumAt(t.pathInFolder(e)) // what cannot be read can be replaced all the same
+		e := entry{Name: f.Name, Sum: hashContent(f.Content), Removed: f.Content == nil}
+		former, err := hashFile(t.pathInFolder(e)) // what cannot be read can be replaced all the same
 		if e.Removed {
 			if err != nil {
 				return err
@@ -211,7 +211,7 @@ func (t *transaction) commit(files []File) error {
 	}
 	t.entries = entries
 	for _, f := range changed {
-		if len(f.Content) > maxTogether {
+		if len(f.Content) > maxTransactionFile {
 			return fmt.Errorf("%s: %d bytes are too much for a transaction", f.Name, len(f.Content))
 		}
 		if f.Content != nil {
@@ -230,7 +230,7 @@ func (t *transaction) commit(files []File) error {
 		// What is on disk is not known. Without the new content nothing of it counts: see isComplete.
 		return err
 	}
-	t.committed = true
+	t.isCommitted = true
 	return nil
 }
 
@@ -260,7 +260,7 @@ func (t *transaction) stageFile(f File) error {
 		if err != nil {
 			return err
 		}
-		return giveAccess(staged, former)
+		return copyPermissions(staged, former)
 	})
 }
 
@@ -268,7 +268,7 @@ func (t *transaction) stageFile(f File) error {
 func (t *transaction) finishTransaction() error {
 	defer t.list.Close()
 	complete, err := t.isComplete()
-	if !t.committed || err == nil && !complete {
+	if !t.isCommitted || err == nil && !complete {
 		return errors.Join(t.discard(), t.removeList())
 	}
 	if err == nil {
@@ -286,7 +286,7 @@ func (t *transaction) finishTransaction() error {
 func (t *transaction) discard() error {
 	var problems []error
 	for _, e := range t.entries {
-		err := t.takeStep("discard "+e.Name, func() error { return os.Remove(t.staged(e)) })
+		err := t.takeStep("discard "+e.Name, func() error { return os.Remove(t.stagedPath(e)) })
 		if !errors.Is(err, fs.ErrNotExist) {
 			problems = append(problems, err)
 		}
@@ -307,12 +307,12 @@ func (t *transaction) removeList() error {
 // renameStaged gives the new files their names.
 func (t *transaction) renameStaged() error {
 	for _, e := range t.entries {
-		path, staged := t.pathInFolder(e), t.staged(e)
+		path, staged := t.pathInFolder(e), t.stagedPath(e)
 		from := staged
 		if e.Removed {
 			from = path
 		}
-		sum, err := sumAt(from)
+		sum, err := hashFile(from)
 		if err != nil {
 			return err
 		}
@@ -339,7 +339,7 @@ func (t *transaction) isComplete() (bool, error) {
 		if e.Removed {
 			continue
 		}
-		sum, err := sumAt(t.staged(e))
+		sum, err := hashFile(t.stagedPath(e))
 		if err != nil {
 			return false, err
 		}
@@ -355,7 +355,7 @@ func (t *transaction) isComplete() (bool, error) {
 
 // isInPlace reports whether a file is as it is to be.
 func (t *transaction) isInPlace(e entry) (bool, error) {
-	sum, err := sumAt(t.pathInFolder(e))
+	sum, err := hashFile(t.pathInFolder(e))
 	return (sum == e.Sum) != e.Removed, err
 }
 
@@ -378,7 +378,7 @@ func (t *transaction) syncFolders() error {
 // pathInFolder is where a file lies, behind a link that nobody else can have made.
 func (t *transaction) pathInFolder(e entry) string {
 	path := filepath.Join(t.folder, filepath.FromSlash(e.Name))
-	if info, err := os.Lstat(path); err == nil && info.Mode()&fs.ModeSymlink != 0 && isOurs(info) {
+	if info, err := os.Lstat(path); err == nil && info.Mode()&fs.ModeSymlink != 0 && hasTrustedOwner(info) {
 		if real, err := filepath.EvalSymlinks(path); err == nil {
 			return real
 		}
@@ -386,29 +386,29 @@ func (t *transaction) pathInFolder(e entry) string {
 	return path
 }
 
-// staged is where the new content of a file lies.
-func (t *transaction) staged(e entry) string { return t.pathInFolder(e) + StagedSuffix }
+// stagedPath is where the new content of a file lies.
+func (t *transaction) stagedPath(e entry) string { return t.pathInFolder(e) + StagedSuffix }
 
 func fileExists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
 }
 
-func sumOf(content []byte) string {
+func hashContent(content []byte) string {
 	sum := sha256.Sum256(content)
 	return hex.EncodeToString(sum[:])
 }
 
-// sumAt returns the sum of a file's content, and nothing if there is no such file. An error says that the
+// hashFile returns the sum of a file's content, and nothing if there is no such file. An error says that the
 // file cannot be read now, and nothing of what is in it.
-func sumAt(path string) (string, error) {
+func hashFile(path string) (string, error) {
 	info, err := os.Lstat(path)
 	if err == nil && !info.Mode().IsRegular() {
 		return "", nil
 	}
 	var file *os.File
 	if err == nil {
-		file, err = openAtOnce(path)
+		file, err = openNonblocking(path)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
@@ -418,7 +418,7 @@ func sumAt(path string) (string, error) {
 	}
 	defer file.Close()
 	hash := sha256.New()
-	if _, err := io.Copy(hash, io.LimitReader(file, maxTogether)); err != nil {
+	if _, err := io.Copy(hash, io.LimitReader(file, maxTransactionFile)); err != nil {
 		return "", err
 	}
 	return hex.EncodeToString(hash.Sum(nil)), nil

@@ -12,9 +12,9 @@ import (
 )
 
 // A disk that does not answer, or too many open files, are no reason to give up new content that is complete.
-func TestTransactionKeepsWhatCannotBeReadNow(t *testing.T) {
+func TestTransactionKeepsTemporarilyUnreadableFiles(t *testing.T) {
 	folder := newFolder(t)
-	steps, killed := copies(t, func() error { return transact(folder) }, folder)
+	steps, killed := crashSnapshots(t, func() error { return transact(folder) }, folder)
 	at := killed[slices.IndexFunc(steps, func(step string) bool { return strings.HasPrefix(step, "move") })]
 	leased, err := os.OpenFile(filepath.Join(at, "ca/key"+StagedSuffix), os.O_RDWR, 0)
 	if err != nil {

@@ -59,8 +59,8 @@ func transact(folder string) error {
 	return Transact(folder, func() ([]File, error) { return change, nil })
 }
 
-// located returns what a reader finds in a folder.
-func located(folder string) map[string]string {
+// readViaLocate returns what a reader finds in a folder.
+func readViaLocate(folder string) map[string]string {
 	found := make(map[string]string)
 	for _, all := range []map[string]string{before, after} {
 		for name := range all {
@@ -72,8 +72,8 @@ func located(folder string) map[string]string {
 	return found
 }
 
-// copies has a transaction run, and returns the folder as a kill before each of its steps leaves it.
-func copies(t *testing.T, run func() error, folder string) (steps, killed []string) {
+// crashSnapshots has a transaction run, and returns the folder as a kill before each of its steps leaves it.
+func crashSnapshots(t *testing.T, run func() error, folder string) (steps, killed []string) {
 	t.Helper()
 	stop := Observe(func(step string) error {
 		to := filepath.Join(t.TempDir(), "killed")
@@ -90,7 +90,7 @@ func copies(t *testing.T, run func() error, folder string) (steps, killed []stri
 // Wherever a transaction is killed, a reader and the next transaction find all old files or all new ones.
 func TestKilledTransactionLeavesAllOldOrAllNewFiles(t *testing.T) {
 	folder := newFolder(t)
-	steps, killed := copies(t, func() error { return transact(folder) }, folder)
+	steps, killed := crashSnapshots(t, func() error { return transact(folder) }, folder)
 	if got := contents(t, folder); !maps.Equal(got, after) {
 		t.Fatalf("got %q, want %q", got, after)
 	}
@@ -100,10 +100,10 @@ func TestKilledTransactionLeavesAllOldOrAllNewFiles(t *testing.T) {
 		if i > commit {
 			want = after
 		}
-		if got := located(at); !maps.Equal(got, want) {
+		if got := readViaLocate(at); !maps.Equal(got, want) {
 			t.Errorf("killed before %q: a reader finds %q, want %q", steps[i], got, want)
 		}
-		moreSteps, more := copies(t, func() error { return Recover(at) }, at)
+		moreSteps, more := crashSnapshots(t, func() error { return Recover(at) }, at)
 		if testing.Short() {
 			more = nil
 		}
@@ -124,7 +124,7 @@ func TestKilledTransactionLeavesAllOldOrAllNewFiles(t *testing.T) {
 // Whichever step a full or broken disk refuses, and whether or not it recovers, the files stay together.
 func TestFailedTransactionLeavesAllOldOrAllNewFiles(t *testing.T) {
 	folder := newFolder(t)
-	steps, _ := copies(t, func() error { return transact(folder) }, folder)
+	steps, _ := crashSnapshots(t, func() error { return transact(folder) }, folder)
 	for i, name := range steps {
 		for _, lasting := range []bool{false, true} {
 			if lasting && testing.Short() {
@@ -142,7 +142,7 @@ func TestFailedTransactionLeavesAllOldOrAllNewFiles(t *testing.T) {
 			if !errors.Is(err, syscall.ENOSPC) {
 				t.Errorf("%s: got %v, want %v", name, err, syscall.ENOSPC)
 			}
-			got, want := located(folder), before
+			got, want := readViaLocate(folder), before
 			if i > slices.Index(steps, "sync the commit") {
 				want = after
 			}
@@ -163,7 +163,7 @@ func TestFailedTransactionLeavesAllOldOrAllNewFiles(t *testing.T) {
 // before the first file is moved, and all names before the list goes.
 func TestTransactionSyncsEachStageBeforeTheNext(t *testing.T) {
 	folder := newFolder(t)
-	steps, _ := copies(t, func() error { return transact(folder) }, folder)
+	steps, _ := crashSnapshots(t, func() error { return transact(folder) }, folder)
 	order := []string{"write the list", "sync the list", "sync the folder of the list", "stage", "sync ca", "commit", "sync the commit", "move", "sync ca", "remove the list"}
 	at := 0
 	for _, want := range order {
@@ -182,7 +182,7 @@ func TestTransactionSyncsEachStageBeforeTheNext(t *testing.T) {
 func TestListOfAnEndedTransactionChangesNothing(t *testing.T) {
 	for name, newer := range map[string]map[string]string{"nothing": {}, "the files": {"bundle": "newer", "ca/next": "newer"}} {
 		folder := newFolder(t)
-		steps, killed := copies(t, func() error { return transact(folder) }, folder)
+		steps, killed := crashSnapshots(t, func() error { return transact(folder) }, folder)
 		list, err := os.ReadFile(filepath.Join(killed[slices.Index(steps, "remove the list")], ListName))
 		if err != nil {
 			t.Fatal(err)
@@ -197,7 +197,7 @@ func TestListOfAnEndedTransactionChangesNothing(t *testing.T) {
 		}
 		want := maps.Clone(after)
 		maps.Copy(want, newer)
-		if got := located(folder); !maps.Equal(got, want) {
+		if got := readViaLocate(folder); !maps.Equal(got, want) {
 			t.Errorf("%s changed since: a reader finds %q, want %q", name, got, want)
 		}
 		if err := Recover(folder); err != nil {

@@ -6,13 +6,13 @@ import "os"
 // change. A test that copies the folder in f has it as a crash between two writes leaves it. Call Watch before
 // anything is written.
 func Watch(f func(path string)) {
-	unwatched := diskSteps
-	diskSteps.sync = func(file *os.File) error {
+	unwatched := defaultFileOps
+	defaultFileOps.sync = func(file *os.File) error {
 		err := unwatched.sync(file)
 		f(file.Name())
 		return err
 	}
-	diskSteps.rename = func(from, to string) error {
+	defaultFileOps.rename = func(from, to string) error {
 		err := unwatched.rename(from, to)
 		f(to)
 		return err

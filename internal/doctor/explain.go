@@ -156,7 +156,7 @@ func (h *host) replaceHomeHint(by string) string {
 
 // missingHomeHint says what to do about a home that is not there, or not whole.
 func (h *host) missingHomeHint() string {
-	inner := string(h.at.Inner())
+	inner := string(h.at.NestedHome())
 	switch _, err := os.Stat(string(h.at)); {
 	case inner != "": // which is what scp -r makes where the folder is there already
 		return fmt.Sprintf("a home was copied into this folder and not in its place: `mv %s %s.new && rmdir %s && mv %s.new %s`",

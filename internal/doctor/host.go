@@ -41,7 +41,7 @@ func Host(ctx context.Context, at home.Home, now time.Time) (found, notes []Find
 	dir := at.StateDir(chosen.StateDir)
 	h.readIdentity(dir)
 	all := agent.Find(at, chosen, errors.Join(mistakes, files.CheckNames()))
-	if owner, ok := at.OfAnother(); ok {
+	if owner, ok := at.OtherOwner(); ok {
 		// Each file says the same.
 		h.found = append(h.found, Finding{
 			Check: Permissions, What: fmt.Sprintf("%s belongs to user %s, and this is root", at, owner),
@@ -131,7 +131,7 @@ func (h *host) resolveJoinNames(ctx context.Context, chosen settings.Settings) {
 	ctx, cancel := context.WithTimeout(ctx, lookUpTime)
 	defer cancel()
 	for _, place := range slices.Concat(chosen.Join, chosen.RetryJoin) {
-		if _, _, program := discover.Provider(place); program || discover.CheckPlace(place) != nil {
+		if _, _, program := discover.Provider(place); program || discover.CheckTarget(place) != nil {
 			continue
 		}
 		addresses, err := discover.Finder{}.Find(ctx, []string{place})

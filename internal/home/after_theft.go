@@ -16,8 +16,8 @@ import (
 // A trust list ends all clients, and may end the only keeper. The functions of this file create both again with the root
 // key. The trust of the root key must hold the new list. The caller holds LockRoot, and the agent may be running.
 
-// folderDraft holds files that are not complete yet. Backups skip names with ".tmp-".
-const folderDraft = "after-theft.tmp-draft"
+// afterTheftDraft holds files that are not complete yet. Backups skip names with ".tmp-".
+const afterTheftDraft = "after-theft.tmp-draft"
 
 // ReplaceClient creates the client of this home, with the name and grants of the client that Init creates. It moves an
 // existing client to client.old. After a crash the home has the former client, the new client or no client, and the call
@@ -49,10 +49,10 @@ func (h Home) retireClient() error {
 		return fmt.Errorf("cannot lock %s, which another process may be renewing: %s", h.clientFolder(), err)
 	}
 	defer lock.Close()
-	if err := os.RemoveAll(h.raw(dirFormerClient)); err != nil {
+	if err := os.RemoveAll(h.rawPath(dirFormerClient)); err != nil {
 		return err
 	}
-	return os.Rename(h.clientFolder(), h.raw(dirFormerClient))
+	return os.Rename(h.clientFolder(), h.rawPath(dirFormerClient))
 }
 
 // KeeperOrder holds the settings of a host that MakeKeeper needs.
@@ -111,7 +111,7 @@ func (h Home) readOrdinaryNode(trust *pki.Trust, dir StateDir) (*pki.Credential,
 	if err != nil {
 		return nil, err
 	}
-	if err := checkOurs(h.filePath("node")); err != nil {
+	if err := checkOwner(h.filePath("node")); err != nil {
 		return nil, &Problem{Err: err, Next: "run this as that user, so that the agent can read the issuing key"}
 	}
 	own, err := trust.ReadVerified(files.Credential)
@@ -143,7 +143,7 @@ func (h Home) storeKeeper(draft Home, dir StateDir, node Files, now time.Time) e
 
 // withDraft calls fill with an empty folder inside the home, and removes the folder afterwards.
 func (h Home) withDraft(fill func(draft Home) error) error {
-	draft := h.raw(folderDraft)
+	draft := h.rawPath(afterTheftDraft)
 	if err := os.RemoveAll(draft); err != nil { // left by a crash
 		return err
 	}

@@ -51,13 +51,13 @@ func ParseAgent(text string) (Agent, error) {
 	return Agent{Addr: addr, Node: node}, nil
 }
 
-// Fits reports whether the client means the node of a name.
-func (a Agent) Fits(node string) bool {
+// MatchesNode reports whether the client means the node of a name.
+func (a Agent) MatchesNode(node string) bool {
 	fits, err := path.Match(a.Node, node)
 	return a.Node == "" || err == nil && fits
 }
 
-func (a Agent) unlockLine() string {
+func (a Agent) formatLine() string {
 	return strings.TrimSpace(strings.Join([]string{a.Addr, a.Node, a.Revocations}, " "))
 }
 
@@ -74,17 +74,17 @@ func AgentAt(c *Client, addr string) Agent {
 	return Agent{Addr: addr}
 }
 
-// KeepAgent writes that down. The error says why it cannot: the home may be read-only.
-func KeepAgent(c *Client, a Agent) error {
+// StoreAgent writes that down. The error says why it cannot: the home may be read-only.
+func StoreAgent(c *Client, a Agent) error {
 	if c.home == "" {
 		return nil
 	}
-	if err := mayReplace(c.home.filePath(fileClientAgents)); err != nil {
+	if err := checkCanReplace(c.home.filePath(fileClientAgents)); err != nil {
 		return err
 	}
 	return disk.Transact(c.home.clientFolder(), func() ([]disk.File, error) {
 		lines := slices.DeleteFunc(c.home.agentLines(), func(line string) bool { return strings.HasPrefix(line+" ", a.Addr+" ") })
-		lines = append(lines[max(0, len(lines)-maxAgents+1):], a.unlockLine())
+		lines = append(lines[max(0, len(lines)-maxAgents+1):], a.formatLine())
 		return []disk.File{{Name: path.Base(fileClientAgents), Content: []byte(strings.Join(lines, "\n") + "\n")}}, nil
 	})
 }
@@ -97,10 +97,10 @@ func (h Home) agentLines() []string {
 	return strings.Split(text, "\n")
 }
 
-// KeepRevocations has a client refuse the nodes that were revoked, by what an agent shows: pairs of revocation and
+// StoreRevocations has a client refuse the nodes that were revoked, by what an agent shows: pairs of revocation and
 // credential, and the certificates of the issuers of these. It holds for this client even if it cannot be written
 // down, which the error says.
-func KeepRevocations(c *Client, issuers, revocations [][]byte) error {
+func StoreRevocations(c *Client, issuers, revocations [][]byte) error {
 	if c.home == "" {
 		c.revoked = secgossip.OpenRevocationList("", c.Trust)
 		return c.revoked.Update(issuers, revocations)
@@ -108,9 +108,9 @@ func KeepRevocations(c *Client, issuers, revocations [][]byte) error {
 	return errors.Join(os.MkdirAll(c.home.filePath(dirClientState), 0o700), c.revoked.Update(issuers, revocations))
 }
 
-// NodeBeside returns the name of the node in the home of a client; empty if there is none.
-func NodeBeside(c *Client) string {
-	chain, err := c.home.readOwn(fileNodeCert)
+// LocalNodeName returns the name of the node in the home of a client; empty if there is none.
+func LocalNodeName(c *Client) string {
+	chain, err := c.home.readNodeFile(fileNodeCert)
 	if err != nil {
 		return ""
 	}
@@ -132,7 +132,7 @@ func (h Home) writeAgent(address string) error {
 	}
 	err = h.writeFile(fileClientRPC, []byte(agent.Addr+"\n"), 0o644)
 	if agent.Node != "" {
-		err = errors.Join(err, h.writeFile(fileClientAgents, []byte(agent.unlockLine()+"\n"), fs.FileMode(0o644)))
+		err = errors.Join(err, h.writeFile(fileClientAgents, []byte(agent.formatLine()+"\n"), fs.FileMode(0o644)))
 	}
 	return err
 }

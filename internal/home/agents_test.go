@@ -27,7 +27,7 @@ func TestAgentIsNamedBeforeItsAddress(t *testing.T) {
 }
 
 // A new home says which node is at its agent's address. What is written later replaces the line of that address.
-func TestClientNotesWhichNodeItMeans(t *testing.T) {
+func TestClientStoresExpectedNodePerAddress(t *testing.T) {
 	order := ClientOrder{Name: "bob", Grants: []rpcauth.Grant{"members:read"}, RPCAddr: "web-1@192.0.2.7:7373"}
 	bob := Home(filepath.Join(t.TempDir(), "bob"))
 	if err := homes(t).keeper.IssueClient(t.Context(), bob, order, refuseToAsk, time.Now()); err != nil {
@@ -38,11 +38,11 @@ func TestClientNotesWhichNodeItMeans(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Key.Destroy()
-	if got := AgentAt(c, c.RPCAddr); c.RPCAddr != "192.0.2.7:7373" || got.Node != "web-1" || !got.Fits("web-1") || got.Fits("web-2") {
+	if got := AgentAt(c, c.RPCAddr); c.RPCAddr != "192.0.2.7:7373" || got.Node != "web-1" || !got.MatchesNode("web-1") || got.MatchesNode("web-2") {
 		t.Errorf("at %s it means %+v, want web-1 alone", c.RPCAddr, got)
 	}
 	for _, agent := range []Agent{{Addr: "192.0.2.8:1", Node: "web-2"}, {Addr: c.RPCAddr, Node: "web-3", Revocations: "1"}} {
-		if err := KeepAgent(c, agent); err != nil {
+		if err := StoreAgent(c, agent); err != nil {
 			t.Fatal(err)
 		}
 	}

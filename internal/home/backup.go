@@ -25,9 +25,9 @@ import (
 // backup.json, then the files of the home with what else Restore needs, in the places that they
 // have in a home with its own state. So `age --decrypt` and `tar` open it too.
 const (
-	fileManifest = "backup.json"
-	fileOpener   = "unlock.restored" // what opens the files in node/, if that is not node/unlock.key
-	backupFormat = 1
+	fileManifest       = "backup.json"
+	fileRestoredUnlock = "unlock.restored" // what opens the files in node/, if that is not node/unlock.key
+	backupFormat       = 1
 )
 
 // manifest says what a backup is of.
@@ -68,10 +68,10 @@ func (h Home) Backup(order BackupOrder, now time.Time) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.add(fileBundle, 0o644, extended(bundle, cmp.Or(order.StateDir, h.Inside()))) // the state directory is not in the backup
+	a.add(fileBundle, 0o644, mergeStateBundle(bundle, cmp.Or(order.StateDir, h.Inside()))) // the state directory is not in the backup
 	skip := func(name string) bool { return slices.Contains(notBackedUp, name) || strings.Contains(name, ".tmp-") }
 	a.addFolder(h.filePath, "", skip)
-	if h.isExchanged() {
+	if h.isResealInterrupted() {
 		a.addFolder(h.filePath, "node", skip)
 	}
 	if homeFileExists(h.filePath("node")) {
@@ -88,7 +88,7 @@ func (h Home) Backup(order BackupOrder, now time.Time) ([]byte, error) {
 
 // notBackedUp are the files of a home that are added in another way, or not at all.
 var notBackedUp = []string{
-	dirState, dirRunner, nodeNew, nodeOld, fileManifest, fileOpener, fileNodeCert, fileNodeCred, fileKeyring, fileKeyringPrevious,
+	dirState, dirRunner, nodeNew, nodeOld, fileManifest, fileRestoredUnlock, fileNodeCert, fileNodeCred, fileKeyring, fileKeyringPrevious,
 	fileBundle, disk.ListName, path.Join("client", disk.ListName),
 }
 
@@ -135,8 +135,8 @@ func (h Home) backUpNode(a *archive, order BackupOrder) error {
 		return h.explainSealed(o, fileSigningKey, err)
 	}
 	signing.Destroy()
-	if !o.machine {
-		a.addFile(o.path, fileOpener)
+	if !o.isMachineKey {
+		a.addFile(o.path, fileRestoredUnlock)
 	}
 	trust, err := h.parseBundle(files.Bundle)
 	if err != nil {
@@ -160,11 +160,11 @@ func (h Home) backUpNode(a *archive, order BackupOrder) error {
 
 // archive is a tar archive that grows in memory. Its first error stays.
 type archive struct {
-	out     bytes.Buffer
-	tar     *tar.Writer
-	longest string // the path of the longest file, and its size
-	size    int64
-	err     error
+	out         bytes.Buffer
+	tar         *tar.Writer
+	largestPath string // the path of the longest file, and its size
+	largestSize int64
+	err         error
 }
 
 func newArchive() *archive {
@@ -195,12 +195,12 @@ func (a *archive) addFile(path, name string) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
-	if err == nil && info.Size() > a.size {
-		a.longest, a.size = path, info.Size()
+	if err == nil && info.Size() > a.largestSize {
+		a.largestPath, a.largestSize = path, info.Size()
 	}
 	if err == nil && info.Size()+int64(a.out.Len()) > keyring.MaxArchive {
 		err = &Problem{
-			Err:  fmt.Errorf("there is more to back up than %d MiB; %s alone has %d", keyring.MaxArchive>>20, a.longest, a.size>>20),
+			Err:  fmt.Errorf("there is more to back up than %d MiB; %s alone has %d", keyring.MaxArchive>>20, a.largestPath, a.largestSize>>20),
 			Next: "move elsewhere what is no part of the home",
 		}
 	}

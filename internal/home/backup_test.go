@@ -28,7 +28,7 @@ func backupOf(t *testing.T, h Home, order BackupOrder) []byte {
 	return sealed
 }
 
-func restore(t *testing.T, sealed []byte, now time.Time) (Home, *Restored) {
+func restore(t *testing.T, sealed []byte, now time.Time) (Home, *RestoreResult) {
 	t.Helper()
 	to := Home(filepath.Join(t.TempDir(), "home"))
 	restored, err := to.Restore(t.Context(), RestoreOrder{bytes.NewReader(sealed), []byte(passphrase)}, now)
@@ -39,7 +39,7 @@ func restore(t *testing.T, sealed []byte, now time.Time) (Home, *Restored) {
 }
 
 func TestBackupHoldsTheWholeHome(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	f := homes(t)
 	for _, h := range []Home{copyOf(t, f.keeper), copyOf(t, f.node), copyOf(t, f.client)} {
 		overwrite(t, h, "deploy.sh", []byte("#!/bin/sh\n")) // an operator's own
@@ -53,7 +53,7 @@ func TestBackupHoldsTheWholeHome(t *testing.T) {
 		if restored.Cluster != "demo" || restored.Root != h.HasRoot() || len(restored.Renewed) > 0 || restored.Opener != "" {
 			t.Errorf("got %+v", restored)
 		}
-		before, after := tree(t, string(h)), tree(t, string(to))
+		before, after := snapshotTree(t, string(h)), snapshotTree(t, string(to))
 		for _, folder := range []string{dirState, dirRunner} { // a client's home has none
 			delete(before, folder)
 			delete(after, folder)
@@ -76,7 +76,7 @@ func TestBackupHoldsTheWholeHome(t *testing.T) {
 
 // What an agent keeps outside of a read-only home is in the backup too.
 func TestBackupHoldsWhatIsInTheStateDirectory(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	h, dir := copyOf(t, homes(t).keeper), StateDir(t.TempDir())
 	if err := errors.Join(dir.Make(), dir.MakeRunner()); err != nil {
 		t.Fatal(err)
@@ -115,9 +115,9 @@ func TestBackupHoldsWhatIsInTheStateDirectory(t *testing.T) {
 
 // The keys of a node may open with a secret that is not in the home: one file and its passphrase
 // must do.
-func TestBackupHoldsWhatOpensTheNode(t *testing.T) {
-	long(t)
-	for name, to := range unlocks(t) {
+func TestBackupContainsTheUnlockSecret(t *testing.T) {
+	skipIfShort(t)
+	for name, to := range unlockMethods(t) {
 		h := copyOf(t, homes(t).keeper)
 		reseal(t, h, Unlock{}, to)
 		sealed := backupOf(t, h, BackupOrder{Unlock: to})
@@ -146,7 +146,7 @@ func TestBackupHoldsWhatOpensTheNode(t *testing.T) {
 
 // Years later all certificates but the root's have ended.
 func TestOldBackupOfAKeeperIsRenewed(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for _, test := range []struct {
 		after   time.Duration
 		first   bool // made by the first release: the issuer has a year
@@ -162,7 +162,7 @@ func TestOldBackupOfAKeeperIsRenewed(t *testing.T) {
 	} {
 		h := copyOf(t, homes(t).keeper)
 		if test.first {
-			oneYear(t, h)
+			keepFirstIssuerYear(t, h)
 		}
 		if !test.root {
 			if err := os.RemoveAll(h.filePath("ca")); err != nil {
@@ -206,8 +206,8 @@ func TestOldBackupOfAKeeperIsRenewed(t *testing.T) {
 	}
 }
 
-// oneYear leaves the issuer of a keeper the certificate of its first year.
-func oneYear(t *testing.T, h Home) {
+// keepFirstIssuerYear leaves the issuer of a keeper the certificate of its first year.
+func keepFirstIssuerYear(t *testing.T, h Home) {
 	t.Helper()
 	certs, err := pki.ParseCertificates(mustRead(t, h, fileIssuerCert))
 	if err == nil {
@@ -219,9 +219,9 @@ func oneYear(t *testing.T, h Home) {
 }
 
 func TestIssuerOfTheFirstReleaseIsRenewedWhereTheRootIs(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	h := copyOf(t, homes(t).keeper)
-	oneYear(t, h)
+	keepFirstIssuerYear(t, h)
 	former, now := mustRead(t, h, fileIssuerCert), time.Now()
 	if _, err := h.RenewIssuer("", Unlock{}, ask("wrong horse battery staple"), now); !errors.Is(err, keyring.ErrWrongKey) {
 		t.Errorf("with another passphrase: %v", err)
@@ -250,7 +250,7 @@ func TestIssuerOfTheFirstReleaseIsRenewedWhereTheRootIs(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Destroy()
-	h.showIssuer(n.Trust, later)
+	h.addCurrentIssuer(n.Trust, later)
 	if all := n.Trust.Authorities(); len(all) != 2 || all[1].NotAfter.Before(later.Add(pki.IssuerLife/2)) {
 		t.Errorf("the node shows %+v", all)
 	}
@@ -293,8 +293,8 @@ func tarOf(t testing.TB, headers ...tar.Header) []byte {
 	return out.Bytes()
 }
 
-func TestWhatIsNoBackupChangesNothing(t *testing.T) {
-	long(t)
+func TestInvalidBackupChangesNothing(t *testing.T) {
+	skipIfShort(t)
 	good := backupOf(t, copyOf(t, homes(t).keeper), BackupOrder{})
 	locker, err := keyring.PassphraseTextLocker([]byte(passphrase), 15)
 	if err != nil {
@@ -342,12 +342,12 @@ func TestWhatIsNoBackupChangesNothing(t *testing.T) {
 		t.Errorf("%v is left (%v)", left, err)
 	}
 	taken := copyOf(t, homes(t).node)
-	before := tree(t, string(taken))
+	before := snapshotTree(t, string(taken))
 	_, err = taken.Restore(t.Context(), RestoreOrder{bytes.NewReader(good), []byte(passphrase)}, time.Now())
 	if !errors.Is(err, ErrExists) {
 		t.Errorf("over another home: %v", err)
 	}
-	mustBe(t, string(taken), before)
+	wantUnchanged(t, string(taken), before)
 }
 
 // A mistyped passphrase would be noticed when the backup is needed.
@@ -362,22 +362,22 @@ func TestBackupWithTheRootTakesItsPassphrase(t *testing.T) {
 	}
 }
 
-func TestRootComesBackAlone(t *testing.T) {
-	long(t)
+func TestRootKeyCanBeRestoredAlone(t *testing.T) {
+	skipIfShort(t)
 	f := homes(t)
 	sealed := backupOf(t, copyOf(t, f.keeper), BackupOrder{})
 	order := func(sealed []byte) RestoreOrder {
 		return RestoreOrder{bytes.NewReader(sealed), []byte(passphrase)}
 	}
 	h := copyOf(t, f.node)
-	before := tree(t, string(h))
+	before := snapshotTree(t, string(h))
 	if err := h.RestoreRoot(order(backupOf(t, copyOf(t, f.node), BackupOrder{}))); err == nil {
 		t.Error("a backup without the root had one")
 	}
 	if err := h.RestoreRoot(order(backupOf(t, copyOf(t, f.foreign), BackupOrder{}))); !errors.Is(err, pki.ErrForeign) {
 		t.Errorf("of another cluster: %v", err)
 	}
-	mustBe(t, string(h), before)
+	wantUnchanged(t, string(h), before)
 	if err := h.RestoreRoot(order(sealed)); err != nil {
 		t.Fatal(err)
 	}

@@ -61,7 +61,7 @@ func (h Home) LockRoot(ctx context.Context) (release func(), err error) {
 // tryLockRoot returns syscall.EWOULDBLOCK if another command has the lock, and fs.ErrNotExist if that command has just
 // removed the folder.
 func (h Home) tryLockRoot() (release func(), err error) {
-	path := h.raw("ca")
+	path := h.rawPath("ca")
 	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ func (h Home) tryLockRoot() (release func(), err error) {
 // removeBorrowedRoot removes a borrowed root. The caller holds the lock of LockRoot. If the root is being replaced, both
 // keys stay, because only they can complete that.
 func (h Home) removeBorrowedRoot() error {
-	if err := os.RemoveAll(h.raw(rootDraft)); err != nil {
+	if err := os.RemoveAll(h.rawPath(rootDraft)); err != nil {
 		return err
 	}
 	if !homeFileExists(h.filePath(fileRootBorrowed)) {
@@ -114,7 +114,7 @@ func (h Home) removeBorrowedRoot() error {
 
 // recoverRoot removes the root that a killed command has left, unless a command is using it.
 func (h Home) recoverRoot() error {
-	if !homeFileExists(h.filePath(fileRootBorrowed)) && !homeFileExists(h.raw(rootDraft)) {
+	if !homeFileExists(h.filePath(fileRootBorrowed)) && !homeFileExists(h.rawPath(rootDraft)) {
 		return nil
 	}
 	release, err := h.tryLockRoot()

@@ -37,11 +37,11 @@ func (h Home) resolve() (string, error) {
 	return target, nil
 }
 
-// buildBeside makes a home at h by filling a folder beside it, NAME.new, and renaming
+// buildAtomically makes a home at h by filling a folder beside it, NAME.new, and renaming
 // that into place. h may be absent or an empty folder. When fill fails, or ctx
 // ends before it is done, nothing is left. Only a kill or a power cut can leave
 // NAME.new, which is not a home and is never taken for one.
-func (h Home) buildBeside(ctx context.Context, fill func(draft Home) error) error {
+func (h Home) buildAtomically(ctx context.Context, fill func(draft Home) error) error {
 	return h.buildPart(ctx, wholeHome, fill)
 }
 
@@ -144,7 +144,7 @@ func checkVacant(target string) error {
 		return &Problem{Err: err, Next: "nothing was changed; name a folder that is empty or not there yet"}
 	}
 	if len(entries) == 0 {
-		return checkElsewhere(target)
+		return checkNotWorkingDir(target)
 	}
 	var names []string
 	for _, e := range entries {
@@ -156,9 +156,9 @@ func checkVacant(target string) error {
 	}
 }
 
-// checkElsewhere refuses the current directory: it is replaced, and the caller would be
+// checkNotWorkingDir refuses the current directory: it is replaced, and the caller would be
 // left in the one that is gone.
-func checkElsewhere(target string) error {
+func checkNotWorkingDir(target string) error {
 	here, err := os.Stat(".")
 	if err != nil {
 		return nil // we stand nowhere

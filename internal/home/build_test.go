@@ -43,23 +43,23 @@ func TestAHomeThatFailsHalfWayLeavesNothing(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			before := tree(t, dir)
-			err := Home(filepath.Join(dir, target)).buildBeside(t.Context(), fillSome(errFill))
+			before := snapshotTree(t, dir)
+			err := Home(filepath.Join(dir, target)).buildAtomically(t.Context(), fillSome(errFill))
 			if !errors.Is(err, errFill) {
 				t.Errorf("got %v, want %v", err, errFill)
 			}
-			mustBe(t, dir, before)
+			wantUnchanged(t, dir, before)
 		})
 	}
 }
 
-func TestWhereNoHomeCanBeWrittenTheNextStepIsSaid(t *testing.T) {
+func TestWriteErrorsHaveAHint(t *testing.T) {
 	for cause, says := range map[error]string{
 		syscall.ENOSPC: "free some space",
 		syscall.EROFS:  "name a folder that you may write to",
 		syscall.EACCES: "name a folder that you may write to",
 	} {
-		err := Home(filepath.Join(t.TempDir(), "home")).buildBeside(t.Context(), func(draft Home) error {
+		err := Home(filepath.Join(t.TempDir(), "home")).buildAtomically(t.Context(), func(draft Home) error {
 			return &fs.PathError{Op: "write", Path: draft.filePath(fileBundle), Err: cause}
 		})
 		problem, ok := errors.AsType[*Problem](err)
@@ -71,21 +71,21 @@ func TestWhereNoHomeCanBeWrittenTheNextStepIsSaid(t *testing.T) {
 
 func TestAnInterruptedHomeLeavesNothing(t *testing.T) {
 	dir := t.TempDir()
-	before := tree(t, dir)
+	before := snapshotTree(t, dir)
 	ctx, cancel := context.WithCancel(t.Context())
-	err := Home(filepath.Join(dir, "a", "home")).buildBeside(ctx, func(draft Home) error {
+	err := Home(filepath.Join(dir, "a", "home")).buildAtomically(ctx, func(draft Home) error {
 		cancel() // as a signal in the middle does
 		return fillSome(nil)(draft)
 	})
 	if !errors.Is(err, ErrInterrupted) {
 		t.Errorf("got %v, want %v", err, ErrInterrupted)
 	}
-	mustBe(t, dir, before)
+	wantUnchanged(t, dir, before)
 }
 
 func TestAHomeAppearsAllAtOnce(t *testing.T) {
 	target := filepath.Join(t.TempDir(), "home")
-	err := Home(target).buildBeside(t.Context(), func(draft Home) error {
+	err := Home(target).buildAtomically(t.Context(), func(draft Home) error {
 		if string(draft) == target {
 			t.Error("it is filled in place")
 		}
@@ -115,17 +115,17 @@ func TestAHomeThatAppearsMeanwhileIsNotReplaced(t *testing.T) {
 			dir := t.TempDir()
 			target := filepath.Join(dir, "home")
 			var before map[string]string
-			err := Home(target).buildBeside(t.Context(), func(draft Home) error {
+			err := Home(target).buildAtomically(t.Context(), func(draft Home) error {
 				if err := appear(target); err != nil {
 					t.Fatal(err)
 				}
-				before = tree(t, target)
+				before = snapshotTree(t, target)
 				return fillSome(nil)(draft)
 			})
 			if err == nil {
 				t.Error("it was replaced")
 			}
-			mustBe(t, target, before)
+			wantUnchanged(t, target, before)
 			if _, err := os.Lstat(draftOf(target)); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("the draft is left (%v)", err)
 			}
@@ -133,28 +133,28 @@ func TestAHomeThatAppearsMeanwhileIsNotReplaced(t *testing.T) {
 	}
 }
 
-func TestWhatAKilledCommandLeftIsNotTakenForAHome(t *testing.T) {
+func TestLeftoverDraftIsReported(t *testing.T) {
 	dir := t.TempDir()
 	target := Home(filepath.Join(dir, "my home")) // pasted without quotes, the hint would remove another folder
 	if err := fillSome(nil)(Home(draftOf(string(target)))); err != nil {
 		t.Fatal(err)
 	}
-	before := tree(t, dir)
+	before := snapshotTree(t, dir)
 	err := target.Init(t.Context(), request("demo", "web-1"), time.Now())
 	if err == nil || !strings.Contains(hintOf(err), "rm -r '"+draftOf(string(target))+"'") {
 		t.Errorf("got %v with the hint %q, want to be told what to remove", err, hintOf(err))
 	}
-	mustBe(t, dir, before)
+	wantUnchanged(t, dir, before)
 }
 
-func TestNothingIsMadeWhereSomethingIs(t *testing.T) {
+func TestNonEmptyFolderIsNotOverwritten(t *testing.T) {
 	for _, name := range []string{fileBundle, fileConfig, fileUnlock, fileRootKey, fileClientToken, "anything"} {
 		t.Run(name, func(t *testing.T) {
 			h := Home(t.TempDir())
 			if err := h.writeFile(name, []byte("x"), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			before := tree(t, string(h))
+			before := snapshotTree(t, string(h))
 			now := time.Now()
 			for what, err := range map[string]error{
 				"check":  h.CheckVacant(),
@@ -164,12 +164,12 @@ func TestNothingIsMadeWhereSomethingIs(t *testing.T) {
 			} {
 				t.Run(what, func(t *testing.T) { wantHint(t, err, ErrExists, "nothing was changed") })
 			}
-			mustBe(t, string(h), before)
+			wantUnchanged(t, string(h), before)
 		})
 	}
 }
 
-func TestTheFolderWeAreInIsNotReplaced(t *testing.T) {
+func TestWorkingDirectoryIsNotReplaced(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := Home(".").CheckVacant(); err == nil || !strings.Contains(err.Error(), "the folder you are in") {
 		t.Errorf("got %v, want a refusal", err)
@@ -182,7 +182,7 @@ func TestALinkLeadsToTheHomeAndStays(t *testing.T) {
 	if err := errors.Join(os.Mkdir(real, 0o755), os.Symlink("real", link)); err != nil {
 		t.Fatal(err)
 	}
-	if err := Home(link).buildBeside(t.Context(), fillSome(nil)); err != nil {
+	if err := Home(link).buildAtomically(t.Context(), fillSome(nil)); err != nil {
 		t.Fatal(err)
 	}
 	if to, err := os.Readlink(link); err != nil || to != "real" {
@@ -194,7 +194,7 @@ func TestALinkLeadsToTheHomeAndStays(t *testing.T) {
 }
 
 // Each of these fails later than the one before, in the real thing.
-func TestWhatCannotBeMadeLeavesNothing(t *testing.T) {
+func TestInvalidRequestLeavesNoFiles(t *testing.T) {
 	f, now := homes(t), time.Now()
 	weak, short, nameless := request("demo", "web-1"), request("demo", "web-1"), request("demo", "")
 	weak.WorkFactor, short.Passphrase = 14, []byte("seven77")
@@ -230,11 +230,11 @@ func TestWhatCannotBeMadeLeavesNothing(t *testing.T) {
 	for name, try := range tests {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			before := tree(t, dir)
+			before := snapshotTree(t, dir)
 			if err := try(Home(filepath.Join(dir, "a", "home"))); err == nil {
 				t.Error("got no error")
 			}
-			mustBe(t, dir, before)
+			wantUnchanged(t, dir, before)
 		})
 	}
 }
@@ -254,8 +254,8 @@ func TestTheRootOpensWithItsPassphraseOnly(t *testing.T) {
 }
 
 // What a file sealed at init, a person can type later, and the other way round.
-func TestTheRootOpensWithWhatAPersonTypes(t *testing.T) {
-	long(t)
+func TestRootPassphraseIgnoresEncodingAndWhitespace(t *testing.T) {
+	skipIfShort(t)
 	home := Home(filepath.Join(t.TempDir(), "home"))
 	saved := request("demo", "web-1")
 	saved.Passphrase = []byte("\xff\xfe")

@@ -14,13 +14,13 @@ import (
 func (h Home) currentBundle() ([]byte, error) {
 	bundle, err := h.readBundle()
 	if dir := h.StateDir(""); err == nil && dir != h.Inside() {
-		bundle = extended(bundle, dir)
+		bundle = mergeStateBundle(bundle, dir)
 	}
 	return bundle, err
 }
 
-// extended returns a bundle with what that of a state directory adds to it.
-func extended(bundle []byte, dir StateDir) []byte {
+// mergeStateBundle returns a bundle with what that of a state directory adds to it.
+func mergeStateBundle(bundle []byte, dir StateDir) []byte {
 	added, err := Home(dir).readBundle()
 	if err != nil {
 		return bundle // there is none
@@ -51,9 +51,9 @@ func (h Home) extendBundle(trust *pki.Trust, bundle []byte) ([]disk.File, error)
 	return []disk.File{{Name: fileBundle, Content: trust.Bundle()}}, nil
 }
 
-// KeepBundle writes what a client has learned of the roots to a home that is the client's alone: in others the
+// StoreBundle writes what a client has learned of the roots to a home that is the client's alone: in others the
 // agent does. It is no method because package home exports the type.
-func KeepBundle(c *Client) error {
+func StoreBundle(c *Client) error {
 	if !c.home.HasClientAlone() {
 		return nil
 	}

@@ -25,7 +25,7 @@ func (h Home) CheckNode(stateDir string, unlock Unlock, inMemory bool, now time.
 	if err != nil {
 		return err
 	}
-	from, err := h.keyringIn(dir, unlock, trust)
+	from, err := h.locateKeyring(dir, unlock, trust)
 	if err != nil {
 		return err
 	}
@@ -49,11 +49,11 @@ func (h Home) checkFiles(unlock Unlock) error {
 		return err // once, and not for each file
 	}
 	_, bundleErr := h.readBundle()
-	_, certErr := h.readOwn(fileNodeCert)
-	_, credErr := h.readOwn(fileNodeCred)
+	_, certErr := h.readNodeFile(fileNodeCert)
+	_, credErr := h.readNodeFile(fileNodeCred)
 	problems := []error{bundleErr, certErr, credErr}
 	secrets := []string{fileSigningKey, fileAgreementKey}
-	if !unlock.Set() && credential() == "" {
+	if !unlock.Set() && credentialPath() == "" {
 		secrets = append(secrets, fileUnlock)
 	}
 	for _, name := range secrets {
@@ -64,9 +64,9 @@ func (h Home) checkFiles(unlock Unlock) error {
 	return errors.Join(problems...)
 }
 
-// keyringIn says where the keyring is that a start with a state directory would use: the
+// locateKeyring says where the keyring is that a start with a state directory would use: the
 // one of the home where no agent of this node has used that directory yet.
-func (h Home) keyringIn(dir StateDir, unlock Unlock, trust *pki.Trust) (StateDir, error) {
+func (h Home) locateKeyring(dir StateDir, unlock Unlock, trust *pki.Trust) (StateDir, error) {
 	o, err := h.unlockKeys(unlock)
 	if err != nil {
 		return "", err

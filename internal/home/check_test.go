@@ -43,12 +43,12 @@ func TestCheckChangesNothingInAStateDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	put(t, Home(dir), f.foreign, fileKeyring)
-	before := tree(t, dir)
+	copyFile(t, Home(dir), f.foreign, fileKeyring)
+	before := snapshotTree(t, dir)
 	if err := f.node.CheckNode(dir, Unlock{}, false, time.Now()); err != nil {
 		t.Error(err)
 	}
-	if after := tree(t, dir); !maps.Equal(before, after) {
+	if after := snapshotTree(t, dir); !maps.Equal(before, after) {
 		t.Errorf("was %v, is %v", before, after)
 	}
 }

@@ -44,7 +44,7 @@ func operatorRequest(life time.Duration) rpcauth.TokenRequest {
 // an operator who may do everything. It overwrites nothing, and leaves nothing
 // when it fails or ctx ends.
 func (h Home) Init(ctx context.Context, req InitRequest, now time.Time) error {
-	return h.buildBeside(ctx, func(draft Home) error { return draft.initialise(req, now) })
+	return h.buildAtomically(ctx, func(draft Home) error { return draft.initialise(req, now) })
 }
 
 func (h Home) initialise(req InitRequest, now time.Time) error {
@@ -67,7 +67,7 @@ func (h Home) initialise(req InitRequest, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	return h.createRest(bundle, req.Config)
+	return h.writeCommonFiles(bundle, req.Config)
 }
 
 // createRoot makes the root and its files.
@@ -99,11 +99,11 @@ func (h Home) createRoot(req InitRequest, now time.Time) (*pki.Authority, error)
 	if err != nil {
 		return nil, err
 	}
-	return authority(trust, bundle, key)
+	return newAuthority(trust, bundle, key)
 }
 
-// authority puts together a certificate, its key and the roots above it.
-func authority(trust *pki.Trust, certificate []byte, key *keyring.SigningKey) (*pki.Authority, error) {
+// newAuthority puts together a certificate, its key and the roots above it.
+func newAuthority(trust *pki.Trust, certificate []byte, key *keyring.SigningKey) (*pki.Authority, error) {
 	certs, err := pki.ParseCertificates(certificate)
 	if err != nil {
 		return nil, err
@@ -187,7 +187,7 @@ func (h Home) createIssuer(name pki.Name, locker *keyring.Locker, root *pki.Auth
 	if _, err := root.Trust().AddIssuer(years.Chain[0], now); err != nil {
 		return nil, err
 	}
-	return authority(root.Trust(), certs, key)
+	return newAuthority(root.Trust(), certs, key)
 }
 
 // createClient creates the key, certificate and token of a client. It returns the token.
@@ -218,8 +218,8 @@ func (h Home) writeClient(key *keyring.SigningKey, chain [][]byte, token, rpcAdd
 	return errors.Join(err, h.writeAgent(rpcAddr))
 }
 
-// createRest writes what every home has.
-func (h Home) createRest(bundle, config []byte) error {
+// writeCommonFiles writes what every home has.
+func (h Home) writeCommonFiles(bundle, config []byte) error {
 	if err := h.writeFile(fileBundle, bundle, 0o644); err != nil {
 		return err
 	}

@@ -20,8 +20,8 @@ type NewKeys struct {
 	Agreement *keyring.AgreementKey // nil: the home has a node, and takes a client alone
 }
 
-// Admitted is what a keeper has issued for them.
-type Admitted struct {
+// IssuedIdentity is what a keeper has issued for them.
+type IssuedIdentity struct {
 	Bundle []byte   // the roots, in PEM
 	Chain  [][]byte // DER: the certificate, and then its issuer's
 
@@ -67,7 +67,7 @@ func (h Home) CheckCluster(invitation enroll.Invitation) error {
 //
 // What can fail on this host fails before ask is called, as far as possible: an invitation
 // works only once.
-func (h Home) Enroll(ctx context.Context, ask func(NewKeys) (*Admitted, error)) error {
+func (h Home) Enroll(ctx context.Context, ask func(NewKeys) (*IssuedIdentity, error)) error {
 	part := wholeHome
 	if h.HasNodeAlone() {
 		part = "client"
@@ -92,7 +92,7 @@ func (h Home) Enroll(ctx context.Context, ask func(NewKeys) (*Admitted, error)) 
 		}
 		// Room for all that follows, should the disk be nearly full.
 		reserve := draft.filePath("reserve")
-		if err := os.WriteFile(reserve, make([]byte, reserved), 0o600); err != nil {
+		if err := os.WriteFile(reserve, make([]byte, reservedSpace), 0o600); err != nil {
 			return err
 		}
 		got, err := ask(NewKeys{signing, agreement})
@@ -110,11 +110,11 @@ func (h Home) Enroll(ctx context.Context, ask func(NewKeys) (*Admitted, error)) 
 	})
 }
 
-// reserved is more than all files of a new home take, in bytes.
-const reserved = 256 << 10
+// reservedSpace is more than all files of a new home take, in bytes.
+const reservedSpace = 256 << 10
 
 // fillNode writes the files of a node. Its epochs it fetches from the first member it meets.
-func (h Home) fillNode(signing *keyring.SigningKey, agreement *keyring.AgreementKey, got *Admitted) error {
+func (h Home) fillNode(signing *keyring.SigningKey, agreement *keyring.AgreementKey, got *IssuedIdentity) error {
 	if err := os.MkdirAll(h.filePath("node"), 0o700); err != nil {
 		return err
 	}
@@ -135,11 +135,11 @@ func (h Home) fillNode(signing *keyring.SigningKey, agreement *keyring.Agreement
 	if err := h.writeNode(locker, signing, agreement, &pki.Issued{Chain: got.Chain, Credential: got.Credential}); err != nil {
 		return err
 	}
-	return h.createRest(got.Bundle, got.Config)
+	return h.writeCommonFiles(got.Bundle, got.Config)
 }
 
 // fillClient writes the files of a client.
-func (h Home) fillClient(signing *keyring.SigningKey, got *Admitted) error {
+func (h Home) fillClient(signing *keyring.SigningKey, got *IssuedIdentity) error {
 	return errors.Join(
 		h.writeClient(signing, got.Chain, rpcauth.TokenText(got.Token), got.RPCAddr),
 		h.writeFile(fileBundle, got.Bundle, 0o644),

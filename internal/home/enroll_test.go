@@ -16,7 +16,7 @@ import (
 )
 
 // admit issues what a keeper grants to an invited node, or to a client if it has grants.
-func admit(t *testing.T, keeper Home, keys NewKeys, grants ...rpcauth.Grant) *Admitted {
+func admit(t *testing.T, keeper Home, keys NewKeys, grants ...rpcauth.Grant) *IssuedIdentity {
 	t.Helper()
 	trust, err := keeper.loadTrust()
 	if err != nil {
@@ -27,7 +27,7 @@ func admit(t *testing.T, keeper Home, keys NewKeys, grants ...rpcauth.Grant) *Ad
 		t.Fatal(err)
 	}
 	now, public := time.Now(), keys.Signing.Public().(ed25519.PublicKey)
-	got := &Admitted{Bundle: trust.Bundle(), Knock: bytes.Repeat([]byte{7}, 32), Config: []byte("retry-join: [192.0.2.1]\n")}
+	got := &IssuedIdentity{Bundle: trust.Bundle(), Knock: bytes.Repeat([]byte{7}, 32), Config: []byte("retry-join: [192.0.2.1]\n")}
 	var issued *pki.Issued
 	if len(grants) > 0 {
 		issued, err = by.Client(pki.ClientRequest{Name: "alice", SigningKey: public}, now)
@@ -44,10 +44,10 @@ func admit(t *testing.T, keeper Home, keys NewKeys, grants ...rpcauth.Grant) *Ad
 	return got
 }
 
-func TestEnrolledHomesAreWhole(t *testing.T) {
+func TestEnrolledHomesAreComplete(t *testing.T) {
 	f := homes(t)
 	node := Home(filepath.Join(t.TempDir(), "new", "home"))
-	if err := node.Enroll(t.Context(), func(keys NewKeys) (*Admitted, error) { return admit(t, f.keeper, keys), nil }); err != nil {
+	if err := node.Enroll(t.Context(), func(keys NewKeys) (*IssuedIdentity, error) { return admit(t, f.keeper, keys), nil }); err != nil {
 		t.Fatal(err)
 	}
 	n, err := node.LoadNode(Unlock{}, time.Now())
@@ -59,7 +59,7 @@ func TestEnrolledHomesAreWhole(t *testing.T) {
 		t.Errorf("got node %q with epochs %v", n.Identity.Name, n.Keyring.Keyring().List())
 	}
 	client := Home(filepath.Join(t.TempDir(), "home"))
-	if err := client.Enroll(t.Context(), func(keys NewKeys) (*Admitted, error) { return admit(t, f.keeper, keys, "members:read"), nil }); err != nil {
+	if err := client.Enroll(t.Context(), func(keys NewKeys) (*IssuedIdentity, error) { return admit(t, f.keeper, keys, "members:read"), nil }); err != nil {
 		t.Fatal(err)
 	}
 	c, err := client.LoadClient(time.Now())
@@ -95,7 +95,7 @@ func TestKeeperIsNotAskedForAHomeThatCannotBeMade(t *testing.T) {
 				continue // not on this system
 			}
 		}
-		err := Home(at).Enroll(t.Context(), func(NewKeys) (*Admitted, error) {
+		err := Home(at).Enroll(t.Context(), func(NewKeys) (*IssuedIdentity, error) {
 			t.Errorf("%s: the keeper was asked", name)
 			return nil, errors.New("asked")
 		})
@@ -108,16 +108,16 @@ func TestKeeperIsNotAskedForAHomeThatCannotBeMade(t *testing.T) {
 func TestEnrollingThatFailsLeavesNothing(t *testing.T) {
 	f := homes(t)
 	refused := errors.New("refused")
-	for name, ask := range map[string]func(context.CancelFunc, NewKeys) (*Admitted, error){
-		"refused": func(context.CancelFunc, NewKeys) (*Admitted, error) { return nil, refused },
-		"interrupted": func(stop context.CancelFunc, keys NewKeys) (*Admitted, error) {
+	for name, ask := range map[string]func(context.CancelFunc, NewKeys) (*IssuedIdentity, error){
+		"refused": func(context.CancelFunc, NewKeys) (*IssuedIdentity, error) { return nil, refused },
+		"interrupted": func(stop context.CancelFunc, keys NewKeys) (*IssuedIdentity, error) {
 			stop()
 			return admit(t, f.keeper, keys), nil
 		},
 	} {
 		top := t.TempDir()
 		ctx, stop := context.WithCancel(t.Context())
-		err := Home(filepath.Join(top, "new", "home")).Enroll(ctx, func(keys NewKeys) (*Admitted, error) { return ask(stop, keys) })
+		err := Home(filepath.Join(top, "new", "home")).Enroll(ctx, func(keys NewKeys) (*IssuedIdentity, error) { return ask(stop, keys) })
 		if left, _ := os.ReadDir(top); err == nil || len(left) > 0 {
 			t.Errorf("%s: got %v, and %v is left", name, err, left)
 		}
@@ -126,7 +126,7 @@ func TestEnrollingThatFailsLeavesNothing(t *testing.T) {
 }
 
 // Scripts on a host that has enrolled need a client there.
-func TestNodeGetsAClientBesideIt(t *testing.T) {
+func TestClientCanBeEnrolledIntoANodeHome(t *testing.T) {
 	f := homes(t)
 	node := copyOf(t, f.node)
 	for cluster, want := range map[Home]error{f.keeper: nil, f.foreign: pki.ErrForeign} {
@@ -139,10 +139,10 @@ func TestNodeGetsAClientBesideIt(t *testing.T) {
 		}
 	}
 	refused := errors.New("refused")
-	if err := node.Enroll(t.Context(), func(NewKeys) (*Admitted, error) { return nil, refused }); !errors.Is(err, refused) || !node.HasNodeAlone() {
+	if err := node.Enroll(t.Context(), func(NewKeys) (*IssuedIdentity, error) { return nil, refused }); !errors.Is(err, refused) || !node.HasNodeAlone() {
 		t.Errorf("refused by the keeper: got %v", err)
 	}
-	ask := func(keys NewKeys) (*Admitted, error) {
+	ask := func(keys NewKeys) (*IssuedIdentity, error) {
 		if keys.Agreement != nil {
 			t.Error("it asks for a node")
 		}
@@ -156,8 +156,8 @@ func TestNodeGetsAClientBesideIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Key.Destroy()
-	if _, err := os.Stat(node.filePath("client.new")); c.Name != "alice" || NodeBeside(c) != "web-2" || err == nil {
-		t.Errorf("got client %q beside node %q; client.new: %v", c.Name, NodeBeside(c), err)
+	if _, err := os.Stat(node.filePath("client.new")); c.Name != "alice" || LocalNodeName(c) != "web-2" || err == nil {
+		t.Errorf("got client %q beside node %q; client.new: %v", c.Name, LocalNodeName(c), err)
 	}
 	if err := node.Enroll(t.Context(), ask); !errors.Is(err, ErrExists) {
 		t.Errorf("a second time: got %v, want %v", err, ErrExists)

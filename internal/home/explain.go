@@ -17,24 +17,24 @@ import (
 // What an operator does about a file that does not serve. Each is one sentence
 // with a command where there is one.
 const (
-	againNode   = "enroll this host again: `keeper: secgossip invite NAME` on a keeper, then `secgossip enroll` here once this home is moved away"
-	againKeeper = "issue this keeper again where the root is: `root: secgossip pki issue node NAME --role keeper --out DIR`"
-	againClient = "make a client: `keeper: secgossip invite --client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
-	oneWhole    = "this home was put together from several: copy one whole home here"
+	enrollNodeHint    = "enroll this host again: `keeper: secgossip invite NAME` on a keeper, then `secgossip enroll` here once this home is moved away"
+	reissueKeeperHint = "issue this keeper again where the root is: `root: secgossip pki issue node NAME --role keeper --out DIR`"
+	enrollClientHint  = "make a client: `keeper: secgossip invite --client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
+	mixedHomeHint     = "this home was put together from several: copy one whole home here"
 )
 
-// getFileAgainHint is how to come by the file called name once more.
-func (h Home) getFileAgainHint(name string) string {
+// recreateHint is how to come by the file called name once more.
+func (h Home) recreateHint(name string) string {
 	switch {
 	case strings.HasPrefix(name, "client/"), h.HasClientAlone():
-		return againClient
+		return enrollClientHint
 	case strings.HasPrefix(name, "ca/"):
 		return "restore ca/ from its backup, by `secgossip restore --root FILE` once the damaged one is moved away: nothing else brings the root back"
 	}
 	if h.HasRoot() || homeFileExists(h.filePath(fileIssuerCert)) {
-		return againKeeper
+		return reissueKeeperHint
 	}
-	return againNode
+	return enrollNodeHint
 }
 
 // explainFileError adds the next step to what is wrong with the file called name. The
@@ -45,14 +45,14 @@ func (h Home) explainFileError(name string, err error) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return h.missingFileError(name)
 	case errors.Is(err, pki.ErrExpired):
-		next = h.getFileAgainHint(name) + "; if the date here is wrong, set the clock"
+		next = h.recreateHint(name) + "; if the date here is wrong, set the clock"
 	case errors.Is(err, pki.ErrNotYetValid):
 		next = "set the clock of this host"
 	case errors.Is(err, pki.ErrRevoked):
-		next = h.getFileAgainHint(name)
+		next = h.recreateHint(name)
 	case errors.Is(err, pki.ErrForeign), errors.Is(err, pki.ErrUnknownSigner), errors.Is(err, pki.ErrMismatch),
 		errors.Is(err, keyring.ErrWrongKey):
-		next = oneWhole
+		next = mixedHomeHint
 	case errors.Is(err, keyring.ErrNewer):
 		next = "install the version of secgossip that wrote it, or a later one"
 	case errors.Is(err, keyring.ErrPermissions), errors.Is(err, fs.ErrPermission):
@@ -60,7 +60,7 @@ func (h Home) explainFileError(name string, err error) error {
 		if errors.Is(err, fs.ErrPermission) {
 			next = "run this as the user the home belongs to"
 		}
-		if name, ok := h.OfAnother(); ok {
+		if name, ok := h.OtherOwner(); ok {
 			next = fmt.Sprintf("run this as the user the home belongs to: sudo -u %s secgossip --home %s ...", name, shell.Quote(string(h)))
 		}
 	case errors.Is(err, keyring.ErrLockedMemory):
@@ -68,9 +68,9 @@ func (h Home) explainFileError(name string, err error) error {
 	case errors.As(err, new(syscall.Errno)): // the file may be whole
 		next = "try again; if that goes on, look at the disk and at the limit of open files: `dmesg | tail`, `ulimit -n`"
 	case strings.HasPrefix(name, "ca/"):
-		next = h.getFileAgainHint(name)
+		next = h.recreateHint(name)
 	default:
-		next = "restore it from a backup of this host, or " + h.getFileAgainHint(name)
+		next = "restore it from a backup of this host, or " + h.recreateHint(name)
 	}
 	return &Problem{Err: err, Next: next}
 }
@@ -85,14 +85,14 @@ func (h Home) damagedFileError(name string, err error) error {
 	return h.explainIdentityError(name, fmt.Errorf("%w: %w", keyring.ErrDamaged, err))
 }
 
-// strange says that a key is not the one its certificate and credential name.
-func (h Home) strange(name string) error {
+// keyMismatchError says that a key is not the one its certificate and credential name.
+func (h Home) keyMismatchError(name string) error {
 	return h.explainIdentityError(name, fmt.Errorf("%w: not the key that the certificate names", pki.ErrMismatch))
 }
 
-// Inner is a home that lies in this one, by its path; empty if there is none. `scp -r`
+// NestedHome is a home that lies in this one, by its path; empty if there is none. `scp -r`
 // makes such a one where the folder is there already.
-func (h Home) Inner() Home {
+func (h Home) NestedHome() Home {
 	entries, err := os.ReadDir(string(h))
 	if err != nil {
 		return ""
@@ -106,9 +106,9 @@ func (h Home) Inner() Home {
 	return ""
 }
 
-// aside are the folders of this home that hold a file, as node.old and node.new hold
+// foldersContaining are the folders of this home that hold a file, as node.old and node.new hold
 // node.crt while a node is renewed.
-func (h Home) aside(file string) (paths []string) {
+func (h Home) foldersContaining(file string) (paths []string) {
 	entries, _ := os.ReadDir(string(h)) // without any, there is nothing to name
 	for _, entry := range entries {
 		if path := h.filePath(entry.Name()); homeFileExists(filepath.Join(path, file)) {
@@ -124,11 +124,11 @@ func (h Home) missingFileError(name string) *Problem {
 	folder, _, inFolder := strings.Cut(name, "/")
 	var aside []string
 	if inFolder && !homeFileExists(h.filePath(folder)) {
-		aside = h.aside(folder + ".crt")
+		aside = h.foldersContaining(folder + ".crt")
 	}
 	switch {
-	case h.Inner() != "":
-		p.Next = fmt.Sprintf("a home was copied into this folder and not in its place: move what is in %s up", h.Inner())
+	case h.NestedHome() != "":
+		p.Next = fmt.Sprintf("a home was copied into this folder and not in its place: move what is in %s up", h.NestedHome())
 	case len(aside) > 0:
 		p.Next = fmt.Sprintf("a renewal may have stopped halfway: rename the right folder, %s, to %s",
 			strings.Join(aside, " or "), h.filePath(folder))
@@ -140,13 +140,13 @@ func (h Home) missingFileError(name string) *Problem {
 		p.Next = "commands need a client, and this home has a node alone: while its agent runs, root can look at it without one. For more, make a client: " +
 			"`keeper: secgossip invite --client NAME --grant GRANT` on a keeper, then `secgossip enroll` here"
 	case strings.HasPrefix(name, "client/") && !homeFileExists(h.filePath("client")):
-		p.Next = againClient
-	case strings.HasPrefix(name, "node/") && !homeFileExists(h.filePath("node")) && (h.Inside().used() || h.HasRoot() || !homeFileExists(h.filePath("client"))):
-		p.Next = "the folder node/ of this node is gone: put it back, or " + h.getFileAgainHint(name)
+		p.Next = enrollClientHint
+	case strings.HasPrefix(name, "node/") && !homeFileExists(h.filePath("node")) && (h.Inside().hasState() || h.HasRoot() || !homeFileExists(h.filePath("client"))):
+		p.Next = "the folder node/ of this node is gone: put it back, or " + h.recreateHint(name)
 	case strings.HasPrefix(name, "node/") && !homeFileExists(h.filePath("node")):
 		p.Next = "this is the home of a client, which calls agents and runs none. For a node, `keeper: secgossip invite NAME` on a keeper, then `secgossip --home DIR enroll` here"
 	default:
-		p.Next = "a part is missing: copy the whole home here again, or " + h.getFileAgainHint(name)
+		p.Next = "a part is missing: copy the whole home here again, or " + h.recreateHint(name)
 	}
 	return p
 }

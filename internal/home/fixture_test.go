@@ -28,7 +28,7 @@ type fixture struct {
 	foreign Home // cluster other: root, node web-1, operator
 }
 
-var shared = sync.OnceValues(func() (fixture, error) {
+var sharedFixture = sync.OnceValues(func() (fixture, error) {
 	dir, err := os.MkdirTemp("", "secgossip-home-test-")
 	if err != nil {
 		return fixture{}, err
@@ -46,14 +46,14 @@ var shared = sync.OnceValues(func() (fixture, error) {
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	if f, err := shared(); err == nil {
+	if f, err := sharedFixture(); err == nil {
 		os.RemoveAll(filepath.Dir(string(f.keeper)))
 	}
 	os.Exit(code)
 }
 
-// long leaves a test to `make full`: a passphrase takes a tenth of a second each time.
-func long(t *testing.T) {
+// skipIfShort leaves a test to `make full`: a passphrase takes a tenth of a second each time.
+func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -62,7 +62,7 @@ func long(t *testing.T) {
 
 func homes(t *testing.T) fixture {
 	t.Helper()
-	f, err := shared()
+	f, err := sharedFixture()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,8 +88,8 @@ func copyOf(t *testing.T, from Home) Home {
 	return Home(to)
 }
 
-// put puts the file called name of another home into h.
-func put(t *testing.T, h, from Home, name string) {
+// copyFile puts the file called name of another home into h.
+func copyFile(t *testing.T, h, from Home, name string) {
 	t.Helper()
 	content, err := os.ReadFile(from.filePath(name))
 	if err != nil {
@@ -100,8 +100,8 @@ func put(t *testing.T, h, from Home, name string) {
 	}
 }
 
-// tree says of everything below dir what it is: mode and content.
-func tree(t *testing.T, dir string) map[string]string {
+// snapshotTree says of everything below dir what it is: mode and content.
+func snapshotTree(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	files := make(map[string]string)
 	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
@@ -132,10 +132,10 @@ func tree(t *testing.T, dir string) map[string]string {
 	return files
 }
 
-// mustBe fails the test unless dir holds just what it held before.
-func mustBe(t *testing.T, dir string, before map[string]string) {
+// wantUnchanged fails the test unless dir holds just what it held before.
+func wantUnchanged(t *testing.T, dir string, before map[string]string) {
 	t.Helper()
-	if after := tree(t, dir); !maps.Equal(after, before) {
+	if after := snapshotTree(t, dir); !maps.Equal(after, before) {
 		t.Errorf("%s was changed: it holds %q, before %q", dir,
 			slices.Sorted(maps.Keys(after)), slices.Sorted(maps.Keys(before)))
 	}

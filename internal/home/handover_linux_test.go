@@ -16,8 +16,8 @@ import (
 // agentUser is a user that no account has.
 const agentUser = 61184
 
-// handed is a keeper's home that was handed over.
-func handed(t *testing.T) Home {
+// newHandedOverHome is a keeper's home that was handed over.
+func newHandedOverHome(t *testing.T) Home {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("only root hands over")
@@ -52,8 +52,8 @@ func handed(t *testing.T) Home {
 
 // Threat L12: the user that a home is handed to writes what an agent writes, and gets
 // nothing else of it, to read or to replace.
-func TestUserThatAHomeIsHandedToGetsWhatAnAgentWritesAndNoMore(t *testing.T) {
-	h := handed(t)
+func TestAgentUserCanAccessOnlyKeyringAndState(t *testing.T) {
+	h := newHandedOverHome(t)
 	do := func(line string) error {
 		cmd := exec.Command("sh", "-c", line)
 		cmd.Dir = "/"
@@ -101,8 +101,8 @@ func TestUserThatAHomeIsHandedToGetsWhatAnAgentWritesAndNoMore(t *testing.T) {
 
 // Root believes that user in nothing but the keyring, and only in a folder that it has
 // opened to that user alone.
-func TestRootTakesNoOtherFileOfThatUser(t *testing.T) {
-	h := handed(t)
+func TestRootAcceptsOnlyKeyringFromAgentUser(t *testing.T) {
+	h := newHandedOverHome(t)
 	chown := func(name string, uid, gid int) {
 		t.Helper()
 		if err := os.Lchown(h.filePath(name), uid, gid); err != nil {
@@ -141,7 +141,7 @@ func TestRootTakesNoOtherFileOfThatUser(t *testing.T) {
 
 // A link in the place of what is handed over would hand over something else.
 func TestHandingOverFollowsNoLinks(t *testing.T) {
-	h := handed(t)
+	h := newHandedOverHome(t)
 	precious := filepath.Join(filepath.Dir(string(h)), "precious")
 	for what, plant := range map[string]func() error{
 		"symbolic link for the keyring": func() error { return os.Symlink(precious, h.filePath(fileKeyring)) },
@@ -176,7 +176,7 @@ func TestHandingOverFollowsNoLinks(t *testing.T) {
 
 // What is in the runner's folder decides which programs run again: it is ours alone, or
 // it is not used.
-func TestRunnersFolderIsOursAlone(t *testing.T) {
+func TestRunnerFolderMustBePrivate(t *testing.T) {
 	h := Home(t.TempDir())
 	for range 2 { // it is made, and found
 		if err := h.Inside().MakeRunner(); err != nil {

@@ -27,9 +27,9 @@ func (d StateDir) HandOver(uid, gid int) error {
 	}
 	defer top.Close()
 	err = errors.Join(
-		letPass(top, gid),
-		handFolder(top, "node", 0, gid, func(fs.FileMode) fs.FileMode { return 0o770 | fs.ModeSticky }),
-		handFiles(top, uid, gid, fileKeyring, fileKeyringPrevious),
+		allowTraversal(top, gid),
+		chownFolder(top, "node", 0, gid, func(fs.FileMode) fs.FileMode { return 0o770 | fs.ModeSticky }),
+		chownFiles(top, uid, gid, fileKeyring, fileKeyringPrevious),
 	)
 	if err != nil {
 		return err
@@ -37,7 +37,7 @@ func (d StateDir) HandOver(uid, gid int) error {
 	if err := top.Mkdir(dirState, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if err := handFolder(top, dirState, uid, gid, func(fs.FileMode) fs.FileMode { return 0o700 }); err != nil {
+	if err := chownFolder(top, dirState, uid, gid, func(fs.FileMode) fs.FileMode { return 0o700 }); err != nil {
 		return err
 	}
 	state, err := fs.ReadDir(top.FS(), dirState)
@@ -50,20 +50,20 @@ func (d StateDir) HandOver(uid, gid int) error {
 			names = append(names, filepath.Join(dirState, entry.Name()))
 		}
 	}
-	return handFiles(top, uid, gid, names...)
+	return chownFiles(top, uid, gid, names...)
 }
 
-// letPass lets a group pass through the folder itself, if that is not open to everybody.
-func letPass(top *os.Root, gid int) error {
+// allowTraversal lets a group pass through the folder itself, if that is not open to everybody.
+func allowTraversal(top *os.Root, gid int) error {
 	if info, err := top.Stat("."); err != nil || info.Mode().Perm()&0o001 != 0 {
 		return err
 	}
-	return handFolder(top, ".", 0, gid, func(mode fs.FileMode) fs.FileMode { return mode | 0o010 })
+	return chownFolder(top, ".", 0, gid, func(mode fs.FileMode) fs.FileMode { return mode | 0o010 })
 }
 
-// handFolder gives a folder an owner, a group and a mode.
-func handFolder(top *os.Root, name string, uid, gid int, mode func(fs.FileMode) fs.FileMode) error {
-	folder, info, err := openExactly(top, name)
+// chownFolder gives a folder an owner, a group and a mode.
+func chownFolder(top *os.Root, name string, uid, gid int, mode func(fs.FileMode) fs.FileMode) error {
+	folder, info, err := openNoFollow(top, name)
 	if err != nil {
 		return err
 	}
@@ -75,11 +75,11 @@ func handFolder(top *os.Root, name string, uid, gid int, mode func(fs.FileMode) 
 	return errors.Join(folder.Chown(uid, gid), folder.Chmod(mode(info.Mode().Perm())))
 }
 
-// handFiles gives files to a user. One that is not there is no error; one with another
+// chownFiles gives files to a user. One that is not there is no error; one with another
 // name elsewhere is not handed over, for it may be anything.
-func handFiles(top *os.Root, uid, gid int, names ...string) error {
+func chownFiles(top *os.Root, uid, gid int, names ...string) error {
 	for _, name := range names {
-		file, info, err := openExactly(top, name)
+		file, info, err := openNoFollow(top, name)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
@@ -98,8 +98,8 @@ func handFiles(top *os.Root, uid, gid int, names ...string) error {
 	return nil
 }
 
-// openExactly opens what has this name itself, not what a link leads to.
-func openExactly(top *os.Root, name string) (*os.File, fs.FileInfo, error) {
+// openNoFollow opens what has this name itself, not what a link leads to.
+func openNoFollow(top *os.Root, name string) (*os.File, fs.FileInfo, error) {
 	named, err := top.Lstat(name)
 	if err != nil {
 		return nil, nil, err

@@ -9,7 +9,7 @@ import (
 )
 
 // Folders on two file systems may have one number.
-func TestHolderOfALockHasThisHomeAndNoOther(t *testing.T) {
+func TestLockedByDistinguishesFileSystems(t *testing.T) {
 	var homes []Home
 	for range 2 {
 		disk := t.TempDir()

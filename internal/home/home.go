@@ -89,7 +89,7 @@ func (h Home) filePath(name string) string {
 	if below, ok := strings.CutPrefix(name, "client/"); ok {
 		return disk.Locate(h.clientFolder(), below)
 	}
-	return disk.Locate(string(h), h.afterReseal(name))
+	return disk.Locate(string(h), h.redirectAfterReseal(name))
 }
 
 // clientFolder is replaced by itself: who uses a client may write there alone.

@@ -27,12 +27,12 @@ type NodeOrder struct {
 	// be used on that host; none makes no client.
 	Grants []rpcauth.Grant
 
-	Unlisted Unlisted
+	OnUnlisted UnlistedFunc
 }
 
-// Unlisted is told why a client that was issued will not be in the list of this home: it may be
+// UnlistedFunc is told why a client that was issued will not be in the list of this home: it may be
 // on a file system that is read-only.
-type Unlisted func(error)
+type UnlistedFunc func(error)
 
 // ClientOrder asks for a home for a client.
 type ClientOrder struct {
@@ -45,7 +45,7 @@ type ClientOrder struct {
 
 	StateDir StateDir // that home's; empty: in it
 
-	Unlisted Unlisted
+	OnUnlisted UnlistedFunc
 }
 
 // Passphrase returns the passphrase of the root's key, as it was typed or read from a
@@ -90,7 +90,7 @@ func (h Home) IssueNode(ctx context.Context, target Home, order NodeOrder, ask P
 	}
 	defer ring.Keyring().Destroy()
 	var token []byte
-	err = target.buildBeside(ctx, func(draft Home) error {
+	err = target.buildAtomically(ctx, func(draft Home) error {
 		by, err := draft.createNode(order, ring.Keyring(), by, now)
 		if err != nil {
 			return fmt.Errorf("making node %q: %w", order.Name, err)
@@ -101,10 +101,10 @@ func (h Home) IssueNode(ctx context.Context, target Home, order NodeOrder, ask P
 				return fmt.Errorf("making client %q: %w", order.Name, err)
 			}
 		}
-		return draft.createRest(bundle, order.Config)
+		return draft.writeCommonFiles(bundle, order.Config)
 	})
 	if err == nil && token != nil {
-		h.listToken(token, order.Unlisted)
+		h.recordToken(token, order.OnUnlisted)
 	}
 	return err
 }
@@ -136,7 +136,7 @@ func (h Home) IssueClient(ctx context.Context, target Home, order ClientOrder, a
 		return err
 	}
 	var token []byte
-	err = target.buildBeside(ctx, func(draft Home) error {
+	err = target.buildAtomically(ctx, func(draft Home) error {
 		client := rpcauth.TokenRequest{Subject: order.Name, Grants: order.Grants, Life: order.Life, Final: order.Final}
 		if token, err = draft.createClient(client, order.RPCAddr, by, now); err != nil {
 			return fmt.Errorf("making client %q: %w", order.Name, err)
@@ -144,13 +144,13 @@ func (h Home) IssueClient(ctx context.Context, target Home, order ClientOrder, a
 		return draft.writeFile(fileBundle, bundle, 0o644)
 	})
 	if err == nil {
-		h.listToken(token, order.Unlisted)
+		h.recordToken(token, order.OnUnlisted)
 	}
 	return err
 }
 
-// loadStanding returns the trust of this home, with the trust lists and revocations that its agent has stored.
-func (h Home) loadStanding(dir StateDir, now time.Time) (*pki.Trust, error) {
+// loadTrustWithRevocations returns the trust of this home, with the trust lists and revocations that its agent has stored.
+func (h Home) loadTrustWithRevocations(dir StateDir, now time.Time) (*pki.Trust, error) {
 	trust, err := h.loadTrust()
 	if err == nil {
 		trust.SetRevoked(h.readKnownCluster(dir, trust, now).Revoked())
@@ -198,16 +198,16 @@ func (h Home) LoadIssuer(unlock Unlock, trust *pki.Trust) (*pki.Authority, error
 	if err != nil {
 		return nil, h.explainSealed(o, fileIssuerKey, err)
 	}
-	return h.authority(trust, fileIssuerCert, key)
+	return h.loadAuthority(trust, fileIssuerCert, key)
 }
 
-// authority returns the authority of a key and of its certificate in the file name.
-func (h Home) authority(trust *pki.Trust, name string, key *keyring.SigningKey) (*pki.Authority, error) {
+// loadAuthority returns the authority of a key and of its certificate in the file name.
+func (h Home) loadAuthority(trust *pki.Trust, name string, key *keyring.SigningKey) (*pki.Authority, error) {
 	cert, err := os.ReadFile(h.filePath(name))
 	if err != nil {
 		return nil, h.explainFileError(name, err)
 	}
-	by, err := authority(trust, cert, key)
+	by, err := newAuthority(trust, cert, key)
 	if err != nil {
 		return nil, h.explainFileError(name, fmt.Errorf("%q: %w", h.filePath(name), err))
 	}

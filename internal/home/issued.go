@@ -16,8 +16,8 @@ import (
 // in the folder of the runner, because the home may be read-only for the agent.
 func (h Home) issuedTokens() tokenlist.Folder { return tokenlist.Folder(h.filePath(dirIssued)) }
 
-// listToken notes a token that was issued, for IssuedTokens.
-func (h Home) listToken(token []byte, unlisted Unlisted) {
+// recordToken notes a token that was issued, for IssuedTokens.
+func (h Home) recordToken(token []byte, unlisted UnlistedFunc) {
 	if err := h.issuedTokens().Add(token); err != nil && unlisted != nil {
 		unlisted(err)
 	}
@@ -59,7 +59,7 @@ func (h Home) TokensByCommands(now time.Time) ([]*rpcauth.Token, error) {
 
 // ClientSince returns when this home issued a client of this name that still counts. It returns zero if there is none.
 func (h Home) ClientSince(dir StateDir, name pki.Name, now time.Time) time.Time {
-	trust, err := h.loadStanding(dir, now)
+	trust, err := h.loadTrustWithRevocations(dir, now)
 	if err != nil {
 		return time.Time{}
 	}

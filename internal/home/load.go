@@ -74,13 +74,13 @@ func (h Home) LoadNodeThen(dir StateDir, unlock Unlock, inMemory bool, settle fu
 	if err != nil {
 		return nil, err
 	}
-	issuer := h.showIssuer(trust, now)
+	issuer := h.addCurrentIssuer(trust, now)
 	if inMemory {
 		if err = checkInMemory(issued.credential); err != nil {
 			return nil, err
 		}
 	}
-	if err = h.moveIn(dir, o, trust, inMemory); err != nil {
+	if err = h.copyKeyringToStateDir(dir, o, trust, inMemory); err != nil {
 		return nil, err
 	}
 	if settle != nil {
@@ -104,7 +104,7 @@ func (h Home) LoadNodeThen(dir StateDir, unlock Unlock, inMemory bool, settle fu
 	}
 	o.SealOnly()
 	n := &Node{Trust: trust, Keyring: ring, Credential: issued.credential, Issuer: issuer, home: h, locker: o.Locker}
-	n.certificate.Store(issued.own)
+	n.certificate.Store(issued.certificate)
 	n.Identity = secgossip.Identity{
 		Name:        issued.credential.Name,
 		Credential:  issued.raw,
@@ -126,8 +126,8 @@ func (n *Node) Destroy() {
 	}
 }
 
-// Fresh is what Reread has found in order and nobody uses yet.
-type Fresh struct {
+// VerifiedIdentity is what Reread has found in order and nobody uses yet.
+type VerifiedIdentity struct {
 	Raw        []byte // the credential, as signed
 	Credential *pki.Credential
 	use        func() error
@@ -136,29 +136,29 @@ type Fresh struct {
 // Use brings it into use: the roots and the certificate in use are then the new ones;
 // the new credential is the caller's to use. Its error, which changes nothing, is not to
 // be expected.
-func (f *Fresh) Use() error { return f.use() }
+func (f *VerifiedIdentity) Use() error { return f.use() }
 
 // Renewed checks a certificate and a credential that were issued for this node and its keys.
 // It changes nothing.
-func (n *Node) Renewed(certificate, credential []byte, now time.Time) (*Fresh, error) {
+func (n *Node) Renewed(certificate, credential []byte, now time.Time) (*VerifiedIdentity, error) {
 	issued, err := n.home.checkIssued(Files{Certificate: certificate, Credential: credential}, n.Trust, n.Identity.Signing, n.Identity.Agreement.Public(), now)
 	if err != nil {
 		return nil, err
 	}
 	if issued.credential.Name != n.Identity.Name {
-		return nil, n.home.strange(fileNodeCred)
+		return nil, n.home.keyMismatchError(fileNodeCred)
 	}
-	return &Fresh{issued.raw, issued.credential, func() error { n.certificate.Store(issued.own); return nil }}, nil
+	return &VerifiedIdentity{issued.raw, issued.credential, func() error { n.certificate.Store(issued.certificate); return nil }}, nil
 }
 
 // Current is what this node was issued with when it was loaded.
-func (n *Node) Current() *Fresh {
-	return &Fresh{n.Identity.Credential, n.Credential, func() error { return nil }}
+func (n *Node) Current() *VerifiedIdentity {
+	return &VerifiedIdentity{n.Identity.Credential, n.Credential, func() error { return nil }}
 }
 
 // Reread checks bundle, certificate and credential as they are now, which must be of the
 // same node and keys. It changes nothing.
-func (n *Node) Reread(files Files, now time.Time) (*Fresh, error) {
+func (n *Node) Reread(files Files, now time.Time) (*VerifiedIdentity, error) {
 	trust, err := n.home.parseBundle(files.Bundle)
 	if err != nil {
 		return nil, err
@@ -168,7 +168,7 @@ func (n *Node) Reread(files Files, now time.Time) (*Fresh, error) {
 		return nil, err
 	}
 	if issued.credential.Name != n.Identity.Name {
-		return nil, n.home.strange(fileNodeCred)
+		return nil, n.home.keyMismatchError(fileNodeCred)
 	}
 	use := func() error {
 		if err := n.Trust.Replace(files.Bundle); err != nil {
@@ -179,38 +179,38 @@ func (n *Node) Reread(files Files, now time.Time) (*Fresh, error) {
 			// credential that then does not verify.
 			_, _ = n.Trust.AddIssuer(issuer, now)
 		}
-		n.certificate.Store(issued.own)
+		n.certificate.Store(issued.certificate)
 		return nil
 	}
-	return &Fresh{issued.raw, issued.credential, use}, nil
+	return &VerifiedIdentity{issued.raw, issued.credential, use}, nil
 }
 
-// issued is what an authority has signed for a node.
-type issued struct {
-	own        *tls.Certificate
-	raw        []byte // the credential, as signed
-	credential *pki.Credential
+// nodeIdentity is what an authority has signed for a node.
+type nodeIdentity struct {
+	certificate *tls.Certificate
+	raw         []byte // the credential, as signed
+	credential  *pki.Credential
 }
 
 // checkIssued checks certificate and credential of the node with these keys. trust
 // learns the issuer beside the certificate.
-func (h Home) checkIssued(files Files, trust *pki.Trust, signing crypto.Signer, agreement [32]byte, now time.Time) (issued, error) {
+func (h Home) checkIssued(files Files, trust *pki.Trust, signing crypto.Signer, agreement [32]byte, now time.Time) (nodeIdentity, error) {
 	own, err := lockedCertificate(files.Certificate, signing)
 	if err != nil {
-		return issued{}, h.damagedFileError(fileNodeCert, err)
+		return nodeIdentity{}, h.damagedFileError(fileNodeCert, err)
 	}
 	raw := files.Credential
 	credential, err := h.checkNode(trust, own, raw, now)
 	if err != nil {
-		return issued{}, err
+		return nodeIdentity{}, err
 	}
 	if !credential.SigningKey.Equal(signing.Public().(ed25519.PublicKey)) {
-		return issued{}, h.strange(fileSigningKey)
+		return nodeIdentity{}, h.keyMismatchError(fileSigningKey)
 	}
 	if credential.AgreementKey != agreement {
-		return issued{}, h.strange(fileAgreementKey)
+		return nodeIdentity{}, h.keyMismatchError(fileAgreementKey)
 	}
-	return issued{own: own, raw: raw, credential: credential}, nil
+	return nodeIdentity{certificate: own, raw: raw, credential: credential}, nil
 }
 
 // checkNode holds certificate and credential against the roots and each other.
@@ -285,7 +285,7 @@ func (h Home) LoadClient(now time.Time) (*Client, error) {
 		return nil, h.explainIdentityError(fileClientCert, err)
 	}
 	if !identity.Key.Equal(key.Public()) {
-		return nil, h.strange(fileClientKey)
+		return nil, h.keyMismatchError(fileClientKey)
 	}
 	token, err := h.readToken()
 	if err != nil {
@@ -350,7 +350,7 @@ func (h Home) readText(name string) (string, error) {
 // method because package home exports the type.
 func SigningToken(c *Client, now time.Time) ([]byte, error) {
 	if c == nil {
-		return nil, &Problem{Err: fmt.Errorf("%w: only a client can sign this", ErrMissing), Next: againClient}
+		return nil, &Problem{Err: fmt.Errorf("%w: only a client can sign this", ErrMissing), Next: enrollClientHint}
 	}
 	if err := c.CheckToken(now); err != nil {
 		return nil, err
@@ -450,7 +450,7 @@ func (h Home) parseBundle(bundle []byte) (*pki.Trust, error) {
 	return trust, nil
 }
 
-func (h Home) openKeyring(dir StateDir, o opener) (*keyring.File, error) {
+func (h Home) openKeyring(dir StateDir, o unlocker) (*keyring.File, error) {
 	ring, err := keyring.OpenFile(dir.statePath(fileKeyring), o.Locker)
 	if err != nil {
 		return nil, h.explainSealed(o, fileKeyring, err)

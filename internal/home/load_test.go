@@ -42,7 +42,7 @@ func eachFile(t *testing.T, test func(t *testing.T, h Home, name string, load fu
 	}
 }
 
-func TestWhatIsMadeLoads(t *testing.T) {
+func TestNewHomesLoad(t *testing.T) {
 	f := homes(t)
 	keeper, err := f.keeper.LoadNode(Unlock{}, time.Now())
 	if err != nil {
@@ -72,7 +72,7 @@ func TestWhatIsMadeLoads(t *testing.T) {
 
 func TestOnlyTheOwnerReadsSecrets(t *testing.T) {
 	f := homes(t)
-	for name, state := range tree(t, string(f.keeper)) {
+	for name, state := range snapshotTree(t, string(f.keeper)) {
 		mode := strings.Fields(state)[0]
 		want := "drwx------"
 		switch {
@@ -89,7 +89,7 @@ func TestOnlyTheOwnerReadsSecrets(t *testing.T) {
 }
 
 // The root never travels, nor does a keeper's issuer, nor a client's key.
-func TestNobodyGetsWhatIsNotTheirs(t *testing.T) {
+func TestIssuedHomesContainNoForeignSecrets(t *testing.T) {
 	f := homes(t)
 	for h, not := range map[Home][]string{
 		f.node:   {"ca", "client", fileIssuerCert, fileIssuerKey},
@@ -229,7 +229,7 @@ func tokenError(t *testing.T, h Home) error {
 // Parts of another cluster, one at a time: none passes unnoticed.
 func TestPartsOfAnotherClusterAreRefused(t *testing.T) {
 	eachFile(t, func(t *testing.T, h Home, name string, load func(Home) error) {
-		put(t, h, homes(t).foreign, name)
+		copyFile(t, h, homes(t).foreign, name)
 		err := load(h)
 		if err == nil && name == fileClientToken {
 			err = tokenError(t, h)
@@ -243,7 +243,7 @@ func TestPartsOfAnotherClusterAreRefused(t *testing.T) {
 // The same with parts of another host of this cluster; the bundle is everybody's.
 func TestPartsOfAnotherHostAreRefused(t *testing.T) {
 	eachFile(t, func(t *testing.T, h Home, name string, load func(Home) error) {
-		put(t, h, homes(t).keeper, name)
+		copyFile(t, h, homes(t).keeper, name)
 		err := load(h)
 		if err == nil && name == fileClientToken {
 			err = tokenError(t, h)
@@ -264,7 +264,7 @@ func TestPartsOfAnotherHostAreRefused(t *testing.T) {
 func TestAWholeForeignNodeIsRefused(t *testing.T) {
 	h := copyOf(t, homes(t).node)
 	for _, name := range nodeFiles[1:] {
-		put(t, h, homes(t).foreign, name)
+		copyFile(t, h, homes(t).foreign, name)
 	}
 	wantHint(t, loadNode(h), pki.ErrForeign, "copy one whole home here")
 }
@@ -353,7 +353,7 @@ func TestATokenForAnotherKeyOfTheSameNameIsSeen(t *testing.T) {
 	if err := f.keeper.IssueClient(t.Context(), again, order, refuseToAsk, time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	put(t, h, again, fileClientToken)
+	copyFile(t, h, again, fileClientToken)
 	wantHint(t, tokenError(t, h), pki.ErrMismatch, "copy one whole home here")
 }
 
@@ -411,7 +411,7 @@ func TestAKeyringThatWasHalfWrittenIsReadFromBefore(t *testing.T) {
 	}
 }
 
-func TestMissingHomesSayHowToMakeOne(t *testing.T) {
+func TestMissingHomeHasAHint(t *testing.T) {
 	h := Home(filepath.Join(t.TempDir(), "home"))
 	for what, err := range map[string]error{"node": loadNode(h), "client": loadClient(h)} {
 		t.Run(what, func(t *testing.T) { wantHint(t, err, ErrMissing, "`secgossip init --cluster NAME --node NAME`") })
@@ -429,17 +429,17 @@ func TestAHomeInAHomeIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantHint(t, loadNode(outer), ErrMissing, "move what is in "+inner+" up")
-	if got := outer.Inner(); got != Home(inner) {
+	if got := outer.NestedHome(); got != Home(inner) {
 		t.Errorf("got %q", got)
 	}
-	if got := f.keeper.Inner(); got != "" {
+	if got := f.keeper.NestedHome(); got != "" {
 		t.Errorf("a home as it is made: got %q", got)
 	}
 }
 
 func TestOneAgentAtATime(t *testing.T) {
 	h := Home(t.TempDir())
-	before := tree(t, string(h))
+	before := snapshotTree(t, string(h))
 	first, err := h.Lock()
 	if err != nil {
 		t.Fatal(err)
@@ -455,7 +455,7 @@ func TestOneAgentAtATime(t *testing.T) {
 		t.Fatalf("after the first has ended: got %v", err)
 	}
 	defer again.Close()
-	mustBe(t, string(h), before)
+	wantUnchanged(t, string(h), before)
 	if _, err := Home(filepath.Join(string(h), "nothing")).Lock(); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("got %v, want %v", err, fs.ErrNotExist)
 	}
@@ -463,13 +463,13 @@ func TestOneAgentAtATime(t *testing.T) {
 
 // An agent that is killed while it starts a process leaves its lock with that for a
 // moment.
-func TestLockWaitsForOneThatIsAboutToBeLetGo(t *testing.T) {
+func TestLockWaitsBrieflyForRelease(t *testing.T) {
 	h := Home(t.TempDir())
 	first, err := h.Lock()
 	if err != nil {
 		t.Fatal(err)
 	}
-	timer := time.AfterFunc(lockTime/20, func() { first.Close() })
+	timer := time.AfterFunc(lockTimeout/20, func() { first.Close() })
 	defer timer.Stop()
 	second, err := h.Lock()
 	if err != nil {
@@ -478,7 +478,7 @@ func TestLockWaitsForOneThatIsAboutToBeLetGo(t *testing.T) {
 	second.Close()
 }
 
-func TestTheHomeIsFoundWhereTheDocumentsSay(t *testing.T) {
+func TestDefaultHomeMatchesTheDocs(t *testing.T) {
 	t.Setenv("SECGOSSIP_HOME", filepath.Join("some", "where"))
 	if got, err := Default(); err != nil || got != Home(filepath.Join("some", "where")) {
 		t.Errorf("got %q, %v, want $SECGOSSIP_HOME", got, err)
@@ -496,10 +496,10 @@ func TestTheHomeIsFoundWhereTheDocumentsSay(t *testing.T) {
 
 func TestOwnCredentialsHaveALimit(t *testing.T) {
 	h := Home(t.TempDir())
-	if err := errors.Join(os.Mkdir(h.filePath("node"), 0o700), os.WriteFile(h.filePath(fileNodeCred), make([]byte, maxIssued+1), 0o600)); err != nil {
+	if err := errors.Join(os.Mkdir(h.filePath("node"), 0o700), os.WriteFile(h.filePath(fileNodeCred), make([]byte, maxIdentityFile+1), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.readOwn(fileNodeCred); !errors.Is(err, keyring.ErrTooLarge) {
+	if _, err := h.readNodeFile(fileNodeCred); !errors.Is(err, keyring.ErrTooLarge) {
 		t.Errorf("got %v, want %v", err, keyring.ErrTooLarge)
 	}
 }

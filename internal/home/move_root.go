@@ -57,12 +57,12 @@ func (h Home) checkRootCopy(path string, passphrase []byte) error {
 	if err != nil {
 		return fmt.Errorf("%s, which has to hold the root: %w", path, err)
 	}
-	defer wipeKey(files)
+	defer wipeEntries(files)
 	own, err := os.ReadFile(h.filePath(fileRootKey))
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(files, func(f backedUp) bool { return f.name == fileRootKey && bytes.Equal(f.content, own) }) {
+	if !slices.ContainsFunc(files, func(f backupEntry) bool { return f.name == fileRootKey && bytes.Equal(f.content, own) }) {
 		return &Problem{Err: fmt.Errorf("%s has another root than this home, or none: nothing was removed", path), Next: "name a new file"}
 	}
 	return nil

@@ -14,7 +14,7 @@ import (
 
 // Whatever moment it is killed at, the file or the home has the whole root, and the same command goes on.
 func TestKilledMoveLosesNoRoot(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	h := copyOf(t, homes(t).keeper)
 	to := filepath.Join(t.TempDir(), "root.backup")
 	order := BackupOrder{Passphrase: []byte(passphrase), WorkFactor: 15, StateDir: h.Inside()}
@@ -51,7 +51,7 @@ func TestKilledMoveLosesNoRoot(t *testing.T) {
 }
 
 // A damaged copy, or half of one, is none.
-func TestRootStaysBesideADamagedCopy(t *testing.T) {
+func TestRootKeyIsKeptIfTheBackupIsDamaged(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
 	order := BackupOrder{Passphrase: []byte(passphrase), WorkFactor: 15, StateDir: h.Inside()}
 	sealed, err := h.Backup(order, time.Now())
@@ -73,7 +73,7 @@ func TestRootStaysBesideADamagedCopy(t *testing.T) {
 
 // The process was killed while it used the root of a backup.
 func TestStartOfTheAgentRemovesABorrowedRoot(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	h := copyOf(t, homes(t).keeper)
 	to := filepath.Join(t.TempDir(), "root.backup")
 	order := BackupOrder{Passphrase: []byte(passphrase), WorkFactor: 15, StateDir: h.Inside()}

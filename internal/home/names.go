@@ -27,7 +27,7 @@ func checkBan(known *secgossip.Known, kind pki.Kind, name pki.Name) error {
 		flag = "--client "
 	}
 	return &Problem{
-		Err:  fmt.Errorf("%s %q is banned, by keeper %s since %s (%q): no member would accept it", kind, name, ban.Keeper, date(ban.Issued), ban.Reason),
+		Err:  fmt.Errorf("%s %q is banned, by keeper %s since %s (%q): no member would accept it", kind, name, ban.Keeper, formatDate(ban.Issued), ban.Reason),
 		Next: fmt.Sprintf("lift the ban by `secgossip unban %s%s`, then issue it; or use another name", flag, name),
 	}
 }
@@ -41,13 +41,13 @@ func (h Home) Holder(dir StateDir, name pki.Name, now time.Time) string {
 	}
 	if raw, err := os.ReadFile(h.filePath(fileNodeCred)); err == nil {
 		if own, err := trust.ReadVerified(raw); err == nil && own.Name == name {
-			return "this host, since " + date(own.NotBefore.Add(pki.Backdate))
+			return "this host, since " + formatDate(own.NotBefore.Add(pki.Backdate))
 		}
 	}
 	if at, since, ok := h.readKnownCluster(dir, trust, now).Holder(name); ok {
-		return fmt.Sprintf("the host at %s, since %s", at, date(since))
+		return fmt.Sprintf("the host at %s, since %s", at, formatDate(since))
 	}
 	return ""
 }
 
-func date(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
+func formatDate(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }

@@ -17,8 +17,8 @@ type NarrowOrder struct {
 	Grants []rpcauth.Grant // what is left of its grants
 	Unlock Unlock          // opens the files of this home
 
-	StateDir StateDir
-	Unlisted Unlisted
+	StateDir   StateDir
+	OnUnlisted UnlistedFunc
 }
 
 // NarrowToken writes a token with fewer grants to a new file at path, and returns the token. The former token stays
@@ -42,7 +42,7 @@ func (h Home) NarrowToken(path string, order NarrowOrder, ask Passphrase, now ti
 	case slices.Equal(order.Grants, former.Grants):
 		return nil, errors.New("these are the grants that the token has: nothing was changed")
 	}
-	trust, err := h.loadStanding(order.StateDir, now)
+	trust, err := h.loadTrustWithRevocations(order.StateDir, now)
 	if err != nil {
 		return nil, err
 	}
@@ -59,6 +59,6 @@ func (h Home) NarrowToken(path string, order NarrowOrder, ask Passphrase, now ti
 	} else if err != nil {
 		return nil, err
 	}
-	h.listToken(issued.Token, order.Unlisted)
+	h.recordToken(issued.Token, order.OnUnlisted)
 	return rpcauth.InspectToken(issued.Token)
 }

@@ -25,8 +25,8 @@ type Files struct {
 func (h Home) ReadFiles(dir StateDir) (Files, error) {
 	files, err := h.readFiles()
 	if err == nil && dir != "" && dir != h.Inside() {
-		files.Bundle = extended(files.Bundle, dir)
-		files = h.renewedIn(dir, files)
+		files.Bundle = mergeStateBundle(files.Bundle, dir)
+		files = h.preferRenewed(dir, files)
 	}
 	return files, err
 }
@@ -37,21 +37,21 @@ func (h Home) readFiles() (Files, error) {
 	if f.Bundle, err = h.readBundle(); err != nil {
 		return Files{}, err
 	}
-	if f.Certificate, err = h.readOwn(fileNodeCert); err != nil {
+	if f.Certificate, err = h.readNodeFile(fileNodeCert); err != nil {
 		return Files{}, err
 	}
-	f.Credential, err = h.readOwn(fileNodeCred)
+	f.Credential, err = h.readNodeFile(fileNodeCred)
 	return f, err
 }
 
-// maxIssued bounds what is read of a certificate with its issuer's, or of a credential,
+// maxIdentityFile bounds what is read of a certificate with its issuer's, or of a credential,
 // in bytes. They have less than 3 KiB.
-const maxIssued = 16 << 10
+const maxIdentityFile = 16 << 10
 
-// readOwn reads a file of node/ that says who we are. It must be root's or our own, and
+// readNodeFile reads a file of node/ that says who we are. It must be root's or our own, and
 // writable for nobody else: the user to whom root hands node/ over may not choose which of
 // the cluster's nodes this host is.
-func (h Home) readOwn(name string) ([]byte, error) {
+func (h Home) readNodeFile(name string) ([]byte, error) {
 	path := h.filePath(name)
 	// Before it is opened: a pipe by this name must not make us wait.
 	info, err := os.Lstat(path)
@@ -74,9 +74,9 @@ func (h Home) readOwn(name string) ([]byte, error) {
 	if err != nil {
 		return nil, h.explainFileError(name, err)
 	}
-	content, err := io.ReadAll(io.LimitReader(file, maxIssued+1))
-	if err == nil && len(content) > maxIssued {
-		err = fmt.Errorf("%q: %w: %d bytes are allowed", path, keyring.ErrTooLarge, maxIssued)
+	content, err := io.ReadAll(io.LimitReader(file, maxIdentityFile+1))
+	if err == nil && len(content) > maxIdentityFile {
+		err = fmt.Errorf("%q: %w: %d bytes are allowed", path, keyring.ErrTooLarge, maxIdentityFile)
 	}
 	if err != nil {
 		return nil, h.explainFileError(name, err)
@@ -84,14 +84,14 @@ func (h Home) readOwn(name string) ([]byte, error) {
 	return content, nil
 }
 
-// Public is what can be known of a home's node without a key.
-type Public struct {
+// PublicIdentity is what can be known of a home's node without a key.
+type PublicIdentity struct {
 	Trust *pki.Trust
 	Name  pki.Name // of the node
 }
 
 // LoadPublic reads and checks what of this home's node is no secret.
-func (h Home) LoadPublic(dir StateDir, now time.Time) (*Public, error) {
+func (h Home) LoadPublic(dir StateDir, now time.Time) (*PublicIdentity, error) {
 	files, err := h.ReadFiles(dir)
 	if err != nil {
 		return nil, err
@@ -104,7 +104,7 @@ func (h Home) LoadPublic(dir StateDir, now time.Time) (*Public, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Public{Trust: trust, Name: name}, nil
+	return &PublicIdentity{Trust: trust, Name: name}, nil
 }
 
 // Signer is who signs in the name of a home's node.
@@ -137,7 +137,7 @@ func (h Home) Signer(dir StateDir) (Signer, error) {
 
 // Reread checks the files as they are now, which must be of the same cluster and node.
 // What it returns brings them into use; until then nothing has changed.
-func (p *Public) Reread(h Home, files Files, now time.Time) (use func() error, err error) {
+func (p *PublicIdentity) Reread(h Home, files Files, now time.Time) (use func() error, err error) {
 	trust, err := h.parseBundle(files.Bundle)
 	if err != nil {
 		return nil, err

@@ -44,16 +44,16 @@ const (
 	nodeOld = "node.old"
 )
 
-// isExchanged reports whether that was killed between its two renames.
-func (h Home) isExchanged() bool {
-	return !homeFileExists(h.raw("node")) && homeFileExists(h.raw(nodeOld)) && homeFileExists(h.raw(nodeNew))
+// isResealInterrupted reports whether that was killed between its two renames.
+func (h Home) isResealInterrupted() bool {
+	return !homeFileExists(h.rawPath("node")) && homeFileExists(h.rawPath(nodeOld)) && homeFileExists(h.rawPath(nodeNew))
 }
 
-func (h Home) raw(name string) string { return filepath.Join(string(h), name) }
+func (h Home) rawPath(name string) string { return filepath.Join(string(h), name) }
 
-// afterReseal returns where a file lies then.
-func (h Home) afterReseal(name string) string {
-	if top, below, _ := strings.Cut(name, "/"); top == "node" && h.isExchanged() {
+// redirectAfterReseal returns where a file lies then.
+func (h Home) redirectAfterReseal(name string) string {
+	if top, below, _ := strings.Cut(name, "/"); top == "node" && h.isResealInterrupted() {
 		return path.Join(nodeNew, below)
 	}
 	return name
@@ -61,29 +61,29 @@ func (h Home) afterReseal(name string) string {
 
 // finishReseal puts that right.
 func (h Home) finishReseal() error {
-	if h.isExchanged() {
-		if err := errors.Join(os.Rename(h.raw(nodeNew), h.raw("node")), disk.SyncFolder(string(h))); err != nil {
+	if h.isResealInterrupted() {
+		if err := errors.Join(os.Rename(h.rawPath(nodeNew), h.rawPath("node")), disk.SyncFolder(string(h))); err != nil {
 			return err
 		}
 	}
-	if !homeFileExists(h.raw("node")) {
+	if !homeFileExists(h.rawPath("node")) {
 		return nil
 	}
 	var problems []error
-	for _, left := range []string{h.raw(nodeNew), h.raw(nodeOld)} {
-		if homeFileExists(left) && h.isOfReseal(left) {
+	for _, left := range []string{h.rawPath(nodeNew), h.rawPath(nodeOld)} {
+		if homeFileExists(left) && h.isResealLeftover(left) {
 			problems = append(problems, os.RemoveAll(left))
 		}
 	}
 	return errors.Join(problems...)
 }
 
-// isOfReseal reports whether a folder is what an earlier release has left, and no operator's.
-func (h Home) isOfReseal(folder string) bool {
+// isResealLeftover reports whether a folder is what an earlier release has left, and no operator's.
+func (h Home) isResealLeftover(folder string) bool {
 	theirs, err := os.Stat(filepath.Join(folder, path.Base(fileNodeCert)))
 	if err != nil {
 		return errors.Is(err, os.ErrNotExist) // half-filled, or half-removed
 	}
-	ours, err := os.Stat(h.raw(fileNodeCert))
+	ours, err := os.Stat(h.rawPath(fileNodeCert))
 	return err == nil && os.SameFile(ours, theirs)
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// killed returns copies of a home: each is what a kill at one step of the transactions of do leaves.
-func killed(t *testing.T, h Home, do func() error) (all []Home) {
+// crashSnapshots returns copies of a home: each is what a kill at one step of the transactions of do leaves.
+func crashSnapshots(t *testing.T, h Home, do func() error) (all []Home) {
 	t.Helper()
 	stop := disk.Observe(func(string) error {
 		all = append(all, copyOf(t, h))
@@ -33,15 +33,15 @@ func killed(t *testing.T, h Home, do func() error) (all []Home) {
 	return append(all, h)
 }
 
-// eachWay calls look with a home as a reader finds it, and after the next start of an agent.
-func eachWay(t *testing.T, h Home, look func(when string)) {
+// beforeAndAfterRecovery calls look with a home as a reader finds it, and after the next start of an agent.
+func beforeAndAfterRecovery(t *testing.T, h Home, look func(when string)) {
 	t.Helper()
 	look("to a reader")
 	if err := errors.Join(h.Recover(h.Inside()), h.Sweep(h.Inside())); err != nil {
 		t.Error(err)
 	}
 	look("after the next start")
-	if left := tree(t, string(h)); len(left) > 0 {
+	if left := snapshotTree(t, string(h)); len(left) > 0 {
 		for name := range left {
 			if base := filepath.Base(name); base == disk.ListName || filepath.Ext(base) == disk.StagedSuffix || base == nodeNew || base == nodeOld {
 				t.Errorf("%s is left", name)
@@ -52,13 +52,13 @@ func eachWay(t *testing.T, h Home, look func(when string)) {
 
 // A kill at any step leaves a node that one secret opens: the one before or the new one.
 func TestKilledResealLeavesANodeThatOpens(t *testing.T) {
-	before, after := Unlock{}, unlocks(t)["classic"]
+	before, after := Unlock{}, unlockMethods(t)["classic"]
 	h := copyOf(t, homes(t).keeper)
 	opened := make(map[bool]int)
-	for i, at := range killed(t, h, func() error { _, err := h.Reseal(h.Inside(), before, after); return err }) {
+	for i, at := range crashSnapshots(t, h, func() error { _, err := h.Reseal(h.Inside(), before, after); return err }) {
 		isNew := loadBy(at, after) == nil
 		opened[isNew]++
-		eachWay(t, at, func(when string) {
+		beforeAndAfterRecovery(t, at, func(when string) {
 			good, other := before, after
 			if isNew {
 				good, other = after, before
@@ -93,18 +93,18 @@ func homesTrust(t *testing.T, h Home) *pki.Trust {
 
 // What a reseal of an earlier release has left when it was killed opens as well, and goes.
 func TestExchangeOfAnEarlierReleaseIsFinished(t *testing.T) {
-	before, after := Unlock{}, unlocks(t)["classic"]
+	before, after := Unlock{}, unlockMethods(t)["classic"]
 	f := homes(t)
 	resealed := copyOf(t, f.keeper)
 	reseal(t, resealed, before, after)
 	fill := func(h Home) error { // files that are no secret were linked
-		err := os.CopyFS(h.raw(nodeNew), os.DirFS(resealed.raw("node")))
+		err := os.CopyFS(h.rawPath(nodeNew), os.DirFS(resealed.rawPath("node")))
 		for _, name := range []string{"node.crt", "node.cred", "issuer.crt"} {
-			path := filepath.Join(h.raw(nodeNew), name)
-			err = errors.Join(err, os.Remove(path), os.Link(filepath.Join(h.raw("node"), name), path))
+			path := filepath.Join(h.rawPath(nodeNew), name)
+			err = errors.Join(err, os.Remove(path), os.Link(filepath.Join(h.rawPath("node"), name), path))
 		}
 		for _, name := range []string{"signing.key.age", "agreement.key.age", "issuer.key.age", "keyring.age", "keyring.age.prev"} {
-			err = errors.Join(err, os.Chmod(filepath.Join(h.raw(nodeNew), name), 0o600))
+			err = errors.Join(err, os.Chmod(filepath.Join(h.rawPath(nodeNew), name), 0o600))
 		}
 		return err
 	}
@@ -113,14 +113,14 @@ func TestExchangeOfAnEarlierReleaseIsFinished(t *testing.T) {
 		do   func(h Home) error
 		want Unlock
 	}{
-		{"an empty folder", func(h Home) error { return os.Mkdir(h.raw(nodeNew), 0o700) }, before},
+		{"an empty folder", func(h Home) error { return os.Mkdir(h.rawPath(nodeNew), 0o700) }, before},
 		{"some files", func(h Home) error {
-			return os.WriteFile(filepath.Join(h.raw(nodeNew), "signing.key.age"), []byte("half"), 0o600)
+			return os.WriteFile(filepath.Join(h.rawPath(nodeNew), "signing.key.age"), []byte("half"), 0o600)
 		}, before},
-		{"all files", func(h Home) error { return errors.Join(os.RemoveAll(h.raw(nodeNew)), fill(h)) }, before},
-		{"the first rename", func(h Home) error { return os.Rename(h.raw("node"), h.raw(nodeOld)) }, after},
-		{"the second rename", func(h Home) error { return os.Rename(h.raw(nodeNew), h.raw("node")) }, after},
-		{"a part of the old folder", func(h Home) error { return os.Remove(filepath.Join(h.raw(nodeOld), "keyring.age")) }, after},
+		{"all files", func(h Home) error { return errors.Join(os.RemoveAll(h.rawPath(nodeNew)), fill(h)) }, before},
+		{"the first rename", func(h Home) error { return os.Rename(h.rawPath("node"), h.rawPath(nodeOld)) }, after},
+		{"the second rename", func(h Home) error { return os.Rename(h.rawPath(nodeNew), h.rawPath("node")) }, after},
+		{"a part of the old folder", func(h Home) error { return os.Remove(filepath.Join(h.rawPath(nodeOld), "keyring.age")) }, after},
 	}
 	for last := range steps {
 		h := copyOf(t, f.keeper)
@@ -129,7 +129,7 @@ func TestExchangeOfAnEarlierReleaseIsFinished(t *testing.T) {
 				t.Fatalf("%s: %v", step.name, err)
 			}
 		}
-		eachWay(t, h, func(when string) {
+		beforeAndAfterRecovery(t, h, func(when string) {
 			if err := loadBy(h, steps[last].want); err != nil {
 				t.Errorf("killed after %s, %s: %v", steps[last].name, when, err)
 			}
@@ -140,10 +140,10 @@ func TestExchangeOfAnEarlierReleaseIsFinished(t *testing.T) {
 // An operator exchanges a node by the same names: nothing of that is removed.
 func TestFolderOfAnOperatorStays(t *testing.T) {
 	h := copyOf(t, homes(t).node)
-	if err := errors.Join(os.CopyFS(h.raw(nodeNew), os.DirFS(homes(t).keeper.raw("node"))), h.Recover(h.Inside())); err != nil {
+	if err := errors.Join(os.CopyFS(h.rawPath(nodeNew), os.DirFS(homes(t).keeper.rawPath("node"))), h.Recover(h.Inside())); err != nil {
 		t.Fatal(err)
 	}
-	if !homeFileExists(filepath.Join(h.raw(nodeNew), "node.crt")) {
+	if !homeFileExists(filepath.Join(h.rawPath(nodeNew), "node.crt")) {
 		t.Error("the new node that an operator has copied here was removed")
 	}
 }
@@ -161,8 +161,8 @@ func TestKilledRenewalLeavesOneIdentity(t *testing.T) {
 		Name: "web-2", SigningKey: former.Credential.SigningKey, AgreementKey: former.Credential.AgreementKey, Life: 2 * NodeLife,
 	})
 	renewed := Files{Certificate: pki.EncodeCertificates(issued.Chain), Credential: issued.Credential}
-	for i, at := range killed(t, h, func() error { return h.KeepRenewed(h.Inside(), renewed, time.Now()) }) {
-		eachWay(t, at, func(when string) {
+	for i, at := range crashSnapshots(t, h, func() error { return h.KeepRenewed(h.Inside(), renewed, time.Now()) }) {
+		beforeAndAfterRecovery(t, at, func(when string) {
 			files, err := at.ReadFiles(at.Inside())
 			if err != nil {
 				t.Fatal(err)
@@ -187,7 +187,7 @@ func TestKilledRenewalLeavesOneClient(t *testing.T) {
 	}
 	defer c.Key.Destroy()
 	chain, token := renewClient(t, f.keeper, c, now)
-	renewed, err := issuedAgain(c, chain, token, now)
+	renewed, err := withRenewedIdentity(c, chain, token, now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,8 +196,8 @@ func TestKilledRenewalLeavesOneClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer files.Close()
-	for i, at := range killed(t, h, func() error { return files.Write(renewed) }) {
-		eachWay(t, at, func(when string) {
+	for i, at := range crashSnapshots(t, h, func() error { return files.Write(renewed) }) {
+		beforeAndAfterRecovery(t, at, func(when string) {
 			c, err := at.LoadClient(now)
 			if err != nil {
 				t.Fatalf("step %d, %s: %v", i, when, err)
@@ -231,11 +231,11 @@ func runSuccession(h Home, order SuccessionOrder, tell func([][]byte) error) (er
 	return next.Finish(tell, time.Now())
 }
 
-func tellNobody([][]byte) error { return nil }
+func skipNotification([][]byte) error { return nil }
 
 // While an agent does not know that the old root has ended, it presents what that has signed. A home that knew would
 // refuse all agents.
-func TestAgentHearsOfTheNewRootBeforeItsHome(t *testing.T) {
+func TestAgentReceivesNewRootBeforeHomeChanges(t *testing.T) {
 	h, told := copyOf(t, homes(t).keeper), false
 	refused := errors.New("interrupted")
 	for _, answer := range []error{refused, nil} {
@@ -255,14 +255,14 @@ func TestAgentHearsOfTheNewRootBeforeItsHome(t *testing.T) {
 }
 
 // Whoever interrupts the command after that types the same again, with the passphrase of the former root.
-func TestReplacingAnotherRootGoesOnAfterItsEnd(t *testing.T) {
+func TestRepeatingAFinishedRotationChangesNothing(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
-	if err := rotateRoot(h, tellNobody); err != nil {
+	if err := rotateRoot(h, skipNotification); err != nil {
 		t.Fatal(err)
 	}
 	const third = "yet another horse battery staple"
 	rotate := func(old, next string) ([16]byte, error) {
-		err := runSuccession(h, SuccessionOrder{Root: ask(old), NewRoot: ask(next), Again: true}, tellNobody)
+		err := runSuccession(h, SuccessionOrder{Root: ask(old), NewRoot: ask(next), Again: true}, skipNotification)
 		newest, _ := homesTrust(t, h).NewestRoot()
 		return newest, err
 	}
@@ -279,15 +279,15 @@ func TestReplacingAnotherRootGoesOnAfterItsEnd(t *testing.T) {
 }
 
 // What a home says of its roots and the root that it has change together, whenever a rotation is killed.
-func TestKilledRotationLeavesTheRootsOfOneTime(t *testing.T) {
+func TestKilledRotationLeavesBundleAndRootKeyConsistent(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
 	oldKey, err := os.ReadFile(h.filePath(fileRootKey))
 	if err != nil {
 		t.Fatal(err)
 	}
 	reached := make(map[string]Home)
-	for i, at := range killed(t, h, func() error { return rotateRoot(h, tellNobody) }) {
-		eachWay(t, at, func(when string) {
+	for i, at := range crashSnapshots(t, h, func() error { return rotateRoot(h, skipNotification) }) {
+		beforeAndAfterRecovery(t, at, func(when string) {
 			trust := homesTrust(t, at)
 			replaced := trust.IsRootReplaced()
 			key, err := os.ReadFile(at.filePath(fileRootKey))
@@ -306,7 +306,7 @@ func TestKilledRotationLeavesTheRootsOfOneTime(t *testing.T) {
 	if len(reached) != 3 {
 		t.Fatalf("got the states %q", slices.Sorted(maps.Keys(reached)))
 	}
-	long(t)
+	skipIfShort(t)
 	for state, at := range reached {
 		checkRotation(t, state, at)
 	}
@@ -315,7 +315,7 @@ func TestKilledRotationLeavesTheRootsOfOneTime(t *testing.T) {
 // The agent of a home may write that the new root counts before the command does, and earlier releases wrote the
 // files one by one.
 func TestRootIsFoundWhereARotationStopped(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	done, began := copyOf(t, homes(t).keeper), Home("")
 	if err := rotateRoot(done, func([][]byte) error { began = copyOf(t, done); return nil }); err != nil {
 		t.Fatal(err)
@@ -326,7 +326,7 @@ func TestRootIsFoundWhereARotationStopped(t *testing.T) {
 	} {
 		h := copyOf(t, began)
 		for _, name := range files {
-			put(t, h, done, name)
+			copyFile(t, h, done, name)
 		}
 		if len(files) > 1 {
 			if err := os.Remove(h.filePath(fileNextRootKey)); err != nil {
@@ -343,7 +343,7 @@ func checkRotation(t *testing.T, state string, h Home) {
 	t.Helper()
 	checkBackedUpRoot(t, h, homes(t).node, state)
 	if trust := homesTrust(t, h); !trust.IsRootReplaced() || h.HasNextRoot() {
-		if err := rotateRoot(h, tellNobody); err != nil {
+		if err := rotateRoot(h, skipNotification); err != nil {
 			t.Errorf("%s: the next rotation: %v", state, err)
 		}
 	}
@@ -366,7 +366,7 @@ func checkBackedUpRoot(t *testing.T, h, node Home, when string) {
 		return
 	}
 	to := copyOf(t, node)
-	put(t, to, h, fileBundle)
+	copyFile(t, to, h, fileBundle)
 	if err := to.RestoreRoot(RestoreOrder{bytes.NewReader(sealed), []byte(text)}); err != nil {
 		t.Errorf("%s: restoring the root: %v", when, err)
 		return

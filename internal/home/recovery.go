@@ -61,12 +61,12 @@ type RecoveryOrder struct {
 	Deliver func(list []byte, evictions [][]byte) error
 }
 
-// Recovered reports the changes that Recovery.Sign has made to the home.
-type Recovered struct{ HasNewClient, HadClient, IsNewKeeper bool }
+// RecoveryResult reports the changes that Recovery.Sign has made to the home.
+type RecoveryResult struct{ HasNewClient, HadClient, IsNewKeeper bool }
 
 // Sign signs the trust list with the root key in this home, and delivers it. Then it creates a client if the list has
 // ended the client of this home, and makes this host a keeper if no keeper stays. After an error it can be called again.
-func (r *Recovery) Sign(order RecoveryOrder, ask Passphrase) (done Recovered, err error) {
+func (r *Recovery) Sign(order RecoveryOrder, ask Passphrase) (done RecoveryResult, err error) {
 	root, err := r.home.unlockRoot(r.trust, ask)
 	if err != nil {
 		return done, err
@@ -110,7 +110,7 @@ func (r *Recovery) hasListedClient() bool {
 
 // EndedKeys returns the issuing keys, and the keys of those tokens, that the trust lists of this host have ended.
 func (h Home) EndedKeys(dir StateDir, tokens []*rpcauth.Token, now time.Time) (ended []ed25519.PublicKey) {
-	trust, err := h.loadStanding(dir, now)
+	trust, err := h.loadTrustWithRevocations(dir, now)
 	if err != nil {
 		return nil
 	}

@@ -73,7 +73,7 @@ func TestRenewedIdentityIsInUseAfterReload(t *testing.T) {
 }
 
 // A renewal that does not belong to this node leaves everything as it was.
-func TestReloadOfWhatDoesNotBelongChangesNothing(t *testing.T) {
+func TestReloadOfForeignIdentityChangesNothing(t *testing.T) {
 	f := homes(t)
 	loaded, err := f.node.LoadNode(Unlock{}, time.Now())
 	if err != nil {

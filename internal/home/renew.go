@@ -40,15 +40,15 @@ func (h Home) renewedFiles(dir StateDir, renewed Files, now time.Time) ([]disk.F
 	if _, err := h.checkPublic(renewed, trust, now); err != nil {
 		return nil, err
 	}
-	if err := sameNode(trust, files.Credential, renewed.Credential); err != nil {
+	if err := checkSameNode(trust, files.Credential, renewed.Credential); err != nil {
 		return nil, h.explainIdentityError(fileNodeCred, err)
 	}
 	return append(changed, disk.File{Name: fileNodeCert, Content: renewed.Certificate}, disk.File{Name: fileNodeCred, Content: renewed.Credential}), nil
 }
 
-// sameNode reports whether two credentials, which were verified, are of one node with one pair
+// checkSameNode reports whether two credentials, which were verified, are of one node with one pair
 // of keys.
-func sameNode(trust *pki.Trust, one, other []byte) error {
+func checkSameNode(trust *pki.Trust, one, other []byte) error {
 	a, err := trust.ReadVerified(one)
 	if err != nil {
 		return err
@@ -63,16 +63,16 @@ func sameNode(trust *pki.Trust, one, other []byte) error {
 	return nil
 }
 
-// renewedIn returns the files with the certificate and credential in dir, if they are of the
+// preferRenewed returns the files with the certificate and credential in dir, if they are of the
 // same node and keys and end later. Others are left there from a home that was here before.
-func (h Home) renewedIn(dir StateDir, files Files) Files {
-	certificate, certErr := Home(dir).readOwn(fileNodeCert)
-	credential, credErr := Home(dir).readOwn(fileNodeCred)
+func (h Home) preferRenewed(dir StateDir, files Files) Files {
+	certificate, certErr := Home(dir).readNodeFile(fileNodeCert)
+	credential, credErr := Home(dir).readNodeFile(fileNodeCred)
 	trust, err := pki.ParseBundle(files.Bundle)
-	if errors.Join(certErr, credErr, err) != nil || sameNode(trust, files.Credential, credential) != nil {
+	if errors.Join(certErr, credErr, err) != nil || checkSameNode(trust, files.Credential, credential) != nil {
 		return files
 	}
-	if endOf(certificate).Before(endOf(files.Certificate)) {
+	if certificateExpiry(certificate).Before(certificateExpiry(files.Certificate)) {
 		return files
 	}
 	return Files{files.Bundle, certificate, credential}
@@ -86,7 +86,7 @@ func (h Home) StartTime(dir StateDir, now time.Time) time.Time {
 	if err != nil {
 		return now
 	}
-	end := endOf(files.Certificate)
+	end := certificateExpiry(files.Certificate)
 	if trust, err := pki.ParseBundle(files.Bundle); err == nil {
 		// An earlier release, killed between two writes, has left a credential that ends before it.
 		if own, err := trust.ReadVerified(files.Credential); err == nil && own.NotAfter.Before(end) {
@@ -99,8 +99,8 @@ func (h Home) StartTime(dir StateDir, now time.Time) time.Time {
 	return now
 }
 
-// endOf returns when the certificate in a PEM text ends; zero if there is none.
-func endOf(text []byte) time.Time {
+// certificateExpiry returns when the certificate in a PEM text ends; zero if there is none.
+func certificateExpiry(text []byte) time.Time {
 	certs, err := pki.ParseCertificates(text)
 	if err != nil {
 		return time.Time{}

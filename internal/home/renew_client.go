@@ -16,9 +16,9 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// ErrNotKept says that the files of a client cannot be replaced now: they are read-only, or
+// ErrNotReplaceable says that the files of a client cannot be replaced now: they are read-only, or
 // another process replaces them.
-var ErrNotKept = errors.New("cannot be replaced now")
+var ErrNotReplaceable = errors.New("cannot be replaced now")
 
 // ClientFiles are the files of a client while they are renewed. No other process does so
 // meanwhile.
@@ -34,19 +34,19 @@ func OpenClientFiles(c *Client) (*ClientFiles, error) {
 		path := c.home.filePath(name)
 		real, err := filepath.EvalSymlinks(path)
 		if err == nil {
-			err = errors.Join(mayReplace(path), mayReplace(real))
+			err = errors.Join(checkCanReplace(path), checkCanReplace(real))
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%q %w: %w", c.home.filePath(name), ErrNotKept, err)
+			return nil, fmt.Errorf("%q %w: %w", c.home.filePath(name), ErrNotReplaceable, err)
 		}
 	}
 	lock, err := lockFolder(c.home.clientFolder())
 	if err != nil {
-		return nil, fmt.Errorf("%q %w: %w", c.home.filePath(fileClientCert), ErrNotKept, err)
+		return nil, fmt.Errorf("%q %w: %w", c.home.filePath(fileClientCert), ErrNotReplaceable, err)
 	}
 	if isIdentityReplaced(c) {
 		lock.Close()
-		return nil, fmt.Errorf("%q %w: another client has come in its place", c.home.filePath(fileClientCert), ErrNotKept)
+		return nil, fmt.Errorf("%q %w: another client has come in its place", c.home.filePath(fileClientCert), ErrNotReplaceable)
 	}
 	return &ClientFiles{c.home, lock}, nil
 }
@@ -118,12 +118,12 @@ func RenewedClient(c *Client, answer []byte, now time.Time) (*Client, error) {
 	if got.Refusal != enroll.Granted {
 		return nil, fmt.Errorf("refused by a keeper: %q", got.Detail)
 	}
-	return issuedAgain(c, got.Chain, got.Token, now)
+	return withRenewedIdentity(c, got.Chain, got.Token, now)
 }
 
-// issuedAgain returns the client with another certificate and token. Both must be valid, have the same name and key,
+// withRenewedIdentity returns the client with another certificate and token. Both must be valid, have the same name and key,
 // and count under the trust lists that the client holds.
-func issuedAgain(c *Client, chain [][]byte, token []byte, now time.Time) (*Client, error) {
+func withRenewedIdentity(c *Client, chain [][]byte, token []byte, now time.Time) (*Client, error) {
 	own, err := lockedCertificate(pki.EncodeCertificates(chain), c.Key)
 	if err != nil {
 		return nil, err
@@ -172,7 +172,7 @@ func RereadClient(c *Client, now time.Time) *Client {
 	if err != nil {
 		return c
 	}
-	if again, err := issuedAgain(c, raw, token, now); err == nil {
+	if again, err := withRenewedIdentity(c, raw, token, now); err == nil {
 		return again
 	}
 	return c

@@ -51,7 +51,7 @@ func TestRenewedClientIsInItsFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	chain, token := renewClient(t, f.keeper, before, now)
-	renewed, err := issuedAgain(before, chain, token, now)
+	renewed, err := withRenewedIdentity(before, chain, token, now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func TestRenewedClientIsInItsFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if second, err := OpenClientFiles(before); !errors.Is(err, ErrNotKept) {
+	if second, err := OpenClientFiles(before); !errors.Is(err, ErrNotReplaceable) {
 		t.Errorf("two renew it at once: %v (%v)", second, err)
 	}
 	if err := os.WriteFile(h.filePath(fileClientToken+".new"), []byte("half"), 0o600); err != nil { // of one that was killed
@@ -96,9 +96,9 @@ func TestFilesOfAnotherClientAreNotReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	put(t, h, f.keeper, fileClientCert)
-	if files, err := OpenClientFiles(former); !errors.Is(err, ErrNotKept) {
-		t.Errorf("got %v and %v, want %v", files, err, ErrNotKept)
+	copyFile(t, h, f.keeper, fileClientCert)
+	if files, err := OpenClientFiles(former); !errors.Is(err, ErrNotReplaceable) {
+		t.Errorf("got %v and %v, want %v", files, err, ErrNotReplaceable)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestClientWorksWithEitherFileRenewed(t *testing.T) {
 			t.Fatal(err)
 		}
 		chain, token := renewClient(t, f.keeper, c, now)
-		renewed, err := issuedAgain(c, chain, token, now)
+		renewed, err := withRenewedIdentity(c, chain, token, now)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -125,7 +125,7 @@ func TestClientWorksWithEitherFileRenewed(t *testing.T) {
 			t.Fatal(err)
 		}
 		files.Close()
-		put(t, h, f.client, lost)
+		copyFile(t, h, f.client, lost)
 		if c, err = h.LoadClient(now); err == nil {
 			err = c.CheckToken(now)
 		}
@@ -135,7 +135,7 @@ func TestClientWorksWithEitherFileRenewed(t *testing.T) {
 	}
 }
 
-func TestClientTakesNoOthersCertificate(t *testing.T) {
+func TestClientRejectsIdentityOfAnotherClient(t *testing.T) {
 	f := homes(t)
 	now := time.Now()
 	alice, err := f.client.LoadClient(now)
@@ -148,10 +148,10 @@ func TestClientTakesNoOthersCertificate(t *testing.T) {
 	}
 	chain, token := renewClient(t, f.keeper, alice, now)
 	others, othersToken := renewClient(t, f.keeper, operator, now)
-	if c, err := issuedAgain(alice, others, token, now); err == nil {
+	if c, err := withRenewedIdentity(alice, others, token, now); err == nil {
 		t.Errorf("the certificate of %s was taken", c.Name)
 	}
-	if _, err := issuedAgain(alice, chain, othersToken, now); err == nil || !strings.Contains(err.Error(), "operator") {
+	if _, err := withRenewedIdentity(alice, chain, othersToken, now); err == nil || !strings.Contains(err.Error(), "operator") {
 		t.Errorf("the token of another client: got %v", err)
 	}
 }

@@ -23,7 +23,7 @@ func (h Home) RenewIssuer(dir StateDir, unlock Unlock, ask Passphrase, now time.
 			Next: "name a backup that has it by --root-file",
 		}
 	}
-	trust, err := h.loadStanding(dir, now)
+	trust, err := h.loadTrustWithRevocations(dir, now)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -32,7 +32,7 @@ func (h Home) RenewIssuer(dir StateDir, unlock Unlock, ask Passphrase, now time.
 		return time.Time{}, err
 	}
 	defer by.Signer().(*keyring.SigningKey).Destroy()
-	years, err := h.issuerYears(by, ask, now)
+	years, err := h.signIssuerCertificates(by, ask, now)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -43,8 +43,8 @@ func (h Home) RenewIssuer(dir StateDir, unlock Unlock, ask Passphrase, now time.
 	return certs[len(certs)-1].NotAfter, h.replaceFiles(func() ([]disk.File, error) { return []disk.File{{Name: fileIssuerCert, Content: years}}, nil })
 }
 
-// issuerYears returns the certificates of an issuer for the years to come, in PEM.
-func (h Home) issuerYears(by *pki.Authority, ask Passphrase, now time.Time) ([]byte, error) {
+// signIssuerCertificates returns the certificates of an issuer for the years to come, in PEM.
+func (h Home) signIssuerCertificates(by *pki.Authority, ask Passphrase, now time.Time) ([]byte, error) {
 	root, err := h.issuingAuthority(by.Trust(), Unlock{}, true, ask)
 	if err != nil {
 		return nil, err
@@ -54,10 +54,10 @@ func (h Home) issuerYears(by *pki.Authority, ask Passphrase, now time.Time) ([]b
 	return pki.EncodeCertificates(years.Chain), err
 }
 
-// showIssuer has trust know the certificate that the issuer of this keeper uses now, for others to
+// addCurrentIssuer has trust know the certificate that the issuer of this keeper uses now, for others to
 // learn. The one beside the node's own certificate may be that of the year before. It returns the id of
 // the issuer's key.
-func (h Home) showIssuer(trust *pki.Trust, now time.Time) (id [16]byte) {
+func (h Home) addCurrentIssuer(trust *pki.Trust, now time.Time) (id [16]byte) {
 	text, err := os.ReadFile(h.filePath(fileIssuerCert))
 	if err != nil {
 		return id // it is no keeper

@@ -72,7 +72,7 @@ func TestOnlyARenewalOfThisNodeIsKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Destroy()
-	before := tree(t, string(h))
+	before := snapshotTree(t, string(h))
 	keeper, err := f.keeper.readFiles()
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +90,7 @@ func TestOnlyARenewalOfThisNodeIsKept(t *testing.T) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
-	if after := tree(t, string(h)); len(after) != len(before) || after[fileNodeCred] != before[fileNodeCred] {
+	if after := snapshotTree(t, string(h)); len(after) != len(before) || after[fileNodeCred] != before[fileNodeCred] {
 		t.Error("the home was changed")
 	}
 }

@@ -31,10 +31,10 @@ func (h Home) Reseal(dir StateDir, from, to Unlock) (with string, err error) {
 	if _, err := os.Stat(h.filePath(fileNodeCert)); err != nil {
 		return "", h.explainFileError(fileNodeCert, err)
 	}
-	if err := checkOurs(h.filePath("node")); err != nil {
+	if err := checkOwner(h.filePath("node")); err != nil {
 		return "", &Problem{Err: err, Next: "run this as that user: the agent could not read what another makes"}
 	}
-	if h.inNode(to.PassphraseFile) || h.inNode(to.IdentityFile) {
+	if h.isInNodeFolder(to.PassphraseFile) || h.isInNodeFolder(to.IdentityFile) {
 		return "", &Problem{
 			Err:  errors.New("what is to open the files lies among them"),
 			Next: "put it elsewhere, best on other storage: a copy of this folder would open itself",
@@ -52,7 +52,7 @@ func (h Home) Reseal(dir StateDir, from, to Unlock) (with string, err error) {
 	defer locker.Destroy()
 	defer clear(opener.Content)
 	err = h.replaceFiles(func() ([]disk.File, error) {
-		files, err := h.resealed(dir, o, locker)
+		files, err := h.reencryptFiles(dir, o, locker)
 		return append(files, opener), err
 	})
 	if err == nil && dir != h.Inside() {
@@ -62,8 +62,8 @@ func (h Home) Reseal(dir StateDir, from, to Unlock) (with string, err error) {
 	return locker.String(), err
 }
 
-// inNode reports whether a file lies in node/, whatever it is called.
-func (h Home) inNode(file string) bool {
+// isInNodeFolder reports whether a file lies in node/, whatever it is called.
+func (h Home) isInNodeFolder(file string) bool {
 	if file == "" {
 		return false
 	}
@@ -94,8 +94,8 @@ func (h Home) newLocker(to Unlock) (opener disk.File, locker *keyring.Locker, er
 	return opener, locker, err
 }
 
-// resealed returns the sealed files of node/, sealed with something else.
-func (h Home) resealed(dir StateDir, o opener, locker *keyring.Locker) (files []disk.File, err error) {
+// reencryptFiles returns the sealed files of node/, sealed with something else.
+func (h Home) reencryptFiles(dir StateDir, o unlocker, locker *keyring.Locker) (files []disk.File, err error) {
 	add := func(path string, names ...string) error {
 		sealed, err := os.ReadFile(path)
 		if err != nil {

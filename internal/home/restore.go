@@ -24,8 +24,8 @@ type RestoreOrder struct {
 	Passphrase []byte // as it was typed or read from a file
 }
 
-// Restored says what came back.
-type Restored struct {
+// RestoreResult says what came back.
+type RestoreResult struct {
 	Cluster pki.Name
 	Node    pki.Name // empty: the home of a client
 	Made    time.Time
@@ -38,7 +38,7 @@ type Restored struct {
 // Restore makes a home at h, with all that a backup holds. A keeper's certificates that have ended
 // since are renewed, for the same keys. It overwrites nothing, and leaves nothing when it fails or
 // ctx ends.
-func (h Home) Restore(ctx context.Context, order RestoreOrder, now time.Time) (*Restored, error) {
+func (h Home) Restore(ctx context.Context, order RestoreOrder, now time.Time) (*RestoreResult, error) {
 	if err := errors.Join(h.checkReplaceable(), h.CheckVacant()); err != nil {
 		return nil, err
 	}
@@ -46,9 +46,9 @@ func (h Home) Restore(ctx context.Context, order RestoreOrder, now time.Time) (*
 	if err != nil {
 		return nil, err
 	}
-	defer wipeKey(files)
-	restored := &Restored{Made: about.Made}
-	err = h.buildBeside(ctx, func(draft Home) error {
+	defer wipeEntries(files)
+	restored := &RestoreResult{Made: about.Made}
+	err = h.buildAtomically(ctx, func(draft Home) error {
 		if err := draft.unpack(files); err != nil {
 			return err
 		}
@@ -63,13 +63,13 @@ func (h Home) Restore(ctx context.Context, order RestoreOrder, now time.Time) (*
 		if err := errors.Join(os.MkdirAll(draft.Inside().State(), 0o700), os.MkdirAll(draft.Inside().Runner(), 0o700)); err != nil {
 			return err
 		}
-		return draft.revive(restored, order.Passphrase, now)
+		return draft.renewRestored(restored, order.Passphrase, now)
 	})
 	if err != nil {
 		return nil, err
 	}
-	if homeFileExists(h.filePath(fileOpener)) {
-		restored.Opener = h.filePath(fileOpener)
+	if homeFileExists(h.filePath(fileRestoredUnlock)) {
+		restored.Opener = h.filePath(fileRestoredUnlock)
 	}
 	return restored, nil
 }
@@ -83,7 +83,7 @@ func (h Home) restoreRoot(order RestoreOrder, borrowed bool) error {
 	if err != nil {
 		return err
 	}
-	draft := Home(h.raw(rootDraft))
+	draft := Home(h.rawPath(rootDraft))
 	if h.HasRoot() {
 		return &Problem{Err: fmt.Errorf("%s is %w", h.filePath(fileRootKey), ErrExists), Next: "the root is here: nothing was changed"}
 	}
@@ -91,8 +91,8 @@ func (h Home) restoreRoot(order RestoreOrder, borrowed bool) error {
 	if err != nil {
 		return err
 	}
-	defer wipeKey(files)
-	var root []backedUp
+	defer wipeEntries(files)
+	var root []backupEntry
 	for _, file := range files {
 		if file.name == fileRootCert || file.name == fileRootKey || file.name == fileNextRootKey {
 			root = append(root, file)
@@ -150,22 +150,22 @@ func (h Home) checkRoot(trust *pki.Trust, passphrase []byte) error {
 	return h.replaceFile(fileRootCert, pki.EncodeCertificates([][]byte{root.Certificate(time.Now()).Raw}))
 }
 
-// backedUp is a file or folder of a backup.
-type backedUp struct {
-	name    string
-	folder  bool
-	mode    os.FileMode
-	content []byte
+// backupEntry is a file or folder of a backup.
+type backupEntry struct {
+	name     string
+	isFolder bool
+	mode     os.FileMode
+	content  []byte
 }
 
-func wipeKey(files []backedUp) {
+func wipeEntries(files []backupEntry) {
 	for _, file := range files {
 		clear(file.content)
 	}
 }
 
 // openBackup returns what a backup holds, all of it checked but for what is in the files.
-func openBackup(order RestoreOrder) (manifest, []backedUp, error) {
+func openBackup(order RestoreOrder) (manifest, []backupEntry, error) {
 	locker, err := keyring.PassphraseTextLocker(order.Passphrase, 0)
 	if err != nil {
 		return manifest{}, nil, err
@@ -188,7 +188,7 @@ func openBackup(order RestoreOrder) (manifest, []backedUp, error) {
 }
 
 // parseBackup reads the archive in a backup. Nothing in it may lead out of the home.
-func parseBackup(plain []byte) (about manifest, files []backedUp, err error) {
+func parseBackup(plain []byte) (about manifest, files []backupEntry, err error) {
 	archive := tar.NewReader(bytes.NewReader(plain))
 	for {
 		header, err := archive.Next()
@@ -198,11 +198,11 @@ func parseBackup(plain []byte) (about manifest, files []backedUp, err error) {
 		if err != nil {
 			return about, nil, fmt.Errorf("the backup is %w: %w", keyring.ErrDamaged, err)
 		}
-		one := backedUp{name: strings.TrimSuffix(header.Name, "/"), folder: header.Typeflag == tar.TypeDir, mode: os.FileMode(header.Mode).Perm()}
+		one := backupEntry{name: strings.TrimSuffix(header.Name, "/"), isFolder: header.Typeflag == tar.TypeDir, mode: os.FileMode(header.Mode).Perm()}
 		if one.name == "" {
 			one.name = "."
 		}
-		if !one.folder && header.Typeflag != tar.TypeReg || !filepath.IsLocal(filepath.FromSlash(one.name)) {
+		if !one.isFolder && header.Typeflag != tar.TypeReg || !filepath.IsLocal(filepath.FromSlash(one.name)) {
 			return about, nil, fmt.Errorf("the backup %w: it holds %q, which is no file of a home", keyring.ErrForeign, header.Name)
 		}
 		if one.content, err = io.ReadAll(archive); err != nil {
@@ -220,10 +220,10 @@ func parseBackup(plain []byte) (about manifest, files []backedUp, err error) {
 }
 
 // unpack writes the files of a backup to a draft.
-func (h Home) unpack(files []backedUp) error {
+func (h Home) unpack(files []backupEntry) error {
 	for _, file := range files {
 		var err error
-		if file.folder {
+		if file.isFolder {
 			file.mode |= 0o700 // we write there
 			err = os.MkdirAll(h.filePath(file.name), 0o700)
 		} else {

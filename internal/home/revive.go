@@ -17,13 +17,13 @@ import (
 // after a year. The root key in the backup renews the issuing key, which then renews the node and the client. All keep
 // their keys and their begin, so revocations and trust lists that the backup lacks still apply.
 
-// revive renews the overdue certificates of a restored keeper. It skips identities that were revoked or ended.
-func (h Home) revive(restored *Restored, passphrase []byte, now time.Time) error {
+// renewRestored renews the overdue certificates of a restored keeper. It skips identities that were revoked or ended.
+func (h Home) renewRestored(restored *RestoreResult, passphrase []byte, now time.Time) error {
 	files, err := h.readFiles()
 	if err != nil {
 		return err
 	}
-	trust, err := h.loadStanding(h.Inside(), now)
+	trust, err := h.loadTrustWithRevocations(h.Inside(), now)
 	if err != nil {
 		return err
 	}
@@ -39,20 +39,20 @@ func (h Home) revive(restored *Restored, passphrase []byte, now time.Time) error
 	if err != nil {
 		return err
 	}
-	by, err := h.reviveIssuer(restored, trust, passphrase, now)
+	by, err := h.renewRestoredIssuer(restored, trust, passphrase, now)
 	if restored.Ended = by == nil; err != nil || by == nil {
 		return err
 	}
 	if former.Term().Overdue(former.NotAfter, now) {
-		if err := h.reviveIdentity(restored, "node "+string(former.Name), by, issue.NodeRenewal{Former: former}, now); err != nil {
+		if err := h.renewRestoredIdentity(restored, "node "+string(former.Name), by, issue.NodeRenewal{Former: former}, now); err != nil {
 			return err
 		}
 	}
-	return h.reviveClient(restored, by, now)
+	return h.renewRestoredClient(restored, by, now)
 }
 
-// reviveIdentity renews the node or the client of a restored home, and adds its name to restored.
-func (h Home) reviveIdentity(restored *Restored, name string, by *pki.Authority, order issue.Order, now time.Time) error {
+// renewRestoredIdentity renews the node or the client of a restored home, and adds its name to restored.
+func (h Home) renewRestoredIdentity(restored *RestoreResult, name string, by *pki.Authority, order issue.Order, now time.Time) error {
 	issued, err := issue.Issue(by, order, now)
 	_, isClient := order.(issue.ClientRenewal)
 	switch {
@@ -99,15 +99,15 @@ func (h Home) formerNode(files Files, then time.Time) (*pki.Credential, error) {
 	return former, nil
 }
 
-// reviveIssuer opens the issuing key of this home, and renews its certificates if they are overdue. It returns nil if
+// renewRestoredIssuer opens the issuing key of this home, and renews its certificates if they are overdue. It returns nil if
 // the certificates have expired and cannot be renewed.
-func (h Home) reviveIssuer(restored *Restored, trust *pki.Trust, passphrase []byte, now time.Time) (*pki.Authority, error) {
+func (h Home) renewRestoredIssuer(restored *RestoreResult, trust *pki.Trust, passphrase []byte, now time.Time) (*pki.Authority, error) {
 	by, err := h.openIssuer(trust)
 	if err != nil {
 		return nil, err
 	}
 	if issuer := by.Certificate(now); pki.TermOf(issuer).Overdue(issuer.NotAfter, now) && h.HasRoot() {
-		years, err := h.issuerYears(by, func() ([]byte, error) { return bytes.Clone(passphrase), nil }, now)
+		years, err := h.signIssuerCertificates(by, func() ([]byte, error) { return bytes.Clone(passphrase), nil }, now)
 		switch {
 		case errors.Is(err, pki.ErrRootReplaced), errors.Is(err, pki.ErrNotListed): // the backup is still restored
 		case err != nil:
@@ -134,23 +134,23 @@ func (h Home) reviveIssuer(restored *Restored, trust *pki.Trust, passphrase []by
 
 // openIssuer is LoadIssuer for a home that a backup has just brought, with what opens its files.
 func (h Home) openIssuer(trust *pki.Trust) (*pki.Authority, error) {
-	if !homeFileExists(h.filePath(fileOpener)) {
+	if !homeFileExists(h.filePath(fileRestoredUnlock)) {
 		return h.LoadIssuer(Unlock{}, trust)
 	}
-	locker, err := keyring.OpenCredentialLocker(h.filePath(fileOpener)) // of either kind
+	locker, err := keyring.OpenCredentialLocker(h.filePath(fileRestoredUnlock)) // of either kind
 	if err != nil {
-		return nil, h.explainFileError(fileOpener, err)
+		return nil, h.explainFileError(fileRestoredUnlock, err)
 	}
 	defer locker.Destroy()
 	key, err := keyring.LoadSigningKey(h.filePath(fileIssuerKey), locker)
 	if err != nil {
 		return nil, h.explainFileError(fileIssuerKey, err)
 	}
-	return h.authority(trust, fileIssuerCert, key)
+	return h.loadAuthority(trust, fileIssuerCert, key)
 }
 
-// reviveClient renews the certificate and token of this home's client if they are overdue.
-func (h Home) reviveClient(restored *Restored, by *pki.Authority, now time.Time) error {
+// renewRestoredClient renews the certificate and token of this home's client if they are overdue.
+func (h Home) renewRestoredClient(restored *RestoreResult, by *pki.Authority, now time.Time) error {
 	text, err := os.ReadFile(h.filePath(fileClientCert))
 	if err != nil {
 		return nil // the home has no client
@@ -176,7 +176,7 @@ func (h Home) reviveClient(restored *Restored, by *pki.Authority, now time.Time)
 	if err != nil {
 		return h.explainIdentityError(fileClientCert, err)
 	}
-	return h.reviveIdentity(restored, "client "+string(order.Token.Subject), by, order, now)
+	return h.renewRestoredIdentity(restored, "client "+string(order.Token.Subject), by, order, now)
 }
 
 // replaceFile writes a file of a draft again, with the mode that it has.

@@ -44,7 +44,7 @@ func (h Home) StateDir(setting string) StateDir {
 		named = InstalledStateDir
 	}
 	dir := StateDir(filepath.Clean(named))
-	if named == "" || sameFolder(named, string(h)) || h.Inside().used() && !dir.used() {
+	if named == "" || sameFolder(named, string(h)) || h.Inside().hasState() && !dir.hasState() {
 		return h.Inside()
 	}
 	return dir
@@ -59,8 +59,8 @@ func sameFolder(a, b string) bool {
 // Inside is the state directory of a home that holds its own state.
 func (h Home) Inside() StateDir { return StateDir(h) }
 
-// used reports whether an agent has left anything in it.
-func (d StateDir) used() bool {
+// hasState reports whether an agent has left anything in it.
+func (d StateDir) hasState() bool {
 	for _, folder := range []string{d.State(), d.Runner()} {
 		if entries, err := os.ReadDir(folder); err == nil && len(entries) > 0 {
 			return true
@@ -153,7 +153,7 @@ func (d StateDir) checkRunner() error {
 	case !info.IsDir() || info.Mode().Perm()&0o077 != 0:
 		err = fmt.Errorf("%q: %w: it is not a folder of ours alone; run: chmod 0700 %s", path, keyring.ErrPermissions, shell.Quote(path))
 	default:
-		err = checkOurs(path)
+		err = checkOwner(path)
 	}
 	if err != nil {
 		return &Problem{
@@ -166,7 +166,7 @@ func (d StateDir) checkRunner() error {
 
 // currentKeyring opens the keyring in use, and says where that is: an agent that has not
 // run yet with this state directory has it in its home.
-func (h Home) currentKeyring(dir StateDir, o opener, trust *pki.Trust) (*keyring.File, StateDir, error) {
+func (h Home) currentKeyring(dir StateDir, o unlocker, trust *pki.Trust) (*keyring.File, StateDir, error) {
 	if dir == h.Inside() {
 		ring, err := h.openKeyring(dir, o)
 		return ring, dir, err
@@ -187,9 +187,9 @@ func (h Home) currentKeyring(dir StateDir, o opener, trust *pki.Trust) (*keyring
 	return nil, "", h.explainFileError(fileKeyring, err)
 }
 
-// moveIn puts the keyring that the home was made with into a state directory that has
+// copyKeyringToStateDir puts the keyring that the home was made with into a state directory that has
 // none of this node's. An agent that keeps its epochs in memory leaves none in the home.
-func (h Home) moveIn(dir StateDir, o opener, trust *pki.Trust, inMemory bool) error {
+func (h Home) copyKeyringToStateDir(dir StateDir, o unlocker, trust *pki.Trust, inMemory bool) error {
 	if dir == h.Inside() {
 		return nil
 	}

@@ -65,7 +65,7 @@ func TestStateStaysWhereItIs(t *testing.T) {
 // find the keyring that it uses.
 func TestHomeIsOnlyReadWhereStateIsElsewhere(t *testing.T) {
 	h, dir := copyOf(t, homes(t).keeper), StateDir(filepath.Join(t.TempDir(), "state"))
-	before := tree(t, string(h))
+	before := snapshotTree(t, string(h))
 	if err := errors.Join(dir.Make(), dir.MakeRunner()); err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func TestHomeIsOnlyReadWhereStateIsElsewhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.Destroy()
-	mustBe(t, string(h), before)
+	wantUnchanged(t, string(h), before)
 	has := func(what string, n *Node) {
 		t.Helper()
 		if _, ok := n.Keyring.Keyring().Get(2); !ok {
@@ -108,7 +108,7 @@ func TestHomeIsOnlyReadWhereStateIsElsewhere(t *testing.T) {
 	}
 	has("a home that was issued", other)
 
-	sealed := unlocks(t)["classic"]
+	sealed := unlockMethods(t)["classic"]
 	if _, err := h.Reseal(dir, Unlock{}, sealed); err != nil {
 		t.Fatal(err)
 	}

@@ -147,7 +147,7 @@ func TestEndedClientIsNeitherNarrowedNorRevived(t *testing.T) {
 
 func TestEndedIssuingKeySignsNothing(t *testing.T) {
 	keeper, now := copyOf(t, homes(t).keeper), time.Now()
-	oneYear(t, keeper)
+	keepFirstIssuerYear(t, keeper)
 	newTheft(t, true, homes(t).node).store(keeper.Inside())
 	_, renewErr := keeper.RenewIssuer("", Unlock{}, ask(passphrase), now)
 	for command, err := range map[string]error{
@@ -184,7 +184,7 @@ func TestClientRejectsARenewalByAKeeperWithoutTheList(t *testing.T) {
 	client := must(h.LoadClient(now))
 	chain, token := renewClient(t, homes(t).keeper, client, now)
 	must(client.Trust.AddTrustList(th.list))
-	if _, err := issuedAgain(client, chain, token, now); !errors.Is(err, pki.ErrNotListed) {
+	if _, err := withRenewedIdentity(client, chain, token, now); !errors.Is(err, pki.ErrNotListed) {
 		t.Errorf("got %v, want %v", err, pki.ErrNotListed)
 	}
 }
@@ -199,19 +199,19 @@ func TestReplacedClientCountsAndTheFormerClientIsKept(t *testing.T) {
 		if token.Subject != "operator" || !slices.Equal(token.Grants, []rpcauth.Grant{"admin"}) || ClientRenewAt(must(h.LoadClient(now)), 0).IsZero() {
 			t.Errorf("got %+v, want an operator with the grant admin that is renewed", token)
 		}
-		mustBe(t, h.raw(dirFormerClient), wantKept)
+		wantUnchanged(t, h.rawPath(dirFormerClient), wantKept)
 	}
-	replace(tree(t, h.clientFolder()))
-	kept := tree(t, h.clientFolder())
+	replace(snapshotTree(t, h.clientFolder()))
+	kept := snapshotTree(t, h.clientFolder())
 	replace(kept)
 	if mode := must(os.Stat(h.clientFolder())).Mode().Perm(); mode != 0o700 {
 		t.Errorf("the client folder has mode %o, want 700", mode)
 	}
 
 	// A crash between the two renames leaves a draft and no client.
-	mustSucceed(t, errors.Join(os.Mkdir(h.raw(folderDraft), 0o700), os.Rename(h.clientFolder(), h.raw(folderDraft+"/client"))))
+	mustSucceed(t, errors.Join(os.Mkdir(h.rawPath(afterTheftDraft), 0o700), os.Rename(h.clientFolder(), h.rawPath(afterTheftDraft+"/client"))))
 	replace(kept)
-	if homeFileExists(h.raw(folderDraft)) {
+	if homeFileExists(h.rawPath(afterTheftDraft)) {
 		t.Error("the draft is left, want it removed")
 	}
 }
@@ -244,11 +244,11 @@ func TestNodeBecomesAKeeperWithTheSameKeys(t *testing.T) {
 
 func TestRefusedKeeperLeavesTheHomeUnchanged(t *testing.T) {
 	h := copyOf(t, homes(t).node)
-	before, root := tree(t, string(h)), newTheft(t, true).root
+	before, root := snapshotTree(t, string(h)), newTheft(t, true).root
 	for want, order := range map[error]KeeperOrder{pki.ErrNotListed: {}, ErrKeeper: {IsKeyringInMemory: true}} {
 		if err := h.MakeKeeper(root, order, time.Now()); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
-		mustBe(t, string(h), before)
+		wantUnchanged(t, string(h), before)
 	}
 }

@@ -11,15 +11,15 @@ import (
 // nothing: this system's permissions are not those that the check knows.
 func OpenTrusted(path string) (*os.File, error) { return os.Open(path) }
 
-func (Home) OfAnother() (string, bool) { return "", false }
+func (Home) OtherOwner() (string, bool) { return "", false }
 
 func checkWritable(string) error { return nil }
 
 // checkOurs checks nothing here either.
-func checkOurs(string) error { return nil }
+func checkOwner(string) error { return nil }
 
 // checkTrusted checks nothing here either.
 func checkTrusted(string, fs.FileInfo, int) error { return nil }
 
 // mayReplace leaves it to the attempt.
-func mayReplace(string) error { return nil }
+func checkCanReplace(string) error { return nil }

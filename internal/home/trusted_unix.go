@@ -74,8 +74,8 @@ func checkTrusted(path string, info fs.FileInfo, self int) error {
 	return nil
 }
 
-// OfAnother is the user that a home of root's commands belongs to, if that is not root.
-func (h Home) OfAnother() (name string, ok bool) {
+// OtherOwner is the user that a home of root's commands belongs to, if that is not root.
+func (h Home) OtherOwner() (name string, ok bool) {
 	info, err := os.Stat(string(h))
 	if err != nil || os.Geteuid() != 0 || info.Sys().(*syscall.Stat_t).Uid == 0 {
 		return "", false
@@ -96,8 +96,8 @@ func checkWritable(path string) error {
 	return nil // others say themselves who may not write where
 }
 
-// checkOurs says whose a file is, if it is another user's.
-func checkOurs(path string) error {
+// checkOwner says whose a file is, if it is another user's.
+func checkOwner(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
 		return err
@@ -108,8 +108,8 @@ func checkOurs(path string) error {
 	return nil
 }
 
-// mayReplace reports why a file cannot be replaced by another.
-func mayReplace(path string) error {
+// checkCanReplace reports why a file cannot be replaced by another.
+func checkCanReplace(path string) error {
 	const writeAndSearch = 2 | 1 // W_OK, X_OK
 	return syscall.Access(filepath.Dir(path), writeAndSearch)
 }

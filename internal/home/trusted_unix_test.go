@@ -14,16 +14,16 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// info is a file's state for checkTrusted.
-type info struct {
+// fakeFileInfo is a file's state for checkTrusted.
+type fakeFileInfo struct {
 	fs.FileInfo
 	mode  fs.FileMode
 	owner uint32
 }
 
-func (i info) Mode() fs.FileMode { return i.mode }
-func (i info) IsDir() bool       { return i.mode.IsDir() }
-func (i info) Sys() any          { return &syscall.Stat_t{Uid: i.owner} }
+func (i fakeFileInfo) Mode() fs.FileMode { return i.mode }
+func (i fakeFileInfo) IsDir() bool       { return i.mode.IsDir() }
+func (i fakeFileInfo) Sys() any          { return &syscall.Stat_t{Uid: i.owner} }
 
 // folder is one in which nobody else can write, whatever the umask.
 func folder(t *testing.T) string {
@@ -35,27 +35,27 @@ func folder(t *testing.T) string {
 	return dir
 }
 
-func TestOnlyRootAndWeDecide(t *testing.T) {
+func TestTrustedFilesAreWritableOnlyByRootOrCurrentUser(t *testing.T) {
 	const self, other = 1000, 1001
 	tests := []struct {
 		name string
-		info info
+		info fakeFileInfo
 		want string // the fix; none when it is to be trusted
 	}{
-		{"ours", info{mode: 0o644, owner: self}, ""},
-		{"ours alone", info{mode: 0o600, owner: self}, ""},
-		{"root's", info{mode: 0o644, owner: 0}, ""},
-		{"root's, executable", info{mode: 0o755, owner: 0}, ""},
-		{"somebody's", info{mode: 0o644, owner: other}, "chown 1000"},
-		{"somebody's alone", info{mode: 0o400, owner: other}, "chown 1000"},
-		{"the group writes", info{mode: 0o664, owner: self}, "chmod go-w"},
-		{"all write", info{mode: 0o646, owner: self}, "chmod go-w"},
-		{"all write root's", info{mode: 0o666, owner: 0}, "chmod go-w"},
-		{"a sticky file", info{mode: fs.ModeSticky | 0o666, owner: self}, "chmod go-w"},
-		{"our folder", info{mode: fs.ModeDir | 0o755, owner: self}, ""},
-		{"an open folder", info{mode: fs.ModeDir | 0o777, owner: self}, "chmod go-w"},
-		{"root's sticky folder", info{mode: fs.ModeDir | fs.ModeSticky | 0o777, owner: 0}, ""},
-		{"somebody's sticky folder", info{mode: fs.ModeDir | fs.ModeSticky | 0o777, owner: other}, "chown 1000"},
+		{"ours", fakeFileInfo{mode: 0o644, owner: self}, ""},
+		{"ours alone", fakeFileInfo{mode: 0o600, owner: self}, ""},
+		{"root's", fakeFileInfo{mode: 0o644, owner: 0}, ""},
+		{"root's, executable", fakeFileInfo{mode: 0o755, owner: 0}, ""},
+		{"somebody's", fakeFileInfo{mode: 0o644, owner: other}, "chown 1000"},
+		{"somebody's alone", fakeFileInfo{mode: 0o400, owner: other}, "chown 1000"},
+		{"the group writes", fakeFileInfo{mode: 0o664, owner: self}, "chmod go-w"},
+		{"all write", fakeFileInfo{mode: 0o646, owner: self}, "chmod go-w"},
+		{"all write root's", fakeFileInfo{mode: 0o666, owner: 0}, "chmod go-w"},
+		{"a sticky file", fakeFileInfo{mode: fs.ModeSticky | 0o666, owner: self}, "chmod go-w"},
+		{"our folder", fakeFileInfo{mode: fs.ModeDir | 0o755, owner: self}, ""},
+		{"an open folder", fakeFileInfo{mode: fs.ModeDir | 0o777, owner: self}, "chmod go-w"},
+		{"root's sticky folder", fakeFileInfo{mode: fs.ModeDir | fs.ModeSticky | 0o777, owner: 0}, ""},
+		{"somebody's sticky folder", fakeFileInfo{mode: fs.ModeDir | fs.ModeSticky | 0o777, owner: other}, "chown 1000"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -72,7 +72,7 @@ func TestOnlyRootAndWeDecide(t *testing.T) {
 	}
 }
 
-func TestWhatDecidesIsARegularFile(t *testing.T) {
+func TestTrustedFileMustBeRegular(t *testing.T) {
 	dir := folder(t)
 	folder, pipe := filepath.Join(dir, "folder"), filepath.Join(dir, "pipe")
 	if err := errors.Join(os.Mkdir(folder, 0o755), syscall.Mkfifo(pipe, 0o600)); err != nil {
@@ -91,7 +91,7 @@ func TestWhatDecidesIsARegularFile(t *testing.T) {
 }
 
 // A link is as safe as what it leads to and where that is.
-func TestALinkToWhatOthersCouldWriteIsRefused(t *testing.T) {
+func TestLinkIntoWorldWritableFolderIsRefused(t *testing.T) {
 	dir := folder(t)
 	open, file, link := filepath.Join(dir, "open"), filepath.Join(dir, "open", "file"), filepath.Join(dir, "link")
 	if err := errors.Join(os.Mkdir(open, 0o755), os.Chmod(open, 0o755), os.WriteFile(file, nil, 0o600), os.Symlink(file, link)); err != nil {

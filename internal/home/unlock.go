@@ -56,8 +56,8 @@ func (u Unlock) Private() []string {
 	return paths
 }
 
-// credential is the path of what the service manager hands over; empty if nothing.
-func credential() string {
+// credentialPath is the path of what the service manager hands over; empty if nothing.
+func credentialPath() string {
 	folder := os.Getenv("CREDENTIALS_DIRECTORY")
 	if path := filepath.Join(folder, credentialName); folder != "" && homeFileExists(path) {
 		return path
@@ -65,20 +65,20 @@ func credential() string {
 	return ""
 }
 
-// opener opens a node's sealed files.
-type opener struct {
+// unlocker opens a node's sealed files.
+type unlocker struct {
 	*keyring.Locker
-	path    string // the file that it was made of
-	chosen  string // the same, and what says so
-	machine bool   // the machine key, for want of anything else
+	path         string // the file that it was made of
+	description  string // the same, and what says so
+	isMachineKey bool   // the machine key, for want of anything else
 }
 
 // unlockKeys opens what opens the node's sealed files.
-func (h Home) unlockKeys(u Unlock) (opener, error) {
+func (h Home) unlockKeys(u Unlock) (unlocker, error) {
 	if err := u.Check(); err != nil {
-		return opener{}, fmt.Errorf("%w: %w", keyring.ErrForeign, err)
+		return unlocker{}, fmt.Errorf("%w: %w", keyring.ErrForeign, err)
 	}
-	handed := credential()
+	handed := credentialPath()
 	var open func(path string) (*keyring.Locker, error)
 	var path, chosen string
 	switch {
@@ -93,53 +93,53 @@ func (h Home) unlockKeys(u Unlock) (opener, error) {
 	}
 	locker, err := open(path)
 	if err != nil {
-		return opener{}, unreadable(chosen, err)
+		return unlocker{}, unlockFileError(chosen, err)
 	}
-	return opener{Locker: locker, path: path, chosen: fmt.Sprintf("%q, as %s says", path, chosen)}, nil
+	return unlocker{Locker: locker, path: path, description: fmt.Sprintf("%q, as %s says", path, chosen)}, nil
 }
 
-func (h Home) unlockMachine() (opener, error) {
+func (h Home) unlockMachine() (unlocker, error) {
 	locker, err := keyring.OpenMachineLocker(h.filePath(fileUnlock))
 	if errors.Is(err, fs.ErrNotExist) {
 		p := h.missingFileError(fileUnlock)
 		if homeFileExists(h.filePath(fileSigningKey)) {
-			p.Next += "; " + otherwise
+			p.Next += "; " + otherUnlockHint
 		}
-		return opener{}, p
+		return unlocker{}, p
 	}
 	if err != nil {
-		return opener{}, h.explainFileError(fileUnlock, err)
+		return unlocker{}, h.explainFileError(fileUnlock, err)
 	}
-	return opener{locker, h.filePath(fileUnlock), fileUnlock + ", for no setting says otherwise", true}, nil
+	return unlocker{locker, h.filePath(fileUnlock), fileUnlock + ", for no setting says otherwise", true}, nil
 }
 
 // What to do when it is not the files that are wrong.
 const (
-	otherwise = "if its files are sealed with something else, name that by --" + unlockPassphrase + " or --" + unlockIdentity
-	resealed  = "name what the node's files were sealed with by --" + unlockPassphrase + " or --" + unlockIdentity +
+	otherUnlockHint = "if its files are sealed with something else, name that by --" + unlockPassphrase + " or --" + unlockIdentity
+	resealHint      = "name what the node's files were sealed with by --" + unlockPassphrase + " or --" + unlockIdentity +
 		"; `secgossip keys reseal` seals them with something else"
 )
 
-// unreadable says what to do about a file that a setting names.
-func unreadable(chosen string, err error) error {
+// unlockFileError says what to do about a file that a setting names.
+func unlockFileError(chosen string, err error) error {
 	if errors.Is(err, keyring.ErrLockedMemory) {
 		return err // it says itself which limit to raise
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w: %w", ErrMissing, err)
 	}
-	return &Problem{Err: fmt.Errorf("%s: %w", chosen, err), Next: resealed}
+	return &Problem{Err: fmt.Errorf("%s: %w", chosen, err), Next: resealHint}
 }
 
 // explainSealed is explain for a sealed file: when it does not open, it may be the
 // opener that is wrong.
-func (h Home) explainSealed(o opener, name string, err error) error {
+func (h Home) explainSealed(o unlocker, name string, err error) error {
 	if !errors.Is(err, keyring.ErrWrongKey) {
 		return h.explainFileError(name, err)
 	}
-	next := oneWhole + "; or, " + otherwise
-	if !o.machine {
-		next = resealed
+	next := mixedHomeHint + "; or, " + otherUnlockHint
+	if !o.isMachineKey {
+		next = resealHint
 	}
-	return &Problem{Err: fmt.Errorf("%w; tried was %s", err, o.chosen), Next: next}
+	return &Problem{Err: fmt.Errorf("%w; tried was %s", err, o.description), Next: next}
 }

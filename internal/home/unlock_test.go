@@ -26,8 +26,8 @@ func unlockFile(t *testing.T, text string) string {
 	return path
 }
 
-// handOver makes path what the service manager hands over.
-func handOver(t *testing.T, path string) {
+// setSystemdCredential makes path what the service manager hands over.
+func setSystemdCredential(t *testing.T, path string) {
 	t.Helper()
 	folder := t.TempDir()
 	content, err := os.ReadFile(path)
@@ -43,8 +43,8 @@ func handOver(t *testing.T, path string) {
 // classicIdentity is what age-keygen wrote once. It opens nothing but these tests'.
 const classicIdentity = "AGE-SECRET-KEY-1DR3SG3E3LE9QKMFWATUD5TUGS9QGQW0YL7LNTFYL5H9D3KCW457SW69PY6"
 
-// unlocks are the ways to seal a home, and what opens it then.
-func unlocks(t *testing.T) map[string]Unlock {
+// unlockMethods are the ways to seal a home, and what opens it then.
+func unlockMethods(t *testing.T) map[string]Unlock {
 	t.Helper()
 	hybrid := filepath.Join(t.TempDir(), "unlock")
 	l, err := keyring.NewMachineLocker(hybrid)
@@ -77,9 +77,9 @@ func reseal(t *testing.T, h Home, from, to Unlock) {
 
 // Each way to seal opens with itself, with what the service manager hands over
 // instead, and with nothing else; and a keyring that is sealed again stays so.
-func TestNodeOpensWithWhatItWasSealedWithAndNothingElse(t *testing.T) {
-	long(t)
-	all := unlocks(t)
+func TestNodeUnlocksOnlyWithItsOwnSecret(t *testing.T) {
+	skipIfShort(t)
+	all := unlockMethods(t)
 	for name, to := range all {
 		h := copyOf(t, homes(t).node)
 		reseal(t, h, Unlock{}, to)
@@ -102,7 +102,7 @@ func TestNodeOpensWithWhatItWasSealedWithAndNothingElse(t *testing.T) {
 		if !to.Set() {
 			continue
 		}
-		handOver(t, to.PassphraseFile+to.IdentityFile)
+		setSystemdCredential(t, to.PassphraseFile+to.IdentityFile)
 		if err := loadBy(h, Unlock{}); err != nil {
 			t.Errorf("%s, handed over by the service manager: %v", name, err)
 		}
@@ -115,9 +115,9 @@ func TestNodeOpensWithWhatItWasSealedWithAndNothingElse(t *testing.T) {
 
 // A setting counts, whatever is handed over.
 func TestSettingComesBeforeTheCredential(t *testing.T) {
-	h, to := copyOf(t, homes(t).node), unlocks(t)["classic"]
+	h, to := copyOf(t, homes(t).node), unlockMethods(t)["classic"]
 	reseal(t, h, Unlock{}, to)
-	handOver(t, unlockFile(t, "another passphrase altogether"))
+	setSystemdCredential(t, unlockFile(t, "another passphrase altogether"))
 	if err := loadBy(h, to); err != nil {
 		t.Error(err)
 	}
@@ -129,8 +129,8 @@ func TestSettingComesBeforeTheCredential(t *testing.T) {
 }
 
 // Whoever is not let in is told by which file, which key, and who chose it.
-func TestWrongUnlockSaysWhatWasTriedAndWhoChoseIt(t *testing.T) {
-	all, h := unlocks(t), copyOf(t, homes(t).node)
+func TestWrongUnlockErrorNamesFileAndSetting(t *testing.T) {
+	all, h := unlockMethods(t), copyOf(t, homes(t).node)
 	for name, want := range map[string]string{"passphrase": unlockPassphrase, "classic": unlockIdentity} {
 		u := all[name]
 		err := loadBy(h, u)
@@ -162,7 +162,7 @@ func TestWrongUnlockSaysWhatWasTriedAndWhoChoseIt(t *testing.T) {
 
 // What cannot be sealed anew stays as it is.
 func TestFailedResealChangesNothing(t *testing.T) {
-	all := unlocks(t)
+	all := unlockMethods(t)
 	for name, test := range map[string]struct {
 		prepare  func(h Home) error
 		from, to Unlock
@@ -185,32 +185,32 @@ func TestFailedResealChangesNothing(t *testing.T) {
 		}
 		var state map[string]string
 		if homeFileExists(string(h)) {
-			state = tree(t, string(h))
+			state = snapshotTree(t, string(h))
 		}
 		_, err := h.Reseal(h.Inside(), test.from, test.to)
 		if err == nil || test.want != nil && !errors.Is(err, test.want) {
 			t.Errorf("%s: got %v, want %v", name, err, test.want)
 		}
 		if state != nil {
-			mustBe(t, string(h), state)
+			wantUnchanged(t, string(h), state)
 		}
 	}
 	h := copyOf(t, homes(t).keeper)
-	state := tree(t, string(h))
+	state := snapshotTree(t, string(h))
 	if _, err := h.Reseal(h.Inside(), Unlock{}, Unlock{IdentityFile: h.filePath(fileUnlock)}); err == nil {
 		t.Error("the machine key was taken for a file that stays: nothing would open the node any more")
 	}
-	mustBe(t, string(h), state)
+	wantUnchanged(t, string(h), state)
 }
 
-func TestResealWaitsForNoAgent(t *testing.T) {
+func TestResealFailsWhileAgentRuns(t *testing.T) {
 	h := copyOf(t, homes(t).node)
 	lock, err := h.Lock()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer lock.Close()
-	_, err = h.Reseal(h.Inside(), Unlock{}, unlocks(t)["classic"])
+	_, err = h.Reseal(h.Inside(), Unlock{}, unlockMethods(t)["classic"])
 	want := "another agent is running with " + string(h)
 	if runtime.GOOS == "linux" {
 		want += fmt.Sprintf(": process %d", os.Getpid())
@@ -221,11 +221,11 @@ func TestResealWaitsForNoAgent(t *testing.T) {
 }
 
 // What is no secret stays the very same file, and secrets stay ours alone.
-func TestResealTakesEverythingAlong(t *testing.T) {
+func TestResealReencryptsAllSecretFiles(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
-	state := tree(t, h.filePath("node"))
-	reseal(t, h, Unlock{}, unlocks(t)["classic"])
-	after := tree(t, h.filePath("node"))
+	state := snapshotTree(t, h.filePath("node"))
+	reseal(t, h, Unlock{}, unlockMethods(t)["classic"])
+	after := snapshotTree(t, h.filePath("node"))
 	for name, was := range state {
 		is, ok := after[name]
 		sealed := strings.HasSuffix(name, ".age")
@@ -257,14 +257,14 @@ func namesOf(tree map[string]string) []string {
 // A keeper's epochs are still there after it was told to keep none.
 func TestKeeperKeepsItsEpochsOnDisk(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
-	before := tree(t, string(h))
+	before := snapshotTree(t, string(h))
 	_, err := h.LoadNodeThen(h.Inside(), Unlock{}, true, nil, time.Now())
 	wantHint(t, err, ErrKeeper, "keyring: memory")
-	mustBe(t, string(h), before)
+	wantUnchanged(t, string(h), before)
 }
 
 func TestNodeInMemoryUsesTheEpochsOfItsHomeOnce(t *testing.T) {
-	h, sealed := copyOf(t, homes(t).node), unlocks(t)["classic"]
+	h, sealed := copyOf(t, homes(t).node), unlockMethods(t)["classic"]
 	reseal(t, h, Unlock{}, sealed)
 	for start, want := range []int{1, 0, 0} {
 		n, err := h.LoadNodeThen(h.Inside(), sealed, true, nil, time.Now())
@@ -306,15 +306,15 @@ func TestEpochsInMemoryLeaveTheHomeFirst(t *testing.T) {
 // the same.
 func TestKeyringOfAnotherClusterIsRefusedThoughItOpens(t *testing.T) {
 	ours, theirs := copyOf(t, homes(t).keeper), copyOf(t, homes(t).foreign)
-	shared := unlocks(t)["classic"]
+	shared := unlockMethods(t)["classic"]
 	reseal(t, ours, Unlock{}, shared)
 	reseal(t, theirs, Unlock{}, shared)
-	put(t, ours, theirs, fileKeyring)
+	copyFile(t, ours, theirs, fileKeyring)
 	wantHint(t, loadBy(ours, shared), pki.ErrForeign, "copy one whole home here")
 	// A host of our own cluster has the same epochs.
 	other := copyOf(t, homes(t).node)
 	reseal(t, other, Unlock{}, shared)
-	put(t, ours, other, fileKeyring)
+	copyFile(t, ours, other, fileKeyring)
 	if err := loadBy(ours, shared); err != nil {
 		t.Error(err)
 	}

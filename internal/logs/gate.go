@@ -10,22 +10,22 @@ import (
 type Gate struct {
 	To io.Writer
 
-	mu   sync.Mutex
-	held []byte
-	open bool
+	mu     sync.Mutex
+	buffer []byte
+	isOpen bool
 }
 
-// maxHeld bounds what is held back, in bytes. A start logs a few lines; whatever does not
+// maxGateBuffer bounds what is held back, in bytes. A start logs a few lines; whatever does not
 // fit is written at once.
-const maxHeld = 64 << 10
+const maxGateBuffer = 64 << 10
 
 func (g *Gate) Write(b []byte) (int, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.open || len(g.held)+len(b) > maxHeld {
+	if g.isOpen || len(g.buffer)+len(b) > maxGateBuffer {
 		return g.To.Write(b)
 	}
-	g.held = append(g.held, b...)
+	g.buffer = append(g.buffer, b...)
 	return len(b), nil
 }
 
@@ -33,9 +33,9 @@ func (g *Gate) Write(b []byte) (int, error) {
 func (g *Gate) Release(first string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.open = true
-	if text := append([]byte(first), g.held...); len(text) > 0 {
+	g.isOpen = true
+	if text := append([]byte(first), g.buffer...); len(text) > 0 {
 		_, _ = g.To.Write(text) // nobody could be told that the log cannot be written
 	}
-	g.held = nil
+	g.buffer = nil
 }

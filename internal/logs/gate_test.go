@@ -26,10 +26,10 @@ func TestGateHoldsNoMoreThanItsBound(t *testing.T) {
 	var out bytes.Buffer
 	g := &Gate{To: &out}
 	line := strings.Repeat("x", 1000) + "\n"
-	for range 2 * maxHeld / len(line) {
+	for range 2 * maxGateBuffer / len(line) {
 		g.Write([]byte(line))
 	}
-	if len(g.held) > maxHeld || out.Len() == 0 {
-		t.Errorf("%d bytes are held, %d were written", len(g.held), out.Len())
+	if len(g.buffer) > maxGateBuffer || out.Len() == 0 {
+		t.Errorf("%d bytes are held, %d were written", len(g.buffer), out.Len())
 	}
 }

@@ -15,7 +15,7 @@ type Hub struct {
 
 	mu      sync.Mutex
 	text    bytes.Buffer // the line being written
-	kept    []line       // the newest, in order
+	history []line       // the newest, in order
 	readers map[*Reader]struct{}
 }
 
@@ -35,8 +35,8 @@ type Reader struct {
 }
 
 const (
-	// maxKeptLines is as many as Serf keeps.
-	maxKeptLines = 512
+	// maxHistoryLines is as many as Serf keeps.
+	maxHistoryLines = 512
 	// maxPendingLines bounds the queue of one reader: a second of a busy log.
 	maxPendingLines = 1024
 	// maxReaders bounds the readers of one agent. At 200 bytes a line their queues take
@@ -48,20 +48,20 @@ func NewHub() *Hub { return &Hub{readers: make(map[*Reader]struct{})} }
 
 // Handler returns the slog.Handler that feeds the hub.
 func (h *Hub) Handler() slog.Handler {
-	return &tap{hub: h, inner: slog.NewTextHandler(&h.text, &slog.HandlerOptions{Level: slog.LevelDebug})}
+	return &hubHandler{hub: h, inner: slog.NewTextHandler(&h.text, &slog.HandlerOptions{Level: slog.LevelDebug})}
 }
 
-// tap is a slog.Handler that formats records as the log itself does.
-type tap struct {
+// hubHandler is a slog.Handler that formats records as the log itself does.
+type hubHandler struct {
 	hub   *Hub
 	inner slog.Handler // writes to hub.text
 }
 
-func (t *tap) Enabled(_ context.Context, level slog.Level) bool {
+func (t *hubHandler) Enabled(_ context.Context, level slog.Level) bool {
 	return level >= t.hub.level.Level()
 }
 
-func (t *tap) Handle(ctx context.Context, record slog.Record) error {
+func (t *hubHandler) Handle(ctx context.Context, record slog.Record) error {
 	h := t.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -73,19 +73,19 @@ func (t *tap) Handle(ctx context.Context, record slog.Record) error {
 	return nil
 }
 
-func (t *tap) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &tap{t.hub, t.inner.WithAttrs(attrs)}
+func (t *hubHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return &hubHandler{t.hub, t.inner.WithAttrs(attrs)}
 }
 
-func (t *tap) WithGroup(name string) slog.Handler {
-	return &tap{t.hub, t.inner.WithGroup(name)}
+func (t *hubHandler) WithGroup(name string) slog.Handler {
+	return &hubHandler{t.hub, t.inner.WithGroup(name)}
 }
 
 func (h *Hub) addLocked(line line) {
-	if len(h.kept) == maxKeptLines {
-		h.kept = slices.Delete(h.kept, 0, 1)
+	if len(h.history) == maxHistoryLines {
+		h.history = slices.Delete(h.history, 0, 1)
 	}
-	h.kept = append(h.kept, line)
+	h.history = append(h.history, line)
 	for r := range h.readers {
 		if line.level < r.level {
 			continue
@@ -111,13 +111,13 @@ func (h *Hub) Open(level slog.Level) (*Reader, bool) {
 		return nil, false
 	}
 	r := &Reader{hub: h, level: level, Wake: make(chan struct{}, 1)}
-	for _, line := range h.kept {
+	for _, line := range h.history {
 		if line.level >= level {
 			r.pending = append(r.pending, line.text)
 		}
 	}
 	h.readers[r] = struct{}{}
-	h.wantLocked()
+	h.updateLevelLocked()
 	return r, true
 }
 
@@ -127,11 +127,11 @@ func (r *Reader) Close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.readers, r)
-	h.wantLocked()
+	h.updateLevelLocked()
 }
 
-// wantLocked sets the level to the lowest that a reader wants. Info is always kept.
-func (h *Hub) wantLocked() {
+// updateLevelLocked sets the level to the lowest that a reader wants. Info is always kept.
+func (h *Hub) updateLevelLocked() {
 	least := slog.LevelInfo
 	for r := range h.readers {
 		least = min(least, r.level)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestMonitorHasWhatTheLogHas(t *testing.T) {
+func TestReaderGetsSameLinesAsLog(t *testing.T) {
 	var log bytes.Buffer
 	hub := NewHub()
 	logger := slog.New(slog.NewMultiHandler(slog.NewTextHandler(&log, nil), hub.Handler())).With("at", "web-1")
@@ -26,7 +26,7 @@ func TestMonitorHasWhatTheLogHas(t *testing.T) {
 	}
 }
 
-func TestMonitorMayHearMoreThanTheLogHas(t *testing.T) {
+func TestReaderLevelIsIndependentOfLogLevel(t *testing.T) {
 	var log bytes.Buffer
 	hub := NewHub()
 	logger := slog.New(slog.NewMultiHandler(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError}), hub.Handler()))
@@ -62,7 +62,7 @@ func TestMonitorIsBounded(t *testing.T) {
 		t.Errorf("%d lines, %d lost, the last %q", len(lines), dropped, lines[len(lines)-1])
 	}
 	late, _ := hub.Open(slog.LevelInfo)
-	if lines, _ := late.Take(); len(lines) != maxKeptLines || !strings.HasSuffix(lines[0], fmt.Sprintf("line-%d", count-maxKeptLines)) {
+	if lines, _ := late.Take(); len(lines) != maxHistoryLines || !strings.HasSuffix(lines[0], fmt.Sprintf("line-%d", count-maxHistoryLines)) {
 		t.Errorf("%d lines were kept, the first %q", len(lines), lines[0])
 	}
 	for len(hub.readers) < maxReaders {

@@ -15,21 +15,21 @@ const (
 	JSON = "json" // one object a line; all values are strings
 )
 
-// As returns a writer for what an agent writes to its log, which is text, that passes it on in
+// NewFormatWriter returns a writer for what an agent writes to its log, which is text, that passes it on in
 // a format.
-func As(format string, to io.Writer) io.Writer {
+func NewFormatWriter(format string, to io.Writer) io.Writer {
 	if format == JSON {
-		return objects{to}
+		return jsonWriter{to}
 	}
 	return to
 }
 
-// objects turns each line into an object. Lines without keys, such as the banner and the error
+// jsonWriter turns each line into an object. Lines without keys, such as the banner and the error
 // that ends an agent, become messages.
-type objects struct{ to io.Writer }
+type jsonWriter struct{ to io.Writer }
 
 // Write takes whole lines.
-func (o objects) Write(b []byte) (int, error) {
+func (o jsonWriter) Write(b []byte) (int, error) {
 	var out []byte
 	for line := range bytes.Lines(b) {
 		if text := strings.TrimSpace(string(line)); text != "" {
@@ -62,8 +62,8 @@ func attributePairs(line string) (all []string) {
 	if strings.HasPrefix(line, "time=") {
 		for rest := line; rest != ""; {
 			var key, value string
-			key, rest = word(rest, '=')
-			value, rest = word(rest, ' ')
+			key, rest = cutToken(rest, '=')
+			value, rest = cutToken(rest, ' ')
 			all = append(all, key, value)
 		}
 		return all
@@ -75,8 +75,8 @@ func attributePairs(line string) (all []string) {
 	return []string{"time", time.Now().Format(time.RFC3339Nano), "level", level, "msg", line}
 }
 
-// word takes a word off a line of log/slog, and what ends it. It is quoted if it needs to be.
-func word(line string, end byte) (text, rest string) {
+// cutToken takes a word off a line of log/slog, and what ends it. It is quoted if it needs to be.
+func cutToken(line string, end byte) (text, rest string) {
 	if quoted, err := strconv.QuotedPrefix(line); err == nil {
 		text, _ = strconv.Unquote(quoted) // it is one
 		return text, strings.TrimPrefix(line[len(quoted):], string(end))

@@ -15,7 +15,7 @@ import (
 func TestHostileTextsStayInTheirFieldOfAJSONLog(t *testing.T) {
 	for _, text := range hostiletext.Texts(1, 500, "file") {
 		var out bytes.Buffer
-		slog.New(slog.NewTextHandler(As(JSON, &out), nil)).Warn(text, "node", text, "count", 3)
+		slog.New(slog.NewTextHandler(NewFormatWriter(JSON, &out), nil)).Warn(text, "node", text, "count", 3)
 		var got map[string]string
 		if err := json.Unmarshal(out.Bytes(), &got); err != nil || strings.Count(out.String(), "\n") != 1 {
 			t.Fatalf("%q: %v: %s", text, err, &out)
@@ -30,7 +30,7 @@ func TestHostileTextsStayInTheirFieldOfAJSONLog(t *testing.T) {
 
 func TestLinesWithoutKeysAreMessagesOfAJSONLog(t *testing.T) {
 	var out bytes.Buffer
-	fmt.Fprint(As(JSON, &out), "==> running\n\n    Cluster: 'demo'\nsecgossip: error: bind: in use\n")
+	fmt.Fprint(NewFormatWriter(JSON, &out), "==> running\n\n    Cluster: 'demo'\nsecgossip: error: bind: in use\n")
 	var got []string
 	for line := range strings.Lines(out.String()) {
 		var one struct{ Time, Level, Msg string }

@@ -22,23 +22,23 @@ import (
 type Lines struct {
 	to io.Writer
 
-	mu      sync.Mutex
-	waiting [][]byte
-	size    int // bytes of waiting
-	lost    int // lines that found no room
-	closed  bool
-	wake    chan struct{}
-	done    chan struct{} // closed when nothing is written any more
+	mu           sync.Mutex
+	queue        [][]byte
+	size         int // bytes of waiting
+	droppedCount int // lines that found no room
+	isClosed     bool
+	wake         chan struct{}
+	done         chan struct{} // closed when nothing is written any more
 }
 
 const (
-	// maxWaiting bounds the queue, in bytes: some 5,000 lines.
-	maxWaiting = 1 << 20
-	// maxJoined is how many bytes are written at once. The other process of an agent may write to
+	// maxQueueSize bounds the queue, in bytes: some 5,000 lines.
+	maxQueueSize = 1 << 20
+	// maxWriteSize is how many bytes are written at once. The other process of an agent may write to
 	// the same pipe, and so much of one is never cut in two: see pipe(7).
-	maxJoined = 4096
-	// lastLines is how long Close waits for the reader.
-	lastLines = time.Second
+	maxWriteSize = 4096
+	// closeTimeout is how long Close waits for the reader.
+	closeTimeout = time.Second
 )
 
 func NewLines(to io.Writer) *Lines {
@@ -51,28 +51,28 @@ func NewLines(to io.Writer) *Lines {
 func (l *Lines) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.closed || l.size+len(b) > maxWaiting {
-		l.lost++
+	if l.isClosed || l.size+len(b) > maxQueueSize {
+		l.droppedCount++
 		return len(b), nil
 	}
-	if l.lost > 0 {
-		l.queueLocked(l.gapLocked())
+	if l.droppedCount > 0 {
+		l.queueLocked(l.dropNoticeLocked())
 	}
 	l.queueLocked(bytes.Clone(b))
 	return len(b), nil
 }
 
 func (l *Lines) queueLocked(line []byte) {
-	l.waiting = append(l.waiting, line)
+	l.queue = append(l.queue, line)
 	l.size += len(line)
 	l.wakeLocked()
 }
 
-// gapLocked returns the line that replaces those that were lost.
-func (l *Lines) gapLocked() []byte {
+// dropNoticeLocked returns the line that replaces those that were lost.
+func (l *Lines) dropNoticeLocked() []byte {
 	var line bytes.Buffer
-	slog.New(slog.NewTextHandler(&line, nil)).Warn("lines of the log are missing here: its reader was too slow", "count", l.lost)
-	l.lost = 0
+	slog.New(slog.NewTextHandler(&line, nil)).Warn("lines of the log are missing here: its reader was too slow", "count", l.droppedCount)
+	l.droppedCount = 0
 	return line.Bytes()
 }
 
@@ -105,16 +105,16 @@ func (l *Lines) run() {
 func (l *Lines) joinLines() (lines []byte, over bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.waiting) == 0 {
-		if l.lost > 0 && !l.closed {
-			return l.gapLocked(), false
+	if len(l.queue) == 0 {
+		if l.droppedCount > 0 && !l.isClosed {
+			return l.dropNoticeLocked(), false
 		}
-		return nil, l.closed
+		return nil, l.isClosed
 	}
-	for len(l.waiting) > 0 && (len(lines) == 0 || len(lines)+len(l.waiting[0]) <= maxJoined) {
-		lines = append(lines, l.waiting[0]...)
-		l.size -= len(l.waiting[0])
-		l.waiting = l.waiting[1:]
+	for len(l.queue) > 0 && (len(lines) == 0 || len(lines)+len(l.queue[0]) <= maxWriteSize) {
+		lines = append(lines, l.queue[0]...)
+		l.size -= len(l.queue[0])
+		l.queue = l.queue[1:]
 	}
 	return lines, false
 }
@@ -122,12 +122,12 @@ func (l *Lines) joinLines() (lines []byte, over bool) {
 // Close waits up to lastLines for the queue to be written.
 func (l *Lines) Close() {
 	l.mu.Lock()
-	l.closed = true
+	l.isClosed = true
 	l.wakeLocked()
 	l.mu.Unlock()
 	select {
 	case <-l.done:
-	case <-time.After(lastLines):
+	case <-time.After(closeTimeout):
 	}
 }
 

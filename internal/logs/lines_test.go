@@ -23,19 +23,19 @@ func (r *slowReader) Write(b []byte) (int, error) {
 	return r.text.Write(b)
 }
 
-func TestAReaderThatStopsHoldsNobodyUp(t *testing.T) {
+func TestStalledReaderDoesNotBlockLogging(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reader := new(slowReader)
 		log := NewLines(reader)
 		reader.mu.Lock()
 		line := strings.Repeat("x", 1023) + "\n"
-		const written = 2 * maxWaiting / 1024
+		const written = 2 * maxQueueSize / 1024
 		for range written {
 			_, _ = io.WriteString(log, line) // would block for ever
 		}
 		log.mu.Lock()
-		if log.size > maxWaiting {
-			t.Errorf("%d bytes wait, want at most %d", log.size, maxWaiting)
+		if log.size > maxQueueSize {
+			t.Errorf("%d bytes wait, want at most %d", log.size, maxQueueSize)
 		}
 		log.mu.Unlock()
 		reader.mu.Unlock()
@@ -59,7 +59,7 @@ func (b *fullDisk) Write([]byte) (int, error) {
 	return 0, errors.New("no space left on device")
 }
 
-func TestALogThatCannotBeWrittenIsTriedOn(t *testing.T) {
+func TestLoggingContinuesAfterWriteErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		to := new(fullDisk)
 		log := NewLines(to)
@@ -107,7 +107,7 @@ func TestLinesOfABurstAreWrittenTogetherAndWhole(t *testing.T) {
 			t.Errorf("100 lines of 110 bytes took %d writes, want 3 or 4", len(to.all))
 		}
 		for _, text := range to.all {
-			if len(text) > maxJoined || !strings.HasSuffix(text, "\n") {
+			if len(text) > maxWriteSize || !strings.HasSuffix(text, "\n") {
 				t.Errorf("%d bytes at once, up to %q", len(text), text[len(text)-5:])
 			}
 		}

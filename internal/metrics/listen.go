@@ -13,8 +13,8 @@ import (
 	"syscall"
 )
 
-// quiet is the log of the HTTP server: strangers decide what it would write.
-var quiet = log.New(io.Discard, "", 0)
+// discardLog is the log of the HTTP server: strangers decide what it would write.
+var discardLog = log.New(io.Discard, "", 0)
 
 // maxSocketPath is what the kernel takes for the path of a socket.
 const maxSocketPath = 107
@@ -42,7 +42,7 @@ func Listen(network, address string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &limited{Listener: inner, free: make(chan struct{}, maxConnections)}, nil
+	return &limitListener{Listener: inner, slots: make(chan struct{}, maxConnections)}, nil
 }
 
 func removeStale(path string) error {
@@ -63,34 +63,34 @@ func removeStale(path string) error {
 	return os.Remove(path)
 }
 
-// limited closes connections beyond maxConnections.
-type limited struct {
+// limitListener closes connections beyond maxConnections.
+type limitListener struct {
 	net.Listener
-	free chan struct{} // one for each open connection
+	slots chan struct{} // one for each open connection
 }
 
-func (l *limited) Accept() (net.Conn, error) {
+func (l *limitListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()
 		if err != nil {
 			return nil, err
 		}
 		select {
-		case l.free <- struct{}{}:
-			return &counted{Conn: conn, done: sync.OnceFunc(func() { <-l.free })}, nil
+		case l.slots <- struct{}{}:
+			return &limitedConn{Conn: conn, release: sync.OnceFunc(func() { <-l.slots })}, nil
 		default:
 			conn.Close()
 		}
 	}
 }
 
-// counted gives its place back when it is closed.
-type counted struct {
+// limitedConn gives its place back when it is closed.
+type limitedConn struct {
 	net.Conn
-	done func()
+	release func()
 }
 
-func (c *counted) Close() error {
-	defer c.done()
+func (c *limitedConn) Close() error {
+	defer c.release()
 	return c.Conn.Close()
 }

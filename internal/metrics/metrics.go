@@ -107,7 +107,7 @@ func NewServer(gather func() []Metric, ailing func() string) *http.Server {
 		ReadTimeout:       callTimeout,
 		WriteTimeout:      callTimeout,
 		MaxHeaderBytes:    maxHeader,
-		ErrorLog:          quiet,
+		ErrorLog:          discardLog,
 	}
 	server.SetKeepAlivesEnabled(false) // a caller that pauses would keep its connection from others
 	return server

@@ -31,7 +31,7 @@ secgossip_members{status="failed"} 0
 	}
 }
 
-func TestMetricsAddressNamesWhoMayRead(t *testing.T) {
+func TestMetricsAddressMustBeSpecific(t *testing.T) {
 	for s, want := range map[string]string{
 		"127.0.0.1:7374":                    "tcp 127.0.0.1:7374",
 		"[::1]:7374":                        "tcp [::1]:7374",
@@ -69,7 +69,7 @@ func serve(t *testing.T, path string) *http.Client {
 	return &http.Client{Transport: transport, Timeout: 10 * time.Second}
 }
 
-func TestNothingButTheFiguresIsServed(t *testing.T) {
+func TestOnlyMetricsAndHealthAreServed(t *testing.T) {
 	client := serve(t, filepath.Join(t.TempDir(), "s"))
 	for path, want := range map[string]int{"/metrics": 200, "/health": 200, "/": 404, "/debug/pprof/": 404, "/metrics/x": 404} {
 		answer, err := client.Get("http://agent" + path)
@@ -152,7 +152,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 	}
 }
 
-func TestOnlyASocketThatNobodyHasIsTakenOver(t *testing.T) {
+func TestOnlyStaleSocketIsReplaced(t *testing.T) {
 	dir := t.TempDir()
 	stale, taken, file := filepath.Join(dir, "stale"), filepath.Join(dir, "taken"), filepath.Join(dir, "file")
 	left, err := net.ListenUnix("unix", &net.UnixAddr{Name: stale})

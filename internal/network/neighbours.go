@@ -95,7 +95,7 @@ func (n *mdnsDiscovery) withdraw() {
 
 // joinFound queries mDNS and joins the nodes that are not live members yet.
 func (n *mdnsDiscovery) joinFound(neighbours discover.Neighbours) {
-	found, err := neighbours.Look(n.ctx)
+	found, err := neighbours.Query(n.ctx)
 	if n.ctx.Err() != nil {
 		return
 	}

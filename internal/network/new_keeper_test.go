@@ -102,12 +102,12 @@ func (a *agent) inviteNode(t *testing.T, at home.Home, name pki.Name) home.Home 
 		return new(net.Dialer).DialContext(ctx, "tcp", to.String())
 	}}
 	invited := home.Home(filepath.Join(t.TempDir(), "home"))
-	check(t, invited.Enroll(t.Context(), func(own home.NewKeys) (*home.Admitted, error) {
+	check(t, invited.Enroll(t.Context(), func(own home.NewKeys) (*home.IssuedIdentity, error) {
 		got, err := guest.Ask(t.Context(), enroll.Wanted{Signing: own.Signing, Agreement: own.Agreement.Public()})
 		if err != nil {
 			return nil, err
 		}
-		return &home.Admitted{Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential, Knock: got.Knock}, nil
+		return &home.IssuedIdentity{Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential, Knock: got.Knock}, nil
 	}))
 	return invited
 }

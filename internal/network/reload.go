@@ -16,7 +16,7 @@ type checkedReload struct {
 	number   uint64
 	settings settings.Settings
 	plan     settings.Plan
-	identity *home.Fresh
+	identity *home.VerifiedIdentity
 }
 
 // checkReload is the first phase of a reload. It validates the settings and identity files from the runner,
@@ -72,7 +72,7 @@ func (a *agent) applyReload(number uint64) (changed []string, err error) {
 	return changed, err
 }
 
-func (a *agent) useReloaded(identity *home.Fresh) error {
+func (a *agent) useReloaded(identity *home.VerifiedIdentity) error {
 	a.identityStore.mu.Lock()
 	defer a.identityStore.mu.Unlock()
 	if err := identity.Use(); err != nil {

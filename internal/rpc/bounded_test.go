@@ -29,7 +29,7 @@ import (
 // serveBounded serves handler, without TLS so that a test can write by hand.
 func serveBounded(t *testing.T, handler http.Handler, body, stall time.Duration) (addr string) {
 	t.Helper()
-	server := &http.Server{Handler: bounded(handler, body, stall), Protocols: plain(true)}
+	server := &http.Server{Handler: withLimits(handler, body, stall), Protocols: plaintextProtocols(true)}
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	done := make(chan error, 1)
 	go func() { done <- server.Serve(listener) }()
@@ -37,8 +37,8 @@ func serveBounded(t *testing.T, handler http.Handler, body, stall time.Duration)
 	return listener.Addr().String()
 }
 
-// plain is HTTP/2, and HTTP/1.1 if asked for, without TLS.
-func plain(http1 bool) *http.Protocols {
+// plaintextProtocols is HTTP/2, and HTTP/1.1 if asked for, without TLS.
+func plaintextProtocols(http1 bool) *http.Protocols {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(http1)
 	protocols.SetUnencryptedHTTP2(true)
@@ -66,7 +66,7 @@ func TestABodyThatDoesNotComeIsNotWaitedFor(t *testing.T) {
 }
 
 // The same when the handler refuses without reading: net/http reads the rest.
-func TestABodyThatNobodyReadsIsNotWaitedForEither(t *testing.T) {
+func TestUnreadBodyAlsoTimesOut(t *testing.T) {
 	conn := dialBounded(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusUnauthorized)
 	}), 20*time.Millisecond, time.Minute)
@@ -102,7 +102,7 @@ func TestAReaderThatStopsIsNotWaitedFor(t *testing.T) {
 func TestAStreamThatIsNotReadIsNotWaitedFor(t *testing.T) {
 	result := make(chan error, 1)
 	addr := serveBounded(t, writeUntilError(result), time.Minute, 20*time.Millisecond)
-	transport := &http.Transport{Protocols: plain(false)}
+	transport := &http.Transport{Protocols: plaintextProtocols(false)}
 	defer transport.CloseIdleConnections()
 	resp, err := (&http.Client{Transport: transport}).Get("http://" + addr)
 	if err != nil {
@@ -114,21 +114,27 @@ func TestAStreamThatIsNotReadIsNotWaitedFor(t *testing.T) {
 	}
 }
 
-// deadlines is a response writer that only notes what it is told.
-type deadlines struct {
+// deadlineRecorder is a response writer that only notes what it is told.
+type deadlineRecorder struct {
 	http.ResponseWriter
 	write []time.Time
 	read  []time.Time
 }
 
-func (d *deadlines) SetReadDeadline(at time.Time) error  { d.read = append(d.read, at); return nil }
-func (d *deadlines) SetWriteDeadline(at time.Time) error { d.write = append(d.write, at); return nil }
-func (d *deadlines) Write(p []byte) (int, error)         { return len(p), nil }
-func (d *deadlines) Flush()                              {}
+func (d *deadlineRecorder) SetReadDeadline(at time.Time) error {
+	d.read = append(d.read, at)
+	return nil
+}
+func (d *deadlineRecorder) SetWriteDeadline(at time.Time) error {
+	d.write = append(d.write, at)
+	return nil
+}
+func (d *deadlineRecorder) Write(p []byte) (int, error) { return len(p), nil }
+func (d *deadlineRecorder) Flush()                      {}
 
 // A stream may be silent for days: between two messages there is no deadline.
 func TestAPauseBetweenMessagesIsNoStall(t *testing.T) {
-	d := &deadlines{}
+	d := &deadlineRecorder{}
 	w := &timedWriter{ResponseWriter: d, control: http.NewResponseController(d), stall: time.Minute}
 	for range 2 {
 		io.WriteString(w, "a message")
@@ -144,9 +150,9 @@ func TestAPauseBetweenMessagesIsNoStall(t *testing.T) {
 
 // Else the deadline of the body would end the stream that is its answer.
 func TestTheDeadlineOfABodyEndsWithIt(t *testing.T) {
-	d := &deadlines{}
+	d := &deadlineRecorder{}
 	r := httptest.NewRequest(http.MethodPost, "/", strings.NewReader("a request"))
-	bounded(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	withLimits(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if len(d.read) != 1 || d.read[0].IsZero() {
 			t.Errorf("before the body: deadlines %v, want one", d.read)
 		}
@@ -160,25 +166,25 @@ func TestTheDeadlineOfABodyEndsWithIt(t *testing.T) {
 // Only what carries a payload may be large.
 func TestBodiesHaveTheLimitOfTheirCall(t *testing.T) {
 	for path, most := range map[string]int64{
-		secgossipv1connect.AgentServiceFireEventProcedure:    largeRequest,
-		secgossipv1connect.AgentServiceRespondQueryProcedure: largeRequest,
+		secgossipv1connect.AgentServiceFireEventProcedure:    maxLargeRequestSize,
+		secgossipv1connect.AgentServiceRespondQueryProcedure: maxLargeRequestSize,
 		secgossipv1connect.AgentServiceFollowEventProcedure:  MaxRequest,
 		secgossipv1connect.AgentServiceJoinProcedure:         MaxRequest,
 	} {
 		r := httptest.NewRequest(http.MethodPost, path, bytes.NewReader(make([]byte, 2<<20)))
-		bounded(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		withLimits(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			if n, err := io.Copy(io.Discard, r.Body); n != most || err == nil {
 				t.Errorf("%s: %d bytes are read, %v; want %d and an error", path, n, err, most)
 			}
-		}), time.Minute, time.Minute).ServeHTTP(&deadlines{}, r)
+		}), time.Minute, time.Minute).ServeHTTP(&deadlineRecorder{}, r)
 	}
-	if event := base64.StdEncoding.EncodedLen(rpcauth.MaxEventSize) + base64.StdEncoding.EncodedLen(rpcauth.MaxLargePayload) + 100; event > largeRequest {
-		t.Errorf("the largest event has %d bytes in JSON, and %d are allowed", event, largeRequest)
+	if event := base64.StdEncoding.EncodedLen(rpcauth.MaxEventSize) + base64.StdEncoding.EncodedLen(rpcauth.MaxLargePayload) + 100; event > maxLargeRequestSize {
+		t.Errorf("the largest event has %d bytes in JSON, and %d are allowed", event, maxLargeRequestSize)
 	}
 }
 
-// largeOf is a large request of a client.
-func largeOf(client byte) *http.Request {
+// newLargeRequest is a large request of a client.
+func newLargeRequest(client byte) *http.Request {
 	r := httptest.NewRequest(http.MethodPost, secgossipv1connect.AgentServiceFireEventProcedure, bytes.NewReader(make([]byte, MaxRequest+1000)))
 	key := make(ed25519.PublicKey, ed25519.PublicKeySize)
 	key[0] = client
@@ -192,7 +198,7 @@ func TestFewLargeRequestsAreHeldAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		var reading, refused [3]atomic.Int32 // by client
-		handler := bounded(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		handler := withLimits(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			client := callerOf(r)[0]
 			first, err := io.ReadFull(r.Body, make([]byte, MaxRequest))
 			if err != nil || first != MaxRequest {
@@ -213,7 +219,7 @@ func TestFewLargeRequestsAreHeldAtOnce(t *testing.T) {
 		var all sync.WaitGroup
 		call := func(client byte, count int) {
 			for range count {
-				all.Go(func() { handler.ServeHTTP(&deadlines{}, largeOf(client)) })
+				all.Go(func() { handler.ServeHTTP(&deadlineRecorder{}, newLargeRequest(client)) })
 			}
 			synctest.Wait()
 		}
@@ -225,15 +231,15 @@ func TestFewLargeRequestsAreHeldAtOnce(t *testing.T) {
 				}
 			}
 		}
-		const rest = maxLargeRequests - largeRequestsOfOne
+		const rest = maxLargeRequests - largeRequestsPerClient
 		call(0, maxLargeRequests+5)
-		wantHeld("a flood", largeRequestsOfOne)
+		wantHeld("a flood", largeRequestsPerClient)
 		call(1, rest+1)
-		wantHeld("others after it", largeRequestsOfOne, rest)
+		wantHeld("others after it", largeRequestsPerClient, rest)
 		time.Sleep(time.Second)
 		call(2, 1)
 		time.Sleep(20 * time.Second)
-		wantHeld("when nobody waits any more", largeRequestsOfOne, rest, 0)
+		wantHeld("when nobody waits any more", largeRequestsPerClient, rest, 0)
 		if got := []int32{refused[0].Load(), refused[1].Load(), refused[2].Load()}; !slices.Equal(got, []int32{rest + 5, 1, 1}) {
 			t.Errorf("of the clients %d were refused, want %d, 1 and 1", got, rest+5)
 		}
@@ -248,25 +254,25 @@ func TestFewLargeRequestsAreHeldAtOnce(t *testing.T) {
 }
 
 // Whoever has no turn, and waits for none, is forgotten.
-func TestTurnsOfClientsThatAreGoneAreForgotten(t *testing.T) {
+func TestLimiterRemovesIdleClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		turns := newReadTurns()
+		turns := newLargeRequestLimiter()
 		for client := range byte(3) {
 			for i := range maxLargeRequests {
-				want := int(client)*largeRequestsOfOne+i < maxLargeRequests && i < largeRequestsOfOne
-				if got := turns.awaitReadTurn(clientKey{client}, time.Second); got != want {
+				want := int(client)*largeRequestsPerClient+i < maxLargeRequests && i < largeRequestsPerClient
+				if got := turns.acquire(clientKey{client}, time.Second); got != want {
 					t.Errorf("client %d, turn %d: got %t", client, i, got)
 				}
 			}
 		}
-		for range largeRequestsOfOne {
-			turns.giveBack(clientKey{0})
+		for range largeRequestsPerClient {
+			turns.release(clientKey{0})
 		}
-		for range maxLargeRequests - largeRequestsOfOne {
-			turns.giveBack(clientKey{1})
+		for range maxLargeRequests - largeRequestsPerClient {
+			turns.release(clientKey{1})
 		}
-		if len(turns.own)+len(turns.all) != 0 {
-			t.Errorf("%d clients are counted and %d turns are taken, and nobody has one", len(turns.own), len(turns.all))
+		if len(turns.byClient)+len(turns.slots) != 0 {
+			t.Errorf("%d clients are counted and %d turns are taken, and nobody has one", len(turns.byClient), len(turns.slots))
 		}
 	})
 }

@@ -28,12 +28,12 @@ type Client struct {
 	// Renew, unless nil, is called when the agent asks to have certificate and token
 	// renewed at once. It must not wait. Set it before the first call.
 	Renew func()
-	// Judge, unless nil, is shown each answer before the caller gets it. An error takes the place of the
+	// CheckResponse, unless nil, is shown each answer before the caller gets it. An error takes the place of the
 	// answer. Set it before the first call.
-	Judge func(*http.Request, *http.Response) error
+	CheckResponse func(*http.Request, *http.Response) error
 
-	transport   latest
-	connections connections
+	transport   switchingTransport
+	connections connectionSet
 }
 
 // transport is an *http.Transport, or several.
@@ -42,26 +42,26 @@ type transport interface {
 	CloseIdleConnections()
 }
 
-// latest sends requests by the newest of several transports.
-type latest struct {
+// switchingTransport sends requests by the newest of several transports.
+type switchingTransport struct {
 	*atomic.Pointer[transport]
-	next func() transport
-	to   *Client
+	newTransport func() transport
+	client       *Client
 }
 
-func (l latest) RoundTrip(r *http.Request) (*http.Response, error) {
-	if l.to.connections.isClosed() {
+func (l switchingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if l.client.connections.isClosed() {
 		return nil, ErrClosed
 	}
 	response, err := (*l.Load()).RoundTrip(r)
-	if err != nil && l.to.connections.isClosed() {
+	if err != nil && l.client.connections.isClosed() {
 		return nil, ErrClosed
 	}
-	if err == nil && l.to.Renew != nil && response.Header.Get(rpcauth.RenewHeader) != "" {
-		l.to.Renew()
+	if err == nil && l.client.Renew != nil && response.Header.Get(rpcauth.RenewHeader) != "" {
+		l.client.Renew()
 	}
-	if err == nil && l.to.Judge != nil {
-		if err := l.to.Judge(r, response); err != nil {
+	if err == nil && l.client.CheckResponse != nil {
+		if err := l.client.CheckResponse(r, response); err != nil {
 			response.Body.Close()
 			return nil, err
 		}
@@ -75,17 +75,17 @@ func (l latest) RoundTrip(r *http.Request) (*http.Response, error) {
 func NewClient(config *tls.Config, addr string, token func() string) *Client {
 	config = config.Clone()
 	config.NextProtos = []string{"h2"}
-	return newClient("https://"+addr, func(dial dialFunc) transport { return newSeries(config, dial) }, bearer(token))
+	return newClient("https://"+addr, func(dial dialFunc) transport { return newSeriesTransport(config, dial) }, bearerTokenInterceptor(token))
 }
 
 // newClient returns a client that sends its calls to a URL by the transports that next makes.
 func newClient(url string, next func(dialFunc) transport, with ...connect.ClientInterceptor) *Client {
-	c := &Client{connections: connections{open: make(map[*connection]struct{})}}
-	c.transport = latest{new(atomic.Pointer[transport]), func() transport { return next(c.connections.dialAgent) }, c}
+	c := &Client{connections: connectionSet{open: make(map[*connection]struct{})}}
+	c.transport = switchingTransport{new(atomic.Pointer[transport]), func() transport { return next(c.connections.dialAgent) }, c}
 	c.Reconnect()
 	client := connect.NewClient(
 		connecthttp.NewTransport(
-			&http.Client{Transport: c.transport, CheckRedirect: noRedirect},
+			&http.Client{Transport: c.transport, CheckRedirect: rejectRedirect},
 			url,
 			codecs(),
 			connecthttp.WithReadMaxBytes(maxResponse),
@@ -118,7 +118,7 @@ func newTransport(config *tls.Config, dial dialFunc) *http.Transport {
 // agent answers no call on a connection whose certificate has expired. The former one ends when it
 // is idle for a while.
 func (c *Client) Reconnect() {
-	next := c.transport.next()
+	next := c.transport.newTransport()
 	c.transport.Store(&next)
 }
 
@@ -128,8 +128,8 @@ func (c *Client) Close() {
 	c.connections.close()
 }
 
-// bearer adds the token to each call.
-func bearer(token func() string) connect.ClientInterceptor {
+// bearerTokenInterceptor adds the token to each call.
+func bearerTokenInterceptor(token func() string) connect.ClientInterceptor {
 	return func(next connect.ClientFunc) connect.ClientFunc {
 		return func(ctx context.Context, spec connect.Spec) (connect.ClientStream, error) {
 			if call, ok := connect.CallInfoForClientContext(ctx); ok {
@@ -140,7 +140,7 @@ func bearer(token func() string) connect.ClientInterceptor {
 	}
 }
 
-// noRedirect: an agent sends nobody elsewhere, and a token goes nowhere else.
-func noRedirect(*http.Request, []*http.Request) error {
+// rejectRedirect: an agent sends nobody elsewhere, and a token goes nowhere else.
+func rejectRedirect(*http.Request, []*http.Request) error {
 	return errors.New("the agent answered with a redirect")
 }

@@ -14,27 +14,27 @@ import (
 // ErrClosed says that the client was closed.
 var ErrClosed = errors.New("the client is closed")
 
-// connections are those that a client has open. They end with it: an agent allows each client few.
-type connections struct {
-	mu     sync.Mutex
-	open   map[*connection]struct{}
-	closed bool
+// connectionSet are those that a client has open. They end with it: an agent allows each client few.
+type connectionSet struct {
+	mu        sync.Mutex
+	open      map[*connection]struct{}
+	hasClosed bool
 }
 
 type connection struct {
 	net.Conn
-	of *connections
+	set *connectionSet
 }
 
 // dialAgent opens a connection. The error is ErrClosed after close.
-func (c *connections) dialAgent(ctx context.Context, network, address string) (net.Conn, error) {
+func (c *connectionSet) dialAgent(ctx context.Context, network, address string) (net.Conn, error) {
 	raw, err := sockets.Dial(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closed {
+	if c.hasClosed {
 		raw.Close()
 		return nil, ErrClosed
 	}
@@ -44,22 +44,22 @@ func (c *connections) dialAgent(ctx context.Context, network, address string) (n
 }
 
 func (c *connection) Close() error {
-	c.of.mu.Lock()
-	delete(c.of.open, c)
-	c.of.mu.Unlock()
+	c.set.mu.Lock()
+	delete(c.set.open, c)
+	c.set.mu.Unlock()
 	return c.Conn.Close()
 }
 
-func (c *connections) isClosed() bool {
+func (c *connectionSet) isClosed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.closed
+	return c.hasClosed
 }
 
 // close closes all of them, and with that the calls that they have.
-func (c *connections) close() {
+func (c *connectionSet) close() {
 	c.mu.Lock()
-	c.closed = true
+	c.hasClosed = true
 	open := slices.Collect(maps.Keys(c.open))
 	c.mu.Unlock()
 	for _, conn := range open {

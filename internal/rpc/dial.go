@@ -22,9 +22,9 @@ const (
 	// half. It doubles up to maxDialPause.
 	dialPause    = 20 * time.Millisecond
 	maxDialPause = 500 * time.Millisecond
-	// dialPatience is how long it goes on: that long an agent that has places is not full
+	// dialRetryTimeout is how long it goes on: that long an agent that has places is not full
 	// of others.
-	dialPatience = 8 * time.Second
+	dialRetryTimeout = 8 * time.Second
 )
 
 // dialFunc is net.Dialer.DialContext.
@@ -38,14 +38,14 @@ type dialer struct {
 
 // DialTLS returns a connection that the agent has taken.
 func (d dialer) DialTLS(ctx context.Context, network, address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialPatience)
+	ctx, cancel := context.WithTimeout(ctx, dialRetryTimeout)
 	defer cancel()
 	for pause := dialPause; ; pause = min(2*pause, maxDialPause) {
-		conn, err := d.once(ctx, network, address)
+		conn, err := d.dialOnce(ctx, network, address)
 		if err == nil {
 			return conn, nil
 		}
-		if !isTurnedAway(err) {
+		if !isClosedWithoutReply(err) {
 			return nil, dialError(address, err)
 		}
 		select {
@@ -65,33 +65,33 @@ func dialError(address string, err error) error {
 	if ok {
 		err = op.Err
 	}
-	return &net.OpError{Op: "dial", Net: "tcp", Addr: dialled(address), Err: err}
+	return &net.OpError{Op: "dial", Net: "tcp", Addr: agentAddr(address), Err: err}
 }
 
-// dialled is the address of an agent, HOST:PORT.
-type dialled string
+// agentAddr is the address of an agent, HOST:PORT.
+type agentAddr string
 
-func (dialled) Network() string  { return "tcp" }
-func (d dialled) String() string { return string(d) }
+func (agentAddr) Network() string  { return "tcp" }
+func (d agentAddr) String() string { return string(d) }
 
-// isTurnedAway reports whether a connection was closed without a reply.
-func isTurnedAway(err error) bool {
+// isClosedWithoutReply reports whether a connection was closed without a reply.
+func isClosedWithoutReply(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
-func (d dialer) once(ctx context.Context, network, address string) (net.Conn, error) {
+func (d dialer) dialOnce(ctx context.Context, network, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	raw, err := d.dial(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
-	heard := &heardConn{Conn: raw}
+	heard := &peekConn{Conn: raw}
 	conn := tls.Client(heard, d.config) // TLS 1.3, as pki has it
 	if err = conn.HandshakeContext(ctx); err == nil {
 		err = heard.awaitData(ctx)
 	}
-	if err == nil && binary.BigEndian.Uint16(heard.next[3:]) == alertRecord {
+	if err == nil && binary.BigEndian.Uint16(heard.peeked[3:]) == alertRecordSize {
 		_, err = conn.Read(make([]byte, 1)) // else HTTP may meet a closed connection and not say why
 	}
 	if err != nil {
@@ -102,40 +102,40 @@ func (d dialer) once(ctx context.Context, network, address string) (net.Conn, er
 }
 
 const (
-	// recordHeader is the length of a TLS record's header. Its last two bytes are the length of
+	// recordHeaderSize is the length of a TLS record's header. Its last two bytes are the length of
 	// what follows.
-	recordHeader = 5
-	// alertRecord is the length of an alert in TLS 1.3: two bytes, their type and a tag. HTTP/2
+	recordHeaderSize = 5
+	// alertRecordSize is the length of an alert in TLS 1.3: two bytes, their type and a tag. HTTP/2
 	// never begins with so little. An agent that refuses a certificate says it by an alert.
-	alertRecord = 2 + 1 + 16
+	alertRecordSize = 2 + 1 + 16
 )
 
-// heardConn is a connection whose next record can be awaited before somebody reads it.
-type heardConn struct {
+// peekConn is a connection whose next record can be awaited before somebody reads it.
+type peekConn struct {
 	net.Conn
-	next []byte // was read and not yet returned
+	peeked []byte // was read and not yet returned
 }
 
-func (c *heardConn) Read(b []byte) (int, error) {
-	if len(c.next) > 0 && len(b) > 0 {
-		n := copy(b, c.next)
-		c.next = c.next[n:]
+func (c *peekConn) Read(b []byte) (int, error) {
+	if len(c.peeked) > 0 && len(b) > 0 {
+		n := copy(b, c.peeked)
+		c.peeked = c.peeked[n:]
 		return n, nil
 	}
 	return c.Conn.Read(b)
 }
 
 // awaitData returns when the other end has sent something.
-func (c *heardConn) awaitData(ctx context.Context) error {
+func (c *peekConn) awaitData(ctx context.Context) error {
 	deadline, _ := ctx.Deadline()
 	if err := c.SetReadDeadline(deadline); err != nil {
 		return err
 	}
 	defer context.AfterFunc(ctx, func() { c.SetReadDeadline(time.Unix(1, 0)) })()
-	first := make([]byte, recordHeader)
+	first := make([]byte, recordHeaderSize)
 	if _, err := io.ReadFull(c.Conn, first); err != nil {
 		return err
 	}
-	c.next = first
+	c.peeked = first
 	return c.SetReadDeadline(time.Time{})
 }

@@ -14,13 +14,13 @@ import (
 )
 
 // An agent that has no place for a client closes its connection without a word.
-func TestAClientThatFindsNoPlaceComesAgain(t *testing.T) {
+func TestClientRedialsWhenAgentHasNoSlot(t *testing.T) {
 	a := newAgent()
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	full := &fullAtFirst{Listener: inner}
+	full := &droppingListener{Listener: inner}
 	full.left.Store(3)
 	listener := NewListener(full, a.serverTLS())
 	var asked atomic.Int64
@@ -32,7 +32,7 @@ func TestAClientThatFindsNoPlaceComesAgain(t *testing.T) {
 	serving.Go(func() { _ = server.Serve(listener) })
 	defer serving.Wait()
 	defer server.Close()
-	config, _ := a.as(t, "ops", "admin")
+	config, _ := a.credentials(t, "ops", "admin")
 	client := NewClient(config, inner.Addr().String(), func() string { return "" })
 	defer client.Close()
 	_, _ = client.ListMembers(t.Context(), new(secgossipv1.ListMembersRequest))
@@ -41,13 +41,13 @@ func TestAClientThatFindsNoPlaceComesAgain(t *testing.T) {
 	}
 }
 
-// fullAtFirst closes the first connections.
-type fullAtFirst struct {
+// droppingListener closes the first connections.
+type droppingListener struct {
 	net.Listener
 	left atomic.Int64
 }
 
-func (l *fullAtFirst) Accept() (net.Conn, error) {
+func (l *droppingListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()
 		if err != nil || l.left.Add(-1) < 0 {
@@ -67,7 +67,7 @@ func TestAClientDoesNotWaitForAnAgentThatIsNotThere(t *testing.T) {
 }
 
 // The reason comes with the dialling: later HTTP may have lost it.
-func TestAClientThatIsRefusedHearsIt(t *testing.T) {
+func TestRefusedClientReceivesTheTLSAlert(t *testing.T) {
 	a := newAgent()
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -78,7 +78,7 @@ func TestAClientThatIsRefusedHearsIt(t *testing.T) {
 	serving.Go(func() { _ = server.Serve(NewListener(inner, a.serverTLS())) })
 	defer serving.Wait()
 	defer server.Close()
-	config, _ := a.as(t, "ops", "admin")
+	config, _ := a.credentials(t, "ops", "admin")
 	config.NextProtos = []string{"h2"}
 	config.Certificates, config.GetClientCertificate = nil, nil
 	d := dialer{config: config, dial: new(net.Dialer).DialContext}

@@ -30,8 +30,8 @@ var hostProcedures = [...]string{
 	secgossipv1connect.AgentServiceTakeTrustListProcedure,
 }
 
-// hostConnections is how many connections the socket has at once. Others wait for their turn.
-const hostConnections = 4
+// maxHostConnections is how many connections the socket has at once. Others wait for their turn.
+const maxHostConnections = 4
 
 // ListenHost opens the socket for the user of this process and, if gid is not -1, for a group. It
 // replaces one that an earlier agent has left: only the agent of the folder may call it.
@@ -55,29 +55,29 @@ func ListenHost(path string, gid int) (net.Listener, error) {
 		listener.Close()
 		return nil, err
 	}
-	return netutil.LimitListener(named{listener}, hostConnections), nil
+	return netutil.LimitListener(peerUserListener{listener}, maxHostConnections), nil
 }
 
-// ownHost is the remote address of a caller of this host, if no more is known.
-const ownHost = "this host"
+// localHostAddr is the remote address of a caller of this host, if no more is known.
+const localHostAddr = "this host"
 
-// named is a listener whose connections have the user as their remote address, for the audit log.
-type named struct{ net.Listener }
+// peerUserListener is a listener whose connections have the user as their remote address, for the audit log.
+type peerUserListener struct{ net.Listener }
 
-func (l named) Accept() (net.Conn, error) {
+func (l peerUserListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if socket, ok := conn.(*net.UnixConn); ok {
-		conn = namedConn{conn, &net.UnixAddr{Name: peerOf(socket), Net: "unix"}}
+		conn = peerUserConn{conn, &net.UnixAddr{Name: describePeer(socket), Net: "unix"}}
 	}
 	return conn, err
 }
 
-type namedConn struct {
+type peerUserConn struct {
 	net.Conn
 	peer net.Addr
 }
 
-func (c namedConn) RemoteAddr() net.Addr { return c.peer }
+func (c peerUserConn) RemoteAddr() net.Addr { return c.peer }
 
 // ForHost passes on the calls that a host may make without a client. changes receives each call that changes state.
 func ForHost(next http.Handler, changes func(*http.Request)) http.Handler {

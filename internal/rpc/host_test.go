@@ -19,7 +19,7 @@ import (
 )
 
 // A host may look at its agent, and reload it. Nothing else comes through.
-func TestHostChangesNothingButItsAgent(t *testing.T) {
+func TestHostSocketAllowsOnlyLocalProcedures(t *testing.T) {
 	dir, err := os.MkdirTemp("", "h") // the path of a socket must be short
 	if err != nil {
 		t.Fatal(err)
@@ -78,7 +78,7 @@ func TestHostChangesNothingButItsAgent(t *testing.T) {
 }
 
 // Programs that show a host, such as top, stay open for hours, and call once in a while.
-func TestClientsThatPauseLeavePlacesToOthers(t *testing.T) {
+func TestIdleHostClientsDoNotHoldSlots(t *testing.T) {
 	dir, err := os.MkdirTemp("", "h") // the path of a socket must be short
 	if err != nil {
 		t.Fatal(err)
@@ -96,7 +96,7 @@ func TestClientsThatPauseLeavePlacesToOthers(t *testing.T) {
 	defer server.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	for i := range 2 * hostConnections {
+	for i := range 2 * maxHostConnections {
 		client := NewHostClient(path)
 		defer client.Close()
 		if _, err := client.GetInfo(ctx, new(secgossipv1.GetInfoRequest)); err != nil {
@@ -106,7 +106,7 @@ func TestClientsThatPauseLeavePlacesToOthers(t *testing.T) {
 }
 
 // A path with escapes could mean one thing here and another behind.
-func TestHostSpellsProceduresInOneWay(t *testing.T) {
+func TestHostSocketRejectsEscapedPaths(t *testing.T) {
 	reached := 0
 	handler := ForHost(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { reached++ }), func(*http.Request) {})
 	for i, path := range []string{"/secgossip.v1.AgentService/ListMembers", "/secgossip.v1.AgentService%2FListMembers"} {

@@ -22,34 +22,34 @@ import (
 // farewellTimeout. A handshake
 // has 30 kB, and what it may read, 32 KiB, up to twice: all of them 6 MB.
 const (
-	maxStrangers       = 64
-	strangersReserved  = 16 // for sources from which a client was let in lately
-	strangersPerSource = 8
-	knownPerSource     = maxStrangers / 2 // a script may run many commands at once
-	handshakeTimeout   = 5 * time.Second
-	farewellTimeout    = 500 * time.Millisecond
+	maxUnauthenticated      = 64
+	reservedForKnownSources = 16 // for sources from which a client was let in lately
+	slotsPerSource          = 8
+	slotsPerKnownSource     = maxUnauthenticated / 2 // a script may run many commands at once
+	handshakeTimeout        = 5 * time.Second
+	drainTimeout            = 500 * time.Millisecond
 )
 
 // Descriptors is how many descriptors a listener may hold, its own included, and that of the host.
-const Descriptors = maxStrangers + maxConnections + 1 + hostConnections + 1
+const Descriptors = maxUnauthenticated + maxConnections + 1 + maxHostConnections + 1
 
 // Listener accepts TLS connections of clients: Accept returns only those whose handshake is
 // done, which http.Server then serves by HTTP/2 or HTTP/1.1, as negotiated. Excess
 // connections of strangers are closed without a byte, and those of clients as shares has it.
 type Listener struct {
-	inner   net.Listener
-	config  *tls.Config
-	places  *slots.Places
-	known   slots.Recent
-	clients shares
-	ready   chan net.Conn
-	full    chan net.Conn // of clients that hear why there is no room for them
+	inner        net.Listener
+	config       *tls.Config
+	pool         *slots.Pool
+	knownSources slots.RecentSources
+	clients      connectionQuota
+	ready        chan net.Conn
+	refusedConns chan net.Conn // of clients that hear why there is no room for them
 
 	accepted, dropped, refused atomic.Uint64
 
-	ctx     context.Context // ends with Close
-	cancel  context.CancelFunc
-	running sync.WaitGroup
+	ctx        context.Context // ends with Close
+	cancel     context.CancelFunc
+	goroutines sync.WaitGroup
 }
 
 // clientKey is the key of a client's certificate.
@@ -60,23 +60,23 @@ type clientKey [ed25519.PublicKeySize]byte
 // has the rest of its time to wait for Accept.
 func NewListener(inner net.Listener, config *tls.Config) *Listener {
 	l := &Listener{
-		inner:  inner,
-		config: config.Clone(),
-		ready:  make(chan net.Conn),
-		full:   make(chan net.Conn),
+		inner:        inner,
+		config:       config.Clone(),
+		ready:        make(chan net.Conn),
+		refusedConns: make(chan net.Conn),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.config.NextProtos = []string{"h2", "http/1.1"}
 	l.config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		hello.Conn.(*slots.Conn).Heard()
+		hello.Conn.(*slots.Conn).MarkHello()
 		return nil, nil // as it is
 	}
-	limits := slots.Limits{All: maxStrangers, Each: strangersPerSource, Known: knownPerSource, Reserved: strangersReserved}
-	l.places = slots.New(limits, func(source netip.Prefix) bool { return l.known.Has(source, time.Now()) })
-	l.running.Go(func() {
-		l.places.Serve(l.ctx, l.inner, func() { l.dropped.Add(1) }, l.admitConnection)
+	limits := slots.Limits{Total: maxUnauthenticated, PerSource: slotsPerSource, PerKnownSource: slotsPerKnownSource, Reserved: reservedForKnownSources}
+	l.pool = slots.New(limits, func(source netip.Prefix) bool { return l.knownSources.Has(source, time.Now()) })
+	l.goroutines.Go(func() {
+		l.pool.Serve(l.ctx, l.inner, func() { l.dropped.Add(1) }, l.admitConnection)
 	})
-	l.running.Go(func() { _ = NewServer(http.HandlerFunc(l.sayFull)).Serve(fullListener{l}) }) // until Close
+	l.goroutines.Go(func() { _ = NewServer(http.HandlerFunc(l.refuseOverLimit)).Serve(refusalListener{l}) }) // until Close
 	return l
 }
 
@@ -97,7 +97,7 @@ func (l *Listener) nextConnection(conns <-chan net.Conn) (net.Conn, error) {
 func (l *Listener) Close() error {
 	l.cancel()
 	err := l.inner.Close()
-	l.running.Wait()
+	l.goroutines.Wait()
 	if errors.Is(err, net.ErrClosed) {
 		return nil // http.Server and the agent both close it
 	}
@@ -124,12 +124,12 @@ func (l *Listener) admitConnection(raw *slots.Conn) {
 	conn, err := raw.Handshake(ctx, l.config)
 	var client clientKey
 	if err != nil {
-		sayWhy(raw)
+		drainAfterAlert(raw)
 	} else if client, err = keyOf(conn.ConnectionState()); err == nil && !l.clients.Open(client) {
 		l.refuseConnection(raw, conn, client) // in its place among the strangers
 		return
 	}
-	if held := raw.GiveBack(); err != nil || !held {
+	if held := raw.Release(); err != nil || !held {
 		raw.Close()
 		l.dropped.Add(1)
 		if err == nil {
@@ -143,7 +143,7 @@ func (l *Listener) admitConnection(raw *slots.Conn) {
 		return
 	}
 	raw.AtClose(func() { l.clients.Close(client, true) })
-	l.known.Add(raw.Source(), time.Now())
+	l.knownSources.Add(raw.Source(), time.Now())
 	select {
 	case l.ready <- conn:
 		l.accepted.Add(1)
@@ -153,41 +153,41 @@ func (l *Listener) admitConnection(raw *slots.Conn) {
 }
 
 const (
-	// quotaPatience is how long a client waits that has as many connections as it may:
+	// quotaTimeout is how long a client waits that has as many connections as it may:
 	// most commands take less.
-	quotaPatience = 2 * time.Second
-	quotaPause    = 10 * time.Millisecond
+	quotaTimeout      = 2 * time.Second
+	quotaPollInterval = 10 * time.Millisecond
 )
 
 // awaitUse waits until a client may use one more connection.
 func (l *Listener) awaitUse(ctx context.Context, client clientKey) bool {
-	ctx, cancel := context.WithTimeout(ctx, quotaPatience)
+	ctx, cancel := context.WithTimeout(ctx, quotaTimeout)
 	defer cancel()
 	for !l.clients.Use(client) {
 		select {
 		case <-ctx.Done():
 			return false
-		case <-time.After(quotaPause):
+		case <-time.After(quotaPollInterval):
 		}
 	}
 	return true
 }
 
-// fullTimeout is how long a client may take to hear why there is no room for it.
-const fullTimeout = 5 * time.Second
+// refusalTimeout is how long a client may take to hear why there is no room for it.
+const refusalTimeout = 5 * time.Second
 
 // refuseConnection closes a connection of a client for which there is no room. If that will last, the client
 // hears why, as the answer to its first call.
 func (l *Listener) refuseConnection(raw *slots.Conn, conn *tls.Conn, client clientKey) {
 	defer raw.Close()
 	l.refused.Add(1)
-	if l.clients.WhyFull(client) == "" {
+	if l.clients.RefusalReason(client) == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(l.ctx, fullTimeout)
+	ctx, cancel := context.WithTimeout(l.ctx, refusalTimeout)
 	defer cancel()
 	select {
-	case l.full <- conn:
+	case l.refusedConns <- conn:
 	case <-ctx.Done():
 		return
 	}
@@ -197,14 +197,14 @@ func (l *Listener) refuseConnection(raw *slots.Conn, conn *tls.Conn, client clie
 	}
 }
 
-// fullListener has the connections of such clients.
-type fullListener struct{ *Listener }
+// refusalListener has the connections of such clients.
+type refusalListener struct{ *Listener }
 
-func (l fullListener) Accept() (net.Conn, error) { return l.nextConnection(l.full) }
-func (l fullListener) Close() error              { return nil }
+func (l refusalListener) Accept() (net.Conn, error) { return l.nextConnection(l.refusedConns) }
+func (l refusalListener) Close() error              { return nil }
 
-func (l *Listener) sayFull(w http.ResponseWriter, r *http.Request) {
-	why := l.clients.WhyFull(callerOf(r))
+func (l *Listener) refuseOverLimit(w http.ResponseWriter, r *http.Request) {
+	why := l.clients.RefusalReason(callerOf(r))
 	if why == "" {
 		why = "this agent had no room for another connection: try again"
 	}
@@ -212,13 +212,13 @@ func (l *Listener) sayFull(w http.ResponseWriter, r *http.Request) {
 	Refuse(w, r, rpcauth.ResourceExhausted, why)
 }
 
-// sayWhy lets the alert arrive by which TLS has refused a client. The client has sent its
+// drainAfterAlert lets the alert arrive by which TLS has refused a client. The client has sent its
 // first request by then, and the kernel takes back what it has not delivered yet when a
 // connection is closed with bytes unread. It takes farewellTimeout at most, and the
 // connection still counts as unauthenticated.
-func sayWhy(raw *slots.Conn) {
+func drainAfterAlert(raw *slots.Conn) {
 	tcp, ok := raw.Conn.(*net.TCPConn)
-	if !ok || tcp.CloseWrite() != nil || tcp.SetReadDeadline(time.Now().Add(farewellTimeout)) != nil {
+	if !ok || tcp.CloseWrite() != nil || tcp.SetReadDeadline(time.Now().Add(drainTimeout)) != nil {
 		return // it is closed already
 	}
 	_, _ = io.CopyN(io.Discard, tcp, MaxRequest)

@@ -19,13 +19,13 @@ import (
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 )
 
-// pipes is a net.Listener without a network, so that time can be virtual.
-type pipes struct {
+// pipeListener is a net.Listener without a network, so that time can be virtual.
+type pipeListener struct {
 	conns chan net.Conn
 	done  chan struct{}
 }
 
-func (p pipes) Accept() (net.Conn, error) {
+func (p pipeListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-p.conns:
 		return c, nil
@@ -34,8 +34,8 @@ func (p pipes) Accept() (net.Conn, error) {
 	}
 }
 
-func (p pipes) Close() error   { close(p.done); return nil }
-func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
+func (p pipeListener) Close() error   { close(p.done); return nil }
+func (p pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 // pipeEnd is the listener's end of a pipe from an address.
 type pipeEnd struct {
@@ -47,22 +47,22 @@ func (e pipeEnd) RemoteAddr() net.Addr {
 	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(e.from, 1))
 }
 
-// quiet is a Listener in a bubble, with clients to connect to it.
-type quiet struct {
+// testListener is a Listener in a bubble, with clients to connect to it.
+type testListener struct {
 	*Listener
 	agent
-	t     *testing.T
-	pipes pipes
-	taken []net.Conn // what Accept returned
-	ends  []net.Conn // what dial returned
+	t             *testing.T
+	pipes         pipeListener
+	acceptedConns []net.Conn // what Accept returned
+	ends          []net.Conn // what dial returned
 }
 
 // inBubble runs a story about a Listener in virtual time.
-func inBubble(t *testing.T, story func(t *testing.T, q *quiet)) {
+func inBubble(t *testing.T, story func(t *testing.T, q *testListener)) {
 	t.Helper()
 	outside := newAgent()
 	synctest.Test(t, func(t *testing.T) {
-		q := &quiet{agent: *outside, t: t, pipes: pipes{make(chan net.Conn), make(chan struct{})}}
+		q := &testListener{agent: *outside, t: t, pipes: pipeListener{make(chan net.Conn), make(chan struct{})}}
 		q.Listener = NewListener(q.pipes, q.serverTLS())
 		served := make(chan struct{})
 		go func() {
@@ -72,26 +72,26 @@ func inBubble(t *testing.T, story func(t *testing.T, q *quiet)) {
 				if err != nil {
 					return
 				}
-				q.taken = append(q.taken, conn)
+				q.acceptedConns = append(q.acceptedConns, conn)
 			}
 		}()
 		story(t, q)
 		q.Close()
 		<-served
-		for _, conn := range q.taken {
+		for _, conn := range q.acceptedConns {
 			conn.(*tls.Conn).NetConn().Close()
 		}
 		for _, conn := range q.ends {
 			conn.Close()
 		}
-		if got := q.Counters()["connections"]; got != 0 || q.places.Held() != 0 {
-			t.Errorf("%d connections and %d places are taken at the end", got, q.places.Held())
+		if got := q.Counters()["connections"]; got != 0 || q.pool.InUse() != 0 {
+			t.Errorf("%d connections and %d places are taken at the end", got, q.pool.InUse())
 		}
 	})
 }
 
 // dial connects from an address.
-func (q *quiet) dial(from string) net.Conn {
+func (q *testListener) dial(from string) net.Conn {
 	here, there := net.Pipe()
 	q.pipes.conns <- pipeEnd{there, netip.MustParseAddr(from)}
 	synctest.Wait()
@@ -99,11 +99,11 @@ func (q *quiet) dial(from string) net.Conn {
 	return here
 }
 
-// prove connects as a client and reports whether it was let in.
-func (q *quiet) prove(name, from string) (*tls.Conn, bool) {
+// connectAs connects as a client and reports whether it was let in.
+func (q *testListener) connectAs(name, from string) (*tls.Conn, bool) {
 	q.t.Helper()
 	before := q.accepted.Load()
-	config, _ := q.as(q.t, name, "admin")
+	config, _ := q.credentials(q.t, name, "admin")
 	raw := q.dial(from)
 	conn := tls.Client(raw, config)
 	if err := conn.Handshake(); err != nil {
@@ -113,8 +113,8 @@ func (q *quiet) prove(name, from string) (*tls.Conn, bool) {
 	return conn, q.accepted.Load() == before+1
 }
 
-// hearOut reads until the other end closes.
-func hearOut(conn net.Conn) (got []byte, after time.Duration) {
+// readUntilClosed reads until the other end closes.
+func readUntilClosed(conn net.Conn) (got []byte, after time.Duration) {
 	start := time.Now()
 	got, _ = io.ReadAll(conn)
 	return got, time.Since(start)
@@ -122,9 +122,9 @@ func hearOut(conn net.Conn) (got []byte, after time.Duration) {
 
 // Threats N07, N08: whoever does not prove to be a client is gone in time, and
 // nothing it claims to be about to say is waited for or made room for.
-func TestStrangersOfTheRPCAreGoneInTime(t *testing.T) {
+func TestUnauthenticatedConnectionsAreClosedInTime(t *testing.T) {
 	hello := clientHello(t)
-	inBubble(t, func(t *testing.T, q *quiet) {
+	inBubble(t, func(t *testing.T, q *testListener) {
 		for claim, test := range map[string]struct {
 			says  []byte
 			after time.Duration
@@ -143,7 +143,7 @@ func TestStrangersOfTheRPCAreGoneInTime(t *testing.T) {
 			before := q.dropped.Load()
 			conn := q.dial("192.0.2.1")
 			go conn.Write(test.says)
-			if got, after := hearOut(conn); after != test.after || len(got) > 7 && claim != "a hello and then nothing" {
+			if got, after := readUntilClosed(conn); after != test.after || len(got) > 7 && claim != "a hello and then nothing" {
 				t.Errorf("%s: closed after %v with %d bytes, want it after %v", claim, after, len(got), test.after)
 			}
 			synctest.Wait()
@@ -168,32 +168,32 @@ func longHello(size int) (all []byte) {
 
 // Threat N08: strangers have so many places, by source and in all; a client gets
 // in through them, wherever it comes from.
-func TestClientGetsInThroughACrowd(t *testing.T) {
+func TestClientConnectsDuringConnectionFlood(t *testing.T) {
 	hello := clientHello(t)
 	for claim, test := range map[string]struct {
 		from func(i int) string
 		says []byte
 		most int
 	}{
-		"silent, from everywhere":           {everywhere, nil, maxStrangers - strangersReserved},
-		"a hello each, from everywhere":     {everywhere, hello, maxStrangers - strangersReserved},
-		"silent, from the client's address": {func(int) string { return "192.0.2.1" }, nil, strangersPerSource},
-		"a hello each, from its address":    {func(int) string { return "192.0.2.1" }, hello, strangersPerSource},
+		"silent, from everywhere":           {sourceAddr, nil, maxUnauthenticated - reservedForKnownSources},
+		"a hello each, from everywhere":     {sourceAddr, hello, maxUnauthenticated - reservedForKnownSources},
+		"silent, from the client's address": {func(int) string { return "192.0.2.1" }, nil, slotsPerSource},
+		"a hello each, from its address":    {func(int) string { return "192.0.2.1" }, hello, slotsPerSource},
 	} {
-		inBubble(t, func(t *testing.T, q *quiet) {
-			for i := range 4 * maxStrangers {
+		inBubble(t, func(t *testing.T, q *testListener) {
+			for i := range 4 * maxUnauthenticated {
 				conn := q.dial(test.from(i))
 				go conn.Write(test.says)
 				synctest.Wait()
-				if got := q.places.Held(); got > test.most {
+				if got := q.pool.InUse(); got > test.most {
 					t.Fatalf("%s: %d places are taken, want at most %d", claim, got, test.most)
 				}
 			}
-			if got := q.places.Held(); got != test.most {
+			if got := q.pool.InUse(); got != test.most {
 				t.Errorf("%s: %d places are taken, want %d", claim, got, test.most)
 			}
 			for range 3 {
-				if _, ok := q.prove("ops", "192.0.2.1"); !ok {
+				if _, ok := q.connectAs("ops", "192.0.2.1"); !ok {
 					t.Errorf("%s: the client is not let in", claim)
 				}
 			}
@@ -201,52 +201,52 @@ func TestClientGetsInThroughACrowd(t *testing.T) {
 	}
 }
 
-// everywhere is another source for each of 100.
-func everywhere(i int) string { return fmt.Sprintf("198.51.100.%d", i%100) }
+// sourceAddr is another source for each of 100.
+func sourceAddr(i int) string { return fmt.Sprintf("198.51.100.%d", i%100) }
 
 // Whoever has said hello stays while others at its address say nothing.
-func TestSilentOnesMakeRoomFirst(t *testing.T) {
+func TestSilentConnectionsAreEvictedFirst(t *testing.T) {
 	hello := clientHello(t)
-	inBubble(t, func(t *testing.T, q *quiet) {
+	inBubble(t, func(t *testing.T, q *testListener) {
 		first := q.dial("192.0.2.1")
 		go first.Write(hello)
 		synctest.Wait()
-		for range 3 * strangersPerSource {
+		for range 3 * slotsPerSource {
 			q.dial("192.0.2.1")
 		}
-		if _, after := hearOut(first); after != handshakeTimeout {
+		if _, after := readUntilClosed(first); after != handshakeTimeout {
 			t.Errorf("it was closed after %v, want %v", after, handshakeTimeout)
 		}
 	})
 }
 
 // Whoever was let in has a place that strangers cannot take.
-func TestClientThatWasLetInHasAReserve(t *testing.T) {
-	inBubble(t, func(t *testing.T, q *quiet) {
-		if _, ok := q.prove("ops", "192.0.2.1"); !ok {
+func TestKnownSourceGetsReservedSlot(t *testing.T) {
+	inBubble(t, func(t *testing.T, q *testListener) {
+		if _, ok := q.connectAs("ops", "192.0.2.1"); !ok {
 			t.Fatal("the client is not let in")
 		}
-		for i := range maxStrangers {
-			q.dial(everywhere(i))
+		for i := range maxUnauthenticated {
+			q.dial(sourceAddr(i))
 		}
 		before := q.dropped.Load()
 		q.dial("192.0.2.1")
-		if got := q.dropped.Load(); got != before || q.places.Held() != maxStrangers-strangersReserved+1 {
-			t.Errorf("%d had to make room for it, %d places are taken", got-before, q.places.Held())
+		if got := q.dropped.Load(); got != before || q.pool.InUse() != maxUnauthenticated-reservedForKnownSources+1 {
+			t.Errorf("%d had to make room for it, %d places are taken", got-before, q.pool.InUse())
 		}
-		for i := range maxStrangers {
-			q.dial(everywhere(i))
+		for i := range maxUnauthenticated {
+			q.dial(sourceAddr(i))
 		}
-		if got := q.places.Held(); got != maxStrangers-strangersReserved+1 {
+		if got := q.pool.InUse(); got != maxUnauthenticated-reservedForKnownSources+1 {
 			t.Errorf("%d places are taken after more came", got)
 		}
 	})
 }
 
-// hears connects as a client that is refused, makes a call, and returns what it hears.
-func (q *quiet) hears(name, from string) string {
+// readRefusal connects as a client that is refused, makes a call, and returns what it hears.
+func (q *testListener) readRefusal(name, from string) string {
 	q.t.Helper()
-	conn, ok := q.prove(name, from)
+	conn, ok := q.connectAs(name, from)
 	if ok || conn == nil {
 		q.t.Fatalf("%s is let in: %t", name, ok)
 	}
@@ -258,63 +258,63 @@ func (q *quiet) hears(name, from string) string {
 // Threat K07: one client's key does not hold what there is for all. Whoever comes while nothing moves hears why
 // there is no room; whoever comes in a rush tries again.
 func TestConnectionsOfClientsAreBounded(t *testing.T) {
-	inBubble(t, func(t *testing.T, q *quiet) {
+	inBubble(t, func(t *testing.T, q *testListener) {
 		for i := range connectionsPerClient {
-			if _, ok := q.prove("one", everywhere(i)); !ok {
+			if _, ok := q.connectAs("one", sourceAddr(i)); !ok {
 				t.Fatalf("connection %d is refused", i+1)
 			}
 		}
-		if got := q.hears("one", "192.0.2.1"); got != "" {
+		if got := q.readRefusal("one", "192.0.2.1"); got != "" {
 			t.Errorf("one more, in a rush, hears %q", got)
 		}
-		time.Sleep(heldFor)
-		if got := q.hears("one", "192.0.2.1"); !strings.Contains(got, "429 ") || !strings.Contains(got, "this client has 24 connections") {
+		time.Sleep(congestionDelay)
+		if got := q.readRefusal("one", "192.0.2.1"); !strings.Contains(got, "429 ") || !strings.Contains(got, "this client has 24 connections") {
 			t.Errorf("one more, later, hears %q", got)
 		}
 		for i := connectionsPerClient; i < maxConnections-maxReserved; i++ {
-			if _, ok := q.prove(fmt.Sprint("other-", i/(connectionsPerClient/2)), everywhere(i)); !ok {
+			if _, ok := q.connectAs(fmt.Sprint("other-", i/(connectionsPerClient/2)), sourceAddr(i)); !ok {
 				t.Fatalf("connection %d of all is refused", i+1)
 			}
 		}
-		time.Sleep(heldFor)
-		if got := q.hears("other-2", "192.0.2.1"); !strings.Contains(got, "this agent has 96 connections") {
+		time.Sleep(congestionDelay)
+		if got := q.readRefusal("other-2", "192.0.2.1"); !strings.Contains(got, "this agent has 96 connections") {
 			t.Errorf("a client with many gets one of the last places, and hears %q", got)
 		}
 		for i := range maxReserved {
-			if _, ok := q.prove(fmt.Sprint("new-", i/fewConnections), everywhere(i)); !ok {
+			if _, ok := q.connectAs(fmt.Sprint("new-", i/fewConnections), sourceAddr(i)); !ok {
 				t.Fatalf("connection %d of the last is refused", i+1)
 			}
 		}
-		if got := q.hears("late", "192.0.2.1"); got != "" {
+		if got := q.readRefusal("late", "192.0.2.1"); got != "" {
 			t.Errorf("one more than there are, in a rush, hears %q", got)
 		}
-		time.Sleep(heldFor)
-		if got := q.hears("late", "192.0.2.1"); !strings.Contains(got, "429 ") || !strings.Contains(got, "this agent has 128 connections") {
+		time.Sleep(congestionDelay)
+		if got := q.readRefusal("late", "192.0.2.1"); !strings.Contains(got, "429 ") || !strings.Contains(got, "this agent has 128 connections") {
 			t.Errorf("one more than there are, later, hears %q", got)
 		}
 		if got := q.Counters(); got["connections"] != maxConnections || got["connections_refused"] != 5 || got["strangers_dropped"] != 0 {
 			t.Errorf("counters: %v", got)
 		}
 		// A place is free again when a connection is closed.
-		q.taken[0].(*tls.Conn).NetConn().Close()
+		q.acceptedConns[0].(*tls.Conn).NetConn().Close()
 		synctest.Wait()
-		if _, ok := q.prove("late", "192.0.2.1"); !ok {
+		if _, ok := q.connectAs("late", "192.0.2.1"); !ok {
 			t.Error("when one has gone, nobody is let in")
 		}
 	})
 }
 
 // A script that runs many commands at once makes them wait, and nobody else at its address.
-func TestClientThatWaitsForItsOwnHoldsUpNoOther(t *testing.T) {
-	inBubble(t, func(t *testing.T, q *quiet) {
+func TestClientOverItsQuotaDoesNotDelayOthers(t *testing.T) {
+	inBubble(t, func(t *testing.T, q *testListener) {
 		for i := range connectionsPerClient {
-			q.prove("one", everywhere(i))
+			q.connectAs("one", sourceAddr(i))
 		}
-		for range strangersPerSource {
-			q.prove("one", "192.0.2.1")
+		for range slotsPerSource {
+			q.connectAs("one", "192.0.2.1")
 		}
 		begun := time.Now()
-		if _, ok := q.prove("other", "192.0.2.1"); !ok || time.Since(begun) > 0 {
+		if _, ok := q.connectAs("other", "192.0.2.1"); !ok || time.Since(begun) > 0 {
 			t.Errorf("another client is let in: %t, after %v; want it at once", ok, time.Since(begun))
 		}
 	})
@@ -322,7 +322,7 @@ func TestClientThatWaitsForItsOwnHoldsUpNoOther(t *testing.T) {
 
 // The same over real sockets, and by both versions of HTTP: those whom strangers
 // keep busy have clients that call, and nothing is left of it at the end.
-func TestCallsAreAnsweredThroughACrowd(t *testing.T) {
+func TestCallsAreAnsweredDuringConnectionFlood(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	t.Run("crowd", func(t *testing.T) {
 		a := startAgent(t)
@@ -348,11 +348,11 @@ func TestCallsAreAnsweredThroughACrowd(t *testing.T) {
 				t.Errorf("a call by HTTP/%d: %s", resp.ProtoMajor, resp.Status)
 			}
 		}
-		if got := a.listener.places.Held(); got > maxStrangers {
-			t.Errorf("%d places are taken, want at most %d", got, maxStrangers)
+		if got := a.listener.pool.InUse(); got > maxUnauthenticated {
+			t.Errorf("%d places are taken, want at most %d", got, maxUnauthenticated)
 		}
-		if got := a.listener.Counters()["strangers_dropped"]; got < 300-maxStrangers {
-			t.Errorf("%d of 300 strangers are gone, want all but %d", got, maxStrangers)
+		if got := a.listener.Counters()["strangers_dropped"]; got < 300-maxUnauthenticated {
+			t.Errorf("%d of 300 strangers are gone, want all but %d", got, maxUnauthenticated)
 		}
 		for _, conn := range crowd {
 			conn.Close()
@@ -364,7 +364,7 @@ func TestCallsAreAnsweredThroughACrowd(t *testing.T) {
 func TestCloseWaitsForHandshakes(t *testing.T) {
 	outside := newAgent()
 	synctest.Test(t, func(t *testing.T) {
-		q := &quiet{agent: *outside, t: t, pipes: pipes{make(chan net.Conn), make(chan struct{})}}
+		q := &testListener{agent: *outside, t: t, pipes: pipeListener{make(chan net.Conn), make(chan struct{})}}
 		q.Listener = NewListener(q.pipes, q.serverTLS())
 		first := make(chan net.Conn)
 		go func() {
@@ -372,13 +372,13 @@ func TestCloseWaitsForHandshakes(t *testing.T) {
 			first <- conn
 		}()
 		silent := q.dial("192.0.2.1")
-		q.prove("ops", "192.0.2.2")
+		q.connectAs("ops", "192.0.2.2")
 		accepted := <-first
-		untaken, _ := q.prove("ops", "192.0.2.2")
+		untaken, _ := q.connectAs("ops", "192.0.2.2")
 		start := time.Now()
 		q.Close()
 		for what, conn := range map[string]net.Conn{"a silent one": silent, "one that nobody took": untaken.NetConn()} {
-			if got, _ := hearOut(conn); len(got) != 0 || !time.Now().Equal(start) {
+			if got, _ := readUntilClosed(conn); len(got) != 0 || !time.Now().Equal(start) {
 				t.Errorf("%s got %x after %v", what, got, time.Since(start))
 			}
 		}

@@ -5,4 +5,4 @@ package rpc
 import "net"
 
 // peerOf says who is at the other end of a socket in the file system.
-func peerOf(*net.UnixConn) string { return ownHost }
+func describePeer(*net.UnixConn) string { return localHostAddr }

@@ -12,17 +12,17 @@ const NoRevocations = "none"
 // ShowRevocations has the answers of next begin with RevocationsHeader. state returns its value, empty for none.
 func ShowRevocations(next http.Handler, state func() string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		next.ServeHTTP(&showingWriter{ResponseWriter: w, state: state}, r)
+		next.ServeHTTP(&revocationsWriter{ResponseWriter: w, state: state}, r)
 	})
 }
 
-// showingWriter sets the header when the answer begins: the call may have been for a revocation.
-type showingWriter struct {
+// revocationsWriter sets the header when the answer begins: the call may have been for a revocation.
+type revocationsWriter struct {
 	http.ResponseWriter
 	state func() string // nil: it is set
 }
 
-func (w *showingWriter) flushFirst() {
+func (w *revocationsWriter) setHeaderOnce() {
 	if w.state == nil {
 		return
 	}
@@ -34,21 +34,21 @@ func (w *showingWriter) flushFirst() {
 	w.state = nil
 }
 
-func (w *showingWriter) WriteHeader(status int) {
-	w.flushFirst()
+func (w *revocationsWriter) WriteHeader(status int) {
+	w.setHeaderOnce()
 	w.ResponseWriter.WriteHeader(status)
 }
 
-func (w *showingWriter) Write(b []byte) (int, error) {
-	w.flushFirst()
+func (w *revocationsWriter) Write(b []byte) (int, error) {
+	w.setHeaderOnce()
 	return w.ResponseWriter.Write(b)
 }
 
 // Flush sends the header of a stream before its first message.
-func (w *showingWriter) Flush() {
-	w.flushFirst()
+func (w *revocationsWriter) Flush() {
+	w.setHeaderOnce()
 	w.ResponseWriter.(http.Flusher).Flush() // ours all have it: see timedWriter
 }
 
 // Unwrap is for http.ResponseController.
-func (w *showingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w *revocationsWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

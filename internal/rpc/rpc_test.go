@@ -107,7 +107,7 @@ func (a *agent) serverTLS() *tls.Config {
 // serve serves handler on a free port until the test ends.
 func (a *agent) serve(t *testing.T, handler http.Handler) {
 	a.listener = NewListener(must(net.Listen("tcp", "127.0.0.1:0")), a.serverTLS())
-	server := NewServer(a.listener.Share(handler))
+	server := NewServer(a.listener.LimitClients(handler))
 	a.addr = a.listener.Addr().String()
 	done := make(chan error, 1)
 	go func() { done <- server.Serve(a.listener) }()
@@ -125,8 +125,8 @@ func startAgent(t *testing.T) *agent {
 	return a
 }
 
-// as is the TLS configuration and the token of a client with grants.
-func (a *agent) as(t *testing.T, name string, grants ...rpcauth.Grant) (*tls.Config, string) {
+// credentials is the TLS configuration and the token of a client with grants.
+func (a *agent) credentials(t *testing.T, name string, grants ...rpcauth.Grant) (*tls.Config, string) {
 	t.Helper()
 	public := testKey(name).Public().(ed25519.PublicKey)
 	issued := must(a.root.Client(pki.ClientRequest{Name: pki.Name(name), SigningKey: public}, start))
@@ -140,7 +140,7 @@ func (a *agent) as(t *testing.T, name string, grants ...rpcauth.Grant) (*tls.Con
 
 func (a *agent) client(t *testing.T, name string, grants ...rpcauth.Grant) *Client {
 	t.Helper()
-	config, token := a.as(t, name, grants...)
+	config, token := a.credentials(t, name, grants...)
 	client := NewClient(config, a.addr, func() string { return token })
 	t.Cleanup(client.Close)
 	return client
@@ -149,7 +149,7 @@ func (a *agent) client(t *testing.T, name string, grants ...rpcauth.Grant) *Clie
 // post sends a request by hand, as curl does.
 func (a *agent) post(t *testing.T, http2 bool, procedure, contentType, body string, grants ...rpcauth.Grant) *http.Response {
 	t.Helper()
-	config, token := a.as(t, "ops", grants...)
+	config, token := a.credentials(t, "ops", grants...)
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(!http2)
 	protocols.SetHTTP2(http2)
@@ -221,7 +221,7 @@ func TestAStreamEndsWhenItsClientGoes(t *testing.T) {
 
 func TestEveryProtocolAnswersOverTLS(t *testing.T) {
 	a := startAgent(t)
-	config, token := a.as(t, "ops", "admin")
+	config, token := a.credentials(t, "ops", "admin")
 	config.NextProtos = []string{"h2"}
 	for name, option := range map[string]connecthttp.Option{
 		"connect": connecthttp.WithSendCodec("proto"), "json": connecthttp.WithSendCodec("json"),
@@ -280,7 +280,7 @@ func TestJSONThatIsNotExactIsRefused(t *testing.T) {
 
 func TestRefusalArrivesInEveryProtocol(t *testing.T) {
 	a := startAgent(t)
-	config, token := a.as(t, "ops", "monitor")
+	config, token := a.credentials(t, "ops", "monitor")
 	config.NextProtos = []string{"h2"}
 	transport := &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true}
 	defer transport.CloseIdleConnections()
@@ -313,14 +313,14 @@ func TestRefusalArrivesInEveryProtocol(t *testing.T) {
 
 func TestWithoutATokenOrACertificateNothingAnswers(t *testing.T) {
 	a := startAgent(t)
-	config, _ := a.as(t, "ops", "admin")
+	config, _ := a.credentials(t, "ops", "admin")
 	client := NewClient(config, a.addr, func() string { return "" })
 	defer client.Close()
 	_, err := client.ListKeys(t.Context(), &secgossipv1.ListKeysRequest{})
 	wantCode(t, "no token", err, connect.CodeUnauthenticated)
 
 	bare := a.trust.ClientTLS(func() (*tls.Certificate, error) { return &tls.Certificate{}, nil }, "web-1", now)
-	_, token := a.as(t, "ops", "admin")
+	_, token := a.credentials(t, "ops", "admin")
 	client = NewClient(bare, a.addr, func() string { return token })
 	defer client.Close()
 	_, err = client.ListKeys(t.Context(), &secgossipv1.ListKeysRequest{})
@@ -345,16 +345,16 @@ func TestEveryProcedureHasARule(t *testing.T) {
 func TestTooLongARequestIsRefused(t *testing.T) {
 	a := startAgent(t)
 	client := a.client(t, "ops", "admin")
-	_, err := client.FireEvent(t.Context(), &secgossipv1.FireEventRequest{Payload: make([]byte, largeRequest)})
+	_, err := client.FireEvent(t.Context(), &secgossipv1.FireEventRequest{Payload: make([]byte, maxLargeRequestSize)})
 	wantCode(t, "a few bytes more", err, connect.CodeResourceExhausted)
-	if _, err := client.FireEvent(t.Context(), &secgossipv1.FireEventRequest{Payload: make([]byte, largeRequest-16)}); err != nil {
+	if _, err := client.FireEvent(t.Context(), &secgossipv1.FireEventRequest{Payload: make([]byte, maxLargeRequestSize-16)}); err != nil {
 		t.Errorf("just below: %v", err)
 	}
 }
 
 func TestACompressedRequestIsRefused(t *testing.T) {
 	a := startAgent(t)
-	config, token := a.as(t, "ops", "admin")
+	config, token := a.credentials(t, "ops", "admin")
 	config.NextProtos = []string{"h2"}
 	transport := &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true}
 	defer transport.CloseIdleConnections()
@@ -391,7 +391,7 @@ func TestAClientFollowsNoRedirect(t *testing.T) {
 		}
 		http.Redirect(w, r, "/elsewhere", http.StatusTemporaryRedirect)
 	}))
-	config, _ := a.as(t, "ops", "admin")
+	config, _ := a.credentials(t, "ops", "admin")
 	client := NewClient(config, a.addr, func() string { return "sgt_AAAA" })
 	defer client.Close()
 	if _, err := client.ListKeys(t.Context(), &secgossipv1.ListKeysRequest{}); err == nil {

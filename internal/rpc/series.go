@@ -21,45 +21,45 @@ import (
 // of the processor time of a call.
 
 const (
-	// seriesPause is how soon one call must follow another for the two to be of a series.
-	seriesPause = time.Second
-	// seriesPatience is how long a call waits for the new connection. An agent that has no place
+	// maxSeriesGap is how soon one call must follow another for the two to be of a series.
+	maxSeriesGap = time.Second
+	// seriesPrepareTimeout is how long a call waits for the new connection. An agent that has no place
 	// for it lets it wait for longer; then the call goes by HTTP/2.
-	seriesPatience = 250 * time.Millisecond
-	// seriesRetry is when the next connection is tried after one that was not to be had.
-	seriesRetry = time.Minute
-	// seriesIdle is how long the connection is kept after a series.
-	seriesIdle = 10 * time.Second
+	seriesPrepareTimeout = 250 * time.Millisecond
+	// seriesRetryDelay is when the next connection is tried after one that was not to be had.
+	seriesRetryDelay = time.Minute
+	// seriesIdleTimeout is how long the connection is kept after a series.
+	seriesIdleTimeout = 10 * time.Second
 	// maxSeriesAnswer is the longest answer to one of these calls, with its header.
 	maxSeriesAnswer = maxHeader + MaxRequest
 )
 
-// series sends calls by HTTP/2, and those of a series by HTTP/1.1.
-type series struct {
+// seriesTransport sends calls by HTTP/2, and those of a series by HTTP/1.1.
+type seriesTransport struct {
 	*http.Transport
 	config *tls.Config
 	dial   dialFunc
 
-	mu       sync.Mutex // held by the call that has the connection
-	conn     *tls.Conn  // nil: there is none
-	state    *tls.ConnectionState
-	out      *bufio.Writer // to conn
-	in       *bufio.Reader // from rest, which reads conn
-	rest     io.LimitedReader
-	answered time.Time   // when the agent last did on conn
-	idle     *time.Timer // closes conn
-	prepared time.Time   // when an event last was, on any connection
-	retry    time.Time   // no connection is tried before
+	mu           sync.Mutex // held by the call that has the connection
+	conn         *tls.Conn  // nil: there is none
+	state        *tls.ConnectionState
+	out          *bufio.Writer // to conn
+	in           *bufio.Reader // from rest, which reads conn
+	limitedConn  io.LimitedReader
+	lastResponse time.Time   // when the agent last did on conn
+	idleTimer    *time.Timer // closes conn
+	lastPrepare  time.Time   // when an event last was, on any connection
+	retryAt      time.Time   // no connection is tried before
 }
 
-func newSeries(config *tls.Config, dial dialFunc) *series {
-	s := &series{Transport: newTransport(config, dial), config: config.Clone(), dial: dial}
+func newSeriesTransport(config *tls.Config, dial dialFunc) *seriesTransport {
+	s := &seriesTransport{Transport: newTransport(config, dial), config: config.Clone(), dial: dial}
 	s.config.NextProtos = []string{"http/1.1"}
 	return s
 }
 
 // RoundTrip implements http.RoundTripper.
-func (s *series) RoundTrip(r *http.Request) (*http.Response, error) {
+func (s *seriesTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	prepares := r.URL.Path == secgossipv1connect.AgentServicePrepareEventProcedure && r.ContentLength == 0
 	fires := r.URL.Path == secgossipv1connect.AgentServiceFireEventProcedure || r.URL.Path == secgossipv1connect.AgentServiceFireEventsProcedure
 	if !prepares && !fires || r.ContentLength > MaxRequest || !s.mu.TryLock() {
@@ -67,16 +67,16 @@ func (s *series) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	defer s.mu.Unlock()
 	now := time.Now()
-	if fires && s.conn != nil && now.Sub(s.answered) < seriesPause {
+	if fires && s.conn != nil && now.Sub(s.lastResponse) < maxSeriesGap {
 		return s.callLocked(r.Context(), r)
 	}
 	if prepares {
-		follows := now.Sub(s.prepared) < seriesPause
-		if s.prepared = now; follows && now.After(s.retry) {
+		follows := now.Sub(s.lastPrepare) < maxSeriesGap
+		if s.lastPrepare = now; follows && now.After(s.retryAt) {
 			if response, err := s.prepareLocked(r); err == nil {
 				return response, nil
 			}
-			s.retry = now.Add(seriesRetry)
+			s.retryAt = now.Add(seriesRetryDelay)
 		}
 	}
 	return s.Transport.RoundTrip(r)
@@ -84,11 +84,11 @@ func (s *series) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // prepareLocked sends a call that has no body and changes nothing, so that it can be sent again. If
 // there is no connection, it opens one.
-func (s *series) prepareLocked(r *http.Request) (*http.Response, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), seriesPatience)
+func (s *seriesTransport) prepareLocked(r *http.Request) (*http.Response, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), seriesPrepareTimeout)
 	defer cancel()
 	if s.conn != nil {
-		s.idle.Reset(seriesIdle)
+		s.idleTimer.Reset(seriesIdleTimeout)
 	} else {
 		raw, err := s.dial(ctx, "tcp", r.URL.Host)
 		if err != nil {
@@ -100,9 +100,9 @@ func (s *series) prepareLocked(r *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 		state := conn.ConnectionState()
-		s.conn, s.state, s.rest.R = conn, &state, conn
-		s.out, s.in = bufio.NewWriter(conn), bufio.NewReader(&s.rest)
-		s.idle = time.AfterFunc(seriesIdle, func() {
+		s.conn, s.state, s.limitedConn.R = conn, &state, conn
+		s.out, s.in = bufio.NewWriter(conn), bufio.NewReader(&s.limitedConn)
+		s.idleTimer = time.AfterFunc(seriesIdleTimeout, func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.closeLocked()
@@ -112,7 +112,7 @@ func (s *series) prepareLocked(r *http.Request) (*http.Response, error) {
 }
 
 // callLocked sends a call and reads the whole answer. The connection is closed after an error.
-func (s *series) callLocked(ctx context.Context, r *http.Request) (response *http.Response, err error) {
+func (s *seriesTransport) callLocked(ctx context.Context, r *http.Request) (response *http.Response, err error) {
 	conn := s.conn
 	if err := conn.SetDeadline(time.Now().Add(stallTimeout)); err != nil {
 		return nil, err
@@ -129,7 +129,7 @@ func (s *series) callLocked(ctx context.Context, r *http.Request) (response *htt
 	if err := errors.Join(r.Write(s.out), s.out.Flush()); err != nil {
 		return nil, err
 	}
-	s.rest.N = maxSeriesAnswer
+	s.limitedConn.N = maxSeriesAnswer
 	if response, err = http.ReadResponse(s.in, r); err != nil {
 		return nil, err
 	}
@@ -138,20 +138,20 @@ func (s *series) callLocked(ctx context.Context, r *http.Request) (response *htt
 		return nil, err
 	}
 	response.Body, response.TLS = io.NopCloser(bytes.NewReader(body)), s.state
-	s.answered = time.Now()
+	s.lastResponse = time.Now()
 	return response, nil
 }
 
-func (s *series) closeLocked() {
+func (s *seriesTransport) closeLocked() {
 	if s.conn != nil {
-		s.idle.Stop()
+		s.idleTimer.Stop()
 		s.conn.Close() // whatever it says, the connection is over
 		s.conn = nil
 	}
 }
 
 // CloseIdleConnections gives up the connections that no call has.
-func (s *series) CloseIdleConnections() {
+func (s *seriesTransport) CloseIdleConnections() {
 	s.Transport.CloseIdleConnections()
 	if s.mu.TryLock() {
 		defer s.mu.Unlock()

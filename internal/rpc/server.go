@@ -15,16 +15,16 @@ import (
 // JSON has 5.5 kB, and the rest is room for requests to come.
 const MaxRequest = 64 << 10
 
-// largeRequest is MaxRequest for FireEvent, RespondQuery and TakeTrustList: a payload or an answer of 1
+// maxLargeRequestSize is MaxRequest for FireEvent, RespondQuery and TakeTrustList: a payload or an answer of 1
 // MiB, in the base64 of JSON, and an event.
-const largeRequest = 1<<20*4/3 + 8<<10
+const maxLargeRequestSize = 1<<20*4/3 + 8<<10
 
 // maxLargeRequests is how many requests are read beyond MaxRequest at once: 45 MiB with
 // what is decoded of them. The next one waits for its turn half as long as a body may take.
 const maxLargeRequests = 16
 
-// largeRequestsOfOne is how many of them are one client's, so that others have theirs.
-const largeRequestsOfOne = maxLargeRequests * 3 / 4
+// largeRequestsPerClient is how many of them are one client's, so that others have theirs.
+const largeRequestsPerClient = maxLargeRequests * 3 / 4
 
 // How long a caller may keep us waiting, and how much it may make us hold.
 const (
@@ -43,7 +43,7 @@ func NewServer(handler http.Handler) *http.Server {
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	return &http.Server{
-		Handler:           bounded(handler, bodyTimeout, stallTimeout),
+		Handler:           withLimits(handler, bodyTimeout, stallTimeout),
 		Protocols:         protocols,
 		ReadHeaderTimeout: headerTimeout,
 		IdleTimeout:       idleTimeout,
@@ -60,12 +60,12 @@ func NewServer(handler http.Handler) *http.Server {
 	}
 }
 
-// bounded gives every request body a size and an end, and every write a time by
+// withLimits gives every request body a size and an end, and every write a time by
 // which the caller must have taken it. It stands before the gate: what it holds
 // back may come from anybody with a certificate. A server stream may last for
 // days, so there is no timeout for a call as a whole.
-func bounded(next http.Handler, body, stall time.Duration) http.Handler {
-	turns := newReadTurns()
+func withLimits(next http.Handler, body, stall time.Duration) http.Handler {
+	turns := newLargeRequestLimiter()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		control := http.NewResponseController(w)
 		if r.Body != nil && r.Body != http.NoBody {
@@ -74,8 +74,8 @@ func bounded(next http.Handler, body, stall time.Duration) http.Handler {
 			switch r.URL.Path {
 			case secgossipv1connect.AgentServiceFireEventProcedure, secgossipv1connect.AgentServiceRespondQueryProcedure,
 				secgossipv1connect.AgentServiceTakeTrustListProcedure:
-				large := &largeBody{ReadCloser: http.MaxBytesReader(w, r.Body, largeRequest), turns: turns, client: callerOf(r), patience: body / 2} // before the caller gives up
-				defer large.giveBack()
+				large := &largeBody{ReadCloser: http.MaxBytesReader(w, r.Body, maxLargeRequestSize), limiter: turns, client: callerOf(r), timeout: body / 2} // before the caller gives up
+				defer large.release()
 				r.Body = large
 			default:
 				r.Body = http.MaxBytesReader(w, r.Body, MaxRequest)
@@ -90,30 +90,30 @@ func bounded(next http.Handler, body, stall time.Duration) http.Handler {
 // The turn lasts as long as the call.
 type largeBody struct {
 	io.ReadCloser
-	turns    *turns
-	client   clientKey
-	patience time.Duration
-	read     int
-	has      bool
+	limiter   *largeRequestLimiter
+	client    clientKey
+	timeout   time.Duration
+	bytesRead int
+	hasSlot   bool
 }
 
 func (b *largeBody) Read(p []byte) (int, error) {
-	if !b.has && b.read < MaxRequest {
-		n, err := b.ReadCloser.Read(p[:min(len(p), MaxRequest-b.read)])
-		b.read += n
+	if !b.hasSlot && b.bytesRead < MaxRequest {
+		n, err := b.ReadCloser.Read(p[:min(len(p), MaxRequest-b.bytesRead)])
+		b.bytesRead += n
 		return n, err
 	}
-	if !b.has {
-		if b.has = b.turns.awaitReadTurn(b.client, b.patience); !b.has {
+	if !b.hasSlot {
+		if b.hasSlot = b.limiter.acquire(b.client, b.timeout); !b.hasSlot {
 			return 0, connect.NewError(connect.CodeResourceExhausted, "too many large requests at once; try again")
 		}
 	}
 	return b.ReadCloser.Read(p)
 }
 
-func (b *largeBody) giveBack() {
-	if b.has {
-		b.turns.giveBack(b.client)
+func (b *largeBody) release() {
+	if b.hasSlot {
+		b.limiter.release(b.client)
 	}
 }
 

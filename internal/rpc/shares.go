@@ -30,96 +30,96 @@ const (
 	// maxConnections, and not among the strangers.
 	waitingPerClient = 32
 
-	// heldFor is how long nobody was let in when connections count as held, and not as busy. A client that connects
+	// congestionDelay is how long nobody was let in when connections count as held, and not as busy. A client that connects
 	// then is told why it is refused. Otherwise its connection is closed without an answer, and the client tries again:
 	// see dial.go.
-	heldFor = 3 * time.Second
+	congestionDelay = 3 * time.Second
 )
 
-// shares knows how many connections each client has. The zero value is ready.
-type shares struct {
-	mu     sync.Mutex
-	open   int       // of all clients
-	opened time.Time // when the latest was
-	by     map[clientKey]*share
+// connectionQuota knows how many connections each client has. The zero value is ready.
+type connectionQuota struct {
+	mu         sync.Mutex
+	open       int       // of all clients
+	lastOpened time.Time // when the latest was
+	byClient   map[clientKey]*clientUsage
 }
 
-// share is what one client has.
-type share struct {
-	open, used int            // connections, and those of them that do not wait
-	taken      time.Time      // when the latest was taken into use
-	streams    map[string]int // by the remote address of a connection that has some
+// clientUsage is what one client has.
+type clientUsage struct {
+	open, active  int            // connections, and those of them that do not wait
+	lastActivated time.Time      // when the latest was taken into use
+	streams       map[string]int // by the remote address of a connection that has some
 }
 
 // Open takes in another connection of a client. It reports whether there is room.
-func (s *shares) Open(client clientKey) bool {
+func (s *connectionQuota) Open(client clientKey) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own := s.by[client]
+	own := s.byClient[client]
 	if own == nil {
-		own = new(share)
+		own = new(clientUsage)
 	}
 	if s.open >= maxConnections || own.open >= connectionsPerClient+waitingPerClient ||
 		s.open >= maxConnections-maxReserved && own.open >= fewConnections {
 		return false
 	}
-	if s.by == nil {
-		s.by = make(map[clientKey]*share)
+	if s.byClient == nil {
+		s.byClient = make(map[clientKey]*clientUsage)
 	}
-	s.by[client] = own
+	s.byClient[client] = own
 	own.open++
 	s.open++
-	s.opened = time.Now()
+	s.lastOpened = time.Now()
 	return true
 }
 
 // Use reports whether a client may use another of its open connections.
-func (s *shares) Use(client clientKey) bool {
+func (s *connectionQuota) Use(client clientKey) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own := s.by[client]
-	if own.used >= connectionsPerClient {
+	own := s.byClient[client]
+	if own.active >= connectionsPerClient {
 		return false
 	}
-	own.used++
-	own.taken = time.Now()
+	own.active++
+	own.lastActivated = time.Now()
 	return true
 }
 
 // Close ends one that was open, and used or not.
-func (s *shares) Close(client clientKey, used bool) {
+func (s *connectionQuota) Close(client clientKey, used bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own := s.by[client]
+	own := s.byClient[client]
 	s.open--
 	if used {
-		own.used--
+		own.active--
 	}
 	if own.open--; own.open == 0 {
-		delete(s.by, client)
+		delete(s.byClient, client)
 	}
 }
 
 // InUse is how many connections clients use.
-func (s *shares) InUse() (all int) {
+func (s *connectionQuota) InUse() (all int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, own := range s.by {
-		all += own.used
+	for _, own := range s.byClient {
+		all += own.active
 	}
 	return all
 }
 
-// WhyFull says why there is no room for another connection of a client, unless some are busy and
+// RefusalReason says why there is no room for another connection of a client, unless some are busy and
 // there soon will be.
-func (s *shares) WhyFull(client clientKey) string {
+func (s *connectionQuota) RefusalReason(client clientKey) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own := s.by[client]
+	own := s.byClient[client]
 	switch {
-	case own != nil && own.used >= connectionsPerClient && time.Since(own.taken) >= heldFor:
-		return fmt.Sprintf("this client has %d connections to this agent, as many as it may: end a program that keeps one open, or use another client", own.used)
-	case s.open >= maxConnections-maxReserved && time.Since(s.opened) >= heldFor:
+	case own != nil && own.active >= connectionsPerClient && time.Since(own.lastActivated) >= congestionDelay:
+		return fmt.Sprintf("this client has %d connections to this agent, as many as it may: end a program that keeps one open, or use another client", own.active)
+	case s.open >= maxConnections-maxReserved && time.Since(s.lastOpened) >= congestionDelay:
 		return fmt.Sprintf("this agent has %d connections, as many as it can: call another agent, or end programs that keep one open", s.open)
 	}
 	return ""
@@ -127,18 +127,18 @@ func (s *shares) WhyFull(client clientKey) string {
 
 // isCrowded reports whether a client, or all together, have so many connections that none is kept
 // open between two calls.
-func (s *shares) isCrowded(client clientKey) bool {
+func (s *connectionQuota) isCrowded(client clientKey) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own := s.by[client]
+	own := s.byClient[client]
 	return own != nil && own.open > streamsPerClient || s.open > maxConnections-maxReserved
 }
 
 // beginStream takes in a stream on one of a client's connections. It reports whether that may have any.
-func (s *shares) beginStream(client clientKey, on string) bool {
+func (s *connectionQuota) beginStream(client clientKey, on string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own := s.by[client]
+	own := s.byClient[client]
 	if own == nil { // the connection was closed meanwhile
 		return false
 	}
@@ -152,10 +152,10 @@ func (s *shares) beginStream(client clientKey, on string) bool {
 	return true
 }
 
-func (s *shares) endStream(client clientKey, on string) {
+func (s *connectionQuota) endStream(client clientKey, on string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own := s.by[client]
+	own := s.byClient[client]
 	if own == nil {
 		return
 	}
@@ -164,8 +164,8 @@ func (s *shares) endStream(client clientKey, on string) {
 	}
 }
 
-// Share has each client that calls next leave room for its other calls, and for other clients.
-func (l *Listener) Share(next http.Handler) http.Handler {
+// LimitClients has each client that calls next leave room for its other calls, and for other clients.
+func (l *Listener) LimitClients(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		client := callerOf(r)
 		switch r.URL.Path {

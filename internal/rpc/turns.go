@@ -6,78 +6,78 @@ import (
 	"time"
 )
 
-// turns are leave to read a large request: maxLargeRequests at once, and of one client
+// largeRequestLimiter are leave to read a large request: maxLargeRequests at once, and of one client
 // largeRequestsOfOne.
 //
 // Threat C10: a client that sends large requests on all of its connections, slowly, holds
 // up its own and not those of others.
-type turns struct {
-	all chan struct{} // full: all are taken
+type largeRequestLimiter struct {
+	slots chan struct{} // full: all are taken
 
-	mu  sync.Mutex
-	own map[clientKey]*ownTurns
+	mu       sync.Mutex
+	byClient map[clientKey]*clientSlots
 }
 
-// ownTurns are those of a client that has some or waits for one.
-type ownTurns struct {
-	taken chan struct{}
+// clientSlots are those of a client that has some or waits for one.
+type clientSlots struct {
+	slots chan struct{}
 	users int // who has or wants one; guarded by turns.mu
 }
 
-func newReadTurns() *turns {
-	return &turns{all: make(chan struct{}, maxLargeRequests), own: make(map[clientKey]*ownTurns)}
+func newLargeRequestLimiter() *largeRequestLimiter {
+	return &largeRequestLimiter{slots: make(chan struct{}, maxLargeRequests), byClient: make(map[clientKey]*clientSlots)}
 }
 
-// awaitReadTurn waits at most this long for a turn, first for one of the client's own: that wait is
+// acquire waits at most this long for a turn, first for one of the client's own: that wait is
 // in nobody else's way. It is false when there was none.
-func (t *turns) awaitReadTurn(client clientKey, patience time.Duration) bool {
+func (t *largeRequestLimiter) acquire(client clientKey, patience time.Duration) bool {
 	over := time.NewTimer(patience)
 	defer over.Stop()
-	own := t.enterTurns(client)
+	own := t.retainClient(client)
 	select {
-	case own.taken <- struct{}{}:
+	case own.slots <- struct{}{}:
 	case <-over.C:
-		t.leaveTurns(client, own)
+		t.releaseClient(client, own)
 		return false
 	}
 	select {
-	case t.all <- struct{}{}:
+	case t.slots <- struct{}{}:
 		return true
 	case <-over.C:
-		<-own.taken
-		t.leaveTurns(client, own)
+		<-own.slots
+		t.releaseClient(client, own)
 		return false
 	}
 }
 
-// giveBack ends what one take allowed.
-func (t *turns) giveBack(client clientKey) {
-	<-t.all
+// release ends what one take allowed.
+func (t *largeRequestLimiter) release(client clientKey) {
+	<-t.slots
 	t.mu.Lock()
-	own := t.own[client]
+	own := t.byClient[client]
 	t.mu.Unlock()
-	<-own.taken
-	t.leaveTurns(client, own)
+	<-own.slots
+	t.releaseClient(client, own)
 }
 
-func (t *turns) enterTurns(client clientKey) *ownTurns {
+func (t *largeRequestLimiter) retainClient(client clientKey) *clientSlots {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	own := t.own[client]
+	own := t.byClient[client]
 	if own == nil {
-		own = &ownTurns{taken: make(chan struct{}, largeRequestsOfOne)}
-		t.own[client] = own
+		own = &clientSlots{slots: make(chan struct{}, largeRequestsPerClient)}
+		t.byClient[client] = own
 	}
 	own.users++
 	return own
 }
 
-// leaveTurns forgets a client that has none and waits for none.
-func (t *turns) leaveTurns(client clientKey, own *ownTurns) {
+// releaseClient forgets a client that has none and waits for none.
+func (t *largeRequestLimiter) releaseClient(client clientKey, own *clientSlots) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if own.users--; own.users == 0 {
-		delete(t.own, client)
+		delete(t.byClient, client)
 	}
 }
 

@@ -13,15 +13,15 @@ func SplitWords(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) || isBlank(r) })
 }
 
-// nextPath matches what parts two absolute paths that were typed as one text. A comma and
+// pathSeparatorPattern matches what parts two absolute paths that were typed as one text. A comma and
 // blanks can be in a path, but not in front of another absolute one.
-var nextPath = pattern.New(`\s*[,;]\s*/|\n\s*/`)
+var pathSeparatorPattern = pattern.New(`\s*[,;]\s*/|\n\s*/`)
 
 // SplitPaths returns the entries of a list of paths that was typed as one text.
 func SplitPaths(text string) (paths []string) {
 	text = Trim(text)
 	for text != "" {
-		next := nextPath().FindStringIndex(text)
+		next := pathSeparatorPattern().FindStringIndex(text)
 		if next == nil {
 			return append(paths, text)
 		}
@@ -34,16 +34,16 @@ func SplitPaths(text string) (paths []string) {
 func Nearest(word string, known []string) (nearest string) {
 	least := min((len(word)+2)/3, len(word)-1)
 	for _, candidate := range known {
-		if d := distance(Fold(word), candidate); d <= least && (nearest == "" || d < least) {
+		if d := editDistance(Fold(word), candidate); d <= least && (nearest == "" || d < least) {
 			nearest, least = candidate, d
 		}
 	}
 	return nearest
 }
 
-// distance counts the letters to insert, delete, replace or exchange with their neighbour to make b
+// editDistance counts the letters to insert, delete, replace or exchange with their neighbour to make b
 // of a.
-func distance(a, b string) int {
+func editDistance(a, b string) int {
 	var before, last []int
 	row := make([]int, len(b)+1)
 	for j := range row {

@@ -18,9 +18,9 @@ func isBlank(r rune) bool {
 // Trim removes blanks of all kinds from both ends of a text.
 func Trim(text string) string { return strings.TrimFunc(text, isBlank) }
 
-// TrimOdd is Trim for a text in quotes, whose ordinary spaces are meant. It removes the blanks at
+// TrimInvisible is Trim for a text in quotes, whose ordinary spaces are meant. It removes the blanks at
 // an end if an invisible or no-break one is among them.
-func TrimOdd(text string) string {
+func TrimInvisible(text string) string {
 	odd := func(r rune) bool { return isBlank(r) && r > '~' }
 	if rest := strings.TrimLeftFunc(text, isBlank); strings.ContainsFunc(text[:len(text)-len(rest)], odd) {
 		text = rest

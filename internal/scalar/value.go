@@ -17,7 +17,7 @@ import (
 	"github.com/secgossip/secgossip/internal/pattern"
 )
 
-var durationPart = pattern.New(`^\s*([0-9]+(?:\.[0-9]*)?|\.[0-9]+)\s*(\pL+)\s*`)
+var durationPartPattern = pattern.New(`^\s*([0-9]+(?:\.[0-9]*)?|\.[0-9]+)\s*(\pL+)\s*`)
 
 // timeUnits has each unit in the spelling of package time, and how many of those it is. M is
 // missing, because it is a month to some programs and a minute to others.
@@ -47,7 +47,7 @@ func ParseDuration(text string) (time.Duration, error) {
 		return 0, wrong
 	}
 	for rest != "" {
-		part := durationPart().FindStringSubmatch(rest)
+		part := durationPartPattern().FindStringSubmatch(rest)
 		if part == nil {
 			return 0, wrong
 		}
@@ -84,7 +84,7 @@ func FormatDuration(d time.Duration) string {
 	return text
 }
 
-var size = pattern.New(`^([0-9]+(?:\.[0-9]+)?)\s*([a-zA-Z]+)$`)
+var sizePattern = pattern.New(`^([0-9]+(?:\.[0-9]+)?)\s*([a-zA-Z]+)$`)
 
 // sizeUnits has the power of 1024 of each unit. KB, MB and GB are missing, because some programs
 // count 1000 in them and others 1024.
@@ -95,7 +95,7 @@ var sizeUnits = map[string]int{
 
 // ParseSize reads a number of bytes with its unit: 256MiB, 256M and 256 mib are the same.
 func ParseSize(text string) (uint64, error) {
-	part := size().FindStringSubmatch(Trim(text))
+	part := sizePattern().FindStringSubmatch(Trim(text))
 	if part == nil {
 		return 0, fmt.Errorf("%.64q: want a number with its unit, such as 256MiB or 1GiB", text)
 	}

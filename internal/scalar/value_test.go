@@ -119,7 +119,7 @@ func TestChoicesAreFoundInAnySpelling(t *testing.T) {
 	}
 }
 
-func TestTextIsWhatItLooksLike(t *testing.T) {
+func TestParseTextNormalizesQuotesAndSpaces(t *testing.T) {
 	for text, want := range map[string]string{
 		"web": "web", "“web”": "web", "„web“": "web", "«web»": "web", "»web«": "web", "‘web’": "web", "web\u00a0": "web", "\u200bweb ": "web",
 		"cafe\u0301": "café", "New\u00a0York": "New\u00a0York", "boys’": "boys’", "’90s": "’90s", "24”": "24”", "": "", "“a” and “b”": "“a” and “b”",
@@ -135,7 +135,7 @@ func TestTextIsWhatItLooksLike(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{" a ": " a ", "a\u00a0": "a", "a \u200b ": "a", "\u00a0 a ": "a ", "a b": "a b"} {
-		if got := TrimOdd(text); got != want {
+		if got := TrimInvisible(text); got != want {
 			t.Errorf("%q in quotes: got %q, want %q", text, got, want)
 		}
 	}

@@ -19,7 +19,7 @@ type Files struct {
 	paths []string  // files and folders, in the order in which they are merged
 	home  home.Home // that they are the default of: none need exist. Empty if they were named
 
-	said map[string]bool // the files that had settings when they were last read, by their names for file.known
+	hadSettings map[string]bool // the files that had settings when they were last read, by their names for file.known
 }
 
 // Limits of the files together. People have a few small ones; without an end, a script that
@@ -51,8 +51,8 @@ func (f *Files) Read() (Settings, error) {
 // Somebody may be writing a file while it is read again. Its content counts once it has not
 // changed for settleTime.
 const (
-	settleTime  = 100 * time.Millisecond
-	settleTries = 20
+	stableTime      = 100 * time.Millisecond
+	maxStableChecks = 20
 )
 
 // Reread reads the files for a reload. Half a file may be valid YAML, but lack the handlers
@@ -63,8 +63,8 @@ func (f *Files) Reread() (Settings, error) {
 		return Settings{}, err
 	}
 	before, err := f.contents()
-	for range settleTries {
-		time.Sleep(settleTime)
+	for range maxStableChecks {
+		time.Sleep(stableTime)
 		var now []file
 		now, err = f.contents()
 		if err == nil && slices.EqualFunc(before, now, file.equal) {
@@ -80,7 +80,7 @@ func (f *Files) Reread() (Settings, error) {
 
 func (f *Files) mergeUnchanged(all []file) (Settings, error) {
 	for _, one := range all {
-		if f.said[one.known] && onlyRemarks().Match(one.content) {
+		if f.hadSettings[one.key] && onlyCommentsPattern().Match(one.content) {
 			return Settings{}, fmt.Errorf("%s: it is empty or gone, and was not before; to take all handlers out, write `handlers: []`", one.path)
 		}
 	}
@@ -90,7 +90,7 @@ func (f *Files) mergeUnchanged(all []file) (Settings, error) {
 // file is a settings file as it was read.
 type file struct {
 	path    string
-	known   string // path, or for the settings file of a home its usual path
+	key     string // path, or for the settings file of a home its usual path
 	content []byte
 }
 
@@ -160,15 +160,15 @@ func (f *Files) merge(all []file) (Settings, error) {
 				mistakes = append(mistakes, err.Error())
 			}
 		}
-		merged = merged.Merge(settings.from(one.path))
-		said[one.known] = !onlyRemarks().Match(one.content)
+		merged = merged.Merge(settings.withFileName(one.path))
+		said[one.key] = !onlyCommentsPattern().Match(one.content)
 	}
 	if len(mistakes) > 0 {
 		return Settings{}, &Mistakes{merged, strings.Join(mistakes, "\n")}
 	}
-	f.said = said
+	f.hadSettings = said
 	return merged, nil
 }
 
-// ofHome returns the settings in the files of a home.
-func ofHome(at home.Home) (Settings, error) { return NewFiles(at, nil).Read() }
+// readHomeSettings returns the settings in the files of a home.
+func readHomeSettings(at home.Home) (Settings, error) { return NewFiles(at, nil).Read() }

@@ -35,17 +35,17 @@ func TestHalfWrittenSettingsAreNotUsed(t *testing.T) {
 		"half at first": {func() {
 			write(half)
 			go func() {
-				time.Sleep(settleTime / 2)
+				time.Sleep(stableTime / 2)
 				write(whole)
 			}()
 		}, 2},
 		"never whole": {func() {
 			go func() {
-				for i := range 2 * settleTries {
+				for i := range 2 * maxStableChecks {
 					write(whole[:len(half)+i%2])
-					time.Sleep(settleTime / 2)
+					time.Sleep(stableTime / 2)
 					write(whole[:i])
-					time.Sleep(settleTime / 2)
+					time.Sleep(stableTime / 2)
 				}
 			}()
 		}, 0},
@@ -69,7 +69,7 @@ func TestHalfWrittenSettingsAreNotUsed(t *testing.T) {
 }
 
 // A file that says nothing at the start may go on saying nothing.
-func TestSettingsThatNeverSaidAnythingMayStaySo(t *testing.T) {
+func TestInitiallyEmptySettingsMayStayEmpty(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}

@@ -21,10 +21,10 @@ const maxEntries = 50_000
 // decoder converts the nodes of a settings file to Settings. It visits each node once and notes all
 // mistakes, so time and memory grow with the file alone.
 type decoder struct {
-	mistakes []mistake
-	entries  int
-	size     int  // of all texts, in bytes
-	full     bool // a limit was reached
+	mistakes    []mistake
+	entries     int
+	size        int  // of all texts, in bytes
+	isOverLimit bool // a limit was reached
 }
 
 func (d *decoder) noteMistake(node *yaml.Node, format string, args ...any) {
@@ -34,22 +34,22 @@ func (d *decoder) noteMistake(node *yaml.Node, format string, args ...any) {
 // countText reports whether another entry with a text of this size is allowed. Without aliases, the texts
 // of a file are no larger than the file.
 func (d *decoder) countText(node *yaml.Node, size int) bool {
-	if d.full {
+	if d.isOverLimit {
 		return false
 	}
 	d.entries++
 	d.size += size
-	if d.full = d.entries > maxEntries || d.size > maxFile; d.full {
+	if d.isOverLimit = d.entries > maxEntries || d.size > maxFile; d.isOverLimit {
 		d.noteMistake(node, "too many settings: a file has at most %d entries, and with its aliases %d bytes", maxEntries, maxFile)
 	}
-	return !d.full
+	return !d.isOverLimit
 }
 
 // pair is a key with its value.
 type pair struct{ key, value *yaml.Node }
 
-// maxMerges bounds how deep << may refer to mappings with << themselves.
-const maxMerges = 8
+// maxMergeDepth bounds how deep << may refer to mappings with << themselves.
+const maxMergeDepth = 8
 
 // mappingPairs returns the keys and values of a mapping. A key that was set twice is a mistake. Keys
 // of other mappings, which << names, count where the mapping does not have them itself.
@@ -57,7 +57,7 @@ func (d *decoder) mappingPairs(node *yaml.Node, spelled func(string) string, dep
 	lines := make(map[string]int)
 	var below []*yaml.Node
 	for i := 0; i+1 < len(node.Content); i += 2 {
-		key, content := node.Content[i], target(node.Content[i+1])
+		key, content := node.Content[i], resolveAlias(node.Content[i+1])
 		if !d.countText(key, len(key.Value)+len(content.Value)) {
 			return all
 		}
@@ -65,13 +65,13 @@ func (d *decoder) mappingPairs(node *yaml.Node, spelled func(string) string, dep
 			below = append(below, content)
 			continue
 		}
-		key = target(key)
+		key = resolveAlias(key)
 		if key.Kind != yaml.ScalarNode {
 			d.noteMistake(key, "want a text, found %s", nodeKindName(key))
 			continue
 		}
 		name := d.scalarText(key)
-		if slip := missingBlank().FindStringSubmatch(name); slip != nil && key.Style == 0 && isNull(content) {
+		if slip := missingSpacePattern().FindStringSubmatch(name); slip != nil && key.Style == 0 && isNull(content) {
 			d.noteMistake(key, "a blank is missing behind the colon: write `%s: %s`", slip[1], slip[2])
 			continue
 		}
@@ -88,7 +88,7 @@ func (d *decoder) mappingPairs(node *yaml.Node, spelled func(string) string, dep
 			others = other.Content
 		}
 		for _, other := range others {
-			if other = target(other); other.Kind != yaml.MappingNode || depth == maxMerges {
+			if other = resolveAlias(other); other.Kind != yaml.MappingNode || depth == maxMergeDepth {
 				d.noteMistake(other, "<< wants the anchor of a mapping")
 				continue
 			}
@@ -103,11 +103,11 @@ func (d *decoder) mappingPairs(node *yaml.Node, spelled func(string) string, dep
 	return all
 }
 
-// missingBlank matches a key and a value that YAML takes for one text.
-var missingBlank = pattern.New(`^([^:\s]+):[\s\x{a0}]*(\S.*)$`)
+// missingSpacePattern matches a key and a value that YAML takes for one text.
+var missingSpacePattern = pattern.New(`^([^:\s]+):[\s\x{a0}]*(\S.*)$`)
 
-// target returns the node that an alias stands for.
-func target(node *yaml.Node) *yaml.Node {
+// resolveAlias returns the node that an alias stands for.
+func resolveAlias(node *yaml.Node) *yaml.Node {
 	if node.Kind == yaml.AliasNode {
 		return node.Alias // never an alias itself
 	}
@@ -130,7 +130,7 @@ func (d *decoder) scalarText(node *yaml.Node) string {
 	case node.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0:
 		text = strings.TrimRight(text, "\n")
 	case node.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) != 0:
-		text = scalar.TrimOdd(text)
+		text = scalar.TrimInvisible(text)
 	default:
 		plain, err := scalar.Unquote(text)
 		if err != nil {
@@ -143,13 +143,13 @@ func (d *decoder) scalarText(node *yaml.Node) string {
 
 // decodeSettings converts the mapping of a whole file.
 func (d *decoder) decodeSettings(node *yaml.Node) (s Settings) {
-	d.fields(node, reflect.ValueOf(&s).Elem(), "settings, KEY: VALUE", func(key string) { s.Reset = append(s.Reset, key) })
+	d.decodeStruct(node, reflect.ValueOf(&s).Elem(), "settings, KEY: VALUE", func(key string) { s.Reset = append(s.Reset, key) })
 	return s
 }
 
-// fields converts a mapping to the struct whose fields have its keys. It calls reset with each key
+// decodeStruct converts a mapping to the struct whose fields have its keys. It calls reset with each key
 // that was set to what counts as no value.
-func (d *decoder) fields(node *yaml.Node, into reflect.Value, wanted string, reset func(key string)) {
+func (d *decoder) decodeStruct(node *yaml.Node, into reflect.Value, wanted string, reset func(key string)) {
 	if isNull(node) {
 		return
 	}
@@ -158,7 +158,7 @@ func (d *decoder) fields(node *yaml.Node, into reflect.Value, wanted string, res
 		return
 	}
 	keys := keysOf(into.Type())
-	places := make(Places)
+	places := make(Locations)
 	defer into.FieldByName("Places").Set(reflect.ValueOf(places))
 	spelled := func(name string) string {
 		if folded := scalar.Fold(name); slices.Contains(keys, folded) {
@@ -171,16 +171,16 @@ func (d *decoder) fields(node *yaml.Node, into reflect.Value, wanted string, res
 		i := slices.Index(keys, key)
 		switch {
 		case i < 0, key == "-":
-			d.noteMistake(p.key, "unknown key %q%s", key, instead(key, keys))
+			d.noteMistake(p.key, "unknown key %q%s", key, unknownKeyHint(key, keys))
 		case isNull(p.value) && key == "on":
 			// A template with an unset variable must not make a handler run for all events.
-			addPlaces(places, key, p)
+			addLocations(places, key, p)
 			into.Field(i).Set(reflect.ValueOf([]string{}))
 		case isNull(p.value): // as if the key were not there
 		default:
 			field := into.Field(i)
-			addPlaces(places, key, p)
-			d.value(p.value, field, key)
+			addLocations(places, key, p)
+			d.decodeValue(p.value, field, key)
 			if field.IsZero() && p.value.Kind == yaml.ScalarNode && reset != nil {
 				reset(key)
 			}
@@ -188,21 +188,21 @@ func (d *decoder) fields(node *yaml.Node, into reflect.Value, wanted string, res
 	}
 }
 
-// addPlaces notes the lines of a setting and of the texts in its list.
-func addPlaces(places Places, key string, p pair) {
+// addLocations notes the lines of a setting and of the texts in its list.
+func addLocations(places Locations, key string, p pair) {
 	places[key] = fmt.Sprintf("line %d", p.key.Line)
 	if p.value.Kind != yaml.SequenceNode {
 		return
 	}
 	for _, item := range p.value.Content {
-		if item = target(item); item.Kind == yaml.ScalarNode {
+		if item = resolveAlias(item); item.Kind == yaml.ScalarNode {
 			places[key+"="+item.Value] = fmt.Sprintf("line %d", item.Line)
 		}
 	}
 }
 
-// instead says what an unknown key may stand for.
-func instead(key string, keys []string) string {
+// unknownKeyHint says what an unknown key may stand for.
+func unknownKeyHint(key string, keys []string) string {
 	if strings.HasPrefix(key, "//") {
 		return "; a comment begins with #, not with //"
 	}
@@ -215,8 +215,8 @@ func instead(key string, keys []string) string {
 	return ""
 }
 
-// value converts the value of a key to the type of its field.
-func (d *decoder) value(node *yaml.Node, into reflect.Value, key string) {
+// decodeValue converts the value of a key to the type of its field.
+func (d *decoder) decodeValue(node *yaml.Node, into reflect.Value, key string) {
 	isScalar := node.Kind == yaml.ScalarNode
 	switch list := into.Addr().Interface().(type) {
 	case *[]HandlerSettings:
@@ -268,14 +268,14 @@ func (d *decoder) decodeHandlers(node *yaml.Node, into *[]HandlerSettings) {
 	}
 	*into = []HandlerSettings{}
 	for _, item := range items {
-		if item = target(item); isNull(item) {
+		if item = resolveAlias(item); isNull(item) {
 			continue
 		}
 		if !d.countText(item, len(item.Value)) {
 			return
 		}
 		var one HandlerSettings
-		d.fields(item, reflect.ValueOf(&one).Elem(), "the settings of a handler, KEY: VALUE", nil)
+		d.decodeStruct(item, reflect.ValueOf(&one).Elem(), "the settings of a handler, KEY: VALUE", nil)
 		*into = append(*into, one)
 	}
 }
@@ -291,7 +291,7 @@ func (d *decoder) decodeList(node *yaml.Node) []string {
 	}
 	list := []string{}
 	for _, item := range node.Content {
-		item = target(item)
+		item = resolveAlias(item)
 		if !d.countText(item, len(item.Value)) {
 			return list
 		}
@@ -316,7 +316,7 @@ func (d *decoder) decodeTable(node *yaml.Node, key string) map[string]string {
 			switch {
 			case p.value.Kind != yaml.ScalarNode:
 				d.noteMistake(p.value, "want a text, found %s", nodeKindName(p.value))
-			case isNull(p.value) && startsValue().MatchString(p.key.LineComment):
+			case isNull(p.value) && valueLikeCommentPattern().MatchString(p.key.LineComment):
 				d.noteMistake(p.value, "%s: %q is a comment; put quotes around it if it is the value", p.key.Value, p.key.LineComment)
 			default:
 				table[p.key.Value] = scalar.Compose(d.scalarText(p.value))
@@ -330,7 +330,7 @@ func (d *decoder) decodeTable(node *yaml.Node, key string) map[string]string {
 			err = fmt.Errorf("%q is set twice", name)
 		}
 		if err != nil || key != "tag" {
-			d.noteMistake(node, "want NAME: VALUE pairs, found %s%s", nodeKindName(node), example(text))
+			d.noteMistake(node, "want NAME: VALUE pairs, found %s%s", nodeKindName(node), colonHint(text))
 			return table
 		}
 		table[name] = content
@@ -338,12 +338,12 @@ func (d *decoder) decodeTable(node *yaml.Node, key string) map[string]string {
 	return table
 }
 
-// startsValue matches a comment that is more likely a value, such as #ops.
-var startsValue = pattern.New(`^#[^\s#]`)
+// valueLikeCommentPattern matches a comment that is more likely a value, such as #ops.
+var valueLikeCommentPattern = pattern.New(`^#[^\s#]`)
 
-// example shows how a text such as role:web is written.
-func example(text string) string {
-	if slip := missingBlank().FindStringSubmatch(text); slip != nil {
+// colonHint shows how a text such as role:web is written.
+func colonHint(text string) string {
+	if slip := missingSpacePattern().FindStringSubmatch(text); slip != nil {
 		return fmt.Sprintf("; write `%s: %s`", slip[1], slip[2])
 	}
 	return ""

@@ -61,8 +61,8 @@ func readText(file *os.File) ([]byte, error) {
 	return text, nil
 }
 
-// onlyRemarks matches a file without settings, which package yaml refuses.
-var onlyRemarks = pattern.New(`^(\s*(#.*)?\n)*\s*(#.*)?$`)
+// onlyCommentsPattern matches a file without settings, which package yaml refuses.
+var onlyCommentsPattern = pattern.New(`^(\s*(#.*)?\n)*\s*(#.*)?$`)
 
 // Mistakes is the error of a settings file of which only a part could be read. With that
 // part, a check finds at once what else is wrong.
@@ -84,7 +84,7 @@ func (m *Mistakes) Hint() string {
 // parseSettings reads settings from YAML or JSON. It reports all unknown keys, repeated keys and values of
 // the wrong type, each with its line. An empty file has no settings.
 func parseSettings(content []byte) (Settings, error) {
-	if onlyRemarks().Match(content) {
+	if onlyCommentsPattern().Match(content) {
 		return Settings{}, nil
 	}
 	root, err := rootOf(content)
@@ -97,15 +97,15 @@ func parseSettings(content []byte) (Settings, error) {
 		return settings, nil
 	}
 	if root.Kind == yaml.ScalarNode { // not one key was found
-		if slips := slipsIn(content, len(content)); len(slips) > 0 {
-			return Settings{}, errors.New(textOf(slips))
+		if slips := findCommonTypos(content, len(content)); len(slips) > 0 {
+			return Settings{}, errors.New(formatMistakes(slips))
 		}
 	}
-	return Settings{}, &Mistakes{settings, textOf(append(noBreakSpaces(content), d.mistakes...))}
+	return Settings{}, &Mistakes{settings, formatMistakes(append(findNoBreakSpaces(content), d.mistakes...))}
 }
 
-// fence matches the lines that Markdown has around a file.
-var fence = pattern.New("(?m)^```.*$")
+// codeFencePattern matches the lines that Markdown has around a file.
+var codeFencePattern = pattern.New("(?m)^```.*$")
 
 // rootOf returns the node of a whole file.
 func rootOf(content []byte) (*yaml.Node, error) {
@@ -113,17 +113,17 @@ func rootOf(content []byte) (*yaml.Node, error) {
 	err := yaml.Load(content, &document)
 	if err == nil {
 		if document.Kind == yaml.DocumentNode && len(document.Content) == 1 {
-			return target(document.Content[0]), nil
+			return resolveAlias(document.Content[0]), nil
 		}
 		return &document, nil
 	}
 	if root, ok := rootOfJSON(content); ok {
 		return root, nil
 	}
-	if plain := fence().ReplaceAll(content, []byte("#")); !bytes.Equal(plain, content) {
+	if plain := codeFencePattern().ReplaceAll(content, []byte("#")); !bytes.Equal(plain, content) {
 		return rootOf(plain)
 	}
-	return nil, errors.New(textOf(syntaxMistakes(content, err)))
+	return nil, errors.New(formatMistakes(syntaxMistakes(content, err)))
 }
 
 // mistake is one thing wrong with a settings file.
@@ -143,8 +143,8 @@ func (m mistake) String() string {
 // runs at every boot can repeat one thousands of times.
 const maxMistakes = 20
 
-// textOf lists mistakes by their lines, each once.
-func textOf(mistakes []mistake) string {
+// formatMistakes lists mistakes by their lines, each once.
+func formatMistakes(mistakes []mistake) string {
 	slices.SortStableFunc(mistakes, func(a, b mistake) int { return a.line - b.line })
 	mistakes = slices.Compact(mistakes)
 	var lines []string
@@ -203,14 +203,14 @@ func ConfigFor(s Settings) ([]byte, error) {
 
 // Advertised returns the addresses that the settings of a home advertise.
 func Advertised(at home.Home) ([]string, error) {
-	settings, err := ofHome(at)
+	settings, err := readHomeSettings(at)
 	return settings.Advertise, err
 }
 
 // RPCAddrOf returns the address at which clients on this host reach the agent of a home,
 // by its settings. It is empty if they name none or cannot be read.
 func RPCAddrOf(at home.Home) string {
-	settings, err := ofHome(at)
+	settings, err := readHomeSettings(at)
 	if err != nil || settings.RPCAddr == "" {
 		return ""
 	}
@@ -218,12 +218,12 @@ func RPCAddrOf(at home.Home) string {
 	if err != nil {
 		return ""
 	}
-	return fromHere(addr)
+	return localAddress(addr)
 }
 
-// fromHere returns the address at which clients on this host reach an agent that listens at addr. The
+// localAddress returns the address at which clients on this host reach an agent that listens at addr. The
 // host may have no IPv6, though [::] is in its settings.
-func fromHere(addr netip.AddrPort) string {
+func localAddress(addr netip.AddrPort) string {
 	if addr.Addr().IsUnspecified() {
 		addr = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), addr.Port())
 	}
@@ -232,7 +232,7 @@ func fromHere(addr netip.AddrPort) string {
 
 // UnlockOf returns what opens the node's encrypted files, by the settings of a home.
 func UnlockOf(at home.Home) (home.Unlock, error) {
-	settings, err := ofHome(at)
+	settings, err := readHomeSettings(at)
 	return settings.Unlock(), err
 }
 
@@ -245,7 +245,7 @@ func StateDirOf(at home.Home) (home.StateDir, error) {
 
 // KeeperOrderOf returns the settings of a home that a new keeper needs. It ignores mistakes like StateDirOf.
 func KeeperOrderOf(at home.Home) (home.KeeperOrder, error) {
-	settings, err := ofHome(at)
+	settings, err := readHomeSettings(at)
 	if partly, ok := errors.AsType[*Mistakes](err); ok {
 		settings, err = partly.Rest, nil
 	}

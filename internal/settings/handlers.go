@@ -37,25 +37,25 @@ type HandlerSettings struct {
 	Idempotent  string   `yaml:"idempotent"`
 	Sandbox     string   `yaml:"sandbox"`
 
-	Places Places `yaml:"-" json:"-"`
+	Places Locations `yaml:"-" json:"-"`
 }
 
 // maxHandlerName bounds the name of a handler, in bytes, since tables show it.
 const maxHandlerName = 64
 
-// spec checks and converts the settings of a handler, which may name some of these actions. It
+// toSpec checks and converts the settings of a handler, which may name some of these actions. It
 // returns all problems, in which the handler is called what.
-func (s HandlerSettings) spec(what string, actions map[string]string) (handler.Spec, []error) {
+func (s HandlerSettings) toSpec(what string, actions map[string]string) (handler.Spec, []error) {
 	spec := handler.Spec{Name: s.Name, Program: s.Run}
 	own := handler.Settings{
 		User: s.User, Client: s.Client,
-		Writable: entries(s.Writable, scalar.SplitPaths), Readable: entries(s.Readable, scalar.SplitPaths),
+		Writable: splitEntries(s.Writable, scalar.SplitPaths), Readable: splitEntries(s.Readable, scalar.SplitPaths),
 		Input: handler.Input(scalar.Fold(s.Input)), Sandbox: handler.Sandbox(scalar.Fold(s.Sandbox)),
 	}
 	var problems []error
 	note := func(key string, err error) {
 		if err != nil {
-			problems = append(problems, fmt.Errorf("%s%s: %s: %w", s.Places.placeOf(key, ""), what, key, err))
+			problems = append(problems, fmt.Errorf("%s%s: %s: %w", s.Places.errorPrefix(key, ""), what, key, err))
 		}
 	}
 	switch {
@@ -70,7 +70,7 @@ func (s HandlerSettings) spec(what string, actions map[string]string) (handler.S
 	if len(s.On) == 0 {
 		s.On = []string{"*"}
 	}
-	for _, text := range entries(s.On, scalar.SplitWords) {
+	for _, text := range splitEntries(s.On, scalar.SplitWords) {
 		kind, name, found := strings.Cut(text, ":")
 		if kind = scalar.Fold(kind); found {
 			kind += ":" + name
@@ -79,7 +79,7 @@ func (s HandlerSettings) spec(what string, actions map[string]string) (handler.S
 		note("on", err)
 		spec.Filters = append(spec.Filters, filter)
 	}
-	for _, name := range entries(s.Actions, scalar.SplitWords) {
+	for _, name := range splitEntries(s.Actions, scalar.SplitWords) {
 		line, ok := actions[name]
 		if !ok {
 			note("actions", fmt.Errorf("%q: there is no such action; name its command in `actions` of the file, beside `handlers`", name))
@@ -100,29 +100,29 @@ func (s HandlerSettings) spec(what string, actions map[string]string) (handler.S
 		note("client", checkPath(own.Client))
 	}
 	var err error
-	own.Timeout, err = parseSet(s.Timeout, parseTimeout)
+	own.Timeout, err = parseOptional(s.Timeout, parseTimeout)
 	note("timeout", err)
-	own.Network, err = parseSet(s.Network, scalar.ParseYes)
+	own.Network, err = parseOptional(s.Network, scalar.ParseYes)
 	note("network", err)
-	own.Idempotent, err = parseSet(s.Idempotent, scalar.ParseYes)
+	own.Idempotent, err = parseOptional(s.Idempotent, scalar.ParseYes)
 	note("idempotent", err)
-	own.Concurrency, err = parseSet(s.Concurrency, parseCount)
+	own.Concurrency, err = parseOptional(s.Concurrency, parseCount)
 	note("concurrency", err)
-	own.Queue, err = parseSet(s.Queue, parseCount)
+	own.Queue, err = parseOptional(s.Queue, parseCount)
 	note("queue", err)
-	own.Processes, err = parseSet(s.Processes, parseCount)
+	own.Processes, err = parseOptional(s.Processes, parseCount)
 	note("processes", err)
-	own.Memory, err = parseSet(s.Memory, scalar.ParseSize)
+	own.Memory, err = parseOptional(s.Memory, scalar.ParseSize)
 	note("memory", err)
-	own.FileSize, err = parseSet(s.FileSize, scalar.ParseSize)
+	own.FileSize, err = parseOptional(s.FileSize, scalar.ParseSize)
 	note("file-size", err)
-	own.OpenFiles, err = parseSet(s.OpenFiles, parseCount)
+	own.OpenFiles, err = parseOptional(s.OpenFiles, parseCount)
 	note("open-files", err)
-	own.ScratchSize, err = parseSet(s.ScratchSize, scalar.ParseSize)
+	own.ScratchSize, err = parseOptional(s.ScratchSize, scalar.ParseSize)
 	note("scratch-size", err)
-	for _, problem := range problemsOf(own.Check()) {
+	for _, problem := range splitErrors(own.Check()) {
 		key, _, _ := strings.Cut(problem.Error(), " ")
-		problems = append(problems, fmt.Errorf("%s%s: %w", s.Places.placeOf(key, ""), what, problem))
+		problems = append(problems, fmt.Errorf("%s%s: %w", s.Places.errorPrefix(key, ""), what, problem))
 	}
 	spec.Settings = own
 	return spec, problems
@@ -134,11 +134,11 @@ func (s HandlerSettings) spec(what string, actions map[string]string) (handler.S
 func (s Settings) CheckFilters() error {
 	var problems []error
 	for i, own := range s.Handlers {
-		place := fmt.Sprintf("%shandlers: number %d: on", own.Places.placeOf("on", ""), i+1)
+		place := fmt.Sprintf("%shandlers: number %d: on", own.Places.errorPrefix("on", ""), i+1)
 		if own.On != nil && len(own.On) == 0 {
 			problems = append(problems, fmt.Errorf(`%s: the list is empty; name the events, or write "*" for all`, place))
 		}
-		for _, text := range entries(own.On, scalar.SplitWords) {
+		for _, text := range splitEntries(own.On, scalar.SplitWords) {
 			if kind, isCut := strings.CutSuffix(text, ":"); isCut && !strings.Contains(kind, ":") {
 				problems = append(problems, fmt.Errorf("%s: %q has no name after the colon; write %s for all names", place, text, kind))
 			}
@@ -147,8 +147,8 @@ func (s Settings) CheckFilters() error {
 	return errors.Join(problems...)
 }
 
-// parseSet reads a setting that may be left out, which stands for the default.
-func parseSet[T any](text string, read func(string) (T, error)) (got T, err error) {
+// parseOptional reads a setting that may be left out, which stands for the default.
+func parseOptional[T any](text string, read func(string) (T, error)) (got T, err error) {
 	if text == "" {
 		return got, nil
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/handler"
 )
 
-func TestHandlerOfAFileIsWhatItSays(t *testing.T) {
+func TestHandlerSettingsAreParsed(t *testing.T) {
 	settings, err := parseSettings([]byte(`
 event-handler: [user=/bin/true]
 handlers:

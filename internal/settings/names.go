@@ -12,24 +12,24 @@ import (
 	"github.com/secgossip/secgossip/internal/scalar"
 )
 
-// endings are those of the names of settings files, in any case.
-var endings = []string{".yaml", ".yml", ".json"}
+// settingsExtensions are those of the names of settings files, in any case.
+var settingsExtensions = []string{".yaml", ".yml", ".json"}
 
 // isSettingsFile reports whether a file in a folder of settings counts, by its name. Hidden files
 // do not: macOS writes ._x.yaml beside x.yaml.
 func isSettingsFile(name string) bool {
-	return !isSetAside(name) && slices.Contains(endings, strings.ToLower(filepath.Ext(name)))
+	return !isIgnoredName(name) && slices.Contains(settingsExtensions, strings.ToLower(filepath.Ext(name)))
 }
 
-// isSetAside reports whether a name is one that editors, package managers and people give to a file that
+// isIgnoredName reports whether a name is one that editors, package managers and people give to a file that
 // is not to count.
-func isSetAside(name string) bool {
+func isIgnoredName(name string) bool {
 	name = strings.ToLower(name)
 	ending := filepath.Ext(name)
 	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, "#") || strings.HasSuffix(name, "~") ||
 		slices.Contains(strings.Fields(".bak .backup .old .orig .save .off .disabled .example .sample .template .dist .new .tmp .swp .md"), ending) ||
 		strings.Contains(ending, "-") || strings.HasPrefix(ending, ".rpm") || strings.HasPrefix(ending, ".pac") ||
-		ending != ".txt" && slices.Contains(endings, filepath.Ext(strings.TrimSuffix(name, ending))) // x.yaml.1
+		ending != ".txt" && slices.Contains(settingsExtensions, filepath.Ext(strings.TrimSuffix(name, ending))) // x.yaml.1
 }
 
 // ConfigOf returns the settings file of a home: config.yaml, or if there is none, a file
@@ -60,8 +60,8 @@ func (f *Files) CheckNames() error {
 		entries, _ := os.ReadDir(folder) // Read reports a folder that cannot be read
 		for _, entry := range entries[:min(len(entries), maxFiles)] {
 			name, path := entry.Name(), filepath.Join(folder, entry.Name())
-			if entry.Type().IsRegular() && !isSetAside(name) && ignored(name) && holdsSettings(path) {
-				problems = append(problems, fmt.Errorf("%s holds settings and is not read, because of its name; fix: rename it to %s", path, f.betterName(folder, name)))
+			if entry.Type().IsRegular() && !isIgnoredName(name) && ignored(name) && containsSettings(path) {
+				problems = append(problems, fmt.Errorf("%s holds settings and is not read, because of its name; fix: rename it to %s", path, f.suggestName(folder, name)))
 			}
 		}
 	}
@@ -77,8 +77,8 @@ func (f *Files) CheckNames() error {
 	return errors.Join(problems...)
 }
 
-// betterName is a name by which a file in a folder is read.
-func (f *Files) betterName(folder, name string) string {
+// suggestName is a name by which a file in a folder is read.
+func (f *Files) suggestName(folder, name string) string {
 	name = strings.TrimSuffix(name, filepath.Ext(name))
 	if !isSettingsFile(name) {
 		name += ".yaml"
@@ -89,14 +89,14 @@ func (f *Files) betterName(folder, name string) string {
 	return name
 }
 
-// holdsSettings reports whether a file has a line that begins with the key of a setting.
-func holdsSettings(path string) bool {
+// containsSettings reports whether a file has a line that begins with the key of a setting.
+func containsSettings(path string) bool {
 	content, err := ReadAny(path)
 	if err != nil {
 		return false // too large, or no text
 	}
 	for line := range strings.Lines(string(content)) {
-		if part := setting().FindStringSubmatch(line); part != nil && slices.Contains(topKeys, scalar.Fold(part[1])) {
+		if part := settingLinePattern().FindStringSubmatch(line); part != nil && slices.Contains(topKeys, scalar.Fold(part[1])) {
 			return true
 		}
 	}

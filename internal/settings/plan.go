@@ -55,7 +55,7 @@ func (p Plan) RunsAtOnce() (count int) {
 }
 
 // RPCFromHere returns the address at which clients on this host reach the agent.
-func (p Plan) RPCFromHere() string { return fromHere(p.RPC) }
+func (p Plan) RPCFromHere() string { return localAddress(p.RPC) }
 
 // Check reports every problem of the settings at once. It does not look at this host:
 // whether a handler exists or an address is free shows at the start.
@@ -71,12 +71,12 @@ func (s Settings) Plan() (Plan, error) {
 	var problems []error
 	noteEntry := func(key, entry string, err error) {
 		if err != nil {
-			problems = append(problems, fmt.Errorf("%s%s: %w", s.Places.placeOf(key, entry), key, err))
+			problems = append(problems, fmt.Errorf("%s%s: %w", s.Places.errorPrefix(key, entry), key, err))
 		}
 	}
 	note := func(key string, err error) { noteEntry(key, "", err) }
 	noteOwn := func(key string, err error) { // which names the setting itself
-		place := s.Places.placeOf(key, "")
+		place := s.Places.errorPrefix(key, "")
 		if err == nil || place == "" {
 			problems = append(problems, err)
 			return
@@ -115,7 +115,7 @@ func (s Settings) Plan() (Plan, error) {
 	noteOwn("tag", secgossip.CheckTags(s.Tags))
 	for _, text := range s.EventHandlers {
 		spec, err := handler.ParseSpec(text)
-		if err == nil && secondHandler().MatchString(spec.Program) {
+		if err == nil && secondHandlerPattern().MatchString(spec.Program) {
 			err = fmt.Errorf("%q: it looks like several handlers in one text; write a list, with each on a line of its own behind a dash", text)
 		}
 		noteEntry("event-handler", text, err)
@@ -134,9 +134,9 @@ func (s Settings) Plan() (Plan, error) {
 		if own.Network == "" && s.HandlerNetwork {
 			own.Network = "yes"
 		}
-		spec, wrong := own.spec(what, s.Actions)
+		spec, wrong := own.toSpec(what, s.Actions)
 		if own.Name != "" && named[own.Name] {
-			wrong = append(wrong, fmt.Errorf("%s%s: two handlers have that name", own.Places.placeOf("name", ""), what))
+			wrong = append(wrong, fmt.Errorf("%s%s: two handlers have that name", own.Places.errorPrefix("name", ""), what))
 		}
 		problems = append(problems, wrong...)
 		named[own.Name] = true
@@ -161,10 +161,10 @@ func (s Settings) Plan() (Plan, error) {
 		note("keyring", fmt.Errorf("%q: use %s or %s", s.Keyring, keyringDisk, KeyringMemory))
 	}
 	for _, place := range s.Join {
-		noteEntry("join", place, discover.CheckPlace(place))
+		noteEntry("join", place, discover.CheckTarget(place))
 	}
 	for _, place := range s.RetryJoin {
-		noteEntry("retry-join", place, discover.CheckPlace(place))
+		noteEntry("retry-join", place, discover.CheckTarget(place))
 	}
 	if p.Providers = s.providerPrograms(); len(p.Providers) > link.MaxProviders {
 		note("retry-join", fmt.Errorf("%d programs to ask for addresses: at most %d", len(p.Providers), link.MaxProviders))
@@ -188,8 +188,8 @@ func (s Settings) Plan() (Plan, error) {
 	return p, errors.Join(problems...)
 }
 
-// secondHandler matches another handler behind the program of the first.
-var secondHandler = pattern.New(`[,;]\s+(user|query|member-[a-z]+|epoch|\*)(:[^\s=]*)?\s*=\s*[/~]`)
+// secondHandlerPattern matches another handler behind the program of the first.
+var secondHandlerPattern = pattern.New(`[,;]\s+(user|query|member-[a-z]+|epoch|\*)(:[^\s=]*)?\s*=\s*[/~]`)
 
 // checkPath returns an error for a path in the home of a user, which only a shell can resolve, and for an empty path,
 // which would stand for the working directory of the agent.
@@ -213,7 +213,7 @@ func (s Settings) checkCounts() error {
 	fields := reflect.ValueOf(s)
 	for i, key := range topKeys {
 		if field := fields.Field(i); (field.Kind() == reflect.Slice || field.Kind() == reflect.Map) && key != "-" && field.Len() > maxList {
-			problems = append(problems, fmt.Errorf("%s%s: %d entries; at most %d", s.Places.placeOf(key, ""), key, field.Len(), maxList))
+			problems = append(problems, fmt.Errorf("%s%s: %d entries; at most %d", s.Places.errorPrefix(key, ""), key, field.Len(), maxList))
 		}
 	}
 	return errors.Join(problems...)
@@ -232,8 +232,8 @@ func (s Settings) checkSize() error {
 	return nil
 }
 
-// problemsOf returns the errors that were joined in one.
-func problemsOf(err error) []error {
+// splitErrors returns the errors that were joined in one.
+func splitErrors(err error) []error {
 	if list, ok := err.(interface{ Unwrap() []error }); ok {
 		return list.Unwrap()
 	}

@@ -8,24 +8,24 @@ import (
 	"github.com/secgossip/secgossip/internal/serf/config"
 )
 
-// OfSerf are the settings of a Serf agent in our terms.
-type OfSerf struct {
+// SerfTranslation are the settings of a Serf agent in our terms.
+type SerfTranslation struct {
 	Settings Settings
 	Text     []byte // the same as a settings file
 	Remarks  []config.Remark
 }
 
 // FromSerf translates settings of a Serf agent.
-func FromSerf(theirs config.Config, host config.Host) (OfSerf, error) {
+func FromSerf(theirs config.Config, host config.Host) (SerfTranslation, error) {
 	ours, remarks, err := theirs.Ours(host)
 	if err != nil {
-		return OfSerf{}, err
+		return SerfTranslation{}, err
 	}
 	text, err := yaml.Dump(ours)
 	if err != nil {
-		return OfSerf{}, fmt.Errorf("internal error: %w", err)
+		return SerfTranslation{}, fmt.Errorf("internal error: %w", err)
 	}
 	settings, err := parseSettings(text)
 	settings.Places = nil // the text is ours
-	return OfSerf{Settings: settings, Text: text, Remarks: remarks}, err
+	return SerfTranslation{Settings: settings, Text: text, Remarks: remarks}, err
 }

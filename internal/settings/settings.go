@@ -66,18 +66,18 @@ type Settings struct {
 	Reset []string `yaml:"-"`
 
 	// Places says where the files have a setting: its key, or the key and an entry of its list.
-	Places Places `yaml:"-" json:"-"`
+	Places Locations `yaml:"-" json:"-"`
 }
 
-// Places has files with their lines, by settings. Errors name them.
-type Places map[string]string
+// Locations has files with their lines, by settings. Errors name them.
+type Locations map[string]string
 
 // Equal says that settings are the same wherever they are written. Package cmp calls it.
-func (Places) Equal(Places) bool { return true }
+func (Locations) Equal(Locations) bool { return true }
 
-// placeOf returns the place of a setting, or of an entry in its list, with a colon behind it. It is
+// errorPrefix returns the place of a setting, or of an entry in its list, with a colon behind it. It is
 // empty if a flag has the setting.
-func (p Places) placeOf(key, entry string) string {
+func (p Locations) errorPrefix(key, entry string) string {
 	place := cmp.Or(p[key+"="+entry], p[key])
 	if place == "" {
 		return ""
@@ -124,7 +124,7 @@ const (
 // appended, and each tag or action replaces one of the same name. It brings the texts of over into
 // one spelling, because files and flags have them as they were typed.
 func (s Settings) Merge(over Settings) Settings {
-	over = over.withUsualSpelling()
+	over = over.normalize()
 	defaults := reflect.ValueOf(Default())
 	for i, key := range keysOf(defaults.Type()) {
 		isList := defaults.Field(i).Kind() == reflect.Slice || defaults.Field(i).Kind() == reflect.Map
@@ -132,7 +132,7 @@ func (s Settings) Merge(over Settings) Settings {
 			reflect.ValueOf(&s).Elem().Field(i).Set(defaults.Field(i))
 		}
 	}
-	s.Places = s.Places.placesUnder(over)
+	s.Places = s.Places.merge(over)
 	replace := func(value *string, by string) {
 		if by != "" {
 			*value = by
@@ -206,9 +206,9 @@ func (s Settings) FileOf(problem string) string {
 	return ""
 }
 
-// placesUnder returns the places of settings with others on top, of which those from flags have none.
-func (p Places) placesUnder(over Settings) Places {
-	all := make(Places)
+// merge returns the places of settings with others on top, of which those from flags have none.
+func (p Locations) merge(over Settings) Locations {
+	all := make(Locations)
 	for key, place := range p {
 		all[key] = place
 	}
@@ -222,8 +222,8 @@ func (p Places) placesUnder(over Settings) Places {
 	return all
 }
 
-// from returns settings whose places are in a file.
-func (s Settings) from(file string) Settings {
+// withFileName returns settings whose places are in a file.
+func (s Settings) withFileName(file string) Settings {
 	for key, line := range s.Places {
 		s.Places[key] = file + ": " + line
 	}
@@ -235,9 +235,9 @@ func (s Settings) from(file string) Settings {
 	return s
 }
 
-// withUsualSpelling returns settings whose values have their usual spelling, and whose lists have one entry
+// normalize returns settings whose values have their usual spelling, and whose lists have one entry
 // for each that was typed.
-func (s Settings) withUsualSpelling() Settings {
+func (s Settings) normalize() Settings {
 	fields := reflect.ValueOf(&s).Elem()
 	for i := range fields.NumField() {
 		if field := fields.Field(i); field.Kind() == reflect.String {
@@ -247,14 +247,14 @@ func (s Settings) withUsualSpelling() Settings {
 	for _, word := range []*string{&s.Profile, &s.LogLevel, &s.LogFormat, &s.HandlerSandbox, &s.Keyring} {
 		*word = scalar.Fold(*word)
 	}
-	s.Advertise = entries(s.Advertise, scalar.SplitWords)
-	s.Join, s.RetryJoin = entries(s.Join, splitPlaces), entries(s.RetryJoin, splitPlaces)
-	s.HandlerWritable = entries(s.HandlerWritable, scalar.SplitPaths)
+	s.Advertise = splitEntries(s.Advertise, scalar.SplitWords)
+	s.Join, s.RetryJoin = splitEntries(s.Join, splitJoinTargets), splitEntries(s.RetryJoin, splitJoinTargets)
+	s.HandlerWritable = splitEntries(s.HandlerWritable, scalar.SplitPaths)
 	return s
 }
 
-// entries splits the texts of a list. An empty text stays, so that its check refuses it.
-func entries(list []string, split func(string) []string) (all []string) {
+// splitEntries splits the texts of a list. An empty text stays, so that its check refuses it.
+func splitEntries(list []string, split func(string) []string) (all []string) {
 	for _, text := range list {
 		if parts := split(text); len(parts) > 0 {
 			all = append(all, parts...)
@@ -265,9 +265,9 @@ func entries(list []string, split func(string) []string) (all []string) {
 	return all
 }
 
-// splitPlaces splits a list of places to join by. The arguments of a program may have commas and
+// splitJoinTargets splits a list of places to join by. The arguments of a program may have commas and
 // blanks, so a program is the last place of a text.
-func splitPlaces(text string) []string {
+func splitJoinTargets(text string) []string {
 	if i := strings.Index(text, "exec:"); i >= 0 {
 		return append(scalar.SplitWords(text[:i]), scalar.Trim(text[i:]))
 	}

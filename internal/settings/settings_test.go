@@ -56,7 +56,7 @@ func TestSettingsOnTopReplaceValuesAndAddToLists(t *testing.T) {
 	}
 }
 
-func TestNothingOnTopChangesNothing(t *testing.T) {
+func TestMergingEmptySettingsChangesNothing(t *testing.T) {
 	base := Default()
 	base.Join, base.Tags = []string{"a"}, map[string]string{"role": "web"}
 	if diff := cmp.Diff(base, base.Merge(Settings{}), cmpopts.EquateEmpty()); diff != "" {
@@ -76,7 +76,7 @@ func TestOneWayToUnlockReplacesTheOther(t *testing.T) {
 	}
 }
 
-func TestDefaultsAreInOrder(t *testing.T) {
+func TestDefaultsAreValid(t *testing.T) {
 	if err := Default().Check(); err != nil {
 		t.Errorf("got %v, want no problem", err)
 	}
@@ -159,7 +159,7 @@ func TestAnEmptyFileIsNoSetting(t *testing.T) {
 }
 
 // Every setting has its flag, and a file can say all that flags can.
-func TestEverySettingCanBeSaidInAFile(t *testing.T) {
+func TestEverySettingCanBeSetInAFile(t *testing.T) {
 	want := Settings{
 		Bind: "127.0.0.1:1", Advertise: []string{"192.0.2.1", "2001:db8::1"}, RPCAddr: "127.0.0.1:2",
 		Join: []string{"a"}, RetryJoin: []string{"b", "c"}, Tags: map[string]string{"role": "web", "n": "1"},
@@ -254,7 +254,7 @@ func TestAddresses(t *testing.T) {
 	}
 }
 
-func TestPortAloneIsThatOfEveryAddress(t *testing.T) {
+func TestPortWithoutHostListensOnAllAddresses(t *testing.T) {
 	for text, want := range map[string]string{
 		":1": "[::]:1", "[::]:1": "[::]:1", "::": "[::]:7946", "0.0.0.0": "0.0.0.0:7946",
 		":": "", "": "", ":65536": "", ":x": "", "::1:": "",
@@ -309,7 +309,7 @@ func TestAdvertisedIsWhatConfigForWrote(t *testing.T) {
 	}
 }
 
-func TestNoSettingsAreWrittenWhenThereIsNothingToSay(t *testing.T) {
+func TestConfigForEmptySettingsIsEmpty(t *testing.T) {
 	if got, err := ConfigFor(Settings{}); err != nil || got != nil {
 		t.Errorf("got %q, %v, want nothing", got, err)
 	}

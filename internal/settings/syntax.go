@@ -26,7 +26,7 @@ func syntaxMistakes(content []byte, err error) []mistake {
 	if !errors.As(err, &one) {
 		return []mistake{{0, strings.TrimPrefix(err.Error(), "yaml: ")}}
 	}
-	if slips := slipsIn(content, one.Mark.Line); len(slips) > 0 {
+	if slips := findCommonTypos(content, one.Mark.Line); len(slips) > 0 {
 		return slips
 	}
 	found := mistake{one.Mark.Line, strings.TrimPrefix(one.Message, "yaml: ")}
@@ -41,7 +41,7 @@ func syntaxMistakes(content []byte, err error) []mistake {
 	if begins && one.ContextMark.Line > 0 && one.ContextMark.Line < found.line {
 		found = mistake{one.ContextMark.Line, fmt.Sprintf("%s, %s that begins here", found.what, strings.TrimPrefix(one.ContextMsg, "while "))}
 	}
-	return append(noBreakSpaces(content), found)
+	return append(findNoBreakSpaces(content), found)
 }
 
 // The keys of a file, and of a handler in it.
@@ -50,11 +50,11 @@ var (
 	handlerKeys = keysOf(reflect.TypeFor[HandlerSettings]())
 )
 
-// setting matches a line with a key and what is behind it.
-var setting = pattern.New(`^\s*["']?([A-Za-z][A-Za-z_-]*)["']?\s*([:=])(\s*)(.*?)\s*$`)
+// settingLinePattern matches a line with a key and what is behind it.
+var settingLinePattern = pattern.New(`^\s*["']?([A-Za-z][A-Za-z_-]*)["']?\s*([:=])(\s*)(.*?)\s*$`)
 
-// slipsIn finds known keys without a colon and a blank behind them, up to a line.
-func slipsIn(content []byte, last int) (slips []mistake) {
+// findCommonTypos finds known keys without a colon and a blank behind them, up to a line.
+func findCommonTypos(content []byte, last int) (slips []mistake) {
 	number := 0
 	for line := range strings.Lines(string(content)) {
 		if number++; number > last || len(slips) > maxMistakes {
@@ -63,7 +63,7 @@ func slipsIn(content []byte, last int) (slips []mistake) {
 		if strings.HasPrefix(strings.TrimSpace(line), "//") {
 			slips = append(slips, mistake{number, "a comment begins with #, not with //"})
 		}
-		part := setting().FindStringSubmatch(line)
+		part := settingLinePattern().FindStringSubmatch(line)
 		if part == nil || !slices.Contains(topKeys, scalar.Fold(part[1])) && !slices.Contains(handlerKeys, scalar.Fold(part[1])) {
 			continue
 		}
@@ -78,8 +78,8 @@ func slipsIn(content []byte, last int) (slips []mistake) {
 	return slips
 }
 
-// noBreakSpaces finds lines with a no-break space, which cannot be seen. It is no blank in YAML.
-func noBreakSpaces(content []byte) (found []mistake) {
+// findNoBreakSpaces finds lines with a no-break space, which cannot be seen. It is no blank in YAML.
+func findNoBreakSpaces(content []byte) (found []mistake) {
 	number := 0
 	for line := range bytes.Lines(content) {
 		if number++; bytes.ContainsRune(line, '\u00a0') && len(found) < maxMistakes {
@@ -98,16 +98,16 @@ func rootOfJSON(content []byte) (*yaml.Node, bool) {
 	j := jsonReader{content: content, tokens: json.NewDecoder(bytes.NewReader(content)), line: 1}
 	j.tokens.UseNumber()
 	root := j.nextValue()
-	return root, !j.cut
+	return root, !j.hasInvalidEscape
 }
 
 // jsonReader makes nodes of valid JSON.
 type jsonReader struct {
-	content []byte
-	tokens  *json.Decoder
-	counted int // bytes of content whose lines were counted
-	line    int
-	cut     bool // an escape is half a character
+	content          []byte
+	tokens           *json.Decoder
+	countedBytes     int // bytes of content whose lines were counted
+	line             int
+	hasInvalidEscape bool // an escape is half a character
 }
 
 // nextValue returns the next value, or nil at the end of a list or an object.
@@ -117,8 +117,8 @@ func (j *jsonReader) nextValue() *yaml.Node {
 		return nil
 	}
 	end := int(j.tokens.InputOffset())
-	j.line += bytes.Count(j.content[j.counted:end], []byte("\n"))
-	j.counted = end
+	j.line += bytes.Count(j.content[j.countedBytes:end], []byte("\n"))
+	j.countedBytes = end
 	node := &yaml.Node{Kind: yaml.ScalarNode, Line: j.line}
 	switch token := token.(type) {
 	case json.Delim:
@@ -134,7 +134,7 @@ func (j *jsonReader) nextValue() *yaml.Node {
 		}
 	case string:
 		node.Tag, node.Style, node.Value = "!!str", yaml.DoubleQuotedStyle, token
-		j.cut = j.cut || strings.ContainsRune(token, '\uFFFD')
+		j.hasInvalidEscape = j.hasInvalidEscape || strings.ContainsRune(token, '\uFFFD')
 	case json.Number:
 		node.Tag, node.Value = "!!float", token.String()
 	case bool:

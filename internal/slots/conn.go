@@ -12,42 +12,42 @@ import (
 // Conn is a connection that holds a place.
 type Conn struct {
 	net.Conn
-	places *Places
-	source netip.Prefix
-	known  bool
-	heard  bool          // under places.mu
-	lost   chan struct{} // closed when it had to make room
-	gone   chan struct{} // closed by GiveBack
-	once   sync.Once
+	pool         *Pool
+	source       netip.Prefix
+	isKnown      bool
+	hasSentHello bool          // under places.mu
+	evicted      chan struct{} // closed when it had to make room
+	released     chan struct{} // closed by GiveBack
+	releaseOnce  sync.Once
 
 	// Of the goroutine that shakes hands.
-	shaking context.Context // nil before and after
-	turn    bool            // whether we have a turn now
-	left    int             // bytes of maxHandshake that may still be read
+	handshakeCtx context.Context // nil before and after
+	hasTurn      bool            // whether we have a turn now
+	bytesLeft    int             // bytes of maxHandshake that may still be read
 
-	atClose func()
-	closing sync.Once
-	closed  chan struct{} // closed by Close
+	atClose   func()
+	closeOnce sync.Once
+	closed    chan struct{} // closed by Close
 }
 
 // Source is where it comes from.
 func (c *Conn) Source() netip.Prefix { return c.source }
 
-// Heard notes that the other end has said what an honest one begins with. Those
+// MarkHello notes that the other end has said what an honest one begins with. Those
 // who have not make room first.
-func (c *Conn) Heard() {
-	c.places.mu.Lock()
-	defer c.places.mu.Unlock()
-	c.heard = true
+func (c *Conn) MarkHello() {
+	c.pool.mu.Lock()
+	defer c.pool.mu.Unlock()
+	c.hasSentHello = true
 }
 
-// GiveBack ends the place; the connection lives on, if it was not closed to make
+// Release ends the place; the connection lives on, if it was not closed to make
 // room. It reports whether the place was held until now.
-func (c *Conn) GiveBack() bool {
-	c.places.mu.Lock()
-	held := c.places.removeLocked(c)
-	c.places.mu.Unlock()
-	c.once.Do(func() { close(c.gone) })
+func (c *Conn) Release() bool {
+	c.pool.mu.Lock()
+	held := c.pool.removeLocked(c)
+	c.pool.mu.Unlock()
+	c.releaseOnce.Do(func() { close(c.released) })
 	return held
 }
 
@@ -61,7 +61,7 @@ func (c *Conn) Closed() <-chan struct{} { return c.closed }
 // Close closes the connection. It does not give its place back.
 func (c *Conn) Close() error {
 	err := c.Conn.Close()
-	c.closing.Do(func() {
+	c.closeOnce.Do(func() {
 		close(c.closed)
 		if c.atClose != nil {
 			c.atClose()
@@ -85,10 +85,10 @@ func (c *Conn) Handshake(ctx context.Context, config *tls.Config) (*tls.Conn, er
 	if err := c.SetDeadline(deadline); err != nil {
 		return nil, err
 	}
-	c.shaking, c.left = ctx, maxHandshake
+	c.handshakeCtx, c.bytesLeft = ctx, maxHandshake
 	defer func() {
 		c.endTurn()
-		c.shaking = nil
+		c.handshakeCtx = nil
 	}()
 	if err := c.awaitTurn(); err != nil {
 		return nil, err
@@ -102,15 +102,15 @@ func (c *Conn) Handshake(ctx context.Context, config *tls.Config) (*tls.Conn, er
 
 // Read gives up the turn for as long as the other end says nothing.
 func (c *Conn) Read(b []byte) (int, error) {
-	if c.shaking == nil {
+	if c.handshakeCtx == nil {
 		return c.Conn.Read(b)
 	}
-	if c.left == 0 {
+	if c.bytesLeft == 0 {
 		return 0, errLongHandshake
 	}
 	c.endTurn()
-	n, err := c.Conn.Read(b[:min(len(b), c.left)])
-	c.left -= n
+	n, err := c.Conn.Read(b[:min(len(b), c.bytesLeft)])
+	c.bytesLeft -= n
 	if err != nil {
 		return n, err
 	}
@@ -119,7 +119,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 
 // Write gives up the turn for as long as the other end takes nothing.
 func (c *Conn) Write(b []byte) (int, error) {
-	if c.shaking == nil {
+	if c.handshakeCtx == nil {
 		return c.Conn.Write(b)
 	}
 	c.endTurn()

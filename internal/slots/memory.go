@@ -9,16 +9,16 @@ import (
 // and what was not asked for while Limit new keys came is gone. The zero value with a Limit
 // is ready to use. Not safe for concurrent use.
 type Memory[K comparable, V any] struct {
-	Limit      int
-	young, old map[K]V
+	Limit             int
+	current, previous map[K]V
 }
 
 // Get returns key's value and keeps it from being forgotten.
 func (m *Memory[K, V]) Get(key K) (V, bool) {
-	if value, ok := m.young[key]; ok {
+	if value, ok := m.current[key]; ok {
 		return value, true
 	}
-	value, ok := m.old[key]
+	value, ok := m.previous[key]
 	if ok {
 		m.Put(key, value)
 	}
@@ -27,32 +27,32 @@ func (m *Memory[K, V]) Get(key K) (V, bool) {
 
 // Has reports whether a key is remembered, and does not keep it from being forgotten.
 func (m *Memory[K, V]) Has(key K) bool {
-	_, young := m.young[key]
-	_, old := m.old[key]
+	_, young := m.current[key]
+	_, old := m.previous[key]
 	return young || old
 }
 
 // IsFull reports whether older keys are forgotten for the next new one.
-func (m *Memory[K, V]) IsFull() bool { return len(m.young) >= m.Limit }
+func (m *Memory[K, V]) IsFull() bool { return len(m.current) >= m.Limit }
 
 // Put remembers a value.
 func (m *Memory[K, V]) Put(key K, value V) {
 	if m.IsFull() {
-		m.old, m.young = m.young, nil
+		m.previous, m.current = m.current, nil
 	}
-	if m.young == nil {
-		m.young = make(map[K]V)
+	if m.current == nil {
+		m.current = make(map[K]V)
 	}
-	m.young[key] = value
+	m.current[key] = value
 }
 
 // Age forgets what was neither put nor asked for since the call before.
-func (m *Memory[K, V]) Age() { m.old, m.young = m.young, nil }
+func (m *Memory[K, V]) Age() { m.previous, m.current = m.current, nil }
 
 // Remove forgets a key.
 func (m *Memory[K, V]) Remove(key K) {
-	delete(m.young, key)
-	delete(m.old, key)
+	delete(m.current, key)
+	delete(m.previous, key)
 }
 
 // Seen remembers the last few thousand messages that were verified, by their digest. Gossip

@@ -2,11 +2,11 @@ package slots
 
 import "testing"
 
-func TestMemoryIsBoundedAndKeepsWhatIsAskedFor(t *testing.T) {
+func TestMemoryIsBoundedAndKeepsUsedKeys(t *testing.T) {
 	m := Memory[int, string]{Limit: 4}
 	for i := range 1000 {
 		m.Put(i, "x")
-		if got := len(m.young) + len(m.old); got > 8 {
+		if got := len(m.current) + len(m.previous); got > 8 {
 			t.Fatalf("%d entries after %d, want at most 8", got, i)
 		}
 	}
@@ -28,7 +28,7 @@ func TestMemoryIsBoundedAndKeepsWhatIsAskedFor(t *testing.T) {
 	}
 }
 
-func TestMemoryEndsWithTimeUnlessItIsAskedFor(t *testing.T) {
+func TestAgeRemovesUnusedKeys(t *testing.T) {
 	m := Memory[int, string]{Limit: 4}
 	for _, key := range []int{1, 2, 3} {
 		m.Put(key, "x")

@@ -30,7 +30,7 @@ func (c *fakeConn) RemoteAddr() net.Addr {
 func (c *fakeConn) Close() error { c.closed.Store(true); return nil }
 
 // Threat N08. Members are at 10.0.0.x.
-func TestWhoMakesRoom(t *testing.T) {
+func TestFullPoolEvictsTheRightConnection(t *testing.T) {
 	const none = ""
 	for claim, test := range map[string]struct {
 		held  string // who is there, oldest first; a capital H after it: it was heard
@@ -51,22 +51,22 @@ func TestWhoMakesRoom(t *testing.T) {
 		"members have more than the reserve":               {"10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4 10.0.0.5 10.0.0.6 10.0.0.7 1.0.0.1", "1.0.0.2", 7},
 		"nobody is there":                                  {none, "1.0.0.1", -1},
 	} {
-		p := New(Limits{All: 8, Each: 4, Reserved: 2}, func(source netip.Prefix) bool {
+		p := New(Limits{Total: 8, PerSource: 4, Reserved: 2}, func(source netip.Prefix) bool {
 			return strings.HasPrefix(source.String(), "10.")
 		})
 		var there []*Conn
 		for _, who := range strings.Fields(test.held) {
-			c, yields := p.findPlace(&fakeConn{from: strings.TrimSuffix(who, "H")})
+			c, yields := p.allocate(&fakeConn{from: strings.TrimSuffix(who, "H")})
 			if yields != nil {
 				t.Fatalf("%s: the scene cannot be set", claim)
 			}
 			if strings.HasSuffix(who, "H") {
-				c.Heard()
+				c.MarkHello()
 			}
 			there = append(there, c)
 		}
-		before := p.Held()
-		c, yields := p.findPlace(&fakeConn{from: test.comes})
+		before := p.InUse()
+		c, yields := p.allocate(&fakeConn{from: test.comes})
 		got := -1
 		if yields != nil {
 			got = slices.Index(there, yields)
@@ -77,10 +77,10 @@ func TestWhoMakesRoom(t *testing.T) {
 		if got != test.goes {
 			t.Errorf("%s: %d makes room, want %d", claim, got, test.goes)
 		}
-		if after := p.Held(); after != before && (got != -1 || after != before+1) {
+		if after := p.InUse(); after != before && (got != -1 || after != before+1) {
 			t.Errorf("%s: %d places were taken and then %d", claim, before, after)
 		}
-		if yields != nil && (yields.GiveBack() || !c.GiveBack() || c.GiveBack()) {
+		if yields != nil && (yields.Release() || !c.Release() || c.Release()) {
 			t.Errorf("%s: the place is not the new one's alone", claim)
 		}
 	}
@@ -115,7 +115,7 @@ func TestServeNeitherSpinsNorEnds(t *testing.T) {
 		l.conns <- &fakeConn{from: "1.0.0.1"}
 		answered := false
 		start := time.Now()
-		p := New(Limits{All: 1, Each: 1}, func(netip.Prefix) bool { return false })
+		p := New(Limits{Total: 1, PerSource: 1}, func(netip.Prefix) bool { return false })
 		p.Serve(t.Context(), l, func() {}, func(*Conn) { answered = true; close(l.conns) })
 		if took := time.Since(start); !answered || took != 100*acceptPause {
 			t.Errorf("answered is %v after %v", answered, took)
@@ -128,7 +128,7 @@ func TestServeEndsWithItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		l := &brokenListener{conns: make(chan net.Conn)}
-		p := New(Limits{All: 2, Each: 2}, func(netip.Prefix) bool { return false })
+		p := New(Limits{Total: 2, PerSource: 2}, func(netip.Prefix) bool { return false })
 		ended := make(chan struct{})
 		var said error
 		go func() {
@@ -141,18 +141,18 @@ func TestServeEndsWithItsContext(t *testing.T) {
 		cancel()
 		close(l.conns)
 		<-ended
-		if _, err := here.Read(make([]byte, 1)); !errors.Is(said, io.ErrClosedPipe) || !errors.Is(err, io.EOF) || p.Held() != 0 {
-			t.Errorf("the answer got %v, the other end %v, %d places are taken", said, err, p.Held())
+		if _, err := here.Read(make([]byte, 1)); !errors.Is(said, io.ErrClosedPipe) || !errors.Is(err, io.EOF) || p.InUse() != 0 {
+			t.Errorf("the answer got %v, the other end %v, %d places are taken", said, err, p.InUse())
 		}
 	})
 }
 
 // Whoever makes room has ended before another is accepted: a flood leaves nothing
 // behind that is still ending.
-func TestServeWaitsForWhoMakesRoom(t *testing.T) {
+func TestServeWaitsForEvictedHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &brokenListener{conns: make(chan net.Conn)}
-		p := New(Limits{All: 1, Each: 1}, func(netip.Prefix) bool { return false })
+		p := New(Limits{Total: 1, PerSource: 1}, func(netip.Prefix) bool { return false })
 		running, most := 0, 0
 		served := make(chan struct{})
 		go func() {
@@ -184,7 +184,7 @@ func TestServeWaitsForWhoMakesRoom(t *testing.T) {
 func TestServeDoesNotWaitForASlowAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &brokenListener{conns: make(chan net.Conn)}
-		p := New(Limits{All: 1, Each: 1}, func(netip.Prefix) bool { return false })
+		p := New(Limits{Total: 1, PerSource: 1}, func(netip.Prefix) bool { return false })
 		answered := make(chan time.Time, 3)
 		served := make(chan struct{})
 		go func() {
@@ -199,7 +199,7 @@ func TestServeDoesNotWaitForASlowAnswer(t *testing.T) {
 			l.conns <- &fakeConn{from: "1.0.0.1"}
 		}
 		for i := range cap(answered) {
-			if took, want := (<-answered).Sub(begun), time.Duration(i)*yieldTime; took > want {
+			if took, want := (<-answered).Sub(begun), time.Duration(i)*evictionTimeout; took > want {
 				t.Errorf("connection %d is answered after %v, want %v", i+1, took, want)
 			}
 		}
@@ -212,45 +212,45 @@ func TestServeDoesNotWaitForASlowAnswer(t *testing.T) {
 // the other end.
 func TestHandshakeThatWaitsHasNoTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := New(Limits{All: 2, Each: 2}, func(netip.Prefix) bool { return false })
-		for range cap(p.turns) {
-			p.turns <- struct{}{} // others compute
+		p := New(Limits{Total: 2, PerSource: 2}, func(netip.Prefix) bool { return false })
+		for range cap(p.handshakes) {
+			p.handshakes <- struct{}{} // others compute
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, there := net.Pipe()
-		c, _ := p.findPlace(there)
+		c, _ := p.allocate(there)
 		start := time.Now()
 		if _, err := c.Handshake(ctx, nil); !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != time.Second {
 			t.Errorf("without a turn: %v after %v", err, time.Since(start))
 		}
 
-		for range cap(p.turns) {
-			<-p.turns
+		for range cap(p.handshakes) {
+			<-p.handshakes
 		}
 		ctx, cancel = context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		here, there := net.Pipe()
-		c, _ = p.findPlace(there)
+		c, _ = p.allocate(there)
 		done := make(chan error, 1)
 		go func() {
 			_, err := c.Handshake(ctx, serverConfig(t))
 			done <- err
 		}()
 		synctest.Wait()
-		if got := len(p.turns); got != 0 {
+		if got := len(p.handshakes); got != 0 {
 			t.Errorf("%d turns are taken while it reads", got)
 		}
 		go here.Write(clientHello(t))
 		synctest.Wait()
-		if got := len(p.turns); got != 0 { // the answer is not read: the pipe is full
+		if got := len(p.handshakes); got != 0 { // the answer is not read: the pipe is full
 			t.Errorf("%d turns are taken while it writes", got)
 		}
 		// One that must make room ends without a turn, too.
-		for range cap(p.turns) {
-			p.turns <- struct{}{}
+		for range cap(p.handshakes) {
+			p.handshakes <- struct{}{}
 		}
-		close(c.lost)
+		close(c.evicted)
 		here.Read(make([]byte, 1<<16))
 		if err := <-done; err == nil || time.Since(start) != time.Second {
 			t.Errorf("when it made room: %v after %v", err, time.Since(start))

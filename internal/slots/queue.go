@@ -6,36 +6,36 @@ package slots
 // senders.
 type Queue[K comparable, V any] struct {
 	senders *Quota[K]
-	waiting chan Sent[K, V]
+	items   chan Item[K, V]
 }
 
-// Sent is what somebody has sent.
-type Sent[K comparable, V any] struct {
-	From K
-	What V
+// Item is what somebody has sent.
+type Item[K comparable, V any] struct {
+	From  K
+	Value V
 }
 
 // NewQueue returns a queue for so many things.
 func NewQueue[K comparable, V any](most int) *Queue[K, V] {
-	return &Queue[K, V]{NewQuota[K](most, mostOfOne(most)), make(chan Sent[K, V], most)}
+	return &Queue[K, V]{NewQuota[K](most, perSenderLimit(most)), make(chan Item[K, V], most)}
 }
 
-func mostOfOne(most int) int { return most * 3 / 4 }
+func perSenderLimit(most int) int { return most * 3 / 4 }
 
 // Add reports whether there is room for what somebody sends, and queues it. It never waits.
 func (q *Queue[K, V]) Add(from K, what V) bool {
 	if !q.senders.Take(from) {
 		return false
 	}
-	q.waiting <- Sent[K, V]{from, what} // which has room for all that the quota allows
+	q.items <- Item[K, V]{from, what} // which has room for all that the quota allows
 	return true
 }
 
 // Waiting is where to receive from. Hand to Taken what was received.
-func (q *Queue[K, V]) Waiting() <-chan Sent[K, V] { return q.waiting }
+func (q *Queue[K, V]) Waiting() <-chan Item[K, V] { return q.items }
 
 // Taken makes room again for something that was received, and returns it.
-func (q *Queue[K, V]) Taken(s Sent[K, V]) V {
+func (q *Queue[K, V]) Taken(s Item[K, V]) V {
 	q.senders.GiveBack(s.From)
-	return s.What
+	return s.Value
 }

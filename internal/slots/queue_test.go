@@ -2,7 +2,7 @@ package slots
 
 import "testing"
 
-func TestSenderWithoutEndLeavesRoomForOthers(t *testing.T) {
+func TestFloodingSenderLeavesRoomForOthers(t *testing.T) {
 	q := NewQueue[string, int](8)
 	for round := range 3 {
 		for i := range 20 {

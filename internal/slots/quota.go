@@ -4,27 +4,27 @@ import "sync"
 
 // Quota bounds how much may be in use at once, in all and by one holder.
 type Quota[K comparable] struct {
-	all, each int
+	total, perHolder int
 
-	mu    sync.Mutex
-	inUse int
-	by    map[K]int
+	mu       sync.Mutex
+	inUse    int
+	byHolder map[K]int
 }
 
 // NewQuota returns a quota of all, each of them for one holder.
 func NewQuota[K comparable](all, each int) *Quota[K] {
-	return &Quota[K]{all: all, each: each, by: make(map[K]int)}
+	return &Quota[K]{total: all, perHolder: each, byHolder: make(map[K]int)}
 }
 
 // Take reports whether holder may have one more, and gives it one.
 func (q *Quota[K]) Take(holder K) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.inUse >= q.all || q.by[holder] >= q.each {
+	if q.inUse >= q.total || q.byHolder[holder] >= q.perHolder {
 		return false
 	}
 	q.inUse++
-	q.by[holder]++
+	q.byHolder[holder]++
 	return true
 }
 
@@ -33,8 +33,8 @@ func (q *Quota[K]) GiveBack(holder K) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.inUse--
-	if q.by[holder]--; q.by[holder] == 0 {
-		delete(q.by, holder)
+	if q.byHolder[holder]--; q.byHolder[holder] == 0 {
+		delete(q.byHolder, holder)
 	}
 }
 

@@ -23,7 +23,7 @@ func TestQuotaCountsByHolderAndInAll(t *testing.T) {
 	}
 	q.GiveBack("x")
 	q.GiveBack("x")
-	if q.InUse() != 0 || len(q.by) != 0 {
-		t.Errorf("%d in use by %v when all is given back", q.InUse(), q.by)
+	if q.InUse() != 0 || len(q.byHolder) != 0 {
+		t.Errorf("%d in use by %v when all is given back", q.InUse(), q.byHolder)
 	}
 }

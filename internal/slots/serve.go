@@ -13,9 +13,9 @@ import (
 // up would end the service for good.
 const acceptPause = 100 * time.Millisecond
 
-// yieldTime is how long Serve waits for the answer of a connection that makes room. An invited host may be
+// evictionTimeout is how long Serve waits for the answer of a connection that makes room. An invited host may be
 // waiting for a slow disk, and must not keep everybody else out until that has written.
-const yieldTime = 100 * time.Millisecond
+const evictionTimeout = 100 * time.Millisecond
 
 // Serve accepts connections until ctx ends or listener is closed, and has each answered in
 // a goroutine of its own. A connection without a place is closed without a reply, and
@@ -25,7 +25,7 @@ const yieldTime = 100 * time.Millisecond
 // answer gives the place back as soon as the other end has proven who it is. It closes the
 // connection, or passes that duty on with it. When the connection is closed under it, it
 // must soon return.
-func (p *Places) Serve(ctx context.Context, listener net.Listener, refused func(), answer func(*Conn)) {
+func (p *Pool) Serve(ctx context.Context, listener net.Listener, refused func(), answer func(*Conn)) {
 	defer context.AfterFunc(ctx, p.closeAll)()
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -39,16 +39,16 @@ func (p *Places) Serve(ctx context.Context, listener net.Listener, refused func(
 			sleepOrStop(ctx, acceptPause)
 			continue
 		}
-		conn, yields := p.findPlace(raw)
+		conn, yields := p.allocate(raw)
 		if yields != nil {
 			// Its answer is waiting for bytes or for a turn, and ends at once, or
 			// is computing, and ends within a millisecond. Only then is there
 			// another: otherwise a flood would leave behind it as many that are
 			// ending as the processor cannot keep up with.
 			yields.Close()
-			over := time.NewTimer(yieldTime)
+			over := time.NewTimer(evictionTimeout)
 			select {
-			case <-yields.gone:
+			case <-yields.released:
 			case <-over.C:
 			}
 			over.Stop()
@@ -59,7 +59,7 @@ func (p *Places) Serve(ctx context.Context, listener net.Listener, refused func(
 			continue
 		}
 		running.Go(func() {
-			defer conn.GiveBack()
+			defer conn.Release()
 			answer(conn)
 		})
 		if ctx.Err() != nil {
@@ -69,10 +69,10 @@ func (p *Places) Serve(ctx context.Context, listener net.Listener, refused func(
 }
 
 // closeAll closes all that hold a place.
-func (p *Places) closeAll() {
+func (p *Pool) closeAll() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, c := range p.held {
+	for _, c := range p.conns {
 		c.Conn.Close()
 	}
 }

@@ -32,13 +32,13 @@ func sourceOf(remote net.Addr) netip.Prefix {
 	return SourceOf(tcp.AddrPort().Addr())
 }
 
-// Recent remembers sources for one to two hours, and at most 2,048 of them: two
+// RecentSources remembers sources for one to two hours, and at most 2,048 of them: two
 // generations of 1,024, with 100 bytes each. The zero value is ready.
-type Recent struct {
-	mu       sync.Mutex
-	current  map[netip.Prefix]struct{}
-	previous map[netip.Prefix]struct{}
-	turned   time.Time
+type RecentSources struct {
+	mu        sync.Mutex
+	current   map[netip.Prefix]struct{}
+	previous  map[netip.Prefix]struct{}
+	rotatedAt time.Time
 }
 
 const (
@@ -47,21 +47,21 @@ const (
 )
 
 // Add remembers a source from now on.
-func (r *Recent) Add(source netip.Prefix, now time.Time) {
+func (r *RecentSources) Add(source netip.Prefix, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.turnLocked(now)
+	r.expireLocked(now)
 	if _, ok := r.current[source]; !ok && len(r.current) >= maxRecent {
-		r.nextLocked(now)
+		r.rotateLocked(now)
 	}
 	r.current[source] = struct{}{}
 }
 
 // Has reports whether a source is remembered.
-func (r *Recent) Has(source netip.Prefix, now time.Time) bool {
+func (r *RecentSources) Has(source netip.Prefix, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.turnLocked(now)
+	r.expireLocked(now)
 	if _, ok := r.current[source]; ok {
 		return true
 	}
@@ -69,17 +69,17 @@ func (r *Recent) Has(source netip.Prefix, now time.Time) bool {
 	return ok
 }
 
-// turnLocked begins a new generation when the current one is old enough.
-func (r *Recent) turnLocked(now time.Time) {
-	switch age := now.Sub(r.turned); {
+// expireLocked begins a new generation when the current one is old enough.
+func (r *RecentSources) expireLocked(now time.Time) {
+	switch age := now.Sub(r.rotatedAt); {
 	case r.current == nil || age >= 2*recentLife:
-		r.nextLocked(now)
+		r.rotateLocked(now)
 		r.previous = nil
 	case age >= recentLife:
-		r.nextLocked(now)
+		r.rotateLocked(now)
 	}
 }
 
-func (r *Recent) nextLocked(now time.Time) {
-	r.previous, r.current, r.turned = r.current, make(map[netip.Prefix]struct{}), now
+func (r *RecentSources) rotateLocked(now time.Time) {
+	r.previous, r.current, r.rotatedAt = r.current, make(map[netip.Prefix]struct{}), now
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestSourcesAreAddressesOrSixtyFours(t *testing.T) {
+func TestSourceIsIPv4AddressOrIPv6Prefix(t *testing.T) {
 	tcp := func(s string) net.Addr { return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(s)) }
 	for claim, test := range map[string]struct {
 		a, b net.Addr
@@ -33,7 +33,7 @@ func TestRecentSourcesAreForgotten(t *testing.T) {
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	source := netip.MustParsePrefix("192.0.2.1/32")
 	for after, want := range map[time.Duration]bool{0: true, 59 * time.Minute: true, time.Hour: true, 119 * time.Minute: true, 2 * time.Hour: false, 24 * time.Hour: false} {
-		var r Recent
+		var r RecentSources
 		if r.Has(source, start) {
 			t.Error("it is there before it came")
 		}
@@ -48,7 +48,7 @@ func TestRecentSourcesAreForgotten(t *testing.T) {
 // sources takes no memory.
 func TestRecentSourcesAreBounded(t *testing.T) {
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	var r Recent
+	var r RecentSources
 	for i := range 10 * maxRecent {
 		r.Add(netip.MustParsePrefix(fmt.Sprintf("10.%d.%d.0/32", i>>8, i%256)), start)
 		if got := len(r.current) + len(r.previous); got > 2*maxRecent {

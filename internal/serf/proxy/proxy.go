@@ -72,7 +72,7 @@ type Proxy struct {
 	key       [sha256.Size]byte
 	keyNeeded bool
 	allowed   map[string]bool
-	strangers *slots.Places
+	strangers *slots.Pool
 	programs  chan struct{} // has one for each that was let in
 }
 
@@ -91,7 +91,7 @@ func New(config Config) (*Proxy, error) {
 		keyNeeded: config.AuthKey != "",
 		allowed:   make(map[string]bool),
 		// All come from loopback, which is one source.
-		strangers: slots.New(slots.Limits{All: maxStrangers, Each: maxStrangers}, func(netip.Prefix) bool { return false }),
+		strangers: slots.New(slots.Limits{Total: maxStrangers, PerSource: maxStrangers}, func(netip.Prefix) bool { return false }),
 		programs:  make(chan struct{}, maxPrograms),
 	}
 	if p.explain == nil {
@@ -139,7 +139,7 @@ func (p *Proxy) Serve(ctx context.Context, listener net.Listener) {
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { listener.Close() })()
 	p.strangers.Serve(ctx, listener, func() {}, func(place *slots.Conn) {
-		p.serveProgram(ctx, place.Conn, func() { place.GiveBack() }) // one that had to make room is closed
+		p.serveProgram(ctx, place.Conn, func() { place.Release() }) // one that had to make room is closed
 	})
 	listener.Close()
 }

@@ -20,7 +20,7 @@ const guestTimeout = 10 * time.Second
 
 // serveGuest shakes hands with a guest and has it served. It shows no certificate.
 func (t *Transport) serveGuest(raw *slots.Conn, serve Guest) {
-	raw.Heard()
+	raw.MarkHello()
 	ctx, cancel := context.WithTimeout(t.ctx, handshakeTimeout)
 	defer cancel()
 	conn, err := raw.Handshake(ctx, pki.GuestTLS(t.config.Trust.Presented(t.config.Certificate)))

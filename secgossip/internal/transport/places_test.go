@@ -105,7 +105,7 @@ func TestStrangersTogetherAreBounded(t *testing.T) {
 		if got := held[len(held)-most:].open(t); got != most {
 			t.Errorf("%d of the newest %d are connected", got, most)
 		}
-		if got := b.strangers.Held(); got != most {
+		if got := b.strangers.InUse(); got != most {
 			t.Errorf("%d places are taken, want %d", got, most)
 		}
 		b.counts("so many", nil, map[string]uint64{"strangers_dropped": 2*maxStrangers - most})
@@ -116,7 +116,7 @@ func TestStrangersTogetherAreBounded(t *testing.T) {
 		b.counts("a member among them", before, map[string]uint64{"streams_accepted": 1})
 		held.close()
 		synctest.Wait()
-		if got := b.strangers.Held(); got != 0 {
+		if got := b.strangers.InUse(); got != 0 {
 			t.Errorf("%d places are taken when all are gone", got)
 		}
 	})
@@ -229,7 +229,7 @@ func TestNobodyStaysUnproven(t *testing.T) {
 			conn.Close()
 			time.Sleep(time.Minute) // whoever still writes finds it closed
 		}
-		if got := b.strangers.Held(); got != 0 {
+		if got := b.strangers.InUse(); got != 0 {
 			t.Errorf("%d places are taken", got)
 		}
 	})
@@ -309,7 +309,7 @@ func TestHandshakesOfAThiefDelayNoMember(t *testing.T) {
 		}
 		held.close()
 		synctest.Wait()
-		if got := b.strangers.Held(); got != 0 {
+		if got := b.strangers.InUse(); got != 0 {
 			t.Errorf("%d places are taken when all are gone", got)
 		}
 	})
