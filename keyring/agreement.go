@@ -14,8 +14,7 @@ type AgreementKey struct {
 	public [32]byte
 }
 
-// NewAgreementKey makes a key from fresh randomness. The error is
-// ErrLockedMemory.
+// NewAgreementKey generates a random key. The error is ErrLockedMemory.
 func NewAgreementKey() (*AgreementKey, error) {
 	return newAgreementKey(func(raw []byte) error {
 		_, err := rand.Read(raw)
@@ -51,10 +50,9 @@ func newAgreementKey(fill func(raw []byte) error) (*AgreementKey, error) {
 // Public returns the public key.
 func (k *AgreementKey) Public() [32]byte { return k.public }
 
-// Agree returns the 32 bytes that only this key and the holder of peer's private
-// key can compute. They are secret, and the caller's to wipe. A peer key of low
-// order, for which everybody could compute them, is an error; so is a destroyed
-// key, ErrDestroyed.
+// Agree returns the 32-byte X25519 shared secret with peer. The caller must wipe it. Agree returns
+// ErrDestroyed for a destroyed key. It also rejects a peer key of low order, because anyone could compute the
+// result.
 func (k *AgreementKey) Agree(peer [32]byte) ([]byte, error) {
 	shared := make([]byte, 32)
 	err := k.memory.useLockedBytes(func(raw []byte) (err error) {
@@ -85,11 +83,10 @@ func agree(shared, raw []byte, peer [32]byte) error {
 	return nil
 }
 
-// Fingerprint names the key for people: 8 hexadecimal digits of a hash of its
-// public key.
+// Fingerprint returns 8 hexadecimal digits of a hash of the public key, for display.
 func (k *AgreementKey) Fingerprint() string { return k.String() }
 
-// Destroy wipes the key. Doing it twice, or to nil, is harmless.
+// Destroy wipes the key. It is safe to call twice or on nil.
 func (k *AgreementKey) Destroy() {
 	if k != nil {
 		k.memory.wipeAndFree()
@@ -99,19 +96,19 @@ func (k *AgreementKey) Destroy() {
 // pem returns the key as PKCS #8 in PEM, in locked memory.
 func (k *AgreementKey) pem() (locked, error) { return encodePEM(k.memory, agreementPrefix) }
 
-// parseAgreementKey reads what pem writes.
+// parseAgreementKey parses the output of AgreementKey.pem.
 func parseAgreementKey(text []byte) (*AgreementKey, error) {
 	return newAgreementKey(func(raw []byte) error { return decodePEM(raw, text, agreementPrefix) })
 }
 
-// StoreAgreementKey writes k sealed with l to path, which must not exist. Its
-// plaintext is PKCS #8 in PEM. The errors are those of Locker.WriteFile.
+// StoreAgreementKey encrypts k with l and writes it to path, which must not exist. The plaintext is PKCS #8
+// in PEM. The errors are those of Locker.WriteFile.
 func StoreAgreementKey(path string, l *Locker, k *AgreementKey) error {
 	return storePEM(path, l, k.pem)
 }
 
-// LoadAgreementKey reads what StoreAgreementKey wrote. The errors are those of
-// Locker.ReadFile, and ErrForeign when the file holds something else.
+// LoadAgreementKey reads a file that StoreAgreementKey wrote. The errors are those of Locker.ReadFile, and
+// ErrForeign if the file does not hold an X25519 key.
 func LoadAgreementKey(path string, l *Locker) (*AgreementKey, error) {
 	return loadPEM(path, l, parseAgreementKey)
 }

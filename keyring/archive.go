@@ -8,12 +8,12 @@ import (
 	"filippo.io/age"
 )
 
-// MaxArchive is how long the plaintext of an archive can be, in bytes.
+// MaxArchive is the maximum size of the plaintext of an archive in bytes.
 const MaxArchive = 64 << 20
 
-// SealArchive returns plaintext as a binary age file, like Seal, of up to MaxArchive bytes. That is
-// too long for locked memory: copies stay in this process until it uses the memory again. The
-// errors are ErrSize and ErrDestroyed.
+// SealArchive encrypts up to MaxArchive bytes as a binary age file. Unlike Seal, it does not use locked
+// memory, so copies of the plaintext stay in the heap until the memory is reused. The errors are ErrSize and
+// ErrDestroyed.
 func (l *Locker) SealArchive(plaintext []byte) (sealed []byte, err error) {
 	if len(plaintext) < 1 || len(plaintext) > MaxArchive {
 		return nil, fmt.Errorf("sealing %d bytes: %w", len(plaintext), ErrSize)
@@ -36,9 +36,10 @@ func (l *Locker) SealArchive(plaintext []byte) (sealed []byte, err error) {
 	return out.Bytes(), nil
 }
 
-// OpenArchive returns what SealArchive has sealed. The errors are those of Open.
+// OpenArchive decrypts the output of SealArchive. The caller must wipe the result. The errors are those of
+// Open.
 func (l *Locker) OpenArchive(r io.Reader) ([]byte, error) {
-	const overhead = 1 << 20 // of header and chunks: 16 bytes for each 64 KiB
+	const overhead = 1 << 20 // room for the header and 16 bytes per 64 KiB chunk
 	sealed, err := io.ReadAll(io.LimitReader(r, MaxArchive+overhead+1))
 	if err != nil {
 		return nil, err

@@ -5,21 +5,20 @@ import (
 	"hash"
 )
 
-// maxDerived is the most HKDF can give: 255 blocks (RFC 5869, section 2.3).
+// maxDerived is the maximum output of HKDF in bytes: 255 blocks (RFC 5869, section 2.3).
 const maxDerived = 255 * sha256.Size
 
-// kdf is HKDF with SHA-256 (RFC 5869) that leaves nothing behind. crypto/hkdf
-// would do, but it drops the states of its hashes as garbage, and one of them
-// holds the last bytes it was given: the secret.
+// kdf implements HKDF with SHA-256 (RFC 5869) and can wipe its state. crypto/hkdf is not used, because it
+// leaves hash states that contain the secret to the garbage collector.
 type kdf struct {
 	inner, outer hash.Hash
 	pad          [sha256.BlockSize]byte
 	key, sum     [sha256.Size]byte
 }
 
-// deriveBytes returns size bytes, at most maxDerived, from the secret, which is given
-// in parts so that nobody has to join them in a buffer. salt is at most one
-// block. The result is the caller's to wipe.
+// deriveBytes returns size bytes of HKDF output, at most maxDerived. The secret is passed in parts, so that
+// the caller need not copy it into one buffer. salt must not be longer than one hash block. The caller must
+// wipe the result.
 func deriveBytes(salt, info []byte, size int, secret ...[]byte) []byte {
 	out := make([]byte, 0, size)
 	erasing(func() {
@@ -39,8 +38,8 @@ func deriveBytes(salt, info []byte, size int, secret ...[]byte) []byte {
 	return out
 }
 
-// computeMAC sets sum to the HMAC (RFC 2104) of the parts. A missing key is a key of
-// zeros, in HMAC and in HKDF alike.
+// computeMAC sets k.sum to the HMAC (RFC 2104) of the parts. An empty key equals a key of zeros, as both HMAC
+// and HKDF specify.
 func (k *kdf) computeMAC(key []byte, parts ...[]byte) {
 	k.keyed(k.inner, 0x36, key)
 	for _, part := range parts {
@@ -63,10 +62,9 @@ func (k *kdf) keyed(h hash.Hash, pad byte, key []byte) {
 	h.Write(k.pad[:])
 }
 
-// wipeHashes overwrites all that saw the secret. A hash has no method for that, and
-// Reset leaves its block buffer as it was; so it hashes zeros instead, in two
-// halves, because a whole block would pass the buffer by. Summing that puts it
-// where the last Sum had the derived key, on the stack.
+// wipeHashes overwrites all state that depends on the secret. Reset does not clear the block buffer of a
+// hash, so wipeHashes hashes a block of zeros. It writes two halves, because a whole block would bypass the
+// buffer. The final Sum overwrites the stack memory where the previous Sum left the derived key.
 func (k *kdf) wipeHashes() {
 	wipeBytes(k.key[:])
 	wipeBytes(k.pad[:])

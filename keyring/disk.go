@@ -14,23 +14,20 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// maxFileSize bounds what is read of any file. The largest of ours, a full
-// keyring, is 17 KiB of plaintext and 2 KiB of age header; the rest is for an
-// operator who has sealed it again for several recipients.
+// maxFileSize is the maximum number of bytes read from any file. A full keyring has only 17 KiB of plaintext
+// and 2 KiB of age header, but an operator may encrypt it again for several recipients.
 const maxFileSize = 1 << 20
 
-// CheckSecretFile returns ErrPermissions, with the fix, unless path is a regular
-// file, not a symbolic link, that belongs to this process's user or to root and
-// that nobody else can read or write. Another error is the operating system's.
+// CheckSecretFile returns ErrPermissions, with a fix, unless path is a regular file that belongs to the
+// current user or root and that no other user can read or write. A symbolic link is rejected. Other errors
+// come from the operating system.
 //
-// Containers are given secrets on volumes, with modes that are not theirs to choose. So a
-// file of root's may be read by a group, since root has chosen who is in it; on a read-only
-// volume everybody may read; and a link is followed that leads into the folder ..data beside
-// it, as Kubernetes makes them.
+// A container cannot choose the modes of secrets on volumes, so there are three exceptions. A group may read
+// a file of root, because root chose the members of the group. All users may read a file on a read-only
+// volume. A Kubernetes link into the ..data directory next to the link is followed.
 //
-// Threat L07: it looks at the opened file and not at the name. No check is needed before a
-// secret is read with this package: every reader here makes the same check on the
-// descriptor that it then reads from.
+// Threat L07: the check uses the opened file, not the name. Callers need not call CheckSecretFile before they
+// read a secret, because every reader in this package checks its own descriptor in the same way.
 func CheckSecretFile(path string) error {
 	file, _, err := openSecret(path, checkSecret)
 	if err != nil {
@@ -39,12 +36,13 @@ func CheckSecretFile(path string) error {
 	return file.Close()
 }
 
-// rule says what is wrong with a file that only we may use.
+// fileCheck is a function that returns an error if the mode or the owner of a secret file is unsafe. self is
+// the user id of this process.
 type rule func(path string, mode fs.FileMode, owner, self int) error
 
-// checkKeyring is the rule for a keyring, which an agent writes after it has given up
-// being root. Root, who issues homes from it, takes such a one where it has let that
-// agent's user write; what is inside is worth no more than that user is.
+// checkKeyring is the fileCheck for a keyring, which the agent writes after it has dropped privileges. Root
+// reads the keyring to issue homes. So root accepts a file of the agent's user in a directory that root has
+// opened to that user. The content is then only as trustworthy as that user.
 func checkKeyring(path string, mode fs.FileMode, owner, self int) error {
 	if self == 0 && owner > 0 && handedOver(path, owner) {
 		owner = self
@@ -52,7 +50,7 @@ func checkKeyring(path string, mode fs.FileMode, owner, self int) error {
 	return checkSecret(path, mode, owner, self)
 }
 
-// openSecret opens path for reading and checks what it has opened.
+// openSecret opens path for reading and applies check to the opened file.
 func openSecret(path string, check rule) (_ *os.File, size int64, err error) {
 	file, err := openNoFollow(path)
 	if err != nil {
@@ -60,7 +58,7 @@ func openSecret(path string, check rule) (_ *os.File, size int64, err error) {
 	}
 	defer func() {
 		if err != nil {
-			file.Close() // nothing was written: there is nothing to lose
+			file.Close() // read-only, so the error does not matter
 		}
 	}()
 	info, err := file.Stat()
@@ -80,8 +78,8 @@ func openSecret(path string, check rule) (_ *os.File, size int64, err error) {
 	return file, info.Size(), nil
 }
 
-// checkSecret is the rule. self is this process's user, -1 where there are no
-// such users.
+// checkSecret is the default fileCheck. self is the user id of this process, or -1 on systems without Unix
+// users.
 func checkSecret(path string, mode fs.FileMode, owner, self int) error {
 	switch {
 	case mode&fs.ModeSymlink != 0:
@@ -94,7 +92,7 @@ func checkSecret(path string, mode fs.FileMode, owner, self int) error {
 		return fmt.Errorf("%q: %w: mode %04o gives others access; run: chown %d %s && chmod 600 %s; or mount the volume that it is on read-only",
 			path, ErrPermissions, mode.Perm(), self, shell.Quote(path), shell.Quote(path))
 	case owner == 0 && self > 0:
-		return nil // by a group, or an access list
+		return nil // root has granted read access through a group or an ACL
 	case owner != self && self == 0:
 		return fmt.Errorf("%q: %w: it belongs to user %d; %s", path, ErrPermissions, owner, disk.RemedyForRoot(path, owner))
 	case owner != self && owner != 0:
@@ -105,7 +103,7 @@ func checkSecret(path string, mode fs.FileMode, owner, self int) error {
 	return nil
 }
 
-// readSealedFile returns what a file of sealed bytes holds.
+// readSealedFile checks the permissions of an encrypted file and returns its ciphertext.
 func readSealedFile(path string) ([]byte, error) { return readSealed(path, checkSecret) }
 
 func readSealed(path string, check rule) ([]byte, error) {
@@ -118,14 +116,13 @@ func readSealed(path string, check rule) ([]byte, error) {
 	if err != nil {
 		return nil, withPath(path, err)
 	}
-	if len(raw) > maxFileSize { // it has grown since it was opened
+	if len(raw) > maxFileSize { // the file has grown since it was opened
 		return nil, fmt.Errorf("%q: %w", path, ErrTooLarge)
 	}
 	return raw, nil
 }
 
-// readLocked returns what a file of unsealed secrets holds. The bytes go from
-// the kernel straight into locked memory.
+// readLocked reads an unencrypted secret file directly into locked memory.
 func readLocked(path string, check rule) (locked, error) {
 	file, size, err := openSecret(path, check)
 	if err != nil {
@@ -149,14 +146,13 @@ func readLocked(path string, check rule) (locked, error) {
 	return memory, nil
 }
 
-// temporarySuffix is what comes after a file's name in the name of one staged for
-// it; chance follows.
+// temporarySuffix follows the name of a file in the name of its temporary file. Random characters follow the
+// suffix.
 const temporarySuffix = ".tmp-"
 
-// RemoveTemporary removes the temporary files that a process killed while it
-// wrote the keyring at path left beside it, those of the previous version
-// included: they may hold secrets of epochs that are retired. Nobody may be
-// writing the keyring meanwhile. It goes on after an error.
+// RemoveTemporary removes the temporary files that a killed process left while it wrote the keyring at path
+// or its previous version. These files may hold the secrets of retired epochs. No process may write the
+// keyring during the call. After an error, it continues with the other files.
 func RemoveTemporary(path string) error {
 	folder := filepath.Dir(path)
 	entries, err := os.ReadDir(folder)
@@ -174,7 +170,7 @@ func RemoveTemporary(path string) error {
 	return errors.Join(problems...)
 }
 
-// stageSealed writes content beside path, in a new file that nobody else can read.
+// stageSealed writes content to a temporary file next to path that only the owner can read.
 func stageSealed(path string, content []byte) (disk.StagedFile, error) {
 	staged, err := disk.Stage(path, path+temporarySuffix+rand.Text(), content)
 	if err != nil {
@@ -183,7 +179,7 @@ func stageSealed(path string, content []byte) (disk.StagedFile, error) {
 	return staged, nil
 }
 
-// writeNew makes a file that does not exist yet, 0600, whole or not at all.
+// writeNew atomically creates a file with mode 0600. It returns ErrExists if the file exists.
 func writeNew(path string, content []byte) error {
 	staged, err := stageSealed(path, content)
 	if err != nil {
@@ -196,7 +192,7 @@ func writeNew(path string, content []byte) error {
 		return withPath(path, err)
 	}
 	if err := disk.SyncFolder(filepath.Dir(path)); err != nil {
-		os.Remove(path) // ours, and not yet promised to anybody
+		os.Remove(path) // safe: this call created the file and has not reported success
 		return withPath(path, err)
 	}
 	return nil

@@ -7,8 +7,8 @@ import (
 	"os"
 )
 
-// Where there are no Unix owners and modes, only the kind of file is checked;
-// who may read it is up to the access list of its directory.
+// openNoFollow opens path for reading if it is a regular file. This system has no Unix owners and modes, so
+// the ACL of the directory must protect the file.
 
 func openNoFollow(path string) (*os.File, error) {
 	info, err := os.Lstat(path)
@@ -23,5 +23,5 @@ func openNoFollow(path string) (*os.File, error) {
 
 func ownerOf(fs.FileInfo) int { return -1 }
 
-// handedOver is never so: there are no such users.
+// isDelegatedTo returns false, because this system has no Unix users.
 func handedOver(string, int) bool { return false }

@@ -12,12 +12,11 @@ import (
 	"syscall"
 )
 
-// openNoFollow opens path for reading, but not through a symbolic link as its
-// last part, and without waiting for a writer when it is a pipe.
+// openNoFollow opens path for reading. It rejects a symbolic link as the last element, except a link of a
+// Kubernetes volume. It does not block if path is a pipe.
 func openNoFollow(path string) (*os.File, error) {
 	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
-	// The error of a refused link differs between systems (ELOOP, EMLINK, EFTYPE),
-	// so the name is looked at once more.
+	// The error for a symbolic link differs between systems (ELOOP, EMLINK, EFTYPE), so check with Lstat.
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		if info, statErr := os.Lstat(path); statErr == nil && info.Mode()&fs.ModeSymlink != 0 {
 			if real, ok := behindLink(path, info); ok {
@@ -29,8 +28,8 @@ func openNoFollow(path string) (*os.File, error) {
 	return file, err
 }
 
-// behindLink is the file that a link of Kubernetes leads to: it is root's, in a folder
-// where nobody else can put another in its place, and leads into ..data beside it.
+// resolveVolumeLink returns the target of a link in a Kubernetes volume. The link must belong to root, point
+// into ..data, and be in a directory of root where no other user can replace it.
 func behindLink(path string, link fs.FileInfo) (real string, ok bool) {
 	target, err := os.Readlink(path)
 	folder, folderErr := os.Stat(filepath.Dir(path))
@@ -47,12 +46,12 @@ func ownerOf(info fs.FileInfo) int {
 	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
 		return int(stat.Uid)
 	}
-	return -1 // no user: refused
+	return -1 // unknown owner, which checkSecret rejects
 }
 
-// handedOver reports whether root has let this user into the folder of path, and
-// nobody but that user's group: the folder is root's, 1770, and what lies in it belongs
-// to that group. In a folder with the sticky bit a user can only replace its own files.
+// isDelegatedTo reports whether root has given owner write access to the directory of path. The directory
+// must belong to root and have mode 1770, and the file must belong to owner and to the directory's group.
+// Because of the sticky bit, a user can replace only its own files there.
 func handedOver(path string, owner int) bool {
 	folder, err := os.Lstat(filepath.Dir(path))
 	if err != nil || !folder.IsDir() || ownerOf(folder) != 0 ||

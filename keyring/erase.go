@@ -2,6 +2,6 @@
 
 package keyring
 
-// erasing calls f. With GOEXPERIMENT=runtimesecret it also erases what f leaves
-// on the stack, in registers and in the heap.
+// withErasure calls f. With GOEXPERIMENT=runtimesecret it also erases the data that f leaves on the stack, in
+// registers and in the heap.
 func erasing(f func()) { f() }

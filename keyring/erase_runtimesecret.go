@@ -4,6 +4,6 @@ package keyring
 
 import "runtime/secret"
 
-// erasing calls f and erases its stack and registers when it returns, and what
-// it allocated as soon as that is garbage.
+// withErasure calls f and then erases its stack and registers. The heap allocations of f are erased when they
+// are garbage collected.
 func erasing(f func()) { secret.Do(f) }

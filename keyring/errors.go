@@ -7,50 +7,52 @@ import (
 	"os"
 )
 
-// The errors a caller can branch on. The texts that wrap them name the file, the
-// cause and, where there is one, the fix; never anything read from the file.
+// Errors that callers can test with errors.Is. The wrapping error names the file, the cause and, if possible,
+// the fix. It never includes the content of the file.
 var (
-	// ErrDestroyed: the handle was destroyed, or never made.
+	// ErrDestroyed is returned if a handle was destroyed or never initialized.
 	ErrDestroyed = errors.New("secret was destroyed")
-	// ErrLockedMemory: the operating system locks no more memory for this process.
+	// ErrLockedMemory is returned if the operating system refuses to lock more memory for this process.
 	ErrLockedMemory = errors.New("no more memory can be locked")
-	// ErrSize: a secret, key, statement or plaintext of a size that is not allowed.
+	// ErrSize is returned if a secret, key, statement or plaintext has an invalid size.
 	ErrSize = errors.New("size is not allowed")
 
-	// ErrKnown: the keyring already holds this very epoch. That is no failure when epochs
-	// are pulled from several peers.
+	// ErrKnown is returned if the keyring already has this epoch with the same secret. That is normal if
+	// epochs are fetched from several peers.
 	ErrKnown = errors.New("epoch is already held")
-	// ErrConflict: the keyring holds another secret under this number.
+	// ErrConflict is returned if the keyring has a different secret under the same epoch number.
 	ErrConflict = errors.New("epoch number is taken by another secret")
-	// ErrFull: the keyring holds MaxEpochs already.
+	// ErrFull is returned if the keyring already has MaxEpochs epochs.
 	ErrFull = errors.New("keyring is full")
-	// ErrUnknownEpoch: the keyring does not hold this epoch.
+	// ErrUnknownEpoch is returned if the keyring does not have the epoch.
 	ErrUnknownEpoch = errors.New("epoch is not held")
-	// ErrPrimary: the primary epoch cannot be removed.
+	// ErrPrimary is returned for an attempt to remove the primary epoch.
 	ErrPrimary = errors.New("epoch is the primary")
-	// ErrInvalidEpoch: number 0, no secret, or a time no file can hold.
+	// ErrInvalidEpoch is returned if an epoch has the number 0, no secret, the secret of another epoch, or a
+	// time out of range.
 	ErrInvalidEpoch = errors.New("epoch is malformed")
 
-	// ErrWrongKey: the passphrase, machine key or age identity does not open the file.
+	// ErrWrongKey is returned if the passphrase, machine key or age identity does not decrypt the file.
 	ErrWrongKey = errors.New("wrong unlock key, or its header is damaged")
-	// ErrDamaged: the file is truncated or altered.
+	// ErrDamaged is returned if a file is truncated or altered.
 	ErrDamaged = errors.New("damaged")
-	// ErrForeign: the file is sound but holds something else.
+	// ErrForeign is returned if a file is intact, but has another type of content than expected.
 	ErrForeign = errors.New("not what was expected")
-	// ErrNewer: the file was made by a newer version.
+	// ErrNewer is returned if a file has the format of a newer version.
 	ErrNewer = errors.New("made by a newer version")
-	// ErrTooLarge: the file is larger than any file of ours.
+	// ErrTooLarge is returned if a file exceeds the size limit.
 	ErrTooLarge = errors.New("too large")
-	// ErrPermissions: the file is not ours alone. See CheckSecretFile.
+	// ErrPermissions is returned if the type, owner or mode of a secret file is unsafe. See CheckSecretFile.
 	ErrPermissions = errors.New("unsafe file")
-	// ErrExists: the file exists, and secrets are never overwritten.
+	// ErrExists is returned if a file to create already exists. Secrets are never overwritten.
 	ErrExists = errors.New("already exists, and is never overwritten")
-	// ErrPassphrase: the passphrase or its work factor is too weak.
+	// ErrPassphrase is returned if a passphrase is too short or malformed, or its work factor is out of
+	// range.
 	ErrPassphrase = errors.New("passphrase is not acceptable")
 )
 
-// withPath puts path before the cause. The operating system's errors carry their
-// own unquoted path, sometimes of a temporary file; only their cause is kept.
+// withPath prefixes err with the quoted path. It strips the path from an operating system error, because that
+// path is unquoted and may name a temporary file.
 func withPath(path string, err error) error {
 	var pathErr *fs.PathError
 	var linkErr *os.LinkError

@@ -11,41 +11,37 @@ import (
 	"github.com/secgossip/secgossip/internal/disk"
 )
 
-// previousSuffix is what the name of a file's previous version ends in.
+// previousSuffix is the file name suffix of the previous version of a keyring file.
 const previousSuffix = ".prev"
 
-// File keeps a keyring in a sealed file, and the version before it beside it as
-// PATH.prev; after MemoryOnly it keeps the knock secret there and nothing else. It
-// is safe for concurrent use by one process; two processes must not have the same
-// file open for writing.
+// File stores a keyring in an encrypted file at PATH, and the previous version at PATH.prev. After MemoryOnly
+// it stores only the knock secret. It is safe for concurrent use in one process. Two processes must not write
+// the same file.
 //
-// PATH changes in one way only: a rename puts a complete file, already synced to
-// disk, in its place. So at every instant, a power cut included, PATH reads, as
-// the old version or as the new one. PATH.prev is for what a rename cannot help:
-// a disk that loses or alters what it holds. It too changes only by such a
-// rename, and is written from memory, with bytes that are known to read, and
-// not from PATH, which may have decayed since. The two renames may reach the
-// disk in any order, or only one of them: every file involved is complete.
+// Each of the two files changes only by the rename of a complete, synced file. So after a power failure each
+// holds a complete version, in whatever order the renames reached the disk. PATH.prev protects against a disk
+// that loses or corrupts data. It is written from known good bytes in memory, because PATH may have been
+// corrupted.
 //
-// When a version leaves out a secret that the one before it holds, PATH.prev becomes the
-// new version as well, before PATH does: a retired secret must be gone at once.
+// If a new version omits a secret, PATH.prev gets the new version, too, so that a retired secret leaves both
+// files at once. Freed file system blocks may still hold the ciphertext of older versions.
 type File struct {
 	nameplate
 	path      string
 	locker    *Locker
 	ring      *Keyring
 	recovered bool
-	memory    atomic.Bool // epochs are kept in memory only; set with ring.change held
+	memory    atomic.Bool // epochs are not written to disk; set while ring.change is locked
 
-	// What the latest version on disk is, known to read. Guarded by ring.change.
+	// sealed and saved are the ciphertext and the content of the latest good version on disk. ring.change
+	// guards them.
 	sealed []byte
 	saved  state
 }
 
-// CreateFile seals k into a new file at path. The File goes on using l, so do not
-// destroy it before. The errors are ErrExists, when path
-// or a previous version of it exists, and those of Locker.WriteFile. The keyring
-// then belongs to the File; on an error it stays the caller's.
+// CreateFile encrypts k into a new file at path. The File keeps using l, so do not destroy l while the File
+// is in use. On success the File owns k; on an error the caller still owns k. The errors are ErrExists if
+// path or its previous version exists, and those of Locker.WriteFile.
 func CreateFile(path string, l *Locker, k *Keyring) (*File, error) {
 	if _, err := os.Lstat(path + previousSuffix); err == nil {
 		return nil, fmt.Errorf("%q: %w", path+previousSuffix, ErrExists)
@@ -64,13 +60,12 @@ func CreateFile(path string, l *Locker, k *Keyring) (*File, error) {
 	return f, nil
 }
 
-// OpenFile reads the keyring at path, or its previous version when path is
-// missing or damaged or does not open; Recovered says so then. It falls back for
-// what path holds, and for nothing else: not when path is unsafe (ErrPermissions:
-// fix it), ErrNewer, or not read this time, because the disk or the limit of open
-// files did not allow it. The previous version would be a step back. When neither
-// reads, the error is that of path: fs.ErrNotExist, ErrWrongKey, ErrDamaged,
-// ErrForeign, ErrTooLarge, or the operating system's.
+// OpenFile reads the keyring at path. If the file is missing or its content is unusable, OpenFile reads the
+// previous version, and Recovered returns true.
+//
+// It does not fall back after ErrPermissions, ErrNewer or an I/O error, because the latest version may be
+// intact and newer. If both versions are unusable, the error is that of path: fs.ErrNotExist, ErrWrongKey,
+// ErrDamaged, ErrForeign or ErrTooLarge.
 func OpenFile(path string, l *Locker) (*File, error) {
 	f, err := loadFrom(path, path, l)
 	if err == nil {
@@ -92,8 +87,8 @@ func OpenFile(path string, l *Locker) (*File, error) {
 	return nil, fmt.Errorf("reading keyring %w (nor does its previous version read: %v)", err, previousErr)
 }
 
-// isLost reports whether an error of load says that there is no such version, and not
-// only that it cannot be read now.
+// isLost reports whether an error of loadFrom means that the version is missing or unusable, rather than
+// temporarily unreadable.
 func isLost(err error) bool {
 	for _, lost := range []error{fs.ErrNotExist, ErrWrongKey, ErrDamaged, ErrForeign, ErrTooLarge} {
 		if errors.Is(err, lost) {
@@ -103,7 +98,7 @@ func isLost(err error) bool {
 	return false
 }
 
-// loadFrom reads the version of path that is at from.
+// loadFrom reads the file from, which is path or its previous version, and returns a File for path.
 func loadFrom(path, from string, l *Locker) (*File, error) {
 	sealed, err := readSealed(from, checkKeyring)
 	if err != nil {
@@ -131,23 +126,20 @@ func newFile(path string, l *Locker, k *Keyring) *File {
 	return &File{nameplate: nameplate{"keyring file"}, path: path, locker: l, ring: k}
 }
 
-// Keyring returns the keyring. It is the same one for the File's life.
+// Keyring returns the keyring, which is the same value for the lifetime of the File.
 func (f *File) Keyring() *Keyring { return f.ring }
 
-// Recovered reports whether OpenFile had to use the previous version. The next
-// Save puts the file itself right again.
+// Recovered reports whether OpenFile had to use the previous version. The next Save repairs the main file.
 func (f *File) Recovered() bool { return f.recovered }
 
-// MemoryOnly keeps epochs in memory from now on: the file and its previous version
-// lose those they hold before it returns, and no later change writes any. What is
-// left in them is the knock secret, without which no member hears us. The epochs at
-// hand stay in use, and die with the process. The Locker must still open files. On an
-// error, that of Save, nothing has changed but that one version may have lost its
-// epochs already.
+// MemoryOnly removes all epochs from the file and its previous version, and stops writing epochs to disk. The
+// files keep the knock secret, because members ignore a node without it. The epochs in memory stay usable
+// until the process exits. The Locker must still be able to decrypt. The errors are those of Save. After an
+// error the mode is unchanged, but one of the files may already have lost its epochs.
 func (f *File) MemoryOnly() error {
 	f.ring.change.Lock()
 	defer f.ring.change.Unlock()
-	if !f.holdsNoEpoch() { // or else a start on a full disk goes well
+	if !f.holdsNoEpoch() { // avoid the write, so that the agent can start on a full disk
 		if err := f.forgetEpochs(); err != nil {
 			return err
 		}
@@ -159,8 +151,8 @@ func (f *File) MemoryOnly() error {
 // InMemory reports whether epochs are kept in memory only.
 func (f *File) InMemory() bool { return f.memory.Load() }
 
-// holdsNoEpoch reports whether neither version on disk holds an epoch. The previous
-// one is read again: after a power cut it may be older than the rename before it.
+// holdsNoEpoch reports whether neither version on disk holds an epoch. It reads the previous version from
+// disk, because a power failure may have lost the last rename of that file.
 func (f *File) holdsNoEpoch() bool {
 	if f.recovered || len(f.saved.epochs) > 0 {
 		return false
@@ -173,7 +165,7 @@ func (f *File) holdsNoEpoch() bool {
 	return len(previous.saved.epochs) == 0
 }
 
-// forgetEpochs makes both versions on disk hold the knock secret and no epoch.
+// forgetEpochs rewrites both versions on disk with the knock secret and no epoch.
 func (f *File) forgetEpochs() error {
 	empty := state{}
 	sealed, err := f.seal(empty)
@@ -187,24 +179,20 @@ func (f *File) forgetEpochs() error {
 	return nil
 }
 
-// Save writes the keyring as it is, unless it is kept in memory only. On an error
-// the file holds one complete version or the other: the former one, unless the last
-// step, syncing the directory, is what failed.
+// Save writes the current keyring, unless it is kept in memory only. After an error the file still holds a
+// complete version. That is the old version, unless only the final sync of the directory failed.
 func (f *File) Save() error {
 	f.ring.change.Lock()
 	defer f.ring.change.Unlock()
 	return f.saveState(f.ring.state)
 }
 
-// Update calls change with a draft of the keyring, saves the draft, and only
-// then lets the keyring become what the draft is; a process killed at any moment
-// comes back with a keyring that is at least as new as what anybody saw it use.
-// On an error, of change or of saving, the keyring is as it was, and secrets
-// that change installed are the caller's again.
+// Update calls change with a draft copy of the keyring, saves the draft, and only then applies it to the
+// keyring. So after a crash the file is at least as new as any state that was in use. If change or the save
+// fails, the keyring is unchanged, and the caller again owns the secrets that change installed.
 //
-// change must do all its work on the draft it gets, and not keep it. Changing
-// the keyring itself waits until Update is through, so from inside change it
-// would wait for ever; reading it is fine.
+// change must modify only the draft, and must not keep it. It may read the keyring itself, but modifying the
+// keyring from inside change deadlocks.
 func (f *File) Update(change func(draft *Keyring) error) error {
 	k := f.ring
 	k.change.Lock()
@@ -216,7 +204,7 @@ func (f *File) Update(change func(draft *Keyring) error) error {
 		return err
 	}
 	next := draft.close()
-	if next.closed { // as the keyring was, or by change
+	if next.closed { // the keyring was destroyed before, or change destroyed the draft
 		return fmt.Errorf("saving keyring %q: %w", f.path, ErrDestroyed)
 	}
 	if err := f.saveState(next); err != nil {
@@ -232,7 +220,7 @@ func (f *File) Update(change func(draft *Keyring) error) error {
 	return nil
 }
 
-// close takes the state out of a draft, which is of no use from then on.
+// close returns the state of a draft and makes the draft unusable.
 func (k *Keyring) close() state {
 	k.change.Lock()
 	defer k.change.Unlock()
@@ -242,7 +230,7 @@ func (k *Keyring) close() state {
 	return last
 }
 
-// saveState makes s the version on disk, if one is kept there. The caller holds change.
+// saveState writes s to disk, unless epochs are kept in memory only. The caller must hold ring.change.
 func (f *File) saveState(s state) error {
 	if f.memory.Load() {
 		return nil
@@ -264,7 +252,7 @@ func (f *File) saveState(s state) error {
 	return nil
 }
 
-// replaceBoth puts content at path and previous at its previous version.
+// replaceBoth replaces the file at path with content, and its previous version with previous.
 func replaceBoth(path string, content, previous []byte) error {
 	newPrevious, err := stageSealed(path+previousSuffix, previous)
 	if err != nil {
@@ -289,8 +277,7 @@ func replaceBoth(path string, content, previous []byte) error {
 	return nil
 }
 
-// seal returns the sealed bytes of a version. The plaintext is only ever in
-// locked memory.
+// seal encodes and encrypts s. The plaintext exists only in locked memory.
 func (f *File) seal(s state) ([]byte, error) {
 	i := s.image(f.ring.knock)
 	plaintext, err := newLocked(i.boundOfImage())
@@ -305,7 +292,7 @@ func (f *File) seal(s state) ([]byte, error) {
 	return f.locker.seal(raw)
 }
 
-// holdsEpoch reports whether the state has this epoch with this very secret.
+// holdsEpoch reports whether the state has an epoch with the number and the same Secret pointer as e.
 func (s state) holdsEpoch(e Epoch) bool {
 	for _, held := range s.epochs {
 		if held.Number == e.Number && held.Secret == e.Secret {

@@ -7,18 +7,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Harden prevents other processes from reading the secrets of this process, and verifies that all secrets can be locked.
-// It changes the whole process. Call it before the first secret is made, and again after a change of the user.
+// Harden prevents other processes from reading the secrets of this process, and verifies that all secrets can
+// be locked. It affects the whole process. Call it before the first secret is created, and again after a
+// change of the user.
 //
-//   - no core dumps, neither by a file size limit nor by a program of the kernel's;
-//   - not dumpable: other processes of the same user may not trace it or read its
-//     memory (threat L03);
-//   - the limit of locked memory is raised as far as it may be, and must be
-//     enough for buffers secrets at a time. The error is ErrLockedMemory and
-//     says what to set. memguard would panic at that limit later.
+// It disables core dumps, including dumps to a program. It makes the process not dumpable, so that other
+// processes of the same user cannot trace it or read its memory (threat L03). It raises the limit of locked
+// memory to the hard limit. If that is not enough for the number of secrets in buffers, it returns
+// ErrLockedMemory with the fix, because memguard would panic later.
 //
-// For buffers, count MaxEpochs + 2 for a keyring (the knock secret and one that
-// is about to be installed), and 1 for each key and each Locker.
+// For buffers, count 1 for each key and each Locker, and MaxEpochs + 2 for a keyring. The 2 are the knock
+// secret and a secret that is about to be installed.
 func Harden(buffers int) error {
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
 		return fmt.Errorf("forbidding others to trace this process: %w", err)
@@ -48,15 +47,14 @@ func Harden(buffers int) error {
 	return nil
 }
 
-// lockedNeed is the memory, in bytes, to lock at worst: a page for each secret
-// (its guard pages are not locked), two plaintexts while a file is sealed or
-// opened, and the spare of newLocked.
+// lockedNeed returns the maximum number of bytes that must be locked. That is one page for each secret, two
+// plaintexts while a file is encrypted or decrypted, and sparePages. Guard pages are not locked.
 func lockedNeed(buffers int) int {
 	return (buffers+sparePages)*os.Getpagesize() + 2*pages(maxPlaintext)
 }
 
-// memlockError says why so much cannot be locked. If the limit allows it, something else forbids locking: some
-// containers do.
+// memlockError returns an ErrLockedMemory with the cause and the fix. If the limit is high enough, the cause
+// is another restriction, as in some containers.
 func memlockError(err error, limit uint64, need int) error {
 	kib := (need + 1023) / 1024
 	if limit >= uint64(need) {
@@ -67,14 +65,14 @@ func memlockError(err error, limit uint64, need int) error {
 		ErrLockedMemory, limit/1024, kib, kib, kib)
 }
 
-// tryLock locks size bytes of memory and lets go of them.
+// tryLock tests whether size bytes of memory can be locked, and releases them again.
 func tryLock(size int) error {
 	memory, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
 		return err
 	}
 	err = unix.Mlock(memory)
-	if unmapErr := unix.Munmap(memory); err == nil { // which unlocks, too
+	if unmapErr := unix.Munmap(memory); err == nil { // Munmap also unlocks
 		err = unmapErr
 	}
 	return err

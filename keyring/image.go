@@ -6,28 +6,26 @@ import (
 	"time"
 )
 
-// The plaintext of a keyring file is deterministic CBOR (RFC 8949, section
-// 4.2.1), in one shape:
+// The plaintext of a keyring file, its image, is deterministic CBOR (RFC 8949, section 4.2.1) with this
+// structure:
 //
-//	["secgossip keyring", 1,      what this is, version of the format
-//	 h'…32 bytes…',               knock secret
-//	 7,                           primary epoch, 0 when there is none
-//	 [[6, 1790000000,             number; created, Unix seconds, 0 when unknown
-//	   h'…', h'…32 bytes…'],      install statement, may be empty; secret
-//	  [7, …]]]                    numbers ascending, at most MaxEpochs
+//	["secgossip keyring", 1,       file type, format version
+//	 h'…32 bytes…',                knock secret
+//	 7,                            primary epoch, 0 if there is none
+//	 [[6, 1790000000,              number; creation time in Unix seconds, 0 if unknown
+//	   h'…', h'…32 bytes…'],       statement, may be empty; secret
+//	  [7, …]]]                     sorted by number, at most MaxEpochs
 //
-// It is read and written by hand because both ends are locked memory: a general
-// decoder would put every secret into the heap on the way. One encoding exists
-// of each keyring; the reader refuses every other.
+// The codec is written by hand to stay in locked memory. A general decoder would copy every secret to the
+// heap. The parser accepts only the canonical encoding.
 const (
 	imageKind    = "secgossip keyring"
 	imageVersion = 1
 )
 
-// Limits of a keyring. MaxEpochs: the epoch in use, the one being installed, the
-// one being retired, and one for a rotation that was cut short. MaxStatement: a
-// statement is about 300 bytes; 4 KiB leave room, and a full keyring then takes
-// 17 KiB of the 64 that one sealed chunk holds.
+// Limits of a keyring. MaxEpochs allows the primary epoch, one being installed, one being retired, and one
+// from an interrupted rotation. MaxStatement is the maximum size in bytes of the statement of an epoch, which
+// usually has about 300 bytes. A full keyring takes 17 KiB, and so fits into one age chunk of 64 KiB.
 const (
 	MaxEpochs    = 4
 	MaxStatement = 4096
@@ -35,24 +33,26 @@ const (
 	// maxCreated is the last second of the year 9999.
 	maxCreated = 253402300799
 
-	// The most bytes an image and each of its epochs take besides statements.
+	// imageOverhead and epochOverhead are the maximum sizes in bytes of the image header and of an epoch
+	// without its statement.
 	imageOverhead = 1 + 1 + len(imageKind) + 1 + 2 + SecretSize + 9 + 1
 	epochOverhead = 1 + 9 + 9 + 3 + 2 + SecretSize
 	maxImage      = imageOverhead + MaxEpochs*(epochOverhead+MaxStatement)
-	_             = uint(maxPlaintext - maxImage) // a full keyring can be sealed
+	_             = uint(maxPlaintext - maxImage) // compile-time check that a full keyring can be encrypted
 )
 
-// source gives the bytes of a secret: a *Secret when writing, plain when reading.
+// secretSource provides the bytes of a secret in an image. It is a *Secret for encoding, and a plainSecret
+// after parsing.
 type source interface {
 	appendTo(dst []byte) ([]byte, error)
 }
 
-// plain is a piece of a plaintext in locked memory.
+// plainSecret is the part of a decrypted file, in locked memory, that holds a secret.
 type plain []byte
 
 func (p plain) appendTo(dst []byte) ([]byte, error) { return append(dst, p...), nil }
 
-// image is what a keyring file says.
+// image is the content of a keyring file.
 type image struct {
 	knock   source
 	primary uint64
@@ -65,7 +65,7 @@ type imageEpoch struct {
 	secret          source
 }
 
-// boundOfImage is how much room append needs at most.
+// maxEncodedSize returns the maximum number of bytes that appendImage appends.
 func (i image) boundOfImage() int {
 	n := imageOverhead
 	for _, e := range i.epochs {
@@ -74,7 +74,7 @@ func (i image) boundOfImage() int {
 	return n
 }
 
-// appendImage appends the encoding. The error is that of a secret that is gone.
+// appendImage appends the CBOR encoding of i to dst. It returns ErrDestroyed if a secret was destroyed.
 func (i image) appendImage(dst []byte) ([]byte, error) {
 	dst = appendHead(dst, cborArray, 5)
 	dst = append(appendHead(dst, cborText, uint64(len(imageKind))), imageKind...)
@@ -97,8 +97,8 @@ func (i image) appendImage(dst []byte) ([]byte, error) {
 	return dst, nil
 }
 
-// parseImage reads what append writes. What it returns points into raw. The
-// errors are ErrForeign, ErrNewer and ErrDamaged.
+// parseImage parses the output of appendImage. The result points into raw. The errors are ErrForeign,
+// ErrNewer and ErrDamaged.
 func parseImage(raw []byte) (image, error) {
 	r := &reader{rest: raw}
 	parts := r.readHead(cborArray)
@@ -168,8 +168,8 @@ func appendHead(dst []byte, major byte, argument uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(dst, major|27), argument)
 }
 
-// reader takes an image apart. After the first item that is not as expected, bad
-// is set and all that follows is zero.
+// reader decodes the CBOR items of an image. After the first unexpected item, hasFailed is true and all reads
+// return zero values.
 type reader struct {
 	rest []byte
 	bad  bool
@@ -187,7 +187,7 @@ func (r *reader) readHead(major byte) uint64 {
 		r.rest = r.rest[1:]
 		return uint64(info)
 	}
-	size := 1 << (info - 24) // 24 to 27 mean 1, 2, 4 or 8 bytes; above is not for us
+	size := 1 << (info - 24) // 24 to 27 mean 1, 2, 4 or 8 bytes; higher values are rejected
 	if info > 27 || len(r.rest) < 1+size {
 		r.bad = true
 		return 0
@@ -197,7 +197,7 @@ func (r *reader) readHead(major byte) uint64 {
 		argument = argument<<8 | uint64(b)
 	}
 	r.rest = r.rest[1+size:]
-	// Shortest form: it would not have fitted the size below. 1 byte starts at 24.
+	// Reject an argument that would fit a shorter form. The 1-byte form begins at 24.
 	if size == 1 && argument < 24 || size > 1 && argument>>(size*4) == 0 {
 		r.bad = true
 		return 0
@@ -205,7 +205,7 @@ func (r *reader) readHead(major byte) uint64 {
 	return argument
 }
 
-// readBytes returns the content of the next byte or text string, of at most limit.
+// readBytes returns the content of the next byte or text string, which must have at most limit bytes.
 func (r *reader) readBytes(major byte, limit uint64) []byte {
 	size := r.readHead(major)
 	if r.bad || size > limit || size > uint64(len(r.rest)) {
@@ -225,7 +225,7 @@ func (r *reader) secret() plain {
 	return content
 }
 
-// unixOf is a creation time as an image has it; the zero time is 0.
+// unixOf converts a creation time to Unix seconds. The zero time becomes 0.
 func unixOf(t time.Time) uint64 {
 	if t.IsZero() {
 		return 0

@@ -11,20 +11,19 @@ import (
 
 // Epoch is one generation of the gossip key.
 type Epoch struct {
-	// Number is at least 1; a higher one is younger.
+	// Number is at least 1. A newer epoch has a higher number.
 	Number uint64
-	// Created is when a keeper started the epoch, in whole seconds; zero when
-	// nobody said.
+	// Created is the time at which a keeper started the epoch, in whole seconds. It is zero if unknown.
 	Created time.Time
-	// Statement is the keeper's signed statement of the epoch, opaque here, at
-	// most MaxStatement bytes. The first epoch of a cluster may have none.
+	// Statement is the keeper's signed statement about the epoch, at most MaxStatement bytes. This package
+	// does not parse it. The first epoch of a cluster may have no statement.
 	Statement []byte
 	// Secret is the epoch's secret. It is shared by all copies of the Epoch, and
 	// destroyed when the keyring removes the epoch.
 	Secret *Secret
 }
 
-// EpochInfo is what may be shown of an epoch.
+// EpochInfo holds the public information about an epoch.
 type EpochInfo struct {
 	Number      uint64
 	Primary     bool
@@ -33,39 +32,36 @@ type EpochInfo struct {
 	Commitment  [32]byte
 }
 
-// Keyring is the epochs an agent holds, at most MaxEpochs, and the cluster's
-// knock secret. The primary epoch seals; the others still open. It is safe for
-// concurrent use. What it holds dies with the process: a File keeps it.
+// Keyring holds up to MaxEpochs epochs of an agent, and the cluster's knock secret, which authenticates
+// connection preambles. The primary epoch encrypts, and all epochs decrypt. A Keyring is safe for concurrent
+// use. It exists only in memory; use a File to store it.
 type Keyring struct {
 	nameplate
 	knock *Secret
 
-	// change is held while the keyring is changed, which may include writing a file. mu is
-	// held for a moment, by readers too. change is locked first.
+	// change serializes modifications, which may include writing a file. mu guards state and is held only
+	// briefly. Lock change before mu.
 	change sync.Mutex
 	mu     sync.RWMutex
 	state
 }
 
-// state is what changes in a keyring. The slice is sorted by number and replaced,
-// never written to, so that a copy of a state stays as it is.
+// state is the mutable part of a keyring. epochs is sorted by number and is never modified in place, so a
+// copy of a state is a snapshot.
 type state struct {
 	epochs  []Epoch
-	primary uint64 // 0: none yet
-	draft   bool   // secrets are left alone, whatever happens; see File.Update
+	primary uint64 // number of the primary epoch; 0 if there is none yet
+	draft   bool   // a draft never destroys secrets; see File.Update
 	closed  bool
 }
 
-// New returns a keyring without epochs, and takes over knock, the cluster's knock
-// secret.
+// New returns a keyring without epochs. The keyring takes ownership of knock, the cluster's knock secret.
 func New(knock *Secret) *Keyring {
 	return &Keyring{nameplate: nameplate{"keyring"}, knock: knock}
 }
 
-// Install adds an epoch and takes over its secret. When an error comes back the
-// secret is still the caller's. The errors are ErrKnown (this number with this
-// secret is held already), ErrConflict (this number with another secret),
-// ErrFull, ErrInvalidEpoch, ErrSize (the statement) and ErrDestroyed.
+// Install adds an epoch and takes ownership of its secret. On an error the caller still owns the secret. The
+// errors are ErrKnown, ErrConflict, ErrFull, ErrInvalidEpoch, ErrSize (for the statement) and ErrDestroyed.
 func (k *Keyring) Install(e Epoch) error {
 	k.change.Lock()
 	defer k.change.Unlock()
@@ -85,11 +81,10 @@ func (k *Keyring) Install(e Epoch) error {
 	return nil
 }
 
-// Replace puts an epoch in the place of the one of its number, and takes over its
-// secret. A primary stays the primary. The secret that was held is wiped as Remove
-// does it; in a File, do it in Update. When an error comes back the secret is
-// still the caller's. The errors are ErrUnknownEpoch and, but for ErrConflict and
-// ErrFull, those of Install.
+// Replace replaces the epoch that has the number of e, and takes ownership of the new secret. A primary epoch
+// stays primary. The old secret is wiped, so for a keyring in a File, call Replace inside Update. On an error
+// the caller still owns the new secret. The errors are ErrUnknownEpoch and those of Install, except
+// ErrConflict and ErrFull.
 func (k *Keyring) Replace(e Epoch) error {
 	k.change.Lock()
 	defer k.change.Unlock()
@@ -110,7 +105,7 @@ func (k *Keyring) Replace(e Epoch) error {
 	return nil
 }
 
-// checkNew says what is wrong with a new epoch.
+// checkNew returns an error if e is not a valid epoch for this keyring.
 func (k *Keyring) checkNew(e Epoch) error {
 	if k.closed {
 		return ErrDestroyed
@@ -124,7 +119,7 @@ func (k *Keyring) checkNew(e Epoch) error {
 	if err := e.Secret.useBytes(func([]byte) error { return nil }); err != nil {
 		return fmt.Errorf("epoch %d: %w", e.Number, err)
 	}
-	for _, other := range k.epochs { // removing either would destroy both
+	for _, other := range k.epochs { // epochs must not share a secret, because Remove destroys it
 		if other.Number != e.Number && other.Secret.Commitment() == e.Secret.Commitment() {
 			return fmt.Errorf("epoch %d: %w: its secret is that of epoch %d", e.Number, ErrInvalidEpoch, other.Number)
 		}
@@ -132,9 +127,9 @@ func (k *Keyring) checkNew(e Epoch) error {
 	return nil
 }
 
-// add makes e one more beside others.
+// add sets the epochs of the keyring to others plus e. The caller must hold k.change.
 func (k *Keyring) add(e Epoch, others []Epoch) {
-	e.Created = timeOf(unixOf(e.Created)) // as it will be read back
+	e.Created = timeOf(unixOf(e.Created)) // truncate to the precision of the file
 	e.Statement = bytes.Clone(e.Statement)
 	next := k.state
 	next.epochs = append(slices.Clone(others), e)
@@ -159,10 +154,9 @@ func (k *Keyring) Use(n uint64) error {
 	return nil
 }
 
-// Remove drops epoch n and wipes its secret, also for callers that still have the Epoch:
-// deriving from it is an error then. For a keyring in a File, do it in Update, or the
-// secret is gone before the file knows. The errors are ErrPrimary, ErrUnknownEpoch and
-// ErrDestroyed.
+// Remove removes epoch n and wipes its secret, so that existing copies of the Epoch can no longer derive
+// keys. For a keyring in a File, call Remove inside Update, so that the file is saved before the secret is
+// wiped. The errors are ErrPrimary, ErrUnknownEpoch and ErrDestroyed.
 func (k *Keyring) Remove(n uint64) error {
 	k.change.Lock()
 	defer k.change.Unlock()
@@ -185,18 +179,18 @@ func (k *Keyring) Remove(n uint64) error {
 	return nil
 }
 
-// Primary returns the epoch that seals. Before the first Use it is a zero Epoch,
-// whose nil Secret derives nothing.
+// Primary returns the epoch that encrypts. Before the first Use it returns a zero Epoch, whose nil Secret
+// returns ErrDestroyed from Derive.
 func (k *Keyring) Primary() Epoch {
 	s := k.snapshotState()
 	e, _ := s.ownEpoch(s.primary)
 	return e
 }
 
-// Get returns epoch n and whether it is held.
+// Get returns epoch n and reports whether the keyring has it.
 func (k *Keyring) Get(n uint64) (Epoch, bool) { return k.snapshotState().ownEpoch(n) }
 
-// List returns what may be shown of the epochs, by ascending number.
+// List returns the public information about all epochs, sorted by number.
 func (k *Keyring) List() []EpochInfo {
 	s := k.snapshotState()
 	list := make([]EpochInfo, 0, len(s.epochs))
@@ -212,10 +206,10 @@ func (k *Keyring) List() []EpochInfo {
 	return list
 }
 
-// Knock returns the cluster's knock secret.
+// Knock returns the cluster's knock secret, which authenticates connection preambles.
 func (k *Keyring) Knock() *Secret { return k.knock }
 
-// Destroy wipes every secret of the keyring. Doing it twice is harmless.
+// Destroy wipes every secret of the keyring. It is safe to call twice.
 func (k *Keyring) Destroy() {
 	k.change.Lock()
 	defer k.change.Unlock()
@@ -236,14 +230,14 @@ func (k *Keyring) snapshotState() state {
 	return k.state
 }
 
-// set needs change to be held.
+// set replaces the state. The caller must hold k.change.
 func (k *Keyring) set(next state) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.state = next
 }
 
-// ownEpoch returns the epoch with a statement of its own: the caller may write to it.
+// copyEpoch returns epoch n with a copy of its statement, which the caller may modify.
 func (s state) ownEpoch(n uint64) (Epoch, bool) {
 	for _, e := range s.epochs {
 		if e.Number == n {
@@ -254,7 +248,7 @@ func (s state) ownEpoch(n uint64) (Epoch, bool) {
 	return Epoch{}, false
 }
 
-// image is what a file of this state says.
+// image returns the file content for this state.
 func (s state) image(knock *Secret) image {
 	i := image{knock: knock, primary: s.primary}
 	for _, e := range s.epochs {
@@ -263,7 +257,7 @@ func (s state) image(knock *Secret) image {
 	return i
 }
 
-// fromImage makes a keyring with its own copies of the image's secrets.
+// fromImage returns a keyring with its own copies of the secrets in i.
 func fromImage(i image) (_ *Keyring, err error) {
 	k := New(nil)
 	defer func() {
@@ -285,10 +279,10 @@ func fromImage(i image) (_ *Keyring, err error) {
 	return k, nil
 }
 
-// secretOf copies the bytes out of the plaintext.
+// secretOf copies a secret from a parsed image into a new Secret.
 func secretOf(s source) (*Secret, error) { return copySecret(s.(plain)) }
 
-// statementOf copies a statement; an empty one is none.
+// statementOf returns a copy of raw, or nil if raw is empty.
 func statementOf(raw []byte) []byte {
 	if len(raw) == 0 {
 		return nil

@@ -13,42 +13,48 @@ import (
 	"github.com/awnumar/memguard"
 )
 
-// scrypt's work factors are powers of two. 15 takes 0.09 s and 32 MiB, the default 18 takes
-// 0.9 s and 256 MiB, 20 takes 4 s and 1 GiB: more is not accepted from a file either, since
-// a forged file could stop us with it.
+// Work factors of scrypt, as base-2 logarithms of the cost. 15 takes 0.09 s and 32 MiB, 18 takes 0.9 s and
+// 256 MiB, and 20 takes 4 s and 1 GiB. The maximum also applies to decryption, because a forged file could
+// otherwise exhaust time and memory.
 const (
 	minWorkFactor     = 15
 	DefaultWorkFactor = 18
 	maxWorkFactor     = 20
 
-	// MinPassphrase is the least number of characters in a passphrase.
+	// MinPassphrase is the minimum number of characters in a passphrase.
 	MinPassphrase = 8
 )
 
-// Locker seals and opens secret files, all of which are binary age files. It is
-// safe for concurrent use. It prints as its kind and, for a machine's key or an
-// age identity, a fingerprint of the public part.
+// Locker encrypts and decrypts secret files in the binary age format. It is safe for concurrent use. It
+// prints as its kind, plus a fingerprint of the public key for a machine key or an age identity.
+//
+// Two kinds of files are not encrypted: the machine key, which decrypts the other files, and a client key,
+// which operators pass to curl. All secret files are created atomically with mode 0600, and are checked like
+// CheckSecretFile when they are read. A stolen disk that also holds the machine key reveals all secrets on
+// the disk. If that is a risk, use a passphrase or store the key elsewhere, such as in a TPM or a service
+// manager credential (see [OpenCredentialLocker]).
 type Locker struct {
 	nameplate
 	memory     locked        // the passphrase, or the text of the age identity
-	public     age.Recipient // seals for the identity; nil for a passphrase
-	workFactor int           // of a passphrase
-	others     []*spelling   // of the passphrase
+	public     age.Recipient // public key of the age identity; nil for a passphrase
+	workFactor int           // scrypt work factor; 0 for an age identity
+	others     []*spelling   // alternative spellings of the passphrase
 }
 
-// spelling is a passphrase as an earlier release or another keyboard writes it: see
-// PassphraseTextLocker. Once it has opened a file it seals too, so that the files of
-// one home stay sealed with one passphrase.
+// spelling is an alternative encoding of a passphrase, from an earlier release or another keyboard (see
+// PassphraseTextLocker). After a spelling has decrypted a file, the Locker also encrypts with it, so that all
+// files of a home keep the same passphrase.
 type spelling struct {
 	locked
 	seals atomic.Bool
 }
 
-// PassphraseLocker seals with a passphrase of at least MinPassphrase characters,
-// stretched by scrypt with a cost of 2^workFactor: 15 to 20, or 0 for
-// DefaultWorkFactor. It opens files of any work factor up to 20. The passphrase
-// is copied and stays the caller's to wipe, and is taken as it is: cut the line
-// end of a file off before. The errors are ErrPassphrase and ErrLockedMemory.
+// PassphraseLocker returns a Locker for a passphrase of at least MinPassphrase characters. It encrypts with
+// the scrypt cost 2^workFactor. workFactor is 15 to 20, or 0 for DefaultWorkFactor. The Locker decrypts files
+// with any work factor up to 20.
+//
+// The passphrase is copied, and the caller must wipe the original. The bytes are used unchanged, so remove a
+// line end first. The errors are ErrPassphrase and ErrLockedMemory.
 func PassphraseLocker(passphrase []byte, workFactor int) (*Locker, error) {
 	if workFactor == 0 {
 		workFactor = DefaultWorkFactor
@@ -74,9 +80,8 @@ func checkLength(passphrase []byte) error {
 	return nil
 }
 
-// Seal writes plaintext, 1 byte to 64 KiB, to w as a binary age file. The
-// plaintext stays the caller's to wipe. The errors are ErrSize, ErrDestroyed, or
-// the writer's.
+// Seal encrypts plaintext, 1 byte to 64 KiB, and writes it to w as a binary age file. The caller must wipe
+// the plaintext. The errors are ErrSize, ErrDestroyed and errors of w.
 func (l *Locker) Seal(w io.Writer, plaintext []byte) error {
 	sealed, err := l.seal(plaintext)
 	if err != nil {
@@ -86,11 +91,9 @@ func (l *Locker) Seal(w io.Writer, plaintext []byte) error {
 	return err
 }
 
-// Open returns what a sealed file holds, in locked, writable memory that the
-// caller destroys. It never returns a part. Beware of printing the buffer:
-// memguard's print their contents. The errors are ErrWrongKey, ErrDamaged,
-// ErrForeign, ErrNewer, ErrTooLarge, ErrDestroyed, ErrLockedMemory, or the
-// reader's.
+// Open decrypts a file into locked, writable memory, which the caller must destroy. It never returns a
+// partial plaintext. Do not print the buffer, because memguard buffers print their content. The errors are
+// ErrWrongKey, ErrDamaged, ErrForeign, ErrNewer, ErrTooLarge, ErrDestroyed, ErrLockedMemory and errors of r.
 func (l *Locker) Open(r io.Reader) (*memguard.LockedBuffer, error) {
 	sealed, err := io.ReadAll(io.LimitReader(r, maxFileSize+1))
 	if err != nil {
@@ -106,9 +109,8 @@ func (l *Locker) Open(r io.Reader) (*memguard.LockedBuffer, error) {
 	return plaintext.buffer, nil
 }
 
-// WriteFile writes plaintext, sealed, to path: 0600, complete, and synced to
-// disk, or not at all. The errors are ErrExists, those of Seal, and the
-// operating system's.
+// WriteFile encrypts plaintext and atomically creates path with mode 0600, synced to disk. The errors are
+// ErrExists, those of Seal, and operating system errors.
 func (l *Locker) WriteFile(path string, plaintext []byte) error {
 	sealed, err := l.seal(plaintext)
 	if err != nil {
@@ -117,8 +119,8 @@ func (l *Locker) WriteFile(path string, plaintext []byte) error {
 	return writeNew(path, sealed)
 }
 
-// ReadFile returns what the sealed file at path holds. The errors name the path;
-// they are those of CheckSecretFile and of Open.
+// ReadFile decrypts the file at path like Open. The errors are those of CheckSecretFile and Open, and include
+// the path.
 func (l *Locker) ReadFile(path string) (*memguard.LockedBuffer, error) {
 	sealed, err := readSealedFile(path)
 	if err != nil {
@@ -131,8 +133,8 @@ func (l *Locker) ReadFile(path string) (*memguard.LockedBuffer, error) {
 	return plaintext.buffer, nil
 }
 
-// Destroy wipes the passphrase or the age identity. With an identity's public
-// part a locker can still seal.
+// Destroy wipes the passphrase or the age identity. A Locker for an age identity can still encrypt
+// afterwards, because that needs only the public key.
 func (l *Locker) Destroy() {
 	if l != nil {
 		l.memory.wipeAndFree()
@@ -142,8 +144,8 @@ func (l *Locker) Destroy() {
 	}
 }
 
-// SealOnly wipes what opens files and is not needed to seal them: the secret part
-// of an age identity. A passphrase does both, and stays until Destroy.
+// SealOnly wipes the private key of an age identity, so that the Locker can only encrypt. It does nothing for
+// a passphrase, which is also needed to encrypt.
 func (l *Locker) SealOnly() {
 	if l.public != nil {
 		l.memory.wipeAndFree()
@@ -157,14 +159,15 @@ func (l *Locker) seal(plaintext []byte) (sealed []byte, err error) {
 			sealed, err = sealAge(recipient, plaintext)
 		}
 	})
-	// What is allocated while erasing is erased once it is garbage, and costs more
-	// to keep. The sealed bytes are no secret.
+	// Allocations inside withErasure cost more to keep, because the runtime must erase them later. The
+	// ciphertext is not secret, so copy it out.
 	return bytes.Clone(sealed), err
 }
 
 func (l *Locker) open(sealed []byte) (locked, error) { return openWith(l, openAge, sealed) }
 
-// openWith opens a sealed file by one of the ways that there are, with all that the locker has.
+// openWith decrypts sealed with the function open. After ErrWrongKey it tries the alternative spellings of
+// the passphrase.
 func openWith[T any](l *Locker, open func(age.Identity, []byte) (T, error), sealed []byte) (plaintext T, err error) {
 	try := func(secret locked) {
 		erasing(func() {
@@ -207,7 +210,8 @@ func (l *Locker) recipient() (age.Recipient, error) {
 	return recipient, err
 }
 
-// identity parses the secret late, so that age's form of it is short-lived.
+// identity returns the age identity for secret. It parses the secret at each use, so that age's copy in the
+// heap is short-lived.
 func (l *Locker) identity(secret locked) (identity age.Identity, err error) {
 	err = secret.useLockedBytes(func(raw []byte) error {
 		if l.workFactor == 0 {

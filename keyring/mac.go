@@ -2,8 +2,8 @@ package keyring
 
 import "crypto/sha256"
 
-// MAC returns HMAC-SHA256 of data under the secret. A secret used for this is
-// used for nothing else: the knock secret is. The error is ErrDestroyed.
+// MAC returns the HMAC-SHA256 of data with the secret as the key. A secret that is used for MAC, such as the
+// knock secret, must have no other use. The error is ErrDestroyed.
 func (s *Secret) MAC(data []byte) ([sha256.Size]byte, error) {
 	var sum [sha256.Size]byte
 	err := s.useBytes(func(raw []byte) error {

@@ -7,15 +7,30 @@ import (
 	"github.com/awnumar/memguard"
 )
 
-// locked is a piece of locked memory with a lifetime.
+// lockedBuffer is locked memory for a secret that is safe to access after it was destroyed. It does not use
+// memguard's Enclave, which can hang forever at the limit of locked memory.
+//
+// These are the known copies of secrets outside such buffers:
+//
+//	Secret        Derive, Commitment and File leave no copy, which a test checks by scanning the process memory.
+//	              The caller must wipe derived keys. An AES key schedule stays in the heap as long as its cipher.
+//	SigningKey    crypto/ed25519 expands the key, including the seed, on the stack and in the heap at creation and
+//	              at each signature. The expansion is garbage at once, but stays until the memory is reused.
+//	AgreementKey  crypto/ecdh copies the key to the heap, where it stays until the memory is reused.
+//	Locker        age leaves the passphrase, the parsed identity and the payload key in the heap. The file key is wiped.
+//	archives      SealArchive and OpenArchive leave plaintext in the buffers of age.
+//	client key    The key file is decoded into 48 bytes of heap, which are wiped.
+//	registers     A signal during the use of a secret saves the registers on a stack, until the next signal.
+//
+// With GOEXPERIMENT=runtimesecret, the Go runtime erases the stacks and registers of these steps, and their
+// heap memory when it is collected. Package seal does the same for the keys that it derives.
 type locked struct{ buffer *memguard.LockedBuffer }
 
 // newLocked returns size bytes of locked, writable memory.
 //
-// memguard panics when the operating system refuses to lock, and destroys every
-// other buffer of the process before that. So a few pages more than are needed
-// are locked and let go first: the refusal is met there, where it is an error.
-// Harden makes sure at the start that it is never met at all.
+// If locking fails, memguard destroys all buffers of the process and panics. So newLocked first tests with a
+// few extra pages whether locking works, and returns an error if not. Harden checks at startup that the limit
+// is high enough.
 func newLocked(size int) (locked, error) {
 	if size < 1 {
 		return locked{}, fmt.Errorf("locking %d bytes: %w", size, ErrSize)
@@ -26,22 +41,21 @@ func newLocked(size int) (locked, error) {
 	return locked{memguard.NewBuffer(size)}, nil
 }
 
-// sparePages is how many other goroutines may be locking a page at the same
-// moment before one of them meets memguard's panic.
+// sparePages is the number of pages that other goroutines may lock between tryLock and the allocation without
+// causing a memguard panic.
 const sparePages = 4
 
-// pages rounds size up to whole pages, which is what locking it takes.
+// roundToPages rounds size up to a multiple of the page size, the unit of locking.
 func pages(size int) int {
 	page := os.Getpagesize()
 	return (size + page - 1) / page * page
 }
 
-// useLockedBytes calls f with the bytes, or returns ErrDestroyed. Touching a destroyed
-// buffer would kill the process, so the buffer's own lock is held meanwhile:
-// destroy and memguard.Purge, on whatever goroutine, wait for f.
+// useLockedBytes calls f with the bytes, or returns ErrDestroyed. It holds the buffer's read lock, because an
+// access to a destroyed buffer would crash the process. So wipeAndFree and memguard.Purge wait for f.
 //
-// f must not lock memory, call use or block: a waiting destroy would hold it up
-// for good. It must not keep the bytes.
+// f must not keep the bytes. It must not block, lock memory or call useLockedBytes, because that could
+// deadlock with a waiting wipeAndFree.
 func (m locked) useLockedBytes(f func(raw []byte) error) error {
 	if m.buffer == nil {
 		return ErrDestroyed
@@ -56,8 +70,7 @@ func (m locked) useLockedBytes(f func(raw []byte) error) error {
 	return f(raw)
 }
 
-// fill is use for the one who made the memory: it makes it read-only afterwards.
-// On an error the memory is gone.
+// fill calls f to initialize the bytes, and then makes them read-only. On an error it frees the memory.
 func (m locked) fill(f func(raw []byte) error) error {
 	if err := m.useLockedBytes(f); err != nil {
 		m.wipeAndFree()
@@ -67,7 +80,7 @@ func (m locked) fill(f func(raw []byte) error) error {
 	return nil
 }
 
-// wipeAndFree wipes the bytes and gives the memory back. Doing it twice is harmless.
+// wipeAndFree wipes the bytes and frees the memory. It is safe to call twice.
 func (m locked) wipeAndFree() {
 	if m.buffer != nil {
 		m.buffer.Destroy()
@@ -80,12 +93,11 @@ func wipeBytes(raw []byte) {
 	scrub()
 }
 
-// scrub overwrites the registers in which copying leaves what was copied. At the
-// next signal, such as those by which the Go runtime interrupts itself, the kernel
-// saves all registers on a stack, and a secret would stay there until the signal
-// after that. An outside scan of an agent has found one.
+// scrub overwrites the vector registers in which copy leaves its data. At a signal, such as the preemption
+// signal of the Go runtime, the kernel saves all registers on a stack. A secret would stay there until the
+// next signal, where a memory scan of an agent has found one.
 func scrub() {
-	var zeros, nowhere [256]byte // as many bytes as all registers of amd64 hold that copying uses
+	var zeros, nowhere [256]byte // total size of the registers that copy uses on amd64
 	moveBytes(nowhere[:], zeros[:])
 }
 

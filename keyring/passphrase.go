@@ -12,19 +12,19 @@ import (
 	"github.com/secgossip/secgossip/internal/textfile"
 )
 
-// A passphrase is one line of text without the blanks around it: the same typed at a
-// terminal, and in a file however that was saved.
+// A passphrase is one line of text without surrounding white space. It is the same whether it is typed at a
+// terminal or read from a file in any supported text encoding.
 //
-// Some systems type é as one character, others as e and an accent. Both seal as the first, the
-// normal form NFC (RFC 8265, section 4.2.2).
+// Some systems produce é as one character, and other systems as e plus an accent. Encryption uses the normal
+// form NFC (RFC 8265, section 4.2.2).
 //
-// The first release took the bytes of the line as they were: with a byte-order mark, in
-// UTF-16, with blanks. The second took the characters as they were typed. What they sealed opens
-// with those bytes alone, so a Locker that is made of text tries them too.
+// The first release used the raw bytes of the line, including a byte-order mark, UTF-16 and blanks. The
+// second release used the characters without normalization. A Locker that is created from text also tries
+// these forms, so that old files still decrypt.
 
-// PassphraseTextLocker is PassphraseLocker for text that was typed, or read from a file:
-// it takes the first line with anything on it. Ask CheckNewPassphrase before sealing
-// something new. The text stays the caller's to wipe.
+// PassphraseTextLocker is like PassphraseLocker for text that was typed or read from a file. It uses the
+// first line that is not blank. Call CheckNewPassphrase before you encrypt with a new passphrase. The caller
+// must wipe text.
 func PassphraseTextLocker(text []byte, workFactor int) (*Locker, error) {
 	before := formerPassphrase(text)
 	var l *Locker
@@ -46,7 +46,8 @@ func PassphraseTextLocker(text []byte, workFactor int) (*Locker, error) {
 	return l, nil
 }
 
-// typedLocker returns a Locker for a line in each normal form, and as it was typed.
+// typedLocker returns a Locker that encrypts with the NFC form of line. It also decrypts with the NFD form
+// and with line itself.
 func typedLocker(line []byte, workFactor int) (*Locker, error) {
 	memory, err := newLocked(max(1, 2*growth*len(line)))
 	if err != nil {
@@ -67,11 +68,11 @@ func typedLocker(line []byte, workFactor int) (*Locker, error) {
 	return l, nil
 }
 
-// growth is by how much a normal form can lengthen a text in UTF-8 (Unicode Standard Annex 15,
+// maxNormGrowth is the maximum factor by which normalization lengthens UTF-8 text (Unicode Standard Annex 15,
 // section 9).
 const growth = 3
 
-// acceptSpelling has the Locker open files with another spelling of its passphrase too.
+// acceptSpelling adds an alternative spelling of the passphrase for decryption. It ignores duplicates.
 func (l *Locker) acceptSpelling(passphrase []byte) error {
 	known := false
 	compare := func(raw []byte) error {
@@ -92,8 +93,8 @@ func (l *Locker) acceptSpelling(passphrase []byte) error {
 	return err
 }
 
-// CheckNewPassphrase returns ErrPassphrase unless a person could type what is in this
-// text, and it is long enough.
+// CheckNewPassphrase returns ErrPassphrase unless the first non-blank line of text has an allowed length and
+// no control characters other than tabs.
 func CheckNewPassphrase(text []byte) error {
 	return notText(ErrPassphrase, withText(text, func(text []byte) error {
 		line, _ := firstLine(text)
@@ -106,21 +107,21 @@ func checkPassphrase(line []byte) error {
 	case len(line) > maxPassphrase:
 		return fmt.Errorf("%w: it has %d bytes, and %d are allowed", ErrPassphrase, len(line), maxPassphrase)
 	case bytes.ContainsFunc(line, func(r rune) bool { return r != '\t' && unicode.IsControl(r) }):
-		// Raw random bytes: at the first line end among them all but a few would be cut off.
+		// The input is probably raw random bytes. The first newline in them would cut the passphrase short.
 		return fmt.Errorf("%w: want one line of text", ErrPassphrase)
 	}
 	return nil
 }
 
-// formerPassphrase is what the first release took from the same text.
+// formerPassphrase returns the passphrase that the first release read from text.
 func formerPassphrase(text []byte) []byte {
 	line, _, _ := bytes.Cut(text, []byte("\n"))
 	return bytes.TrimSuffix(line, []byte("\r"))
 }
 
-// firstLine returns the first line that is not blank, without the blanks around it, and
-// whether it is the only one. It works in place: a space of another kind, as web pages
-// and some keyboards have, becomes the ordinary one (RFC 8265, section 4.2.1).
+// firstLine returns the first line that is not blank, trimmed, and reports whether it is the only line. It
+// replaces Unicode spaces from web pages or keyboards with ASCII spaces (RFC 8265, section 4.2.1). It
+// modifies text in place.
 func firstLine(text []byte) (line []byte, only bool) {
 	text = bytes.TrimSpace(text)
 	line, rest, _ := bytes.Cut(text, []byte("\n"))
@@ -136,8 +137,8 @@ func firstLine(text []byte) (line []byte, only bool) {
 	return bytes.TrimSpace(plain), len(rest) == 0
 }
 
-// withText calls f with text as textfile reads it, which is in locked memory meanwhile.
-// The error may be textfile.ErrEncoding: see notText.
+// withText decodes raw with package textfile into locked memory, and calls f with the text. The error may be
+// textfile.ErrEncoding; see wrapEncodingError.
 func withText(raw []byte, f func(text []byte) error) error {
 	memory, err := newLocked(max(1, textfile.Room(len(raw))))
 	if err != nil {
@@ -152,7 +153,7 @@ func withText(raw []byte, f func(text []byte) error) error {
 	return f(text)
 }
 
-// notText makes textfile.ErrEncoding one of our errors.
+// wrapEncodingError wraps err in kind if err is textfile.ErrEncoding. It returns other errors unchanged.
 func notText(kind, err error) error {
 	if errors.Is(err, textfile.ErrEncoding) {
 		return fmt.Errorf("%w: %w", kind, err)

@@ -12,18 +12,17 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
-// An age file is a header, which age wraps the key of the file in, a nonce of 16
-// bytes, and the payload in chunks of 64 KiB. The header is left to age. The
-// payload is sealed and opened here: age's own reader and writer keep a copy of
-// the plaintext in buffers of 64 KiB that nobody can reach to wipe, and a secret
-// that was read at the start of an agent would outlive its retirement there.
+// An age file consists of a header with the wrapped file key, a 16-byte nonce, and the payload in chunks of
+// 64 KiB. The age library handles the header. This file handles the payload, because age's reader and writer
+// keep plaintext in buffers that cannot be wiped. A retired secret would otherwise stay in the memory of the
+// agent.
 //
-// A payload of one chunk is little code (https://c2sp.org/age, "Payload"):
+// A payload of one chunk needs little code (https://c2sp.org/age, "Payload"):
 //
 //	key     = HKDF-SHA256(input: file key, salt: nonce, info: "payload")
 //	payload = ChaCha20-Poly1305(key, nonce: 11 zero bytes, 1, plaintext)
 //
-// So larger files, which nobody here writes, are refused.
+// So these functions reject files with more than one chunk.
 const (
 	maxPlaintext  = 64 << 10
 	headerNonce   = 16
@@ -32,10 +31,10 @@ const (
 	ageAnyVersion = "age-encryption.org/"
 )
 
-// payloadNonce is that of the first chunk when it is also the last.
+// payloadNonce is the nonce of a chunk that is both the first and the last chunk.
 var payloadNonce = [chacha20poly1305.NonceSize]byte{chacha20poly1305.NonceSize - 1: 1}
 
-// tap is an age recipient that remembers the key of the file it wraps.
+// keyCapture is an age recipient that forwards to another recipient and records the file key.
 type tap struct {
 	recipient age.Recipient
 	fileKey   []byte
@@ -47,7 +46,7 @@ func (t *tap) Wrap(fileKey []byte) ([]*age.Stanza, error) {
 }
 
 func (t *tap) WrapWithLabels(fileKey []byte) ([]*age.Stanza, []string, error) {
-	t.fileKey = fileKey // age's own slice, so that wiping it wipes age's
+	t.fileKey = fileKey // not a copy, so that wiping it also wipes age's key
 	if labelled, ok := t.recipient.(age.RecipientWithLabels); ok {
 		return labelled.WrapWithLabels(fileKey)
 	}
@@ -55,7 +54,7 @@ func (t *tap) WrapWithLabels(fileKey []byte) ([]*age.Stanza, []string, error) {
 	return stanzas, nil, err
 }
 
-// sealAge returns plaintext as an age file for recipient.
+// sealAge encrypts plaintext as an age file for recipient.
 func sealAge(recipient age.Recipient, plaintext []byte) ([]byte, error) {
 	if len(plaintext) < 1 || len(plaintext) > maxPlaintext {
 		return nil, fmt.Errorf("sealing %d bytes: %w", len(plaintext), ErrSize)
@@ -63,7 +62,7 @@ func sealAge(recipient age.Recipient, plaintext []byte) ([]byte, error) {
 	t := &tap{recipient: recipient}
 	defer func() { wipeBytes(t.fileKey) }()
 	var head bytes.Buffer
-	if _, err := age.Encrypt(&head, t); err != nil { // it writes header and nonce; its writer is not used
+	if _, err := age.Encrypt(&head, t); err != nil { // writes the header and the nonce; the returned writer is not used
 		return nil, fmt.Errorf("sealing: %w", err)
 	}
 	raw := head.Bytes()
@@ -74,10 +73,9 @@ func sealAge(recipient age.Recipient, plaintext []byte) ([]byte, error) {
 	return aead.Seal(raw, payloadNonce[:], plaintext, nil), nil
 }
 
-// openAge returns the plaintext of an age file of one chunk, in locked memory.
-// The errors are ErrForeign, ErrNewer, ErrWrongKey, ErrDamaged, ErrTooLarge and
-// ErrLockedMemory. age's own texts quote what they could not parse, which may be
-// a secret in the wrong file; so none of them is passed on.
+// openAge decrypts an age file of one chunk into locked memory. The errors are ErrForeign, ErrNewer,
+// ErrWrongKey, ErrDamaged, ErrTooLarge and ErrLockedMemory. Errors of age are never returned, because they
+// quote unparsed input, which may be a secret in the wrong file.
 func openAge(identity age.Identity, raw []byte) (locked, error) {
 	header, err := headerOf(raw)
 	if err != nil {
@@ -120,13 +118,13 @@ func headerOf(raw []byte) ([]byte, error) {
 	if errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("%w: it is truncated", ErrDamaged)
 	}
-	if err != nil || !bytes.HasPrefix(raw, header) { // age parses one encoding only, and writes that
+	if err != nil || !bytes.HasPrefix(raw, header) { // age accepts only the canonical encoding, so header is a prefix of raw
 		return nil, fmt.Errorf("%w: its header does not read", ErrDamaged)
 	}
 	return header, nil
 }
 
-// openHeader returns the key of the file, which the caller wipes.
+// openHeader returns the file key, which the caller must wipe.
 func openHeader(header []byte, identity age.Identity) ([]byte, error) {
 	fileKey, err := age.DecryptHeader(header, identity)
 	var noMatch *age.NoIdentityMatchError
@@ -145,7 +143,7 @@ func payloadCipher(fileKey, nonce []byte) (cipher.AEAD, error) {
 	return chacha20poly1305.New(key)
 }
 
-// notAge says why raw is not one of our sealed files.
+// notAgeError returns the error for data that does not begin with an age v1 header.
 func notAge(raw []byte) error {
 	switch {
 	case len(raw) == 0:
@@ -158,7 +156,7 @@ func notAge(raw []byte) error {
 	return fmt.Errorf("%w: it is not a sealed file (binary age)", ErrForeign)
 }
 
-// sealedWith says in our words what a header claims to be sealed with.
+// sealedWith describes the type of key that the stanzas of a header name, for an error message.
 func sealedWith(stanzas []string) string {
 	switch {
 	case slices.Contains(stanzas, "scrypt"):

@@ -9,10 +9,9 @@ import (
 	"github.com/secgossip/secgossip/internal/textfile"
 )
 
-// A private key at rest is PKCS #8 (RFC 8410, section 7) in PEM. For both kinds
-// of key that is a constant of 16 bytes and 32 bytes of key, and 119 bytes of
-// text in all: so it is put together here, in locked memory, and not by
-// crypto/x509, which would work in the heap and pull in the network.
+// A stored private key is PKCS #8 (RFC 8410, section 7) in PEM. For both key types, that is a fixed 16-byte
+// prefix and the 32-byte key, or 119 bytes of text. This file builds the text in locked memory, because
+// crypto/x509 would use the heap and import package net.
 const (
 	signingPrefix   = "\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20"
 	agreementPrefix = "\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x6e\x04\x22\x04\x20"
@@ -26,8 +25,7 @@ const (
 	pemSize  = len(pemHeader) + derSize/3*4 + len(pemFooter)
 )
 
-// encodePEM returns pemSize bytes of text, in locked memory, for the key whose
-// first 32 bytes private holds.
+// encodePEM returns the PEM text, in locked memory, of the key in the first 32 bytes of private.
 func encodePEM(private locked, prefix string) (locked, error) {
 	der, err := newLocked(derSize)
 	if err != nil {
@@ -53,9 +51,8 @@ func encodePEM(private locked, prefix string) (locked, error) {
 	return text, nil
 }
 
-// decodePEM sets seed to the 32 bytes of key in text. The errors are ErrForeign,
-// for anything that is not one PKCS #8 key of the kind that prefix says, and
-// ErrDamaged. They say nothing of what is there instead.
+// decodePEM copies the 32-byte key in text to seed. It returns ErrForeign unless text holds exactly one PKCS
+// #8 key with the given prefix. The error never quotes the text.
 func decodePEM(seed, text []byte, prefix string) error {
 	block, rest := pem.Decode(text)
 	if block == nil {
@@ -105,8 +102,8 @@ func loadPEM[K any](path string, l *Locker, parse func([]byte) (*K, error)) (*K,
 	return key, nil
 }
 
-// WriteClientKeyFile writes a client's key to path, which must not exist, as
-// ordinary PKCS #8 PEM, 0600 and not sealed: operators give the file to curl.
+// WriteClientKeyFile writes a client's key to path, which must not exist, as PKCS #8 PEM with mode 0600. The
+// file is not encrypted, because operators pass it to curl.
 func WriteClientKeyFile(path string, k *SigningKey) error {
 	text, err := k.pem()
 	if err != nil {
@@ -116,9 +113,8 @@ func WriteClientKeyFile(path string, k *SigningKey) error {
 	return writeNew(path, text.buffer.Bytes())
 }
 
-// ReadClientKeyFile reads a client's key as WriteClientKeyFile or "openssl
-// genpkey -algorithm ed25519" writes it. The errors are those of
-// CheckSecretFile, ErrTooLarge and ErrForeign.
+// ReadClientKeyFile reads a client's key that WriteClientKeyFile or "openssl genpkey -algorithm ed25519"
+// wrote. The errors are those of CheckSecretFile, ErrTooLarge and ErrForeign.
 func ReadClientKeyFile(path string) (*SigningKey, error) {
 	raw, err := readLocked(path, checkSecret)
 	if err != nil {

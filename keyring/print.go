@@ -6,10 +6,8 @@ import (
 	"log/slog"
 )
 
-// nameplate is what a secret shows instead of itself. It is embedded, so that a
-// handle and a copied handle print alike, and it answers every way of printing
-// that the standard library knows: all verbs of fmt, JSON and text encoders,
-// slog.
+// redactor prints a harmless text, such as a fingerprint, instead of a secret. It covers all fmt verbs, JSON
+// and text encoders, and slog. It is embedded by value, so that a copy of a handle is redacted, too.
 type nameplate struct{ text string }
 
 // String returns the fingerprint.
@@ -20,9 +18,9 @@ func (n nameplate) String() string {
 	return n.text
 }
 
-// Format writes the fingerprint, whatever the verb and its flags.
+// Format writes the fingerprint for every verb and flag.
 func (n nameplate) Format(state fmt.State, _ rune) {
-	io.WriteString(state, n.String()) // an error here is the state's to report
+	io.WriteString(state, n.String()) // fmt reports write errors itself
 }
 
 // MarshalText returns the fingerprint; encoding/json uses it too.

@@ -11,7 +11,7 @@ import (
 // SecretSize is the length of a secret in bytes.
 const SecretSize = 32
 
-// What the package itself derives from a secret. No caller may use these labels.
+// Labels for the values that this package derives from a secret. Callers must not use them with Derive.
 const (
 	commitmentLabel  = "secgossip/1 commitment"
 	fingerprintLabel = "secgossip/1 fingerprint"
@@ -25,7 +25,7 @@ type Secret struct {
 	commitment [32]byte
 }
 
-// NewSecret makes a secret from fresh randomness. The error is ErrLockedMemory.
+// NewSecret generates a random secret. The error is ErrLockedMemory.
 func NewSecret() (*Secret, error) {
 	return newSecret(func(raw []byte) error {
 		_, err := rand.Read(raw)
@@ -33,14 +33,14 @@ func NewSecret() (*Secret, error) {
 	})
 }
 
-// SecretFrom takes over raw, which must be SecretSize bytes, and wipes it, also
-// when it fails. The errors are ErrSize and ErrLockedMemory.
+// SecretFrom copies raw, which must have SecretSize bytes, into a new secret. It wipes raw, also on an error.
+// The errors are ErrSize and ErrLockedMemory.
 func SecretFrom(raw []byte) (*Secret, error) {
 	defer wipeBytes(raw)
 	return copySecret(raw)
 }
 
-// copySecret is SecretFrom for bytes that somebody else will wipe.
+// copySecret is like SecretFrom, but does not wipe raw.
 func copySecret(raw []byte) (*Secret, error) {
 	if len(raw) != SecretSize {
 		return nil, fmt.Errorf("a secret of %d bytes: %w", len(raw), ErrSize)
@@ -61,8 +61,7 @@ func newSecret(fill func(raw []byte) error) (*Secret, error) {
 		if err := fill(raw); err != nil {
 			return err
 		}
-		// The commitment is public, and kept so that a destroyed secret still has
-		// its name.
+		// The commitment is public. It is stored, so that a destroyed secret can still be identified.
 		s.commitment = [32]byte(deriveBytes(nil, []byte(commitmentLabel), len(s.commitment), raw))
 		s.text = fingerprint(fingerprintLabel, s.commitment[:])
 		return nil
@@ -73,11 +72,9 @@ func newSecret(fill func(raw []byte) error) (*Secret, error) {
 	return s, nil
 }
 
-// Derive returns size bytes of key: HKDF-SHA256 with prefix || secret as the
-// input, no salt, and info. prefix is another secret that both sides have, such
-// as an agreement, or nil; info says what the key is for. The key is the
-// caller's to wipe. The errors are ErrDestroyed and ErrSize (size is not between
-// 1 and 8,160).
+// Derive returns a key of size bytes: HKDF-SHA256 with the input prefix || secret, no salt, and info. prefix
+// is another shared secret, such as a result of Agree, or nil. info names the purpose of the key. The caller
+// must wipe the key. The errors are ErrDestroyed, and ErrSize unless size is 1 to 8,160.
 func (s *Secret) Derive(prefix, info []byte, size int) ([]byte, error) {
 	if size < 1 || size > maxDerived {
 		return nil, fmt.Errorf("deriving %d bytes: %w", size, ErrSize)
@@ -90,9 +87,8 @@ func (s *Secret) Derive(prefix, info []byte, size int) ([]byte, error) {
 	return key, err
 }
 
-// Commitment says which secret this is without giving anything of it away. Two
-// secrets are equal when their commitments are. It outlives Destroy; a nil
-// secret's is zero.
+// Commitment returns a public hash that identifies the secret without revealing it. Two secrets are equal if
+// their commitments are equal. It also works after Destroy, and returns zero for a nil secret.
 func (s *Secret) Commitment() [32]byte {
 	if s == nil {
 		return [32]byte{}
@@ -100,10 +96,9 @@ func (s *Secret) Commitment() [32]byte {
 	return s.commitment
 }
 
-// WriteTo writes the SecretSize bytes of the secret itself. It is the one way by
-// which they leave this package unsealed, and has one lawful destination: a TLS
-// stream to a member whose certificate, credential and standing have just been
-// checked. A writer that blocks does not hold up Destroy.
+// WriteTo writes the raw SecretSize bytes of the secret to w. It is the only way to export a secret without
+// encryption. Use it only for a TLS stream to a member whose certificate, credential and membership were just
+// checked. A blocked writer does not block Destroy.
 func (s *Secret) WriteTo(w io.Writer) (int64, error) {
 	raw := make([]byte, 0, SecretSize)
 	raw, err := s.appendTo(raw)
@@ -124,8 +119,8 @@ func (s *Secret) appendTo(dst []byte) ([]byte, error) {
 	return dst, err
 }
 
-// Fingerprint names the secret for people: 8 hexadecimal digits of a hash of its
-// commitment. It outlives Destroy; a nil secret's is "none".
+// Fingerprint returns 8 hexadecimal digits of a hash of the commitment, for display. It also works after
+// Destroy, and returns "none" for a nil secret.
 func (s *Secret) Fingerprint() string {
 	if s == nil {
 		return nameplate{}.String()
@@ -133,7 +128,7 @@ func (s *Secret) Fingerprint() string {
 	return s.String()
 }
 
-// Destroy wipes the secret. Doing it twice, or to nil, is harmless.
+// Destroy wipes the secret. It is safe to call twice or on nil.
 func (s *Secret) Destroy() {
 	if s != nil {
 		s.memory.wipeAndFree()
@@ -147,9 +142,8 @@ func (s *Secret) useBytes(f func(raw []byte) error) error {
 	return s.memory.useLockedBytes(f)
 }
 
-// fingerprint is the first 4 bytes of SHA-256(label || 0 || public), in hex:
-// enough to tell a handful of keys apart at a glance, and nothing is decided by
-// it.
+// fingerprint returns the first 4 bytes of SHA-256(label || 0 || public) in hex. That is enough for a person
+// to distinguish a few keys, and no security decision uses it.
 func fingerprint(label string, public []byte) string {
 	sum := sha256.Sum256(append([]byte(label+"\x00"), public...))
 	return hex.EncodeToString(sum[:4])

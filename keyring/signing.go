@@ -15,11 +15,11 @@ import (
 // It is safe for concurrent use. It prints as the fingerprint of its public key.
 type SigningKey struct {
 	nameplate
-	memory locked // seed || public key, as crypto/ed25519 has it
+	memory locked // seed || public key, the format of crypto/ed25519
 	public ed25519.PublicKey
 }
 
-// NewSigningKey makes a key from fresh randomness. The error is ErrLockedMemory.
+// NewSigningKey generates a random key. The error is ErrLockedMemory.
 func NewSigningKey() (*SigningKey, error) {
 	return newSigningKey(func(seed []byte) error {
 		_, err := rand.Read(seed)
@@ -55,9 +55,9 @@ func newSigningKey(fill func(seed []byte) error) (*SigningKey, error) {
 // Public returns the public key, an ed25519.PublicKey.
 func (k *SigningKey) Public() crypto.PublicKey { return slices.Clone(k.public) }
 
-// Sign signs message, which must not be hashed; opts is nil or crypto.Hash(0).
-// The reader is ignored: Ed25519 needs no randomness. The error is ErrDestroyed,
-// or that opts asks for a variant (Ed25519ph, Ed25519ctx) that nothing here uses.
+// Sign signs message, which must not be hashed. It ignores the reader, because Ed25519 needs no randomness.
+// opts must be nil or crypto.Hash(0); Ed25519ph and Ed25519ctx return an error. A destroyed key returns
+// ErrDestroyed.
 func (k *SigningKey) Sign(_ io.Reader, message []byte, opts crypto.SignerOpts) ([]byte, error) {
 	if opts != nil && opts != crypto.Hash(0) {
 		return nil, errors.New("signing: only plain Ed25519 is supported")
@@ -65,10 +65,9 @@ func (k *SigningKey) Sign(_ io.Reader, message []byte, opts crypto.SignerOpts) (
 	signature := make([]byte, ed25519.SignatureSize)
 	err := k.memory.useLockedBytes(func(raw []byte) error {
 		erasing(func() {
-			// crypto/ed25519 remembers what it expands from a key under the key's
-			// address, by a weak pointer. For memory outside the Go heap, which raw
-			// is, the runtime ends the process there. The copy is the remedy, and the
-			// package comment says what becomes of it.
+			// crypto/ed25519 caches the expanded key under a weak pointer to the key. The runtime aborts for
+			// a weak pointer outside the Go heap, so sign with a temporary heap copy. See lockedBuffer for
+			// the copies that remain.
 			private := bytes.Clone(raw)
 			copy(signature, ed25519.Sign(private, message))
 			wipeBytes(private)
@@ -81,11 +80,10 @@ func (k *SigningKey) Sign(_ io.Reader, message []byte, opts crypto.SignerOpts) (
 	return signature, nil
 }
 
-// Fingerprint names the key for people: 8 hexadecimal digits of a hash of its
-// public key.
+// Fingerprint returns 8 hexadecimal digits of a hash of the public key, for display.
 func (k *SigningKey) Fingerprint() string { return k.String() }
 
-// Destroy wipes the key. Doing it twice, or to nil, is harmless.
+// Destroy wipes the key. It is safe to call twice or on nil.
 func (k *SigningKey) Destroy() {
 	if k != nil {
 		k.memory.wipeAndFree()
@@ -95,20 +93,20 @@ func (k *SigningKey) Destroy() {
 // pem returns the key as PKCS #8 in PEM, in locked memory.
 func (k *SigningKey) pem() (locked, error) { return encodePEM(k.memory, signingPrefix) }
 
-// parseSigningKey reads what pem writes.
+// parseSigningKey parses the output of SigningKey.pem.
 func parseSigningKey(text []byte) (*SigningKey, error) {
 	return newSigningKey(func(seed []byte) error { return decodePEM(seed, text, signingPrefix) })
 }
 
-// StoreSigningKey writes k sealed with l to path, which must not exist. Its
-// plaintext is PKCS #8 in PEM. The root's key is stored like any other, with a
-// PassphraseLocker. The errors are those of Locker.WriteFile.
+// StoreSigningKey encrypts k with l and writes it to path, which must not exist. The plaintext is PKCS #8 in
+// PEM. The root key is stored in the same way, with a PassphraseLocker. The errors are those of
+// Locker.WriteFile.
 func StoreSigningKey(path string, l *Locker, k *SigningKey) error {
 	return storePEM(path, l, k.pem)
 }
 
-// LoadSigningKey reads what StoreSigningKey wrote. The errors are those of
-// Locker.ReadFile, and ErrForeign when the file holds something else.
+// LoadSigningKey reads a file that StoreSigningKey wrote. The errors are those of Locker.ReadFile, and
+// ErrForeign if the file does not hold an Ed25519 key.
 func LoadSigningKey(path string, l *Locker) (*SigningKey, error) {
 	return loadPEM(path, l, parseSigningKey)
 }

@@ -7,9 +7,8 @@ import (
 	"filippo.io/age"
 )
 
-// The ways to come by a Locker: a key of this machine's own, an age identity that
-// lies elsewhere, a passphrase in a file, or whichever of these a service manager
-// hands over.
+// Constants for the files from which a Locker is created: a machine key, an external age identity, a
+// passphrase file, or a service manager credential.
 
 const (
 	machineComment  = "# secgossip machine key: it opens the sealed files of this host; keep it secret"
@@ -19,16 +18,15 @@ const (
 	maxPassphrase   = 1024
 	fingerprintKind = "secgossip/1 machine key"
 
-	// fileWorkFactor is that of a passphrase that is read from a file. Nobody types
-	// or remembers it, so it can be random, and then stretching adds nothing. The
-	// keyring is sealed three times in a rotation: at the default factor that would
-	// be 3 s and 256 MiB of an agent each time, with this one 0.3 s and 32 MiB.
+	// fileWorkFactor is the scrypt work factor for a passphrase in a file. Such a passphrase can be random,
+	// so stretching adds nothing. A key rotation encrypts the keyring three times, which takes 0.3 s and 32
+	// MiB instead of the default 3 s and 256 MiB.
 	fileWorkFactor = minWorkFactor
 )
 
-// NewMachineLocker makes a key for this machine and writes it to path, which
-// must not exist. It is a post-quantum age identity in age's own text form. The
-// errors are ErrExists, ErrLockedMemory, or the operating system's.
+// NewMachineLocker generates a machine key and writes it to path, which must not exist. The key is a
+// post-quantum age identity in age's text format. The errors are ErrExists, ErrLockedMemory and operating
+// system errors.
 func NewMachineLocker(path string) (*Locker, error) {
 	var text []byte
 	var err error
@@ -53,33 +51,28 @@ func NewMachineLocker(path string) (*Locker, error) {
 	return locker, nil
 }
 
-// OpenMachineLocker reads what NewMachineLocker or "age-keygen -pq" wrote to
-// path. The errors are those of CheckSecretFile, ErrForeign, ErrDamaged,
-// ErrTooLarge and ErrLockedMemory.
+// OpenMachineLocker reads a key that NewMachineLocker or "age-keygen -pq" wrote to path. The errors are those
+// of CheckSecretFile, ErrForeign, ErrDamaged, ErrTooLarge and ErrLockedMemory.
 func OpenMachineLocker(path string) (*Locker, error) {
 	return openUnlock(path, checkSecret, machineLocker)
 }
 
-// OpenIdentityLocker reads an age identity that somebody made: post-quantum
-// ("age-keygen -pq") or classic X25519 ("age-keygen"). A file is sealed to that one
-// alone: age refuses to mix the two kinds. The errors are those of
+// OpenIdentityLocker reads a post-quantum ("age-keygen -pq") or X25519 ("age-keygen") age identity. The
+// Locker encrypts only to that identity, because age refuses to mix the two kinds. The errors are those of
 // OpenMachineLocker.
 func OpenIdentityLocker(path string) (*Locker, error) {
 	return openUnlock(path, checkSecret, identityLocker)
 }
 
-// OpenPassphraseLocker reads a passphrase from a file that holds it on one line and
-// nothing else: see PassphraseTextLocker.
-// It seals with a work factor of 15; make the passphrase long and random. The
-// errors are those of CheckSecretFile, ErrPassphrase, ErrDamaged for an empty file,
-// ErrTooLarge and ErrLockedMemory.
+// OpenPassphraseLocker reads a file that contains only a passphrase on one line (see PassphraseTextLocker).
+// The Locker uses the low work factor 15, so the passphrase should be long and random. The errors are those
+// of CheckSecretFile, ErrPassphrase, ErrDamaged for an empty file, ErrTooLarge and ErrLockedMemory.
 func OpenPassphraseLocker(path string) (*Locker, error) {
 	return openUnlock(path, checkSecret, passphraseFileLocker)
 }
 
-// OpenCredentialLocker reads what a service manager hands over: an age identity,
-// or else a passphrase. The errors are those of OpenIdentityLocker and
-// OpenPassphraseLocker.
+// OpenCredentialLocker reads a credential file from a service manager, which holds an age identity or a
+// passphrase. The errors are those of OpenIdentityLocker and OpenPassphraseLocker.
 func OpenCredentialLocker(path string) (*Locker, error) {
 	return openUnlock(path, checkSecret, func(raw []byte) (*Locker, error) {
 		var identity bool
@@ -94,8 +87,7 @@ func OpenCredentialLocker(path string) (*Locker, error) {
 	})
 }
 
-// openUnlock makes a Locker of the file at path, whose bytes are in locked memory
-// meanwhile.
+// openUnlock reads the file at path into locked memory, and calls make to create a Locker from the bytes.
 func openUnlock(path string, check rule, make func(raw []byte) (*Locker, error)) (*Locker, error) {
 	raw, err := readLocked(path, check)
 	if err != nil {
@@ -109,7 +101,7 @@ func openUnlock(path string, check rule, make func(raw []byte) (*Locker, error))
 	return locker, nil
 }
 
-// passphraseFileLocker takes the bytes of a file with a passphrase and nothing else.
+// passphraseFileLocker returns a Locker for the content of a file that holds only a passphrase.
 func passphraseFileLocker(raw []byte) (*Locker, error) {
 	err := withText(raw, func(text []byte) error {
 		line, only := firstLine(text)
@@ -127,7 +119,7 @@ func passphraseFileLocker(raw []byte) (*Locker, error) {
 	return PassphraseTextLocker(raw, fileWorkFactor)
 }
 
-// holdsIdentity reports whether a line of text begins as an age identity does.
+// holdsIdentity reports whether any line of text has the prefix of an age identity.
 func holdsIdentity(text []byte) bool {
 	for line := range bytes.Lines(text) {
 		if bytes.HasPrefix(bytes.TrimSpace(line), []byte(identityPrefix)) {
@@ -137,7 +129,8 @@ func holdsIdentity(text []byte) bool {
 	return false
 }
 
-// machineLocker takes the bytes of a file with one post-quantum identity among comments.
+// machineLocker returns a Locker for the content of a file with one post-quantum age identity and optional
+// comments.
 func machineLocker(raw []byte) (l *Locker, err error) {
 	return onlyIdentity(raw, func(line []byte) (*Locker, error) {
 		if !bytes.HasPrefix(line, []byte(machinePrefix)) {
@@ -147,7 +140,7 @@ func machineLocker(raw []byte) (l *Locker, err error) {
 	})
 }
 
-// identityLocker takes the bytes of a file with one age identity of either kind among
+// identityLocker returns a Locker for the content of a file with one age identity of either kind and optional
 // comments.
 func identityLocker(raw []byte) (l *Locker, err error) {
 	return onlyIdentity(raw, func(line []byte) (*Locker, error) {
@@ -158,7 +151,7 @@ func identityLocker(raw []byte) (l *Locker, err error) {
 	})
 }
 
-// onlyIdentity makes a Locker of the one line of text that is no comment.
+// onlyIdentity decodes raw and calls make with the only line that is not a comment.
 func onlyIdentity(raw []byte, make func(line []byte) (*Locker, error)) (l *Locker, err error) {
 	err = withText(raw, func(text []byte) error {
 		line, err := onlyLine(text)
@@ -170,7 +163,8 @@ func onlyIdentity(raw []byte, make func(line []byte) (*Locker, error)) (l *Locke
 	return l, notText(ErrForeign, err)
 }
 
-// onlyLine is the one line of text that is no comment; nil if there is none.
+// onlyLine returns the only line of text that is neither blank nor a comment, or nil. Several such lines are
+// an error.
 func onlyLine(text []byte) (line []byte, err error) {
 	for candidate := range bytes.Lines(text) {
 		candidate = bytes.TrimSpace(candidate)
@@ -185,7 +179,7 @@ func onlyLine(text []byte) (line []byte, err error) {
 	return line, nil
 }
 
-// lockerOf makes a Locker of an age identity, which prints as kind.
+// lockerOf returns a Locker for the age identity in line. The Locker prints as kind and a fingerprint.
 func lockerOf(line []byte, kind string) (*Locker, error) {
 	memory, err := lockedCopy(line)
 	if err != nil {
@@ -208,14 +202,13 @@ func lockerOf(line []byte, kind string) (*Locker, error) {
 	return l, nil
 }
 
-// recipient is an age recipient that says its public key.
+// recipient is an age recipient whose String method returns its public key.
 type recipient interface {
 	age.Recipient
 	fmt.Stringer
 }
 
-// parseIdentity reads an age identity. What age says of one that it cannot read
-// may quote the key, and is not passed on.
+// parseIdentity parses an age identity. It does not return the errors of age, because they may quote the key.
 func parseIdentity(line string) (age.Identity, recipient, error) {
 	if identity, err := age.ParseHybridIdentity(line); err == nil {
 		return identity, identity.Recipient(), nil

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// onVolume reports whether a file came with a read-only volume, as containers are given
-// secrets: one is mounted at the file, at its folder, or at the home above that.
+// onVolume reports whether a file is on a read-only volume of the kind that provides secrets to containers.
+// The mount point must be the file, its directory, or the parent of that directory.
 func onVolume(path string) bool {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -22,8 +22,8 @@ func onVolume(path string) bool {
 		if stat.Attributes&unix.STATX_ATTR_MOUNT_ROOT == 0 || at == "/" {
 			continue
 		}
-		// What many users put files into was not made for secrets: /nix/store is read-only
-		// too. Kubernetes leaves its volumes open, in memory, with ..data in them.
+		// A read-only mount that many users can add files to, such as /nix/store, is not for secrets.
+		// Kubernetes volumes also have open modes, but are in memory or contain ..data.
 		inMemory := fs.Type == unix.TMPFS_MAGIC || fs.Type == unix.RAMFS_MAGIC
 		return fs.Flags&unix.ST_RDONLY != 0 && (inMemory || stat.Mode&0o022 == 0 || unix.Access(filepath.Join(at, "..data"), unix.F_OK) == nil)
 	}

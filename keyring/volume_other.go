@@ -2,5 +2,5 @@
 
 package keyring
 
-// onVolume is for containers, which are Linux's.
+// onVolume returns false, because container volumes exist only on Linux.
 func onVolume(string) bool { return false }

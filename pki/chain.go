@@ -11,14 +11,15 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// maxPresented is the longest chain anybody sends: a leaf and its issuer.
+// maxPresented is the maximum length of a peer's chain without roots: a leaf and its issuer.
 const maxPresented = 2
 
-// VerifyChain verifies what a TLS peer presented, the leaf first and then, if
-// the root did not sign it, its issuer. It returns whom the leaf names. Nothing
-// is learned or changed, because crypto/tls asks before the peer has shown that it
-// holds the key; but for what roots have signed about each other. Errors wrap ErrForeign, ErrProfile, ErrExpired, ErrNotYetValid,
-// ErrRevoked, ErrSignerRevoked, or ErrMismatch when the leaf is of another kind.
+// VerifyChain verifies the certificates of a TLS peer and returns the identity in the leaf. The leaf comes
+// first, followed by its issuer unless the root key signed the leaf.
+//
+// crypto/tls calls it before the peer has proven that it has the private key. So VerifyChain stores nothing,
+// except certificates that root keys have signed for each other. Errors wrap ErrForeign, ErrProfile,
+// ErrExpired, ErrNotYetValid, ErrRevoked, ErrSignerRevoked, or ErrMismatch if the leaf is of another kind.
 func (t *Trust) VerifyChain(certs []*x509.Certificate, now time.Time, kind Kind) (Identity, error) {
 	id, err := t.verifyChain(certs, now)
 	if err != nil {
@@ -50,18 +51,19 @@ func (t *Trust) verifyChain(certs []*x509.Certificate, now time.Time) (Identity,
 	}
 	chain := path[:len(path)-1]
 	if replaced {
-		path = chain // the root's end says when it was replaced
+		path = chain // skip the root, which expired when it was replaced
 	}
 	for _, cert := range path {
 		if err := checkCertificateTime(cert, now); err != nil {
 			return Identity{}, fmt.Errorf("certificate of %q %w", cert.Subject.CommonName, err)
 		}
 	}
-	// Last: with ErrRevoked all else holds, and the peer may be told so.
+	// Revocation is checked last. So ErrRevoked implies a valid certificate, and the peer may learn the
+	// reason.
 	if err := t.CheckRevoked(id.Kind, id.Name, id.Key, path[0].NotBefore); err != nil {
 		return Identity{}, fmt.Errorf("certificate of %s %q %w", id.Kind, id.Name, err)
 	}
-	// Of a client the token decides, without which the certificate is good for nothing.
+	// For a client, the signer of the token is checked instead. The certificate is useless without a token.
 	if id.Kind == KindNode {
 		if err := t.checkSignerOf(chain, replaced, id); err != nil {
 			return Identity{}, fmt.Errorf("certificate of %s %q %w", id.Kind, id.Name, err)
@@ -70,9 +72,9 @@ func (t *Trust) verifyChain(certs []*x509.Certificate, now time.Time) (Identity,
 	return id, nil
 }
 
-// followChain returns a chain without the roots at its end. It learns those that it does not know yet, if
-// other roots have signed them: so a host that was away while a root was replaced finds its way. OpenSSL,
-// and curl with it, also sends the root it was told to trust, which says nothing new.
+// followChain returns the chain without the root certificates at its end. It adds unknown roots that a known
+// root has signed, so that a host can catch up after it missed a root key replacement. OpenSSL and curl also
+// send the root that they trust, which is ignored.
 func (t *Trust) followChain(certs []*x509.Certificate, now time.Time) ([]*x509.Certificate, error) {
 	end := len(certs)
 	for end > 1 && isRoot(certs[end-1]) {
@@ -100,8 +102,9 @@ func isRoot(cert *x509.Certificate) bool {
 	return err == nil && who.class == classRoot
 }
 
-// pathOf returns the path from certs[0] to a root. replaced says that this one does not count any more. An
-// issuer may be presented as such a root has signed it, and be known here as the next one has.
+// pathOf returns the verified path from certs[0] to a root. replaced is true if that root was replaced. If
+// the presented issuer certificate is from a replaced root, pathOf first tries the stored certificate of that
+// issuer from the new root.
 func (t *Trust) pathOf(certs []*x509.Certificate) (path []*x509.Certificate, replaced bool, err error) {
 	known := t.rootsNow()
 	path, err = known.verifyPath(certs)
@@ -121,13 +124,12 @@ func (t *Trust) pathOf(certs []*x509.Certificate) (path []*x509.Certificate, rep
 	return nil, false, err
 }
 
-// verifyPath verifies the signatures from certs[0] up to a root that counts, using all of
-// certs, and returns the path with the root.
+// verifyPath verifies the signatures from certs[0] up to a trusted root, and returns the path including the
+// root. All of certs must be on the path.
 //
-// It asks crypto/x509 about the last moment of certs[0], not about now. All
-// above must be valid then too, since nothing outlives its signer, and the
-// caller compares with now itself, with Tolerance and with errors that say on
-// which side of the life now lies.
+// It verifies at the expiry time of certs[0], when all signers must still be valid, because no certificate
+// outlives its signer. The caller checks the current time itself, in order to apply Tolerance and to
+// distinguish ErrExpired from ErrNotYetValid.
 func (r roots) verifyPath(certs []*x509.Certificate) ([]*x509.Certificate, error) {
 	if len(certs) == 0 || len(certs) > maxPresented {
 		return nil, fmt.Errorf("certificate chain %w: %d certificates, want 1 to %d", ErrProfile, len(certs), maxPresented)
@@ -135,7 +137,8 @@ func (r roots) verifyPath(certs []*x509.Certificate) ([]*x509.Certificate, error
 	return verifyUnder(r.pool, certs, certs[0].NotAfter)
 }
 
-// verifyFormer is verifyPath up to a root that was replaced. What that has signed must have begun before.
+// verifyFormer is verifyPath for a root that was replaced. The certificates must have been valid at the time
+// of the replacement.
 func (r roots) verifyFormer(certs []*x509.Certificate) ([]*x509.Certificate, error) {
 	i := r.findRoot(certs[len(certs)-1].AuthorityKeyId)
 	if i < 0 || r.all[i].retired == nil || len(certs) > maxPresented {
@@ -160,7 +163,7 @@ func verifyUnder(pool *x509.CertPool, certs []*x509.Certificate, at time.Time) (
 		Roots:         pool,
 		Intermediates: intermediates,
 		CurrentTime:   at,
-		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, // the profile compares them exactly
+		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, // the profile check compares the usages exactly
 	})
 	if err != nil {
 		return nil, verifyError(err)
@@ -177,8 +180,8 @@ func verifyUnder(pool *x509.CertPool, certs []*x509.Certificate, at time.Time) (
 	return path, nil
 }
 
-// verifyError sorts the errors of crypto/x509. Their texts quote what came from
-// outside with %q.
+// verifyError maps an error of crypto/x509 to ErrForeign or ErrProfile. The original text is safe to include,
+// because crypto/x509 quotes untrusted input with %q.
 func verifyError(err error) error {
 	var unknown x509.UnknownAuthorityError
 	if errors.As(err, &unknown) {

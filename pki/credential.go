@@ -12,16 +12,15 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// credentialLabel is the purpose in a credential's signature context.
+// credentialLabel is the domain separation label of credential signatures.
 const credentialLabel = "secgossip/1 credential"
 
-// MaxCredential is the longest credential in bytes. With 63-byte names and four
-// roles one has 429; what is longer is refused unread.
+// MaxCredential is the maximum size of a credential in bytes. A credential with 63-byte names and four roles
+// has 429 bytes.
 const MaxCredential = 512
 
-// Credential is a certificate small enough for a packet: what an authority says
-// about a node or a client. It is a value that has been verified; nobody may
-// change it.
+// Credential is a verified compact certificate of a node or a client. Its CBOR encoding is small enough for a
+// UDP packet. A Credential is shared and must not be modified.
 type Credential struct {
 	Cluster      Name
 	Name         Name
@@ -31,18 +30,17 @@ type Credential struct {
 	AgreementKey [32]byte          // X25519; zero for a client
 	NotBefore    time.Time         // whole seconds, UTC
 	NotAfter     time.Time
-	ID           [16]byte // see Term
+	ID           [16]byte // encodes the Term and the trust list mark
 
-	signer cose.KeyID // who vouches for it
+	signer cose.KeyID // id of the root key or issuing key that signed
 }
 
-// claims is the credential as a CWT (RFC 8392). Negative numbers below -65536
-// are private use and these are ours: -65537 is the Kind, -65538 the roles.
-// Numbers are seconds since 1970. The cluster id is not among the claims; it is
-// in the signature's context.
+// claims is the encoding of a credential as a CBOR Web Token (RFC 8392). It uses two private-use keys: -65537
+// for the Kind and -65538 for the roles. Times are seconds since 1970. The cluster id is not a claim, but
+// part of the signature context.
 type claims struct {
-	Issuer       string       `cbor:"1,keyasint"` // iss: the cluster's name
-	Subject      string       `cbor:"2,keyasint"` // sub: the name
+	Issuer       string       `cbor:"1,keyasint"` // iss: cluster name
+	Subject      string       `cbor:"2,keyasint"` // sub: name of the node or client
 	Expires      int64        `cbor:"4,keyasint"` // exp
 	NotBefore    int64        `cbor:"5,keyasint"` // nbf
 	ID           []byte       `cbor:"7,keyasint"` // cti: 16 bytes
@@ -51,9 +49,8 @@ type claims struct {
 	Roles        []string     `cbor:"-65538,keyasint,omitempty"`
 }
 
-// confirmation is a cnf claim (RFC 8747, section 3.1). Member 1 is the key whose
-// possession is proven, as there. That RFC has room for one key, so the
-// agreement key is a private member of the same shape.
+// confirmation is a cnf claim (RFC 8747, section 3.1). Member 1 is the proof-of-possession key. The RFC
+// allows only one key, so the agreement key is a private member with the same structure.
 type confirmation struct {
 	Signing   coseKey  `cbor:"1,keyasint"`
 	Agreement *coseKey `cbor:"-65537,keyasint,omitempty"`
@@ -73,19 +70,18 @@ const (
 	curveEd25519 = 6
 )
 
-// maxTime is the end of the year 9999, the last that X.509 can write.
+// maxTime is the end of the year 9999, the latest time that X.509 can encode.
 const maxTime = 253402300799
 
-// HasRole reports whether the credential gives role.
+// HasRole reports whether the credential contains role.
 func (c *Credential) HasRole(role Role) bool { return slices.Contains(c.Roles, role) }
 
 // Signer returns the id of the key that signed the credential.
 func (c *Credential) Signer() cose.KeyID { return c.signer }
 
-// Matches reports whether the credential and a certificate are about the same
-// identity. A credential that came over a connection counts only if it matches
-// that connection's certificate; otherwise anybody could offer anybody's. The
-// error wraps ErrMismatch.
+// Matches returns ErrMismatch unless the credential and a certificate describe the same identity. A
+// credential that arrives on a connection must match the peer's certificate. Otherwise a peer could present
+// the credential of another node.
 func (c *Credential) Matches(id Identity) error {
 	if c.Cluster != id.Cluster || c.Kind != id.Kind || c.Name != id.Name {
 		return fmt.Errorf("%w: a credential of %s %q beside a certificate of %s %q", ErrMismatch, c.Kind, c.Name, id.Kind, id.Name)
@@ -96,9 +92,8 @@ func (c *Credential) Matches(id Identity) error {
 	return nil
 }
 
-// VerifyCredential verifies and reads a credential. Errors wrap ErrProfile,
-// ErrUnknownSigner, cose.ErrSignature, ErrForeign, ErrExpired, ErrNotYetValid,
-// ErrRevoked or ErrSignerRevoked.
+// VerifyCredential parses and verifies a credential. Errors wrap ErrProfile, ErrUnknownSigner,
+// cose.ErrSignature, ErrForeign, ErrExpired, ErrNotYetValid, ErrRevoked or ErrSignerRevoked.
 func (t *Trust) VerifyCredential(raw []byte, now time.Time) (*Credential, error) {
 	c, err := t.VerifyFormer(raw, now)
 	if err != nil {
@@ -110,16 +105,16 @@ func (t *Trust) VerifyCredential(raw []byte, now time.Time) (*Credential, error)
 	return c, nil
 }
 
-// VerifyFormer is VerifyCredential for what its holder said in the past: it does
-// not ask whether the identity was revoked since. With ErrSignerRevoked all else
-// holds, and it returns the credential too.
+// VerifyFormer is like VerifyCredential, but verifies the credential at a past time and ignores a revocation
+// of the identity. Use it for statements that the holder signed in the past. With ErrSignerRevoked it also
+// returns the credential, because all other checks have passed.
 func (t *Trust) VerifyFormer(raw []byte, then time.Time) (*Credential, error) {
 	message, err := parseCredential(raw)
 	if err != nil {
 		return nil, err
 	}
-	// A credential may name an end behind its signer's. It ends with the signer
-	// all the same, because the signer must be valid now.
+	// A credential may claim a later expiry than its signer has. It expires with the signer anyway, because
+	// this lookup requires a valid signer.
 	key, err := t.signer(message.KeyID, then)
 	if err != nil {
 		return nil, fmt.Errorf("credential: %w", err)
@@ -140,9 +135,9 @@ func (t *Trust) VerifyFormer(raw []byte, then time.Time) (*Credential, error) {
 	return c, nil
 }
 
-// ReadVerified reads a credential that this host has verified and kept: its signer
-// may be one that is unknown, or has ended, by now. What comes from anybody else is
-// for VerifyCredential. Errors wrap ErrProfile or ErrForeign.
+// ReadVerified parses a credential that this host has verified and stored earlier. It checks no signature, so
+// the signer may be unknown or expired by now. Use VerifyCredential for credentials from any other source.
+// Errors wrap ErrProfile or ErrForeign.
 func (t *Trust) ReadVerified(raw []byte) (*Credential, error) {
 	message, err := parseCredential(raw)
 	if err != nil {
@@ -151,8 +146,8 @@ func (t *Trust) ReadVerified(raw []byte) (*Credential, error) {
 	return t.read(message)
 }
 
-// InspectCredential reads a credential and verifies nothing: for showing it to a person, never for a
-// decision. The error wraps ErrProfile.
+// InspectCredential parses a credential without verifying it. Use the result only for display, never for
+// authorization. The error wraps ErrProfile.
 func InspectCredential(raw []byte) (*Credential, error) {
 	message, err := parseCredential(raw)
 	if err != nil {
@@ -165,7 +160,7 @@ func InspectCredential(raw []byte) (*Credential, error) {
 	return c, nil
 }
 
-// parseCredential reads a credential as a message, of which nothing is verified yet.
+// parseCredential parses the COSE envelope of a credential without verifying it.
 func parseCredential(raw []byte) (cose.Message, error) {
 	if len(raw) > MaxCredential {
 		return cose.Message{}, fmt.Errorf("credential %w: %d bytes, the limit is %d", ErrProfile, len(raw), MaxCredential)
@@ -177,7 +172,7 @@ func parseCredential(raw []byte) (cose.Message, error) {
 	return message, nil
 }
 
-// read reads the claims of a message whose signature is no question any more.
+// readClaims parses the claims of a message whose signature was verified, and checks the cluster name.
 func (t *Trust) read(message cose.Message) (*Credential, error) {
 	c, err := parseClaims(message.Payload)
 	if err != nil {
@@ -190,9 +185,8 @@ func (t *Trust) read(message cose.Message) (*Credential, error) {
 	return c, nil
 }
 
-// ClaimedKey is the signing key that a credential names. Nothing is verified: it tells
-// what a statement beside it was signed with, and whether to believe that is another
-// question. The error wraps ErrProfile.
+// ClaimedKey returns the signing key in a credential without verifying the credential. A caller can use it to
+// find the key that signed an accompanying statement, but must not trust the key. The error wraps ErrProfile.
 func ClaimedKey(raw []byte) (ed25519.PublicKey, error) {
 	message, err := parseCredential(raw)
 	if err != nil {
@@ -205,9 +199,9 @@ func ClaimedKey(raw []byte) (ed25519.PublicKey, error) {
 	return c.SigningKey, nil
 }
 
-// Recheck says whether a credential that was verified once still holds: its time
-// goes by, its signer's too, and either may be revoked or forgotten meanwhile. It
-// costs no signature. Errors are those of VerifyCredential.
+// Recheck returns an error if a verified credential is no longer valid. The credential or its signer may have
+// expired or been revoked, or the signer may have been removed. Recheck verifies no signature. The errors are
+// those of VerifyCredential.
 func (t *Trust) Recheck(c *Credential, now time.Time) error {
 	err := CheckTime(c.NotBefore, c.NotAfter, now)
 	if err == nil {
@@ -225,7 +219,7 @@ func (t *Trust) Recheck(c *Credential, now time.Time) error {
 	return nil
 }
 
-// signCredential writes the credential.
+// signCredential encodes and signs the credential.
 func (c *Credential) signCredential(key crypto.Signer, cluster ClusterID) ([]byte, error) {
 	payload, err := c.appendClaims(nil)
 	if err != nil {
@@ -234,7 +228,7 @@ func (c *Credential) signCredential(key crypto.Signer, cluster ClusterID) ([]byt
 	return cose.Sign(key, cose.Context(credentialLabel, cluster), payload)
 }
 
-// appendClaims appends the only encoding of c's claims to out.
+// appendClaims appends the canonical encoding of the claims to out.
 func (c *Credential) appendClaims(out []byte) ([]byte, error) {
 	raw := claims{
 		Issuer:       string(c.Cluster),
@@ -258,7 +252,7 @@ func (c *Credential) appendClaims(out []byte) ([]byte, error) {
 	return append(out, encoded...), nil
 }
 
-// parseClaims reads what appendClaims writes and nothing else.
+// parseClaims parses and validates the output of appendClaims. It rejects any other encoding.
 func parseClaims(payload []byte) (*Credential, error) {
 	var raw claims
 	if err := cose.Unmarshal(payload, &raw); err != nil {
@@ -292,7 +286,7 @@ func parseClaims(payload []byte) (*Credential, error) {
 	return c, nil
 }
 
-// parseKind reads what only a node has: an agreement key and roles.
+// parseKind parses the agreement key and the roles of a node, and checks that a client has neither.
 func (c *Credential) parseKind(raw claims) error {
 	switch c.Kind {
 	case KindClient:

@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// Description is what a certificate says, for people to read.
+// Description holds the content of a certificate for display.
 type Description struct {
 	Class     string // root, issuer, node or client
 	Cluster   Name
-	Name      Name // of an issuer, the keeper's; of a root, the cluster's
+	Name      Name // for an issuer, the keeper's name; for a root, the cluster's name
 	Key       ed25519.PublicKey
 	NotBefore time.Time
 	NotAfter  time.Time
 	Term      Term
 }
 
-// Describe reads a certificate of any class. It checks every field (ErrProfile) but neither a
-// signature nor the time: what it returns is true only if somebody has verified the certificate.
+// Describe returns the content of a certificate of any class. It checks the profile (ErrProfile), but neither
+// the signature nor the time. Trust the result only if the certificate was verified.
 func Describe(cert *x509.Certificate) (Description, error) {
 	who, err := checkProfile(cert)
 	if err != nil {
@@ -35,14 +35,14 @@ func describeIdentity(who subject, cert *x509.Certificate) Description {
 	}
 }
 
-// Authorities returns the roots and then the issuers that are known, whether they have ended or
-// not. All of them were verified.
+// Authorities returns the trusted roots, followed by the known issuers, including expired ones. All of them
+// were verified.
 func (t *Trust) Authorities() (all []Description) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	for _, list := range [][]*x509.Certificate{t.roots.certs, t.issuers} {
 		for _, cert := range list {
-			if who, err := subjectOf(cert); err == nil { // it was checked when it was learned
+			if who, err := subjectOf(cert); err == nil { // never fails: checked when the certificate was added
 				all = append(all, describeIdentity(who, cert))
 			}
 		}

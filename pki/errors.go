@@ -5,28 +5,29 @@ import (
 	"fmt"
 )
 
-// What can be wrong with an identity. Commands branch on these to say what to
-// do next; the error around one says which identity and which field.
+// Errors of the verification of an identity. Commands use them to suggest the next step. The wrapping error
+// names the identity and the field.
 var (
-	// ErrExpired: renew or enrol again, or this host's clock is ahead.
+	// ErrExpired is returned if the validity period has ended, or the clock of this host is ahead.
 	ErrExpired = errors.New("expired")
-	// ErrNotYetValid: almost always a clock, here or where it was signed.
+	// ErrNotYetValid is returned if the validity period has not begun. The cause is almost always a wrong
+	// clock on this host or on the signer.
 	ErrNotYetValid = errors.New("not yet valid")
-	// ErrForeign: signed under another root, or for another cluster's name.
+	// ErrForeign is returned if an identity is from another root key or has the name of another cluster.
 	ErrForeign = errors.New("not of this cluster")
-	// ErrProfile: a field is not exactly as an Authority writes it.
+	// ErrProfile is returned if a field differs from the form that an Authority writes.
 	ErrProfile = errors.New("does not fit its profile")
-	// ErrMismatch: a good identity, but not the one that was asked for.
+	// ErrMismatch is returned if an identity is valid, but is not the expected identity.
 	ErrMismatch = errors.New("somebody else's identity")
-	// ErrUnknownSigner: signed by an issuer this Trust has not heard of. The
-	// issuer's certificate, from any member, may cure it: see AddIssuer.
+	// ErrUnknownSigner is returned if the Trust does not have the issuer that signed. To fix it, pass the
+	// issuer's certificate from any member to AddIssuer.
 	ErrUnknownSigner = errors.New("signed by an issuer not known here")
-	// ErrRevoked: a keeper has revoked it. Another must be issued.
+	// ErrRevoked is returned if a keeper has revoked the identity. The holder needs a new identity.
 	ErrRevoked = errors.New("revoked")
-	// ErrSignerRevoked: the keeper that issued it was revoked, and this host did not know it
-	// before. Another keeper may renew it.
+	// ErrSignerRevoked is returned if the issuing keeper was revoked, and this host had not accepted the
+	// identity before. Another keeper may renew the identity.
 	ErrSignerRevoked = errors.New("issued by a keeper that was revoked")
-	// ErrRootReplaced: the root that vouches for it was replaced, and this host did not know it
-	// before. A keeper may renew it, as with ErrSignerRevoked, which it is too.
+	// ErrRootReplaced is returned if the root key above an identity was replaced, and this host had not
+	// accepted the identity before. A keeper may renew the identity. It wraps ErrSignerRevoked.
 	ErrRootReplaced = fmt.Errorf("signed by a root that was replaced%.0w", ErrSignerRevoked)
 )

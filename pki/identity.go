@@ -8,12 +8,12 @@ import (
 	"fmt"
 )
 
-// Identity is whom a node's or client's certificate names.
+// Identity is the subject of the certificate of a node or a client.
 type Identity struct {
 	Cluster Name
 	Kind    Kind
 	Name    Name
-	Key     ed25519.PublicKey // 32 bytes; not to be written to
+	Key     ed25519.PublicKey // 32 bytes; do not modify
 }
 
 // String returns the SPIFFE id.
@@ -21,9 +21,9 @@ func (id Identity) String() string {
 	return subject{id.Cluster, id.Kind.String(), id.Name}.uri()
 }
 
-// IdentityOf reads a node's or client's certificate of the named cluster. It
-// checks every field (ErrProfile, ErrForeign) but neither a signature nor the
-// time: whom the certificate names is true only after [Trust.VerifyChain].
+// IdentityOf returns the identity in the certificate of a node or client of the named cluster. It checks the
+// profile (ErrProfile, ErrForeign), but neither the signature nor the time. Trust the result only after
+// [Trust.VerifyChain].
 func IdentityOf(cert *x509.Certificate, cluster Name) (Identity, error) {
 	who, err := checkProfile(cert)
 	if err != nil {
@@ -44,12 +44,11 @@ func IdentityOf(cert *x509.Certificate, cluster Name) (Identity, error) {
 	return id, nil
 }
 
-// PeerIdentity returns who is at the other end of a finished handshake. The
-// connection must have been made with [Trust.ServerTLS] or [Trust.ClientTLS],
-// which have verified the chain.
+// PeerIdentity returns the identity of the peer after a completed handshake. The connection must use a
+// configuration from [Trust.ServerTLS] or [Trust.ClientTLS], which verifies the chain.
 func PeerIdentity(state tls.ConnectionState, cluster Name) (Identity, error) {
-	// Before the handshake is complete the peer has shown a certificate, which
-	// anybody can copy, and not yet that it holds the key.
+	// Until the handshake is complete, the peer has not proven that it has the private key of its
+	// certificate.
 	if !state.HandshakeComplete || len(state.PeerCertificates) == 0 {
 		return Identity{}, errors.New("the peer has not proven an identity")
 	}

@@ -7,18 +7,17 @@ import (
 	"fmt"
 )
 
-// checkSigningKey refuses Ed25519 public keys that are not 32 bytes, not in
-// their only encoding, or of small order.
+// checkSigningKey rejects an Ed25519 public key that is not 32 bytes long, is not canonical, or has small
+// order.
 //
-// Threat K11: under a point of small order anybody can make signatures that verify, so a
-// node with such a key would lend its name to everybody. Threat K15: a key with a second
-// encoding would come back after its first one was revoked.
+// Threat K11: anyone can forge signatures for a point of small order, and so impersonate a node with such a
+// key. Threat K15: a revoked key could be used again in a second encoding.
 func checkSigningKey(key ed25519.PublicKey) error {
 	if len(key) != ed25519.PublicKeySize {
 		return fmt.Errorf("an Ed25519 public key has %d bytes, not %d", ed25519.PublicKeySize, len(key))
 	}
 	y := [32]byte(key)
-	y[31] &= 0x7f // the sign of x; no point of small order becomes better by it
+	y[31] &= 0x7f // clear the sign of x, which does not affect the order
 	if !isReduced(y) {
 		return errors.New("an Ed25519 public key is not in its only encoding")
 	}
@@ -33,15 +32,15 @@ func checkSigningKey(key ed25519.PublicKey) error {
 	return nil
 }
 
-// checkAgreementKey refuses X25519 public keys that are not in their only
-// encoding or of small order: with those the result of an agreement does not
-// depend on the secret (RFC 7748, section 6.1), so anybody can compute it.
+// checkAgreementKey rejects an X25519 public key that is not canonical or has small order. With a key of
+// small order, the shared secret does not depend on the private key, so anyone can compute it (RFC 7748,
+// section 6.1).
 func checkAgreementKey(key [32]byte) error {
 	if key[31]&0x80 != 0 || !isReduced(key) {
 		return errors.New("an X25519 public key is not in its only encoding")
 	}
 	switch hex.EncodeToString(key[:]) {
-	case "0000000000000000000000000000000000000000000000000000000000000000", // also: none given
+	case "0000000000000000000000000000000000000000000000000000000000000000", // also an unset key
 		"0100000000000000000000000000000000000000000000000000000000000000",
 		"ecffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff7f",
 		"e0eb7a7c3b41b8ae1656e3faf19fc46ada098deb9c32b1fd866205165f49b800",

@@ -6,31 +6,31 @@ import (
 	"time"
 )
 
-// How long things live. Nobody is told when a key was copied. A short life ends the
-// use of a copy that nobody has renewed, such as one in an old backup.
+// Lifetimes of certificates. The copying of a key cannot be detected. A short lifetime limits the use of a
+// copy that is not renewed, such as a key in an old backup.
 const (
 	RootLife   = 10 * 365 * 24 * time.Hour
 	IssuerLife = 365 * 24 * time.Hour
 	NodeLife   = 7 * 24 * time.Hour  // default
 	ClientLife = 90 * 24 * time.Hour // default
-	MinLife    = 5 * time.Minute     // below it, renewal itself becomes the risk
+	MinLife    = 5 * time.Minute     // with a shorter lifetime, a failed renewal is the larger risk
 )
 
-// ReturnTime is how long after its end the certificate of a node can still be renewed. A host
-// that was away for longer needs another one.
+// ReturnTime is how long after its expiry the certificate of a node can still be renewed. A host that was
+// away for longer must enroll again.
 const ReturnTime = 30 * 24 * time.Hour
 
 const (
-	// Backdate is how long before its making a certificate begins, so that a
-	// host whose clock is behind can use it at once.
+	// Backdate is how long before its signing a certificate becomes valid, so that a host with a slow clock
+	// can use it at once.
 	Backdate = 5 * time.Minute
-	// Tolerance is how far two clocks may be apart.
+	// Tolerance is the maximum allowed clock skew between two hosts.
 	Tolerance = 2 * time.Minute
 )
 
-// CheckTime reports whether now lies between notBefore and notAfter, give or
-// take Tolerance. The error wraps ErrNotYetValid or ErrExpired and tells both
-// times, because the fault is as often in the clock as in the certificate.
+// CheckTime returns an error unless now is between notBefore and notAfter, with Tolerance at both ends. The
+// error wraps ErrNotYetValid or ErrExpired. It includes the local time, because the clock is wrong as often
+// as the certificate.
 func CheckTime(notBefore, notAfter, now time.Time) error {
 	if now.Add(Tolerance).Before(notBefore) {
 		return fmt.Errorf("%w: begins %s, here it is %s", ErrNotYetValid, stamp(notBefore), stamp(now))
@@ -47,9 +47,8 @@ func checkCertificateTime(cert *x509.Certificate, now time.Time) error {
 
 func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-// validity returns the life of something made now to last life, in whole
-// seconds (X.509 and CWT have no more), cut to the life of the certificate that
-// signs it.
+// validity returns the validity period for a lifetime that starts at now, cut to the period of the signer.
+// The times are whole seconds, the precision of X.509 and CWT.
 func validity(signer *x509.Certificate, now time.Time, life time.Duration) (notBefore, notAfter time.Time, err error) {
 	if err := checkCertificateTime(signer, now); err != nil {
 		return time.Time{}, time.Time{}, fmt.Errorf("the signing certificate: %w", err)

@@ -7,17 +7,16 @@ import (
 	"strings"
 )
 
-// maxName is the longest label of a DNS name (RFC 1035, section 2.3.4), so that
-// a node may carry its host's name and the name may be a DNS subject.
+// maxName is the maximum length of a name in bytes. It is the limit of a DNS label (RFC 1035, section 2.3.4),
+// so that a host name can be a node name and a DNS subject.
 const maxName = 63
 
 // Name is the name of a node, a client, an issuer or a cluster.
 type Name string
 
-// ParseName checks a name: [a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])? without two dots
-// in a row, which no certificate can carry. A name that does not fit is refused
-// and never normalised: two spellings of one name would be two answers to "who
-// is this?". The error does not repeat the name.
+// ParseName validates a name. The name must match [a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])? and must not have two
+// dots in a row, which certificates do not allow. Names are never normalized, so that each identity has only
+// one spelling. The error does not contain the name.
 func ParseName(s string) (Name, error) {
 	switch {
 	case s == "":
@@ -36,7 +35,7 @@ func ParseName(s string) (Name, error) {
 
 func isAlphanumeric(r rune) bool { return 'a' <= r && r <= 'z' || '0' <= r && r <= '9' }
 
-// Kind says what an identity is for. The numbers are part of the credential.
+// Kind is the type of an identity: node or client. The numbers are encoded in credentials.
 type Kind uint8
 
 const (
@@ -54,21 +53,21 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind %d", uint8(k))
 }
 
-// Role is something a node may do beyond being a member.
+// Role is a privilege of a node in addition to membership.
 type Role string
 
-// RoleKeeper allows a node to start epochs and to issue certificates.
+// RoleKeeper allows a node to start epochs (generations of the gossip key) and to issue certificates.
 const RoleKeeper Role = "keeper"
 
-// Limits of a list of roles: they keep a credential below MaxCredential. There
-// is one role today; four leave room without letting a packet grow.
+// Limits for the number of roles and the length of a role. They keep a credential below MaxCredential. Only
+// one role exists today.
 const (
 	maxRoles = 4
 	maxRole  = 16
 )
 
-// ParseRole returns the role called s. Only known roles can be given to a node:
-// a misspelt one would be signed and then silently mean nothing.
+// ParseRole returns the role named s. It rejects unknown roles, because a misspelled role would be signed and
+// then silently have no effect.
 func ParseRole(s string) (Role, error) {
 	if Role(s) != RoleKeeper {
 		return "", fmt.Errorf("there is no role %q, only %q", s, RoleKeeper)
@@ -76,9 +75,9 @@ func ParseRole(s string) (Role, error) {
 	return RoleKeeper, nil
 }
 
-// checkRoles checks the list in a credential: few, short, sorted, none twice.
-// Unknown roles pass. They allow nothing, and during an upgrade a node must not
-// become a stranger to older members because of a role they never heard of.
+// checkRoles checks that the roles in a credential are within the limits, sorted and unique. It accepts
+// unknown roles, which allow nothing. Otherwise older members would reject a node with a new role during an
+// upgrade.
 func checkRoles(roles []Role) error {
 	if len(roles) > maxRoles {
 		return fmt.Errorf("%d roles, the limit is %d", len(roles), maxRoles)
@@ -94,7 +93,7 @@ func checkRoles(roles []Role) error {
 	return nil
 }
 
-// rolesToSign returns roles as a credential lists them.
+// rolesToSign returns a sorted copy of roles. It rejects unknown roles and duplicates.
 func rolesToSign(roles []Role) ([]Role, error) {
 	sorted := slices.Clone(roles)
 	slices.Sort(sorted)

@@ -15,14 +15,13 @@ const (
 	pemBegin       = "-----BEGIN "
 )
 
-// Limits of a file of certificates. 16 certificates of 2 KiB are 44 KiB in
-// base64; the longest file we write holds two.
+// Limits of a PEM file of certificates. 16 certificates of 2 KiB take 44 KiB in base64.
 const (
 	maxCertificates = 16
 	maxPEM          = 64 << 10
 )
 
-// EncodeCertificates writes certificates, each given as DER, as PEM.
+// EncodeCertificates converts DER certificates to PEM.
 func EncodeCertificates(certs [][]byte) []byte {
 	var out []byte
 	for _, raw := range certs {
@@ -31,11 +30,10 @@ func EncodeCertificates(certs [][]byte) []byte {
 	return out
 }
 
-// ParseCertificates reads from 1 to 16 certificates from PEM, however it was saved,
-// with any text around the blocks. PEM readers skip a block that they do not
-// understand; here one that is damaged, cut off or no certificate is an error, so
-// that a file never means fewer certificates than it holds. It believes nothing
-// about the certificates.
+// ParseCertificates parses 1 to 16 certificates from PEM without verifying them. It tolerates the text
+// encodings and line ends of common editors, and text around the blocks. Unlike other PEM readers, it returns
+// an error for a block that is damaged, truncated or not a certificate. So no certificate in a file is
+// silently skipped.
 func ParseCertificates(text []byte) ([]*x509.Certificate, error) {
 	if len(text) > maxPEM {
 		return nil, fmt.Errorf("%d bytes of certificates, the limit is %d", len(text), maxPEM)

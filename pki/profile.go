@@ -13,8 +13,13 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// The four classes of certificate. The words are in the subject (OU) and, but
-// for the root, in the path of the SPIFFE id.
+// The four classes of certificates. The class is in the subject (OU) and, except for the root, in the path of
+// the SPIFFE id:
+//
+//	root        spiffe://CLUSTER
+//	├── node    spiffe://CLUSTER/node/NAME
+//	├── client  spiffe://CLUSTER/client/NAME
+//	└── issuer  spiffe://CLUSTER/issuer/NAME, which signs nodes and clients
 const (
 	classRoot   = "root"
 	classIssuer = "issuer"
@@ -22,13 +27,12 @@ const (
 	classClient = "client"
 )
 
-// subject is whom a certificate names. Together with the subject's key and the
-// signer's key id it determines everything in the certificate but the serial
-// number and the times.
+// subject is the owner of a certificate. Together with the owner's key and the signer's key id, it determines
+// all fields except the serial number and the times.
 type subject struct {
 	cluster Name
 	class   string
-	name    Name // the root's is the cluster's
+	name    Name // for a root, the cluster name
 }
 
 // uri returns the SPIFFE id.
@@ -41,8 +45,8 @@ func (s subject) uri() string {
 
 func (s subject) String() string { return s.class + " " + string(s.name) }
 
-// distinguishedName returns the DER of O=CLUSTER, OU=CLASS, CN=NAME. It is for
-// people and for finding the signer; the SPIFFE id is what is believed.
+// distinguishedName returns the DER of O=CLUSTER, OU=CLASS, CN=NAME. It is used for display and to find the
+// signer. The SPIFFE id defines the identity.
 func (s subject) distinguishedName() []byte {
 	return der(pkix.Name{
 		Organization:       []string{string(s.cluster)},
@@ -51,28 +55,27 @@ func (s subject) distinguishedName() []byte {
 	}.ToRDNSequence())
 }
 
-// extension is one entry of a profile, with the name that errors use.
+// extension is a required X.509 extension, with its name for error messages.
 type extension struct {
 	what string
 	pkix.Extension
 }
 
-// requiredExtensions returns the extensions a certificate of s must have: these, with these
-// values, and no others.
+// requiredExtensions returns the exact extensions that a certificate of s must have. No other extension is
+// allowed.
 //
-//	                       root       issuer     node            client
-//	key usage              certSign   certSign   digitalSignature digitalSignature  critical
-//	extended key usage     -          -          server, client   client
-//	basic constraints      CA, 1      CA, 0      not CA           not CA            critical
-//	subject key id         key        key        -                -
-//	authority key id       signer (1) signer     signer           signer
-//	alternative names      URI        URI        DNS, URI         DNS, URI
-//	name constraints       CLUSTER    CLUSTER    -                -                 critical
+//	                    root        issuer    node              client
+//	key usage           certSign    certSign  digitalSignature  digitalSignature  critical
+//	extended key usage  -           -         server, client    client
+//	basic constraints   CA, 1       CA, 0     not CA            not CA            critical
+//	subject key id      key         key       -                 -
+//	authority key id    signer (1)  signer    signer            signer
+//	alternative names   URI         URI       DNS, URI          DNS, URI
+//	name constraints    CLUSTER     CLUSTER   -                 -                 critical
 //
-// (1) where another root has signed it, as roots.go explains.
+// (1) Only if another root key signed the certificate; see roots.go.
 //
-// Key ids are those of package cose: what finds the signer of a credential
-// finds the signer of a certificate.
+// Key ids come from package cose, so that the same id finds the signer of a credential and of a certificate.
 func (s subject) requiredExtensions(key ed25519.PublicKey, signer []byte) []extension {
 	keyID := cose.KeyIDOf(key)
 	isCA := s.class == classRoot || s.class == classIssuer
@@ -97,8 +100,8 @@ func (s subject) requiredExtensions(key ed25519.PublicKey, signer []byte) []exte
 	return list
 }
 
-// keyUsage: RFC 5280, section 4.2.1.3. Bit 5 is keyCertSign, bit 0
-// digitalSignature. There are no revocation lists, so nobody signs them.
+// keyUsage returns the extension of RFC 5280, section 4.2.1.3. Bit 5 is keyCertSign, and bit 0 is
+// digitalSignature. cRLSign is not set, because there are no CRLs.
 func keyUsage(isCA bool) extension {
 	bits := asn1.BitString{Bytes: []byte{0x80}, BitLength: 1}
 	if isCA {
@@ -107,8 +110,8 @@ func keyUsage(isCA bool) extension {
 	return extension{"key usage", pkix.Extension{Id: oid(15), Critical: true, Value: der(bits)}}
 }
 
-// extendedKeyUsage: RFC 5280, section 4.2.1.12. A node dials and listens; a
-// client only dials, so a stolen client certificate cannot pose as an agent.
+// extendedKeyUsage returns the extension of RFC 5280, section 4.2.1.12. Only a node has serverAuth, so that a
+// stolen client certificate cannot impersonate an agent.
 func extendedKeyUsage(class string) extension {
 	serverAuth := asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 1}
 	clientAuth := asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 2}
@@ -119,8 +122,8 @@ func extendedKeyUsage(class string) extension {
 	return extension{"extended key usage", pkix.Extension{Id: oid(37), Value: der(usages)}}
 }
 
-// basicConstraints: RFC 5280, section 4.2.1.9. Threat K12: path length 0 means
-// that what an issuer signs can sign nothing.
+// basicConstraints returns the extension of RFC 5280, section 4.2.1.9. Threat K12: an issuer has path length
+// 0, so it cannot create further CAs.
 func basicConstraints(class string) extension {
 	value := struct {
 		IsCA       bool `asn1:"optional"`
@@ -135,9 +138,8 @@ func basicConstraints(class string) extension {
 	return extension{"basic constraints", pkix.Extension{Id: oid(19), Critical: true, Value: der(value)}}
 }
 
-// alternativeNames: RFC 5280, section 4.2.1.6; tag 2 is a DNS name, 6 a URI.
-// The whole value is compared, so names of kinds that no reader here looks at
-// cannot ride along.
+// alternativeNames returns the extension of RFC 5280, section 4.2.1.6. Tag 2 is a DNS name, and tag 6 is a
+// URI. The profile check compares the whole value, so a certificate cannot hide names of other types.
 func (s subject) alternativeNames() extension {
 	uri := asn1.RawValue{Class: asn1.ClassContextSpecific, Tag: 6, Bytes: []byte(s.uri())}
 	names := []asn1.RawValue{uri}
@@ -148,8 +150,8 @@ func (s subject) alternativeNames() extension {
 	return extension{"alternative names", pkix.Extension{Id: oid(17), Value: der(names)}}
 }
 
-// nameConstraints: RFC 5280, section 4.2.1.10. Threat K12: a root or an issuer
-// is good for SPIFFE ids of its own cluster, also in the eyes of other programs.
+// nameConstraints returns the extension of RFC 5280, section 4.2.1.10. Threat K12: it restricts a root or an
+// issuer to SPIFFE ids of its own cluster, also when other programs verify the chain.
 func (s subject) nameConstraints() extension {
 	type subtree struct{ Base asn1.RawValue }
 	value := struct {
@@ -158,10 +160,9 @@ func (s subject) nameConstraints() extension {
 	return extension{"name constraints", pkix.Extension{Id: oid(30), Critical: true, Value: der(value)}}
 }
 
-// checkProfile reports whether cert is exactly what sign would have written, and
-// returns whom it names. Threat K11. It verifies no signature and no time, and
-// of the authority key id only that there is one: for the rest see verifyPath.
-// Versions before 3 have no extensions and so no name.
+// checkProfile returns the subject of cert, or ErrProfile unless cert has exactly the form that
+// signCertificate writes. Threat K11. It checks neither the signature nor the time, and leaves the value of
+// the authority key id to verifyPath. Certificates before version 3 fail, because they have no extensions.
 func checkProfile(cert *x509.Certificate) (subject, error) {
 	who, err := subjectOf(cert)
 	if err != nil {
@@ -190,7 +191,7 @@ func (s subject) check(cert *x509.Certificate) error {
 	return checkExtensions(cert.Extensions, s.requiredExtensions(key, cert.AuthorityKeyId))
 }
 
-// checkExtensions compares as a set; the parser has refused repeated ones.
+// checkExtensions compares got and want as sets. The parser has already rejected duplicate extensions.
 func checkExtensions(got []pkix.Extension, want []extension) error {
 	for _, w := range want {
 		found := false
@@ -209,9 +210,9 @@ func checkExtensions(got []pkix.Extension, want []extension) error {
 	return nil
 }
 
-// onlyEd25519 returns the certificate's key if that and the signature on it are
-// Ed25519. Callers ask before they verify anything: a stranger may send a key
-// of another kind whose mathematics takes a thousand times as long.
+// onlyEd25519 returns the key of the certificate if both the key and the signature are Ed25519. Call it
+// before any verification, because an unauthenticated peer could send a key type that takes a thousand times
+// longer to verify.
 func onlyEd25519(cert *x509.Certificate) (ed25519.PublicKey, error) {
 	key, ok := cert.PublicKey.(ed25519.PublicKey)
 	if !ok {
@@ -223,8 +224,8 @@ func onlyEd25519(cert *x509.Certificate) (ed25519.PublicKey, error) {
 	return key, nil
 }
 
-// subjectOf reads the one URI. That it is spelt in the one right way is seen
-// when the extension is compared as a whole.
+// subjectOf parses the subject from the only URI in the certificate. checkProfile later checks that the URI
+// is spelled canonically.
 func subjectOf(cert *x509.Certificate) (subject, error) {
 	if len(cert.URIs) != 1 {
 		return subject{}, fmt.Errorf("%d URI names, want 1", len(cert.URIs))
@@ -254,7 +255,8 @@ func subjectOf(cert *x509.Certificate) (subject, error) {
 // oid returns the id of a certificate extension (RFC 5280, section 4.2.1).
 func oid(last int) asn1.ObjectIdentifier { return asn1.ObjectIdentifier{2, 5, 29, last} }
 
-// der encodes values whose shape is fixed above and which therefore always encode.
+// der returns the DER encoding of v. It panics on an error, because the fixed types in this file always
+// encode.
 func der(v any) []byte {
 	out, err := asn1.Marshal(v)
 	if err != nil {

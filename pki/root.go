@@ -11,15 +11,15 @@ import (
 	"time"
 )
 
-// NewRoot starts a cluster: it returns the DER of a certificate in which key, an Ed25519
-// key, signs itself. The key's hash becomes the [ClusterID]. If the key is lost, so is the
-// cluster; if it is stolen, the thief controls the cluster.
+// NewRoot creates the self-signed root certificate of a new cluster and returns it in DER. key must be an
+// Ed25519 key, and its hash becomes the [ClusterID]. A lost root key cannot be replaced. An attacker who has
+// the key controls the cluster.
 func NewRoot(cluster Name, key crypto.Signer, now time.Time) ([]byte, error) {
 	if _, err := ParseName(string(cluster)); err != nil {
 		return nil, fmt.Errorf("cluster name: %w", err)
 	}
-	// RFC 5280, section 4.2.1.10: a URI constraint cannot be an IP address, so
-	// such a root could not be held to its own cluster.
+	// A URI name constraint cannot be an IP address (RFC 5280, section 4.2.1.10), so such a root could not be
+	// restricted to its cluster.
 	if _, err := netip.ParseAddr(string(cluster)); err == nil {
 		return nil, fmt.Errorf("cluster name %q is an IP address", cluster)
 	}
@@ -33,9 +33,8 @@ func NewRoot(cluster Name, key crypto.Signer, now time.Time) ([]byte, error) {
 	return x509.CreateCertificate(rand.Reader, template, template, public, key)
 }
 
-// template puts the profile of s into a form that crypto/x509 signs. Everything
-// is in ExtraExtensions, so that what is written and what is checked come from
-// the same lines; a missing serial number is drawn by crypto/x509.
+// template returns the crypto/x509 template for a certificate of s. All extensions are in ExtraExtensions, so
+// that signing and checking use the same code. crypto/x509 chooses a random serial number if none is set.
 func (s subject) template(key ed25519.PublicKey, signer []byte, notBefore, notAfter time.Time) *x509.Certificate {
 	var extensions []pkix.Extension
 	for _, e := range s.requiredExtensions(key, signer) {
@@ -49,7 +48,7 @@ func (s subject) template(key ed25519.PublicKey, signer []byte, notBefore, notAf
 	}
 }
 
-// signingKeyOf returns the public half of key if it is a sound Ed25519 key.
+// signingKeyOf returns the public key of key, or an error if it is not a valid Ed25519 key.
 func signingKeyOf(key crypto.Signer) (ed25519.PublicKey, error) {
 	public, ok := key.Public().(ed25519.PublicKey)
 	if !ok {

@@ -12,29 +12,30 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// A root is replaced by two certificates, which anybody may pass on (RFC 4210, section 4.4, calls them
-// NewWithOld and OldWithNew):
+// A root key is replaced in two steps, each with a certificate that any host may forward (NewWithOld and
+// OldWithNew in RFC 4210, section 4.4):
 //
-//   - the old root signs the new one's key: from then on both are trusted;
-//   - the new root signs the old one's key, with an end that has come: from then on the old one is not.
+//	1. The old root key signs the new key. From then on both keys are trusted.
+//	2. The new root key signs the old key in a certificate that has already expired. This ends the trust in the old key.
 //
-// Who knows any root of a cluster can follow them to the one of today. Each is one step from the last: a
-// root names its successor when it has taken the place of the one before itself.
+// A host that knows any root of the cluster can follow these certificates to the current root. A root key can
+// sign a successor only after it has replaced its own predecessor.
 
-// maxRoots is how many roots a cluster can have had. Each is replaced after years, if all goes well.
+// maxRoots is the maximum number of root keys in the history of a cluster. A root key normally lasts for
+// years.
 const maxRoots = 8
 
-// maxLine is how many certificates lead from the first root to the last: three a step.
+// maxLine is the maximum number of certificates from the first root to the last. Each replacement adds three.
 const maxLine = 3 * maxRoots
 
-// root is one that a cluster has, or had, by its certificates.
+// root holds the certificates of one current or former root key of the cluster.
 type root struct {
-	self    *x509.Certificate // signed by itself; nil if it is not known, or was replaced
-	link    *x509.Certificate // signed by the one before, whose successor it is; nil for the first
-	retired *x509.Certificate // signed by the one after, which has taken its place; nil: it counts
+	self    *x509.Certificate // self-signed; nil if unknown or if the root was replaced
+	link    *x509.Certificate // signed by the previous root key; nil for the first root
+	retired *x509.Certificate // signed by the next root key to end the trust; nil while trusted
 }
 
-// cert returns one of them: all have the key.
+// cert returns one of the certificates of the root. All have the same key.
 func (r root) cert() *x509.Certificate {
 	for _, cert := range []*x509.Certificate{r.retired, r.self, r.link} {
 		if cert != nil {
@@ -46,12 +47,12 @@ func (r root) cert() *x509.Certificate {
 
 func (r root) id() cose.KeyID { return cose.KeyID(r.cert().SubjectKeyId) }
 
-// roots are all that a cluster has had, the first one first: its key gives the cluster's id. They are
-// never changed, only replaced.
+// roots holds all root keys in the history of a cluster, oldest first. The first key defines the cluster id.
+// A roots value is immutable.
 type roots struct {
 	all   []root
-	certs []*x509.Certificate // of those that count: one, and two while one is replaced by the next
-	pool  *x509.CertPool      // of certs
+	certs []*x509.Certificate // trusted roots: one, or two during a replacement
+	pool  *x509.CertPool      // pool of the trusted roots
 }
 
 func newRoots(all []root) roots {
@@ -65,18 +66,18 @@ func newRoots(all []root) roots {
 	return r
 }
 
-// findRoot returns the place of the root with a key, or -1.
+// findRoot returns the index of the root with this key id, or -1.
 func (r roots) findRoot(id []byte) int {
 	return slices.IndexFunc(r.all, func(one root) bool { return bytes.Equal(one.cert().SubjectKeyId, id) })
 }
 
-// isRootKeyReplaced reports whether another root has taken the place of the one with a key.
+// isRootKeyReplaced reports whether the root with this key id was replaced.
 func (r roots) isRootKeyReplaced(id []byte) bool {
 	i := r.findRoot(id)
 	return i >= 0 && r.all[i].retired != nil
 }
 
-// has reports whether a certificate is one of those that are known, or was before its root was replaced.
+// has reports whether cert is a known root certificate, or the self-signed certificate of a replaced root.
 func (r roots) has(cert *x509.Certificate) bool {
 	if len(cert.AuthorityKeyId) == 0 && r.isRootKeyReplaced(cert.SubjectKeyId) {
 		return true
@@ -86,17 +87,19 @@ func (r roots) has(cert *x509.Certificate) bool {
 	})
 }
 
-// newest returns the last one.
+// newest returns the most recent root.
 func (r roots) newest() root { return r.all[len(r.all)-1] }
 
-// replacing reports whether one is replaced by the next, and both count.
+// isReplacing reports whether a replacement is in progress, so that the old and the new root key are both
+// trusted.
 func (r roots) replacing() bool { return len(r.certs) > 1 && r.newest().link != nil }
 
-// replaced reports whether one has taken the place of another.
+// hasReplaced reports whether the first root key was replaced.
 func (r roots) replaced() bool { return r.all[0].retired != nil }
 
-// withCertificate returns the roots with what one more certificate says, which is a root's by its profile. It is
-// false if that is nothing new. Whatever order they come in, once all have come everybody has the same.
+// withCertificate returns the roots after adding cert, which must have the profile of a root. The boolean is
+// false if cert adds nothing. Hosts that have added the same certificates have the same roots, regardless of
+// the order.
 func (r roots) withCertificate(cert *x509.Certificate) (roots, bool, error) {
 	by := r.findRoot(signerOf(cert))
 	if by < 0 {
@@ -135,7 +138,7 @@ func (r roots) withCertificate(cert *x509.Certificate) (roots, bool, error) {
 	if err := cert.CheckSignatureFrom(r.all[by].cert()); err != nil {
 		return r, false, fmt.Errorf("certificate of a root is %w: %w", ErrForeign, err)
 	}
-	if overtaken { // another successor was signed after it
+	if overtaken { // the stored successor was signed later
 		return r, false, nil
 	}
 	return newRoots(all), true, nil
@@ -144,13 +147,13 @@ func (r roots) withCertificate(cert *x509.Certificate) (roots, bool, error) {
 // signerOf returns the id of the key that has signed the certificate of a root.
 func signerOf(cert *x509.Certificate) []byte {
 	if len(cert.AuthorityKeyId) == 0 {
-		return cert.SubjectKeyId // itself
+		return cert.SubjectKeyId // self-signed
 	}
 	return cert.AuthorityKeyId
 }
 
-// signedLater decides between two successors of one root: the one that was signed later counts, so
-// that one whose key was lost does no harm.
+// signedLater reports whether one wins against other as the successor of a root. The later signature wins, so
+// that an operator can supersede a successor whose key was lost.
 func signedLater(one, other *x509.Certificate) bool {
 	if other == nil {
 		return true
@@ -162,13 +165,13 @@ func signedLater(one, other *x509.Certificate) bool {
 	return bytes.Compare(a[:], b[:]) < 0
 }
 
-// chainOfRoots returns the certificates that lead from the first root to the last, in an order in which each
-// can be verified when it comes.
+// chainOfRoots returns the certificates from the first root to the last, ordered so that each can be verified
+// with the previous ones.
 func (r roots) chainOfRoots() (all []*x509.Certificate) {
 	for i := 1; i < len(r.all); i++ {
 		former, one := r.all[i-1], r.all[i]
 		if one.link == nil {
-			break // its operator has put it into the bundle by hand
+			break // the operator added this root to the bundle by hand
 		}
 		all = append(all, one.link)
 		if one.self != nil {
@@ -181,9 +184,9 @@ func (r roots) chainOfRoots() (all []*x509.Certificate) {
 	return all
 }
 
-// encodeBundle returns what bundle.pem holds: a certificate with the key of the first root, and what leads to
-// the others. A program that knows nothing of this finds there the roots that count, signed by
-// themselves; one that was replaced has an end that is over.
+// encodeBundle returns the certificates for bundle.pem: the first root, the trusted roots, and the chain
+// between them. Other programs find the trusted roots there as self-signed certificates, and a replaced root
+// as an expired certificate.
 func (r roots) encodeBundle() [][]byte {
 	first := r.all[0].cert()
 	all := [][]byte{first.Raw}
@@ -195,8 +198,8 @@ func (r roots) encodeBundle() [][]byte {
 	return all
 }
 
-// parseRoots reads the certificates of a bundle. The bundle decides what is trusted; the certificates
-// are verified to find what is damaged.
+// parseRoots builds the roots from the certificates of a bundle. The bundle itself is trusted; the signatures
+// are verified only to detect damage.
 func parseRoots(certs []*x509.Certificate) (roots, error) {
 	var cluster Name
 	for i, cert := range certs {
@@ -213,7 +216,7 @@ func parseRoots(certs []*x509.Certificate) (roots, error) {
 	}
 	r, left := newRoots([]root{{self: certs[0]}}), slices.Clone(certs[1:])
 	if len(certs[0].AuthorityKeyId) > 0 {
-		left = append(left, certs[0]) // it was replaced, by one that follows
+		left = append(left, certs[0]) // the first root was replaced, and a later root signed this certificate
 	}
 	for learned := true; learned; {
 		learned = false
@@ -231,12 +234,12 @@ func parseRoots(certs []*x509.Certificate) (roots, error) {
 	case len(left) == 1 && len(r.all) == 1 && r.findRoot(left[0].SubjectKeyId) >= 0:
 		return roots{}, errors.New("two certificates of one root")
 	case len(left) == 1 && len(r.all) == 1 && len(left[0].AuthorityKeyId) == 0:
-		return newRoots([]root{r.all[0], {self: left[0]}}), nil // the operator trusts both
+		return newRoots([]root{r.all[0], {self: left[0]}}), nil // the operator trusts two unrelated roots
 	}
 	return roots{}, fmt.Errorf("%d certificates of %d do not belong there: want one root, or what leads from it to its successors", len(left), len(certs))
 }
 
-// addRoot learns what one root of this cluster has signed about another, or about itself.
+// addRoot adds a certificate that a root key of this cluster has signed for itself or for another root key.
 func (t *Trust) addRoot(cert *x509.Certificate, now time.Time) (added bool, err error) {
 	who, err := checkRoot(cert)
 	if err != nil {
@@ -254,7 +257,7 @@ func (t *Trust) addRoot(cert *x509.Certificate, now time.Time) (added bool, err 
 	if err != nil || !news {
 		return false, err
 	}
-	// One that was replaced has an end that is over.
+	// A certificate that retires a root is expired by design, so its time is not checked.
 	if next.findRoot(cert.SubjectKeyId) >= next.findRoot(signerOf(cert)) {
 		if err := checkCertificateTime(cert, now); err != nil {
 			return false, fmt.Errorf("certificate of %s %w", who, err)
@@ -264,14 +267,14 @@ func (t *Trust) addRoot(cert *x509.Certificate, now time.Time) (added bool, err 
 	return true, nil
 }
 
-// setRootsLocked lets other roots count. Issuers that none of them vouches for are forgotten.
+// setRootsLocked replaces the roots, and removes the issuers that fail checkVouched with the new roots.
 func (t *Trust) setRootsLocked(next roots) {
 	t.roots = next
 	t.issuers = slices.DeleteFunc(t.issuers, func(issuer *x509.Certificate) bool { return t.checkVouched(next, issuer) != nil })
 }
 
-// checkVouched verifies who has signed an issuer. One of a root that was replaced is known only while
-// something counts that it has signed: with the old root's key any number of them could be made.
+// checkVouched verifies that a trusted root signed the issuer. An issuer of a replaced root passes only if
+// this host has accepted an identity from it, because the old root key could create any number of issuers.
 func (t *Trust) checkVouched(by roots, issuer *x509.Certificate) error {
 	_, err := by.verifyPath([]*x509.Certificate{issuer})
 	if err == nil || !by.replaced() || !t.accepted.hasSigner(cose.KeyID(issuer.SubjectKeyId)) {
@@ -283,7 +286,7 @@ func (t *Trust) checkVouched(by roots, issuer *x509.Certificate) error {
 	return nil
 }
 
-// Extend learns what the roots have signed about each other from another bundle of this cluster.
+// Extend adds the root key replacements that another bundle of this cluster contains.
 func (t *Trust) Extend(bundle []byte) error {
 	other, err := ParseBundle(bundle)
 	if err != nil {
@@ -298,7 +301,8 @@ func (t *Trust) Extend(bundle []byte) error {
 	return nil
 }
 
-// mergeRoots returns the roots with what others say, but for statements that contradict them.
+// mergeRoots returns r with the replacement certificates of others added. It ignores certificates that
+// conflict with r.
 func (r roots) mergeRoots(others roots) roots {
 	for _, cert := range others.chainOfRoots() {
 		r, _, _ = r.withCertificate(cert)
@@ -306,8 +310,8 @@ func (r roots) mergeRoots(others roots) roots {
 	return r
 }
 
-// FirstContact is ParseBundle for a host that knows nothing but the first root, in DER, and what a keeper has
-// presented: the roots behind its certificate lead to that of today.
+// FirstContact is like ParseBundle for a host that knows only the first root certificate, in DER. presented
+// is the TLS chain of a keeper, whose trailing root certificates lead to the current root.
 func FirstContact(root []byte, presented []*x509.Certificate) (*Trust, error) {
 	all := [][]byte{root}
 	for _, cert := range presented {
@@ -318,7 +322,8 @@ func FirstContact(root []byte, presented []*x509.Certificate) (*Trust, error) {
 	return ParseBundle(EncodeCertificates(all))
 }
 
-// HasRoot reports whether a certificate, in PEM, is of a root of this cluster that counts.
+// HasRoot reports whether the first certificate in the PEM text has the key of a trusted root of this
+// cluster.
 func (t *Trust) HasRoot(text []byte) bool {
 	certs, err := ParseCertificates(text)
 	known := t.rootsNow()
@@ -328,20 +333,22 @@ func (t *Trust) HasRoot(text []byte) bool {
 // IsRootReplaced reports whether the cluster's first root was replaced.
 func (t *Trust) IsRootReplaced() bool { return t.rootsNow().replaced() }
 
-// IsRootChanging reports whether a root is being replaced. Meanwhile the old and the new one are trusted.
+// IsRootChanging reports whether a root key is being replaced. During that time, the old and the new key are
+// both trusted.
 func (t *Trust) IsRootChanging() bool { return t.rootsNow().replacing() }
 
-// Bundle returns the roots as bundle.pem holds them, in PEM.
+// Bundle returns the content of bundle.pem for the current roots.
 func (t *Trust) Bundle() []byte { return EncodeCertificates(t.rootsNow().encodeBundle()) }
 
-// NewestRoot returns the id of the key that signs, or is about to, and when its certificate ends.
+// NewestRoot returns the key id and the expiry of the most recent root, even if its predecessor is still
+// trusted.
 func (t *Trust) NewestRoot() (id cose.KeyID, end time.Time) {
 	newest := t.rootsNow().newest()
 	return newest.id(), newest.cert().NotAfter
 }
 
-// outgoing reports whether a signer's certificates must be signed again: a root has come after the one
-// that vouches for it, and some issuer has that one's signature already.
+// isOutgoing reports whether the identities of a signer must be signed again for a root key replacement. That
+// is the case if the newest root key has certified at least one issuer, but not this signer.
 func (t *Trust) outgoing(signer cose.KeyID) bool {
 	t.mu.RLock()
 	defer t.mu.RUnlock()

@@ -9,23 +9,20 @@ import (
 	"time"
 )
 
-// ServerTLS returns the settings of a listener that speaks to the given kinds
-// only: TLS 1.3, a certificate demanded from the caller and verified against the
-// roots, no session tickets. own is asked for this host's certificate at every
-// handshake and t as well, so renewals and new issuers apply without a restart.
-// Set NextProtos on the result. With no kind given nobody is let in.
+// ServerTLS returns the configuration for a listener that accepts only the given kinds of peers. It requires
+// TLS 1.3 and a valid client certificate, and disables session tickets. Each handshake calls own for this
+// host's certificate and uses the current state of t, so renewals and new issuers need no restart. Set
+// NextProtos on the result. If accept is empty, all peers are rejected.
 //
-// Under TLS 1.3 the dialler's handshake is over before the listener has judged
-// the dialler's certificate: a dialler must wait for a first byte before it
-// believes that it was let in.
+// In TLS 1.3 the client finishes its handshake before the server has checked the client certificate. So a
+// client must wait for the first byte before it assumes that it was accepted.
 func (t *Trust) ServerTLS(own func() (*tls.Certificate, error), accept []Kind, now func() time.Time) *tls.Config {
 	accept = slices.Clone(accept)
 	config := baseTLS()
 	own = t.Presented(own)
 	config.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own() }
-	// "Any": crypto/tls demands a certificate and leaves the judgement to
-	// VerifyConnection. RequireAndVerify would add a second judge that knows
-	// neither the tolerance nor the profile.
+	// crypto/tls requires a certificate, but only VerifyConnection verifies it. RequireAndVerifyClientCert
+	// would add a second verifier that knows neither Tolerance nor the profile.
 	config.ClientAuth = tls.RequireAnyClientCert
 	config.VerifyConnection = func(state tls.ConnectionState) error {
 		id, err := t.verifyChain(state.PeerCertificates, now())
@@ -40,18 +37,16 @@ func (t *Trust) ServerTLS(own func() (*tls.Certificate, error), accept []Kind, n
 	return config
 }
 
-// ClientTLS returns the settings for dialling the node wantNode, or any node of
-// the cluster if that is empty. own is asked for this host's certificate, a
-// node's or a client's, at every handshake. Set NextProtos on the result.
+// ClientTLS returns the configuration for dialing the node wantNode, or any node of the cluster if wantNode
+// is empty. Each handshake calls own for this host's node or client certificate. Set NextProtos on the
+// result.
 func (t *Trust) ClientTLS(own func() (*tls.Certificate, error), wantNode Name, now func() time.Time) *tls.Config {
 	config := baseTLS()
 	own = t.Presented(own)
 	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own() }
-	// This skips the verification of crypto/tls, which compares DNS names with
-	// the address that was dialled. It is safe because VerifyConnection runs at
-	// every handshake and does all of it: the chain, against our roots only, the
-	// profile, the time, and the name in the SPIFFE id. No server name is set,
-	// so none is sent in the clear.
+	// This disables the verification in crypto/tls, which compares DNS names with the dialed address. It is
+	// safe because VerifyConnection checks the chain against the cluster's roots, the profile, the time and
+	// the name in every handshake. No server name is set, so no name is sent in cleartext.
 	config.InsecureSkipVerify = true
 	config.VerifyConnection = func(state tls.ConnectionState) error {
 		id, err := t.VerifyChain(state.PeerCertificates, now(), KindNode)
@@ -66,23 +61,23 @@ func (t *Trust) ClientTLS(own func() (*tls.Certificate, error), wantNode Name, n
 	return config
 }
 
-// baseTLS is what both ends have in common.
+// baseTLS returns the settings that servers and clients share.
 //
-// VerifyConnection and not VerifyPeerCertificate, because only the former also
-// runs when a session is resumed. It runs before the peer's signature over the
-// handshake is checked: it must decide and change nothing else.
+// Callers add VerifyConnection rather than VerifyPeerCertificate, because only VerifyConnection also runs for
+// resumed sessions. It runs before the peer's handshake signature is checked, so it must not record the peer
+// as authenticated.
 func baseTLS() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
-		// The hybrid first. crypto/tls prefers it in any order; X25519 alone
-		// remains for callers that are not ours.
+		// crypto/tls prefers the post-quantum hybrid in any order. Plain X25519 is for third-party clients.
 		CurvePreferences:       []tls.CurveID{tls.X25519MLKEM768, tls.X25519},
 		SessionTicketsDisabled: true,
 	}
 }
 
-// Presented returns own with the chain that others can verify. While a root is replaced, that is the one that
-// they know from before; afterwards it ends with what leads to the new root, for who has been away since.
+// Presented wraps own so that it returns a chain that all peers can verify. During a root key replacement,
+// the chain has the issuer certificate from the old root key. After the replacement, the chain ends with the
+// certificates that lead to the new root, for peers that missed the replacement.
 func (t *Trust) Presented(own func() (*tls.Certificate, error)) func() (*tls.Certificate, error) {
 	return func() (*tls.Certificate, error) {
 		cert, err := own()
@@ -112,7 +107,7 @@ func (t *Trust) Presented(own func() (*tls.Certificate, error)) func() (*tls.Cer
 	}
 }
 
-// issuerUnder returns the certificate that a root has signed for the issuer with a key.
+// issuerUnder returns the certificate that root has signed for the issuer with this key id, or nil.
 func (t *Trust) issuerUnder(root *x509.Certificate, id []byte) *x509.Certificate {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -124,19 +119,19 @@ func (t *Trust) issuerUnder(root *x509.Certificate, id []byte) *x509.Certificate
 	return nil
 }
 
-// GuestTLS returns the settings of a listener for hosts that have no valid certificate and
-// have proven in another way who they are. It asks for none.
+// GuestTLS returns the configuration for a listener for enrolling hosts. It requests no client certificate,
+// because these hosts have no valid certificate and authenticate in another way.
 func GuestTLS(own func() (*tls.Certificate, error)) *tls.Config {
 	config := baseTLS()
 	config.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own() }
 	return config
 }
 
-// FirstContactTLS returns the settings for dialling a cluster of which this host knows no
-// certificate yet. Nothing is verified: the caller must do that with [Trust.VerifyChain],
-// as soon as it has the root, and say nothing before.
+// FirstContactTLS returns the configuration for dialing a cluster whose root certificate this host does not
+// have yet. It verifies nothing. The caller must call [Trust.VerifyChain] as soon as it has the root, and
+// must send nothing confidential before that.
 func FirstContactTLS() *tls.Config {
 	config := baseTLS()
-	config.InsecureSkipVerify = true // see above
+	config.InsecureSkipVerify = true // the caller verifies the chain later
 	return config
 }

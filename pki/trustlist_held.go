@@ -21,18 +21,18 @@ type ListMark = [4]byte
 
 // listSet holds the trust lists of a host and their combined content. It is never changed, only replaced.
 type listSet struct {
-	all    []*signedList // ascending by id
+	all    []*signedList // sorted by id
 	digest [32]byte
 
-	nodes  []ListEntry // on all lists
-	ended  []ListEntry // on any list
+	nodes  []ListEntry // nodes that are on all lists
+	ended  []ListEntry // keys that any list has ended
 	salts  []ListEntry
 	mark   ListMark
 	marked time.Time
 }
 
-// combineLists returns the set of lists that count. Lists of a later root key replace all lists of earlier root keys. The
-// result does not depend on the order of the lists.
+// combineLists returns the set of lists that no other list replaces. Lists of a later root key replace all
+// lists of earlier root keys. The result does not depend on the order of the lists.
 func combineLists(all []*signedList, known roots) (set listSet) {
 	rootOf := func(list *signedList) int { return known.findRoot(list.message.KeyID[:]) }
 	for _, list := range all {
@@ -105,7 +105,7 @@ func (t *Trust) heldLists() listSet {
 	return t.lists
 }
 
-// TrustLists returns the signed trust lists that count, for other hosts. The caller must not change them.
+// TrustLists returns the current signed trust lists, to send to other hosts. The caller must not modify them.
 func (t *Trust) TrustLists() (all [][]byte) {
 	for _, list := range t.heldLists().all {
 		all = append(all, list.raw)
@@ -116,7 +116,7 @@ func (t *Trust) TrustLists() (all [][]byte) {
 // TrustListDigest returns the SHA-256 of TrustLists, or zeros if there is no list.
 func (t *Trust) TrustListDigest() [32]byte { return t.heldLists().digest }
 
-// TrustListIDs returns the ids of the trust lists that count.
+// TrustListIDs returns the ids of the current trust lists.
 func (t *Trust) TrustListIDs() (ids []ListEntry) {
 	for _, list := range t.heldLists().all {
 		ids = append(ids, list.id)
@@ -124,7 +124,7 @@ func (t *Trust) TrustListIDs() (ids []ListEntry) {
 	return ids
 }
 
-// HoldsTrustList reports whether a signed trust list counts on this host.
+// HoldsTrustList reports whether raw is one of the current trust lists of this host.
 func (t *Trust) HoldsTrustList(raw []byte) bool {
 	return slices.ContainsFunc(t.heldLists().all, func(list *signedList) bool { return bytes.Equal(list.raw, raw) })
 }

@@ -13,8 +13,9 @@ import (
 // ErrNotListed is returned for an identity that a trust list has ended. It wraps ErrSignerRevoked.
 var ErrNotListed = fmt.Errorf("ended by the trust list of the cluster%.0w", ErrSignerRevoked)
 
-// CheckList returns ErrNotListed if a trust list has ended an identity that the signer has signed. isListed reports whether
-// all lists name the identity. Otherwise the signer decides, as without a trust list.
+// CheckList returns ErrNotListed if a trust list has ended an identity. isListed reports whether all lists
+// name the identity. If isListed is false and err is nil, the caller must check the signer, as without a
+// trust list.
 func (t *Trust) CheckList(kind Kind, name Name, key ed25519.PublicKey, signer cose.KeyID, mark ListMark) (isListed bool, err error) {
 	held := t.heldLists()
 	switch {
@@ -57,7 +58,7 @@ func (t *Trust) IsMarked(c *Credential) bool {
 	return mark == ListMark{} || mark == c.mark()
 }
 
-// HasIssuingKey reports whether the keeper of a name has an issuing key that is neither ended nor revoked.
+// HasIssuingKey reports whether the named keeper has an issuing key that is neither ended nor revoked.
 func (t *Trust) HasIssuingKey(keeper Name) bool {
 	return slices.ContainsFunc(t.unendedIssuers(keeper), func(issuer *x509.Certificate) bool { return !t.keeperRevoked(issuer) })
 }
@@ -76,8 +77,9 @@ func (t *Trust) IsKeeper(c *Credential) bool {
 	return c.Kind == KindNode && c.HasRole(RoleKeeper) && (t.ListMark() == ListMark{} || t.IsByRoot(c) || len(t.unendedIssuers(c.Name)) > 0)
 }
 
-// CountsEviction reports whether the evictions that a keeper signs with a credential count. If there is a trust list, the
-// credential needs the mark. Before the keeper had the list, it may have obeyed a client of the attacker.
+// CountsEviction reports whether evictions that a keeper signs with this credential are valid. If there is a
+// trust list, the credential needs the mark, because the keeper may have obeyed an attacker's client before
+// it had the list.
 func (t *Trust) CountsEviction(keeper *Credential) bool {
 	return t.ListMark() == ListMark{} || t.IsMarked(keeper) && t.CheckListed(keeper) == nil
 }

@@ -6,27 +6,26 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// AuditRecord is one decision of a gate. Its texts hold nothing unquoted that
-// a stranger wrote.
+// AuditRecord describes one decision of a Gate. Text from an unauthenticated caller appears in it only in
+// quoted form.
 type AuditRecord struct {
 	Time    time.Time
-	Who     pki.Name // from a verified certificate; empty if there was none
-	Token   string   // the token's id; empty if none was accepted
-	What    string   // the procedure; empty if there is no such procedure
+	Who     pki.Name // name in the verified certificate; empty if there was none
+	Token   string   // token id; empty if no token was accepted
+	What    string   // procedure; empty if the procedure does not exist
 	Verdict Verdict
-	Reason  string // for the operator: why it was refused; empty if it was not
-	Source  string // the caller's address and port
-	Skipped uint64 // earlier refusals of the same verdict that have no record
+	Reason  string // reason of a refusal, for the operator; otherwise empty
+	Source  string // address and port of the caller
+	Skipped uint64 // number of rate-limited calls since the last such record
 }
 
-// Verdict is how a call was decided: allowed, or else the code of the refusal as
-// Connect and gRPC spell it.
+// Verdict is the decision about a call: "allowed", or the Connect and gRPC error code of the refusal.
 type Verdict string
 
 const (
 	Allowed           Verdict = "allowed"
-	Unauthenticated   Verdict = "unauthenticated"    // not recognised; the caller learns no reason
-	PermissionDenied  Verdict = "permission_denied"  // recognised; the caller learns which grant is missing
-	Unimplemented     Verdict = "unimplemented"      // recognised; there is no such procedure
-	ResourceExhausted Verdict = "resource_exhausted" // turned away unread after too many failures
+	Unauthenticated   Verdict = "unauthenticated"    // caller not authenticated; the response has no reason
+	PermissionDenied  Verdict = "permission_denied"  // grant missing; the response names the grant
+	Unimplemented     Verdict = "unimplemented"      // caller authenticated, but the procedure does not exist
+	ResourceExhausted Verdict = "resource_exhausted" // refused without a check after too many failures
 )

@@ -12,16 +12,16 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Principal is a caller who was let in.
+// Principal is a caller whose certificate and token a Gate has verified.
 type Principal struct {
-	Name  pki.Name          // as certificate and token both have it
-	Key   ed25519.PublicKey // likewise, 32 bytes
+	Name  pki.Name          // client name, the same in certificate and token
+	Key   ed25519.PublicKey // client key, the same in certificate and token
 	Token *Token
 }
 
 type principalKey struct{}
 
-// PrincipalFrom returns whom a gate let in, from the context of the request.
+// PrincipalFrom returns the authenticated caller from the context of a request that has passed a Gate.
 func PrincipalFrom(ctx context.Context) (*Principal, bool) {
 	principal, ok := ctx.Value(principalKey{}).(*Principal)
 	return principal, ok
@@ -34,12 +34,12 @@ var (
 	errOtherName = errors.New("the token is another client's")
 )
 
-// authenticate says who calls. If the certificate is good its name comes back
-// even when the token is not, for the record alone. With pki.ErrSignerRevoked it
-// returns the caller too: see Rule.Anyone.
+// authenticate verifies the certificate and the token of the caller. If only the token is invalid, it still
+// returns the name in the certificate, for the audit record. With pki.ErrSignerRevoked it also returns the
+// principal (see Rule.Anyone).
 //
-// Threat K07: everything is checked before anything is refused, so that the time
-// of a refusal does not tell what was wrong.
+// Threat K07: both checks run before any refusal, so that the response time does not reveal which check
+// failed.
 func (g *Gate) authenticate(r *http.Request, now time.Time) (*Principal, pki.Name, error) {
 	raw, headerErr := bearerToken(r.Header)
 	var key [sha256.Size]byte
@@ -50,8 +50,8 @@ func (g *Gate) authenticate(r *http.Request, now time.Time) (*Principal, pki.Nam
 		}
 	}
 	token, tokenErr := g.config.Verifier.VerifyToken(raw, now)
-	// The listener has verified this chain. Doing it again makes the gate safe behind
-	// any listener, and ends a long connection when its certificate ends.
+	// The listener has already verified this chain. The second check makes the gate safe with any listener,
+	// and refuses calls on an old connection after the certificate has expired.
 	if r.TLS == nil || !r.TLS.HandshakeComplete {
 		return nil, "", errNoTLS
 	}
@@ -78,7 +78,8 @@ func (g *Gate) authenticate(r *http.Request, now time.Time) (*Principal, pki.Nam
 	return principal, caller.Name, tokenErr
 }
 
-// bearerToken reads the one Authorization header, "Bearer sgt_...".
+// bearerToken returns the token in the header "Authorization: Bearer sgt_...". The header must occur exactly
+// once.
 func bearerToken(header http.Header) ([]byte, error) {
 	values := header.Values("Authorization")
 	if len(values) != 1 {
@@ -91,8 +92,8 @@ func bearerToken(header http.Header) ([]byte, error) {
 	return ParseTokenText(text)
 }
 
-// presentedKey is the key of the caller's certificate, no matter who signed that: TLS has
-// seen that the caller holds the key, which is all that standing asks.
+// presentedKey returns the key in the caller's certificate without verifying the certificate. TLS has proven
+// that the caller has the private key, which is enough for the rate-limit exemption.
 func presentedKey(r *http.Request) callerKey {
 	var out callerKey
 	if r.TLS != nil && r.TLS.HandshakeComplete && len(r.TLS.PeerCertificates) > 0 {

@@ -9,39 +9,38 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// What can be wrong with a token or an event. They come wrapped in the reason;
-// branch on them with errors.Is. Where pki has the same complaint about a
-// certificate it is the same error.
+// Errors of the verification of tokens and signed requests. They are wrapped, so test them with errors.Is.
+// Where package pki has the same error for certificates, the two values are identical.
 var (
-	// ErrMalformed: the bytes are no token or event of this version.
+	// ErrMalformed is returned if the bytes are not a token or a signed request of this protocol version.
 	ErrMalformed = errors.New("malformed")
-	// ErrUnknownSigner: neither this cluster's root nor an issuer known here. So
-	// it is with every token of another cluster.
+	// ErrUnknownSigner is returned if neither the root key of the cluster nor a known issuer signed the
+	// token. Every token of another cluster causes this error.
 	ErrUnknownSigner = pki.ErrUnknownSigner
-	// ErrSignature: the signature is not by the key it must be by.
+	// ErrSignature is returned if the signature does not verify with the required key.
 	ErrSignature = cose.ErrSignature
-	// ErrExpired: it was good until some time that has passed.
+	// ErrExpired is returned if the validity period has ended.
 	ErrExpired = pki.ErrExpired
-	// ErrNotYetValid: it is good from some time on that has not come.
+	// ErrNotYetValid is returned if the validity period has not begun.
 	ErrNotYetValid = pki.ErrNotYetValid
-	// ErrPayload: not the payload that the event announces.
+	// ErrPayload is returned if a payload does not match the digest and size in its event.
 	ErrPayload = errors.New("another payload")
-	// ErrGrant: recognised, but the grant is missing. See GrantError.
+	// ErrGrant is returned if a valid token lacks a required grant. GrantError has the details.
 	ErrGrant = errors.New("grant missing")
 )
 
-// GrantError says who lacks which grant. It matches ErrGrant.
+// GrantError is returned if a client lacks a required grant. It matches ErrGrant.
 type GrantError struct {
-	Subject pki.Name // whose token it is
-	Need    []Grant  // any one of these would do
-	Have    []Grant  // what the token holds
+	Subject pki.Name // client that owns the token
+	Need    []Grant  // the token needs any one of these grants
+	Have    []Grant  // grants in the token
 }
 
 func (e *GrantError) Error() string {
 	return fmt.Sprintf("client %q needs the grant %s; its token holds %s", e.Subject, listText(e.Need, " or "), listText(e.Have, ", "))
 }
 
-// Is makes errors.Is(err, ErrGrant) work.
+// Is reports whether target is ErrGrant.
 func (e *GrantError) Is(target error) bool { return target == ErrGrant }
 
 func listText(grants []Grant, separator string) string {

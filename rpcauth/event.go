@@ -13,52 +13,53 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// eventLabel is what an event's signature is for.
+// eventLabel is the domain separation label of event signatures.
 const eventLabel = "secgossip/1 event"
 
 // Limits of events.
 const (
-	MaxEventPayload = 512 // what rides in gossip; Serf's default too
+	MaxEventPayload = 512 // bytes of payload inside an event; also Serf's default
 	MaxEventNodes   = 64
 
-	// MaxLargePayload is what travels beside an event, which then holds its digest and
-	// its size: a script with its data, and no image of a disk. As an answer to a query.
+	// MaxLargePayload is the maximum size in bytes of a payload that is sent separately from its event. The
+	// event then holds only the digest and the size. The limit is enough for a script with its data.
 	MaxLargePayload = 1 << 20
 
-	// MaxEventSize holds the largest token (1,533 bytes), payload and name and
-	// still 1,700 bytes of node names; an ordinary event has 500 bytes.
+	// MaxEventSize is the maximum size of a signed event in bytes. It has room for the largest token (1,533
+	// bytes), payload and name, and 1,700 bytes of node names. A typical event has 500 bytes.
 	MaxEventSize = 4096
 
-	// DefaultEventLife is longer than gossip and a restart take. A host that was away for
-	// longer should not be woken by yesterday's event.
+	// DefaultEventLife is the default time until an event expires. It covers gossip and a restart. A host
+	// that was away for longer should not run old events.
 	DefaultEventLife = 5 * time.Minute
-	// MaxEventLife bounds how long a node must remember ids to know a replay.
+	// MaxEventLife is the longest time until an event expires. It limits how long a node must store ids to
+	// detect replays.
 	MaxEventLife = time.Hour
 )
 
-// Event is a verified event: what a client asks hosts to do.
+// Event is a verified event: a signed request of a client to run handlers on nodes.
 type Event struct {
 	ID       [16]byte
 	Name     string
-	Payload  []byte      // at most 512 bytes, nil when empty or beside the event
-	Nodes    []string    // for these nodes only, ascending; none means all
-	Tags     []TagFilter // for nodes only that all of these fit
-	LTime    uint64      // its Lamport time; see LamportTime
+	Payload  []byte      // at most 512 bytes; nil if empty or sent separately
+	Nodes    []string    // names of the target nodes, sorted; empty means all nodes
+	Tags     []TagFilter // a target node must match all filters
+	LTime    uint64      // Lamport time; see LamportTime
 	Issued   time.Time
-	Expires  time.Time // the first millisecond at which it is invalid
+	Expires  time.Time // first millisecond at which the event is invalid
 	Coalesce bool
-	Token    *Token // whose event it is; shared, do not change it
+	Token    *Token // token of the sender; shared, do not modify
 
-	Digest [sha256.Size]byte // of a payload that is beside the event
-	Size   int               // and its bytes; 0 when there is none
+	Digest [sha256.Size]byte // SHA-256 of a separate payload
+	Size   int               // size of a separate payload in bytes; 0 if there is none
 
-	// Payloads are those of several events that were signed together; see Each.
+	// Payloads holds one payload for each event of a batch. Each splits the batch.
 	Payloads [][]byte
 
 	matcher tagMatcher
 }
 
-// CheckPayload says whether this is the payload that the event announces.
+// CheckPayload returns ErrPayload unless payload matches the digest and size in the event.
 func (e *Event) CheckPayload(payload []byte) error {
 	if len(payload) != e.Size || sha256.Sum256(payload) != e.Digest {
 		return fmt.Errorf("event %q: a payload of %d bytes that is not the one it announces: %w", e.Name, len(payload), ErrPayload)
@@ -66,15 +67,33 @@ func (e *Event) CheckPayload(payload []byte) error {
 	return nil
 }
 
-// IDText is the id as people and logs have it: 32 hexadecimal digits.
+// IDText returns the id as 32 hexadecimal digits, the form used in output and logs.
 func (e *Event) IDText() string { return hex.EncodeToString(e.ID[:]) }
 
-// For reports whether the event is meant for a node of that name and those tags.
+// For reports whether a node with this name and these tags is a target of the event.
 func (e *Event) For(node pki.Name, tags map[string]string) bool {
 	return (len(e.Nodes) == 0 || slices.Contains(e.Nodes, string(node))) && e.matcher.match(tags)
 }
 
-// eventBody is the encoded form; the package comment explains the numbers.
+// eventBody is the CBOR payload of a signed event. The external data of the signature are "secgossip/1
+// event", a zero byte and the cluster id. The keys are:
+//
+//	 1  id        16 random bytes; a node accepts each id once
+//	 2  name      1 to 64 of A-Z a-z 0-9 . _ - : @, the first a letter or digit
+//	 3  payload   at most 512 bytes; absent if empty
+//	 4  nodes     target nodes, sorted, without duplicates; absent for all nodes
+//	 5  ltime     Lamport time, from 1 to issued + 120,000
+//	 6  issued    milliseconds since 1970
+//	 7  expires   milliseconds since 1970, at most an hour after issued
+//	 8  coalesce  true if a later event of this name may replace this event; otherwise absent
+//	 9  token     bytes of the token
+//	10  tags      tag filters [{1: tag, 2: expression}], sorted; absent for all nodes
+//	11  digest    SHA-256 of a separate payload; absent if there is none
+//	12  size      bytes of the separate payload, at most 1,048,576; absent if there is none
+//	13  payloads  2 to 64 payloads of a batch; absent for a single event
+//
+// In a batch, keys 3, 8, 11 and 12 are absent, and the id ends in a zero byte. Event i of the batch has i as
+// the last byte of its id, and the Lamport time ltime + i.
 type eventBody struct {
 	requestBody
 	Coalesce bool        `cbor:"8,keyasint,omitempty"`
@@ -84,7 +103,7 @@ type eventBody struct {
 	Payloads [][]byte    `cbor:"13,keyasint,omitempty"`
 }
 
-// checkOwn returns an error unless the event has either a payload or the digest and size of a payload.
+// checkSpecific validates the tag filters, the batch, and the digest and size of a separate payload.
 func (b *eventBody) checkOwn() error {
 	if err := errors.Join(checkTagFilters(b.Tags), b.checkBatch()); err != nil {
 		return err
@@ -104,7 +123,7 @@ func (b *eventBody) checkOwn() error {
 	return nil
 }
 
-// eventKind is what makes a signed request an event.
+// eventKind holds the limits and checks for events.
 var eventKind = requestKind{
 	word:       "event",
 	one:        "an event",
@@ -117,31 +136,31 @@ var eventKind = requestKind{
 	checkGrant: func(token *Token, name string) error { return token.Require(EventGrant(name)) },
 }
 
-// EventRequest says what an event is to hold.
+// EventRequest holds the content of an event to sign.
 type EventRequest struct {
-	Cluster  pki.ClusterID // the only cluster in which the event means anything
+	Cluster  pki.ClusterID // the event is valid only in this cluster
 	Name     string
-	Payload  []byte        // at most MaxLargePayload; beside the event if longer than MaxEventPayload
-	Nodes    []string      // for these nodes only; none means all
-	Tags     []TagFilter   // for nodes only that all of these fit
-	LTime    uint64        // see LamportTime; zero for the time of now
-	Life     time.Duration // zero for DefaultEventLife
+	Payload  []byte        // at most MaxLargePayload; sent separately above MaxEventPayload
+	Nodes    []string      // names of the target nodes; empty means all nodes
+	Tags     []TagFilter   // a target node must match all filters
+	LTime    uint64        // see LamportTime; 0 means the current time
+	Life     time.Duration // time until expiry; 0 means DefaultEventLife
 	Coalesce bool
 
-	// Payloads are those of up to MaxBatch events, each of MaxEventPayload at most, that one
-	// signature is for, if every member understands that. There is no Payload then.
+	// Payloads holds the payloads of a batch: up to MaxBatch events of at most MaxEventPayload bytes under
+	// one signature. Payload must then be empty. Use a batch only if every member supports batches.
 	Payloads [][]byte
 }
 
-// Check refuses what no node would take, before anybody is asked anything.
+// Check returns an error if nodes would reject the event as malformed. It needs no token and no agent.
 func (r *EventRequest) Check() error {
 	probe := *r
-	probe.LTime = 0 // the agent has a say in it
+	probe.LTime = 0 // set later, from the agent's Lamport clock
 	_, err := probe.eventBodyOf(nil, time.UnixMilli(1))
 	return err
 }
 
-// eventBodyOf makes the body of the event and checks it.
+// eventBodyOf builds and validates the body of the event.
 func (r *EventRequest) eventBodyOf(rawToken []byte, now time.Time) (*eventBody, error) {
 	if len(r.Payload) > MaxLargePayload {
 		return nil, fmt.Errorf("payload of %d bytes: %d, 1 MiB, is the most that an event may have", len(r.Payload), MaxLargePayload)
@@ -189,14 +208,12 @@ func (b *eventBody) sign(key crypto.Signer, cluster pki.ClusterID) ([]byte, erro
 	return append(raw, payload...), nil
 }
 
-// VerifyEvent returns the event in raw if a client of this cluster signed it,
-// may fire it and it is still good at now. Whether it was seen before and
-// whether it is meant for this node is the caller's to ask.
+// VerifyEvent returns the event in raw if a client of this cluster signed it, has the grant for it, and the
+// event is valid at now. The caller must check for replays and whether the local node is a target.
 //
-// Errors: ErrMalformed, ErrUnknownSigner and ErrSignature say that raw is not what an
-// honest client sends; ErrNotYetValid and ErrExpired that it is too early or too late;
-// pki.ErrRevoked that its client was revoked; ErrGrant, a *GrantError, that the client may
-// not.
+// The error is ErrMalformed, ErrUnknownSigner or ErrSignature if raw is not an authentic event of this
+// cluster. It is ErrNotYetValid or ErrExpired outside the validity period, pki.ErrRevoked if the client was
+// revoked, and a *GrantError if the grant is missing.
 func (v *Verifier) VerifyEvent(raw []byte, now time.Time) (*Event, error) {
 	var body eventBody
 	raw, payload := SplitEvent(raw)
@@ -233,7 +250,8 @@ func (v *Verifier) VerifyEvent(raw []byte, now time.Time) (*Event, error) {
 	return e, nil
 }
 
-// EventIssued reads when an event was signed, by the clock of its client. Nothing of it is verified.
+// EventIssued returns the time at which an event was signed, by the client's clock. It does not verify the
+// event.
 func EventIssued(raw []byte) (time.Time, error) {
 	var body eventBody
 	raw, _ = SplitEvent(raw)
@@ -243,8 +261,7 @@ func EventIssued(raw []byte) (time.Time, error) {
 	return fromMillis(body.Issued), nil
 }
 
-// EventID reads the id of an event that its own client has signed, as people have it.
-// Nothing of it is verified.
+// EventID returns the id of a signed event in hexadecimal. It does not verify the event.
 func EventID(raw []byte) (string, error) {
 	var body eventBody
 	raw, _ = SplitEvent(raw)

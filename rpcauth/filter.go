@@ -12,31 +12,28 @@ import (
 	"unicode/utf8"
 )
 
-// Limits of filters by tag. With them a receiver spends at most 8 x 1,000
-// steps on each of the 255 bytes that a tag may have: some milliseconds,
-// whatever a client asks for.
+// Limits of tag filters. A receiver spends at most 8 x 1,000 steps on each of the 255 bytes of a tag value.
+// So no client can make it work for more than a few milliseconds.
 const (
 	MaxTagFilters = 8
-	MaxTagFilter  = 64  // bytes of a tag's name, as nodes have it
-	MaxTagExpr    = 128 // bytes of an expression
+	MaxTagFilter  = 64  // maximum bytes of a tag name, as on nodes
+	MaxTagExpr    = 128 // maximum bytes of an expression
 )
 
-// maxSteps is how many steps an expression may have when it is compiled. RE2 takes
-// time in proportion to them and to the text, and a repetition such as x{1000} makes
-// many of few bytes: 250 bytes can stand for 250,000 steps, which are some seconds for
-// each value of a tag.
+// maxSteps is the maximum number of instructions in a compiled expression. RE2 takes time proportional to the
+// instructions and the text. With repetitions such as x{1000}, 250 bytes can compile to 250,000 instructions,
+// which take seconds for each tag value.
 const maxSteps = 1000
 
-// TagFilter selects nodes by one of their tags: those whose value the whole of
-// Expr matches, in the syntax of RE2. A node without the tag is one whose value
-// is empty, as in Serf.
+// TagFilter selects the nodes on which the whole value of Tag matches the RE2 expression Expr. As in Serf, a
+// missing tag counts as an empty value.
 type TagFilter struct {
 	Tag  string `cbor:"1,keyasint"`
 	Expr string `cbor:"2,keyasint,omitempty"`
 }
 
-// ParseTagFilter reads TAG=EXPR, as a command's flag has it, and refuses what no
-// node would take.
+// ParseTagFilter parses a flag value of the form TAG=EXPR. It returns an error if nodes would reject the
+// filter.
 func ParseTagFilter(text string) (TagFilter, error) {
 	tag, expr, found := strings.Cut(text, "=")
 	if !found {
@@ -52,7 +49,7 @@ func ParseTagFilter(text string) (TagFilter, error) {
 	return f, nil
 }
 
-// sortTagFilters puts filters into the order in which they are signed, each once.
+// sortTagFilters returns a copy of filters in the canonical order for signing, without duplicates.
 func sortTagFilters(filters []TagFilter) []TagFilter {
 	filters = slices.Clone(filters)
 	slices.SortFunc(filters, TagFilter.compare)
@@ -63,8 +60,8 @@ func (f TagFilter) compare(other TagFilter) int {
 	return cmp.Or(strings.Compare(f.Tag, other.Tag), strings.Compare(f.Expr, other.Expr))
 }
 
-// checkTagFilters checks the form of a list. It compiles nothing: what is read from
-// the network is compiled when its signature has been checked.
+// checkTagFilters checks the number, sizes and order of filters. It does not compile them, because
+// expressions from the network are compiled only after the signature is verified.
 func checkTagFilters(filters []TagFilter) error {
 	if len(filters) > MaxTagFilters {
 		return fmt.Errorf("%d filters by tag: %d is the most", len(filters), MaxTagFilters)
@@ -96,7 +93,7 @@ func plainText(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
-// tagMatcher is a list of filters that are ready to be asked.
+// tagMatcher is a list of compiled tag filters.
 type tagMatcher []compiledFilter
 
 type compiledFilter struct {
@@ -104,7 +101,7 @@ type compiledFilter struct {
 	expr *regexp.Regexp
 }
 
-// compileTagFilters compiles a list whose form was checked.
+// compileTagFilters compiles the expressions of filters.
 func compileTagFilters(filters []TagFilter) (tagMatcher, error) {
 	var m tagMatcher
 	for _, f := range filters {
@@ -125,9 +122,8 @@ func (f TagFilter) compile() (*regexp.Regexp, error) {
 	return compiled, nil
 }
 
-// anchored compiles an expression that must match from end to end. It is parsed by
-// itself first, so that nothing in it, such as a parenthesis or an open \Q, gets at the
-// anchors.
+// compileAnchored compiles an expression that must match a whole string. It first parses the expression
+// alone, so that a stray parenthesis or an open \Q cannot affect the anchors.
 func anchored(expression string) (*regexp.Regexp, error) {
 	parsed, err := syntax.Parse(expression, syntax.Perl)
 	if err != nil {
@@ -147,7 +143,7 @@ func anchored(expression string) (*regexp.Regexp, error) {
 	return regexp.Compile(whole)
 }
 
-// match reports whether every filter fits the tags. None fits all.
+// match reports whether tags match all filters. An empty list matches any tags.
 func (m tagMatcher) match(tags map[string]string) bool {
 	for _, f := range m {
 		if !f.expr.MatchString(tags[f.tag]) {
@@ -157,12 +153,12 @@ func (m tagMatcher) match(tags map[string]string) bool {
 	return true
 }
 
-// maxExpression bounds an expression for members, in bytes.
+// maxExpression is the maximum length in bytes of an expression for WholeMatch.
 const maxExpression = 256
 
-// WholeMatch compiles an expression by which members are chosen, at most 256 bytes and
-// 1,000 steps. It must match from end to end; an empty one matches everything. Errors
-// begin with what.
+// WholeMatch compiles an expression that selects members and must match a whole string. The limits are 256
+// bytes and 1,000 compiled instructions. An empty expression matches everything. Errors are prefixed with the
+// argument what.
 func WholeMatch(what, expression string) (*regexp.Regexp, error) {
 	if expression == "" {
 		expression = "(?s).*"

@@ -12,46 +12,48 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Rule is what a procedure asks for before its body is read.
+// Rule holds the requirements of a procedure, which the gate checks before the request body is read.
 type Rule struct {
-	// AnyOf names verbs of which the token must have one. Of a verb with a glob
-	// this is only the first sieve: when the procedure has read the name, it
-	// asks Token.Require.
+	// AnyOf lists verbs of which the token must have at least one. For a verb with a glob, the gate ignores
+	// the glob. The procedure must call Token.Require after it has read the name.
 	AnyOf []Verb
-	// Anyone lets every client call that has a valid token, whatever its grants, and also one
-	// whose keeper was revoked since: it is how that is renewed. AnyOf is empty then.
+	// Anyone admits every client with a valid token, regardless of its grants. It also admits a client whose
+	// issuing keeper was revoked, so that the client can renew. AnyOf must then be empty.
 	Anyone bool
-	// Mutates puts every call that is let in on record, not refusals alone.
+	// Mutates makes the gate audit allowed calls, too. Refusals are always audited.
 	Mutates bool
 }
 
-// RenewHeader is in the response to a client whose token was issued by a keeper that was revoked since.
-// It should have certificate and token renewed at once: other nodes may not know it.
+// RenewHeader is a response header that asks the client to renew its certificate and token now. The gate sets
+// it if Token.SignerRevoked is true, because other nodes may reject such a client.
 const RenewHeader = "Secgossip-Renew"
 
-// Gate stands in front of every RPC. It decides from the connection and the
-// headers alone; no byte of the body is read before the caller may call.
+// Gate is HTTP middleware that authenticates and authorizes every RPC. It uses only the connection and the
+// headers, so the body of a refused call is never read.
+//
+// An unauthenticated caller receives "unauthenticated" without a reason; the reason is in the audit record.
+// An authenticated caller that lacks a grant receives the name of the grant. The gate rate-limits callers
+// that fail, but not callers that have succeeded.
 type Gate struct {
 	config  GateConfig
 	limiter *limiter
 	proofs  *proofs
 }
 
-// GateConfig is what a gate needs. Only Refuse may be left out.
+// GateConfig configures a Gate. Only Refuse is optional.
 type GateConfig struct {
 	Verifier *Verifier
-	Rules    map[string]Rule // by procedure, the path "/package.Service/Method"
+	Rules    map[string]Rule // keyed by procedure path, "/package.Service/Method"
 	Now      func() time.Time
-	// Audit is called once for each refusal and once for each call that changes
-	// something, before it runs. Callers turned away unread have one record a
-	// second between them, which counts the others.
+	// Audit is called for each refusal, and before each allowed call whose rule has Mutates. Rate-limited
+	// calls produce at most one record per second, which counts the skipped calls.
 	Audit func(AuditRecord)
-	// Refuse writes a refusal in the protocol that the caller speaks. Without it
-	// every refusal is Connect's unary one: a status and a JSON object.
+	// Refuse writes a refusal in the caller's RPC protocol. If it is nil, the gate writes a Connect unary
+	// error: an HTTP status and a JSON object.
 	Refuse func(w http.ResponseWriter, r *http.Request, verdict Verdict, message string)
 }
 
-// NewGate returns a gate. The error names everything that config lacks.
+// NewGate returns a gate. The error lists all problems of config.
 func NewGate(config GateConfig) (*Gate, error) {
 	var missing []error
 	if config.Verifier == nil {
@@ -77,8 +79,7 @@ func NewGate(config GateConfig) (*Gate, error) {
 	return &Gate{config: config, limiter: newLimiter(), proofs: newProofs()}, nil
 }
 
-// Wrap returns a handler that lets through to next those who may call, with
-// their Principal in the request's context.
+// Wrap returns a handler that passes authorized requests to next, with the Principal in the request context.
 func (g *Gate) Wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		d := g.decide(r)
@@ -98,7 +99,7 @@ func (g *Gate) Wrap(next http.Handler) http.Handler {
 
 type decision struct {
 	principal *Principal
-	message   string // what a refused caller is told
+	message   string // error text for a refused caller
 	record    AuditRecord
 	onRecord  bool
 }
@@ -109,8 +110,8 @@ func (g *Gate) decide(r *http.Request) decision {
 	refuse := func(verdict Verdict, message string, reason error) {
 		d.record.Verdict, d.message, d.record.Reason = verdict, message, reason.Error()
 	}
-	// A path that is written with escapes is none of ours: two spellings of a
-	// procedure could mean one to the gate and another behind it.
+	// A path with escapes never matches a procedure, because the gate and the next handler could decode it
+	// differently.
 	rule, exists := g.config.Rules[r.URL.Path]
 	exists = exists && r.URL.RawPath == ""
 	if exists {
@@ -160,7 +161,8 @@ var (
 	errNoProcedure = errors.New("no such procedure")
 )
 
-// needed writes verbs as grants for a message: with GLOB where there is one.
+// grantsOfVerbs converts verbs to grants for an error message. A verb that takes a glob gets the placeholder
+// GLOB.
 func needed(verbs []Verb) []Grant {
 	var out []Grant
 	for _, verb := range verbs {
@@ -172,7 +174,7 @@ func needed(verbs []Verb) []Grant {
 	return out
 }
 
-// refuseUnary writes Connect's unary error.
+// refuseUnary writes a refusal as a Connect unary error.
 func refuseUnary(w http.ResponseWriter, _ *http.Request, verdict Verdict, message string) {
 	status := http.StatusUnauthorized
 	switch verdict {
@@ -192,5 +194,5 @@ func refuseUnary(w http.ResponseWriter, _ *http.Request, verdict Verdict, messag
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	w.Write(body) // the caller may be gone; there is nobody else to tell
+	w.Write(body) // an error only means that the caller has disconnected
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// checkGlob refuses globs that fit nothing or that say one thing in two ways.
+// checkGlob returns an error if glob is empty, contains "**", or contains a character that no name can have.
 func checkGlob(glob string) error {
 	if glob == "" {
 		return fmt.Errorf("no name after the colon; %q stands for all", "*")
@@ -22,17 +22,15 @@ func checkGlob(glob string) error {
 	return nil
 }
 
-// globCovers reports whether glob fits all that text fits, text being a name or
-// another glob. It runs in time len(glob) * len(text) and needs no memory.
+// globCovers reports whether glob matches every name that text matches. text is a name or another glob. It
+// takes time len(glob) * len(text) and does not allocate.
 //
-// One matcher serves both because the two wildcards are no characters of names:
-// read as a name, a glob's own `*` and `?` can only be met by a wildcard. `*`
-// meets any run of either. `?` meets any one character but `*`, which stands
-// for many. So whatever text fits, glob fits too. The rule is sound, not
-// complete: `*?` does not cover `?*`, though both fit the same names.
+// One matcher handles both cases, because names never contain wildcards. So only a wildcard in glob can match
+// a wildcard in text. `*` matches any sequence. `?` matches any single character except `*`, which stands for
+// many. The test is sound but not complete: `*?` does not cover `?*`, although both match the same names.
 func globCovers(glob, text string) bool {
 	g, t := 0, 0
-	star, resume := -1, 0 // the last `*` seen, and where in text it gave up
+	star, resume := -1, 0 // last `*` in glob, and the end of its match in text
 	for t < len(text) {
 		switch {
 		case g < len(glob) && glob[g] == '*':
@@ -41,7 +39,7 @@ func globCovers(glob, text string) bool {
 		case g < len(glob) && (glob[g] == text[t] || glob[g] == '?' && text[t] != '*'):
 			g++
 			t++
-		case star >= 0: // let that `*` take one character more
+		case star >= 0: // backtrack: the last `*` consumes one more character
 			resume++
 			g, t = star+1, resume
 		default:

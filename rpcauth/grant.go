@@ -7,32 +7,30 @@ import (
 	"strings"
 )
 
-// Verb is what a grant allows. The verbs that end in a colon take a glob over
-// names; the others stand alone.
+// Verb is the action that a grant allows. A verb that ends in a colon is followed by a glob over names.
 type Verb string
 
-// Every verb there is. README and manual print this list; an unknown verb is
-// refused, so that a new verb never means anything to an agent that predates it.
+// All verbs. The README and the manual repeat this list. An agent rejects an unknown verb, so that an older
+// agent never misinterprets a new verb.
 const (
-	MembersRead Verb = "members:read" // list members, read an agent's figures
+	MembersRead Verb = "members:read" // list members, read an agent's statistics
 	Monitor     Verb = "monitor"      // follow events and logs
-	FireEvent   Verb = "event:"       // fire events whose name fits the glob
-	AskQuery    Verb = "query:"       // ask queries whose name fits the glob
-	AnswerQuery Verb = "answer:"      // answer, for a node, queries whose name fits the glob
-	KeysRead    Verb = "keys:read"    // list epochs, never keys
+	FireEvent   Verb = "event:"       // fire events whose name matches the glob
+	AskQuery    Verb = "query:"       // send queries whose name matches the glob
+	AnswerQuery Verb = "answer:"      // answer matching queries on behalf of a node
+	KeysRead    Verb = "keys:read"    // list epochs (gossip key generations), never the keys
 	KeysRotate  Verb = "keys:rotate"  // start, use and remove epochs
 	NodeTags    Verb = "node:tags"    // change an agent's tags
 	NodeJoin    Verb = "node:join"    // make an agent join addresses
 	NodeLeave   Verb = "node:leave"   // make an agent leave and stop
 	NodeEvict   Verb = "node:evict"   // evict, ban and unban members
-	TokenMint   Verb = "token:mint"   // invite clients with no more rights
-	EnrollMint  Verb = "enroll:mint"  // the same, and new nodes
-	Admin       Verb = "admin"        // all of the above
+	TokenMint   Verb = "token:mint"   // invite clients with at most the same grants
+	EnrollMint  Verb = "enroll:mint"  // invite nodes, and clients as with TokenMint
+	Admin       Verb = "admin"        // all other verbs
 )
 
-// Limits of grants. 64 grants are more than there are verbs, and a person can
-// still read them; 80 bytes hold the longest verb and a glob over the longest
-// event name.
+// Limits of grants. 64 grants per token are more than the number of verbs, and a person can still read them.
+// 80 bytes per grant hold the longest verb and a glob as long as the longest event name.
 const (
 	MaxGrants    = 64
 	maxGrantSize = 80
@@ -44,17 +42,16 @@ var plainVerbs = []Verb{
 	NodeEvict, TokenMint, EnrollMint, Admin,
 }
 
-// globVerbs are the verbs that take one.
+// globVerbs are the verbs that take a glob.
 var globVerbs = []Verb{FireEvent, AskQuery, AnswerQuery}
 
-// Grant is one permission as a token carries it: a verb, followed by a glob if
-// the verb takes one. In a glob `*` stands for any run of characters, the empty
-// one too, and `?` for exactly one. Values come from ParseGrant, EventGrant or
-// a verb that stands alone.
+// Grant is one permission in a token: a verb, followed by a glob if the verb takes a glob. Examples are
+// `monitor`, `event:deploy` and `event:deploy-*`. In a glob, `*` matches zero or more characters and `?`
+// matches exactly one. Get a Grant from ParseGrant or EventGrant, or convert a Verb that takes no glob.
 type Grant string
 
-// ParseGrant reads one grant. It accepts one spelling of each and normalises
-// nothing, so that the grant an operator typed is the grant that is signed.
+// ParseGrant parses one grant. It does not normalize the text, so that the token holds exactly the grant that
+// the operator typed.
 func ParseGrant(text string) (Grant, error) {
 	if len(text) > maxGrantSize {
 		return "", fmt.Errorf("grant of %d bytes: %d is the most", len(text), maxGrantSize)
@@ -73,8 +70,8 @@ func ParseGrant(text string) (Grant, error) {
 	return "", fmt.Errorf("unknown grant %q; the grants are %s", text, grantList())
 }
 
-// ParseGrants reads a whole list, as a command's flags give it, and returns it
-// in the order in which it is signed: sorted, each once.
+// ParseGrants parses a list of grants and returns them in the canonical order for signing: sorted and without
+// duplicates.
 func ParseGrants[T ~string](texts []T) ([]Grant, error) {
 	grants := make([]Grant, 0, len(texts))
 	for _, text := range texts {
@@ -95,7 +92,7 @@ func ParseGrants[T ~string](texts []T) ([]Grant, error) {
 	return grants, nil
 }
 
-// checkGrants refuses a list that ParseGrants would not have returned.
+// checkGrants returns an error unless grants is a possible result of ParseGrants.
 func checkGrants(grants []Grant) error {
 	if len(grants) == 0 || len(grants) > MaxGrants {
 		return fmt.Errorf("%d grants", len(grants))
@@ -111,18 +108,18 @@ func checkGrants(grants []Grant) error {
 	return nil
 }
 
-// EventGrant is the grant that firing the named event needs.
+// EventGrant returns the grant that is required to fire the named event.
 func EventGrant(name string) Grant { return Grant(FireEvent) + Grant(name) }
 
-// QueryGrant is the grant that asking the named query needs.
+// QueryGrant returns the grant that is required to send the named query.
 func QueryGrant(name string) Grant { return Grant(AskQuery) + Grant(name) }
 
-// AnswerGrant is the grant that answering the named query in a node's name needs. It is not
-// QueryGrant: a client that may ask could then answer in the place of the host, and be
-// believed by the others who ask. Nor is it Monitor, which only reads.
+// AnswerGrant returns the grant that is required to answer the named query on behalf of a node. QueryGrant is
+// not enough, because a client that may only ask could then give false answers to other clients. Monitor is
+// not enough, because it is read-only.
 func AnswerGrant(name string) Grant { return Grant(AnswerQuery) + Grant(name) }
 
-// Verb is the grant's verb, the empty one if the grant is not from ParseGrant.
+// Verb returns the verb of the grant, or "" if the verb is unknown.
 func (g Grant) Verb() Verb {
 	for _, verb := range globVerbs {
 		if strings.HasPrefix(string(g), string(verb)) {
@@ -135,8 +132,8 @@ func (g Grant) Verb() Verb {
 	return ""
 }
 
-// Allows reports whether g covers need. A need may itself hold a glob: it is
-// covered only when every name it fits is sure to fit g as well.
+// Allows reports whether g covers need. If need contains a glob, g must match every name that the glob
+// matches.
 func (g Grant) Allows(need Grant) bool {
 	verb := need.Verb()
 	switch {
@@ -152,24 +149,23 @@ func (g Grant) Allows(need Grant) bool {
 	return globCovers(string(g[len(verb):]), string(need[len(verb):]))
 }
 
-// Narrower reports whether every grant in child is allowed by one grant in
-// parent. A child that two parents allow only together is refused: no list of
-// grants can be widened by a rule that is simple enough to be read.
+// Narrower reports whether each grant in child is covered by a single grant in parent. A grant that only two
+// parent grants cover together does not pass, which keeps the rule simple enough to review.
 func Narrower(child, parent []Grant) bool {
 	return !slices.ContainsFunc(child, func(c Grant) bool { return !allowed(parent, c) })
 }
 
-// allowed reports whether any of grants covers need.
+// anyAllows reports whether any of grants covers need.
 func allowed(grants []Grant, need Grant) bool {
 	return slices.ContainsFunc(grants, func(g Grant) bool { return g.Allows(need) })
 }
 
-// allowedVerb reports whether any of grants is for the verb, whatever its glob.
+// hasVerb reports whether grants contains Admin or a grant with this verb, regardless of the glob.
 func allowedVerb(grants []Grant, verb Verb) bool {
 	return slices.ContainsFunc(grants, func(g Grant) bool { return g == Grant(Admin) || g.Verb() == verb })
 }
 
-// grantList names every grant for an error text.
+// grantList returns the list of all grants for an error message.
 func grantList() string {
 	var names []string
 	for _, verb := range plainVerbs {

@@ -14,47 +14,50 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// invitationLabel is what an invitation's signature is for.
+// invitationLabel is the domain separation label of invitation signatures.
 const invitationLabel = "secgossip/1 invite"
 
-// Invitation is a verified invitation: what a client has a keeper issue to the host that
-// proves it. The client keeps the secret of which the three keys are made.
+// Invitation is a verified invitation: a client's signed request that a keeper issue an identity to a new
+// host or client. The three keys are derived from a secret. The keeper never receives that secret, and the
+// enrolling host proves that it has the secret.
 type Invitation struct {
 	Kind   pki.Kind
-	Name   pki.Name      // empty if it is for several hosts
-	Grants []Grant       // of a client
-	Life   time.Duration // of the certificate; 0: as usual
-	Ends   time.Time     // it can be used until then
+	Name   pki.Name      // empty in an invitation for several hosts
+	Grants []Grant       // grants of an invited client
+	Life   time.Duration // lifetime of the certificate; 0 means the default
+	Ends   time.Time     // expiry of the invitation
 
-	Knock  [32]byte          // by which the keeper recognises the host's first bytes
-	Keeper [32]byte          // by which the keeper proves itself
-	Host   ed25519.PublicKey // by which the host does
+	Knock  [32]byte          // authenticates the connection preamble of the host
+	Keeper [32]byte          // key with which the keeper authenticates itself to the host
+	Host   ed25519.PublicKey // verifies the proof of the host
 
-	// Of an invitation for several hosts. Each chooses a name that fits the glob Names.
-	Hosts int // 0: it is for one, called Name
+	// Hosts and Names describe an invitation for several hosts. Each host chooses a name that matches the
+	// glob Names.
+	Hosts int // maximum number of hosts; 0 means one host called Name
 	Names string
 
-	Token *Token // who invites; shared, do not change it
+	Token *Token // token of the inviting client; shared, do not modify
 }
 
-// MaxHosts is how many hosts one invitation can serve. The keeper remembers the key of each.
+// MaxHosts is the maximum number of hosts for one invitation. The keeper stores the key of each host.
 const MaxHosts = 1000
 
-// InvitationLife is how long an invitation can be used, unless the client says otherwise.
+// InvitationLife is the default time until an invitation expires.
 const InvitationLife = 10 * time.Minute
 
-// MayReplace reports whether a host with the invitation may take the place of one that is away. Threat N21: a line that
-// lasts leaks more easily, so it adds hosts and replaces none.
+// MayReplace reports whether the invited host may replace an absent member of the same name. The inviting
+// client needs NodeEvict. Threat N21: a long-lived or shared invitation leaks more easily, so it can only add
+// hosts.
 func (i *Invitation) MayReplace(now time.Time) bool {
 	lasts := i.Hosts > 0 || i.Ends.After(now.Add(InvitationLife+pki.Tolerance))
 	return !lasts && i.Token.Require(Grant(NodeEvict)) == nil
 }
 
-// Fits reports whether an invitation for several hosts serves one of this name.
+// Fits reports whether name matches the glob of an invitation for several hosts.
 func (i *Invitation) Fits(name pki.Name) bool { return globCovers(i.Names, string(name)) }
 
-// InvitationName is the name by which a keeper revokes the invitation with this host key: as if it were a client of its
-// own.
+// InvitationName returns the pseudo client name under which a keeper revokes the invitation with this host
+// key.
 func InvitationName(host ed25519.PublicKey) pki.Name {
 	digest := sha256.Sum256(host)
 	return pki.Name(invitationPrefix + hex.EncodeToString(digest[:6]))
@@ -62,7 +65,7 @@ func InvitationName(host ed25519.PublicKey) pki.Name {
 
 const invitationPrefix = "invitation."
 
-// IsInvitation reports whether a name is that of an invitation.
+// IsInvitation reports whether name has the prefix of the names that InvitationName returns.
 func IsInvitation(name string) bool { return strings.HasPrefix(name, invitationPrefix) }
 
 type invitationBody struct {
@@ -79,7 +82,7 @@ type invitationBody struct {
 	Names  string   `cbor:"11,keyasint,omitempty"`
 }
 
-// SignInvitation signs an invitation with the client's key. Its Token is not looked at.
+// SignInvitation signs an invitation with the client's key. It ignores i.Token.
 func SignInvitation(key crypto.Signer, rawToken []byte, cluster pki.ClusterID, i Invitation) ([]byte, error) {
 	if err := checkBound(key, rawToken); err != nil {
 		return nil, err
@@ -95,9 +98,9 @@ func SignInvitation(key crypto.Signer, rawToken []byte, cluster pki.ClusterID, i
 	return cose.SignBody(key, cose.Context(invitationLabel, cluster), body)
 }
 
-// VerifyInvitation returns the invitation in raw if a client of this cluster signed it, may
-// invite, and it can still be used at now. EnrollMint is for nodes and clients, TokenMint for
-// clients. A client invites nobody who may do more than itself. Errors: as VerifyEvent.
+// VerifyInvitation returns the invitation in raw if a client of this cluster signed it, may invite, and the
+// invitation has not expired. EnrollMint allows inviting nodes and clients, TokenMint only clients. The
+// inviting client must itself have every grant in the invitation. The errors are those of VerifyEvent.
 func (v *Verifier) VerifyInvitation(raw []byte, now time.Time) (*Invitation, error) {
 	if len(raw) > MaxEventSize {
 		return nil, fmt.Errorf("invitation of %d bytes: %w", len(raw), ErrMalformed)
@@ -134,7 +137,7 @@ func (v *Verifier) VerifyInvitation(raw []byte, now time.Time) (*Invitation, err
 	}, nil
 }
 
-// check refuses what SignInvitation would not have written.
+// check returns an error if the body is malformed.
 func (b *invitationBody) check() error {
 	if err := b.checkSharedNames(); err != nil {
 		return err
@@ -157,7 +160,8 @@ func (b *invitationBody) check() error {
 	return fmt.Errorf("unknown %s", pki.Kind(b.Kind))
 }
 
-// checkSharedNames refuses clients that share an invitation: only plain nodes do.
+// checkSharedNames checks that the invitation is either for one name, or for several nodes with a glob.
+// Clients cannot share an invitation.
 func (b *invitationBody) checkSharedNames() error {
 	if b.Hosts == 0 && b.Names == "" {
 		_, err := pki.ParseName(b.Name)

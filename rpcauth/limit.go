@@ -10,65 +10,64 @@ import (
 	"github.com/secgossip/secgossip/internal/slots"
 )
 
-// Threat K08: how many refused attempts are looked at, the rest being turned
-// away unread. Only failures count.
+// Threat K08: these constants limit the failed attempts that the gate checks. Further attempts are refused
+// without a check. Successful calls do not count.
 const (
-	sourceRate  = 1 // a second, from one source
+	sourceRate  = 1 // failures per second from one source
 	sourceBurst = 10
 
-	// In any minute at most 1,200 from all sources together, 20 a second: the
-	// burst, and 1,180 after it.
+	// All sources together get at most 1,200 failures in any minute: a burst of 20, and 1,180 after the
+	// burst.
 	totalBurst = 20
 	totalRate  = (1200.0 - totalBurst) / 60
 
-	// Callers whose keeper was revoked have failed at nothing. After that, all clients of a keeper
-	// want to be renewed at the same time, maybe from one address. Beyond so many at once, and
-	// totalRate after that, they count as failures: a thief of the keeper's key can make any
-	// number of them.
+	// signerRevokedBurst is a separate allowance for callers whose only fault is that their keeper was
+	// revoked. All clients of that keeper renew at the same time, possibly from one address. The allowance
+	// refills at totalRate. Further calls count as failures, because an attacker who has the keeper's key can
+	// create any number of such clients.
 	outdatedBurst = 1000
 
-	// A source is forgotten once it has all its attempts back, 10 seconds after
-	// its last failure. At 20 failures a second that leaves about 220 sources;
-	// an entry has 150 bytes.
+	// maxSources is the maximum number of tracked sources, of 150 bytes each. A source can be removed when
+	// its bucket is full again, at most 10 seconds after its last failure. At 20 failures per second, about
+	// 220 sources remain.
 	maxSources = 1024
 
-	// Callers who have standing, in each of two generations. The key has 32
-	// bytes. More clients than this at once share the strangers' attempts.
+	// maxExempt is the number of exempt callers in each of the two generations of the cache. Further clients
+	// share the rate limit of unauthenticated callers.
 	maxStanding = 1024
 )
 
-// callerKey is the raw Ed25519 key of the certificate that a caller presented.
-// TLS has seen that the caller holds it; nothing else about it is known.
+// callerKey is the raw Ed25519 key in the certificate of a caller. TLS has proven that the caller has the
+// private key. The certificate is not verified yet.
 type callerKey [32]byte
 
-// checked is what the check of a caller has found.
+// checkResult is the result of authenticating a caller.
 type checked int
 
 const (
 	failed   checked = iota
-	outdated         // only the keeper that had let the caller in was revoked
+	outdated         // valid, except that the issuing keeper was revoked
 	passed
 )
 
-// limiter slows down those who fail and nobody else.
+// limiter rate-limits callers that fail authentication.
 //
-// A caller who was let in has standing from then on: it is heard even when its
-// source, or all sources together, have used up their attempts. So a flood of
-// bad tokens locks out no client that works, be it behind the same address.
-// Standing is lost at the first failure.
+// A caller that has authenticated is exempt until its next failure. Its calls are checked even if its source,
+// or all sources together, have used up their attempts. So a flood of bad tokens does not lock out a working
+// client, even at the same address.
 type limiter struct {
-	// strangers is held while a caller without standing is checked. One at a
-	// time: otherwise many at once could all be heard on the last attempt left.
+	// checkMu serializes the checks of callers that are not exempt. Otherwise many concurrent callers could
+	// all use the last remaining attempt.
 	strangers sync.Mutex
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	total    *rate.Limiter
 	outdated *rate.Limiter
 	sources  map[netip.Prefix]*rate.Limiter
-	swept    time.Time // when sources was last rid of those with nothing to say
+	swept    time.Time // last removal of sources with a full bucket
 	standing slots.Memory[callerKey, struct{}]
-	notes    *rate.Limiter // audit records about callers turned away unread
-	skipped  uint64        // such callers since the last record
+	notes    *rate.Limiter // limits audit records about rate-limited calls
+	skipped  uint64        // rate-limited calls since the last audit record
 }
 
 func newLimiter() *limiter {
@@ -81,7 +80,8 @@ func newLimiter() *limiter {
 	}
 }
 
-// attemptCheck runs check and reports whether it did. Otherwise the caller must be refused unread.
+// attemptCheck runs check if the rate limit allows it, and reports whether check ran. If not, the call must
+// be refused.
 func (l *limiter) attemptCheck(now time.Time, source netip.Prefix, caller callerKey, check func() checked) bool {
 	if !l.hasStanding(caller) {
 		l.strangers.Lock()
@@ -110,7 +110,7 @@ func (l *limiter) mayTry(now time.Time, source netip.Prefix) bool {
 	return l.total.TokensAt(now) >= 1
 }
 
-// countResult takes note of a check's result.
+// countResult exempts a caller that passed the check, and charges a failure to its source and to the total.
 func (l *limiter) countResult(now time.Time, source netip.Prefix, caller callerKey, result checked) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -128,8 +128,8 @@ func (l *limiter) countResult(now time.Time, source netip.Prefix, caller callerK
 	}
 }
 
-// sourceLocked returns the source's attempts, nil if there is no room for them:
-// then the total alone counts.
+// sourceLocked returns the token bucket of a source, and creates the bucket if necessary. If the table is
+// full, it returns nil, and only the total limit applies.
 func (l *limiter) sourceLocked(now time.Time, source netip.Prefix) *rate.Limiter {
 	if s := l.sources[source]; s != nil {
 		return s
@@ -150,8 +150,8 @@ func (l *limiter) sourceLocked(now time.Time, source netip.Prefix) *rate.Limiter
 	return s
 }
 
-// noteUnread reports whether to record that a caller was refused unread, once a second, and how
-// many were passed over since the last record.
+// shouldAuditThrottled reports whether to write an audit record for a rate-limited call, which is true once
+// per second. It also returns the number of calls skipped since the last record.
 func (l *limiter) noteUnread(now time.Time) (skipped uint64, record bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -163,8 +163,8 @@ func (l *limiter) noteUnread(now time.Time) (skipped uint64, record bool) {
 	return skipped, true
 }
 
-// sourceOf is the source of a request. An address that does not read, as that of a
-// local socket, gives the zero prefix, which is a source like any other.
+// sourceOf returns the address prefix under which a request is rate-limited. Addresses that do not parse,
+// such as those of Unix sockets, share the zero prefix.
 func sourceOf(remote string) netip.Prefix {
 	addr, err := netip.ParseAddrPort(remote)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 // ErrUnknownList is returned if a client was issued under a trust list that this host lacks.
 var ErrUnknownList = errors.New("this host has not received the latest trust list yet")
 
-// markAt is the position of the mark in the id of a token. The complement of the mark follows it. So a host without the
-// trust list can distinguish a mark from the random bytes of other ids. Protocol 3.13.
+// markOffset is the position of the trust list mark in a token id. The complement of the mark follows, so
+// that a host without the trust list can distinguish a mark from random bytes. Protocol 3.13.
 const markAt = 4
 
 // setMark writes the mark of a trust list into the id of a new token. Without a list the id stays random.

@@ -6,20 +6,22 @@ import (
 	"strings"
 )
 
-// MaxEventName is the longest name of an event or a query, in bytes.
+// MaxEventName is the maximum length of an event or query name in bytes.
 const MaxEventName = 64
 
-// CheckEventName says whether name can be an event's or a query's: 1 to 64 of
-// A-Z a-z 0-9 . _ - : @, the first a letter or a digit.
+// CheckEventName returns an error unless name is a valid event name: 1 to 64 of A-Z a-z 0-9 . _ - : @,
+// beginning with a letter or a digit.
 //
-// That is narrower than Serf, and each exclusion has its reason. Letters beyond
-// ASCII: two names that look alike, or one name in two normal forms, must not
-// pass for each other in a grant. Control and bidi characters, spaces: names
-// are printed and logged. `*` and `?`: a name must never be a glob. `,` and `=`:
-// they part a handler's filters. `/` and a leading `.`: routers look handlers up
-// by name in a directory. A leading `_`: kept for names of our own.
+// Serf allows more characters. They are excluded for these reasons:
 //
-// Agents before protocol 1.8 refuse `:` and `@` too: see HasPunctuation.
+//	non-ASCII letters       look-alike names and normal forms could be confused in a grant
+//	control, bidi, space    names are printed and logged
+//	* and ?                 a name must never be a glob
+//	, and =                 they separate the filters of a handler
+//	/ and a leading .       routers look up handlers by name in a directory
+//	a leading _             reserved for built-in names
+//
+// Agents before protocol 1.8 also reject `:` and `@`. See HasPunctuation.
 func CheckEventName(name string) error { return checkEventName("event", name) }
 
 func checkEventName(word, name string) error {
@@ -42,36 +44,36 @@ func isNameByte(c byte) bool {
 		strings.IndexByte(punctuation, c) >= 0
 }
 
-// punctuation are what names have since protocol 1.8.
+// punctuation holds the characters that are allowed in names only since protocol 1.8.
 const punctuation = ":@"
 
-// HasPunctuation reports whether a name, or a grant of the token that comes with it, holds ':' or '@'. Agents before
-// protocol 1.8 refuse the event or query.
+// HasPunctuation reports whether name or a glob in the token contains ':' or '@'. Agents before protocol 1.8
+// reject such an event or query.
 func HasPunctuation(name string, token *Token) bool {
 	return strings.ContainsAny(name, punctuation) || slices.ContainsFunc(token.Grants, func(g Grant) bool {
 		return strings.ContainsAny(strings.TrimPrefix(string(g), string(g.Verb())), punctuation)
 	})
 }
 
-// The queries of our own. No handler sees them.
+// Built-in queries. The agent answers them itself and runs no handler.
 const (
-	// PingQuery is acknowledged by every node that it is for, and that is all.
+	// PingQuery only asks each target node for an acknowledgement.
 	PingQuery = "_ping"
-	// OutcomeQuery asks what handlers have done for some events. Its payload is their ids.
+	// OutcomeQuery asks for the results of the handlers of events. The payload holds the event ids.
 	OutcomeQuery = "_outcome"
-	// WitnessQuery asks how far the audit log of a node was, as others have heard. Its payload is the
-	// name of the node.
+	// WitnessQuery asks members for the latest position of a node's audit log that they have received. The
+	// payload is the name of that node.
 	WitnessQuery = "_witness"
-	// RootQuery asks how far a node is with the root that takes the place of another. It has no payload.
+	// RootQuery asks for the progress of a node in the replacement of the root key. It has no payload.
 	RootQuery = "_root"
-	// RunsQuery asks for the latest runs of handlers, with what they wrote. Its payload is a ListRunsRequest of the
-	// RPC, and the answer a ListRunsResponse.
+	// RunsQuery asks for the latest handler runs and their output. The payload is a ListRunsRequest of the
+	// RPC API, and the answer is a ListRunsResponse.
 	RunsQuery = "_runs"
 )
 
 var ownQueries = []string{PingQuery, OutcomeQuery, WitnessQuery, RootQuery, RunsQuery}
 
-// CheckQueryName is CheckEventName for a query, whose name may also be one of our own.
+// CheckQueryName is like CheckEventName, but also accepts the names of built-in queries.
 func CheckQueryName(name string) error {
 	if slices.Contains(ownQueries, name) {
 		return nil

@@ -10,19 +10,18 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// proofLife is how long it counts that certificate and token of a caller were verified. Three
-// signatures then serve all calls of that time, which a program that fires events makes by the
-// thousand.
+// callerCacheLife is how long the gate reuses the verification of a certificate and token. It saves three
+// signature checks per call for programs that fire thousands of events per second.
 const proofLife = time.Second
 
-// maxProofs is how many proofs one generation remembers, of 1 KiB each.
+// maxCachedCallers is the number of callers in one generation of the cache. An entry has about 1 KiB.
 const maxProofs = 128
 
-// proofs remembers callers that were let in lately, by all that they had shown.
+// callerCache stores recently authenticated callers, keyed by the digest of their certificates and token.
 //
-// This is safe because a proof helps nobody but the caller whose key TLS has just seen, and
-// because only signatures are taken from it: see Principal.stillGood. What else can change is
-// whose signatures count, when a root is replaced, and that holds proofLife later.
+// An entry helps only a caller that has just proven its key in TLS. It replaces only the signature checks;
+// Principal.isStillValid repeats the other checks. The replacement of a root key takes effect up to
+// callerCacheLife late.
 type proofs struct {
 	mu    sync.Mutex
 	known slots.Memory[[sha256.Size]byte, proof]
@@ -37,17 +36,17 @@ func newProofs() *proofs {
 	return &proofs{known: slots.Memory[[sha256.Size]byte, proof]{Limit: maxProofs}}
 }
 
-// digestOfShown is the digest of what a caller shows: the certificates of its connection, and the token.
+// digestOfCaller returns the SHA-256 of the certificate chain and the token of a caller.
 func digestOfShown(certificates []*x509.Certificate, token []byte) [sha256.Size]byte {
 	h := sha256.New()
 	for _, certificate := range certificates {
-		h.Write(certificate.Raw) // DER, which says its own length
+		h.Write(certificate.Raw) // DER encodes its length, so no separator is needed
 	}
 	h.Write(token)
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
-// get returns who has shown this within proofLife, nil if nobody has.
+// get returns the caller that was verified with this digest within callerCacheLife, or nil.
 func (p *proofs) get(shown [sha256.Size]byte, now time.Time) *Principal {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -64,8 +63,8 @@ func (p *proofs) rememberProof(shown [sha256.Size]byte, principal *Principal, no
 	p.known.Put(shown, proof{principal, now})
 }
 
-// stillGood asks again what may have changed since certificate and token were verified: the
-// time, and whether either was revoked. A certificate does not outlive its signer's.
+// isStillValid repeats the expiry and revocation checks for a cached caller. The signer's expiry needs no
+// check, because a certificate never outlives its signer.
 func (p *Principal) stillGood(trust *pki.Trust, certificate *x509.Certificate, now time.Time) bool {
 	return pki.CheckTime(certificate.NotBefore, certificate.NotAfter, now) == nil &&
 		p.Token.checkTimes(now) == nil &&

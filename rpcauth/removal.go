@@ -11,24 +11,23 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// removalLabel is what a removal's signature is for.
+// removalLabel is the domain separation label of removal signatures.
 const removalLabel = "secgossip/1 removal"
 
-// RemovalLife is how long after it was signed nodes take a removal. What it says
-// holds for good, but of one life of one node only.
+// RemovalLife is how long nodes accept a removal after it was signed. An accepted removal is permanent, but
+// applies only to one run of one node.
 const RemovalLife = 5 * time.Minute
 
-// Removal is a verified removal: what a client says about a member that is gone. It
-// holds for records of the named node up to a sequence, under one key, so that it says
-// nothing about a later life of the node; and the node itself refutes it by a newer
-// record.
+// Removal is a verified force-leave: a client's signed statement that a member is gone. It applies to the
+// records of the named node with this key, up to Sequence. So it does not affect a later run of the node, and
+// a live node refutes it with a newer record.
 type Removal struct {
 	Node     pki.Name
 	Key      [32]byte // SHA-256 of the node's Ed25519 key
 	Sequence uint64
-	Prune    bool // forget it, and not only count it as left
+	Prune    bool // remove the member from the list instead of marking it as left
 	Issued   time.Time
-	Token    *Token // whose removal it is; shared, do not change it
+	Token    *Token // token of the sender; shared, do not modify
 }
 
 type removalBody struct {
@@ -40,7 +39,7 @@ type removalBody struct {
 	Token    []byte `cbor:"6,keyasint"`
 }
 
-// RemovalRequest says what a removal is to hold.
+// RemovalRequest holds the content of a removal to sign. The fields are as in Removal.
 type RemovalRequest struct {
 	Cluster  pki.ClusterID
 	Node     string
@@ -49,8 +48,7 @@ type RemovalRequest struct {
 	Prune    bool
 }
 
-// SignRemoval signs a removal with the client's key. It refuses what every node would
-// refuse by its form.
+// SignRemoval signs a removal with the client's key. It returns an error if the removal is malformed.
 func SignRemoval(key crypto.Signer, rawToken []byte, req RemovalRequest, now time.Time) ([]byte, error) {
 	if err := checkBound(key, rawToken); err != nil {
 		return nil, err
@@ -64,9 +62,9 @@ func SignRemoval(key crypto.Signer, rawToken []byte, req RemovalRequest, now tim
 	return cose.SignBody(key, cose.Context(removalLabel, req.Cluster), body)
 }
 
-// VerifyRemoval returns the removal in raw if a client of this cluster signed it, may
-// have members removed, and it is fresh at now. Whom it still says something about is
-// the caller's to ask. Errors: as VerifyEvent.
+// VerifyRemoval returns the removal in raw if a client of this cluster with the grant NodeLeave signed it
+// within RemovalLife. The caller must check whether the removal applies to the current record of the node.
+// The errors are those of VerifyEvent.
 func (v *Verifier) VerifyRemoval(raw []byte, now time.Time) (*Removal, error) {
 	m, body, err := parseRemoval(raw)
 	if err != nil {
@@ -91,7 +89,8 @@ func (v *Verifier) VerifyRemoval(raw []byte, now time.Time) (*Removal, error) {
 	}, nil
 }
 
-// RemovalTime reads when a removal was signed, by its client's clock. Nothing of it is verified.
+// RemovalTime returns the time at which a removal was signed, by the client's clock. It does not verify the
+// removal.
 func RemovalTime(raw []byte) (time.Time, error) {
 	_, body, err := parseRemoval(raw)
 	if err != nil {
@@ -113,7 +112,7 @@ func parseRemoval(raw []byte) (m cose.Message, body removalBody, err error) {
 	return m, body, err
 }
 
-// check refuses what SignRemoval would not have written.
+// check returns an error if the body is malformed.
 func (b *removalBody) check() error {
 	if _, err := pki.ParseName(b.Node); err != nil {
 		return err

@@ -11,37 +11,37 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// maxMillis is the end of the year 9999, as maxSeconds.
+// maxMillis is the end of the year 9999 in milliseconds since 1970.
 const maxMillis = maxSeconds * 1000
 
-// MaxLamportAhead is how far a Lamport time may be above the milliseconds at which what
-// has it was issued: by as much as clocks may be apart. Who signs the end of all numbers
-// would leave no time for those who come after.
+// MaxLamportAhead limits how far the Lamport time of a request may exceed its issue time in milliseconds. It
+// equals the allowed clock skew. Without a limit, one client could sign the largest number and leave no later
+// time for other clients.
 const MaxLamportAhead = uint64(pki.Tolerance / time.Millisecond)
 
-// LamportTime is the time for what is signed now and handed to a node whose clock of
-// such things shows seen: the client's own milliseconds, or what the node has seen. A node
-// that claims too much is followed as far as everybody takes it.
+// LamportTime returns the Lamport time for a request that is signed at now. seen is the Lamport clock of the
+// node that receives the request. The result is the larger of seen and now in milliseconds, but at most
+// MaxLamportAhead above now, so that all nodes accept it.
 func LamportTime(now time.Time, seen uint64) uint64 {
 	own := uint64(now.UnixMilli())
 	return max(own, min(seen, own+MaxLamportAhead))
 }
 
-// requestKind is one of the two things that a client signs for all hosts: an event
-// or a query. Each has a label of its own, so that neither passes for the other.
+// requestKind holds the limits and checks for one kind of signed request: events or queries. Each kind has
+// its own signature label, so that one kind is never accepted as the other.
 type requestKind struct {
-	word       string // "event"; begins every error
-	one        string // "an event"
-	label      string // what the signature is for
+	word       string // prefix of error messages, such as "event"
+	one        string // for error messages, such as "an event"
+	label      string // domain separation label of the signature
 	maxSize    int
 	maxPayload int
 	maxNodes   int
 	maxLife    time.Duration
 	checkName  func(string) error
-	checkGrant func(token *Token, name string) error // a *GrantError if the token does not permit it
+	checkGrant func(token *Token, name string) error // returns a *GrantError if the grant is missing
 }
 
-// requestBody is what both have in common, in their encoded form.
+// requestBody holds the encoded fields that events and queries have in common.
 type requestBody struct {
 	ID      []byte   `cbor:"1,keyasint"`
 	Name    string   `cbor:"2,keyasint"`
@@ -53,16 +53,16 @@ type requestBody struct {
 	Token   []byte   `cbor:"9,keyasint"`
 }
 
-// signedBody is a whole body: eventBody or queryBody.
+// signedBody is an eventBody or a queryBody.
 type signedBody interface {
 	common() *requestBody
-	// checkOwn checks what the kind has beyond the common part.
+	// checkSpecific validates the fields that are not in requestBody.
 	checkOwn() error
 }
 
 func (b *requestBody) common() *requestBody { return b }
 
-// newRequest fills in what both kinds have, in the one order that is signed.
+// newRequest returns a requestBody with a random id, and with the node names in canonical order.
 func newRequest(rawToken []byte, nodes []string, now, expires time.Time) requestBody {
 	nodes = slices.Clone(nodes)
 	slices.Sort(nodes)
@@ -75,8 +75,8 @@ func newRequest(rawToken []byte, nodes []string, now, expires time.Time) request
 	}
 }
 
-// signRequest signs a body with the client's key. It refuses what every node would refuse
-// by its form; grants and the token's own signature are the nodes' to judge.
+// signRequest signs a body with the client's key. It refuses a malformed body. The nodes check the grants and
+// the token.
 func (k *requestKind) signRequest(key crypto.Signer, cluster pki.ClusterID, body signedBody) ([]byte, error) {
 	if err := checkBound(key, body.common().Token); err != nil {
 		return nil, err
@@ -95,8 +95,8 @@ func (k *requestKind) signRequest(key crypto.Signer, cluster pki.ClusterID, body
 	return raw, nil
 }
 
-// verifySigned reads raw into body and returns the token of the client that signed it, if
-// one of this cluster did, may do so and it is still good at now.
+// verifySigned parses raw into body, verifies the signatures, the validity period and the grant, and returns
+// the token of the sender.
 func (v *Verifier) verifySigned(k *requestKind, context, raw []byte, body signedBody, now time.Time) (*Token, error) {
 	m, err := k.parseRequest(raw, body)
 	if err != nil {
@@ -110,14 +110,13 @@ func (v *Verifier) verifySigned(k *requestKind, context, raw []byte, body signed
 	if err := k.checkTimes(common, now); err != nil {
 		return nil, err
 	}
-	// An event or a query that the client's grants do not permit is refused here.
 	if err := k.checkGrant(token, common.Name); err != nil {
 		return nil, err
 	}
 	return token, nil
 }
 
-// parseRequest reads a request strictly. Nothing in it may be believed yet.
+// parseRequest parses and validates a request. It does not verify the signature.
 func (k *requestKind) parseRequest(raw []byte, body signedBody) (cose.Message, error) {
 	if len(raw) > k.maxSize {
 		return cose.Message{}, fmt.Errorf("%s of %d bytes: %w", k.word, len(raw), ErrMalformed)
@@ -132,7 +131,7 @@ func (k *requestKind) parseRequest(raw []byte, body signedBody) (cose.Message, e
 	return m, nil
 }
 
-// check refuses what sign would not have written.
+// check returns an error if the body is malformed or exceeds a limit.
 func (k *requestKind) check(body signedBody) error {
 	b := body.common()
 	if len(b.ID) != 16 {
@@ -167,8 +166,8 @@ func (k *requestKind) check(body signedBody) error {
 	return body.checkOwn()
 }
 
-// checkTimes allows for a client's clock that is ahead. One that is behind only
-// shortens the request's life: waking a host late is worse than not at all.
+// checkTimes returns an error unless the request is valid at now. It tolerates a client clock that is ahead.
+// A slow client clock shortens the lifetime, because running an event late is worse than not running it.
 func (k *requestKind) checkTimes(b *requestBody, now time.Time) error {
 	if issued := fromMillis(b.Issued); issued.After(now.Add(pki.Tolerance)) {
 		return fmt.Errorf("%s %q: issued at %s: %w", k.word, b.Name, issued.Format(time.RFC3339Nano), ErrNotYetValid)

@@ -15,8 +15,8 @@ import (
 // bytes for the payload. Then the event has only the digest and the size of its payload, and the client appends the
 // payload to the signed event. Protocol 3.11.
 
-// detachPayload replaces the payload of an event by its digest and size if only then the event fits into a packet. It
-// returns the payload that it has removed.
+// detachPayload replaces the payload of an event by its digest and size if that is necessary and sufficient
+// to fit a packet. It returns the removed payload.
 func (b *eventBody) detachPayload() []byte {
 	if len(b.Payload) == 0 || signedSize(b) <= maxBatchSize {
 		return nil

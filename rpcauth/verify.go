@@ -14,34 +14,35 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Verifier checks tokens, events and queries against what a node trusts. It is safe for
-// concurrent use.
+// Verifier verifies tokens and signed requests against the roots, issuers and revocations in a pki.Trust. It
+// is safe for concurrent use.
 type Verifier struct {
 	trust        *pki.Trust
 	tokenContext []byte
 	eventContext []byte
 	queryContext []byte
 
-	// A message and its key that stand in for a token without a known signer.
+	// decoy and decoyKey are verified instead of a token that is malformed or has an unknown signer, to take
+	// the same time.
 	decoy    cose.Message
 	decoyKey ed25519.PublicKey
 
 	mu    sync.Mutex
 	known slots.Memory[[sha256.Size]byte, knownToken]
 
-	checks atomic.Uint64 // signatures checked so far
+	checks atomic.Uint64 // number of signature checks so far
 }
 
-// knownToken is a token whose signature verified before, and by which key.
+// cachedToken is a token with a verified signature, together with the key that signed it.
 type knownToken struct {
 	token  *Token
 	signer cose.KeyID
 	key    ed25519.PublicKey
 }
 
-// knownTokens is how many tokens one generation remembers. A token is at most
-// 1.5 kB, so 2 x 256 of them are less than a megabyte, and a cluster has fewer
-// clients than that firing at once.
+// maxCachedTokens is the number of tokens in each of the two generations of the cache. A token has at most
+// 1.5 kB, so the cache needs less than a megabyte. Fewer clients than this usually fire events at the same
+// time.
 const knownTokens = 256
 
 // NewVerifier returns a verifier for the cluster of trust.
@@ -53,7 +54,7 @@ func NewVerifier(trust *pki.Trust) *Verifier {
 		queryContext: cose.Context(queryLabel, trust.Cluster()),
 		known:        slots.Memory[[sha256.Size]byte, knownToken]{Limit: knownTokens},
 	}
-	// The decoy's key is no secret: what it signs is never believed.
+	// The decoy key need not be secret, because the result of its check is ignored.
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	raw, err := cose.Sign(key, v.tokenContext, make([]byte, 200))
 	if err == nil {
@@ -66,13 +67,13 @@ func NewVerifier(trust *pki.Trust) *Verifier {
 	return v
 }
 
-// Cluster is the cluster whose tokens and events v verifies.
+// Cluster returns the id of the cluster whose tokens and requests v verifies.
 func (v *Verifier) Cluster() pki.ClusterID { return v.trust.Cluster() }
 
-// VerifyToken returns the token in raw if it is signed by this cluster's root or
-// an issuer and good at now. Errors: ErrMalformed, ErrUnknownSigner,
-// ErrSignature, ErrNotYetValid, ErrExpired, pki.ErrRevoked and, with the token, because all else holds,
-// pki.ErrSignerRevoked.
+// VerifyToken returns the token in raw if the root key or an issuer of this cluster signed it and it is valid
+// at now. The errors are ErrMalformed, ErrUnknownSigner, ErrSignature, ErrNotYetValid, ErrExpired,
+// pki.ErrRevoked and pki.ErrSignerRevoked. With pki.ErrSignerRevoked it also returns the token, because all
+// other checks have passed.
 func (v *Verifier) VerifyToken(raw []byte, now time.Time) (*Token, error) {
 	known, err := v.verifyTokenSignature(raw, now)
 	if err != nil {
@@ -102,8 +103,7 @@ func (v *Verifier) checkToken(t *Token, now time.Time) error {
 	return nil
 }
 
-// signerOf returns the token that came with a message, if the client it is bound to has
-// signed the message and the token is good at now.
+// signerOf verifies rawToken, and verifies that the client of the token signed m. It returns the token.
 func (v *Verifier) signerOf(m cose.Message, context, rawToken []byte, now time.Time) (*Token, error) {
 	known, err := v.knownTokenOrVerify(rawToken, now)
 	if err != nil {
@@ -117,11 +117,10 @@ func (v *Verifier) signerOf(m cose.Message, context, rawToken []byte, now time.T
 	return token, v.checkToken(token, now)
 }
 
-// verifyTokenSignature checks who signed a token, not when.
+// verifyTokenSignature parses a token and verifies its signature. It does not check expiry or revocation.
 //
-// Threat K07: it checks exactly one signature whatever raw holds, so that the
-// time of a refusal does not tell noise from a token of another cluster, nor
-// either from a token whose signature is wrong.
+// Threat K07: it checks exactly one signature for any input. So the response time does not distinguish random
+// bytes, a token of another cluster and a wrong signature.
 func (v *Verifier) verifyTokenSignature(raw []byte, now time.Time) (knownToken, error) {
 	m, token, err := parseToken(raw)
 	var key ed25519.PublicKey
@@ -144,10 +143,9 @@ func (v *Verifier) verifyTokenSignature(raw []byte, now time.Time) (knownToken, 
 	return knownToken{token, m.KeyID, key}, nil
 }
 
-// knownTokenOrVerify is verifyTokenSignature for a token that may come back
-// with many events: a burst costs one signature check an event, not two. Whether
-// its signer is trusted is asked anew each time. Not for the gate, where a
-// faster answer would say that the token's owner has been here.
+// cachedTokenOrVerify is verifyTokenSignature with a cache, so that a burst of events costs one signature
+// check per event instead of two. It checks each time that the signer is still trusted. The gate must not use
+// it, because a faster response would reveal that the token was used on this host.
 func (v *Verifier) knownTokenOrVerify(raw []byte, now time.Time) (knownToken, error) {
 	digest := sha256.Sum256(raw)
 	v.mu.Lock()
