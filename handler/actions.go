@@ -19,27 +19,28 @@ import (
 	"github.com/secgossip/secgossip/internal/action"
 )
 
-// Threat L14: an action has the agent's rights, so a run can name one that its handler's
-// settings have, and say nothing else. See package action.
+// Threat L14: an action runs with the agent's privileges. A run can therefore only send the name of an action
+// from its handler's settings, and no arguments. See package action.
 
-// sharedAction is an action of which one run at a time takes place, whichever handlers ask for it.
+// sharedAction is an action that one or more handlers may request. At most one run of the action is active at
+// a time.
 type sharedAction struct {
 	action.Action
 	slot chan struct{} // holds a token while the next run may begin
 
 	mu   sync.Mutex
-	next *actionRun // was asked for, and has not begun; nil: none
+	next *actionRun // requested run that has not begun, or nil
 }
 
-// actionRun is one run of a command, for all who asked before it began.
+// actionRun is one run of a sharedAction. It serves all requests that arrived before it began.
 type actionRun struct {
-	limit   time.Duration // the longest that one of them allows
-	done    chan struct{} // closed when outcome is there
+	limit   time.Duration // longest timeout among the requests
+	done    chan struct{} // closed when outcome is set
 	outcome action.Outcome
 }
 
-// actionPause is the least time between two runs of a command. Events can come faster than a
-// service starts: systemd refuses to start one more than five times in ten seconds.
+// actionPause is the minimum time between two runs of an action. Events can arrive faster than a service
+// restarts, and systemd refuses more than five starts in ten seconds.
 const actionPause = 2 * time.Second
 
 func newSharedAction(a action.Action) *sharedAction {
@@ -48,15 +49,17 @@ func newSharedAction(a action.Action) *sharedAction {
 	return c
 }
 
-// awaitFreshOutcome returns the outcome of a run that begins after this moment: only that one sees what the
-// handler has changed before. asker says in the log who asked.
+// awaitFreshOutcome requests the action and returns the outcome of a run that begins after the call. An
+// earlier run might miss the changes that the handler has just made. asker holds log attributes that identify
+// the requesting handler.
 func (c *sharedAction) awaitFreshOutcome(ctx context.Context, r *Runner, limit time.Duration, asker []any) action.Outcome {
 	c.mu.Lock()
 	run := c.next
 	if run == nil {
 		run = &actionRun{done: make(chan struct{})}
 		c.next = run
-		// The handler's run, which is one of r.workers, waits for this call.
+		// Adding to r.workers is safe here, because the handler's run is part of r.workers and waits for this
+		// call.
 		r.workers.Go(func() { c.run(r, run, asker) })
 	}
 	run.limit = max(run.limit, limit)
@@ -69,8 +72,8 @@ func (c *sharedAction) awaitFreshOutcome(ctx context.Context, r *Runner, limit t
 	}
 }
 
-// run runs the command when it has its turn, also when nobody waits any more: what the
-// handler has changed is there.
+// run waits for the slot and executes the action. The action runs even if all requesters have stopped
+// waiting, because their changes still need it.
 func (c *sharedAction) run(r *Runner, run *actionRun, asker []any) {
 	defer close(run.done)
 	select {
@@ -103,8 +106,8 @@ func (c *sharedAction) run(r *Runner, run *actionRun, asker []any) {
 	r.logger().Log(context.Background(), level, "action done", attrs...)
 }
 
-// actionsFor returns the actions that a handler may ask for. Handlers that may ask for the same
-// one share it, and so does a handler whose settings have changed with what it was before.
+// actionsFor returns the actions that the handler spec may request, by name. It reuses an identical action of
+// a current handler or of others, so that runs of that action never overlap, even across a reload.
 func (r *Runner) actionsFor(spec Spec, others []*worker) map[string]*sharedAction {
 	commands := make(map[string]*sharedAction)
 	for name, line := range spec.Settings.Actions {
@@ -121,14 +124,15 @@ func (r *Runner) actionsFor(spec Spec, others []*worker) map[string]*sharedActio
 	return commands
 }
 
-// actionRequests is the part of a run that has actions run.
+// actionRequests tracks the actions that one run of a handler requests.
 type actionRequests struct {
 	socket       *action.Door
-	firstFailure string   // the first action that did not end with 0; complete when the door is closed
-	notes        []string // the reason for each of them; complete when the door is closed
+	firstFailure string   // name of the first failed action; read it after the socket is closed
+	notes        []string // one note per failed action; read it after the socket is closed
 }
 
-// openActionSocket lets a run ask for the actions that its handler may ask for.
+// openActionSocket creates the socket on which a run requests actions, and adds the socket to run. A handler
+// without actions gets no socket.
 func (w *worker) openActionSocket(r *Runner, e *Event, run *sandbox.Run) (a *actionRequests, err error) {
 	a = new(actionRequests)
 	if len(w.actions) == 0 {
@@ -153,14 +157,13 @@ func (w *worker) openActionSocket(r *Runner, e *Event, run *sandbox.Run) (a *act
 	return a, err
 }
 
-// actionTimeout is how long an action may take that this handler asks for: as long as a run of the handler,
-// or of any handler without a time limit of its own. An action is work that the short run of a handler
-// may leave behind.
+// actionTimeout returns the time limit for an action that this handler requests. It is the longer of the
+// handler's timeout and the common timeout, because a handler with short runs may request a slow action.
 func (w *worker) actionTimeout(r *Runner) time.Duration {
 	return max(w.spec.Settings.Timeout, time.Duration(r.timeout.Load()))
 }
 
-// maxActionNotes is how many failures of actions the notes on a run name.
+// maxActionNotes is the maximum number of notes about failed actions for one run.
 const maxActionNotes = 5
 
 func (a *actionRequests) noteOutcome(name string, outcome action.Outcome) {
@@ -175,7 +178,7 @@ func (a *actionRequests) noteOutcome(name string, outcome action.Outcome) {
 	a.notes = append(a.notes, text)
 }
 
-// close ends the requests of a run that is over, and adds the actions that failed to its result.
+// close closes the action socket of a finished run and adds the failed actions to result.
 func (a *actionRequests) close(result *Result) {
 	if a.socket != nil {
 		a.socket.Close()
@@ -184,8 +187,8 @@ func (a *actionRequests) close(result *Result) {
 	result.failedAction = a.firstFailure
 }
 
-// checkActions checks the actions that a handler may ask for. Their programs run with the agent's
-// rights, so no handler may be able to write to them.
+// checkActions checks the programs of a handler's actions. These programs run with the agent's privileges, so
+// no handler may have write access to them.
 func (c Config) checkActions(s Spec) error {
 	var problems []error
 	for _, name := range slices.Sorted(maps.Keys(s.Settings.Actions)) {
@@ -196,7 +199,7 @@ func (c Config) checkActions(s Spec) error {
 	return errors.Join(append(problems, c.checkRewritable(s))...)
 }
 
-// checkRewritable refuses an action whose program any of the handlers may write to.
+// checkRewritable returns an error if the program of an action lies in a writable path of any handler.
 func (c Config) checkRewritable(s Spec) error {
 	var problems []error
 	for _, name := range slices.Sorted(maps.Keys(s.Settings.Actions)) {
@@ -213,8 +216,8 @@ func (c Config) checkRewritable(s Spec) error {
 	return joinDistinct(problems...)
 }
 
-// checkPrograms checks the programs that a command line names by their paths as a handler's
-// program is checked. What it names in other ways is for the operator to keep from others.
+// checkPrograms applies the checks for a handler's program to each program that a command line names by path.
+// The operator must protect all other programs that the line runs.
 func checkPrograms(line string) error {
 	programs, err := programsOf(line)
 	if err != nil {
@@ -236,7 +239,7 @@ func checkPrograms(line string) error {
 	return nil
 }
 
-// programsIn returns the words of a command line that are paths of programs.
+// programsIn returns the executable files that a command line names by absolute path, with symlinks resolved.
 func programsIn(line string) (programs []string) {
 	words := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(shellMetacharacters, r) })
 	known, _ := programsOf(line) // checkPrograms reports the error

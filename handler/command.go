@@ -12,15 +12,14 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// Handlers that are command lines run by sandbox.Shell, confined like every program.
+// A handler may be a command line. sandbox.Shell runs the line, in the same sandbox as any other program.
 //
-// Threat C12: it reads the operator's own text from the settings and nothing else. What the
-// network says of an event is on standard input and in variables, whose values a shell does
-// not execute.
+// Threat C12: the shell only parses the operator's text from the settings. Event data arrives on standard
+// input and in environment variables, whose values a shell does not execute.
 
-// detectShell finds out whether an operator has written a path or, as for Serf, a command line.
-// A path is what exists, and a single word that names no program on the handlers' path: such a
-// file does not exist yet, or its name is mistyped.
+// detectShell returns s with Shell set if Program is a command line, as Serf allows, and not a path. An
+// existing file is always a path. A single word that is not on the handlers' PATH is a path, too: the file is
+// mistyped or does not exist yet.
 func (s Spec) detectShell() Spec {
 	info, err := os.Stat(s.Program)
 	isFile := err == nil && !info.IsDir()
@@ -36,12 +35,12 @@ func isOnPath(word string) bool {
 	})
 }
 
-// shellMetacharacters mean something to a shell outside of quotes, so that no path in a command line
-// has them.
+// shellMetacharacters are the characters that have a special meaning for a shell outside of quotes. An
+// unquoted path in a command line contains none of them.
 const shellMetacharacters = " \t\n\"'\\`$&|;<>()*?[]{}#~!"
 
-// checkCommand checks the programs that a command line runs by their paths, as a handler's program is
-// checked. What else there is in the line is for the shell to find.
+// checkCommand checks the programs that the command line of s names by path. It does not check commands that
+// the shell finds on the PATH.
 func (s Spec) checkCommand() error {
 	if !s.Shell {
 		return nil
@@ -56,8 +55,8 @@ func (s Spec) checkCommand() error {
 	return nil
 }
 
-// check reports why a program of a command line must not run. One that is missing may be made by the commands
-// before it.
+// check returns an error if a program of a command line must not run. Only the first program has to exist,
+// because an earlier command may create a later program.
 func (p program) check() error {
 	switch {
 	case p.isFirst && !filepath.IsAbs(p.path):
@@ -74,12 +73,12 @@ func (p program) check() error {
 	return err
 }
 
-// checkNotWorldWritable refuses a file that every user of the host can change or exchange. That is the rule for
-// scripts that an interpreter runs: they may belong to the users who write them.
+// checkNotWorldWritable returns an error if every user of the host can modify or replace the file. This
+// weaker check applies to scripts that an interpreter runs, because such scripts may belong to their authors.
 func checkNotWorldWritable(path string) error {
 	real, err := filepath.EvalSymlinks(path)
 	if err != nil {
-		return nil // there is nothing to run
+		return nil // a missing file cannot run
 	}
 	for part := real; ; part = filepath.Dir(part) {
 		info, err := os.Stat(part)
@@ -92,7 +91,8 @@ func checkNotWorldWritable(path string) error {
 	}
 }
 
-// isFile reports whether a path is that of a file, which may have to be executable.
+// isFile reports whether path is a regular file. If executable is true, the file must also have an execute
+// bit.
 func isFile(path string, executable bool) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.Mode().IsRegular() && (!executable || info.Mode()&0o111 != 0)

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// drainPollInterval is how often Drain looks.
+// drainPollInterval is how often Drain checks whether the handlers are idle.
 const drainPollInterval = 20 * time.Millisecond
 
-// Drain waits until no handler runs and none has anything to do, or ctx ends. It reports
-// whether that came about. New events may still come: it is for when none do.
+// Drain waits until all handlers are idle, and returns false if ctx ends first. It ignores the queue of a
+// handler that cannot run. Drain does not stop new events, so call it after the last Dispatch.
 func (r *Runner) Drain(ctx context.Context) bool {
 	look := time.NewTicker(drainPollInterval)
 	defer look.Stop()
@@ -23,8 +23,8 @@ func (r *Runner) Drain(ctx context.Context) bool {
 	return true
 }
 
-// isIdle reports whether no handler has anything that it can do, nor one that was taken out.
-// The order counts: an event is in hand before it is out of its queue.
+// isIdle reports whether no handler has work that it can do, including handlers that a reload has removed. It
+// reads the queues before inProgress, so that it cannot miss an event that moves from a queue to a worker.
 func (r *Runner) isIdle() bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -12,19 +12,18 @@ import (
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
 )
 
-// What a run has to ask the cluster with, whatever its event is.
+// These variables let a run query the cluster. They do not depend on the event.
 const (
-	clientVariable  = "SECGOSSIP_HOME"    // Settings.Client
-	agentVariable   = "SERF_RPC_ADDR"     // Config.Agent, for a client
-	membersVariable = "SECGOSSIP_MEMBERS" // the file of Config.Members
+	clientVariable  = "SECGOSSIP_HOME"    // value of Settings.Client
+	agentVariable   = "SERF_RPC_ADDR"     // value of Config.Agent, if the handler has a client
+	membersVariable = "SECGOSSIP_MEMBERS" // path of the file with Config.Members
 )
 
-// environment returns the whole environment of a run as sorted NAME=value
-// strings. home is the run's private directory.
+// environment returns the environment of a run as sorted NAME=value strings. home is the run's private
+// directory.
 //
-// Threat L04: nothing is inherited from the agent. Threat C12: what came from
-// the network is checked here once more, because a newline or an escape
-// sequence in a variable is what careless scripts trip over.
+// Threat L04: the run inherits nothing from the agent. Threat C12: values from the network are checked again
+// here, because a newline or an escape sequence can break a careless script.
 func environment(e Event, home string) ([]string, error) {
 	vars := map[string]string{
 		"PATH":   sandbox.Path,
@@ -97,8 +96,8 @@ func addTags(vars, tags map[string]string) error {
 	return nil
 }
 
-// variableName makes the end of a variable's name from a tag's: upper case,
-// and "_" for everything outside [A-Z0-9_], as Serf does.
+// variableName converts a tag name to the suffix of a variable name, as Serf does. It converts to upper case
+// and replaces each character outside [A-Z0-9_] with "_".
 func variableName(tag string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
@@ -110,15 +109,14 @@ func variableName(tag string) string {
 	}, strings.ToUpper(tag))
 }
 
-// isPrintableText reports whether s can be shown as it is: valid UTF-8 without
-// control characters, line breaks or marks that reverse the direction of text.
+// isPrintableText reports whether s is valid UTF-8 without control characters, line breaks or bidirectional
+// marks.
 func isPrintableText(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
 }
 
-// isValidTagValue is what a tag's value may hold: text without control characters,
-// zero bytes and newlines among them. A tab is harmless and existing tags may
-// hold one.
+// isValidTagValue reports whether s is valid UTF-8 without control characters such as NUL or newline. It
+// allows tabs, because they are harmless and existing tags may contain them.
 func isValidTagValue(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return unicode.IsControl(r) && r != '\t' })
 }

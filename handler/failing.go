@@ -13,32 +13,33 @@ import (
 type Failure struct {
 	Event string // kind and name, as in user:deploy
 	At    time.Time
-	Why   string // empty: it exited with 0 although something was refused, or it was cut short
+	Why   string // empty if the run was cut short, or exited with 0 despite a refusal
 }
 
 // failures holds the failures of one handler by event. The zero value is ready for use.
 type failures struct {
 	mu      sync.Mutex
 	all     map[string]Failure // by event
-	savedAt time.Time          // when the latest change was reported, for saveStep
+	savedAt time.Time          // time of the latest change that had to be saved
 }
 
 const (
 	// maxFailures is the maximum number of failures of a handler. The oldest failure is removed first.
 	maxFailures = 16
 
-	// failureLifetime is how long a failure counts without another run. Operators have seen it by then.
+	// failureLifetime is how long a failure is reported if the handler does not run for that event again.
 	failureLifetime = 24 * time.Hour
 
-	// failureSaveInterval limits how often a failure that repeats itself is saved. Each event could write to the disk otherwise.
+	// failureSaveInterval limits how often a repeated failure is saved. Otherwise each event could cause a
+	// disk write.
 	failureSaveInterval = time.Hour
 )
 
-// noteResult stores the failure of a run, or removes the failure that a successful run ends. It reports whether the
-// failures must be saved.
+// noteResult stores the failure of a run. If the run succeeded, it removes the earlier failure for the same
+// event. It reports whether the failures must be saved.
 func (f *failures) noteResult(r Result) (changed bool) {
 	if errors.Is(r.Err, ErrLate) || errors.Is(r.Err, ErrClosed) || errors.Is(r.Err, ErrTimeout) && r.Event.isQueryExpired() {
-		return false // the run is repeated after the restart, or the client of the query has seen the timeout
+		return false // a stop of the agent or an expired query is no fault of the handler
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -71,7 +72,8 @@ func (f *failures) noteResult(r Result) (changed bool) {
 	return true
 }
 
-// noteUnfinished stores that a run for an event did not end and is not repeated. An earlier failure for the event stays.
+// noteUnfinished stores a failure for a run that was interrupted and is not repeated. It keeps an earlier
+// failure for the same event.
 func (r *Runner) noteUnfinished(w *worker, e Event, at time.Time) {
 	if e.Kind != KindQuery && w.recentFailures.addIfAbsent(Failure{Event: e.filterText(), At: at}) {
 		r.saveFailures()
@@ -92,8 +94,8 @@ func (f *failures) addIfAbsent(one Failure) bool {
 	return true
 }
 
-// restoreFailures replaces the failures with those of an earlier run of the agent. A time in the future becomes the
-// present: the clock was ahead, and the failure would count until that time.
+// restoreFailures replaces the failures with the list from before a restart. It sets future times to now,
+// because a clock that was ahead would otherwise prolong the failure.
 func (f *failures) restoreFailures(all []Failure) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -107,7 +109,7 @@ func (f *failures) restoreFailures(all []Failure) {
 	}
 }
 
-// listFailures returns the failures that still count, the oldest first.
+// listFailures returns the failures that are younger than failureLifetime, oldest first.
 func (f *failures) listFailures() []Failure {
 	f.mu.Lock()
 	defer f.mu.Unlock()

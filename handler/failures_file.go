@@ -15,7 +15,7 @@ import (
 // failuresFile writes Config.FailuresFile. The zero value is ready for use.
 type failuresFile struct {
 	mu    sync.Mutex
-	retry *time.Timer // writes the file again after an error; nil: the file is complete
+	retry *time.Timer // writes the file again after an error; nil if the file is current
 
 	isDropDue atomic.Bool // a write for dropped events is scheduled
 }
@@ -27,10 +27,12 @@ type savedFailure struct {
 }
 
 const (
-	// dropLifetime is how long dropped events are remembered over a restart. `status` reports them for as long.
+	// dropLifetime is how long the count of dropped events survives a restart. `status` reports dropped
+	// events for the same time.
 	dropLifetime = time.Hour
 
-	// dropSaveDelay is the time from a dropped event to the write of the file, so that an overflow causes few writes.
+	// dropSaveDelay is the delay between a dropped event and the write of the file, so that an overflow
+	// causes few writes.
 	dropSaveDelay = time.Second
 )
 
@@ -51,8 +53,8 @@ func (r *Runner) saveDrops() {
 // failuresRetry is the pause before the next attempt to write the file, for example to a full disk.
 const failuresRetry = 30 * time.Second
 
-// saveFailures writes the failures of all handlers to FailuresFile, by the titles of the handlers, because a restart
-// repairs none of them. After an error it tries again until the agent stops.
+// saveFailures writes the failures of all handlers to FailuresFile, keyed by handler title, because a restart
+// fixes no failure. After an error it retries until the agent stops.
 func (r *Runner) saveFailures() {
 	if r.config.FailuresFile == "" {
 		return

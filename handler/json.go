@@ -10,8 +10,8 @@ import (
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
 )
 
-// document is what a handler with InputJSON reads: one JSON object and a newline.
-// docs/handlers.md describes it.
+// document is the JSON object that a handler with InputJSON reads, followed by a newline. docs/handlers.md
+// describes the fields.
 type document struct {
 	Event     string           `json:"event"`
 	Name      string           `json:"name,omitempty"`
@@ -48,7 +48,7 @@ type documentSelf struct {
 	Tags map[string]string `json:"tags"`
 }
 
-// inputFor returns what a handler reads on standard input.
+// inputFor returns the standard input of a run.
 func inputFor(form Input, e Event) ([]byte, error) {
 	if form == InputJSON {
 		return jsonInput(e)
@@ -56,9 +56,8 @@ func inputFor(form Input, e Event) ([]byte, error) {
 	return standardInput(e), nil
 }
 
-// environmentFor returns the environment of a run. Threat C12: beside a JSON
-// document it holds six variables, none of which anybody on the network has a say
-// in.
+// environmentFor returns the environment of a run. Threat C12: with InputJSON there are only six variables,
+// and none contains free text from the network.
 func environmentFor(form Input, e Event, home string) ([]string, error) {
 	if form != InputJSON {
 		return environment(e, home)
@@ -76,9 +75,8 @@ func environmentFor(form Input, e Event, home string) ([]string, error) {
 	}, nil
 }
 
-// jsonInput writes e as one line. Whatever reads it gets every text back as it
-// was, or there is no run: encoding/json would put U+FFFD in the place of bytes
-// that are not UTF-8.
+// jsonInput encodes e as one line of JSON. It returns an error if a string is not valid UTF-8, because
+// encoding/json would silently replace the invalid bytes with U+FFFD.
 func jsonInput(e Event) ([]byte, error) {
 	d := document{
 		Event: string(e.Kind), Name: e.Name, ID: e.EventID, LTime: e.LTime, Payload: e.Payload,

@@ -9,17 +9,17 @@ import (
 	"github.com/secgossip/secgossip/internal/pattern"
 )
 
-// limit is one that a run can reach. The kernel tells the program alone, so most are recognised by what
-// shells, languages and the C library then say.
+// limit is a resource limit that a run can reach. The kernel reports most limits only to the program, so they
+// are recognized by the error messages of shells, language runtimes and the C library.
 type limit struct {
 	resource, pronoun  string
 	setting            string
 	errorPattern       func() *regexp.Regexp
-	signal             syscall.Signal                     // with which the kernel ends a program at this limit; 0: none
-	isReportedByKernel func(reached sandbox.Reached) bool // by the kernel's own count; nil: there is none
+	signal             syscall.Signal                     // signal that the kernel sends at this limit, or 0
+	isReportedByKernel func(reached sandbox.Reached) bool // reads the kernel's counter; nil if there is none
 }
 
-// fileTooLarge is SIGXFSZ, which some systems lack. Handlers run on Linux only.
+// fileTooLarge is SIGXFSZ on Linux. Package syscall does not define that signal on all platforms.
 const fileTooLarge syscall.Signal = 25
 
 var limits = []limit{
@@ -30,7 +30,7 @@ var limits = []limit{
 		isReportedByKernel: func(r sandbox.Reached) bool { return r.Memory },
 	},
 	{
-		// A thread that gets no memory for its stack fails in the same way.
+		// A thread that gets no memory for its stack causes the same messages.
 		resource: "processes or threads", pronoun: "them", setting: "processes, and memory if it has few,",
 		errorPattern: pattern.New(`(?im)can(?:'t|not) start new thread|can(?:'t|not) fork|unable to create (?:new )?native thread|pthread_create.*(?:fail|unavailable)|` +
 			`failed to create new OS thread|(?:fork|clone|thread|process|spawn)\S* .*(?:resource temporarily unavailable|\bEAGAIN\b)|(?s:fork.{0,200}\[Errno 11\])`),
@@ -51,17 +51,17 @@ var limits = []limit{
 	},
 }
 
-// isReached reports whether a run was refused something by this limit.
+// isReached reports whether the run reached this limit.
 func (l limit) isReached(r sandbox.Result) bool {
-	const shell = 128 // the exit code by which a shell tells of a signal, without its number
+	const shell = 128 // a shell exits with 128 plus the signal number
 	return l.errorPattern().Match(r.Stderr.Bytes()) || l.isReportedByKernel != nil && l.isReportedByKernel(r.Reached) ||
 		l.signal != 0 && (r.Signal == l.signal || r.ExitCode == shell+int(l.signal))
 }
 
-// isQueryExpired reports whether the time of a query is over: nobody waits for an answer any more.
+// isQueryExpired reports whether e is a query whose deadline has passed.
 func (e Event) isQueryExpired() bool { return !e.Deadline.IsZero() && !time.Now().Before(e.Deadline) }
 
-// timeoutNote says what would have given a run more time.
+// timeoutNote returns the note for a run that timed out. The note explains how to allow more time.
 func timeoutNote(e Event) string {
 	if e.isQueryExpired() {
 		return "killed: the time of the query was over; to allow more, ask it with a longer --timeout"

@@ -9,10 +9,12 @@ import (
 	"github.com/secgossip/secgossip/internal/pattern"
 )
 
-// Many scripts go on after a refusal and exit with 0. Notes say what did not come about in a run, each with what would
-// allow it. They come from what the sandbox has seen, and from the paths in the program's own complaints. A refusal
-// that the program does not report leaves no trace. undone reports whether work was refused or ended: files that a run
-// leaves in its temporary folder are mostly meant to go.
+// collectNotes returns notes about the work that the sandbox refused or discarded, each with a fix. Notes
+// matter because many scripts continue after an error and exit with 0.
+//
+// The notes come from the sandbox's observations and from the program's standard error. Most refusals that
+// the program does not print stay unnoticed. undone reports whether work was refused or killed. Files left in
+// the temporary folder do not count, because they are usually disposable.
 func collectNotes(r sandbox.Result) (notes []string, undone bool) {
 	for _, path := range refusedPaths(r.Stderr) {
 		notes = append(notes, fmt.Sprintf("refused: %q; to write there, name it or its folder in writable (handler-writable), "+
@@ -55,31 +57,31 @@ func quoteList(names []string) string {
 
 var (
 	refusal = pattern.New(`(?im)^.*(?:permission denied|read-only file system|operation not permitted|AccessDeniedException).*$`)
-	// anyPath ends at what programs put around a path, so that one with a blank is cut short. Before it
-	// is no part of a relative path.
+	// anyPath matches an absolute path, but not the tail of a relative path. The match ends at a space, a
+	// quote or punctuation, so a path with a space is truncated.
 	anyPath = pattern.New(`(?:^|[\s'"‘“(=:])(/[^\s:;,'"‘’“”()]+)`)
-	// scriptLocation is where in a script its interpreter was, as shells, Ruby, Perl and PHP say it.
+	// scriptLocation matches the file name and line number that shells, Ruby, Perl and PHP add to an error.
 	scriptLocation = pattern.New(`^\S+: (?:line )?\d+: |^\S+:\d+:in [^:]*: | at \S+ line \d+.*$| in \S+ on line \d+.*$`)
-	// bashSocketPath is what bash calls a path, and is none.
+	// bashSocketPath matches the pseudo paths with which bash opens network connections.
 	bashSocketPath = pattern.New(`^/dev/(?:tcp|udp)/`)
 )
 
-// needsRoot matches what sudo, systemctl and many others say to users without rights.
+// needsRoot matches the errors that sudo, systemctl and similar programs print for unprivileged users.
 var needsRoot = pattern.New(`(?im)no new privileges|interactive authentication required|failed to .*: access denied|effective uid is not 0|must be (?:run as )?root|are you root|^(?:password: )?su: `)
 
-// hiddenProcess matches what kill and programs such as nginx say of a process that they cannot
-// see, mostly that of a service.
+// hiddenProcess matches the error that kill or nginx prints for a process outside the sandbox, usually a
+// service.
 var hiddenProcess = pattern.New(`(?i)no such process`)
 
-// networkRefusal matches what programs say that list addresses or connections, which go on as if there
-// were none, and what bash says of a connection.
+// networkRefusal matches the errors of programs that list addresses or connections, and of bash for a refused
+// connection. Such programs often continue as if the list were empty.
 var networkRefusal = pattern.New(`(?im)netlink socket: |^hostname: operation not permitted$|/dev/(?:tcp|udp)/.*(?:operation not permitted|permission denied)`)
 
-// maxRefusedPaths is how many refused paths of a run are named.
+// maxRefusedPaths is the maximum number of refused paths in the notes of one run.
 const maxRefusedPaths = 5
 
-// refusedPaths returns the paths that a program says it was refused. Programs name themselves
-// first, and the path last. The script that says so is not what was refused.
+// refusedPaths returns the paths in the permission errors on stderr. It takes the last path of each line,
+// because programs print their own name first. It skips the location of the script.
 func refusedPaths(stderr Output) (paths []string) {
 	for _, line := range refusal().FindAll(stderr.Bytes(), -1) {
 		named := anyPath().FindAllSubmatch(scriptLocation().ReplaceAll(line, nil), -1)
@@ -97,7 +99,8 @@ func refusedPaths(stderr Output) (paths []string) {
 	return paths
 }
 
-// hasRefusalWithoutPath reports whether a program was refused a file and does not say by its whole path which one.
+// hasRefusalWithoutPath reports whether a script printed a permission error that contains no absolute path
+// except the script's own location.
 func hasRefusalWithoutPath(stderr Output) bool {
 	for _, line := range refusal().FindAll(stderr.Bytes(), -1) {
 		if rest := scriptLocation().ReplaceAll(line, nil); len(rest) < len(line) && !anyPath().Match(rest) {

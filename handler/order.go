@@ -8,15 +8,15 @@ import (
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
 )
 
-// runOrder has handlers that may write to the same file run one after another, for events in their
-// order, as in Serf: a script that adds a host to a file and one that takes it out must not
-// overtake each other. All others run side by side, and so do runs for queries.
+// runOrder serializes handlers that may write to the same file, in event order, as Serf does. For example, a
+// script that removes a host from a file must not overtake the script that adds the host. Other handlers, and
+// all runs for queries, run concurrently.
 type runOrder struct {
 	mu        sync.Mutex
-	changed   *sync.Cond            // signalled when a handler may have let others go on
-	conflicts map[*worker][]*worker // of every handler those that may write to the same file
-	running   map[*worker]int       // runs, but for queries; no entry: none
-	waiting   map[*worker]int       // calls of enter that wait
+	changed   *sync.Cond            // signaled when a waiting handler may be able to run
+	conflicts map[*worker][]*worker // for each handler, the handlers that share a writable path
+	running   map[*worker]int       // number of active runs per handler, excluding queries
+	waiting   map[*worker]int       // number of blocked awaitOrder calls per handler
 }
 
 func newRunOrder() *runOrder {
@@ -25,8 +25,8 @@ func newRunOrder() *runOrder {
 	return o
 }
 
-// setHandlers replaces the handlers. Those that a reload has taken out are among them until
-// their last run has ended.
+// setHandlers recomputes the conflicts between handlers. all must include removed handlers until their last
+// run has ended.
 func (o *runOrder) setHandlers(all []*worker) {
 	rivals := make(map[*worker][]*worker)
 	for i, w := range all {
@@ -43,8 +43,8 @@ func (o *runOrder) setHandlers(all []*worker) {
 	o.changed.Broadcast()
 }
 
-// awaitOrder waits until w may run for e: none of its rivals runs, or has to run for an earlier event
-// first. It reports false if ctx ended. Otherwise call leave after the run.
+// awaitOrder waits until no handler that conflicts with w is running or has an earlier event pending. It
+// returns false if ctx ends first. Otherwise the caller must call leaveOrder after the run.
 func (o *runOrder) awaitOrder(ctx context.Context, w *worker, e Event) bool {
 	if e.Kind == KindQuery {
 		return ctx.Err() == nil
@@ -66,7 +66,7 @@ func (o *runOrder) awaitOrder(ctx context.Context, w *worker, e Event) bool {
 	return true
 }
 
-// leaveOrder says that a run has ended, or could not begin.
+// leaveOrder records that a run has ended or could not begin, and wakes the waiting handlers.
 func (o *runOrder) leaveOrder(w *worker, e Event) {
 	if e.Kind == KindQuery {
 		return
@@ -77,23 +77,23 @@ func (o *runOrder) leaveOrder(w *worker, e Event) {
 	o.changed.Broadcast()
 }
 
-// wakeWaiting has every handler look again whether it may run.
+// wakeWaiting makes all blocked awaitOrder calls check their condition again.
 func (o *runOrder) wakeWaiting() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.changed.Broadcast()
 }
 
-// addCount changes a count, and removes one that is 0.
+// addCount adds n to the count of w, and deletes the entry if it becomes 0.
 func addCount(counts map[*worker]int, w *worker, n int) {
 	if counts[w] += n; counts[w] == 0 {
 		delete(counts, w)
 	}
 }
 
-// isBeforeLocked reports whether w has still to run for an event that comes before this turn of
-// another handler, or for the same event if w is listed first. A handler that cannot run holds up
-// no other, unless it is about to try again.
+// isBeforeLocked reports whether w must run before other handles the event with sequence number turn. That is
+// true if w has an earlier event pending, or the same event and a lower handler number. A handler that cannot
+// run blocks no other handler, unless it is about to retry.
 func (o *runOrder) isBeforeLocked(w, other *worker, turn uint64) bool {
 	if w.currentProblem() != "" && o.waiting[w] == 0 {
 		return false

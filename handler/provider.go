@@ -7,22 +7,22 @@ import (
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
 )
 
-// kindDiscover is what a provider is told: that addresses are wanted. It is no kind of
-// event, and no filter selects it.
+// kindDiscover is the value of SECGOSSIP_EVENT for a provider. It is not a real event kind, so no filter
+// matches it.
 const kindDiscover Kind = "discover"
 
-// Provider is a program of the operator's that prints where nodes may be. Only the agent
-// runs it, when it looks for nodes; clients that fire events have no say in its input. It
-// is checked, tested and confined as a handler is.
+// Provider is an operator's program that prints the addresses of possible nodes. The agent runs it to
+// discover nodes, and clients cannot influence its input. A provider gets the same checks, self-test and
+// sandbox as a handler.
 type Provider struct {
 	arguments []string
 	confine   *sandbox.Confinement
 	layers    []Layer
 }
 
-// NewProvider checks a program and tests its sandbox. It uses what config says about all
-// handlers; there is no queue, no journal and no history. The arguments come from the
-// operator: every user who may list processes can see them.
+// NewProvider checks program and tests its sandbox. It uses the common settings of config and ignores
+// config.Specs. A provider has no queue, journal or history. The arguments are visible to every user who can
+// list processes.
 func NewProvider(config Config, program string, arguments []string) (*Provider, error) {
 	if err := sandbox.CheckMain(); err != nil {
 		return nil, err
@@ -43,11 +43,11 @@ func NewProvider(config Config, program string, arguments []string) (*Provider, 
 	return p, err
 }
 
-// Layers returns what confines the program, as its self-test found.
+// Layers returns the sandbox layers of the provider, as found by the self-test.
 func (p *Provider) Layers() []Layer { return p.layers }
 
-// Run runs the program once, and kills it when its time is over or ctx ends. Of its
-// environment, name and tags are this node's.
+// Run runs the program once, and kills it at its timeout or when ctx ends. name and tags describe the local
+// node in the program's environment.
 func (p *Provider) Run(ctx context.Context, name string, tags map[string]string) Result {
 	run := newSandboxRun(Settings{Input: InputSerf}, "", Event{Kind: kindDiscover, SelfName: name, SelfTags: tags})
 	run.Arguments = p.arguments

@@ -8,39 +8,38 @@ import (
 	"time"
 )
 
-// Answer is what the handlers of this node have to say to one query.
+// Answer is the combined result of the local handlers for one query.
 type Answer struct {
 	QueryID string // the EventID of the query
-	Output  []byte // standard output of the handler that was first; nil if Found is false
-	Found   bool   // false: no handler has an answer, and none will have
-	Failure string // how a handler failed, if Found is false; empty: none has anything to say
+	Output  []byte // standard output of the first handler that answered; nil if Found is false
+	Found   bool   // false if all handlers ended without an answer
+	Failure string // how a handler failed, if Found is false; empty if none failed
 }
 
-// MaxAnswer is the longest answer to a query in bytes. Of a handler that answers
-// queries so much of standard output is held while it runs.
+// MaxAnswer is the maximum size of an answer to a query, in bytes. A run for a query buffers up to this much
+// standard output.
 const MaxAnswer = 1 << 20
 
-// maxQueryRuns bounds the queries that handlers run for: as many as there is room
-// for in the queues of a dozen handlers.
+// maxQueryRuns is the maximum number of queries that wait for their handlers at the same time.
 const maxQueryRuns = 4096
 
-// queryRuns waits for the handlers that run for each query. The first output counts,
-// as in Serf. The methods do nothing for events that are no queries.
+// queryRuns tracks the handlers of each query and reports the first output as the answer, as Serf does. Its
+// methods ignore other events.
 type queryRuns struct {
-	onAnswer func(Answer)                    // nil: nobody asks
-	onDelay  func(queryID string, busy bool) // nil: the same
+	onAnswer func(Answer)                    // Config.OnAnswer; may be nil
+	onDelay  func(queryID string, busy bool) // Config.OnDelay; may be nil
 	logger   *slog.Logger
 
 	mu      sync.Mutex
-	pending map[string]*queryRun // by the query's id
+	pending map[string]*queryRun // unanswered queries by id
 }
 
 type queryRun struct {
-	handlers int // that have not ended
-	waiting  int // of these, that have not begun
+	handlers int // number of handlers that have not ended
+	waiting  int // number of handlers that have not begun
 	deadline time.Time
-	failure  string      // of the first that failed
-	halfTime *time.Timer // nil: the query has no deadline
+	failure  string      // description of the first failure
+	halfTime *time.Timer // calls OnDelay; nil without a deadline or OnDelay
 }
 
 func newQueryRuns(config Config) *queryRuns {
@@ -51,7 +50,8 @@ func newQueryRuns(config Config) *queryRuns {
 	return q
 }
 
-// expectRuns notes how many handlers there are for a query.
+// expectRuns registers a query and its number of handlers. If there is no handler, or too many queries are
+// pending, it reports at once that there is no answer.
 func (q *queryRuns) expectRuns(e Event, handlers int) {
 	if q.onAnswer == nil || e.Kind != KindQuery {
 		return
@@ -71,7 +71,8 @@ func (q *queryRuns) expectRuns(e Event, handlers int) {
 	if handlers > 0 {
 		run := &queryRun{handlers: handlers, waiting: handlers, deadline: e.Deadline}
 		if q.onDelay != nil && !e.Deadline.IsZero() {
-			// The asking client stops waiting earlier than this node, by the time that the query took to get here.
+			// Report at half time, because the client's deadline is earlier than the local deadline by the
+			// travel time of the query.
 			run.halfTime = time.AfterFunc(time.Until(e.Deadline)/2, func() { q.reportDelay(e.EventID, run) })
 		}
 		q.pending[e.EventID] = run
@@ -89,7 +90,7 @@ func (q *queryRuns) forgetLocked(id string) {
 	delete(q.pending, id)
 }
 
-// reportDelay says that half of the time for an answer has passed without one.
+// reportDelay calls Config.OnDelay if the query is still unanswered.
 func (q *queryRuns) reportDelay(id string, run *queryRun) {
 	q.mu.Lock()
 	late, busy := q.pending[id] == run, run.waiting == run.handlers
@@ -99,7 +100,7 @@ func (q *queryRuns) reportDelay(id string, run *queryRun) {
 	}
 }
 
-// noteBegunRun says that a handler runs for e now.
+// noteBegunRun records that a handler has begun its run for e.
 func (q *queryRuns) noteBegunRun(e Event) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -108,7 +109,8 @@ func (q *queryRuns) noteBegunRun(e Event) {
 	}
 }
 
-// noteResult takes what a run has brought.
+// noteResult records the result of a run. If the run is the first with a valid output, noteResult reports
+// that output as the answer.
 func (q *queryRuns) noteResult(r Result) {
 	if r.Event.Kind != KindQuery || q.onAnswer == nil {
 		return
@@ -134,7 +136,7 @@ func (q *queryRuns) noteResult(r Result) {
 	}
 }
 
-// failure says how a run failed, in words for whoever asks: nothing of this host is in them.
+// failure describes a failed run for the client of a query. The text reveals no details of this host.
 func (r Result) failure() string {
 	switch {
 	case errors.Is(r.Err, ErrTimeout):
@@ -149,13 +151,14 @@ func (r Result) failure() string {
 	return fmt.Sprintf("exit code %d", r.ExitCode)
 }
 
-// noteDroppedRun says that a handler will never run for e, and why.
+// noteDroppedRun records that a handler will never run for e. failure is the reason.
 func (q *queryRuns) noteDroppedRun(e Event, failure string) {
 	q.noteBegunRun(e)
 	q.noteEndedRun(e, failure)
 }
 
-// noteEndedRun says that one handler has nothing to say to e, or how it failed.
+// noteEndedRun records that a handler has ended without an answer. failure is empty if the handler did not
+// fail. After the last handler, it reports that the query has no answer.
 func (q *queryRuns) noteEndedRun(e Event, failure string) {
 	if e.Kind != KindQuery || q.onAnswer == nil {
 		return

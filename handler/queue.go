@@ -8,30 +8,30 @@ import (
 	"time"
 )
 
-// queue holds the events that wait for one handler. Threat C14: push never
-// waits, because membership must not feel a handler that hangs.
+// queue holds the events that wait for one handler. Threat C14: pushEvent never waits for space, because a
+// hanging handler must not delay membership.
 type queue struct {
-	maxEvents  int           // events
-	maxBytes   int           // bytes of payloads: maxQueuedPayload; a test has less
-	spill      *spill        // for payloads that are too many for memory; nil: they stay there
-	onDrop     func(Event)   // is told of what had to go; nil: nobody is
-	inProgress *atomic.Int64 // counts the events that were taken, until finishEvent
+	maxEvents  int           // maximum number of queued events
+	maxBytes   int           // maximum total payload size; maxQueuedPayload except in tests
+	spill      *spill        // stores payloads over the memory limit; nil keeps them in memory
+	onDrop     func(Event)   // called for each dropped event; may be nil
+	inProgress *atomic.Int64 // number of events that were taken and not yet finished
 
 	mu             sync.Mutex
-	events         []queuedEvent // those that wait, oldest first
-	takenSequences []uint64      // turns of those in hand
-	payloadBytes   int           // bytes of their payloads
-	memoryBytes    int           // bytes of those that are in memory
+	events         []queuedEvent // queued events, oldest first
+	takenSequences []uint64      // sequence numbers of the events in progress
+	payloadBytes   int           // total size of the queued payloads
+	memoryBytes    int           // size of the queued payloads that are in memory
 	dropped        uint64
-	droppedAt      time.Time // when the last of these was dropped
+	droppedAt      time.Time // time of the latest drop
 	isOverflowing  bool
 	ready          chan struct{} // holds a token when the queue may not be empty
 }
 
-// queuedEvent is an event that waits.
+// queuedEvent is an entry of a queue.
 type queuedEvent struct {
 	event  Event
-	onDisk *diskPayload // its payload, if that is not in the event
+	onDisk *diskPayload // payload on disk; nil if it is in event
 }
 
 func (e queuedEvent) queuedSize() int {
@@ -42,11 +42,11 @@ func (e queuedEvent) queuedSize() int {
 }
 
 const (
-	// maxQueuedPayload bounds the payloads that wait for one handler, in bytes: all that
-	// a cluster takes in within a quarter of an hour.
+	// maxQueuedPayload limits the queued payloads of one handler, in bytes. A cluster accepts about this much
+	// in 15 minutes.
 	maxQueuedPayload = 1 << 30
-	// maxPayloadInMemory is how much of that is in memory. Several handlers that wait
-	// for one event share its payload.
+	// maxPayloadInMemory limits the queued payloads that one handler keeps in memory, in bytes. Queues that
+	// hold the same event share its payload.
 	maxPayloadInMemory = 16 << 20
 )
 
@@ -54,9 +54,8 @@ func newQueue(most int) *queue {
 	return &queue{maxEvents: most, maxBytes: maxQueuedPayload, ready: make(chan struct{}, 1), inProgress: new(atomic.Int64)}
 }
 
-// pushEvent adds e, in place of the oldest events if there is no room. It reports
-// whether an overflow has just begun, so that the log gets one line for each
-// overflow and not one for each event.
+// pushEvent appends e, and drops the oldest events if the queue is full. It reports whether an overflow has
+// just begun, so that the caller logs once per overflow and not once per event.
 func (q *queue) pushEvent(e Event) (overflowBegins bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -84,7 +83,7 @@ func (q *queue) pushEvent(e Event) (overflowBegins bool) {
 	return overflowBegins
 }
 
-// putBack makes an event that was taken the next one again.
+// putBack returns a taken event to the front of the queue.
 func (q *queue) putBack(e Event) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -94,14 +93,14 @@ func (q *queue) putBack(e Event) {
 	q.wakeWorker()
 }
 
-// countLocked adds what waits to the sums, or takes it out.
+// countLocked adds the payload size of e to the totals if sign is 1, and subtracts it if sign is -1.
 func (q *queue) countLocked(e queuedEvent, sign int) {
 	q.payloadBytes += sign * e.queuedSize()
 	q.memoryBytes += sign * len(e.event.Payload)
 }
 
-// takeOver takes the events of another queue, behind which nobody pushes any more, and goes on with its count of
-// those that were lost.
+// takeOver passes all events of old to push, and adds the drop count of old to q. old must receive no more
+// events.
 func (q *queue) takeOver(old *queue, push func(Event)) {
 	for e, ok := old.takeOldest(); ok; e, ok = old.takeOldest() {
 		push(e)
@@ -117,8 +116,8 @@ func (q *queue) takeOver(old *queue, push func(Event)) {
 	}
 }
 
-// idleFor waits so long for an event, which it leaves where it is. It is false if one came,
-// or ctx is done.
+// idleFor reports whether the queue stays empty for the duration rest. It returns false as soon as an event
+// arrives or ctx is done. It does not remove the event.
 func (q *queue) idleFor(ctx context.Context, rest time.Duration) bool {
 	over := time.NewTimer(rest)
 	defer over.Stop()
@@ -140,12 +139,12 @@ func (q *queue) idleFor(ctx context.Context, rest time.Duration) bool {
 func (q *queue) wakeWorker() {
 	select {
 	case q.ready <- struct{}{}:
-	default: // A token is there already.
+	default: // a wakeup is already pending
 	}
 }
 
-// pop waits for the oldest event, which is in hand until finishEvent. It returns false once ctx
-// is done, even when events are waiting: they are not run any more.
+// pop waits for an event and takes the oldest. The caller must call finishEvent afterwards. Once ctx is done,
+// pop returns false even if events are queued.
 func (q *queue) pop(ctx context.Context) (Event, bool) {
 	for {
 		if ctx.Err() != nil {
@@ -161,7 +160,7 @@ func (q *queue) pop(ctx context.Context) (Event, bool) {
 	}
 }
 
-// takeOldest takes the oldest event, which is in hand until finishEvent.
+// takeOldest is like pop, but returns false at once if the queue is empty.
 func (q *queue) takeOldest() (Event, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -170,12 +169,12 @@ func (q *queue) takeOldest() (Event, bool) {
 		if len(q.events) == 0 {
 			q.isOverflowing = false
 		} else {
-			q.wakeWorker() // Others may be waiting for the next one.
+			q.wakeWorker() // another goroutine may wait for the next event
 		}
 		if next.onDisk != nil {
 			var err error
 			next.event.Payload, err = next.onDisk.readSpilled()
-			if err != nil { // Nobody but the disk can have done that.
+			if err != nil { // a disk error counts as a drop
 				q.dropped++
 				q.droppedAt = time.Now()
 				if q.onDrop != nil {
@@ -191,7 +190,7 @@ func (q *queue) takeOldest() (Event, bool) {
 	return Event{}, false
 }
 
-// finishEvent says that an event that was taken is dealt with.
+// finishEvent records that a taken event is no longer in progress.
 func (q *queue) finishEvent(e Event) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -201,8 +200,8 @@ func (q *queue) finishEvent(e Event) {
 	}
 }
 
-// earliestSequence is the turn of the first event that waits or is in hand, queries aside; false:
-// there is none.
+// earliestSequence returns the lowest sequence number of the events that are queued or in progress, excluding
+// queries. ok is false if there is no such event.
 func (q *queue) earliestSequence() (turn uint64, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -211,24 +210,24 @@ func (q *queue) earliestSequence() (turn uint64, ok bool) {
 			turn, ok = taken, true
 		}
 	}
-	for i := 0; !ok && i < len(q.events); i++ { // what waits came later than what is in hand
+	for i := 0; !ok && i < len(q.events); i++ { // queued events are newer than events in progress
 		turn = q.events[i].event.sequence
 		ok = turn > 0
 	}
 	return turn, ok
 }
 
-// removeLocked takes the oldest event out.
+// removeLocked removes and returns the oldest event.
 func (q *queue) removeLocked() queuedEvent {
 	e := q.events[0]
-	q.events[0] = queuedEvent{} // Let go of the payload.
+	q.events[0] = queuedEvent{} // release the payload
 	q.events = q.events[1:]
 	q.countLocked(e, -1)
 	return e
 }
 
-// counts returns how many events wait, how many were lost so far, and whether
-// the queue has not been empty since the last of them.
+// counts returns the number of queued events and of dropped events. overflowing is true if the queue has not
+// been empty since the latest overflow.
 func (q *queue) counts() (waiting int, dropped uint64, overflowing bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -242,7 +241,7 @@ func (q *queue) restoreDropped(count uint64, at time.Time) {
 	q.dropped, q.droppedAt = count, at
 }
 
-// lastDropped is when an event was lost last; zero: none was.
+// lastDropped returns the time of the latest drop, or the zero time.
 func (q *queue) lastDropped() time.Time {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -9,60 +9,59 @@ import (
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
 )
 
-// ErrLate says that there was no run because the time of its query was over.
+// ErrLate is returned if a handler did not run because the deadline of the query had passed.
 var ErrLate = errors.New("not run: the time of the query is over")
 
-// Why a handler will never run for an event that waited for it: see Config.OnDrop.
+// Config.OnDrop receives these errors if a handler will never run for a queued event.
 var (
-	// ErrDropped says that more events waited than the handler's queue holds.
+	// ErrDropped is returned if the handler's queue overflowed.
 	ErrDropped = errors.New("not run: the queue of the handler was full")
-	// ErrRemoved says that a reload has removed the handler.
+	// ErrRemoved is returned if a reload removed the handler.
 	ErrRemoved = errors.New("not run: the handler was removed")
 )
 
 // RemovedHandler is the number of every handler that a reload has removed.
 const RemovedHandler = maxHandlers
 
-// Result is what became of one run.
+// Result describes one run of a handler.
 type Result struct {
-	Handler int    // number of the handler: its place in Config.Specs, or RemovedHandler
-	Program string // absolute path
+	Handler int    // index in Config.Specs, or RemovedHandler
+	Program string // absolute path or command line
 	Event   Event
 
-	// Started says that the program itself ran. If it is false, Err says
-	// why nothing of the program was executed.
+	// Started reports whether the program was executed. If it is false, Err is the reason.
 	Started bool
 
-	// ExitCode is the program's, or -1 if it did not exit by itself.
+	// ExitCode is the exit code of the program, or -1 if the program did not exit by itself.
 	ExitCode int
 
-	// Err says why there is no exit code: not started, ErrTimeout,
-	// ErrClosed, or the signal that ended it. A program that ran and exited
-	// with 1 has no Err.
+	// Err is the reason why there is no exit code: an error before the start, ErrTimeout, ErrClosed or a
+	// fatal signal. Err is nil if the program exited by itself, with any code.
 	Err error
 
 	Begin        time.Time
 	Duration     time.Duration
-	wasPreforked bool             // its shim was started before the event
-	signal       syscall.Signal   // which ended the program; 0: none did
-	counters     *handlerCounters // the handler's
+	wasPreforked bool             // the shim was started before the event arrived
+	signal       syscall.Signal   // signal that ended the program, or 0
+	counters     *handlerCounters // identifies the handler across reloads
 
 	Stdout Output
 	Stderr Output
 
-	// Notes say what did not come about in the run although it may have exited with 0, such
-	// as a write that was refused, each with what would allow it.
+	// Notes describe work that did not take effect, such as a refused write, each with a fix. A run that
+	// exited with 0 may have notes.
 	Notes        []string
-	isIncomplete bool // some of them are about work that was refused or ended
+	isIncomplete bool // a note reports refused or killed work
 
-	failedAction string // the first action of the run that did not end with 0; empty: none
+	failedAction string // name of the first action that failed, or empty
 
-	// answer is all of standard output of a run for a query, nil if that was more
-	// than MaxAnswer. No history keeps it.
+	// answer is the complete standard output of a run for a query, or nil if it exceeded MaxAnswer. The
+	// history does not store it.
 	answer []byte
 }
 
-// resultOf is what became of a run, without what the sandbox does not know.
+// resultOf converts the result of the sandbox and adds the notes. The caller sets the handler, the event and
+// the times.
 func resultOf(r sandbox.Result) Result {
 	notes, undone := collectNotes(r)
 	return Result{
@@ -74,8 +73,8 @@ func resultOf(r sandbox.Result) Result {
 // Done reports whether the program ran and exited with 0.
 func (r Result) Done() bool { return r.Started && r.Err == nil && r.ExitCode == 0 }
 
-// wasInterrupted reports whether the program was ended by a signal that stops programs: by
-// itself, or as a shell says it of one that it has started.
+// wasInterrupted reports whether a termination signal ended the program, or a shell's exit code reports such
+// a signal for its child.
 func (r Result) wasInterrupted() bool {
 	const shell = 128
 	for _, signal := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGKILL, syscall.SIGTERM} {
@@ -86,13 +85,13 @@ func (r Result) wasInterrupted() bool {
 	return false
 }
 
-// eventError says that no handler can be run for an event, on whatever host.
+// eventError marks an error in the event itself, which no retry can fix.
 type eventError struct{ error }
 
 func (e *eventError) Unwrap() error { return e.error }
 
-// isRetryable reports whether nothing of the program has run for a reason that may
-// pass: its program is not there, a disk is full, the host has no room for a process.
+// isRetryable reports whether the program did not start for a possibly temporary reason, such as a missing
+// program, a full disk or a process limit.
 func (r Result) isRetryable() bool {
 	if _, unfit := errors.AsType[*eventError](r.Err); unfit || r.Started {
 		return false
@@ -100,10 +99,10 @@ func (r Result) isRetryable() bool {
 	return !errors.Is(r.Err, ErrRepeated) && !errors.Is(r.Err, ErrClosed) && !errors.Is(r.Err, ErrLate) && !errors.Is(r.Err, ErrUnsupported)
 }
 
-// historyLength is how many results are kept for operators to look at.
+// historyLength is the number of results that History keeps.
 const historyLength = 64
 
-// history is a ring of the latest results.
+// history is a ring buffer of the latest results.
 type history struct {
 	mu      sync.Mutex
 	results [historyLength]Result
@@ -111,8 +110,8 @@ type history struct {
 	length  int
 }
 
-// add keeps r without what only the run needed. Payloads of 1 MiB each would
-// add 64 MiB to the 8 MiB of output.
+// add stores r without its payload, members, tags and answer. Otherwise payloads of 1 MiB would add 64 MiB to
+// the 8 MiB of output.
 func (h *history) add(r Result) {
 	r.Event.Payload, r.Event.Members, r.Event.SelfTags = nil, nil, nil
 	r.answer = nil

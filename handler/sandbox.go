@@ -13,58 +13,53 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// Output is what a handler wrote to one stream. Its fields are
+// Output holds the text that a run wrote to one stream. Its fields are:
 //
 //	Head    []byte // the first 32 KiB
-//	Tail    []byte // the last 32 KiB of what did not fit into Head
-//	Omitted int64  // bytes between the two that were not kept
+//	Tail    []byte // the last 32 KiB after Head
+//	Omitted int64  // number of discarded bytes between Head and Tail
 //
-// Bytes returns what was kept, and String the same with a mark where something is missing.
+// Bytes returns Head followed by Tail. String also marks the gap between them.
 type Output = sandbox.Output
 
-// Layer is one of the things that confine a handler. Whether it is enforced was tried by
-// the handler's self-test. Its fields are
+// Layer is one protection of the sandbox. Enforced reports whether the protection worked in the handler's
+// self-test. Its fields are:
 //
 //	Name     string
 //	Enforced bool
 //	Detail   string
 type Layer = sandbox.Layer
 
-// UnsafeError names the part of a path that others could use to exchange a program, and
-// the command that mends it. Its fields are
+// UnsafeError is returned if other users could replace a program through a part of its path. Its fields are:
 //
-//	Part    string // the file, directory or symlink
+//	Part    string // the unsafe file, directory or symlink
 //	Problem string
-//	Fix     string
+//	Fix     string // the command that fixes the problem
 type UnsafeError = sandbox.UnsafeError
 
 var (
-	// ErrTimeout says that a run was killed because it took too long.
+	// ErrTimeout is returned if a run was killed at its time limit.
 	ErrTimeout = sandbox.ErrTimeout
-	// ErrClosed says that a run was killed because the agent is stopping.
+	// ErrClosed is returned if a run was killed because the agent is stopping.
 	ErrClosed = sandbox.ErrClosed
-	// ErrUnsupported says that this operating system cannot confine
-	// handlers, for which reason none runs.
+	// ErrUnsupported is returned if this operating system cannot confine handlers. No handler runs there.
 	ErrUnsupported = sandbox.ErrUnsupported
 )
 
-// ShimMain makes this process the shim if it was started as one, or runs an action if systemd has
-// started it for one, and does not return then. Otherwise it returns at once. It must be the first
-// thing in main, and in TestMain of every package whose tests run handlers: an agent starts its own
-// file again to confine a handler.
+// ShimMain takes over the process if it was started as a shim, or by systemd to run an action. It never
+// returns in these cases, and returns at once otherwise. Call it first in main, and in TestMain of every
+// package whose tests run handlers, because the agent executes its own binary to confine a handler.
 func ShimMain() {
 	sandbox.Main()
 	action.Main()
 }
 
-// Check reports why the program at path must not be run as a handler by an
-// agent with this uid: it does not exist, is not executable, is nothing the
-// kernel or an interpreter can run, or others could write to it or to a
-// directory above it. For the last the error is an *UnsafeError. The
-// interpreter of a script is checked in the same way.
+// Check returns an error if an agent with uid agentUID must not run the program at path. The program must
+// exist, be executable, and be an ELF file or a script. If other users can write to the program or to a
+// directory above it, the error is an *UnsafeError. The same checks apply to the interpreter of a script.
 func Check(path string, agentUID int) error { return sandbox.Check(path, agentUID) }
 
-// confine checks the program of a handler whose settings are complete.
+// confine checks a handler and creates its sandbox, without a self-test. The settings of s must be complete.
 func (c Config) confine(s Spec) (*sandbox.Confinement, error) {
 	own, program := s.Settings, s.Program
 	if own.Client != "" && len(own.Readable) > 0 {
@@ -97,8 +92,8 @@ func explainMissingShell(title string, err error) error {
 		title, sandbox.Shell, err)
 }
 
-// checkClient checks that a handler can have a client at all. Whether its user may read the
-// files, the commands in the run find out.
+// checkClient checks that the handler's client home exists and does not overlap the agent's private paths. It
+// does not check that the handler's user can read the files.
 func (s Spec) checkClient(private []string) error {
 	client := s.Settings.Client
 	if client == "" {
@@ -114,7 +109,8 @@ func (s Spec) checkClient(private []string) error {
 	return nil
 }
 
-// newSandboxRun is a run of a program that is told of e. agent is Config.Agent.
+// newSandboxRun returns a run that receives e in its environment and on standard input. agent is
+// Config.Agent.
 func newSandboxRun(s Settings, agent string, e Event) sandbox.Run {
 	return sandbox.Run{Input: func(home, file string) (env []string, stdin []byte, err error) {
 		if env, err = environmentFor(s.Input, e, home); err == nil {

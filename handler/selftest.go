@@ -2,8 +2,8 @@ package handler
 
 import "github.com/secgossip/secgossip/handler/internal/sandbox"
 
-// selfTests has one self-test done for all handlers that are confined the same way: each takes
-// 0.2 s, and whoever reloads the agent waits.
+// selfTests shares one self-test among handlers with identical sandboxes, because each test takes 0.2 s and
+// delays a reload.
 type selfTests struct{ results []selfTest }
 
 type selfTest struct {
@@ -12,7 +12,7 @@ type selfTest struct {
 	err     error
 }
 
-// testConfinement returns the outcome for a confinement.
+// testConfinement returns the result of an earlier test of an identical sandbox, or runs the self-test.
 func (t *selfTests) testConfinement(confine *sandbox.Confinement) ([]Layer, error) {
 	for _, one := range t.results {
 		if confine.TakeSelfTest(one.confine) {

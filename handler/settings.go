@@ -13,58 +13,58 @@ import (
 	"github.com/secgossip/secgossip/internal/action"
 )
 
-// Sandbox says what to do on a machine that cannot confine handlers fully.
+// Sandbox selects the behavior on a host that cannot enforce all sandbox layers.
 type Sandbox string
 
 const (
-	// Strict refuses to run handlers there. It is what "" means.
+	// Strict refuses to run handlers on such a host. It is the default.
 	Strict Sandbox = "strict"
-	// Reduced runs them with the layers there are. Layers says which, and
-	// never running as root is not one of those that can be missing.
+	// Reduced runs handlers with the available layers, which Stats.Layers lists. Handlers still never run as
+	// root.
 	Reduced Sandbox = "reduced"
 )
 
-// Input is the form in which a handler is told of an event.
+// Input is the format in which a handler receives an event.
 type Input string
 
 const (
-	// InputSerf is Serf's: variables, and the payload or the members on
-	// standard input. It is what "" means.
+	// InputSerf passes an event as Serf does, in environment variables and on standard input. See Event. It
+	// is the default.
 	InputSerf Input = "serf"
-	// InputJSON is one JSON document on standard input. Nothing that came from
-	// the network is in the environment then.
+	// InputJSON passes one JSON document on standard input. The environment then contains no text from the
+	// network.
 	InputJSON Input = "json"
 )
 
-// What holds for a handler whose settings say nothing else.
+// Default values for the fields of Settings.
 const (
-	// DefaultTimeout is how long a run may take.
+	// DefaultTimeout is the default time limit of a run.
 	DefaultTimeout = 30 * time.Second
-	// DefaultConcurrency is one: the runs of a handler follow one another.
+	// DefaultConcurrency makes the runs of a handler sequential.
 	DefaultConcurrency = 1
-	// DefaultQueue is how many events wait for one handler: more than a burst has, and
-	// some 50 MiB of memory. Beyond it the oldest are dropped and counted, as they are
-	// beyond a smaller number in the settings, for handlers that only need the latest.
+	// DefaultQueue is the default number of events that can wait for one handler. It is larger than a burst,
+	// and needs about 50 MiB. A full queue drops and counts its oldest events, so a small value suits a
+	// handler that only needs the latest events.
 	DefaultQueue = 100_000
-	// DefaultMemory bounds what a process can write to in private memory, in bytes. It is the
-	// least: where a quarter of the host's memory is more, that counts. Programs reserve much
-	// that they never use, and the more the larger the host is: Java a 64th of its memory, and
-	// numpy 136 MiB for each processor.
+	// DefaultMemory is the minimum default for the private writable memory of a process, in bytes. If a
+	// quarter of the host's memory is larger, that is the default. Programs reserve more unused memory on
+	// larger hosts: Java 1/64 of the host's memory, and numpy 136 MiB per processor.
 	DefaultMemory = 1 << 30
-	// DefaultProcesses stops a fork bomb while it is harmless. Threads count, and many programs
-	// start some for each processor: there may be 8 for each of 64, and as many again.
+	// DefaultProcesses is the default limit on processes and threads, which stops a fork bomb early. It is
+	// twice the need of a program that starts 8 threads on each of 64 processors.
 	DefaultProcesses = 1024
-	// DefaultOpenFiles is what Linux allows every process. Java has each of its libraries open.
+	// DefaultOpenFiles is the default limit on open files, and equals the default hard limit of Linux. Java
+	// keeps each of its libraries open.
 	DefaultOpenFiles = 4096
-	// DefaultFileSize bounds one file, not a file system, in bytes. .NET makes one of 2 GiB in
-	// memory, which stays almost empty.
+	// DefaultFileSize is the default limit on the size of one file, in bytes. .NET creates a sparse in-memory
+	// file of 2 GiB.
 	DefaultFileSize = 4 << 30
-	// DefaultScratchSize is for the temporary folder, in bytes. Like DefaultMemory it is the least.
+	// DefaultScratchSize is the minimum default for the size of the temporary folder, in bytes. If a quarter
+	// of the host's memory is larger, that is the default.
 	DefaultScratchSize = 64 << 20
 )
 
-// The ends of what can be set, beside those of package sandbox: of waiting events and of
-// runs at once there must be an end.
+// Upper limits for the settings. Package sandbox defines the other limits.
 const (
 	maxTimeout     = time.Hour
 	maxConcurrency = 32
@@ -75,55 +75,73 @@ const (
 	maxOpenFiles   = 1 << 20
 )
 
-// Settings are the operator's. The zero value is the strictest.
+// Settings configure the sandbox, the limits and the input of a handler. The zero value grants nothing and
+// selects the default limits.
+//
+// A handler never runs as root. If the agent is root, handlers run as another user without supplementary
+// groups. Otherwise they run as the agent's user. A handler has no capabilities and cannot gain any, even
+// through set-uid programs.
+//
+// By default, a handler can read and execute the same files as its user, except Config.Private. It can write
+// only to its temporary directory and /dev/null. It can use Unix sockets, but no network. System calls that
+// affect other processes or the host fail with EPERM. Its umask is 077. It inherits descriptors 0 to 2, and
+// one more if it has actions.
+//
+// If the agent can create namespaces, the temporary directory is in memory. The handler then sees only its
+// own processes, and an init process that reaps orphans.
+//
+// When a run ends, all of its processes are killed. Without namespaces and a cgroup, this only reaches its
+// process group. Unlike in Serf, a handler therefore cannot start a daemon or leave a background job.
+// Result.Notes lists the killed processes.
 type Settings struct {
-	// User runs the handlers of an agent that is root: a name or a number,
-	// nobody by default. An agent that is not root can only name itself.
+	// User is the name or uid under which handlers run if the agent is root. The default is the user
+	// `nobody`. An agent that is not root accepts only its own user.
 	User string
 
-	// Writable are files and directories that handlers may write to. They
-	// exist, and no part of their path is a symlink.
+	// Writable lists the files and directories that a handler may write to. They must exist, and their paths
+	// must contain no symlink.
 	Writable []string
 
-	// Readable, if not empty, is all that a handler may read beside the system's
-	// own folders and what is writable. Empty, it is what its user may read. The
-	// agent's private files are never among it.
+	// Readable, if not empty, restricts reading to these paths, the system directories and Writable. If it is
+	// empty, a handler may read the same files as its user. Config.Private is never readable.
 	Readable []string
 
-	// Network leaves a handler the network that its user has.
+	// Network allows a handler to use the network.
 	Network bool
 
-	// Client is the home of a client by which a handler may call the agent, and which its
-	// user owns. It finds the path in SECGOSSIP_HOME, and has the network.
+	// Client is the home directory of a client identity with which the handler may call the agent. The
+	// handler's user must own the directory. The handler receives the path in SECGOSSIP_HOME and may use the
+	// network.
 	Client string
 
-	// Actions are commands for /bin/sh -c that a handler may have the agent run by their names, with
-	// the agent's own rights or, if systemd has started it as root, all rights of root. What is asked
-	// for at once runs once.
+	// Actions maps names to commands for /bin/sh -c that a handler may ask the agent to run. An action has
+	// the agent's privileges, or full root privileges if systemd started the agent as root. Concurrent
+	// requests share one run.
 	Actions map[string]string
 
-	// Timeout is how long a run may take, and each action that it asks for. An action may always
-	// take as long as the Timeout of all handlers.
+	// Timeout is the time limit of a run and of each action that the run requests. An action gets at least
+	// the Timeout of Config.Settings.
 	Timeout time.Duration
 
-	Concurrency int    // runs at once
-	Queue       int    // events that wait
-	Memory      uint64 // of one process, in bytes
-	Processes   int    // threads count too
-	OpenFiles   int    // of one process
-	FileSize    uint64 // of one file, in bytes
-	ScratchSize uint64 // of the temporary folder, in bytes
+	Concurrency int    // maximum number of concurrent runs
+	Queue       int    // maximum number of queued events
+	Memory      uint64 // memory limit per process, in bytes
+	Processes   int    // maximum number of processes and threads
+	OpenFiles   int    // maximum number of open files per process
+	FileSize    uint64 // maximum size of one file, in bytes
+	ScratchSize uint64 // size of the temporary folder, in bytes
 
 	Input Input
 
-	// Idempotent says that a run may be repeated: one that a crash cut short is,
-	// once.
+	// Idempotent declares that a run may safely be repeated. If a crash or a stop interrupts the run,
+	// Runner.Repeat repeats it once.
 	Idempotent bool
 
 	Sandbox Sandbox
 }
 
-// withOwn lays own over s: the settings of one handler over those of all.
+// withOwn merges the settings of one handler into the common settings s. Non-zero values of own win, and
+// lists and maps are combined.
 func (s Settings) withOwn(own Settings) Settings {
 	return Settings{
 		User:        cmp.Or(own.User, s.User),
@@ -146,8 +164,8 @@ func (s Settings) withOwn(own Settings) Settings {
 	}
 }
 
-// union returns the entries of both maps. It is nil if there are none, so that equal settings are
-// deeply equal.
+// union returns the entries of both maps, where above wins. It returns nil if both are empty, so that equal
+// settings are deeply equal.
 func union(below, above map[string]string) map[string]string {
 	if len(below)+len(above) == 0 {
 		return nil
@@ -167,11 +185,10 @@ func (s Settings) withDefaults() Settings {
 	}.withOwn(s)
 }
 
-// quarterOfHost returns a quarter of the memory of this host, between least and mostMemory.
+// quarterOfHost returns a quarter of the host's memory, clamped between least and maxMemory.
 func quarterOfHost(least uint64) uint64 { return min(max(least, sandbox.HostMemory()/4), maxMemory) }
 
-// Check reports every setting that makes no sense on any machine. What was left
-// out is no problem.
+// Check returns an error for each setting that is invalid on every host. Unset fields are valid.
 func (s Settings) Check() error {
 	s = s.withDefaults()
 	var problems []error

@@ -13,34 +13,34 @@ import (
 	"github.com/secgossip/secgossip/internal/accounts"
 )
 
-// maxLine is how long a command line can be, in bytes. Deeply nested ones take up to 4 KiB of stack for
-// each byte while they are read, so 64 MiB.
+// maxLine is the maximum length of a command line, in bytes. The parser needs up to 4 KiB of stack per byte
+// of a deeply nested line, which makes 64 MiB.
 const maxLine = 16 << 10
 
-// program is a file that a command line runs, as its text says.
+// program is a file that a command line runs, as found by parsing the line.
 type program struct {
 	path string
-	// isFirst says that the line begins with the program: nothing can have made the file, or changed
-	// the folder, before.
+	// isFirst is true if the line begins with the program. No earlier command can then have created the file
+	// or changed the directory.
 	isFirst bool
-	// isDirect says that the shell executes the file itself. Otherwise it is an argument of a command
-	// that runs other programs, such as python3.
+	// isDirect is true if the shell executes the file itself. Otherwise the file is an argument of an
+	// interpreter or a wrapper, such as python3.
 	isDirect bool
 }
 
-// shellLine finds the programs of a command line. It follows quotes, assignments, cd and
-// commands that run others, and executes nothing.
+// shellLine finds the programs of a command line without executing anything. It understands quotes,
+// assignments, cd and commands that run other commands.
 type shellLine struct {
 	programs  []program
-	variables map[string]string // assigned before, with values that the text says
-	folder    string            // after cd; empty: that of the run
-	depth     int               // of lines in arguments of a shell
+	variables map[string]string // variables whose values are known from earlier assignments
+	folder    string            // directory after cd; empty for the run's working directory
+	depth     int               // nesting depth of sh -c, eval and trap
 }
 
-// programsOf returns the programs that a command line names by their paths. The error says that no shell
-// can read the line.
+// programsOf returns the programs that a command line names by path. It returns an error if the line is too
+// long or cannot be parsed.
 func programsOf(line string) ([]program, error) {
-	// Both stand for the run's own folder, which is empty when the line begins.
+	// Both variables name the run's temporary folder, which is empty when the line begins.
 	l := &shellLine{variables: map[string]string{"HOME": "~", "TMPDIR": "~"}}
 	if err := l.read(line); err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func (l *shellLine) read(line string) error {
 	if len(line) > maxLine {
 		return fmt.Errorf("a command line of %d bytes; at most %d: write a script", len(line), maxLine)
 	}
-	// /bin/sh is bash on some systems, which takes more.
+	// On some systems /bin/sh is bash, which accepts more than POSIX syntax.
 	file, err := syntax.NewParser(syntax.Variant(syntax.LangPOSIX)).Parse(strings.NewReader(line), "")
 	if err != nil {
 		file, err = syntax.NewParser(syntax.Variant(syntax.LangBash)).Parse(strings.NewReader(line), "")
@@ -90,7 +90,7 @@ func firstCall(stmt *syntax.Stmt) *syntax.CallExpr {
 	}
 }
 
-// addCommand notes the programs of one command.
+// addCommand records the programs or the assignments of one simple command.
 func (l *shellLine) addCommand(call *syntax.CallExpr, first bool) {
 	if len(call.Args) == 0 {
 		for _, assign := range call.Assigns {
@@ -108,7 +108,7 @@ func (l *shellLine) addCommand(call *syntax.CallExpr, first bool) {
 	for i, arg := range call.Args {
 		found, ok := l.expandWord(arg)
 		if !ok && i == 0 {
-			return // only the run knows the name of the program
+			return // the program's name is only known at run time
 		}
 		words = append(words, found...)
 	}
@@ -119,7 +119,7 @@ func (l *shellLine) addCommand(call *syntax.CallExpr, first bool) {
 	l.addPrograms(words, first, true)
 }
 
-// addLoopValues notes the values of a loop's variable that are programs: the loop may run them.
+// addLoopValues records the executable files in the word list of a for loop, because the loop may run them.
 func (l *shellLine) addLoopValues(loop *syntax.ForClause) {
 	iter, ok := loop.Loop.(*syntax.WordIter)
 	if !ok {
@@ -136,15 +136,16 @@ func (l *shellLine) addLoopValues(loop *syntax.ForClause) {
 	}
 }
 
-// Commands that run a program or a script among their arguments. Those that read a script take
-// files that are not executable.
+// These commands run a program or a script from their arguments. Interpreters also run files that are not
+// executable.
 var (
 	wrappers     = strings.Fields("exec command env nohup nice ionice chrt timeout time setsid stdbuf flock xargs find sudo su runuser setpriv chroot unshare busybox watch")
 	interpreters = strings.Fields(". source sh ash bash dash ksh zsh perl ruby node php lua awk make")
 	shells       = strings.Fields("sh ash bash dash ksh zsh su runuser")
 )
 
-// addPrograms notes the program of a command and, if that runs others, those in its arguments.
+// addPrograms records the program of a command. For a wrapper or an interpreter, it also records the program
+// in the arguments.
 func (l *shellLine) addPrograms(words []string, first, direct bool) {
 	name := words[0]
 	l.add(name, first, direct)
@@ -174,17 +175,17 @@ func (l *shellLine) addPrograms(words []string, first, direct bool) {
 	}
 }
 
-// readNested reads a command line in an argument of a shell.
+// readNested parses a command line that is an argument of sh -c, eval or trap.
 func (l *shellLine) readNested(line string) {
 	if l.depth++; l.depth <= 4 {
-		_ = l.read(line) // the run reports what the shell cannot read
+		_ = l.read(line) // the shell reports syntax errors at run time
 	}
 	l.depth--
 }
 
 func (l *shellLine) add(word string, first, direct bool) {
 	if !strings.ContainsRune(word, '/') {
-		return // the shell looks for it in folders of the system
+		return // the shell searches the PATH, which has only system folders
 	}
 	if !first || filepath.IsAbs(word) {
 		word = l.absolutePath(word)
@@ -192,7 +193,8 @@ func (l *shellLine) add(word string, first, direct bool) {
 	l.programs = append(l.programs, program{word, first, direct})
 }
 
-// absolutePath returns the path of a word after cd. It stays relative if only the run knows the folder.
+// absolutePath resolves word against the directory of the last cd. The result is relative if that directory
+// is only known at run time.
 func (l *shellLine) absolutePath(word string) string {
 	if filepath.IsAbs(word) {
 		return filepath.Clean(word)
@@ -200,7 +202,7 @@ func (l *shellLine) absolutePath(word string) string {
 	return filepath.Join(l.folder, word)
 }
 
-// expandWord returns what a word of the line stands for, and whether its text says that.
+// expandWord expands a word as the shell would. It returns false if the result is only known at run time.
 func (l *shellLine) expandWord(word *syntax.Word) ([]string, bool) {
 	w := wordText{variables: l.variables}
 	if !w.add(word.Parts, false) {
@@ -224,8 +226,8 @@ func (l *shellLine) expandWord(word *syntax.Word) ([]string, bool) {
 	return []string{text}, true
 }
 
-// expandGlob returns the files that fit a pattern. The time for that is bounded by how many folders
-// may stand for another.
+// expandGlob returns the files that match pattern. To limit the search time, it allows only one wildcard in
+// the directory part.
 func (l *shellLine) expandGlob(pattern string) ([]string, error) {
 	if strings.Count(path.Dir(pattern), "*")+strings.Count(path.Dir(pattern), "?")+strings.Count(path.Dir(pattern), "[") > 1 {
 		return nil, errors.New("too many patterns")
@@ -233,20 +235,21 @@ func (l *shellLine) expandGlob(pattern string) ([]string, error) {
 	return filepath.Glob(l.absolutePath(pattern))
 }
 
-// maxWord bounds the text of one word, in bytes, as Linux bounds a path. Variables in variables
-// would double it each time.
+// maxWord limits the length of an expanded word, in bytes, like PATH_MAX. Otherwise assignments such as
+// A=$A$A could grow a word exponentially.
 const maxWord = 4096
 
-// wordText puts the parts of a word together.
+// wordText accumulates the expansion of one word.
 type wordText struct {
 	variables map[string]string
 	text      strings.Builder
-	escaped   strings.Builder // the same for path.Match, with quotes as backslashes
-	isPattern bool            // it has *, ? or [ outside of quotes
-	isSplit   bool            // the shell splits it at blanks
+	escaped   strings.Builder // text as a glob pattern, with quoted characters escaped
+	isPattern bool            // the word has an unquoted *, ? or [
+	isSplit   bool            // the word has an unquoted variable, so the shell splits it
 }
 
-// add adds parts, and reports whether all of them can be told.
+// add appends the expansion of parts. It returns false if a part is only known at run time, or the word gets
+// too long.
 func (w *wordText) add(parts []syntax.WordPart, quoted bool) bool {
 	for _, part := range parts {
 		switch part := part.(type) {
@@ -278,7 +281,7 @@ func (w *wordText) add(parts []syntax.WordPart, quoted bool) bool {
 	return true
 }
 
-// addLiteral adds text in which a backslash takes the meaning of the next character.
+// addLiteral appends text in which a backslash escapes the next character.
 func (w *wordText) addLiteral(text string, quoted bool) {
 	for i := 0; i < len(text); i++ {
 		c := text[i : i+1]
@@ -298,7 +301,7 @@ func (w *wordText) addLiteral(text string, quoted bool) {
 	}
 }
 
-// addQuoted adds text that means itself.
+// addQuoted appends text in which no character is special.
 func (w *wordText) addQuoted(text string) {
 	w.text.WriteString(text)
 	for i := range len(text) {

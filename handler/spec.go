@@ -7,40 +7,58 @@ import (
 	"strings"
 )
 
-// Spec says which program runs for which events.
+// Spec defines a handler: a program and the events for which it runs. ParseSpec reads Serf's syntax:
 //
-// One Spec is one handler, however many filters it has. Serf makes a handler
-// of each filter, so that "user,user:deploy=x" runs x twice for one event. That
-// would break the promise that a handler runs at most once for each event.
+//	[filter[,filter...]=]program
+//
+//	/etc/secgossip/handlers/all.sh               every event
+//	user:deploy=/usr/local/bin/deploy            user events named deploy
+//	member-join,member-leave=./membership.py     two kinds of member events
+//	query:load=/etc/secgossip/handlers/load.sh   the output answers the query
+//
+// The filters of Serf are member-join, member-leave, member-failed, member-update, member-reap, user,
+// user:NAME, query, query:NAME and *. secgossip adds member-evict, member-quarantine and epoch. A handler
+// runs at most once per event, even if several filters match. Serf would run x twice for
+// "user,user:deploy=x".
+//
+// The program is the path of an ELF file or a script. /bin/sh runs a script that has no #! line. Any other
+// text is a command line for /bin/sh -c, into which no event data is inserted.
+//
+// The program must belong to root or to the agent's user. No other user may have write access to the program
+// or to a directory above it. Sticky directories such as /tmp are allowed, because other users cannot replace
+// a file there. The Runner checks this at startup and before every run.
+//
+// Unlike in Serf, a script runs from a private copy, which $0 names. Trusted files in the script's directory
+// are linked next to the copy, so that "$(dirname "$0")/lib.sh" still works.
 type Spec struct {
-	Filters []Filter // at least one; any of them may match
-	Program string   // a path or a command line, as written; New makes a relative path absolute
+	Filters []Filter // at least one; the handler runs if any filter matches
+	Program string   // path or command line; New makes a relative path absolute
 
-	// Shell says that Program is a command line for /bin/sh. New finds out by itself, and
-	// takes what names a file for a path.
+	// Shell reports whether Program is a command line for /bin/sh. New detects this by itself, and treats the
+	// name of an existing file as a path.
 	Shell bool
 
-	// Name is what lists and the journal call the handler, String() if empty.
-	// No two handlers have one.
+	// Name identifies the handler in listings and in the journal, and must be unique. If it is empty, the
+	// result of String is used.
 	Name string
 
-	// Settings are this handler's own. What they leave out is as Config.Settings
-	// has it, and the paths of both count.
+	// Settings override Config.Settings for this handler. Unset fields are inherited, and path lists are
+	// combined.
 	Settings Settings
 }
 
 // Filter selects events by kind and, for user events and queries, by name.
 type Filter struct {
-	Kind Kind   // kindAny for *
-	Name string // "" for every name; may hold * and ?
+	Kind Kind   // the value "*" matches all kinds
+	Name string // pattern with * and ?; empty matches all names
 }
 
-// kindAny is the filter * . It is no kind of event.
+// kindAny is the Kind of the filter "*". No event has this kind.
 const kindAny Kind = "*"
 
-// ParseSpec reads "[filter[,filter...]=]program" with Serf's grammar: the text is split at the
-// first "=", and without a filter the program runs for every event. A program whose path holds "="
-// therefore needs "*=" before it. Blanks around filters and program do not count.
+// ParseSpec parses "[filter[,filter...]=]program" as Serf does. It splits the text at the first "=". Without
+// a filter, the program runs for every event. A program that contains "=" therefore needs the prefix "*=".
+// Spaces around filters and program are ignored.
 func ParseSpec(text string) (Spec, error) {
 	filters, program, found := strings.Cut(text, "=")
 	if !found {
@@ -71,8 +89,8 @@ func ParseSpec(text string) (Spec, error) {
 var errFilter = errors.New("filters are member-join, member-leave, member-failed, member-update, " +
 	"member-reap, member-evict, member-quarantine, epoch, user, user:NAME, query, query:NAME and *")
 
-// ParseFilter reads one filter of a spec, "user:deploy" for example. In a name * stands for any characters,
-// and ? for one.
+// ParseFilter parses one filter, such as "user:deploy". In a name, * matches any sequence of characters and ?
+// matches one character.
 func ParseFilter(text string) (Filter, error) {
 	kind, name, hasName := strings.Cut(text, ":")
 	filter := Filter{Kind: Kind(strings.TrimSpace(kind)), Name: strings.TrimSpace(name)}
@@ -87,8 +105,8 @@ func ParseFilter(text string) (Filter, error) {
 	return Filter{}, fmt.Errorf("%q is no filter: %w", text, errFilter)
 }
 
-// checkFilterNames refuses names that no event can have: the handler would never run. Earlier releases accepted
-// them, so they do not keep an agent from starting.
+// checkFilterNames returns an error for a filter name that no event can match. The check is not part of
+// ParseSpec, because earlier releases accepted such names and the agent must still start.
 func (s Spec) checkFilterNames() error {
 	for _, filter := range s.Filters {
 		if !isNamePattern(filter.Name) {
@@ -99,10 +117,10 @@ func (s Spec) checkFilterNames() error {
 	return nil
 }
 
-// maxName is the longest name of an event or a query, in bytes.
+// maxName is the maximum length of an event or query name, in bytes.
 const maxName = 64
 
-// isNamePattern reports whether an event can have a name that fits a pattern.
+// isNamePattern reports whether name is a pattern that a valid event name can match.
 func isNamePattern(name string) bool {
 	if len(name) > maxName || name != "" && strings.Contains("_.-:@", name[:1]) {
 		return false
@@ -112,7 +130,7 @@ func isNamePattern(name string) bool {
 	})
 }
 
-// title is what the handler is called.
+// title returns the name of the handler, or its spec if it has no name.
 func (s Spec) title() string {
 	if s.Name != "" {
 		return s.Name
@@ -120,8 +138,8 @@ func (s Spec) title() string {
 	return s.String()
 }
 
-// String writes the spec so that ParseSpec reads the same spec again. The
-// filter is always written, even when it is *, and settings never are.
+// String formats the spec for ParseSpec. It always includes the filter, even *, and omits the name and the
+// settings.
 func (s Spec) String() string {
 	var b strings.Builder
 	for i, filter := range s.Filters {
@@ -142,8 +160,7 @@ func (f Filter) String() string {
 	return string(f.Kind) + ":" + f.Name
 }
 
-// Matches reports whether the handler runs for e. An event of a kind that
-// nobody knows matches nothing, not even *.
+// Matches reports whether the handler runs for e. An event of an unknown kind matches no filter, not even *.
 func (s Spec) Matches(e Event) bool {
 	if !e.Kind.isKnownKind() {
 		return false
@@ -163,6 +180,6 @@ func (f Filter) matchesEvent(e Event) bool {
 	if f.Kind != e.Kind {
 		return false
 	}
-	fits, _ := path.Match(f.Name, e.Name) // the name was checked: it holds no pattern that is wrong
+	fits, _ := path.Match(f.Name, e.Name) // checkFilterNames reports malformed patterns
 	return fits || f.Name == ""
 }

@@ -5,26 +5,25 @@ import (
 	"sync"
 )
 
-// spill holds payloads that wait and are too many for memory, in files that have no
-// name: nothing of them is left when this process ends, however it ends. What must
-// outlast that is kept elsewhere.
+// spill stores queued payloads that exceed the memory limit. Its files are unlinked, so they disappear when
+// the process ends, even after a crash.
 type spill struct {
-	folder string // empty: the system's for temporary files
+	folder string // empty selects os.TempDir()
 
 	mu      sync.Mutex
-	current *spillFile // which takes the next payload; nil: a new one does
+	current *spillFile // file for the next payload; nil if a new file is needed
 }
 
-// spillFile takes payloads until it has spillSize bytes, and is gone with the last of them.
+// spillFile receives payloads until it has spillSize bytes. It is closed when its last payload is freed.
 type spillFile struct {
 	*os.File
 	end      int64
-	payloads int // payloads that are still wanted
+	payloads int // number of payloads that are not freed yet
 }
 
 const spillSize = 64 << 20
 
-// diskPayload is a payload in a file.
+// diskPayload is the location of a payload in a spillFile.
 type diskPayload struct {
 	owner  *spill
 	file   *spillFile
@@ -32,7 +31,7 @@ type diskPayload struct {
 	size   int
 }
 
-// spillPayload writes a payload to a file. It returns nil if the disk does not take it.
+// spillPayload writes a payload to a file. It returns nil if the write fails.
 func (s *spill) spillPayload(payload []byte) *diskPayload {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -58,7 +57,7 @@ func (s *spill) spillPayload(payload []byte) *diskPayload {
 	return p
 }
 
-// readSpilled reads the payload, and gives its room back.
+// readSpilled reads the payload and frees it.
 func (p *diskPayload) readSpilled() ([]byte, error) {
 	payload := make([]byte, p.size)
 	_, err := p.file.ReadAt(payload, p.offset)
@@ -66,7 +65,7 @@ func (p *diskPayload) readSpilled() ([]byte, error) {
 	return payload, err
 }
 
-// free gives the room of a payload back. A nil payload is allowed.
+// free releases the payload. It does nothing if p is nil.
 func (p *diskPayload) free() {
 	if p == nil {
 		return
@@ -81,7 +80,7 @@ func (s *spill) closeUnusedLocked(file *spillFile) {
 	if file.payloads > 0 {
 		return
 	}
-	file.Close() // it has no name, so that its room is free now
+	file.Close() // the file is unlinked, so this frees its disk space
 	if s.current == file {
 		s.current = nil
 	}

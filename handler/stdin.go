@@ -7,16 +7,15 @@ import (
 	"strings"
 )
 
-// standardInput returns what a handler reads, by Serf's rules: the payload of
-// a user event or query with a newline added if it is not empty and does not
-// end in one, or a line for each member. An epoch is a line of the same form.
+// standardInput returns the input of a run in Serf's format. A user event or query yields its payload, with a
+// final newline added if the payload is not empty and has none. A member event yields one line per member. An
+// epoch event yields one line in the same format.
 func standardInput(e Event) []byte {
 	if e.Kind.hasName() {
 		if len(e.Payload) == 0 || e.Payload[len(e.Payload)-1] == '\n' {
 			return e.Payload
 		}
-		// Not append alone: the payload may have room behind it that
-		// another handler's copy of the event shares.
+		// Clip forces a copy, because the other handlers of the event share the payload's spare capacity.
 		return append(slices.Clip(e.Payload), '\n')
 	}
 	if e.Kind == KindEpoch {
@@ -29,9 +28,8 @@ func standardInput(e Event) []byte {
 	return text
 }
 
-// escapeField keeps a field from adding columns or lines. Like Serf it leaves
-// backslashes, commas and "=" as they are, so that the text of a tag cannot
-// always be told from its punctuation.
+// escapeField escapes tabs and newlines, so that a field cannot add columns or lines. Like Serf, it does not
+// escape backslashes, commas and "=", so a list of tags can be ambiguous.
 var escapeField = strings.NewReplacer("\t", `\t`, "\n", `\n`)
 
 func appendMember(text []byte, m Member) []byte {

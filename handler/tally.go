@@ -2,7 +2,8 @@ package handler
 
 import "sync/atomic"
 
-// handlerCounters is what a handler has done. It goes on when a reload changes the handler.
+// handlerCounters holds the statistics of one handler. If a reload changes the handler, the new worker shares
+// the counters.
 type handlerCounters struct {
 	runs           atomic.Uint64
 	failures       atomic.Uint64
@@ -10,9 +11,10 @@ type handlerCounters struct {
 	recentFailures failures
 }
 
-// Totals are sums over all handlers since New, with those that a reload has removed. They never fall.
+// Totals holds sums over all handlers since New, including handlers that a reload has removed. The sums never
+// decrease.
 type Totals struct {
-	Runs     uint64 // finished, failures included
+	Runs     uint64 // finished runs, including failures
 	Failures uint64
 	Dropped  uint64 // events lost because a queue was full
 }

@@ -13,52 +13,51 @@ import (
 	"time"
 )
 
-// A run of a handler that is not idempotent is not repeated when the agent is killed
-// during it. So that the operator hears of it, a small file beside the kept events says
-// that it has begun, and is removed at its end. What is left at the next start was cut short.
+// traceSuffix is the file extension of trace files. A trace file exists in UnfinishedDir while a run that
+// cannot be repeated is active. If the agent is killed, the next agent finds the file and reports the run as
+// cut short.
 //
-// The file is not synced: it outlasts a kill at once, and a power cut when the file system
-// has written its name, which takes a few seconds. Its name therefore says what matters,
-// and its content, which may then be missing, the rest. An agent that does not know these
-// files removes them at its start.
+// The file is not synced. It always survives a kill, but survives a power cut only after a few seconds, and
+// possibly without its content. The file name therefore contains the event id and the handler. Releases
+// without trace files remove them at startup.
 
 const traceSuffix = ".run"
 
-// errCutShort is what became of such a run.
+// errCutShort is the Result.Err of a run whose trace file was found after a restart.
 var errCutShort = errors.New("cut short: the agent ended during the run, which is not repeated")
 
-// maxCutShort is how many of them are logged one by one.
+// maxCutShort is the maximum number of interrupted runs that are logged individually.
 const maxCutShort = 10
 
-// leaveTrace writes the file of a run that begins. What it returns removes it. A run whose
-// file cannot be written goes on without one.
+// leaveTrace writes the trace file of a run and returns a function that removes the file. If the write fails,
+// the run continues without a trace.
 func (w *worker) leaveTrace(e Event) (remove func()) {
 	if _, err := hex.DecodeString(e.EventID); err != nil {
-		return func() {} // it becomes a part of a path
+		return func() {} // the id must be safe in a file name
 	}
 	path := filepath.Join(w.unfinishedDir, e.EventID+"-"+shortTitle(w.title)+traceSuffix)
 	text, err := json.Marshal(storedEvent{Handler: w.title, Event: Event{
 		Kind: e.Kind, Name: e.Name, LTime: e.LTime, Principal: e.Principal, EventID: e.EventID,
 	}})
 	if err == nil {
-		if err = os.WriteFile(path, text, 0o600); errors.Is(err, fs.ErrNotExist) { // the first run of this home
+		if err = os.WriteFile(path, text, 0o600); errors.Is(err, fs.ErrNotExist) { // the folder does not exist before the first run
 			err = errors.Join(os.MkdirAll(w.unfinishedDir, 0o700), os.WriteFile(path, text, 0o600))
 		}
 	}
 	if err != nil {
 		w.logger.Debug("no trace of a run", "event_id", e.EventID, "err", err)
 	}
-	return func() { _ = os.Remove(path) } // one that stays is a line too many at the next start
+	return func() { _ = os.Remove(path) } // a leftover file only causes a false report after a restart
 }
 
-// shortTitle stands for a handler in the name of a file.
+// shortTitle returns a short hash of a handler's title, for use in file names.
 func shortTitle(title string) string {
 	sum := sha256.Sum256([]byte(title))
 	return fmt.Sprintf("%x", sum[:4])
 }
 
-// reportCutShortRuns reports the runs that the last end of the agent cut short: in the log, the history and the failures of their
-// handlers. It removes their files, so that each run is reported once.
+// reportCutShortRuns adds the runs with leftover trace files to the log, the history and the failures of
+// their handlers. It removes the files, so that each run is reported once.
 func (r *Runner) reportCutShortRuns() {
 	r.mu.RLock()
 	handlers := r.handlers
@@ -78,10 +77,10 @@ func (r *Runner) reportCutShortRuns() {
 		id, handler, _ := strings.Cut(id, "-")
 		event := k.Event.filterText()
 		if err != nil {
-			// A power cut has left only the name. Most runs with an id are for user events, but the log must not guess.
+			// A power cut has left only the file name. Assume a user event, but do not log that guess.
 			k, event = storedEvent{Handler: "unknown", Event: Event{Kind: KindUser, EventID: id}}, ""
 		}
-		_ = os.Remove(path) // or it is named again
+		_ = os.Remove(path) // if this fails, the next agent reports the run again
 		result := Result{Handler: RemovedHandler, Event: k.Event, Started: true, ExitCode: -1, Err: errCutShort, Begin: begin}
 		for _, w := range handlers {
 			if shortTitle(w.title) == handler {
