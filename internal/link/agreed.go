@@ -5,26 +5,26 @@ import (
 	"time"
 )
 
-// What both processes go by.
+// This file holds the errors and timeouts that both processes share.
 
-// ErrSetup says that the agent was not started because of its settings or its home;
-// nothing was changed. It would fail again in the same way.
+// ErrSetup is returned if the agent did not start because of its settings or its home. Nothing was changed,
+// and a retry would fail in the same way.
 var ErrSetup = errors.New("not started")
 
-// ErrNoAnswer says that the runner is stuck, or too busy.
+// ErrNoAnswer is returned if the runner does not answer a request in time.
 var ErrNoAnswer = errors.New("the runner of the agent did not answer in time; if the log does not say why, restart the agent")
 
-// ErrStartCanceled says that the agent was stopped before it had started.
+// ErrStartCanceled is returned if the agent was stopped during startup.
 var ErrStartCanceled = errors.New("stopped while it was starting")
 
 const (
-	// CloseTimeout bounds how long handlers and calls may take to end.
+	// CloseTimeout limits how long handlers and calls may take to end.
 	CloseTimeout = 5 * time.Second
 
-	// InUseTimeout is how long the home or a port may be in use by another agent before the
-	// start fails: an agent that stops takes 5 s at most to leave, and its handlers have 3 s.
+	// InUseTimeout is how long startup waits for a home or a port that another agent uses. A stopping agent
+	// needs at most 5 s to leave, and its handlers get 3 s.
 	InUseTimeout = 10 * time.Second
 
-	// MaxReloads is how many reloads wait for the one that is under way.
+	// MaxReloads is the maximum number of reloads that wait for the reload in progress.
 	MaxReloads = 8
 )

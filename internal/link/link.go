@@ -1,18 +1,15 @@
-// Package link is what the two processes of an agent say to each other: the runner,
-// which runs handlers and opens no socket, and the network process, which has given up
-// its rights before it hears anybody.
+// Package link implements the protocol between the two processes of an agent. The runner runs handlers and
+// opens no network socket. The network process drops its privileges before it accepts any traffic.
 //
-// Either end takes the other for broken into. A frame is a length of 4 bytes, the kind
-// of a message in one, and the message in deterministic CBOR:
+// A Link is one end of their socket pair, and carries values of type Message. Each end assumes that the other
+// end is compromised. A frame has these fields:
 //
-//	length   uint32, big endian: of kind and message, at most 64 KiB; some kinds
-//	         may have more, the largest 1 MiB
-//	kind     which message; each side has its own
-//	message  a map with integer keys
+//	length   uint32, big endian: size of kind and message; 64 KiB at most, about 1 MiB for some kinds
+//	kind     one byte; each side has its own kinds
+//	message  deterministic CBOR map with integer keys
 //
-// A frame that is not exactly what Append writes ends the link, and with it both
-// processes. Sending does not wait: what may be lost makes room for what is newer, and is
-// counted. Only events that a client signed wait for room, see Deliver.
+// A frame that differs from the output of Append ends the link and both processes. If the send queue is full,
+// Send fails, Offer drops the oldest offered message, and Deliver waits.
 package link
 
 import (
@@ -28,45 +25,47 @@ import (
 	"time"
 )
 
-// Side is one of the two ends.
+// Side identifies one of the two ends of a link.
 type Side int
 
-// The two ends.
+// The two ends of a link.
 const (
 	Runner Side = iota
 	Network
 )
 
-// MaxFrame is the most that a frame of most kinds holds, in bytes: see limit.
+// MaxFrame is the maximum size of a frame for most kinds, in bytes. maxFrameSize lists the exceptions.
 const MaxFrame = 64 << 10
 
 const (
-	// maxWaiting is how many messages that may be lost wait to be sent, and how many that
-	// are delivered.
+	// maxWaiting is the maximum number of queued messages from Offer, and separately from Deliver.
 	maxWaiting = 1024
-	// maxSentWaiting is how many others may. There are never so many, unless the other
-	// end reads no more.
+	// maxSentWaiting is the maximum number of queued messages from Send. It is only reached if the other end
+	// has stopped reading.
 	maxSentWaiting = 4096
-	// maxFramesPerWrite is how many messages are written at once, each of which would wake the other end.
+	// maxFramesPerWrite is the maximum number of frames in one write. Frames are batched because each write
+	// wakes the other process.
 	maxFramesPerWrite = 64
-	// maxBytes bounds either of them: 64 runs with all of their output are 8 MiB.
+	// maxBytes limits the queued bytes of each class. It fits 64 runs with their full output, which need 8
+	// MiB.
 	maxBytes = 12 << 20
-	// frameTimeout is how long the other end may take to read a frame, or to finish one that
-	// it has begun. It does nothing that takes longer than a moment between two.
+	// frameTimeout is how long the other end may take to read a frame, or to finish sending a frame. A
+	// healthy end never blocks for long between two frames.
 	frameTimeout = 30 * time.Second
 )
 
-// ErrClosed says that the link has ended.
+// ErrClosed is returned if the link has ended.
 var ErrClosed = errors.New("the link between runner and network process is closed")
 
-// Pipe is what a link runs over: one end of a socket pair.
+// Pipe is the connection under a Link, usually one end of a socket pair.
 type Pipe interface {
 	io.ReadWriteCloser
 	SetReadDeadline(time.Time) error
 	SetWriteDeadline(time.Time) error
 }
 
-// Link is one end. Receive is for one goroutine, everything else for all.
+// Link is one end of the connection. Only one goroutine may call Receive. The other methods are safe for
+// concurrent use.
 type Link struct {
 	side Side
 	pipe Pipe
@@ -74,12 +73,12 @@ type Link struct {
 
 	mu        sync.Mutex
 	queue     []queuedFrame
-	loads     [3]load // by class
+	loads     [3]load // queued messages and bytes per class
 	dropped   uint64
 	isClosing bool
-	room      *sync.Cond // signalled when there is more room, or the link is closing
+	room      *sync.Cond // signaled when the queue has more space, or the link is closing
 	wake      chan struct{}
-	finished  chan struct{} // closed when nothing is sent any more
+	finished  chan struct{} // closed when writeQueued has ended
 }
 
 type queuedFrame struct {
@@ -87,22 +86,22 @@ type queuedFrame struct {
 	class class
 }
 
-// class says what becomes of a message for which there is no room.
+// class selects the behavior if the send queue is full.
 type class int
 
 const (
-	classOffer   class = iota // it takes the place of the oldest of its class
-	classSend                 // it is an error: there are never so many
-	classDeliver              // it waits
+	classOffer   class = iota // drop the oldest offered message
+	classSend                 // return an error
+	classDeliver              // wait for space
 )
 
-// load is how much of a class waits.
+// load counts the queued messages and bytes of one class.
 type load struct{ messages, bytes int }
 
-// isFull reports whether so many messages are too many, with one more of this size.
+// isFull reports whether another message of this size would exceed the count most or maxBytes.
 func (o load) isFull(most, size int) bool { return o.messages >= most || o.bytes+size > maxBytes }
 
-// New starts this side's end. Close it.
+// New returns the end of a link for side and starts its writer. The caller must call Close.
 func New(pipe Pipe, side Side) *Link {
 	l := &Link{side: side, pipe: pipe, in: bufio.NewReader(pipe), wake: make(chan struct{}, 1), finished: make(chan struct{})}
 	l.room = sync.NewCond(&l.mu)
@@ -110,17 +109,17 @@ func New(pipe Pipe, side Side) *Link {
 	return l
 }
 
-// Send queues a message that must arrive.
+// Send queues a message that must arrive. It does not wait, and returns an error if the queue is full.
 func (l *Link) Send(m Message) error { return l.enqueue(m, classSend) }
 
-// Deliver queues a message that must arrive, and waits for room. An end that takes nothing
-// is gone after a while, and the link with it.
+// Deliver queues a message that must arrive, and waits for space in the queue. If the other end stops
+// reading, the link ends after frameTimeout.
 func (l *Link) Deliver(m Message) error { return l.enqueue(m, classDeliver) }
 
-// Offer queues a message in place of the oldest of its like, should there be no room.
+// Offer queues a message that may be lost. If the queue is full, it drops the oldest offered message.
 func (l *Link) Offer(m Message) error { return l.enqueue(m, classOffer) }
 
-// Dropped is how many messages were lost so far because the other end was too slow.
+// Dropped returns the number of offered messages that were dropped because the other end was too slow.
 func (l *Link) Dropped() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -158,8 +157,8 @@ func (l *Link) enqueue(m Message, class class) error {
 	return nil
 }
 
-// dropOldestLocked makes room. There is something to drop: no frame is larger than all
-// that may wait.
+// dropOldestLocked drops the oldest offered message. A full queue always contains such a message, because no
+// single frame exceeds maxBytes.
 func (l *Link) dropOldestLocked() {
 	for i, q := range l.queue {
 		if q.class == classOffer {
@@ -171,7 +170,7 @@ func (l *Link) dropOldestLocked() {
 	}
 }
 
-// noteDequeuedLocked is called for what waits no more.
+// noteDequeuedLocked subtracts a frame that has left the queue from the load of its class.
 func (l *Link) noteDequeuedLocked(q queuedFrame) {
 	waiting := &l.loads[q.class]
 	waiting.messages--
@@ -184,12 +183,12 @@ func (l *Link) noteDequeuedLocked(q queuedFrame) {
 func (l *Link) wakeLocked() {
 	select {
 	case l.wake <- struct{}{}:
-	default: // a token is there already
+	default: // a wakeup is already pending
 	}
 }
 
-// writeQueued writes what is queued until the link is closed and nothing is left, or the
-// other end is gone.
+// writeQueued writes the queued frames. It returns when the link is closed and the queue is empty, or when a
+// write fails.
 func (l *Link) writeQueued() {
 	defer close(l.finished)
 	for {
@@ -198,7 +197,7 @@ func (l *Link) writeQueued() {
 			return
 		}
 		if frames == nil {
-			<-l.wake // by enqueue or Close
+			<-l.wake // enqueue and Close send the wakeup
 			continue
 		}
 		if err := l.pipe.SetWriteDeadline(time.Now().Add(frameTimeout)); err != nil {
@@ -210,15 +209,16 @@ func (l *Link) writeQueued() {
 			l.room.Broadcast()
 			l.mu.Unlock()
 			if errors.Is(err, os.ErrDeadlineExceeded) {
-				l.pipe.Close() // which ends Receive
+				l.pipe.Close() // unblocks Receive
 			}
-			return // it is gone: Receive ends behind its last word
+			return // Receive still returns the remaining messages of a closed peer
 		}
 	}
 }
 
-// joinFrames returns the frames that wait, to be written at once: maxJoined of them that fit MaxFrame,
-// or a larger one alone.
+// joinFrames removes frames from the queue and concatenates them for one write. It takes up to
+// maxFramesPerWrite frames and MaxFrame bytes, or one larger frame. over is true if the link is closing and
+// the queue is empty.
 func (l *Link) joinFrames() (frames []byte, over bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -227,7 +227,7 @@ func (l *Link) joinFrames() (frames []byte, over bool) {
 	}
 	for i := 0; i < maxFramesPerWrite && len(l.queue) > 0 && (i == 0 || len(frames)+len(l.queue[0].frame) <= MaxFrame); i++ {
 		q := l.queue[0]
-		l.queue[0] = queuedFrame{} // let go of the frame
+		l.queue[0] = queuedFrame{} // release the frame
 		l.queue = l.queue[1:]
 		l.noteDequeuedLocked(q)
 		frames = append(frames, q.frame...)
@@ -235,9 +235,8 @@ func (l *Link) joinFrames() (frames []byte, over bool) {
 	return frames, false
 }
 
-// Receive returns the next message of the other side. It waits as long as that says
-// nothing; the error is io.EOF when it has ended. After an error there is nothing to
-// be received any more.
+// Receive waits for the next message of the other side, without a time limit. It returns io.EOF if the other
+// side has closed the link. After any error, the caller must not call Receive again.
 func (l *Link) Receive() (Message, error) {
 	if err := l.setReadDeadline(time.Time{}); err != nil {
 		return nil, err
@@ -259,8 +258,8 @@ func (l *Link) Receive() (Message, error) {
 	return other.Parse(frame)
 }
 
-// setReadDeadline sets the deadline for reading. A pipe whose other end is closed may refuse one,
-// but what that end sent before can still be read.
+// setReadDeadline sets the read deadline. It ignores the error of a closed pipe, because the data that the
+// other end sent earlier is still readable.
 func (l *Link) setReadDeadline(deadline time.Time) error {
 	if err := l.pipe.SetReadDeadline(deadline); err != nil && closedAsEOF(err) != io.EOF {
 		return err
@@ -268,7 +267,7 @@ func (l *Link) setReadDeadline(deadline time.Time) error {
 	return nil
 }
 
-// closedAsEOF makes one of the ways to say that nobody is there any more.
+// closedAsEOF converts the various errors for a closed connection to io.EOF.
 func closedAsEOF(err error) error {
 	for _, way := range []error{io.ErrClosedPipe, os.ErrClosed, syscall.ECONNRESET} {
 		if errors.Is(err, way) {
@@ -278,8 +277,7 @@ func closedAsEOF(err error) error {
 	return err
 }
 
-// readFrame reads a frame and nothing behind it. No more is allocated than its kind may
-// have.
+// readFrame reads exactly one frame. It checks the size limit of the frame's kind before it allocates memory.
 func readFrame(from io.Reader) ([]byte, error) {
 	var head [5]byte
 	if _, err := io.ReadFull(from, head[:4]); err != nil {
@@ -303,10 +301,10 @@ func readFrame(from io.Reader) ([]byte, error) {
 	return frame, nil
 }
 
-// flushTimeout is how long Close waits for what is queued to be sent.
+// flushTimeout is how long Close waits for the queued messages to be sent.
 const flushTimeout = 2 * time.Second
 
-// Close sends what is queued, for a moment, and ends the link.
+// Close sends the queued messages for up to flushTimeout, and then closes the pipe.
 func (l *Link) Close() error {
 	l.mu.Lock()
 	l.isClosing = true
@@ -318,6 +316,6 @@ func (l *Link) Close() error {
 	case <-time.After(flushTimeout):
 	}
 	err := l.pipe.Close()
-	<-l.finished // a write that waited has ended now
+	<-l.finished // closing the pipe has ended a blocked write
 	return err
 }

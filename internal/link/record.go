@@ -6,8 +6,8 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// Record is a message of the API inside one of the link. The network process hands it to clients as it is, so a new
-// field of it is declared in agent.proto alone.
+// Record embeds a protobuf message of the API in a link message. The network process passes the API message
+// to clients unchanged, so a new field is only declared in agent.proto.
 type Record[T any, M interface {
 	*T
 	proto.Message
@@ -19,13 +19,13 @@ type (
 	RunRecord     = Record[secgossipv1.Run, *secgossipv1.Run]
 )
 
-// MarshalBinary writes the message as package cose has it written.
+// MarshalBinary encodes the API message deterministically. Package cose calls it.
 func (r Record[T, M]) MarshalBinary() ([]byte, error) {
 	return proto.MarshalOptions{Deterministic: true}.Marshal(r.Shown)
 }
 
-// UnmarshalBinary reads the message. It leaves out unknown fields, so package cose refuses them: MarshalBinary would not
-// have written them.
+// UnmarshalBinary decodes the API message and discards unknown fields. Package cose then rejects a message
+// with such fields, because it no longer encodes to the same bytes.
 func (r *Record[T, M]) UnmarshalBinary(raw []byte) error {
 	r.Shown = new(T)
 	return proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(raw, r.Shown)

@@ -2,7 +2,7 @@ package link
 
 import "strings"
 
-// Text makes text fit a message, in which it has this many bytes at most.
+// Text returns text as valid UTF-8, truncated to most bytes.
 func Text(text string, most int) string {
 	text = strings.ToValidUTF8(text, "?")
 	if len(text) <= most {
@@ -11,7 +11,7 @@ func Text(text string, most int) string {
 	return strings.ToValidUTF8(text[:most], "")
 }
 
-// Names makes names fit a message.
+// Names truncates list to MaxHandlers entries, and each entry to MaxName bytes.
 func Names(list []string) (out []string) {
 	for _, text := range list[:min(len(list), MaxHandlers)] {
 		out = append(out, Text(text, MaxName))

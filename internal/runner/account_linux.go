@@ -16,21 +16,20 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// Account is who the network process runs as.
+// Account is the Unix user and group of the network process.
 type Account struct {
 	uid, gid    int
-	isOtherUser bool // another user than the runner's
+	isOtherUser bool // the user differs from the runner's user
 }
 
-// The uids that systemd gives to services without an account. The network process of an
-// agent that is root uses one of them if there is no account for it.
+// This is systemd's uid range for services without an account. If the agent is root and the default account
+// does not exist, the network process uses a uid from this range.
 const (
 	firstDynamicUID = 61184
 	lastDynamicUID  = 65519
 )
 
-// chooseAccount decides who the network process runs as. An agent that is not root
-// cannot change its user.
+// chooseAccount selects the user of the network process. An agent that is not root cannot change its user.
 func chooseAccount(at home.Home, chosen settings.Settings, plan settings.Plan) (Account, error) {
 	name := chosen.AgentUser
 	if euid := os.Geteuid(); euid != 0 {
@@ -62,8 +61,8 @@ func chooseAccount(at home.Home, chosen settings.Settings, plan settings.Plan) (
 	return who, who.checkDistinctFromHandlers(chosen, plan)
 }
 
-// dynamicAccount returns a uid that no account has. It depends on the path of the home, so
-// that a home gets the same one at every start, and hardly ever that of another home.
+// dynamicAccount returns a uid that belongs to no user or group. The uid is derived from the path of the
+// home, so it is stable across restarts and rarely collides with another home.
 func dynamicAccount(at home.Home) (Account, error) {
 	path, err := filepath.Abs(string(at))
 	if err != nil {
@@ -86,8 +85,8 @@ func dynamicAccount(at home.Home) (Account, error) {
 	return Account{}, errors.New("no user is free for the network process; make an account and name it by --agent-user")
 }
 
-// lookUpUser finds an account by its name or number. A number without an account, as in a
-// container that has none at all, stands for itself and for a group of the same number.
+// lookUpUser finds an account by name or uid. A number without an account, as is common in containers, is
+// used as both uid and gid.
 func lookUpUser(name string) (uid, gid int, err error) {
 	found, err := accounts.User(name)
 	number, notNumber := strconv.ParseUint(name, 10, 31)
@@ -104,11 +103,12 @@ func lookUpUser(name string) (uid, gid int, err error) {
 	return uid, gid, errors.Join(uidErr, gidErr)
 }
 
-// nobodyUID is the uid of DefaultHandlerUser where there are no accounts, as in package handler.
+// nobodyUID is the uid of DefaultHandlerUser if that account does not exist. Package handler uses the same
+// value.
 const nobodyUID = 65534
 
-// checkDistinctFromHandlers refuses settings by which a handler or a provider would run as the user of
-// the network process. Other mistakes in a handler's user are reported by its own check.
+// checkDistinctFromHandlers returns an error if a handler or a provider would run as the user of the network
+// process. Package handler reports all other problems with a handler's user.
 func (who Account) checkDistinctFromHandlers(chosen settings.Settings, plan settings.Plan) error {
 	if !who.isOtherUser {
 		return nil

@@ -7,7 +7,7 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// Account is who the network process runs as: ourselves.
+// Account is the user of the network process. On this platform it is always the runner's user.
 type Account struct {
 	uid, gid    int
 	isOtherUser bool

@@ -12,8 +12,8 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// Check reports everything that would keep the runner from starting the network process, or
-// from running a handler or a provider. It changes nothing.
+// Check reports all problems that would prevent the runner from starting the network process, a handler or a
+// provider. It changes nothing.
 func Check(at home.Home, chosen settings.Settings, plan settings.Plan) error {
 	_, err := chooseAccount(at, chosen, plan)
 	problems := []error{err, checkStateDir(at, chosen.StateDir)}
@@ -24,7 +24,7 @@ func Check(at home.Home, chosen settings.Settings, plan settings.Plan) error {
 	problems = append(problems, handlerError(err))
 	asked, askedErr := r.newProviders(plan.Providers, chosen, false)
 	problems = append(problems, handlerError(askedErr))
-	// Only now, since the tests of many sandboxes take longer than that.
+	// Start the timeout only now, because the self-tests of many sandboxes can take longer than CloseTimeout.
 	ctx, cancel := context.WithTimeout(context.Background(), link.CloseTimeout)
 	defer cancel()
 	if err == nil {
@@ -34,7 +34,7 @@ func Check(at home.Home, chosen settings.Settings, plan settings.Plan) error {
 	return errors.Join(problems...)
 }
 
-// checkStateDir refuses a state directory that the agent of another home uses.
+// checkStateDir returns an error if the agent of another home uses the state directory.
 func checkStateDir(at home.Home, setting string) error {
 	dir := at.StateDir(setting)
 	if by := home.Home(dir).LockedBy(); dir != at.Inside() && by != "" && by != at.LockedBy() {

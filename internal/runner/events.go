@@ -16,7 +16,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// runEvent runs handlers for an event, if the judge accepts it.
+// runEvent verifies a client's event and dispatches it to the handlers.
 func (r *Runner) runEvent(m *link.SignedEvent) {
 	e, err := r.verifier.verifyEvent(m.Raw, m.Payload, r.tags)
 	if err == nil && m.Origin != "" {
@@ -25,7 +25,7 @@ func (r *Runner) runEvent(m *link.SignedEvent) {
 	if err != nil {
 		r.countRefusal(err)
 		r.progress.noteRefused(m.Raw)
-		r.progress.noteHandlersBegun(m.Number) // nothing is left to do for it
+		r.progress.noteHandlersBegun(m.Number) // no handler will run, so acknowledge the event
 		return
 	}
 	all := e.Each()
@@ -37,14 +37,14 @@ func (r *Runner) runEvent(m *link.SignedEvent) {
 	}
 }
 
-// sendEventFilter tells the network process which events of clients it must pass on: those that a handler
-// is for.
+// sendEventFilter sends the names of the user events that have a handler, so that the network process
+// forwards only these events.
 func sendEventFilter(l *link.Link, handlers []handler.Spec) error {
 	m := new(link.EventFilter)
 	for _, spec := range handlers {
 		for _, filter := range spec.Filters {
 			switch only := (handler.Spec{Filters: []handler.Filter{filter}}); {
-			case only.Matches(handler.Event{Kind: handler.KindUser}), // whatever its name
+			case only.Matches(handler.Event{Kind: handler.KindUser}), // the filter matches every name
 				filter.Kind == handler.KindUser && strings.ContainsAny(filter.Name, "*?"):
 				m.All = true
 			case filter.Kind == handler.KindUser && len(filter.Name) <= link.MaxName && !slices.Contains(m.Names, filter.Name):
@@ -58,10 +58,10 @@ func sendEventFilter(l *link.Link, handlers []handler.Spec) error {
 	return l.Send(m)
 }
 
-// countRefusal counts and logs an event or query that the judge did not accept.
+// countRefusal counts and logs an event or query that failed verification.
 func (r *Runner) countRefusal(err error) {
 	r.refusedCount++
-	// One line a second: the network process could fill the log otherwise.
+	// Log at most once per second, so that the network process cannot fill the log.
 	if now := time.Now(); now.Sub(r.lastWarn) >= time.Second {
 		r.lastWarn = now
 		r.logger.Warn("no handler is run for an event", "error", err)
@@ -84,8 +84,8 @@ func (r *Runner) eventOf(e *rpcauth.Event) handler.Event {
 	}
 }
 
-// runQuery runs handlers for a query, if the judge accepts it. Otherwise the network process is
-// told at once that no answer will come.
+// runQuery verifies a query and dispatches it to the handlers. If verification fails, it sends a failure to
+// the network process at once.
 func (r *Runner) runQuery(m *link.Query) error {
 	q, err := r.verifier.verifyQuery(m.Raw, r.tags)
 	if err == nil && q.ID.String() != m.Query {
@@ -95,8 +95,8 @@ func (r *Runner) runQuery(m *link.Query) error {
 		r.countRefusal(err)
 		return r.link.Load().Send(&link.Answer{Query: m.Query, Failure: "refused by the agent, whose log says why"})
 	}
-	// The network process knows when the query arrived, but cannot make it last longer than
-	// the client has signed.
+	// The network process may shorten the deadline, because it saw the query arrive. It cannot exceed the
+	// timeout that the client signed.
 	deadline := r.verifier.now().Add(q.Timeout)
 	if told := time.UnixMilli(m.Deadline); told.Before(deadline) {
 		deadline = told
@@ -119,23 +119,24 @@ func (r *Runner) runQuery(m *link.Query) error {
 	return nil
 }
 
-// sendQueryAnswer passes on the answer of the handlers to a query. It may be lost if the network
-// process is too slow: then the query ends at its deadline.
+// sendQueryAnswer sends the handlers' answer to the network process. If that process is too slow, the answer
+// may be lost, and the query ends at its deadline.
 func (r *Runner) sendQueryAnswer(a handler.Answer) {
 	if l := r.link.Load(); l != nil {
 		_ = l.Offer(&link.Answer{Query: a.QueryID, Output: a.Output, Found: a.Found, Failure: a.Failure})
 	}
 }
 
-// sendQueryDelay reports that a query has no answer yet. It may be lost likewise.
+// sendQueryDelay reports that a query has no answer yet. The message may be lost if the network process is
+// too slow.
 func (r *Runner) sendQueryDelay(queryID string, busy bool) {
 	if l := r.link.Load(); l != nil {
 		_ = l.Offer(&link.QueryDelay{Query: queryID, Busy: busy})
 	}
 }
 
-// runMemberEvent runs handlers for a member event. Nothing in it is signed: a network process
-// that was taken over can invent it.
+// runMemberEvent updates the member list and dispatches a member event. Member events are not signed, so a
+// compromised network process can forge them.
 func (r *Runner) runMemberEvent(m *link.Members) error {
 	kind := handler.Kind(m.Event)
 	if !kind.OfMembers() && m.Event != link.EventKnown {
@@ -147,7 +148,7 @@ func (r *Runner) runMemberEvent(m *link.Members) error {
 		if err = errors.Join(err, secgossip.CheckTags(member.Tags)); err != nil {
 			return fmt.Errorf("%w: %w", errInvalidMessage, err)
 		}
-		addr, _ := netip.AddrFromSlice(member.Addr) // invalid if it is unknown
+		addr, _ := netip.AddrFromSlice(member.Addr) // the zero Addr if the address is unknown
 		e.Members = append(e.Members, handler.Member{Name: member.Name, Addr: addr, Role: member.Tags["role"], Tags: member.Tags})
 	}
 	if len(e.Members) == 0 {
@@ -162,8 +163,7 @@ func (r *Runner) runMemberEvent(m *link.Members) error {
 	return nil
 }
 
-// runEpochEvent runs handlers for an epoch event. It cannot be verified either, since the runner
-// holds no epoch.
+// runEpochEvent dispatches an epoch event. The runner cannot verify the event, because it has no gossip keys.
 func (r *Runner) runEpochEvent(m *link.Epoch) error {
 	switch secgossip.EpochAction(m.Action) {
 	case secgossip.EpochInstall, secgossip.EpochUse, secgossip.EpochRemove:

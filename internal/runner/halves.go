@@ -8,23 +8,23 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// errNoReply says that the network process has not answered.
+// errNoReply is returned if the network process does not answer a reload request in time.
 var errNoReply = errors.New("the network process of the agent did not answer in time; if the log does not say why, restart the agent")
 
-// reloadExchange are the two parts of a reload in the network process, to check and to apply, as one
-// goroutine has them done.
+// reloadExchange drives the two phases of a reload in the network process: check and apply. Only one
+// goroutine may send requests.
 type reloadExchange struct {
-	number  uint64            // of the latest reload
-	replies chan link.Message // of the network process
+	number  uint64            // number of the latest reload
+	replies chan link.Message // replies from the network process
 }
 
-// nextReload returns the number of the next reload.
+// nextReload increments and returns the reload number.
 func (h *reloadExchange) nextReload() uint64 {
 	h.number++
 	return h.number
 }
 
-// request sends one of the two parts and waits for its answer.
+// request sends the message of one phase and waits up to limit for the reply.
 func (h *reloadExchange) request(ctx context.Context, l *link.Link, limit time.Duration, m link.Message) (link.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -36,7 +36,7 @@ func (h *reloadExchange) request(ctx context.Context, l *link.Link, limit time.D
 		case <-ctx.Done():
 			return nil, errNoReply
 		case answer := <-h.replies:
-			// Late answers to earlier reloads are dropped.
+			// Drop late replies to earlier reloads.
 			if numberOf(answer) == h.number {
 				return answer, nil
 			}
@@ -54,7 +54,8 @@ func numberOf(m link.Message) uint64 {
 	return 0
 }
 
-// queueReply queues an answer for exchange, which waits for one at a time. More are dropped.
+// queueReply passes a reply to request. It drops the reply if the buffer is full, because only one reply is
+// expected at a time.
 func (h *reloadExchange) queueReply(m link.Message) {
 	select {
 	case h.replies <- m:

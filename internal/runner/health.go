@@ -7,18 +7,19 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// `systemctl status` shows the state of the agent in one line. The service manager listens to
-// the runner, which learns from the network process who is in the cluster.
+// `systemctl status` shows the state of the agent in one line. The runner sends that line to the service
+// manager, based on the reports of the network process.
 
-// handleHealth handles a report of the network process. That one has come shows the service
-// manager that both processes are alive.
+// handleHealth stores a health report and updates the status line. It also pings the watchdog, because the
+// report proves that both processes are alive.
 func (r *Runner) handleHealth(m *link.Health) {
 	r.health.Store(m)
 	r.manager.Status(r.statusLine())
 	r.manager.Alive()
 }
 
-// statusLine returns that line: whether this host is in the cluster, and what is wrong.
+// statusLine returns the text for `systemctl status`: the cluster membership, the handlers and the first
+// problem.
 func (r *Runner) statusLine() string {
 	return formatStatusLine(string(r.public.Trust.ClusterName()), r.health.Load(), r.handlers.Stats())
 }
@@ -59,9 +60,8 @@ func formatStatusLine(cluster string, health *link.Health, handlers []handler.St
 	return text
 }
 
-// reportWait tells the service manager what the agent waits for at its start. An address
-// in use is waited for only briefly, and then the start fails: until then systemd sees it
-// as starting.
+// reportWait sends the service manager the reason why the agent's startup is waiting. For an address in use,
+// the unit stays in the starting state, because the startup fails after a short wait.
 func (r *Runner) reportWait(m *link.WaitNotice) {
 	text := fmt.Sprintf("not in '%s' yet: waiting for the address %s (%s)", r.public.Trust.ClusterName(), m.Address, m.Setting)
 	switch {
@@ -76,7 +76,7 @@ func (r *Runner) reportWait(m *link.WaitNotice) {
 	}
 }
 
-// lastStatus is what the service manager shows after the end of the agent.
+// lastStatus returns the status line that remains after the agent has ended with err.
 func lastStatus(err error) string {
 	if err != nil {
 		return err.Error()

@@ -15,14 +15,15 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// On a keeper the runner holds the issuer's key, and signs for hosts that the network process
-// speaks with. What they are allowed it judges by signatures of their own: see package issuer.
+// A keeper is a node that enrolls hosts. Its runner holds the issuing key and signs certificates for the
+// requests that the network process forwards. Package issuer authorizes each request by its signatures and
+// does not trust the network process.
 
 const (
-	// issueQueue is how many requests wait for the issuer.
+	// issueQueue is the maximum number of requests that wait for the issuer.
 	issueQueue = 64
-	// issueWorkers is how many are answered at a time. Most of that time they wait for the disk, and share
-	// its writes.
+	// issueWorkers is the number of requests that are processed concurrently. Requests mostly wait for the
+	// disk, and concurrent requests share its writes.
 	issueWorkers = 16
 )
 
@@ -31,19 +32,19 @@ type issuerService struct {
 	home        home.Home
 	unlock      home.Unlock
 	trust       *pki.Trust
-	invitations string // path of the file that stores them
+	invitations string // path of the invitations file
 
-	issuer   atomic.Pointer[issuer.Issuer] // nil: this node is no keeper, or the key cannot be opened
+	issuer   atomic.Pointer[issuer.Issuer] // nil if this node is no keeper or the key cannot be opened
 	opened   chan struct{}                 // closed when issuer is set
 	requests chan link.Message
 	logger   *slog.Logger
 
-	sendMu   sync.Mutex           // the latest list of invitations is sent last
-	mu       sync.Mutex           // guards returned
-	loggedAt map[string]time.Time // when logReturn has named a node
+	sendMu   sync.Mutex           // ensures that the newest invitation list is sent last
+	mu       sync.Mutex           // guards loggedAt
+	loggedAt map[string]time.Time // time of the latest logExpiredRenewal record per node
 }
 
-// newIssuerService returns the issuing of a home, with an open issuer if the host is a keeper.
+// newIssuerService returns the issuerService of a home. It opens the issuing key if the host is a keeper.
 func newIssuerService(at home.Home, unlock home.Unlock, trust *pki.Trust, invitations string, logger *slog.Logger) *issuerService {
 	i := &issuerService{
 		home: at, unlock: unlock, trust: trust, invitations: invitations, logger: logger,
@@ -53,8 +54,8 @@ func newIssuerService(at home.Home, unlock home.Unlock, trust *pki.Trust, invita
 	return i
 }
 
-// openIssuer opens the issuing key if the home has a key that is not open yet. It runs at the start and at each reload.
-// An error is only logged, because the host stays a member without the key.
+// openIssuer opens the issuing key, if the home has such a key and it is not open yet. It runs at startup and
+// at each reload. It only logs an error, because the host can be a member without the key.
 func (i *issuerService) openIssuer() {
 	if i.issuer.Load() != nil || !i.home.HasIssuer() {
 		return
@@ -79,7 +80,8 @@ func (i *issuerService) destroyIssuer() {
 	}
 }
 
-// queueRequest queues a request for the issuer.
+// queueRequest queues a request for the issuer. If there is no issuer or the queue is full, it sends an error
+// reply.
 func (i *issuerService) queueRequest(l *link.Link, ask uint64, m link.Message) error {
 	problem := "this node is not a keeper, or its issuer's key cannot be opened"
 	if i.issuer.Load() != nil {
@@ -93,7 +95,7 @@ func (i *issuerService) queueRequest(l *link.Link, ask uint64, m link.Message) e
 	return l.Send(&link.IssuerReply{RequestID: ask, Problem: problem})
 }
 
-// serve waits for the issuer to open, and answers the queued requests until ctx ends.
+// serve waits until the issuer is open, and then answers queued requests until ctx ends.
 func (i *issuerService) serve(ctx context.Context, l *link.Link) {
 	select {
 	case <-ctx.Done():
@@ -136,14 +138,14 @@ func (i *issuerService) inviteAtIssuer(l *link.Link, m *link.Invite) *link.Issue
 	if err := i.issuer.Load().Invite(m.Raw); err != nil {
 		return refusedMessage(m.RequestID, err)
 	}
-	i.sendInvitations(l) // before the client hears that the invitation works
+	i.sendInvitations(l) // before the reply, so that the invitation works at once
 	return &link.IssuerReply{RequestID: m.RequestID}
 }
 
 func (i *issuerService) enrollRequester(l *link.Link, m *link.Enroll) *link.IssuerReply {
 	answer, err := i.issuer.Load().Enroll(m.Raw, m.InUse)
 	if answer != nil && len(answer.Chain) > 0 {
-		i.sendInvitations(l) // how many have come by each
+		i.sendInvitations(l) // the use count of the invitation has changed
 	}
 	if err != nil {
 		i.logger.Warn("an invited host was refused", "error", err)
@@ -165,7 +167,7 @@ func (i *issuerService) renewRequester(m *link.Renew) *link.IssuerReply {
 	return issuedMessage(m.RequestID, &renewed.Answer)
 }
 
-// exchangeEnrollments takes in whom another keeper has let in, and answers with all that is known here.
+// exchangeEnrollments merges the enrollment list of another keeper and replies with the complete local list.
 func (i *issuerService) exchangeEnrollments(m *link.EnrollmentList) *link.IssuerReply {
 	byCommands, err := i.home.TokensByCommands(time.Now())
 	if err != nil {
@@ -178,8 +180,9 @@ func (i *issuerService) exchangeEnrollments(m *link.EnrollmentList) *link.Issuer
 	return &link.IssuerReply{RequestID: m.RequestID, Answer: all}
 }
 
-// logExpiredRenewal logs that a node has asked for a new certificate after its own had expired, and
-// what it was refused for. There is one line a minute for each node: its holder can ask all the time.
+// logExpiredRenewal logs the renewal request of a node whose certificate had expired. refused is the reason
+// for a refusal, or empty. It logs at most once per minute and node, because the node can repeat the request
+// without limit.
 func (i *issuerService) logExpiredRenewal(node string, ended time.Time, refused string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -197,7 +200,7 @@ func (i *issuerService) logExpiredRenewal(node string, ended time.Time, refused 
 	logger.Info("a node whose certificate had expired got a new one")
 }
 
-// issuedMessage is the message with an answer of the issuer.
+// issuedMessage returns a reply that contains the encoded answer.
 func issuedMessage(ask uint64, answer interface{ Append([]byte) ([]byte, error) }) *link.IssuerReply {
 	raw, err := answer.Append(nil)
 	if err != nil {
@@ -206,13 +209,13 @@ func issuedMessage(ask uint64, answer interface{ Append([]byte) ([]byte, error) 
 	return &link.IssuerReply{RequestID: ask, Answer: raw}
 }
 
-// refusedMessage is the message that says why there is no answer.
+// refusedMessage returns a reply that contains err.
 func refusedMessage(ask uint64, err error) *link.IssuerReply {
 	return &link.IssuerReply{RequestID: ask, Problem: link.Text(err.Error(), link.MaxText)}
 }
 
-// sendInvitations tells the network process which invitations are alive. Hosts that come with
-// another one it closes without a word.
+// sendInvitations sends the valid invitations to the network process. That process silently closes the
+// connections of hosts with other invitations.
 func (i *issuerService) sendInvitations(l *link.Link) {
 	i.sendMu.Lock()
 	defer i.sendMu.Unlock()
@@ -224,7 +227,7 @@ func (i *issuerService) sendInvitations(l *link.Link) {
 		})
 	}
 	if len(m.All) == 0 {
-		return // those of before have ended, which it sees itself
+		return // the network process expires the earlier invitations itself
 	}
 	if err := l.Send(m); err != nil && !errors.Is(err, link.ErrClosed) {
 		i.logger.Error("cannot tell the network process about invitations", "error", err)

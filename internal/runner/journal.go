@@ -8,8 +8,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// runJournal records which runs were started, so that none is started twice. It is opened
-// only once the agent runs: a start that fails leaves no file.
+// runJournal records the started runs, so that no run starts twice. The file is opened only when the agent is
+// running, so that a failed startup leaves no file.
 type runJournal struct {
 	path    string
 	cluster pki.ClusterID
@@ -18,7 +18,7 @@ type runJournal struct {
 	journal *secgossip.Journal
 }
 
-// open opens it, unless it is open.
+// open opens the journal if it is not open yet.
 func (j *runJournal) open(now time.Time) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -36,7 +36,7 @@ func (j *runJournal) openLocked(now time.Time) error {
 	return err
 }
 
-// damage returns what was wrong with the file when it was opened, or nil.
+// damage returns the corruption that was found when the file was opened, or nil.
 func (j *runJournal) damage() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -46,8 +46,8 @@ func (j *runJournal) damage() error {
 	return j.journal.Damaged()
 }
 
-// completeSince returns the time since which all runs are on record: now, while the journal cannot be
-// opened.
+// completeSince returns the time since which the journal contains every run. It returns the current time if
+// the journal cannot be opened.
 func (j *runJournal) completeSince() time.Time {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -57,8 +57,8 @@ func (j *runJournal) completeSince() time.Time {
 	return j.journal.Since()
 }
 
-// Accept implements handler.Journal. While the journal cannot be opened, every run tries to
-// open it and is refused.
+// Accept implements handler.Journal. It opens the journal if necessary. If that fails, it returns the error,
+// and the handler does not run.
 func (j *runJournal) Accept(key [16]byte, expires, now time.Time) (bool, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -75,7 +75,7 @@ func (j *runJournal) Has(key [16]byte) bool {
 	return j.journal != nil && j.journal.Has(key)
 }
 
-// tidy is called now and then, also when nothing runs.
+// tidy removes expired entries. The runner calls it periodically, so that an idle journal shrinks, too.
 func (j *runJournal) tidy() {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -12,25 +12,26 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// eventVerifier decides for which events and queries handlers run. It believes nothing that the
-// network process says about them, only what the client has signed.
+// eventVerifier decides which events and queries may run handlers. It trusts only the client's signature, and
+// not the network process.
 type eventVerifier struct {
 	trust        *pki.Trust
 	signatures   *rpcauth.Verifier
 	node         pki.Name
 	now          func() time.Time
-	uptime       func() time.Duration // since this start, however the clock was set meanwhile
-	journalStart func() time.Time     // since when all runs are on record; zero: old events are wanted
+	uptime       func() time.Duration // monotonic time since the runner started
+	journalStart func() time.Time     // time since which the run journal is complete; zero accepts old events
 
-	seen     map[eventKey]int64 // when each expires, in milliseconds since 1970
-	prunedAt time.Time          // when expired ones were last dropped
+	seen     map[eventKey]int64 // expiry time of each accepted event, in Unix milliseconds
+	prunedAt time.Time          // time of the latest pruneExpired
 }
 
-// eventKey identifies an event or a query: a hash of the client's key and the id.
+// eventKey identifies an event or a query. For an event it is a hash of the client's key and the event id.
+// For a query it is the query id.
 type eventKey [16]byte
 
-// maxSeen is how many events the journal of a node holds. So many events take 26 MiB here. For further events, only the
-// journal of runs tells which handlers have run.
+// maxSeen is the maximum number of entries in seen, which then needs 26 MiB. It equals the capacity of a
+// node's event journal. Above this limit, only the run journal prevents duplicate runs.
 const maxSeen = 524_288
 
 var (
@@ -48,13 +49,12 @@ func newEventVerifier(trust *pki.Trust, node pki.Name, since, now func() time.Ti
 	}
 }
 
-// verifyEvent returns the event in raw if handlers may run for it on a node with these tags, and
-// remembers it. payload is that of an event which holds only its digest.
+// verifyEvent verifies the event in raw for a node with these tags, and records the event as seen. If the
+// event contains only the digest of its payload, payload must match the digest.
 //
-// Threat L12: the network process keeps the journal of events, and could deliver one twice.
-// The judge therefore remembers those since its start, and the journal of runs those of
-// before. Events from before that journal began are refused, less the time by which clocks
-// may differ.
+// Threat L12: the network process owns the event journal and could deliver an event twice. The seen map
+// rejects duplicates within this process, and the run journal rejects duplicates across restarts. An event is
+// rejected if it predates the run journal by more than the clock tolerance.
 func (j *eventVerifier) verifyEvent(raw, payload []byte, tags map[string]string) (*rpcauth.Event, error) {
 	now := j.now()
 	e, err := j.signatures.VerifyEvent(raw, now)
@@ -74,8 +74,8 @@ func (j *eventVerifier) verifyEvent(raw, payload []byte, tags map[string]string)
 	return e, nil
 }
 
-// verifyQuery returns the query in raw if handlers may run for it on a node with these tags, and
-// remembers it. Those from before this start are refused: their time is over.
+// verifyQuery verifies the query in raw for a node with these tags, and records the query as seen. It rejects
+// a query that predates the start of the runner by more than the clock tolerance.
 func (j *eventVerifier) verifyQuery(raw []byte, tags map[string]string) (*rpcauth.Query, error) {
 	now := j.now()
 	q, err := j.signatures.VerifyQuery(raw, now)
@@ -89,11 +89,11 @@ func (j *eventVerifier) verifyQuery(raw []byte, tags map[string]string) (*rpcaut
 	return q, nil
 }
 
-// checkTrustList returns an error if a trust list has ended the client of an event that waits for its handler. It is safe
+// checkTrustList returns an error if a trust list has invalidated the client of a queued event. It is safe
 // for concurrent use.
 func (j *eventVerifier) checkTrustList(e handler.Event) error {
 	var id [16]byte
-	raw, _ := hex.DecodeString(e.TokenID) // an id that does not read has no mark
+	raw, _ := hex.DecodeString(e.TokenID) // a malformed id has no trust list mark
 	copy(id[:], raw)
 	if _, err := j.trust.CheckList(pki.KindClient, pki.Name(e.Principal), nil, e.Issuer, rpcauth.TokenMark(id)); err != nil {
 		return fmt.Errorf("not run: client %q was %w", e.Principal, err)
@@ -101,7 +101,8 @@ func (j *eventVerifier) checkTrustList(e handler.Event) error {
 	return nil
 }
 
-// admitOnce remembers a verified event or query, or returns why no handler may run for it.
+// admitOnce records a verified event or query as seen. It returns an error if the event targets other nodes,
+// is too old or is a duplicate.
 func (j *eventVerifier) admitOnce(key eventKey, here, old bool, expires, now time.Time) error {
 	_, seen := j.seen[key]
 	switch {
@@ -112,7 +113,7 @@ func (j *eventVerifier) admitOnce(key eventKey, here, old bool, expires, now tim
 	case seen:
 		return errSeen
 	}
-	if len(j.seen) >= maxSeen && j.timeSincePrune(now) >= time.Second { // it looks at all of them
+	if len(j.seen) >= maxSeen && j.timeSincePrune(now) >= time.Second { // pruning scans the whole map
 		j.pruneExpired(now)
 	}
 	if len(j.seen) < maxSeen {
@@ -126,24 +127,26 @@ func keyOfEvent(e *rpcauth.Event) eventKey {
 	return eventKey(sum[:])
 }
 
-// pruneInterval is how often tidy has the judge forget.
+// pruneInterval is the minimum time between two prunings by tidy.
 const pruneInterval = time.Minute
 
-// tidy is called now and then, also when no events come.
+// tidy prunes expired events. The runner calls it periodically, so that memory is also freed while no events
+// arrive.
 func (j *eventVerifier) tidy() {
 	if now := j.now(); len(j.seen) > 0 && j.timeSincePrune(now) >= pruneInterval {
 		j.pruneExpired(now)
 	}
 }
 
-// timeSincePrune returns how long ago the judge last forgot events. The clock may have been set back since.
+// timeSincePrune returns the time since the latest pruning. It returns the absolute value, because the clock
+// may have been set back.
 func (j *eventVerifier) timeSincePrune(now time.Time) time.Duration { return now.Sub(j.prunedAt).Abs() }
 
-// pruneExpired gives up the memory of events that have expired. That is some time after they did: a
-// clock set back a little must not make them valid again.
+// pruneExpired removes the events that expired more than pki.Tolerance ago. The margin prevents a replay
+// after the clock is set back slightly.
 func (j *eventVerifier) pruneExpired(now time.Time) {
 	over := now.Add(-pki.Tolerance).UnixMilli()
-	live := make(map[eventKey]int64) // the other one keeps the room that it once needed
+	live := make(map[eventKey]int64) // a new map, because a map never shrinks
 	for key, expires := range j.seen {
 		if over <= expires {
 			live[key] = expires

@@ -13,28 +13,29 @@ import (
 	"github.com/secgossip/secgossip/internal/snapshot"
 )
 
-// memberList holds the members as the latest member events had them, for handlers' runs to
-// read. Like the events it is the network process's word.
+// memberList holds the members that handlers read from SECGOSSIP_MEMBERS. It is built from the member events
+// of the network process, which the runner cannot verify.
 type memberList struct {
-	agent map[string]string // what the snapshot says of this agent
+	agent map[string]string // section "agent" of the snapshot
 
 	mu      sync.Mutex
-	tags    map[string]string // of this node
+	tags    map[string]string // tags of the local node
 	members map[string]snapshot.Member
-	text    []byte // the snapshot; nil when it is outdated
+	text    []byte // encoded snapshot; nil if it is outdated
 }
 
-// maxListedMembers is more members than a cluster has, in whatever state.
+// maxListedMembers limits the size of the list. No cluster has this many members, including failed and
+// departed members.
 const maxListedMembers = 8192
 
-// statusAfter is what a member is after an event about it. One that was reaped is forgotten,
-// and other events change no status.
+// statusAfter maps an event kind to the member's new status. A reap removes the member, and other kinds do
+// not change the status.
 var statusAfter = map[handler.Kind]string{
 	handler.KindMemberJoin: "alive", handler.KindMemberUpdate: "alive", handler.KindMemberLeave: "left",
 	handler.KindMemberFailed: "failed", handler.KindMemberEvict: "evicted",
 }
 
-// noteMemberEvent takes in what an event says about one member.
+// noteMemberEvent applies a member event to the entry of m.
 func (l *memberList) noteMemberEvent(kind handler.Kind, m link.Member) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -59,14 +60,14 @@ func (l *memberList) noteMemberEvent(kind handler.Kind, m link.Member) {
 	}
 }
 
-// setTags takes in the tags of this node, which nobody changes any more.
+// setTags sets the tags of the local node. The caller must not modify the map afterwards.
 func (l *memberList) setTags(tags map[string]string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.tags, l.text = tags, nil
 }
 
-// snapshotMembers returns the file for a run.
+// snapshotMembers returns the content of the SECGOSSIP_MEMBERS file.
 func (l *memberList) snapshotMembers() []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -83,6 +84,6 @@ func (l *memberList) snapshotMembers() []byte {
 	for _, status := range []string{"left", "failed", "evicted"} {
 		gossip[status] = strconv.Itoa(count[status])
 	}
-	l.text, _ = json.Marshal(s) // It has only texts and numbers.
+	l.text, _ = json.Marshal(s) // strings and numbers always encode
 	return l.text
 }

@@ -21,23 +21,23 @@ const resolvConf = "/etc/resolv.conf"
 
 const dnsPort = 53
 
-// resolvConfInterval is how often that file is checked for changes, as by Go's resolver.
+// resolvConfInterval is how often resolvConf is checked for changes. Go's resolver uses the same interval.
 const resolvConfInterval = 5 * time.Second
 
-// mustSendNameServers reports whether the network process cannot read a file that replaces
-// /etc/resolv.conf after its start, and so must be told.
+// mustSendNameServers reports whether the runner must send the name servers. That is necessary if the network
+// process cannot read a file that replaces /etc/resolv.conf after startup.
 func (r *Runner) mustSendNameServers() bool {
 	return runtime.GOOS == "linux" && !r.account.isOtherUser && r.home.InEtc()
 }
 
-// sendNameServers sends the name servers to the network process, at first and after every change,
+// sendNameServers sends the name servers in path to the network process, at first and after every change,
 // until ctx ends.
 func sendNameServers(ctx context.Context, l *link.Link, path string, pause time.Duration, logger *slog.Logger) {
 	var told []string
 	tick := time.NewTicker(pause)
 	defer tick.Stop()
 	for {
-		// While the file is being written it may be empty. The old ones then stay.
+		// The file may be empty during a write. Keep the old servers in that case.
 		if servers, err := readServers(path); err == nil && len(servers) > 0 && !slices.Equal(servers, told) {
 			if err := l.Send(&link.Servers{Addresses: servers}); err != nil {
 				if !errors.Is(err, link.ErrClosed) {
@@ -55,7 +55,7 @@ func sendNameServers(ctx context.Context, l *link.Link, path string, pause time.
 	}
 }
 
-// readServers reads the name servers in a file like resolv.conf(5).
+// readServers returns the name servers in a resolv.conf(5) file as HOST:PORT.
 func readServers(path string) (servers []string, err error) {
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -66,7 +66,7 @@ func readServers(path string) (servers []string, err error) {
 		if len(fields) < 2 || fields[0] != "nameserver" || len(servers) == link.MaxServers {
 			continue
 		}
-		// Anything but an address is ignored, as the resolver does.
+		// Ignore values that are not IP addresses, as the resolver does.
 		if addr, err := netip.ParseAddr(fields[1]); err == nil && len(fields[1]) <= link.MaxAddress {
 			servers = append(servers, netip.AddrPortFrom(addr, dnsPort).String())
 		}

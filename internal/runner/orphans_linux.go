@@ -10,17 +10,16 @@ import (
 	"time"
 )
 
-// The kernel makes process 1 the parent of every orphan, and an agent is process 1 of most of its
-// containers. An orphan that has ended stays until its parent waits for it. After years there would be
-// so many that no process could start.
+// In a container, the agent is usually process 1 and therefore the parent of all orphans. An orphan that has
+// exited stays a zombie until its parent waits for it. Without reaping, zombies would eventually use up all
+// process ids.
 
-// orphansPause is how often process 1 looks for them. A sandbox that was killed while it waited for its
-// run is found after 10 s, by package sandbox.
+// orphansPause is how often process 1 searches for zombies. It exceeds the 10 s after which package sandbox
+// reaps a killed pre-forked shim itself.
 const orphansPause = 30 * time.Second
 
-// reapOrphans waits for children of this process that have ended and that no other part of it waits
-// for, until ctx ends. They are still there after a pause: the agent waits for every process that it has
-// started itself.
+// reapOrphans reaps the zombie children of this process until ctx ends. It only reaps a zombie that two
+// consecutive scans have found, so that it does not take the exit status of a process that the agent started.
 func reapOrphans(ctx context.Context, pause time.Duration) {
 	tick := time.NewTicker(pause)
 	defer tick.Stop()
@@ -34,20 +33,21 @@ func reapOrphans(ctx context.Context, pause time.Duration) {
 		now := endedChildren()
 		for child := range now {
 			if before[child] {
-				_, _ = syscall.Wait4(child.pid, nil, syscall.WNOHANG, nil) // an error means that it is gone
+				_, _ = syscall.Wait4(child.pid, nil, syscall.WNOHANG, nil) // an error means that the child is already reaped
 			}
 		}
 		before = now
 	}
 }
 
-// endedChild is a child that has ended. Another process may get its number, but has another start.
+// endedChild identifies a zombie child. The start time distinguishes it from a later process with the same
+// pid.
 type endedChild struct {
 	pid     int
 	started string
 }
 
-// endedChildren returns the children of this process that have ended.
+// endedChildren returns the zombie children of this process.
 func endedChildren() map[endedChild]bool {
 	children := make(map[endedChild]bool)
 	processes, err := filepath.Glob("/proc/[0-9]*/stat")
@@ -58,9 +58,10 @@ func endedChildren() map[endedChild]bool {
 	for _, path := range processes {
 		text, err := os.ReadFile(path)
 		if err != nil {
-			continue // it is gone
+			continue // the process is gone
 		}
-		// proc(5): the name in parentheses has any characters; state, parent and, as the 20th field, the start follow.
+		// The command name in parentheses may contain any character, see proc(5). The fields after it are the
+		// state, the parent pid and, in 20th place, the start time.
 		fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:])
 		if len(fields) < 20 || string(fields[0]) != "Z" || string(fields[1]) != self {
 			continue

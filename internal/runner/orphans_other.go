@@ -9,5 +9,5 @@ import (
 
 const orphansPause = time.Hour
 
-// reapOrphans does nothing: there are no containers whose process 1 is an agent.
+// reapOrphans does nothing, because the agent is only process 1 in Linux containers.
 func reapOrphans(context.Context, time.Duration) {}

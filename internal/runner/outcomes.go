@@ -16,22 +16,22 @@ import (
 	"github.com/secgossip/secgossip/internal/outcome"
 )
 
-// outcomeFile stores what handlers have done for events, so that a restart of the agent does not turn a failure into "no
-// handler". It is a text file with a line for each change:
+// outcomeFile stores the handler results of events, so that a restart of the agent does not turn a failure
+// into "no handler". The text file has one line per change:
 //
 //	EVENT-ID WAITING RUNS FAILURES DROPPED REMOVED MISSED EXPIRES
 //
-// EXPIRES is in seconds since 1970. The last line of an event counts. The file outlasts a killed agent. It is not synced, so a
-// power cut loses the changes of the last seconds. If the disk refuses a change, the change is written later.
+// EXPIRES is in Unix seconds. The last line of an event wins. The file survives a kill, but it is not synced,
+// so a power cut loses the latest changes. A failed write is retried later.
 type outcomeFile struct {
-	path   string // empty: nothing is stored
+	path   string // empty disables the file
 	logger *slog.Logger
 
 	mu        sync.Mutex
 	file      *os.File // open for writing; nil before the first change
 	lines     int
-	unwritten []storedOutcome // the latest changes that the disk has refused, at most maxOutcomeLines
-	retry     *time.Timer     // writes these changes; nil if there are none, and after close
+	unwritten []storedOutcome // latest changes whose write failed, at most maxOutcomeLines
+	retry     *time.Timer     // retries the unwritten changes; nil if there are none, and after close
 }
 
 // storedOutcome is a line of the file.
@@ -42,13 +42,14 @@ type storedOutcome struct {
 }
 
 const (
-	// maxStoredOutcomes is the maximum number of events in the file after a start. It is that of a Book.
+	// maxStoredOutcomes is the maximum number of events that are read from the file. It equals the capacity
+	// of an outcome.Book.
 	maxStoredOutcomes = 4096
 
-	// maxOutcomeLines is the number of lines after which the file is written again without old lines.
+	// maxOutcomeLines is the number of lines at which the file is compacted.
 	maxOutcomeLines = 8 * maxStoredOutcomes
 
-	// outcomeRetry is the pause between two attempts to write changes that the disk has refused.
+	// outcomeRetry is the pause before a failed write is retried.
 	outcomeRetry = 5 * time.Second
 )
 
@@ -71,7 +72,8 @@ func parseOutcomeLine(line []byte) (s storedOutcome, err error) {
 	return s, nil
 }
 
-// read returns the latest outcomes, the oldest first. It omits damaged lines: a crash may have cut one short.
+// read returns the latest outcome of each event, oldest first. It skips damaged lines, because a crash may
+// have truncated a line.
 func (f *outcomeFile) read() ([]storedOutcome, error) {
 	if f.path == "" {
 		return nil, nil
@@ -97,7 +99,7 @@ func (f *outcomeFile) read() ([]storedOutcome, error) {
 	return all, nil
 }
 
-// add writes a change. If the disk refuses the change, add keeps it for the next attempt.
+// add appends a change to the file. If the write fails, add keeps the change for a retry.
 func (f *outcomeFile) add(change storedOutcome) {
 	if f.path == "" {
 		return
@@ -123,7 +125,7 @@ func (f *outcomeFile) writeLocked(change storedOutcome) error {
 	return err
 }
 
-// retryUnwritten writes the changes that the disk has refused, or schedules another attempt.
+// retryUnwritten writes the unwritten changes, or schedules another retry.
 func (f *outcomeFile) retryUnwritten() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -136,7 +138,7 @@ func (f *outcomeFile) retryUnwritten() {
 	}
 }
 
-// rewriteLocked replaces the file by a file without old or incomplete lines, and with further changes.
+// rewriteLocked compacts the file and appends changes. Compaction removes outdated and incomplete lines.
 func (f *outcomeFile) rewriteLocked(changes ...storedOutcome) error {
 	all, err := f.read()
 	if err != nil {
@@ -156,7 +158,7 @@ func (f *outcomeFile) rewriteLocked(changes ...storedOutcome) error {
 	return nil
 }
 
-// close makes a last attempt to write the changes that the disk has refused, and closes the file.
+// close makes a last attempt to write the unwritten changes, and closes the file.
 func (f *outcomeFile) close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -13,27 +13,28 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// reportPause is how long the progress of events is gathered before the network process is told.
+// reportPause is how long changes are collected before they are sent to the network process.
 const reportPause = 100 * time.Millisecond
 
-// progress counts what handlers have done for the events of clients, and reports it to the network process.
+// progress counts the handler results of clients' events and reports them to the network process.
 //
-// The network process drops an event when all of its handlers have begun. If it does not learn that, it delivers the event
-// again after a restart, and the journal of runs knows the event.
+// It also reports when all handlers of an event have begun, so that the network process can discard the
+// event. If that report is lost, the event is delivered again after a restart, and the run journal prevents a
+// second run.
 type progress struct {
-	link     func() *link.Link // nil before Serve
+	link     func() *link.Link // returns nil before Serve
 	outcomes outcome.Book
 
 	mu          sync.Mutex
 	file        outcomeFile
 	interrupted map[outcome.ID]interruption // events whose handlers had not ended at the last stop of the agent
 
-	numbers          []uint64                     // of events whose handlers have begun since the latest report
-	changed          []*link.Outcome              // since the latest report
-	latest           map[outcome.ID]*link.Outcome // the same, by event
-	unstartedInBatch map[uint64]int               // how many of several events that were signed as one have yet to begin
-	isReporting      bool                         // a report is due, or is being sent
-	hasMore          bool                         // there is more to report since it began
+	numbers          []uint64                     // unreported numbers of events whose handlers have all begun
+	changed          []*link.Outcome              // outcomes that changed since the latest report
+	latest           map[outcome.ID]*link.Outcome // the entries of changed, by event id
+	unstartedInBatch map[uint64]int               // per batch number, how many events have not begun
+	isReporting      bool                         // a report is scheduled or being sent
+	hasMore          bool                         // something changed after the current report began
 }
 
 // interruption counts the handlers of an event that had not ended when the agent stopped. The network process delivers the event
@@ -43,8 +44,8 @@ type interruption struct {
 	expires  time.Time
 }
 
-// expectHandlers says that begun will be called so often for a number: for several events that a client
-// signed as one.
+// expectHandlers registers a batch of count events under one signature. The batch is reported after count
+// calls of noteHandlersBegun with its number.
 func (p *progress) expectHandlers(number uint64, count int) {
 	if count > 1 {
 		p.mu.Lock()
@@ -53,7 +54,8 @@ func (p *progress) expectHandlers(number uint64, count int) {
 	}
 }
 
-// noteHandlersBegun has an event reported soon, unless others with its number have yet to begin.
+// noteHandlersBegun schedules the report that all handlers of an event have begun. For a batch, only the last
+// event schedules the report.
 func (p *progress) noteHandlersBegun(number uint64) {
 	if number == 0 {
 		return
@@ -76,8 +78,8 @@ func (p *progress) reportSoonLocked() {
 	}
 }
 
-// reportOutcomes sends what has changed. An event whose handlers have begun comes after its outcome: the
-// network process takes one that it knows no outcome of for an event without handlers.
+// reportOutcomes sends the changed outcomes, and then the begun events. The order matters, because the
+// network process assumes that a begun event without an outcome has no handler.
 func (p *progress) reportOutcomes() {
 	p.mu.Lock()
 	begun := len(p.numbers)
@@ -94,7 +96,7 @@ func (p *progress) reportOutcomes() {
 			message.All = append(message.All, *change)
 		}
 		if l.Deliver(message) != nil {
-			return // the link has ended, and the agent with it
+			return // the link is closed, so the agent is ending
 		}
 	}
 	p.mu.Lock()
@@ -106,28 +108,28 @@ func (p *progress) reportOutcomes() {
 	}
 }
 
-// reportBegun reports at once which events have begun. It does not wait for the network process.
+// reportBegun sends the numbers of all begun events now. It does not wait for the network process.
 func (p *progress) reportBegun() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.reportBegunLocked(len(p.numbers))
 }
 
-// reportBegunLocked reports the first events that have begun, so many at most.
+// reportBegunLocked sends the numbers of the oldest begun events, up to the count most.
 func (p *progress) reportBegunLocked(most int) {
 	l := p.link()
 	for most = min(most, len(p.numbers)); most > 0 && l != nil; {
 		some := p.numbers[:min(most, link.MaxBegun)]
 		if l.Send(&link.BegunEvents{Numbers: some}) != nil {
-			return // tried again with the next one
+			return // the next report retries
 		}
 		p.numbers = p.numbers[len(some):]
 		most -= len(some)
 	}
 }
 
-// restoreOutcomes reads the outcomes of earlier runs of the agent, and sends them to the network process. It must come before
-// the network process joins the cluster, so that no host receives an answer without them.
+// restoreOutcomes reads the outcomes from before the restart and sends them to the network process. It must
+// run before that process joins the cluster, so that no host receives an answer without them.
 func (p *progress) restoreOutcomes(l *link.Link) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -153,7 +155,8 @@ func (p *progress) restoreOutcomes(l *link.Link) error {
 	return nil
 }
 
-// takeInterrupted returns how many of these handlers had not ended at the last stop of the agent. They count only once.
+// takeInterrupted subtracts up to handlers from the count of an event's handlers that the last stop
+// interrupted. It returns the subtracted number, so that each handler counts once.
 func (p *progress) takeInterrupted(id outcome.ID, handlers uint32) uint32 {
 	one := p.interrupted[id]
 	taken := min(handlers, one.handlers)
@@ -172,7 +175,8 @@ func (p *progress) closeFile() {
 	p.file.close()
 }
 
-// endInterrupted ends the wait for handlers of events that have expired since the agent was stopped.
+// endInterrupted marks interrupted handlers as missed if their event has expired, because the event will not
+// be delivered again.
 func (p *progress) endInterrupted(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -187,7 +191,7 @@ func (p *progress) endInterrupted(now time.Time) {
 	}
 }
 
-// noteDispatched notes for how many handlers an event is.
+// noteDispatched records the number of handlers that wait for an event.
 func (p *progress) noteDispatched(e handler.Event, handlers int) {
 	if handlers > 0 {
 		p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
@@ -196,7 +200,7 @@ func (p *progress) noteDispatched(e handler.Event, handlers int) {
 	}
 }
 
-// noteCutShort notes that the last end of the agent has cut a run short, which is not repeated.
+// noteCutShort records a run that the last stop or crash interrupted and that is not repeated.
 func (p *progress) noteCutShort(e handler.Event) {
 	p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
 		o.Waiting -= min(o.Waiting, p.takeInterrupted(id, 1))
@@ -205,23 +209,23 @@ func (p *progress) noteCutShort(e handler.Event) {
 	})
 }
 
-// noteRefused notes that no handler runs for an event, because the judge does not accept it.
+// noteRefused records an event as dropped because it failed verification.
 func (p *progress) noteRefused(raw []byte) {
 	id, err := rpcauth.EventID(raw)
 	if err != nil {
 		return
 	}
 	p.changeOutcome(handler.Event{Kind: handler.KindUser, EventID: id}, func(_ outcome.ID, o *outcome.Outcome) {
-		if *o == (outcome.Outcome{}) { // else it has come before
+		if *o == (outcome.Outcome{}) { // a duplicate keeps the existing outcome
 			o.Dropped = 1
 		}
 	})
 }
 
-// noteRunEnded notes the result of a run.
+// noteRunEnded records the result of a run.
 func (p *progress) noteRunEnded(result handler.Result) {
 	if errors.Is(result.Err, handler.ErrClosed) {
-		return // the agent is stopping. The next run of the agent repeats the handler, or ends the wait for it.
+		return // after the restart, the run is repeated or counted as missed
 	}
 	p.finishHandler(result.Event, func(o *outcome.Outcome) {
 		if errors.Is(result.Err, handler.ErrRepeated) {
@@ -237,7 +241,7 @@ func (p *progress) noteRunEnded(result handler.Result) {
 	})
 }
 
-// noteHandlerDropped notes that a handler will never run for an event.
+// noteHandlerDropped records that a handler will never run for an event.
 func (p *progress) noteHandlerDropped(e handler.Event, why error) {
 	p.finishHandler(e, func(o *outcome.Outcome) {
 		if errors.Is(why, handler.ErrRemoved) {
@@ -248,15 +252,15 @@ func (p *progress) noteHandlerDropped(e handler.Event, why error) {
 	})
 }
 
-// finishHandler changes the outcome of an event that one handler less has to do with.
+// finishHandler decrements the waiting handlers of an event and applies f to its outcome.
 func (p *progress) finishHandler(e handler.Event, f func(*outcome.Outcome)) {
 	p.changeOutcome(e, func(_ outcome.ID, o *outcome.Outcome) {
-		o.Waiting = max(1, o.Waiting) - 1 // the event may have been forgotten since
+		o.Waiting = max(1, o.Waiting) - 1 // Waiting is 0 if the Book has evicted the event
 		f(o)
 	})
 }
 
-// changeOutcome changes the outcome of an event of a client.
+// changeOutcome applies f to the outcome of a user event. It ignores other events.
 func (p *progress) changeOutcome(e handler.Event, f func(outcome.ID, *outcome.Outcome)) {
 	id, err := hex.DecodeString(e.EventID)
 	if err != nil || len(id) != len(outcome.ID{}) || e.Kind != handler.KindUser {

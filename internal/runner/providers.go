@@ -18,41 +18,40 @@ import (
 )
 
 const (
-	// providerTimeout is how long a provider may run: as long as a handler by default.
+	// providerTimeout is the time limit for one run of a provider.
 	providerTimeout = handler.DefaultTimeout
 
-	// providerPause is the shortest time between two runs of a provider, however often it is
-	// asked: the service that it calls may have a rate limit or a price. Meanwhile its latest
-	// answer counts.
+	// providerPause is the minimum time between two runs of a provider, because the service that it calls may
+	// have a rate limit or a price. Requests in between get the latest answer.
 	providerPause = 10 * time.Second
 )
 
-// providers are the operator's programs that print addresses of nodes. Each runs once at a
-// time.
+// providers holds the operator's programs that print addresses of nodes. Each program has at most one active
+// run.
 type providers struct {
 	list []*provider
-	ctx  context.Context // ends with close
+	ctx  context.Context // canceled by killProviders
 	stop context.CancelFunc
 
-	mu      sync.Mutex // held while a run is started, and while ctx is cancelled
+	mu      sync.Mutex // held while a run is started, and while ctx is canceled
 	running sync.WaitGroup
 }
 
-// provider is one of them.
+// provider holds one discovery program and its latest answer.
 type provider struct {
 	path   string
 	run    func(ctx context.Context, tags map[string]string) handler.Result
 	now    func() time.Time
 	logger *slog.Logger
 
-	mu        sync.Mutex // held while it runs
-	lastRunAt time.Time  // when the latest run ended; zero: there was none
+	mu        sync.Mutex // held during a run
+	lastRunAt time.Time  // end of the latest run, or zero
 	latest    link.DiscoverResult
-	problem   string // the latest that was logged
+	problem   string // latest logged problem
 }
 
-// newProviders checks the programs and tests their sandbox, as for handlers. If patient, one
-// that cannot run now is tried again when it is asked.
+// newProviders checks the programs and tests their sandboxes. If patient is true, a program that cannot run
+// causes no error and is checked again at each request.
 func (r *Runner) newProviders(places []string, chosen settings.Settings, patient bool) (*providers, error) {
 	p := new(providers)
 	p.ctx, p.stop = context.WithCancel(context.Background())
@@ -63,7 +62,7 @@ func (r *Runner) newProviders(places []string, chosen settings.Settings, patient
 			program, err := handler.NewProvider(handler.Config{
 				Settings: handler.Settings{
 					User: chosen.HandlerUser, Sandbox: handler.Sandbox(chosen.HandlerSandbox), Timeout: providerTimeout,
-					Network: true, // it asks others for the addresses
+					Network: true, // a provider queries remote services
 				},
 				Private: r.privatePaths(chosen),
 				Logger:  r.logger,
@@ -99,14 +98,14 @@ func (r *Runner) newProviders(places []string, chosen settings.Settings, patient
 	return p, errors.Join(problems...)
 }
 
-// discover asks a provider, and answers the network process when it has ended. It returns at
-// once, and is only for the goroutine of Serve.
+// discover runs a provider in the background and sends the result to the network process. Only the goroutine
+// of Serve may call it.
 func (r *Runner) discover(l *link.Link, m *link.Discover) error {
 	if m.Provider >= len(r.providers.list) {
 		return fmt.Errorf("%w: provider %d of %d", errInvalidMessage, m.Provider, len(r.providers.list))
 	}
 	p, tags := r.providers.list[m.Provider], maps.Clone(r.tags)
-	// No queue: a second question for the same provider gets an error.
+	// Requests are not queued. A request for a running provider gets an error.
 	if !p.mu.TryLock() {
 		return l.Send(&link.DiscoverResult{RequestID: m.RequestID, Provider: m.Provider, Problem: "it is being asked already"})
 	}
@@ -124,7 +123,8 @@ func (r *Runner) discover(l *link.Link, m *link.Discover) error {
 	return nil
 }
 
-// startProvider runs f in the background; close waits for it. It reports false after killProviders.
+// startProvider runs f in a goroutine that close waits for. After killProviders, it returns false and does
+// not run f.
 func (p *providers) startProvider(f func(context.Context)) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -135,14 +135,14 @@ func (p *providers) startProvider(f func(context.Context)) bool {
 	return true
 }
 
-// killProviders kills what runs.
+// killProviders kills the running providers and prevents new runs.
 func (p *providers) killProviders() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stop()
 }
 
-// close kills what runs and waits for that.
+// close kills the running providers and waits for them.
 func (p *providers) close(ctx context.Context) error {
 	p.killProviders()
 	ended := make(chan struct{})
@@ -164,7 +164,7 @@ func (p *provider) findLocked(ctx context.Context, tags map[string]string) link.
 		return p.latest
 	}
 	result := p.run(ctx, tags)
-	if result.Started { // one that could not start has asked nobody
+	if result.Started { // a run that did not start does not count for the rate limit
 		p.lastRunAt = p.now()
 	}
 	p.latest.Runs++
@@ -185,8 +185,8 @@ func (p *provider) findLocked(ctx context.Context, tags map[string]string) link.
 	return p.latest
 }
 
-// printedAddresses returns the addresses that a run has printed: none if it failed or printed too
-// much, since the last one may be cut off.
+// printedAddresses returns the addresses in the output of a run. It returns none if the run failed or the
+// output was truncated, because an address may be cut off.
 func printedAddresses(result handler.Result) ([]string, error) {
 	switch {
 	case result.Err != nil:
@@ -199,10 +199,10 @@ func printedAddresses(result handler.Result) ([]string, error) {
 	return discover.ParseAddresses(result.Stdout.Bytes())
 }
 
-// lastBytes returns the end of a text, up to that many bytes.
+// lastBytes returns the end of text, limited to most bytes.
 func lastBytes(text []byte, most int) []byte { return text[max(0, len(text)-most):] }
 
-// handlerError adds a hint to errors of package handler that have none.
+// handlerError adds a hint to a "file does not exist" error from package handler.
 func handlerError(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return &home.Problem{

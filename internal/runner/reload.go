@@ -17,27 +17,27 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// ReloadResult is what a reload has changed.
+// ReloadResult lists the changes of a reload.
 type ReloadResult struct {
 	Handlers handler.Changes
-	Settings []string // of the agent, by their keys: tag, log-level
+	Settings []string // keys of the applied agent settings, such as tag or log-level
 	Restart  []string // settings that have changed but need a restart
 }
 
-// ErrUnchanged says that a reload was refused, and the old settings stay in use.
+// ErrUnchanged is returned if a reload was refused and the old settings stay in use.
 var ErrUnchanged = errors.New("nothing was changed")
 
-// How long the network process may take for its two parts of a reload: to check, and to apply,
-// which tells the cluster about new tags. Either takes a few seconds at most.
+// These are the time limits of the network process for the two phases of a reload. The apply phase also
+// announces new tags to the cluster. Each phase normally takes at most a few seconds.
 const (
 	checkTimeout = 10 * time.Second
 	applyTimeout = 20 * time.Second
 )
 
-// bySignal is the number of a reload that no client asked for.
+// bySignal is the request id of a reload that no client waits for.
 const bySignal = 0
 
-// queueReload queues a reload. It reports whether there was room.
+// queueReload queues a reload with the request id ask. It returns false if the queue is full.
 func (r *Runner) queueReload(ask uint64) bool {
 	select {
 	case r.reloads <- ask:
@@ -47,7 +47,7 @@ func (r *Runner) queueReload(ask uint64) bool {
 	}
 }
 
-// serveReloads does the queued reloads until ctx ends.
+// serveReloads performs the queued reloads until ctx ends.
 func (r *Runner) serveReloads(ctx context.Context, l *link.Link) {
 	for {
 		select {
@@ -62,7 +62,7 @@ func (r *Runner) serveReloads(ctx context.Context, l *link.Link) {
 				r.logger.Warn("cannot record the outcome of the reload for the service manager", "error", err)
 			}
 			r.manager.Reloaded()
-			if r.health.Load() != nil { // else the agent is still starting, and the status says what it waits for
+			if r.health.Load() != nil { // during startup, keep the status that shows the wait
 				r.manager.Status(r.statusLine())
 			}
 			if ask == bySignal {
@@ -75,14 +75,15 @@ func (r *Runner) serveReloads(ctx context.Context, l *link.Link) {
 	}
 }
 
-// lateReload is a reload that was asked for during the start of the agent, which may wait for an address.
+// lateReload remembers a reload that was requested during startup, for example while the agent waits for an
+// address.
 type lateReload struct {
 	mu          sync.Mutex
 	hasStarted  bool // the agent has started
 	isRequested bool
 }
 
-// deferReload has the agent reload once it has started. It is false if it has.
+// deferReload schedules a reload for the end of startup. It returns false if the agent has already started.
 func (r *Runner) deferReload() bool {
 	r.deferredReload.mu.Lock()
 	defer r.deferredReload.mu.Unlock()
@@ -90,13 +91,13 @@ func (r *Runner) deferReload() bool {
 	return r.deferredReload.isRequested
 }
 
-// runDeferredReload does such a reload.
+// runDeferredReload marks the end of startup and queues the deferred reload, if there is any.
 func (r *Runner) runDeferredReload() {
 	r.deferredReload.mu.Lock()
 	defer r.deferredReload.mu.Unlock()
 	if r.deferredReload.hasStarted = true; r.deferredReload.isRequested {
 		r.deferredReload.isRequested = false
-		r.queueReload(bySignal) // if there is no room, others follow
+		r.queueReload(bySignal) // if the queue is full, a reload is pending anyway
 	}
 }
 
@@ -149,7 +150,7 @@ func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (ReloadResult, er
 	if err != nil {
 		return unchanged("identity", errors.Join(err, l.Send(&link.ApplyReload{Number: number})))
 	}
-	// This is the last step that can fail, and before it nothing has changed.
+	// This is the last step that can refuse the reload. Nothing has changed before it.
 	changes, err := r.handlers.Reload(plan.Handlers, settings.ForHandlers(plan.Timeout))
 	if err != nil {
 		return unchanged("settings", errors.Join(handlerError(err), l.Send(&link.ApplyReload{Number: number})))
@@ -195,7 +196,7 @@ func (r ReloadResult) logChanges(logger *slog.Logger) {
 	}
 }
 
-// toMessage converts it for the client that asked.
+// toMessage returns the reply for the client that requested the reload.
 func (r ReloadResult) toMessage(ask uint64, err error) *link.ReloadResult {
 	m := &link.ReloadResult{
 		RequestID: ask, Added: link.Names(r.Handlers.Added), Removed: link.Names(r.Handlers.Removed), Changed: link.Names(r.Handlers.Changed),
@@ -207,13 +208,13 @@ func (r ReloadResult) toMessage(ask uint64, err error) *link.ReloadResult {
 	return m
 }
 
-// reloadableFields are the fields of Settings that a reload applies.
+// reloadableFields are the fields of settings.Settings that a reload applies.
 var reloadableFields = []string{
 	"Tags", "LogLevel", "EventHandlers", "HandlerWritable", "HandlerNetwork", "HandlerUser", "HandlerTimeout", "HandlerSandbox", "Handlers", "Actions",
 	"LeaveOnTerminate", "SkipLeaveOnInterrupt",
 }
 
-// settingsNeedingRestart returns the keys of all other settings that differ.
+// settingsNeedingRestart returns the keys of the changed settings that a reload cannot apply.
 func settingsNeedingRestart(before, now settings.Settings) (keys []string) {
 	x, y := reflect.ValueOf(before), reflect.ValueOf(now)
 	for i := range x.NumField() {

@@ -16,23 +16,23 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// A service manager asks for a reload by SIGHUP, which has no answer. The runner therefore
-// writes the outcome of each reload to a file in the runtime directory of the service, where
-// the sender of the signal reads it. Only the agent's user has access to that folder.
+// A service manager requests a reload with SIGHUP, which has no reply. The runner therefore writes the
+// outcome of each reload to a file in the service's runtime directory. The sender of the signal reads that
+// file. Only the agent's user has access to the directory.
 
-// runtimeDirectory names the folder. systemd sets it for the agent and for what it runs to
-// reload it, if the unit has RuntimeDirectory=.
+// runtimeDirectory is the environment variable with the path of the runtime directory. systemd sets it for
+// the agent and for ExecReload= if the unit has RuntimeDirectory=.
 const runtimeDirectory = "RUNTIME_DIRECTORY"
 
 // reloadFile is the file with the outcome of the latest reload.
 const reloadFile = "reload.json"
 
-// reloadRecord is its content.
+// reloadRecord is the content of reloadFile.
 type reloadRecord struct {
 	Begun   time.Time    `json:"begun"` // identifies the reload
 	Done    bool         `json:"done"`
 	Out     ReloadResult `json:"out"`
-	Problem string       `json:"problem,omitempty"` // empty: the new settings are in use
+	Problem string       `json:"problem,omitempty"` // empty if the new settings are in use
 	Hint    string       `json:"hint,omitempty"`
 }
 
@@ -62,7 +62,7 @@ func (r reloadRecord) write(dir string) error {
 	return disk.Write(filepath.Join(dir, reloadFile), text)
 }
 
-// lastReload reads the record. It is zero if there was no reload.
+// lastReload reads reloadFile. It returns the zero record if there was no reload yet.
 func lastReload(dir string) (r reloadRecord, err error) {
 	text, err := os.ReadFile(filepath.Join(dir, reloadFile))
 	if errors.Is(err, os.ErrNotExist) {
@@ -74,11 +74,11 @@ func lastReload(dir string) (r reloadRecord, err error) {
 	return r, err
 }
 
-// reloadPollInterval is how often the record is read while waiting.
+// reloadPollInterval is how often ReloadBySignal reads reloadFile.
 const reloadPollInterval = 20 * time.Millisecond
 
-// ReloadBySignal has the agent whose main process is pid read its settings again, and waits
-// for the outcome. It is for what systemd runs as ExecReload= of the agent's unit.
+// ReloadBySignal sends SIGHUP to the agent's main process pid and waits for the outcome of the reload. It is
+// meant for ExecReload= in the agent's systemd unit.
 func ReloadBySignal(ctx context.Context, pid int) (ReloadResult, error) {
 	dir := os.Getenv(runtimeDirectory)
 	if dir == "" {
@@ -87,7 +87,7 @@ func ReloadBySignal(ctx context.Context, pid int) (ReloadResult, error) {
 			Next: "this is for ExecReload= of a unit that has RuntimeDirectory=secgossip; elsewhere use `secgossip reload`",
 		}
 	}
-	// A reload that is already under way may have read the old settings.
+	// Remember the current record, because a reload in progress may have read the old settings.
 	before, err := lastReload(dir)
 	if err != nil {
 		return ReloadResult{}, err

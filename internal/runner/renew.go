@@ -9,24 +9,23 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Clients renew themselves when they are used. The one in the home of an agent, with which its
-// commands call it, may not be used for months: then the agent has it renewed. Only the runner can
-// read its key.
+// A client renews its certificate when it is used. The client in the agent's home may stay unused for months,
+// so the agent renews that client. The runner does this, because only the runner can read the client's key.
 
-// clientCheckInterval is for how long that client is not looked at again when nothing is due. Its files take
-// more processor time than all else that an idle runner does.
+// clientCheckInterval is the time between two checks of a client that is not due for renewal. Reading its
+// files costs more processor time than all other work of an idle runner.
 const clientCheckInterval = 10 * time.Minute
 
-// homeClient is the client in the home of the agent.
+// homeClient renews the client identity in the agent's home.
 type homeClient struct {
 	home      home.Home
 	trust     *pki.Trust
 	logger    *slog.Logger
-	nextCheck time.Time // when to look again whether it needs to be renewed
+	nextCheck time.Time // earliest time of the next renewal check
 }
 
-// requestClientRenewal returns the renewal request of the client if two thirds of its life are over, or if its keeper
-// was revoked. If m contains the answer of a keeper, it stores the renewed client instead.
+// requestClientRenewal returns the client's renewal request if two thirds of its lifetime have passed, or if
+// its keeper was revoked. If m contains the answer of a keeper, it stores the renewed client instead.
 func (c *homeClient) requestClientRenewal(m *link.RenewClient) *link.IssuerReply {
 	now := time.Now()
 	if len(m.Answer) == 0 && now.Before(c.nextCheck) {
@@ -35,7 +34,7 @@ func (c *homeClient) requestClientRenewal(m *link.RenewClient) *link.IssuerReply
 	c.nextCheck = now.Add(clientCheckInterval)
 	own, err := c.home.LoadClient(now)
 	if err != nil {
-		return &link.IssuerReply{RequestID: m.RequestID} // there is none, or its next command says what is wrong
+		return &link.IssuerReply{RequestID: m.RequestID} // no client, or a problem that its next command reports
 	}
 	defer own.Key.Destroy()
 	for _, list := range c.trust.TrustLists() {
@@ -48,10 +47,10 @@ func (c *homeClient) requestClientRenewal(m *link.RenewClient) *link.IssuerReply
 		}
 		return &link.IssuerReply{RequestID: m.RequestID}
 	}
-	c.nextCheck = time.Time{} // until it is renewed
+	c.nextCheck = time.Time{} // check at every request until the client is renewed
 	files, err := home.OpenClientFiles(own)
 	if err != nil {
-		return &link.IssuerReply{RequestID: m.RequestID} // read-only, or a command is renewing it
+		return &link.IssuerReply{RequestID: m.RequestID} // the files are read-only, or a command is renewing them
 	}
 	defer files.Close()
 	if len(m.Answer) == 0 {
@@ -72,12 +71,12 @@ func (c *homeClient) requestClientRenewal(m *link.RenewClient) *link.IssuerReply
 	return &link.IssuerReply{RequestID: m.RequestID}
 }
 
-// storeIdentity writes the renewed identity of this node to the home. It must be of the same node and
-// keys: the network process cannot choose who this host is.
+// storeIdentity writes the renewed identity of this node to the home. The identity must have the same name
+// and keys, so that the network process cannot change the identity of this host.
 func (r *Runner) storeIdentity(m *link.StoreIdentity) *link.IssuerReply {
 	err := r.home.KeepRenewed(r.stateDir, home.Files{Certificate: m.Certificate, Credential: m.Credential, Bundle: m.Bundle}, time.Now())
 	if err == nil && len(m.Bundle) > 0 {
-		err = r.public.Trust.Extend(m.Bundle) // what the home takes, this process believes
+		err = r.public.Trust.Extend(m.Bundle) // the home has accepted the new roots, so trust them here, too
 	}
 	if err != nil {
 		return refusedMessage(m.RequestID, err)

@@ -1,6 +1,11 @@
-// Package runner is the process of an agent that runs handlers and providers, and may be
-// root. It opens no socket and holds no private key. It believes nothing that the network
-// process says of an event, only what a client has signed.
+// Package runner implements the runner, the agent process that runs handlers and providers and may be root.
+// It opens no network socket and does not hold the node's keys. On a keeper, it holds the issuing key.
+//
+// Run starts the agent's second process, the network process, and supervises it. The main type, Runner,
+// receives the messages of that process over package link. It assumes that the network process may be
+// compromised, so it verifies the client's signature on each user event and query again. Then it dispatches
+// the event to package handler and reports the outcome. The Runner also performs reloads, writes renewed
+// identities to the home, and reports the agent's state to systemd.
 package runner
 
 import (
@@ -24,19 +29,18 @@ import (
 	"github.com/secgossip/secgossip/internal/systemd"
 )
 
-// exitTimeout is how long the network process may take to leave the cluster and end. After that it
-// is killed.
+// exitTimeout is the time that the network process gets to leave the cluster and exit. After that it is
+// killed.
 const exitTimeout = 60 * time.Second
 
-// Host does for the runner what this package cannot do, since it may not import what opens
-// sockets.
+// Host provides the functions that this package cannot import, because their packages can open sockets.
 type Host struct {
-	// Spawn starts the network process. It passes the locked folders of the home and of the
-	// state directory on. log is for systems where the network process is a part of this one.
+	// Spawn starts the network process and passes it the locked home and state directory. log is used on
+	// systems where the network process runs inside this process.
 	Spawn func(home, stateDir *os.File, log io.Writer) (*Network, error)
 
-	// CheckDescriptors returns an error if the limit of open files is too low for an agent
-	// that runs that many handlers and providers at once.
+	// CheckDescriptors returns an error if the limit on open files is too low for this number of concurrent
+	// handler and provider runs.
 	CheckDescriptors func(runs int) error
 
 	Release string // the version of the program
@@ -45,15 +49,15 @@ type Host struct {
 // Network is the network process that Spawn has started.
 type Network struct {
 	Pipe   link.Pipe
-	Exited <-chan error // gets one value when it has ended
+	Exited <-chan error // receives one value when the process has exited
 	Kill   func()
 
-	OwnMounts bool // it has a mount namespace of its own
+	OwnMounts bool // the process has its own mount namespace
 }
 
-// Run makes this process the runner of an agent. It starts the network process and
-// returns when a signal, a client or a problem has ended both. reread reads the settings
-// again for a reload; nil keeps them.
+// Run makes this process the runner of an agent. It starts the network process, and returns when a signal, a
+// client or an error has stopped the agent. reread returns the settings for a reload. If reread is nil, the
+// settings never change.
 func Run(host Host, at home.Home, settings settings.Settings, reread func() (settings.Settings, error), log io.Writer, signals <-chan os.Signal) (err error) {
 	logs.SurviveBrokenPipe()
 	lines := logs.NewLines(log)
@@ -73,7 +77,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 		return fmt.Errorf("%w: %w", link.ErrSetup, err)
 	}
 	logger := slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: plan.Level}))
-	// The network process shares the lock, which lasts until both have ended.
+	// The network process inherits the lock, so the lock lasts until both processes have ended.
 	lock, lockErr := awaitLock(at, link.InUseTimeout, logger, signals)
 	if lockErr != nil && !errors.Is(lockErr, fs.ErrNotExist) {
 		return ignoreCanceledStart(lockErr)
@@ -90,7 +94,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 	}
 	gate := &logs.Gate{To: log}
 	defer gate.Release("")
-	// If there is no home, the error of New says what to do.
+	// If the home does not exist, New returns an error with a hint.
 	r, err := New(at, settings, plan, who, gate)
 	if err != nil {
 		return err
@@ -110,7 +114,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 		}
 		defer stateLock.Close()
 	}
-	// By then the network process may not write to the folder any more.
+	// The runner removes the socket, because the network process may have lost write access to the folder.
 	defer func() { _ = os.Remove(r.stateDir.Socket()) }()
 	network, err := host.Spawn(lock, stateLock, log)
 	if err != nil {
@@ -136,8 +140,8 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 	return errors.Join(err, r.endProcesses(l, network))
 }
 
-// encodeNetworkSettings returns the settings for the network process. The network process starts no program, so it cannot ask LDAP
-// or another directory for the number of a group.
+// encodeNetworkSettings encodes the settings for the network process. It resolves the local group to a gid,
+// because the network process cannot start a program to query LDAP or another directory.
 func encodeNetworkSettings(s settings.Settings) ([]byte, error) {
 	if group, err := accounts.Group(s.LocalGroup); err == nil {
 		s.LocalGroup = group.Gid
@@ -145,8 +149,8 @@ func encodeNetworkSettings(s settings.Settings) ([]byte, error) {
 	return s.ForNetwork()
 }
 
-// ignoreCanceledStart returns err, or nil if the agent was stopped before it had started: that is
-// no failure.
+// ignoreCanceledStart returns nil if the agent was stopped during startup, which is not a failure. Otherwise
+// it returns err.
 func ignoreCanceledStart(err error) error {
 	if errors.Is(err, link.ErrStartCanceled) {
 		return nil
@@ -154,11 +158,11 @@ func ignoreCanceledStart(err error) error {
 	return err
 }
 
-// duplicateSignalWindow is the time within which two equal signals count as one. Nobody types faster.
+// duplicateSignalWindow is the time within which two equal signals count as one signal. A person cannot press
+// Ctrl-C twice that fast.
 const duplicateSignalWindow = 100 * time.Millisecond
 
-// superviseNetwork serves the network process, and passes signals on to it, until the agent has
-// ended.
+// superviseNetwork serves the network process and forwards stop signals to it, until the agent has ended.
 func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan os.Signal) error {
 	type end struct {
 		final *link.ExitStatus
@@ -172,13 +176,12 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 	var overdue <-chan time.Time
 	stops := 0
 	var last os.Signal
-	var at time.Time // of the last
+	var at time.Time // time of the last signal
 	for {
 		select {
 		case end := <-served:
 			r.manager.Stopping("handlers are finishing")
-			// However it ended: the events that handlers still have are accepted, and
-			// must run.
+			// The queued events were accepted, so they must run regardless of how the network process ended.
 			if stops < 2 {
 				r.drain(gate, signals)
 			}
@@ -197,11 +200,11 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 		case s := <-signals:
 			if s == syscall.SIGHUP {
 				_, _ = fmt.Fprintln(gate, "==> Caught SIGHUP, reading settings and identity again...")
-				r.queueReload(bySignal) // if there is no room, others follow
+				r.queueReload(bySignal) // if the queue is full, a reload is pending anyway
 				continue
 			}
-			// A terminal and timeout(1) may send one signal twice, to the process and to its
-			// group. Nobody means the second.
+			// Ignore a duplicate. A terminal or timeout(1) may send a signal to both the process and its
+			// group.
 			if now := time.Now(); s != last || now.Sub(at) > duplicateSignalWindow {
 				last, at = s, now
 			} else {
@@ -226,8 +229,7 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 	}
 }
 
-// leavesOnSignal reports whether a signal to stop makes the node leave the cluster first. name is the
-// signal's.
+// leavesOnSignal returns the name of a stop signal, and whether the node leaves the cluster before it stops.
 func (r *Runner) leavesOnSignal(s os.Signal) (name string, leave bool) {
 	now := r.currentSettings.Load()
 	if s == syscall.SIGTERM {
@@ -237,12 +239,12 @@ func (r *Runner) leavesOnSignal(s os.Signal) (name string, leave bool) {
 }
 
 const (
-	// drainTime is how long new runs may begin after the agent was stopped. Events that still
-	// wait then are on disk, and run after the next start.
+	// drainTime is how long new runs may still begin after a stop. Events that remain queued are on disk and
+	// run after the next startup.
 	drainTime = 3 * time.Second
 
-	// finishTime is how long runs that have begun may take after that. The whole stop then
-	// takes less than the 90 s that systemd waits.
+	// finishTime is how long active runs may continue after drainTime. The whole stop must fit into systemd's
+	// default timeout of 90 s.
 	finishTime = 60 * time.Second
 )
 
@@ -277,10 +279,11 @@ func (r *Runner) drain(log io.Writer, signals <-chan os.Signal) {
 	}
 }
 
-// endProcesses stops the handlers that still run and the network process, whatever state that is in.
+// endProcesses stops the remaining handlers and the network process. It kills the network process if that
+// does not exit in time.
 func (r *Runner) endProcesses(l *link.Link, network *Network) error {
 	problems := []error{r.Close()}
-	_ = l.Close() // an error means that the other end is gone already
+	_ = l.Close() // an error means that the other end is already closed
 	select {
 	case <-network.Exited:
 	case <-time.After(link.CloseTimeout):
@@ -294,14 +297,14 @@ func (r *Runner) endProcesses(l *link.Link, network *Network) error {
 	return errors.Join(problems...)
 }
 
-// exitError is the error with which the network process ended.
+// exitError is the error that the network process reported in its last message.
 type exitError struct{ final *link.ExitStatus }
 
 func (e *exitError) Error() string { return e.final.Problem }
 
 func (e *exitError) Hint() string { text, _ := shell.ReadStep(e.final.Hint); return text }
 
-// Step is Hint with the hosts of its commands, as package shell has them.
+// Step returns the hint in the encoding of package shell, which also names the host for each command.
 func (e *exitError) Step() string { return e.final.Hint }
 
 func (e *exitError) Is(target error) bool {

@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// makeStateDir creates the runner's part of the state directory, and returns which that is.
+// makeStateDir creates the runner's folder in the state directory, and returns the state directory.
 func makeStateDir(at home.Home, settings settings.Settings, logger *slog.Logger) (home.StateDir, error) {
 	dir := at.StateDir(settings.StateDir)
 	if dir == at.Inside() {
@@ -36,6 +36,6 @@ func (r *Runner) privatePaths(settings settings.Settings) []string {
 	}
 	return slices.DeleteFunc(private, func(path string) bool {
 		_, err := os.Stat(filepath.Dir(path))
-		return errors.Is(err, fs.ErrNotExist) // a check comes before the first start
+		return errors.Is(err, fs.ErrNotExist) // Check may run before the state directory exists
 	})
 }

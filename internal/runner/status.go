@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// answerStatusRequest answers a question of the network process.
+// answerStatusRequest sends the requested handlers or runs to the network process, followed by a Report.
 func (r *Runner) answerStatusRequest(l *link.Link, ask *link.StatusRequest) error {
 	var messages []link.Message
 	if ask.Runs > 0 {
@@ -68,7 +68,7 @@ func handlerMessage(s handler.Stats, ask uint64) *link.Handler {
 	return m
 }
 
-// timestamp is a time as clients see it, to the microsecond; nil if there is none.
+// timestamp converts t for the API, truncated to microseconds. It returns nil for the zero time.
 func timestamp(t time.Time) *timestamppb.Timestamp {
 	if t.IsZero() {
 		return nil
@@ -85,7 +85,7 @@ func layerMessages(layers []handler.Layer) (out []*secgossipv1.Layer) {
 	return out
 }
 
-// runsAs returns the user that runs a handler, empty for the agent's own.
+// runsAs returns the user under which a handler runs, or "" for the agent's own user.
 func runsAs(user string) string {
 	if user == "" && os.Geteuid() == 0 {
 		return settings.DefaultHandlerUser
@@ -93,7 +93,7 @@ func runsAs(user string) string {
 	return user
 }
 
-// matchingRuns returns the latest runs that match the question, newest first.
+// matchingRuns returns the latest runs that match the request, newest first.
 func (r *Runner) matchingRuns(ask *link.StatusRequest) (list []*link.Run) {
 	results := r.handlers.History()
 	if ask.Failing {
@@ -109,8 +109,8 @@ func (r *Runner) matchingRuns(ask *link.StatusRequest) (list []*link.Run) {
 	return list
 }
 
-// failingResults returns the runs that are still to be mended: the latest of each handler for each name of an event,
-// if it failed or the sandbox refused something. Both lists begin with the oldest.
+// failingResults returns the unresolved failures. For each handler and event name, it returns the latest run
+// if that run failed or has notes. Both lists are sorted oldest first.
 func failingResults(results []handler.Result) (failing []handler.Result) {
 	type work struct {
 		handler     int
@@ -148,7 +148,7 @@ func runMessage(res handler.Result, ask uint64) *link.Run {
 	return &link.Run{RequestID: ask, Record: link.RunRecord{Shown: shown}}
 }
 
-// degradedText lists the handlers that cannot run, for the banner.
+// degradedText lists the degraded handlers for the startup banner.
 func (r *Runner) degradedText() string {
 	text := ""
 	for _, s := range r.handlers.Stats() {

@@ -15,7 +15,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// awaitCondition calls try again and again until it reports true. A signal to stop ends the start.
+// awaitCondition calls try at intervals of pause until try returns true. A stop signal ends the wait with
+// link.ErrStartCanceled.
 func awaitCondition(signals <-chan os.Signal, pause time.Duration, try func() bool) error {
 	tick := time.NewTicker(pause)
 	defer tick.Stop()
@@ -23,19 +24,19 @@ func awaitCondition(signals <-chan os.Signal, pause time.Duration, try func() bo
 		for waiting := true; waiting; {
 			select {
 			case s := <-signals:
-				if s != syscall.SIGHUP { // the settings have yet to be read at all
+				if s != syscall.SIGHUP { // there is nothing to reload yet
 					return link.ErrStartCanceled
 				}
 			case <-tick.C:
-				waiting = len(signals) > 0 // a signal that came meanwhile counts first
+				waiting = len(signals) > 0 // handle pending signals before the next try
 			}
 		}
 	}
 	return nil
 }
 
-// awaitLock locks the home. It waits a while for another agent, which may be about to end, or
-// killed and not yet gone.
+// awaitLock locks the home. If another agent holds the lock, it waits up to patience, because that agent may
+// be exiting.
 func awaitLock(at home.Home, patience time.Duration, logger *slog.Logger, signals <-chan os.Signal) (lock *os.File, err error) {
 	deadline, said := time.Now().Add(patience), false
 	stopped := awaitCondition(signals, patience/20, func() bool {
@@ -55,11 +56,11 @@ func awaitLock(at home.Home, patience time.Duration, logger *slog.Logger, signal
 	return lock, err
 }
 
-// clockPause is how often awaitClock looks at the clock.
+// clockPause is how often awaitClock checks the clock.
 const clockPause = time.Second
 
-// awaitClock waits while the newest certificate of this node is not valid yet, because a host without a battery starts
-// with a clock that is behind. New reports all other problems of the home.
+// awaitClock waits while the newest certificate of this node is not valid yet, because a host without a clock
+// battery boots with a time in the past. New reports all other problems of the home.
 func awaitClock(at home.Home, dir home.StateDir, manager *systemd.Manager, logger *slog.Logger, signals <-chan os.Signal) error {
 	said := false
 	err := awaitCondition(signals, clockPause, func() bool {
@@ -80,7 +81,7 @@ func awaitClock(at home.Home, dir home.StateDir, manager *systemd.Manager, logge
 	return err
 }
 
-// logWaiting logs what the network process waits for.
+// logWaiting logs the reason why the startup of the network process is waiting.
 func (r *Runner) logWaiting(m *link.WaitNotice) {
 	logger := r.logger.With("setting", m.Setting, "address", m.Address)
 	r.addressHolder = ""
@@ -90,7 +91,8 @@ func (r *Runner) logWaiting(m *link.WaitNotice) {
 	case m.IsOver:
 		logger.Info("the address is there: the agent continues")
 	case m.IsInUse:
-		// The search takes time, and an intact network process asks rarely.
+		// Limit the lookups to one per second, because they are slow and a compromised network process could
+		// send many notices.
 		if now := time.Now(); now.Sub(r.holderLookupAt) >= time.Second {
 			r.holderLookupAt, r.addressHolder = now, ports.Program(m.Address)
 		}

@@ -6,28 +6,28 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// pendingEvents are the events that the runner was sent, by number, until it reports that their
+// pendingEvents holds the keys of the events that were sent to the runner, by message number, until their
 // handlers have begun.
 type pendingEvents struct {
 	mu             sync.Mutex
 	latest         uint64
 	keys           map[uint64][][16]byte
-	onAcknowledged func(keys ...[16]byte) // gets the keys of those; nil before OnAcknowledged
-	earlyKeys      [][16]byte             // the keys from before OnAcknowledged
+	onAcknowledged func(keys ...[16]byte) // callback of OnAcknowledged, or nil
+	earlyKeys      [][16]byte             // keys that were acknowledged before the callback was set
 }
 
-// add returns the number of an event.
+// add registers an event and returns its message number.
 func (d *pendingEvents) add(e secgossip.Event) uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.latest++
-	for _, one := range e.Each() { // the first has the key of all
+	for _, one := range e.Each() { // in a batch, the first event has the key of the whole batch
 		d.keys[d.latest] = append(d.keys[d.latest], one.Key())
 	}
 	return d.latest
 }
 
-// takeBegun returns the keys of events whose handlers have all begun.
+// takeBegun removes the events with these numbers and returns their keys.
 func (d *pendingEvents) takeBegun(numbers []uint64) (keys [][16]byte) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -53,7 +53,8 @@ func (r *Runner) Acknowledge(keys ...[16]byte) {
 	}
 }
 
-// OnAcknowledged sets what is called with the keys of such events, those of before included.
+// OnAcknowledged sets the callback that receives the keys of acknowledged events. It calls the callback at
+// once with the keys that were acknowledged earlier.
 func (r *Runner) OnAcknowledged(acknowledged func(keys ...[16]byte)) {
 	d := &r.pending
 	d.mu.Lock()

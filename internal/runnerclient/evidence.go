@@ -11,20 +11,21 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// trustSender is what the runner needs to verify signatures, and what of it the runner has been sent.
+// trustSender sends the runner the issuers, trust lists and revocations that it needs to verify signatures.
+// It remembers the items that it has sent.
 type trustSender struct {
 	mu              sync.Mutex
 	trust           *pki.Trust
 	revocations     func() [][]byte // nil before UseRevocations
 	issuers         [][]byte
-	sentRevocations map[[sha256.Size]byte]bool // nil: none yet
+	sentRevocations map[[sha256.Size]byte]bool // digests of the sent revocations
 	checkedAt       time.Time
 }
 
-// UseTrust sets whose issuers the runner is sent: it needs them to verify events.
+// UseTrust sets the source of the issuers and trust lists that are sent to the runner.
 func (r *Runner) UseTrust(trust *pki.Trust) { r.trust.trust = trust }
 
-// UseRevocations sets where the revocations come from that the runner is sent.
+// UseRevocations sets the source of the revocations that are sent to the runner.
 func (r *Runner) UseRevocations(revocations func() [][]byte) {
 	r.trust.mu.Lock()
 	defer r.trust.mu.Unlock()
@@ -34,10 +35,11 @@ func (r *Runner) UseRevocations(revocations func() [][]byte) {
 // SendTrust sends the runner all issuers, trust lists and revocations that it lacks.
 func (r *Runner) SendTrust() error { return r.trust.sendChanges(r.link, time.Now(), 0) }
 
-// revocationCheckInterval is how often the runner is sent new revocations while events come.
+// revocationCheckInterval is the minimum time between two checks for new revocations while events are sent.
 const revocationCheckInterval = time.Second
 
-// sendChanges sends new issuers, trust lists and revocations. It skips the revocations if it has compared them within pause.
+// sendChanges sends new issuers, trust lists and revocations. It skips the revocations if it checked them
+// less than pause ago.
 func (e *trustSender) sendChanges(l *link.Link, now time.Time, pause time.Duration) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()

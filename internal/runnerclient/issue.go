@@ -8,10 +8,10 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// issueTimeout is how long the runner may take to sign and to write to its disk.
+// issueTimeout is how long the runner may take to sign and store the answer to a request.
 const issueTimeout = 8 * time.Second
 
-// Invitations returns the invitations that are alive, and some whose time may be over.
+// Invitations returns the latest list of invitations from the runner. Some may have expired since.
 func (r *Runner) Invitations() []link.Invitation {
 	if all := r.invitations.Load(); all != nil {
 		return *all
@@ -19,30 +19,31 @@ func (r *Runner) Invitations() []link.Invitation {
 	return nil
 }
 
-// Invite has the runner take in an invitation that a client has signed.
+// Invite passes a client's signed invitation to the runner, which verifies and stores it.
 func (r *Runner) Invite(ctx context.Context, raw []byte) error {
 	_, err := r.askIssuer(ctx, func(ask uint64) link.Message { return &link.Invite{RequestID: ask, Raw: raw} })
 	return err
 }
 
-// Enroll returns what the runner answers to the request of an invited host. inUse says which
-// member has the name now, and is empty if none has.
+// Enroll passes the request of an invited host to the runner and returns the answer. inUse describes the
+// member that has the requested name, and is empty if the name is free.
 func (r *Runner) Enroll(ctx context.Context, raw []byte, inUse string) (answer []byte, err error) {
 	return r.askIssuer(ctx, func(ask uint64) link.Message { return &link.Enroll{RequestID: ask, Raw: raw, InUse: inUse} })
 }
 
-// Renew returns what the runner answers to a node that wants its certificate renewed.
+// Renew passes a request for a certificate renewal to the runner and returns the answer.
 func (r *Runner) Renew(ctx context.Context, raw []byte) (answer []byte, err error) {
 	return r.askIssuer(ctx, func(ask uint64) link.Message { return &link.Renew{RequestID: ask, Raw: raw} })
 }
 
-// Exchange has the runner take in the list of another keeper, if there is one, and returns its own.
+// Exchange passes another keeper's enrollment list to the runner and returns the merged list. theirs may be
+// empty.
 func (r *Runner) Exchange(ctx context.Context, theirs []byte) (own []byte, err error) {
 	return r.askIssuer(ctx, func(ask uint64) link.Message { return &link.EnrollmentList{RequestID: ask, All: theirs} })
 }
 
-// StoreIdentity has the runner write this node's renewed certificate and credential to the home, and a
-// bundle if there is one.
+// StoreIdentity asks the runner to write this node's renewed certificate and credential to the home. bundle
+// is optional.
 func (r *Runner) StoreIdentity(ctx context.Context, certificate, credential, bundle []byte) error {
 	_, err := r.askIssuer(ctx, func(ask uint64) link.Message {
 		return &link.StoreIdentity{RequestID: ask, Certificate: certificate, Credential: credential, Bundle: bundle}
@@ -50,20 +51,19 @@ func (r *Runner) StoreIdentity(ctx context.Context, certificate, credential, bun
 	return err
 }
 
-// ClientRenewal returns the request by which the client of the home wants to be renewed; nil if it is
-// not time to.
+// ClientRenewal returns the renewal request of the client in the home, or nil if no renewal is due.
 func (r *Runner) ClientRenewal(ctx context.Context) (request []byte, err error) {
 	return r.askIssuer(ctx, func(ask uint64) link.Message { return &link.RenewClient{RequestID: ask} })
 }
 
-// StoreClient has the runner write what a keeper has answered to that to the home.
+// StoreClient asks the runner to store a keeper's answer to the request from ClientRenewal.
 func (r *Runner) StoreClient(ctx context.Context, answer []byte) error {
 	_, err := r.askIssuer(ctx, func(ask uint64) link.Message { return &link.RenewClient{RequestID: ask, Answer: answer} })
 	return err
 }
 
 func (r *Runner) askIssuer(ctx context.Context, question func(ask uint64) link.Message) ([]byte, error) {
-	if err := r.trust.sendChanges(r.link, time.Now(), 0); err != nil { // it issues nothing to who was revoked a moment ago
+	if err := r.trust.sendChanges(r.link, time.Now(), 0); err != nil { // so that a just revoked identity gets no certificate
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, issueTimeout)

@@ -10,11 +10,11 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// findTimeout is how long the answer of a provider may take: its run, and what the runner does
-// before and after.
+// findTimeout is how long Find waits for the runner. It covers the provider's run and the runner's overhead.
 const findTimeout = handler.DefaultTimeout + 15*time.Second
 
-// Find has the runner ask a provider for addresses.
+// Find asks the runner to run a provider, and returns the addresses. It may return addresses together with an
+// error.
 func (r *Runner) Find(ctx context.Context, number int) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
@@ -28,7 +28,7 @@ func (r *Runner) Find(ctx context.Context, number int) ([]string, error) {
 	return m.Addresses, nil
 }
 
-// providerResults is the latest answer of each provider. The zero value is ready.
+// providerResults holds the latest answer of each provider. The zero value is ready for use.
 type providerResults struct {
 	mu  sync.Mutex
 	all map[int]*link.DiscoverResult

@@ -7,15 +7,16 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// pendingRequests are those of one kind that wait for an answer of the runner. Each has a number, so
-// that several can be open at once. The zero value is ready.
+// pendingRequests matches the runner's replies of type A to their requests by id, so that several requests
+// can be open at once. The zero value is ready for use.
 type pendingRequests[A any] struct {
 	mu     sync.Mutex
-	lastID uint64 // the number of the latest
+	lastID uint64 // id of the latest request
 	open   map[uint64]chan A
 }
 
-// askRunner sends a question with its number, and waits for the answer until ctx ends.
+// askRunner calls send with a new request id and waits for the reply. It returns link.ErrNoAnswer if ctx ends
+// first.
 func (q *pendingRequests[A]) askRunner(ctx context.Context, send func(number uint64) error) (answer A, err error) {
 	answered := make(chan A, 1)
 	q.mu.Lock()
@@ -42,7 +43,7 @@ func (q *pendingRequests[A]) askRunner(ctx context.Context, send func(number uin
 	}
 }
 
-// passAnswer hands an answer to the caller of ask that waits for it.
+// passAnswer passes a reply to the waiting askRunner call. It ignores an unknown id.
 func (q *pendingRequests[A]) passAnswer(number uint64, answer A) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -1,5 +1,8 @@
-// Package runnerclient lets the network process of an agent talk to the runner: it sends what
-// handlers run for, and asks how they are doing.
+// Package runnerclient is the network process's client for the runner, the agent process that runs handlers.
+//
+// The main type, Runner, sends events, queries and trust data over package link. It also requests status,
+// reloads, provider runs and the services of a keeper's issuer. The caller reads the link and passes each
+// message to Runner.HandleMessage, which matches replies to requests.
 package runnerclient
 
 import (
@@ -16,32 +19,33 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// Runner is the runner as the network process sees it. Only methods that ask for an answer wait for the runner. Event,
-// Members and Epoch wait for room if too many messages are on their way.
+// Runner is the network process's handle for the runner. Only methods that need a reply wait for the runner.
+// Event, Members and Epoch also wait if the send queue is full.
 type Runner struct {
 	link     *link.Link
-	onAnswer atomic.Pointer[func(handler.Answer)] // gets the answers to queries; nil before OnAnswer
-	onDelay  atomic.Pointer[func(string, bool)]   // hears that there is none yet; nil before OnDelay
+	onAnswer atomic.Pointer[func(handler.Answer)] // set by OnAnswer, or nil
+	onDelay  atomic.Pointer[func(string, bool)]   // set by OnDelay, or nil
 
-	onWait func() // see OnWait
+	onWait func() // set by OnWait
 
 	status          status
 	providerResults providerResults
 	reloads         pendingRequests[*link.ReloadResult]
-	reloadSlots     chan struct{} // holds a token for each reload that is under way
+	reloadSlots     chan struct{} // holds a token for each reload in progress
 	finds           pendingRequests[*link.DiscoverResult]
-	requests        pendingRequests[*link.IssuerReply] // to the issuer of a keeper
+	requests        pendingRequests[*link.IssuerReply] // requests to the issuer of a keeper
 	invitations     atomic.Pointer[[]link.Invitation]
-	filter          atomic.Pointer[link.EventFilter] // nil: not known yet
+	filter          atomic.Pointer[link.EventFilter] // nil until the runner has sent its filter
 
-	// Outcomes are what handlers have done for the latest events.
+	// Outcomes holds the handler results of the latest events.
 	Outcomes outcome.Book
 
 	pending pendingEvents
 	trust   trustSender
 }
 
-// New returns the runner at the other end of a link. Pass what the link receives to Hear.
+// New returns a client for the runner at the other end of l. The caller must pass each received message to
+// HandleMessage.
 func New(l *link.Link) *Runner {
 	r := &Runner{
 		link: l, reloadSlots: make(chan struct{}, link.MaxReloads),
@@ -52,19 +56,19 @@ func New(l *link.Link) *Runner {
 	return r
 }
 
-// OnAnswer sets what is called with the answers of handlers to queries.
+// OnAnswer sets the callback for the handlers' answers to queries.
 func (r *Runner) OnAnswer(take func(handler.Answer)) { r.onAnswer.Store(&take) }
 
-// OnDelay sets what is called when handlers have no answer to a query after half of its time.
+// OnDelay sets the callback for queries that have no answer after half of their time.
 func (r *Runner) OnDelay(take func(queryID string, busy bool)) { r.onDelay.Store(&take) }
 
-// OnWait sets what is called when the start of the agent has to wait for something.
+// OnWait sets the callback that ReportWait calls when the agent's startup has to wait.
 func (r *Runner) OnWait(f func()) { r.onWait = f }
 
-// Dropped counts the messages lost because the runner was too slow.
+// Dropped returns the number of messages that were lost because the runner was too slow.
 func (r *Runner) Dropped() uint64 { return r.link.Dropped() }
 
-// Members sends a member event, in several messages if it is about very many members.
+// Members sends a member event. It splits a large event into several messages.
 func (r *Runner) Members(kind string, members []secgossip.Member) error {
 	for len(members) > 0 {
 		m, tags := &link.Members{Event: kind}, 0
@@ -91,14 +95,14 @@ func (r *Runner) Epoch(e secgossip.EpochEvent) error {
 	return r.link.Deliver(&link.Epoch{Number: e.Number, Action: string(e.Action), Reason: e.Reason, Keeper: e.Keeper})
 }
 
-// wantsEvent reports whether a handler may be for an event of this name.
+// wantsEvent reports whether a handler may match a user event with this name.
 func (r *Runner) wantsEvent(name string) bool {
 	wanted := r.filter.Load()
 	return wanted == nil || wanted.All || slices.Contains(wanted.Names, name)
 }
 
-// Event sends an event of a client, after what the runner needs to verify it. The runner is not
-// woken for one that no handler is for.
+// Event sends a client's event, preceded by the trust data that the runner needs to verify it. If no handler
+// matches, Event acknowledges the event and does not wake the runner.
 func (r *Runner) Event(e secgossip.Event) error {
 	if !r.wantsEvent(e.Name) {
 		for _, one := range e.Each() {
@@ -116,7 +120,8 @@ func (r *Runner) Event(e secgossip.Event) error {
 	return r.link.Deliver(signed)
 }
 
-// NoteMissed notes that an event expired before a handler could begin. It reports whether a handler was for the event.
+// NoteMissed records that an event expired before its handlers could begin. It reports whether a handler may
+// have matched the event.
 func (r *Runner) NoteMissed(e secgossip.Event) bool {
 	r.Outcomes.Acknowledge(e.Key())
 	if !r.wantsEvent(e.Name) {
@@ -126,8 +131,8 @@ func (r *Runner) NoteMissed(e secgossip.Event) bool {
 	return true
 }
 
-// Query sends a query of a client, after what the runner needs to verify it. One answer
-// comes back, to what OnAnswer has set.
+// Query sends a client's query, preceded by the trust data that the runner needs to verify it. The answer
+// arrives at the callback of OnAnswer.
 func (r *Runner) Query(q secgossip.Query) error {
 	if err := r.trust.sendChanges(r.link, time.Now(), revocationCheckInterval); err != nil {
 		return err
@@ -135,18 +140,18 @@ func (r *Runner) Query(q secgossip.Query) error {
 	return r.link.Offer(&link.Query{Query: rpcauth.QueryID(q.ID).String(), Raw: q.Raw, Deadline: q.Deadline.UnixMilli()})
 }
 
-// Tags sends this node's tags, which hold from now on.
+// Tags sends the new tags of the local node.
 func (r *Runner) Tags(tags map[string]string) error { return r.link.Send(&link.Tags{Tags: tags}) }
 
-// ReportWait reports that the agent waits for an address, or no longer does. An error would mean
-// that the runner is gone, and then this process is about to end.
+// ReportWait reports that the agent's startup waits for an address or a certificate, or that the wait is
+// over. It ignores a send error, because this process ends anyway if the runner is gone.
 func (r *Runner) ReportWait(m *link.WaitNotice) {
 	r.onWait()
 	_ = r.link.Send(m)
 }
 
-// Reload asks for a reload and waits until it is done. The limit is for a runner that is
-// stuck; each part of a reload has a shorter one.
+// Reload requests a reload and waits for the result. The timeout of 2 minutes only matters if the runner is
+// stuck, because each phase of a reload has a shorter timeout.
 func (r *Runner) Reload(ctx context.Context) (*link.ReloadResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
@@ -159,7 +164,7 @@ func (r *Runner) Reload(ctx context.Context) (*link.ReloadResult, error) {
 	return r.reloads.askRunner(ctx, func(number uint64) error { return r.link.Send(&link.ReloadRequest{RequestID: number}) })
 }
 
-// HandleMessage handles a message of the runner.
+// HandleMessage handles a message from the runner.
 func (r *Runner) HandleMessage(m link.Message) {
 	switch m := m.(type) {
 	case *link.Answer:

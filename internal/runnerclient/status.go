@@ -7,29 +7,30 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// Status is what the runner reports of its handlers, or of runs.
+// Status is the runner's reply to a status request. It contains either handlers or runs.
 type Status struct {
 	Handlers []*link.Handler
 	Runs     []*link.Run
 	Report   *link.Report
 }
 
-// status has the runner asked for its status, by one question at a time: answers are large.
+// status tracks the status requests to the runner. Only one request is open at a time, because the replies
+// are large.
 type status struct {
-	slot chan struct{} // holds a token while no question is open
+	slot chan struct{} // holds a token while no request is open
 
 	mu      sync.Mutex
-	lastID  uint64  // the number of the latest question
-	answer  *Status // as far as it has come; nil: no question is open
+	lastID  uint64  // id of the latest request
+	answer  *Status // partial reply to the open request, or nil
 	replies chan *Status
-	last    *Status // the latest of Status
+	last    *Status // latest successful result of Runner.Status
 }
 
-// statusTimeout is how long an answer may take. Usually it takes less than a millisecond.
+// statusTimeout is how long Ask waits for a reply. A reply usually takes less than a millisecond.
 const statusTimeout = 2 * time.Second
 
-// Status asks for the status of all handlers. If the runner does not answer in time, it is
-// the one before.
+// Status returns the status of all handlers. If the runner does not answer in time, it returns the previous
+// status.
 func (r *Runner) Status() *Status {
 	answer, err := r.Ask(&link.StatusRequest{Handler: -1})
 	r.status.mu.Lock()
@@ -40,7 +41,7 @@ func (r *Runner) Status() *Status {
 	return r.status.last
 }
 
-// Ask sends a question and waits for the answer. Only one question is open at a time.
+// Ask sends a status request and waits for the reply. Concurrent calls are serialized.
 func (r *Runner) Ask(question *link.StatusRequest) (*Status, error) {
 	s := &r.status
 	limit := time.NewTimer(statusTimeout)
@@ -68,7 +69,7 @@ func (r *Runner) Ask(question *link.StatusRequest) (*Status, error) {
 	}
 }
 
-// addAnswerPart takes a part of an answer.
+// addAnswerPart adds a message to the reply to the open request. A Report completes the reply.
 func (s *status) addAnswerPart(m link.Message) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -90,5 +91,5 @@ func (s *status) addAnswerPart(m link.Message) {
 	}
 }
 
-// awaitsLocked reports whether this is the number of the open question.
+// awaitsLocked reports whether ask is the id of the open request.
 func (s *status) awaitsLocked(ask uint64) bool { return s.answer != nil && ask == s.lastID }
