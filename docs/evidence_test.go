@@ -71,7 +71,7 @@ var defences = map[string]string{
 		"TestNodeWithItsClockSetBackIsHeard TestSyncTellsBothWhatWasSealedAndTheTime TestAnsweredChallengeTellsTheTime " +
 		"TestClockIsNotReadFromALateAnswer TestHostWithAWrongClockIsReachedByWhoeverReadIt " +
 		"TestClockThatWasSetSinceItWasReadCostsOneKnock TestRefusedForTheTimeAloneIsSaidOnceInAWhile " +
-		"TestOnlyMostClocksTogetherSayThatOursIsWrong TestKeeperWithAWrongClockFollowsAndDoesNotAct " +
+		"TestOnlyAMajorityMarksTheLocalClockWrong TestKeeperWithAWrongClockFollowsAndDoesNotAct " +
 		"TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight TestNoKeeperActsByItselfWhileTwoClocksDiffer",
 	"N17": "TestNodeThatMissedRotationsComesBack TestNewcomerWithAnOldKeyringJoins " +
 		"TestRotationSurvivesARestartOfEveryNode TestRotationNamesLiveNodesThatDidNotFollow " +
@@ -174,7 +174,7 @@ var defences = map[string]string{
 	"C03": "TestNodeExceedsWhatItHasSigned TestIncarnationNobodyCanContradictIsRefused " +
 		"TestEntryNobodyMayMakeIsDropped TestSequenceFarAheadSilencesNobody TestSequenceIsAtMostAYearAhead " +
 		"TestNoLamportTimeMovesAClockToTheEndOfTimes TestKeptClocksOutOfBoundsArePutAsideAndNamed " +
-		"TestSuspicionsOfOldMembersAreFewAndCanBeContradicted TestNobodyMovesAClockFurtherThanClocksAreApart",
+		"TestSuspicionsOfOldMembersAreFewAndCanBeContradicted TestWitnessedTimeIsCappedAtTheClockTolerance",
 	"C04": "TestMemberCannotMakeOthersRunAnything TestEveryFlippedBitOfAnEventIsRefused " +
 		"TestEveryTruncationAndExtensionOfAnEventIsRefused TestSignedBodiesOutsideTheProfileAreRefused " +
 		"TestSignedQueriesOutsideTheProfileAreRefused TestAReplyIsTheNodesWordAndNobodyElses " +
@@ -188,7 +188,7 @@ var defences = map[string]string{
 		"TestIdempotentRunThatAStopCutShortIsRepeatedOnce TestKilledAgentsRunNoEventTwice " +
 		"TestGenuineQueryIsAnsweredOnceForEver TestAWithheldQueryIsWorthNothingAfterItsTime " +
 		"TestQueryIsTakenUntilItsTimeoutGiveOrTakeTheClocks " +
-		"TestEventsMissedWhileDownAreDeliveredOnceAndToNoNewcomer TestEventsThatWaitTogetherAreAcceptedOnceEach " +
+		"TestEventsMissedWhileDownAreDeliveredOnceAndToNoNewcomer TestEventsInABatchAreAcceptedOnceEach " +
 		"TestLargePayloadMissedWhileDownComesOnceFromWhoeverKeptIt TestEventIsForThoseThatItsFiltersFit " +
 		"TestEventIsForNodesThatItsFiltersFit TestEmptiedJournalCountsAsLost TestStoredEventIsRemovedBeforeItsRun " +
 		"TestNoJournalBeginsInTheFuture TestEventThatTheJournalLostIsNotAcceptedAgain",
@@ -214,10 +214,10 @@ var defences = map[string]string{
 		"TestEventIsPassedOnUnderOneMarkOnly TestFloodOfTalliesIsAnsweredSoOftenAndNoMore TestStoreIsBounded " +
 		"TestClientWaitsForGossipBeforeAnythingIsLost TestTallyThatNobodyHonestTellsIsRefused " +
 		"TestQueriesHaveBounds TestOpenQueriesAreBounded TestQueriesOfOneClientLeaveRoomForOthers " +
-		"TestUnreadAnswersAreBounded TestOneMemberHoldsFewPlacesForReplies " +
+		"TestUnreadAnswersAreBounded TestOneMemberHoldsFewReplySlots " +
 		"TestPendingQueriesAreLimited TestAFilterOutsideItsLimitsIsRefused " +
 		"TestNothingIsPulledForWhatIsNotToBeDelivered TestPayloadsAreBounded " +
-		"TestOneMemberHoldsFewPlacesForPayloads TestClientHearsThatLargeEventsComeTooFast TestReceiptsHaveBounds " +
+		"TestOneMemberHoldsFewPayloadSlots TestClientHearsThatLargeEventsComeTooFast TestReceiptsHaveBounds " +
 		"TestQueueOfLargePayloadsIsBounded TestLargePayloadsOfAStreamAreBounded TestBodiesHaveTheLimitOfTheirCall " +
 		"TestFewLargeRequestsAreHeldAtOnce TestFullBatchOfEventsIsDeliveredAtOnce TestWholeTallyHasItsOwnLimit " +
 		"TestRepairThatDoesNotParseEndsTheStream TestWhoSaysItHasMoreIsAskedAgainOnlyWhenItBroughtSomething " +
@@ -397,7 +397,7 @@ var claimsOfSerf = map[string]string{
 		"TestPrunedMemberIsForgottenEverywhereAndComesBack",
 	"snapshot: recovery, leave, rejoin": "TestNodesFindEachOtherAfterAPowerCut TestNodeThatLeftKeepsNoRecords " +
 		"TestNodeThatMayRejoinKeepsItsRecordsThroughALeave TestWhomANodeHasJoinedIsWrittenAtOnce " +
-		"TestKeptFileThatIsDamagedIsPutAsideAndSaidOnce TestDamagedJournalIsPutAsideAndSaidOnce",
+		"TestKeptFileThatIsDamagedIsPutAsideAndSaidOnce TestDamagedJournalIsPutAsideAndReportedOnce",
 	"tags reach the others":         "TestNewTagsReachEveryMember",
 	"a slow consumer blocks nobody": "TestAStreamThatIsNotReadIsNotWaitedFor TestHangingHandlerDelaysNoOtherHandler",
 	"the keyring file: it is read, follows every step, and a bad one is refused": "TestKeyringComesBackFromItsFile TestDamagedFileFallsBackToItsPreviousVersion TestFileReadsAfterAKillAtAnyStep " +

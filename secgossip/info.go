@@ -78,7 +78,7 @@ func (n *Node) Info() map[string]map[string]string {
 		"clock": {
 			"offset":   view.Offset.Round(time.Second).String(),
 			"compared": strconv.Itoa(view.Clocks - 1),
-			"right":    view.Right(),
+			"right":    view.Verdict(),
 		},
 	}
 }

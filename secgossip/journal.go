@@ -37,7 +37,7 @@ func (j *Journal) Expire(now time.Time) { j.journal.Expire(now) }
 
 // Damaged says what OpenJournal found wrong in the file, nil if nothing. Nothing that may
 // have been accepted before is accepted again.
-func (j *Journal) Damaged() error { return j.journal.Damaged() }
+func (j *Journal) Damaged() error { return j.journal.DamageError() }
 
 // Since returns the time from which on the journal knows all that was accepted: it was
 // new then, damaged or emptied. It is the zero time if nothing can be missing, and follows the clock of

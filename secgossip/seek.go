@@ -27,7 +27,7 @@ func (n *Node) seekEvicted(ctx context.Context) {
 		if n.self.Leaving() || !isEvicted && n.config.Trust.ListMark() == (pki.ListMark{}) {
 			continue
 		}
-		lost := slices.DeleteFunc(n.firstSeen.Evicted(), func(one firstseen.Identity) bool {
+		lost := slices.DeleteFunc(n.firstSeen.EvictedNodes(), func(one firstseen.Identity) bool {
 			p := n.roster.Get(one.Name)
 			isKnown := p != nil && !n.roster.Revoked(p)
 			return one.Name == n.config.Identity.Name || isKnown || !isEvicted && n.isRevokedNow(one)

@@ -62,17 +62,17 @@ func (c *Clock) Connect(members Members, transport Transport) {
 var ErrWrong = errors.New("the clock of this host is wrong")
 
 const (
-	// LookEvery is how often the clocks are compared.
-	LookEvery = 5 * time.Second
+	// CompareInterval is how often the clocks are compared.
+	CompareInterval = 5 * time.Second
 
-	// readingLife is how long a reading of a clock counts. Within an hour no
+	// maxReadingAge is how long a reading of a clock counts. Within an hour no
 	// clock drifts by a second; and a member that no path check and no sync of
 	// an hour reached tells nothing.
-	readingLife = time.Hour
+	maxReadingAge = time.Hour
 
-	// patience is how long a clock is off before the log says so: a host that was
+	// warnDelay is how long a clock is off before the log says so: a host that was
 	// suspended may set its clock only after it wakes up.
-	patience = time.Minute
+	warnDelay = time.Minute
 )
 
 // View is what is known of the time.
@@ -112,8 +112,8 @@ func (v View) IsOff() bool { return v.Offset.Abs() > pki.Tolerance }
 // IsSure reports whether more than half of the clocks say that ours is right.
 func (v View) IsSure() bool { return 2*v.Agree > v.Clocks }
 
-// Right is the view in a word.
-func (v View) Right() string {
+// Verdict is the view in a word.
+func (v View) Verdict() string {
 	switch {
 	case v.IsOff():
 		return "no"
@@ -125,9 +125,9 @@ func (v View) Right() string {
 
 // Run compares the clocks until ctx ends, and logs which are wrong.
 func (c *Clock) Run(ctx context.Context) {
-	ticker := time.NewTicker(LookEvery)
+	ticker := time.NewTicker(CompareInterval)
 	defer ticker.Stop()
-	watching := make(watch)
+	watching := make(clockWarnings)
 	for {
 		select {
 		case <-ctx.Done():
@@ -140,8 +140,8 @@ func (c *Clock) Run(ctx context.Context) {
 
 // compareClocks compares the clocks, and says which are wrong: ours, or when ours is
 // right, those of others.
-func (c *Clock) compareClocks(watching watch) {
-	names, ahead := c.read()
+func (c *Clock) compareClocks(watching clockWarnings) {
+	names, ahead := c.readOffsets()
 	view := viewOfClocks(ahead)
 	own := string(c.config.Name)
 	switch {
@@ -150,7 +150,7 @@ func (c *Clock) compareClocks(watching watch) {
 	case !view.IsSure():
 		watching.warnOfClock(c.config.Logger, own, view.Furthest, "clocks differ, and most of them do not agree with this host's: set them; until then a keeper here begins no epoch by itself")
 	default:
-		watching.right(c.config.Logger, own)
+		watching.markCorrect(c.config.Logger, own)
 	}
 	for i, name := range names {
 		switch {
@@ -158,73 +158,73 @@ func (c *Clock) compareClocks(watching watch) {
 		case ahead[i].Abs() > pki.Tolerance:
 			watching.warnOfClock(c.config.Logger, name, ahead[i], "the clock of a node is wrong: set it on that host")
 		default:
-			watching.right(c.config.Logger, name)
+			watching.markCorrect(c.config.Logger, name)
 		}
 	}
 	watching.forgetClocks()
 }
 
-// watch says once what is wrong with a clock, and once that it is right again. A member that nobody
+// clockWarnings says once what is wrong with a clock, and once that it is right again. A member that nobody
 // has read for readingLife is forgotten.
-type watch map[string]*wrongClock
+type clockWarnings map[string]*wrongClock
 
 // wrongClock is what is wrong with a clock, since when, and what was said of it.
 type wrongClock struct {
-	what  string
-	since time.Time
-	seen  time.Time // the last time
-	said  string    // empty: nothing
+	message       string
+	since         time.Time
+	lastSeen      time.Time // the last time
+	loggedMessage string    // empty: nothing
 }
 
-func (w watch) warnOfClock(logger *slog.Logger, node string, offset time.Duration, what string) {
+func (w clockWarnings) warnOfClock(logger *slog.Logger, node string, offset time.Duration, what string) {
 	now := time.Now()
 	clock := w[node]
 	if clock == nil {
 		clock = new(wrongClock)
 		w[node] = clock
 	}
-	if clock.what != what {
-		clock.what, clock.since = what, now
+	if clock.message != what {
+		clock.message, clock.since = what, now
 	}
-	clock.seen = now
-	if clock.said != what && now.Sub(clock.since) >= patience {
-		clock.said = what
+	clock.lastSeen = now
+	if clock.loggedMessage != what && now.Sub(clock.since) >= warnDelay {
+		clock.loggedMessage = what
 		logger.Warn(what, slog.String("node", node), slog.Duration("offset", offset.Round(time.Second)))
 	}
 }
 
-func (w watch) forgetClocks() {
-	maps.DeleteFunc(w, func(_ string, clock *wrongClock) bool { return time.Since(clock.seen) >= readingLife })
+func (w clockWarnings) forgetClocks() {
+	maps.DeleteFunc(w, func(_ string, clock *wrongClock) bool { return time.Since(clock.lastSeen) >= maxReadingAge })
 }
 
-func (w watch) right(logger *slog.Logger, node string) {
+func (w clockWarnings) markCorrect(logger *slog.Logger, node string) {
 	if clock := w[node]; clock != nil {
 		delete(w, node)
-		if clock.said != "" {
+		if clock.loggedMessage != "" {
 			logger.Info("the clock is right again", slog.String("node", node))
 		}
 	}
 }
 
-// read lists how far the clocks of live members are ahead of ours.
-func (c *Clock) read() (names []string, ahead []time.Duration) {
+// readOffsets lists how far the clocks of live members are ahead of ours.
+func (c *Clock) readOffsets() (names []string, ahead []time.Duration) {
 	for _, p := range c.members.Peers() {
-		if d, read := c.ahead(p); read {
+		if d, read := c.offsetOf(p); read {
 			names, ahead = append(names, string(p.Name)), append(ahead, d)
 		}
 	}
 	return names, ahead
 }
 
-// ahead is how far a member's clock is ahead of ours, if it was read within readingLife.
-func (c *Clock) ahead(p *guard.Peer) (ahead time.Duration, read bool) {
+// offsetOf is how far a member's clock is ahead of ours, if it was read within readingLife.
+func (c *Clock) offsetOf(p *guard.Peer) (ahead time.Duration, read bool) {
 	ahead, at := c.transport.Ahead(p)
-	return ahead, !at.IsZero() && time.Since(at) < readingLife
+	return ahead, !at.IsZero() && time.Since(at) < maxReadingAge
 }
 
 // View compares the clocks. It is not kept: this host's may have been set since.
 func (c *Clock) View() View {
-	_, ahead := c.read()
+	_, ahead := c.readOffsets()
 	return viewOfClocks(ahead)
 }
 
@@ -260,6 +260,6 @@ func aheadOrBehind(offset time.Duration) string {
 // IsRight reports whether a member's clock is near the cluster's time, as far as both
 // are known: a keeper that is wrong about the time does not act.
 func (c *Clock) IsRight(view View, p *guard.Peer) bool {
-	ahead, read := c.ahead(p)
+	ahead, read := c.offsetOf(p)
 	return !read || !view.IsSure() && !view.IsOff() || (ahead-view.Offset).Abs() <= pki.Tolerance
 }

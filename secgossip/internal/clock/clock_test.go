@@ -23,7 +23,7 @@ type clocks func(*guard.Peer) time.Duration
 func (c clocks) Ahead(p *guard.Peer) (time.Duration, time.Time) { return c(p), time.Now() }
 
 // Two clocks differ, and nobody knows which is wrong. A third one tells.
-func TestLogSaysMoreOnceMoreIsKnownOfAClock(t *testing.T) {
+func TestWarningChangesWhenAThirdClockDecides(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		var members []*guard.Peer
@@ -31,18 +31,18 @@ func TestLogSaysMoreOnceMoreIsKnownOfAClock(t *testing.T) {
 			Name: "web-1", Logger: slog.New(slog.NewTextHandler(&log, nil)), Now: time.Now,
 		})
 		c.Connect(peers{&members}, clocks(func(*guard.Peer) time.Duration { return time.Hour }))
-		watching := make(watch)
+		watching := make(clockWarnings)
 		lookFor := func(d time.Duration) {
-			for range d / LookEvery {
+			for range d / CompareInterval {
 				c.compareClocks(watching)
-				time.Sleep(LookEvery)
+				time.Sleep(CompareInterval)
 			}
 		}
 		for _, step := range []struct{ joins, want string }{
 			{"web-2", "clocks differ"}, {"web-3", "the clock of this host is wrong"},
 		} {
 			members = append(members, &guard.Peer{Name: pki.Name(step.joins)})
-			lookFor(2 * patience)
+			lookFor(2 * warnDelay)
 			if got := strings.Count(log.String(), step.want); got != 1 {
 				t.Errorf("with %s the log says %d times %q, want once:\n%s", step.joins, got, step.want, log.String())
 			}
@@ -64,9 +64,9 @@ func TestClockThatIsStillWrongIsNotCalledRight(t *testing.T) {
 			}
 			return 0
 		}))
-		watching := make(watch)
+		watching := make(clockWarnings)
 		c.compareClocks(watching)
-		time.Sleep(patience)
+		time.Sleep(warnDelay)
 		c.compareClocks(watching)
 		if !strings.Contains(log.String(), "the clock of a node is wrong") {
 			t.Fatalf("the log does not say that a clock is wrong:\n%s", log.String())
@@ -86,16 +86,16 @@ func TestClockThatIsStillWrongIsNotCalledRight(t *testing.T) {
 
 func TestClocksOfMembersThatAreGoneAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		watching := make(watch)
+		watching := make(clockWarnings)
 		watching.warnOfClock(slog.New(slog.DiscardHandler), "web-2", time.Hour, "wrong")
-		time.Sleep(readingLife)
+		time.Sleep(maxReadingAge)
 		if watching.forgetClocks(); len(watching) != 0 {
 			t.Errorf("%d clocks are watched, want none", len(watching))
 		}
 	})
 }
 
-func TestOnlyMostClocksTogetherSayThatOursIsWrong(t *testing.T) {
+func TestOnlyAMajorityMarksTheLocalClockWrong(t *testing.T) {
 	const h = time.Hour
 	for _, test := range []struct {
 		ahead     []time.Duration

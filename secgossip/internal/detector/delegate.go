@@ -66,7 +66,7 @@ func (d *Detector) NotifyUpdate(m *memberlist.Node) { d.config.Members.NotifyUpd
 // NotifyLeave implements memberlist.EventDelegate.
 func (d *Detector) NotifyLeave(m *memberlist.Node) {
 	if m.Name == string(d.config.Name) {
-		d.farewell.awaitSpread()
+		d.leaveGuard.noteLeaveStarted()
 	}
 	d.config.Members.NotifyLeave(m)
 }

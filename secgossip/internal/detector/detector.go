@@ -20,11 +20,11 @@ import (
 
 // Detector is memberlist, as a node uses it.
 type Detector struct {
-	settings *memberlist.Config
-	config   Config
-	ctx      context.Context // ends with the node
-	list     *memberlist.Memberlist
-	farewell farewell
+	settings   *memberlist.Config
+	config     Config
+	ctx        context.Context // ends with the node
+	list       *memberlist.Memberlist
+	leaveGuard leaveGuard
 }
 
 // Config is what a Detector needs of its node.
@@ -66,9 +66,9 @@ const protocol = 1
 // New returns a Detector with the timings of the settings.
 func New(settings *memberlist.Config) *Detector { return &Detector{settings: settings} }
 
-// Suspicion returns how long memberlist suspects a member at most, among so many: by then it has
+// MaxSuspicionTimeout returns how long memberlist suspects a member at most, among so many: by then it has
 // failed or is alive again.
-func (d *Detector) Suspicion(members int) time.Duration {
+func (d *Detector) MaxSuspicionTimeout(members int) time.Duration {
 	scale := max(1, math.Log10(max(1, float64(members))))
 	shortest := time.Duration(float64(d.settings.SuspicionMult) * scale * float64(d.settings.ProbeInterval))
 	return time.Duration(d.settings.SuspicionMaxTimeoutMult) * shortest
@@ -102,7 +102,7 @@ const LeaveTimeout = 5 * time.Second
 // Leave tells the others that this node leaves. It is an error only if the node was closed
 // before.
 func (d *Detector) Leave() error {
-	closed, err := d.farewell.leaveMemberlist(d.ctx, func() error { return d.list.Leave(LeaveTimeout) })
+	closed, err := d.leaveGuard.leaveMemberlist(d.ctx, func() error { return d.list.Leave(LeaveTimeout) })
 	if closed {
 		return errors.New("the node was closed before it had left")
 	}
@@ -115,7 +115,7 @@ func (d *Detector) Leave() error {
 
 // Close stops memberlist. The context must have ended.
 func (d *Detector) Close() error {
-	d.farewell.barrier()
+	d.leaveGuard.barrier()
 	if d.list == nil {
 		return nil
 	}

@@ -28,7 +28,7 @@ func (d *Detector) Join(ctx context.Context, addresses []string) (joined int, er
 			problems = append(problems, err)
 			continue
 		}
-		for _, endpoint := range d.newFirst(endpoints) {
+		for _, endpoint := range d.sortUnknownFirst(endpoints) {
 			if err := d.joinBy(ctx, endpoint); err != nil {
 				problems = append(problems, err)
 				continue
@@ -43,10 +43,10 @@ func (d *Detector) Join(ctx context.Context, addresses []string) (joined int, er
 	return joined, nil
 }
 
-// newFirst puts those endpoints first that no node in the roster has, and those of this node last. A name
+// sortUnknownFirst puts those endpoints first that no node in the roster has, and those of this node last. A name
 // may stand for all hosts of a cluster, and Join stops at the first endpoint that answers. A member that got
 // another address is where nobody is known to be.
-func (d *Detector) newFirst(endpoints []netip.AddrPort) []netip.AddrPort {
+func (d *Detector) sortUnknownFirst(endpoints []netip.AddrPort) []netip.AddrPort {
 	rank := make(map[netip.AddrPort]int)
 	for _, p := range d.config.Roster.Valid() {
 		for _, at := range p.Record.Endpoints {

@@ -9,13 +9,13 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// known is a roster of nodes with one endpoint each.
-type known struct {
+// endpointRoster is a roster of nodes with one endpoint each.
+type endpointRoster struct {
 	roster
 	at map[pki.Name]netip.AddrPort
 }
 
-func (k known) Valid() (all []*guard.Peer) {
+func (k endpointRoster) Valid() (all []*guard.Peer) {
 	for name, at := range k.at {
 		p := &guard.Peer{Name: name}
 		p.Record.Endpoints = []netip.AddrPort{at}
@@ -24,11 +24,11 @@ func (k known) Valid() (all []*guard.Peer) {
 	return all
 }
 
-func TestNameOfAllHostsLeadsToNewOnesFirst(t *testing.T) {
+func TestUnknownEndpointsAreTriedFirst(t *testing.T) {
 	own, member, other := netip.MustParseAddrPort("203.0.113.1:7946"), netip.MustParseAddrPort("203.0.113.2:7946"), netip.MustParseAddrPort("203.0.113.3:7946")
 	d := New(nil)
-	d.config.Name, d.config.Roster = "a", known{at: map[pki.Name]netip.AddrPort{"a": own, "b": member}}
-	if got, want := d.newFirst([]netip.AddrPort{own, member, other}), []netip.AddrPort{other, member, own}; !slices.Equal(got, want) {
+	d.config.Name, d.config.Roster = "a", endpointRoster{at: map[pki.Name]netip.AddrPort{"a": own, "b": member}}
+	if got, want := d.sortUnknownFirst([]netip.AddrPort{own, member, other}), []netip.AddrPort{other, member, own}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -48,10 +48,10 @@ func (l *logWriter) admitWarning(now time.Time) (skipped int, ok bool) {
 	return skipped, true
 }
 
-// saidElsewhere are parts of warnings that memberlist repeats, although another part of the node
+// duplicateWarnings are parts of warnings that memberlist repeats, although another part of the node
 // logs the fact once and knows more about it: that UDP does not get through, or that a node is no
 // member any more.
-var saidElsewhere = []string{
+var duplicateWarnings = []string{
 	"over TCP but UDP probes failed", transport.ErrOut.Error(), errMember.Error() + ": " + pki.ErrRevoked.Error(),
 }
 
@@ -76,7 +76,7 @@ func (l *logWriter) Write(line []byte) (int, error) {
 	// It is no wonder that memberlist can send nothing once the node is closed, or while the
 	// others do not accept it.
 	if l.ctx.Err() == nil && (strings.HasPrefix(text, "[WARN]") || strings.HasPrefix(text, "[ERR]")) &&
-		!slices.ContainsFunc(saidElsewhere, func(said string) bool { return strings.Contains(text, said) }) && !l.config.ShutOut() {
+		!slices.ContainsFunc(duplicateWarnings, func(said string) bool { return strings.Contains(text, said) }) && !l.config.ShutOut() {
 		level = slog.LevelWarn
 	}
 	if _, after, ok := strings.Cut(text, "] memberlist: "); ok {

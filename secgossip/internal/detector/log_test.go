@@ -32,8 +32,8 @@ func (roster) At(at netip.Addr) *guard.Peer {
 	return nil
 }
 
-// logged returns what memberlist logs into, and what of it is logged as warnings.
-func logged(t *testing.T, shutOut bool) (*logWriter, *bytes.Buffer) {
+// newTestLogWriter returns what memberlist logs into, and what of it is logged as warnings.
+func newTestLogWriter(t *testing.T, shutOut bool) (*logWriter, *bytes.Buffer) {
 	out := new(bytes.Buffer)
 	d := New(nil)
 	d.ctx = t.Context()
@@ -46,7 +46,7 @@ func logged(t *testing.T, shutOut bool) (*logWriter, *bytes.Buffer) {
 
 func TestWarningsOfMemberlistAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, out := logged(t, false)
+		l, out := newTestLogWriter(t, false)
 		for range 1000 {
 			fmt.Fprintln(l, "[WARN] memberlist: noise")
 			fmt.Fprintln(l, "[ERR] memberlist: noise")
@@ -69,24 +69,24 @@ func TestWarningsOfMemberlistAreBounded(t *testing.T) {
 
 // memberlist knows members by virtual addresses, and operators by name.
 func TestWarningsNameNodes(t *testing.T) {
-	l, out := logged(t, false)
+	l, out := newTestLogWriter(t, false)
 	fmt.Fprintf(l, "[ERR] memberlist: Failed to send gossip to %s: timeout\n", b.Virtual)
 	if want := `detail="Failed to send gossip to node b: timeout"`; !strings.Contains(out.String(), want) {
 		t.Errorf("got %q, want %s", out, want)
 	}
 }
 
-func TestWhatIsToBeExpectedIsNoWarning(t *testing.T) {
-	l, out := logged(t, true)
+func TestExpectedFailuresAreNotWarnings(t *testing.T) {
+	l, out := newTestLogWriter(t, true)
 	fmt.Fprintln(l, "[ERR] memberlist: nothing gets to anybody, who do not accept this node")
-	l, closed := logged(t, false)
+	l, closed := newTestLogWriter(t, false)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	l.ctx = ctx
 	fmt.Fprintln(l, "[ERR] memberlist: the transport is gone")
-	l, left := logged(t, false)
+	l, left := newTestLogWriter(t, false)
 	fmt.Fprintln(l, "[WARN] memberlist: Refuting a dead message (from: a)")
-	fmt.Fprintln(l, "[WARN] memberlist: "+saidElsewhere[0])
+	fmt.Fprintln(l, "[WARN] memberlist: "+duplicateWarnings[0])
 	if out.Len()+closed.Len()+left.Len() > 0 {
 		t.Errorf("got %q, %q and %q", out, closed, left)
 	}

@@ -73,7 +73,7 @@ func (b *Bus) repairLoop() {
 			tick, news = time.After(summaryInterval), nil
 		case <-tick:
 			b.journal.Expire(b.config.Now())
-			over := b.journal.Steady(b.config.Now())
+			over := b.journal.SteadyTime(b.config.Now())
 			b.store.expire(b.origins.isRunning, over)
 			b.log.expire(over)
 			b.payloads.expire(over)

@@ -38,8 +38,8 @@ func (r Records) IsRepetition(index int) bool {
 	})
 }
 
-// content is the encoded form of Records.
-type content struct {
+// fileContent is the encoded form of Records.
+type fileContent struct {
 	Began       int64          `cbor:"1,keyasint"` // milliseconds since 1970
 	Identities  [][]Identity   `cbor:"2,keyasint,omitempty"`
 	Revocations [][]Revocation `cbor:"3,keyasint,omitempty"`
@@ -67,8 +67,8 @@ func (s *Store) recordsLocked() Records {
 
 // Save writes the records to the state folder if they have changed.
 func (s *Store) Save() {
-	s.saving.Lock()
-	defer s.saving.Unlock()
+	s.saveMu.Lock()
+	defer s.saveMu.Unlock()
 	s.mu.Lock()
 	s.correctLocked()
 	if !s.isChanged {
@@ -79,7 +79,7 @@ func (s *Store) Save() {
 	s.isChanged = false
 	s.mu.Unlock()
 
-	body, err := cose.Marshal(content{
+	body, err := cose.Marshal(fileContent{
 		Began:       records.Began.UnixMilli(),
 		Identities:  slices.Collect(slices.Chunk(records.Identities, pageSize)),
 		Revocations: slices.Collect(slices.Chunk(records.Revocations, pageSize)),
@@ -129,7 +129,7 @@ func Read(state persist.Folder, now time.Time) (Records, error) {
 // parse reads what Save has written. If the host's clock was ahead, a record may be in the future. Its true time is not
 // later than now.
 func parse(body []byte, now time.Time) (Records, error) {
-	var c content
+	var c fileContent
 	if err := cose.Unmarshal(body, &c); err != nil {
 		return Records{}, err
 	}

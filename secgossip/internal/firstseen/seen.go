@@ -51,13 +51,13 @@ func (s *Store) ApplyTrustLists() {
 // correctLocked applies a correction of the host's clock to the records of this run. A host may start with a clock that is
 // weeks behind, and a time server corrects it later. Without the correction, new identities would seem to be weeks old.
 func (s *Store) correctLocked() {
-	passed := time.Since(s.opened) + suspend.Total() - s.asleep
+	passed := time.Since(s.opened) + suspend.Total() - s.suspendedAtOpen
 	shown := s.now().Round(0).Add(-passed)
-	moved := shown.Sub(s.shown)
+	moved := shown.Sub(s.wallAtOpen)
 	if moved.Abs() <= maxDrift {
 		return
 	}
-	s.shown, s.isChanged = shown, true
+	s.wallAtOpen, s.isChanged = shown, true
 	s.began.correct(moved)
 	for _, one := range s.identities {
 		one.correct(moved)

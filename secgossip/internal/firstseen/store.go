@@ -76,17 +76,17 @@ type Store struct {
 	now       func() time.Time
 	trust     Trust
 
-	opened time.Time     // a reading of the steady clock
-	asleep time.Duration // the time that this host had been suspended by then
+	opened          time.Time     // a reading of the steady clock
+	suspendedAtOpen time.Duration // the time that this host had been suspended by then
 
 	mu          sync.Mutex
 	began       seen // when this host began to record
 	identities  map[identityKey]*Identity
 	revocations map[revocationKey]*Revocation
 	isChanged   bool
-	shown       time.Time // what the host's clock showed at opened, with all later corrections
+	wallAtOpen  time.Time // what the host's clock showed at opened, with all later corrections
 
-	saving sync.Mutex // held during a write
+	saveMu sync.Mutex // held during a write
 }
 
 type identityKey struct {
@@ -111,7 +111,7 @@ type Trust interface {
 // New returns a store that begins to record now. The function now returns the time of the host's clock.
 func New(state persist.Folder, unwritten *persist.Unwritten, trust Trust, now func() time.Time) *Store {
 	s := &Store{
-		state: state, unwritten: unwritten, now: now, trust: trust, opened: time.Now(), asleep: suspend.Total(), shown: now().Round(0),
+		state: state, unwritten: unwritten, now: now, trust: trust, opened: time.Now(), suspendedAtOpen: suspend.Total(), wallAtOpen: now().Round(0),
 		identities: make(map[identityKey]*Identity), revocations: make(map[revocationKey]*Revocation), isChanged: true,
 	}
 	s.began = s.seenNow()
@@ -186,9 +186,9 @@ func (s *Store) MayReturn(kind pki.Kind, name pki.Name) bool {
 	return false
 }
 
-// Evicted returns the nodes whose names a keeper has evicted, and that no trust list has ended. It omits nodes that no
+// EvictedNodes returns the nodes whose names a keeper has evicted, and that no trust list has ended. It omits nodes that no
 // keeper would renew any more.
-func (s *Store) Evicted() (all []Identity) {
+func (s *Store) EvictedNodes() (all []Identity) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	names := make(map[pki.Name]bool)

@@ -34,7 +34,7 @@ const (
 // recordTags notes the tags that memberlist has of a member.
 func (l *List) recordTags(m *memberlist.Node) {
 	if m.Name == string(l.config.Name) {
-		l.states.setTags(m.Name, l.config.Tags(), tags.Whole{})
+		l.states.setTags(m.Name, l.config.Tags(), tags.Reference{})
 		return
 	}
 	theirs, whole, err := tags.FromMetadata(m.Meta)
@@ -50,12 +50,12 @@ func (l *List) recordTags(m *memberlist.Node) {
 }
 
 // setTags notes the tags of a member, and whether those are all. It reports whether some must be fetched.
-func (s *states) setTags(name string, theirs map[string]string, whole tags.Whole) (lacks bool) {
+func (s *states) setTags(name string, theirs map[string]string, whole tags.Reference) (lacks bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	one := s.stateLocked(name)
-	if whole == (tags.Whole{}) || whole != one.fullTags {
-		one.tags, one.fullTags, one.hasPartialTags = theirs, whole, whole != (tags.Whole{})
+	if whole == (tags.Reference{}) || whole != one.fullTags {
+		one.tags, one.fullTags, one.hasPartialTags = theirs, whole, whole != (tags.Reference{})
 	}
 	return one.hasPartialTags
 }
@@ -77,7 +77,7 @@ func (l *List) RestoreTags(name pki.Name, last map[string]string) {
 }
 
 // completeTags notes all tags of a member. It is false if it has others by now.
-func (s *states) completeTags(name string, whole tags.Whole, all map[string]string) bool {
+func (s *states) completeTags(name string, whole tags.Reference, all map[string]string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	one := s.all[name]
@@ -89,10 +89,10 @@ func (s *states) completeTags(name string, whole tags.Whole, all map[string]stri
 }
 
 // incompleteTags returns the live members whose tags are not all known.
-func (s *states) incompleteTags() map[string]tags.Whole {
+func (s *states) incompleteTags() map[string]tags.Reference {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := make(map[string]tags.Whole)
+	all := make(map[string]tags.Reference)
 	for name, one := range s.all {
 		if one.hasPartialTags && one.status == StatusAlive {
 			all[name] = one.fullTags
@@ -139,7 +139,7 @@ func (l *List) fetchAll(ctx context.Context) bool {
 }
 
 // fetchTags asks the member itself, and then another.
-func (l *List) fetchTags(ctx context.Context, name string, whole tags.Whole) bool {
+func (l *List) fetchTags(ctx context.Context, name string, whole tags.Reference) bool {
 	sources := slices.DeleteFunc(l.Random(2), func(p *guard.Peer) bool { return string(p.Name) == name })
 	if p := l.config.Roster.Get(pki.Name(name)); p != nil {
 		sources = append([]*guard.Peer{p}, sources...)
@@ -157,7 +157,7 @@ func (l *List) fetchTags(ctx context.Context, name string, whole tags.Whole) boo
 	return false
 }
 
-func (l *List) fetchFrom(ctx context.Context, from *guard.Peer, whole tags.Whole) (map[string]string, error) {
+func (l *List) fetchFrom(ctx context.Context, from *guard.Peer, whole tags.Reference) (map[string]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	raw, err := l.transport.Pull(ctx, from, whole.Digest, whole.Size)
@@ -169,7 +169,7 @@ func (l *List) fetchFrom(ctx context.Context, from *guard.Peer, whole tags.Whole
 
 // Tags returns the encoded tags of a member by their digest, for one that lacks them; nil if they are not known.
 func (l *List) Tags(digest [sha256.Size]byte) []byte {
-	if own := tags.Encode(l.config.Tags()); tags.WholeOf(own).Digest == digest {
+	if own := tags.Encode(l.config.Tags()); tags.ReferenceTo(own).Digest == digest {
 		return own
 	}
 	l.states.mu.Lock()

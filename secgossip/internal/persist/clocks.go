@@ -22,11 +22,11 @@ type Clocks struct {
 	folder Folder
 	now    func() time.Time
 
-	mu    sync.Mutex
-	times Times
-	saved Times
-	read  bool          // what was kept is known: it may be replaced
-	moved chan struct{} // there is something to be saved
+	mu           sync.Mutex
+	times        Times
+	saved        Times
+	isLoaded     bool          // what was kept is known: it may be replaced
+	saveRequests chan struct{} // there is something to be saved
 }
 
 // Times is what the clocks show, and the content of their file.
@@ -49,24 +49,24 @@ const (
 
 // NewClocks returns clocks that begin at 1. now is the time of the cluster.
 func NewClocks(folder Folder, now func() time.Time) *Clocks {
-	return &Clocks{folder: folder, now: now, times: Times{1, 1, 1}, moved: make(chan struct{}, 1)}
+	return &Clocks{folder: folder, now: now, times: Times{1, 1, 1}, saveRequests: make(chan struct{}, 1)}
 }
 
-// latestBelieved is the latest time that is believed: clocks may be pki.Tolerance apart. A later
+// maxAcceptedTime is the latest time that is believed: clocks may be pki.Tolerance apart. A later
 // one that somebody signs moves nobody's clock further than that.
-func (c *Clocks) latestBelieved() uint64 { return uint64(c.now().Add(pki.Tolerance).UnixMilli()) }
+func (c *Clocks) maxAcceptedTime() uint64 { return uint64(c.now().Add(pki.Tolerance).UnixMilli()) }
 
-// SeeEvent moves the clock of events above a time that was seen and verified.
-func (c *Clocks) SeeEvent(time uint64) { c.see(&c.times.Event, time) }
+// WitnessEvent moves the clock of events above a time that was seen and verified.
+func (c *Clocks) WitnessEvent(time uint64) { c.witness(&c.times.Event, time) }
 
-// SeeQuery does the same for queries.
-func (c *Clocks) SeeQuery(time uint64) { c.see(&c.times.Query, time) }
+// WitnessQuery does the same for queries.
+func (c *Clocks) WitnessQuery(time uint64) { c.witness(&c.times.Query, time) }
 
-// SeeMember does the same for records of members.
-func (c *Clocks) SeeMember(time uint64) { c.see(&c.times.Member, time) }
+// WitnessMember does the same for records of members.
+func (c *Clocks) WitnessMember(time uint64) { c.witness(&c.times.Member, time) }
 
-func (c *Clocks) see(clock *uint64, seen uint64) {
-	seen = min(seen, c.latestBelieved())
+func (c *Clocks) witness(clock *uint64, seen uint64) {
+	seen = min(seen, c.maxAcceptedTime())
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if seen >= *clock {
@@ -79,7 +79,7 @@ func (c *Clocks) see(clock *uint64, seen uint64) {
 // host's clock was set back or is not set yet: then they show the latest of that, and go
 // on from where they were when the clock is right.
 func (c *Clocks) Times() Times {
-	most := c.latestBelieved() + 1
+	most := c.maxAcceptedTime() + 1
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return Times{min(c.times.Event, most), min(c.times.Query, most), min(c.times.Member, most)}
@@ -117,7 +117,7 @@ func (c *Clocks) Load() error {
 		c.saved = kept
 		return nil
 	})
-	c.read = err == nil // another cluster's stay as they are
+	c.isLoaded = err == nil // another cluster's stay as they are
 	return err
 }
 
@@ -128,7 +128,7 @@ func (c *Clocks) Run(ctx context.Context, unwritten *Unwritten) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-c.moved:
+		case <-c.saveRequests:
 		}
 		select {
 		case <-ctx.Done():
@@ -142,7 +142,7 @@ func (c *Clocks) Run(ctx context.Context, unwritten *Unwritten) {
 // SaveSoon has Run save the clocks.
 func (c *Clocks) SaveSoon() {
 	select {
-	case c.moved <- struct{}{}:
+	case c.saveRequests <- struct{}{}:
 	default: // it will
 	}
 }
@@ -152,7 +152,7 @@ func (c *Clocks) Save() error {
 	c.mu.Lock()
 	now := c.times
 	c.mu.Unlock()
-	if !c.read || now == c.saved {
+	if !c.isLoaded || now == c.saved {
 		return nil
 	}
 	body, err := cose.Marshal(now)

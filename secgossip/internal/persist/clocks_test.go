@@ -9,10 +9,10 @@ import (
 )
 
 // Threat C03: who signs the end of times moves the clocks of others no further than an honest one may.
-func TestNobodyMovesAClockFurtherThanClocksAreApart(t *testing.T) {
+func TestWitnessedTimeIsCappedAtTheClockTolerance(t *testing.T) {
 	now := journalNow
 	c := NewClocks(Folder{}, func() time.Time { return now })
-	for _, see := range []func(uint64){c.SeeEvent, c.SeeQuery, c.SeeMember} {
+	for _, see := range []func(uint64){c.WitnessEvent, c.WitnessQuery, c.WitnessMember} {
 		see(math.MaxInt64)
 		see(math.MaxUint64)
 	}
@@ -24,20 +24,20 @@ func TestNobodyMovesAClockFurtherThanClocksAreApart(t *testing.T) {
 }
 
 // What is kept of members is read before the clocks are.
-func TestReadingTheClocksTurnsNoneBack(t *testing.T) {
+func TestLoadDoesNotTurnClocksBack(t *testing.T) {
 	folder := Folder{Path: t.TempDir(), Cluster: journalCluster}
 	start := func() *Clocks { return NewClocks(folder, func() time.Time { return journalNow }) }
 	before := start()
 	if err := before.Load(); err != nil {
 		t.Fatal(err)
 	}
-	before.SeeEvent(10)
-	before.SeeMember(10)
+	before.WitnessEvent(10)
+	before.WitnessMember(10)
 	if err := before.Save(); err != nil {
 		t.Fatal(err)
 	}
 	after := start()
-	after.SeeMember(20)
+	after.WitnessMember(20)
 	if err := after.Load(); err != nil {
 		t.Fatal(err)
 	}

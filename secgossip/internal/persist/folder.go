@@ -33,10 +33,10 @@ type Folder struct {
 }
 
 const (
-	mark = "sgkept1\n"
+	fileMagic = "sgkept1\n"
 
 	// HeaderSize is how many bytes come before the content.
-	HeaderSize = len(mark) + 32 + sha256.Size
+	HeaderSize = len(fileMagic) + 32 + sha256.Size
 )
 
 // ErrDamaged says that a file is not as it was written.
@@ -72,7 +72,7 @@ func (f Folder) Remove(name string) error {
 // Header is what comes before some content in a cluster's file.
 func Header(cluster pki.ClusterID, content []byte) []byte {
 	sum := sha256.Sum256(append(bytes.Clone(cluster[:]), content...))
-	return append(append([]byte(mark), cluster[:]...), sum[:]...)
+	return append(append([]byte(fileMagic), cluster[:]...), sum[:]...)
 }
 
 // Read returns the content of a file, of at most limit bytes. Errors: fs.ErrNotExist,
@@ -95,7 +95,7 @@ func (f Folder) Read(name string, limit int) ([]byte, error) {
 		return nil, fmt.Errorf("%s: %w: %d bytes", path, ErrDamaged, len(raw))
 	}
 	content := raw[HeaderSize:]
-	whose := pki.ClusterID(raw[len(mark):])
+	whose := pki.ClusterID(raw[len(fileMagic):])
 	if !bytes.Equal(raw[:HeaderSize], Header(whose, content)) {
 		return nil, fmt.Errorf("%s: %w: its checksum is another one", path, ErrDamaged)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-func TestEveryHarmToAKeptFileIsSeen(t *testing.T) {
+func TestEveryCorruptionOfAStateFileIsDetected(t *testing.T) {
 	folder := Folder{Path: t.TempDir(), Cluster: pki.ClusterID{7}}
 	if err := folder.Write("file", []byte("content")); err != nil {
 		t.Fatal(err)

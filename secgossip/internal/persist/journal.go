@@ -36,20 +36,20 @@ type Journal struct {
 	path    string // empty: memory only
 	cluster pki.ClusterID
 
-	mu      sync.Mutex
-	seen    map[Key]int64 // when each expires, in milliseconds since 1970
-	expired map[Key]int64 // the same of those that had expired at the start, if its clock was right; nil an hour later
-	steady  steady        // by which events are forgotten, and when the journal was opened
-	scanned time.Time     // when expired events were last dropped from seen
-	file    *os.File      // nil: memory only
-	size    int64         // bytes of whole entries in file
-	compact int64         // size from which the file is written anew
-	since   time.Time     // what was accepted before it may be missing; zero: nothing is
-	loaded  time.Time     // since, as it was at the start
-	begun   bool          // the journal began at the start
+	mu          sync.Mutex
+	seen        map[Key]int64 // when each expires, in milliseconds since 1970
+	expired     map[Key]int64 // the same of those that had expired at the start, if its clock was right; nil an hour later
+	clock       steadyClock   // by which events are forgotten, and when the journal was opened
+	lastScan    time.Time     // when expired events were last dropped from seen
+	file        *os.File      // nil: memory only
+	size        int64         // bytes of whole entries in file
+	compactAt   int64         // size from which the file is written anew
+	since       time.Time     // what was accepted before it may be missing; zero: nothing is
+	loadedSince time.Time     // since, as it was at the start
+	isNew       bool          // the journal began at the start
 
-	damaged error       // what OpenJournal found wrong; nil: nothing
-	noted   func(error) // is told how each write went
+	damageErr error       // what OpenJournal found wrong; nil: nothing
+	onWrite   func(error) // is told how each write went
 }
 
 // Key identifies an event among those of all clients.
@@ -61,9 +61,9 @@ const EntrySize = 28
 // sinceKey marks the entry that says from when on a journal is complete.
 var sinceKey Key
 
-// sinceLife is how long it matters what was accepted before: no event of that time is
+// maxEventLife is how long it matters what was accepted before: no event of that time is
 // valid for longer than an hour.
-const sinceLife = time.Hour + pki.Tolerance
+const maxEventLife = time.Hour + pki.Tolerance
 
 // maxAhead is how far the clock of a host may be ahead when it starts, without any event being
 // accepted again once the clock is right: it may have shown the time of another zone.
@@ -72,8 +72,8 @@ const maxAhead = 24 * time.Hour
 // JournalFile is the name of the journal of events in the state folder.
 const JournalFile = "events.journal"
 
-// never is when the entry expires that says whose a journal is. No event's does.
-var never = time.UnixMilli(math.MaxInt64)
+// neverExpires is when the entry expires that says whose a journal is. No event's does.
+var neverExpires = time.UnixMilli(math.MaxInt64)
 
 // maxJournal bounds the journal: 1,700 a second that live for 5 minutes, or 145 that live for an
 // hour, the longest life. Several events under one signature count once. That many take 26 MiB of
@@ -96,7 +96,7 @@ var errJournalFull = fmt.Errorf("%w: event journal is full", ErrBusy)
 // An empty path keeps it in memory. What another cluster's events were says nothing of
 // ours, so a journal of another is pki.ErrForeign, and stays as it is.
 func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, error) {
-	j := &Journal{path: path, cluster: cluster, seen: make(map[Key]int64), expired: make(map[Key]int64), steady: newSteady(now), noted: func(error) {}}
+	j := &Journal{path: path, cluster: cluster, seen: make(map[Key]int64), expired: make(map[Key]int64), clock: newSteady(now), onWrite: func(error) {}}
 	if path == "" {
 		j.beginLocked(now)
 		return j, nil
@@ -106,15 +106,15 @@ func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, e
 		return nil, fmt.Errorf("event journal: %w", err)
 	}
 	if damaged > 0 {
-		j.damaged = fmt.Errorf("%s: %w: %d entries do not read or are missing", path, ErrDamaged, damaged)
+		j.damageErr = fmt.Errorf("%s: %w: %d entries do not read or are missing", path, ErrDamaged, damaged)
 		// The file is replaced below. Its second name keeps it for a later look; where no
 		// such name can be made, the journal is no worse for it.
 		bad := path + ".bad"
 		if err := os.Remove(bad); err == nil || errors.Is(err, fs.ErrNotExist) {
-			j.damaged = errors.Join(j.damaged, os.Link(path, bad))
+			j.damageErr = errors.Join(j.damageErr, os.Link(path, bad))
 		}
 	}
-	j.loaded = j.since
+	j.loadedSince = j.since
 	if err := j.rewriteLocked(); err != nil && !j.reopenJournal() {
 		j.Close()
 		return nil, fmt.Errorf("event journal: %w", err)
@@ -123,17 +123,17 @@ func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, e
 }
 
 // beginLocked notes that nothing is known of what was accepted before this start.
-func (j *Journal) beginLocked(now time.Time) { j.since, j.begun = now, true }
+func (j *Journal) beginLocked(now time.Time) { j.since, j.isNew = now, true }
 
-// Damaged says what OpenJournal found wrong in the file, if it did. Nothing that may have
+// DamageError says what OpenJournal found wrong in the file, if it did. Nothing that may have
 // been accepted before is accepted again.
-func (j *Journal) Damaged() error { return j.damaged }
+func (j *Journal) DamageError() error { return j.damageErr }
 
-// Note has noted called with how each write went, from now on.
-func (j *Journal) Note(noted func(error)) {
+// OnWrite has noted called with how each write went, from now on.
+func (j *Journal) OnWrite(noted func(error)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.noted = noted
+	j.onWrite = noted
 }
 
 // Since returns the time from which on the journal knows all that was accepted: it was
@@ -148,8 +148,8 @@ func (j *Journal) Since(now time.Time) time.Time {
 
 // followClockLocked sets since by another time of the start. All that was accepted from the start on is there.
 func (j *Journal) followClockLocked(now time.Time) {
-	j.since = j.loaded
-	if start := now.Add(-j.steady.passed()); j.begun || j.loaded.After(start) {
+	j.since = j.loadedSince
+	if start := now.Add(-j.clock.elapsed()); j.isNew || j.loadedSince.After(start) {
 		j.since = start
 	}
 }
@@ -167,9 +167,9 @@ type Entry struct {
 	Expires time.Time
 }
 
-// Fresh reports which of the events would be accepted now. Its error is that of a journal
+// CheckFresh reports which of the events would be accepted now. Its error is that of a journal
 // without room for them.
-func (j *Journal) Fresh(entries []Entry, now time.Time) ([]bool, error) {
+func (j *Journal) CheckFresh(entries []Entry, now time.Time) ([]bool, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	fresh, _, err := j.freshLocked(entries, now)
@@ -223,14 +223,14 @@ func (j *Journal) acceptEntries(entries []Entry, now time.Time, sync func(*os.Fi
 		}
 	}
 	if j.file != nil {
-		if j.size >= j.compact {
+		if j.size >= j.compactAt {
 			j.forgetLocked(now)
 		}
 		err := j.compactLocked()
 		if err == nil {
 			err = j.appendLocked(content, sync)
 		}
-		j.noted(err)
+		j.onWrite(err)
 		if err != nil {
 			return nil, fmt.Errorf("event journal: %w", err)
 		}
@@ -262,11 +262,11 @@ func (j *Journal) Len() int {
 // forgetLocked drops expired events from memory, at most once in scanInterval.
 // The file shrinks when it is next written anew.
 func (j *Journal) forgetLocked(now time.Time) {
-	if since := now.Sub(j.scanned); since >= 0 && since < scanInterval {
+	if since := now.Sub(j.lastScan); since >= 0 && since < scanInterval {
 		return
 	}
-	j.scanned = now
-	over := j.steady.time(now).UnixMilli()
+	j.lastScan = now
+	over := j.clock.time(now).UnixMilli()
 	for key, expires := range j.seen {
 		if over > expires {
 			delete(j.seen, key)
@@ -274,12 +274,12 @@ func (j *Journal) forgetLocked(now time.Time) {
 	}
 }
 
-// Steady returns the time by which events are forgotten, for others that keep something of them. now is
+// SteadyTime returns the time by which events are forgotten, for others that keep something of them. now is
 // what the clock shows, which may be ahead for a while.
-func (j *Journal) Steady(now time.Time) time.Time {
+func (j *Journal) SteadyTime(now time.Time) time.Time {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.steady.time(now)
+	return j.clock.time(now)
 }
 
 // expireEvery is how often a journal gives up the memory of expired events.
@@ -291,14 +291,14 @@ func (j *Journal) Expire(now time.Time) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.followClockLocked(now)
-	if j.steady.passed() >= sinceLife {
+	if j.clock.elapsed() >= maxEventLife {
 		j.expired = nil
 	}
-	if since := now.Sub(j.scanned); len(j.seen) == 0 || since >= 0 && since < expireEvery {
+	if since := now.Sub(j.lastScan); len(j.seen) == 0 || since >= 0 && since < expireEvery {
 		return
 	}
-	j.scanned = now
-	live, over := make(map[Key]int64), j.steady.time(now).UnixMilli()
+	j.lastScan = now
+	live, over := make(map[Key]int64), j.clock.time(now).UnixMilli()
 	for key, expires := range j.seen {
 		if over <= expires {
 			live[key] = expires

@@ -72,8 +72,8 @@ func TestEventIsNotAcceptedAgainAfterAStartWithTheClockAhead(t *testing.T) {
 			j := openTestJournal(t, path, journalNow.Add(14*time.Hour))
 			j.Expire(journalNow.Add(14 * time.Hour))
 			accept(t, j, 1, false)
-			time.Sleep(sinceLife)
-			if j.Expire(journalNow.Add(sinceLife)); j.Has(Key{1}) {
+			time.Sleep(maxEventLife)
+			if j.Expire(journalNow.Add(maxEventLife)); j.Has(Key{1}) {
 				t.Error("an event is remembered when no clock can make it valid again")
 			}
 		}
@@ -177,14 +177,14 @@ func TestJournalKnowsForAnHourSinceWhenItIsComplete(t *testing.T) {
 		t.Fatal(err)
 	}
 	since(later, later, "damaged")
-	since(later.Add(sinceLife-time.Millisecond), later, "while what was before may be valid")
-	since(later.Add(sinceLife), time.Time{}, "after that")
+	since(later.Add(maxEventLife-time.Millisecond), later, "while what was before may be valid")
+	since(later.Add(maxEventLife), time.Time{}, "after that")
 }
 
 // A file that is there and does not say whose it is, was emptied: all that it knew is lost.
 // One that never was, or was not put in place yet when a crash came, is new.
 func TestEmptiedJournalCountsAsLost(t *testing.T) {
-	later := journalNow.Add(2 * sinceLife)
+	later := journalNow.Add(2 * maxEventLife)
 	for claim, test := range map[string]struct {
 		change  func(path string) error
 		since   time.Time // as the next start has it
@@ -231,7 +231,7 @@ func TestEmptiedJournalCountsAsLost(t *testing.T) {
 			if !j.since.Equal(test.since) {
 				t.Errorf("%s: complete since %v, want %v", claim, j.since, test.since)
 			}
-			if err := j.Damaged(); (err != nil) != (test.damaged && start == 0) {
+			if err := j.DamageError(); (err != nil) != (test.damaged && start == 0) {
 				t.Errorf("%s: at start %d: %v", claim, start, err)
 			}
 			j.Close()
@@ -277,11 +277,11 @@ func TestDamagedEntryHidesNoOther(t *testing.T) {
 	}
 }
 
-func TestDamagedJournalIsPutAsideAndSaidOnce(t *testing.T) {
+func TestDamagedJournalIsPutAsideAndReportedOnce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.journal")
 	j := openTestJournal(t, path, journalNow)
 	accept(t, j, 1, true)
-	if err := j.Damaged(); err != nil {
+	if err := j.DamageError(); err != nil {
 		t.Errorf("a new one: got %v", err)
 	}
 	whole, err := os.ReadFile(path)
@@ -292,13 +292,13 @@ func TestDamagedJournalIsPutAsideAndSaidOnce(t *testing.T) {
 		if err := os.WriteFile(path, content, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := openTestJournal(t, path, journalNow).Damaged(); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), path) {
+		if err := openTestJournal(t, path, journalNow).DamageError(); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), path) {
 			t.Errorf("file %d: got %v, want that it is damaged, by name", i, err)
 		}
 		if got, err := os.ReadFile(path + ".bad"); err != nil || !bytes.Equal(got, content) {
 			t.Errorf("file %d, put aside: got %x, %v, want it as it was", i, got, err)
 		}
-		if err := openTestJournal(t, path, journalNow).Damaged(); err != nil {
+		if err := openTestJournal(t, path, journalNow).DamageError(); err != nil {
 			t.Errorf("file %d, at the start after that: got %v", i, err)
 		}
 	}
@@ -306,7 +306,7 @@ func TestDamagedJournalIsPutAsideAndSaidOnce(t *testing.T) {
 	if err := os.WriteFile(path, whole[:len(whole)-1], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := openTestJournal(t, path, journalNow).Damaged(); err != nil {
+	if err := openTestJournal(t, path, journalNow).DamageError(); err != nil {
 		t.Errorf("cut short: got %v", err)
 	}
 }
@@ -359,7 +359,7 @@ func FuzzJournalEntry(f *testing.F) {
 	})
 }
 
-func TestANewEntryBehindManyOldOnesIsNotForgotten(t *testing.T) {
+func TestLiveEntryAfterManyExpiredEntriesIsLoaded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.journal")
 	var content []byte
 	for i := range maxJournal + 10 {
@@ -376,9 +376,9 @@ func TestANewEntryBehindManyOldOnesIsNotForgotten(t *testing.T) {
 	}
 }
 
-func TestTooLargeAFileIsNotTakenInWhole(t *testing.T) {
+func TestOversizedJournalIsLoadedUpToTheLimit(t *testing.T) {
 	path := filepath.Join(t.TempDir(), JournalFile)
-	content := appendEntry(nil, Key(journalCluster[:16]), never)
+	content := appendEntry(nil, Key(journalCluster[:16]), neverExpires)
 	for i := range maxJournal + 10 {
 		content = appendEntry(content, Key{byte(i), byte(i >> 8), byte(i >> 16), 1}, journalNow.Add(time.Hour))
 	}
@@ -405,7 +405,7 @@ func TestTooLargeAJournalKeepsWhatExpiresLast(t *testing.T) {
 
 func TestJournalFileShrinksWhileRunning(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.journal")
-	content := appendEntry(nil, Key(journalCluster[:16]), never)
+	content := appendEntry(nil, Key(journalCluster[:16]), neverExpires)
 	for i := range minCompact/EntrySize + 1 {
 		content = appendEntry(content, Key{byte(i), byte(i >> 8), byte(i >> 16), 1}, journalNow.Add(time.Minute))
 	}
@@ -415,7 +415,7 @@ func TestJournalFileShrinksWhileRunning(t *testing.T) {
 	later := journalNow.Add(2 * time.Minute)
 	synctest.Test(t, func(t *testing.T) {
 		j := openTestJournal(t, path, journalNow)
-		j.compact = j.size + EntrySize // one event more and it has grown enough
+		j.compactAt = j.size + EntrySize // one event more and it has grown enough
 		accept(t, j, 2, true)
 		time.Sleep(2 * time.Minute)
 		if ok, err := j.Accept(Key{3}, later.Add(time.Hour), later); !ok || err != nil {
@@ -431,10 +431,10 @@ func TestJournalFileShrinksWhileRunning(t *testing.T) {
 	accept(t, j, 3, false)
 }
 
-func TestJournalThatCannotBeWrittenAnewGoesOn(t *testing.T) {
+func TestJournalContinuesIfCompactionFails(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.journal")
 	j := openTestJournal(t, path, journalNow)
-	j.compact = 1
+	j.compactAt = 1
 	// A folder that is not empty cannot be removed, whoever asks.
 	if err := os.MkdirAll(filepath.Join(path+".new", "x"), 0o700); err != nil {
 		t.Fatal(err)
@@ -498,7 +498,7 @@ func TestEventIsAcceptedOnlyOnceItIsSynced(t *testing.T) {
 	}
 }
 
-func TestEventsThatWaitTogetherAreAcceptedOnceEach(t *testing.T) {
+func TestEventsInABatchAreAcceptedOnceEach(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.journal")
 	j := openTestJournal(t, path, journalNow)
 	accept(t, j, 1, true)
@@ -550,15 +550,15 @@ func TestZerosOfAPowerCutAreNoDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := openTestJournal(t, path, journalNow)
-	if again.Damaged() != nil || !again.since.Equal(j.since) {
-		t.Errorf("the journal is damaged (%v), and complete since %v", again.Damaged(), again.since)
+	if again.DamageError() != nil || !again.since.Equal(j.since) {
+		t.Errorf("the journal is damaged (%v), and complete since %v", again.DamageError(), again.since)
 	}
 	accept(t, again, 1, false)
 	accept(t, again, 2, true)
 }
 
 // What a flood has needed is not kept for good, and what has not expired is.
-func TestJournalGivesUpExpiredEventsWithoutNewOnes(t *testing.T) {
+func TestIdleJournalDropsExpiredEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := openTestJournal(t, "", time.Now())
 		for i, life := range []time.Duration{time.Minute, 3 * time.Minute} {
@@ -632,7 +632,7 @@ func TestJournalForgetsEventsAfterTheClockWasSetAhead(t *testing.T) {
 func TestJournalKnowsItsBeginningAfterASuspension(t *testing.T) {
 	j := openTestJournal(t, "", journalNow)
 	const night = 8 * time.Hour
-	j.steady.asleep -= night
+	j.clock.suspendedAtOpen -= night
 	if since := j.Since(journalNow.Add(night)); since.After(journalNow) {
 		t.Errorf("it is complete since %v, and began at %v", since, journalNow)
 	}

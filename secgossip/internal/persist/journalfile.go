@@ -56,7 +56,7 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, err error) {
 			// was issued before this start is not taken: see Since.
 			j.beginLocked(now)
 			damaged++
-		case expires.Equal(never):
+		case expires.Equal(neverExpires):
 			if key != j.ownerKey() {
 				return 0, fmt.Errorf("%s: %w: of cluster %x..., and this is %s; move the file away, or use the home that it belongs to",
 					j.path, pki.ErrForeign, key[:8], j.cluster)
@@ -66,7 +66,7 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, err error) {
 			if expires.After(now) { // the clock was ahead then
 				expires = now
 			}
-			if expires.After(j.since) && expires.Add(sinceLife).After(now) {
+			if expires.After(j.since) && expires.Add(maxEventLife).After(now) {
 				j.since = expires
 			}
 		case expires.After(now):
@@ -101,7 +101,7 @@ func trim(all map[Key]int64, most int) {
 // might be lost, so no event is accepted until a rewrite succeeds.
 func (j *Journal) rewriteLocked() error {
 	content := make([]byte, 0, (len(j.seen)+len(j.expired)+3)*EntrySize)
-	content = appendEntry(content, j.ownerKey(), never)
+	content = appendEntry(content, j.ownerKey(), neverExpires)
 	if !j.since.IsZero() {
 		content = appendEntry(content, sinceKey, j.since)
 	}
@@ -112,10 +112,10 @@ func (j *Journal) rewriteLocked() error {
 	}
 	next, err := disk.Replace(j.path, content)
 	if next == nil {
-		if j.compact == 0 {
+		if j.compactAt == 0 {
 			return err
 		}
-		j.compact = j.size + minCompact
+		j.compactAt = j.size + minCompact
 		return nil
 	}
 	if j.file != nil {
@@ -123,16 +123,16 @@ func (j *Journal) rewriteLocked() error {
 	}
 	j.file, j.size = next, int64(len(content))
 	if err != nil {
-		j.compact = 0
+		j.compactAt = 0
 		return err
 	}
-	j.compact = max(minCompact, 2*j.size)
+	j.compactAt = max(minCompact, 2*j.size)
 	return nil
 }
 
 // compactLocked replaces a file that has grown enough.
 func (j *Journal) compactLocked() error {
-	if j.size < j.compact {
+	if j.size < j.compactAt {
 		return nil
 	}
 	return j.rewriteLocked()
@@ -154,7 +154,7 @@ func (j *Journal) reopenJournal() bool {
 		return false
 	}
 	j.file, j.size = file, info.Size()/EntrySize*EntrySize
-	j.compact = j.size + minCompact
+	j.compactAt = j.size + minCompact
 	return true
 }
 

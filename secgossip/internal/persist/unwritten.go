@@ -19,12 +19,12 @@ type Unwritten struct {
 	logger *slog.Logger
 
 	mu    sync.Mutex
-	files map[string]*refusedFile
+	files map[string]*failedFile
 }
 
-type refusedFile struct {
-	err  error
-	said time.Time // zero: never
+type failedFile struct {
+	err        error
+	lastLogged time.Time // zero: never
 }
 
 // RetryEvery is how soon a file is written again that the disk did not take.
@@ -49,12 +49,12 @@ func (u *Unwritten) Retry(ctx context.Context, write map[string]func()) {
 	}
 }
 
-// sayAgain is how often the log repeats that a file cannot be written.
-const sayAgain = time.Hour
+// logRepeatInterval is how often the log repeats that a file cannot be written.
+const logRepeatInterval = time.Hour
 
 // NewUnwritten returns a registry without a file.
 func NewUnwritten(logger *slog.Logger) *Unwritten {
-	return &Unwritten{logger: logger, files: make(map[string]*refusedFile)}
+	return &Unwritten{logger: logger, files: make(map[string]*failedFile)}
 }
 
 // Mark notes how writing a file went.
@@ -64,13 +64,13 @@ func (u *Unwritten) Mark(file string, err error) {
 	u.markLocked(file, err)
 }
 
-func (u *Unwritten) markLocked(file string, err error) *refusedFile {
+func (u *Unwritten) markLocked(file string, err error) *failedFile {
 	if err == nil {
 		delete(u.files, file)
 		return nil
 	}
 	if u.files[file] == nil {
-		u.files[file] = new(refusedFile)
+		u.files[file] = new(failedFile)
 	}
 	u.files[file].err = err
 	return u.files[file]
@@ -85,8 +85,8 @@ func (u *Unwritten) Note(file string, err error) {
 	switch now := time.Now(); {
 	case f == nil && before != nil:
 		u.logger.Info("state file can be written again", slog.String("file", file))
-	case f != nil && (f.said.IsZero() || now.Sub(f.said) >= sayAgain):
-		f.said = now
+	case f != nil && (f.lastLogged.IsZero() || now.Sub(f.lastLogged) >= logRepeatInterval):
+		f.lastLogged = now
 		u.logger.Error("state file cannot be written: its old version stays, and the agent retries", slog.String("file", file), slog.Any("error", err))
 	}
 }

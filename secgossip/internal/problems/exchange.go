@@ -59,25 +59,25 @@ type ownReport struct {
 
 // report is the latest report of another host.
 type report struct {
-	boot     [wire.BootSize]byte
-	number   uint64
-	at       time.Time // when it was received
-	passedOn time.Time // when a report of that host was last passed on
-	list     []Problem
+	boot          [wire.BootSize]byte
+	number        uint64
+	at            time.Time // when it was received
+	lastForwarded time.Time // when a report of that host was last passed on
+	list          []Problem
 }
 
 const (
 	// repeatEvery is how often a host repeats its problems, for members that joined or missed a report.
 	repeatEvery = 30 * time.Second
 
-	// holdFor is how long a report counts: a host may miss three of them.
-	holdFor = 4 * repeatEvery
+	// reportLifetime is how long a report counts: a host may miss three of them.
+	reportLifetime = 4 * repeatEvery
 
-	// spreadFor is how long a report is passed on. In a cluster of thousands gossip takes a second or two.
-	spreadFor = 10 * time.Second
+	// gossipDuration is how long a report is passed on. In a cluster of thousands gossip takes a second or two.
+	gossipDuration = 10 * time.Second
 
-	// passOnEvery limits how often reports of one host are passed on. A host has a new one every 5 s at most.
-	passOnEvery = 2 * time.Second
+	// minForwardInterval limits how often reports of one host are passed on. A host has a new one every 5 s at most.
+	minForwardInterval = 2 * time.Second
 
 	// maxHosts is how many hosts with problems are known at a time. More reports say nothing that operators
 	// need, and together they would take up the network of a large cluster.
@@ -117,7 +117,7 @@ func (e *Exchange) Report(keys []string, own []Problem, joined time.Time) {
 		e.config.Logger.Error("health report cannot be signed", slog.Any("error", err))
 		return
 	}
-	e.config.Gossip.SpreadUntil(now.Add(spreadFor), raw)
+	e.config.Gossip.SpreadUntil(now.Add(gossipDuration), raw)
 }
 
 // ReceiveReports queues health reports from a packet of a member. Hosts repeat the reports that find no room.
@@ -135,7 +135,7 @@ func (e *Exchange) Run(ctx context.Context) {
 			return
 		case sent := <-e.received.Waiting():
 			if raw := e.received.Taken(sent); e.acceptReport(raw) {
-				e.config.Gossip.SpreadUntil(time.Now().Add(spreadFor), raw)
+				e.config.Gossip.SpreadUntil(time.Now().Add(gossipDuration), raw)
 			}
 		}
 	}
@@ -170,10 +170,10 @@ func (e *Exchange) acceptReport(raw []byte) bool {
 		return false
 	}
 	now := time.Now()
-	latest := &report{boot: r.Boot, number: r.Number, at: now, passedOn: before.passedOn, list: listOf(r.HealthReport, now)}
-	isDue := now.Sub(before.passedOn) >= passOnEvery
+	latest := &report{boot: r.Boot, number: r.Number, at: now, lastForwarded: before.lastForwarded, list: listOf(r.HealthReport, now)}
+	isDue := now.Sub(before.lastForwarded) >= minForwardInterval
 	if isDue {
-		latest.passedOn = now
+		latest.lastForwarded = now
 	}
 	e.others[name] = latest
 	return isDue
@@ -203,7 +203,7 @@ func (e *Exchange) countLocked() (count int) {
 		if p == nil {
 			return true
 		}
-		if p.Record.Boot != r.boot || now.Sub(r.at) >= holdFor || e.config.Roster.Revoked(p) {
+		if p.Record.Boot != r.boot || now.Sub(r.at) >= reportLifetime || e.config.Roster.Revoked(p) {
 			r.list = nil
 		}
 		if len(r.list) > 0 {

@@ -67,7 +67,7 @@ func texts(all []Problem) (texts []string) {
 	return texts
 }
 
-func TestProblemsOfOtherHostsEndWithTheirCause(t *testing.T) {
+func TestRemoteProblemsAreReportedUntilSolved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := new(cluster)
 		a, b := c.start("a", 1), c.start("b", 1)
@@ -112,7 +112,7 @@ func TestMostUrgentProblemsAreReportedFirst(t *testing.T) {
 	}
 }
 
-func TestReportsThatDoNotCountAreDropped(t *testing.T) {
+func TestStaleAndForgedReportsAreDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := new(cluster)
 		a, b := c.start("a", 1), c.start("b", 1)
@@ -137,7 +137,7 @@ func TestReportsThatDoNotCountAreDropped(t *testing.T) {
 		if got := texts(a.Others()); !slices.Equal(got, []string{"b: after the restart"}) {
 			t.Errorf("got %q", got)
 		}
-		time.Sleep(holdFor)
+		time.Sleep(reportLifetime)
 		if got := a.Others(); len(got) != 0 {
 			t.Errorf("a host that no longer repeats its report: %+v", got)
 		}
@@ -170,7 +170,7 @@ func TestFloodOfReportsIsNotPassedOn(t *testing.T) {
 	})
 }
 
-func TestNoMoreThanSomeHostsWithProblemsAreKnown(t *testing.T) {
+func TestNumberOfHostsWithProblemsIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := new(cluster)
 		a := c.start("a", 1)

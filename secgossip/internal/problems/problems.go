@@ -75,12 +75,12 @@ func kindOf(number uint8) Kind {
 }
 
 // String says what is wrong, and where unless that is this host or the whole cluster.
-func (p Problem) String() string { return p.where("") + p.What }
+func (p Problem) String() string { return p.hostPrefix("") + p.What }
 
 // Step is the next step, with the hosts where it is to be done unless that is this host.
-func (p Problem) Step() string { return p.where("on ") + p.Next }
+func (p Problem) Step() string { return p.hostPrefix("on ") + p.Next }
 
-func (p Problem) where(preposition string) string {
+func (p Problem) hostPrefix(preposition string) string {
 	const most = 8
 	names := p.Nodes
 	if len(names) == 0 {
@@ -114,14 +114,14 @@ func Merge(self string, own, others []Problem) []Problem {
 	for i := range all {
 		slices.Sort(all[i].Nodes)
 		if len(all[i].Nodes) > 0 {
-			all[i].Commands = commandsThere(all[i].Next)
+			all[i].Commands = remoteCommands(all[i].Next)
 		}
 	}
 	return byUrgency(all)
 }
 
-// commandsThere returns the commands of a next step that is for other hosts.
-func commandsThere(next string) map[string]string {
+// remoteCommands returns the commands of a next step that is for other hosts.
+func remoteCommands(next string) map[string]string {
 	_, commands := shell.ReadStep(next)
 	for command := range commands {
 		commands[command] = shell.Other

@@ -175,7 +175,7 @@ func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 		return err
 	}
 	x.counts.accepted.Add(1)
-	x.config.Clocks.SeeQuery(query.LTime)
+	x.config.Clocks.WitnessQuery(query.LTime)
 	x.verified.Add(raw) // gossip brings it back
 	x.config.Gossip.SpreadUntil(query.Deadline, raw)
 	if h.isForThisNode {

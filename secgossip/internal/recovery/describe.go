@@ -16,7 +16,7 @@ func (p *planner) describe() {
 		if n.stays {
 			p.Plan.Stay = append(p.Plan.Stay, one)
 			p.List.Nodes = append(p.List.Nodes, pki.NodeEntry(n.Name, n.credential.SigningKey))
-		} else if one.Why = p.whyEnded(n); one.Why != "" {
+		} else if one.Why = p.endReason(n); one.Why != "" {
 			one.Why += p.describeIssuer(n)
 			p.Ended = append(p.Ended, one)
 		}
@@ -39,8 +39,8 @@ func (p *planner) describe() {
 	slices.SortStableFunc(p.Ended, func(a, b Identity) int { return b.Since.Compare(a.Since) })
 }
 
-// whyEnded returns why a node does not stay. It is empty for the stolen node, and for nodes that were gone before the theft.
-func (p *planner) whyEnded(n *node) string {
+// endReason returns why a node does not stay. It is empty for the stolen node, and for nodes that were gone before the theft.
+func (p *planner) endReason(n *node) string {
 	isStolen := slices.Contains(p.List.Ended, pki.KeyEntry(n.credential.SigningKey))
 	switch isNew := n.Since().After(p.Since); {
 	case isStolen, !p.isCurrent(n.EndedBy):

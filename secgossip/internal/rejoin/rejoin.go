@@ -28,13 +28,13 @@ type Finder struct {
 	config Config
 	logger *slog.Logger
 
-	former  []netip.AddrPort // see tryFormer
-	tries   chan struct{}    // holds a token for each node that is being tried
-	running sync.WaitGroup   // those attempts, and keepSaving
+	formerAddresses []netip.AddrPort // see tryFormer
+	tries           chan struct{}    // holds a token for each node that is being tried
+	running         sync.WaitGroup   // those attempts, and keepSaving
 
-	saving        sync.Mutex // held while the files change
+	saveMu        sync.Mutex // held while the files change
 	unverified    [][]byte   // records of RecordsFile that stay there until a member is met
-	saved         [32]byte   // identifies the records in RecordsFile
+	savedRecords  [32]byte   // identifies the records in RecordsFile
 	savedIssuers  [32]byte   // digest of IssuersFile
 	savedAccepted uint64     // pki.Trust.AcceptedCount of AcceptedFile
 	savedTags     [32]byte   // digest of TagsFile
@@ -116,13 +116,13 @@ const (
 	// missed who is back for ten seconds.
 	Interval = 2 * time.Second
 
-	// heardFor is how long after its last packet a node counts as heard: until we have looked
+	// recentPacketAge is how long after its last packet a node counts as heard: until we have looked
 	// twice.
-	heardFor = 2 * Interval
+	recentPacketAge = 2 * Interval
 
-	// nextKnown is how soon a node that starts tries the next of those it knows: those that are
+	// rejoinStagger is how soon a node that starts tries the next of those it knows: those that are
 	// gone must not keep it from those that are there.
-	nextKnown = 250 * time.Millisecond
+	rejoinStagger = 250 * time.Millisecond
 
 	// FreshFor is how long after its start a node also tries those that are there. Until each
 	// has the other's new record no packet passes between them, so after a power cut gossip
@@ -149,7 +149,7 @@ func (f *Finder) Run(ctx context.Context) {
 	defer f.running.Wait()
 	f.running.Go(func() { f.keepSaving(ctx) })
 	begin := time.Now()
-	f.comeBack(ctx)
+	f.rejoinKnownNodes(ctx)
 	former := retry.NewTimer(Interval, formerPause)
 	if f.hasUnverified() {
 		former.Failed()
@@ -163,13 +163,13 @@ func (f *Finder) Run(ctx context.Context) {
 			return
 		case <-former.C:
 			former.Succeeded()
-			if f.alone() && time.Since(begin) < pki.ReturnTime { // after that, the other nodes are gone for good
+			if f.isAlone() && time.Since(begin) < pki.ReturnTime { // after that, the other nodes are gone for good
 				f.readmit()
 				f.tryFormer()
 				former.Failed()
 			}
 		case <-reconnect.C:
-			if omitted++; omitted < starvedRounds && !f.alone() && f.config.Transport.Starved(time.Now()) {
+			if omitted++; omitted < starvedRounds && !f.isAlone() && f.config.Transport.Starved(time.Now()) {
 				continue
 			}
 			omitted = 0
@@ -191,13 +191,13 @@ func (f *Finder) Run(ctx context.Context) {
 	}
 }
 
-// comeBack tries the nodes known from an earlier run, until one is reached, another has joined this node, or all were
+// rejoinKnownNodes tries the nodes known from an earlier run, until one is reached, another has joined this node, or all were
 // tried.
-func (f *Finder) comeBack(ctx context.Context) {
-	absent := f.absent()
+func (f *Finder) rejoinKnownNodes(ctx context.Context) {
+	absent := f.absentNodes()
 	reached := make(chan struct{}, len(absent))
 	for _, p := range absent {
-		if !f.alone() {
+		if !f.isAlone() {
 			return
 		}
 		select {
@@ -213,7 +213,7 @@ func (f *Finder) comeBack(ctx context.Context) {
 			return
 		case <-ctx.Done():
 			return
-		case <-time.After(nextKnown):
+		case <-time.After(rejoinStagger):
 		}
 	}
 }
@@ -233,30 +233,30 @@ func (f *Finder) startTry(reach func() bool, reached chan<- struct{}) {
 // come is there, whatever memberlist says: we missed the news that it is back, which gossip does
 // not repeat. It is tried without waiting for our turn.
 func (f *Finder) nextAbsent() *guard.Peer {
-	absent := f.absent()
+	absent := f.absentNodes()
 	for _, p := range absent {
-		if quiet, ok := f.config.Transport.Quiet(p); ok && quiet < heardFor {
+		if quiet, ok := f.config.Transport.Quiet(p); ok && quiet < recentPacketAge {
 			return p
 		}
 	}
-	if !f.ourTurn(len(absent)) {
+	if !f.shouldTryNow(len(absent)) {
 		return nil
 	}
 	return absent[0]
 }
 
-// ourTurn decides by chance whether this node tries an absent node now. All live members decide
+// shouldTryNow decides by chance whether this node tries an absent node now. All live members decide
 // alike, so that together they try as many as are absent, in a large cluster too. A node that is
 // alone tries each time.
-func (f *Finder) ourTurn(absent int) bool {
+func (f *Finder) shouldTryNow(absent int) bool {
 	return absent > 0 && rand.IntN(max(1, f.config.Members.Count())) < absent
 }
 
-// absent returns the nodes to look for, in random order: those that failed, and those known
+// absentNodes returns the nodes to look for, in random order: those that failed, and those known
 // from an earlier run that were not met in this one. Of the latter, those that had left come
 // last, and only for a node that is alone: all may have been shut down together. The one that
 // left first still has the others on record as alive, and looks for them.
-func (f *Finder) absent() []*guard.Peer {
+func (f *Finder) absentNodes() []*guard.Peer {
 	var absent, left []*guard.Peer
 	live := f.config.Members.Peers()
 	for _, p := range f.config.Roster.Valid() {
@@ -269,7 +269,7 @@ func (f *Finder) absent() []*guard.Peer {
 		case p.Name == f.config.Name, status == members.StatusAlive, status == members.StatusLeft:
 		case !p.Record.Leaving:
 			absent = append(absent, p)
-		case status == "" && f.alone():
+		case status == "" && f.isAlone():
 			left = append(left, p)
 		}
 	}
@@ -281,8 +281,8 @@ func (f *Finder) absent() []*guard.Peer {
 	return append(absent, left...)
 }
 
-// alone reports whether no other member is alive.
-func (f *Finder) alone() bool { return f.config.Members.Count() <= 1 }
+// isAlone reports whether no other member is alive.
+func (f *Finder) isAlone() bool { return f.config.Members.Count() <= 1 }
 
 // tryToReach tries to join by a known node, or by a node that is now where members were: addresses
 // may have been reassigned.
@@ -300,8 +300,8 @@ func (f *Finder) tryToReach(p *guard.Peer) bool {
 	if endpoint, ok := f.config.Transport.TakenOver(p); ok {
 		reassigned = append(reassigned, endpoint)
 	}
-	if f.alone() {
-		reassigned = append(reassigned, f.someFormer()...)
+	if f.isAlone() {
+		reassigned = append(reassigned, f.sampleFormerAddresses()...)
 	}
 	return f.reachAny(reassigned)
 }
@@ -312,7 +312,7 @@ func (f *Finder) reachAny(addresses []netip.AddrPort) bool {
 		if f.isKnownAt(endpoint) {
 			continue
 		}
-		if f.config.Reach(endpoint.String()) == nil && !f.alone() {
+		if f.config.Reach(endpoint.String()) == nil && !f.isAlone() {
 			f.logger.Info("a member answered at a former address", slog.String("address", endpoint.String()))
 			return true
 		}

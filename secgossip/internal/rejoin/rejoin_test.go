@@ -26,26 +26,26 @@ import (
 
 // cluster is what node a knows of the others, and which of them answer.
 type cluster struct {
-	mu      sync.Mutex
-	nodes   []*guard.Peer
-	status  map[pki.Name]members.Status
-	heard   map[pki.Name]time.Time // when the last packet of a node came
-	taken   map[pki.Name]netip.AddrPort
-	answers map[string]pki.Name // who joins by an address
-	joined  []string            // the addresses that were tried
-	silence time.Duration       // how long an attempt takes
-	renews  bool                // whether this node has another record at each look into the roster
-	changes uint64              // of its record
-	gone    map[pki.Name]bool   // no members: left for good, or removed
-	tags    map[pki.Name]map[string]string
-	leaving bool
-	starved bool // whether this node lacks processor time
+	mu         sync.Mutex
+	nodes      []*guard.Peer
+	status     map[pki.Name]members.Status
+	lastPacket map[pki.Name]time.Time // when the last packet of a node came
+	taken      map[pki.Name]netip.AddrPort
+	answers    map[string]pki.Name // who joins by an address
+	joined     []string            // the addresses that were tried
+	dialDelay  time.Duration       // how long an attempt takes
+	renews     bool                // whether this node has another record at each look into the roster
+	changes    uint64              // of its record
+	gone       map[pki.Name]bool   // no members: left for good, or removed
+	tags       map[pki.Name]map[string]string
+	leaving    bool
+	starved    bool // whether this node lacks processor time
 }
 
-// finder returns that of node a, which knows others.
-func finder(folder string, others ...pki.Name) (*Finder, *cluster) {
+// newTestFinder returns that of node a, which knows others.
+func newTestFinder(folder string, others ...pki.Name) (*Finder, *cluster) {
 	c := &cluster{
-		status: map[pki.Name]members.Status{"a": members.StatusAlive}, heard: make(map[pki.Name]time.Time),
+		status: map[pki.Name]members.Status{"a": members.StatusAlive}, lastPacket: make(map[pki.Name]time.Time),
 		taken: make(map[pki.Name]netip.AddrPort), answers: make(map[string]pki.Name), tags: make(map[pki.Name]map[string]string),
 	}
 	for i, name := range append([]pki.Name{"a"}, others...) {
@@ -60,9 +60,9 @@ func finder(folder string, others ...pki.Name) (*Finder, *cluster) {
 
 // News that a member is back may miss a node. It hears the member itself, and does not wait for
 // its turn among many.
-func TestMemberThatIsHeardAlthoughItFailedIsTriedNext(t *testing.T) {
+func TestFailedMemberThatSendsPacketsIsTriedNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, c := finder("", "b", "d")
+		f, c := newTestFinder("", "b", "d")
 		c.status["b"], c.status["d"] = members.StatusAlive, members.StatusFailed
 		picks := func() (times int) {
 			for range 100 {
@@ -72,11 +72,11 @@ func TestMemberThatIsHeardAlthoughItFailedIsTriedNext(t *testing.T) {
 			}
 			return times
 		}
-		c.heard["d"] = time.Now()
+		c.lastPacket["d"] = time.Now()
 		if got := picks(); got != 100 {
 			t.Errorf("a member whose packets come was tried %d times of 100", got)
 		}
-		time.Sleep(heardFor)
+		time.Sleep(recentPacketAge)
 		if got := picks(); got < 20 || got > 80 {
 			t.Errorf("a member that is not heard was tried %d times of 100, want about a half: there are two", got)
 		}
@@ -90,9 +90,9 @@ func TestStarvedMemberRarelyTriesOthers(t *testing.T) {
 		tries          int
 	}{{false, false, 50}, {true, false, 5}, {true, true, 50}} {
 		synctest.Test(t, func(t *testing.T) {
-			f, c := finder(t.TempDir(), "b", "d")
+			f, c := newTestFinder(t.TempDir(), "b", "d")
 			c.starved, c.status["b"], c.status["d"] = row.starved, members.StatusAlive, members.StatusFailed
-			c.heard["d"] = time.Now().Add(time.Hour) // its packets go on to come, so it is tried at each turn
+			c.lastPacket["d"] = time.Now().Add(time.Hour) // its packets go on to come, so it is tried at each turn
 			if row.alone {
 				c.status["b"] = members.StatusLeft
 			}
@@ -110,12 +110,12 @@ func TestStarvedMemberRarelyTriesOthers(t *testing.T) {
 }
 
 // Those that left are looked for by a node that is alone, after all others.
-func TestWhoIsLookedFor(t *testing.T) {
-	f, c := finder("", "failed", "left", "unmet", "gone")
+func TestNodesThatLeftAreTriedLastAndOnlyWhenAlone(t *testing.T) {
+	f, c := newTestFinder("", "failed", "left", "unmet", "gone")
 	c.status["failed"], c.status["left"] = members.StatusFailed, members.StatusLeft
 	c.nodes[4].Record.Leaving = true // when it was last heard of, in an earlier run
 	names := func() (names []pki.Name) {
-		for _, p := range f.absent() {
+		for _, p := range f.absentNodes() {
 			names = append(names, p.Name)
 		}
 		slices.Sort(names[:2])
@@ -133,9 +133,9 @@ func TestWhoIsLookedFor(t *testing.T) {
 
 // The first of those that are known does not answer, and another member is at the address that
 // the second one had.
-func TestNodeThatStartsGoesRoundThoseItKnows(t *testing.T) {
+func TestStartingNodeTriesAllKnownNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, c := finder("", "b", "d")
+		f, c := newTestFinder("", "b", "d")
 		c.taken["d"] = netip.MustParseAddrPort("203.0.113.4:7946")
 		c.answers["203.0.113.4:7946"] = "b"
 		ctx, cancel := context.WithCancel(t.Context())
@@ -151,15 +151,15 @@ func TestNodeThatStartsGoesRoundThoseItKnows(t *testing.T) {
 
 // A node starts when many others are off, and another one joins it. Its record is kept, also while each attempt to reach
 // one of those takes long. From then on they are tried now and then, as by any member.
-func TestNodeThatLooksForManyIsJoined(t *testing.T) {
+func TestNodeCanBeJoinedWhileItTriesManyAbsentNodes(t *testing.T) {
 	for _, silence := range []time.Duration{0, 10 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			var others []pki.Name
 			for i := range 10 * maxTries {
 				others = append(others, pki.Name(fmt.Sprintf("off-%d", i)))
 			}
-			f, c := finder(t.TempDir(), others...)
-			c.silence = silence
+			f, c := newTestFinder(t.TempDir(), others...)
+			c.dialDelay = silence
 			ctx, cancel := context.WithCancel(t.Context())
 			go f.Run(ctx)
 			time.Sleep(5 * time.Second)
@@ -186,7 +186,7 @@ func TestNodeThatLooksForManyIsJoined(t *testing.T) {
 
 func TestNodeThatLeftKeepsNoRecords(t *testing.T) {
 	folder := t.TempDir()
-	f, c := finder(folder, "b")
+	f, c := newTestFinder(folder, "b")
 	c.renews = true
 	f.Save()
 	if got, err := f.config.State.Read(RecordsFile, wire.MaxRoster); err != nil || !bytes.Contains(got, []byte("b")) {
@@ -215,7 +215,7 @@ func TestNodeThatLeftKeepsNoRecords(t *testing.T) {
 
 // A node that starts expects all members of its file. A removal changes no record.
 func TestRemovedMemberIsNotKept(t *testing.T) {
-	f, c := finder(t.TempDir(), "b", "d")
+	f, c := newTestFinder(t.TempDir(), "b", "d")
 	f.Save()
 	c.gone = map[pki.Name]bool{"d": true}
 	f.Save()
@@ -225,7 +225,7 @@ func TestRemovedMemberIsNotKept(t *testing.T) {
 }
 
 func TestRecordsOfAnotherClusterAreRefused(t *testing.T) {
-	f, _ := finder(t.TempDir())
+	f, _ := newTestFinder(t.TempDir())
 	f.Save()
 	before, err := os.ReadFile(f.config.State.File(RecordsFile))
 	if err != nil {
@@ -241,7 +241,7 @@ func TestRecordsOfAnotherClusterAreRefused(t *testing.T) {
 }
 
 func (c *cluster) reach(address string) error {
-	time.Sleep(c.silence)
+	time.Sleep(c.dialDelay)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.joined = append(c.joined, address)
@@ -328,7 +328,7 @@ func (c *cluster) Random(int) []*guard.Peer { return nil }
 
 // Quiet implements Transport.
 func (c *cluster) Quiet(p *guard.Peer) (time.Duration, bool) {
-	at, ok := c.heard[p.Name]
+	at, ok := c.lastPacket[p.Name]
 	return time.Since(at), ok
 }
 

@@ -9,14 +9,14 @@ import (
 
 func TestTagsOfMembersAreKnownAfterACrash(t *testing.T) {
 	folder := t.TempDir()
-	before, c := finder(folder, "b", "d", "e")
+	before, c := newTestFinder(folder, "b", "d", "e")
 	c.tags = map[pki.Name]map[string]string{"a": {"role": "proxy"}, "b": {"role": "web"}, "d": {"role": "db"}}
 	before.Save()
 	c.tags["b"] = map[string]string{"role": "web", "zone": "1"}
 	c.gone = map[pki.Name]bool{"d": true}
 	before.Save()
 
-	after, restored := finder(folder, "b", "d", "e")
+	after, restored := newTestFinder(folder, "b", "d", "e")
 	if err := after.Load(); err != nil {
 		t.Fatal(err)
 	}
@@ -30,12 +30,12 @@ func TestTagsOfMembersAreKnownAfterACrash(t *testing.T) {
 
 func TestDeletedTagsStayDeletedAfterARestart(t *testing.T) {
 	folder := t.TempDir()
-	before, c := finder(folder, "b")
+	before, c := newTestFinder(folder, "b")
 	c.tags["b"] = map[string]string{"role": "web"}
 	before.Save()
 	delete(c.tags, "b")
 	before.Save()
-	after, restored := finder(folder, "b")
+	after, restored := newTestFinder(folder, "b")
 	if err := after.Load(); err != nil || len(restored.tags) != 0 {
 		t.Errorf("got %v and %v, want no tags", restored.tags, err)
 	}

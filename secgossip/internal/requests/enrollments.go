@@ -13,7 +13,7 @@ import (
 // A keeper has another one tell whom that has let in, by a stream of its own. Protocol 7.13.
 
 // AskEnrollments returns what another keeper knows, and nothing if its list has this digest.
-func (d *Desk) AskEnrollments(ctx context.Context, keeper *guard.Peer, digest [32]byte) (list []byte, err error) {
+func (d *Service) AskEnrollments(ctx context.Context, keeper *guard.Peer, digest [32]byte) (list []byte, err error) {
 	err = d.config.Transport.Visit(ctx, keeper, wire.PurposeEnrollments, frameTimeout, func(conn net.Conn) error {
 		err := wire.WriteFrame(conn, wire.FrameEnrollmentsRequest, digest[:])
 		if err == nil {
@@ -28,7 +28,7 @@ func (d *Desk) AskEnrollments(ctx context.Context, keeper *guard.Peer, digest [3
 }
 
 // serveEnrollments answers a keeper, and nobody else.
-func (d *Desk) serveEnrollments(conn net.Conn, member *guard.Peer) error {
+func (d *Service) serveEnrollments(conn net.Conn, member *guard.Peer) error {
 	_, digest, err := wire.ReadFrame(conn, wire.FrameEnrollmentsRequest)
 	if err != nil {
 		return err

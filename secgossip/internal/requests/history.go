@@ -24,7 +24,7 @@ const (
 
 // History has take called with all events of a member's log that a request is for, in the order in which the
 // member accepted them, and ends when take returns an error. The member must understand wire.History.
-func (d *Desk) History(ctx context.Context, from *guard.Peer, request wire.HistoryRequest, take func(items [][]byte, expired bool) error) error {
+func (d *Service) History(ctx context.Context, from *guard.Peer, request wire.HistoryRequest, take func(items [][]byte, expired bool) error) error {
 	body, err := request.Append(nil)
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func extendDeadline(ctx context.Context, conn net.Conn) error {
 }
 
 // serveHistory sends a member what it asks for.
-func (d *Desk) serveHistory(conn net.Conn, member *guard.Peer) error {
+func (d *Service) serveHistory(conn net.Conn, member *guard.Peer) error {
 	_, body, err := wire.ReadFrame(conn, wire.FrameHistoryRequest) // by the deadline of the sync
 	if err != nil {
 		return fmt.Errorf("reading a request for history: %w", err)

@@ -14,7 +14,7 @@ import (
 // readHistory has take called with the log of another member.
 func (n *node) readHistory(t *testing.T, from *node, take func(items [][]byte, expired bool) error) error {
 	request := wire.HistoryRequest{Since: time.Now(), Tally: wire.Tally{To: [8]byte{0xff}}}
-	return n.Desk.History(t.Context(), from.peer, request, take)
+	return n.Service.History(t.Context(), from.peer, request, take)
 }
 
 func TestHistoryIsReadByStreamUntilItEnds(t *testing.T) {

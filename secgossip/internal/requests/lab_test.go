@@ -18,7 +18,7 @@ import (
 
 // node is a Desk whose streams are pipes, and what other members get from it.
 type node struct {
-	*Desk
+	*Service
 	peer    *guard.Peer
 	others  map[pki.Name]*node
 	streams map[wire.Purpose]transport.StreamHandler
@@ -28,14 +28,14 @@ type node struct {
 	silent  bool // nothing gets there, and nobody hears why
 	lossy   bool // one packet in twenty is lost, and the others take a while
 
-	mu      sync.Mutex
-	payload func() []byte
-	held    [][]byte // payloads that it gives, one after the other
-	asked   int
-	replies [][]byte
-	full    bool // no reply is taken
-	log     [][]byte
-	slow    time.Duration // how long each event of the log takes
+	mu             sync.Mutex
+	payload        func() []byte
+	queuedPayloads [][]byte // payloads that it gives, one after the other
+	asked          int
+	replies        [][]byte
+	full           bool // no reply is taken
+	log            [][]byte
+	slow           time.Duration // how long each event of the log takes
 }
 
 // withPair runs a story of two members in virtual time.
@@ -49,7 +49,7 @@ func withPair(t *testing.T, story func(t *testing.T, a, b *node)) {
 				others:  all,
 				streams: make(map[wire.Purpose]transport.StreamHandler), packets: make(map[wire.PacketType]transport.PacketHandler),
 			}
-			n.Desk = New(Config{Transport: n, Payload: n.givePayload, Reply: n.takeReply, Events: n})
+			n.Service = New(Config{Transport: n, Payload: n.givePayload, Reply: n.takeReply, Events: n})
 			all[name] = n
 		}
 		story(t, all["a"], all["b"])
@@ -127,11 +127,11 @@ func (n *node) givePayload([32]byte) []byte {
 	if n.payload != nil {
 		return n.payload()
 	}
-	if len(n.held) == 0 {
+	if len(n.queuedPayloads) == 0 {
 		return nil
 	}
-	next := n.held[0]
-	n.held = n.held[1:]
+	next := n.queuedPayloads[0]
+	n.queuedPayloads = n.queuedPayloads[1:]
 	return next
 }
 

@@ -16,13 +16,13 @@ import (
 // A member that no stream gets to, because it is behind a router, gives payloads by packets, in parts. Protocol 5.14.
 
 const (
-	// dialPatience is how long a stream may take to be opened before the payload is asked for by packets too.
-	dialPatience = 2 * time.Second
+	// dialGrace is how long a stream may take to be opened before the payload is asked for by packets too.
+	dialGrace = 2 * time.Second
 
-	// partsWithin is how long a member may take to answer with the first of the parts that it is asked for, until
+	// firstPartTimeout is how long a member may take to answer with the first of the parts that it is asked for, until
 	// that is known better, and partsPause how long after the last that came the others count as lost.
-	partsWithin = time.Second
-	partsPause  = 100 * time.Millisecond
+	firstPartTimeout = time.Second
+	nextPartTimeout  = 100 * time.Millisecond
 
 	// partsTries is how often it is asked in vain.
 	partsTries = 5
@@ -38,8 +38,8 @@ type partsPulls struct {
 }
 
 type partsKey struct {
-	from pki.Name
-	of   [8]byte
+	from         pki.Name
+	digestPrefix [8]byte
 }
 
 // openParts has parts sent to the channel until endParts is called. It is false if they are already.
@@ -65,8 +65,8 @@ func (p *partsPulls) endParts(key partsKey) {
 	delete(p.all, key)
 }
 
-// takePart hands a part to the pull that has asked for it.
-func (d *Desk) takePart(from *guard.Peer, _ wire.PacketType, payload []byte) error {
+// handlePart hands a part to the pull that has asked for it.
+func (d *Service) handlePart(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 	part, err := wire.ParsePart(payload)
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func (d *Desk) takePart(from *guard.Peer, _ wire.PacketType, payload []byte) err
 }
 
 // pullParts fetches a payload by packets, in whichever way they get to the member.
-func (d *Desk) pullParts(ctx context.Context, from *guard.Peer, digest [32]byte, size int) ([]byte, error) {
+func (d *Service) pullParts(ctx context.Context, from *guard.Peer, digest [32]byte, size int) ([]byte, error) {
 	key := partsKey{from.Name, [8]byte(digest[:])}
 	coming, ok := d.parts.openParts(key)
 	if !ok {
@@ -89,7 +89,7 @@ func (d *Desk) pullParts(ctx context.Context, from *guard.Peer, digest [32]byte,
 	}
 	defer d.parts.endParts(key)
 	got := newPartialPayload(size)
-	within := partsWithin
+	within := firstPartTimeout
 	for tries := 0; ; {
 		first := slices.Index(got.have, false)
 		if first < 0 {
@@ -102,16 +102,16 @@ func (d *Desk) pullParts(ctx context.Context, from *guard.Peer, digest [32]byte,
 			return nil, err
 		}
 		if came {
-			tries, within = 0, min(partsWithin, 2*took+partsPause)
+			tries, within = 0, min(firstPartTimeout, 2*took+nextPartTimeout)
 			continue
 		}
-		within = partsWithin
+		within = firstPartTimeout
 		if tries++; tries == partsTries {
 			return nil, errNoParts
 		}
 	}
 	if sha256.Sum256(got.content) != digest {
-		return nil, errOtherPayload
+		return nil, errPayloadMismatch
 	}
 	return got.content, nil
 }
@@ -140,7 +140,7 @@ func (p *partialPayload) missingFrom(first int) (wanted uint16) {
 // returns whether any part has come, and how long the first one took.
 func (p *partialPayload) receiveParts(ctx context.Context, coming <-chan wire.Part, first int, within time.Duration) (took time.Duration, came bool, err error) {
 	asked := time.Now()
-	for wait := within; p.missingFrom(first) != 0; wait = partsPause {
+	for wait := within; p.missingFrom(first) != 0; wait = nextPartTimeout {
 		part, err := nextPart(ctx, coming, wait)
 		if err != nil || part == nil {
 			return took, came, err
@@ -181,7 +181,7 @@ func nextPart(ctx context.Context, coming <-chan wire.Part, wait time.Duration) 
 }
 
 // answerParts sends the parts of a payload that a member asks for.
-func (d *Desk) answerParts(from *guard.Peer, _ wire.PacketType, payload []byte) error {
+func (d *Service) answerParts(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 	ask, err := wire.ParseAskParts(payload)
 	if err != nil {
 		return err
@@ -198,7 +198,7 @@ func (d *Desk) answerParts(from *guard.Peer, _ wire.PacketType, payload []byte) 
 	return nil
 }
 
-func (d *Desk) sendParts(to *guard.Peer, ask wire.AskParts) {
+func (d *Service) sendParts(to *guard.Peer, ask wire.AskParts) {
 	part := wire.Part{Of: [8]byte(ask.Digest[:]), Number: ask.First}
 	content := d.config.Payload(ask.Digest)
 	if content == nil {
@@ -215,9 +215,9 @@ func (d *Desk) sendParts(to *guard.Peer, ask wire.AskParts) {
 	}
 }
 
-// takeOffer fetches a long reply from a member that cannot open a stream to this node. Like those by stream, few are
+// handleOffer fetches a long reply from a member that cannot open a stream to this node. Like those by stream, few are
 // fetched at once.
-func (d *Desk) takeOffer(from *guard.Peer, _ wire.PacketType, payload []byte) error {
+func (d *Service) handleOffer(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 	offer, err := wire.ParseOffer(payload)
 	if err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 )
 
 // A firewall swallows all that goes to a member. Somebody else may have the payload, and is asked soon.
-func TestMemberThatNothingReachesHoldsUpNoPull(t *testing.T) {
+func TestPullFromAnUnreachableMemberFailsEarly(t *testing.T) {
 	withPair(t, func(t *testing.T, a, b *node) {
 		b.silent = true
 		begun := time.Now()

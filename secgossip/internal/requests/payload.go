@@ -26,12 +26,12 @@ const (
 	payloadTimeout = 30 * time.Second
 )
 
-var errOtherPayload = errors.New("it is another payload")
+var errPayloadMismatch = errors.New("it is another payload")
 
 // Pull fetches the payload of this digest and size from a member. It takes
 // payloadTimeout at most, and no more memory than twice size. A wire.Refusal says that the
 // member has no such payload, or no place.
-func (d *Desk) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, size int) ([]byte, error) {
+func (d *Service) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, size int) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, payloadTimeout)
 	defer cancel()
 	type result struct {
@@ -45,7 +45,7 @@ func (d *Desk) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, size
 	}) {
 		return nil, net.ErrClosed
 	}
-	patience := dialPatience
+	patience := dialGrace
 	if !d.config.Transport.Dials(from) {
 		patience = 0
 	}
@@ -73,7 +73,7 @@ func (d *Desk) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, size
 }
 
 // pullByStream calls dialled once the stream is open.
-func (d *Desk) pullByStream(ctx context.Context, from *guard.Peer, digest [32]byte, size int, dialled func()) (payload []byte, err error) {
+func (d *Service) pullByStream(ctx context.Context, from *guard.Peer, digest [32]byte, size int, dialled func()) (payload []byte, err error) {
 	err = d.config.Transport.Visit(ctx, from, wire.PurposePayload, payloadTimeout, func(conn net.Conn) error {
 		dialled()
 		if err := wire.WriteFrame(conn, wire.FramePayloadRequest, digest[:]); err != nil {
@@ -84,7 +84,7 @@ func (d *Desk) pullByStream(ctx context.Context, from *guard.Peer, digest [32]by
 			return fmt.Errorf("reading a payload: %w", err)
 		}
 		if len(body) != size || sha256.Sum256(body) != digest {
-			return errOtherPayload
+			return errPayloadMismatch
 		}
 		payload = body
 		return nil
@@ -94,7 +94,7 @@ func (d *Desk) pullByStream(ctx context.Context, from *guard.Peer, digest [32]by
 
 // servePayload sends one payload to a member. It may hold a megabyte of ours only while
 // it has a place.
-func (d *Desk) servePayload(conn net.Conn, member *guard.Peer) error {
+func (d *Service) servePayload(conn net.Conn, member *guard.Peer) error {
 	_, request, err := wire.ReadFrame(conn, wire.FramePayloadRequest) // by the deadline of the sync
 	if err != nil {
 		return fmt.Errorf("reading a request for a payload: %w", err)

@@ -15,7 +15,7 @@ import (
 func TestAPayloadIsPulledByStream(t *testing.T) {
 	withPair(t, func(t *testing.T, a, b *node) {
 		payload := bytes.Repeat([]byte("x"), wire.MaxLargePayload)
-		b.held = [][]byte{payload}
+		b.queuedPayloads = [][]byte{payload}
 		got, err := a.Pull(t.Context(), b.peer, sha256.Sum256(payload), len(payload))
 		if err != nil || !bytes.Equal(got, payload) {
 			t.Errorf("got %d bytes, %v", len(got), err)
@@ -37,28 +37,28 @@ func TestAnotherPayloadThanTheAnnouncedIsRefused(t *testing.T) {
 		}{
 			"more":    {make([]byte, 1001), wire.ErrFrameSize},
 			"all":     {make([]byte, wire.MaxLargePayload), wire.ErrFrameSize},
-			"less":    {payload[:999], errOtherPayload},
-			"another": {make([]byte, 1000), errOtherPayload},
+			"less":    {payload[:999], errPayloadMismatch},
+			"another": {make([]byte, 1000), errPayloadMismatch},
 		} {
-			b.held = [][]byte{test.lie}
+			b.queuedPayloads = [][]byte{test.lie}
 			if got, err := a.Pull(t.Context(), b.peer, sha256.Sum256(payload), len(payload)); !errors.Is(err, test.want) || got != nil {
 				t.Errorf("%s: got %d bytes and %v, want %v", what, len(got), err, test.want)
 			}
 		}
-		b.held = [][]byte{payload}
-		if _, err := a.Pull(t.Context(), b.peer, sha256.Sum256(payload), len(payload)+1); !errors.Is(err, errOtherPayload) {
-			t.Errorf("of another size than the event says: got %v, want %v", err, errOtherPayload)
+		b.queuedPayloads = [][]byte{payload}
+		if _, err := a.Pull(t.Context(), b.peer, sha256.Sum256(payload), len(payload)+1); !errors.Is(err, errPayloadMismatch) {
+			t.Errorf("of another size than the event says: got %v, want %v", err, errPayloadMismatch)
 		}
 	})
 }
 
 // Threat C10: a member that asks for payloads and reads none of them holds few places, and
 // for a limited time.
-func TestOneMemberHoldsFewPlacesForPayloads(t *testing.T) {
+func TestOneMemberHoldsFewPayloadSlots(t *testing.T) {
 	withPair(t, func(t *testing.T, a, b *node) {
 		payload := bytes.Repeat([]byte("x"), wire.MaxLargePayload)
 		digest := sha256.Sum256(payload)
-		b.held = [][]byte{payload, payload, payload}
+		b.queuedPayloads = [][]byte{payload, payload, payload}
 		for range payloadsPerMember {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*payloadTimeout)
 			defer cancel()

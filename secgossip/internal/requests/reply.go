@@ -28,7 +28,7 @@ var ErrNotTaken = errors.New("reply was not taken")
 
 // SendReply brings one signed reply to a member by stream. It takes frameTimeout at
 // most.
-func (d *Desk) SendReply(ctx context.Context, to *guard.Peer, raw []byte) error {
+func (d *Service) SendReply(ctx context.Context, to *guard.Peer, raw []byte) error {
 	return d.config.Transport.Visit(ctx, to, wire.PurposeReply, frameTimeout, func(conn net.Conn) error {
 		// A listener that has no place for it does not read it, and closes.
 		err := wire.WriteFrame(conn, wire.FrameReply, raw)
@@ -44,7 +44,7 @@ func (d *Desk) SendReply(ctx context.Context, to *guard.Peer, raw []byte) error 
 
 // serveReply takes one reply from a member. It may hold a megabyte of ours only while
 // it has a place.
-func (d *Desk) serveReply(conn net.Conn, member *guard.Peer) error {
+func (d *Service) serveReply(conn net.Conn, member *guard.Peer) error {
 	if !d.replies.Take(member.Name) {
 		return wire.WriteRefusal(conn, wire.RefusedBusy)
 	}

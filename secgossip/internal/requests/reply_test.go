@@ -43,7 +43,7 @@ func TestAReplyThatIsNotTakenIsRefused(t *testing.T) {
 
 // Threat C10: a member that opens streams for replies and says nothing holds few
 // places, and for a limited time.
-func TestOneMemberHoldsFewPlacesForReplies(t *testing.T) {
+func TestOneMemberHoldsFewReplySlots(t *testing.T) {
 	withPair(t, func(t *testing.T, a, b *node) {
 		for range repliesPerMember {
 			ctx, cancel := context.WithTimeout(t.Context(), frameTimeout)

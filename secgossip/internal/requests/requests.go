@@ -17,8 +17,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Desk makes the requests of a node, and answers those of other members.
-type Desk struct {
+// Service makes the requests of a node, and answers those of other members.
+type Service struct {
 	config Config
 	parts  partsPulls
 
@@ -69,8 +69,8 @@ type Transport interface {
 const frameTimeout = 15 * time.Second
 
 // New returns the desk of a node, and registers it with the transport.
-func New(config Config) *Desk {
-	d := &Desk{
+func New(config Config) *Service {
+	d := &Service{
 		config:    config,
 		replies:   slots.NewQuota[pki.Name](maxReplies, repliesPerMember),
 		payloads:  slots.NewQuota[pki.Name](maxPayloads, payloadsPerMember),
@@ -82,7 +82,7 @@ func New(config Config) *Desk {
 	t.HandleStreams(d.serveHistory, wire.PurposeHistory)
 	t.HandleStreams(d.serveEnrollments, wire.PurposeEnrollments)
 	t.HandlePackets(d.answerParts, wire.PacketAskParts)
-	t.HandlePackets(d.takePart, wire.PacketPart)
-	t.HandlePackets(d.takeOffer, wire.PacketOffer)
+	t.HandlePackets(d.handlePart, wire.PacketPart)
+	t.HandlePackets(d.handleOffer, wire.PacketOffer)
 	return d
 }

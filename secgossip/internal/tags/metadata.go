@@ -17,33 +17,33 @@ import (
 // represented there by one more, which tells how many bytes all tags have and their SHA-256: it is signed
 // with the others, and members fetch all by that. Version 1.0 shows it as it is.
 const (
-	more = "..."
+	overflowTag = "..."
 
 	// What version 1.0 accepts of metadata.
 	metadataTags  = 32
 	metadataValue = 255
 )
 
-// Whole names all tags of a node of which metadata has some. The zero value names none.
-type Whole struct {
+// Reference names all tags of a node of which metadata has some. The zero value names none.
+type Reference struct {
 	Size   int
 	Digest [sha256.Size]byte
 }
 
-// WholeOf returns the name of encoded tags.
-func WholeOf(raw []byte) Whole { return Whole{len(raw), sha256.Sum256(raw)} }
+// ReferenceTo returns the name of encoded tags.
+func ReferenceTo(raw []byte) Reference { return Reference{len(raw), sha256.Sum256(raw)} }
 
-func (w Whole) String() string { return fmt.Sprintf("%d %x", w.Size, w.Digest) }
+func (w Reference) String() string { return fmt.Sprintf("%d %x", w.Size, w.Digest) }
 
-func parseWhole(s string) (w Whole, ok bool) {
+func parseReference(s string) (w Reference, ok bool) {
 	size, digest, _ := strings.Cut(s, " ")
 	raw, _ := hex.DecodeString(digest)
 	if w.Size, _ = strconv.Atoi(size); len(raw) != len(w.Digest) || w.Size <= 0 || w.Size > MaxSize {
-		return Whole{}, false
+		return Reference{}, false
 	}
 	w.Digest = [sha256.Size]byte(raw)
 	if w.String() != s {
-		return Whole{}, false
+		return Reference{}, false
 	}
 	return w, true
 }
@@ -51,19 +51,19 @@ func parseWhole(s string) (w Whole, ok bool) {
 // Metadata returns what memberlist says of a node with these tags: all, or the shortest.
 func Metadata(tags map[string]string) []byte {
 	all := Encode(tags)
-	if fits(tags) {
+	if fitsMetadata(tags) {
 		return all
 	}
-	some := map[string]string{more: WholeOf(all).String()}
+	some := map[string]string{overflowTag: ReferenceTo(all).String()}
 	names := slices.SortedFunc(maps.Keys(tags), func(a, b string) int {
 		return cmp.Or(cmp.Compare(len(a)+len(tags[a]), len(b)+len(tags[b])), cmp.Compare(a, b))
 	})
 	for _, name := range names {
-		if name == more {
+		if name == overflowTag {
 			continue
 		}
 		some[name] = tags[name]
-		if !fits(some) {
+		if !fitsMetadata(some) {
 			delete(some, name)
 			break
 		}
@@ -71,7 +71,7 @@ func Metadata(tags map[string]string) []byte {
 	return Encode(some)
 }
 
-func fits(tags map[string]string) bool {
+func fitsMetadata(tags map[string]string) bool {
 	for _, value := range tags {
 		if len(value) > metadataValue {
 			return false
@@ -82,14 +82,14 @@ func fits(tags map[string]string) bool {
 
 // FromMetadata reads and checks what memberlist says of a node. If those are not all tags, it says which
 // must be fetched.
-func FromMetadata(metadata []byte) (map[string]string, Whole, error) {
+func FromMetadata(metadata []byte) (map[string]string, Reference, error) {
 	tags, err := Decode(metadata)
 	if err != nil {
-		return nil, Whole{}, err
+		return nil, Reference{}, err
 	}
-	whole, ok := parseWhole(tags[more])
+	whole, ok := parseReference(tags[overflowTag])
 	if ok {
-		delete(tags, more)
+		delete(tags, overflowTag)
 	}
 	return tags, whole, nil
 }

@@ -22,12 +22,12 @@ func TestMetadataHasWhatFits(t *testing.T) {
 		some int // how many are told if that is not all
 	}{
 		"none":          {map[string]string{}, 0},
-		"few":           {map[string]string{"role": "web", more: "x"}, 0},
+		"few":           {map[string]string{"role": "web", overflowTag: "x"}, 0},
 		"one long":      {map[string]string{"role": "web", "zone": "a", "notes": long}, 2},
 		"a long alone":  {map[string]string{"notes": long}, 0},
 		"many":          {many, metadataTags - 1},
 		"much in all":   {map[string]string{"a": long[:200], "b": long[:201], "c": long[:202]}, 2},
-		"one like ours": {map[string]string{more: "x", "role": "web", "notes": long}, 1},
+		"one like ours": {map[string]string{overflowTag: "x", "role": "web", "notes": long}, 1},
 	} {
 		if err := Check(test.tags); err != nil {
 			t.Fatal(err)
@@ -37,13 +37,13 @@ func TestMetadataHasWhatFits(t *testing.T) {
 		if err != nil || len(metadata) > memberlist.MetaMaxSize {
 			t.Errorf("%s: %d bytes, %v", name, len(metadata), err)
 		}
-		if whole == (Whole{}) {
+		if whole == (Reference{}) {
 			if !maps.Equal(told, test.tags) {
 				t.Errorf("%s: told %v as all", name, told)
 			}
 			continue
 		}
-		if whole != WholeOf(Encode(test.tags)) || len(told) != test.some {
+		if whole != ReferenceTo(Encode(test.tags)) || len(told) != test.some {
 			t.Errorf("%s: %d are told, want %d, and %v", name, len(told), test.some, whole)
 		}
 		for name, value := range told {
@@ -56,14 +56,14 @@ func TestMetadataHasWhatFits(t *testing.T) {
 
 func FuzzMetadataNamesAllTagsInOneWay(f *testing.F) {
 	f.Add(Metadata(map[string]string{"role": "web", "notes": strings.Repeat("x", 1000)}))
-	f.Add(Encode(map[string]string{more: "01 " + strings.Repeat("0", 64)}))
-	f.Add(Encode(map[string]string{more: "5000 " + strings.Repeat("0", 64)}))
+	f.Add(Encode(map[string]string{overflowTag: "01 " + strings.Repeat("0", 64)}))
+	f.Add(Encode(map[string]string{overflowTag: "5000 " + strings.Repeat("0", 64)}))
 	f.Fuzz(func(t *testing.T, metadata []byte) {
 		tags, whole, err := FromMetadata(metadata)
-		if err != nil || whole == (Whole{}) {
+		if err != nil || whole == (Reference{}) {
 			return
 		}
-		tags[more] = whole.String()
+		tags[overflowTag] = whole.String()
 		if whole.Size > MaxSize || string(Encode(tags)) != string(metadata) {
 			t.Errorf("%x is read as %v, %v", metadata, tags, whole)
 		}

@@ -15,17 +15,17 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
-// own are the tags of a node whose state is in a folder. They count what the cluster is told.
-func own(folder string, settings map[string]string, told *int) *Own {
+// newTestTags are the tags of a node whose state is in a folder. They count what the cluster is told.
+func newTestTags(folder string, settings map[string]string, told *int) *Own {
 	return New(Config{
 		Settings: settings, State: persist.Folder{Path: folder, Logger: slog.New(slog.DiscardHandler)}, Logger: slog.New(slog.DiscardHandler),
 		Announce: func(time.Duration) error { *told++; return nil },
 	})
 }
 
-func TestChangesOfClientsHoldOverOtherSettings(t *testing.T) {
+func TestClientChangesSurviveNewSettings(t *testing.T) {
 	told, folder := 0, t.TempDir()
-	o := own(folder, map[string]string{"role": "db", "zone": "1"}, &told)
+	o := newTestTags(folder, map[string]string{"role": "db", "zone": "1"}, &told)
 	if _, err := o.Update(map[string]string{"role": "web"}, []string{"zone"}); err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func TestChangesOfClientsHoldOverOtherSettings(t *testing.T) {
 	if got := o.Current(); !maps.Equal(got, want) || told != 2 {
 		t.Errorf("got %v, want %v; the cluster was told %d times, want twice", got, want, told)
 	}
-	o = own(folder, settings, &told)
+	o = newTestTags(folder, settings, &told)
 	if err := o.Load(); err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func TestChangesOfClientsHoldOverOtherSettings(t *testing.T) {
 
 func TestChangesOutsideTheirLimitsChangeNothing(t *testing.T) {
 	told, settings := 0, map[string]string{"role": "db"}
-	o := own(t.TempDir(), settings, &told)
+	o := newTestTags(t.TempDir(), settings, &told)
 	long := strings.Repeat("v", MaxSize/2)
 	for name, change := range map[string]changes{
 		"both":              {Set: map[string]string{"a": "1"}, Deleted: []string{"a"}},
@@ -73,11 +73,11 @@ func TestChangesOutsideTheirLimitsChangeNothing(t *testing.T) {
 
 func TestChangesThatNoLongerFitTheSettingsAreDropped(t *testing.T) {
 	told, folder, long := 0, t.TempDir(), strings.Repeat("v", MaxSize/2)
-	if _, err := own(folder, nil, &told).Update(map[string]string{"a": long}, nil); err != nil {
+	if _, err := newTestTags(folder, nil, &told).Update(map[string]string{"a": long}, nil); err != nil {
 		t.Fatal(err)
 	}
 	settings := map[string]string{"b": long}
-	o := own(folder, settings, &told)
+	o := newTestTags(folder, settings, &told)
 	if err := o.Load(); err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,7 @@ func TestChangesThatNoLongerFitTheSettingsAreDropped(t *testing.T) {
 // Each may fit, and both together not.
 func TestTagsOfSettingsAndClientsShareOneLimit(t *testing.T) {
 	told, long := 0, strings.Repeat("v", MaxSize/2)
-	o := own(t.TempDir(), map[string]string{"a": long}, &told)
+	o := newTestTags(t.TempDir(), map[string]string{"a": long}, &told)
 	if _, err := o.Update(map[string]string{"b": long}, nil); !errors.Is(err, ErrRefused) {
 		t.Errorf("by a client: got %v, want ErrRefused", err)
 	}
@@ -105,9 +105,9 @@ func TestTagsOfSettingsAndClientsShareOneLimit(t *testing.T) {
 }
 
 // What callers do with the maps that they gave or got changes no tag.
-func TestTagsAreNobodyElsesMap(t *testing.T) {
+func TestTagsAreCopiedFromAndToCallers(t *testing.T) {
 	told, settings := 0, map[string]string{"role": "db"}
-	o := own("", nil, &told)
+	o := newTestTags("", nil, &told)
 	if err := o.SetSettings(settings); err != nil {
 		t.Fatal(err)
 	}
@@ -123,9 +123,9 @@ func TestTagsAreNobodyElsesMap(t *testing.T) {
 }
 
 // A file that no agent writes is put aside, and not taken for what a client said.
-func TestKeptTagsOutOfTheirLimitsArePutAside(t *testing.T) {
+func TestInvalidTagsFileIsPutAside(t *testing.T) {
 	told, folder := 0, t.TempDir()
-	state := own(folder, nil, &told).config.State
+	state := newTestTags(folder, nil, &told).config.State
 	body, err := cose.Marshal(changes{Deleted: []string{""}})
 	if err == nil {
 		err = state.Write(File, body)
@@ -133,7 +133,7 @@ func TestKeptTagsOutOfTheirLimitsArePutAside(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := own(folder, nil, &told).Load(); err != nil {
+	if err := newTestTags(folder, nil, &told).Load(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(state.File(File) + ".bad"); err != nil {
@@ -145,7 +145,7 @@ func TestKeptTagsOutOfTheirLimitsArePutAside(t *testing.T) {
 func TestChangesDoNotWaitForEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		told := 0
-		o := own("", nil, &told)
+		o := newTestTags("", nil, &told)
 		o.config.Announce = func(wait time.Duration) error { time.Sleep(wait); return nil }
 		begun := time.Now()
 		first := make(chan struct{})
@@ -171,7 +171,7 @@ func TestChangesDoNotWaitForEachOther(t *testing.T) {
 
 func TestABadTagIsNamedOnce(t *testing.T) {
 	told := 0
-	_, err := own("", nil, &told).Update(map[string]string{"role": strings.Repeat("x", MaxSize)}, nil)
+	_, err := newTestTags("", nil, &told).Update(map[string]string{"role": strings.Repeat("x", MaxSize)}, nil)
 	if want := `tags refused: tags take 4105 bytes, at most 4096 in all`; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
@@ -180,7 +180,7 @@ func TestABadTagIsNamedOnce(t *testing.T) {
 // Each deployment sets a tag with a new name, and deletes the tag of the deployment before.
 func TestTagsCanBeDeletedWithoutLimit(t *testing.T) {
 	told := 0
-	o := own(t.TempDir(), map[string]string{"role": "web"}, &told)
+	o := newTestTags(t.TempDir(), map[string]string{"role": "web"}, &told)
 	for i := range 300 {
 		if _, err := o.Update(map[string]string{fmt.Sprintf("build-%d", i+1): "1"}, []string{fmt.Sprintf("build-%d", i)}); err != nil {
 			t.Fatalf("deployment %d: %v", i, err)
