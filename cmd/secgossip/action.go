@@ -16,7 +16,7 @@ import (
 )
 
 func newActionCmd(e *env) *cobra.Command {
-	var limit time.Duration // none: the agent has one of its own
+	var limit time.Duration // no default, because the agent has its own limit
 	cmd := &cobra.Command{
 		Use:   "action NAME",
 		Short: "Have the agent run an action, from within a handler",
@@ -75,7 +75,7 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 	return err
 }
 
-// actionError says that the command of an action has failed. The exit code is that command's.
+// actionError is returned if the command of an action fails. The process exits with the code of that command.
 type actionError struct {
 	name string
 	code int

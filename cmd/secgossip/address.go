@@ -13,13 +13,13 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// defaultRPC is where an agent listens unless told otherwise.
+// defaultRPC is the default RPC address of an agent.
 const defaultRPC = client.DefaultAddr
 
-// serfAddrVariable is the variable by which scripts for Serf name an agent.
+// serfAddrVariable is the environment variable that holds the agent's address in scripts for Serf.
 const serfAddrVariable = "SERF_RPC_ADDR"
 
-// isLocalAddress reports whether an agent on this host could listen at addr.
+// isLocalAddress reports whether an agent on this host could listen on addr.
 func isLocalAddress(addr string) bool {
 	at, err := netip.ParseAddrPort(addr)
 	if err != nil {
@@ -35,9 +35,9 @@ func isLocalAddress(addr string) bool {
 	})
 }
 
-// hostAddresses lists those of this host that others may reach.
+// hostAddresses returns the global unicast addresses of this host, including private addresses.
 func hostAddresses() (all []netip.AddrPort) {
-	ours, _ := net.InterfaceAddrs() // without them there is nothing to say
+	ours, _ := net.InterfaceAddrs() // after an error, the result is empty
 	for _, one := range ours {
 		prefix, err := netip.ParsePrefix(one.String())
 		if err == nil && prefix.Addr().IsGlobalUnicast() {
@@ -47,7 +47,7 @@ func hostAddresses() (all []netip.AddrPort) {
 	return all
 }
 
-// firstIfAllPrivate returns the first of some addresses if all are private. Otherwise it returns none.
+// firstIfAllPrivate returns the first address if all addresses are private, and otherwise the zero address.
 func firstIfAllPrivate(all []netip.AddrPort) netip.Addr {
 	isPublic := func(at netip.AddrPort) bool { return !at.Addr().IsPrivate() }
 	if len(all) == 0 || slices.ContainsFunc(all, isPublic) {
@@ -56,8 +56,9 @@ func firstIfAllPrivate(all []netip.AddrPort) netip.Addr {
 	return all[0].Addr()
 }
 
-// agentAddress is where the agent's RPC is, and who says so, for errors. A home that
-// names no other than the default, which every home of ours does, says nothing.
+// agentAddress returns the RPC address of the agent, and the source of that address for error messages. It
+// ignores inHome, the content of client/rpc-addr, if that is the default address, because new homes contain
+// the default.
 func (e *env) agentAddress(at home.Home, inHome string) (addr, from string, err error) {
 	theirs := os.Getenv(serfAddrVariable)
 	switch {

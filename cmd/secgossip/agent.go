@@ -52,13 +52,13 @@ at once. The next start rejoins by itself, but after "secgossip leave" only with
 				inFile, readable = partly.Rest, true
 			}
 			doubts := errors.Join(file.CheckNames(), inFile.CheckFilters())
-			if !check && doubts != nil { // earlier releases started with these settings
+			if !check && doubts != nil { // only warn, because earlier releases accepted these settings
 				e.warn(doubts.Error())
 				doubts = nil
 			}
 			theirs, badTheirs := e.settingsOfSerf(at)
 			all := settings.Default().Merge(inFile).Merge(theirs).Merge(flags)
-			// All at once: nobody likes to be told of one mistake after the other.
+			// Report all mistakes at once, so that the user can fix them in one pass.
 			mistakes := errors.Join(badFile, doubts, badTags, badTheirs)
 			if check && readable {
 				if err := agent.Check(at, all, mistakes); err != nil {
@@ -74,7 +74,7 @@ at once. The next start rejoins by itself, but after "secgossip leave" only with
 			if err := errors.Join(mistakes, all.Check()); err != nil {
 				return fmt.Errorf("%w: %w", agent.ErrSetup, err)
 			}
-			// The flags of this command line stay over whatever the file says later.
+			// Command-line flags also override the files after a reload.
 			again := func() (settings.Settings, error) {
 				inFile, err := file.Reread()
 				return settings.Default().Merge(inFile).Merge(theirs).Merge(flags), errors.Join(err, inFile.CheckFilters())
@@ -127,7 +127,7 @@ at once. The next start rejoins by itself, but after "secgossip leave" only with
 	return cmd
 }
 
-// parseTags reads NAME=VALUE flags. A tag given twice is a mistake.
+// parseTags parses NAME=VALUE flags. It returns an error if a tag occurs twice.
 func parseTags(flag string, list []string) (map[string]string, error) {
 	tags := make(map[string]string)
 	var problems []error
@@ -150,7 +150,7 @@ func (e *env) runAgent(at home.Home, all settings.Settings, again func() (settin
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer signal.Stop(signals)
-	e.stderr = logs.NewFormatWriter(all.LogFormat, e.stderr) // also for the error that may end it
+	e.stderr = logs.NewFormatWriter(all.LogFormat, e.stderr) // the final error uses the log format, too
 	fmt.Fprintln(e.stderr, "==> Starting secgossip agent...")
 	return agent.Run(release(), at, all, again, e.stderr, signals)
 }

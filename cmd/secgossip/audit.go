@@ -48,7 +48,7 @@ refusal. Run it as root or as the agent's user. The agent need not run.`,
 			if since > 0 {
 				begin = time.Now().Add(-since)
 			}
-			named, first := by == "", make(map[string]string) // the first token of each name
+			named, first := by == "", make(map[string]string) // first token of each client name
 			_, _, err := e.readAudit(func(r audit.Record, _ audit.Hash) error {
 				isBy := r.By == by || r.Token == by
 				named = named || isBy
@@ -79,8 +79,8 @@ refusal. Run it as root or as the agent's user. The agent need not run.`,
 	return cmd
 }
 
-// auditLine is a record as text. another says that the client has another token than the one that had its name
-// before: then it may be another client.
+// auditLine formats a record as one line. If another is true, the line includes the token. The caller sets
+// another if the client name first appeared with a different token, because it may be a different client.
 func auditLine(r audit.Record, another bool) string {
 	parts := []string{r.Time.Format(time.RFC3339), safeText(r.What)}
 	if r.Name != "" {
@@ -104,7 +104,8 @@ func auditLine(r audit.Record, another bool) string {
 	return strings.Join(parts, " ")
 }
 
-// readAudit reads the audit log of this host, and returns the name of its node.
+// readAudit verifies the audit log of this host and calls each for every record. It returns the node name and
+// the head of the log.
 func (e *env) readAudit(each func(audit.Record, audit.Hash) error) (node string, head audit.Head, err error) {
 	at, err := e.home()
 	if err != nil {
@@ -136,12 +137,12 @@ func brokenAudit(broken *audit.Broken) error {
 	}
 }
 
-// auditView is what audit verify --json shows.
+// auditView is the JSON output of `audit verify`.
 type auditView struct {
-	Records   uint64     `json:"records"` // that are kept
+	Records   uint64     `json:"records"` // number of records still on disk
 	First     uint64     `json:"first"`
 	Head      audit.Head `json:"head"`
-	Witnesses []string   `json:"witnesses"` // members that have seen some of them
+	Witnesses []string   `json:"witnesses"` // members that have stored a head of this log
 	Missing   []string   `json:"missing"`   // members that did not answer
 }
 

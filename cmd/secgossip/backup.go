@@ -104,7 +104,7 @@ With --root it only puts the cluster's root into the home of a node, to make a k
 			}
 			if !onlyRoot {
 				if err := at.CheckVacant(); err != nil {
-					return err // before anybody looks for a passphrase
+					return err // fail before the passphrase prompt
 				}
 			}
 			order := home.RestoreOrder{From: e.stdin}

@@ -20,18 +20,18 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// session is an operator's connection to one agent.
+// session is the connection of a command to one agent.
 type session struct {
 	*client.Client
-	operator *home.Client // nil: this host asks its own agent
-	addr     string       // as errors show it
+	operator *home.Client // client identity; nil if the session uses only the host socket
+	addr     string       // agent address, formatted for error messages
 	timeout  time.Duration
 
-	isLocalAgent bool           // the agent is that of the home, on this host
-	host         *client.Client // it, through its socket, if that is used beside the client
+	isLocalAgent bool           // the agent belongs to this home and runs on this host
+	host         *client.Client // additional connection through the host socket, or nil
 }
 
-// connect reads the client of the home and prepares calls to the agent.
+// connect loads the client identity from the home and returns a session with the agent.
 func (e *env) connect() (*session, error) {
 	if e.timeout <= 0 {
 		return nil, fmt.Errorf("%w: --timeout %s: want more than nothing", errUsage, e.timeout)
@@ -64,8 +64,8 @@ func (e *env) connect() (*session, error) {
 	return &session{Client: agent, operator: operator, addr: shown, timeout: e.timeout, isLocalAgent: isOwn}, nil
 }
 
-// connectWithSocket is connect for what a host may ask its own agent without a client. Where there is no
-// client, or one that may do less, it calls the agent through its socket.
+// connectWithSocket is like connect, but for calls that the agent also allows on its host socket (a Unix
+// socket). It uses the socket if the home has no usable client, or if the client is not an admin.
 func (e *env) connectWithSocket() (*session, error) {
 	s, err := e.connect()
 	if err == nil {
@@ -103,14 +103,14 @@ func (e *env) connectWithSocket() (*session, error) {
 	return e.connectToHost(socket), nil
 }
 
-// connectToHost prepares calls to the agent of this host through its socket.
+// connectToHost returns a session that calls the local agent through its socket.
 func (e *env) connectToHost(socket string) *session {
 	agent := client.OfHost(socket)
 	agent.Timeout = e.timeout
 	return &session{Client: agent, addr: socket, timeout: e.timeout}
 }
 
-// hostSocket is the socket of the agent of the home.
+// hostSocket returns the path of the Unix socket of the home's agent.
 func (e *env) hostSocket() string {
 	at, err := e.home()
 	if err != nil {
@@ -118,22 +118,23 @@ func (e *env) hostSocket() string {
 	}
 	if e.homeDir == "" && os.Getenv("SECGOSSIP_HOME") == "" {
 		if _, err := os.Stat(string(at)); errors.Is(err, fs.ErrNotExist) {
-			at = home.InstalledHome // this user has none
+			at = home.InstalledHome // this user has no home of their own
 		}
 	}
 	dir, err := settings.StateDirOf(at)
 	if err != nil {
-		dir = at.StateDir("") // the settings are not ours to read, or are wrong: the agent runs by earlier ones
+		dir = at.StateDir("") // the settings are unreadable or invalid, so try the default
 	}
 	return dir.Socket()
 }
 
-// callAgent runs one call to the agent within the timeout.
+// callAgent connects to the agent as the home's client and runs f within the timeout.
 func (e *env) callAgent(ctx context.Context, f func(ctx context.Context, s *session) error) error {
 	return e.callWith(ctx, e.connect, f)
 }
 
-// callWithSocket is call for what connectToLook is for.
+// callWithSocket is like callAgent, but connects with connectWithSocket. If the local agent was evicted, it
+// repeats f through the socket.
 func (e *env) callWithSocket(ctx context.Context, f func(ctx context.Context, s *session) error) error {
 	err := e.callWith(ctx, e.connectWithSocket, f)
 	if own := e.socketIfEvicted(err); own != nil {
@@ -142,8 +143,9 @@ func (e *env) callWithSocket(ctx context.Context, f func(ctx context.Context, s 
 	return err
 }
 
-// socketIfEvicted returns a session by the socket of this host if err is that the agent of this host was evicted. The
-// agent can say why, and nobody else has that socket.
+// socketIfEvicted returns a session through the host socket if err shows that the local agent was evicted,
+// and otherwise nil. The socket is safe to use, because only the local agent can own it. The agent can then
+// report why it was evicted.
 func (e *env) socketIfEvicted(err error) *session {
 	socket := e.hostSocket()
 	if !errors.Is(err, pki.ErrRevoked) && !errors.Is(err, pki.ErrNotListed) || e.rpcAddr != "" || client.CheckSocket(socket) != nil {
@@ -162,14 +164,13 @@ func (e *env) callWith(ctx context.Context, open func() (*session, error), f fun
 	defer cancel()
 	err = f(ctx, s)
 	if connect.CodeOf(err) == connect.CodeUnauthenticated && s.AwaitRenewal() {
-		err = f(ctx, s) // nothing was done before
+		err = f(ctx, s) // safe to repeat, because the agent refused the first call
 	}
 	return s.explainCallError(err)
 }
 
-// explainCallError says what an error of a call means to the operator: who did not
-// answer, or why the agent, which gives no reasons to strangers, may have
-// refused.
+// explainCallError adds the agent's address, a likely cause and a hint to the error of a call. The agent
+// itself gives no reason to an unauthenticated caller.
 func (s *session) explainCallError(err error) error {
 	var answer *connect.Error
 	if !errors.As(err, &answer) {
@@ -179,18 +180,18 @@ func (s *session) explainCallError(err error) error {
 		switch answer.Code() {
 		case connect.CodeUnauthenticated:
 			return s.explainRefusal(err)
-		case connect.CodeCanceled: // not by us: then there is no answer
+		case connect.CodeCanceled: // the agent canceled the call, because the error is remote
 			return s.stoppedError()
 		}
 		return err
 	}
 	var transport *url.Error
-	var broken *net.OpError // of a stream that was open
+	var broken *net.OpError // error of an open stream
 	switch {
 	case isRefusedHandshake(err):
 		return fmt.Errorf("%w: the agent at %s does not accept this client's certificate: %w", errForbidden, s.addr, rootCause(err))
 	case errors.Is(err, client.ErrOtherNode):
-		return fmt.Errorf("%w: %w", errUnreachable, rootCause(err)) // with what to do
+		return fmt.Errorf("%w: %w", errUnreachable, rootCause(err)) // the cause already includes a hint
 	case errors.Is(err, pki.ErrRevoked), errors.Is(err, pki.ErrNotListed):
 		return &home.Problem{
 			Err:  fmt.Errorf("%w: %s: do not believe what answers there: %w", errUnreachable, s.addr, rootCause(err)),
@@ -233,7 +234,7 @@ func (s *session) explainCallError(err error) error {
 	}
 }
 
-// stoppedError says that the agent ended in the middle of a call.
+// stoppedError returns the error for an agent that stopped during a call.
 func (s *session) stoppedError() error {
 	return &home.Problem{
 		Err:  fmt.Errorf("%w: %s ended before its answer was complete", errStopped, s.addr),
@@ -241,7 +242,8 @@ func (s *session) stoppedError() error {
 	}
 }
 
-// explainRefusal adds what we can see ourselves to an agent's refusal.
+// explainRefusal adds a hint to an authentication error. The hint names any problem that a local check of the
+// token finds.
 func (s *session) explainRefusal(err error) error {
 	next := "the agent says why in its log: look for \"rpc audit\""
 	if s.operator == nil {
@@ -256,8 +258,8 @@ func (s *session) explainRefusal(err error) error {
 	return &home.Problem{Err: err, Next: next}
 }
 
-// rootCause is the error below the layers of Connect and HTTP, which only repeat the
-// code and the address.
+// rootCause returns the error inside the Connect and HTTP wrappers, which only repeat the code and the
+// address.
 func rootCause(err error) error {
 	var op *net.OpError
 	if errors.As(err, &op) {
@@ -274,14 +276,14 @@ func rootCause(err error) error {
 	return err
 }
 
-// isRefusedHandshake reports whether the agent turned our certificate away. Under
-// TLS 1.3 that comes after our side of the handshake, as the answer to the first
-// request, and HTTP keeps only its text.
+// isRefusedHandshake reports whether the agent rejected the client's certificate. In TLS 1.3, the alert
+// arrives after the client's handshake, in response to the first request. net/http keeps only the text of the
+// alert.
 func isRefusedHandshake(err error) bool {
 	return strings.Contains(err.Error(), "remote error: tls:")
 }
 
-// isUntrustedCertificate reports whether we turned the agent's certificate away.
+// isUntrustedCertificate reports whether the client rejected the agent's certificate.
 func isUntrustedCertificate(err error) bool {
 	for _, refusal := range []error{pki.ErrForeign, pki.ErrProfile, pki.ErrMismatch} {
 		if errors.Is(err, refusal) {

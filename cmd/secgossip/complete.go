@@ -11,21 +11,23 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// completionTimeout is how long a shell waits for names after the Tab key. Without an answer it offers none, and
-// nothing is printed.
+// completionTimeout limits how long shell completion waits for the agent. After the timeout, completion
+// offers no names and prints no error.
 const completionTimeout = time.Second
 
-// completer offers words to a shell that completes a command line. A tab separates a word from its explanation.
+// completer is a function that returns candidates for shell completion. A tab separates a candidate from its
+// description.
 type completer func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective)
 
-// completeFrom makes a completer of a function that lists words.
+// completeFrom returns a completer that offers the results of list and no file names.
 func completeFrom(list func(args []string) []string) completer {
 	return func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		return list(args), cobra.ShellCompDirectiveNoFileComp
 	}
 }
 
-// completeMembers offers up to count names of members, of these statuses or of any.
+// completeMembers completes the first count arguments with member names. If statuses are given, it offers
+// only members that have one of them.
 func (e *env) completeMembers(count int, statuses ...string) completer {
 	return completeFrom(func(args []string) []string {
 		if len(args) >= count {
@@ -35,7 +37,8 @@ func (e *env) completeMembers(count int, statuses ...string) completer {
 	})
 }
 
-// completeRevocable offers a kind, and the names of that kind or of both.
+// completeRevocable completes the arguments of evict and ban: an optional kind, then the name of a node or
+// client.
 func (e *env) completeRevocable() completer {
 	return completeFrom(func(args []string) []string {
 		switch {
@@ -55,14 +58,14 @@ func (e *env) completeRevocable() completer {
 
 var unevictedStatuses = slices.DeleteFunc(slices.Clone(statuses), func(status string) bool { return status == "evicted" })
 
-// completeNodeFlag offers names of members behind a flag.
+// completeNodeFlag completes the value of a flag with member names.
 func (e *env) completeNodeFlag(cmd *cobra.Command, flag string) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, completeFrom(func([]string) []string { return e.listMemberNames() })); err != nil {
-		panic("internal error: " + err.Error()) // there is no such flag
+		panic("internal error: " + err.Error()) // the flag does not exist
 	}
 }
 
-// completeBanned offers the names that are banned.
+// completeBanned completes an argument with banned names.
 func (e *env) completeBanned() completer {
 	return completeFrom(func(args []string) (names []string) {
 		if len(args) > 0 {
@@ -115,7 +118,8 @@ func (e *env) listClientNames() (names []string) {
 	return names
 }
 
-// askForNames calls the agent. An error means that there are no names to offer.
+// askForNames calls the agent for shell completion. It ignores errors, so that the shell just offers no
+// names.
 func (e *env) askForNames(f func(ctx context.Context, s *session) error) {
 	e.timeout = completionTimeout
 	_ = e.callWith(context.Background(), e.connectWithSocket, f)

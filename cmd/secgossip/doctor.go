@@ -21,15 +21,15 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// doctorView is what doctor --json shows.
+// doctorView is the JSON output of `doctor`.
 type doctorView struct {
 	Home     string           `json:"home"`
 	Agent    string           `json:"agent"` // running, stopped or unreachable
 	Findings []doctor.Finding `json:"findings"`
-	Notes    []doctor.Finding `json:"notes"` // which may be as they should
-	Reach    []doctor.Heard   `json:"reach"` // what members say, the agent's own node first
+	Notes    []doctor.Finding `json:"notes"` // observations that may be intended
+	Reach    []doctor.Heard   `json:"reach"` // probe results of each member, the local node first
 
-	hasOnlySilentNodes bool // there are findings, and all are that other nodes do not answer
+	hasOnlySilentNodes bool // every finding is about other nodes that do not answer
 }
 
 func newDoctorCmd(e *env) *cobra.Command {
@@ -72,7 +72,7 @@ out; names and addresses of hosts are in it.`,
 	return cmd
 }
 
-// asError is nil if nothing is wrong.
+// asError returns the error for the exit code, or nil if there are no findings.
 func (v doctorView) asError() error {
 	switch {
 	case len(v.Findings) == 0:
@@ -85,7 +85,8 @@ func (v doctorView) asError() error {
 	return fmt.Errorf("%d problems were found", len(v.Findings))
 }
 
-// examine looks at the home, at this host if the home has a node, and at what its agent says.
+// examine checks the home, checks this host unless the home has only a client, and asks the agent for its
+// problems.
 func (e *env) examine(ctx context.Context) (doctorView, error) {
 	view := doctorView{Findings: []doctor.Finding{}, Notes: []doctor.Finding{}, Reach: []doctor.Heard{}}
 	if e.isHandlerWithoutClient() {
@@ -111,7 +112,7 @@ func (e *env) examine(ctx context.Context) (doctorView, error) {
 	return view, nil
 }
 
-// checkHomeAccess says so if the home is not there for this user, and is for another.
+// checkHomeAccess returns an error if the home belongs to another user, or if only the installed home exists.
 func (e *env) checkHomeAccess(at home.Home) error {
 	_, err := at.ReadFiles(at.Inside())
 	switch {
@@ -129,8 +130,8 @@ func (e *env) checkHomeAccess(at home.Home) error {
 	return nil
 }
 
-// hasInstalledHomeOnly reports whether a home that is not there is only the default of this user, and
-// the host has another.
+// hasInstalledHomeOnly reports whether the missing home at is only this user's default, while the installed
+// home exists.
 func (e *env) hasInstalledHomeOnly(at home.Home) bool {
 	if e.homeDir != "" || os.Getenv("SECGOSSIP_HOME") != "" || at == home.InstalledHome {
 		return false
@@ -139,7 +140,7 @@ func (e *env) hasInstalledHomeOnly(at home.Home) bool {
 	return err == nil
 }
 
-// causeOf says why an agent has not answered a client.
+// causeOf returns the likely reason why a call to the agent failed with err.
 func causeOf(err error) string {
 	if errors.Is(err, pki.ErrRevoked) {
 		return "the host at this address was evicted"
@@ -153,7 +154,7 @@ func causeOf(err error) string {
 	return ""
 }
 
-// examineCluster asks the agent what is wrong, and adds that.
+// examineCluster asks the agent for problems and probe results, and adds them to view.
 func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView) {
 	s, err := e.connectToExamine(at)
 	var health healthView
@@ -169,7 +170,7 @@ func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView
 			view.Agent = "stopped"
 		}
 		switch {
-		case view.Agent == "stopped" && at.IsEmpty(): // there is nothing that it could run with
+		case view.Agent == "stopped" && at.IsEmpty(): // the missing home is already a finding
 		case view.Agent == "stopped":
 			view.Findings = append(view.Findings, doctor.Stopped(at, len(view.Findings) > 0))
 		default:
@@ -179,7 +180,7 @@ func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView
 	}
 	e.warnOfClient(s, &health)
 	view.hasOnlySilentNodes = len(view.Findings) == 0
-	if health.Members["alive"] > 1 { // they have compared their clocks
+	if health.Members["alive"] > 1 { // the members have compared their clocks
 		view.Notes = slices.DeleteFunc(view.Notes, func(f doctor.Finding) bool { return f.Check == doctor.Clock })
 	}
 	view.Notes = append(view.Notes, doctor.Weaker(health.sandbox)...)
@@ -190,10 +191,10 @@ func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView
 	probed := slices.ContainsFunc(view.Reach, func(h doctor.Heard) bool { return len(h.Endpoints) > 0 && h.Problem == "" })
 	for _, warning := range health.Warnings {
 		if probed && strings.Contains(warning.What, " this host at ") {
-			continue // what the agent has noticed for a while: members have just tried it
+			continue // the probes above give a newer result
 		}
 		if slices.ContainsFunc(view.Findings, func(f doctor.Finding) bool { return f.What == warning.What }) {
-			continue // the home says it too
+			continue // the check of the home found the same problem
 		}
 		view.hasOnlySilentNodes = view.hasOnlySilentNodes && errors.Is(warning.code, errNotReached)
 		view.Findings = append(view.Findings, doctor.Reported(warning.What, warning.Cause, warning.step))
@@ -203,8 +204,8 @@ func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView
 	}
 }
 
-// connectToExamine prepares calls to the agent of the home: on its own host through the
-// socket, which needs no client.
+// connectToExamine returns a session with the home's agent. On the agent's host, it uses the socket, which
+// needs no client.
 func (e *env) connectToExamine(at home.Home) (*session, error) {
 	if e.rpcAddr == "" && !at.HasClientAlone() {
 		if socket := e.hostSocket(); client.CheckSocket(socket) == nil {
@@ -234,11 +235,11 @@ func describeFinding(w io.Writer, title string, f doctor.Finding) {
 	}
 }
 
-// lineWidth is how wide terminals are at least.
+// lineWidth is the number of columns at which doctor wraps its output.
 const lineWidth = 80
 
-// wrapParagraph breaks a text into lines, of which the others are as far in as the first. A command
-// stays on one line, so that it can be copied.
+// wrapParagraph wraps text at lineWidth. The first line begins with the prefix first, and later lines are
+// indented by the same width. A command in backquotes stays on one line, so that the user can copy it.
 func wrapParagraph(first, text string) string {
 	var out strings.Builder
 	indent := strings.Repeat(" ", len(first))
@@ -265,7 +266,7 @@ func wrapParagraph(first, text string) string {
 	return out.String()
 }
 
-// splitOutsideBackquotes splits a text at blanks that are not within backquotes.
+// splitOutsideBackquotes splits text at the spaces that are not between backquotes.
 func splitOutsideBackquotes(text string) []string {
 	quoted := false
 	return strings.FieldsFunc(text, func(r rune) bool {

@@ -10,8 +10,7 @@ import (
 	"github.com/secgossip/secgossip/internal/home"
 )
 
-// writeBundle writes what doctor has found, and what else somebody must know who helps, to a
-// new file.
+// writeBundle writes a support bundle with the findings, settings, statistics and log to a new file.
 func (e *env) writeBundle(ctx context.Context, path string, view doctorView) error {
 	at := home.Home(view.Home)
 	b := &doctor.Bundle{Made: time.Now().UTC().Format(time.RFC3339), Release: version, System: doctor.System(), Found: view}
@@ -35,7 +34,7 @@ func (e *env) writeBundle(ctx context.Context, path string, view doctorView) err
 	return nil
 }
 
-// addAgent adds what the agent says of itself and of the cluster.
+// addAgent adds the agent's statistics and member list to the bundle, without tags.
 func (e *env) addAgent(ctx context.Context, at home.Home, b *doctor.Bundle) error {
 	s, err := e.connectToExamine(at)
 	if err != nil {
@@ -52,7 +51,8 @@ func (e *env) addAgent(ctx context.Context, at home.Home, b *doctor.Bundle) erro
 	for name, section := range info.GetSections() {
 		sections[name] = section.GetValues()
 	}
-	// Command lines may have come from flags. Without the right to read them, they are not shown.
+	// Handler command lines may come from flags, so only the agent knows them. If they cannot be listed for
+	// redaction, omit the sections that may contain them.
 	handlers, err := s.ListHandlers(ctx, new(secgossipv1.ListHandlersRequest))
 	if err != nil {
 		delete(sections, "event_handlers")
@@ -77,7 +77,7 @@ func (e *env) addAgent(ctx context.Context, at home.Home, b *doctor.Bundle) erro
 	return nil
 }
 
-// readJournal is the end of the log of the agent that systemd runs; empty if there is none.
+// readJournal returns the last 500 lines of the systemd unit's log, or "" if there is no journal.
 func readJournal(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()

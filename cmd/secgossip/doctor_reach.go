@@ -9,8 +9,8 @@ import (
 	"github.com/secgossip/secgossip/internal/doctor"
 )
 
-// askReachability asks members, through the agent, what gets from them to its host and to each other.
-// Agents of earlier versions cannot say: then there is nothing to show.
+// askReachability asks the members, through the agent, whether they can reach the agent's host and each
+// other. The result is empty if the call fails, as it does with older agents.
 func (s *session) askReachability(ctx context.Context) []doctor.Heard {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
@@ -29,13 +29,13 @@ func (s *session) askReachability(ctx context.Context) []doctor.Heard {
 	return all
 }
 
-// wayText is how the table shows a way. What is not known is a question mark.
+// wayText maps the route between two members to its symbol in the reachability table.
 var wayText = map[string]string{"udp": "ok", "stream": "tcp", "none": "NO", "": "?"}
 
-// maxNameWidth is how much of a name the table shows: with 13 nodes it has 80 columns then.
+// maxNameWidth limits node names in the reachability table, so that 13 nodes fit into 80 columns.
 const maxNameWidth = 20
 
-// describeReach draws who reaches whom.
+// describeReach prints a matrix that shows which members can reach each other.
 func describeReach(w io.Writer, all []doctor.Heard) {
 	if len(all) < 2 {
 		return

@@ -14,8 +14,9 @@ import (
 // emptyTextFlags are the flags whose value is free text, so that an empty text has a meaning.
 var emptyTextFlags = []string{"reason", "head", "then"}
 
-// checkEmptyFlags returns an error if a flag has an empty value. Without this check, `--node "$HOST"` would mean all
-// hosts if the variable is unset. The settings of an agent are exempt, because an empty one stands for its default.
+// checkEmptyFlags returns an error if a flag has an empty value. Without this check, `--node "$HOST"` would
+// mean all hosts if the variable is unset. The agent's settings cause only a warning, because an empty
+// setting selects the default.
 func (e *env) checkEmptyFlags(cmd *cobra.Command) error {
 	var empty []string
 	cmd.Flags().Visit(func(flag *pflag.Flag) {
@@ -51,7 +52,7 @@ func parseTagFilter(text string) (name, expression string, err error) {
 	return name, expression, nil
 }
 
-// isEmptyFlag reports whether a flag for texts has no text, or an entry of its list has none.
+// isEmptyFlag reports whether a string flag is empty, or whether a list flag is empty or has a blank entry.
 func isEmptyFlag(flag *pflag.Flag) bool {
 	if list, is := flag.Value.(pflag.SliceValue); is {
 		entries := list.GetSlice()

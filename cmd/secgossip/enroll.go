@@ -79,11 +79,11 @@ It needs port 7946 of the keeper, and overwrites nothing.`,
 	return cmd
 }
 
-// enrollHome makes a home with the certificate that an invitation promises, and returns whose it
-// is.
+// enrollHome reads an invitation, requests a certificate from the keeper, and creates the home. It returns
+// the new identity.
 func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Settings, node string) (who pki.Identity, err error) {
 	if err := at.CheckEnroll(); err != nil {
-		return who, err // before anybody looks for a line to paste
+		return who, err // fail before the prompt for the invitation
 	}
 	clientAlone := at.HasNodeAlone()
 	invitation, err := waitFor(ctx, e.readInvitation)
@@ -94,7 +94,7 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Setti
 		err = at.CheckCluster(invitation)
 	}
 	if err == nil && invitation.Several {
-		err = at.CheckVacant() // it makes nodes alone
+		err = at.CheckVacant() // a shared invitation can only create a node, in an empty home
 	}
 	if err != nil {
 		return who, err
@@ -125,7 +125,7 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Setti
 		if who.Kind == pki.KindClient {
 			admitted.RPCAddr = cmp.Or(e.rpcAddr, defaultRPC)
 			if clientAlone {
-				return admitted, nil // it calls the agent of this host
+				return admitted, nil // the new client calls the local agent
 			}
 			if e.rpcAddr == "" && len(got.Join) == 1 {
 				admitted.RPCAddr = got.Keeper + "@" + got.Join[0]
@@ -165,11 +165,11 @@ func nameFor(invitation enroll.Invitation, node string) (pki.Name, error) {
 	return name, nil
 }
 
-// maxPasteSize bounds what is read to find an invitation, in bytes. It may be in a mail.
+// maxPasteSize limits the bytes that are searched for an invitation. The user may paste a whole email.
 const maxPasteSize = 64 << 10
 
-// readInvitation reads an invitation from the terminal or from stdin, among any other text. It ends
-// as soon as the invitation is whole: a pipe may stay open.
+// readInvitation reads an invitation from stdin and ignores any text around it. It returns as soon as the
+// invitation is complete, because a pipe may stay open.
 func (e *env) readInvitation() (enroll.Invitation, error) {
 	_, typed := e.inputTerminal()
 	if typed {
@@ -197,7 +197,7 @@ func (e *env) readInvitation() (enroll.Invitation, error) {
 		case !typed, isBlank && errors.Is(err, enroll.ErrNone):
 		case isBlank, !errors.Is(err, enroll.ErrPart):
 			return invitation, err
-		default: // a mail program has broken it into lines
+		default: // an email program may have split the invitation into lines
 			fmt.Fprint(e.stderr, "This is only a part. Paste the rest, or press Enter to give up: ")
 		}
 	}

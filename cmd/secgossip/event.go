@@ -18,14 +18,14 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// firedView is what event --json shows.
+// firedView is the JSON output of `event`.
 type firedView struct {
 	EventID   string    `json:"event_id"`
 	LTime     uint64    `json:"ltime"`
-	Confirmed *[]string `json:"confirmed,omitempty"` // with --wait alone
+	Confirmed *[]string `json:"confirmed,omitempty"` // nodes that received the event; only with --wait
 	Missing   *[]string `json:"missing,omitempty"`
 
-	Hosts *[]hostResult `json:"hosts,omitempty"` // with --wait=done alone
+	Hosts *[]hostResult `json:"hosts,omitempty"` // handler results; only with --wait=done
 }
 
 func newEventCmd(e *env) *cobra.Command {
@@ -68,7 +68,7 @@ the event's id for each.`,
 			return err
 		}
 		if wait.isForHandlers && !cmd.Flags().Changed("coalesce") {
-			req.Coalesce = false // or a later event could replace the one that is waited for
+			req.Coalesce = false // otherwise a later event could replace this event during the wait
 		}
 		req.Name = name
 		return e.fireAndShow(cmd.Context(), req, wait)
@@ -92,7 +92,7 @@ the event's id for each.`,
 		if err := options(cmd); err != nil {
 			return err
 		}
-		req.Coalesce = req.Coalesce && cmd.Flags().Changed("coalesce") // or handlers would run for the last one alone
+		req.Coalesce = req.Coalesce && cmd.Flags().Changed("coalesce") // otherwise handlers would run only for the last line
 		return e.fireFromStdin(cmd.Context(), req)
 	}
 	flags := cmd.Flags()
@@ -124,7 +124,8 @@ func tagFilters(texts []string) (filters []rpcauth.TagFilter, err error) {
 	return filters, nil
 }
 
-// fireAndShow fires an event, says so, and waits for the hosts if that is asked for.
+// fireAndShow fires an event and prints its ID. With --wait, it also waits for the hosts and prints their
+// results.
 func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait eventWait) error {
 	if err := req.Check(); err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
@@ -139,7 +140,7 @@ func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait ev
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
 	if err != nil && strings.Contains(err.Error(), "extraneous data") {
-		// An older agent cannot parse a payload that follows its event.
+		// An older agent cannot parse a payload that is sent after the signed event.
 		return &home.Problem{Err: err, Next: "this payload and the grants of this client are too long for that agent: upgrade all hosts, or shorten the payload"}
 	}
 	if err != nil {
@@ -194,7 +195,7 @@ func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait ev
 	return silentNodesError(missing, "`secgossip members` shows their status; a host that is back before the event expires receives it then")
 }
 
-// explainUnanswered adds to an error of Fire that the event may be on its way all the same.
+// explainUnanswered extends an error of Fire with a warning that the agent may have sent the event anyway.
 func explainUnanswered(event client.Event, err error) error {
 	if event.ID == "" {
 		return err
@@ -205,7 +206,7 @@ func explainUnanswered(event client.Event, err error) error {
 	}
 }
 
-// awaitReceipts waits until every node that the event is for has said that it has it.
+// awaitReceipts waits until every target node has confirmed the event, or until wait has passed.
 func (s *session) awaitReceipts(ctx context.Context, raw []byte, wait time.Duration, progress *progress) (confirmed, missing []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, wait+s.timeout)
 	defer cancel()
@@ -237,7 +238,7 @@ func (s *session) awaitReceipts(ctx context.Context, raw []byte, wait time.Durat
 	}
 }
 
-// readPayload is the payload argument, or stdin for -, of which so many bytes are read at most.
+// readPayload returns the payload argument. If the argument is "-", it reads up to most bytes from stdin.
 func (e *env) readPayload(args []string, most int64) ([]byte, error) {
 	if len(args) == 0 {
 		return nil, nil
@@ -248,9 +249,9 @@ func (e *env) readPayload(args []string, most int64) ([]byte, error) {
 	return e.readStdin(most)
 }
 
-// readStdin reads all of stdin.
+// readStdin reads all of stdin. It returns a usage error if the input is longer than most bytes.
 func (e *env) readStdin(most int64) ([]byte, error) {
-	// One byte more than fits, so that a longer payload is refused and not cut.
+	// Read one extra byte, so that a longer payload is refused instead of truncated.
 	payload, err := io.ReadAll(io.LimitReader(e.stdin, most+1))
 	if int64(len(payload)) > most {
 		return nil, fmt.Errorf("%w: the payload on stdin has more than %d bytes, which is the most", errUsage, most)

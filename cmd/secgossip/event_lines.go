@@ -20,10 +20,10 @@ type eventLine struct {
 	number  int
 	name    string
 	payload []byte
-	err     error // what is wrong with the line
+	err     error // parse or validation error of this line
 }
 
-// firedLine is what event --stdin --json shows of one.
+// firedLine is the JSON output of `event --stdin` for one input line.
 type firedLine struct {
 	Line    int    `json:"line"`
 	EventID string `json:"event_id,omitempty"`
@@ -32,16 +32,16 @@ type firedLine struct {
 }
 
 const (
-	// maxBatchLines is how many lines are fired together at most: those that have come while earlier
-	// ones were fired. Each may have 1 MiB.
+	// maxBatchLines limits the lines that are buffered while earlier lines are being fired. Each line may
+	// have 1 MiB.
 	maxBatchLines = 64
 
-	// maxLineOverhead is how many bytes a line may have beside a payload: a name, and blanks.
+	// maxLineOverhead is the number of bytes that a line may use for the event name and spaces.
 	maxLineOverhead = 1 << 10
 )
 
-// fireFromStdin fires an event for each line of stdin, in their order. A line that is wrong does not
-// hold up those behind it; an agent that cannot take events does.
+// fireFromStdin fires an event for each line of stdin, in order. It continues after an invalid line, but
+// stops if the agent cannot accept events.
 func (e *env) fireFromStdin(ctx context.Context, req rpcauth.EventRequest) error {
 	s, err := e.connect()
 	if err != nil {
@@ -83,7 +83,8 @@ func (e *env) fireFromStdin(ctx context.Context, req rpcauth.EventRequest) error
 	return e.reportedLineError(first)
 }
 
-// reportedLineError ends the command with the exit code of the first error, and shows what to do about it.
+// reportedLineError prints the hint for the first failed line. It returns an error that only sets the exit
+// code, because the message is already printed.
 func (e *env) reportedLineError(first error) error {
 	if first == nil {
 		return nil
@@ -94,7 +95,8 @@ func (e *env) reportedLineError(first error) error {
 	return errors.Join(errReported, first)
 }
 
-// readEvents reads the lines that name an event, "NAME PAYLOAD", until they end.
+// readEvents parses lines of the form "NAME PAYLOAD" and sends them to the channel. It skips blank lines and
+// comments.
 func readEvents(ctx context.Context, from *textfile.Lines, req rpcauth.EventRequest, to chan<- eventLine) error {
 	for {
 		text, err := from.Next()
@@ -126,8 +128,8 @@ func readEvents(ctx context.Context, from *textfile.Lines, req rpcauth.EventRequ
 	}
 }
 
-// fireLines fires events of one name, and says what became of each. It returns the first error, and
-// whether later lines would meet it too.
+// fireLines fires events that have the same name, and prints the result of each. It returns the first error,
+// and whether later lines would fail in the same way.
 func (e *env) fireLines(ctx context.Context, s *session, req rpcauth.EventRequest, lines []eventLine) (first error, over bool) {
 	fired := make([]client.Fired, len(lines))
 	if lines[0].err != nil {

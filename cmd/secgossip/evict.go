@@ -16,13 +16,13 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// invitedView is whom a client has let in, as --json shows it.
+// invitedView is the JSON output about the hosts and clients that a revoked client has invited.
 type invitedView struct {
-	Invited    []enrollmentView `json:"invited,omitempty"`        // who goes on
-	Unrecorded []enrollmentView `json:"unrecorded,omitempty"`     // who goes on, and whose inviter is not known
-	Silent     []string         `json:"silent_keepers,omitempty"` // that did not say whom they have let in
+	Invited    []enrollmentView `json:"invited,omitempty"`        // invited identities that remain valid
+	Unrecorded []enrollmentView `json:"unrecorded,omitempty"`     // valid identities whose inviter is unknown
+	Silent     []string         `json:"silent_keepers,omitempty"` // keepers that did not report their enrollments
 
-	isUnknown bool // no host or no client of this name is known
+	isUnknown bool // the agent knows no host or client of this name
 }
 
 type enrollmentView struct {
@@ -34,7 +34,8 @@ type enrollmentView struct {
 	Grants       []string  `json:"grants,omitempty"`
 }
 
-// revokeName has the agent find out whom the name stands for, unless that was typed.
+// revokeName asks the agent to revoke a name. Unless the user gave a kind, the agent decides whether the name
+// is a host, a client or both.
 func (e *env) revokeName(ctx context.Context, s *session, req *secgossipv1.RevokeRequest, host, withInvited bool) error {
 	order := &secgossipv1.RevokeNameRequest{Verb: req.GetVerb(), Name: req.GetName(), Reason: req.GetReason(), WithInvited: withInvited}
 	switch {
@@ -84,8 +85,8 @@ func (e *env) revokeName(ctx context.Context, s *session, req *secgossipv1.Revok
 	return view.asError()
 }
 
-// revokeSigned sends the agent the revocations that the root key has signed about a host. It also asks the agent to revoke
-// the client of that name, because other keepers would renew it.
+// revokeSigned sends the agent a host's revocations, which the root key has signed. It also asks the agent to
+// revoke the client of that name, because other keepers would otherwise renew that client.
 func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.RevokeRequest, host, withInvited bool) error {
 	if host || req.GetVerb() == "unban" {
 		return e.revoke(ctx, s, req)
@@ -128,7 +129,8 @@ func (e *env) warnOfSilent(view revokedView, name string) {
 	}
 }
 
-// warnOfKeeper warns that a keeper can undo its eviction by another keeper. It needs a client that may list members.
+// warnOfKeeper warns that an attacker with a keeper's keys can undo an eviction that another keeper signed.
+// The warning requires a client that may list members.
 func (e *env) warnOfKeeper(ctx context.Context, s *session, view revokedView, req *secgossipv1.RevokeRequest) {
 	isHost := func(r revocationView) bool { return r.Kind == "node" && r.Name == req.GetName() }
 	if req.GetVerb() == "unban" || !slices.ContainsFunc(view.Revocations, isHost) {
@@ -153,7 +155,7 @@ func enrollmentViews(all []*secgossipv1.Enrollment) (views []enrollmentView) {
 	return views
 }
 
-// subjectText is the name that was revoked, with the kinds if it stood for a host and a client.
+// subjectText returns the revoked name, with a note if both a host and a client of that name were revoked.
 func (view *revokedView) subjectText(name string) string {
 	var kinds []string
 	for _, r := range view.Revocations {
@@ -167,7 +169,8 @@ func (view *revokedView) subjectText(name string) string {
 	return safeText(name) + ", the host and the client"
 }
 
-// showInvited says who was evicted together with a client, and who goes on.
+// showInvited prints the identities that were evicted together with a client, and the invited identities that
+// remain valid.
 func (view *revokedView) showInvited(w io.Writer, name string) {
 	var with []string
 	for _, r := range view.Revocations {
@@ -188,7 +191,7 @@ func (view *revokedView) showInvited(w io.Writer, name string) {
 	}
 }
 
-// enrollmentRows has each host and client once, with its latest enrollment.
+// enrollmentRows returns one table row for each host and client, with its latest enrollment.
 func enrollmentRows(all []enrollmentView) [][]string {
 	latest := make(map[[2]string]time.Time)
 	for _, one := range all {

@@ -17,37 +17,39 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// The exit codes. docs/commands.md lists them; a test compares.
+// The exit codes. A test compares them with the list in docs/commands.md.
 const (
 	exitDone        = 0
 	exitFailed      = 1
-	exitUsage       = 2 // usage or settings
+	exitUsage       = 2 // invalid command line or settings
 	exitUnreachable = 3 // the agent does not answer
 	exitForbidden   = 4
-	exitSilent      = 5 // done, but some nodes stayed silent
+	exitSilent      = 5 // done, but some nodes did not answer
 )
 
 var (
-	// errUsage says that the command line was wrong.
+	// errUsage is returned if the command line is invalid.
 	errUsage = errors.New("usage")
-	// errUnreachable says that no agent of this cluster answered.
+	// errUnreachable is returned if no agent of this cluster answers.
 	errUnreachable = errors.New("agent unreachable")
-	// errStopped says that the agent ended in the middle of its answer.
+	// errStopped is returned if the agent stops before its answer is complete.
 	errStopped = errors.New("agent stopped")
-	// errForbidden says that the agent turned our certificate away.
+	// errForbidden is returned if the caller lacks permission, for example if the agent rejects the client's
+	// certificate.
 	errForbidden = errors.New("not permitted")
-	// errNotReached says that some nodes did not answer.
+	// errNotReached is returned if some nodes were not reached.
 	errNotReached = errors.New("some nodes were not reached")
-	// errUnanswered says that some nodes have a query and did not answer it.
+	// errUnanswered is returned if some nodes received a query but did not answer it.
 	errUnanswered = errors.New("some nodes did not answer")
-	// errIssuerAccepted says that a keeper was evicted, and not for the members that are named.
+	// errIssuerAccepted is returned if some members still accept certificates from the CA of an evicted
+	// keeper.
 	errIssuerAccepted = errors.New("some members go on to accept what its issuing CA signs")
-	// errMembersTooOld is returned if the named members ignore a trust list.
+	// errMembersTooOld is returned if some members ignore a trust list because of their version.
 	errMembersTooOld = errors.New("some hosts are too old for trust lists, and may still accept the attacker")
 )
 
-// silentNodesError is errSilent about the nodes that are missing, with what to do about them;
-// nil if none is.
+// silentNodesError returns errNotReached with the names of the missing nodes and the hint next. It returns
+// nil if no node is missing.
 func silentNodesError(missing []string, next string) error {
 	if len(missing) == 0 {
 		return nil
@@ -55,8 +57,8 @@ func silentNodesError(missing []string, next string) error {
 	return &home.Problem{Err: fmt.Errorf("%w: %s", errNotReached, strings.Join(missing, ", ")), Next: next}
 }
 
-// settingsErrors say that something in the home, or in what was asked, must be
-// put right first. None of them comes from an agent: see session.explain.
+// settingsErrors are the local errors that result in exitUsage: the user must first fix the home or the
+// command line. For errors of an agent, see session.explainCallError.
 var settingsErrors = []error{
 	errUsage, agent.ErrSetup, home.ErrMissing,
 	keyring.ErrPermissions, keyring.ErrWrongKey, keyring.ErrDamaged, keyring.ErrForeign, keyring.ErrNewer,
@@ -66,7 +68,7 @@ var settingsErrors = []error{
 	rpcauth.ErrMalformed, enroll.ErrInvitation, enroll.ErrClock,
 }
 
-// exitCode decides what a command's error means to the shell.
+// exitCode returns the exit code for the error of a command.
 func exitCode(err error) int {
 	switch {
 	case errors.Is(err, errNotReached), errors.Is(err, errUnanswered), errors.Is(err, errIssuerAccepted), errors.Is(err, errMembersTooOld):
@@ -99,8 +101,8 @@ func exitCode(err error) int {
 	return exitFailed
 }
 
-// errorText is an error as a person reads it: what an agent answered stands alone,
-// without the name of its code.
+// errorText returns the text of err for the user. For an error from the agent, it returns only the message,
+// without the RPC code.
 func errorText(err error) string {
 	var answer *connect.Error
 	if errors.As(err, &answer) && answer.IsRemote() && answer.Message() != "" {
@@ -109,7 +111,7 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// hintsOf returns the next steps of all errors that are joined in one, each once, as package shell reads them.
+// hintsOf returns the distinct hints of err and of all errors that it wraps, in the format of package shell.
 func hintsOf(err error) (hints []string) {
 	switch e := err.(type) {
 	case interface{ Hint() string }:
@@ -130,7 +132,8 @@ func hintsOf(err error) (hints []string) {
 	return hints
 }
 
-// hintOf is the next step that goes with an error, or the next steps of several errors.
+// hintOf returns the hints of err, one per line. For a permission error without a hint, it returns a general
+// hint.
 func hintOf(err error) string {
 	if hints := hintsOf(err); len(hints) > 0 {
 		return strings.Join(hints, "\n")

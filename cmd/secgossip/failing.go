@@ -16,9 +16,10 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// failingRun is a run of a handler that is still to be mended, with what it wrote. All texts are fit for a terminal.
+// failingRun is a failed handler run that is still listed as a problem, with its output. All strings are
+// escaped for a terminal.
 type failingRun struct {
-	Nodes  []string  `json:"nodes"` // the hosts on which it failed in this way
+	Nodes  []string  `json:"nodes"` // hosts on which the run failed with this output
 	Event  string    `json:"event"`
 	Begin  time.Time `json:"begin"`
 	Result string    `json:"result"`
@@ -27,18 +28,21 @@ type failingRun struct {
 }
 
 const (
-	// maxFailingHosts is how many hosts are asked for the output of failed handlers: more fail for the same reason.
+	// maxFailingHosts limits the hosts that are asked for the output of failed handlers. Further hosts
+	// usually fail for the same reason.
 	maxFailingHosts = 8
-	// maxFailedRunsPerHost is how many failed runs are shown of each of them.
+	// maxFailedRunsPerHost limits the failed runs that are shown for each host.
 	maxFailedRunsPerHost = 4
-	// runsMinorVersion is the minor version of the gossip protocol from which on nodes pass on rpcauth.RunsQuery.
+	// runsMinorVersion is the first minor version of the gossip protocol in which nodes forward
+	// rpcauth.RunsQuery.
 	runsMinorVersion = 8
 )
 
-// pollFailedRuns keeps what failed handlers have written, for as long as their problems are listed.
+// pollFailedRuns updates the output of failed handlers in the view whenever the agent's handler problems
+// change.
 func (w *watcher) pollFailedRuns(ctx context.Context) {
 	if w.session.operator != nil && !w.session.isGranted(rpcauth.Monitor) {
-		return // each try would be refused, and the refusal recorded
+		return // the agent would refuse and audit every attempt
 	}
 	latest := ""
 	for ; ctx.Err() == nil; retry.Sleep(ctx, watchSoon) {
@@ -50,14 +54,15 @@ func (w *watcher) pollFailedRuns(ctx context.Context) {
 		runs, err := w.session.failingRuns(ctx, now, hosts)
 		if err != nil {
 			retry.Sleep(ctx, watchEvery)
-			continue // the view says it if the agent does not answer
+			continue // askStatus reports an unreachable agent
 		}
 		latest = problems
 		w.updateView(func(now *clusterView) { now.failedRuns = runs })
 	}
 }
 
-// failingHosts returns the hosts whose handlers have a problem, and a text that changes with these problems.
+// failingHosts returns the hosts whose handlers have a problem, and a description that callers compare to
+// detect changes.
 func failingHosts(h healthView) (hosts []string, problems string) {
 	for _, warning := range slices.Concat(h.Warnings, h.Advice) {
 		if warning.kind != "handlers" {
@@ -74,7 +79,8 @@ func failingHosts(h healthView) (hosts []string, problems string) {
 	return hosts[:min(len(hosts), maxFailingHosts)], problems
 }
 
-// failingRuns asks the agent for runs on its own host, and the other hosts by a query.
+// failingRuns fetches the failed runs of hosts. It asks the agent directly for the agent's own host, and
+// sends a query to the other hosts.
 func (s *session) failingRuns(ctx context.Context, now clusterView, hosts []string) ([]failingRun, error) {
 	req := &secgossipv1.ListRunsRequest{Failing: true, Limit: maxFailedRunsPerHost}
 	var all []failingRun
@@ -99,7 +105,8 @@ func (s *session) failingRuns(ctx context.Context, now clusterView, hosts []stri
 	return mergeFailedRuns(all), nil
 }
 
-// mergeFailedRuns returns runs with the newest first, and those as one that differ by nothing but their hosts.
+// mergeFailedRuns sorts runs, newest first, and merges runs that have the same event, result, output and
+// notes.
 func mergeFailedRuns(runs []failingRun) (joined []failingRun) {
 	slices.SortFunc(runs, func(a, b failingRun) int {
 		return cmp.Or(b.Begin.Compare(a.Begin), cmp.Compare(a.Nodes[0], b.Nodes[0]))
@@ -117,8 +124,8 @@ func mergeFailedRuns(runs []failingRun) (joined []failingRun) {
 	return joined
 }
 
-// runsOn asks hosts for runs of their handlers, and returns the hosts that have not answered. All members must
-// understand the query: see checkVersions.
+// runsOn queries hosts for their handler runs, and returns the hosts that did not answer. All members must
+// support the query; see checkVersions.
 func (s *session) runsOn(ctx context.Context, hosts []string, req *secgossipv1.ListRunsRequest, take func(node string, runs []*secgossipv1.Run)) (missing []string, err error) {
 	question, err := proto.Marshal(req)
 	if err != nil {
@@ -134,7 +141,7 @@ func (s *session) runsOn(ctx context.Context, hosts []string, req *secgossipv1.L
 	})
 }
 
-// runsOfHost asks one host for runs of its handlers.
+// runsOfHost queries one host for its handler runs.
 func (s *session) runsOfHost(ctx context.Context, host string, req *secgossipv1.ListRunsRequest) (runs []*secgossipv1.Run, err error) {
 	if err := s.checkMemberVersions(ctx, runsMinorVersion); err != nil {
 		return nil, err

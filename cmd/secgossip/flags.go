@@ -10,13 +10,13 @@ import (
 	"github.com/secgossip/secgossip/internal/scalar"
 )
 
-// lenientFlag reads the value of a flag as settings are read, and has package pflag store it.
+// lenientFlag is a pflag.Value that accepts the same spellings as the settings file.
 type lenientFlag struct {
 	pflag.Value
-	normalize func(text string) (string, error) // as pflag wants it
+	normalize func(text string) (string, error) // converts a value to pflag's syntax
 }
 
-// Type is what the help shows behind the name of the flag.
+// Type returns the placeholder that the help prints after the flag name.
 func (f lenientFlag) Type() string {
 	switch kind := f.Value.Type(); kind {
 	case "duration":
@@ -36,8 +36,8 @@ func (f lenientFlag) Set(text string) error {
 	return f.Value.Set(plain)
 }
 
-// readFlagsAsSettings has the flags of cmd and of all commands below it take times, numbers, yes and no
-// as people type them: see package value.
+// readFlagsAsSettings makes the flags of cmd and its subcommands parse durations, numbers and booleans with
+// package scalar.
 func readFlagsAsSettings(cmd *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
 		flags.VisitAll(func(flag *pflag.Flag) {
@@ -48,7 +48,7 @@ func readFlagsAsSettings(cmd *cobra.Command) {
 				flag.Value = lenientFlag{flag.Value, spelled}
 			}
 			if flag.DefValue == "0s" {
-				flag.DefValue = "0" // which the help leaves out, for a value that pflag does not know
+				flag.DefValue = "0" // pflag omits the default "0" from the help, but not "0s"
 			}
 		})
 	}
@@ -57,7 +57,8 @@ func readFlagsAsSettings(cmd *cobra.Command) {
 	}
 }
 
-// normalizerFor returns what brings a value of a type into pflag's spelling, or nil.
+// normalizerFor returns a function that converts a value of the given flag type to pflag's syntax. It returns
+// nil for other types.
 func normalizerFor(kind string) func(string) (string, error) {
 	switch {
 	case kind == "duration":
@@ -79,7 +80,7 @@ func normalizerFor(kind string) func(string) (string, error) {
 	return nil
 }
 
-// formatDefaultDuration returns a default as the help shows times.
+// formatDefaultDuration formats a default duration for the help. It returns any other text unchanged.
 func formatDefaultDuration(text string) string {
 	d, err := scalar.ParseDuration(text)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent"
 )
 
-// handlerView is one handler of handlers --json.
+// handlerView is one handler in the JSON output of `handlers`.
 type handlerView struct {
 	Number   uint32     `json:"number"`
 	Name     string     `json:"name"`
@@ -35,7 +35,7 @@ type handlerView struct {
 	BySpare  uint64     `json:"by_spare"`
 	LastRun  *time.Time `json:"last_run,omitempty"`
 	Degraded string     `json:"degraded,omitempty"`
-	WaitsFor []uint32   `json:"waits_for,omitempty"` // numbers
+	WaitsFor []uint32   `json:"waits_for,omitempty"` // numbers of the handlers that must finish earlier events first
 }
 
 func newHandlersCmd(e *env) *cobra.Command {
@@ -100,10 +100,10 @@ func showHandlers(w io.Writer, views []handlerView, width int) {
 		}
 		filters, name, user := strings.Join(v.Filters, ","), v.Name, v.User
 		if name == filters+"="+v.Program {
-			name = "-" // it has none of its own
+			name = "-" // the handler has no explicit name
 		}
 		if user == "" {
-			user = "-" // the agent's
+			user = "-" // the handler runs as the agent's user
 		}
 		rows = append(rows, []string{
 			formatNumber(uint64(v.Number)), safeText(name), safeText(filters), safeText(v.Program), safeText(user),
@@ -111,7 +111,7 @@ func showHandlers(w io.Writer, views []handlerView, width int) {
 		})
 	}
 	writeTableWithin(w, withLabels(rows, width), width)
-	missing := make(map[string][]string) // handlers, by what their sandboxes lack
+	missing := make(map[string][]string) // handler numbers, keyed by their missing sandbox layers
 	for _, v := range views {
 		if len(v.WaitsFor) > 0 {
 			fmt.Fprintf(w, "handler %d waits until earlier events are done by handler %s: they may write to the same files (handler-writable, writable)\n",
@@ -129,7 +129,7 @@ func showHandlers(w io.Writer, views []handlerView, width int) {
 
 func formatNumber(n uint64) string { return strconv.FormatUint(n, 10) }
 
-// runView is one run of handlers runs --json.
+// runView is one run in the JSON output of `handlers runs`.
 type runView struct {
 	Begin         time.Time `json:"begin"`
 	DurationMS    float64   `json:"duration_ms"`
@@ -142,14 +142,14 @@ type runView struct {
 	Started       bool      `json:"started"`
 	ExitCode      int32     `json:"exit_code"`
 	Error         string    `json:"error,omitempty"`
-	Stdout        []byte    `json:"stdout"` // base64
+	Stdout        []byte    `json:"stdout"` // base64 in JSON
 	StdoutOmitted uint64    `json:"stdout_omitted,omitempty"`
-	Stderr        []byte    `json:"stderr"` // base64
+	Stderr        []byte    `json:"stderr"` // base64 in JSON
 	StderrOmitted uint64    `json:"stderr_omitted,omitempty"`
 	Notes         []string  `json:"notes,omitempty"`
 }
 
-// maxRuns is how many runs an agent lists at a time.
+// maxRuns is the maximum number of runs that an agent returns in one call.
 const maxRuns = 20
 
 func newRunsCmd(e *env) *cobra.Command {
@@ -226,10 +226,10 @@ func viewOfRun(r *secgossipv1.Run) runView {
 	}
 }
 
-// removedHandler is the number of a handler that a reload has removed, as package handler has it.
+// removedHandler is the number that package handler reports for a handler that a reload has removed.
 const removedHandler = 1024
 
-// eventText is what the run was for, as a filter names it.
+// eventText returns the event of the run in filter syntax, such as "user:deploy".
 func (v runView) eventText() string {
 	if v.Name != "" {
 		return v.Event + ":" + v.Name
@@ -237,7 +237,7 @@ func (v runView) eventText() string {
 	return v.Event
 }
 
-// resultText is how the run ended.
+// resultText returns the error or the exit code of the run.
 func (v runView) resultText() string {
 	if v.Error != "" {
 		return v.Error
@@ -245,14 +245,14 @@ func (v runView) resultText() string {
 	return fmt.Sprintf("exit %d", v.ExitCode)
 }
 
-// showRun writes one run for a person: a line, and the output below it.
+// showRun prints a summary line for a run, followed by its output.
 func showRun(w io.Writer, v runView) {
 	who := fmt.Sprintf("handler %d", v.Handler)
 	if v.Handler == removedHandler {
 		who = "removed handler"
 	}
 	fmt.Fprintf(w, "%s  %s  %s  %s", v.Begin.UTC().Format(time.RFC3339), who, safeText(v.eventText()), safeText(v.resultText()))
-	if v.DurationMS > 0 { // 0: it is not known when it ended
+	if v.DurationMS > 0 { // 0 if the end time is unknown
 		fmt.Fprintf(w, "  %.0f ms", v.DurationMS)
 	}
 	if v.EventID != "" {
@@ -266,7 +266,7 @@ func showRun(w io.Writer, v runView) {
 	}
 }
 
-// showOutput writes what a program wrote, which may be anything, escaped line by line.
+// showOutput prints the untrusted output of a handler, indented and escaped.
 func showOutput(w io.Writer, what string, output []byte, omitted uint64) {
 	if len(output) == 0 {
 		return
@@ -277,7 +277,8 @@ func showOutput(w io.Writer, what string, output []byte, omitted uint64) {
 	fmt.Fprintf(w, "  %s:\n    %s\n", what, strings.ReplaceAll(outputText(strings.TrimSuffix(string(output), "\n")), "\n", "\n    "))
 }
 
-// outputText makes what a program wrote fit for a terminal, line by line. Tabs become spaces: stack traces have them.
+// outputText escapes each line of a handler's output for a terminal. It replaces tabs with spaces, so that
+// stack traces stay readable.
 func outputText(output string) string {
 	lines := strings.Split(output, "\n")
 	for i, line := range lines {
@@ -316,10 +317,10 @@ to $MAINPID and waits for the outcome.`,
 	return cmd
 }
 
-// reloadTime is less than systemd gives a reload by default.
+// reloadTime limits `reload --service`. It is shorter than systemd's default timeout for a reload.
 const reloadTime = 80 * time.Second
 
-// reloadService reloads the agent that systemd names.
+// reloadService reloads the agent whose process ID systemd passes in $MAINPID.
 func (e *env) reloadService(ctx context.Context) error {
 	pid, err := strconv.Atoi(os.Getenv("MAINPID"))
 	if err != nil || pid <= 1 {
@@ -334,7 +335,7 @@ func (e *env) reloadService(ctx context.Context) error {
 	return e.printReload(out.Handlers.Added, out.Handlers.Removed, out.Handlers.Changed, out.Settings, out.Restart)
 }
 
-// printReload says what is other than before.
+// printReload prints the handlers and settings that a reload has changed.
 func (e *env) printReload(added, removed, changed, settings, restart []string) error {
 	rows := []reloadRow{
 		{"handler added", added}, {"handler removed", removed}, {"handler changed", changed},

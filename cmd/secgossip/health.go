@@ -11,43 +11,43 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// healthView is a cluster's health as one agent sees it, as --json shows it.
+// healthView is the health of the cluster as one agent sees it. It is the JSON output of `status`.
 type healthView struct {
 	Cluster      string         `json:"cluster"`
 	Node         string         `json:"node"`
-	Members      map[string]int `json:"members"` // by status
+	Members      map[string]int `json:"members"` // number of members for each status
 	Epoch        uint64         `json:"epoch"`
 	AgeSeconds   int64          `json:"age_s"`
 	Keeper       string         `json:"keeper"`
-	Silent       []string       `json:"silent"`   // failed, or alive and out of this agent's reach
-	Behind       []string       `json:"behind"`   // alive, and not known to seal with the epoch in use
-	Flapping     []string       `json:"flapping"` // failed and came back often of late
+	Silent       []string       `json:"silent"`   // members that have failed or that this agent cannot reach
+	Behind       []string       `json:"behind"`   // live members that are not known to use the current epoch
+	Flapping     []string       `json:"flapping"` // members that recently failed and returned often
 	ClockOffsetS int64          `json:"clock_offset_s"`
 	Warnings     []warningView  `json:"warnings"`
-	Advice       []warningView  `json:"advice"`    // nothing is broken, and there is something to do
-	HeldBack     []warningView  `json:"held_back"` // what waits for an upgrade of some members
+	Advice       []warningView  `json:"advice"`    // recommended actions while nothing is broken
+	HeldBack     []warningView  `json:"held_back"` // features that wait for an upgrade of some members
 
 	evictedNames []string
-	isAlone      bool              // no clock of another member could be compared with this host's
-	sandbox      map[string]string // layers of handlers, as info has them
+	isAlone      bool              // no other member's clock was available for comparison
+	sandbox      map[string]string // the "sandbox" section of `info`
 }
 
-// warningView is something an operator should do.
+// warningView is a problem, with the next step for the operator.
 type warningView struct {
 	What string `json:"what"`
 	Next string `json:"next"`
 
-	Nodes    []string   `json:"nodes,omitempty"` // the hosts that have it; none: the cluster, or the agent's host
+	Nodes    []string   `json:"nodes,omitempty"` // affected hosts; empty for the whole cluster or the agent's host
 	Cause    string     `json:"cause,omitempty"`
 	Severity string     `json:"severity,omitempty"`
 	Since    *time.Time `json:"since,omitempty"`
 
-	kind string // what it is about, as the agent says it
-	step string // Next with the hosts of its commands: see package shell
-	code error  // what the command ends with because of it
+	kind string // category that the agent reports, such as "handlers"
+	step string // Next, plus the host on which each command runs; see package shell
+	code error  // error that determines the exit code
 }
 
-// healthAnswers are what an agent says about the health of its cluster.
+// healthAnswers holds the RPC responses from which a healthView is built.
 type healthAnswers struct {
 	info     *secgossipv1.GetInfoResponse
 	keys     *secgossipv1.ListKeysResponse
@@ -55,7 +55,7 @@ type healthAnswers struct {
 	problems []*secgossipv1.Problem
 }
 
-// askHealth asks the agent for all that is shown.
+// askHealth asks the agent for the health of the cluster.
 func (s *session) askHealth(ctx context.Context) (healthView, error) {
 	view, _, err := s.healthAndMembers(ctx)
 	return view, err
@@ -87,8 +87,8 @@ func (s *session) healthAndMembers(ctx context.Context) (healthView, *secgossipv
 	return healthOf(a, time.Now()), a.members, nil
 }
 
-// problemsOfOldAgent returns what an agent without a list of problems reports in its other answers, and that there
-// may be more.
+// problemsOfOldAgent derives problems from the other responses of an agent that lacks ListProblems. It adds a
+// note that the list may be incomplete.
 func problemsOfOldAgent(a healthAnswers) []*secgossipv1.Problem {
 	all := []*secgossipv1.Problem{{
 		What:     "the agent has an earlier version, which does not list all problems",
@@ -120,10 +120,11 @@ func problemsOfOldAgent(a healthAnswers) []*secgossipv1.Problem {
 	return all
 }
 
-// healthOf puts the answers together. The agent alone decides what is a problem.
+// healthOf builds a healthView from the agent's responses. Only the agent decides which conditions are
+// problems.
 func healthOf(a healthAnswers, now time.Time) healthView {
 	figure := func(section, name string) string { return a.info.GetSections()[section].GetValues()[name] }
-	offset, _ := time.ParseDuration(figure("clock", "offset")) // 0 if an older agent does not say
+	offset, _ := time.ParseDuration(figure("clock", "offset")) // 0 if an older agent reports no offset
 	epochs := keysStatus(a.keys, now)
 	v := healthView{
 		Cluster: figure("agent", "cluster"), Node: figure("agent", "name"),
@@ -164,7 +165,7 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 	return v
 }
 
-// add shows a problem that the agent has listed.
+// add appends a problem from the agent to the warnings or the advice.
 func (v *healthView) add(p *secgossipv1.Problem) {
 	w := warningView{
 		What: p.GetWhat(), Next: p.GetNext(), step: shell.WriteStep(p.GetNext(), p.GetCommands()),

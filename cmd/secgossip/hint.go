@@ -8,11 +8,11 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// commandsWithoutCalls are the commands for which --rpc-addr names no agent to call.
+// commandsWithoutCalls are the commands that do not use --rpc-addr to call an agent.
 var commandsWithoutCalls = []string{"agent", "init", "enroll"}
 
-// localizeHint returns next steps as people read them. Their commands work when they are pasted: those for this host get the
-// --home and the --rpc-addr that were typed.
+// localizeHint formats a hint for the user. It adds the user's --home and --rpc-addr flags to the commands
+// for this host, so that the user can paste them.
 func (e *env) localizeHint(written string) string {
 	return shell.AddFlags(written, func(command string) (flags string) {
 		if e.homeDir != "" {
@@ -25,7 +25,7 @@ func (e *env) localizeHint(written string) string {
 	})
 }
 
-// withHints has a result printed whose text holds such commands.
+// withHints wraps a print function, so that its output passes through localizeHint.
 func (e *env) withHints(text func(io.Writer)) func(io.Writer) {
 	return func(w io.Writer) {
 		var printed strings.Builder

@@ -16,7 +16,7 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// importView is what import-serf --json shows.
+// importView is the JSON output of `import-serf`.
 type importView struct {
 	File    string       `json:"file"`
 	Remarks []remarkView `json:"remarks"`
@@ -67,7 +67,7 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
 	view := importView{File: out, Remarks: []remarkView{}}
-	comment := func(text string) string { return "# " + safeText(text) + "\n" } // on one line, whatever it says
+	comment := func(text string) string { return "# " + safeText(text) + "\n" } // escaping keeps each comment on one line
 	text := comment("Settings of Serf, translated from " + strings.Join(paths, " "))
 	for _, remark := range ours.Remarks {
 		view.Remarks = append(view.Remarks, remarkView{remark.Setting, remark.Next})
@@ -106,7 +106,7 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 	})
 }
 
-// writeNew writes a file that is not there yet.
+// writeNew creates a file with the given text. It returns an error if the file exists.
 func writeNew(path, text string, mode fs.FileMode) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {

@@ -51,7 +51,7 @@ rights. It overwrites nothing, and leaves nothing behind when it fails.`,
 				return fmt.Errorf("%w: %w", errUsage, err)
 			}
 			if err := cmp.Or(at.CheckVacant(), agent.check(at)); err != nil {
-				return err // before anybody thinks of a passphrase
+				return err // fail before the passphrase prompt
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
@@ -89,7 +89,7 @@ rights. It overwrites nothing, and leaves nothing behind when it fails.`,
 	return cmd
 }
 
-// parseName reads a name given by a flag or argument.
+// parseName parses the name in a flag or an argument, and returns a usage error if it is invalid.
 func parseName(what, text string) (pki.Name, error) {
 	if text == "" {
 		return "", fmt.Errorf("%w: %s is missing", errUsage, what)
@@ -101,7 +101,7 @@ func parseName(what, text string) (pki.Name, error) {
 	return name, nil
 }
 
-// clientRPC is the RPC address written into a new client's home.
+// clientRPC returns the RPC address to store in the home of a new client.
 func (e *env) clientRPC() string {
 	if e.rpcAddr != "" {
 		return e.rpcAddr

@@ -11,23 +11,24 @@ import (
 	"github.com/secgossip/secgossip/internal/snapshot"
 )
 
-// snapshotVariable names the file in which the agent tells a handler's run of the cluster.
+// snapshotVariable is the environment variable with the path of the cluster snapshot that the agent gives to
+// a handler.
 const snapshotVariable = "SECGOSSIP_MEMBERS"
 
-// isHandlerWithoutClient reports whether this command runs in a handler that has no client: it can call no
-// agent then.
+// isHandlerWithoutClient reports whether this command runs in a handler that has no client, and therefore
+// cannot call an agent.
 func (e *env) isHandlerWithoutClient() bool {
 	return os.Getenv(snapshotVariable) != "" && e.homeDir == "" && os.Getenv("SECGOSSIP_HOME") == ""
 }
 
-// errHandlerHasNoClient says that a handler's run has nothing to call an agent with.
+// errHandlerHasNoClient is returned if a handler without a client runs a command that must call the agent.
 var errHandlerHasNoClient = &home.Problem{
 	Err:  errors.New("this handler has no client: it can only ask for `members` and `info`"),
 	Next: "name one by `client` in the handler's settings",
 }
 
-// callToRead calls what only reads about the cluster. In a handler's run without a client the answer
-// is what the agent has handed in.
+// callToRead runs f, which may only list members and get statistics. In a handler without a client, the
+// responses come from the agent's snapshot.
 func (e *env) callToRead(ctx context.Context, f func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error) error {
 	if !e.isHandlerWithoutClient() {
 		return e.callWithSocket(ctx, func(ctx context.Context, s *session) error { return f(ctx, s) })
@@ -44,13 +45,14 @@ func readSnapshot() (snapshotClient, error) {
 	return snapshotClient{snapshot: s}, err
 }
 
-// snapshotClient answers with a snapshot. It has none of the other calls.
+// snapshotClient is an RPC client that answers ListMembers and GetInfo from a snapshot. It implements no
+// other call.
 type snapshotClient struct {
 	secgossipv1connect.AgentServiceClient
 	snapshot snapshot.Snapshot
 }
 
-// ListMembers returns all members: the caller filters them again.
+// ListMembers returns all members and ignores the filter, because the caller applies the filter itself.
 func (h snapshotClient) ListMembers(context.Context, *secgossipv1.ListMembersRequest) (*secgossipv1.ListMembersResponse, error) {
 	answer := new(secgossipv1.ListMembersResponse)
 	for _, m := range h.snapshot.Members {
@@ -61,7 +63,7 @@ func (h snapshotClient) ListMembers(context.Context, *secgossipv1.ListMembersReq
 	return answer, nil
 }
 
-// GetInfo returns the sections that the snapshot has.
+// GetInfo returns the sections that the snapshot contains.
 func (h snapshotClient) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgossipv1.GetInfoResponse, error) {
 	answer := &secgossipv1.GetInfoResponse{Sections: make(map[string]*secgossipv1.InfoSection)}
 	for name, values := range h.snapshot.Info {

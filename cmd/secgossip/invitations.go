@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// checkValidity refuses times for which no keeper takes an invitation.
+// checkValidity returns a usage error if keepers would refuse an invitation that is valid for this long.
 func checkValidity(valid time.Duration, client bool) error {
 	switch {
 	case valid < time.Minute || valid > enroll.MaxLife:
@@ -26,7 +26,8 @@ func checkValidity(valid time.Duration, client bool) error {
 	return nil
 }
 
-// prepareSharedInvitation makes an order for several hosts. args has the pattern for their names, or nothing.
+// prepareSharedInvitation checks an invitation for several hosts and sets its name pattern from args. The
+// default pattern is "*".
 func prepareSharedInvitation(order *rpcauth.Invitation, args []string, client bool) error {
 	order.Names = "*"
 	if len(args) == 1 {
@@ -43,8 +44,8 @@ func prepareSharedInvitation(order *rpcauth.Invitation, args []string, client bo
 	return nil
 }
 
-// warnOfUnknownInvitation says that an invitation which is to be closed is not open at this keeper. A client that may
-// not list invitations is not told.
+// warnOfUnknownInvitation warns if the invitation to close is not open at this keeper. It prints nothing if
+// the client may not list invitations.
 func (e *env) warnOfUnknownInvitation(ctx context.Context, s *session, id string) {
 	answer, err := s.ListInvitations(ctx, &secgossipv1.ListInvitationsRequest{})
 	isThis := func(one *secgossipv1.OpenInvitation) bool { return one.GetId() == id }
@@ -53,7 +54,7 @@ func (e *env) warnOfUnknownInvitation(ctx context.Context, s *session, id string
 	}
 }
 
-// openInvitationView is an invitation that can still be used, as --json shows it.
+// openInvitationView is an open invitation in the JSON output of `invite --list`.
 type openInvitationView struct {
 	ID      string    `json:"id"`
 	Kind    string    `json:"kind"`

@@ -122,7 +122,7 @@ func checkTokenSize(client pki.Name, grants []rpcauth.Grant) error {
 	return nil
 }
 
-// invitationView is an invitation as --json shows it.
+// invitationView is a new invitation in the JSON output of `invite`.
 type invitationView struct {
 	Name       string    `json:"name"`
 	Invitation string    `json:"invitation"`
@@ -130,10 +130,11 @@ type invitationView struct {
 	ID         string    `json:"id"`
 	Hosts      int       `json:"hosts"`
 
-	addresses []netip.AddrPort // of the keeper
+	addresses []netip.AddrPort // addresses of the keeper
 }
 
-// printInvitations prints the lines of all names that the keeper accepts, and then says which it has refused.
+// printInvitations prints an invitation for each name that the keeper accepts. The error lists the refused
+// names.
 func (e *env) printInvitations(ctx context.Context, order rpcauth.Invitation, names []pki.Name, valid time.Duration) error {
 	var views []invitationView
 	var refused refusals
@@ -162,7 +163,7 @@ func (e *env) printInvitations(ctx context.Context, order rpcauth.Invitation, na
 	}), refused.asError())
 }
 
-// printInvitationUsage says what to do with a line, and who else could.
+// printInvitationUsage explains on stderr how to use an invitation and when it expires.
 func (e *env) printInvitationUsage(view invitationView) {
 	ends := view.Expires.Local().Format("15:04")
 	if time.Until(view.Expires) > 12*time.Hour {
@@ -178,8 +179,8 @@ func (e *env) printInvitationUsage(view invitationView) {
 	}
 }
 
-// inviteAll invites each of several names. Those that are refused do not keep the others from their lines. An
-// error says that nobody was invited.
+// inviteAll requests an invitation for each name, and continues after a refused name. If err is not nil, no
+// invitation was created.
 func (s *session) inviteAll(ctx context.Context, order rpcauth.Invitation, names []pki.Name, valid time.Duration) (views []invitationView, refused refusals, err error) {
 	for i, name := range names {
 		view, err := s.inviteOne(ctx, order, name, valid)
@@ -189,7 +190,7 @@ func (s *session) inviteAll(ctx context.Context, order rpcauth.Invitation, names
 			views = append(views, view)
 		case len(names) > 1 && (code == connect.CodeAlreadyExists || code == connect.CodeFailedPrecondition):
 			refused.add(err, name)
-		case len(views) > 0: // the others would meet the same error
+		case len(views) > 0: // the remaining names would fail with the same error
 			refused.add(s.explainCallError(err), names[i:]...)
 			return views, refused, nil
 		default:
@@ -228,7 +229,7 @@ func (s *session) inviteOne(ctx context.Context, order rpcauth.Invitation, name 
 	}, nil
 }
 
-// refusals are names that were not invited, and why. Names with the same reason are together.
+// refusals lists the names that were not invited, grouped by reason.
 type refusals []refusal
 
 type refusal struct {
@@ -249,7 +250,7 @@ func (r *refusals) add(err error, names ...pki.Name) {
 	}
 }
 
-// asError returns nil if there are none.
+// asError returns one error for all refusals, or nil if the list is empty.
 func (r refusals) asError() error {
 	var all []error
 	for _, one := range r {
@@ -258,7 +259,7 @@ func (r refusals) asError() error {
 	return errors.Join(all...)
 }
 
-// parseEndpoints reads the addresses of a keeper for its invitations.
+// parseEndpoints parses the addresses that a keeper returned for an invitation.
 func parseEndpoints(texts []string) (all []netip.AddrPort, err error) {
 	for _, text := range texts {
 		at, err := netip.ParseAddrPort(text)
@@ -273,7 +274,7 @@ func parseEndpoints(texts []string) (all []netip.AddrPort, err error) {
 	return all, nil
 }
 
-// explainInvite says what to do when a keeper takes in no invitation.
+// explainInvite adds a hint to the error with which a keeper refused an invitation.
 func explainInvite(err error) error {
 	switch connect.CodeOf(err) {
 	case connect.CodeAlreadyExists:
@@ -284,7 +285,7 @@ func explainInvite(err error) error {
 		return &home.Problem{Err: err, Next: next}
 	case connect.CodeFailedPrecondition:
 		if !strings.Contains(err.Error(), "not a keeper") {
-			return err // that the name is banned, for example
+			return err // for example, the name is banned
 		}
 		return &home.Problem{Err: err, Next: "name the agent of a keeper by --rpc-addr: `secgossip status` names one"}
 	case connect.CodeInvalidArgument:

@@ -11,7 +11,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// joinView is what became of a join, as --json shows it.
+// joinView is the JSON output of `join`.
 type joinView struct {
 	Contacted uint32            `json:"contacted"`
 	Failures  []joinFailureView `json:"failures"`

@@ -21,10 +21,10 @@ func newKeysCmd(e *env) *cobra.Command {
 		append([]*cobra.Command{newKeysStatusCmd(e), newKeysListCmd(e), newRotateCmd(e), newResealCmd(e)}, steps...)...)
 }
 
-// rotateTimeout is how long a rotation may take when --timeout does not say.
+// rotateTimeout is the default --timeout of commands that change keys on all members.
 const rotateTimeout = 2 * time.Minute
 
-// addLongTimeout gives a command that changes keys on all members a flag --timeout with that default.
+// addLongTimeout gives cmd its own --timeout flag, with rotateTimeout as the default.
 func (e *env) addLongTimeout(cmd *cobra.Command) {
 	var limit time.Duration
 	cmd.Flags().DurationVar(&limit, "timeout", rotateTimeout, "how long to wait for the agent")
@@ -80,8 +80,8 @@ func newKeysRemoveCmd(e *env) *cobra.Command {
 	}, &secgossipv1.RotateKeysRequest{Step: secgossipv1.RotationStep_ROTATION_STEP_REMOVE})
 }
 
-// stepCmd makes a command that asks for a rotation, or a step of one. Its argument,
-// if it has one, is the epoch's number.
+// stepCmd makes cmd request a key rotation or one step of a rotation. The optional argument of cmd is the
+// epoch number.
 func (e *env) stepCmd(cmd *cobra.Command, req *secgossipv1.RotateKeysRequest) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		for _, text := range args {
@@ -97,7 +97,7 @@ func (e *env) stepCmd(cmd *cobra.Command, req *secgossipv1.RotateKeysRequest) *c
 	return cmd
 }
 
-// summaryView is the result of a rotation as --json shows it.
+// summaryView is the JSON output of `keys rotate`.
 type summaryView struct {
 	Epoch       uint64   `json:"epoch"`
 	Previous    uint64   `json:"previous"`
@@ -185,7 +185,7 @@ func describeRotation(w io.Writer, v summaryView, req *secgossipv1.RotateKeysReq
 	}
 }
 
-// epochView is an epoch as --json shows it.
+// epochView is one epoch (a numbered gossip key) in the JSON output of `keys list`.
 type epochView struct {
 	Number      uint64    `json:"number"`
 	Primary     bool      `json:"primary"`
@@ -232,7 +232,7 @@ func epochRows(views []epochView) [][]string {
 	return rows
 }
 
-// statusView is how far everybody is, as --json shows it.
+// statusView is the JSON output of `keys status`.
 type statusView struct {
 	Primary      uint64          `json:"primary"`
 	Fingerprint  string          `json:"fingerprint"`

@@ -61,13 +61,13 @@ func (s *session) listMembersIfCutOff(ctx context.Context) (failed []string) {
 			live++
 		}
 	}
-	if live > 1 { // the agent lists itself
+	if live > 1 { // the count includes the agent's own node
 		return nil
 	}
 	return failed
 }
 
-// explainLeave says how a host without a client leaves. Hosts that enrolled have none.
+// explainLeave adds instructions for a host that has no client, which is the default after enrollment.
 func (e *env) explainLeave(err error) error {
 	at, unnamed := e.home()
 	if !errors.Is(err, home.ErrMissing) || unnamed != nil || !at.HasNodeAlone() {

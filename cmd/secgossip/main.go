@@ -1,5 +1,14 @@
-// Command secgossip is cluster membership and signed events for hosts that share
-// only a hostile network: the agent, and the commands that talk to it.
+// Command secgossip provides cluster membership and signed events for hosts on a hostile network. It contains
+// the agent and the commands that call the agent.
+//
+// newRootCmd builds the command tree. Every command receives an env, which holds the standard streams and the
+// global flags. A command either works on the home (the folder with the identity and settings), or opens a
+// session to call the agent. It converts the result to a view type, and prints the view as text or JSON.
+// runIn turns an error into a message, a hint and an exit code.
+//
+// A keeper is a node that may issue certificates and rotate gossip keys. An epoch is a numbered gossip key.
+//
+// If the program is started under the name "serf", it accepts the command line of Serf instead.
 package main
 
 import (
@@ -13,7 +22,7 @@ import (
 
 func main() {
 	agent.Become()
-	cobra.EnableCommandSorting = false // help has commands in the order of use
+	cobra.EnableCommandSorting = false // list commands in the order in which users need them
 	if isSerf(os.Args[0]) {
 		e := &env{stdout: os.Stdout, stderr: os.Stderr, timeout: defaultTimeout}
 		os.Exit(e.runSerf(os.Args[1:], 0))

@@ -18,7 +18,7 @@ func newManCmd() *cobra.Command {
 		Short:   "Write the manual pages of all commands",
 		Example: "  secgossip man /usr/local/share/man/man1",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		Hidden:  true, // packages have them
+		Hidden:  true, // packages already include the pages
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := writePages(args[0], cmd.Root()); err != nil {
 				return &home.Problem{Err: err, Next: "name a folder that is there and that you may write to"}
@@ -28,7 +28,7 @@ func newManCmd() *cobra.Command {
 	}
 }
 
-// writePages writes the page of a command, and those of the commands below it.
+// writePages writes the manual pages of cmd and its subcommands to dir.
 func writePages(dir string, cmd *cobra.Command) error {
 	if err := os.WriteFile(filepath.Join(dir, pageName(cmd)+".1"), manPage(cmd), 0o644); err != nil {
 		return err
@@ -41,7 +41,7 @@ func writePages(dir string, cmd *cobra.Command) error {
 	return nil
 }
 
-// documentedCommands are the commands below one that have a manual page.
+// documentedCommands returns the subcommands of cmd that have a manual page.
 func documentedCommands(cmd *cobra.Command) (all []*cobra.Command) {
 	for _, below := range cmd.Commands() {
 		if _, hidden := below.Annotations[hasManPage]; hidden || below.IsAvailableCommand() {
@@ -53,11 +53,11 @@ func documentedCommands(cmd *cobra.Command) (all []*cobra.Command) {
 
 func pageName(cmd *cobra.Command) string { return strings.ReplaceAll(cmd.CommandPath(), " ", "-") }
 
-// manPage is the manual page of a command, in the language of man(7).
+// manPage returns the manual page of a command in man(7) format.
 func manPage(cmd *cobra.Command) []byte {
 	var out bytes.Buffer
 	heading := func(name string) { fmt.Fprintf(&out, ".SH %s\n", name) }
-	// entry is a term with its explanation.
+	// entry writes a term and its description.
 	entry := func(term, text string) { fmt.Fprintf(&out, ".TP\n.B %s\n%s\n", roff(term), roff(text)) }
 
 	fmt.Fprintf(&out, ".TH %s 1 \"\" \"secgossip %s\" \"secgossip\"\n", roff(strings.ToUpper(pageName(cmd))), roff(release()))
@@ -83,7 +83,7 @@ func manPage(cmd *cobra.Command) []byte {
 			heading(flags.title)
 		}
 		for line := range strings.Lines(flags.usages) {
-			// pflag has at least three blanks between its two columns.
+			// pflag separates its two columns with at least three spaces.
 			term, text, _ := strings.Cut(strings.TrimSpace(line), "   ")
 			entry(term, strings.TrimSpace(text))
 		}
@@ -97,10 +97,10 @@ func manPage(cmd *cobra.Command) []byte {
 	return out.Bytes()
 }
 
-// preformatted keeps the lines of a text.
+// preformatted returns roff markup that keeps the line breaks of text.
 func preformatted(text string) string { return ".nf\n" + roff(text) + "\n.fi\n" }
 
-// roff escapes text for a manual page: no line of it is a request.
+// roff escapes text for a manual page, so that roff interprets no line as a request.
 func roff(text string) string {
 	lines := strings.Split(strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(text), "\n")
 	for i, line := range lines {

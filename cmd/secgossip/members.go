@@ -21,14 +21,14 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// memberView is a member as --json shows it.
+// memberView is one member in the JSON output of `members`.
 type memberView struct {
 	Name         string            `json:"name"`
 	Addr         string            `json:"addr"`
 	Port         uint32            `json:"port"`
 	Status       string            `json:"status"`
-	State        string            `json:"state,omitempty"` // status in more detail
-	Since        string            `json:"since,omitempty"` // when state became what it is
+	State        string            `json:"state,omitempty"` // refinement of Status, such as "away"
+	Since        string            `json:"since,omitempty"` // time of the last change of State
 	Tags         map[string]string `json:"tags"`
 	Epoch        uint64            `json:"epoch"`
 	PrincipalKey string            `json:"principal_key"`
@@ -37,7 +37,7 @@ type memberView struct {
 	Release      string            `json:"release,omitempty"`
 }
 
-// memberFilter chooses members. Every expression must match the whole text.
+// memberFilter selects members by name, status and tags. Each expression must match the whole value.
 type memberFilter struct {
 	name, status string
 	tags         []string
@@ -94,7 +94,7 @@ func newMembersCmd(e *env) *cobra.Command {
 	return cmd
 }
 
-// request has the agent choose: what is wrong with an expression was said before.
+// request returns the filter as an RPC request. compileFilter must have validated the filter.
 func (f *memberFilter) request() *secgossipv1.ListMembersRequest {
 	req := &secgossipv1.ListMembersRequest{Name: f.name, Status: f.status, Tags: make(map[string]string)}
 	for _, text := range f.tags {
@@ -131,8 +131,8 @@ func (f *memberFilter) compileFilter() error {
 	return nil
 }
 
-// wholeMatch compiles an expression as the agent does, of which it is a usage error
-// that it does not compile.
+// wholeMatch compiles an expression in the same way as the agent. It returns a usage error if the expression
+// is invalid.
 func wholeMatch(what, expression string) (*regexp.Regexp, error) {
 	compiled, err := rpcauth.WholeMatch(what, expression)
 	if err != nil {
@@ -150,7 +150,6 @@ func (f *memberFilter) chooseMembers(members []*secgossipv1.Member) (chosen []*s
 	return chosen
 }
 
-// viewsOf shows all members.
 func viewsOf(members []*secgossipv1.Member) []memberView {
 	views := make([]memberView, len(members))
 	for i, m := range members {
@@ -163,10 +162,10 @@ func (v memberView) address() string {
 	return net.JoinHostPort(safeText(v.Addr), strconv.Itoa(int(v.Port)))
 }
 
-// isGone reports whether a member has left for good.
+// isGone reports whether a member has left or was evicted.
 func (v memberView) isGone() bool { return v.Status == "left" || v.Status == "evicted" }
 
-// isExpected reports whether a member belongs to the cluster, though it may have failed or restart just now.
+// isExpected reports whether a member still belongs to the cluster, even if it has failed or is restarting.
 func (v memberView) isExpected() bool { return !v.isGone() || v.Status == "left" && v.State == "away" }
 
 func viewOfMember(m *secgossipv1.Member) memberView {
@@ -178,7 +177,7 @@ func viewOfMember(m *secgossipv1.Member) memberView {
 	}
 }
 
-// sinceText is when the state of a member became what it is, empty if the agent does not say.
+// sinceText returns the time of a member's last state change, or "" if the agent does not report it.
 func sinceText(m *secgossipv1.Member) string {
 	if m.GetSince() == nil {
 		return ""
@@ -186,7 +185,8 @@ func sinceText(m *secgossipv1.Member) string {
 	return m.GetSince().AsTime().UTC().Format(time.RFC3339)
 }
 
-// statusText is the status of a member, and its state if that says more: "left (expected back)".
+// statusText returns the status of a member, plus its state if that adds information, as in "left (expected
+// back)".
 func statusText(v memberView) string {
 	switch v.State {
 	case "away":
@@ -213,10 +213,10 @@ func (f *memberFilter) matchesMember(m *secgossipv1.Member) bool {
 	return true
 }
 
-// statuses are all that a member may have.
+// statuses lists every possible status of a member.
 var statuses = []string{"alive", "suspect", "failed", "leaving", "left", "evicted"}
 
-// isLive reports whether a member of this status is one that is talked to.
+// isLive reports whether a member with this status still takes part in gossip.
 func isLive(status string) bool {
 	return status == "alive" || status == "suspect" || status == "leaving"
 }
@@ -251,7 +251,7 @@ func memberRows(views []memberView, detailed bool) [][]string {
 	return rows
 }
 
-// pathText says how packets get to a member, if they do.
+// pathText describes the route of packets to a member. It returns "" if there is no route.
 func pathText(path string) string {
 	switch path {
 	case "":
@@ -264,7 +264,7 @@ func pathText(path string) string {
 	return "Path: " + safeText(path)
 }
 
-// tagText is k=v,k=v in the order of the names.
+// tagText formats tags as "k=v,k=v", sorted by name.
 func tagText(tags map[string]string) string {
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(tags)) {

@@ -12,11 +12,11 @@ import (
 	"github.com/secgossip/secgossip/internal/home"
 )
 
-// updateListFile writes text to the file of `members --write` if the text differs, and then runs the shell command then.
-// If that command fails, the file gets its former content back.
+// updateListFile writes text to the file of `members --write` if the content differs, and then runs the shell
+// command of --then. If that command fails, updateListFile restores the previous content.
 //
-// A marker file exists from before the change until the command has succeeded. If this process is killed in between,
-// the next call finds the marker and runs the command.
+// A marker file exists from before the change until the command has succeeded. If this process is killed in
+// between, the next call finds the marker and runs the command.
 func (e *env) updateListFile(path, text, then string) error {
 	path, err := followOwnLinks(path)
 	if err != nil {
@@ -64,7 +64,7 @@ func (e *env) updateListFile(path, text, then string) error {
 	return errors.Join(fmt.Errorf("%s is as before, because this failed: %s: %w", path, then, failure), err)
 }
 
-// removeIfExists removes a file that another call may have removed already.
+// removeIfExists removes a file, and ignores the error if the file does not exist.
 func removeIfExists(path string) error {
 	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -75,8 +75,9 @@ func removeIfExists(path string) error {
 // maxLinks is the maximum length of a chain of symbolic links, as in Linux.
 const maxLinks = 40
 
-// followOwnLinks returns the file that path leads to, which need not exist. It refuses a link of a user other than root
-// and the caller, because that user could make the caller overwrite any file.
+// followOwnLinks resolves the symbolic links at path and returns the target, which need not exist. It refuses
+// a link that belongs to neither root nor the caller, because its owner could make the caller overwrite any
+// file.
 func followOwnLinks(path string) (string, error) {
 	for range maxLinks {
 		info, err := os.Lstat(path)
@@ -104,8 +105,8 @@ func followOwnLinks(path string) (string, error) {
 	return "", fmt.Errorf("%s: too many symbolic links", path)
 }
 
-// replaceFile replaces a file in one step, because other programs read it. The new file gets the mode, owner and group
-// of the old file. If the caller may not set the owner or the group, replaceFile prints a warning.
+// replaceFile replaces a file atomically, because other programs read it. The new file gets the mode, owner
+// and group of the old file. If the caller may not set the owner or the group, replaceFile prints a warning.
 func (e *env) replaceFile(path string, content []byte) error {
 	draft, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// memberList is a list of hosts for another program, such as a proxy.
+// memberList holds the flags with which `members` generates a host list for another program, such as a proxy.
 type memberList struct {
 	line, head    string
 	path, command string
@@ -23,8 +23,8 @@ func (l *memberList) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&l.command, "then", "", "run `COMMAND` after FILE has changed. If it fails, FILE gets its former content back")
 }
 
-// linePlaceholders are what a line can name. Tags are not among them: each host chooses its own, and the line mostly becomes part
-// of another program's settings.
+// linePlaceholders are the placeholders that --line accepts. Tags are excluded, because each host chooses its
+// own tags and could inject text into another program's settings.
 var linePlaceholders = []string{"{name}", "{addr}", "{host}", "{v6}"}
 
 var placeholderPattern = pattern.New(`\{[^{}\s]*\}`)
@@ -44,7 +44,7 @@ func (l *memberList) check() error {
 	return nil
 }
 
-// expectedMembersText returns the list of all expected members whose address is known, in the order of their lines.
+// expectedMembersText returns the header and a sorted line for each expected member that has an address.
 func (l *memberList) expectedMembersText(views []memberView) string {
 	var lines []string
 	for _, v := range views {
@@ -65,7 +65,7 @@ func (l *memberList) expectedMembersText(views []memberView) string {
 	return strings.Join(lines, "")
 }
 
-// printList prints the list, or updates its file.
+// printList prints the host list, or updates the file of --write.
 func (e *env) printList(l memberList, views []memberView) error {
 	text := l.expectedMembersText(views)
 	if l.path == "" {

@@ -21,15 +21,15 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// hostOutcome is what the handlers of one host have done for an event.
+// hostOutcome counts the handler runs of one host for an event.
 type hostOutcome struct {
 	Node     string `json:"node"`
 	Waiting  uint32 `json:"waiting"`
 	Runs     uint32 `json:"runs"`
 	Failures uint32 `json:"failures"`
-	Dropped  uint32 `json:"dropped"` // handlers that never run for it: their queues were full
-	Removed  uint32 `json:"removed"` // the same: a reload has removed them
-	Missed   uint32 `json:"missed"`  // 1: the event expired before the host received it
+	Dropped  uint32 `json:"dropped"` // handlers that will never run, because their queues were full
+	Removed  uint32 `json:"removed"` // handlers that will never run, because a reload removed them
+	Missed   uint32 `json:"missed"`  // 1 if the event expired first, or a restart interrupted its handlers
 }
 
 func newOutcomeCmd(e *env) *cobra.Command {
@@ -84,7 +84,8 @@ func parseEventID(text string) (id outcome.ID, err error) {
 	return outcome.ID(raw), nil
 }
 
-// awaitOutcome asks until no handler has still to run, if it is to wait.
+// awaitOutcome queries all hosts for the outcome of an event. If wait is true, it repeats the query until all
+// handlers have finished or the timeout has passed.
 func (s *session) awaitOutcome(ctx context.Context, id outcome.ID, wait bool) (hosts []hostOutcome, missing []string, err error) {
 	if err := s.checkMemberVersions(ctx, outcome.Since); err != nil {
 		return nil, nil, err
@@ -102,8 +103,8 @@ func (s *session) awaitOutcome(ctx context.Context, id outcome.ID, wait bool) (h
 	}
 }
 
-// outcomes returns what each host has done for each event, in the order of their names, and the
-// hosts that have not answered. All must understand the question: see checkVersions.
+// outcomes returns, for each event, the outcomes of all hosts sorted by name. It also returns the hosts that
+// did not answer. All members must support the query; see checkVersions.
 func (s *session) outcomes(ctx context.Context, ids []outcome.ID) (all [][]hostOutcome, missing []string, err error) {
 	all = make([][]hostOutcome, len(ids))
 	missing, err = s.Ask(ctx, rpcauth.QueryRequest{Name: rpcauth.OutcomeQuery, Payload: outcome.Question(ids), Timeout: min(s.timeout, outcomeTimeout)}, client.Asking{
@@ -124,11 +125,11 @@ func (s *session) outcomes(ctx context.Context, ids []outcome.ID) (all [][]hostO
 	return all, missing, err
 }
 
-// outcomeTimeout is how long hosts are waited for that do not answer: others do in milliseconds.
+// outcomeTimeout limits the wait for replies to a built-in query. Healthy hosts reply within milliseconds.
 const outcomeTimeout = 3 * time.Second
 
-// checkMemberVersions is checkVersions for the members that there are now. A client that may not list them gets the
-// answers of those that understand.
+// checkMemberVersions calls checkVersions for the current members. If the client may not list members, it
+// returns nil, and only members that support the query will reply.
 func (s *session) checkMemberVersions(ctx context.Context, minor int) error {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
@@ -142,8 +143,8 @@ func (s *session) checkMemberVersions(ctx context.Context, minor int) error {
 	return checkVersions(minor, viewsOf(answer.GetMembers()))
 }
 
-// checkVersions returns an error if a host would not pass a query of our own on, since it is older than this minor
-// version of the protocol.
+// checkVersions returns an error if a member's protocol is older than the given minor version. Such a member
+// would not forward the built-in query.
 func checkVersions(minor int, members []memberView) error {
 	if older := membersOlderThan(minor, members); len(older) > 0 {
 		return &home.Problem{Err: errors.New("some hosts have an older version, which cannot say it"), Next: "upgrade secgossip on " + strings.Join(older, ", ")}
@@ -151,7 +152,8 @@ func checkVersions(minor int, members []memberView) error {
 	return nil
 }
 
-// membersOlderThan names the members whose protocol is older than this minor version. Those that are gone do not count.
+// membersOlderThan returns the members whose protocol is older than the given minor version. It skips members
+// that have left or were evicted.
 func membersOlderThan(minor int, members []memberView) (older []string) {
 	for _, m := range members {
 		if _, theirs, _ := strings.Cut(m.Protocol, "."); !m.isGone() && !isAtLeast(theirs, minor) {
@@ -174,7 +176,7 @@ func outcomeRows(hosts []hostOutcome) [][]string {
 	return rows
 }
 
-// outcomeError is what the exit code comes from.
+// outcomeError returns the error for the exit code of `handlers outcome`.
 func outcomeError(id string, hosts []hostOutcome, missing []string) error {
 	where := func(holds func(hostOutcome) bool) []string {
 		return nodesWhere(hosts, func(h hostOutcome) (string, bool) { return h.Node, holds(h) })
@@ -197,10 +199,11 @@ func outcomeError(id string, hosts []hostOutcome, missing []string) error {
 	return silentNodesError(missing, "their handlers may still run: ask again, or look at these hosts")
 }
 
-// hostProblems are what went wrong with an event, by hosts.
+// hostProblems collects the problems of an event, each with its hosts and a hint.
 type hostProblems struct{ texts, next []string }
 
-// add adds a problem of these hosts, if there are any, and reports whether there are. text has %s for their names.
+// add records a problem unless nodes is empty, and reports whether it did. The %s in text receives the node
+// names.
 func (p *hostProblems) add(text string, nodes []string, next string) bool {
 	if len(nodes) > 0 {
 		p.texts, p.next = append(p.texts, fmt.Sprintf(text, strings.Join(nodes, ", "))), append(p.next, next)
@@ -208,7 +211,7 @@ func (p *hostProblems) add(text string, nodes []string, next string) bool {
 	return len(nodes) > 0
 }
 
-// asError returns all of them as one error, which is kind unless that is nil.
+// asError combines all problems into one error, which wraps kind unless kind is nil.
 func (p *hostProblems) asError(kind error) error {
 	err := errors.New(strings.Join(p.texts, "; "))
 	if kind != nil {
@@ -217,7 +220,7 @@ func (p *hostProblems) asError(kind error) error {
 	return &home.Problem{Err: err, Next: strings.Join(p.next, "\n")}
 }
 
-// nodesWhere returns the names of the hosts for which something holds.
+// nodesWhere returns the names of the hosts for which holds returns true.
 func nodesWhere[H any](hosts []H, holds func(H) (node string, ok bool)) (nodes []string) {
 	for _, host := range hosts {
 		if node, ok := holds(host); ok {

@@ -11,14 +11,13 @@ import (
 	"unicode"
 )
 
-// output is stdout. It notes the first failure to write: a result that nobody got is a
-// command that failed.
+// output wraps stdout and records the first write error, so that a command fails if its result is lost.
 type output struct {
 	io.Writer
 	err error
 }
 
-// fileOf returns the file that the output of a command goes to, if it is one.
+// fileOf returns the file that w writes to, if there is such a file.
 func fileOf(w io.Writer) (*os.File, bool) {
 	if counted, is := w.(*output); is {
 		w = counted.Writer
@@ -35,7 +34,7 @@ func (o *output) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// printResult writes a result: as JSON when asked for, else as text.
+// printResult prints v as JSON if --json is set, and otherwise calls text.
 func (e *env) printResult(v any, text func(w io.Writer)) error {
 	if !e.json {
 		text(e.stdout)
@@ -46,7 +45,7 @@ func (e *env) printResult(v any, text func(w io.Writer)) error {
 	return encoder.Encode(v)
 }
 
-// writeTable writes rows in columns.
+// writeTable writes rows in aligned columns.
 func writeTable(w io.Writer, rows [][]string) {
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
 	for _, row := range rows {
@@ -55,8 +54,8 @@ func writeTable(w io.Writer, rows [][]string) {
 	t.Flush()
 }
 
-// safeText makes text that came from the network fit for a terminal: with anything
-// unprintable in it, it is shown quoted and escaped.
+// safeText makes untrusted text safe to print on a terminal. If s contains an unprintable character, the
+// result is quoted and escaped.
 func safeText(s string) string {
 	for _, r := range s {
 		if !isSafe(r) {
@@ -68,10 +67,10 @@ func safeText(s string) string {
 
 func isSafe(r rune) bool { return unicode.IsPrint(r) && r != unicode.ReplacementChar }
 
-// formatDate is a time as people read it.
+// formatDate formats a time in UTC, to the minute.
 func formatDate(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
-// safeLines is safe for each line of a text of several.
+// safeLines applies safeText to each line of s, and indents all lines after the first.
 func safeLines(s string) string {
 	lines := strings.Split(s, "\n")
 	for i, line := range lines {

@@ -11,9 +11,9 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// useHostSocket has a session ask the agent of this host through its socket, where the client of the home may do less
-// than the host itself. Only a user who may open the socket gains by that, and the audit log names this user. All
-// other calls stay the client's.
+// useHostSocket sends the calls of hostCalls through the local agent's socket, unless the client is an admin.
+// This helps only a user who may open the socket, and the audit log records that user. All other calls still
+// use the client.
 func (s *session) useHostSocket(socket string) {
 	if !s.isLocalAgent || s.isGranted(rpcauth.Admin) || client.CheckSocket(socket) != nil {
 		return
@@ -30,7 +30,7 @@ func (s *session) isUnknownProcedure(err error) bool {
 	return code == connect.CodeUnimplemented || usesSocket && code == connect.CodePermissionDenied
 }
 
-// Close ends all connections.
+// Close closes all connections of the session.
 func (s *session) Close() {
 	s.Client.Close()
 	if s.host != nil {
@@ -38,7 +38,8 @@ func (s *session) Close() {
 	}
 }
 
-// hostCalls makes the calls that a host may make without a client through the socket, and the others by the client.
+// hostCalls is an RPC client that uses the host socket for the calls that need no client identity. All other
+// calls go through the embedded client.
 type hostCalls struct {
 	secgossipv1connect.AgentServiceClient
 	host secgossipv1connect.AgentServiceClient

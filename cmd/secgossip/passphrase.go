@@ -16,13 +16,13 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// maxPassphrase bounds the text that is read as one, in bytes: the longest there is, in
-// UTF-16, with blank lines.
+// maxPassphrase limits the size of a passphrase file in bytes. The limit allows the longest passphrase in
+// UTF-16, plus blank lines.
 const maxPassphrase = 4096
 
-// passphrase reads the passphrase of the root's key from a file, stdin or the
-// terminal, as text for keyring.PassphraseTextLocker. Never from a flag or the environment: both are there for others to
-// read. It stops waiting when ctx ends, and leaves the terminal as it was.
+// passphrase reads a passphrase from a file, from stdin (file is "-") or from the terminal (file is ""). The
+// result is raw text for keyring.PassphraseTextLocker. Flags and environment variables are not supported,
+// because other processes can read them. If ctx ends, passphrase stops waiting and restores the terminal.
 func (e *env) passphrase(ctx context.Context, file, prompt string) ([]byte, error) {
 	switch file {
 	case "-":
@@ -38,7 +38,7 @@ func (e *env) passphrase(ctx context.Context, file, prompt string) ([]byte, erro
 	return waitFor(ctx, func() ([]byte, error) { return readPassphrase(f) }) // f may be a pipe
 }
 
-// openSecret opens a file that a flag names, and that nobody else may read.
+// openSecret opens the secret file that a flag names. It refuses a file that other users can read.
 func openSecret(flag, file string) (f *os.File, err error) {
 	if pipe := openPipe(file); pipe != nil {
 		return pipe, nil
@@ -52,8 +52,8 @@ func openSecret(flag, file string) (f *os.File, err error) {
 	return f, nil
 }
 
-// openPipe opens a pipe that this process was started with, as shells name it for <(COMMAND).
-// It has no name that others could open it by. The result is nil for everything else.
+// openPipe opens an inherited pipe, such as the shell creates for <(COMMAND), and returns nil for any other
+// file. Such a pipe needs no permission check, because other users cannot open it by name.
 func openPipe(file string) *os.File {
 	if folder := filepath.Dir(file); folder != "/dev/fd" && folder != "/proc/self/fd" {
 		return nil
@@ -69,7 +69,7 @@ func openPipe(file string) *os.File {
 	return f
 }
 
-// newPassphrase is passphrase for a new key: at the terminal it is typed twice.
+// newPassphrase reads a new passphrase. On a terminal, it asks twice and compares the answers.
 func (e *env) newPassphrase(ctx context.Context, file, prompt string) ([]byte, error) {
 	first, err := e.passphrase(ctx, file, prompt)
 	if err != nil || file != "" {
@@ -104,14 +104,14 @@ func (e *env) askPassphrase(ctx context.Context, prompt string) ([]byte, error) 
 	passphrase, err := waitFor(ctx, func() ([]byte, error) { return term.ReadPassword(fd) })
 	fmt.Fprintln(e.stderr)
 	if errors.Is(err, home.ErrInterrupted) {
-		// Otherwise the shell would go on without showing what is typed.
+		// Otherwise the terminal's echo would stay off after the command exits.
 		err = errors.Join(err, term.Restore(fd, before))
 	}
 	return passphrase, err
 }
 
-// waitFor waits for a read to end, or for ctx. In the second case the read goes
-// on; it ends with the process, which is about to.
+// waitFor calls read and waits until it returns or ctx ends. If ctx ends first, the read continues until the
+// process exits.
 func waitFor[T any](ctx context.Context, read func() (T, error)) (T, error) {
 	type result struct {
 		content T
@@ -131,19 +131,20 @@ func waitFor[T any](ctx context.Context, read func() (T, error)) (T, error) {
 	}
 }
 
-// contextReader is a reader that fails when its context ends, even if a read from a pipe or terminal is blocked.
+// contextReader is a reader that fails when its context ends, even if a read from a pipe or terminal is
+// blocked.
 type contextReader struct {
 	ctx context.Context
 	io.Reader
 }
 
 func (r contextReader) Read(p []byte) (int, error) {
-	buffer := make([]byte, len(p)) // a blocked read keeps it
+	buffer := make([]byte, len(p)) // a blocked read may write to the buffer after Read returns
 	n, err := waitFor(r.ctx, func() (int, error) { return r.Reader.Read(buffer) })
 	return copy(p, buffer[:n]), err
 }
 
-// readPassphrase reads all of r into one piece of memory, which the caller wipes.
+// readPassphrase reads all of r into a single buffer, which the caller must wipe.
 func readPassphrase(r io.Reader) ([]byte, error) {
 	text := make([]byte, maxPassphrase+1)
 	n, err := io.ReadFull(r, text)

@@ -12,11 +12,11 @@ import (
 	"github.com/secgossip/secgossip/internal/scalar"
 )
 
-// takesPayload gives cmd the arguments NAME [PAYLOAD]. A payload may look like a flag, because scripts pass on arbitrary
-// text. Flags stand before NAME or after PAYLOAD. Between the two, the command accepts global flags and unambiguous flags.
-// It refuses an ambiguous argument, so that no event gets a wrong payload.
+// takesPayload gives cmd the arguments NAME [PAYLOAD]. A payload may look like a flag, because scripts pass
+// arbitrary text. Flags go before NAME or after PAYLOAD. Between the two, the command accepts only global
+// flags and unambiguous flags. It refuses an ambiguous argument, so that no event gets a wrong payload.
 func takesPayload(cmd *cobra.Command, run func(cmd *cobra.Command, name string, payload []string) error) *cobra.Command {
-	cmd.Flags().SetInterspersed(false) // args begin at NAME, with all that follows it
+	cmd.Flags().SetInterspersed(false) // args contains NAME and everything after it
 	cmd.Args = usageArgs(cobra.MinimumNArgs(1))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if flag := flagMissingEquals(cmd, args[0]); flag != nil {
@@ -32,7 +32,7 @@ func takesPayload(cmd *cobra.Command, run func(cmd *cobra.Command, name string, 
 		if len(payload) > 1 {
 			return fmt.Errorf("%w: %d arguments after %.64q, want one payload at most", errUsage, len(payload), args[0])
 		}
-		// The checks of the root command have not seen the flags after NAME.
+		// Repeat the checks of the root command, because they ran before the flags after NAME were parsed.
 		if check := cmd.Root().PersistentPreRunE; check != nil {
 			if err := check(cmd, args); err != nil {
 				return err
@@ -43,15 +43,15 @@ func takesPayload(cmd *cobra.Command, run func(cmd *cobra.Command, name string, 
 	return cmd
 }
 
-// flagMissingEquals is the flag before NAME whose value NAME seems to be: of a flag that needs
-// no value, one is only taken behind =.
+// flagMissingEquals returns the flag for which name was probably meant as a value, as in `--wait 5s`, or nil.
+// A flag with an optional value accepts the value only after "=".
 func flagMissingEquals(cmd *cobra.Command, name string) (apart *pflag.Flag) {
 	cmd.Flags().Visit(func(flag *pflag.Flag) {
 		if flag.NoOptDefVal == "" || flag.Value.String() != flag.NoOptDefVal {
 			return
 		}
 		_, notTime := scalar.ParseDuration(name)
-		own := cmd.InheritedFlags().Lookup(flag.Name) == nil // the others stand before any name, as --json
+		own := cmd.InheritedFlags().Lookup(flag.Name) == nil // a global flag such as --json may precede a name such as "on"
 		isYes := name == "true" || name == "false" || own && slices.Contains([]string{"yes", "no", "on", "off"}, name)
 		if isBool := flag.Value.Type() == "bool"; isBool && isYes || !isBool && notTime == nil {
 			apart = flag
@@ -60,7 +60,7 @@ func flagMissingEquals(cmd *cobra.Command, name string) (apart *pflag.Flag) {
 	return apart
 }
 
-// payloadArgs sets the flags among the arguments after NAME, and returns the others.
+// payloadArgs parses the flags among the arguments after NAME, and returns the remaining arguments.
 func payloadArgs(cmd *cobra.Command, name string, args []string) ([]string, error) {
 	if len(args) == 0 {
 		return nil, nil
@@ -99,7 +99,7 @@ func payloadArgs(cmd *cobra.Command, name string, args []string) ([]string, erro
 
 func looksLikeFlag(arg string) bool { return len(arg) > 1 && arg[0] == '-' && arg != "--" }
 
-// flagOf is the flag of cmd that arg would set; nil if there is none.
+// flagOf returns the flag of cmd that arg would set, or nil.
 func flagOf(cmd *cobra.Command, arg string) *pflag.Flag {
 	name, long := strings.CutPrefix(arg, "--")
 	name, _, _ = strings.Cut(name, "=")
@@ -112,7 +112,7 @@ func flagOf(cmd *cobra.Command, arg string) *pflag.Flag {
 	return nil
 }
 
-// takesNext reports whether the value of a flag is the argument after it.
+// takesNext reports whether the flag in arg takes the next argument as its value.
 func takesNext(flag *pflag.Flag, arg string) bool {
 	return flag.NoOptDefVal == "" && !strings.Contains(arg, "=")
 }

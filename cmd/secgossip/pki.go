@@ -113,7 +113,7 @@ there.`,
 	return cmd
 }
 
-// joinFlag reminds of --join when the new home's settings name nobody to join.
+// joinFlag returns a --join flag for the suggested command if the new home has no addresses to join.
 func joinFlag(seeds []string) string {
 	if len(seeds) == 0 {
 		return " --join ADDRESS-OF-THIS-HOST"
@@ -194,7 +194,7 @@ token:mint (to invite clients), admin.`,
 	return cmd
 }
 
-// warnOfUnlisted warns that a client that was issued is on no list.
+// warnOfUnlisted warns that a new client could not be recorded for `pki list`.
 func (e *env) warnOfUnlisted(err error) {
 	e.warn(fmt.Sprintf("`secgossip pki list` will not show this client: %v", err))
 }
@@ -206,7 +206,8 @@ func needOut(out string) error {
 	return nil
 }
 
-// checkLife refuses lives nothing can have. Too long a one is cut to the issuer's.
+// checkLife returns a usage error if a certificate lifetime is too short. There is no upper limit, because a
+// certificate ends with its issuer at the latest.
 func checkLife(life time.Duration) error {
 	if life < pki.MinLife {
 		return fmt.Errorf("%w: --life %s: the shortest is %s", errUsage, life, pki.MinLife)
@@ -214,7 +215,7 @@ func checkLife(life time.Duration) error {
 	return nil
 }
 
-// rootPassphrase asks for the root's passphrase when it is needed.
+// rootPassphrase returns a function that reads the passphrase of the root key on demand.
 func (e *env) rootPassphrase(ctx context.Context, file string) home.Passphrase {
 	return func() ([]byte, error) { return e.passphrase(ctx, file, "Passphrase of the root's key: ") }
 }

@@ -52,8 +52,8 @@ token; - is stdin. It verifies nothing, needs no agent, and never shows a key.`,
 	}
 }
 
-// warnOfRenewed says which file an agent uses in the place of this one of its home: it keeps
-// what was renewed in its state directory.
+// warnOfRenewed warns if the agent uses a renewed version of the inspected file. The agent stores renewed
+// files in its state directory.
 func (e *env) warnOfRenewed(path string, content []byte) {
 	path, err := filepath.Abs(path)
 	name := filepath.Base(path)
@@ -72,10 +72,10 @@ func (e *env) warnOfRenewed(path string, content []byte) {
 	e.warn("this was renewed: the agent uses " + safeText(filepath.Join(string(dir), "node", name)))
 }
 
-// maxInspectSize is more than any file that it can be about has, in bytes.
+// maxInspectSize limits the input of `pki inspect` in bytes. Every valid file is smaller.
 const maxInspectSize = 64 << 10
 
-// readInspectInput reads the file, or stdin.
+// readInspectInput reads the named file, or stdin if name is "-".
 func (e *env) readInspectInput(name string) ([]byte, error) {
 	from := e.stdin
 	if name != "-" {
@@ -105,16 +105,17 @@ var (
 	errUnknownFormat = fmt.Errorf("%w: it is neither a certificate nor a credential nor a token", errUsage)
 )
 
-// inspect says what content is about.
+// inspect parses a credential, a token or certificates, and returns their identities. It does not verify
+// them.
 func inspect(content []byte, now time.Time) ([]identityView, error) {
 	if c, err := pki.InspectCredential(content); err == nil {
 		v := identityView{Kind: c.Kind.String(), Name: string(c.Name), Cluster: string(c.Cluster), Fingerprint: fingerprint(c.SigningKey)}
 		for _, role := range c.Roles {
-			v.Role = string(role) // there is one
+			v.Role = string(role) // a node has at most one role
 		}
 		return []identityView{v.withTerm(c.Term(), c.NotAfter, now)}, nil
 	}
-	text, _ := textfile.Decode(content) // what is no text is no token
+	text, _ := textfile.Decode(content) // binary content is not a token, so ignore the error
 	if raw, err := rpcauth.ParseTokenText(string(bytes.Join(bytes.Fields(text), nil))); err == nil {
 		token, err := rpcauth.InspectToken(raw)
 		if err != nil {
@@ -147,13 +148,13 @@ func inspect(content []byte, now time.Time) ([]identityView, error) {
 	return views, nil
 }
 
-// withTerm adds how long the identity lives.
+// withTerm returns v with its validity period filled in.
 func (v identityView) withTerm(term pki.Term, until, now time.Time) identityView {
 	v.Signed, v.Until, v.Left, v.Overdue = term.Signed, until, int64(until.Sub(now).Seconds()), term.Overdue(until, now)
 	return v
 }
 
-// lines are what is known of an identity, one a line.
+// lines returns a table row for each property of the identity that is set.
 func (v identityView) lines() (rows [][]string) {
 	for _, row := range [][]string{
 		{"kind", v.Kind}, {"name", v.Name}, {"cluster", v.Cluster}, {"rights", v.rights()}, {"token", v.Token},
@@ -167,7 +168,7 @@ func (v identityView) lines() (rows [][]string) {
 	return rows
 }
 
-// fingerprint is a key as operators compare it: its SHA-256 in hexadecimal digits.
+// fingerprint returns the SHA-256 hash of key in hexadecimal.
 func fingerprint(key ed25519.PublicKey) string {
 	sum := sha256.Sum256(key)
 	return hex.EncodeToString(sum[:])

@@ -17,7 +17,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// identityView is somebody's identity as --json shows it.
+// identityView is one identity in the JSON output of `pki list` and `pki inspect`.
 type identityView struct {
 	Kind        string          `json:"kind"` // root, issuer, node or client
 	Name        string          `json:"name"`
@@ -27,8 +27,8 @@ type identityView struct {
 	Token       string          `json:"token_id,omitempty"`
 	Signed      time.Time       `json:"signed"`
 	Until       time.Time       `json:"until"`
-	Left        int64           `json:"left_s"`  // seconds of its life
-	Overdue     bool            `json:"overdue"` // it should have been renewed
+	Left        int64           `json:"left_s"`  // remaining lifetime in seconds
+	Overdue     bool            `json:"overdue"` // the renewal is overdue
 	Status      string          `json:"status,omitempty"`
 	Fingerprint string          `json:"principal_key"`
 }
@@ -72,11 +72,11 @@ with their grants. Each keeper lists the clients that it has issued itself.`,
 	}
 }
 
-// identitiesOf puts together what an agent knows and what was issued here.
+// identitiesOf combines the CAs and members that the agent knows with the tokens that this host has issued.
 func identitiesOf(members *secgossipv1.ListMembersResponse, tokens []*rpcauth.Token, revoked []*secgossipv1.Revocation, now time.Time) []identityView {
 	views := []identityView{}
 	add := func(v identityView, c *secgossipv1.Certificate) {
-		if c != nil { // an older agent does not say
+		if c != nil { // nil if the agent is too old to report certificates
 			v.Signed, v.Until, v.Overdue = c.GetSigned().AsTime(), c.GetUntil().AsTime(), c.GetOverdue()
 			v.Left = int64(v.Until.Sub(now).Seconds())
 		}
@@ -90,7 +90,7 @@ func identitiesOf(members *secgossipv1.ListMembersResponse, tokens []*rpcauth.To
 	}
 	for _, m := range members.GetMembers() {
 		if i := slices.IndexFunc(views, func(v identityView) bool { return v.Kind == "issuer" && v.Name == m.GetName() }); i >= 0 && m.GetStatus() == "evicted" {
-			views[i].Status = "evicted" // what it signs is refused
+			views[i].Status = "evicted" // members refuse certificates from this issuer
 		}
 		v := identityView{Kind: "node", Name: m.GetName(), Status: m.GetStatus(), Fingerprint: m.GetPrincipalKey()}
 		if m.GetKeeper() {
@@ -108,7 +108,7 @@ func identitiesOf(members *secgossipv1.ListMembersResponse, tokens []*rpcauth.To
 	return views
 }
 
-// markEnded shows the issuers and clients as evicted that a trust list has ended.
+// markEnded sets the status "evicted" for the issuers and clients whose keys a trust list has revoked.
 func markEnded(views []identityView, ended []ed25519.PublicKey) {
 	for i, v := range views {
 		if slices.ContainsFunc(ended, func(key ed25519.PublicKey) bool { return fingerprint(key) == v.Fingerprint }) {
@@ -117,7 +117,7 @@ func markEnded(views []identityView, ended []ed25519.PublicKey) {
 	}
 }
 
-// tokenView is a client by its token.
+// tokenView returns the client identity that a token describes.
 func tokenView(t *rpcauth.Token, now time.Time) identityView {
 	signed := t.NotBefore.Add(pki.Backdate)
 	overdue := !t.IsFinal() && pki.Term{Signed: signed, Life: t.NotAfter.Sub(signed)}.Overdue(t.NotAfter, now)
@@ -128,7 +128,8 @@ func tokenView(t *rpcauth.Token, now time.Time) identityView {
 	}
 }
 
-// isRevoked reports whether a keeper has revoked a client with this token.
+// isRevoked reports whether a revocation matches the token's client name, ID or key, and covers the time of
+// its signing.
 func isRevoked(t *rpcauth.Token, key string, all []*secgossipv1.Revocation) bool {
 	for _, r := range all {
 		named := r.GetClient() && (r.GetName() == string(t.Subject) || r.GetName() == string(rpcauth.TokenName(t.IDText()))) || r.GetPrincipalKey() == key
@@ -153,7 +154,7 @@ func identityRows(views []identityView) [][]string {
 	return rows
 }
 
-// rights are the role of a node, and the grants of a client.
+// rights returns the role of a node or the grants of a client.
 func (v identityView) rights() string {
 	if v.Role != "" {
 		return v.Role
@@ -165,7 +166,8 @@ func (v identityView) rights() string {
 	return strings.Join(all, ",")
 }
 
-// remainingText is what is left of a life, as people count it.
+// remainingText formats the remaining lifetime in days, hours or minutes. It appends "(!)" if the renewal is
+// overdue.
 func remainingText(v identityView) string {
 	left := time.Duration(v.Left) * time.Second
 	text := "ended"

@@ -67,14 +67,14 @@ that need it take the file: see --root-file.`,
 	return cmd
 }
 
-// rootFileFlag adds the flag for withRoot.
+// rootFileFlag adds the flag --root-file, whose value is the file argument of withRoot.
 func rootFileFlag(cmd *cobra.Command, file *string) {
 	cmd.Flags().StringVar(file, "root-file", "", "take the root from `FILE`, a backup that has it (default: it is in the home)")
 }
 
-// withRoot runs f while the root of a backup is in the home. Without a file, or if the home has the root, it only
-// runs f. The passphrase is read once. The caller has called untilSignal, so that no signal ends the process before the
-// root is removed.
+// withRoot copies the root key from the backup file into the home, runs f, and removes the key again. If file
+// is empty or the home already has the root key, withRoot only runs f. It reads the passphrase once. The
+// caller must use untilSignal, so that no signal ends the process before the key is removed.
 func (e *env) withRoot(ctx context.Context, at home.Home, file string, ask home.Passphrase, f func(home.Passphrase) error) error {
 	if file == "" {
 		return f(ask)

@@ -21,16 +21,16 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// rootRotation is one call of `pki rotate`.
+// rootRotation holds the flags and the state of one `pki rotate` command.
 type rootRotation struct {
 	e                                *env
 	rootFile                         string
 	passphraseFile, newFile          string
-	root                             home.Passphrase // of the old root
+	root                             home.Passphrase // passphrase of the old root key
 	isStatusOnly, isDryRun, isRepeat bool
 	skippedNodes                     []string
-	knownNodes                       []string // nodes that the agent of this home knows, and may not have met since its start
-	stageText                        string   // what there is if it is interrupted now
+	knownNodes                       []string // nodes in the agent's state files, even if not seen since its start
+	stageText                        string   // progress to report if the command is interrupted
 }
 
 func newRotateRootCmd(e *env) *cobra.Command {
@@ -91,17 +91,17 @@ not have it.`,
 	return cmd
 }
 
-// rootMember is how far a member is, as --json shows it.
+// rootMember is the progress of one member in the JSON output of `pki rotate`.
 type rootMember struct {
 	Node    string `json:"node"`
 	Status  string `json:"status"`
 	State   string `json:"state"`
 	Problem string `json:"problem,omitempty"`
 
-	report *succession.State // nil: it has not answered
+	report *succession.State // the member's reply; nil if it has not answered
 }
 
-// What a member is, in the order in which it comes to be so.
+// The states of a member during a rotation of the root key, in chronological order.
 const (
 	rootNotReached = "not reached"
 	rootBehind     = "trusts the old root"
@@ -110,10 +110,10 @@ const (
 	rootReplaced   = "done"
 )
 
-// rootView is how far a rotation is, as --json shows it.
+// rootView is the JSON output of `pki rotate`.
 type rootView struct {
 	Phase   string       `json:"phase"` // none, replacing or replaced
-	Root    string       `json:"root"`  // id of the newest root's key
+	Root    string       `json:"root"`  // ID of the newest root key
 	Until   time.Time    `json:"until"`
 	Members []rootMember `json:"members"`
 	Missing []string     `json:"missing"`
@@ -172,7 +172,8 @@ func (r *rootRotation) run(ctx context.Context, s *session) error {
 				"both roots are trusted: type the same again when these hosts are back, or add --without NAME; they then follow later"))
 		}
 	}
-	// Hosts accept no list of a replaced root key, so new hosts would get no list.
+	// Sign the trust list again with the new root key. Hosts reject a list from a replaced root key, so new
+	// hosts would otherwise get no list.
 	list, err := next.RepeatTrustList()
 	if list != nil {
 		_, err = s.TakeTrustList(ctx, &secgossipv1.TakeTrustListRequest{List: list})
@@ -180,7 +181,8 @@ func (r *rootRotation) run(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	// An interruption counts before the agent hears that the old root has ended, or after the home has it too.
+	// An interruption takes effect either before the agent retires the old root key, or after the home has
+	// retired it too.
 	err = next.Finish(func(all [][]byte) error {
 		_, err := s.ReplaceRoot(ctx, &secgossipv1.ReplaceRootRequest{Certificates: all})
 		return err
@@ -197,8 +199,9 @@ func (r *rootRotation) run(ctx context.Context, s *session) error {
 	return errors.Join(r.printRotation(trust, members, missing), silentNodesError(missing, "no action needed: hosts that come back hear of it from the first member they meet"))
 }
 
-// awaitStates hands the agent what the roots have signed, until all members that count are in one of these states. It
-// returns who is not at the deadline.
+// awaitStates sends the agent the certificates of the rotation, and waits until every required member is in
+// one of the states. It returns all members, and the names of the members that are still missing at the
+// deadline.
 func (r *rootRotation) awaitStates(ctx context.Context, s *session, next *home.Succession, progress *progress, deadline time.Time, states ...string) ([]rootMember, []string, error) {
 	told := 0
 	for {
@@ -239,8 +242,8 @@ func (r *rootRotation) awaitStates(ctx context.Context, s *session, next *home.S
 	}
 }
 
-// countedMembers returns all members that count, with what each has signed about itself. It refuses if one would not
-// understand.
+// countedMembers returns the members that a rotation waits for, each with its signed progress report. It
+// returns an error if a member is too old for a rotation.
 func (r *rootRotation) countedMembers(ctx context.Context, s *session) (members []rootMember, err error) {
 	calling, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
@@ -289,7 +292,7 @@ func (r *rootRotation) countedMembers(ctx context.Context, s *session) (members 
 	return members, err
 }
 
-// checkWithout refuses names that nobody has: a wrong letter would leave the right host behind.
+// checkWithout returns a usage error if --without names no member, because a typo would skip the wrong host.
 func (r *rootRotation) checkWithout(members []rootMember) error {
 	for _, name := range r.skippedNodes {
 		if !slices.ContainsFunc(members, func(m rootMember) bool { return m.Node == name }) {

@@ -10,14 +10,14 @@ import (
 	"golang.org/x/term"
 )
 
-// progress shows how far each node is: on a terminal in a line of its own that
-// changes, elsewhere in a line for each change. Texts are safe already.
+// progress displays the state of each node. On a terminal, it redraws one line per node. Otherwise it prints
+// a line for each change. Callers must escape all strings.
 type progress struct {
 	out        io.Writer
 	isTerminal bool
 	startTime  time.Time
-	nodes      []nodeProgress // in the order in which they were first heard of
-	drawnLines int            // lines on the terminal
+	nodes      []nodeProgress // in the order of their first update
+	drawnLines int            // number of lines currently on the terminal
 }
 
 type nodeProgress struct {
@@ -30,7 +30,7 @@ func newProgress(out io.Writer, begun time.Time) *progress {
 	return &progress{out: out, isTerminal: ok && term.IsTerminal(int(file.Fd())), startTime: begun}
 }
 
-// showState shows that a node has come to a state.
+// showState records and displays the new state of a node.
 func (p *progress) showState(node, state, detail string, now time.Time) {
 	p.set(nodeProgress{node, state, now.Sub(p.startTime)})
 	if !p.isTerminal {
@@ -38,7 +38,7 @@ func (p *progress) showState(node, state, detail string, now time.Time) {
 		return
 	}
 	if p.drawnLines > 0 {
-		fmt.Fprintf(p.out, "\x1b[%dA", p.drawnLines) // up to the first of our lines
+		fmt.Fprintf(p.out, "\x1b[%dA", p.drawnLines) // move the cursor up to the first drawn line
 	}
 	for _, n := range p.nodes {
 		fmt.Fprintf(p.out, "\r\x1b[K%s: %s\n", n.name, n.state)
@@ -46,7 +46,7 @@ func (p *progress) showState(node, state, detail string, now time.Time) {
 	p.drawnLines = len(p.nodes)
 }
 
-// updateNode is note for a node that may be where it was.
+// updateNode calls showState if the node's state has changed.
 func (p *progress) updateNode(node, state, detail string) {
 	for _, n := range p.nodes {
 		if n.name == node && n.state == state {
@@ -56,7 +56,7 @@ func (p *progress) updateNode(node, state, detail string) {
 	p.showState(node, state, detail, time.Now())
 }
 
-// showMissing notes that a node did not get as far as the others.
+// showMissing records a node as "not reached", unless the node already has a state.
 func (p *progress) showMissing(node string) {
 	for _, n := range p.nodes {
 		if n.name == node {
@@ -76,7 +76,7 @@ func (p *progress) set(now nodeProgress) {
 	p.nodes = append(p.nodes, now)
 }
 
-// rows is the table at the end: how far each node is, and after how many seconds.
+// rows returns the final table, with the state of each node and the seconds it took to reach that state.
 func (p *progress) rows() [][]string {
 	rows := [][]string{{"NODE", "STATE", "SECONDS"}}
 	for _, n := range p.nodes {

@@ -19,25 +19,25 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// queryView is what query --json shows.
+// queryView is the JSON output of `query`.
 type queryView struct {
 	QueryID   string            `json:"query_id"`
 	Acks      []string          `json:"acks"`
 	Responses map[string]string `json:"responses"`
-	Binary    map[string][]byte `json:"responses_base64,omitempty"` // those that are no UTF-8
+	Binary    map[string][]byte `json:"responses_base64,omitempty"` // responses that are not valid UTF-8
 	Missing   []string          `json:"missing"`
 
 	Unanswered []unansweredView `json:"unanswered"`
 }
 
-// unansweredView is a host that has the query and did not answer it.
+// unansweredView describes a host that received the query but did not answer it.
 type unansweredView struct {
 	Node   string `json:"node"`
-	Reason string `json:"reason"`           // one of those below
-	Detail string `json:"detail,omitempty"` // how a handler failed
+	Reason string `json:"reason"`           // running, busy, failed or silent
+	Detail string `json:"detail,omitempty"` // error of the failed handler
 }
 
-// unansweredReasons are the words for why a host did not answer: in JSON, and for people.
+// unansweredReasons maps the last reply of a host that did not answer to a JSON value and a description.
 var unansweredReasons = map[reply.Kind][2]string{
 	client.Running: {"running", "its handler was still running"},
 	client.Busy:    {"busy", "its handler had events to run for first"},
@@ -95,7 +95,7 @@ events to run for first. The output says which.`,
 	return cmd
 }
 
-// showQuery asks and shows what comes, as it comes.
+// showQuery sends a query and prints the replies as they arrive.
 func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bool) error {
 	view := queryView{Acks: []string{}, Responses: map[string]string{}, Missing: []string{}, Unanswered: []unansweredView{}}
 	say := func(format string, args ...any) {
@@ -148,7 +148,8 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 	return queryError(missing, view.Unanswered)
 }
 
-// queryError names the hosts that were not reached, and those that did not answer. It is nil if there are none.
+// queryError returns an error that names the hosts that were not reached or did not answer. It returns nil if
+// there are no such hosts.
 func queryError(missing []string, unanswered []unansweredView) error {
 	if len(unanswered) == 0 {
 		return silentNodesError(missing, "`secgossip members` shows how they are; a longer --timeout, or --relay-factor, may reach them")
@@ -166,7 +167,7 @@ func queryError(missing []string, unanswered []unansweredView) error {
 
 // askWithWarnings sends a query, and warns of ignored replies and of filters that match no member.
 func (e *env) askWithWarnings(ctx context.Context, req *rpcauth.QueryRequest, to client.Asking) (missing []string, err error) {
-	if err := req.Check(); err != nil { // before anything else is wrong
+	if err := req.Check(); err != nil { // report a usage error before any connection error
 		return nil, fmt.Errorf("%w: %w", errUsage, err)
 	}
 	s, err := e.connect()
@@ -187,7 +188,7 @@ func (e *env) askWithWarnings(ctx context.Context, req *rpcauth.QueryRequest, to
 	return missing, s.streamEnd(err)
 }
 
-// warn tells the operator of what goes on.
+// warn prints a warning on stderr.
 func (e *env) warn(text string) { fmt.Fprintln(e.stderr, "secgossip: "+e.localizeHint(text)) }
 
 func newRespondCmd(e *env) *cobra.Command {

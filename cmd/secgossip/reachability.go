@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// reachabilityView is what reachability --json shows.
+// reachabilityView is the JSON output of `reachability`.
 type reachabilityView struct {
 	Members uint32   `json:"members"`
 	Alive   uint32   `json:"alive"`

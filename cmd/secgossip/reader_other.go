@@ -4,7 +4,8 @@ package main
 
 import "context"
 
-// whileRead is ctx: here a command ends when it prints what nobody reads.
+// untilStdoutClosed does not watch stdout on this platform. A command notices a closed stdout at its next
+// write.
 func (e *env) untilStdoutClosed(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithCancel(ctx)
 }

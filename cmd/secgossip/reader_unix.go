@@ -11,9 +11,9 @@ import (
 	"github.com/secgossip/secgossip/internal/systemd"
 )
 
-// untilStdoutClosed returns a context that ends when the reader closes the pipe or socket at stdout. Without it,
-// `secgossip stream | head -1` would run until the next event. So would a command that ssh started without a terminal,
-// because sshd sends no signal. The journal is exempt, because it may restart.
+// untilStdoutClosed returns a context that ends when the reader closes the pipe or socket at stdout. Without
+// it, `secgossip stream | head -1` would run until the next event. So would a command that ssh started
+// without a terminal, because sshd sends no signal. The journal is exempt, because it may restart.
 func (e *env) untilStdoutClosed(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	out, ok := fileOf(e.stdout)
@@ -26,13 +26,13 @@ func (e *env) untilStdoutClosed(ctx context.Context) (context.Context, context.C
 	}
 	woken, wake, err := os.Pipe()
 	if err != nil {
-		return ctx, cancel // the command then ends when it prints the next thing
+		return ctx, cancel // the command then notices a closed stdout at its next write
 	}
 	context.AfterFunc(ctx, func() { wake.Close() })
 	go func() {
 		defer woken.Close()
 		defer cancel()
-		waitFor := []unix.PollFd{{Fd: int32(out.Fd())}, {Fd: int32(woken.Fd())}} // that either is hung up
+		waitFor := []unix.PollFd{{Fd: int32(out.Fd())}, {Fd: int32(woken.Fd())}} // without events, poll reports only hangups and errors
 		for {
 			if _, err := unix.Poll(waitFor, -1); err != unix.EINTR {
 				return

@@ -9,22 +9,23 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// The last field of each record of the API that its view knows. Views have the names and the order of the releases.
+// These constants are the highest field number of each API message that its view type covers. The view types
+// keep the released JSON names and order.
 const (
 	lastHandlerField protoreflect.FieldNumber = 15
 	lastRunField     protoreflect.FieldNumber = 16
 	lastMemberField  protoreflect.FieldNumber = 17
 )
 
-// record is a record of the API as --json shows it: its view, and behind that the fields that the API has got since. So
-// a new field is declared in agent.proto alone, and is shown.
+// record is the JSON form of an API message: the fields of its view, followed by any newer fields of the
+// message. A new field therefore appears in the output as soon as agent.proto declares it.
 type record struct {
 	view      any
 	message   protoreflect.Message
 	lastField protoreflect.FieldNumber
 }
 
-// recordsOf returns records for --json.
+// recordsOf converts API messages to records for JSON output.
 func recordsOf[M proto.Message, V any](messages []M, viewOf func(M) V, last protoreflect.FieldNumber) []record {
 	records := []record{}
 	for _, m := range messages {
@@ -48,7 +49,7 @@ func (r record) MarshalJSON() ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		text = text[:len(text)-1] // without the brace at the end
+		text = text[:len(text)-1] // remove the closing brace
 		if len(text) > 1 {
 			text = append(text, ',')
 		}
@@ -57,7 +58,7 @@ func (r record) MarshalJSON() ([]byte, error) {
 	return text, nil
 }
 
-// valueOf returns the value of a field for package json.
+// valueOf converts the value of a protobuf field to a value that encoding/json can marshal.
 func valueOf(field protoreflect.FieldDescriptor, value protoreflect.Value) any {
 	switch {
 	case field.IsList():

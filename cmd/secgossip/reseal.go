@@ -10,15 +10,15 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// unlockFlags adds the flags that say what opens the node's files, for commands
-// that work in the home of a node.
+// unlockFlags adds the flags for the secret that decrypts the node's key files.
 func unlockFlags(cmd *cobra.Command, unlock *home.Unlock) {
 	f := cmd.Flags()
 	f.StringVar(&unlock.PassphraseFile, "unlock-passphrase-file", "", "`FILE` with the passphrase that opens this home's node (default as in config.yaml)")
 	f.StringVar(&unlock.IdentityFile, "unlock-identity-file", "", "`FILE` with the age identity that opens this home's node (default as in config.yaml)")
 }
 
-// unlockOf is what opens the node of a home: what flags say, else its settings.
+// unlockOf returns the source of the secret that decrypts the node's key files. Flags override the settings
+// of the home.
 func unlockOf(at home.Home, flags home.Unlock) (home.Unlock, error) {
 	if err := flags.Check(); err != nil {
 		return home.Unlock{}, fmt.Errorf("%w: %w", errUsage, err)
@@ -60,7 +60,7 @@ changes no settings, and prints those that the agent then needs.`,
 			if err != nil {
 				return err
 			}
-			_, stop := untilSignal(cmd.Context()) // a signal would leave a new machine key on the disk
+			_, stop := untilSignal(cmd.Context()) // block signals, which would leave a new machine key on the disk
 			defer stop()
 			with, err := at.Reseal(dir, from, to)
 			if err != nil {
@@ -81,7 +81,7 @@ changes no settings, and prints those that the agent then needs.`,
 	return cmd
 }
 
-// describeUnlock prints how the agent must be told to open the files from now on.
+// describeUnlock prints the settings that the agent now needs to decrypt the key files.
 func describeUnlock(w io.Writer, to home.Unlock) {
 	setting, file := "unlock-passphrase-file", to.PassphraseFile
 	if to.IdentityFile != "" {

@@ -11,7 +11,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// rttView is an estimate as --json shows it.
+// rttView is the JSON output of `rtt`.
 type rttView struct {
 	From  string  `json:"from"`
 	To    string  `json:"to"`

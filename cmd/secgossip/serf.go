@@ -26,13 +26,13 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// isSerf reports whether this program was called by the name of Serf's: by a link to it.
+// isSerf reports whether the program was started under the name "serf", usually through a symbolic link.
 func isSerf(program string) bool {
 	return strings.TrimSuffix(filepath.Base(program), ".exe") == "serf"
 }
 
-// runSerf runs one command line of Serf's and returns its exit code. limit is how long to wait for the agent; 0: a
-// minute.
+// runSerf runs a Serf command line and returns its exit code. limit is how long to wait for the agent; zero
+// means one minute.
 func (e *env) runSerf(args []string, limit time.Duration) int {
 	var s *session
 	defer func() {
@@ -75,7 +75,7 @@ func (e *env) runSerf(args []string, limit time.Duration) int {
 	}, args)
 }
 
-// serfAgent runs an agent with settings of Serf's over those of the home.
+// serfAgent runs `serf agent` and returns its exit code. The Serf settings override the settings of the home.
 func (e *env) serfAgent(flags config.Config, files []string) int {
 	from, log, err := os.Pipe()
 	if err != nil {
@@ -91,7 +91,7 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 		log.Close()
 		<-written
 	}()
-	os.Stderr = log // the agent's other process writes there
+	os.Stderr = log // the network process inherits this as its stderr
 	at, err := e.home()
 	if err != nil {
 		fmt.Fprintf(log, "==> %v\n", err)
@@ -107,7 +107,7 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 			return inHome, err
 		}
 		ours, err := e.translateSerfSettings(theirs.Merge(flags), at)
-		ours.LogFormat = logs.Text // it becomes that of Serf
+		ours.LogFormat = logs.Text // serf.CopyLog converts the text format to Serf's format
 		return settings.Default().Merge(inHome).Merge(ours), err
 	}
 	all, err := merge(own.Read())
@@ -121,7 +121,7 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 	signals, last := make(chan os.Signal, 4), make(chan os.Signal, 4)
 	signal.Notify(last, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer signal.Stop(last)
-	left := true // as Serf counts it: an agent that just stops has failed
+	left := true // as in Serf, stopping without leaving is a failure
 	go func() {
 		for s := range last {
 			if s == syscall.SIGTERM && !all.LeaveOnTerminate || s == syscall.SIGINT && all.SkipLeaveOnInterrupt {
@@ -144,7 +144,8 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 	return exitDone
 }
 
-// forTerminal makes what the cluster says harmless to a terminal. Programs get it as it is.
+// forTerminal returns a writer that replaces unprintable characters if w is a terminal. Otherwise it returns
+// w, so that programs get unchanged output.
 func forTerminal(w io.Writer) io.Writer {
 	if file, ok := fileOf(w); ok && term.IsTerminal(int(file.Fd())) {
 		return printableWriter{w}
@@ -165,11 +166,11 @@ func (p printableWriter) Write(text []byte) (int, error) {
 	return len(text), err
 }
 
-// errReported is the error of a command that has said itself what is wrong.
+// errReported is returned if a command has already printed its error.
 var errReported = errors.New("said already")
 
-// withFormat adds Serf's flag --format to a command. A call with it is one for Serf: it gets
-// what Serf prints, and Serf's exit code.
+// withFormat adds Serf's --format flag to cmd. If the flag is set, the command has the output and the exit
+// code of Serf.
 func (e *env) withFormat(cmd *cobra.Command) *cobra.Command {
 	var format string
 	cmd.Flags().StringVar(&format, "format", "", "`FORMAT` of Serf: text or json; --json says more")

@@ -17,7 +17,7 @@ import (
 	"github.com/secgossip/secgossip/internal/textfile"
 )
 
-// proxyView is what serf-proxy --json shows.
+// proxyView is the JSON output of `serf-proxy`.
 type proxyView struct {
 	Listen string   `json:"listen"`
 	Agent  string   `json:"agent"`
@@ -40,7 +40,8 @@ Programs can read. What else they may do, --allow says, by the names of Serf's c
 		Example: "  secgossip serf-proxy --home /etc/serf-proxy --allow event --auth-key-file /etc/serf-proxy/key",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			// It tells programs where we are, and not where the agent is.
+			// For Serf programs, the variable holds the address of this proxy. The proxy must not use it to
+			// find the agent.
 			if err := os.Unsetenv(serfAddrVariable); err != nil {
 				return err
 			}
@@ -94,7 +95,7 @@ Programs can read. What else they may do, --allow says, by the names of Serf's c
 	return cmd
 }
 
-// authKey reads the key of programs, if there is one.
+// authKey reads the key that Serf programs must present. It returns "" if file is empty.
 func authKey(file string) (string, error) {
 	if file == "" {
 		return "", nil

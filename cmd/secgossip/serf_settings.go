@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// settingsOfSerf returns what the flags mean that only Serf's agent has: see spellFlags.
+// settingsOfSerf translates the agent flags that only Serf has into settings; see normalizeFlags.
 func (e *env) settingsOfSerf(at home.Home) (settings.Settings, error) {
 	if len(e.serfFlags) == 0 {
 		return settings.Settings{}, nil
@@ -26,8 +26,7 @@ func (e *env) settingsOfSerf(at home.Home) (settings.Settings, error) {
 	return e.translateSerfSettings(theirs, at)
 }
 
-// translateSerfSettings returns settings of Serf's in our terms, and tells the operator of those that
-// have no place here.
+// translateSerfSettings translates Serf settings, and warns about each setting that has no equivalent.
 func (e *env) translateSerfSettings(theirs config.Config, at home.Home) (settings.Settings, error) {
 	ours, err := settings.FromSerf(theirs, config.Host{Node: nodeOf(at), Open: settings.ReadTrusted})
 	for _, remark := range ours.Remarks {

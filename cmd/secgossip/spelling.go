@@ -9,13 +9,13 @@ import (
 	"github.com/secgossip/secgossip/internal/serf/config"
 )
 
-// serfFlag is a flag of a command of Serf's that ours does not have.
+// serfFlag describes a flag that a Serf command has, but the secgossip command lacks.
 type serfFlag struct {
-	command     string // empty: each
+	command     string // command name; empty for all commands
 	name        string
-	hasValue    bool   // it takes one
-	replacement string // what stands for it, before the value
-	hint        string // or what to do instead; the command runs without it
+	hasValue    bool   // the flag takes a value
+	replacement string // equivalent argument, to which the value is appended
+	hint        string // if set, the flag is dropped with this warning
 }
 
 var serfFlags = []serfFlag{
@@ -25,9 +25,8 @@ var serfFlags = []serfFlag{
 	{name: "rpc-auth", hasValue: true, hint: "not needed: client/ in the home says who calls"},
 }
 
-// normalizeFlags returns a command line in the spelling of package pflag, which wants two dashes
-// before a long flag: scripts for Serf have one. Flags that only Serf has are replaced or
-// explained, all at once.
+// normalizeFlags rewrites a command line for pflag. It adds a second dash to long flags, because scripts for
+// Serf use one dash. It also replaces the flags that only Serf has, or drops them with a warning.
 func (e *env) normalizeFlags(root *cobra.Command, args []string) (out []string) {
 	cmd := root
 	for len(args) > 0 {
@@ -39,7 +38,7 @@ func (e *env) normalizeFlags(root *cobra.Command, args []string) (out []string) 
 		if !isLongFlag(arg) {
 			out = append(out, arg)
 			if cmd = subcommand(cmd, arg); cmd == nil {
-				return append(out, args...) // a payload may be among them
+				return append(out, args...) // leave the rest unchanged, because it may contain a payload
 			}
 			continue
 		}
@@ -73,7 +72,7 @@ func isLongFlag(arg string) bool {
 	return strings.HasPrefix(arg, "-") && len(strings.TrimPrefix(arg[1:], "-")) > 1
 }
 
-// subcommand returns the command below cmd that has a name, or nil.
+// subcommand returns the subcommand of cmd with the given name, or nil.
 func subcommand(cmd *cobra.Command, name string) *cobra.Command {
 	for _, below := range cmd.Commands() {
 		if below.Name() == name {
@@ -83,8 +82,8 @@ func subcommand(cmd *cobra.Command, name string) *cobra.Command {
 	return nil
 }
 
-// serfFlagOf returns a flag that only Serf's command of that name has, or nil. Those of its
-// agent are settings, which package config translates.
+// serfFlagOf returns the description of a flag that only Serf's version of cmd has, or nil. The flags of
+// `serf agent` are settings, which package config translates.
 func serfFlagOf(cmd *cobra.Command, name string) *serfFlag {
 	if cmd.Name() == "agent" {
 		if known, takesValue := config.HasFlag(name); known {

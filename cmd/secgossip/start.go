@@ -15,14 +15,14 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// service is the unit of packaging/. It runs the agent of home.InstalledHome.
+// service is the name of the systemd unit in packaging/, which runs the agent of home.InstalledHome.
 const service = "secgossip.service"
 
-// agentSetup is what init and enroll are told about the agent of a new home.
+// agentSetup holds the flags with which init and enroll configure and start the agent of a new home.
 type agentSetup struct {
 	advertise string
 	handlers  []string
-	isService bool // started as a service
+	isService bool // start the agent as a systemd service (--start)
 }
 
 func (a *agentSetup) addFlags(flags *pflag.FlagSet) {
@@ -31,7 +31,7 @@ func (a *agentSetup) addFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&a.isService, "start", false, "start the agent, and at every boot: systemctl enable --now secgossip")
 }
 
-// firstSettings are those that the flags name.
+// firstSettings validates the flags and returns the initial settings of the new home.
 func (a *agentSetup) firstSettings() (settings.Settings, error) {
 	reached, runs := settings.Settings{Advertise: advertisedAddresses(a.advertise)}, settings.Settings{EventHandlers: a.handlers}
 	if _, err := settings.ConfigFor(reached); err != nil {
@@ -50,7 +50,8 @@ func advertisedAddresses(flag string) []string {
 	return []string{flag}
 }
 
-// check reports why the agent could not be started, before anything is made.
+// check returns an error if --start is set, but the home has no systemd service. Callers check this before
+// they create any file.
 func (a *agentSetup) check(at home.Home) error {
 	if !a.isService || hasService(at) {
 		return nil
@@ -65,7 +66,7 @@ func hasService(at home.Home) bool {
 	return filepath.Clean(string(at)) == home.InstalledHome && exec.Command("systemctl", "cat", service).Run() == nil
 }
 
-// startService waits until the agent runs.
+// startService enables and starts the systemd service if --start is set, and waits until the agent runs.
 func (a *agentSetup) startService(ctx context.Context) error {
 	if !a.isService {
 		return nil
@@ -80,7 +81,7 @@ func (a *agentSetup) startService(ctx context.Context) error {
 	return nil
 }
 
-// restartText is what a changed setting takes.
+// restartText returns the end of a sentence that asks for a restart, or "" if the agent was not started.
 func (a *agentSetup) restartText() string {
 	if a.isService {
 		return ", and run: systemctl restart secgossip"
@@ -88,7 +89,7 @@ func (a *agentSetup) restartText() string {
 	return ""
 }
 
-// startText tells how the agent is started, or that it runs.
+// startText returns instructions for starting the agent, or a note that the agent already runs.
 func (a *agentSetup) startText(at home.Home) string {
 	switch {
 	case a.isService:

@@ -18,10 +18,10 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// errUnhealthy says that the cluster needs an operator.
+// errUnhealthy is returned if the cluster has a problem that an operator must fix.
 var errUnhealthy = errors.New("the cluster needs attention")
 
-// pollEvery is how often --wait looks.
+// pollEvery is the polling interval of --wait.
 const pollEvery = 200 * time.Millisecond
 
 func newStatusCmd(e *env) *cobra.Command {
@@ -54,7 +54,7 @@ or until a node is evicted and all live members use an epoch that it does not ge
 				s = own
 				view, err = s.waitUntil(cmd.Context(), reached)
 			}
-			if err = s.explainCallError(err); errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrRevoked) { // an answer, though we believe none of it
+			if err = s.explainCallError(err); errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrRevoked) { // the agent is reachable, but no longer trusted
 				return &home.Problem{Err: fmt.Errorf("%w: %v", errUnhealthy, err), Next: hintOf(err)}
 			}
 			if err != nil {
@@ -75,14 +75,14 @@ or until a node is evicted and all live members use an epoch that it does not ge
 			case !reached(view):
 				return view.timeoutError(wait, e.timeout)
 			}
-			return nil // what was waited for is there
+			return nil // the condition of --wait is met
 		},
 	}
 	cmd.Flags().StringVar(&wait, "wait", "", "first wait for `WHAT`: converged, rotated or evicted=NAME")
 	return cmd
 }
 
-// conditionFor returns what is waited for; without a word, for nothing.
+// conditionFor returns the condition for a value of --wait. The condition for an empty value is always true.
 func conditionFor(word string) (func(healthView) bool, error) {
 	switch word {
 	case "":
@@ -108,8 +108,7 @@ func conditionFor(word string) (func(healthView) bool, error) {
 	return nil, fmt.Errorf("%w: --wait %q: use converged, rotated or evicted=NAME", errUsage, word)
 }
 
-// waitUntil looks until what is waited for is there or the timeout is over, and
-// returns what it saw last.
+// waitUntil polls the agent until reached returns true or the timeout has passed. It returns the last view.
 func (s *session) waitUntil(ctx context.Context, reached func(healthView) bool) (healthView, error) {
 	deadline := time.Now().Add(s.timeout)
 	for {
@@ -125,8 +124,8 @@ func (s *session) waitUntil(ctx context.Context, reached func(healthView) bool) 
 	}
 }
 
-// warnOfClient says so if the client that asks should have been renewed by now, and was not beside
-// these calls: its commands work until the end, and then stop all at once.
+// warnOfClient adds a warning to v if the renewal of the calling client is overdue and did not succeed during
+// this command. Without the warning, all commands would stop working without notice when the client expires.
 func (e *env) warnOfClient(s *session, v *healthView) {
 	now := time.Now()
 	if s.operator == nil {
@@ -136,7 +135,7 @@ func (e *env) warnOfClient(s *session, v *healthView) {
 	if !overdue {
 		return
 	}
-	s.Close() // which waits for a renewal that is under way
+	s.Close() // Close waits for a renewal in progress
 	if at, err := e.home(); err == nil {
 		if again, err := at.LoadClient(now); err == nil {
 			until, overdue = home.ClientUntil(again, now)
@@ -156,8 +155,8 @@ func (e *env) warnOfClient(s *session, v *healthView) {
 	}
 }
 
-// asError is nil for a healthy cluster. What only an operator mends counts more than
-// nodes that are silent.
+// asError returns the error for the exit code, or nil if the cluster is healthy. A problem that needs an
+// operator takes precedence over unreachable nodes.
 func (v healthView) asError() error {
 	if len(v.Warnings) == 0 {
 		return nil
@@ -177,8 +176,8 @@ func (v healthView) timeoutError(wait string, timeout time.Duration) error {
 	return &home.Problem{Err: err, Next: "`secgossip keys status` shows each node; wait longer by --timeout"}
 }
 
-// membersText counts members by status. That some are suspect or leaving is over in
-// seconds, and said while it is so.
+// membersText formats the number of members for each status. It omits the short-lived statuses suspect and
+// leaving if their count is zero.
 func membersText(count map[string]int) string {
 	var parts []string
 	for _, status := range statuses {
@@ -189,7 +188,7 @@ func membersText(count map[string]int) string {
 	return strings.Join(parts, ", ")
 }
 
-// clockText compares the clock of the agent's host with those of the other members.
+// clockText describes the offset between the agent's clock and the clocks of the other members.
 func (v healthView) clockText() string {
 	if v.isAlone {
 		return "not compared: no other member is alive"
@@ -197,8 +196,8 @@ func (v healthView) clockText() string {
 	return fmt.Sprintf("%d s from the cluster's", v.ClockOffsetS)
 }
 
-// summaryText says in one line how a cluster without warnings is. It is empty if there are warnings or advice, which say
-// that.
+// summaryText returns a one-line summary for a cluster without warnings. It returns "" if warnings or advice
+// are printed instead.
 func (v healthView) summaryText() string {
 	suspects := v.Members["suspect"]
 	switch {
@@ -234,7 +233,7 @@ func describeHealth(w io.Writer, v healthView) {
 	for _, advice := range v.Advice {
 		fmt.Fprintf(w, "\nTO DO: %s.\n  next: %s\n", safeText(advice.What), safeText(advice.Next))
 	}
-	// One upgrade brings several features.
+	// Group the features by hint, because one upgrade enables several features.
 	byNext := make(map[string]string)
 	for _, feature := range v.HeldBack {
 		byNext[feature.Next] += fmt.Sprintf("Note: %s.\n", safeText(feature.What))

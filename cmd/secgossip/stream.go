@@ -19,16 +19,16 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// recordView is one line of stream --json.
+// recordView is one line in the JSON output of `stream`.
 type recordView struct {
 	Seen      time.Time    `json:"seen"`
 	Type      string       `json:"type"`
 	EventID   string       `json:"event_id,omitempty"`
 	LTime     uint64       `json:"ltime,omitempty"`
 	Name      string       `json:"name,omitempty"`
-	Payload   []byte       `json:"payload,omitempty"` // base64
+	Payload   []byte       `json:"payload,omitempty"` // base64 in JSON
 	Principal string       `json:"principal,omitempty"`
-	Origin    string       `json:"origin,omitempty"` // the node that took it in
+	Origin    string       `json:"origin,omitempty"` // node that accepted the event from its client
 	Members   []memberView `json:"members,omitempty"`
 	Epoch     uint64       `json:"epoch,omitempty"`
 	Action    string       `json:"action,omitempty"` // install, use or remove
@@ -66,10 +66,11 @@ deadline.`,
 	}
 }
 
-// receiver is a stream of an agent's.
+// receiver is a stream of responses from the agent.
 type receiver[T any] interface{ Receive() (T, error) }
 
-// followStream opens a stream and shows what comes until somebody stops this command, or nobody reads it.
+// followStream opens a stream and calls show for each response. It returns nil when a signal arrives or
+// stdout is closed.
 func followStream[T any](ctx context.Context, e *env, open func(context.Context, *session) (receiver[T], error), show func(T) error) error {
 	s, err := e.connect()
 	if err != nil {
@@ -101,8 +102,8 @@ func followStream[T any](ctx context.Context, e *env, open func(context.Context,
 	}
 }
 
-// streamEnd is what an ended stream means: the agent went away, if it gives no
-// other reason.
+// streamEnd returns the error for a stream that has ended. An end without an error means that the agent has
+// stopped.
 func (s *session) streamEnd(err error) error {
 	if errors.Is(err, io.EOF) {
 		return s.stoppedError()
@@ -150,7 +151,7 @@ func viewOf(record *secgossipv1.EventRecord) recordView {
 	return view
 }
 
-// formatRecord is one record for a person.
+// formatRecord formats a stream record as one line of text.
 func formatRecord(v recordView) string {
 	return v.Seen.UTC().Format(time.RFC3339) + " " + recordText(v)
 }
@@ -171,7 +172,8 @@ func recordText(v recordView) string {
 	return text
 }
 
-// payloadText shows a payload on one line: as text if it is that.
+// payloadText formats a payload for one line: as text if it is printable, else as hexadecimal. A large
+// payload appears as its size and hash.
 func payloadText(payload []byte) string {
 	if len(payload) > rpcauth.MaxEventPayload {
 		return fmt.Sprintf("%d bytes, SHA-256 %x", len(payload), sha256.Sum256(payload))

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/term"
 )
 
-// inputTerminal returns the descriptor of the terminal that stdin is, if it is one.
+// inputTerminal returns the file descriptor of stdin, and whether stdin is a terminal.
 func (e *env) inputTerminal() (fd int, ok bool) {
 	file, ok := e.stdin.(*os.File)
 	if !ok {
@@ -17,11 +17,11 @@ func (e *env) inputTerminal() (fd int, ok bool) {
 	return fd, term.IsTerminal(fd)
 }
 
-// pasteTime is how long the rest of a pasted text takes to arrive, also over a slow connection.
+// pasteTime is how long to wait for the rest of a pasted text. It allows for a slow connection.
 const pasteTime = 200 * time.Millisecond
 
-// discardTyped drops what was typed and not read, if a secret was asked for at the terminal. The shell
-// would take the rest of a secret for a command, and write it to its history.
+// discardTyped discards unread terminal input if the command prompted for a secret. Otherwise the shell would
+// run the rest of the secret as a command and store it in its history.
 func (e *env) discardTyped() {
 	if fd, ok := e.inputTerminal(); ok && e.hasAskedSecret {
 		time.Sleep(pasteTime)

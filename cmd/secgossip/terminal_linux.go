@@ -2,5 +2,5 @@ package main
 
 import "golang.org/x/sys/unix"
 
-// discardInput drops what a terminal has received and nobody has read. An error leaves it there.
+// discardInput discards the unread input of a terminal. It ignores errors.
 func discardInput(fd int) { _ = unix.IoctlSetInt(fd, unix.TCFLSH, unix.TCIFLUSH) }

@@ -2,5 +2,5 @@
 
 package main
 
-// discardInput does nothing here.
+// discardInput does nothing on this platform.
 func discardInput(int) {}

@@ -18,7 +18,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// theftCommand is one call of `evict --since` or `evict --stay`, which signs a trust list.
+// theftCommand holds the state of `evict --since` or `evict --stay`. These commands sign a trust list, which
+// names the hosts that stay trusted after a keeper was stolen.
 type theftCommand struct {
 	e        *env
 	req      *secgossipv1.RevokeRequest
@@ -29,7 +30,7 @@ type theftCommand struct {
 
 	home   home.Home
 	keeper home.KeeperOrder
-	agent  *session // through the socket of this host, because the attacker may have evicted or banned all clients
+	agent  *session // uses the host socket, because the attacker may have revoked all clients
 }
 
 func (c *theftCommand) addFlags(cmd *cobra.Command) {
@@ -43,7 +44,7 @@ func (c *theftCommand) isRequested(cmd *cobra.Command) bool {
 	return cmd.Flags().Changed("since") || cmd.Flags().Changed("stay") || c.isDryRun
 }
 
-// parseTheft checks the command line.
+// parseTheft validates the command line and converts it to a home.Theft.
 func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft home.Theft, err error) {
 	for _, flag := range []string{"list", "client", "with-invited"} {
 		if cmd.Flags().Changed(flag) {
@@ -120,7 +121,8 @@ func (c *theftCommand) openHost() (err error) {
 	return nil
 }
 
-// checkAgent returns an error unless the agent of this host can accept a trust list. The agent also writes its records.
+// checkAgent returns an error unless the local agent can accept a trust list. The call also makes the agent
+// write its records to disk.
 func (c *theftCommand) checkAgent(ctx context.Context) error {
 	if err := client.CheckSocket(c.keeper.StateDir.Socket()); err != nil {
 		return &home.Problem{
@@ -142,7 +144,8 @@ func (c *theftCommand) takeList(ctx context.Context, req *secgossipv1.TakeTrustL
 	return answer, c.agent.explainCallError(err)
 }
 
-// signAndSpread signs the list, and waits for the members. The list holds as soon as the agent has it, also after an error.
+// signAndSpread signs the trust list, sends it to the agent, and waits for the members. The list is in effect
+// as soon as the agent has it, even if a later step fails.
 func (c *theftCommand) signAndSpread(ctx context.Context, plan *home.Recovery, view *theftView) error {
 	req := new(secgossipv1.TakeTrustListRequest)
 	order := home.RecoveryOrder{Reason: c.req.GetReason(), Keeper: c.keeper, Deliver: func(list []byte, evictions [][]byte) error {

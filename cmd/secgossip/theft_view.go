@@ -18,7 +18,7 @@ import (
 // maxTheftRows is the maximum number of rows in a table of identities. An attacker can sign any number of them.
 const maxTheftRows = 20
 
-// theftView is the result of `evict --since`, as --json shows it.
+// theftView is the JSON output of `evict --since`.
 type theftView struct {
 	Name         string       `json:"name"`
 	DryRun       bool         `json:"dry_run"`
@@ -176,7 +176,7 @@ func showIdentities(w io.Writer, title string, all []listedView, limit int) {
 	}
 }
 
-// showNextSteps prints the commands that restore the identities and bans that ended.
+// showNextSteps prints the commands that restore the identities and bans that the trust list has ended.
 func (view *theftView) showNextSteps(w io.Writer) {
 	var invitations []string
 	for _, one := range view.Ended[:min(len(view.Ended), maxTheftRows)] {

@@ -51,10 +51,10 @@ Where the output is no terminal, it shows the state of this moment once.`,
 	}
 }
 
-// pipeWidth is for what reads lines and has no width.
+// pipeWidth is the line width of `top` if the output is not a terminal.
 const pipeWidth = 200
 
-// terminal returns the terminal that this command was started in, if it is one.
+// terminal returns stdin and stdout, and whether both are terminals.
 func (e *env) terminal() (in, out *os.File, ok bool) {
 	in, ok = e.stdin.(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {
@@ -64,8 +64,7 @@ func (e *env) terminal() (in, out *os.File, ok bool) {
 	return in, out, ok && term.IsTerminal(int(out.Fd()))
 }
 
-// What a terminal is told, in the words of ECMA-48 and xterm. The other screen keeps what was on
-// the first one.
+// Escape sequences of ECMA-48 and xterm. The alternate screen preserves the content of the normal screen.
 const (
 	enterAlternateScreen = "\x1b[?1049h\x1b[?25l"
 	leaveAlternateScreen = "\x1b[?25h\x1b[?1049l"
@@ -74,7 +73,7 @@ const (
 	clearBelow           = "\x1b[J"
 )
 
-// showTop draws until q is typed or ctx ends.
+// showTop redraws the screen until the user types q or ctx ends.
 func showTop(ctx context.Context, w *watcher, in, out *os.File) error {
 	before, err := term.MakeRaw(int(in.Fd()))
 	if err != nil {
@@ -89,7 +88,7 @@ func showTop(ctx context.Context, w *watcher, in, out *os.File) error {
 	go w.run(ctx)
 	keys := make(chan string)
 	go readKeys(ctx, in, keys)
-	clock := time.NewTicker(time.Second) // ages grow, and the window may have another size
+	clock := time.NewTicker(time.Second) // redraw to update the ages and follow the window size
 	defer clock.Stop()
 	p := page{}
 	for {
@@ -114,11 +113,11 @@ func showTop(ctx context.Context, w *watcher, in, out *os.File) error {
 	}
 }
 
-// drawEvery is how often the screen changes at most, however much happens.
+// drawEvery is the minimum delay between a change of the view and the redraw. It limits the redraw rate.
 const drawEvery = 100 * time.Millisecond
 
-// readKeys sends what is typed, a key at a time, until in ends. A read cannot be ended, so it
-// may outlast ctx: the process ends with the command.
+// readKeys sends each key press to keys, and sends "q" when the input ends. A blocked read cannot be
+// canceled, so readKeys may continue after ctx ends, until the process exits.
 func readKeys(ctx context.Context, in io.Reader, keys chan<- string) {
 	buffer := make([]byte, 16)
 	for {

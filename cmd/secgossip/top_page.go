@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// page is what top shows, in lines that fit the terminal.
+// page renders one screen of `top`.
 type page struct {
 	view          clusterView
 	now           time.Time
-	width, height int // a height of 0: as many lines as it takes
-	firstMember   int // the first member shown
+	width, height int // terminal size; height 0 means unlimited
+	firstMember   int // index of the first visible member
 }
 
-// handleKey does what a key asks for. It is false for those that end top.
+// handleKey scrolls the member list. It returns false if the key quits top.
 func (p *page) handleKey(key string) bool {
 	step := max(1, p.height/3)
 	switch key {
@@ -35,14 +35,14 @@ func (p *page) handleKey(key string) bool {
 	return true
 }
 
-// lines draws the page. No line is wider than the page, and there are no more than fit.
+// lines returns the lines of the page, cut to its width and height.
 func (p page) lines() []string {
 	head := p.headLines()
-	forMembers := len(p.view.Members) + 1 // with their heading
-	var events []string                   // at one moment there are none
+	forMembers := len(p.view.Members) + 1 // including the heading
+	var events []string                   // empty for a single snapshot
 	if p.height > 0 {
 		events = p.recentEventLines()
-		// Events have a third of the page, and what members leave.
+		// Events get a third of the remaining lines, or more if the members need fewer lines.
 		left := max(0, p.height-len(head)-2)
 		events = events[:min(len(events), max(left/3, left-forMembers))]
 		forMembers = left - len(events)
@@ -92,13 +92,13 @@ func (p page) headLines() []string {
 }
 
 const (
-	// maxProblems is how many problems are shown: members and events need room too.
+	// maxProblems limits the problems on the page, to leave room for members and events.
 	maxProblems = 3
-	// problemLines is how many lines each of them may take.
+	// problemLines is the maximum number of lines for one problem.
 	problemLines = 2
 )
 
-// failedRunLines shows the end of what failed handlers wrote: more of it on a high terminal.
+// failedRunLines returns the last output lines of failed handlers. A taller terminal gets more lines.
 func (p page) failedRunLines() (lines []string) {
 	most := max(1, (p.height-24)/8)
 	for _, run := range p.view.failedRuns[:min(len(p.view.failedRuns), maxProblems)] {
@@ -111,7 +111,7 @@ func (p page) failedRunLines() (lines []string) {
 	return lines
 }
 
-// memberLines returns a heading and as many members as fit, from the first one to show.
+// memberLines returns a heading and as many members as fit into height, starting at firstMember.
 func (p page) memberLines(height int) []string {
 	if height <= 0 {
 		return nil
@@ -121,12 +121,12 @@ func (p page) memberLines(height int) []string {
 		from := min(p.firstMember, more)
 		shown, below = shown[from:from+height-1], more-from
 	}
-	// A narrow terminal cuts what matters least.
+	// The least important columns come last, because a narrow terminal cuts them off.
 	rows := [][]string{{"NODE", "STATUS", "ADDRESS", "RTT", "TAGS", "VERSION", "EPOCH", "PATH"}}
 	for _, m := range shown {
 		status := m.Status
 		if m.State == "away" && status == "left" {
-			status = m.State // it is expected back
+			status = m.State // the member is expected to return
 		}
 		if since, err := time.Parse(time.RFC3339, m.Since); err == nil && !isLive(m.Status) {
 			status += " for " + roundAge(p.now.Sub(since))
@@ -152,7 +152,7 @@ func (p page) memberLines(height int) []string {
 	return lines
 }
 
-// maxCellWidth is how long a name and tags can be beside the other columns.
+// maxCellWidth limits the columns for names and tags, so that the other columns stay visible.
 const maxCellWidth = 32
 
 func (p page) recentEventLines() []string {
@@ -166,7 +166,7 @@ func (p page) recentEventLines() []string {
 	return lines
 }
 
-// outcomeText says in few words on how many hosts handlers ran for an event.
+// outcomeText summarizes the handler results of an event across hosts, as in "[running on 1, ran on 3] ".
 func outcomeText(hosts []hostOutcome) string {
 	var ran, busy, dropped int
 	var failed []string
@@ -204,7 +204,7 @@ func outcomeText(hosts []hostOutcome) string {
 	return "[" + strings.Join(parts, ", ") + "] "
 }
 
-// maxNamedHosts is how many hosts are named where a handler failed.
+// maxNamedHosts limits the hosts that outcomeText lists by name for a failed handler.
 const maxNamedHosts = 3
 
 func orDash(s string) string {
@@ -214,7 +214,7 @@ func orDash(s string) string {
 	return safeText(s)
 }
 
-// formatAge is a duration as people say it: the two largest units.
+// formatAge formats a duration with its two largest units.
 func formatAge(d time.Duration) string {
 	d = max(0, d).Truncate(time.Second)
 	if days := int(d.Hours()) / 24; days > 0 {
@@ -226,7 +226,7 @@ func formatAge(d time.Duration) string {
 	return d.String()
 }
 
-// roundAge is an age in its largest unit alone: 12m, 3h or 5d.
+// roundAge formats a duration with only its largest unit, as in 12m, 3h or 5d.
 func roundAge(d time.Duration) string {
 	switch {
 	case d < time.Minute:

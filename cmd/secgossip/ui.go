@@ -67,7 +67,7 @@ From another host, forward the port: ssh -L 7375:127.0.0.1:7375 HOST`,
 	return cmd
 }
 
-// pageView is what the page gets, as JSON.
+// pageView is the JSON data that the browser page receives.
 type pageView struct {
 	clusterView
 	Members     []mappedMember  `json:"members"`
@@ -75,12 +75,12 @@ type pageView struct {
 	Events      []eventView     `json:"events"`
 	Authorities []authorityView `json:"authorities"`
 	Refused     []string        `json:"refused"`
-	May         []string        `json:"may"` // what can be done: event, or nothing
+	May         []string        `json:"may"` // permitted actions; "event" is the only action
 }
 
 type mappedMember struct {
 	watchedMember
-	Place *mapPosition `json:"place"` // null when it is not known
+	Place *mapPosition `json:"place"` // position on the map; null if unknown
 }
 
 type eventView struct {
@@ -99,7 +99,7 @@ func pageOf(now clusterView, mayFire bool) pageView {
 	out := pageView{clusterView: now, Members: mapMembers(now.Members), Failing: append([]failingRun{}, now.failedRuns...), Events: []eventView{}, Authorities: []authorityView{}, Refused: append([]string{}, now.warningLines...), May: []string{}}
 	for _, event := range now.Events {
 		text := recordText(event)
-		event.Payload = nil // the text shows it
+		event.Payload = nil // Text already contains the payload
 		out.Events = append(out.Events, eventView{event, text})
 	}
 	for _, a := range now.authorities {
@@ -111,11 +111,11 @@ func pageOf(now clusterView, mayFire bool) pageView {
 	return out
 }
 
-// canFire reports whether the client may fire any events. The agent judges each.
+// canFire reports whether the client may fire at least some events. The agent still checks each event.
 func (s *session) canFire() bool { return s.isGranted(rpcauth.FireEvent) }
 
-// isGranted reports whether the token of the client has a verb. Without it, a call would be refused, and
-// the refusal recorded.
+// isGranted reports whether the client's token has a grant for verb. Callers use it to avoid calls that the
+// agent would refuse and audit.
 func (s *session) isGranted(verb rpcauth.Verb) bool {
 	if s.operator == nil {
 		return false
@@ -130,7 +130,7 @@ func (s *session) isGranted(verb rpcauth.Verb) bool {
 	})
 }
 
-// actForPage does what somebody at the page asks for.
+// actForPage performs an action that the user requested in the browser.
 func (s *session) actForPage(ctx context.Context, action string, input map[string]string) (string, error) {
 	if action != "event" || s.operator == nil {
 		return "", fmt.Errorf("%q cannot be done here", action)
@@ -142,10 +142,10 @@ func (s *session) actForPage(ctx context.Context, action string, input map[strin
 	return fmt.Sprintf("Event %s was sent.", event.ID), nil
 }
 
-// maxWarningLines is how many lines of the log the page shows.
+// maxWarningLines is the maximum number of log lines that the page shows.
 const maxWarningLines = 50
 
-// readWarnings follows the warnings in the log. Refusals are among them.
+// readWarnings copies the warnings in the agent's log, which include refusals, to the view.
 func (w *watcher) readWarnings(ctx context.Context) error {
 	stream, err := w.session.StreamLogs(ctx, &secgossipv1.StreamLogsRequest{Level: "warn"})
 	return readAll(w.session, stream, err, func(batch *secgossipv1.StreamLogsResponse) {

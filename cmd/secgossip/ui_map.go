@@ -2,16 +2,16 @@ package main
 
 import "math"
 
-// mapPosition is where a member is on the map of round trips.
+// mapPosition is the position of a member on the map of round-trip times.
 type mapPosition struct {
-	X      float64   `json:"x"` // on the page, in no unit
+	X      float64   `json:"x"` // horizontal position, which the page scales
 	Y      float64   `json:"y"`
-	Vector []float64 `json:"vector"` // in seconds
+	Vector []float64 `json:"vector"` // network coordinate in seconds
 	Height float64   `json:"height"`
 }
 
-// mapMembers puts members on a map. Coordinates have eight dimensions: the map shows the two in which
-// members are furthest apart.
+// mapMembers projects the eight-dimensional network coordinates of members onto the two axes with the largest
+// spread.
 func mapMembers(members []watchedMember) []mappedMember {
 	out := make([]mappedMember, len(members))
 	var known [][]float64
@@ -52,15 +52,15 @@ func centerPoints(points [][]float64) [][]float64 {
 	return out
 }
 
-// principalAxis returns the direction in which points spread most, at a right angle to another unless that
-// is nil. It multiplies a vector with their covariance until that points there.
+// principalAxis returns the direction in which the points spread most. If not is given, the result is
+// orthogonal to it. The method is power iteration on the covariance matrix.
 func principalAxis(points [][]float64, not []float64) []float64 {
 	if len(points) == 0 {
 		return nil
 	}
 	direction := make([]float64, len(points[0]))
 	for d := range direction {
-		direction[d] = 1 / float64(d+1) // any that is not at a right angle to the result
+		direction[d] = 1 / float64(d+1) // an arbitrary start that is unlikely to be orthogonal to the result
 	}
 	const rounds = 50
 	for range rounds {
@@ -80,7 +80,7 @@ func principalAxis(points [][]float64, not []float64) []float64 {
 		}
 		length := math.Sqrt(dot(next, next))
 		if length <= whole*1e-9 {
-			return make([]float64, len(next)) // they do not spread: what is left is rounding
+			return make([]float64, len(next)) // no spread remains, except for rounding errors
 		}
 		for d := range next {
 			next[d] /= length

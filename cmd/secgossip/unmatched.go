@@ -12,10 +12,8 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// Scripts take an empty list for an answer, so a filter that fits nothing because of a slip must not be
-// silent. Whether it is a slip only people know: the exit code stays 0.
-
-// warnOfUnmatched names the filters that fit no member at all.
+// warnOfUnmatched warns about each name and tag filter that matches no member, because a typo would otherwise
+// go unnoticed. The exit code stays 0, because the empty result may be intended.
 func (e *env) warnOfUnmatched(members []*secgossipv1.Member, names []string, tags map[string]*regexp.Regexp) {
 	for _, name := range names {
 		if !slices.Contains(namesOf(members), name) {
@@ -51,7 +49,7 @@ func namesOf(members []*secgossipv1.Member) []string {
 	return names
 }
 
-// noMember says that no member has a name, and which name was probably meant.
+// noMember returns a message that no member has this name, with a suggestion if a similar name exists.
 func noMember(name string, members []*secgossipv1.Member) string {
 	text := fmt.Sprintf("no member is called %.64q", name)
 	if nearest := scalar.Nearest(name, namesOf(members)); nearest != "" {
@@ -60,7 +58,7 @@ func noMember(name string, members []*secgossipv1.Member) string {
 	return text
 }
 
-// warnOfFilter says why a filter chose none of the members.
+// warnOfFilter explains why a filter selected no member.
 func (e *env) warnOfFilter(f *memberFilter, members []*secgossipv1.Member) {
 	if !slices.ContainsFunc(members, func(m *secgossipv1.Member) bool { return f.nameRE.MatchString(m.GetName()) }) {
 		e.warn(fmt.Sprintf("no member has a name that matches %.64q", f.name))
@@ -86,14 +84,14 @@ func (s *session) warnOfNoTarget(ctx context.Context, e *env, nodes []string, ta
 	e.warnOfUnmatched(answer.GetMembers(), nodes, expressions)
 }
 
-// warnOfMissingTags names tags to delete that the node does not have, if the client may look.
+// warnOfMissingTags warns about tags to delete that the node does not have, if the client may read the tags.
 func (e *env) warnOfMissingTags(ctx context.Context, s *session, names []string) {
 	if len(names) == 0 || !s.isGranted(rpcauth.MembersRead) {
 		return
 	}
 	info, err := s.GetInfo(ctx, new(secgossipv1.GetInfoRequest))
 	if err != nil {
-		return // the call for the change says what is wrong
+		return // the following UpdateTags call reports the error
 	}
 	tags := info.GetSections()["tags"].GetValues()
 	for _, name := range names {
@@ -103,7 +101,7 @@ func (e *env) warnOfMissingTags(ctx context.Context, s *session, names []string)
 	}
 }
 
-// checkStatuses refuses an expression of which a part fits no status that a member can have.
+// checkStatuses returns a usage error if an alternative of the expression matches no member status.
 func checkStatuses(expression string) error {
 	parts := []string{expression}
 	if !strings.ContainsAny(expression, `()[]\`) {

@@ -12,16 +12,16 @@ import (
 	"github.com/secgossip/secgossip/internal/scalar"
 )
 
-// commandGroup is a part of the list of commands, in the order in which people need them.
+// commandGroup is a titled section of the command list in the help.
 type commandGroup struct {
 	title    string
 	commands []*cobra.Command
 }
 
-// commandList is the list of commands that the program shows when nobody names one.
+// commandList is the list of commands in the top-level help.
 type commandList struct {
-	commonGroups []commandGroup // each command has a line that says when to use it
-	otherGroups  []commandGroup // only the names
+	commonGroups []commandGroup // shown with a description for each command
+	otherGroups  []commandGroup // shown with command names only
 }
 
 // addTo adds the commands to root, whose help then shows this list.
@@ -60,7 +60,8 @@ func (l commandList) write(w io.Writer, root *cobra.Command) {
 	fmt.Fprintf(w, "\nExample:\n%s\n\nFlags of all commands:\n%s\n`%s COMMAND --help` explains a command.\n", root.Example, root.PersistentFlags().FlagUsages(), root.Name())
 }
 
-// hideCommands hides commands that programs call and people do not type. They work, and have their manual pages.
+// hideCommands removes commands from the help, because users rarely type them. The commands still work and
+// keep their manual pages.
 func hideCommands(commands ...*cobra.Command) []*cobra.Command {
 	for _, cmd := range commands {
 		cmd.Hidden = true
@@ -69,10 +70,11 @@ func hideCommands(commands ...*cobra.Command) []*cobra.Command {
 	return commands
 }
 
-// hasManPage marks a hidden command that has a manual page all the same.
+// hasManPage is the annotation for a hidden command that has a manual page.
 const hasManPage = "manual page"
 
-// showHelp ends a command line that names no command. Without any flag it is a question: the help answers it.
+// showHelp returns a usage error for a command line without a subcommand. If no flag is set, it prints the
+// help instead of the error message.
 func showHelp(cmd *cobra.Command, wrong string) error {
 	err := fmt.Errorf("%w: %s", errUsage, wrong)
 	if cmd.Flags().NFlag() > 0 {
@@ -81,7 +83,7 @@ func showHelp(cmd *cobra.Command, wrong string) error {
 	return errors.Join(errReported, err, cmd.Help())
 }
 
-// visibleCommands returns the names of the commands below one that people type.
+// visibleCommands returns the names of the subcommands that the help lists.
 func visibleCommands(cmd *cobra.Command) (names []string) {
 	for _, below := range cmd.Commands() {
 		if below.IsAvailableCommand() {
@@ -96,7 +98,7 @@ func flagNames(cmd *cobra.Command) (names []string) {
 	return names
 }
 
-// nearestCommand says which command below cmd a mistyped word probably stands for.
+// nearestCommand returns the hint for an unknown subcommand, with a suggestion if a similar name exists.
 func nearestCommand(cmd *cobra.Command, word string) string {
 	all := fmt.Sprintf("`%s --help` lists the commands", cmd.CommandPath())
 	if nearest := scalar.Nearest(word, visibleCommands(cmd)); nearest != "" {

@@ -12,8 +12,8 @@ import (
 // version is set by `make build`.
 var version string
 
-// release is the version of this program. `go install PATH@VERSION` sets no variable: it
-// records the version of the module.
+// release returns the version of this program. If the variable is not set, as after `go install
+// PATH@VERSION`, it uses the module version.
 func release() string {
 	if version != "" {
 		return version
@@ -25,7 +25,7 @@ func release() string {
 	return versionOf(info.Main.Version)
 }
 
-// versionOf is our version of a version of the module.
+// versionOf converts a module version such as "v1.2.3" to a release number.
 func versionOf(module string) string {
 	if version, ok := strings.CutPrefix(module, "v"); ok {
 		return version

@@ -17,31 +17,31 @@ import (
 )
 
 const (
-	// watchEvery is how often members and health are read. Events arrive by themselves. One about
-	// members has them read sooner, after watchSoon, so that one read serves many events.
+	// watchEvery is the polling interval for members and health. After a member or epoch event, the watcher
+	// polls after only watchSoon. That short delay lets one poll cover many events.
 	watchEvery = 5 * time.Second
 	watchSoon  = time.Second
-	// watchOutcomes is how often hosts are asked what became of new events. Each time all
-	// of them answer.
+	// watchOutcomes is the interval between queries for the outcomes of new events. Every host answers each
+	// query.
 	watchOutcomes = 5 * time.Second
-	// maxWatchedEvents is how many of the latest events are kept.
+	// maxWatchedEvents is the number of recent events that the view stores.
 	maxWatchedEvents = 200
 )
 
-// clusterView is the cluster as one agent sees it, at one moment.
+// clusterView is a snapshot of the cluster as one agent sees it.
 type clusterView struct {
-	Seen    time.Time       `json:"seen"`    // when the agent last answered; zero if it has not yet
-	Problem string          `json:"problem"` // why it does not; empty when it does
+	Seen    time.Time       `json:"seen"`    // time of the agent's last answer; zero before the first answer
+	Problem string          `json:"problem"` // error of the last call to the agent; empty after a success
 	Health  healthView      `json:"health"`
 	Members []watchedMember `json:"members"`
-	Events  []recordView    `json:"events"` // the newest first
-	Missed  string          `json:"missed"` // why there are no events, or not all; empty when nothing is missed
+	Events  []recordView    `json:"events"` // recent events, newest first
+	Missed  string          `json:"missed"` // reason why events are missing; empty if Events is complete
 
-	Outcomes map[string][]hostOutcome `json:"outcomes"` // of the latest events, by their ids
+	Outcomes map[string][]hostOutcome `json:"outcomes"` // handler results of recent events, keyed by event ID
 
-	failedRuns   []failingRun // the newest first
+	failedRuns   []failingRun // newest first
 	authorities  []*secgossipv1.Authority
-	warningLines []string // lines of the agent's log about what it refused, and warnings; the newest first
+	warningLines []string // warnings and refusals from the agent's log, newest first
 }
 
 func (w clusterView) memberViews() (views []memberView) {
@@ -51,24 +51,24 @@ func (w clusterView) memberViews() (views []memberView) {
 	return views
 }
 
-// watchedMember is a member with what changes while one looks.
+// watchedMember is a member with the additional details that top and ui display.
 type watchedMember struct {
 	memberView
-	Presence string    `json:"presence"` // status and state in words, and since when a member is away
+	Presence string    `json:"presence"` // status in words, and since when the member is absent
 	Flapping bool      `json:"flapping"`
 	Keeper   bool      `json:"keeper"`
-	RTT      *float64  `json:"rtt_s"` // estimated, from the agent that is asked; null when it is not known
-	Until    time.Time `json:"until"` // when its certificate ends
+	RTT      *float64  `json:"rtt_s"` // estimated round-trip time from the agent; null if unknown
+	Until    time.Time `json:"until"` // expiry of the member's certificate
 	Overdue  bool      `json:"overdue"`
 
 	coordinate *coordinate.Coordinate
 }
 
-// watcher keeps a watched up to date.
+// watcher keeps a clusterView up to date by polling the agent and following its events.
 type watcher struct {
 	session *session
-	changed chan struct{} // has a token when there is something new
-	members chan struct{} // has a token when members have changed
+	changed chan struct{} // signals that the view has changed
+	members chan struct{} // signals that the members or the epoch have changed
 
 	mu   sync.Mutex
 	view clusterView
@@ -78,7 +78,7 @@ func newWatcher(s *session) *watcher {
 	return &watcher{session: s, changed: make(chan struct{}, 1), members: make(chan struct{}, 1), view: clusterView{Events: []recordView{}}}
 }
 
-// latestView returns the newest view, which is no longer changed.
+// latestView returns the current view. Later updates do not modify the result.
 func (w *watcher) latestView() clusterView {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -95,7 +95,7 @@ func (w *watcher) updateView(f func(now *clusterView)) {
 	}
 }
 
-// askStatus asks the agent once.
+// askStatus fetches the health and the members once, and updates the view.
 func (w *watcher) askStatus(ctx context.Context) error {
 	health, members, err := w.session.healthAndMembers(ctx)
 	if ctx.Err() != nil {
@@ -112,7 +112,7 @@ func (w *watcher) askStatus(ctx context.Context) error {
 	return err
 }
 
-// run looks again and again, and follows events, until ctx ends.
+// run polls the agent and follows its events until ctx ends.
 func (w *watcher) run(ctx context.Context) {
 	var beside sync.WaitGroup
 	beside.Go(func() {
@@ -122,7 +122,7 @@ func (w *watcher) run(ctx context.Context) {
 	beside.Go(func() { w.pollFailedRuns(ctx) })
 	defer beside.Wait()
 	for ctx.Err() == nil {
-		_ = w.askStatus(ctx) // the view says it
+		_ = w.askStatus(ctx) // askStatus stores the error in the view
 		select {
 		case <-ctx.Done():
 		case <-time.After(watchEvery):
@@ -132,14 +132,16 @@ func (w *watcher) run(ctx context.Context) {
 	}
 }
 
-// keepStreaming keeps a stream open as well as it can, and has it noted why there is none.
+// keepStreaming calls read again whenever the stream ends, and passes the reason to note. It returns when ctx
+// ends or the client lacks the grant.
 func (w *watcher) keepStreaming(ctx context.Context, read func(context.Context) error, note func(now *clusterView, problem string)) {
 	for ; ctx.Err() == nil; retry.Sleep(ctx, watchEvery) {
 		err := read(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		// A client that is not accepted may be renewed: its keeper was revoked.
+		// Retry after an authentication error, because a client whose keeper was revoked may still be
+		// renewed.
 		forbidden := connect.CodeOf(err) == connect.CodePermissionDenied
 		problem := errorText(err)
 		if forbidden {
@@ -170,7 +172,8 @@ func (w *watcher) readEvents(ctx context.Context) error {
 	})
 }
 
-// readAll hands what comes by a stream to take, until it ends. err is that of opening it.
+// readAll passes each response of a stream to take until the stream ends. err is the error from opening the
+// stream.
 func readAll[T any](s *session, stream receiver[T], err error, take func(T)) error {
 	if err != nil {
 		return s.explainCallError(err)
@@ -184,10 +187,10 @@ func readAll[T any](s *session, stream receiver[T], err error, take func(T)) err
 	}
 }
 
-// askOutcomes asks what handlers have done for the latest events, as long as some may go on.
+// askOutcomes periodically queries the handler results of recent events whose handlers may still run.
 func (w *watcher) askOutcomes(ctx context.Context) {
 	if w.session.operator == nil {
-		return // it can sign no query
+		return // a query needs the signature of a client
 	}
 	for ; ctx.Err() == nil; retry.Sleep(ctx, watchOutcomes) {
 		var ids []outcome.ID
@@ -202,7 +205,7 @@ func (w *watcher) askOutcomes(ctx context.Context) {
 		}
 		all, _, err := w.session.outcomes(ctx, ids)
 		if err != nil {
-			continue // the client may not ask
+			continue // for example, the client lacks the grant
 		}
 		w.updateView(func(now *clusterView) {
 			outcomes := make(map[string][]hostOutcome)
@@ -219,15 +222,15 @@ func (w *watcher) askOutcomes(ctx context.Context) {
 	}
 }
 
-// isEventFinished reports whether nothing more will come of an event: all runs have ended, or it is long
-// ago.
+// isEventFinished reports whether all handler runs of an event have ended, or the event is older than one
+// hour.
 func isEventFinished(event recordView, hosts []hostOutcome) bool {
 	busy := func(h hostOutcome) bool { return h.Waiting > 0 }
 	return hosts != nil && !slices.ContainsFunc(hosts, busy) || time.Since(event.Seen) > time.Hour
 }
 
-// addEvents returns the latest events with records before them, which are in the order in which
-// they came.
+// addEvents prepends records, which are oldest first, to events, which are newest first. The result has at
+// most maxWatchedEvents entries.
 func addEvents(events []recordView, records []*secgossipv1.EventRecord) []recordView {
 	all := make([]recordView, 0, min(len(events)+len(records), maxWatchedEvents))
 	for _, record := range slices.Backward(records) {
@@ -239,7 +242,7 @@ func addEvents(events []recordView, records []*secgossipv1.EventRecord) []record
 	return append(all, events[:min(len(events), maxWatchedEvents-len(all))]...)
 }
 
-// statusOrder orders members: those that need somebody come first.
+// statusOrder is the sort key for each member status. Members that need attention come first.
 var statusOrder = map[string]int{"failed": -3, "suspect": -2, "leaving": -1, "alive": 0, "left": 1, "evicted": 2}
 
 func watchMembers(members []*secgossipv1.Member, self string) []watchedMember {
@@ -265,7 +268,7 @@ func watchMembers(members []*secgossipv1.Member, self string) []watchedMember {
 	return out
 }
 
-// presenceText says how a member is, and since when it is away.
+// presenceText describes the status of a member, and since when the member is absent.
 func presenceText(m watchedMember) string {
 	text := statusText(m.memberView)
 	if since, err := time.Parse(time.RFC3339, m.Since); err == nil && !isLive(m.Status) {
@@ -277,7 +280,8 @@ func presenceText(m watchedMember) string {
 	return text
 }
 
-// coordinateOf is nil for what no distance can be computed from.
+// coordinateOf converts a network coordinate from the API. It returns nil if the number of dimensions is
+// wrong.
 func coordinateOf(c *secgossipv1.Coordinate) *coordinate.Coordinate {
 	if len(c.GetVector()) != int(coordinate.DefaultConfig().Dimensionality) {
 		return nil

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/term"
 )
 
-// outputWidth returns how many columns the terminal has that the output goes to, and 0 if that is no terminal.
+// outputWidth returns the number of columns of the terminal at stdout, or 0 if stdout is not a terminal.
 func (e *env) outputWidth() int {
 	out, ok := fileOf(e.stdout)
 	if !ok {
@@ -22,7 +22,8 @@ func (e *env) outputWidth() int {
 	return width
 }
 
-// widthOf returns how many columns a text takes. Letters beyond Latin may take two, and are counted so.
+// widthOf estimates the number of columns that text occupies. It counts two columns for each non-Latin
+// character.
 func widthOf(text string) (columns int) {
 	for _, r := range text {
 		columns += widthOfRune(r)
@@ -37,7 +38,7 @@ func widthOfRune(r rune) int {
 	return 1
 }
 
-// cutToWidth cuts a line to a width.
+// cutToWidth truncates a line to width columns.
 func cutToWidth(line string, width int) string {
 	columns := 0
 	for i, r := range line {
@@ -48,7 +49,7 @@ func cutToWidth(line string, width int) string {
 	return line
 }
 
-// shorten cuts a text to a width, and shows that by dots.
+// shorten truncates text to width columns, and marks a truncation with "...".
 func shorten(text string, width int) string {
 	if widthOf(text) <= width {
 		return text
@@ -56,13 +57,13 @@ func shorten(text string, width int) string {
 	return cutToWidth(text, width-3) + "..."
 }
 
-// wrap breaks a text between its words into lines of a width, all but the first indented. The last line may be
-// longer.
+// wrap breaks text at spaces into at most the given number of lines, and indents all lines after the first.
+// The last line may exceed width.
 func wrap(text string, width, lines int) (all []string) {
 	for len(all) < lines-1 && widthOf(text) > width {
 		end := strings.LastIndexByte(cutToWidth(text, width+1), ' ')
 		if end <= len(wrapIndent) {
-			break // a word that is longer than a line
+			break // a single word is longer than a line
 		}
 		all = append(all, text[:end])
 		text = wrapIndent + text[end+1:]
@@ -72,8 +73,8 @@ func wrap(text string, width, lines int) (all []string) {
 
 const wrapIndent = "  "
 
-// withLabels returns a table that is wider than a terminal without its headings: each cell has its own as a label.
-// Any other table stays as it is.
+// withLabels moves the headings into the cells, as in "name: web", if the table is wider than the terminal.
+// Otherwise it returns rows unchanged.
 func withLabels(rows [][]string, width int) [][]string {
 	if len(lineBreaks(columnWidths(rows), width)) == 0 {
 		return rows
@@ -89,8 +90,8 @@ func withLabels(rows [][]string, width int) [][]string {
 	return out
 }
 
-// writeTableWithin writes rows in columns, as writeTable does. Columns that do not fit the width of a terminal go to indented
-// lines below each row. With a width of 0 all of them fit.
+// writeTableWithin is like writeTable, but moves columns that exceed width to indented lines below each row.
+// A width of 0 means unlimited.
 func writeTableWithin(w io.Writer, rows [][]string, width int) {
 	widths := columnWidths(rows)
 	breaks := lineBreaks(widths, width)
@@ -134,7 +135,7 @@ func columnWidths(rows [][]string) (widths []int) {
 	return widths
 }
 
-// lineBreaks returns the columns that begin another line on a terminal of this width.
+// lineBreaks returns the indexes of the columns that must begin a new line at this terminal width.
 func lineBreaks(widths []int, width int) (breaks []int) {
 	used := 0
 	for i, column := range widths {
