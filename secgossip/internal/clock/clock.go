@@ -1,4 +1,7 @@
-// Package clock compares a host's clock with those of the other members.
+// Package clock compares the clock of a host with the clocks of the other members.
+//
+// The transport samples the members' clocks. A [Clock] computes a [View] from the samples, derives the
+// cluster time, and logs wrong clocks.
 package clock
 
 import (
@@ -14,80 +17,77 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// Clock is the clock of this host beside those of the members that are alive.
+// Clock compares the clock of this host with the clocks of the live members.
 //
-// A host's clock may be wrong, by an hour say. Members read each other's clocks in every
-// sync and every answered path check, so a node knows how far its own is from what most of
-// them show. While it is far off the node stays a member: it says so, it follows rotations
-// by the cluster's time, and if it is a keeper it begins none.
+// Members sample each other's clocks in every sync and every answered path check. A node whose clock is far
+// from the majority stays a member. It logs a warning and follows key rotations by the cluster time. If it is
+// a keeper, it starts no rotation.
 //
-// Certificates and events are judged by the host's own clock and by nothing else: no number
-// of members can make an old event new.
+// Certificates and events are always checked against the host's own clock, so that no group of members can
+// make an expired event valid.
 type Clock struct {
 	config    Config
 	members   Members
 	transport Transport
 }
 
-// Config is what a Clock needs of its node.
+// Config holds the dependencies of a Clock.
 type Config struct {
 	Name   pki.Name
 	Logger *slog.Logger
-	Now    func() time.Time // of this host
+	Now    func() time.Time // returns the time of this host's clock
 }
 
-// Members are the nodes whose clocks count.
+// Members lists the nodes whose clocks are compared.
 type Members interface {
 	// Peers returns the live members other than this node.
 	Peers() []*guard.Peer
 }
 
-// Transport reads the clocks of members.
+// Transport provides samples of the members' clocks.
 type Transport interface {
-	// Ahead returns how far a member's clock was ahead of this host's, and when that was
-	// read; the zero time: never.
+	// Ahead returns how far a member's clock was ahead of this host's clock, and the time of the sample. at
+	// is zero if there is no sample.
 	Ahead(*guard.Peer) (ahead time.Duration, at time.Time)
 }
 
-// New returns the clock of a node, which Connect lets compare with others.
+// New returns a Clock. Call Connect before using it.
 func New(config Config) *Clock { return &Clock{config: config} }
 
-// Connect gives the clock what it compares. It is for the time before anybody asks the clock.
+// Connect sets the sources of the clock samples. Call it before all other methods.
 func (c *Clock) Connect(members Members, transport Transport) {
 	c.members, c.transport = members, transport
 }
 
-// ErrWrong says that this host's clock is too far from the others' to begin an epoch:
-// its statements would be from the future, or too old. Set the clock.
+// ErrWrong is returned if this host's clock is too far from the cluster time to begin an epoch. Members would
+// reject its statements as too new or too old.
 var ErrWrong = errors.New("the clock of this host is wrong")
 
 const (
-	// CompareInterval is how often the clocks are compared.
+	// CompareInterval is the interval at which Run compares the clocks.
 	CompareInterval = 5 * time.Second
 
-	// maxReadingAge is how long a reading of a clock counts. Within an hour no
-	// clock drifts by a second; and a member that no path check and no sync of
-	// an hour reached tells nothing.
+	// maxReadingAge is how long a clock sample stays valid. A clock drifts by less than a second per hour.
 	maxReadingAge = time.Hour
 
-	// warnDelay is how long a clock is off before the log says so: a host that was
-	// suspended may set its clock only after it wakes up.
+	// warnDelay is how long a clock must be wrong before a warning is logged. A host that resumes from
+	// suspend may need a moment to set its clock.
 	warnDelay = time.Minute
 )
 
-// View is what is known of the time.
+// View is the result of comparing this host's clock with the members' clocks.
 type View struct {
-	// Offset is the median of the clocks, this host's included, compared with
-	// this host's. Of two in the middle it is the one nearer to this host's: it
-	// takes more than half of all clocks to say that ours is wrong.
+	// Offset is the median of all clocks, including this host's, minus this host's clock. Of two middle
+	// values it is the value closer to zero, so that only a strict majority can mark the local clock as
+	// wrong.
 	Offset time.Duration
-	// Furthest is that of the clock furthest from ours.
+	// Furthest is the offset of the clock that differs most from this host's clock.
 	Furthest time.Duration
-	Clocks   int // how many were compared
-	Agree    int // how many of them are within the tolerance of ours, ours included
+	Clocks   int // number of compared clocks, including this host's
+	Agree    int // number of clocks within pki.Tolerance of this host's, including its own
 }
 
-// viewOfClocks makes a view of how far the others' clocks are ahead of ours.
+// viewOfClocks computes a View from the offsets of the other members' clocks.
 func viewOfClocks(ahead []time.Duration) View {
 	all := append(slices.Clone(ahead), 0)
 	slices.Sort(all)
@@ -106,13 +106,13 @@ func viewOfClocks(ahead []time.Duration) View {
 	return view
 }
 
-// IsOff reports whether most clocks say that ours is wrong.
+// IsOff reports whether this host's clock is further than pki.Tolerance from the median.
 func (v View) IsOff() bool { return v.Offset.Abs() > pki.Tolerance }
 
-// IsSure reports whether more than half of the clocks say that ours is right.
+// IsSure reports whether more than half of all clocks agree with this host's clock.
 func (v View) IsSure() bool { return 2*v.Agree > v.Clocks }
 
-// Verdict is the view in a word.
+// Verdict returns whether this host's clock is correct, as "yes", "no" or "unknown".
 func (v View) Verdict() string {
 	switch {
 	case v.IsOff():
@@ -123,7 +123,7 @@ func (v View) Verdict() string {
 	return "unknown"
 }
 
-// Run compares the clocks until ctx ends, and logs which are wrong.
+// Run compares the clocks periodically and logs wrong clocks, until ctx ends.
 func (c *Clock) Run(ctx context.Context) {
 	ticker := time.NewTicker(CompareInterval)
 	defer ticker.Stop()
@@ -138,8 +138,8 @@ func (c *Clock) Run(ctx context.Context) {
 	}
 }
 
-// compareClocks compares the clocks, and says which are wrong: ours, or when ours is
-// right, those of others.
+// compareClocks logs a warning if this host's clock is wrong. If it is correct, compareClocks logs the
+// members with wrong clocks.
 func (c *Clock) compareClocks(watching clockWarnings) {
 	names, ahead := c.readOffsets()
 	view := viewOfClocks(ahead)
@@ -154,7 +154,7 @@ func (c *Clock) compareClocks(watching clockWarnings) {
 	}
 	for i, name := range names {
 		switch {
-		case !view.IsSure(): // whether the clock of another node is right cannot be told by ours
+		case !view.IsSure(): // an unconfirmed local clock cannot judge other clocks
 		case ahead[i].Abs() > pki.Tolerance:
 			watching.warnOfClock(c.config.Logger, name, ahead[i], "the clock of a node is wrong: set it on that host")
 		default:
@@ -164,16 +164,16 @@ func (c *Clock) compareClocks(watching clockWarnings) {
 	watching.forgetClocks()
 }
 
-// clockWarnings says once what is wrong with a clock, and once that it is right again. A member that nobody
-// has read for readingLife is forgotten.
+// clockWarnings tracks wrong clocks by node name, so that each warning and each recovery is logged once. An
+// entry is dropped after maxReadingAge without an update.
 type clockWarnings map[string]*wrongClock
 
-// wrongClock is what is wrong with a clock, since when, and what was said of it.
+// wrongClock holds the current warning about one clock and since when it applies.
 type wrongClock struct {
 	message       string
 	since         time.Time
-	lastSeen      time.Time // the last time
-	loggedMessage string    // empty: nothing
+	lastSeen      time.Time // when the clock was last found wrong
+	loggedMessage string    // last logged warning; empty if none
 }
 
 func (w clockWarnings) warnOfClock(logger *slog.Logger, node string, offset time.Duration, what string) {
@@ -206,7 +206,8 @@ func (w clockWarnings) markCorrect(logger *slog.Logger, node string) {
 	}
 }
 
-// readOffsets lists how far the clocks of live members are ahead of ours.
+// readOffsets returns the names of the live members with a valid sample, and how far their clocks are ahead
+// of this host's.
 func (c *Clock) readOffsets() (names []string, ahead []time.Duration) {
 	for _, p := range c.members.Peers() {
 		if d, read := c.offsetOf(p); read {
@@ -216,23 +217,25 @@ func (c *Clock) readOffsets() (names []string, ahead []time.Duration) {
 	return names, ahead
 }
 
-// offsetOf is how far a member's clock is ahead of ours, if it was read within readingLife.
+// offsetOf returns how far a member's clock is ahead of this host's, and whether the sample is younger than
+// maxReadingAge.
 func (c *Clock) offsetOf(p *guard.Peer) (ahead time.Duration, read bool) {
 	ahead, at := c.transport.Ahead(p)
 	return ahead, !at.IsZero() && time.Since(at) < maxReadingAge
 }
 
-// View compares the clocks. It is not kept: this host's may have been set since.
+// View compares the clocks now. It does not cache the result, because this host's clock can be set at any
+// time.
 func (c *Clock) View() View {
 	_, ahead := c.readOffsets()
 	return viewOfClocks(ahead)
 }
 
-// Now is this host's clock.
+// Now returns the time of this host's clock.
 func (c *Clock) Now() time.Time { return c.config.Now() }
 
-// Cluster is this host's clock, or when that is wrong, what most clocks show. What
-// keepers say is judged by it.
+// Cluster returns the cluster time. This is the time of this host's clock or, if that clock is wrong, the
+// median of all clocks. The statements of keepers are checked against this time.
 func (c *Clock) Cluster() time.Time {
 	if view := c.View(); view.IsOff() {
 		return c.Now().Add(view.Offset)
@@ -240,7 +243,7 @@ func (c *Clock) Cluster() time.Time {
 	return c.Now()
 }
 
-// Check is ErrWrong with the amount, when most clocks say that ours is wrong.
+// Check returns ErrWrong, with the offset, if the majority of clocks disagrees with this host's clock.
 func (c *Clock) Check() error {
 	view := c.View()
 	if !view.IsOff() {
@@ -257,8 +260,8 @@ func aheadOrBehind(offset time.Duration) string {
 	return "ahead of"
 }
 
-// IsRight reports whether a member's clock is near the cluster's time, as far as both
-// are known: a keeper that is wrong about the time does not act.
+// IsRight reports whether a member's clock is close to the cluster time. It also returns true if either time
+// is unknown. A keeper with a wrong clock does not act.
 func (c *Clock) IsRight(view View, p *guard.Peer) bool {
 	ahead, read := c.offsetOf(p)
 	return !read || !view.IsSure() && !view.IsOff() || (ahead-view.Offset).Abs() <= pki.Tolerance

@@ -12,17 +12,17 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// peers are the members of a test.
+// peers is a Members whose list the test can change.
 type peers struct{ all *[]*guard.Peer }
 
 func (p peers) Peers() []*guard.Peer { return *p.all }
 
-// clocks says how far the clock of each member is ahead.
+// clocks is a Transport that returns the offset of each member's clock.
 type clocks func(*guard.Peer) time.Duration
 
 func (c clocks) Ahead(p *guard.Peer) (time.Duration, time.Time) { return c(p), time.Now() }
 
-// Two clocks differ, and nobody knows which is wrong. A third one tells.
+// With two differing clocks, it is unknown which is wrong. A third clock decides.
 func TestWarningChangesWhenAThirdClockDecides(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
@@ -71,7 +71,7 @@ func TestClockThatIsStillWrongIsNotCalledRight(t *testing.T) {
 		if !strings.Contains(log.String(), "the clock of a node is wrong") {
 			t.Fatalf("the log does not say that a clock is wrong:\n%s", log.String())
 		}
-		members = []*guard.Peer{wrong} // of two clocks, nobody knows which is wrong
+		members = []*guard.Peer{wrong} // two clocks have no majority
 		c.compareClocks(watching)
 		if strings.Contains(log.String(), "right again") {
 			t.Errorf("the log says that the clock is right again:\n%s", log.String())
@@ -102,7 +102,7 @@ func TestOnlyAMajorityMarksTheLocalClockWrong(t *testing.T) {
 		offset    time.Duration
 		off, sure bool
 	}{
-		{nil, 0, false, true}, // alone
+		{nil, 0, false, true}, // no other members
 		{[]time.Duration{h}, 0, false, false},
 		{[]time.Duration{-h}, 0, false, false},
 		{[]time.Duration{0, h}, 0, false, true},

@@ -18,33 +18,34 @@ var _ interface {
 	memberlist.EventDelegate
 } = (*Detector)(nil)
 
-// NodeMeta implements memberlist.Delegate: our tags.
+// NodeMeta implements memberlist.Delegate. It returns the encoded tags of this node.
 func (d *Detector) NodeMeta(int) []byte { return tags.Metadata(d.config.Tags()) }
 
-// NotifyMsg implements memberlist.Delegate. Events have packets of their own, and guard lets no
-// user message through.
+// NotifyMsg implements memberlist.Delegate. It does nothing, because events use their own packets and package
+// guard drops user messages.
 func (d *Detector) NotifyMsg([]byte) {}
 
 // GetBroadcasts implements memberlist.Delegate.
 func (d *Detector) GetBroadcasts(int, int) [][]byte { return nil }
 
-// LocalState implements memberlist.Delegate. What members tell each other besides membership is
-// in the sync at the start of the stream.
+// LocalState implements memberlist.Delegate. It returns nil, because members exchange all other state in the
+// sync at the start of a stream.
 func (d *Detector) LocalState(bool) []byte { return nil }
 
 // MergeRemoteState implements memberlist.Delegate.
 func (d *Detector) MergeRemoteState([]byte, bool) {}
 
-// errMember is all that memberlist gets to log about a refused statement.
+// errMember is returned to memberlist for a rejected alive message.
 var errMember = errors.New("not acceptable")
 
-// NotifyAlive implements memberlist.AliveDelegate. It is the second line behind guard: the node
-// has shown a record, the address is its own, the versions are ours and the tags read.
+// NotifyAlive implements memberlist.AliveDelegate. It is a second line of defense after package guard. It
+// accepts a node only if the node has a record, uses its own address, has matching protocol versions and has
+// valid tags.
 func (d *Detector) NotifyAlive(m *memberlist.Node) error {
 	if err := d.config.Roster.CheckAlive(m.Name, m.Addr, m.Port); err != nil {
 		return err
 	}
-	// memberlist must believe in this node itself in any case.
+	// memberlist must always accept the local node, even if it is revoked.
 	if p := d.config.Roster.Get(pki.Name(m.Name)); p != nil && p.Name != d.config.Name && d.config.Roster.Revoked(p) {
 		return fmt.Errorf("%w: %w", errMember, pki.ErrRevoked)
 	}

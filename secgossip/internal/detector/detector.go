@@ -1,5 +1,5 @@
-// Package detector finds out which members are alive. It runs hashicorp/memberlist, unmodified,
-// over a transport of ours, and has it believe only in nodes that have shown a record.
+// Package detector detects which members are alive. A [Detector] runs an unmodified hashicorp/memberlist over
+// the encrypted transport, and lets it accept only nodes that have a signed record.
 package detector
 
 import (
@@ -18,16 +18,16 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// Detector is memberlist, as a node uses it.
+// Detector wraps memberlist for one node and implements its delegates.
 type Detector struct {
 	settings   *memberlist.Config
 	config     Config
-	ctx        context.Context // ends with the node
+	ctx        context.Context // canceled when the node closes
 	list       *memberlist.Memberlist
 	leaveGuard leaveGuard
 }
 
-// Config is what a Detector needs of its node.
+// Config holds the dependencies of a Detector.
 type Config struct {
 	Name      pki.Name
 	Logger    *slog.Logger
@@ -35,46 +35,47 @@ type Config struct {
 	Roster    Roster
 	Members   Members
 	Tags      func() map[string]string
-	ShutOut   func() bool // whether the others do not accept this node
+	ShutOut   func() bool // reports whether the cluster rejects this node
 }
 
-// Transport carries what memberlist sends.
+// Transport carries the packets and streams of memberlist.
 type Transport interface {
 	memberlist.NodeAwareTransport
-	// Seed has dials to an address end with ctx, and use the link that it names, until end is called.
+	// Seed makes dials to a join address use ctx and the address's IPv6 zone, until end is called. end
+	// returns the error of these dials.
 	Seed(ctx context.Context, at netip.AddrPort) (end func() error)
 }
 
-// Roster holds the records of all nodes, this one included.
+// Roster holds the records of all nodes, including this node.
 type Roster interface {
 	Get(name pki.Name) *guard.Peer
 	At(virtual netip.Addr) *guard.Peer
-	Valid() []*guard.Peer // that were not revoked
+	Valid() []*guard.Peer // returns the nodes that are not revoked
 	Revoked(p *guard.Peer) bool
 	CheckAlive(name string, addr net.IP, port uint16) error
 }
 
-// Members is told who joins and who is gone.
+// Members receives memberlist's notifications about joins, leaves, updates and pings.
 type Members interface {
 	memberlist.EventDelegate
 	memberlist.PingDelegate
 }
 
-// protocol is the version of our messages, in memberlist's delegate version.
+// protocol is the delegate protocol version that memberlist advertises.
 const protocol = 1
 
-// New returns a Detector with the timings of the settings.
+// New returns a Detector that uses the timings in settings. Call Start to run it.
 func New(settings *memberlist.Config) *Detector { return &Detector{settings: settings} }
 
-// MaxSuspicionTimeout returns how long memberlist suspects a member at most, among so many: by then it has
-// failed or is alive again.
+// MaxSuspicionTimeout returns the longest time for which memberlist suspects a member, in a cluster of the
+// given size.
 func (d *Detector) MaxSuspicionTimeout(members int) time.Duration {
 	scale := max(1, math.Log10(max(1, float64(members))))
 	shortest := time.Duration(float64(d.settings.SuspicionMult) * scale * float64(d.settings.ProbeInterval))
 	return time.Duration(d.settings.SuspicionMaxTimeoutMult) * shortest
 }
 
-// Start begins to look for members and their failures. ctx ends with the node.
+// Start starts memberlist. ctx must be canceled when the node closes.
 func (d *Detector) Start(ctx context.Context, config Config) (err error) {
 	d.config, d.ctx = config, ctx
 	s := d.settings
@@ -86,34 +87,33 @@ func (d *Detector) Start(ctx context.Context, config Config) (err error) {
 	return err
 }
 
-// Reach has memberlist exchange its state with the node at an address.
+// Reach runs a memberlist push/pull with the node at address.
 func (d *Detector) Reach(address string) error {
 	_, err := d.list.Join([]string{address})
 	return err
 }
 
-// Announce tells the cluster again that this node is alive, with its record and tags as they are
-// now. It waits so long for a member that takes it.
+// Announce broadcasts a new alive message with the current record and tags of this node. It waits at most
+// wait for the broadcast to be sent.
 func (d *Detector) Announce(wait time.Duration) error { return d.list.UpdateNode(wait) }
 
-// LeaveTimeout is how long Leave waits for somebody to hear it.
+// LeaveTimeout is how long Leave waits for the leave message to be sent.
 const LeaveTimeout = 5 * time.Second
 
-// Leave tells the others that this node leaves. It is an error only if the node was closed
-// before.
+// Leave broadcasts that this node is leaving. It returns an error only if the node is already closed.
 func (d *Detector) Leave() error {
 	closed, err := d.leaveGuard.leaveMemberlist(d.ctx, func() error { return d.list.Leave(LeaveTimeout) })
 	if closed {
 		return errors.New("the node was closed before it had left")
 	}
 	if err != nil {
-		// Nobody took it: the others are leaving too, or cannot be reached.
+		// The broadcast timed out, because the other members are unreachable or are leaving too.
 		d.config.Logger.Warn("no member has heard that this node leaves", slog.Any("error", err))
 	}
 	return nil
 }
 
-// Close stops memberlist. The context must have ended.
+// Close stops memberlist. The context passed to Start must already be canceled.
 func (d *Detector) Close() error {
 	d.leaveGuard.barrier()
 	if d.list == nil {
@@ -122,6 +122,6 @@ func (d *Detector) Close() error {
 	return d.list.Shutdown()
 }
 
-// Health returns memberlist's own score: 0 if this node answers in time, and more the slower it
-// is.
+// Health returns memberlist's health score. It is 0 for a healthy node and grows when the node misses probe
+// deadlines.
 func (d *Detector) Health() int { return d.list.GetHealthScore() }

@@ -5,16 +5,16 @@ import (
 	"sync"
 )
 
-// leaveGuard keeps memberlist from being shut down just when it begins to leave, and from leaving
-// after it was shut down: it panics at both. The zero value is ready.
+// leaveGuard serializes memberlist's Leave and Shutdown. memberlist panics if Shutdown runs before Leave or
+// while Leave begins. The zero value is ready to use.
 type leaveGuard struct {
 	leaveMu sync.Mutex // held until memberlist has begun to leave
 
 	mu      sync.Mutex
-	release func() // unlocks saying; nil until leaveMemberlist is called
+	release func() // unlocks leaveMu; nil until leaveMemberlist is called
 }
 
-// leaveMemberlist has memberlist leave, unless the node was closed before: ctx has ended then.
+// leaveMemberlist calls leave, unless ctx has ended because the node is closed.
 func (f *leaveGuard) leaveMemberlist(ctx context.Context, leave func() error) (closed bool, err error) {
 	f.leaveMu.Lock()
 	free := sync.OnceFunc(f.leaveMu.Unlock)
@@ -28,8 +28,8 @@ func (f *leaveGuard) leaveMemberlist(ctx context.Context, leave func() error) (c
 	return false, leave()
 }
 
-// noteLeaveStarted is called when memberlist counts this node as one that left. It then waits for others to
-// hear of that, and the node may be closed meanwhile.
+// noteLeaveStarted is called when memberlist has marked this node as left. It releases leaveMu, because
+// Shutdown is safe while Leave only waits for its broadcast.
 func (f *leaveGuard) noteLeaveStarted() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -38,7 +38,7 @@ func (f *leaveGuard) noteLeaveStarted() {
 	}
 }
 
-// barrier returns when memberlist may be shut down. The ctx of say must have ended.
+// barrier waits until memberlist may be shut down. The context of leaveMemberlist must already be canceled.
 func (f *leaveGuard) barrier() {
 	f.leaveMu.Lock()
 	defer f.leaveMu.Unlock()

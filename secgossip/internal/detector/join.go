@@ -14,8 +14,8 @@ import (
 	"github.com/hashicorp/go-multierror"
 )
 
-// Join contacts each address, HOST:PORT or a bare host for the default port, and returns how many
-// answered, until ctx ends. It is an error only if none did.
+// Join contacts each address until ctx ends, and returns the number of addresses that answered. An address is
+// HOST:PORT, or HOST for the default port. Join returns an error only if no address answered.
 func (d *Detector) Join(ctx context.Context, addresses []string) (joined int, err error) {
 	var problems []error
 	for _, address := range addresses {
@@ -43,9 +43,9 @@ func (d *Detector) Join(ctx context.Context, addresses []string) (joined int, er
 	return joined, nil
 }
 
-// sortUnknownFirst puts those endpoints first that no node in the roster has, and those of this node last. A name
-// may stand for all hosts of a cluster, and Join stops at the first endpoint that answers. A member that got
-// another address is where nobody is known to be.
+// sortUnknownFirst returns the endpoints with unknown addresses first and this node's addresses last. A DNS
+// name may resolve to all hosts of a cluster, and Join stops at the first endpoint that answers. Trying
+// unknown addresses first finds members whose address has changed.
 func (d *Detector) sortUnknownFirst(endpoints []netip.AddrPort) []netip.AddrPort {
 	rank := make(map[netip.AddrPort]int)
 	for _, p := range d.config.Roster.Valid() {
@@ -71,10 +71,10 @@ func (d *Detector) joinBy(ctx context.Context, at netip.AddrPort) error {
 	return nil
 }
 
-// defaultPort is the port of a seed named without one.
+// defaultPort is the port for a join address without a port.
 const defaultPort = "7946"
 
-// Resolve turns HOST, HOST:PORT or an IP address into endpoints.
+// Resolve resolves HOST, HOST:PORT or an IP address to endpoints.
 func Resolve(ctx context.Context, address string) ([]netip.AddrPort, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -89,7 +89,7 @@ func Resolve(ctx context.Context, address string) ([]netip.AddrPort, error) {
 	}
 	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	if err != nil {
-		return nil, err // which names the host
+		return nil, err // the error already names the host
 	}
 	var endpoints []netip.AddrPort
 	for _, addr := range addrs {
@@ -102,8 +102,8 @@ func withoutZone(at netip.AddrPort) netip.AddrPort {
 	return netip.AddrPortFrom(at.Addr().WithZone(""), at.Port())
 }
 
-// joinError is what memberlist says about one address to join by: a list of one text, in which
-// the address is named again.
+// joinError shortens memberlist's error for one join address. It unwraps the list of errors and removes
+// repetitions of the address.
 func joinError(at netip.AddrPort, err error) error {
 	var many *multierror.Error
 	if errors.As(err, &many) && len(many.Errors) == 1 {

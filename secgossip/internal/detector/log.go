@@ -14,25 +14,26 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 )
 
-// logWriter turns memberlist's log lines into ours. What memberlist calls an error is a member
-// that does not answer, so nothing of it is more than a warning, and slog quotes the names in it.
+// logWriter converts memberlist's log lines to slog records, which also quotes the names in them. The highest
+// level is warning, because memberlist logs unresponsive members as errors.
 //
-// A member can cause some of these lines as fast as it sends. maxWarnings a second are written; the
-// next one after that says how many were skipped.
+// A member can trigger some lines with every packet. logWriter therefore writes at most maxWarnings warnings
+// per second, and adds the number of skipped warnings to the next warning.
 type logWriter struct {
 	*Detector
 
 	mu      sync.Mutex
 	second  time.Time // when the current second began
-	written int       // warnings in it
-	skipped int       // warnings since the last that was written
+	written int       // warnings written in the current second
+	skipped int       // warnings skipped since the last written warning
 }
 
-// maxWarnings is how many warnings a second are written: the start of a node or the loss of a
-// network causes fewer, and at 200 bytes each they are 170 MB a day at the worst.
+// maxWarnings is the maximum number of warnings per second. A startup or a network outage causes fewer. At
+// 200 bytes per line, the limit allows 170 MB per day.
 const maxWarnings = 10
 
-// admitWarning reports whether a warning is written now, and how many before it were skipped.
+// admitWarning reports whether a warning may be written now, and returns the number of warnings skipped
+// before it.
 func (l *logWriter) admitWarning(now time.Time) (skipped int, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -48,14 +49,13 @@ func (l *logWriter) admitWarning(now time.Time) (skipped int, ok bool) {
 	return skipped, true
 }
 
-// duplicateWarnings are parts of warnings that memberlist repeats, although another part of the node
-// logs the fact once and knows more about it: that UDP does not get through, or that a node is no
-// member any more.
+// duplicateWarnings holds substrings of memberlist warnings that are logged at debug level only. Other
+// components log these conditions once and in more detail: blocked UDP, and nodes that are no longer members.
 var duplicateWarnings = []string{
 	"over TCP but UDP probes failed", transport.ErrOut.Error(), errMember.Error() + ": " + pki.ErrRevoked.Error(),
 }
 
-// virtualAddress is how memberlist names a member when it cannot send.
+// virtualAddress matches the virtual address of a member in memberlist's log lines.
 var virtualAddress = pattern.New(`\[?(fd[0-9a-f:]+?)\]?:7946`)
 
 // nameNodes replaces the virtual addresses of nodes with their names.
@@ -73,8 +73,7 @@ func (d *Detector) nameNodes(text string) string {
 func (l *logWriter) Write(line []byte) (int, error) {
 	text := l.nameNodes(strings.TrimSpace(string(line)))
 	level := slog.LevelDebug
-	// It is no wonder that memberlist can send nothing once the node is closed, or while the
-	// others do not accept it.
+	// Send errors are expected after the node has closed and while the cluster rejects it.
 	if l.ctx.Err() == nil && (strings.HasPrefix(text, "[WARN]") || strings.HasPrefix(text, "[ERR]")) &&
 		!slices.ContainsFunc(duplicateWarnings, func(said string) bool { return strings.Contains(text, said) }) && !l.config.ShutOut() {
 		level = slog.LevelWarn
@@ -83,7 +82,7 @@ func (l *logWriter) Write(line []byte) (int, error) {
 		text = after
 	}
 	if text == "Refuting a dead message (from: "+string(l.config.Name)+")" {
-		level = slog.LevelDebug // it left, and was started again
+		level = slog.LevelDebug // normal after a leave and a restart
 	}
 	attrs := []slog.Attr{slog.String("detail", text)}
 	if level == slog.LevelWarn {

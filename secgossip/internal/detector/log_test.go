@@ -16,7 +16,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// roster knows node b alone.
+// roster is a Roster that contains only node b.
 type roster struct{}
 
 var b = &guard.Peer{Name: "b", Virtual: guard.VirtualAddr(pki.ClusterID{}, "b")}
@@ -32,7 +32,7 @@ func (roster) At(at netip.Addr) *guard.Peer {
 	return nil
 }
 
-// newTestLogWriter returns what memberlist logs into, and what of it is logged as warnings.
+// newTestLogWriter returns a logWriter and the buffer that receives its warnings.
 func newTestLogWriter(t *testing.T, shutOut bool) (*logWriter, *bytes.Buffer) {
 	out := new(bytes.Buffer)
 	d := New(nil)
@@ -67,7 +67,7 @@ func TestWarningsOfMemberlistAreBounded(t *testing.T) {
 	})
 }
 
-// memberlist knows members by virtual addresses, and operators by name.
+// memberlist identifies members by virtual address, but operators need their names.
 func TestWarningsNameNodes(t *testing.T) {
 	l, out := newTestLogWriter(t, false)
 	fmt.Fprintf(l, "[ERR] memberlist: Failed to send gossip to %s: timeout\n", b.Virtual)

@@ -17,7 +17,8 @@ const (
 	// maxFile is the maximum length of the file, with the longest names and credentials.
 	maxFile = MaxIdentities*(pki.MaxCredential+256) + MaxRevocations*384
 
-	// pageSize is the number of records in one array of the file. This program decodes arrays of up to 4,096 elements.
+	// pageSize is the number of records in one CBOR array of the file. The decoder accepts at most 4,096
+	// elements per array.
 	pageSize = 1024
 )
 
@@ -117,7 +118,8 @@ func (s *Store) Load() error {
 	})
 }
 
-// Read returns the records in a state folder, and changes nothing there. Errors are those of persist.Folder.Read.
+// Read returns the records in a state folder without modifying the folder. Errors are those of
+// persist.Folder.Read.
 func Read(state persist.Folder, now time.Time) (Records, error) {
 	body, err := state.Read(File, maxFile)
 	if err != nil {
@@ -126,8 +128,8 @@ func Read(state persist.Folder, now time.Time) (Records, error) {
 	return parse(body, now)
 }
 
-// parse reads what Save has written. If the host's clock was ahead, a record may be in the future. Its true time is not
-// later than now.
+// parse decodes the file that Save has written. It caps all times at now, because the host's clock may have
+// been ahead.
 func parse(body []byte, now time.Time) (Records, error) {
 	var c fileContent
 	if err := cose.Unmarshal(body, &c); err != nil {

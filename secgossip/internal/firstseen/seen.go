@@ -8,12 +8,12 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// seen holds when this host made a record, and what the trust lists have made of the record since.
+// seen holds the time at which this host created a record, and the effect of trust lists on the record.
 type seen struct {
 	Milli   int64        // milliseconds since 1970, by the host's clock
 	Mark    pki.ListMark // the mark of the trust lists at that time
-	EndedBy pki.ListMark // the mark of the first trust list that ended the identity or revocation; zero: none
-	isNew   bool         // this run made the record, so that a correction of the clock applies to it
+	EndedBy pki.ListMark // mark of the first trust list that ended the identity or revocation; zero if none
+	isNew   bool         // created in this run, so a clock correction applies to the record
 }
 
 // Since returns when this host made the record.
@@ -23,8 +23,8 @@ func (s *Store) seenNow() seen {
 	return seen{Milli: s.now().UnixMilli(), Mark: s.trust.ListMark(), isNew: true}
 }
 
-// ApplyTrustLists notes which records the present trust lists have ended. A correction of a list may restore the nodes that
-// this list has ended, but no nodes of an earlier theft.
+// ApplyTrustLists marks the records that the current trust lists have ended. It keeps the mark of an earlier
+// list, so that a corrected list cannot restore the nodes of an earlier theft.
 func (s *Store) ApplyTrustLists() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -23,23 +23,23 @@ type Identity struct {
 	_      struct{} `cbor:",toarray"`
 	Kind   pki.Kind
 	Name   pki.Name
-	Key    [32]byte   // its signing key
+	Key    [32]byte   // signing key of the identity
 	Signer cose.KeyID // the issuing key or root key that signed its first credential or token
-	End    time.Time  // the end of its latest credential or token
+	End    time.Time  // expiry of the latest credential or token
 
 	Credential []byte         // the latest credential of a node; empty for a client
 	Address    netip.AddrPort // the latest address of a node
 	seen
 }
 
-// Revocation is the statement of a keeper about an identity.
+// Revocation is the record of a revocation that this host has verified.
 type Revocation struct {
 	_         struct{} `cbor:",toarray"`
 	Verb      wire.Verb
 	Kind      pki.Kind
 	Name      pki.Name
-	Key       [32]byte // zeros if the statement is about the name alone
-	Before    int64    // identities that were issued before are revoked; milliseconds since 1970
+	Key       [32]byte // revoked key; zero if only the name is revoked
+	Before    int64    // identities issued before this time are revoked; milliseconds since 1970
 	Issued    int64    // milliseconds since 1970, by the clock of the keeper
 	Keeper    pki.Name
 	KeeperKey [32]byte
@@ -47,7 +47,7 @@ type Revocation struct {
 	seen
 }
 
-// Revokes reports whether the statement is about the name or key of an identity that was issued at a time.
+// Revokes reports whether r revokes the name or key of an identity that was issued at the given time.
 func (r *Revocation) Revokes(one *Identity, issued time.Time) bool {
 	return (r.Kind == one.Kind && r.Name == one.Name || r.Key == one.Key) && issued.UnixMilli() < r.Before
 }
@@ -62,10 +62,12 @@ const (
 	// saveInterval is the time between two writes.
 	saveInterval = 2 * time.Second
 
-	// forgetAfter is the time after the end of an identity until its record may be removed. No keeper renews it then.
+	// forgetAfter is how long after the expiry of an identity its record may be removed. By then no keeper
+	// renews the identity.
 	forgetAfter = 2 * pki.ReturnTime
 
-	// maxDrift is the maximum difference between two clocks that is no correction of the host's clock.
+	// maxDrift is the largest deviation of the host's clock from monotonic time that does not count as a
+	// clock correction.
 	maxDrift = 10 * time.Second
 )
 
@@ -76,15 +78,15 @@ type Store struct {
 	now       func() time.Time
 	trust     Trust
 
-	opened          time.Time     // a reading of the steady clock
-	suspendedAtOpen time.Duration // the time that this host had been suspended by then
+	opened          time.Time     // monotonic time when the store was created
+	suspendedAtOpen time.Duration // total suspend time of the host at opened
 
 	mu          sync.Mutex
 	began       seen // when this host began to record
 	identities  map[identityKey]*Identity
 	revocations map[revocationKey]*Revocation
 	isChanged   bool
-	wallAtOpen  time.Time // what the host's clock showed at opened, with all later corrections
+	wallAtOpen  time.Time // host's clock at opened, including all later corrections
 
 	saveMu sync.Mutex // held during a write
 }
@@ -169,8 +171,8 @@ func (s *Store) forgetEndedLocked() {
 	}
 }
 
-// MayReturn reports whether an identity of a name is a keeper, or has a certificate that a keeper would still renew. The
-// issuing key of a keeper lasts as long as the root key.
+// MayReturn reports whether a known identity with this name is a keeper, or has a certificate that a keeper
+// would still renew. Keepers always count, because an issuing key lasts as long as the root key.
 func (s *Store) MayReturn(kind pki.Kind, name pki.Name) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -186,8 +188,8 @@ func (s *Store) MayReturn(kind pki.Kind, name pki.Name) bool {
 	return false
 }
 
-// EvictedNodes returns the nodes whose names a keeper has evicted, and that no trust list has ended. It omits nodes that no
-// keeper would renew any more.
+// EvictedNodes returns the nodes whose names a keeper has evicted and that no trust list has ended. It omits
+// nodes that no keeper would renew any more.
 func (s *Store) EvictedNodes() (all []Identity) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -234,9 +236,9 @@ func (s *Store) addRevocation(r wire.Revocation, keeper *pki.Credential) {
 	s.isChanged = s.isChanged || s.revocations[key] != nil
 }
 
-// dropNewest removes one record from a full list. It removes the newest record of the signer that has the most records. An
-// attacker with an issuing key can sign any number of identities. They replace neither older records nor those of other
-// signers.
+// dropNewest removes the newest record of the signer that has the most records. An attacker with an issuing
+// key can sign any number of identities. With this rule they displace neither older records nor the records
+// of other signers.
 func dropNewest[K comparable, R any](all map[K]*R, read func(*R) (signer cose.KeyID, since time.Time)) {
 	counts := make(map[cose.KeyID]int)
 	var largest cose.KeyID

@@ -48,7 +48,7 @@ func (h *hostFiles) read() Records {
 	return r
 }
 
-// noLists is the trust of a host without trust lists.
+// noLists is a Trust without trust lists.
 type noLists struct{}
 
 func (noLists) ReadVerified([]byte) (*pki.Credential, error) { return nil, pki.ErrProfile }
@@ -65,7 +65,7 @@ func node(name string, key byte) *pki.Credential {
 	return &pki.Credential{Name: pki.Name(name), Kind: pki.KindNode, SigningKey: append(make([]byte, 31), key), NotAfter: time.Now().Add(time.Hour)}
 }
 
-// since returns when a host first verified an identity of a name.
+// since returns when the host first verified an identity with the given name.
 func (r Records) since(t *testing.T, name string) time.Time {
 	t.Helper()
 	for _, one := range r.Identities {

@@ -12,12 +12,13 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Clocks are the Lamport clocks of a node. They say what came after what, whatever the
-// clocks of hosts show. There are three, as in Serf. Each is above all times that the node
-// has seen: of events and queries, which clients sign with their own clock in milliseconds
-// or, if an agent has seen more, with what that has seen; and of members, whose records
-// count so too. So an event that is fired here after something was accepted has a later
-// time, also after restarts and though another client's clock was ahead.
+// Clocks holds the three Lamport clocks of a node, as in Serf: for events, queries and member records. Each
+// clock is higher than all times that the node has witnessed.
+//
+// A client signs an event or query with its wall clock in milliseconds, or with the agent's Lamport time if
+// that is higher. Member records are numbered in the same way. An event that is fired here therefore sorts
+// after all events that were accepted here. This also holds after a restart, and if another client's clock
+// was ahead.
 type Clocks struct {
 	folder Folder
 	now    func() time.Time
@@ -25,11 +26,11 @@ type Clocks struct {
 	mu           sync.Mutex
 	times        Times
 	saved        Times
-	isLoaded     bool          // what was kept is known: it may be replaced
-	saveRequests chan struct{} // there is something to be saved
+	isLoaded     bool          // Load has succeeded, so Save may overwrite the file
+	saveRequests chan struct{} // wakes Run when the clocks need saving
 }
 
-// Times is what the clocks show, and the content of their file.
+// Times holds the values of the three clocks. It is also the content of ClocksFile.
 type Times struct {
 	Event  uint64 `cbor:"1,keyasint"`
 	Query  uint64 `cbor:"2,keyasint"`
@@ -37,32 +38,32 @@ type Times struct {
 }
 
 const (
-	// ClocksFile is the name of their file.
+	// ClocksFile is the state file that holds the Lamport clocks.
 	ClocksFile = "clocks"
 
-	// MaxClocksFile bounds its content.
+	// MaxClocksFile is the maximum size of the content of ClocksFile, in bytes.
 	MaxClocksFile = 64
 
-	// saveEvery is how old what is on disk may be: a node that is killed is so much behind.
+	// saveEvery is the delay before changed clocks are saved. A crash loses the changes of this period.
 	saveEvery = time.Second
 )
 
-// NewClocks returns clocks that begin at 1. now is the time of the cluster.
+// NewClocks returns clocks that start at 1. now returns the cluster time.
 func NewClocks(folder Folder, now func() time.Time) *Clocks {
 	return &Clocks{folder: folder, now: now, times: Times{1, 1, 1}, saveRequests: make(chan struct{}, 1)}
 }
 
-// maxAcceptedTime is the latest time that is believed: clocks may be pki.Tolerance apart. A later
-// one that somebody signs moves nobody's clock further than that.
+// maxAcceptedTime returns the cluster time plus pki.Tolerance, in milliseconds. Later times are capped at
+// this value, so that a client cannot push the clocks far into the future.
 func (c *Clocks) maxAcceptedTime() uint64 { return uint64(c.now().Add(pki.Tolerance).UnixMilli()) }
 
-// WitnessEvent moves the clock of events above a time that was seen and verified.
+// WitnessEvent advances the event clock past the time of a verified event.
 func (c *Clocks) WitnessEvent(time uint64) { c.witness(&c.times.Event, time) }
 
-// WitnessQuery does the same for queries.
+// WitnessQuery advances the query clock past the time of a verified query.
 func (c *Clocks) WitnessQuery(time uint64) { c.witness(&c.times.Query, time) }
 
-// WitnessMember does the same for records of members.
+// WitnessMember advances the member clock past the time of a verified member record.
 func (c *Clocks) WitnessMember(time uint64) { c.witness(&c.times.Member, time) }
 
 func (c *Clocks) witness(clock *uint64, seen uint64) {
@@ -75,9 +76,9 @@ func (c *Clocks) witness(clock *uint64, seen uint64) {
 	}
 }
 
-// Times returns what the clocks show. They may be ahead of what can be seen now, when this
-// host's clock was set back or is not set yet: then they show the latest of that, and go
-// on from where they were when the clock is right.
+// Times returns the values of the clocks, capped just above maxAcceptedTime. The cap applies if the host's
+// clock was set back or is not set yet. The stored values are unchanged, so they apply again when the host's
+// clock is correct.
 func (c *Clocks) Times() Times {
 	most := c.maxAcceptedTime() + 1
 	c.mu.Lock()
@@ -85,7 +86,7 @@ func (c *Clocks) Times() Times {
 	return Times{min(c.times.Event, most), min(c.times.Query, most), min(c.times.Member, most)}
 }
 
-// check refuses what no clock of ours can show, whatever the time is.
+// check returns an error if a value is outside the range of a Lamport clock.
 func (t Times) check() error {
 	var problems []error
 	for _, clock := range []struct {
@@ -99,7 +100,7 @@ func (t Times) check() error {
 	return errors.Join(problems...)
 }
 
-// Load takes up the clocks of the start before.
+// Load restores the clocks of the previous run.
 func (c *Clocks) Load() error {
 	err := c.folder.Load(ClocksFile, MaxClocksFile, func(body []byte) error {
 		var kept Times
@@ -112,17 +113,17 @@ func (c *Clocks) Load() error {
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		// Some were seen by now: what is kept of members.
+		// Saved member records may already have advanced the clocks.
 		c.times = Times{max(c.times.Event, kept.Event), max(c.times.Query, kept.Query), max(c.times.Member, kept.Member)}
 		c.saved = kept
 		return nil
 	})
-	c.isLoaded = err == nil // another cluster's stay as they are
+	c.isLoaded = err == nil // never overwrite the file of another cluster
 	return err
 }
 
-// Run saves the clocks until ctx ends, away from everybody who must not wait for the disk.
-// unwritten is told how each time went.
+// Run saves changed clocks in the background until ctx ends, so that callers never wait for the disk. It
+// reports the result of each write to unwritten.
 func (c *Clocks) Run(ctx context.Context, unwritten *Unwritten) {
 	for {
 		select {
@@ -139,15 +140,15 @@ func (c *Clocks) Run(ctx context.Context, unwritten *Unwritten) {
 	}
 }
 
-// SaveSoon has Run save the clocks.
+// SaveSoon asks Run to save the clocks. It does not block.
 func (c *Clocks) SaveSoon() {
 	select {
 	case c.saveRequests <- struct{}{}:
-	default: // it will
+	default: // a save is already pending
 	}
 }
 
-// Save writes the clocks if they have moved. Run must not be running beside it.
+// Save writes the clocks if they have changed. It must not be called while Run is running.
 func (c *Clocks) Save() error {
 	c.mu.Lock()
 	now := c.times

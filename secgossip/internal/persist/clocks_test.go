@@ -8,7 +8,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Threat C03: who signs the end of times moves the clocks of others no further than an honest one may.
+// Threat C03: a client that signs the maximum time advances the clocks no further than an honest client
+// could.
 func TestWitnessedTimeIsCappedAtTheClockTolerance(t *testing.T) {
 	now := journalNow
 	c := NewClocks(Folder{}, func() time.Time { return now })
@@ -23,7 +24,7 @@ func TestWitnessedTimeIsCappedAtTheClockTolerance(t *testing.T) {
 	}
 }
 
-// What is kept of members is read before the clocks are.
+// Saved member records are loaded before the clocks, and may already have advanced them.
 func TestLoadDoesNotTurnClocksBack(t *testing.T) {
 	folder := Folder{Path: t.TempDir(), Cluster: journalCluster}
 	start := func() *Clocks { return NewClocks(folder, func() time.Time { return journalNow }) }

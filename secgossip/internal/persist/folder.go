@@ -1,9 +1,9 @@
-// Package persist is what a node reads again when it starts: after a power cut, a full disk,
-// or a mistake of somebody who copied folders.
+// Package persist stores the state that a node needs after a restart. It copes with power cuts, full disks,
+// and files that were copied from another cluster.
 //
-// A Folder holds small files that are replaced as a whole. A Journal grows by an entry for
-// each event. Clocks outlast a clock that was set back. Unwritten knows which of all that
-// the disk does not take at the moment.
+// A [Folder] holds small checksummed files that are replaced atomically. A [Journal] appends an entry for
+// each accepted event, so that no event is accepted twice. [Clocks] holds the Lamport clocks. [Unwritten]
+// tracks the files whose last write failed, and retries them.
 package persist
 
 import (
@@ -21,13 +21,14 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Folder is the state folder of a node. Its files say whose they are and have a checksum:
+// Folder is the state folder of a node. Each file contains the cluster ID and a checksum:
 //
 //	"sgkept1\n" | cluster id 32 | SHA-256 of cluster id and content 32 | content
 //
-// The checksum is against damage, not against writers of the folder, who are root or us.
+// The checksum detects damage. It does not protect against tampering, because only root and the agent can
+// write to the folder.
 type Folder struct {
-	Path    string // empty: nothing is kept
+	Path    string // if empty, nothing is stored
 	Cluster pki.ClusterID
 	Logger  *slog.Logger
 }
@@ -35,14 +36,14 @@ type Folder struct {
 const (
 	fileMagic = "sgkept1\n"
 
-	// HeaderSize is how many bytes come before the content.
+	// HeaderSize is the number of bytes before the content of a state file.
 	HeaderSize = len(fileMagic) + 32 + sha256.Size
 )
 
-// ErrDamaged says that a file is not as it was written.
+// ErrDamaged is returned if a file has a wrong size, a wrong checksum or invalid content.
 var ErrDamaged = errors.New("damaged")
 
-// File is the path of a file in the folder; empty if nothing is kept.
+// File returns the path of a file in the folder, or "" if the folder has no path.
 func (f Folder) File(name string) string {
 	if f.Path == "" {
 		return ""
@@ -50,7 +51,7 @@ func (f Folder) File(name string) string {
 	return filepath.Join(f.Path, name)
 }
 
-// Write replaces a file in one step.
+// Write replaces a file atomically.
 func (f Folder) Write(name string, content []byte) error {
 	if f.Path == "" {
 		return nil
@@ -58,7 +59,7 @@ func (f Folder) Write(name string, content []byte) error {
 	return disk.Write(f.File(name), append(Header(f.Cluster, content), content...))
 }
 
-// Remove removes a file. One that is not there is no error.
+// Remove removes a file. A missing file is not an error.
 func (f Folder) Remove(name string) error {
 	if f.Path == "" {
 		return nil
@@ -69,14 +70,14 @@ func (f Folder) Remove(name string) error {
 	return nil
 }
 
-// Header is what comes before some content in a cluster's file.
+// Header returns the header of a state file with the given cluster and content.
 func Header(cluster pki.ClusterID, content []byte) []byte {
 	sum := sha256.Sum256(append(bytes.Clone(cluster[:]), content...))
 	return append(append([]byte(fileMagic), cluster[:]...), sum[:]...)
 }
 
-// Read returns the content of a file, of at most limit bytes. Errors: fs.ErrNotExist,
-// ErrDamaged, pki.ErrForeign.
+// Read returns the content of a file, which may have at most limit bytes. The errors include fs.ErrNotExist,
+// ErrDamaged and pki.ErrForeign.
 func (f Folder) Read(name string, limit int) ([]byte, error) {
 	if f.Path == "" {
 		return nil, fs.ErrNotExist
@@ -106,10 +107,11 @@ func (f Folder) Read(name string, limit int) ([]byte, error) {
 	return content, nil
 }
 
-// Load has the content of a file read by parse. A missing file is no error. A damaged one
-// is renamed to NAME.bad, for a later look, and logged; the next start has none. It is an
-// error if the file is of another cluster, since then this is not the folder that somebody
-// meant, and if the file cannot be read now: what is written next would take its place.
+// Load reads a file and passes its content to parse. A missing file is not an error. If the file is damaged
+// or parse fails, Load renames it to NAME.bad, logs a warning and returns nil.
+//
+// Load returns an error if the file belongs to another cluster, because the folder is then probably the wrong
+// one. It also returns an error if the file is unreadable, because the next write would overwrite it.
 func (f Folder) Load(name string, limit int, parse func([]byte) error) error {
 	content, err := f.Read(name, limit)
 	if err == nil {

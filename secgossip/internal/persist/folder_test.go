@@ -40,7 +40,7 @@ func TestEveryCorruptionOfAStateFileIsDetected(t *testing.T) {
 	refused("longer than it may be, and whole", append(Header(folder.Cluster, longer), longer...))
 }
 
-// A file that is damaged is put aside. One that cannot be read now may be whole: it stays, and the start fails.
+// A damaged file is renamed. An unreadable file may be intact, so it stays in place and Load fails.
 func TestOnlyADamagedFileIsPutAside(t *testing.T) {
 	for claim, test := range map[string]struct {
 		make func(path string) error
@@ -48,7 +48,7 @@ func TestOnlyADamagedFileIsPutAside(t *testing.T) {
 		ok   bool
 	}{
 		"damaged":     {func(path string) error { return os.WriteFile(path, []byte("x"), 0o600) }, "file.bad", true},
-		"not to read": {func(path string) error { return os.Symlink("file", path) }, "file", false}, // too many links
+		"not to read": {func(path string) error { return os.Symlink("file", path) }, "file", false}, // a symlink loop
 	} {
 		folder := Folder{Path: t.TempDir(), Cluster: pki.ClusterID{7}, Logger: slog.New(slog.DiscardHandler)}
 		if err := test.make(folder.File("file")); err != nil {

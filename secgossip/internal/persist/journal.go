@@ -13,88 +13,85 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Journal remembers which events were accepted, so that none is accepted twice:
-// not from another peer, not by replay, not after a restart. An event is on disk
-// before anything is run for it, so that it runs at most once. The agent has a second
-// one, of the runs that it has started.
+// Journal records the accepted events, so that no event is accepted twice, even after a replay or a restart.
+// An event is on disk before its handlers start, so it runs at most once. The agent uses a second Journal for
+// the handler runs that it has started.
 //
 // The file is a sequence of 28-byte entries:
 //
 //	key 16 | expires 8, unix milliseconds, big-endian | CRC-32 (IEEE) of these 24, 4
 //
-// The first entry says whose journal it is: its key is the beginning of the cluster id,
-// and it never expires. A file is put in place with it, so one without was emptied since,
-// and counts as damaged. The entry of key zero, which no hash is, says instead from when
-// on everything that was accepted is there: a journal that was new or damaged at its
-// start does not know what was before, and still does not at the start after that.
+// The first entry identifies the owner. Its key is the start of the cluster ID, and it never expires. Every
+// file is created with this entry, so a file without it counts as damaged. The entry with the zero key holds
+// the time since which the journal is complete. This entry preserves, across restarts, that a new or damaged
+// journal lacks earlier events.
 //
-// An entry cut short by a crash is cut off at the next start: its event was not
-// run. A file that is damaged otherwise is put aside as .bad, and what reads of it is
-// used all the same. Entries of events that expired a day ago are left out whenever the file is
-// written anew, at the start and when it has grown; an expired event is refused anyway.
+// OpenJournal drops a partial last entry, because the event of that entry has not run. After other damage it
+// keeps the file as NAME.bad and uses the readable entries. The file is rewritten at startup and when it has
+// grown. The rewrite at startup omits events that expired more than a day ago, because expired events are
+// rejected anyway.
 type Journal struct {
-	path    string // empty: memory only
+	path    string // if empty, the journal is in memory only
 	cluster pki.ClusterID
 
 	mu          sync.Mutex
-	seen        map[Key]int64 // when each expires, in milliseconds since 1970
-	expired     map[Key]int64 // the same of those that had expired at the start, if its clock was right; nil an hour later
-	clock       steadyClock   // by which events are forgotten, and when the journal was opened
+	seen        map[Key]int64 // expiry of each accepted event, in Unix milliseconds
+	expired     map[Key]int64 // events that seemed expired at startup; kept for an hour in case the clock was ahead
+	clock       steadyClock   // decides when events expire, despite jumps of the host's clock
 	lastScan    time.Time     // when expired events were last dropped from seen
-	file        *os.File      // nil: memory only
-	size        int64         // bytes of whole entries in file
-	compactAt   int64         // size from which the file is written anew
-	since       time.Time     // what was accepted before it may be missing; zero: nothing is
-	loadedSince time.Time     // since, as it was at the start
-	isNew       bool          // the journal began at the start
+	file        *os.File      // nil if the journal is in memory only
+	size        int64         // total size of the complete entries in file, in bytes
+	compactAt   int64         // file size that triggers a rewrite
+	since       time.Time     // events accepted before this time may be missing; zero if complete
+	loadedSince time.Time     // value of since at startup
+	isNew       bool          // the journal was new or damaged at startup
 
-	damageErr error       // what OpenJournal found wrong; nil: nothing
-	onWrite   func(error) // is told how each write went
+	damageErr error       // damage that OpenJournal found, or nil
+	onWrite   func(error) // called with the result of each write
 }
 
-// Key identifies an event among those of all clients.
+// Key identifies an event uniquely across all clients.
 type Key = [16]byte
 
-// EntrySize is how many bytes an event takes in the journal.
+// EntrySize is the size of a journal entry in bytes.
 const EntrySize = 28
 
-// sinceKey marks the entry that says from when on a journal is complete.
+// sinceKey is the key of the entry that holds the time since which the journal is complete.
 var sinceKey Key
 
-// maxEventLife is how long it matters what was accepted before: no event of that time is
-// valid for longer than an hour.
+// maxEventLife is the longest time for which an event is valid, including the clock tolerance. Older gaps in
+// the journal do not matter.
 const maxEventLife = time.Hour + pki.Tolerance
 
-// maxAhead is how far the clock of a host may be ahead when it starts, without any event being
-// accepted again once the clock is right: it may have shown the time of another zone.
+// maxAhead is how far the host's clock may be ahead at startup without allowing a replay after the clock is
+// corrected. It covers a clock that was set to another time zone.
 const maxAhead = 24 * time.Hour
 
 // JournalFile is the name of the journal of events in the state folder.
 const JournalFile = "events.journal"
 
-// neverExpires is when the entry expires that says whose a journal is. No event's does.
+// neverExpires is the expiry of the owner entry. No event has this expiry.
 var neverExpires = time.UnixMilli(math.MaxInt64)
 
-// maxJournal bounds the journal: 1,700 a second that live for 5 minutes, or 145 that live for an
-// hour, the longest life. Several events under one signature count once. That many take 26 MiB of
-// memory, and 14 of the file.
+// maxJournal is the maximum number of events in the journal. It allows 1,700 events per second with a
+// lifetime of 5 minutes, or 145 with the maximum of an hour. Events that share a signature count once. A full
+// journal needs 26 MiB of memory and 14 MiB on disk.
 const maxJournal = 524_288
 
-// minCompact is the least size at which the file is written anew, in bytes.
-// Beyond it the file may become twice as large as what was live in it the last
-// time, 28 MiB at most.
+// minCompact is the smallest file size that triggers a rewrite, in bytes. Above it, the file may grow to
+// twice its size after the last rewrite, which is at most 28 MiB.
 const minCompact = 1 << 20
 
-// scanInterval is how often a journal that is full is searched for expired
-// events. A search looks at all of them.
+// scanInterval is the minimum time between two scans of a full journal for expired events, because a scan
+// visits all entries.
 const scanInterval = time.Second
 
-// errJournalFull means that events come faster than they expire. It is ErrBusy.
+// errJournalFull is returned if events arrive faster than they expire. It wraps ErrBusy.
 var errJournalFull = fmt.Errorf("%w: event journal is full", ErrBusy)
 
-// OpenJournal reads a cluster's journal at path, drops what has expired and rewrites it.
-// An empty path keeps it in memory. What another cluster's events were says nothing of
-// ours, so a journal of another is pki.ErrForeign, and stays as it is.
+// OpenJournal reads the journal at path, drops expired events and rewrites the file. If path is empty, the
+// journal is in memory only. If the file belongs to another cluster, OpenJournal returns pki.ErrForeign and
+// leaves the file unchanged.
 func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, error) {
 	j := &Journal{path: path, cluster: cluster, seen: make(map[Key]int64), expired: make(map[Key]int64), clock: newSteady(now), onWrite: func(error) {}}
 	if path == "" {
@@ -107,8 +104,8 @@ func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, e
 	}
 	if damaged > 0 {
 		j.damageErr = fmt.Errorf("%s: %w: %d entries do not read or are missing", path, ErrDamaged, damaged)
-		// The file is replaced below. Its second name keeps it for a later look; where no
-		// such name can be made, the journal is no worse for it.
+		// The file is replaced below, so keep a hard link for later inspection. The journal also works if the
+		// link fails.
 		bad := path + ".bad"
 		if err := os.Remove(bad); err == nil || errors.Is(err, fs.ErrNotExist) {
 			j.damageErr = errors.Join(j.damageErr, os.Link(path, bad))
@@ -122,23 +119,23 @@ func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, e
 	return j, nil
 }
 
-// beginLocked notes that nothing is known of what was accepted before this start.
+// beginLocked records that the events accepted before this run are unknown.
 func (j *Journal) beginLocked(now time.Time) { j.since, j.isNew = now, true }
 
-// DamageError says what OpenJournal found wrong in the file, if it did. Nothing that may have
-// been accepted before is accepted again.
+// DamageError returns the damage that OpenJournal found in the file, or nil. Damage does not allow replays,
+// because Since then returns the startup time.
 func (j *Journal) DamageError() error { return j.damageErr }
 
-// OnWrite has noted called with how each write went, from now on.
+// OnWrite sets a function that is called with the result of each later write.
 func (j *Journal) OnWrite(noted func(error)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.onWrite = noted
 }
 
-// Since returns the time from which on the journal knows all that was accepted: it was
-// new then, damaged or emptied. It is the zero time if nothing can be missing. It is by a clock that
-// shows now, which may have been set since the start: then that was at another time.
+// Since returns the time since which the journal contains all accepted events, or the zero time if none can
+// be missing. At that time the journal was new, damaged or emptied. The result is adjusted if now shows that
+// the host's clock was set after startup.
 func (j *Journal) Since(now time.Time) time.Time {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -146,7 +143,8 @@ func (j *Journal) Since(now time.Time) time.Time {
 	return j.since
 }
 
-// followClockLocked sets since by another time of the start. All that was accepted from the start on is there.
+// followClockLocked recomputes since after a change of the host's clock. since is never later than the
+// startup time, because the journal has all events of this run.
 func (j *Journal) followClockLocked(now time.Time) {
 	j.since = j.loadedSince
 	if start := now.Add(-j.clock.elapsed()); j.isNew || j.loadedSince.After(start) {
@@ -154,21 +152,20 @@ func (j *Journal) followClockLocked(now time.Time) {
 	}
 }
 
-// Accept records the event and reports whether it was new. When it returns
-// true, the entry is on disk.
+// Accept records an event and reports whether it is new. If it returns true, the entry is on disk.
 func (j *Journal) Accept(key Key, expires, now time.Time) (bool, error) {
 	fresh, err := j.acceptEntries([]Entry{{key, expires}}, now, (*os.File).Sync)
 	return err == nil && fresh[0], err
 }
 
-// Entry is an event as the journal knows it.
+// Entry holds the key and the expiry of an event.
 type Entry struct {
 	Key     Key
 	Expires time.Time
 }
 
-// CheckFresh reports which of the events would be accepted now. Its error is that of a journal
-// without room for them.
+// CheckFresh reports for each event whether it would be accepted now. It returns an error if the journal has
+// no room for the new events.
 func (j *Journal) CheckFresh(entries []Entry, now time.Time) ([]bool, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -193,14 +190,14 @@ func (j *Journal) freshLocked(entries []Entry, now time.Time) (fresh []bool, bat
 	return fresh, batch, nil
 }
 
-// AcceptLogged records events that are on disk in another file, from which they are recorded
-// again at the next start. So it does not wait for the disk. It takes all of them in or none.
+// AcceptLogged is like Accept for a batch, but does not sync the file. The events must be on disk in another
+// file, from which the caller restores them at startup. It records all new events or none.
 func (j *Journal) AcceptLogged(entries []Entry, now time.Time) ([]bool, error) {
 	return j.acceptEntries(entries, now, func(*os.File) error { return nil })
 }
 
-// Remember notes events as accepted that are on disk in another file, from which they are remembered
-// again at the next start. So it needs no disk.
+// Remember marks events as accepted without writing them. The events must be on disk in another file, from
+// which the caller restores them at startup.
 func (j *Journal) Remember(entries []Entry) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -252,15 +249,15 @@ func (j *Journal) hasLocked(key Key) bool {
 	return known || expired
 }
 
-// Len returns how many events the journal remembers.
+// Len returns the number of events in the journal.
 func (j *Journal) Len() int {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return len(j.seen)
 }
 
-// forgetLocked drops expired events from memory, at most once in scanInterval.
-// The file shrinks when it is next written anew.
+// forgetLocked drops expired events from memory, at most once per scanInterval. The file shrinks at its next
+// rewrite.
 func (j *Journal) forgetLocked(now time.Time) {
 	if since := now.Sub(j.lastScan); since >= 0 && since < scanInterval {
 		return
@@ -274,19 +271,19 @@ func (j *Journal) forgetLocked(now time.Time) {
 	}
 }
 
-// SteadyTime returns the time by which events are forgotten, for others that keep something of them. now is
-// what the clock shows, which may be ahead for a while.
+// SteadyTime returns the time that the journal uses to expire events, for callers that store their own data
+// about events. It is now without recent forward jumps of the host's clock.
 func (j *Journal) SteadyTime(now time.Time) time.Time {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.clock.time(now)
 }
 
-// expireEvery is how often a journal gives up the memory of expired events.
+// expireEvery is the minimum time between two scans by Expire.
 const expireEvery = time.Minute
 
-// Expire drops expired events from memory, at most once a minute. A map keeps the room that it
-// once needed, so this makes another.
+// Expire drops expired events from memory, at most once a minute. It copies the remaining events to a new
+// map, because a Go map never shrinks.
 func (j *Journal) Expire(now time.Time) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -307,7 +304,7 @@ func (j *Journal) Expire(now time.Time) {
 	j.seen = live
 }
 
-// Close closes the file. What is accepted afterwards is in memory only.
+// Close closes the file. Events that are accepted afterwards are stored in memory only.
 func (j *Journal) Close() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()

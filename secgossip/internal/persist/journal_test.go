@@ -44,7 +44,7 @@ func TestEventIsAcceptedOnceAcrossRestarts(t *testing.T) {
 	accept(t, j, 1, true)
 	accept(t, j, 1, false)
 	accept(t, j, 2, true)
-	// Not closed: the process was killed.
+	// Do not close the journal, to simulate a crash.
 	j = openTestJournal(t, path, journalNow)
 	accept(t, j, 1, false)
 	accept(t, j, 2, false)
@@ -63,12 +63,12 @@ func TestJournalForgetsExpiredEvents(t *testing.T) {
 	}
 }
 
-// An event has not expired because the clock of a host was ahead when it started.
+// The journal keeps an event that only seems expired because the host's clock was ahead at startup.
 func TestEventIsNotAcceptedAgainAfterAStartWithTheClockAhead(t *testing.T) {
 	path := filepath.Join(t.TempDir(), JournalFile)
 	accept(t, openTestJournal(t, path, journalNow), 1, true)
 	synctest.Test(t, func(t *testing.T) {
-		for range 2 { // and the next start is no better
+		for range 2 { // also after a second startup with the wrong clock
 			j := openTestJournal(t, path, journalNow.Add(14*time.Hour))
 			j.Expire(journalNow.Add(14 * time.Hour))
 			accept(t, j, 1, false)
@@ -80,7 +80,7 @@ func TestEventIsNotAcceptedAgainAfterAStartWithTheClockAhead(t *testing.T) {
 	})
 }
 
-// Else such a node would refuse all events until that time has come.
+// Otherwise the node would reject all events until the wrong startup time is reached.
 func TestJournalThatBeganWithTheClockAheadFollowsTheClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), JournalFile)
@@ -97,7 +97,7 @@ func TestJournalThatBeganWithTheClockAheadFollowsTheClock(t *testing.T) {
 	})
 }
 
-// Who was told that an event was refused may fire it again.
+// A client whose event was refused may fire the event again.
 func TestRefusedEventIsNotInTheJournalAfterACrash(t *testing.T) {
 	path := filepath.Join(t.TempDir(), JournalFile)
 	j := openTestJournal(t, path, journalNow)
@@ -107,17 +107,17 @@ func TestRefusedEventIsNotInTheJournalAfterACrash(t *testing.T) {
 	if _, err := j.acceptEntries(entries, journalNow, func(*os.File) error { return full }); !errors.Is(err, full) {
 		t.Errorf("got %v, want %v", err, full)
 	}
-	j = openTestJournal(t, path, journalNow) // the first was not closed: it was killed
+	j = openTestJournal(t, path, journalNow) // the first journal stays open, as after a crash
 	accept(t, j, 1, false)
 	accept(t, j, 2, true)
 	accept(t, j, 3, true)
 }
 
-// The file of before is whole, and what is accepted goes behind its entries.
+// If the rewrite at startup fails, the journal appends to the intact old file.
 func TestJournalThatCannotBeReplacedAtTheStartGoesOn(t *testing.T) {
 	path := filepath.Join(t.TempDir(), JournalFile)
 	accept(t, openTestJournal(t, path, journalNow), 1, true)
-	// A folder that is not empty cannot be removed, whoever asks.
+	// Block the temporary file with a non-empty folder, which even root cannot unlink.
 	if err := os.MkdirAll(filepath.Join(path+".new", "x"), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -143,7 +143,7 @@ func TestJournalCutAtEveryByteKeepsWholeEntries(t *testing.T) {
 			t.Fatal(err)
 		}
 		j := openTestJournal(t, path, journalNow)
-		// The first two entries are no events.
+		// The first two entries are not events.
 		events := max(0, n/EntrySize-2)
 		if got, want := len(j.seen), events; got != want {
 			t.Errorf("cut to %d bytes: %d events are remembered, want %d", n, got, want)
@@ -155,7 +155,7 @@ func TestJournalCutAtEveryByteKeepsWholeEntries(t *testing.T) {
 	}
 }
 
-// What a journal does not know at one start it does not know at the next.
+// The time since which the journal is complete survives restarts.
 func TestJournalKnowsForAnHourSinceWhenItIsComplete(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "events.journal")
@@ -181,13 +181,13 @@ func TestJournalKnowsForAnHourSinceWhenItIsComplete(t *testing.T) {
 	since(later.Add(maxEventLife), time.Time{}, "after that")
 }
 
-// A file that is there and does not say whose it is, was emptied: all that it knew is lost.
-// One that never was, or was not put in place yet when a crash came, is new.
+// A file without an owner entry was emptied and counts as damaged. A file that is missing, or was not renamed
+// before a crash, counts as new.
 func TestEmptiedJournalCountsAsLost(t *testing.T) {
 	later := journalNow.Add(2 * maxEventLife)
 	for claim, test := range map[string]struct {
 		change  func(path string) error
-		since   time.Time // as the next start has it
+		since   time.Time // expected value at the next startup
 		damaged bool
 	}{
 		"untouched": {func(string) error { return nil }, time.Time{}, false},
@@ -221,12 +221,12 @@ func TestEmptiedJournalCountsAsLost(t *testing.T) {
 		j := open(journalNow)
 		accept(t, j, 1, true)
 		j.Close()
-		j = open(later.Add(-time.Minute)) // since then nothing is missing in it
+		j = open(later.Add(-time.Minute)) // by now the journal counts as complete
 		j.Close()
 		if err := test.change(path); err != nil {
 			t.Fatal(err)
 		}
-		for start := range 2 { // and the second start does not know more, and does not complain
+		for start := range 2 { // the second startup has the same since, but reports no damage
 			j = open(later)
 			if !j.since.Equal(test.since) {
 				t.Errorf("%s: complete since %v, want %v", claim, j.since, test.since)
@@ -239,8 +239,8 @@ func TestEmptiedJournalCountsAsLost(t *testing.T) {
 	}
 }
 
-// A journal in memory knows nothing of what was before, and one that began while the clock was
-// ahead must not refuse everything until then.
+// A memory-only journal is complete only since its creation. A journal that was created while the clock was
+// ahead must not reject all events until that time.
 func TestNoJournalBeginsInTheFuture(t *testing.T) {
 	if got := openTestJournal(t, "", journalNow).since; !got.Equal(journalNow) {
 		t.Errorf("in memory: complete since %v, want %v", got, journalNow)
@@ -302,7 +302,7 @@ func TestDamagedJournalIsPutAsideAndReportedOnce(t *testing.T) {
 			t.Errorf("file %d, at the start after that: got %v", i, err)
 		}
 	}
-	// The end of an entry that a crash cut short is no damage.
+	// A last entry that a crash has truncated does not count as damage.
 	if err := os.WriteFile(path, whole[:len(whole)-1], 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -332,7 +332,7 @@ func TestJournalIsBounded(t *testing.T) {
 		if ok, err := j.Accept(Key{2}, journalNow.Add(time.Hour), journalNow); ok || !errors.Is(err, errJournalFull) {
 			t.Errorf("got %t, %v, want errJournalFull", ok, err)
 		}
-		// Room comes back with time.
+		// The journal has room again after the events have expired.
 		time.Sleep(2 * time.Hour)
 		if ok, err := j.Accept(Key{2}, journalNow.Add(3*time.Hour), journalNow.Add(2*time.Hour)); !ok || err != nil {
 			t.Errorf("got %t, %v, want it accepted", ok, err)
@@ -347,7 +347,7 @@ func TestJournalThatCannotBeOpenedIsAnError(t *testing.T) {
 	}
 }
 
-// What is read back is what was written, whatever the bytes.
+// Every entry that parses is encoded to the same bytes again.
 func FuzzJournalEntry(f *testing.F) {
 	f.Add(appendEntry(nil, Key{1}, journalNow))
 	f.Add(make([]byte, EntrySize))
@@ -415,7 +415,7 @@ func TestJournalFileShrinksWhileRunning(t *testing.T) {
 	later := journalNow.Add(2 * time.Minute)
 	synctest.Test(t, func(t *testing.T) {
 		j := openTestJournal(t, path, journalNow)
-		j.compactAt = j.size + EntrySize // one event more and it has grown enough
+		j.compactAt = j.size + EntrySize // one more event triggers the rewrite
 		accept(t, j, 2, true)
 		time.Sleep(2 * time.Minute)
 		if ok, err := j.Accept(Key{3}, later.Add(time.Hour), later); !ok || err != nil {
@@ -425,7 +425,7 @@ func TestJournalFileShrinksWhileRunning(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Size() != 3*EntrySize {
 		t.Errorf("the file has %d bytes (%v), want whose it is and two events", info.Size(), err)
 	}
-	// What was accepted before and after is in the file that a restart reads.
+	// The events from before and after the rewrite survive a restart.
 	j := openTestJournal(t, path, later)
 	accept(t, j, 2, false)
 	accept(t, j, 3, false)
@@ -435,7 +435,7 @@ func TestJournalContinuesIfCompactionFails(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.journal")
 	j := openTestJournal(t, path, journalNow)
 	j.compactAt = 1
-	// A folder that is not empty cannot be removed, whoever asks.
+	// Block the temporary file with a non-empty folder, which even root cannot unlink.
 	if err := os.MkdirAll(filepath.Join(path+".new", "x"), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -474,8 +474,8 @@ func TestAFullJournalIsBusy(t *testing.T) {
 	}
 }
 
-// An entry that is written and not synced is lost in a power cut. The null device takes
-// what is written to it, and refuses to sync.
+// An unsynced entry would be lost in a power cut. The test uses the null device, which accepts writes but
+// fails to sync.
 func TestEventIsAcceptedOnlyOnceItIsSynced(t *testing.T) {
 	j := openTestJournal(t, filepath.Join(t.TempDir(), JournalFile), journalNow)
 	j.file.Close()
@@ -530,8 +530,8 @@ func TestJournalOfAnotherClusterIsRefusedAndStays(t *testing.T) {
 	}
 }
 
-// What was written without a sync may be zeros after a power cut. That is no damage: the events
-// are on disk elsewhere, and those before it count as ever.
+// Unsynced entries may be zeros after a power cut. That is not damage, because these events are on disk in
+// another file. The earlier entries stay valid.
 func TestZerosOfAPowerCutAreNoDamage(t *testing.T) {
 	path := filepath.Join(t.TempDir(), JournalFile)
 	j := openTestJournal(t, path, journalNow)
@@ -557,7 +557,8 @@ func TestZerosOfAPowerCutAreNoDamage(t *testing.T) {
 	accept(t, again, 2, true)
 }
 
-// What a flood has needed is not kept for good, and what has not expired is.
+// The journal frees the memory of expired events even if no new event arrives, and keeps the unexpired
+// events.
 func TestIdleJournalDropsExpiredEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := openTestJournal(t, "", time.Now())
@@ -578,8 +579,8 @@ func TestIdleJournalDropsExpiredEvents(t *testing.T) {
 	})
 }
 
-// Threat C05: while the clock of a host is ahead, the journal is tidied. An event that has run must not run again when the
-// clock is right.
+// Threat C05: the journal drops expired events while the host's clock is ahead. An event that has run must
+// not run again after the clock is corrected.
 func TestEventIsNotAcceptedAgainAfterTheClockWasAhead(t *testing.T) {
 	for _, full := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -610,7 +611,7 @@ func TestEventIsNotAcceptedAgainAfterTheClockWasAhead(t *testing.T) {
 	}
 }
 
-// The clock was behind at the start of the host, and was set right.
+// The host booted with a clock that was behind, and the clock was corrected later.
 func TestJournalForgetsEventsAfterTheClockWasSetAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const behind = 1000 * time.Hour
@@ -628,7 +629,7 @@ func TestJournalForgetsEventsAfterTheClockWasSetAhead(t *testing.T) {
 	})
 }
 
-// A new journal knows all that was accepted since it began, also while the host was suspended.
+// Suspending the host does not move the time since which a new journal is complete.
 func TestJournalKnowsItsBeginningAfterASuspension(t *testing.T) {
 	j := openTestJournal(t, "", journalNow)
 	const night = 8 * time.Hour

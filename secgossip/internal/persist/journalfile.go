@@ -17,9 +17,9 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// This file has the journal on disk: how it is read, replaced and added to.
+// This file reads, rewrites and appends to the journal file.
 
-// loadEntries reads the whole file, keeps what is live and counts the entries that are damaged.
+// loadEntries reads the file into seen and expired, and returns the number of damaged entries.
 func (j *Journal) loadEntries(now time.Time) (damaged int, err error) {
 	file, err := os.Open(j.path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -50,10 +50,11 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, err error) {
 		key, expires, ok := parseEntry(entry[:])
 		switch {
 		case entry == [EntrySize]byte{}:
-			// Some file systems leave zeros after a power cut where AcceptLogged has written.
+			// After a power cut, some file systems leave zeros in place of the unsynced entries of
+			// AcceptLogged.
 		case !ok:
-			// A damaged entry is passed over. Nobody knows what it named, and so what
-			// was issued before this start is not taken: see Since.
+			// The event of a damaged entry is unknown, so all events from before this run must be rejected.
+			// See Since.
 			j.beginLocked(now)
 			damaged++
 		case expires.Equal(neverExpires):
@@ -63,7 +64,7 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, err error) {
 			}
 			owned = true
 		case key == sinceKey:
-			if expires.After(now) { // the clock was ahead then
+			if expires.After(now) { // the clock was ahead in an earlier run
 				expires = now
 			}
 			if expires.After(j.since) && expires.Add(maxEventLife).After(now) {
@@ -75,15 +76,15 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, err error) {
 			j.expired[key] = expires.UnixMilli()
 		}
 		for _, all := range []map[Key]int64{j.seen, j.expired} {
-			if len(all) >= 2*maxJournal { // no file of ours is like this
+			if len(all) >= 2*maxJournal { // limits memory; a valid file is never this large
 				trim(all, maxJournal)
 			}
 		}
 	}
 }
 
-// trim keeps the most events that expire last: the others are the sooner
-// harmless.
+// trim reduces all to the most entries that expire last. The dropped entries are those that can be replayed
+// for the shortest time.
 func trim(all map[Key]int64, most int) {
 	if len(all) <= most {
 		return
@@ -94,11 +95,11 @@ func trim(all map[Key]int64, most int) {
 	}
 }
 
-// rewriteLocked replaces the file by one with the live entries and leaves it open
-// for appending. When that cannot be done, a running journal goes on with the
-// file it has, which is whole, and tries again a little later. It is an error
-// when the new file might lose its name in a power cut: what is then appended
-// might be lost, so no event is accepted until a rewrite succeeds.
+// rewriteLocked replaces the file with the entries in memory and leaves it open for appending. If the new
+// file cannot be written, a running journal keeps its intact old file and retries later.
+//
+// It returns an error if the rename might be lost in a power cut, because appended entries would be lost with
+// it. The journal then accepts no event until a rewrite succeeds.
 func (j *Journal) rewriteLocked() error {
 	content := make([]byte, 0, (len(j.seen)+len(j.expired)+3)*EntrySize)
 	content = appendEntry(content, j.ownerKey(), neverExpires)
@@ -119,7 +120,7 @@ func (j *Journal) rewriteLocked() error {
 		return nil
 	}
 	if j.file != nil {
-		j.file.Close() // all its live entries are in the new one
+		j.file.Close() // the new file has all live entries
 	}
 	j.file, j.size = next, int64(len(content))
 	if err != nil {
@@ -130,7 +131,7 @@ func (j *Journal) rewriteLocked() error {
 	return nil
 }
 
-// compactLocked replaces a file that has grown enough.
+// compactLocked rewrites the file if it has reached compactAt.
 func (j *Journal) compactLocked() error {
 	if j.size < j.compactAt {
 		return nil
@@ -138,11 +139,11 @@ func (j *Journal) compactLocked() error {
 	return j.rewriteLocked()
 }
 
-// reopenJournal has a journal go on with the file of before this start, which is whole, because a full disk takes
-// no other. It reports whether there is one.
+// reopenJournal continues with the intact file of the previous run, for the case that the disk has no room
+// for a new file. It reports whether it succeeded.
 func (j *Journal) reopenJournal() bool {
 	if j.file != nil {
-		return false // it was replaced, and might lose its name
+		return false // the file was replaced, but the rename is not durable
 	}
 	file, err := os.OpenFile(j.path, os.O_WRONLY, 0)
 	if err != nil {
@@ -158,8 +159,8 @@ func (j *Journal) reopenJournal() bool {
 	return true
 }
 
-// appendLocked writes at the end of the last whole entry. After an error nothing of it is there: an event
-// that was refused may be fired again, also after a crash.
+// appendLocked writes content after the last complete entry. After an error it removes the content, so that a
+// client can fire a refused event again, even after a crash.
 func (j *Journal) appendLocked(content []byte, sync func(*os.File) error) error {
 	_, err := j.file.WriteAt(content, j.size)
 	if err == nil {
@@ -167,20 +168,20 @@ func (j *Journal) appendLocked(content []byte, sync func(*os.File) error) error 
 	}
 	if err != nil {
 		if j.file.Truncate(j.size) != nil {
-			_, _ = j.file.WriteAt(make([]byte, len(content)), j.size) // zeros are no entry
+			_, _ = j.file.WriteAt(make([]byte, len(content)), j.size) // loadEntries skips zeros
 		}
-		_ = j.file.Sync() // a disk that refuses this as well may bring back after a power cut what was refused
+		_ = j.file.Sync() // if this fails too, a power cut may restore the refused entry
 		return err
 	}
 	j.size += int64(len(content))
 	return nil
 }
 
-// ownerKey is the key of the entry that says whose the journal is.
+// ownerKey returns the key of the entry that identifies the journal's cluster.
 func (j *Journal) ownerKey() Key { return Key(j.cluster[:16]) }
 
-// Probe reports whether the disk would take an entry. It leaves one behind the last
-// that has expired long ago, for the next to be written over.
+// Probe tests whether an entry can be written and synced. It writes an expired dummy entry, which the next
+// real entry overwrites.
 func (j *Journal) Probe() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -2,26 +2,27 @@ package persist
 
 import "errors"
 
-// Why a node does not take what a client hands it. Events, queries and removals have these
-// errors in common; the texts are those of events.
+// These errors are the reasons for which a node rejects an event from a client. Queries and removals use the
+// same errors, although the texts mention events.
 var (
-	// ErrBusy says that events come faster than this node can take them in. The event was
-	// not accepted; firing it again later is safe.
+	// ErrBusy is returned if events arrive faster than this node can accept them. The event was not accepted,
+	// so it is safe to fire it again.
 	ErrBusy = errors.New("too many events at once; try again")
 
-	// ErrDuplicate says that this very event is in the journal.
+	// ErrDuplicate is returned if the event is already in the journal.
 	ErrDuplicate = errors.New("event was accepted before")
 
-	// ErrStale says that an event was issued before the journal began, so that nobody knows
-	// whether it was accepted: the journal is in memory, or was lost or damaged.
+	// ErrStale is returned if an event was issued before the journal began, so that it may be a duplicate.
+	// This happens if the journal is memory-only, or was lost or damaged.
 	ErrStale = errors.New("event was fired before this node began its journal, which does not say whether it was accepted; fire another")
 
-	// ErrPunctuation says that a member would refuse an event or query for its name: its version of the protocol is older.
+	// ErrPunctuation is returned if a member with an older protocol version would reject the name of an event
+	// or query.
 	ErrPunctuation = errors.New("a member of an older version refuses ':' and '@' in the name of an event or query, and in a grant of its client; `secgossip status` says which")
 
-	// ErrNotYours says that a client handed in an event that another one signed.
+	// ErrNotYours is returned if a client submits an event that another client has signed.
 	ErrNotYours = errors.New("event was signed by another client")
 
-	// ErrTooLarge says that an event does not fit one datagram.
+	// ErrTooLarge is returned if an event exceeds the size limit.
 	ErrTooLarge = errors.New("event is too large")
 )

@@ -6,30 +6,31 @@ import (
 	"github.com/secgossip/secgossip/internal/suspend"
 )
 
-// steadyClock knows by which time events are forgotten. The clock of a host may be ahead for a while, because somebody has set
-// it or a time server is wrong: an event that was forgotten meanwhile would be accepted again when the clock is right. So
-// a clock that was set ahead counts only after an hour, when no earlier event is valid by any clock.
+// steadyClock provides the time at which events expire from the journal. The host's clock may be ahead
+// temporarily, for example because of a wrong time server. An event that was dropped in that period could be
+// replayed after the clock is corrected. A forward jump therefore takes effect only after an hour, when all
+// earlier events have really expired.
 //
-// It compares the clock with the time that has passed since the start, which nobody can set.
+// steadyClock detects jumps by comparing the host's clock with the monotonic time since startup.
 type steadyClock struct {
-	opened           time.Time     // the start
-	suspendedAtOpen  time.Duration // how long this host had been suspended by then
-	wallAtOpen       time.Time     // what the clock showed then
-	minAhead         time.Duration // how far the clock was ahead of that at least, since turned
-	previousMinAhead time.Duration // the same in the period before, of sinceLife or longer
+	opened           time.Time     // monotonic time at startup
+	suspendedAtOpen  time.Duration // total suspend time of the host at startup
+	wallAtOpen       time.Time     // host's clock at startup
+	minAhead         time.Duration // smallest lead of the host's clock over monotonic time since periodStart
+	previousMinAhead time.Duration // minAhead of the previous period, which lasted at least maxEventLife
 	periodStart      time.Time
 }
 
 func newSteady(now time.Time) steadyClock {
-	return steadyClock{opened: time.Now(), suspendedAtOpen: suspend.Total(), wallAtOpen: now.Round(0), periodStart: time.Now()} // without its monotonic reading
+	return steadyClock{opened: time.Now(), suspendedAtOpen: suspend.Total(), wallAtOpen: now.Round(0), periodStart: time.Now()} // Round(0) strips the monotonic reading
 }
 
-// elapsed is how much time has passed since the start, also while this host was suspended.
+// elapsed returns the time since startup, including the time in which the host was suspended.
 func (s *steadyClock) elapsed() time.Duration {
 	return time.Since(s.opened) + suspend.Total() - s.suspendedAtOpen
 }
 
-// time returns what the clock would show if nobody had set it ahead within the last hour. now is what it shows.
+// time returns now, the time of the host's clock, minus its recent forward jumps.
 func (s *steadyClock) time(now time.Time) time.Time {
 	ahead := now.Round(0).Sub(s.wallAtOpen) - s.elapsed()
 	if time.Since(s.periodStart) >= maxEventLife {

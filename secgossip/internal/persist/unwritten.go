@@ -13,8 +13,8 @@ import (
 	"github.com/secgossip/secgossip/internal/disk"
 )
 
-// Unwritten knows which files of this node the disk did not take the last time. What
-// they hold is in memory and counts; an operator must make room before the next start.
+// Unwritten tracks the state files whose last write failed. Their content is still in effect in memory, but
+// is lost unless the operator frees disk space before the next restart.
 type Unwritten struct {
 	logger *slog.Logger
 
@@ -24,14 +24,14 @@ type Unwritten struct {
 
 type failedFile struct {
 	err        error
-	lastLogged time.Time // zero: never
+	lastLogged time.Time // when the error was last logged; zero if never
 }
 
-// RetryEvery is how soon a file is written again that the disk did not take.
+// RetryEvery is the interval between attempts to write a failed file.
 const RetryEvery = 5 * time.Second
 
-// Retry writes such files again until ctx ends, each by the function of its name. A file
-// without one has another way.
+// Retry periodically calls write[name] for each failed file, until ctx ends. It skips files that have no
+// entry in write.
 func (u *Unwritten) Retry(ctx context.Context, write map[string]func()) {
 	tick := time.NewTicker(RetryEvery)
 	defer tick.Stop()
@@ -49,15 +49,15 @@ func (u *Unwritten) Retry(ctx context.Context, write map[string]func()) {
 	}
 }
 
-// logRepeatInterval is how often the log repeats that a file cannot be written.
+// logRepeatInterval is the interval at which the log repeats that a file cannot be written.
 const logRepeatInterval = time.Hour
 
-// NewUnwritten returns a registry without a file.
+// NewUnwritten returns an empty Unwritten.
 func NewUnwritten(logger *slog.Logger) *Unwritten {
 	return &Unwritten{logger: logger, files: make(map[string]*failedFile)}
 }
 
-// Mark notes how writing a file went.
+// Mark records the result of writing a file. A nil error clears an earlier failure.
 func (u *Unwritten) Mark(file string, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -76,7 +76,8 @@ func (u *Unwritten) markLocked(file string, err error) *failedFile {
 	return u.files[file]
 }
 
-// Note is Mark, and says so: once an hour that it cannot be written, and the end of it.
+// Note is like Mark, but also logs. It logs a failure at most once an hour, and logs when the file can be
+// written again.
 func (u *Unwritten) Note(file string, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -91,21 +92,21 @@ func (u *Unwritten) Note(file string, err error) {
 	}
 }
 
-// Has reports whether the disk did not take a file.
+// Has reports whether the last write of a file failed.
 func (u *Unwritten) Has(file string) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.files[file] != nil
 }
 
-// Count returns how many files those are.
+// Count returns the number of files whose last write failed.
 func (u *Unwritten) Count() int {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return len(u.files)
 }
 
-// List says of each file why.
+// List returns the error text of each failed file, by file name.
 func (u *Unwritten) List() map[string]string {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -116,7 +117,8 @@ func (u *Unwritten) List() map[string]string {
 	return all
 }
 
-// Remedy returns what lets the first of them be written again.
+// Remedy returns advice on how to fix the write error of the first failed file by name, or "" if no write has
+// failed.
 func (u *Unwritten) Remedy() string {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -126,7 +128,7 @@ func (u *Unwritten) Remedy() string {
 	return ""
 }
 
-// Reasons says of each file why in a few words, without paths.
+// Reasons is like List, but shortens system errors to the text of their errno, without paths.
 func (u *Unwritten) Reasons() map[string]string {
 	u.mu.Lock()
 	defer u.mu.Unlock()

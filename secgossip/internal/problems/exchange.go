@@ -18,17 +18,17 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Exchange tells the other members the problems of this host, and knows those of the others.
+// Exchange gossips the problems of this host in signed health reports, and stores the reports of other hosts.
 type Exchange struct {
 	config   Config
-	received *slots.Queue[pki.Name, []byte] // health reports to verify
+	received *slots.Queue[pki.Name, []byte] // health reports that await verification
 
 	mu     sync.Mutex
 	own    ownReport
 	others map[pki.Name]*report
 }
 
-// Config is what an Exchange needs of its node.
+// Config holds the dependencies of an Exchange.
 type Config struct {
 	Name    pki.Name
 	Signing crypto.Signer
@@ -50,19 +50,19 @@ type Gossip interface {
 	SpreadUntil(deadline time.Time, items ...[]byte) []byte
 }
 
-// ownReport is the latest report that this host has sent.
+// ownReport describes the latest report that this host has sent.
 type ownReport struct {
 	number uint64
 	at     time.Time
-	keys   string // of its problems: a report with others is sent at once
+	keys   string // joined keys of the reported problems; a change triggers a new report
 }
 
 // report is the latest report of another host.
 type report struct {
 	boot          [wire.BootSize]byte
 	number        uint64
-	at            time.Time // when it was received
-	lastForwarded time.Time // when a report of that host was last passed on
+	at            time.Time // when the report was received
+	lastForwarded time.Time // when a report of this host was last forwarded
 	list          []Problem
 }
 
@@ -70,31 +70,33 @@ const (
 	// repeatEvery is how often a host repeats its problems, for members that joined or missed a report.
 	repeatEvery = 30 * time.Second
 
-	// reportLifetime is how long a report counts: a host may miss three of them.
+	// reportLifetime is how long a received report stays valid. It tolerates three lost repetitions.
 	reportLifetime = 4 * repeatEvery
 
-	// gossipDuration is how long a report is passed on. In a cluster of thousands gossip takes a second or two.
+	// gossipDuration is how long a report is gossiped. Gossip needs a second or two in a cluster with
+	// thousands of members.
 	gossipDuration = 10 * time.Second
 
-	// minForwardInterval limits how often reports of one host are passed on. A host has a new one every 5 s at most.
+	// minForwardInterval is the minimum time between two forwarded reports of one host. An honest host sends
+	// at most one report every 5 s.
 	minForwardInterval = 2 * time.Second
 
-	// maxHosts is how many hosts with problems are known at a time. More reports say nothing that operators
-	// need, and together they would take up the network of a large cluster.
+	// maxHosts is the maximum number of hosts whose problems are stored. More reports would not help an
+	// operator, and would overload the network of a large cluster.
 	maxHosts = 64
 
-	// maxReceived bounds the reports that wait to be verified.
+	// maxReceived is the maximum number of reports that wait for verification.
 	maxReceived = 64
 )
 
-// New returns an Exchange that knows no problem.
+// New returns an Exchange without any reports.
 func New(config Config) *Exchange {
 	return &Exchange{config: config, received: slots.NewQueue[pki.Name, []byte](maxReceived), others: make(map[pki.Name]*report)}
 }
 
-// Report tells the other members the problems of this host: at once if there are others than before, and
-// repeatedly while there are any. Keys name the problems, whose texts may change. joined is when the latest member
-// joined: a member that has joined since the last report does not know it.
+// Report gossips the problems of this host if their keys have changed. keys identifies the problems, whose
+// texts may vary. While there are problems, it also repeats the report every repeatEvery, and after a member
+// has joined. joined is the time of the latest join.
 func (e *Exchange) Report(keys []string, own []Problem, joined time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -106,7 +108,7 @@ func (e *Exchange) Report(keys []string, own []Problem, joined time.Time) {
 	e.own.keys, e.own.at = names, now
 	e.own.number++
 	r := wire.HealthReport{Name: string(e.config.Name), Boot: e.config.Boot(), Number: e.own.number}
-	for _, p := range byUrgency(own) { // there may be no room for the last ones
+	for _, p := range byUrgency(own) { // the last problems may not fit the packet
 		r.List = append(r.List, wire.HealthProblem{
 			What: strings.ToValidUTF8(p.What, "?"), Next: strings.ToValidUTF8(p.Next, "?"),
 			Severity: p.Severity.number(), Kind: p.Kind.number(), Seconds: uint32(now.Sub(p.Since) / time.Second),
@@ -120,14 +122,15 @@ func (e *Exchange) Report(keys []string, own []Problem, joined time.Time) {
 	e.config.Gossip.SpreadUntil(now.Add(gossipDuration), raw)
 }
 
-// ReceiveReports queues health reports from a packet of a member. Hosts repeat the reports that find no room.
+// ReceiveReports queues the health reports of a packet. If the queue is full it drops them, because hosts
+// repeat their reports.
 func (e *Exchange) ReceiveReports(from *guard.Peer, _ wire.PacketType, items [][]byte) {
 	for _, raw := range items {
 		_ = e.received.Add(from.Name, bytes.Clone(raw))
 	}
 }
 
-// Run verifies the reports of other hosts and passes them on, until ctx ends.
+// Run verifies and forwards the reports of other hosts until ctx ends.
 func (e *Exchange) Run(ctx context.Context) {
 	for {
 		select {
@@ -141,12 +144,12 @@ func (e *Exchange) Run(ctx context.Context) {
 	}
 }
 
-// acceptReport takes in a report if it is newer than the one that is known of its host. It returns whether the report
-// is to be passed on.
+// acceptReport stores a report if it is newer than the stored report of its host. It reports whether the
+// caller should forward the report.
 //
-// The order comes from the start of the host and a number, not from clocks: a host whose clock is wrong must be
-// able to say so. A member can repeat an old report of the same start only to a node that knows no later one,
-// and it holds for two minutes then.
+// Reports are ordered by boot nonce and number, not by time, so that a host can report its own wrong clock. A
+// member can replay an old report of the current run only to a node that has no later report. The replayed
+// report then expires after reportLifetime.
 func (e *Exchange) acceptReport(raw []byte) bool {
 	r, err := wire.ParseHealthReport(raw)
 	if err != nil {
@@ -194,8 +197,8 @@ func listOf(r wire.HealthReport, now time.Time) (list []Problem) {
 	return list
 }
 
-// countLocked returns how many other hosts have problems. It forgets reports that no longer count, but for their
-// numbers, and hosts that the roster has forgotten.
+// countLocked returns the number of other hosts that have problems. It clears outdated reports, but keeps
+// their numbers to detect replays. It also drops the hosts that are no longer in the roster.
 func (e *Exchange) countLocked() (count int) {
 	now := time.Now()
 	maps.DeleteFunc(e.others, func(name pki.Name, r *report) bool {

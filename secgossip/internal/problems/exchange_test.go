@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// cluster is a roster of hosts, and what their exchanges have sent.
+// cluster fakes the Roster and the Gossip of all test hosts, and records the sent reports.
 type cluster struct {
 	peers   map[pki.Name]*guard.Peer
 	keys    map[pki.Name]ed25519.PrivateKey
@@ -30,7 +30,7 @@ func (c *cluster) SpreadUntil(_ time.Time, items ...[]byte) []byte {
 	return nil
 }
 
-// start returns the exchange of a host that starts now.
+// start returns the Exchange of a new run of a host.
 func (c *cluster) start(name pki.Name, boot byte) *Exchange {
 	if c.peers == nil {
 		c.peers, c.keys = make(map[pki.Name]*guard.Peer), make(map[pki.Name]ed25519.PrivateKey)
@@ -46,7 +46,7 @@ func (c *cluster) start(name pki.Name, boot byte) *Exchange {
 	return New(Config{Name: name, Signing: c.keys[name], Boot: func() [wire.BootSize]byte { return nonce }, Logger: slog.New(slog.DiscardHandler), Roster: c, Gossip: c})
 }
 
-// report has a host report a problem, and returns the packet; without a problem the host is well.
+// report calls Report with one problem, or with none if what is empty. It returns the sent packet, or nil.
 func (c *cluster) report(e *Exchange, what string) []byte {
 	c.sent = nil
 	if what == "" {
@@ -149,7 +149,8 @@ func TestStaleAndForgedReportsAreDropped(t *testing.T) {
 	})
 }
 
-// A member that signs a report every few milliseconds costs the others no more than one every two seconds.
+// If a member signs a report every few milliseconds, other members forward at most one report every two
+// seconds.
 func TestFloodOfReportsIsNotPassedOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := new(cluster)

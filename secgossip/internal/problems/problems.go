@@ -1,5 +1,7 @@
-// Package problems exchanges among members what operators should mend on each host, so that every host shows
-// the same list.
+// Package problems shares the problems of each host with all members, so that every host shows the same list.
+//
+// Package health detects each [Problem]. An [Exchange] gossips the local problems in signed health reports
+// and collects the reports of other hosts. [Merge] combines both into one list.
 package problems
 
 import (
@@ -11,62 +13,62 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// Problem is something that an operator should mend.
+// Problem is a condition that an operator should fix.
 type Problem struct {
-	// Nodes are the hosts that have the problem. Without any, the cluster has it, or the host alone that
-	// lists it.
+	// Nodes holds the names of the affected hosts. It is empty if the problem affects the whole cluster or
+	// only the local host.
 	Nodes    []string
 	What     string
-	Cause    string            // how it comes about; empty if that is not known here
-	Next     string            // the next step
-	Commands map[string]string // those of secgossip in Next, by their first word, each with its host: see package shell
+	Cause    string            // likely cause; empty if unknown on this host
+	Next     string            // next step for the operator
+	Commands map[string]string // host on which each secgossip command in Next must run, by its first word; see package shell
 	Severity Severity
 	Kind     Kind
 	Since    time.Time
 
-	// Unanswered says that members do not answer, and nothing else is known to be wrong.
+	// Unanswered reports whether the problem is only that members do not answer.
 	Unanswered bool
 }
 
-// Severity says how urgent a problem is.
+// Severity is the urgency of a problem.
 type Severity string
 
 // The severities, the most urgent first.
 const (
-	Critical Severity = "critical" // somebody must act
-	Warning  Severity = "warning"  // it can wait
+	Critical Severity = "critical" // an operator must act
+	Warning  Severity = "warning"  // the fix can wait
 	Advice   Severity = "advice"   // nothing is broken
 )
 
-// Severities are all of them. A health report has their numbers, from 1 on.
+// Severities lists all severities. A health report encodes a severity as its index plus 1.
 var Severities = []Severity{Critical, Warning, Advice}
 
 func (s Severity) number() uint8 { return uint8(slices.Index(Severities, s) + 1) }
 
-// Kind says what part of a cluster a problem is about, for metrics and alerts.
+// Kind is the part of a cluster that a problem affects. Metrics and alerts group problems by kind.
 type Kind string
 
-// The kinds.
+// The kinds of problems.
 const (
 	Other        Kind = "other"
-	Members      Kind = "members"      // one does not answer, or is not accepted
-	Events       Kind = "events"       // one was missed
-	Handlers     Kind = "handlers"     // one failed, or cannot run
-	Keys         Kind = "keys"         // they are not replaced
-	Certificates Kind = "certificates" // they end
+	Members      Kind = "members"      // a member does not answer or is rejected
+	Events       Kind = "events"       // an event was missed
+	Handlers     Kind = "handlers"     // a handler failed or cannot run
+	Keys         Kind = "keys"         // gossip keys are not rotated
+	Certificates Kind = "certificates" // certificates expire
 	Network      Kind = "network"      // packets do not get through
 	Disk         Kind = "disk"
 	Clock        Kind = "clock"
-	Security     Kind = "security" // somebody may do harm
+	Security     Kind = "security" // an attack or a gap in the protection
 )
 
-// Kinds are all of them. Health reports have their places in this list, so new ones are added at the end.
+// Kinds lists all kinds. A health report encodes a kind as its index, so new kinds must be appended.
 var Kinds = []Kind{Other, Members, Events, Handlers, Keys, Certificates, Network, Disk, Clock, Security}
 
-// number is 0, that of Other, for a problem without a kind.
+// number returns the index of k in Kinds. An empty or unknown kind counts as Other.
 func (k Kind) number() uint8 { return uint8(max(slices.Index(Kinds, k), 0)) }
 
-// kindOf returns the kind with a number, which a later version may have added.
+// kindOf returns the kind with the given index. It returns Other for a kind that a later version has added.
 func kindOf(number uint8) Kind {
 	if int(number) < len(Kinds) {
 		return Kinds[number]
@@ -74,10 +76,10 @@ func kindOf(number uint8) Kind {
 	return Other
 }
 
-// String says what is wrong, and where unless that is this host or the whole cluster.
+// String returns the description of the problem, preceded by the names in Nodes.
 func (p Problem) String() string { return p.hostPrefix("") + p.What }
 
-// Step is the next step, with the hosts where it is to be done unless that is this host.
+// Step returns the next step, preceded by the names in Nodes.
 func (p Problem) Step() string { return p.hostPrefix("on ") + p.Next }
 
 func (p Problem) hostPrefix(preposition string) string {
@@ -92,8 +94,8 @@ func (p Problem) hostPrefix(preposition string) string {
 	return preposition + strings.Join(names, ", ") + ": "
 }
 
-// Merge adds the problems of other hosts to those that a host has found. Hosts with the same problem share an
-// entry. self is the name of the host.
+// Merge combines the problems of this host, whose name is self, with the problems of other hosts. Hosts with
+// the same problem share one entry. The result is sorted by urgency.
 func Merge(self string, own, others []Problem) []Problem {
 	all := slices.Clone(own)
 	for _, p := range others {
@@ -120,7 +122,7 @@ func Merge(self string, own, others []Problem) []Problem {
 	return byUrgency(all)
 }
 
-// remoteCommands returns the commands of a next step that is for other hosts.
+// remoteCommands returns the commands in a next step, each marked to run on another host.
 func remoteCommands(next string) map[string]string {
 	_, commands := shell.ReadStep(next)
 	for command := range commands {
@@ -129,7 +131,7 @@ func remoteCommands(next string) map[string]string {
 	return commands
 }
 
-// byUrgency returns the most urgent problems first.
+// byUrgency returns a sorted copy of all, with the most urgent problems first.
 func byUrgency(all []Problem) []Problem {
 	return slices.SortedStableFunc(slices.Values(all), func(a, b Problem) int { return cmp.Compare(a.Severity.number(), b.Severity.number()) })
 }

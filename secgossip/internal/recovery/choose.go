@@ -11,14 +11,14 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
 )
 
-// chooseByTime lets the nodes stay that were members at Theft.Since, unless an honest keeper has evicted them.
+// chooseByTime keeps the nodes that were members at Theft.Since, unless an honest keeper has evicted them.
 func (p *planner) chooseByTime() error {
 	members := make(map[pki.Name]*node)
 	for _, n := range p.nodes {
 		counts := p.trust.CheckListed(n.credential) == nil || n.EndedBy != pki.ListMark{} && p.isCurrent(n.EndedBy)
 		wasKnown := !n.Since().After(p.Since) && n.End.Add(pki.ReturnTime).After(p.Since) && n.Name != p.Name
 		if counts && !p.trust.HasEnded(n.credential.SigningKey) && (wasKnown || p.isInvitedSince(n)) {
-			members[n.Name] = n // a later node replaces an earlier node of its name
+			members[n.Name] = n // a later node replaces an earlier node with the same name
 		}
 	}
 	p.addOwn(members)
@@ -32,7 +32,8 @@ func (p *planner) chooseByTime() error {
 	return nil
 }
 
-// chooseByName lets the nodes stay that the operator names, and those that were invited under the list that is corrected.
+// chooseByName keeps the nodes that the operator names. If the plan corrects a trust list, it also keeps the
+// nodes that were invited under that list.
 func (p *planner) chooseByName() error {
 	members, named := make(map[pki.Name]*node), make(map[pki.Name]*node)
 	for _, text := range p.Theft.Stay {
@@ -96,8 +97,9 @@ func (p *planner) addOwn(members map[pki.Name]*node) {
 	members[p.Own.Name] = p.nodes[i]
 }
 
-// findEvictions collects the latest honest revocation of each subject, and notes the nodes that these revoke. A revocation
-// is honest if this host had it before the theft, or if the root key or a keeper among members has signed it.
+// findEvictions collects the latest honest revocation of each subject, and marks the revoked nodes. A
+// revocation is honest if this host had it before the theft, or if the root key or a keeper among members has
+// signed it.
 func (p *planner) findEvictions(members map[pki.Name]*node) {
 	for i, one := range p.records.Revocations {
 		keeper := members[one.Keeper]

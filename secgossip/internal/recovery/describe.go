@@ -39,7 +39,8 @@ func (p *planner) describe() {
 	slices.SortStableFunc(p.Ended, func(a, b Identity) int { return b.Since.Compare(a.Since) })
 }
 
-// endReason returns why a node does not stay. It is empty for the stolen node, and for nodes that were gone before the theft.
+// endReason returns why a node does not stay. It returns "" for the stolen node and for nodes that were gone
+// before the theft.
 func (p *planner) endReason(n *node) string {
 	isStolen := slices.Contains(p.List.Ended, pki.KeyEntry(n.credential.SigningKey))
 	switch isNew := n.Since().After(p.Since); {

@@ -12,7 +12,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// endStolen ends the key of the stolen node, and finds out whether the plan corrects an earlier list.
+// endStolen adds the key of the stolen node to the ended keys and evicts the node. It also determines whether
+// the plan corrects an earlier list.
 func (p *planner) endStolen() error {
 	stolen := p.findStolen()
 	issuers := slices.DeleteFunc(p.issuers(), func(one pki.Description) bool { return one.Name != p.Name })
@@ -34,8 +35,8 @@ func (p *planner) endStolen() error {
 	return nil
 }
 
-// findStolen returns the stolen node, or nil. The attacker may have signed further nodes of its name, and the operator may
-// have set up another host of this name.
+// findStolen returns the stolen node, or nil. Several nodes may have its name, because the attacker can sign
+// more nodes and the operator may have set up a replacement.
 func (p *planner) findStolen() (stolen *node) {
 	isNameKept := slices.ContainsFunc(p.Theft.Stay, func(text string) bool { return strings.Split(text, "=")[0] == string(p.Name) })
 	for _, n := range p.nodes {
@@ -54,8 +55,8 @@ func (p *planner) issuers() []pki.Description {
 	return slices.DeleteFunc(p.trust.Authorities(), func(one pki.Description) bool { return one.Class != "issuer" })
 }
 
-// endIssuers ends the issuing keys of all keepers that do not stay. The list ends their evictions, so these keys would count
-// again.
+// endIssuers ends the issuing keys of all keepers that do not stay. The new list cancels the evictions of
+// these keepers, so their keys would otherwise become valid again.
 func (p *planner) endIssuers() {
 	issuers := p.issuers()
 	for _, one := range issuers {
@@ -79,14 +80,15 @@ func (p *planner) endIssuers() {
 	}
 }
 
-// isSignedByOwn reports whether an issuing key has the name of the node, and has signed its credential.
+// isSignedByOwn reports whether issuer is the node's own issuing key and has signed the node's credential.
 func (n *node) isSignedByOwn(issuer pki.Description) bool {
 	return issuer.Name == n.Name && cose.KeyIDOf(issuer.Key) == n.credential.Signer()
 }
 
 func (n *node) wasKeeperAt(then time.Time) bool { return n.isKeeper() && !n.Since().After(then) }
 
-// keepsIssuer reports whether an issuing key stays valid. Its date can be trusted, because the root key has signed it.
+// keepsIssuer reports whether an issuing key stays valid. It can trust the date of the issuer, because the
+// root key has signed that date.
 func (p *planner) keepsIssuer(issuer pki.Description, all []pki.Description) bool {
 	issued := issuer.NotBefore.Add(pki.Backdate)
 	if issuer.Name == p.Name && !p.IsCorrection {

@@ -17,27 +17,27 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Theft holds the operator's statement about a theft. It has either Since or Stay.
+// Theft holds the operator's description of a theft. Exactly one of Since and Stay must be set.
 type Theft struct {
 	Name  pki.Name  // the stolen node
-	Since time.Time // the last time at which it was certainly safe
-	Stay  []string  // the nodes that stay, each as NAME or NAME=KEY with the start of its key's digest
+	Since time.Time // last time at which the stolen node was certainly safe
+	Stay  []string  // nodes that stay, as NAME or NAME=KEY; KEY is a prefix of the key's SHA-256 in hex
 
-	Own *pki.Credential // the node of this host
+	Own *pki.Credential // credential of this host
 }
 
 // Plan holds the trust list after a theft, and its consequences.
 type Plan struct {
-	Stay  []Identity // by name
-	Ended []Identity // the newest first, without the stolen node
+	Stay  []Identity // nodes that stay, sorted by name
+	Ended []Identity // identities that lose access, newest first, without the stolen node
 	Bans  []Identity // names whose bans end
 
-	IsCorrection bool // an earlier list has ended the stolen node
-	EndsClients  bool // the mark changes, which ends all clients
-	HasKeeper    bool // a keeper stays
+	IsCorrection bool // an earlier trust list has already ended the stolen node
+	EndsClients  bool // the trust list mark changes, which invalidates all clients
+	HasKeeper    bool // at least one keeper stays
 
 	List      pki.TrustList
-	Evictions []wire.Revocation // for the root key to sign under the list
+	Evictions []wire.Revocation // revocations that the root key must sign with the list
 }
 
 // Identity is a node or client in a Plan.
@@ -45,9 +45,9 @@ type Identity struct {
 	Kind     pki.Kind
 	Name     pki.Name
 	Key      [32]byte
-	Since    time.Time // when this host first verified it
+	Since    time.Time // when this host first verified the identity
 	IsKeeper bool
-	Why      string // why a node ends
+	Why      string // reason why the node does not stay
 }
 
 var (
@@ -66,16 +66,16 @@ type planner struct {
 	records firstseen.Records
 	now     time.Time
 
-	nodes     []*node                // the oldest first
-	evictions []firstseen.Revocation // those that the attacker has not signed
+	nodes     []*node                // known nodes, oldest first
+	evictions []firstseen.Revocation // revocations that the attacker has not signed
 }
 
 // node is a node that this host has verified.
 type node struct {
 	firstseen.Identity
 	credential *pki.Credential
-	wasMember  bool                  // at the time of Theft.Since
-	evicted    *firstseen.Revocation // nil: it was not
+	wasMember  bool                  // the node was a member at Theft.Since
+	evicted    *firstseen.Revocation // the revocation of this node, or nil
 	stays      bool
 }
 
@@ -111,7 +111,8 @@ func NewPlan(theft Theft, trust *pki.Trust, records firstseen.Records, now time.
 	return &p.Plan, nil
 }
 
-// isCurrent reports whether a record may matter. An identity or revocation that ended after an earlier theft never does.
+// isCurrent reports whether a record is relevant for this plan. Records that the trust list of an earlier
+// theft has ended are not relevant.
 func (p *planner) isCurrent(endedBy pki.ListMark) bool {
 	return endedBy == pki.ListMark{} || p.IsCorrection && endedBy == p.trust.ListMark()
 }

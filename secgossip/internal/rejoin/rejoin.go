@@ -1,9 +1,9 @@
-// Package rejoin brings a node back to its cluster by itself: after a restart, and when a
-// network or other hosts were down.
+// Package rejoin reconnects a node to its cluster after a restart, a network partition or an outage of other
+// hosts.
 //
-// The node keeps the records of the nodes it knows on disk, and now and then tries one that is
-// not there. Records are signed, so the file can mislead nobody; at worst it names hosts that
-// are gone.
+// A [Finder] saves the records of all known members in the state folder and periodically tries to join an
+// absent member. The records are signed, so the file cannot introduce false members. It can only name hosts
+// that no longer exist.
 package rejoin
 
 import (
@@ -23,24 +23,24 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 )
 
-// Finder looks for members that are not there.
+// Finder saves the known members and tries to reconnect to absent members.
 type Finder struct {
 	config Config
 	logger *slog.Logger
 
-	formerAddresses []netip.AddrPort // see tryFormer
-	tries           chan struct{}    // holds a token for each node that is being tried
-	running         sync.WaitGroup   // those attempts, and keepSaving
+	formerAddresses []netip.AddrPort // addresses from saved records that were not admitted; see tryFormer
+	tries           chan struct{}    // semaphore for concurrent join attempts
+	running         sync.WaitGroup   // tracks the join attempts and keepSaving
 
-	saveMu        sync.Mutex // held while the files change
-	unverified    [][]byte   // records of RecordsFile that stay there until a member is met
-	savedRecords  [32]byte   // identifies the records in RecordsFile
+	saveMu        sync.Mutex // held while the files are written
+	unverified    [][]byte   // saved records that failed verification; kept until a member is reached
+	savedRecords  [32]byte   // digest of the records in RecordsFile
 	savedIssuers  [32]byte   // digest of IssuersFile
-	savedAccepted uint64     // pki.Trust.AcceptedCount of AcceptedFile
+	savedAccepted uint64     // pki.Trust.AcceptedCount when AcceptedFile was written
 	savedTags     [32]byte   // digest of TagsFile
 }
 
-// Config is what a Finder needs of its node.
+// Config holds the dependencies of a Finder.
 type Config struct {
 	Name      pki.Name
 	Logger    *slog.Logger
@@ -52,11 +52,11 @@ type Config struct {
 	Self      Self
 	Members   Members
 	Transport Transport
-	// Reach has memberlist exchange its state with the node at an address.
+	// Reach runs a memberlist push/pull with the node at address.
 	Reach func(address string) error
 }
 
-// Trust knows the issuers of certificates, and what it has accepted of them.
+// Trust stores the certificate issuers and the identities that were accepted from them.
 type Trust interface {
 	VerifyCredential(credential []byte, now time.Time) (*pki.Credential, error)
 	Accepted(revoked bool) []byte
@@ -67,84 +67,84 @@ type Trust interface {
 	AddIssuer(certificate []byte, now time.Time) (added bool, err error)
 }
 
-// Roster holds the records of all nodes, this one included.
+// Roster holds the records of all nodes, including this node.
 type Roster interface {
 	Admit(record []byte, now time.Time) (*guard.Peer, error)
-	// Valid returns the nodes that were not revoked, by name.
+	// Valid returns the nodes that are not revoked, sorted by name.
 	Valid() []*guard.Peer
 }
 
-// Self is what this node says about itself.
+// Self provides the addresses of this node and reports whether it is leaving.
 type Self interface {
 	Endpoints() []netip.AddrPort
 	Leaving() bool
 }
 
-// Members are those that this node knows.
+// Members is this node's view of the cluster membership.
 type Members interface {
-	// Status returns what memberlist says about a node, nothing if it has not met the node.
+	// Status returns memberlist's status of a node, or "" if the node is unknown.
 	Status(name pki.Name) members.Status
 	// IsExpected reports whether a node is a member that has neither left for good nor been removed.
 	IsExpected(name pki.Name) bool
-	// ExpectNode makes a node a member that is known from an earlier run.
+	// ExpectNode adds a node that is known from an earlier run as a member.
 	ExpectNode(name pki.Name)
-	// MemberTags returns the tags that a member had last.
+	// MemberTags returns the last known tags of a member.
 	MemberTags(name pki.Name) map[string]string
 	// RestoreTags stores the tags that a member had in an earlier run.
 	RestoreTags(name pki.Name, last map[string]string)
-	// Count returns how many are alive, this node included.
+	// Count returns the number of live members, including this node.
 	Count() int
-	// Peers returns the other live members, by name.
+	// Peers returns the other live members, sorted by name.
 	Peers() []*guard.Peer
-	// Random returns up to so many of them in random order.
+	// Random returns up to count other live members in random order.
 	Random(count int) []*guard.Peer
 }
 
-// Transport knows which nodes are heard, and where.
+// Transport reports when and from which address packets of a node arrived.
 type Transport interface {
-	// Quiet returns how long ago the last packet of a node came, false if none did.
+	// Quiet returns the time since the last packet from a node. It returns false if no packet has arrived.
 	Quiet(p *guard.Peer) (time.Duration, bool)
-	// TakenOver returns the address of a node where the latest dial met another one.
+	// TakenOver returns the address of a node if a different node answered the latest dial to that address.
 	TakenOver(p *guard.Peer) (netip.AddrPort, bool)
 	Seen(p *guard.Peer) transport.Seen
-	// Starved reports whether this node lacked processor time of late.
+	// Starved reports whether this node was recently short of CPU time.
 	Starved(now time.Time) bool
 }
 
 const (
-	// Interval is how often absent nodes are tried: twice before anybody would be
-	// missed who is back for ten seconds.
+	// Interval is the time between two attempts to reach an absent node. It allows several attempts within
+	// ten seconds after a node returns.
 	Interval = 2 * time.Second
 
-	// recentPacketAge is how long after its last packet a node counts as heard: until we have looked
-	// twice.
+	// recentPacketAge is how long a packet counts as evidence that its sender is running. It covers two
+	// attempts.
 	recentPacketAge = 2 * Interval
 
-	// rejoinStagger is how soon a node that starts tries the next of those it knows: those that are
-	// gone must not keep it from those that are there.
+	// rejoinStagger is the delay between the attempts of a starting node, so that unreachable nodes do not
+	// hold up the attempts on reachable nodes.
 	rejoinStagger = 250 * time.Millisecond
 
-	// FreshFor is how long after its start a node also tries those that are there. Until each
-	// has the other's new record no packet passes between them, so after a power cut gossip
-	// about one may miss another that starts at the same time.
+	// FreshFor is how long after startup a node also syncs with random live members. Two nodes cannot
+	// exchange packets until each has the other's new record. After a power cut, nodes that start at the same
+	// time may otherwise miss the gossip about each other.
 	FreshFor = 10 * time.Second
 
-	// starvedRounds is how many intervals pass between two tries of a member that lacks processor time. Where a hundred
-	// agents start on one host, their tries at each other would otherwise take all that there is, for good. Gossip
-	// brings most of the news.
+	// starvedRounds is the number of intervals between two attempts if this node is short of CPU time.
+	// Otherwise the attempts of a hundred agents that start on one host would use all CPU time forever.
+	// Gossip delivers most updates anyway.
 	starvedRounds = 10
 
-	// maxTries is how many nodes are tried at a time.
+	// maxTries is the maximum number of concurrent join attempts.
 	maxTries = 8
 )
 
-// New returns a Finder that knows nobody yet.
+// New returns a Finder without saved members. Call LoadIssuers and Load to restore them.
 func New(config Config) *Finder {
 	return &Finder{config: config, logger: config.Logger, tries: make(chan struct{}, maxTries)}
 }
 
-// Run goes back to the cluster of an earlier run, and then tries absent nodes, until ctx ends
-// or the node leaves. It also saves what Load reads.
+// Run rejoins the cluster of an earlier run and then periodically tries absent nodes, until ctx ends. It
+// makes no attempts while the node is leaving. It also saves the files that Load reads.
 func (f *Finder) Run(ctx context.Context) {
 	defer f.running.Wait()
 	f.running.Go(func() { f.keepSaving(ctx) })
@@ -163,7 +163,7 @@ func (f *Finder) Run(ctx context.Context) {
 			return
 		case <-former.C:
 			former.Succeeded()
-			if f.isAlone() && time.Since(begin) < pki.ReturnTime { // after that, the other nodes are gone for good
+			if f.isAlone() && time.Since(begin) < pki.ReturnTime { // later, the other nodes can no longer return
 				f.readmit()
 				f.tryFormer()
 				former.Failed()
@@ -185,14 +185,14 @@ func (f *Finder) Run(ctx context.Context) {
 			select {
 			case f.tries <- struct{}{}:
 				f.startTry(func() bool { return f.tryToReach(to) }, nil)
-			default: // they all wait for hosts that do not answer
+			default: // maxTries attempts are already running
 			}
 		}
 	}
 }
 
-// rejoinKnownNodes tries the nodes known from an earlier run, until one is reached, another has joined this node, or all were
-// tried.
+// rejoinKnownNodes tries the nodes of an earlier run. It stops when a node is reached, a node has joined this
+// node, or all were tried.
 func (f *Finder) rejoinKnownNodes(ctx context.Context) {
 	absent := f.absentNodes()
 	reached := make(chan struct{}, len(absent))
@@ -218,8 +218,8 @@ func (f *Finder) rejoinKnownNodes(ctx context.Context) {
 	}
 }
 
-// startTry calls reach in a goroutine, for which the caller has put a token into tries. It tells
-// reached about a success.
+// startTry calls reach in a goroutine and signals a success on reached. The caller must have put a token into
+// tries.
 func (f *Finder) startTry(reach func() bool, reached chan<- struct{}) {
 	f.running.Go(func() {
 		defer func() { <-f.tries }()
@@ -229,9 +229,8 @@ func (f *Finder) startTry(reach func() bool, reached chan<- struct{}) {
 	})
 }
 
-// nextAbsent picks the absent node that this node tries now, nil if it tries none. One whose packets
-// come is there, whatever memberlist says: we missed the news that it is back, which gossip does
-// not repeat. It is tried without waiting for our turn.
+// nextAbsent returns the absent node to try now, or nil. A node with recent packets is always chosen first.
+// That node is running, and memberlist has missed the gossip about its return, which is not repeated.
 func (f *Finder) nextAbsent() *guard.Peer {
 	absent := f.absentNodes()
 	for _, p := range absent {
@@ -245,22 +244,21 @@ func (f *Finder) nextAbsent() *guard.Peer {
 	return absent[0]
 }
 
-// shouldTryNow decides by chance whether this node tries an absent node now. All live members decide
-// alike, so that together they try as many as are absent, in a large cluster too. A node that is
-// alone tries each time.
+// shouldTryNow decides at random whether this node tries an absent node in this interval. The probability is
+// absent divided by the number of live members. The whole cluster thus makes about one attempt per absent
+// node, and a node that is alone always tries.
 func (f *Finder) shouldTryNow(absent int) bool {
 	return absent > 0 && rand.IntN(max(1, f.config.Members.Count())) < absent
 }
 
-// absentNodes returns the nodes to look for, in random order: those that failed, and those known
-// from an earlier run that were not met in this one. Of the latter, those that had left come
-// last, and only for a node that is alone: all may have been shut down together. The one that
-// left first still has the others on record as alive, and looks for them.
+// absentNodes returns, in random order, the failed nodes and the nodes of an earlier run that were not met in
+// this run. If this node is alone, it appends the unmet nodes that had left, because the whole cluster may
+// have been shut down. The node that left first has saved the other nodes as alive and tries them anyway.
 func (f *Finder) absentNodes() []*guard.Peer {
 	var absent, left []*guard.Peer
 	live := f.config.Members.Peers()
 	for _, p := range f.config.Roster.Valid() {
-		if len(live) > 0 && live[0] == p { // both are by name: nearly all are passed over here
+		if len(live) > 0 && live[0] == p { // fast path for live members; both lists are sorted by name
 			live = live[1:]
 			continue
 		}
@@ -284,8 +282,8 @@ func (f *Finder) absentNodes() []*guard.Peer {
 // isAlone reports whether no other member is alive.
 func (f *Finder) isAlone() bool { return f.config.Members.Count() <= 1 }
 
-// tryToReach tries to join by a known node, or by a node that is now where members were: addresses
-// may have been reassigned.
+// tryToReach tries to join through a known node. If that fails, it tries addresses that may have been
+// reassigned to other members.
 func (f *Finder) tryToReach(p *guard.Peer) bool {
 	before := f.config.Members.Status(p.Name)
 	err := f.config.Reach(string(p.Name) + "/" + p.Virtual.String())
@@ -306,7 +304,7 @@ func (f *Finder) tryToReach(p *guard.Peer) bool {
 	return f.reachAny(reassigned)
 }
 
-// reachAny tries to join by addresses at which members may be now.
+// reachAny tries to join through each address, and reports whether it reached a member.
 func (f *Finder) reachAny(addresses []netip.AddrPort) bool {
 	for _, endpoint := range addresses {
 		if f.isKnownAt(endpoint) {
@@ -320,7 +318,7 @@ func (f *Finder) reachAny(addresses []netip.AddrPort) bool {
 	return false
 }
 
-// isKnownAt reports whether this node or a live member is at an endpoint.
+// isKnownAt reports whether endpoint belongs to this node or a live member.
 func (f *Finder) isKnownAt(endpoint netip.AddrPort) bool {
 	return slices.Contains(f.config.Self.Endpoints(), endpoint) || slices.ContainsFunc(f.config.Members.Peers(), func(p *guard.Peer) bool {
 		return f.config.Transport.Seen(p).Endpoint == endpoint

@@ -24,25 +24,25 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// cluster is what node a knows of the others, and which of them answer.
+// cluster fakes the dependencies of the Finder of node a.
 type cluster struct {
 	mu         sync.Mutex
 	nodes      []*guard.Peer
 	status     map[pki.Name]members.Status
-	lastPacket map[pki.Name]time.Time // when the last packet of a node came
+	lastPacket map[pki.Name]time.Time // arrival time of each node's last packet
 	taken      map[pki.Name]netip.AddrPort
-	answers    map[string]pki.Name // who joins by an address
+	answers    map[string]pki.Name // node that answers at each address
 	joined     []string            // the addresses that were tried
-	dialDelay  time.Duration       // how long an attempt takes
-	renews     bool                // whether this node has another record at each look into the roster
-	changes    uint64              // of its record
-	gone       map[pki.Name]bool   // no members: left for good, or removed
+	dialDelay  time.Duration       // duration of each join attempt
+	renews     bool                // whether this node's record changes at each call of Valid
+	changes    uint64              // number of changes of this node's record
+	gone       map[pki.Name]bool   // nodes that have left for good or were removed
 	tags       map[pki.Name]map[string]string
 	leaving    bool
-	starved    bool // whether this node lacks processor time
+	starved    bool // whether this node is short of CPU time
 }
 
-// newTestFinder returns that of node a, which knows others.
+// newTestFinder returns the Finder of node a, whose roster contains others.
 func newTestFinder(folder string, others ...pki.Name) (*Finder, *cluster) {
 	c := &cluster{
 		status: map[pki.Name]members.Status{"a": members.StatusAlive}, lastPacket: make(map[pki.Name]time.Time),
@@ -58,8 +58,8 @@ func newTestFinder(folder string, others ...pki.Name) (*Finder, *cluster) {
 	}), c
 }
 
-// News that a member is back may miss a node. It hears the member itself, and does not wait for
-// its turn among many.
+// A node may miss the gossip that a member is back. If it receives packets from that member, it tries the
+// member at once.
 func TestFailedMemberThatSendsPacketsIsTriedNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, c := newTestFinder("", "b", "d")
@@ -83,7 +83,8 @@ func TestFailedMemberThatSendsPacketsIsTriedNext(t *testing.T) {
 	})
 }
 
-// A hundred agents that start on one host must leave each other processor time. An agent that is alone has to find the others.
+// A hundred agents that start on one host must not starve each other with join attempts. An agent that is
+// alone keeps trying.
 func TestStarvedMemberRarelyTriesOthers(t *testing.T) {
 	for _, row := range []struct {
 		starved, alone bool
@@ -92,7 +93,7 @@ func TestStarvedMemberRarelyTriesOthers(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f, c := newTestFinder(t.TempDir(), "b", "d")
 			c.starved, c.status["b"], c.status["d"] = row.starved, members.StatusAlive, members.StatusFailed
-			c.lastPacket["d"] = time.Now().Add(time.Hour) // its packets go on to come, so it is tried at each turn
+			c.lastPacket["d"] = time.Now().Add(time.Hour) // d keeps sending packets, so it is tried in every round
 			if row.alone {
 				c.status["b"] = members.StatusLeft
 			}
@@ -109,11 +110,11 @@ func TestStarvedMemberRarelyTriesOthers(t *testing.T) {
 	}
 }
 
-// Those that left are looked for by a node that is alone, after all others.
+// A node tries the nodes that had left only while it is alone, and after all other nodes.
 func TestNodesThatLeftAreTriedLastAndOnlyWhenAlone(t *testing.T) {
 	f, c := newTestFinder("", "failed", "left", "unmet", "gone")
 	c.status["failed"], c.status["left"] = members.StatusFailed, members.StatusLeft
-	c.nodes[4].Record.Leaving = true // when it was last heard of, in an earlier run
+	c.nodes[4].Record.Leaving = true // saved as leaving in an earlier run
 	names := func() (names []pki.Name) {
 		for _, p := range f.absentNodes() {
 			names = append(names, p.Name)
@@ -131,8 +132,7 @@ func TestNodesThatLeftAreTriedLastAndOnlyWhenAlone(t *testing.T) {
 	}
 }
 
-// The first of those that are known does not answer, and another member is at the address that
-// the second one had.
+// The first known node does not answer, and another member now has the address of the second node.
 func TestStartingNodeTriesAllKnownNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, c := newTestFinder("", "b", "d")
@@ -149,8 +149,8 @@ func TestStartingNodeTriesAllKnownNodes(t *testing.T) {
 	})
 }
 
-// A node starts when many others are off, and another one joins it. Its record is kept, also while each attempt to reach
-// one of those takes long. From then on they are tried now and then, as by any member.
+// A node starts while many known nodes are off, and a new node joins it. The new record is saved even if the
+// pending attempts are slow. After that, the node tries the absent nodes at the normal rate.
 func TestNodeCanBeJoinedWhileItTriesManyAbsentNodes(t *testing.T) {
 	for _, silence := range []time.Duration{0, 10 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
@@ -213,7 +213,8 @@ func TestNodeThatLeftKeepsNoRecords(t *testing.T) {
 	}
 }
 
-// A node that starts expects all members of its file. A removal changes no record.
+// A restarted node expects all members in its file. A removal must therefore update the file, although no
+// record changes.
 func TestRemovedMemberIsNotKept(t *testing.T) {
 	f, c := newTestFinder(t.TempDir(), "b", "d")
 	f.Save()
@@ -252,7 +253,6 @@ func (c *cluster) reach(address string) error {
 	return errors.New("nobody answers")
 }
 
-// Issuers and AddIssuer implement Trust.
 func (c *cluster) Accepted(bool) []byte           { return nil }
 func (c *cluster) AcceptedCount() uint64          { return 0 }
 func (c *cluster) Accept([]byte, time.Time) error { return nil }
@@ -262,10 +262,8 @@ func (c *cluster) VerifyCredential([]byte, time.Time) (*pki.Credential, error) {
 func (c *cluster) Issuers() [][]byte                         { return nil }
 func (c *cluster) AddIssuer([]byte, time.Time) (bool, error) { return false, nil }
 
-// Admit implements Roster.
 func (c *cluster) Admit([]byte, time.Time) (*guard.Peer, error) { return nil, nil }
 
-// Valid implements Roster.
 func (c *cluster) Valid() []*guard.Peer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -279,36 +277,28 @@ func (c *cluster) Valid() []*guard.Peer {
 	return all
 }
 
-// Endpoints implements Self.
 func (c *cluster) Endpoints() []netip.AddrPort { return nil }
 
-// Leaving implements Self.
 func (c *cluster) Leaving() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.leaving
 }
 
-// Status implements Members.
 func (c *cluster) Status(name pki.Name) members.Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.status[name]
 }
 
-// ExpectNode implements Members.
 func (c *cluster) ExpectNode(pki.Name) {}
 
-// MemberTags implements Members.
 func (c *cluster) MemberTags(name pki.Name) map[string]string { return c.tags[name] }
 
-// RestoreTags implements Members.
 func (c *cluster) RestoreTags(name pki.Name, last map[string]string) { c.tags[name] = last }
 
-// IsExpected implements Members.
 func (c *cluster) IsExpected(name pki.Name) bool { return !c.gone[name] }
 
-// Count implements Members.
 func (c *cluster) Count() (count int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -320,26 +310,20 @@ func (c *cluster) Count() (count int) {
 	return count
 }
 
-// Peers implements Members.
 func (c *cluster) Peers() []*guard.Peer { return nil }
 
-// Random implements Members.
 func (c *cluster) Random(int) []*guard.Peer { return nil }
 
-// Quiet implements Transport.
 func (c *cluster) Quiet(p *guard.Peer) (time.Duration, bool) {
 	at, ok := c.lastPacket[p.Name]
 	return time.Since(at), ok
 }
 
-// TakenOver implements Transport.
 func (c *cluster) TakenOver(p *guard.Peer) (netip.AddrPort, bool) {
 	at, ok := c.taken[p.Name]
 	return at, ok
 }
 
-// Seen implements Transport.
 func (c *cluster) Seen(*guard.Peer) transport.Seen { return transport.Seen{} }
 
-// Starved implements Transport.
 func (c *cluster) Starved(time.Time) bool { return c.starved }

@@ -52,7 +52,7 @@ func (f *Finder) saveTagsLocked(names []pki.Name) {
 		}
 	}
 	if len(all) == 0 && f.savedTags == [sha256.Size]byte{} {
-		return // there is no file
+		return // do not create an empty file
 	}
 	body, err := cose.Marshal(all)
 	digest := sha256.Sum256(body)

@@ -10,9 +10,10 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A keeper has another one tell whom that has let in, by a stream of its own. Protocol 7.13.
+// A keeper fetches the enrollment list of another keeper over a separate stream. Protocol 7.13.
 
-// AskEnrollments returns what another keeper knows, and nothing if its list has this digest.
+// AskEnrollments returns the enrollment list of another keeper. The result is empty if that list has the
+// given digest.
 func (d *Service) AskEnrollments(ctx context.Context, keeper *guard.Peer, digest [32]byte) (list []byte, err error) {
 	err = d.config.Transport.Visit(ctx, keeper, wire.PurposeEnrollments, frameTimeout, func(conn net.Conn) error {
 		err := wire.WriteFrame(conn, wire.FrameEnrollmentsRequest, digest[:])
@@ -27,7 +28,7 @@ func (d *Service) AskEnrollments(ctx context.Context, keeper *guard.Peer, digest
 	return list, err
 }
 
-// serveEnrollments answers a keeper, and nobody else.
+// serveEnrollments sends the enrollment list to a keeper. It refuses all other members.
 func (d *Service) serveEnrollments(conn net.Conn, member *guard.Peer) error {
 	_, digest, err := wire.ReadFrame(conn, wire.FrameEnrollmentsRequest)
 	if err != nil {

@@ -11,19 +11,20 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A node that was away gets what it missed from the log of a member, by a stream of its own: after the sync
-// it sends a request, and the member every event that it lacks. Protocol 7.12.
+// A node that was offline fetches the missed events from a member's log over a separate stream. After the
+// sync it sends a request, and the member sends every event that the node lacks. Protocol 7.12.
 const (
-	// maxHistories is how many logs are read at once for members. Each takes a file of 4 MiB of memory.
+	// maxHistories is the maximum number of history requests that are served at once. Each request holds a
+	// log file of 4 MiB in memory.
 	maxHistories = 4
 
-	// historyTimeout bounds a history: 1,000 events a second for as long as events live by default are
-	// verified in two minutes. Each frame has frameTimeout.
+	// historyTimeout limits a whole history transfer, and frameTimeout limits each frame. Verifying 1,000
+	// events per second of the default event lifetime takes two minutes.
 	historyTimeout = 5 * time.Minute
 )
 
-// History has take called with all events of a member's log that a request is for, in the order in which the
-// member accepted them, and ends when take returns an error. The member must understand wire.History.
+// History fetches the requested events from a member's log and passes them to take, in the order in which the
+// member accepted them. It stops if take returns an error. The member must support wire.History.
 func (d *Service) History(ctx context.Context, from *guard.Peer, request wire.HistoryRequest, take func(items [][]byte, expired bool) error) error {
 	body, err := request.Append(nil)
 	if err != nil {
@@ -59,7 +60,8 @@ func readHistory(conn net.Conn) (kind wire.FrameType, items [][]byte, err error)
 	return kind, items, err
 }
 
-// extendDeadline gives the next frame its time. ctx has a deadline.
+// extendDeadline sets the deadline of conn for the next frame, but not beyond the deadline of ctx. ctx must
+// have a deadline.
 func extendDeadline(ctx context.Context, conn net.Conn) error {
 	end, _ := ctx.Deadline()
 	if next := time.Now().Add(frameTimeout); next.Before(end) {
@@ -68,12 +70,12 @@ func extendDeadline(ctx context.Context, conn net.Conn) error {
 	if err := conn.SetDeadline(end); err != nil {
 		return err
 	}
-	return ctx.Err() // what ends with it may have set an earlier deadline just before
+	return ctx.Err() // SetDeadline may have overwritten the deadline set by a cancellation
 }
 
-// serveHistory sends a member what it asks for.
+// serveHistory sends the requested events from the log to a member.
 func (d *Service) serveHistory(conn net.Conn, member *guard.Peer) error {
-	_, body, err := wire.ReadFrame(conn, wire.FrameHistoryRequest) // by the deadline of the sync
+	_, body, err := wire.ReadFrame(conn, wire.FrameHistoryRequest) // the deadline of the sync still applies
 	if err != nil {
 		return fmt.Errorf("reading a request for history: %w", err)
 	}
@@ -81,12 +83,12 @@ func (d *Service) serveHistory(conn net.Conn, member *guard.Peer) error {
 	if err != nil {
 		return errors.Join(err, wire.WriteRefusal(conn, wire.RefusedMalformed))
 	}
-	// Threat C10: one member has one log read at a time, and leaves places for others.
+	// Threat C10: each member gets one slot, so that it cannot block other members.
 	if !d.histories.Take(member.Name) {
 		return wire.WriteRefusal(conn, wire.RefusedBusy)
 	}
 	defer d.histories.GiveBack(member.Name)
-	ctx, cancel := context.WithTimeout(context.Background(), historyTimeout) // the stream ends with the node
+	ctx, cancel := context.WithTimeout(context.Background(), historyTimeout) // closing the node closes the stream
 	defer cancel()
 	send := func(items [][]byte, expired bool) error {
 		kind := wire.FrameRepair

@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// readHistory has take called with the log of another member.
+// readHistory fetches the whole log of another member and passes it to take.
 func (n *node) readHistory(t *testing.T, from *node, take func(items [][]byte, expired bool) error) error {
 	request := wire.HistoryRequest{Since: time.Now(), Tally: wire.Tally{To: [8]byte{0xff}}}
 	return n.Service.History(t.Context(), from.peer, request, take)
@@ -23,7 +23,7 @@ func TestHistoryIsReadByStreamUntilItEnds(t *testing.T) {
 		var got []string
 		take := func(items [][]byte, expired bool) error {
 			got = append(got, fmt.Sprintf("%s %t", items, expired))
-			time.Sleep(frameTimeout - time.Second) // each frame has its own time
+			time.Sleep(frameTimeout - time.Second) // each frame has its own timeout
 			return nil
 		}
 		if err := a.readHistory(t, b, take); err != nil {
@@ -39,7 +39,7 @@ func TestHistoryIsReadByStreamUntilItEnds(t *testing.T) {
 	})
 }
 
-// Threat C10: a log is read once at a time for a member, however often it asks.
+// Threat C10: a member can have only one history request served at a time.
 func TestMemberReadsOneHistoryAtATime(t *testing.T) {
 	withPair(t, func(t *testing.T, a, b *node) {
 		b.log, b.slow = [][]byte{[]byte("one")}, time.Second
@@ -54,7 +54,7 @@ func TestMemberReadsOneHistoryAtATime(t *testing.T) {
 		if err := <-results; err != nil {
 			t.Errorf("the other: %v", err)
 		}
-		synctest.Wait() // until the place is free
+		synctest.Wait() // until the slot is free
 		if err := a.readHistory(t, b, func([][]byte, bool) error { return nil }); err != nil {
 			t.Errorf("after that: %v", err)
 		}

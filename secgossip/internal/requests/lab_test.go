@@ -16,7 +16,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// node is a Desk whose streams are pipes, and what other members get from it.
+// node is a Service with a fake transport that uses pipes as streams. It also holds the data that the Service
+// serves.
 type node struct {
 	*Service
 	peer    *guard.Peer
@@ -24,21 +25,21 @@ type node struct {
 	streams map[wire.Purpose]transport.StreamHandler
 	packets map[wire.PacketType]transport.PacketHandler
 
-	refuses bool // it cannot be dialled
-	silent  bool // nothing gets there, and nobody hears why
-	lossy   bool // one packet in twenty is lost, and the others take a while
+	refuses bool // dials to this node are refused
+	silent  bool // dials and packets to this node are dropped silently
+	lossy   bool // one packet in twenty is lost, and the rest are delayed
 
 	mu             sync.Mutex
 	payload        func() []byte
-	queuedPayloads [][]byte // payloads that it gives, one after the other
+	queuedPayloads [][]byte // payloads to serve, one per request
 	asked          int
 	replies        [][]byte
-	full           bool // no reply is taken
+	full           bool // all replies are refused
 	log            [][]byte
-	slow           time.Duration // how long each event of the log takes
+	slow           time.Duration // delay before each event of the log
 }
 
-// withPair runs a story of two members in virtual time.
+// withPair runs a test with two members in virtual time.
 func withPair(t *testing.T, story func(t *testing.T, a, b *node)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -66,7 +67,7 @@ func (n *node) HandlePackets(handle transport.PacketHandler, kinds ...wire.Packe
 	}
 }
 
-// open connects to a member as a dial and its sync do.
+// open returns a stream to a member, in the state after the dial and the sync.
 func (n *node) open(ctx context.Context, to *guard.Peer, purpose wire.Purpose) (net.Conn, error) {
 	at := n.others[to.Name]
 	if at.silent {
@@ -80,7 +81,7 @@ func (n *node) open(ctx context.Context, to *guard.Peer, purpose wire.Purpose) (
 	go func() {
 		defer far.Close()
 		if far.SetDeadline(time.Now().Add(frameTimeout)) == nil {
-			_ = at.streams[purpose](far, n.peer) // the transport logs it
+			_ = at.streams[purpose](far, n.peer) // the real transport logs this error
 		}
 	}()
 	return near, nil

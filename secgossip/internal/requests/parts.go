@@ -13,25 +13,27 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A member that no stream gets to, because it is behind a router, gives payloads by packets, in parts. Protocol 5.14.
+// A member behind NAT cannot accept streams, so it sends payloads in parts, one part per packet. Protocol
+// 5.14.
 
 const (
-	// dialGrace is how long a stream may take to be opened before the payload is asked for by packets too.
+	// dialGrace is how long Pull waits for a stream to open before it also requests the payload in packets.
 	dialGrace = 2 * time.Second
 
-	// firstPartTimeout is how long a member may take to answer with the first of the parts that it is asked for, until
-	// that is known better, and partsPause how long after the last that came the others count as lost.
+	// firstPartTimeout is the longest wait for the first part after a request. It is shortened once the
+	// round-trip time is known. nextPartTimeout is the wait for each further part, after which the missing
+	// parts count as lost.
 	firstPartTimeout = time.Second
 	nextPartTimeout  = 100 * time.Millisecond
 
-	// partsTries is how often it is asked in vain.
+	// partsTries is the number of consecutive unanswered requests after which a pull fails.
 	partsTries = 5
 )
 
-// errNoParts says that a member has not answered, or has no such payload.
+// errNoParts is returned if a member does not answer or does not have the payload.
 var errNoParts = errors.New("it gives no parts of that payload")
 
-// partsPulls are the payloads that come in parts now. The zero value is ready.
+// partsPulls routes incoming parts to the running pulls. The zero value is ready to use.
 type partsPulls struct {
 	mu  sync.Mutex
 	all map[partsKey]chan wire.Part
@@ -42,7 +44,8 @@ type partsKey struct {
 	digestPrefix [8]byte
 }
 
-// openParts has parts sent to the channel until endParts is called. It is false if they are already.
+// openParts registers a pull and returns the channel that receives its parts until endParts is called. It
+// returns false if the same pull is already running.
 func (p *partsPulls) openParts(key partsKey) (parts chan wire.Part, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -56,7 +59,8 @@ func (p *partsPulls) openParts(key partsKey) (parts chan wire.Part, ok bool) {
 	return p.all[key], true
 }
 
-// partsAtOnce is how many parts are asked for at once: as many as wire.AskParts has bits.
+// partsAtOnce is the maximum number of parts per request. It equals the number of bits in
+// wire.AskParts.Wanted.
 const partsAtOnce = 16
 
 func (p *partsPulls) endParts(key partsKey) {
@@ -65,7 +69,7 @@ func (p *partsPulls) endParts(key partsKey) {
 	delete(p.all, key)
 }
 
-// handlePart hands a part to the pull that has asked for it.
+// handlePart passes a received part to the pull that requested it.
 func (d *Service) handlePart(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 	part, err := wire.ParsePart(payload)
 	if err != nil {
@@ -75,12 +79,12 @@ func (d *Service) handlePart(from *guard.Peer, _ wire.PacketType, payload []byte
 	defer d.parts.mu.Unlock()
 	select {
 	case d.parts.all[partsKey{from.Name, part.Of}] <- part:
-	default: // nobody has asked, or it came twice
+	default: // no such pull, or its channel is full of duplicates
 	}
 	return nil
 }
 
-// pullParts fetches a payload by packets, in whichever way they get to the member.
+// pullParts fetches a payload in packets, over any path that reaches the member.
 func (d *Service) pullParts(ctx context.Context, from *guard.Peer, digest [32]byte, size int) ([]byte, error) {
 	key := partsKey{from.Name, [8]byte(digest[:])}
 	coming, ok := d.parts.openParts(key)
@@ -96,7 +100,7 @@ func (d *Service) pullParts(ctx context.Context, from *guard.Peer, digest [32]by
 			break
 		}
 		ask := wire.AskParts{Digest: digest, First: uint16(first), Wanted: got.missingFrom(first)}
-		_ = d.config.Transport.Send(from, wire.PacketAskParts, ask.Append(nil)) // it is asked again
+		_ = d.config.Transport.Send(from, wire.PacketAskParts, ask.Append(nil)) // the loop retries
 		took, came, err := got.receiveParts(ctx, coming, first, within)
 		if err != nil {
 			return nil, err
@@ -116,17 +120,18 @@ func (d *Service) pullParts(ctx context.Context, from *guard.Peer, digest [32]by
 	return got.content, nil
 }
 
-// partialPayload is a payload of which some parts have come.
+// partialPayload is a payload that is being assembled from parts.
 type partialPayload struct {
 	content []byte
-	have    []bool // by number
+	have    []bool // whether each part has arrived, by part number
 }
 
 func newPartialPayload(size int) *partialPayload {
 	return &partialPayload{make([]byte, size), make([]bool, (size+wire.PartSize-1)/wire.PartSize)}
 }
 
-// missingFrom returns the parts that have not come, of partsAtOnce from number first on, as wire.AskParts names them.
+// missingFrom returns a bitmap of the missing parts among the partsAtOnce parts from number first, for
+// wire.AskParts.
 func (p *partialPayload) missingFrom(first int) (wanted uint16) {
 	for i, have := range p.have[first:min(first+partsAtOnce, len(p.have))] {
 		if !have {
@@ -136,8 +141,8 @@ func (p *partialPayload) missingFrom(first int) (wanted uint16) {
 	return wanted
 }
 
-// receiveParts takes in the parts that were asked for from number first on, until all have come or the next one is late. It
-// returns whether any part has come, and how long the first one took.
+// receiveParts stores the requested parts from number first, until all have arrived or a wait times out. It
+// returns the delay of the first new part, and whether any new part arrived.
 func (p *partialPayload) receiveParts(ctx context.Context, coming <-chan wire.Part, first int, within time.Duration) (took time.Duration, came bool, err error) {
 	asked := time.Now()
 	for wait := within; p.missingFrom(first) != 0; wait = nextPartTimeout {
@@ -155,7 +160,8 @@ func (p *partialPayload) receiveParts(ctx context.Context, coming <-chan wire.Pa
 	return took, came, nil
 }
 
-// add reports whether a part is new and fits the payload, and takes it in.
+// add stores a part if it is new and has the expected number and length. It reports whether it stored the
+// part.
 func (p *partialPayload) add(part wire.Part) bool {
 	number, at := int(part.Number), int(part.Number)*wire.PartSize
 	if number >= len(p.have) || p.have[number] || len(part.Content) != min(wire.PartSize, len(p.content)-at) {
@@ -166,7 +172,7 @@ func (p *partialPayload) add(part wire.Part) bool {
 	return true
 }
 
-// nextPart waits for a part. It returns nil if none comes in time.
+// nextPart waits for a part. It returns nil after a timeout.
 func nextPart(ctx context.Context, coming <-chan wire.Part, wait time.Duration) (*wire.Part, error) {
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
@@ -180,14 +186,14 @@ func nextPart(ctx context.Context, coming <-chan wire.Part, wait time.Duration) 
 	}
 }
 
-// answerParts sends the parts of a payload that a member asks for.
+// answerParts handles a member's request for parts and sends them in the background.
 func (d *Service) answerParts(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 	ask, err := wire.ParseAskParts(payload)
 	if err != nil {
 		return err
 	}
 	if !d.payloads.Take(from.Name) {
-		return nil // it asks again
+		return nil // busy; the member retries
 	}
 	if !d.config.Transport.Background(func(context.Context) {
 		defer d.payloads.GiveBack(from.Name)
@@ -202,7 +208,7 @@ func (d *Service) sendParts(to *guard.Peer, ask wire.AskParts) {
 	part := wire.Part{Of: [8]byte(ask.Digest[:]), Number: ask.First}
 	content := d.config.Payload(ask.Digest)
 	if content == nil {
-		_ = d.config.Transport.Send(to, wire.PacketPart, part.Append(nil)) // it asks again
+		_ = d.config.Transport.Send(to, wire.PacketPart, part.Append(nil)) // the member retries
 		return
 	}
 	for i := range partsAtOnce {
@@ -210,27 +216,27 @@ func (d *Service) sendParts(to *guard.Peer, ask wire.AskParts) {
 		if ask.Wanted&(1<<i) != 0 && at < len(content) {
 			part.Number = ask.First + uint16(i)
 			part.Content = content[at:min(at+wire.PartSize, len(content))]
-			_ = d.config.Transport.Send(to, wire.PacketPart, part.Append(nil)) // likewise
+			_ = d.config.Transport.Send(to, wire.PacketPart, part.Append(nil)) // the member retries
 		}
 	}
 }
 
-// handleOffer fetches a long reply from a member that cannot open a stream to this node. Like those by stream, few are
-// fetched at once.
+// handleOffer fetches a long query reply from a member that cannot open a stream to this node. It shares the
+// concurrency limit with replies that arrive by stream.
 func (d *Service) handleOffer(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 	offer, err := wire.ParseOffer(payload)
 	if err != nil {
 		return err
 	}
 	if !d.replies.Take(from.Name) {
-		return nil // it is offered again
+		return nil // busy; the member repeats the offer
 	}
 	if !d.config.Transport.Background(func(ctx context.Context) {
 		defer d.replies.GiveBack(from.Name)
 		ctx, cancel := context.WithTimeout(ctx, payloadTimeout)
 		defer cancel()
 		if raw, err := d.pullParts(ctx, from, offer.Digest, offer.Size); err == nil {
-			_ = d.config.Reply(from, raw) // which confirms it
+			_ = d.config.Reply(from, raw) // Reply also acknowledges the reply
 		}
 	}) {
 		d.replies.GiveBack(from.Name)

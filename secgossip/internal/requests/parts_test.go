@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A firewall swallows all that goes to a member. Somebody else may have the payload, and is asked soon.
+// A firewall drops all traffic to a member. The pull must fail early, so that another member can be asked.
 func TestPullFromAnUnreachableMemberFailsEarly(t *testing.T) {
 	withPair(t, func(t *testing.T, a, b *node) {
 		b.silent = true

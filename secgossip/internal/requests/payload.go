@@ -12,25 +12,26 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Payloads of events that no datagram holds are pulled by streams of their own: after
-// the sync the dialler sends a digest, and the listener that payload, or a refusal.
+// An event payload that does not fit a packet is pulled over a separate stream. After the sync, the dialer
+// sends the digest, and the listener sends the payload or a refusal.
 //
-// maxPayloads of them are sent at once, 1 MiB of memory each, and few to one member, which
-// then sees one more than it pulls. A member that is refused tries another, or later.
+// A node sends at most maxPayloads payloads at once, because each needs up to 1 MiB of memory.
+// payloadsPerMember limits the share of one member, and includes a spare slot for a transfer that is just
+// ending. A refused member retries later or asks another member.
 const (
 	maxPayloads       = 8
 	payloadsPerMember = 2
 
-	// payloadTimeout bounds a pull from the dialling to the last byte, and so how long
-	// a slow one holds a place: 1 MiB comes at 280 kbit/s.
+	// payloadTimeout limits a pull from the dial to the last byte, and so limits how long a slow member holds
+	// a slot. 1 MiB needs at least 280 kbit/s.
 	payloadTimeout = 30 * time.Second
 )
 
 var errPayloadMismatch = errors.New("it is another payload")
 
-// Pull fetches the payload of this digest and size from a member. It takes
-// payloadTimeout at most, and no more memory than twice size. A wire.Refusal says that the
-// member has no such payload, or no place.
+// Pull fetches the payload with the given digest and size from a member. It takes at most payloadTimeout and
+// at most twice size in memory. It returns a wire.Refusal if the member lacks the payload or has no free
+// slot.
 func (d *Service) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, size int) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, payloadTimeout)
 	defer cancel()
@@ -58,9 +59,9 @@ func (d *Service) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, s
 			select {
 			case <-dialled:
 			default:
-				if len(pulled) == 0 { // it is still being dialled
+				if len(pulled) == 0 { // the dial is still pending
 					d.config.Transport.NoteUndialled(from.Name)
-					cancel() // others may have the payload, and are asked next
+					cancel() // give up, so that the caller can ask another member
 				}
 			}
 			if err == nil {
@@ -72,7 +73,7 @@ func (d *Service) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, s
 	return got.payload, got.err
 }
 
-// pullByStream calls dialled once the stream is open.
+// pullByStream fetches a payload over a stream. It calls dialled when the stream is open.
 func (d *Service) pullByStream(ctx context.Context, from *guard.Peer, digest [32]byte, size int, dialled func()) (payload []byte, err error) {
 	err = d.config.Transport.Visit(ctx, from, wire.PurposePayload, payloadTimeout, func(conn net.Conn) error {
 		dialled()
@@ -92,10 +93,9 @@ func (d *Service) pullByStream(ctx context.Context, from *guard.Peer, digest [32
 	return payload, err
 }
 
-// servePayload sends one payload to a member. It may hold a megabyte of ours only while
-// it has a place.
+// servePayload sends one payload to a member. It loads the payload only after taking a slot, to limit memory.
 func (d *Service) servePayload(conn net.Conn, member *guard.Peer) error {
-	_, request, err := wire.ReadFrame(conn, wire.FramePayloadRequest) // by the deadline of the sync
+	_, request, err := wire.ReadFrame(conn, wire.FramePayloadRequest) // the deadline of the sync still applies
 	if err != nil {
 		return fmt.Errorf("reading a request for a payload: %w", err)
 	}

@@ -27,7 +27,7 @@ func TestAPayloadIsPulledByStream(t *testing.T) {
 	})
 }
 
-// Threat C04, C07: a member gives more than was announced, or something else.
+// Threat C04, C07: a member sends a payload with a different size or content than announced.
 func TestAnotherPayloadThanTheAnnouncedIsRefused(t *testing.T) {
 	withPair(t, func(t *testing.T, a, b *node) {
 		payload := bytes.Repeat([]byte("x"), 1000)
@@ -52,8 +52,8 @@ func TestAnotherPayloadThanTheAnnouncedIsRefused(t *testing.T) {
 	})
 }
 
-// Threat C10: a member that asks for payloads and reads none of them holds few places, and
-// for a limited time.
+// Threat C10: a member that requests payloads and never reads them holds only a few slots, for a limited
+// time.
 func TestOneMemberHoldsFewPayloadSlots(t *testing.T) {
 	withPair(t, func(t *testing.T, a, b *node) {
 		payload := bytes.Repeat([]byte("x"), wire.MaxLargePayload)

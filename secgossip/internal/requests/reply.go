@@ -11,26 +11,23 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Replies to queries that are longer than a datagram come by a stream of their own:
-// after the sync the dialler sends the one reply, and the listener says that it took
-// it, or refuses.
+// A query reply that does not fit a packet is sent over a separate stream. After the sync, the dialer sends
+// one reply, and the listener acknowledges or refuses it.
 //
-// maxReplies of them are read at once, 1 MiB each, and few from one member: it has at most
-// an answer to each of some queries. A member that is refused tries again.
+// A node reads at most maxReplies replies at once, because each needs up to 1 MiB of memory. repliesPerMember
+// is small, because a member answers only a few queries at a time. A refused member retries.
 const (
 	maxReplies       = 16
 	repliesPerMember = 4
 )
 
-// ErrNotTaken says that the node that collects replies did not take one, perhaps
-// because too many came at once.
+// ErrNotTaken is returned if the querying node did not accept a reply, for example because it is busy.
 var ErrNotTaken = errors.New("reply was not taken")
 
-// SendReply brings one signed reply to a member by stream. It takes frameTimeout at
-// most.
+// SendReply sends one signed reply to a member over a stream. It takes at most frameTimeout.
 func (d *Service) SendReply(ctx context.Context, to *guard.Peer, raw []byte) error {
 	return d.config.Transport.Visit(ctx, to, wire.PurposeReply, frameTimeout, func(conn net.Conn) error {
-		// A listener that has no place for it does not read it, and closes.
+		// A listener without a free slot closes the stream without reading, so the write can fail.
 		err := wire.WriteFrame(conn, wire.FrameReply, raw)
 		if err == nil {
 			_, _, err = wire.ReadFrame(conn, wire.FrameTaken)
@@ -42,8 +39,7 @@ func (d *Service) SendReply(ctx context.Context, to *guard.Peer, raw []byte) err
 	})
 }
 
-// serveReply takes one reply from a member. It may hold a megabyte of ours only while
-// it has a place.
+// serveReply receives one reply from a member. It reads the reply only after taking a slot, to limit memory.
 func (d *Service) serveReply(conn net.Conn, member *guard.Peer) error {
 	if !d.replies.Take(member.Name) {
 		return wire.WriteRefusal(conn, wire.RefusedBusy)

@@ -26,7 +26,7 @@ func TestALongReplyComesByStream(t *testing.T) {
 	})
 }
 
-// Whoever is refused hears so and may try again.
+// The sender of a refused reply gets an error and can try again.
 func TestAReplyThatIsNotTakenIsRefused(t *testing.T) {
 	withPair(t, func(t *testing.T, a, b *node) {
 		b.full = true
@@ -41,8 +41,7 @@ func TestAReplyThatIsNotTakenIsRefused(t *testing.T) {
 	})
 }
 
-// Threat C10: a member that opens streams for replies and says nothing holds few
-// places, and for a limited time.
+// Threat C10: a member that opens reply streams and sends nothing holds only a few slots, for a limited time.
 func TestOneMemberHoldsFewReplySlots(t *testing.T) {
 	withPair(t, func(t *testing.T, a, b *node) {
 		for range repliesPerMember {

@@ -1,8 +1,9 @@
-// Package requests is what members ask of each other by a stream of its own: payloads that no datagram holds, events
-// from a log, whom a keeper has let in. Long replies come the same way. Where no stream gets through, payloads come by
-// packets, in parts.
+// Package requests transfers data between two members that is too large for gossip. This covers event
+// payloads, event history, enrollment lists and long query replies.
 //
-// Each request bounds the memory that it takes at the member that is asked, and the time.
+// A [Service] both sends and answers the requests. Each request uses its own stream. If no stream can be
+// opened, payloads and replies are split into packets. Timeouts and per-member quotas limit the time and
+// memory that requests use.
 package requests
 
 import (
@@ -17,58 +18,61 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Service makes the requests of a node, and answers those of other members.
+// Service sends the requests of a node and answers the requests of other members.
 type Service struct {
 	config Config
 	parts  partsPulls
 
-	replies   *slots.Quota[pki.Name] // that are being read from streams
-	payloads  *slots.Quota[pki.Name] // that are being sent
-	histories *slots.Quota[pki.Name] // likewise
+	replies   *slots.Quota[pki.Name] // slots for replies that are being received
+	payloads  *slots.Quota[pki.Name] // slots for payloads that are being sent
+	histories *slots.Quota[pki.Name] // slots for event histories that are being sent
 }
 
-// Config is what a Desk needs of its node.
+// Config holds the dependencies of a Service.
 type Config struct {
 	Transport Transport
-	// Payload returns a payload of this digest, nil if there is none here.
+	// Payload returns the payload with the given digest, or nil if this node does not have it.
 	Payload func(digest [32]byte) []byte
-	// Reply takes a signed reply. An error says that it was not taken, and is told to nobody.
+	// Reply accepts a signed query reply. If it returns an error, the sender gets a refusal without the error
+	// text.
 	Reply  func(from *guard.Peer, raw []byte) error
 	Events Events
-	// Enrollments returns whom this keeper has let in, and nothing if its list has this digest. Nil: this
-	// node is no keeper.
+	// Enrollments returns this keeper's enrollment list, or an empty result if the list has the given digest.
+	// The field is nil if this node is not a keeper.
 	Enrollments func(digest [32]byte) (list []byte, err error)
 }
 
-// Events has the log of events.
+// Events provides the event log.
 type Events interface {
-	// History has send called with the events of the log that a request is for. Expired events come in batches of their
-	// own. It ends with the error of send.
+	// History calls send with batches of the requested events. Expired events are in separate batches. It
+	// stops at the first error of send and returns that error.
 	History(request wire.HistoryRequest, send func(items [][]byte, expired bool) error) error
 }
 
-// Transport opens streams to members, and sends them packets.
+// Transport opens streams and sends packets to members.
 type Transport interface {
-	// Visit opens a stream to a member for one purpose, and closes it when do has returned. All of it takes limit at
-	// most.
+	// Visit opens a stream to a member for one purpose, calls do, and closes the stream. The whole call takes
+	// at most limit.
 	Visit(ctx context.Context, member *guard.Peer, purpose wire.Purpose, limit time.Duration, do func(conn net.Conn) error) error
 	HandleStreams(serve transport.StreamHandler, purpose wire.Purpose)
 
 	Send(to *guard.Peer, kind wire.PacketType, payload []byte) error
 	HandlePackets(handle transport.PacketHandler, kinds ...wire.PacketType)
 
-	// Dials reports whether a stream to a member can probably be opened, and NoteUndialled notes that none could.
+	// Dials reports whether a stream to a member can probably be opened. NoteUndialled records that a dial
+	// did not succeed.
 	Dials(member *guard.Peer) bool
 	NoteUndialled(name pki.Name)
 
-	// Background runs f, whose context ends with the transport. It reports whether f was started.
+	// Background runs f in a goroutine, with a context that ends when the transport closes. It reports
+	// whether f was started.
 	Background(f func(ctx context.Context)) bool
 }
 
-// frameTimeout is how long one frame may take, or a request with a short answer.
+// frameTimeout limits the transfer of one frame, or of a request with a short answer.
 const frameTimeout = 15 * time.Second
 
-// New returns the desk of a node, and registers it with the transport.
+// New returns a Service and registers its handlers with the transport.
 func New(config Config) *Service {
 	d := &Service{
 		config:    config,

@@ -13,24 +13,25 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// memberlist has room for 512 bytes of metadata in what it says of a node. Tags that do not fit are
-// represented there by one more, which tells how many bytes all tags have and their SHA-256: it is signed
-// with the others, and members fetch all by that. Version 1.0 shows it as it is.
+// memberlist allows 512 bytes of metadata per node. If the tags do not fit, the metadata contains
+// overflowTag, whose value is the size and SHA-256 of all tags. This tag is signed with the metadata, and
+// members use it to fetch the full set. Version 1.0 shows it as a normal tag.
 const (
 	overflowTag = "..."
 
-	// What version 1.0 accepts of metadata.
+	// Limits of version 1.0 on the number of tags and the length of a value in metadata.
 	metadataTags  = 32
 	metadataValue = 255
 )
 
-// Reference names all tags of a node of which metadata has some. The zero value names none.
+// Reference identifies the full set of a node's tags when its metadata holds only a part. The zero value
+// means that the metadata is complete.
 type Reference struct {
 	Size   int
 	Digest [sha256.Size]byte
 }
 
-// ReferenceTo returns the name of encoded tags.
+// ReferenceTo returns the Reference for encoded tags.
 func ReferenceTo(raw []byte) Reference { return Reference{len(raw), sha256.Sum256(raw)} }
 
 func (w Reference) String() string { return fmt.Sprintf("%d %x", w.Size, w.Digest) }
@@ -48,7 +49,8 @@ func parseReference(s string) (w Reference, ok bool) {
 	return w, true
 }
 
-// Metadata returns what memberlist says of a node with these tags: all, or the shortest.
+// Metadata returns the memberlist metadata for tags. If the tags do not all fit, it contains the shortest
+// tags and overflowTag.
 func Metadata(tags map[string]string) []byte {
 	all := Encode(tags)
 	if fitsMetadata(tags) {
@@ -80,8 +82,8 @@ func fitsMetadata(tags map[string]string) bool {
 	return len(tags) <= metadataTags && len(Encode(tags)) <= memberlist.MetaMaxSize
 }
 
-// FromMetadata reads and checks what memberlist says of a node. If those are not all tags, it says which
-// must be fetched.
+// FromMetadata decodes and validates memberlist metadata. If the metadata is incomplete, it also returns the
+// Reference of the full set of tags.
 func FromMetadata(metadata []byte) (map[string]string, Reference, error) {
 	tags, err := Decode(metadata)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Whatever tags a node has, memberlist and version 1.0 accept what they are told, which is all or the
-// shortest, and members can check the rest.
+// For any tags, the metadata fits the limits of memberlist and of version 1.0. It holds either all tags, or
+// the shortest tags and a reference to the full set.
 func TestMetadataHasWhatFits(t *testing.T) {
 	many := make(map[string]string)
 	for i := range 40 {
@@ -19,7 +19,7 @@ func TestMetadataHasWhatFits(t *testing.T) {
 	long := strings.Repeat("x", 1000)
 	for name, test := range map[string]struct {
 		tags map[string]string
-		some int // how many are told if that is not all
+		some int // expected number of tags in incomplete metadata
 	}{
 		"none":          {map[string]string{}, 0},
 		"few":           {map[string]string{"role": "web", overflowTag: "x"}, 0},

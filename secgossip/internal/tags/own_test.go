@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
-// newTestTags are the tags of a node whose state is in a folder. They count what the cluster is told.
+// newTestTags returns an Own that saves to folder and counts its announcements in told.
 func newTestTags(folder string, settings map[string]string, told *int) *Own {
 	return New(Config{
 		Settings: settings, State: persist.Folder{Path: folder, Logger: slog.New(slog.DiscardHandler)}, Logger: slog.New(slog.DiscardHandler),
@@ -44,7 +44,7 @@ func TestClientChangesSurviveNewSettings(t *testing.T) {
 	if got := o.Current(); !maps.Equal(got, want) {
 		t.Errorf("after a restart: got %v, want %v", got, want)
 	}
-	// What a client deleted comes back when it is set.
+	// Setting a deleted tag restores it.
 	got, err := o.Update(map[string]string{"zone": "9"}, []string{"role"})
 	if want := map[string]string{"zone": "9", "rack": "3"}; err != nil || !maps.Equal(got, want) {
 		t.Errorf("got %v, %v, want %v", got, err, want)
@@ -86,7 +86,7 @@ func TestChangesThatNoLongerFitTheSettingsAreDropped(t *testing.T) {
 	}
 }
 
-// Each may fit, and both together not.
+// The tags of the settings and of clients may each fit the limit, but not together.
 func TestTagsOfSettingsAndClientsShareOneLimit(t *testing.T) {
 	told, long := 0, strings.Repeat("v", MaxSize/2)
 	o := newTestTags(t.TempDir(), map[string]string{"a": long}, &told)
@@ -104,7 +104,7 @@ func TestTagsOfSettingsAndClientsShareOneLimit(t *testing.T) {
 	}
 }
 
-// What callers do with the maps that they gave or got changes no tag.
+// Modifying a map that was passed in or returned does not change the tags.
 func TestTagsAreCopiedFromAndToCallers(t *testing.T) {
 	told, settings := 0, map[string]string{"role": "db"}
 	o := newTestTags("", nil, &told)
@@ -122,7 +122,7 @@ func TestTagsAreCopiedFromAndToCallers(t *testing.T) {
 	}
 }
 
-// A file that no agent writes is put aside, and not taken for what a client said.
+// A file with invalid changes is renamed and not applied.
 func TestInvalidTagsFileIsPutAside(t *testing.T) {
 	told, folder := 0, t.TempDir()
 	state := newTestTags(folder, nil, &told).config.State
@@ -141,7 +141,7 @@ func TestInvalidTagsFileIsPutAside(t *testing.T) {
 	}
 }
 
-// A change waits for a member that takes it, for seconds if none is reached. Those after it do not wait for that.
+// A change waits for seconds if no member is reachable. Later changes do not queue behind that wait.
 func TestChangesDoNotWaitForEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		told := 0

@@ -1,5 +1,7 @@
-// Package tags is about the tags of nodes: short texts by name, such as role=web. It checks
-// and encodes them, and keeps those of this node.
+// Package tags validates and encodes the tags of nodes, which are name-value pairs such as role=web.
+//
+// [Own] holds the tags of the local node and saves the changes that clients make. [Metadata] and
+// [FromMetadata] convert between tags and memberlist's metadata.
 package tags
 
 import (
@@ -11,17 +13,17 @@ import (
 )
 
 const (
-	// MaxSize is how many bytes all tags of a node have at most, encoded.
+	// MaxSize is the maximum encoded size of all tags of a node, in bytes.
 	MaxSize = 4 << 10
 
 	maxTags = cose.MaxPairs
 	maxName = 64
 )
 
-// ErrRefused says that tags are outside their limits, and which.
+// ErrRefused is returned if tags are invalid or exceed a limit.
 var ErrRefused = errors.New("tags refused")
 
-// Check reports every problem of a set of tags at once, as ErrRefused.
+// Check validates tags. Its error lists all problems and wraps ErrRefused.
 func Check(tags map[string]string) error {
 	var problems []error
 	if len(tags) > maxTags {
@@ -46,7 +48,7 @@ func Check(tags map[string]string) error {
 	return fmt.Errorf("%w%.0w", errors.Join(problems...), ErrRefused)
 }
 
-// Encode returns tags that were checked: a deterministic CBOR map, or nothing when there are none.
+// Encode encodes validated tags as a deterministic CBOR map. It returns nil if there are no tags.
 func Encode(tags map[string]string) []byte {
 	if len(tags) == 0 {
 		return nil
@@ -58,7 +60,7 @@ func Encode(tags map[string]string) []byte {
 	return raw
 }
 
-// Decode reads and checks what Encode has returned.
+// Decode decodes and validates the result of Encode.
 func Decode(raw []byte) (map[string]string, error) {
 	if len(raw) == 0 {
 		return map[string]string{}, nil
@@ -68,13 +70,13 @@ func Decode(raw []byte) (map[string]string, error) {
 		return nil, fmt.Errorf("tags: %w", err)
 	}
 	if len(tags) == 0 {
-		return nil, errors.New("tags: not in their only allowed encoding") // no tags are no bytes
+		return nil, errors.New("tags: not in their only allowed encoding") // an empty set must be encoded as zero bytes
 	}
 	return tags, Check(tags)
 }
 
-// isPrintableTag accepts text without control characters: tags end up in terminals, logs and the
-// environment of handlers.
+// isPrintableTag reports whether s is valid UTF-8 without control characters. This matters because tags
+// appear in terminals, logs and the environment of handlers.
 func isPrintableTag(s string) bool {
 	if !utf8.ValidString(s) {
 		return false
