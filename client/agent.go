@@ -32,58 +32,58 @@ const (
 	trustPause = time.Minute
 )
 
-// callee is the node that a client means. Threat K19: any other member could answer in its place, and an evicted
+// agentPin is the node that a client means. Threat K19: any other member could answer in its place, and an evicted
 // one tell what it likes.
-type callee struct {
+type agentPin struct {
 	operator *home.Client
 	fetch    func(context.Context, *secgossipv1.FetchTrustRequest) (*secgossipv1.FetchTrustResponse, error)
 
-	learning sync.Mutex // held while revocations are fetched; before mu
+	fetchMu sync.Mutex // held while revocations are fetched; before mu
 
-	mu    sync.Mutex
-	known files.Agent
-	named bool      // by the address that the client was given, and the home says otherwise
-	pause time.Time // until when nothing is fetched
+	mu           sync.Mutex
+	expected     files.Agent
+	isOverridden bool      // by the address that the client was given, and the home says otherwise
+	pausedUntil  time.Time // until when nothing is fetched
 }
 
-func newCallee(operator *home.Client, addr string) *callee {
+func newAgentPin(operator *home.Client, addr string) *agentPin {
 	agent, err := files.ParseAgent(addr)
 	if err != nil {
 		agent = files.Agent{Addr: addr} // the first call says what is wrong with it
 	}
 	known := files.AgentAt(operator, agent.Addr)
 	if agent.Node == "" || agent.Node == known.Node {
-		return &callee{operator: operator, known: known}
+		return &agentPin{operator: operator, expected: known}
 	}
-	return &callee{operator: operator, known: agent, named: true}
+	return &agentPin{operator: operator, expected: agent, isOverridden: true}
 }
 
 // check refuses the node with this certificate, which was verified, if the client means another.
-func (c *callee) check(cert *x509.Certificate) error {
+func (c *agentPin) check(cert *x509.Certificate) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	got := cert.Subject.CommonName
-	if c.known.MatchesNode(got) {
+	if c.expected.MatchesNode(got) {
 		return nil
 	}
 	return &home.Problem{
-		Err: fmt.Errorf("%w: at %s answers %q, and this client expects %q", ErrOtherNode, c.known.Addr, got, c.known.Node),
+		Err: fmt.Errorf("%w: at %s answers %q, and this client expects %q", ErrOtherNode, c.expected.Addr, got, c.expected.Node),
 		Next: fmt.Sprintf("if %s is meant, say so once: `--rpc-addr %s@%s`. If the address leads to several nodes: `--rpc-addr '*@%s'`",
-			got, got, c.known.Addr, c.known.Addr),
+			got, got, c.expected.Addr, c.expected.Addr),
 	}
 }
 
 // checkAnsweringNode stores which node has answered, and the revocations and trust lists of this node. It returns an error
 // if these end the node itself.
-func (c *callee) checkAnsweringNode(call *http.Request, answer *http.Response) error {
+func (c *agentPin) checkAnsweringNode(call *http.Request, answer *http.Response) error {
 	shown := answer.Header.Get(rpc.RevocationsHeader) // agents of earlier releases show nothing
 	if shown == "" || answer.StatusCode != http.StatusOK || answer.TLS == nil ||
-		call.URL.Path == secgossipv1connect.AgentServiceFetchTrustProcedure || !c.isNews(shown) {
+		call.URL.Path == secgossipv1connect.AgentServiceFetchTrustProcedure || !c.needsFetch(shown) {
 		return nil
 	}
-	c.learning.Lock()
-	defer c.learning.Unlock()
-	if !c.isNews(shown) {
+	c.fetchMu.Lock()
+	defer c.fetchMu.Unlock()
+	if !c.needsFetch(shown) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(call.Context(), trustTime)
@@ -92,7 +92,7 @@ func (c *callee) checkAnsweringNode(call *http.Request, answer *http.Response) e
 	if err != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.pause = time.Now().Add(trustPause)
+		c.pausedUntil = time.Now().Add(trustPause)
 		return nil
 	}
 	chain := answer.TLS.PeerCertificates
@@ -101,32 +101,32 @@ func (c *callee) checkAnsweringNode(call *http.Request, answer *http.Response) e
 	if _, err := c.operator.Trust.VerifyChain(chain, time.Now(), pki.KindNode); errors.Is(err, pki.ErrRevoked) || errors.Is(err, pki.ErrNotListed) {
 		return err
 	}
-	known := files.Agent{Addr: c.known.Addr, Node: c.known.Node, Revocations: shown} // which is written below alone
+	known := files.Agent{Addr: c.expected.Addr, Node: c.expected.Node, Revocations: shown} // which is written below alone
 	if known.Node == "" {
-		known.Node = c.nodeAt(ctx, chain[0].Subject.CommonName, trust.GetAddresses())
+		known.Node = c.patternFor(ctx, chain[0].Subject.CommonName, trust.GetAddresses())
 	}
 	_ = files.StoreAgent(c.operator, known) // likewise
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.known, c.named = known, false
+	c.expected, c.isOverridden = known, false
 	return nil
 }
 
-// isNews reports whether the agent has something to say that the client does not know.
-func (c *callee) isNews(shown string) bool {
+// needsFetch reports whether the agent has something to say that the client does not know.
+func (c *agentPin) needsFetch(shown string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	isKnown := shown == rpc.NoRevocations || shown == c.known.Revocations
-	return (c.known.Node == "" || c.named || !isKnown) && time.Now().After(c.pause)
+	isKnown := shown == rpc.NoRevocations || shown == c.expected.Revocations
+	return (c.expected.Node == "" || c.isOverridden || !isKnown) && time.Now().After(c.pausedUntil)
 }
 
 // anyNode is the pattern for an address that does not say which node is there.
 const anyNode = "*"
 
-// nodeAt returns which node the client means from now on at its address, where this one has answered: it alone, if
+// patternFor returns which node the client means from now on at its address, where this one has answered: it alone, if
 // the address is its own. A load balancer or a tunnel may lead to another node next time.
-func (c *callee) nodeAt(ctx context.Context, node string, addresses []string) string {
-	host, _, err := net.SplitHostPort(c.known.Addr)
+func (c *agentPin) patternFor(ctx context.Context, node string, addresses []string) string {
+	host, _, err := net.SplitHostPort(c.expected.Addr)
 	if err != nil {
 		return anyNode
 	}
@@ -156,8 +156,8 @@ func (c *callee) nodeAt(ctx context.Context, node string, addresses []string) st
 	return node
 }
 
-// tls returns the settings for calls to the node that the client means.
-func (c *callee) tls(own func() (*tls.Certificate, error)) *tls.Config {
+// tlsConfig returns the settings for calls to the node that the client means.
+func (c *agentPin) tlsConfig(own func() (*tls.Certificate, error)) *tls.Config {
 	config := c.operator.Trust.ClientTLS(own, "", time.Now)
 	verify := config.VerifyConnection
 	config.VerifyConnection = func(state tls.ConnectionState) error {

@@ -114,7 +114,7 @@ func (c *cluster) evictByRoot(node string) [][]byte {
 }
 
 // Threat K19: another member answers at the address of an agent.
-func TestClientCallsTheNodeThatItMet(t *testing.T) {
+func TestClientRefusesAnotherNodeAtAKnownAddress(t *testing.T) {
 	c := newCluster(t)
 	at, stop := c.serve("127.0.0.1:0", &fakeAgent{node: "web-1", trust: secgossipv1.FetchTrustResponse{Addresses: []string{"127.0.0.1:7946"}}})
 	c.want(at, "web-1", nil)
@@ -128,7 +128,7 @@ func TestClientCallsTheNodeThatItMet(t *testing.T) {
 }
 
 // A load balancer has an address that is none of its nodes'.
-func TestClientTakesAnyNodeBehindALoadBalancer(t *testing.T) {
+func TestClientAcceptsAnyNodeBehindALoadBalancer(t *testing.T) {
 	c := newCluster(t)
 	at := "127.0.0.1:0"
 	for _, node := range []string{"web-1", "web-2", "web-3"} {
@@ -144,7 +144,7 @@ func TestClientTakesAnyNodeBehindALoadBalancer(t *testing.T) {
 }
 
 // Threat K19: an evicted agent keeps that to itself. Any other agent has told the client.
-func TestClientRefusesAnAgentThatAnotherHasSeenEvicted(t *testing.T) {
+func TestClientRefusesAnAgentAfterLearningOfItsEviction(t *testing.T) {
 	c := newCluster(t)
 	signed := c.evictByRoot("web-2")
 	thief, stop := c.serve("127.0.0.1:0", &fakeAgent{node: "web-2"})
@@ -162,7 +162,7 @@ func TestClientRefusesAnAgentThatAnotherHasSeenEvicted(t *testing.T) {
 }
 
 // An evicted agent that has heard of it shows it, and its answer does not count.
-func TestAnswerOfAnEvictedAgentDoesNotCount(t *testing.T) {
+func TestAnswerOfAnEvictedAgentIsRejected(t *testing.T) {
 	c := newCluster(t)
 	signed := c.evictByRoot("web-2")
 	at, stop := c.serve("127.0.0.1:0", &fakeAgent{node: "web-2", state: "1", trust: secgossipv1.FetchTrustResponse{Revocations: signed}})
@@ -171,7 +171,7 @@ func TestAnswerOfAnEvictedAgentDoesNotCount(t *testing.T) {
 }
 
 // The keeper that had enrolled an agent is evicted. A client that knew the agent goes on with it.
-func TestClientKnowsAgentsThatAnEvictedKeeperHadEnrolled(t *testing.T) {
+func TestClientStillTrustsKnownAgentsOfAnEvictedKeeper(t *testing.T) {
 	c := newCluster(t)
 	signed := c.evictByRoot("web-1")
 	issuers := c.issuers("web-2")

@@ -20,9 +20,9 @@ import (
 
 // An event is fired again while the agent is busy, and only then.
 func TestEventIsFiredAgainWhileTheAgentIsBusy(t *testing.T) {
-	busy := answered(connect.CodeResourceExhausted, "too many events at once; try again")
-	taken := answered(connect.CodeAlreadyExists, "event was accepted before")
-	other := answered(connect.CodePermissionDenied, "no")
+	busy := remoteError(connect.CodeResourceExhausted, "too many events at once; try again")
+	taken := remoteError(connect.CodeAlreadyExists, "event was accepted before")
+	other := remoteError(connect.CodePermissionDenied, "no")
 	always := make([]error, 100)
 	for i := range always {
 		always[i] = busy
@@ -49,7 +49,7 @@ func TestEventIsFiredAgainWhileTheAgentIsBusy(t *testing.T) {
 					t.Errorf("%s: it says %q and pauses for %v", what, reason, pause)
 				}
 			}}
-			err := agent.whileBusy(t.Context(), func() error {
+			err := agent.retryWhileBusy(t.Context(), func() error {
 				fired++
 				return test.answers[fired-1]
 			})
@@ -62,35 +62,35 @@ func TestEventIsFiredAgainWhileTheAgentIsBusy(t *testing.T) {
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {
-		err := new(Client).whileBusy(t.Context(), func() error { return busy })
+		err := new(Client).retryWhileBusy(t.Context(), func() error { return busy })
 		if problem := new(home.Problem); !errors.As(err, &problem) || problem.Next == "" ||
 			!strings.Contains(err.Error(), "the agent stayed busy: fired 7 times within 6.3s, and it says: too many events at once") {
 			t.Errorf("got %v, want a problem with the next step", err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), busyPause/2)
 		defer cancel()
-		if err := new(Client).whileBusy(ctx, func() error { return busy }); !errors.Is(err, context.DeadlineExceeded) {
+		if err := new(Client).retryWhileBusy(ctx, func() error { return busy }); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("when there is no time left: got %v", err)
 		}
 	})
 }
 
-// mute is an agent that prepares events, and answers an event with err.
-type mute struct {
+// failingAgent is an agent that prepares events, and answers an event with err.
+type failingAgent struct {
 	secgossipv1connect.AgentServiceClient
 	err error
 }
 
-func (mute) PrepareEvent(context.Context, *secgossipv1.PrepareEventRequest) (*secgossipv1.PrepareEventResponse, error) {
+func (failingAgent) PrepareEvent(context.Context, *secgossipv1.PrepareEventRequest) (*secgossipv1.PrepareEventResponse, error) {
 	return new(secgossipv1.PrepareEventResponse), nil
 }
 
-func (m mute) FireEvent(context.Context, *secgossipv1.FireEventRequest) (*secgossipv1.FireEventResponse, error) {
+func (m failingAgent) FireEvent(context.Context, *secgossipv1.FireEventRequest) (*secgossipv1.FireEventResponse, error) {
 	return nil, m.err
 }
 
 // Whoever fires an event again that was sent runs it twice.
-func TestEventWithoutAnAnswerIsNamed(t *testing.T) {
+func TestUnansweredEventHasAnID(t *testing.T) {
 	at := internalhome.Home(filepath.Join(t.TempDir(), "home"))
 	if err := at.Init(t.Context(), internalhome.InitRequest{
 		Cluster: "demo", Node: "web-1", Passphrase: []byte("correct horse battery staple"), WorkFactor: 15,
@@ -106,10 +106,10 @@ func TestEventWithoutAnAnswerIsNamed(t *testing.T) {
 		sent bool
 	}{
 		"no answer": {connect.NewError(connect.CodeDeadlineExceeded, "no answer"), true},
-		"refused":   {answered(connect.CodePermissionDenied, "no"), false},
+		"refused":   {remoteError(connect.CodePermissionDenied, "no"), false},
 	} {
 		agent := New(operator, DefaultAddr)
-		agent.AgentServiceClient = mute{err: test.err}
+		agent.AgentServiceClient = failingAgent{err: test.err}
 		event, err := agent.Fire(t.Context(), rpcauth.EventRequest{Name: "deploy"})
 		if !errors.Is(err, test.err) || (event.ID != "") != test.sent {
 			t.Errorf("%s: got event %q and %v", what, event.ID, err)
@@ -117,8 +117,8 @@ func TestEventWithoutAnAnswerIsNamed(t *testing.T) {
 	}
 }
 
-// answered is an error that an agent sent.
-func answered(code connect.Code, message string) error {
+// remoteError is an error that an agent sent.
+func remoteError(code connect.Code, message string) error {
 	return connect.NewError(code, message).WithRemote()
 }
 

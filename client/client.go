@@ -57,12 +57,12 @@ type Client struct {
 
 	operator   *home.Client                // as it was at first: its name and key stay
 	current    atomic.Pointer[home.Client] // with the newest certificate and token
-	renewals   renewals
+	renewals   renewalState
 	clock      eventClock
-	volleys    volleys
+	queue      sendQueue
 	ctx        context.Context // ends with Close; of calls that several callers share
 	cancel     context.CancelFunc
-	firing     tasks // they sign, or make calls that several callers share
+	sendTasks  taskGroup // they sign, or make calls that several callers share
 	connection *rpc.Client
 }
 
@@ -96,10 +96,10 @@ func New(operator *home.Client, addr string) *Client {
 	c := &Client{Timeout: DefaultTimeout, operator: operator}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.current.Store(operator)
-	c.renewals.opened, c.renewals.at = time.Now(), files.ClientRenewAt(operator, rand.Float64())
+	c.renewals.openedAt, c.renewals.nextAttempt = time.Now(), files.ClientRenewAt(operator, rand.Float64())
 	own := func() (*tls.Certificate, error) { return c.current.Load().Certificate, nil }
-	callee := newCallee(operator, addr)
-	c.connection = rpc.NewClient(callee.tls(own), callee.known.Addr, c.token)
+	callee := newAgentPin(operator, addr)
+	c.connection = rpc.NewClient(callee.tlsConfig(own), callee.expected.Addr, c.token)
 	c.connection.Renew, c.connection.CheckResponse, callee.fetch = c.renewAtOnce, callee.checkAnsweringNode, c.connection.FetchTrust
 	c.AgentServiceClient = c.connection.AgentServiceClient
 	c.renewByTimer()
@@ -136,11 +136,11 @@ func CheckSocket(socket string) error { return rpc.CheckHostSocket(context.Backg
 // Close ends all connections, and the calls that are under way, and erases the client's key from
 // memory. If the client has met a new root of the cluster, it goes into the client's directory.
 func (c *Client) Close() {
-	c.renewals.running.stopTasks()
+	c.renewals.tasks.stopTasks()
 	c.cancel()
 	c.renewals.stopTimer()
 	c.connection.Close()
-	c.firing.stopTasks()
+	c.sendTasks.stopTasks()
 	if c.operator != nil {
 		_ = files.StoreBundle(c.operator) // where it cannot be written, the next client meets the root again
 		c.operator.Key.Destroy()

@@ -31,11 +31,11 @@ func TestMain(m *testing.M) {
 // that knows where the agent listens.
 func startAgent(t *testing.T) string {
 	t.Helper()
-	return startAgentOf(t, time.Now())
+	return startAgentCreatedAt(t, time.Now())
 }
 
-// startAgentOf is startAgent with a home that was made then.
-func startAgentOf(t *testing.T, made time.Time) string {
+// startAgentCreatedAt is startAgent with a home that was made then.
+func startAgentCreatedAt(t *testing.T, made time.Time) string {
 	t.Helper()
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -104,7 +104,7 @@ func TestTheExampleFiresAnEvent(t *testing.T) {
 	}
 }
 
-func TestAnEventThatNobodyWouldTakeIsNotSent(t *testing.T) {
+func TestInvalidEventIsNotSent(t *testing.T) {
 	agent, err := client.Open(startAgent(t), "")
 	if err != nil {
 		t.Fatal(err)
@@ -115,7 +115,7 @@ func TestAnEventThatNobodyWouldTakeIsNotSent(t *testing.T) {
 	}
 }
 
-func TestClosedClientHasNoKeyAndSaysSo(t *testing.T) {
+func TestCloseDestroysTheKeyAndLaterCallsFail(t *testing.T) {
 	dir := startAgent(t)
 	operator, err := home.Home(dir).LoadClient(time.Now())
 	if err != nil {

@@ -9,17 +9,17 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// askEvery is how long the agent's clock of events is believed to go on by itself. Other
+// clockRefreshInterval is how long the agent's clock of events is believed to go on by itself. Other
 // clients may fire events meanwhile, with a clock that is ahead of ours.
-const askEvery = 100 * time.Millisecond
+const clockRefreshInterval = 100 * time.Millisecond
 
 // eventClock is the agent's clock of events, as this client knows it.
 type eventClock struct {
-	mu       sync.Mutex
-	asked    time.Time
-	next     uint64
-	together bool          // one signature may be for several events
-	request  *clockRequest // nil: none is under way
+	mu        sync.Mutex
+	fetchedAt time.Time
+	next      uint64
+	canBatch  bool          // one signature may be for several events
+	request   *clockRequest // nil: none is under way
 }
 
 // clockRequest asks the agent for its clock, once for all callers that wait.
@@ -32,14 +32,14 @@ type clockRequest struct {
 // signature may be for several events.
 func (k *eventClock) fetchTime(ctx context.Context, c *Client) (together bool, err error) {
 	k.mu.Lock()
-	if time.Since(k.asked) < askEvery {
+	if time.Since(k.fetchedAt) < clockRefreshInterval {
 		defer k.mu.Unlock()
-		return k.together, nil
+		return k.canBatch, nil
 	}
 	request := k.request
 	if request == nil {
 		request = &clockRequest{done: make(chan struct{})}
-		if !c.firing.runTask(func() { k.requestTime(request, c) }) {
+		if !c.sendTasks.runTask(func() { k.requestTime(request, c) }) {
 			k.mu.Unlock()
 			return false, ErrClosed
 		}
@@ -53,7 +53,7 @@ func (k *eventClock) fetchTime(ctx context.Context, c *Client) (together bool, e
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.together, request.err
+	return k.canBatch, request.err
 }
 
 // requestTime sends a request. Its context is the client's, because it goes on when one of several callers gives up.
@@ -70,7 +70,7 @@ func (k *eventClock) requestTime(request *clockRequest, c *Client) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if err == nil {
-		k.asked, k.next, k.together = time.Now(), max(k.next, answer.GetLtime()), answer.GetTogether()
+		k.fetchedAt, k.next, k.canBatch = time.Now(), max(k.next, answer.GetLtime()), answer.GetTogether()
 	}
 	request.err, k.request = err, nil
 	close(request.done)

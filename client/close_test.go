@@ -13,7 +13,7 @@ import (
 )
 
 // silentAgent does not answer.
-type silentAgent struct{ *taker }
+type silentAgent struct{ *eventAgent }
 
 func (silentAgent) PrepareEvent(ctx context.Context, _ *secgossipv1.PrepareEventRequest) (*secgossipv1.PrepareEventResponse, error) {
 	<-ctx.Done()
@@ -23,7 +23,7 @@ func (silentAgent) PrepareEvent(ctx context.Context, _ *secgossipv1.PrepareEvent
 // An agent that does not answer holds up each caller for as long as the caller allows, however many there are.
 func TestFireEndsWithItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, agent := newTaker(t, nil)
+		client, agent := newEventAgent(t, nil)
 		client.AgentServiceClient = silentAgent{agent}
 		begun := time.Now()
 		fire := func(ctx context.Context, want time.Duration) {
@@ -55,10 +55,10 @@ func TestClientWithoutAnIdentityFiresNothing(t *testing.T) {
 }
 
 // A renewal that takes long does not hold up a caller who gives up, nor Close.
-func TestFireDoesNotOutwaitItsContextForARenewal(t *testing.T) {
+func TestFireEndsWithItsContextDuringARenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, _ := newTaker(t, nil)
-		client.renewals.asked, client.renewals.underWay = true, make(chan struct{})
+		client, _ := newEventAgent(t, nil)
+		client.renewals.isRequested, client.renewals.attemptDone = true, make(chan struct{})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		for _, fire := range []func(context.Context, rpcauth.EventRequest) (Event, error){client.Fire, client.fireAlone} {
@@ -71,9 +71,9 @@ func TestFireDoesNotOutwaitItsContextForARenewal(t *testing.T) {
 }
 
 // Close erases the key, so no event is signed after it.
-func TestEventThatWaitsIsToldOfClose(t *testing.T) {
+func TestQueuedEventFailsWithErrClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, agent := newTaker(t, nil)
+		client, agent := newEventAgent(t, nil)
 		var firing sync.WaitGroup
 		errs := make([]error, 3)
 		for i := range errs {
@@ -88,8 +88,8 @@ func TestEventThatWaitsIsToldOfClose(t *testing.T) {
 				closed++
 			}
 		}
-		if closed != 2 || len(agent.taken) != 1 {
-			t.Errorf("got %v, and the agent took %d events; want ErrClosed for all but the one that it took", errs, len(agent.taken))
+		if closed != 2 || len(agent.accepted) != 1 {
+			t.Errorf("got %v, and the agent took %d events; want ErrClosed for all but the one that it took", errs, len(agent.accepted))
 		}
 		if _, err := client.Fire(t.Context(), rpcauth.EventRequest{Name: "deploy"}); !errors.Is(err, ErrClosed) {
 			t.Errorf("after Close: got %v, want ErrClosed", err)

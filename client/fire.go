@@ -48,11 +48,11 @@ func (c *Client) fire(ctx context.Context, req rpcauth.EventRequest) (Event, err
 		return Event{}, err
 	}
 	if together && !req.Coalesce && len(req.Payload) <= rpcauth.MaxEventPayload {
-		if !c.volleys.claimVolley() {
-			fired := c.fireTogether(ctx, []rpcauth.EventRequest{req})[0]
+		if !c.queue.claimSender() {
+			fired := c.fireQueued(ctx, []rpcauth.EventRequest{req})[0]
 			return fired.Event, fired.Err
 		}
-		defer c.sendNextVolley()
+		defer c.sendPending()
 	}
 	return c.fireAlone(ctx, req)
 }
@@ -74,7 +74,7 @@ func (c *Client) FireAll(ctx context.Context, req rpcauth.EventRequest) []Fired 
 		together = together && !req.Coalesce && len(payload) <= rpcauth.MaxEventPayload
 	}
 	if err == nil && together {
-		all = c.fireTogether(ctx, reqs)
+		all = c.fireQueued(ctx, reqs)
 	}
 	for i := range all {
 		switch {
@@ -109,7 +109,7 @@ func (c *Client) fireAlone(ctx context.Context, req rpcauth.EventRequest) (Event
 		message.Payload = req.Payload
 	}
 	event := Event{ID: id, LTime: req.LTime, Signed: signed}
-	err = c.whileBusy(ctx, func() error {
+	err = c.retryWhileBusy(ctx, func() error {
 		return c.callWithinTimeout(ctx, func(ctx context.Context) error {
 			answer, err := c.FireEvent(ctx, message)
 			if err == nil {
@@ -148,9 +148,9 @@ const (
 	busyPause = 100 * time.Millisecond
 )
 
-// whileBusy calls fire again as long as the agent answers that it is busy, up to busyTries
+// retryWhileBusy calls fire again as long as the agent answers that it is busy, up to busyTries
 // times. That is safe: a node takes an event once, however often it is fired.
-func (c *Client) whileBusy(ctx context.Context, fire func() error) error {
+func (c *Client) retryWhileBusy(ctx context.Context, fire func() error) error {
 	begun := time.Now()
 	for try := 1; ; try++ {
 		err := fire()

@@ -17,13 +17,13 @@ import (
 
 // keeperAgent counts requests for a renewal.
 type keeperAgent struct {
-	*taker
-	issuer *issuer.Issuer // nil: it refuses them
-	asked  atomic.Int64
+	*eventAgent
+	issuer   *issuer.Issuer // nil: it refuses them
+	requests atomic.Int64
 }
 
 func (k *keeperAgent) RenewClient(_ context.Context, req *secgossipv1.RenewClientRequest) (*secgossipv1.RenewClientResponse, error) {
-	k.asked.Add(1)
+	k.requests.Add(1)
 	if k.issuer == nil {
 		return nil, errors.New("not now")
 	}
@@ -38,20 +38,20 @@ func (k *keeperAgent) RenewClient(_ context.Context, req *secgossipv1.RenewClien
 // A program that follows a stream makes no other call until its certificate has expired.
 func TestClientIsRenewedWithoutACall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, agent := newTaker(t, nil)
-		keeper := &keeperAgent{taker: agent}
+		client, agent := newEventAgent(t, nil)
+		keeper := &keeperAgent{eventAgent: agent}
 		client.AgentServiceClient = keeper
 		time.Sleep(time.Until(home.ClientRenewAt(client.operator, 0)))
-		if keeper.asked.Load() > 0 {
-			t.Errorf("it asked %d times to be renewed in the first half of its life", keeper.asked.Load())
+		if keeper.requests.Load() > 0 {
+			t.Errorf("it asked %d times to be renewed in the first half of its life", keeper.requests.Load())
 		}
 		time.Sleep(time.Until(home.ClientRenewAt(client.operator, 1)) + 24*time.Hour)
-		if keeper.asked.Load() < 12 {
-			t.Errorf("it asked %d times to be renewed in a day of refusals, want once an hour", keeper.asked.Load())
+		if keeper.requests.Load() < 12 {
+			t.Errorf("it asked %d times to be renewed in a day of refusals, want once an hour", keeper.requests.Load())
 		}
 		client.Close()
-		asked := keeper.asked.Load()
-		if time.Sleep(24 * time.Hour); keeper.asked.Load() > asked {
+		asked := keeper.requests.Load()
+		if time.Sleep(24 * time.Hour); keeper.requests.Load() > asked {
 			t.Error("it asks after Close")
 		}
 	})
@@ -62,12 +62,12 @@ func TestClientIsRenewedWithoutACall(t *testing.T) {
 func TestRenewedClientIsSavedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		at := home.Home(filepath.Join(t.TempDir(), "home"))
-		client, agent := newTakerIn(t, at, nil)
+		client, agent := newEventAgentIn(t, at, nil)
 		by, err := at.LoadIssuer(home.Unlock{}, client.operator.Trust)
 		if err != nil {
 			t.Fatal(err)
 		}
-		keeper := &keeperAgent{taker: agent, issuer: issuer.New(by, filepath.Join(t.TempDir(), "invitations"), time.Now)}
+		keeper := &keeperAgent{eventAgent: agent, issuer: issuer.New(by, filepath.Join(t.TempDir(), "invitations"), time.Now)}
 		defer keeper.issuer.Destroy()
 		client.AgentServiceClient = keeper
 		inTheWay := filepath.Join(string(at), "client", "token.new", "x")
@@ -92,8 +92,8 @@ func TestRenewedClientIsSavedLater(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Hour)
-		if !saved().After(end) || keeper.asked.Load() != 1 {
-			t.Errorf("two hours after there is room the files end at %v, and %d renewals were made; want the one that is in use", saved(), keeper.asked.Load())
+		if !saved().After(end) || keeper.requests.Load() != 1 {
+			t.Errorf("two hours after there is room the files end at %v, and %d renewals were made; want the one that is in use", saved(), keeper.requests.Load())
 		}
 	})
 }

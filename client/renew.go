@@ -21,24 +21,24 @@ const (
 	renewTime = 3 * time.Second
 	// renewPause is the longest pause between two attempts of one program.
 	renewPause = time.Hour
-	// onlyInMemory is how long a program runs before it renews what it cannot write to disk: a
+	// memoryRenewalDelay is how long a program runs before it renews what it cannot write to disk: a
 	// command has no use for that.
-	onlyInMemory = time.Minute
+	memoryRenewalDelay = time.Minute
 )
 
-// renewals is when a client is renewed.
-type renewals struct {
-	opened time.Time
+// renewalState is when a client is renewed.
+type renewalState struct {
+	openedAt time.Time
 
-	mu       sync.Mutex
-	at       time.Time     // of the next attempt; zero: never
-	timer    *time.Timer   // looks whether it is time to
-	pause    time.Time     // until when no other is made after one that failed
-	asked    bool          // the agent has asked for one: see rpcauth.RenewHeader
-	renewed  bool          // it was made; see AwaitRenewal
-	unsaved  bool          // the files have the former certificate and token, because a write has failed
-	underWay chan struct{} // closed when the attempt under way is over; nil: there is none
-	running  tasks
+	mu          sync.Mutex
+	nextAttempt time.Time     // of the next attempt; zero: never
+	timer       *time.Timer   // looks whether it is time to
+	pausedUntil time.Time     // until when no other is made after one that failed
+	isRequested bool          // the agent has asked for one: see rpcauth.RenewHeader
+	isRenewed   bool          // it was made; see AwaitRenewal
+	isUnsaved   bool          // the files have the former certificate and token, because a write has failed
+	attemptDone chan struct{} // closed when the attempt under way is over; nil: there is none
+	tasks       taskGroup
 }
 
 // token returns the token for a call, and has it renewed beside that call when it is time to.
@@ -46,12 +46,12 @@ func (c *Client) token() string {
 	r := &c.renewals
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c.renewInTimeLocked()
+	c.renewIfDueLocked()
 	return c.current.Load().Token
 }
 
-func (c *Client) renewInTimeLocked() {
-	if at := c.renewals.at; !at.IsZero() && time.Now().After(at) {
+func (c *Client) renewIfDueLocked() {
+	if at := c.renewals.nextAttempt; !at.IsZero() && time.Now().After(at) {
 		c.renewLocked()
 	}
 }
@@ -65,18 +65,18 @@ func (c *Client) renewByTimer() {
 	if c.isClosed() {
 		return
 	}
-	pause := onlyInMemory // a command is over by then
+	pause := memoryRenewalDelay // a command is over by then
 	if r.timer != nil {
-		c.renewInTimeLocked()
+		c.renewIfDueLocked()
 		pause = renewPause
-		if !r.at.IsZero() {
-			pause = min(max(time.Until(r.at), time.Second), renewPause)
+		if !r.nextAttempt.IsZero() {
+			pause = min(max(time.Until(r.nextAttempt), time.Second), renewPause)
 		}
 	}
 	r.timer = time.AfterFunc(pause, c.renewByTimer)
 }
 
-func (r *renewals) stopTimer() {
+func (r *renewalState) stopTimer() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.timer != nil {
@@ -89,8 +89,8 @@ func (c *Client) renewAtOnce() {
 	r := &c.renewals
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if time.Now().After(r.pause) {
-		r.asked = true
+	if time.Now().After(r.pausedUntil) {
+		r.isRequested = true
 		c.renewLocked()
 	}
 }
@@ -105,8 +105,8 @@ func (c *Client) awaitRenewal(ctx context.Context) bool {
 	r := &c.renewals
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.asked && r.underWay != nil {
-		underWay := r.underWay
+	if r.isRequested && r.attemptDone != nil {
+		underWay := r.attemptDone
 		r.mu.Unlock()
 		select {
 		case <-underWay: // within renewTime
@@ -114,8 +114,8 @@ func (c *Client) awaitRenewal(ctx context.Context) bool {
 		}
 		r.mu.Lock()
 	}
-	renewed := r.renewed
-	r.renewed = false
+	renewed := r.isRenewed
+	r.isRenewed = false
 	return renewed
 }
 
@@ -131,8 +131,8 @@ func (c *Client) signingToken(ctx context.Context, now time.Time) ([]byte, error
 // renewLocked begins an attempt.
 func (c *Client) renewLocked() {
 	r := &c.renewals
-	if r.underWay == nil && r.running.runTask(c.renewIdentity) {
-		r.underWay = make(chan struct{})
+	if r.attemptDone == nil && r.tasks.runTask(c.renewIdentity) {
+		r.attemptDone = make(chan struct{})
 	}
 }
 
@@ -140,33 +140,33 @@ func (c *Client) renewIdentity() {
 	ctx, cancel := context.WithTimeout(context.Background(), renewTime)
 	defer cancel()
 	own := c.current.Load()
-	renewed, err := c.renewed(ctx, own, time.Now())
+	renewed, err := c.fetchRenewal(ctx, own, time.Now())
 	r := &c.renewals
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	close(r.underWay)
-	r.underWay = nil
-	if err != nil || r.unsaved {
-		r.pause = time.Now().Add(min(pki.TermOf(own.Certificate.Leaf).Life/60, renewPause))
+	close(r.attemptDone)
+	r.attemptDone = nil
+	if err != nil || r.isUnsaved {
+		r.pausedUntil = time.Now().Add(min(pki.TermOf(own.Certificate.Leaf).Life/60, renewPause))
 	}
 	if err != nil {
-		if !r.at.IsZero() {
-			r.at = r.pause
+		if !r.nextAttempt.IsZero() {
+			r.nextAttempt = r.pausedUntil
 		}
 		return
 	}
 	c.current.Store(renewed)
-	r.asked, r.renewed = false, r.asked
-	r.at = files.ClientRenewAt(renewed, rand.Float64())
-	if r.unsaved && !r.at.IsZero() {
-		r.at = r.pause
+	r.isRequested, r.isRenewed = false, r.isRequested
+	r.nextAttempt = files.ClientRenewAt(renewed, rand.Float64())
+	if r.isUnsaved && !r.nextAttempt.IsZero() {
+		r.nextAttempt = r.pausedUntil
 	}
 	c.connection.Reconnect()
 }
 
-// renewed returns the client with a new certificate and token, which are in its files if those
+// fetchRenewal returns the client with a new certificate and token, which are in its files if those
 // can be written.
-func (c *Client) renewed(ctx context.Context, own *home.Client, now time.Time) (*home.Client, error) {
+func (c *Client) fetchRenewal(ctx context.Context, own *home.Client, now time.Time) (*home.Client, error) {
 	kept, notKept := files.OpenClientFiles(own)
 	if notKept == nil {
 		defer kept.Close()
@@ -175,7 +175,7 @@ func (c *Client) renewed(ctx context.Context, own *home.Client, now time.Time) (
 		return again, nil // another process has renewed it
 	}
 	c.renewals.mu.Lock()
-	asked, unsaved := c.renewals.asked, c.renewals.unsaved
+	asked, unsaved := c.renewals.isRequested, c.renewals.isUnsaved
 	c.renewals.mu.Unlock()
 	if unsaved && !asked && now.Before(files.ClientRenewAt(own, 0)) {
 		if notKept != nil {
@@ -183,7 +183,7 @@ func (c *Client) renewed(ctx context.Context, own *home.Client, now time.Time) (
 		}
 		return own, c.saveRenewed(kept, own)
 	}
-	if notKept != nil && !asked && now.Sub(c.renewals.opened) < onlyInMemory {
+	if notKept != nil && !asked && now.Sub(c.renewals.openedAt) < memoryRenewalDelay {
 		return nil, notKept
 	}
 	request, err := files.ClientRenewal(own, now)
@@ -207,6 +207,6 @@ func (c *Client) saveRenewed(to *files.ClientFiles, renewed *home.Client) error 
 	err := to.Write(renewed)
 	c.renewals.mu.Lock()
 	defer c.renewals.mu.Unlock()
-	c.renewals.unsaved = err != nil
+	c.renewals.isUnsaved = err != nil
 	return err
 }

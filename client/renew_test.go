@@ -16,7 +16,7 @@ import (
 // fails.
 func TestClientIsRenewedByACall(t *testing.T) {
 	made := time.Now().Add(-pki.MinLife * 4 / 5) // two thirds are over
-	keeper, alice := home.Home(startAgentOf(t, made)), home.Home(filepath.Join(t.TempDir(), "alice"))
+	keeper, alice := home.Home(startAgentCreatedAt(t, made)), home.Home(filepath.Join(t.TempDir(), "alice"))
 	operator, err := keeper.LoadClient(time.Now())
 	if err != nil {
 		t.Fatal(err)

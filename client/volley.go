@@ -19,48 +19,48 @@ import (
 // many. So the events that are fired while a call is under way go together with the next one,
 // in their order. A single event waits for nobody.
 
-// maxVolley is how many bytes of signed events one call has, within the 64 KiB that an agent
+// maxCallSize is how many bytes of signed events one call has, within the 64 KiB that an agent
 // reads.
-const maxVolley = 60 << 10
+const maxCallSize = 60 << 10
 
-// volleys has the events of a client that wait for a call to end.
-type volleys struct {
-	mu      sync.Mutex
-	waiting []*shot
-	firing  bool // a call is under way, after which sendNextVolley is called
+// sendQueue has the events of a client that wait for a call to end.
+type sendQueue struct {
+	mu        sync.Mutex
+	pending   []*pendingEvent
+	isSending bool // a call is under way, after which sendNextVolley is called
 }
 
-// shot is an event that goes together with others.
-type shot struct {
-	ctx   context.Context
-	req   rpcauth.EventRequest
-	fired Fired         // guarded by volleys.mu until done; its ID is set once it was signed
-	done  chan struct{} // closed when the agent has answered
+// pendingEvent is an event that goes together with others.
+type pendingEvent struct {
+	ctx    context.Context
+	req    rpcauth.EventRequest
+	result Fired         // guarded by volleys.mu until done; its ID is set once it was signed
+	done   chan struct{} // closed when the agent has answered
 }
 
-// claimVolley reports whether no call is under way. The caller makes one then, and calls sendNextVolley.
-func (v *volleys) claimVolley() bool {
+// claimSender reports whether no call is under way. The caller makes one then, and calls sendNextVolley.
+func (v *sendQueue) claimSender() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.firing {
+	if v.isSending {
 		return false
 	}
-	v.firing = true
+	v.isSending = true
 	return true
 }
 
-// fireTogether has events fired in their order, and waits for the answers.
-func (c *Client) fireTogether(ctx context.Context, reqs []rpcauth.EventRequest) []Fired {
-	shots := make([]*shot, len(reqs))
+// fireQueued has events fired in their order, and waits for the answers.
+func (c *Client) fireQueued(ctx context.Context, reqs []rpcauth.EventRequest) []Fired {
+	shots := make([]*pendingEvent, len(reqs))
 	for i, req := range reqs {
-		shots[i] = &shot{ctx: ctx, req: req, done: make(chan struct{})}
+		shots[i] = &pendingEvent{ctx: ctx, req: req, done: make(chan struct{})}
 	}
-	c.volleys.mu.Lock()
-	c.volleys.waiting = append(c.volleys.waiting, shots...)
-	idle := !c.volleys.firing
-	c.volleys.mu.Unlock()
-	if idle && c.volleys.claimVolley() {
-		c.sendNextVolley()
+	c.queue.mu.Lock()
+	c.queue.pending = append(c.queue.pending, shots...)
+	idle := !c.queue.isSending
+	c.queue.mu.Unlock()
+	if idle && c.queue.claimSender() {
+		c.sendPending()
 	}
 	all := make([]Fired, len(reqs))
 	for i, s := range shots {
@@ -68,17 +68,17 @@ func (c *Client) fireTogether(ctx context.Context, reqs []rpcauth.EventRequest) 
 		case <-s.done:
 		case <-ctx.Done():
 		}
-		c.volleys.mu.Lock()
-		if all[i] = s.fired; !s.isFinished() {
+		c.queue.mu.Lock()
+		if all[i] = s.result; !s.isFinished() {
 			all[i].Err = ctx.Err() // one that was not signed yet never will be
 		}
-		c.volleys.mu.Unlock()
+		c.queue.mu.Unlock()
 	}
 	return all
 }
 
 // isFinished reports whether nothing more happens to an event.
-func (s *shot) isFinished() bool {
+func (s *pendingEvent) isFinished() bool {
 	select {
 	case <-s.done:
 		return true
@@ -87,83 +87,83 @@ func (s *shot) isFinished() bool {
 	}
 }
 
-// finishShots notes what became of events.
-func (v *volleys) finishShots(shots []*shot, err error) {
+// finishEvents notes what became of events.
+func (v *sendQueue) finishEvents(shots []*pendingEvent, err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	endLocked(shots, err)
+	finishLocked(shots, err)
 }
 
-func endLocked(shots []*shot, err error) {
+func finishLocked(shots []*pendingEvent, err error) {
 	for _, s := range shots {
-		if s.fired.Err = err; isRefused(err) {
-			s.fired.Event = Event{}
+		if s.result.Err = err; isRefused(err) {
+			s.result.Event = Event{}
 		}
 		close(s.done)
 	}
 }
 
-// sendNextVolley begins a call with all events that wait.
-func (c *Client) sendNextVolley() {
-	c.volleys.mu.Lock()
-	defer c.volleys.mu.Unlock()
-	shots := c.volleys.waiting
-	c.volleys.waiting = nil
-	c.volleys.firing = len(shots) > 0 && c.firing.runTask(func() {
-		defer c.sendNextVolley()
-		c.fireVolley(shots)
+// sendPending begins a call with all events that wait.
+func (c *Client) sendPending() {
+	c.queue.mu.Lock()
+	defer c.queue.mu.Unlock()
+	shots := c.queue.pending
+	c.queue.pending = nil
+	c.queue.isSending = len(shots) > 0 && c.sendTasks.runTask(func() {
+		defer c.sendPending()
+		c.signAndSend(shots)
 	})
-	if !c.volleys.firing {
-		endLocked(shots, ErrClosed)
+	if !c.queue.isSending {
+		finishLocked(shots, ErrClosed)
 	}
 }
 
-// salvo is one signature and the events that it is for.
-type salvo struct {
-	raw   []byte
-	shots []*shot
+// signedBatch is one signature and the events that it is for.
+type signedBatch struct {
+	raw    []byte
+	events []*pendingEvent
 }
 
-// fireVolley signs events and hands them to the agent, as many at a time as a call may have.
-func (c *Client) fireVolley(shots []*shot) {
+// signAndSend signs events and hands them to the agent, as many at a time as a call may have.
+func (c *Client) signAndSend(shots []*pendingEvent) {
 	c.awaitRenewal(c.ctx) // for a token that nodes take
-	for salvos := c.signShots(shots); len(salvos) > 0; {
+	for salvos := c.signEvents(shots); len(salvos) > 0; {
 		count, size := 0, 0
-		for count < len(salvos) && (count == 0 || size+len(salvos[count].raw) <= maxVolley) {
+		for count < len(salvos) && (count == 0 || size+len(salvos[count].raw) <= maxCallSize) {
 			size += len(salvos[count].raw)
 			count++
 		}
-		c.fireSalvos(salvos[:count])
+		c.sendBatches(salvos[:count])
 		salvos = salvos[count:]
 	}
 }
 
-// signShots signs the events whose callers still wait.
-func (c *Client) signShots(shots []*shot) (salvos []salvo) {
+// signEvents signs the events whose callers still wait.
+func (c *Client) signEvents(shots []*pendingEvent) (salvos []signedBatch) {
 	for len(shots) > 0 {
 		count := 1
-		for count < len(shots) && alike(shots[0].req, shots[count].req) {
+		for count < len(shots) && canShareSignature(shots[0].req, shots[count].req) {
 			count++
 		}
-		salvos = append(salvos, c.signAlike(shots[:count])...)
+		salvos = append(salvos, c.signBatches(shots[:count])...)
 		shots = shots[count:]
 	}
 	return salvos
 }
 
-// alike reports whether one signature can be for both.
-func alike(a, b rpcauth.EventRequest) bool {
+// canShareSignature reports whether one signature can be for both.
+func canShareSignature(a, b rpcauth.EventRequest) bool {
 	a.Payload = b.Payload
 	return reflect.DeepEqual(a, b)
 }
 
-func (c *Client) signAlike(shots []*shot) (salvos []salvo) {
-	c.volleys.mu.Lock()
-	var live []*shot
+func (c *Client) signBatches(shots []*pendingEvent) (salvos []signedBatch) {
+	c.queue.mu.Lock()
+	var live []*pendingEvent
 	req := shots[0].req
 	req.Payload = nil
 	for _, s := range shots {
-		if s.fired.Err = s.ctx.Err(); s.fired.Err != nil {
+		if s.result.Err = s.ctx.Err(); s.result.Err != nil {
 			close(s.done)
 			continue
 		}
@@ -178,25 +178,25 @@ func (c *Client) signAlike(shots []*shot) (salvos []salvo) {
 			err = fmt.Errorf("%w: %w", ErrEvent, err)
 		}
 		for _, signed := range all {
-			salvos = append(salvos, salvo{signed.Raw, live[:len(signed.IDs)]})
+			salvos = append(salvos, signedBatch{signed.Raw, live[:len(signed.IDs)]})
 			for i, id := range signed.IDs {
-				live[i].fired.Event = Event{ID: id, LTime: signed.LTime + uint64(i), Signed: signed.Raw}
+				live[i].result.Event = Event{ID: id, LTime: signed.LTime + uint64(i), Signed: signed.Raw}
 			}
 			live = live[len(signed.IDs):]
 		}
 	}
-	c.volleys.mu.Unlock()
+	c.queue.mu.Unlock()
 	if err != nil {
-		c.volleys.finishShots(live, err)
+		c.queue.finishEvents(live, err)
 	}
 	return salvos
 }
 
-// fireSalvos hands events to the agent. While that is busy, it sends those again that it did
+// sendBatches hands events to the agent. While that is busy, it sends those again that it did
 // not take.
-func (c *Client) fireSalvos(salvos []salvo) {
+func (c *Client) sendBatches(salvos []signedBatch) {
 	tries := 0
-	err := c.whileBusy(c.ctx, func() error {
+	err := c.retryWhileBusy(c.ctx, func() error {
 		tries++
 		var message secgossipv1.FireEventsRequest
 		for _, s := range salvos {
@@ -216,31 +216,31 @@ func (c *Client) fireSalvos(salvos []salvo) {
 			err := answerError(a)
 			switch code := connect.CodeOf(err); {
 			case err == nil, code == connect.CodeAlreadyExists && tries > 1:
-				c.volleys.finishShots(salvos[0].shots, nil)
+				c.queue.finishEvents(salvos[0].events, nil)
 			case code == connect.CodeResourceExhausted:
 				return err
-			case code == connect.CodeFailedPrecondition && len(salvos[0].shots) > 1:
-				c.fireEach(salvos[0].shots)
+			case code == connect.CodeFailedPrecondition && len(salvos[0].events) > 1:
+				c.fireEach(salvos[0].events)
 			default:
-				c.volleys.finishShots(salvos[0].shots, err)
+				c.queue.finishEvents(salvos[0].events, err)
 			}
 			salvos = salvos[1:]
 		}
 		return nil
 	})
 	for _, s := range salvos {
-		c.volleys.finishShots(s.shots, err)
+		c.queue.finishEvents(s.events, err)
 	}
 }
 
 // fireEach fires events each by itself: a member has just joined that knows no others.
-func (c *Client) fireEach(shots []*shot) {
+func (c *Client) fireEach(shots []*pendingEvent) {
 	for _, s := range shots {
 		event, err := c.fireAlone(s.ctx, s.req)
-		c.volleys.mu.Lock()
-		s.fired.Event = event
-		c.volleys.mu.Unlock()
-		c.volleys.finishShots([]*shot{s}, err)
+		c.queue.mu.Lock()
+		s.result.Event = event
+		c.queue.mu.Unlock()
+		c.queue.finishEvents([]*pendingEvent{s}, err)
 	}
 }
 

@@ -19,41 +19,41 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// taker is an agent that takes events, and is busy, or refuses them, when it is told to.
-type taker struct {
+// eventAgent is an agent that takes events, and is busy, or refuses them, when it is told to.
+type eventAgent struct {
 	secgossipv1connect.AgentServiceClient
 	verifier *rpcauth.Verifier
-	say      func(call, event int) (string, error) // code of an answer, or the error of a call
+	respond  func(call, event int) (string, error) // code of an answer, or the error of a call
 
-	mu    sync.Mutex
-	calls int
-	taken []string // payloads
-	ids   []string
+	mu       sync.Mutex
+	calls    int
+	accepted []string // payloads
+	ids      []string
 }
 
-func (*taker) PrepareEvent(context.Context, *secgossipv1.PrepareEventRequest) (*secgossipv1.PrepareEventResponse, error) {
+func (*eventAgent) PrepareEvent(context.Context, *secgossipv1.PrepareEventRequest) (*secgossipv1.PrepareEventResponse, error) {
 	return &secgossipv1.PrepareEventResponse{Together: true}, nil
 }
 
-func (a *taker) take(raw []byte) {
+func (a *eventAgent) accept(raw []byte) {
 	e, err := a.verifier.VerifyEvent(raw, time.Now())
 	if err != nil {
 		panic(err)
 	}
 	for _, one := range e.Each() {
-		a.taken, a.ids = append(a.taken, string(one.Payload)), append(a.ids, one.IDText())
+		a.accepted, a.ids = append(a.accepted, string(one.Payload)), append(a.ids, one.IDText())
 	}
 }
 
-func (a *taker) FireEvent(_ context.Context, req *secgossipv1.FireEventRequest) (*secgossipv1.FireEventResponse, error) {
+func (a *eventAgent) FireEvent(_ context.Context, req *secgossipv1.FireEventRequest) (*secgossipv1.FireEventResponse, error) {
 	time.Sleep(10 * time.Millisecond) // others come meanwhile
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.take(req.GetEvent())
+	a.accept(req.GetEvent())
 	return new(secgossipv1.FireEventResponse), nil
 }
 
-func (a *taker) FireEvents(_ context.Context, req *secgossipv1.FireEventsRequest) (*secgossipv1.FireEventsResponse, error) {
+func (a *eventAgent) FireEvents(_ context.Context, req *secgossipv1.FireEventsRequest) (*secgossipv1.FireEventsResponse, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.calls++
@@ -61,8 +61,8 @@ func (a *taker) FireEvents(_ context.Context, req *secgossipv1.FireEventsRequest
 	busy := false
 	for i, raw := range req.GetEvents() {
 		code, err := "", error(nil)
-		if a.say != nil {
-			code, err = a.say(a.calls, i)
+		if a.respond != nil {
+			code, err = a.respond(a.calls, i)
 		}
 		if err != nil {
 			return nil, err
@@ -71,21 +71,21 @@ func (a *taker) FireEvents(_ context.Context, req *secgossipv1.FireEventsRequest
 			code = connect.CodeResourceExhausted.String()
 		}
 		if code == "" {
-			a.take(raw)
+			a.accept(raw)
 		}
 		answer.Answers = append(answer.Answers, &secgossipv1.EventAnswer{Code: code, Message: "because"})
 	}
 	return answer, nil
 }
 
-// newTaker returns a client and the agent that it calls.
-func newTaker(t *testing.T, say func(call, event int) (string, error)) (*Client, *taker) {
+// newEventAgent returns a client and the agent that it calls.
+func newEventAgent(t *testing.T, say func(call, event int) (string, error)) (*Client, *eventAgent) {
 	t.Helper()
-	return newTakerIn(t, internalhome.Home(filepath.Join(t.TempDir(), "home")), say)
+	return newEventAgentIn(t, internalhome.Home(filepath.Join(t.TempDir(), "home")), say)
 }
 
-// newTakerIn is newTaker with the client of a new home.
-func newTakerIn(t *testing.T, at internalhome.Home, say func(call, event int) (string, error)) (*Client, *taker) {
+// newEventAgentIn is newTaker with the client of a new home.
+func newEventAgentIn(t *testing.T, at internalhome.Home, say func(call, event int) (string, error)) (*Client, *eventAgent) {
 	t.Helper()
 	if err := at.Init(t.Context(), internalhome.InitRequest{
 		Cluster: "demo", Node: "web-1", Passphrase: []byte("correct horse battery staple"), WorkFactor: 15,
@@ -99,7 +99,7 @@ func newTakerIn(t *testing.T, at internalhome.Home, say func(call, event int) (s
 	if _, err := operator.Trust.AddIssuer(operator.Certificate.Certificate[1], time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	agent := &taker{verifier: rpcauth.NewVerifier(operator.Trust), say: say}
+	agent := &eventAgent{verifier: rpcauth.NewVerifier(operator.Trust), respond: say}
 	client := New(operator, DefaultAddr)
 	client.AgentServiceClient = agent
 	t.Cleanup(client.Close)
@@ -116,7 +116,7 @@ func payloads(count int) (all [][]byte, texts []string) {
 
 // Events that are fired at the same time go together, and each caller gets its own answer.
 func TestEventsFiredAtTheSameTimeShareCalls(t *testing.T) {
-	client, agent := newTaker(t, nil)
+	client, agent := newEventAgent(t, nil)
 	const count = 200
 	ids := make([]string, count)
 	var firing sync.WaitGroup
@@ -132,12 +132,12 @@ func TestEventsFiredAtTheSameTimeShareCalls(t *testing.T) {
 	}
 	firing.Wait()
 	for i, text := range texts {
-		if at := slices.Index(agent.taken, text); at < 0 || agent.ids[at] != ids[i] {
+		if at := slices.Index(agent.accepted, text); at < 0 || agent.ids[at] != ids[i] {
 			t.Errorf("event %d was not taken in as %s", i, ids[i])
 		}
 	}
-	if len(agent.taken) != count || agent.calls > count/4 {
-		t.Errorf("%d events were taken in by %d calls", len(agent.taken), agent.calls)
+	if len(agent.accepted) != count || agent.calls > count/4 {
+		t.Errorf("%d events were taken in by %d calls", len(agent.accepted), agent.calls)
 	}
 }
 
@@ -154,7 +154,7 @@ func TestAllEventsAreFiredInOrder(t *testing.T) {
 		"older member":  {func(int, int) (string, error) { return older, nil }, false},
 	} {
 		t.Run(what, func(t *testing.T) {
-			client, agent := newTaker(t, test.say)
+			client, agent := newEventAgent(t, test.say)
 			all, texts := payloads(50)
 			lost := 0
 			for i, fired := range client.FireAll(t.Context(), rpcauth.EventRequest{Name: "deploy", Payloads: all}) {
@@ -167,8 +167,8 @@ func TestAllEventsAreFiredInOrder(t *testing.T) {
 					lost++
 				}
 			}
-			if !slices.Equal(agent.taken, texts[lost:]) || (lost > 0) != test.lost {
-				t.Errorf("the agent took %q, and %d were refused", agent.taken, lost)
+			if !slices.Equal(agent.accepted, texts[lost:]) || (lost > 0) != test.lost {
+				t.Errorf("the agent took %q, and %d were refused", agent.accepted, lost)
 			}
 		})
 	}
@@ -176,8 +176,8 @@ func TestAllEventsAreFiredInOrder(t *testing.T) {
 
 // Of an event that was sent and not answered its caller learns the id, of others that they
 // were not sent.
-func TestWithoutAnAnswerEventsAreNamed(t *testing.T) {
-	client, _ := newTaker(t, func(int, int) (string, error) { return "", connect.NewError(connect.CodeUnavailable, "gone") })
+func TestFireAllReturnsIDsOnlyForSentEvents(t *testing.T) {
+	client, _ := newEventAgent(t, func(int, int) (string, error) { return "", connect.NewError(connect.CodeUnavailable, "gone") })
 	all, _ := payloads(3)
 	for i, fired := range client.FireAll(t.Context(), rpcauth.EventRequest{Name: "deploy", Payloads: all}) {
 		if fired.Err == nil || fired.ID == "" {
@@ -198,7 +198,7 @@ func TestWithoutAnAnswerEventsAreNamed(t *testing.T) {
 
 // If the disk of the agent does not answer, the event may run. The caller needs its id to find out.
 func TestEventThatMayHaveBeenAcceptedHasAnID(t *testing.T) {
-	client, _ := newTaker(t, func(int, int) (string, error) { return connect.CodeInternal.String(), nil })
+	client, _ := newEventAgent(t, func(int, int) (string, error) { return connect.CodeInternal.String(), nil })
 	all, _ := payloads(3)
 	for i, fired := range client.FireAll(t.Context(), rpcauth.EventRequest{Name: "deploy", Payloads: all}) {
 		if fired.Err == nil || fired.ID == "" {

@@ -150,8 +150,8 @@ var defences = map[string]string{
 	"K17": "TestRootHasTheLastWordOnAStolenKeeper TestRootRevocationSurvivesALaterKeeperRevocation",
 	"K18": "TestOnlyRootsReplaceRoots TestIssuerIsReissuedForItsKeeper TestReplacedRootSignsNothingThatIsBelieved " +
 		"TestRootIsReplacedWhileAHostIsAway TestRootThatHasEndedIsNoSuccessor TestRootThatWasReplacedDoesNotComeBack",
-	"K19": "TestClientCallsTheNodeThatItMet TestClientRefusesAnAgentThatAnotherHasSeenEvicted TestAnswerOfAnEvictedAgentDoesNotCount " +
-		"TestClientKnowsAgentsThatAnEvictedKeeperHadEnrolled",
+	"K19": "TestClientRefusesAnotherNodeAtAKnownAddress TestClientRefusesAnAgentAfterLearningOfItsEviction TestAnswerOfAnEvictedAgentIsRejected " +
+		"TestClientStillTrustsKnownAgentsOfAnEvictedKeeper",
 	"K20": "TestWhatAClientHasLetInIsFoundToTheLast TestInviterIsOnRecord TestInviteesAreRevokedWithTheirClient TestClientIsRevokedWithItsKey " +
 		"TestInvitationOfARevokedClientIsOver TestAllKeepersComeToKnowTheSame",
 	"K21": "TestNameOfAClientIsItsOwn TestNameOfAClientThatACommandHasIssuedIsItsOwn TestInvitedHostCannotTakeANameInUse " +
@@ -238,7 +238,7 @@ var defences = map[string]string{
 		"TestHostileTextsReachAHandlerUnchangedOrNotAtAll TestHostileTextsStayInTheirVariablesOrAreRefused " +
 		"TestHostileTextsAreReadButNeverExecuted TestParsersRejectHostileNamesAndTags",
 	"C13": "TestLogHoldsOneEscapedLineForEachRun TestLoggedOutputIsShortAndEscaped TestRefusalTextIsEscaped " +
-		"TestHostileTextsSplitNoLineOfTheLog TestHostileTextsOnlyPrint",
+		"TestHostileTextsSplitNoLineOfTheLog TestHostileTextCannotControlTheTerminal",
 	"C14": "TestHangingHandlerDelaysNoOtherHandler TestFullQueueDropsTheOldestAndCounts TestTimeLimitEndsARun " +
 		"TestRepeatedFailuresAreNotRepeatedWarnings TestHandlerIsDegradedUntilARunEndsByItself " +
 		"TestHandlerIsDegradedWhileItsQueueOverflows BenchmarkHangingHandlers TestUselessPreforkedShimCostsNoRun " +
@@ -337,8 +337,8 @@ var defences = map[string]string{
 		"TestProviderRunsOnlyIfFinderAllowsIt TestRootReadsKeyringsOfTheUserItLetIn " +
 		"TestRunnerChecksUnsignedFields TestEventsOfTwoClientsWithOneIDStayDistinct " +
 		"TestRunnerRemembersAnEventAfterItExpires TestIssuerWithAFullQueueRefusesRequests",
-	"L13": "TestProgramsChangeNothingUnlessTheyMay TestOnlyWhoKnowsTheKeyIsAnswered TestOnlyLoopbackIsListenedAt " +
-		"TestProgramGetsPastStrangers TestNobodyIsWaitedForWithoutEnd TestLongRequestIsRefusedAndSaysWhy " +
+	"L13": "TestMutatingCommandsNeedAllow TestRequestsNeedTheAuthKey TestListenAcceptsOnlyLoopback " +
+		"TestIdleConnectionsDoNotBlockAProgram TestStalledProgramsTimeOut TestLongRequestIsRefusedWithAReason " +
 		"TestOtherProtocolsAreRefused",
 	"L14": "TestHandlerCanRequestOnlyItsOwnActions TestOnlyWhoHasTheHandleGetsAnAnswer FuzzRequestIsANameOrNothing " +
 		"TestActionRunsAloneAndAsItself TestActionEndsAtItsLimitAndWithItsAgent TestActionsThatOthersCouldChangeAreRefused",
@@ -360,9 +360,9 @@ var claimsOfSerf = map[string]string{
 	"join and retry-join that fail; the agent gives up": "TestJoinSaysWhyNobodyAnswered TestScripts",
 	"the addresses that others are told":                "TestOthersAreToldWhatTheyCanReach TestInvalidTargetsAreRefused TestTargetsAreResolvedOnEachCall",
 	"mDNS":                                              "TestNeighboursFindEachOther",
-	"tags persist, bad ones are refused":                "TestTagFlags TestTagsOfClientsOutliveRestartsAndReloads TestBadTagsAreRefused TestABadTagIsNamedOnce",
+	"tags persist, bad ones are refused":                "TestTagFlagsAreParsedAndAllMistakesReported TestTagsOfClientsOutliveRestartsAndReloads TestBadTagsAreRefused TestABadTagIsNamedOnce",
 	"calls without a token":                             "TestWithoutATokenOrACertificateNothingAnswers",
-	"members filtered":                                  "TestMemberFiltersMatchFromEndToEnd TestAnExpressionThatWouldRunLongIsRefused",
+	"members filtered":                                  "TestMemberFiltersMatchTheWholeValue TestAnExpressionThatWouldRunLongIsRefused",
 	"monitor: backlog, then live; levels":               "TestReaderGetsSameLinesAsLog TestReaderLevelIsIndependentOfLogLevel TestMonitorIsBounded",
 	"streams, and a stream client that answers":         "TestStreamReceivesOnlyMatchingRecords TestOnlyAStreamForQueriesMayAnswerOne",
 	"query: acks, answers, filters, relay, each node once": "TestEveryNodeAnswersAQuery TestAQueryIsForThoseThatItsFiltersFit TestTheFirstAnswerCounts " +

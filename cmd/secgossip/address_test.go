@@ -13,7 +13,7 @@ import (
 
 // The flag, then what the home says, then the variable of Serf's scripts; and what is
 // passed over is said.
-func TestWhereTheAgentIs(t *testing.T) {
+func TestAgentAddressComesFromFlagThenHomeThenVariable(t *testing.T) {
 	for _, test := range []struct {
 		flag, client, settings, serf string
 		want                         string
@@ -51,7 +51,7 @@ func TestWhereTheAgentIs(t *testing.T) {
 	}
 }
 
-func TestAnAgentListensWhereItsHostIs(t *testing.T) {
+func TestLocalAddressesAreRecognized(t *testing.T) {
 	for addr, want := range map[string]bool{
 		"127.0.0.1:4000": true, "0.0.0.0:7373": true, "[::]:7373": true,
 		"192.0.2.1:7373": false, "localhost:7373": false, "": false,
@@ -62,7 +62,7 @@ func TestAnAgentListensWhereItsHostIs(t *testing.T) {
 	}
 }
 
-func TestPrivateAddressesAreNamedIfThereAreNoOthers(t *testing.T) {
+func TestPrivateAddressIsReturnedOnlyIfAllArePrivate(t *testing.T) {
 	for addresses, want := range map[string]string{
 		"10.0.0.5:1": "10.0.0.5", "192.168.1.2:1 [fd00::1]:1": "192.168.1.2",
 		"10.0.0.5:1 203.0.113.7:1": "invalid IP", "127.0.0.1:1": "invalid IP", "": "invalid IP",

@@ -82,7 +82,7 @@ func TestNoFlagTakesASecretOrWeakensACheck(t *testing.T) {
 	}
 }
 
-func TestHelpSpeaksOfNoSecretToGive(t *testing.T) {
+func TestHelpMentionsNoFlagThatTakesASecret(t *testing.T) {
 	for path, cmd := range commands() {
 		var out bytes.Buffer
 		cmd.SetOut(&out)
@@ -95,7 +95,7 @@ func TestHelpSpeaksOfNoSecretToGive(t *testing.T) {
 	}
 }
 
-func TestTagFlags(t *testing.T) {
+func TestTagFlagsAreParsedAndAllMistakesReported(t *testing.T) {
 	tags, err := parseTags("--tag", []string{"role=web", "empty=", "eq=a=b"})
 	if err != nil || len(tags) != 3 || tags["eq"] != "a=b" {
 		t.Errorf("got %v, %v, want three tags", tags, err)
@@ -160,7 +160,7 @@ func TestPayloadsAreShownOnOneLine(t *testing.T) {
 	}
 }
 
-func TestMemberFiltersMatchFromEndToEnd(t *testing.T) {
+func TestMemberFiltersMatchTheWholeValue(t *testing.T) {
 	for expression, want := range map[string]bool{
 		"": true, "web-1": true, "web.*": true, "web": false, "eb-1": false, "web|x": false, "x|web-1": true, "(?i)WEB-1": true,
 	} {
@@ -171,7 +171,7 @@ func TestMemberFiltersMatchFromEndToEnd(t *testing.T) {
 	}
 }
 
-func TestAPassphraseThatDoesNotComeIsNotWaitedForAfterASignal(t *testing.T) {
+func TestSignalEndsTheWaitForAPassphrase(t *testing.T) {
 	silent, keepOpen := io.Pipe()
 	defer keepOpen.Close()
 	ctx, signal := context.WithCancel(t.Context())

@@ -23,11 +23,11 @@ import (
 
 // doctorView is the JSON output of `doctor`.
 type doctorView struct {
-	Home     string           `json:"home"`
-	Agent    string           `json:"agent"` // running, stopped or unreachable
-	Findings []doctor.Finding `json:"findings"`
-	Notes    []doctor.Finding `json:"notes"` // observations that may be intended
-	Reach    []doctor.Heard   `json:"reach"` // probe results of each member, the local node first
+	Home     string               `json:"home"`
+	Agent    string               `json:"agent"` // running, stopped or unreachable
+	Findings []doctor.Finding     `json:"findings"`
+	Notes    []doctor.Finding     `json:"notes"` // observations that may be intended
+	Reach    []doctor.ProbeReport `json:"reach"` // probe results of each member, the local node first
 
 	hasOnlySilentNodes bool // every finding is about other nodes that do not answer
 }
@@ -88,7 +88,7 @@ func (v doctorView) asError() error {
 // examine checks the home, checks this host unless the home has only a client, and asks the agent for its
 // problems.
 func (e *env) examine(ctx context.Context) (doctorView, error) {
-	view := doctorView{Findings: []doctor.Finding{}, Notes: []doctor.Finding{}, Reach: []doctor.Heard{}}
+	view := doctorView{Findings: []doctor.Finding{}, Notes: []doctor.Finding{}, Reach: []doctor.ProbeReport{}}
 	if e.isHandlerWithoutClient() {
 		return view, errHandlerHasNoClient
 	}
@@ -172,9 +172,9 @@ func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView
 		switch {
 		case view.Agent == "stopped" && at.IsEmpty(): // the missing home is already a finding
 		case view.Agent == "stopped":
-			view.Findings = append(view.Findings, doctor.Stopped(at, len(view.Findings) > 0))
+			view.Findings = append(view.Findings, doctor.StoppedFinding(at, len(view.Findings) > 0))
 		default:
-			view.Findings = append(view.Findings, doctor.Unanswered(at, causeOf(err), err))
+			view.Findings = append(view.Findings, doctor.NoAnswerFinding(at, causeOf(err), err))
 		}
 		return
 	}
@@ -183,12 +183,12 @@ func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView
 	if health.Members["alive"] > 1 { // the members have compared their clocks
 		view.Notes = slices.DeleteFunc(view.Notes, func(f doctor.Finding) bool { return f.Check == doctor.Clock })
 	}
-	view.Notes = append(view.Notes, doctor.Weaker(health.sandbox)...)
+	view.Notes = append(view.Notes, doctor.SandboxNotes(health.sandbox)...)
 	view.Reach = s.askReachability(ctx)
-	for _, f := range doctor.Reached(view.Reach) {
+	for _, f := range doctor.CheckReachability(view.Reach) {
 		view.Findings, view.hasOnlySilentNodes = append(view.Findings, f), false
 	}
-	probed := slices.ContainsFunc(view.Reach, func(h doctor.Heard) bool { return len(h.Endpoints) > 0 && h.Problem == "" })
+	probed := slices.ContainsFunc(view.Reach, func(h doctor.ProbeReport) bool { return len(h.Endpoints) > 0 && h.Problem == "" })
 	for _, warning := range health.Warnings {
 		if probed && strings.Contains(warning.What, " this host at ") {
 			continue // the probes above give a newer result
@@ -197,10 +197,10 @@ func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView
 			continue // the check of the home found the same problem
 		}
 		view.hasOnlySilentNodes = view.hasOnlySilentNodes && errors.Is(warning.code, errNotReached)
-		view.Findings = append(view.Findings, doctor.Reported(warning.What, warning.Cause, warning.step))
+		view.Findings = append(view.Findings, doctor.ClusterFinding(warning.What, warning.Cause, warning.step))
 	}
 	for _, advice := range health.Advice {
-		view.Notes = append(view.Notes, doctor.Reported(advice.What, advice.Cause, advice.step))
+		view.Notes = append(view.Notes, doctor.ClusterFinding(advice.What, advice.Cause, advice.step))
 	}
 }
 

@@ -11,18 +11,18 @@ import (
 
 // askReachability asks the members, through the agent, whether they can reach the agent's host and each
 // other. The result is empty if the call fails, as it does with older agents.
-func (s *session) askReachability(ctx context.Context) []doctor.Heard {
+func (s *session) askReachability(ctx context.Context) []doctor.ProbeReport {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	all := []doctor.Heard{}
+	all := []doctor.ProbeReport{}
 	answer, err := s.ProbeMembers(ctx, new(secgossipv1.ProbeMembersRequest))
 	if err != nil {
 		return all
 	}
 	for _, p := range answer.GetProbes() {
-		h := doctor.Heard{Node: p.GetNode(), Problem: p.GetProblem(), SeenFrom: p.GetSeenFrom(), Ways: orEmpty(p.GetWays())}
+		h := doctor.ProbeReport{Node: p.GetNode(), Problem: p.GetProblem(), SeenFrom: p.GetSeenFrom(), Ways: orEmpty(p.GetWays())}
 		for _, e := range p.GetEndpoints() {
-			h.Endpoints = append(h.Endpoints, doctor.HeardEndpoint{Endpoint: e.GetEndpoint(), Short: e.GetShort(), Full: e.GetFull(), Stream: e.GetStream()})
+			h.Endpoints = append(h.Endpoints, doctor.EndpointResult{Endpoint: e.GetEndpoint(), Short: e.GetShort(), Full: e.GetFull(), Stream: e.GetStream()})
 		}
 		all = append(all, h)
 	}
@@ -36,7 +36,7 @@ var wayText = map[string]string{"udp": "ok", "stream": "tcp", "none": "NO", "": 
 const maxNameWidth = 20
 
 // describeReach prints a matrix that shows which members can reach each other.
-func describeReach(w io.Writer, all []doctor.Heard) {
+func describeReach(w io.Writer, all []doctor.ProbeReport) {
 	if len(all) < 2 {
 		return
 	}

@@ -22,65 +22,65 @@ import (
 
 // fault is something that is wrong with a host, made on purpose.
 type fault struct {
-	script string // makes it; $H is the home of web-2, $K that of keeper web-1, $O that of another cluster
-	check  string // what doctor must say
-	what   string // the same, an expression
-	how    string // what starts doctor, before its command; empty: nothing
-	mend   string // what a person does who reads the next step; empty: what that says, word by word
+	script  string // makes it; $H is the home of web-2, $K that of keeper web-1, $O that of another cluster
+	check   string // what doctor must say
+	pattern string // the same, an expression
+	prefix  string // what starts doctor, before its command; empty: nothing
+	fix     string // what a person does who reads the next step; empty: what that says, word by word
 }
 
 // faults are those of a host whose agent does not run.
 var faults = map[string]fault{
-	"nothing there":              {script: `rm -r $H`, check: doctor.Home, what: `is not set up: no bundle.pem`, mend: `cp -rp $S $H`},
-	"copied into the old folder": {script: `mkdir up && mv $H up/ && mv up $H`, check: doctor.Home, what: `is not set up`},
-	"no node":                    {script: `rm -r $H/node`, check: doctor.Home, what: `no node/node.crt`},
-	"half a copy":                {script: `rm $H/node/node.cred $H/node/keyring.age`, check: doctor.Home, what: `no node/node.cred`},
-	"a keyring cut short":        {script: `truncate -s 1000 $H/node/keyring.age`, check: doctor.Home, what: `keyring.age": damaged`},
-	"an empty bundle":            {script: `: > $H/bundle.pem`, check: doctor.Home, what: `bundle.pem": damaged`},
-	"another cluster's bundle":   {script: `cp $O/bundle.pem $H/`, check: doctor.Home, what: `not of this cluster`},
-	"another node's credential":  {script: `cp $K/node/node.cred $H/node/`, check: doctor.Home, what: `credential of node "web-1" beside`},
-	"another node's key":         {script: `cp -p $K/node/unlock.key $H/node/`, check: doctor.Home, what: `does not open with the machine key`},
-	"a key that others read":     {script: `chmod 644 $H/node/unlock.key`, check: doctor.Permissions, what: `unlock.key": unsafe file: mode 0644`},
-	"a bundle that others write": {script: `chmod 666 $H/bundle.pem`, check: doctor.Permissions, what: `mode 0666 lets others change it`},
-	"a home that others write":   {script: `chmod 777 $H`, check: doctor.Permissions, what: `mode 0777 lets others change it`},
-	"state that others read":     {script: `mkdir -p $H/runner && chmod 755 $H/runner`, check: doctor.Permissions, what: `not a folder of ours alone`},
-	"another user's home":        {script: `chown -R 65534 $H`, check: doctor.Permissions, what: `belongs to user nobody`, mend: `chown -R 0:0 $H`},
-	"a certificate long over":    {script: `rm -r $H && cp -rp $OLD $H`, check: doctor.Certificate, what: `expired: ended 20`, mend: `rm -r $H && cp -rp $S $H`},
-	"a certificate just over":    {script: `rm -r $H && cp -rp $OFF $H`, check: doctor.Certificate, what: `the certificate of web-2 has expired, at 20`, mend: `rm -r $H && cp -rp $S $H`},
+	"nothing there":              {script: `rm -r $H`, check: doctor.Home, pattern: `is not set up: no bundle.pem`, fix: `cp -rp $S $H`},
+	"copied into the old folder": {script: `mkdir up && mv $H up/ && mv up $H`, check: doctor.Home, pattern: `is not set up`},
+	"no node":                    {script: `rm -r $H/node`, check: doctor.Home, pattern: `no node/node.crt`},
+	"half a copy":                {script: `rm $H/node/node.cred $H/node/keyring.age`, check: doctor.Home, pattern: `no node/node.cred`},
+	"a keyring cut short":        {script: `truncate -s 1000 $H/node/keyring.age`, check: doctor.Home, pattern: `keyring.age": damaged`},
+	"an empty bundle":            {script: `: > $H/bundle.pem`, check: doctor.Home, pattern: `bundle.pem": damaged`},
+	"another cluster's bundle":   {script: `cp $O/bundle.pem $H/`, check: doctor.Home, pattern: `not of this cluster`},
+	"another node's credential":  {script: `cp $K/node/node.cred $H/node/`, check: doctor.Home, pattern: `credential of node "web-1" beside`},
+	"another node's key":         {script: `cp -p $K/node/unlock.key $H/node/`, check: doctor.Home, pattern: `does not open with the machine key`},
+	"a key that others read":     {script: `chmod 644 $H/node/unlock.key`, check: doctor.Permissions, pattern: `unlock.key": unsafe file: mode 0644`},
+	"a bundle that others write": {script: `chmod 666 $H/bundle.pem`, check: doctor.Permissions, pattern: `mode 0666 lets others change it`},
+	"a home that others write":   {script: `chmod 777 $H`, check: doctor.Permissions, pattern: `mode 0777 lets others change it`},
+	"state that others read":     {script: `mkdir -p $H/runner && chmod 755 $H/runner`, check: doctor.Permissions, pattern: `not a folder of ours alone`},
+	"another user's home":        {script: `chown -R 65534 $H`, check: doctor.Permissions, pattern: `belongs to user nobody`, fix: `chown -R 0:0 $H`},
+	"a certificate long over":    {script: `rm -r $H && cp -rp $OLD $H`, check: doctor.Certificate, pattern: `expired: ended 20`, fix: `rm -r $H && cp -rp $S $H`},
+	"a certificate just over":    {script: `rm -r $H && cp -rp $OFF $H`, check: doctor.Certificate, pattern: `the certificate of web-2 has expired, at 20`, fix: `rm -r $H && cp -rp $S $H`},
 	"a certificate to be renewed": {
-		script: `rm -r $H && cp -rp $AGED $H`, check: doctor.Certificate, what: `the certificate of web-2 ends at 20`, mend: `rm -r $H && cp -rp $S $H`,
+		script: `rm -r $H && cp -rp $AGED $H`, check: doctor.Certificate, pattern: `the certificate of web-2 ends at 20`, fix: `rm -r $H && cp -rp $S $H`,
 	},
 	"a clock that is behind": {
-		script: `rm -r $H && cp -rp $AHEAD $H`, check: doctor.Clock, what: `certificate of "web-1" not yet valid`, mend: `rm -r $H && cp -rp $S $H`,
+		script: `rm -r $H && cp -rp $AHEAD $H`, check: doctor.Clock, pattern: `certificate of "web-1" not yet valid`, fix: `rm -r $H && cp -rp $S $H`,
 	},
-	"a passphrase not there":  {script: `echo "unlock-passphrase-file: $D/none" > $H/config.yaml`, check: doctor.Home, what: `unlock-passphrase-file: not set up`, mend: `: > $H/config.yaml`},
-	"a key set twice":         {script: `printf 'bind: 0.0.0.0\nbind: 0.0.0.0\n' > $H/config.yaml`, check: doctor.Settings, what: `"bind" is already set at line 1`, mend: `: > $H/config.yaml`},
-	"a key that is none":      {script: `echo 'bnid: 0.0.0.0' > $H/config.yaml`, check: doctor.Settings, what: `unknown key "bnid"`, mend: `: > $H/config.yaml`},
-	"a value that is none":    {script: `echo 'rotate-every: 5' > $H/config.yaml`, check: doctor.Settings, what: `rotate-every: "5": want a time with its unit`, mend: `: > $H/config.yaml`},
-	"settings others write":   {script: `echo > $H/config.yaml; chmod 666 $H/config.yaml`, check: doctor.Permissions, what: `config.yaml": unsafe file`},
-	"no such program":         {script: `echo 'event-handler: [user:x=/no/such/program]' > $H/config.yaml`, check: doctor.Handlers, what: `"user:x=/no/such/program": open .*: no such file`, mend: `: > $H/config.yaml`},
-	"a program not to be run": {script: `echo '#!/bin/sh' > $D/run; chmod 644 $D/run; echo "event-handler: [user:x=$D/run]" > $H/config.yaml`, check: doctor.Handlers, what: `is not executable`},
-	"no folder to write to":   {script: `echo "handler-writable: [$D/out]" > $H/config.yaml; echo "event-handler: [user:x=/bin/true]" >> $H/config.yaml`, check: doctor.Handlers, what: `out" does not exist`},
-	"an address of elsewhere": {script: `echo 'bind: 192.0.2.1' > $H/config.yaml`, check: doctor.Addresses, what: `bind: address 192.0.2.1 is not on this host now`, mend: `: > $H/config.yaml`},
-	"a port that is taken":    {script: `echo "rpc-addr: $TAKEN" > $H/config.yaml`, check: doctor.Addresses, what: `is already in use`, mend: `: > $H/config.yaml`},
-	"a port for root":         {script: `echo 'rpc-addr: 127.0.0.1:81' > $H/config.yaml`, check: doctor.Addresses, what: `127.0.0.1:81: permission denied`, mend: `: > $H/config.yaml`},
-	"one port for two":        {script: `printf 'bind: 127.0.0.1:17946\nrpc-addr: 127.0.0.1:17946\n' > $H/config.yaml`, check: doctor.Addresses, what: `17946 is already in use`, mend: `: > $H/config.yaml`},
+	"a passphrase not there":  {script: `echo "unlock-passphrase-file: $D/none" > $H/config.yaml`, check: doctor.Home, pattern: `unlock-passphrase-file: not set up`, fix: `: > $H/config.yaml`},
+	"a key set twice":         {script: `printf 'bind: 0.0.0.0\nbind: 0.0.0.0\n' > $H/config.yaml`, check: doctor.Settings, pattern: `"bind" is already set at line 1`, fix: `: > $H/config.yaml`},
+	"a key that is none":      {script: `echo 'bnid: 0.0.0.0' > $H/config.yaml`, check: doctor.Settings, pattern: `unknown key "bnid"`, fix: `: > $H/config.yaml`},
+	"a value that is none":    {script: `echo 'rotate-every: 5' > $H/config.yaml`, check: doctor.Settings, pattern: `rotate-every: "5": want a time with its unit`, fix: `: > $H/config.yaml`},
+	"settings others write":   {script: `echo > $H/config.yaml; chmod 666 $H/config.yaml`, check: doctor.Permissions, pattern: `config.yaml": unsafe file`},
+	"no such program":         {script: `echo 'event-handler: [user:x=/no/such/program]' > $H/config.yaml`, check: doctor.Handlers, pattern: `"user:x=/no/such/program": open .*: no such file`, fix: `: > $H/config.yaml`},
+	"a program not to be run": {script: `echo '#!/bin/sh' > $D/run; chmod 644 $D/run; echo "event-handler: [user:x=$D/run]" > $H/config.yaml`, check: doctor.Handlers, pattern: `is not executable`},
+	"no folder to write to":   {script: `echo "handler-writable: [$D/out]" > $H/config.yaml; echo "event-handler: [user:x=/bin/true]" >> $H/config.yaml`, check: doctor.Handlers, pattern: `out" does not exist`},
+	"an address of elsewhere": {script: `echo 'bind: 192.0.2.1' > $H/config.yaml`, check: doctor.Addresses, pattern: `bind: address 192.0.2.1 is not on this host now`, fix: `: > $H/config.yaml`},
+	"a port that is taken":    {script: `echo "rpc-addr: $TAKEN" > $H/config.yaml`, check: doctor.Addresses, pattern: `is already in use`, fix: `: > $H/config.yaml`},
+	"a port for root":         {script: `echo 'rpc-addr: 127.0.0.1:81' > $H/config.yaml`, check: doctor.Addresses, pattern: `127.0.0.1:81: permission denied`, fix: `: > $H/config.yaml`},
+	"one port for two":        {script: `printf 'bind: 127.0.0.1:17946\nrpc-addr: 127.0.0.1:17946\n' > $H/config.yaml`, check: doctor.Addresses, pattern: `17946 is already in use`, fix: `: > $H/config.yaml`},
 	// With two dots it is not asked for outside this host.
-	"a name that is none": {script: `echo 'retry-join: [no..such.host]' > $H/config.yaml`, check: doctor.Names, what: `no..such.host, which cannot be looked up`, mend: `: > $H/config.yaml`},
-	"too few open files":  {script: `:`, check: doctor.Limits, what: `the limit of open files is 64`, how: `ulimit -n 64;`, mend: `:`},
+	"a name that is none": {script: `echo 'retry-join: [no..such.host]' > $H/config.yaml`, check: doctor.Names, pattern: `no..such.host, which cannot be looked up`, fix: `: > $H/config.yaml`},
+	"too few open files":  {script: `:`, check: doctor.Limits, pattern: `the limit of open files is 64`, prefix: `ulimit -n 64;`, fix: `:`},
 	"too little locked memory": {
-		script: `chown -R 65534:65534 $H`, check: doctor.Limits, what: `no more memory can be locked`,
-		how: `ulimit -l 64; exec setpriv --reuid 65534 --regid 65534 --clear-groups`, mend: `chown -R 0:0 $H`,
+		script: `chown -R 65534:65534 $H`, check: doctor.Limits, pattern: `no more memory can be locked`,
+		prefix: `ulimit -l 64; exec setpriv --reuid 65534 --regid 65534 --clear-groups`, fix: `chown -R 0:0 $H`,
 	},
-	"a full disk":      {script: `mount -t tmpfs -o size=400k,mode=755 none $H && cp -rp $S/. $H/ && head -c 1m /dev/zero > $H/state/filler || :`, check: doctor.Disk, what: `0 KiB left on its disk`, mend: `umount $H && cp -rp $S/. $H/`},
-	"a read-only disk": {script: `mount --bind $H $H && mount -o remount,bind,ro $H`, check: doctor.Disk, what: `read-only file system, and an agent writes there`, mend: `umount $H`},
+	"a full disk":      {script: `mount -t tmpfs -o size=400k,mode=755 none $H && cp -rp $S/. $H/ && head -c 1m /dev/zero > $H/state/filler || :`, check: doctor.Disk, pattern: `0 KiB left on its disk`, fix: `umount $H && cp -rp $S/. $H/`},
+	"a read-only disk": {script: `mount --bind $H $H && mount -o remount,bind,ro $H`, check: doctor.Disk, pattern: `read-only file system, and an agent writes there`, fix: `umount $H`},
 }
 
 // commands finds those in a next step.
 var inBackquotes = regexp.MustCompile("`([^`]+)`")
 
 // Each fault is named, with a cause, and what doctor says mends it.
-func TestDoctorNamesEachFaultAndWhatMendsIt(t *testing.T) {
+func TestDoctorNamesEachFaultAndItsFix(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts many processes")
 	}
@@ -97,7 +97,7 @@ func TestDoctorNamesEachFaultAndWhatMendsIt(t *testing.T) {
 	defer taken.Close()
 	for name, f := range faults {
 		t.Run(name, func(t *testing.T) {
-			dir := openFolder(t)
+			dir := newPublicFolder(t)
 			at := filepath.Join(dir, "home")
 			env := append(os.Environ(), "D="+dir, "H="+at, "TAKEN="+taken.Addr().String())
 			for key, name := range map[string]string{"S": "web-2", "K": "web-1", "O": "other", "OLD": "old", "OFF": "off-2", "AGED": "aged-2", "AHEAD": "ahead"} {
@@ -118,7 +118,7 @@ func TestDoctorNamesEachFaultAndWhatMendsIt(t *testing.T) {
 			}
 			// find returns what doctor says of the fault.
 			find := func() (found []doctor.Finding) {
-				out, err := sh(f.how + " secgossip --json --home $H doctor")
+				out, err := sh(f.prefix + " secgossip --json --home $H doctor")
 				var view doctorView
 				if wrong := json.Unmarshal(out, &view); wrong != nil {
 					t.Fatalf("%v, %v: %s", err, wrong, out)
@@ -134,16 +134,16 @@ func TestDoctorNamesEachFaultAndWhatMendsIt(t *testing.T) {
 			t.Cleanup(func() { _, _ = sh("umount $H") }) // where the test has failed
 			found := find()
 			i := slices.IndexFunc(found, func(one doctor.Finding) bool {
-				return one.Check == f.check && regexp.MustCompile(f.what).MatchString(one.What)
+				return one.Check == f.check && regexp.MustCompile(f.pattern).MatchString(one.What)
 			})
 			if i < 0 {
-				t.Fatalf("got %+v, want one of %s with %s", found, f.check, f.what)
+				t.Fatalf("got %+v, want one of %s with %s", found, f.check, f.pattern)
 			}
-			if f.mend != "" {
-				f.how = ""
-				must(f.mend)
+			if f.fix != "" {
+				f.prefix = ""
+				must(f.fix)
 			} else {
-				doAsTold(t, dir, filepath.Join(made, "web-1"), must, found)
+				runSuggestedCommands(t, dir, filepath.Join(made, "web-1"), must, found)
 			}
 			if left := find(); len(left) > 0 {
 				t.Errorf("after %q: %+v", found[i].Next, left)
@@ -168,8 +168,8 @@ func runKeeper(t *testing.T, dir, from string) string {
 	return command
 }
 
-// doAsTold does what the next steps say, as an operator reads them.
-func doAsTold(t *testing.T, dir, keeper string, must func(script string), found []doctor.Finding) {
+// runSuggestedCommands does what the next steps say, as an operator reads them.
+func runSuggestedCommands(t *testing.T, dir, keeper string, must func(script string), found []doctor.Finding) {
 	done := make(map[string]bool)
 	for _, f := range found {
 		for _, command := range inBackquotes.FindAllStringSubmatch(f.Next, -1) {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestWaitIsATimeOrForHandlers(t *testing.T) {
+func TestWaitFlagAcceptsADurationOrDone(t *testing.T) {
 	for text, want := range map[string]eventWait{
 		"10s": {limit: 10 * time.Second}, "5 min": {limit: 5 * time.Minute},
 		"done": {limit: defaultHandlerWait, isForHandlers: true}, "Done": {limit: defaultHandlerWait, isForHandlers: true}, "done:20m": {limit: 20 * time.Minute, isForHandlers: true},
@@ -23,7 +23,7 @@ func TestWaitIsATimeOrForHandlers(t *testing.T) {
 	}
 }
 
-func TestExitCodeOfADeploy(t *testing.T) {
+func TestHostResultsDetermineTheExitCode(t *testing.T) {
 	for states, test := range map[string]struct {
 		code int
 		text string

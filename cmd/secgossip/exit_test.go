@@ -25,16 +25,16 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// answered is an error that an agent sent; broken is one of the way to it.
-func answered(code connect.Code, message string) error {
+// remoteError is an error that an agent sent; broken is one of the way to it.
+func remoteError(code connect.Code, message string) error {
 	return connect.NewError(code, message).WithRemote()
 }
 
-func broken(code connect.Code, cause error) error {
+func transportError(code connect.Code, cause error) error {
 	return connect.NewError(code, cause.Error()).WithCause(cause)
 }
 
-func TestExitCodesTellTheShellWhatToDo(t *testing.T) {
+func TestEachErrorHasItsExitCode(t *testing.T) {
 	dial := &url.Error{Op: "Post", URL: "https://127.0.0.1:1", Err: &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}}
 	tests := []struct {
 		name string
@@ -59,22 +59,22 @@ func TestExitCodesTellTheShellWhatToDo(t *testing.T) {
 		{"disk", &fs.PathError{Op: "open", Path: "x", Err: syscall.EIO}, exitFailed},
 		{"some nodes silent", fmt.Errorf("%w: web-1", errNotReached), exitSilent},
 
-		{"no certificate or token", answered(connect.CodeUnauthenticated, "unauthenticated"), exitForbidden},
-		{"no grant", answered(connect.CodePermissionDenied, "needs"), exitForbidden},
-		{"what the agent finds wrong", answered(connect.CodeInvalidArgument, "x"), exitUsage},
-		{"not a keeper", answered(connect.CodeFailedPrecondition, "x"), exitFailed},
-		{"busy", answered(connect.CodeResourceExhausted, "x"), exitFailed},
-		{"bug of the agent", answered(connect.CodeInternal, "internal error"), exitFailed},
-		{"agent that stops", answered(connect.CodeUnavailable, "x"), exitUnreachable},
+		{"no certificate or token", remoteError(connect.CodeUnauthenticated, "unauthenticated"), exitForbidden},
+		{"no grant", remoteError(connect.CodePermissionDenied, "needs"), exitForbidden},
+		{"what the agent finds wrong", remoteError(connect.CodeInvalidArgument, "x"), exitUsage},
+		{"not a keeper", remoteError(connect.CodeFailedPrecondition, "x"), exitFailed},
+		{"busy", remoteError(connect.CodeResourceExhausted, "x"), exitFailed},
+		{"bug of the agent", remoteError(connect.CodeInternal, "internal error"), exitFailed},
+		{"agent that stops", remoteError(connect.CodeUnavailable, "x"), exitUnreachable},
 
-		{"nobody there", broken(connect.CodeUnavailable, dial), exitUnreachable},
-		{"somebody else", broken(connect.CodeUnavailable, fmt.Errorf("certificate is %w", pki.ErrForeign)), exitUnreachable},
-		{"agent whose time is over", broken(connect.CodeUnavailable, fmt.Errorf("certificate %w", pki.ErrExpired)), exitUnreachable},
-		{"cut off", broken(connect.CodeUnknown, &url.Error{Op: "Post", Err: syscall.ECONNRESET}), exitUnreachable},
-		{"stream cut off", broken(connect.CodeCanceled, &net.OpError{Op: "read", Net: "tcp", Err: syscall.ECONNRESET}), exitUnreachable},
-		{"answer cut off", broken(connect.CodeInternal, fmt.Errorf("protocol error: incomplete envelope: %w", io.ErrUnexpectedEOF)), exitUnreachable},
-		{"too slow", broken(connect.CodeDeadlineExceeded, context.DeadlineExceeded), exitUnreachable},
-		{"certificate refused", broken(connect.CodeUnavailable, errors.New("remote error: tls: bad certificate")), exitForbidden},
+		{"nobody there", transportError(connect.CodeUnavailable, dial), exitUnreachable},
+		{"somebody else", transportError(connect.CodeUnavailable, fmt.Errorf("certificate is %w", pki.ErrForeign)), exitUnreachable},
+		{"agent whose time is over", transportError(connect.CodeUnavailable, fmt.Errorf("certificate %w", pki.ErrExpired)), exitUnreachable},
+		{"cut off", transportError(connect.CodeUnknown, &url.Error{Op: "Post", Err: syscall.ECONNRESET}), exitUnreachable},
+		{"stream cut off", transportError(connect.CodeCanceled, &net.OpError{Op: "read", Net: "tcp", Err: syscall.ECONNRESET}), exitUnreachable},
+		{"answer cut off", transportError(connect.CodeInternal, fmt.Errorf("protocol error: incomplete envelope: %w", io.ErrUnexpectedEOF)), exitUnreachable},
+		{"too slow", transportError(connect.CodeDeadlineExceeded, context.DeadlineExceeded), exitUnreachable},
+		{"certificate refused", transportError(connect.CodeUnavailable, errors.New("remote error: tls: bad certificate")), exitForbidden},
 	}
 	s := session{addr: "127.0.0.1:1", timeout: time.Second, operator: new(home.Client)}
 	for _, test := range tests {
@@ -110,20 +110,20 @@ func isRemote(err error) bool {
 	return errors.As(err, &answer) && answer.IsRemote()
 }
 
-func TestWhatAnAgentAnsweredStandsAlone(t *testing.T) {
-	if got := errorText(fmt.Errorf("calling: %w", answered(connect.CodePermissionDenied, "needs a grant"))); got != "needs a grant" {
+func TestAgentErrorsArePrintedWithoutTheirCode(t *testing.T) {
+	if got := errorText(fmt.Errorf("calling: %w", remoteError(connect.CodePermissionDenied, "needs a grant"))); got != "needs a grant" {
 		t.Errorf("got %q, want the agent's words", got)
 	}
-	if got := errorText(answered(connect.CodeInternal, "")); got == "" {
+	if got := errorText(remoteError(connect.CodeInternal, "")); got == "" {
 		t.Error("got nothing")
 	}
 }
 
-// documents is beside this module's code.
-const documents = "../../docs/commands.md"
+// commandsPage is beside this module's code.
+const commandsPage = "../../docs/commands.md"
 
 func TestTheDocumentsHaveTheExitCodes(t *testing.T) {
-	text, err := os.ReadFile(documents)
+	text, err := os.ReadFile(commandsPage)
 	if errors.Is(err, fs.ErrNotExist) {
 		t.Skip("docs/commands.md is not there")
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-func TestFlagsAreReadAsSettingsAre(t *testing.T) {
+func TestFlagsAcceptTheSpellingsOfSettings(t *testing.T) {
 	var wait time.Duration
 	var count int
 	var yes bool
@@ -35,7 +35,7 @@ func TestFlagsAreReadAsSettingsAre(t *testing.T) {
 }
 
 // Every flag of every command with a time, a number, yes or no goes through package value.
-func TestNoFlagReadsItsValueItself(t *testing.T) {
+func TestEveryTypedFlagUsesTheLenientParser(t *testing.T) {
 	var check func(cmd *cobra.Command)
 	check = func(cmd *cobra.Command) {
 		cmd.LocalFlags().VisitAll(func(flag *pflag.Flag) {

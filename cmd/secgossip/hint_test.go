@@ -35,7 +35,7 @@ func TestCommandsOfHintsWorkWhenTheyArePasted(t *testing.T) {
 
 // Agents say apart from the text which host a command is for. Agents of earlier versions do not: then a command stays as
 // it is.
-func TestCommandsOfAnAgentsProblemsAreForTheHostThatItNames(t *testing.T) {
+func TestOnlyLocalCommandsInAgentHintsGetFlags(t *testing.T) {
 	e := &env{homeDir: "x"}
 	const next = "on a keeper, `secgossip invite web-2`; here, `secgossip enroll`"
 	for want, commands := range map[string]map[string]string{

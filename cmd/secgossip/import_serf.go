@@ -59,7 +59,7 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
-	ours, err := settings.FromSerf(theirs, config.Host{Node: node, Open: settings.ReadAny, Another: true, Beside: beside})
+	ours, err := settings.FromSerf(theirs, config.Host{Node: node, Open: settings.ReadAny, IsForAnotherHost: true, IsSerfRunning: beside})
 	if err == nil {
 		err = settings.Default().Merge(ours.Settings).Check()
 	}

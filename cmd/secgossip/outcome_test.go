@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestExitCodeOfAnOutcome(t *testing.T) {
+func TestOutcomesDetermineTheExitCode(t *testing.T) {
 	for _, test := range []struct {
 		what    string
 		host    hostOutcome

@@ -12,7 +12,7 @@ import (
 
 // Threat C13: whatever members and programs say, a terminal only prints it, and no
 // line begins like one of ours.
-func TestHostileTextsOnlyPrint(t *testing.T) {
+func TestHostileTextCannotControlTheTerminal(t *testing.T) {
 	for _, text := range hostiletext.Texts(5, 2500, "/canary") {
 		var out bytes.Buffer
 		e := &env{stdout: &out}

@@ -13,7 +13,7 @@ import (
 )
 
 // A payload arrives as the script gave it, or the exit code says that it did not.
-func TestPayloadsThatLookLikeFlags(t *testing.T) {
+func TestPayloadThatLooksLikeAFlagIsKeptOrRefused(t *testing.T) {
 	const refused = "refused"
 	for line, want := range map[string]string{
 		"run":                         "",
@@ -96,22 +96,22 @@ func TestPayloadsThatLookLikeFlags(t *testing.T) {
 	}
 }
 
-// full is a disk without room.
-type full struct{}
+// fullDisk is a disk without room.
+type fullDisk struct{}
 
-func (full) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
+func (fullDisk) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
 
 func TestAResultThatCannotBeWrittenIsAFailure(t *testing.T) {
 	for _, line := range []string{"version", "--version", "version --json", "--help", "event --help", "help event", "completion bash"} {
 		var stderr bytes.Buffer
-		code := run(strings.Fields(line), strings.NewReader(""), full{}, &stderr)
+		code := run(strings.Fields(line), strings.NewReader(""), fullDisk{}, &stderr)
 		if code != exitFailed || !strings.Contains(stderr.String(), "the result could not be written: no space left on device") {
 			t.Errorf("%s: exit code %d, %q", line, code, &stderr)
 		}
 	}
 	// Every command prints by this.
 	for _, json := range []bool{false, true} {
-		out := &output{Writer: full{}}
+		out := &output{Writer: fullDisk{}}
 		e := &env{stdout: out, json: json}
 		_ = e.printVersion()
 		if !errors.Is(out.err, syscall.ENOSPC) {
@@ -130,7 +130,7 @@ func TestBothWaysToAskForTheVersionAgree(t *testing.T) {
 	}
 }
 
-func TestCommandLinesForSerfAreSpelledAsOurs(t *testing.T) {
+func TestSerfCommandLinesAreNormalized(t *testing.T) {
 	for line, want := range map[string]string{
 		"members -status=alive -tag role=web": "members --status=alive --tag=role=web",
 		"-json members -detailed":             "--json members --detailed",

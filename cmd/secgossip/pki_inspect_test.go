@@ -15,8 +15,8 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// inspected makes the home of a keeper and operator, and returns a file of it.
-func inspected(t testing.TB) func(name string) []byte {
+// newHomeReader makes the home of a keeper and operator, and returns a file of it.
+func newHomeReader(t testing.TB) func(name string) []byte {
 	at := home.Home(filepath.Join(t.TempDir(), "home"))
 	err := at.Init(t.Context(), home.InitRequest{Cluster: "demo", Node: "web-1", Passphrase: []byte(passphrase), WorkFactor: cheapWorkFactor, RPCAddr: defaultRPC}, time.Now())
 	if err != nil {
@@ -32,8 +32,8 @@ func inspected(t testing.TB) func(name string) []byte {
 	}
 }
 
-func TestFilesOfAHomeSayWhoseTheyAre(t *testing.T) {
-	file := inspected(t)
+func TestInspectShowsTheIdentityInEachFile(t *testing.T) {
+	file := newHomeReader(t)
 	crlf := func(content []byte) []byte {
 		return append([]byte("\xef\xbb\xbf"), bytes.ReplaceAll(content, []byte("\n"), []byte("\r\n"))...)
 	}
@@ -75,7 +75,7 @@ func TestFilesOfAHomeSayWhoseTheyAre(t *testing.T) {
 
 // Whatever a file holds, nothing but printable names comes out of it.
 func FuzzInspect(f *testing.F) {
-	file := inspected(f)
+	file := newHomeReader(f)
 	for _, name := range []string{"bundle.pem", "node/node.crt", "node/node.cred", "client/token", "client/client.key", "node/signing.key.age"} {
 		f.Add(file(name))
 	}

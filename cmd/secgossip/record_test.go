@@ -10,7 +10,7 @@ import (
 )
 
 // To a view that knows the first field alone, all others are new.
-func TestFieldsThatTheAPIHasGotSinceAreShown(t *testing.T) {
+func TestNewAPIFieldsAppearInJSON(t *testing.T) {
 	viewOf := func(m *secgossipv1.Member) any {
 		return struct {
 			Name string `json:"name"`

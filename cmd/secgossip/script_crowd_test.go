@@ -34,9 +34,9 @@ func (c *crowd) end() {
 // where we may not open so many.
 const crowdSize = 5000
 
-// said is what strangers begin with: nothing, the half of something, and what
+// crowdPrefixes is what strangers begin with: nothing, the half of something, and what
 // claims that 20 MB follow.
-var said = []string{
+var crowdPrefixes = []string{
 	"",
 	"half a knock....",
 	"\x16\x03\x01\x02\x00\x01\x00\x01",
@@ -53,7 +53,7 @@ func cmdCrowd(ts *testscript.TestScript, args []string) {
 	ts.Logf("%d strangers at each of %d addresses", size, len(args))
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &crowd{cancel: cancel}
-	worldOf(ts).crowds = append(worldOf(ts).crowds, c)
+	stateOf(ts).crowds = append(stateOf(ts).crowds, c)
 	var come sync.WaitGroup
 	dialling := make(chan struct{}, 64)
 	for _, address := range args {
@@ -95,16 +95,16 @@ func crowdDial(ctx context.Context, i int, address string) net.Conn {
 	if err != nil {
 		return nil
 	}
-	_, _ = io.WriteString(conn, said[i%len(said)])
+	_, _ = io.WriteString(conn, crowdPrefixes[i%len(crowdPrefixes)])
 	return conn
 }
 
 func cmdFiles(ts *testscript.TestScript, args []string) {
 	usage(ts, len(args) == 2, "files NAME LIMIT")
-	for _, pid := range processesOf(ts, worldOf(ts).daemon(ts, args[0])) {
+	for _, pid := range processesOf(ts, stateOf(ts).daemon(ts, args[0])) {
 		cmd := exec.Command("prlimit", "--pid", strconv.Itoa(pid), "--nofile="+args[1]+":"+args[1])
 		if os.Geteuid() == 0 { // whom it belongs to may do it without any capability
-			user := uint32(numberOf(ts, pid, "Uid"))
+			user := uint32(statusNumber(ts, pid, "Uid"))
 			cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: user, Gid: user}}
 		}
 		out, err := cmd.CombinedOutput()
@@ -137,7 +137,7 @@ func processesOf(ts *testscript.TestScript, d *daemon) []int {
 
 func cmdMemory(ts *testscript.TestScript, args []string) {
 	usage(ts, len(args) == 1 || len(args) == 2, "memory NAME [MIB]")
-	w := worldOf(ts)
+	w := stateOf(ts)
 	d := w.daemon(ts, args[0])
 	now, most := memoryOf(ts, d, "VmRSS"), memoryOf(ts, d, "VmHWM")
 	if len(args) == 1 {
@@ -155,13 +155,13 @@ func cmdMemory(ts *testscript.TestScript, args []string) {
 // memoryOf is that of both processes.
 func memoryOf(ts *testscript.TestScript, d *daemon, what string) (sum int) {
 	for _, pid := range processesOf(ts, d) {
-		sum += numberOf(ts, pid, what)
+		sum += statusNumber(ts, pid, what)
 	}
 	return sum
 }
 
-// numberOf is the first number in a line of a process's status.
-func numberOf(ts *testscript.TestScript, pid int, what string) int {
+// statusNumber is the first number in a line of a process's status.
+func statusNumber(ts *testscript.TestScript, pid int, what string) int {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	ts.Check(err)
 	found := regexp.MustCompile(what + `:\s+(\d+)`).FindSubmatch(status)

@@ -48,8 +48,8 @@ func templates(t *testing.T) string {
 		{"web-1", "demo", now},
 		{"other", "other", now},
 		{"old", "demo", now.Add(-home.NodeLife - pki.ReturnTime - time.Hour)},
-		{"aged", "demo", now.Add(-aged)},
-		{"off", "demo", now.Add(-off)},
+		{"aged", "demo", now.Add(-agedHomeAge)},
+		{"off", "demo", now.Add(-expiredHomeAge)},
 	} {
 		check(t, at(c.name).Init(t.Context(), home.InitRequest{
 			Cluster: pki.Name(c.cluster), Node: "web-1",
@@ -61,8 +61,8 @@ func templates(t *testing.T) string {
 		order := home.NodeOrder{Name: pki.Name(name), Keeper: strings.HasPrefix(name, "keeper")}
 		check(t, at("web-1").IssueNode(t.Context(), at(name), order, ask, now))
 	}
-	check(t, at("aged").IssueNode(t.Context(), at("aged-2"), home.NodeOrder{Name: "web-2"}, ask, now.Add(-aged)))
-	check(t, at("off").IssueNode(t.Context(), at("off-2"), home.NodeOrder{Name: "web-2"}, ask, now.Add(-off)))
+	check(t, at("aged").IssueNode(t.Context(), at("aged-2"), home.NodeOrder{Name: "web-2"}, ask, now.Add(-agedHomeAge)))
+	check(t, at("off").IssueNode(t.Context(), at("off-2"), home.NodeOrder{Name: "web-2"}, ask, now.Add(-expiredHomeAge)))
 	for name, grant := range map[string]rpcauth.Grant{"deployer": "event:deploy", "reader": "members:read"} {
 		order := home.ClientOrder{Name: pki.Name(name), Grants: []rpcauth.Grant{grant}}
 		check(t, at("web-1").IssueClient(t.Context(), at(name), order, ask, now))
@@ -71,10 +71,10 @@ func templates(t *testing.T) string {
 }
 
 const (
-	// aged is when hosts have had their certificates renewed.
-	aged = 70 * 24 * time.Hour
-	// off is when those have expired, and can still be renewed.
-	off = home.NodeLife + 10*24*time.Hour
+	// agedHomeAge is when hosts have had their certificates renewed.
+	agedHomeAge = 70 * 24 * time.Hour
+	// expiredHomeAge is when those have expired, and can still be renewed.
+	expiredHomeAge = home.NodeLife + 10*24*time.Hour
 )
 
 func check(t *testing.T, err error) {
@@ -86,7 +86,7 @@ func check(t *testing.T, err error) {
 
 func cmdHomes(ts *testscript.TestScript, args []string) {
 	usage(ts, len(args) > 0, "homes NAME...")
-	w := worldOf(ts)
+	w := stateOf(ts)
 	for _, name := range args {
 		ts.Check(os.RemoveAll(ts.MkAbs(name)))
 		ts.Check(ts.Exec("cp", "-Rp", filepath.Join(w.templates, name), ts.MkAbs(name))) // with their modes
@@ -127,8 +127,8 @@ func cmdNoSecrets(ts *testscript.TestScript, args []string) {
 	for _, name := range args[1:] {
 		places[name] = ts.ReadFile(name)
 	}
-	for name, d := range worldOf(ts).daemons {
-		if d.ended() {
+	for name, d := range stateOf(ts).daemons {
+		if d.hasEnded() {
 			continue
 		}
 		for _, of := range []string{"cmdline", "environ"} {

@@ -23,9 +23,9 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// patience is how long a script waits for what must happen. It decides nothing
+// scriptTimeout is how long a script waits for what must happen. It decides nothing
 // else: a script that works waits for files and processes, not for time.
-const patience = 60 * time.Second
+const scriptTimeout = 60 * time.Second
 
 // daemon is a command that runs beside the script.
 type daemon struct {
@@ -39,8 +39,8 @@ type daemon struct {
 
 func cmdDaemon(ts *testscript.TestScript, args []string) {
 	usage(ts, len(args) > 1, "daemon NAME ARG...")
-	w, name, args := worldOf(ts), args[0], args[1:]
-	if d := w.daemons[name]; d != nil && !d.ended() {
+	w, name, args := stateOf(ts), args[0], args[1:]
+	if d := w.daemons[name]; d != nil && !d.hasEnded() {
 		ts.Fatalf("daemon %s is running", name)
 	}
 	stdout, err := os.Create(ts.MkAbs(name + ".out"))
@@ -64,7 +64,7 @@ func cmdDaemon(ts *testscript.TestScript, args []string) {
 	w.daemons[name] = d
 }
 
-func (d *daemon) ended() bool {
+func (d *daemon) hasEnded() bool {
 	select {
 	case <-d.done:
 		return true
@@ -74,7 +74,7 @@ func (d *daemon) ended() bool {
 }
 
 // end ends what a script left running.
-func (w *world) end() {
+func (w *scriptState) end() {
 	for _, c := range w.crowds {
 		c.end()
 	}
@@ -85,7 +85,7 @@ func (w *world) end() {
 	}
 }
 
-func (w *world) daemon(ts *testscript.TestScript, name string) *daemon {
+func (w *scriptState) daemon(ts *testscript.TestScript, name string) *daemon {
 	d := w.daemons[name]
 	if d == nil {
 		ts.Fatalf("no daemon %q", name)
@@ -98,7 +98,7 @@ func cmdSignal(ts *testscript.TestScript, args []string) {
 	signals := map[string]os.Signal{"INT": syscall.SIGINT, "TERM": syscall.SIGTERM, "KILL": syscall.SIGKILL, "HUP": syscall.SIGHUP, "STOP": syscall.SIGSTOP, "CONT": syscall.SIGCONT}
 	signal, ok := signals[args[1]]
 	usage(ts, ok, "signal NAME INT|TERM|KILL|HUP|STOP|CONT")
-	d := worldOf(ts).daemon(ts, args[0])
+	d := stateOf(ts).daemon(ts, args[0])
 	if signal == syscall.SIGSTOP || signal == syscall.SIGCONT {
 		// Either process that goes on would notice that the other does not.
 		for _, pid := range processesOf(ts, d) {
@@ -111,10 +111,10 @@ func cmdSignal(ts *testscript.TestScript, args []string) {
 
 func cmdEnded(ts *testscript.TestScript, args []string) {
 	usage(ts, len(args) == 2, "ended NAME CODE|killed")
-	d := worldOf(ts).daemon(ts, args[0])
+	d := stateOf(ts).daemon(ts, args[0])
 	select {
 	case <-d.done:
-	case <-time.After(patience):
+	case <-time.After(scriptTimeout):
 		ts.Fatalf("%s has not ended:\n%s", args[0], ts.ReadFile(args[0]+".log"))
 	}
 	got := strconv.Itoa(d.cmd.ProcessState.ExitCode())
@@ -135,12 +135,12 @@ func cmdWaitFor(ts *testscript.TestScript, args []string) {
 		count, err = strconv.Atoi(args[2])
 		ts.Check(err)
 	}
-	d := worldOf(ts).daemons[strings.TrimSuffix(args[0], filepath.Ext(args[0]))]
+	d := stateOf(ts).daemons[strings.TrimSuffix(args[0], filepath.Ext(args[0]))]
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	deadline := time.After(patience)
+	deadline := time.After(scriptTimeout)
 	for {
-		over := d != nil && d.ended() // before the look: nothing is written after
+		over := d != nil && d.hasEnded() // before the look: nothing is written after
 		content, err := os.ReadFile(ts.MkAbs(args[0]))
 		if err == nil && len(re.FindAllIndex(content, count)) >= count {
 			return
@@ -170,7 +170,7 @@ func cmdCapture(ts *testscript.TestScript, args []string) {
 
 func cmdExits(ts *testscript.TestScript, args []string) {
 	usage(ts, len(args) > 1, "exits CODE ARG...")
-	if got := codeOf(ts, args[1:]); got != args[0] {
+	if got := runForExitCode(ts, args[1:]); got != args[0] {
 		ts.Fatalf("exit code %s, want %s", got, args[0])
 	}
 }
@@ -180,9 +180,9 @@ func cmdComesTo(ts *testscript.TestScript, args []string) {
 	usage(ts, len(args) > 1, "comesto CODE ARG...")
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
-	deadline := time.After(patience)
+	deadline := time.After(scriptTimeout)
 	for {
-		got := codeOf(ts, args[1:])
+		got := runForExitCode(ts, args[1:])
 		if got == args[0] {
 			return
 		}
@@ -194,7 +194,7 @@ func cmdComesTo(ts *testscript.TestScript, args []string) {
 	}
 }
 
-func codeOf(ts *testscript.TestScript, args []string) string {
+func runForExitCode(ts *testscript.TestScript, args []string) string {
 	code := 0
 	err := ts.Exec("secgossip", args...)
 	var exit *exec.ExitError
@@ -210,7 +210,7 @@ func codeOf(ts *testscript.TestScript, args []string) string {
 // on stderr, nothing on stdout, and everything on disk is as before.
 func cmdRefuses(ts *testscript.TestScript, args []string) {
 	usage(ts, len(args) > 1, "refuses CODE ARG...")
-	w := worldOf(ts)
+	w := stateOf(ts)
 	before := w.snapshot(ts)
 	cmdExits(ts, args)
 	after := w.snapshot(ts)
@@ -234,11 +234,11 @@ func cmdRefuses(ts *testscript.TestScript, args []string) {
 
 // snapshot says of every file of the script what it is. What a running daemon
 // writes to is left out, and what a client notes about agents.
-func (w *world) snapshot(ts *testscript.TestScript) map[string]string {
+func (w *scriptState) snapshot(ts *testscript.TestScript) map[string]string {
 	files := make(map[string]string)
 	var skip []string
 	for name, d := range w.daemons {
-		if !d.ended() {
+		if !d.hasEnded() {
 			skip = append(skip, filepath.Join(w.dir, name+".out"), filepath.Join(w.dir, name+".log"), d.home,
 				filepath.Join(w.dir, ".tmp")) // testscript's TMPDIR, where handlers have their folders
 		}

@@ -75,12 +75,12 @@ func TestScripts(t *testing.T) {
 	made := templates(t)
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
-		WorkdirRoot:         openFolder(t),
+		WorkdirRoot:         newPublicFolder(t),
 		RequireExplicitExec: true,
 		Condition: func(name string) (bool, error) {
 			switch name {
 			case "multicast":
-				return multicastComesBack(), nil
+				return hasLoopbackMulticast(), nil
 			case "root":
 				return os.Geteuid() == 0, nil
 			}
@@ -99,8 +99,8 @@ func TestScripts(t *testing.T) {
 				e.Setenv(fmt.Sprintf("GOSSIP%d", i), freeAddress(t))
 				e.Setenv(fmt.Sprintf("RPC%d", i), freeAddress(t))
 			}
-			w := &world{templates: made, env: e.Vars, dir: e.WorkDir, daemons: make(map[string]*daemon)}
-			e.Values[worldKey{}] = w
+			w := &scriptState{templates: made, env: e.Vars, dir: e.WorkDir, daemons: make(map[string]*daemon)}
+			e.Values[stateKey{}] = w
 			e.Defer(w.end)
 			return os.WriteFile(filepath.Join(e.WorkDir, "pass"), []byte(passphrase+"\n"), 0o600)
 		},
@@ -126,8 +126,8 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// multicastComesBack reports whether one on loopback hears what another says to all.
-func multicastComesBack() bool {
+// hasLoopbackMulticast reports whether one on loopback hears what another says to all.
+func hasLoopbackMulticast() bool {
 	lo, err := net.InterfaceByName("lo")
 	if err != nil {
 		return false
@@ -152,11 +152,11 @@ func multicastComesBack() bool {
 	return err == nil
 }
 
-// worldKey is where a script keeps its world.
-type worldKey struct{}
+// stateKey is where a script keeps its world.
+type stateKey struct{}
 
-// world is what the commands of one script have in common.
-type world struct {
+// scriptState is what the commands of one script have in common.
+type scriptState struct {
 	templates string // folder of the homes to copy
 	env       []string
 	dir       string
@@ -164,7 +164,7 @@ type world struct {
 	crowds    []*crowd
 }
 
-func worldOf(ts *testscript.TestScript) *world { return ts.Value(worldKey{}).(*world) }
+func stateOf(ts *testscript.TestScript) *scriptState { return ts.Value(stateKey{}).(*scriptState) }
 
 // onlyPositive refuses "! command": each command says itself what it expects.
 func onlyPositive(command func(ts *testscript.TestScript, args []string)) func(*testscript.TestScript, bool, []string) {
@@ -176,9 +176,9 @@ func onlyPositive(command func(ts *testscript.TestScript, args []string)) func(*
 	}
 }
 
-// openFolder is a folder that a handler's user can pass through, and in which
+// newPublicFolder is a folder that a handler's user can pass through, and in which
 // nobody else can write.
-func openFolder(t *testing.T) string {
+func newPublicFolder(t *testing.T) string {
 	t.Helper()
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {

@@ -61,7 +61,7 @@ func (e *env) runSerf(args []string, limit time.Duration) int {
 			}
 			agent := serf.New(s.Client)
 			if limit > 0 {
-				agent = agent.Within(limit)
+				agent = agent.WithTimeout(limit)
 			}
 			return agent, nil
 		},

@@ -36,7 +36,7 @@ grants. Serf's protocol has no encryption, so it listens on loopback only, and e
 user of this host can connect.
 
 Programs can read. What else they may do, --allow says, by the names of Serf's calls:
-` + strings.Join(proxy.Changing(), ", ") + `, or ` + proxy.All + `.`,
+` + strings.Join(proxy.MutatingCommands(), ", ") + `, or ` + proxy.All + `.`,
 		Example: "  secgossip serf-proxy --home /etc/serf-proxy --allow event --auth-key-file /etc/serf-proxy/key",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -40,7 +40,7 @@ func healthyAnswers(now time.Time) healthAnswers {
 	return healthAnswers{info: info, keys: keys, members: members}
 }
 
-func TestStatusShowsWhatTheAgentListsAndSaysSoByItsExitCode(t *testing.T) {
+func TestStatusPrintsProblemsAndSetsTheExitCode(t *testing.T) {
 	now := time.Now()
 	full := &secgossipv1.Problem{Nodes: []string{"b"}, What: "b: files cannot be written", Next: "free disk space", Severity: "critical"}
 	silent := &secgossipv1.Problem{What: "no answer from d", Next: "look there", Severity: "critical", Unanswered: true}
@@ -77,7 +77,7 @@ func TestStatusShowsWhatTheAgentListsAndSaysSoByItsExitCode(t *testing.T) {
 }
 
 // A member that has stopped to answer is no problem yet, and all is not well either.
-func TestStatusDoesNotSayThatAllIsWellWhileMembersAreSuspect(t *testing.T) {
+func TestStatusIsNotAllWellWhileMembersAreSuspect(t *testing.T) {
 	answers := healthyAnswers(time.Now())
 	answers.members.Members[1].Status = "suspect"
 	view := healthOf(answers, time.Now())
@@ -90,7 +90,7 @@ func TestStatusDoesNotSayThatAllIsWellWhileMembersAreSuspect(t *testing.T) {
 
 // Hosts are upgraded one by one: that is no failure, and an agent that is older than its
 // client says nothing about it.
-func TestStatusNamesWhatWaitsForUpgrades(t *testing.T) {
+func TestStatusListsFeaturesThatWaitForUpgrades(t *testing.T) {
 	const what, next = "not available on b (older version): x", "upgrade secgossip on b"
 	answers := healthyAnswers(time.Now())
 	for _, test := range []struct {
@@ -113,7 +113,7 @@ func TestStatusNamesWhatWaitsForUpgrades(t *testing.T) {
 	}
 }
 
-func TestStatusWaitsForWhatItSays(t *testing.T) {
+func TestStatusWaitConditionsMatchTheClusterState(t *testing.T) {
 	now := time.Now()
 	view := func(change func(*secgossipv1.ListKeysResponse, *secgossipv1.ListMembersResponse)) healthView {
 		answers := healthyAnswers(now)

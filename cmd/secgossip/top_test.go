@@ -56,7 +56,7 @@ func TestTopShowsTroubleFirstAndTheNewestEvent(t *testing.T) {
 	}
 }
 
-func TestTopSaysWhatIsToBeDoneWhenNothingIsBroken(t *testing.T) {
+func TestTopShowsAdviceIfThereAreNoWarnings(t *testing.T) {
 	for _, test := range []struct {
 		problems []*secgossipv1.Problem
 		says     string
@@ -73,7 +73,7 @@ func TestTopSaysWhatIsToBeDoneWhenNothingIsBroken(t *testing.T) {
 	}
 }
 
-func TestTopShowsWhatFailedHandlersWrote(t *testing.T) {
+func TestTopShowsTheOutputOfFailedHandlers(t *testing.T) {
 	p := topPage(0)
 	run := runView{Started: true, Event: "user", Name: "deploy", ExitCode: 1, Stdout: []byte("begin\n"), Stderr: []byte("one\n\tdisk\x1b[2J full\r\n")}
 	other := run
@@ -87,7 +87,7 @@ func TestTopShowsWhatFailedHandlersWrote(t *testing.T) {
 	}
 }
 
-func TestTopSaysWhatBecameOfAnEvent(t *testing.T) {
+func TestTopShowsTheOutcomeOfAnEvent(t *testing.T) {
 	p := topPage(0)
 	p.view.Events = addEvents(nil, []*secgossipv1.EventRecord{userRecord("v1")})
 	for want, hosts := range map[string][]hostOutcome{
@@ -126,7 +126,7 @@ func TestTopScrollsToTheLastMemberAndNoFurther(t *testing.T) {
 }
 
 // Whatever comes from the network stays text, and nothing is wider or higher than the terminal.
-func TestTopFitsEveryTerminalWhateverItShows(t *testing.T) {
+func TestTopFitsEveryTerminalWithHostileText(t *testing.T) {
 	p := topPage(3)
 	for i, text := range hostiletext.Texts(1, 300, "canary") {
 		p.view.Members[0].Name, p.view.Members[1].Tags = text, map[string]string{text: text}

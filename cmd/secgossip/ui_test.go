@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/serf/coordinate"
 )
 
-func TestMapShowsWhatIsFarApart(t *testing.T) {
+func TestMapPreservesDistances(t *testing.T) {
 	// Two pairs, 100 ms from each other, in a direction that no axis has.
 	var members []watchedMember
 	for _, x := range []float64{0, 0.1, 0.001, 0.101} {

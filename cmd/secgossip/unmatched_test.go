@@ -20,7 +20,7 @@ func TestStatusThatNoMemberCanHaveIsRefused(t *testing.T) {
 	}
 }
 
-func TestFilterThatFitsNoMemberIsReported(t *testing.T) {
+func TestFilterThatMatchesNoMemberIsReported(t *testing.T) {
 	members := []*secgossipv1.Member{{Name: "web-1", Tags: map[string]string{"role": "web"}}, {Name: "db-1", Tags: map[string]string{"role": "db"}}}
 	for name, test := range map[string]struct {
 		filter memberFilter

@@ -2,7 +2,7 @@ package main
 
 import "testing"
 
-func TestVersionOfAModuleIsOurs(t *testing.T) {
+func TestModuleVersionBecomesTheRelease(t *testing.T) {
 	for module, want := range map[string]string{
 		"v0.1.0":                               "0.1.0",
 		"v0.1.1-0.20261221120000-8f1602a00000": "0.1.1-0.20261221120000-8f1602a00000",

@@ -9,7 +9,7 @@ import (
 )
 
 // A client is refused while its keeper is revoked and another one has not renewed it yet.
-func TestWatcherFollowsAgainAfterARefusal(t *testing.T) {
+func TestWatcherReopensAStreamUnlessAGrantIsMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for code, want := range map[connect.Code]int{connect.CodeUnauthenticated: 3, connect.CodeUnavailable: 3, connect.CodePermissionDenied: 1} {
 			ctx, cancel := context.WithCancel(t.Context())

@@ -19,10 +19,10 @@ import (
 // output of handlers. Encode then takes out what may be secret and has come in all the same,
 // such as a password in the command line of a handler that an error quotes.
 type Bundle struct {
-	Made     string   `json:"made"`
+	Created  string   `json:"made"`
 	Release  string   `json:"release"`
 	System   string   `json:"system"`
-	Found    any      `json:"found"`
+	Findings any      `json:"found"`
 	Settings []string `json:"settings"` // lines of the settings files
 	Files    []string `json:"files"`    // mode, size, name
 	Info     any      `json:"info"`
@@ -32,11 +32,11 @@ type Bundle struct {
 	secrets []string // words
 }
 
-// leftOut stands for what is not shown.
-const leftOut = "(left out)"
+// redactedText stands for what is not shown.
+const redactedText = "(left out)"
 
-// shownSettings are the keys whose values are no secret.
-var shownSettings = strings.Fields(`bind advertise rpc-addr metrics-addr join retry-join discover mdns-iface retry-interval retry-max
+// publicSettings are the keys whose values are no secret.
+var publicSettings = strings.Fields(`bind advertise rpc-addr metrics-addr join retry-join discover mdns-iface retry-interval retry-max
 	profile log-level log-format handler-writable handler-network handler-user agent-user local-group rotate-every handler-timeout handler-sandbox leave-on-terminate
 	skip-leave-on-interrupt rejoin replay signed-reports-only reconnect-timeout tombstone-timeout state-dir keyring`)
 
@@ -61,8 +61,8 @@ func (b *Bundle) AddHome(at home.Home) {
 // topKey matches a line that begins a setting; those after it belong to it until the next.
 var topKey = pattern.New(`^["']?([A-Za-z0-9_-]+)["']?\s*:(.*)$`)
 
-// arguments are those of a provider, which may be secret.
-var arguments = pattern.New(`(exec:\S+)\s.*`)
+// providerArguments are those of a provider, which may be secret.
+var providerArguments = pattern.New(`(exec:\S+)\s.*`)
 
 func (b *Bundle) addSettings(text string) {
 	key := ""
@@ -77,14 +77,14 @@ func (b *Bundle) addSettings(text string) {
 			key, value = begins[1], begins[2]
 		}
 		switch {
-		case slices.Contains(shownSettings, key):
-			if place := arguments().FindString(line); place != "" {
+		case slices.Contains(publicSettings, key):
+			if place := providerArguments().FindString(line); place != "" {
 				b.Hide(strings.Join(strings.Fields(place)[1:], " "))
 			}
-			b.Settings = append(b.Settings, arguments().ReplaceAllString(line, "$1 "+leftOut))
+			b.Settings = append(b.Settings, providerArguments().ReplaceAllString(line, "$1 "+redactedText))
 			continue
 		case begins != nil:
-			b.Settings = append(b.Settings, key+": "+leftOut)
+			b.Settings = append(b.Settings, key+": "+redactedText)
 		}
 		if _, command, found := strings.Cut(value, "="); found && key == "event-handler" {
 			value = command // behind the filter
@@ -93,14 +93,14 @@ func (b *Bundle) addSettings(text string) {
 	}
 }
 
-// shortSecret is the length from which on a word is taken for a secret: shorter ones are in
+// minSecretLength is the length from which on a word is taken for a secret: shorter ones are in
 // every text.
-const shortSecret = 5
+const minSecretLength = 5
 
 // Hide has the words of a command line, or of a value that is not shown, taken out everywhere.
 func (b *Bundle) Hide(text string) {
 	for _, word := range strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" \t\"'`=,;:[]{}()<>|&\\", r) }) {
-		if len(word) < shortSecret || slices.Contains(b.secrets, word) {
+		if len(word) < minSecretLength || slices.Contains(b.secrets, word) {
 			continue
 		}
 		if _, err := os.Stat(word); err == nil && filepath.IsAbs(word) {
@@ -129,13 +129,13 @@ func (b *Bundle) addFiles(dir string) {
 	})
 }
 
-// outputs are what the log shows of the output of handlers.
-var outputs = pattern.New(` (stdout|stderr|notes|program)=("(\\.|[^"\\])*"|\S*)`)
+// outputAttributes are what the log shows of the output of handlers.
+var outputAttributes = pattern.New(` (stdout|stderr|notes|program)=("(\\.|[^"\\])*"|\S*)`)
 
 // AddLog adds lines of an agent's log.
 func (b *Bundle) AddLog(text string) {
 	for line := range strings.Lines(text) {
-		b.Log = append(b.Log, outputs().ReplaceAllString(strings.TrimRight(line, "\n"), " $1="+leftOut))
+		b.Log = append(b.Log, outputAttributes().ReplaceAllString(strings.TrimRight(line, "\n"), " $1="+redactedText))
 	}
 }
 
@@ -156,11 +156,11 @@ func (b *Bundle) Encode() ([]byte, error) {
 	slices.SortFunc(b.secrets, func(a, b string) int { return len(b) - len(a) })
 	var pairs []string
 	for _, secret := range b.secrets {
-		pairs = append(pairs, secret, leftOut)
+		pairs = append(pairs, secret, redactedText)
 	}
 	words := strings.NewReplacer(pairs...)
 	return json.MarshalIndent(withoutSecrets(all, func(s string) string {
-		return words.Replace(secretForms().ReplaceAllString(s, leftOut))
+		return words.Replace(secretForms().ReplaceAllString(s, redactedText))
 	}), "", "  ")
 }
 

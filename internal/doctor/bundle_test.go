@@ -8,7 +8,7 @@ import (
 // Secrets come into a bundle by errors that quote settings, by the log, and by people who write
 // them where they do not belong.
 func TestBundleHasNoSecrets(t *testing.T) {
-	b := &Bundle{Found: map[string]string{
+	b := &Bundle{Findings: map[string]string{
 		`handler "user:x=TOKEN=planted1 /bin/true -p \"planted2 x\""`: "no such file; token sgt_planted3",
 		"key": "-----BEGIN PRIVATE KEY-----\nplanted4\n-----END PRIVATE KEY-----",
 	}}

@@ -35,14 +35,14 @@ type Finding struct {
 	Next  string `json:"next"` // as package shell reads it
 }
 
-// each returns the errors that were joined in one.
-func each(err error) (all []error) {
+// splitErrors returns the errors that were joined in one.
+func splitErrors(err error) (all []error) {
 	if err == nil {
 		return nil
 	}
 	// A hint for all of them says less than what is known of each.
 	if problem, ok := err.(*home.Problem); ok {
-		if parts := each(problem.Err); len(parts) > 1 {
+		if parts := splitErrors(problem.Err); len(parts) > 1 {
 			return parts
 		}
 	}
@@ -53,7 +53,7 @@ func each(err error) (all []error) {
 	var texts []string
 	for _, one := range joined.Unwrap() {
 		texts = append(texts, one.Error())
-		all = append(all, each(one)...)
+		all = append(all, splitErrors(one)...)
 	}
 	if err.Error() != strings.Join(texts, "\n") { // an error that wraps several
 		return []error{err}

@@ -19,10 +19,10 @@ import (
 
 // remedy says how an error comes about, and what mends it.
 type remedy struct {
-	is    error  // nil: any
-	check string // empty: that of the check that found it
-	cause string
-	next  func(h *host) string // nil: what the error says itself
+	target error  // nil: any
+	check  string // empty: that of the check that found it
+	cause  string
+	next   func(h *host) string // nil: what the error says itself
 }
 
 // remedies are for errors of all checks. The first that fits counts.
@@ -30,34 +30,34 @@ var remedies = []remedy{
 	{keyring.ErrLockedMemory, Limits, "keys lie in locked memory, and this user may lock too little of it", nil},
 	{syscall.EROFS, Disk, "the file system is read-only: in a container, or since the disk had an error", nil},
 	{syscall.ENOSPC, Disk, "the disk is full", nil},
-	{pki.ErrNotYetValid, Clock, "the clock of this host is behind", setClock},
-	{pki.ErrExpired, Certificate, "this host was off, or reached no keeper, until 30 days after that", (*host).newNode},
+	{pki.ErrNotYetValid, Clock, "the clock of this host is behind", setClockHint},
+	{pki.ErrExpired, Certificate, "this host was off, or reached no keeper, until 30 days after that", (*host).newIdentityHint},
 	{pki.ErrRevoked, Certificate, "a keeper revoked the identity of this host", nil},
-	{pki.ErrForeign, Home, mixed, (*host).anyHome},
-	{pki.ErrUnknownSigner, Home, mixed, (*host).anyHome},
-	{pki.ErrMismatch, Home, mixed, (*host).anyHome},
+	{pki.ErrForeign, Home, mixedHomesCause, (*host).unknownOwnerHint},
+	{pki.ErrUnknownSigner, Home, mixedHomesCause, (*host).unknownOwnerHint},
+	{pki.ErrMismatch, Home, mixedHomesCause, (*host).unknownOwnerHint},
 	{keyring.ErrPermissions, Permissions, "the file was copied or changed by hand: keys must be for the agent's user alone, and nobody else may change whom it trusts", nil},
 	{keyring.ErrNewer, Home, "a later version of secgossip wrote the file", nil},
-	{keyring.ErrWrongKey, Home, mixed + ", or its keys are encrypted with something else", (*host).newHome},
-	{keyring.ErrDamaged, Home, "a copy was cut short, or the disk has damaged the file", (*host).newHome},
+	{keyring.ErrWrongKey, Home, mixedHomesCause + ", or its keys are encrypted with something else", (*host).newHomeHint},
+	{keyring.ErrDamaged, Home, "a copy was cut short, or the disk has damaged the file", (*host).newHomeHint},
 	{home.ErrMissing, Home, "this host was not set up, or not all of its files were copied", (*host).missingHomeHint},
 }
 
-const mixed = "files of several homes lie in this one"
+const mixedHomesCause = "files of several homes lie in this one"
 
-// others are for all other errors, by who found them.
-var others = map[string][]remedy{
+// remediesByCheck are for all other errors, by who found them.
+var remediesByCheck = map[string][]remedy{
 	Addresses: {
 		{syscall.EADDRINUSE, "", "another program listens there", nil},
-		{syscall.EADDRNOTAVAIL, "", "its network is not up yet, the address is mistyped, or the settings are another host's", (*host).ownAddresses},
+		{syscall.EADDRNOTAVAIL, "", "its network is not up yet, the address is mistyped, or the settings are another host's", (*host).bindAddressHint},
 		{fs.ErrPermission, "", "ports below 1024 are for root, and the agent listens without root's rights", nil},
 	},
 	Home:     {{fs.ErrPermission, Permissions, "the files are another user's", nil}},
-	Settings: {{nil, "", "the settings have a mistake", (*host).editSettings}},
+	Settings: {{nil, "", "the settings have a mistake", (*host).editSettingsHint}},
 	Limits:   {{nil, "", "the service manager or the shell sets a limit that is too low", nil}},
 	Handlers: {
-		{fs.ErrNotExist, "", "that program is not there, or not by this path", (*host).editSettings},
-		{nil, "", "the settings name what this host does not have, or does not allow", (*host).editSettings},
+		{fs.ErrNotExist, "", "that program is not there, or not by this path", (*host).editSettingsHint},
+		{nil, "", "the settings name what this host does not have, or does not allow", (*host).editSettingsHint},
 	},
 }
 
@@ -65,8 +65,8 @@ var others = map[string][]remedy{
 func (h *host) explainFinding(check string, err error) Finding {
 	what, command := splitCommand(err.Error())
 	f := Finding{Check: check, What: what}
-	for _, r := range append(remedies[:len(remedies):len(remedies)], append(others[check], remedy{cause: "see the log of the agent"})...) {
-		if r.is != nil && !errors.Is(err, r.is) {
+	for _, r := range append(remedies[:len(remedies):len(remedies)], append(remediesByCheck[check], remedy{cause: "see the log of the agent"})...) {
+		if r.target != nil && !errors.Is(err, r.target) {
 			continue
 		}
 		f.Check, f.Cause = cmp.Or(r.check, check), r.cause
@@ -75,7 +75,7 @@ func (h *host) explainFinding(check string, err error) Finding {
 		}
 		break
 	}
-	if file := h.chosen.FileOf(err.Error()); file != "" {
+	if file := h.settings.FileOf(err.Error()); file != "" {
 		f.Next = strings.ReplaceAll(f.Next, h.at.Config(), file)
 	}
 	// What the error says itself is about this very file.
@@ -86,7 +86,7 @@ func (h *host) explainFinding(check string, err error) Finding {
 		}
 	}
 	if f.Next == "" || command != "" {
-		f.Next = h.concrete(strings.Join(own, "; "))
+		f.Next = h.fillNodeName(strings.Join(own, "; "))
 	}
 	if rest, holder, found := strings.Cut(f.Next, "; it is taken by "); found {
 		_, pid, _ := strings.Cut(holder, ", process ")
@@ -116,23 +116,23 @@ func splitCommand(text string) (what, next string) {
 	return text, ""
 }
 
-// concrete puts the name of this host's node into commands that ask for it.
-func (h *host) concrete(next string) string {
+// fillNodeName puts the name of this host's node into commands that ask for it.
+func (h *host) fillNodeName(next string) string {
 	if h.node == "" {
 		return next
 	}
 	return strings.NewReplacer("secgossip invite NAME", "secgossip invite "+h.node, "--out DIR", "--out "+h.node, "DIR/node", h.node+"/node").Replace(next)
 }
 
-func setClock(*host) string {
+func setClockHint(*host) string {
 	return "`timedatectl set-ntp true` has it set and kept right. The agent waits for that"
 }
 
-// newNode says how this host comes by a new identity. A keeper needs the root for that, and keeps
+// newIdentityHint says how this host comes by a new identity. A keeper needs the root for that, and keeps
 // everything else.
-func (h *host) newNode() string {
+func (h *host) newIdentityHint() string {
 	next := h.enrollAgainHint()
-	if h.keeper {
+	if h.isKeeper {
 		next = fmt.Sprintf("where the root is, run `root: %s`, and copy %s/node to this host as %s/node.new. Here, run `cd %[3]s && mv node node.old && mv node.new node && rm -r node.old`",
 			h.issueHomeHint(), h.nodeName(), h.dir())
 	}
@@ -164,21 +164,21 @@ func (h *host) missingHomeHint() string {
 	case err != nil || h.at.IsEmpty():
 		return "" // nothing is there
 	}
-	return h.newHome()
+	return h.newHomeHint()
 }
 
-// newHome says how this host comes by a whole home again.
-func (h *host) newHome() string {
+// newHomeHint says how this host comes by a whole home again.
+func (h *host) newHomeHint() string {
 	next := h.enrollAgainHint()
-	if h.keeper {
+	if h.isKeeper {
 		next = fmt.Sprintf("where the root is, run `root: %s`, and copy %s to this host as %s.new. Here, run `%s`",
 			h.issueHomeHint(), h.nodeName(), h.dir(), h.replaceHomeHint(fmt.Sprintf("mv %[1]s.new %[1]s", h.dir())))
 	}
 	return "copy one whole home here. Or, " + next
 }
 
-// anyHome is newHome where nobody can tell whose the home was.
-func (h *host) anyHome() string { return (&host{at: h.at}).newHome() }
+// unknownOwnerHint is newHome where nobody can tell whose the home was.
+func (h *host) unknownOwnerHint() string { return (&host{at: h.at}).newHomeHint() }
 
 // dir is the home as a shell takes it.
 func (h *host) dir() string { return shell.Quote(string(h.at)) }
@@ -190,20 +190,20 @@ func (h *host) issueHomeHint() string {
 	return fmt.Sprintf("secgossip pki issue node %[1]s --role keeper --out %[1]s", h.nodeName())
 }
 
-func (h *host) ownAddresses() string {
+func (h *host) bindAddressHint() string {
 	return fmt.Sprintf("`ip address` shows those of this host: correct the setting in %s. The agent waits for an address that comes later", h.at.Config())
 }
 
-func (h *host) editSettings() string {
+func (h *host) editSettingsHint() string {
 	return fmt.Sprintf("correct it in %s: `secgossip --home %s agent --check` tells when it is right", h.at.Config(), h.dir())
 }
 
 // Explain makes a finding of an error that does not depend on a home.
 func Explain(err error) Finding { return new(host).explainFinding(Limits, err) }
 
-// Stopped says that the agent of a home does not run. busy is that more was found, which may
+// StoppedFinding says that the agent of a home does not run. busy is that more was found, which may
 // be why.
-func Stopped(at home.Home, busy bool) Finding {
+func StoppedFinding(at home.Home, busy bool) Finding {
 	f := Finding{Agent, "the agent of this host does not run", "nobody has started it, or it was stopped", startAgentHint(at)}
 	if busy {
 		f.Cause, f.Next = "what is above, or nobody has started it", "mend what is above, and then "+f.Next
@@ -211,8 +211,8 @@ func Stopped(at home.Home, busy bool) Finding {
 	return f
 }
 
-// Unanswered says that an agent did not answer, and why if that is known.
-func Unanswered(at home.Home, cause string, err error) Finding {
+// NoAnswerFinding says that an agent did not answer, and why if that is known.
+func NoAnswerFinding(at home.Home, cause string, err error) Finding {
 	if at.HasClientAlone() {
 		f := (&host{at: at}).explainFinding(Client, err)
 		f.Check, f.Cause = Client, cmp.Or(cause, f.Cause)
@@ -232,8 +232,8 @@ func startAgentHint(at home.Home) string {
 	return fmt.Sprintf("`secgossip --home %s agent`", shell.Quote(string(at)))
 }
 
-// Reported makes a finding of what an agent reports.
-func Reported(what, cause, next string) Finding {
+// ClusterFinding makes a finding of what an agent reports.
+func ClusterFinding(what, cause, next string) Finding {
 	if cause == "" { // texts of handlers and the like end with it
 		var found bool
 		if what, cause, found = strings.Cut(what, ": "); !found {
@@ -243,9 +243,9 @@ func Reported(what, cause, next string) Finding {
 	return Finding{Cluster, what, cause, next}
 }
 
-// Weaker says which layers of the sandbox handlers run without. layers are those of each handler,
+// SandboxNotes says which layers of the sandbox handlers run without. layers are those of each handler,
 // as an agent's statistics have them.
-func Weaker(layers map[string]string) (notes []Finding) {
+func SandboxNotes(layers map[string]string) (notes []Finding) {
 	said := make(map[string]bool)
 	for _, key := range slices.Sorted(maps.Keys(layers)) {
 		detail, missing := strings.CutPrefix(layers[key], "enforced: false (")

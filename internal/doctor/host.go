@@ -19,12 +19,12 @@ import (
 
 // host is the host that is looked at, and the home of its node.
 type host struct {
-	at     home.Home
-	node   string // the name of its node; empty if that cannot be read
-	keeper bool
-	own    *pki.Credential // nil likewise
-	chosen settings.Settings
-	found  []Finding
+	at         home.Home
+	node       string // the name of its node; empty if that cannot be read
+	isKeeper   bool
+	credential *pki.Credential // nil likewise
+	settings   settings.Settings
+	findings   []Finding
 }
 
 // Host looks at the home of a node, and at what this host gives its agent, which may be
@@ -37,13 +37,13 @@ func Host(ctx context.Context, at home.Home, now time.Time) (found, notes []Find
 		chosen = partly.Rest
 	}
 	chosen = settings.Default().Merge(chosen)
-	h.chosen = chosen
+	h.settings = chosen
 	dir := at.StateDir(chosen.StateDir)
 	h.readIdentity(dir)
 	all := agent.Find(at, chosen, errors.Join(mistakes, files.CheckNames()))
 	if owner, ok := at.OtherOwner(); ok {
 		// Each file says the same.
-		h.found = append(h.found, Finding{
+		h.findings = append(h.findings, Finding{
 			Check: Permissions, What: fmt.Sprintf("%s belongs to user %s, and this is root", at, owner),
 			Cause: "the agent is started as that user; or the files were copied with the owner that they had elsewhere",
 			Next:  fmt.Sprintf("`sudo -u %s secgossip --home %s doctor` looks as that user. If root starts the agent, `chown -R 0:0 %s`", owner, h.dir(), h.dir()),
@@ -56,8 +56,8 @@ func Host(ctx context.Context, at home.Home, now time.Time) (found, notes []Find
 	}{
 		{Settings, all.Settings}, {Home, all.Home}, {Limits, all.Limits}, {Addresses, all.Addresses}, {Handlers, all.Handlers},
 	} {
-		for _, err := range each(part.err) {
-			h.found = append(h.found, h.explainFinding(part.check, err))
+		for _, err := range splitErrors(part.err) {
+			h.findings = append(h.findings, h.explainFinding(part.check, err))
 		}
 	}
 	if all.Home == nil {
@@ -65,7 +65,7 @@ func Host(ctx context.Context, at home.Home, now time.Time) (found, notes []Find
 	}
 	h.checkSpace(dir)
 	h.resolveJoinNames(ctx, chosen)
-	return h.found, slices.Concat(clockNote(), h.addressNote(chosen))
+	return h.findings, slices.Concat(clockNote(), h.addressNote(chosen))
 }
 
 // readIdentity reads who the node of the home is, if that can be read. Nothing is verified:
@@ -80,43 +80,43 @@ func (h *host) readIdentity(dir home.StateDir) {
 		return
 	}
 	if own, err := trust.ReadVerified(files.Credential); err == nil {
-		h.own, h.node, h.keeper = own, string(own.Name), own.HasRole(pki.RoleKeeper)
+		h.credential, h.node, h.isKeeper = own, string(own.Name), own.HasRole(pki.RoleKeeper)
 	}
 }
 
 // checkLife says so if the certificate has expired, or should have been renewed by now. The
 // agent starts all the same.
 func (h *host) checkLife(now time.Time) {
-	if h.own == nil || !h.own.Term().Overdue(h.own.NotAfter, now) {
+	if h.credential == nil || !h.credential.Term().Overdue(h.credential.NotAfter, now) {
 		return
 	}
 	f := Finding{
 		Check: Certificate,
-		What:  fmt.Sprintf("the certificate of %s ends at %s", h.node, formatDate(h.own.NotAfter)),
+		What:  fmt.Sprintf("the certificate of %s ends at %s", h.node, formatDate(h.credential.NotAfter)),
 		Cause: "this host was off, or its agent reaches no keeper, which would renew it",
 		Next:  "start the agent, and see that a keeper runs: then it is renewed by itself",
 	}
-	if now.After(h.own.NotAfter) {
-		f.What = fmt.Sprintf("the certificate of %s has expired, at %s", h.node, formatDate(h.own.NotAfter))
-		f.Next = fmt.Sprintf("start the agent, and see that a keeper runs: until %s it is renewed by itself", formatDate(h.own.NotAfter.Add(pki.ReturnTime)))
+	if now.After(h.credential.NotAfter) {
+		f.What = fmt.Sprintf("the certificate of %s has expired, at %s", h.node, formatDate(h.credential.NotAfter))
+		f.Next = fmt.Sprintf("start the agent, and see that a keeper runs: until %s it is renewed by itself", formatDate(h.credential.NotAfter.Add(pki.ReturnTime)))
 	}
-	h.found = append(h.found, f)
+	h.findings = append(h.findings, f)
 }
 
-// leastSpace is how much an agent may write at once: its journal has up to 14 MiB.
-const leastSpace = 16 << 20
+// minFreeSpace is how much an agent may write at once: its journal has up to 14 MiB.
+const minFreeSpace = 16 << 20
 
 // checkSpace says so if the disk is all but full.
 func (h *host) checkSpace(dir home.StateDir) {
 	free, files, ok := spaceAt(string(dir))
-	if !ok || free >= leastSpace && files > 0 {
+	if !ok || free >= minFreeSpace && files > 0 {
 		return
 	}
-	what := fmt.Sprintf("%s has %d KiB left on its disk, and an agent needs up to %d", dir, free>>10, leastSpace>>10)
+	what := fmt.Sprintf("%s has %d KiB left on its disk, and an agent needs up to %d", dir, free>>10, minFreeSpace>>10)
 	if files == 0 {
 		what = fmt.Sprintf("the disk of %s takes no more files", dir)
 	}
-	h.found = append(h.found, Finding{
+	h.findings = append(h.findings, Finding{
 		Check: Disk, What: what, Cause: "the disk is full",
 		Next: fmt.Sprintf("remove what nobody needs there: `df -h %[1]s` shows the disk, `du -xh %[1]s | sort -h | tail` what takes most of this folder", shell.Quote(string(dir))),
 	})
@@ -144,7 +144,7 @@ func (h *host) resolveJoinNames(ctx context.Context, chosen settings.Settings) {
 			err = errors.Join(err, wrong)
 		}
 		if err != nil {
-			h.found = append(h.found, h.nameFinding(place, err))
+			h.findings = append(h.findings, h.nameFinding(place, err))
 		}
 	}
 }

@@ -8,28 +8,28 @@ import (
 	"strings"
 )
 
-// Heard is what one member says about its way to the host, and to others.
-type Heard struct {
+// ProbeReport is what one member says about its way to the host, and to others.
+type ProbeReport struct {
 	Node      string            `json:"node"`
 	Problem   string            `json:"problem,omitempty"`   // why it says nothing else
 	SeenFrom  string            `json:"seen_from,omitempty"` // where the host's UDP packets come from
-	Endpoints []HeardEndpoint   `json:"endpoints,omitempty"`
+	Endpoints []EndpointResult  `json:"endpoints,omitempty"`
 	Ways      map[string]string `json:"ways"` // to others: udp, stream or none
 }
 
-// HeardEndpoint is what gets from there to one address of the host.
-type HeardEndpoint struct {
+// EndpointResult is what gets from there to one address of the host.
+type EndpointResult struct {
 	Endpoint string `json:"endpoint"`
 	Short    bool   `json:"udp"`      // a short packet
 	Full     bool   `json:"udp_full"` // one of full length
 	Stream   string `json:"tcp"`      // yes, refused, silent, stranger, or empty if it was not tried
 }
 
-// Reached finds what keeps members from reaching the host at one of its addresses. Of several
+// CheckReachability finds what keeps members from reaching the host at one of its addresses. Of several
 // members one is enough that gets through: what only some lack is between them and the host, and
 // the table shows it.
-func Reached(heard []Heard) (found []Finding) {
-	byEndpoint := make(map[string][]HeardEndpoint)
+func CheckReachability(heard []ProbeReport) (found []Finding) {
+	byEndpoint := make(map[string][]EndpointResult)
 	var order, seen []string
 	for _, h := range heard {
 		if h.SeenFrom != "" {
@@ -53,15 +53,15 @@ func Reached(heard []Heard) (found []Finding) {
 	return found
 }
 
-func endpointFinding(at string, all []HeardEndpoint, seen []string) (Finding, bool) {
-	has := func(such func(HeardEndpoint) bool) bool { return slices.ContainsFunc(all, such) }
-	short := has(func(e HeardEndpoint) bool { return e.Short })
-	full := has(func(e HeardEndpoint) bool { return e.Full })
-	stream := has(func(e HeardEndpoint) bool { return e.Stream == "yes" })
-	stranger := has(func(e HeardEndpoint) bool { return e.Stream == "stranger" })
+func endpointFinding(at string, all []EndpointResult, seen []string) (Finding, bool) {
+	has := func(such func(EndpointResult) bool) bool { return slices.ContainsFunc(all, such) }
+	short := has(func(e EndpointResult) bool { return e.Short })
+	full := has(func(e EndpointResult) bool { return e.Full })
+	stream := has(func(e EndpointResult) bool { return e.Stream == "yes" })
+	stranger := has(func(e EndpointResult) bool { return e.Stream == "stranger" })
 	f := Finding{Check: Network}
 	switch {
-	case !stream && isPrivate(at) && seenAt(at, seen) != "":
+	case !stream && isPrivate(at) && observedAddressText(at, seen) != "":
 		return f, false // these members are in other networks, where the address means nothing
 	case short && !full:
 		f.What = fmt.Sprintf("short UDP packets of other members reach this host at %s, and those of 1,244 bytes do not", at)
@@ -72,19 +72,19 @@ func endpointFinding(at string, all []HeardEndpoint, seen []string) (Finding, bo
 	case !short && !stream && stranger:
 		f.What = fmt.Sprintf("somebody else answers at %s, where other members are told to reach this host", at)
 		f.Cause = "the settings were copied from another host, this host has moved, or port mapping leads to another one"
-		f.Next = "correct `advertise` in the settings" + seenAt(at, seen) + ", and restart the agent"
+		f.Next = "correct `advertise` in the settings" + observedAddressText(at, seen) + ", and restart the agent"
 	case !short && !stream:
 		f.What = fmt.Sprintf("no member reaches this host at %s, by UDP or TCP", at)
 		f.Cause = "a firewall, or port mapping that does not lead here"
-		f.Next = openPort(at, "tcp", "udp") + ". Behind port mapping, forward both, and set `advertise` to the public address" + seenAt(at, seen)
+		f.Next = openPortHint(at, "tcp", "udp") + ". Behind port mapping, forward both, and set `advertise` to the public address" + observedAddressText(at, seen)
 	case !short:
 		f.What = fmt.Sprintf("no UDP packet of other members reaches this host at %s, and TCP does: it works, slower", at)
 		f.Cause = "a firewall drops UDP, or port mapping forwards TCP alone"
-		f.Next = openPort(at, "udp")
+		f.Next = openPortHint(at, "udp")
 	default:
 		f.What = fmt.Sprintf("no member can open a TCP connection to this host at %s, and UDP gets there", at)
 		f.Cause = "a firewall drops TCP, or port mapping forwards UDP alone"
-		f.Next = openPort(at, "tcp")
+		f.Next = openPortHint(at, "tcp")
 	}
 	return f, true
 }
@@ -94,8 +94,8 @@ func isPrivate(at string) bool {
 	return err == nil && address.Addr().IsPrivate()
 }
 
-// seenAt names the address that others see this host at, if that is another.
-func seenAt(at string, seen []string) string {
+// observedAddressText names the address that others see this host at, if that is another.
+func observedAddressText(at string, seen []string) string {
 	for _, from := range seen {
 		mine, err := netip.ParseAddrPort(at)
 		theirs, err2 := netip.ParseAddrPort(from)
@@ -112,8 +112,8 @@ var firewalls = []struct{ program, open string }{
 	{"/usr/bin/firewall-cmd", "firewall-cmd --add-port=%s/%s && firewall-cmd --runtime-to-permanent"},
 }
 
-// openPort says how the port of an address is opened on this host.
-func openPort(at string, protocols ...string) string {
+// openPortHint says how the port of an address is opened on this host.
+func openPortHint(at string, protocols ...string) string {
 	_, port, _ := strings.Cut(at[strings.LastIndex(at, "]")+1:], ":")
 	for _, f := range firewalls {
 		if _, err := os.Stat(f.program); err != nil {

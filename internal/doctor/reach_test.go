@@ -6,33 +6,33 @@ import (
 )
 
 // What members tried says what is in the way.
-func TestWhatIsInTheWayFollowsFromWhatMembersTried(t *testing.T) {
+func TestProbeResultsIdentifyTheNetworkFault(t *testing.T) {
 	const at = "203.0.113.2:7946"
-	all := HeardEndpoint{at, true, true, "yes"}
+	all := EndpointResult{at, true, true, "yes"}
 	for name, test := range map[string]struct {
-		heard []HeardEndpoint // of one member each
+		heard []EndpointResult // of one member each
 		seen  string
 		what  string // empty: nothing is found
 		next  string
 	}{
-		"nothing":              {[]HeardEndpoint{all}, at, "", ""},
-		"one of two":           {[]HeardEndpoint{{at, false, false, "silent"}, all}, at, "", ""},
-		"no way from there":    {[]HeardEndpoint{{at, false, false, ""}}, "", "", ""},
-		"a firewall":           {[]HeardEndpoint{{at, false, false, "silent"}}, at, "no member reaches this host", "7946"},
-		"UDP dropped":          {[]HeardEndpoint{{at, false, false, "yes"}}, "", "no UDP packet of other members", "7946"},
-		"TCP refused":          {[]HeardEndpoint{{at, true, true, "refused"}}, at, "no member can open a TCP connection", "7946"},
-		"a small MTU":          {[]HeardEndpoint{{at, true, false, "yes"}}, at, "those of 1,244 bytes do not", "ip link set mtu 1280"},
-		"port mapping":         {[]HeardEndpoint{{at, false, false, "refused"}}, "198.51.100.7:40000", "no member reaches", "others see it at 198.51.100.7"},
-		"another host's":       {[]HeardEndpoint{{at, false, false, "stranger"}}, "203.0.113.9:7946", "somebody else answers at " + at, "others see it at 203.0.113.9"},
+		"nothing":              {[]EndpointResult{all}, at, "", ""},
+		"one of two":           {[]EndpointResult{{at, false, false, "silent"}, all}, at, "", ""},
+		"no way from there":    {[]EndpointResult{{at, false, false, ""}}, "", "", ""},
+		"a firewall":           {[]EndpointResult{{at, false, false, "silent"}}, at, "no member reaches this host", "7946"},
+		"UDP dropped":          {[]EndpointResult{{at, false, false, "yes"}}, "", "no UDP packet of other members", "7946"},
+		"TCP refused":          {[]EndpointResult{{at, true, true, "refused"}}, at, "no member can open a TCP connection", "7946"},
+		"a small MTU":          {[]EndpointResult{{at, true, false, "yes"}}, at, "those of 1,244 bytes do not", "ip link set mtu 1280"},
+		"port mapping":         {[]EndpointResult{{at, false, false, "refused"}}, "198.51.100.7:40000", "no member reaches", "others see it at 198.51.100.7"},
+		"another host's":       {[]EndpointResult{{at, false, false, "stranger"}}, "203.0.113.9:7946", "somebody else answers at " + at, "others see it at 203.0.113.9"},
 		"an address of itself": {nil, at, "", ""},
-		"behind a router":      {[]HeardEndpoint{{"192.168.7.2:7946", false, false, "silent"}}, "198.51.100.7:40000", "", ""},
-		"in one network":       {[]HeardEndpoint{{"192.168.7.2:7946", false, false, "silent"}}, "192.168.7.2:7946", "no member reaches", "7946"},
+		"behind a router":      {[]EndpointResult{{"192.168.7.2:7946", false, false, "silent"}}, "198.51.100.7:40000", "", ""},
+		"in one network":       {[]EndpointResult{{"192.168.7.2:7946", false, false, "silent"}}, "192.168.7.2:7946", "no member reaches", "7946"},
 	} {
-		var heard []Heard
+		var heard []ProbeReport
 		for _, e := range test.heard {
-			heard = append(heard, Heard{SeenFrom: test.seen, Endpoints: []HeardEndpoint{e}})
+			heard = append(heard, ProbeReport{SeenFrom: test.seen, Endpoints: []EndpointResult{e}})
 		}
-		found := Reached(heard)
+		found := CheckReachability(heard)
 		if test.what == "" && len(found) == 0 {
 			continue
 		}
@@ -43,7 +43,7 @@ func TestWhatIsInTheWayFollowsFromWhatMembersTried(t *testing.T) {
 }
 
 func TestMissingLayersAreNamedOnce(t *testing.T) {
-	notes := Weaker(map[string]string{
+	notes := SandboxNotes(map[string]string{
 		"0 files": "enforced: true (Landlock)", "0 processes": "enforced: false (no cgroup; fix: Delegate=pids)", "1 processes": "enforced: false (no cgroup; fix: Delegate=pids)",
 	})
 	if len(notes) != 1 || notes[0].Cause != "no cgroup" || notes[0].Next != "Delegate=pids" {

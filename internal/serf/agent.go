@@ -17,15 +17,15 @@ import (
 
 // Agent is an agent as Serf's clients know it.
 type Agent struct {
-	client *client.Client
-	limit  time.Duration // of each call that is no stream
+	client  *client.Client
+	timeout time.Duration // of each call that is no stream
 }
 
 // New returns the agent that a client calls.
 func New(client *client.Client) Agent { return Agent{client, callTimeout} }
 
-// Within returns the same agent with a limit for each call that is no stream. Without it that is a minute.
-func (a Agent) Within(limit time.Duration) Agent { return Agent{a.client, limit} }
+// WithTimeout returns the same agent with a limit for each call that is no stream. Without it that is a minute.
+func (a Agent) WithTimeout(limit time.Duration) Agent { return Agent{a.client, limit} }
 
 // callTimeout is that minute. Serf's clients wait for ever.
 const callTimeout = time.Minute
@@ -42,7 +42,7 @@ func (a Agent) Event(ctx context.Context, name string, payload []byte, coalesce 
 // Join joins the cluster by addresses of members, and returns how many of them have
 // answered. It fails if none has.
 func (a Agent) Join(ctx context.Context, addresses []string) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.limit)
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
 	answer, err := a.client.Join(ctx, &secgossipv1.JoinRequest{Addresses: addresses})
 	if err != nil || answer.GetContacted() > 0 {
@@ -57,7 +57,7 @@ func (a Agent) Join(ctx context.Context, addresses []string) (int, error) {
 
 // Leave makes the agent leave the cluster and stop.
 func (a Agent) Leave(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, a.limit)
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
 	return a.client.LeaveAndStop(ctx)
 }
@@ -65,7 +65,7 @@ func (a Agent) Leave(ctx context.Context) error {
 // ForceLeave marks a failed member as left, or forgets it. As in Serf it succeeds if there is
 // no such member, and if it is alive, which refutes it.
 func (a Agent) ForceLeave(ctx context.Context, node string, prune bool) error {
-	ctx, cancel := context.WithTimeout(ctx, a.limit)
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
 	_, err := a.client.Remove(ctx, node, prune)
 	if errors.Is(err, client.ErrNoMember) || connect.CodeOf(err) == connect.CodeFailedPrecondition {
@@ -76,7 +76,7 @@ func (a Agent) ForceLeave(ctx context.Context, node string, prune bool) error {
 
 // Tags sets and deletes tags of the agent's node. A name that is in both is set.
 func (a Agent) Tags(ctx context.Context, set map[string]string, deleted []string) error {
-	ctx, cancel := context.WithTimeout(ctx, a.limit)
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
 	req := &secgossipv1.UpdateTagsRequest{Set: set}
 	for _, name := range deleted {

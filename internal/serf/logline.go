@@ -18,7 +18,7 @@ func LogLine(line string) string {
 	fields := make(map[string]string)
 	var rest []string
 	for left := line; left != ""; {
-		key, value, written, after, ok := field(left)
+		key, value, written, after, ok := cutField(left)
 		if !ok {
 			return line
 		}
@@ -41,11 +41,11 @@ func LogLine(line string) string {
 	if level == "ERROR" {
 		level = "ERR"
 	}
-	return fmt.Sprintf("%s [%s] %s", at.Local().Format("2006/01/02 15:04:05"), level, inSerfsWords(message, fields, rest))
+	return fmt.Sprintf("%s [%s] %s", at.Local().Format("2006/01/02 15:04:05"), level, serfMessage(message, fields, rest))
 }
 
-// field cuts the first KEY=VALUE off a line. written is the value with its quotes.
-func field(line string) (key, value, written, after string, ok bool) {
+// cutField cuts the first KEY=VALUE off a line. written is the value with its quotes.
+func cutField(line string) (key, value, written, after string, ok bool) {
 	key, line, ok = strings.Cut(line, "=")
 	if !ok || strings.ContainsAny(key, " \"") {
 		return "", "", "", "", false
@@ -63,7 +63,7 @@ func field(line string) (key, value, written, after string, ok bool) {
 	return key, value, written, after, true
 }
 
-func inSerfsWords(message string, fields map[string]string, rest []string) string {
+func serfMessage(message string, fields map[string]string, rest []string) string {
 	switch message {
 	case "member event":
 		change, known := strings.CutPrefix(fields["event"], "member-")

@@ -77,7 +77,7 @@ var ErrNoQuery = errors.New("No pending queries matching ID")
 
 // Respond answers a query in the name of the agent's node.
 func (a Agent) Respond(ctx context.Context, id string, payload []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, a.limit)
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
 	_, err := a.client.RespondQuery(ctx, &secgossipv1.RespondQueryRequest{QueryId: id, Payload: payload})
 	if isNotFound(err) {

@@ -50,7 +50,7 @@ func TestMembersAreChosenAsInSerf(t *testing.T) {
 	}
 }
 
-func TestFiltersOfStreamsAreThoseOfSerf(t *testing.T) {
+func TestStreamsAcceptOnlySerfsFilters(t *testing.T) {
 	for text, want := range map[string]string{
 		"": "*", "*": "*", "user": "user", "user:deploy,query:load,member-join": "user:deploy query:load member-join",
 		"user,": "", "member-evict": "", "epoch": "", "member-join:x": "", "nonsense": "", " user": "",
@@ -62,7 +62,7 @@ func TestFiltersOfStreamsAreThoseOfSerf(t *testing.T) {
 	}
 }
 
-func TestWhatSerfDoesNotKnowIsLeftOut(t *testing.T) {
+func TestEventsUnknownToSerfAreOmitted(t *testing.T) {
 	for kind, known := range map[string]bool{"member-join": true, "member-evict": false, "member-quarantine": false} {
 		record := &secgossipv1.EventRecord{Kind: &secgossipv1.EventRecord_Member{Member: &secgossipv1.MemberEvent{Type: kind}}}
 		if got := recordOf(record, nil); (got != nil) != known {
@@ -75,7 +75,7 @@ func TestWhatSerfDoesNotKnowIsLeftOut(t *testing.T) {
 }
 
 // Scripts wait for these lines.
-func TestLogReadsAsSerfs(t *testing.T) {
+func TestLogLinesHaveSerfsFormat(t *testing.T) {
 	local := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC).Local().Format("2006/01/02 15:04:05")
 	for line, want := range map[string]string{
 		`level=INFO msg="member event" event=member-join node=web-1 address=192.0.2.1:7946`:    "[INFO] serf: EventMemberJoin: web-1 192.0.2.1",

@@ -99,10 +99,10 @@ func (a Agent) Stream(ctx context.Context, filter string, began func(), remember
 // recordOf returns a record as Serf's clients know it, or nil if Serf has nothing like it.
 func recordOf(one *secgossipv1.EventRecord, remember func(query string) uint64) any {
 	if u := one.GetUser(); u != nil {
-		return &UserEvent{Event: "user", LTime: lamport(u.GetLtime()), Name: u.GetName(), Payload: u.GetPayload(), Coalesce: u.GetCoalesce()}
+		return &UserEvent{Event: "user", LTime: lamportSeconds(u.GetLtime()), Name: u.GetName(), Payload: u.GetPayload(), Coalesce: u.GetCoalesce()}
 	}
 	if q := one.GetQuery(); q != nil {
-		r := &QueryEvent{Event: "query", LTime: lamport(q.GetLtime()), Name: q.GetName(), Payload: q.GetPayload()}
+		r := &QueryEvent{Event: "query", LTime: lamportSeconds(q.GetLtime()), Name: q.GetName(), Payload: q.GetPayload()}
 		if remember != nil {
 			r.ID = remember(q.GetQueryId())
 		}
@@ -116,9 +116,9 @@ func recordOf(one *secgossipv1.EventRecord, remember func(query string) uint64) 
 	return nil
 }
 
-// lamport returns a Lamport time in seconds. Ours are milliseconds since 1970, and some
+// lamportSeconds returns a Lamport time in seconds. Ours are milliseconds since 1970, and some
 // clients read no more than 32 bits.
-func lamport(ltime uint64) uint64 { return ltime / 1000 }
+func lamportSeconds(ltime uint64) uint64 { return ltime / 1000 }
 
 // ErrLevel says that Serf has no such log level.
 var ErrLevel = errors.New("Unknown log level")

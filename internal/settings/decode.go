@@ -206,7 +206,7 @@ func unknownKeyHint(key string, keys []string) string {
 	if strings.HasPrefix(key, "//") {
 		return "; a comment begins with #, not with //"
 	}
-	if text := config.Instead(key); text != "" {
+	if text := config.HintFor(key); text != "" {
 		return text
 	}
 	if nearest := scalar.Nearest(key, keys); nearest != "" {

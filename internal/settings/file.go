@@ -75,7 +75,7 @@ func (m *Mistakes) Error() string { return m.text }
 
 // Hint returns the next step for a file that was written for Serf.
 func (m *Mistakes) Hint() string {
-	if strings.Contains(m.text, config.OfSerf) {
+	if strings.Contains(m.text, config.HintPrefix) {
 		return "`secgossip import-serf FILE` translates settings of Serf"
 	}
 	return ""

@@ -17,7 +17,7 @@ type SerfTranslation struct {
 
 // FromSerf translates settings of a Serf agent.
 func FromSerf(theirs config.Config, host config.Host) (SerfTranslation, error) {
-	ours, remarks, err := theirs.Ours(host)
+	ours, remarks, err := theirs.Translate(host)
 	if err != nil {
 		return SerfTranslation{}, err
 	}

@@ -185,7 +185,7 @@ func (b *browser) open(t *testing.T, page *Page) (url string) {
 	return url
 }
 
-func TestPageInABrowser(t *testing.T) {
+func TestPageWorksInABrowser(t *testing.T) {
 	b := openBrowser(t)
 	t.Run("hostile texts", func(t *testing.T) { showHostileTexts(t, b) })
 	t.Run("many members on a telephone", func(t *testing.T) { findMembersByKeyboard(t, b) })

@@ -92,7 +92,7 @@ func (p *Page) handler(host string) http.Handler {
 	mux.Handle("GET /", http.FileServerFS(page)) // as it is for everybody, without any data
 	mux.Handle("GET /view", withKey(p.key, p.view))
 	mux.Handle("POST /do/{action}", withKey(p.key, p.do))
-	return guard(host, mux)
+	return withBrowserChecks(host, mux)
 }
 
 // keyHeader has the key of the address in it. The page keeps the key for its tab. A cookie would not do: browsers
@@ -102,7 +102,7 @@ const keyHeader = "Secgossip-Key"
 // withKey lets only those pass who were given the address: another user of this host finds the port.
 func withKey(key string, inner http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !same(r.Header.Get(keyHeader), key) {
+		if !isEqualSecret(r.Header.Get(keyHeader), key) {
 			http.Error(w, "open the page by the address that secgossip ui has printed, with its key", http.StatusForbidden)
 			return
 		}
@@ -110,8 +110,8 @@ func withKey(key string, inner http.HandlerFunc) http.Handler {
 	})
 }
 
-// guard refuses what a page on the web has a browser send.
-func guard(host string, inner http.Handler) http.Handler {
+// withBrowserChecks refuses what a page on the web has a browser send.
+func withBrowserChecks(host string, inner http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
@@ -131,7 +131,7 @@ func guard(host string, inner http.Handler) http.Handler {
 	})
 }
 
-func same(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
+func isEqualSecret(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
 func (p *Page) view(w http.ResponseWriter, _ *http.Request) {
 	var out bytes.Buffer

@@ -26,7 +26,7 @@ func TestOnlyThisHostCanConnect(t *testing.T) {
 	listener.Close()
 }
 
-func TestPageIsForWhoeverHasItsAddress(t *testing.T) {
+func TestPageDataRequiresTheKey(t *testing.T) {
 	const host, key = "127.0.0.1:7375", "the-key"
 	done := 0
 	page := &Page{

@@ -39,8 +39,8 @@ func newCall(host Host, what command, args []string) *call {
 	return c
 }
 
-// texts is a flag that may be repeated.
-func (c *call) texts(name, about string) *[]string {
+// repeatedFlag is a flag that may be repeated.
+func (c *call) repeatedFlag(name, about string) *[]string {
 	all := new([]string)
 	c.flags.Func(name, about, func(text string) error {
 		*all = append(*all, text)
@@ -50,15 +50,15 @@ func (c *call) texts(name, about string) *[]string {
 }
 
 var (
-	errFlags   = errors.New("wrong flags") // package flag has said which
-	errVersion = errors.New("the version is wanted")
-	errSaid    = errors.New("said already")
+	errFlags    = errors.New("wrong flags") // package flag has said which
+	errVersion  = errors.New("the version is wanted")
+	errReported = errors.New("said already")
 )
 
-// misuse is a command line that lacks something, or has too much.
-type misuse string
+// usageError is a command line that lacks something, or has too much.
+type usageError string
 
-func (m misuse) Error() string { return string(m) }
+func (m usageError) Error() string { return string(m) }
 
 // parseFlags reads the flags, which end at the first argument.
 func (c *call) parseFlags() error {
@@ -79,12 +79,12 @@ func (c *call) printSerfLine(format string, args ...any) { fmt.Fprintf(c.Stdout,
 
 // exit says what came of a call, and returns its exit code.
 func (c *call) exit(err error) int {
-	var wrong misuse
+	var wrong usageError
 	switch {
 	case err == nil:
 		return exitDone
 	case errors.Is(err, errVersion):
-		return c.exit(version(c))
+		return c.exit(printVersion(c))
 	case errors.Is(err, flag.ErrHelp):
 		c.help(c.Stderr)
 		return exitDone
@@ -95,7 +95,7 @@ func (c *call) exit(err error) int {
 			c.printSerfLine("%s\n", wrong)
 		}
 		c.help(c.Stdout)
-	case !errors.Is(err, errSaid):
+	case !errors.Is(err, errReported):
 		c.printSerfLine("%s", err)
 		if hint := c.Hint(err); hint != "" {
 			fmt.Fprintf(c.Stderr, "secgossip: hint: %s\n", hint)
@@ -105,7 +105,7 @@ func (c *call) exit(err error) int {
 }
 
 func (c *call) help(w io.Writer) {
-	fmt.Fprintf(w, "Usage: %s\n\n  %s.\n\nOptions:\n\n", strings.TrimSpace("serf "+c.name+" "+c.arguments), c.about)
+	fmt.Fprintf(w, "Usage: %s\n\n  %s.\n\nOptions:\n\n", strings.TrimSpace("serf "+c.name+" "+c.arguments), c.summary)
 	c.flags.VisitAll(func(f *flag.Flag) {
 		if f.Usage != "" {
 			fmt.Fprintf(w, "  -%-24s %s\n", f.Name, f.Usage)
@@ -113,33 +113,33 @@ func (c *call) help(w io.Writer) {
 	})
 }
 
-// failure is an error with what Serf says before it.
-type failure struct {
-	what string
-	err  error
+// prefixedError is an error with what Serf says before it.
+type prefixedError struct {
+	prefix string
+	err    error
 }
 
-func (f failure) Unwrap() error { return f.err }
+func (f prefixedError) Unwrap() error { return f.err }
 
-func (f failure) Error() string {
+func (f prefixedError) Error() string {
 	// Serf connects first, and we with the first call.
 	var dial *net.OpError
 	if errors.As(f.err, &dial) && dial.Op == "dial" {
 		return "Error connecting to Serf agent: " + dial.Error()
 	}
-	return f.what + ": " + serf.Message(f.err)
+	return f.prefix + ": " + serf.Message(f.err)
 }
 
-func failed(what string, err error) error {
+func withPrefix(what string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return failure{what, err}
+	return prefixedError{what, err}
 }
 
 func (c *call) connectAsSerf() (serf.Agent, error) {
 	agent, err := c.Connect(c.rpcAddr)
-	return agent, failed("Error connecting to Serf agent", err)
+	return agent, withPrefix("Error connecting to Serf agent", err)
 }
 
 // open reads the flags and connects, for a command that checks nothing in between.
@@ -164,8 +164,8 @@ func (c *call) printResultAs(format string, result any, text func() string) erro
 	return fmt.Errorf("Encoding error: Invalid output format \"%s\"", format)
 }
 
-// columns aligns rows as Serf does.
-func columns(rows [][]string) string {
+// formatColumns aligns rows as Serf does.
+func formatColumns(rows [][]string) string {
 	var widths []int
 	for _, row := range rows {
 		for i, cell := range row {

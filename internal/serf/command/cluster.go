@@ -29,7 +29,7 @@ func runMembersCommand(c *call) error {
 	detailed := c.flags.Bool("detailed", false, "show versions of the protocol too, in text")
 	format := c.flags.String("format", "text", "json or text")
 	role := c.flags.String("role", "", "only members with this tag `role`")
-	wanted := c.texts("tag", "NAME=RE: only members whose tag matches; repeat for more")
+	wanted := c.repeatedFlag("tag", "NAME=RE: only members whose tag matches; repeat for more")
 	c.flags.StringVar(&filter.Status, "status", "", "only members whose status matches")
 	c.flags.StringVar(&filter.Name, "name", "", "only members whose name matches")
 	err := c.parseFlags()
@@ -49,7 +49,7 @@ func runMembersCommand(c *call) error {
 	}
 	all, err := agent.Members(context.Background())
 	if err != nil {
-		return failed("Error retrieving members", err)
+		return withPrefix("Error retrieving members", err)
 	}
 	chosen, err := filter.Choose(all)
 	if err != nil {
@@ -73,10 +73,10 @@ func runMembersCommand(c *call) error {
 		}
 		views, rows = append(views, v), append(rows, row)
 	}
-	return c.printResultAs(*format, map[string][]memberView{"members": views}, func() string { return columns(rows) })
+	return c.printResultAs(*format, map[string][]memberView{"members": views}, func() string { return formatColumns(rows) })
 }
 
-func info(c *call) error {
+func runInfoCommand(c *call) error {
 	format := c.flags.String("format", "text", "json or text")
 	agent, err := c.open()
 	if err != nil {
@@ -84,7 +84,7 @@ func info(c *call) error {
 	}
 	stats, err := agent.Stats(context.Background())
 	if err != nil {
-		return failed("Error querying agent", err)
+		return withPrefix("Error querying agent", err)
 	}
 	return c.printResultAs(*format, stats, func() string {
 		var text strings.Builder
@@ -104,7 +104,7 @@ func runJoinCommand(c *call) error {
 		return err
 	}
 	if len(c.args) == 0 {
-		return misuse("At least one address to join must be specified.")
+		return usageError("At least one address to join must be specified.")
 	}
 	if *replay {
 		fmt.Fprintln(c.Stderr, "secgossip: -replay: replay is a setting of the agent")
@@ -115,7 +115,7 @@ func runJoinCommand(c *call) error {
 	}
 	n, err := agent.Join(context.Background(), c.args)
 	if err != nil {
-		return failed("Error joining the cluster", err)
+		return withPrefix("Error joining the cluster", err)
 	}
 	c.printSerfLine("Successfully joined cluster by contacting %d nodes.", n)
 	return nil
@@ -127,35 +127,35 @@ func runLeaveCommand(c *call) error {
 		return err
 	}
 	if err := agent.Leave(context.Background()); err != nil {
-		return failed("Error leaving", err)
+		return withPrefix("Error leaving", err)
 	}
 	c.printSerfLine("Graceful leave complete")
 	return nil
 }
 
-func forceLeave(c *call) error {
+func runForceLeaveCommand(c *call) error {
 	prune := c.flags.Bool("prune", false, "forget the member at once")
 	if err := c.parseFlags(); err != nil {
 		return err
 	}
 	if len(c.args) != 1 {
-		return misuse("A node name must be specified to force leave.")
+		return usageError("A node name must be specified to force leave.")
 	}
 	agent, err := c.connectAsSerf()
 	if err != nil {
 		return err
 	}
-	return failed("Error force leaving", agent.ForceLeave(context.Background(), c.args[0], *prune))
+	return withPrefix("Error force leaving", agent.ForceLeave(context.Background(), c.args[0], *prune))
 }
 
 func runTagsCommand(c *call) error {
-	set := c.texts("set", "NAME=VALUE: tag to set; repeat for more")
-	deleted := c.texts("delete", "NAME of a tag to delete; repeat for more")
+	set := c.repeatedFlag("set", "NAME=VALUE: tag to set; repeat for more")
+	deleted := c.repeatedFlag("delete", "NAME of a tag to delete; repeat for more")
 	if err := c.parseFlags(); err != nil {
 		return err
 	}
 	if len(*set)+len(*deleted) == 0 {
-		return misuse("")
+		return usageError("")
 	}
 	agent, err := c.connectAsSerf()
 	if err != nil {
@@ -166,13 +166,13 @@ func runTagsCommand(c *call) error {
 		return err
 	}
 	if err := agent.Tags(context.Background(), wanted, *deleted); err != nil {
-		return failed("Error setting tags", err)
+		return withPrefix("Error setting tags", err)
 	}
 	c.printSerfLine("Successfully updated agent tags")
 	return nil
 }
 
-func rtt(c *call) error {
+func runRTTCommand(c *call) error {
 	agent, err := c.open()
 	if err != nil {
 		return err
@@ -182,23 +182,23 @@ func rtt(c *call) error {
 	case 1:
 		stats, err := agent.Stats(ctx)
 		if err != nil {
-			return failed("Error querying agent", err)
+			return withPrefix("Error querying agent", err)
 		}
 		c.args = append(c.args, stats["agent"]["name"])
 	case 2:
 	default:
-		return misuse("One or two node names must be specified")
+		return usageError("One or two node names must be specified")
 	}
 	from, err := agent.Coordinate(ctx, c.args[0])
 	if err != nil {
-		return failed("Error getting coordinates", err)
+		return withPrefix("Error getting coordinates", err)
 	}
 	if from == nil {
 		return fmt.Errorf("Could not find a coordinate for node %q", c.args[0])
 	}
 	to, err := agent.Coordinate(ctx, c.args[1])
 	if err != nil {
-		return failed("Error getting coordinates", err)
+		return withPrefix("Error getting coordinates", err)
 	}
 	if to == nil {
 		return fmt.Errorf("Could not find a coordinate for node %q", c.args[1])

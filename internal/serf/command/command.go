@@ -28,36 +28,36 @@ type Host struct {
 
 // command is one of Serf's commands.
 type command struct {
-	name, about string
-	arguments   string // of its usage
-	run         func(*call) error
+	name, summary string
+	arguments     string // of its usage
+	run           func(*call) error
 }
 
 func commands() []command {
 	return []command{
 		{"agent", "Run an agent", "[options]", runAgent},
 		{"event", "Fire an event on every host", "[options] name payload", runEventCommand},
-		{"force-leave", "Mark a failed member as left", "[options] name", forceLeave},
-		{"info", "Show agent statistics", "[options]", info},
+		{"force-leave", "Mark a failed member as left", "[options] name", runForceLeaveCommand},
+		{"info", "Show agent statistics", "[options]", runInfoCommand},
 		{"join", "Join the cluster through the addresses of members", "[options] address ...", runJoinCommand},
-		{"keygen", "Print a random key, which no agent of secgossip needs", "", keygen},
-		{"keys", "List gossip keys by their fingerprints", "[options]", keys},
+		{"keygen", "Print a random key, which no agent of secgossip needs", "", runKeygenCommand},
+		{"keys", "List gossip keys by their fingerprints", "[options]", runKeysCommand},
 		{"leave", "Leave the cluster and stop the agent", "[options]", runLeaveCommand},
 		{"members", "List the members of the cluster", "[options]", runMembersCommand},
-		{"monitor", "Show the agent's log and events", "[options]", monitor},
+		{"monitor", "Show the agent's log and events", "[options]", runMonitorCommand},
 		{"query", "Send a query to every host and show the answers", "[options] name payload", runQueryCommand},
 		{"reachability", "Check whether every host can be reached", "[options]", runReachabilityCommand},
-		{"rtt", "Estimate the round trip between two nodes", "[options] node1 [node2]", rtt},
+		{"rtt", "Estimate the round trip between two nodes", "[options] node1 [node2]", runRTTCommand},
 		{"tags", "Change the tags of the agent's node", "[options]", runTagsCommand},
-		{"version", "Print the version of Serf that this follows", "", versionOnly},
+		{"version", "Print the version of Serf that this follows", "", runVersionCommand},
 	}
 }
 
 // The exit codes of Serf.
 const (
-	exitDone    = 0
-	exitFailed  = 1
-	exitNothing = 127 // there is no such command
+	exitDone           = 0
+	exitFailed         = 1
+	exitUnknownCommand = 127 // there is no such command
 )
 
 // Run runs a command line of Serf's and returns its exit code.
@@ -77,13 +77,13 @@ func Run(host Host, args []string) int {
 	if i < 0 {
 		fmt.Fprintf(host.Stderr, "Usage: serf [--version] [--help] <command> [<args>]\n\nAvailable commands are:\n")
 		for _, c := range all {
-			fmt.Fprintf(host.Stderr, "    %-12s    %s\n", c.name, c.about)
+			fmt.Fprintf(host.Stderr, "    %-12s    %s\n", c.name, c.summary)
 		}
 		fmt.Fprintln(host.Stderr)
 		if name == "-h" || name == "-help" || name == "--help" {
 			return exitDone
 		}
-		return exitNothing
+		return exitUnknownCommand
 	}
 	c := newCall(host, all[i], args)
 	return c.exit(all[i].run(c))

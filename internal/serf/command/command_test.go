@@ -34,7 +34,7 @@ func run(line string, connect func(string) (serf.Agent, error)) (code int, stdou
 }
 
 // Scripts read these texts on stdout. No agent is asked for what cannot be.
-func TestCommandLinesThatCannotBeAreRefusedInSerfsWords(t *testing.T) {
+func TestInvalidCommandLinesGetSerfsErrors(t *testing.T) {
 	for line, want := range map[string]string{
 		"event":                         "An event name must be specified.\n\nUsage: serf event ",
 		"query":                         "A query name must be specified.\n\nUsage: serf query ",
@@ -67,7 +67,7 @@ func TestCommandLinesThatCannotBeAreRefusedInSerfsWords(t *testing.T) {
 
 func TestExitCodesAreSerfs(t *testing.T) {
 	for line, want := range map[string]int{
-		"": exitNothing, "nonsense": exitNothing, "--help": exitDone, "-v": exitDone, "--version": exitDone,
+		"": exitUnknownCommand, "nonsense": exitUnknownCommand, "--help": exitDone, "-v": exitDone, "--version": exitDone,
 		"version": exitDone, "event -h": exitDone, "event -v": exitDone, "keygen": exitDone, "members": exitFailed,
 	} {
 		code, stdout, stderr := run(line, func(string) (serf.Agent, error) { return serf.Agent{}, errors.New("no agent") })

@@ -18,13 +18,13 @@ import (
 func (c *call) nameAndPayload() (name string, payload []byte, err error) {
 	switch len(c.args) {
 	case 0:
-		return "", nil, misuse(fmt.Sprintf("%s %s name must be specified.", map[string]string{"event": "An", "query": "A"}[c.name], c.name))
+		return "", nil, usageError(fmt.Sprintf("%s %s name must be specified.", map[string]string{"event": "An", "query": "A"}[c.name], c.name))
 	case 1:
 		return c.args[0], nil, nil
 	case 2:
 		return c.args[0], []byte(c.args[1]), nil
 	}
-	return "", nil, misuse("Too many command line arguments. Only a name and payload must be specified.")
+	return "", nil, usageError("Too many command line arguments. Only a name and payload must be specified.")
 }
 
 func runEventCommand(c *call) error {
@@ -41,7 +41,7 @@ func runEventCommand(c *call) error {
 		return err
 	}
 	if err := agent.Event(context.Background(), name, payload, *coalesce); err != nil {
-		return failed("Error sending event", err)
+		return withPrefix("Error sending event", err)
 	}
 	c.printSerfLine("Event '%s' dispatched! Coalescing enabled: %t", name, *coalesce)
 	return nil
@@ -50,8 +50,8 @@ func runEventCommand(c *call) error {
 func runQueryCommand(c *call) error {
 	var q serf.Query
 	format := c.flags.String("format", "text", "json or text")
-	nodes := c.texts("node", "only this node; repeat for more")
-	wanted := c.texts("tag", "NAME=RE: only nodes whose tag matches in part; repeat for more")
+	nodes := c.repeatedFlag("node", "only this node; repeat for more")
+	wanted := c.repeatedFlag("tag", "NAME=RE: only nodes whose tag matches in part; repeat for more")
 	noAck := c.flags.Bool("no-ack", false, "request no acknowledgements")
 	relay := c.flags.Int("relay-factor", 0, "number of hosts that also relay each answer, 0 to 255")
 	c.flags.DurationVar(&q.Timeout, "timeout", 0, "how long to wait for answers (default by the size of the cluster)")
@@ -96,10 +96,10 @@ func runQueryCommand(c *call) error {
 		say("Response from '%s': %s", r.From, strings.TrimSuffix(string(r.Payload), "\n"))
 	})
 	if ctx.Err() != nil {
-		return errSaid
+		return errReported
 	}
 	if err != nil {
-		return failed("Error sending query", err)
+		return withPrefix("Error sending query", err)
 	}
 	if !*noAck {
 		say("Total Acks: %d", len(result.Acks))
@@ -121,7 +121,7 @@ func runReachabilityCommand(c *call) error {
 	defer stop()
 	all, err := agent.Members(ctx)
 	if err != nil {
-		return failed("Error getting members", err)
+		return withPrefix("Error getting members", err)
 	}
 	var live []string
 	for _, m := range all {
@@ -144,7 +144,7 @@ func runReachabilityCommand(c *call) error {
 		return errors.New("Test interrupted")
 	}
 	if err != nil {
-		return failed("Error sending query", err)
+		return withPrefix("Error sending query", err)
 	}
 	if *verbose {
 		c.printSerfLine("Query time: %0.2f sec, time to last response: %0.2f sec", time.Since(begun).Seconds(), last.Sub(begun).Seconds())
@@ -161,5 +161,5 @@ func runReachabilityCommand(c *call) error {
 	}
 	c.printSerfLine("Received less acks than live nodes! Missing acks from:\n%s", strings.Join(missing, "\n"))
 	fmt.Fprintln(c.Stderr, "secgossip: hint: `secgossip status` says what keeps packets from a member, and what to do")
-	return errSaid
+	return errReported
 }

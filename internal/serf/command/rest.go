@@ -19,20 +19,20 @@ import (
 	"github.com/secgossip/secgossip/internal/serf/config"
 )
 
-func versionOnly(c *call) error {
+func runVersionCommand(c *call) error {
 	if err := c.parseFlags(); err != nil {
 		return err
 	}
-	return version(c)
+	return printVersion(c)
 }
 
-func version(c *call) error {
+func printVersion(c *call) error {
 	c.printSerfLine("0.11.0\nAgent Protocol: 5 (Understands back to: 2)")
 	return nil
 }
 
-// keygen prints a key as scripts expect it, which then hand it to an agent that needs none.
-func keygen(c *call) error {
+// runKeygenCommand prints a key as scripts expect it, which then hand it to an agent that needs none.
+func runKeygenCommand(c *call) error {
 	if err := c.parseFlags(); err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func keygen(c *call) error {
 	return nil
 }
 
-func keys(c *call) error {
+func runKeysCommand(c *call) error {
 	list := c.flags.Bool("list", false, "list the keys by their fingerprints, and on how many nodes they are")
 	actions := []struct{ flag, about, begin, failure string }{
 		{"install", "refused: keepers make the keys", "Installing key on all members...", "Error installing key"},
@@ -68,10 +68,10 @@ func keys(c *call) error {
 	}
 	if chosen >= 0 {
 		c.printSerfLine("==> %s\n", actions[chosen].begin)
-		return failed(actions[chosen].failure, serf.ErrNoKeys)
+		return withPrefix(actions[chosen].failure, serf.ErrNoKeys)
 	}
 	if !*list {
-		return misuse("")
+		return usageError("")
 	}
 	agent, err := c.connectAsSerf()
 	if err != nil {
@@ -81,18 +81,18 @@ func keys(c *call) error {
 	all, err := agent.Keys(context.Background())
 	if err != nil {
 		c.printSerfLine("")
-		return failed("Failed to gather member keys", err)
+		return withPrefix("Failed to gather member keys", err)
 	}
 	c.printSerfLine("==> Keys gathered, listing cluster keys...\n")
 	var rows [][]string
 	for _, key := range slices.Sorted(maps.Keys(all.Keys)) {
 		rows = append(rows, []string{key, fmt.Sprintf("[%d/%d]", all.Keys[key], all.NumNodes)})
 	}
-	c.printSerfLine("%s", columns(rows))
+	c.printSerfLine("%s", formatColumns(rows))
 	return nil
 }
 
-func monitor(c *call) error {
+func runMonitorCommand(c *call) error {
 	level := c.flags.String("log-level", "INFO", "show this level and above: TRACE, DEBUG, INFO, WARN or ERR")
 	agent, err := c.open()
 	if err != nil {
@@ -110,11 +110,11 @@ func monitor(c *call) error {
 	}
 	go func() {
 		err := agent.Stream(ctx, "*", func() {}, nil, func(record any) { write(eventText(record)) })
-		ended <- failed("Error starting stream", err)
+		ended <- withPrefix("Error starting stream", err)
 	}()
 	go func() {
 		err := agent.Monitor(ctx, *level, func() {}, write)
-		ended <- failed("Error starting monitor", err)
+		ended <- withPrefix("Error starting monitor", err)
 	}()
 	for {
 		select {
@@ -163,7 +163,7 @@ func runAgent(c *call) error {
 		return err
 	}
 	if c.RunAgent(flags, files) != exitDone {
-		return errSaid
+		return errReported
 	}
 	return nil
 }

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// numeric writes an address with numbers alone, with its port if it has one. It looks names
+// resolveAddress writes an address with numbers alone, with its port if it has one. It looks names
 // up, and says so.
-func numeric(address string) (text string, looked bool, err error) {
+func resolveAddress(address string) (text string, looked bool, err error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		host, port = strings.Trim(address, "[]"), ""
@@ -63,9 +63,9 @@ func contains(addresses []netip.Addr, one netip.Addr) bool {
 	return slices.Contains(addresses, one.Unmap())
 }
 
-// neighbours turns a name of Serf's for multicast DNS into one of ours. It is the same on
+// discoveryName turns a name of Serf's for multicast DNS into one of ours. It is the same on
 // all hosts.
-func neighbours(name string) string {
+func discoveryName(name string) string {
 	return strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' {
 			return r

@@ -38,7 +38,7 @@ func TestFilesAreMergedAsInSerf(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ours, remarks, err := c.Ours(Host{})
+	ours, remarks, err := c.Translate(Host{})
 	if err != nil || len(remarks) != 0 {
 		t.Errorf("got %v, %v", remarks, err)
 	}
@@ -69,19 +69,19 @@ func TestAllMistakesAreNamedAtOnce(t *testing.T) {
 
 func TestEachSettingIsTakenOverOrExplained(t *testing.T) {
 	for _, o := range options {
-		if o.ours == "" && o.next == "" {
+		if o.setting == "" && o.hint == "" {
 			t.Errorf("%s has no place here, and nothing says what takes it", o.key)
 		}
-		if what := Instead(strings.ToUpper(o.key)); !strings.HasPrefix(what, OfSerf) || !strings.Contains(what, o.ours+o.next) {
+		if what := HintFor(strings.ToUpper(o.key)); !strings.HasPrefix(what, HintPrefix) || !strings.Contains(what, o.setting+o.hint) {
 			t.Errorf("%s: got %q", o.key, what)
 		}
 	}
-	if what := Instead("bnid"); what != "" {
+	if what := HintFor("bnid"); what != "" {
 		t.Errorf("bnid is no setting of Serf: got %q", what)
 	}
 }
 
-func TestSettingsThatCannotBeCopied(t *testing.T) {
+func TestSpecialSettingsAreTranslatedWithRemarks(t *testing.T) {
 	for name, test := range map[string]struct {
 		serf    string
 		ours    map[string]any
@@ -110,7 +110,7 @@ func TestSettingsThatCannotBeCopied(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			ours, remarks, err := c.Ours(Host{Node: "web-1", Another: name == "elsewhere", Open: func(path string) ([]byte, error) {
+			ours, remarks, err := c.Translate(Host{Node: "web-1", IsForAnotherHost: name == "elsewhere", Open: func(path string) ([]byte, error) {
 				if path == "tags" {
 					return []byte(`{"from": "file"}`), nil
 				}
@@ -132,7 +132,7 @@ func TestSettingsThatCannotBeCopied(t *testing.T) {
 	}
 }
 
-func TestFlagsOfSerfsAgent(t *testing.T) {
+func TestFlagsOfSerfsAgentAreTranslated(t *testing.T) {
 	var c Config
 	flags := flag.NewFlagSet("agent", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
@@ -140,7 +140,7 @@ func TestFlagsOfSerfsAgent(t *testing.T) {
 	if err := flags.Parse(strings.Fields("-bind=127.0.0.1 -rejoin -tag a=1 --tag a=2 -tag b= -join x -join y -replay=false -retry-max 2 -event-handler user:x=echo -syslog rest")); err != nil {
 		t.Fatal(err)
 	}
-	ours, remarks, err := c.Ours(Host{})
+	ours, remarks, err := c.Translate(Host{})
 	want := map[string]any{
 		"bind": "127.0.0.1", "rejoin": true, "tag": map[string]string{"a": "2", "b": ""}, "join": []string{"x", "y"},
 		"retry-max": 3, "event-handler": []string{"user:x=echo"},

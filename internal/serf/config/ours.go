@@ -24,63 +24,63 @@ type Host struct {
 	Node string                            // the name in the certificate of its node; empty if it has none
 	Open func(path string) ([]byte, error) // reads a file
 
-	// Another says that the settings may be for another host: what this one lacks is then no
+	// IsForAnotherHost says that the settings may be for another host: what this one lacks is then no
 	// mistake.
-	Another bool
+	IsForAnotherHost bool
 
-	// Beside says that Serf goes on running on all hosts: its ports and event handlers stay with it.
-	Beside bool
+	// IsSerfRunning says that Serf goes on running on all hosts: its ports and event handlers stay with it.
+	IsSerfRunning bool
 }
 
-// Ours returns the settings of an agent of ours that stand for c, by the keys of its
+// Translate returns the settings of an agent of ours that stand for c, by the keys of its
 // settings file, and what there is to say about the others.
-func (c Config) Ours(host Host) (map[string]any, []Remark, error) {
-	t := translation{Config: c, ours: make(map[string]any)}
+func (c Config) Translate(host Host) (map[string]any, []Remark, error) {
+	t := translation{Config: c, settings: make(map[string]any)}
 	for _, o := range options {
 		value, set := c.values[o.key]
 		switch {
 		case !set:
-		case o.ours != "":
-			t.ours[o.ours] = value
+		case o.setting != "":
+			t.settings[o.setting] = value
 		case o.key == "node_name" && value == host.Node, o.key == "role", o.key == "tags_file", o.key == "interface":
 		default:
-			t.remark(o.key, o.next)
+			t.addRemark(o.key, o.hint)
 		}
 	}
 	t.addImpliedTags(host)
-	t.addresses(host)
-	t.times()
+	t.resolveAddresses(host)
+	t.clampDurations()
 	t.warnOfHandlers()
-	if host.Beside {
-		t.besideSerf()
-	} else if host.Another {
-		t.insteadOfSerf()
+	if host.IsSerfRunning {
+		t.avoidSerfConflicts()
+	} else if host.IsForAnotherHost {
+		t.warnOfSerfConflicts()
 	}
 	if retries, ok := c.values["retry_max_attempts"].(int); ok {
-		t.ours["retry-max"] = retries + 1 // Serf does not count the first attempt
+		t.settings["retry-max"] = retries + 1 // Serf does not count the first attempt
 	}
 	if name := c.settingText("discover"); name != "" {
-		if t.ours["discover"] = neighbours(name); t.ours["discover"] != name {
-			t.remark("discover", fmt.Sprintf("%s here, since names have a to z, 0 to 9 and -", t.ours["discover"]))
+		if t.settings["discover"] = discoveryName(name); t.settings["discover"] != name {
+			t.addRemark("discover", fmt.Sprintf("%s here, since names have a to z, 0 to 9 and -", t.settings["discover"]))
 		}
 	}
-	return t.ours, t.remarks, errors.Join(t.problems...)
+	return t.settings, t.remarks, errors.Join(t.problems...)
 }
 
 // translation is a Config on its way to our settings.
 type translation struct {
 	Config
-	ours     map[string]any
+	settings map[string]any
 	remarks  []Remark
 	problems []error
 }
 
-func (t *translation) remark(key, next string) {
+func (t *translation) addRemark(key, next string) {
 	o, _ := optionOf(key)
 	t.remarks = append(t.remarks, Remark{o.String(), next})
 }
 
-func (t *translation) problem(key string, err error) {
+func (t *translation) addProblem(key string, err error) {
 	o, _ := optionOf(key)
 	t.problems = append(t.problems, fmt.Errorf("%s: %w", o, err))
 }
@@ -103,11 +103,11 @@ func (t *translation) addImpliedTags(host Host) {
 		}
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
-			t.remark("tags_file", fmt.Sprintf("there is no file %s here, so no tags were taken over; set them by `tag`", path))
+			t.addRemark("tags_file", fmt.Sprintf("there is no file %s here, so no tags were taken over; set them by `tag`", path))
 		case err != nil:
-			t.problem("tags_file", err)
+			t.addProblem("tags_file", err)
 		default:
-			t.remark("tags_file", "its tags were taken over; those that clients set from now on are kept in the state directory")
+			t.addRemark("tags_file", "its tags were taken over; those that clients set from now on are kept in the state directory")
 		}
 	}
 	for name, value := range t.settingTable("tags") {
@@ -117,7 +117,7 @@ func (t *translation) addImpliedTags(host Host) {
 		tags["role"] = role
 	}
 	if len(tags) > 0 {
-		t.ours["tag"] = tags
+		t.settings["tag"] = tags
 	}
 }
 
@@ -136,14 +136,14 @@ func (t *translation) warnOfHandlers() {
 		}
 		for filter := range strings.SplitSeq(filters, ",") {
 			if _, name, named := strings.Cut(filter, ":"); named && name != "" && (len(name) > maxEventName || !eventName().MatchString(name)) {
-				t.remark("event_handlers", fmt.Sprintf("no event here can be called %q: names have 1 to 64 letters, digits, dots, underscores, dashes, colons and @, a letter or digit first", name))
+				t.addRemark("event_handlers", fmt.Sprintf("no event here can be called %q: names have 1 to 64 letters, digits, dots, underscores, dashes, colons and @, a letter or digit first", name))
 			}
 		}
 	}
 }
 
-// times brings times into the bounds that we have.
-func (t *translation) times() {
+// clampDurations brings times into the bounds that we have.
+func (t *translation) clampDurations() {
 	for _, bounds := range []struct {
 		key         string
 		least, most time.Duration
@@ -159,69 +159,69 @@ func (t *translation) times() {
 		}
 		o, _ := optionOf(key)
 		if wanted == 0 { // Serf's default
-			delete(t.ours, o.ours)
+			delete(t.settings, o.setting)
 			continue
 		}
 		if got := min(max(wanted, bounds.least), bounds.most); got != wanted {
-			t.ours[o.ours] = got.String()
-			t.remark(key, fmt.Sprintf("%v here, the nearest to %s that there is", got, text))
+			t.settings[o.setting] = got.String()
+			t.addRemark(key, fmt.Sprintf("%v here, the nearest to %s that there is", got, text))
 		}
 	}
 }
 
-// addresses writes addresses of the host as numbers: a name may mean another host tomorrow.
-func (t *translation) addresses(host Host) {
+// resolveAddresses writes addresses of the host as numbers: a name may mean another host tomorrow.
+func (t *translation) resolveAddresses(host Host) {
 	for _, key := range []string{"bind", "advertise", "rpc_addr"} {
 		text := t.settingText(key)
 		if text == "" {
 			continue
 		}
-		address, looked, err := numeric(text)
+		address, looked, err := resolveAddress(text)
 		if err != nil {
-			t.problem(key, err)
+			t.addProblem(key, err)
 			continue
 		}
 		if looked {
-			t.remark(key, fmt.Sprintf("%s here, the address of %s now", address, text))
+			t.addRemark(key, fmt.Sprintf("%s here, the address of %s now", address, text))
 		}
 		o, _ := optionOf(key)
-		t.ours[o.ours] = address
+		t.settings[o.setting] = address
 	}
-	if advertise, ok := t.ours["advertise"]; ok {
-		t.ours["advertise"] = []string{advertise.(string)}
+	if advertise, ok := t.settings["advertise"]; ok {
+		t.settings["advertise"] = []string{advertise.(string)}
 	}
 	if name := t.settingText("interface"); name != "" {
-		t.onInterface(name, host)
+		t.bindToInterface(name, host)
 	}
 }
 
-// onInterface binds to the address of an interface, as Serf does.
-func (t *translation) onInterface(name string, host Host) {
-	bind, _ := t.ours["bind"].(string)
+// bindToInterface binds to the address of an interface, as Serf does.
+func (t *translation) bindToInterface(name string, host Host) {
+	bind, _ := t.settings["bind"].(string)
 	on, port, err := net.SplitHostPort(bind)
 	if err != nil {
 		on, port = bind, ""
 	}
 	addresses, err := interfaceAddresses(name)
 	switch {
-	case err != nil && host.Another:
-		t.remark("interface", fmt.Sprintf("this host has no address on %s: set `bind` to the one that the agent's host has there", name))
+	case err != nil && host.IsForAnotherHost:
+		t.addRemark("interface", fmt.Sprintf("this host has no address on %s: set `bind` to the one that the agent's host has there", name))
 	case err != nil:
-		t.problem("interface", err)
+		t.addProblem("interface", err)
 		return
 	case on != "" && on != "0.0.0.0":
-		if given, err := netip.ParseAddr(on); err == nil && !contains(addresses, given) && !host.Another {
-			t.problem("interface", fmt.Errorf("%s has no address %s", name, on))
+		if given, err := netip.ParseAddr(on); err == nil && !contains(addresses, given) && !host.IsForAnotherHost {
+			t.addProblem("interface", fmt.Errorf("%s has no address %s", name, on))
 		}
 	default:
 		chosen := addresses[0].String()
 		if port != "" {
 			chosen = net.JoinHostPort(chosen, port)
 		}
-		t.ours["bind"] = chosen
-		t.remark("interface", fmt.Sprintf("bind is %s here, the address of %s now", chosen, name))
+		t.settings["bind"] = chosen
+		t.addRemark("interface", fmt.Sprintf("bind is %s here, the address of %s now", chosen, name))
 	}
-	if _, set := t.ours["mdns-iface"]; !set && t.settingText("discover") != "" {
-		t.ours["mdns-iface"] = name
+	if _, set := t.settings["mdns-iface"]; !set && t.settingText("discover") != "" {
+		t.settings["mdns-iface"] = name
 	}
 }

@@ -45,7 +45,7 @@ func (c *connection) followCall(command string, seq uint64, run func(ctx context
 		})
 		switch {
 		case !began && ctx.Err() != nil:
-			c.reply(seq, errSilent)
+			c.reply(seq, errNoAnswer)
 			close(replied)
 		case !began:
 			c.reply(seq, err)
@@ -53,9 +53,9 @@ func (c *connection) followCall(command string, seq uint64, run func(ctx context
 		case err != nil && ctx.Err() == nil:
 			// The agent ended. Programs learn that from the end of their connection, but the
 			// one that had it leave waits for the reply.
-			c.answering.Lock()
+			c.answerMu.Lock()
 			c.raw.Close()
-			c.answering.Unlock()
+			c.answerMu.Unlock()
 		}
 	})
 	<-replied
@@ -66,7 +66,7 @@ func (c *connection) add(this *call) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.calls) >= maxCalls {
-		return errCalls
+		return errTooManyCalls
 	}
 	for _, other := range c.calls {
 		switch {
@@ -98,14 +98,14 @@ func (c *connection) remove(which func(*call) bool) {
 func (c *connection) numberQuery(query string) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.shown++
-	c.queries[c.shown] = query
-	delete(c.queries, c.shown-maxQueries)
-	return c.shown
+	c.lastQueryNumber++
+	c.queries[c.lastQueryNumber] = query
+	delete(c.queries, c.lastQueryNumber-maxQueries)
+	return c.lastQueryNumber
 }
 
-// shownQuery returns the query that the program was shown by that number.
-func (c *connection) shownQuery(number uint64) (string, bool) {
+// lookUpQuery returns the query that the program was shown by that number.
+func (c *connection) lookUpQuery(number uint64) (string, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	id, known := c.queries[number]

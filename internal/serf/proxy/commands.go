@@ -15,21 +15,21 @@ import (
 
 // What programs know as the errors of Serf's agent, and some of our own.
 var (
-	errVersion  = errors.New("Unsupported IPC version")
-	errGreeted  = errors.New("Handshake already performed")
-	errGreeting = errors.New("Handshake required")
-	errAuth     = errors.New("Authentication required")
-	errKey      = errors.New("Invalid authentication token")
-	errCommand  = errors.New("Unsupported command")
-	errMonitor  = errors.New("Monitor already exists")
-	errStream   = errors.New("Stream with given sequence exists")
+	errVersion           = errors.New("Unsupported IPC version")
+	errRepeatedHandshake = errors.New("Handshake already performed")
+	errHandshakeRequired = errors.New("Handshake required")
+	errAuth              = errors.New("Authentication required")
+	errKey               = errors.New("Invalid authentication token")
+	errCommand           = errors.New("Unsupported command")
+	errMonitor           = errors.New("Monitor already exists")
+	errStream            = errors.New("Stream with given sequence exists")
 
-	errCrowded = fmt.Errorf("Too many connections: %d are open", maxPrograms)
-	errCalls   = fmt.Errorf("Too many streams and queries: %d are open", maxCalls)
-	errSilent  = errors.New("The agent does not answer")
+	errTooManyConnections = fmt.Errorf("Too many connections: %d are open", maxPrograms)
+	errTooManyCalls       = fmt.Errorf("Too many streams and queries: %d are open", maxCalls)
+	errNoAnswer           = errors.New("The agent does not answer")
 )
 
-func notAllowed(command string) error {
+func notAllowedError(command string) error {
 	return fmt.Errorf("%s is not allowed: secgossip serf-proxy was started without --allow %s", command, command)
 }
 
@@ -41,34 +41,34 @@ type request interface {
 
 // command is one of Serf's.
 type command struct {
-	request func() request
-	bare    bool  // it has no body
-	payload bool  // it may be as long as a payload
-	changes bool  // the proxy must have been started with that allowed
-	empty   []any // body of the reply if there is an error; none if other replies have none
+	request    func() request
+	hasNoBody  bool  // it has no body
+	hasPayload bool  // it may be as long as a payload
+	isMutating bool  // the proxy must have been started with that allowed
+	errorBody  []any // body of the reply if there is an error; none if other replies have none
 }
 
 var commands = map[string]command{
 	"handshake":        {request: func() request { return new(handshake) }},
 	"auth":             {request: func() request { return new(auth) }},
-	"members":          {request: func() request { return new(members) }, bare: true},
-	"members-filtered": {request: func() request { return new(members) }, empty: []any{membersReply{}}},
-	"stats":            {request: func() request { return new(stats) }, bare: true},
-	"get-coordinate":   {request: func() request { return new(getCoordinate) }, empty: []any{coordinateReply{}}},
-	"list-keys":        {request: func() request { return new(listKeys) }, bare: true},
-	"install-key":      {request: func() request { return new(changeKey) }, empty: []any{unchangedKeys}},
-	"use-key":          {request: func() request { return new(changeKey) }, empty: []any{unchangedKeys}},
-	"remove-key":       {request: func() request { return new(changeKey) }, empty: []any{unchangedKeys}},
+	"members":          {request: func() request { return new(members) }, hasNoBody: true},
+	"members-filtered": {request: func() request { return new(members) }, errorBody: []any{membersReply{}}},
+	"stats":            {request: func() request { return new(stats) }, hasNoBody: true},
+	"get-coordinate":   {request: func() request { return new(getCoordinate) }, errorBody: []any{coordinateReply{}}},
+	"list-keys":        {request: func() request { return new(listKeys) }, hasNoBody: true},
+	"install-key":      {request: func() request { return new(changeKey) }, errorBody: []any{unchangedKeys}},
+	"use-key":          {request: func() request { return new(changeKey) }, errorBody: []any{unchangedKeys}},
+	"remove-key":       {request: func() request { return new(changeKey) }, errorBody: []any{unchangedKeys}},
 	"stream":           {request: func() request { return new(stream) }},
 	"monitor":          {request: func() request { return new(monitor) }},
 	"stop":             {request: func() request { return new(stop) }},
-	"event":            {request: func() request { return new(event) }, payload: true, changes: true},
-	"query":            {request: func() request { return new(query) }, changes: true},
-	"respond":          {request: func() request { return new(respond) }, payload: true, changes: true},
-	"tags":             {request: func() request { return new(tags) }, changes: true},
-	"join":             {request: func() request { return new(join) }, changes: true, empty: []any{joinReply{}}},
-	"force-leave":      {request: func() request { return new(forceLeave) }, changes: true},
-	"leave":            {request: func() request { return new(leave) }, bare: true, changes: true},
+	"event":            {request: func() request { return new(event) }, hasPayload: true, isMutating: true},
+	"query":            {request: func() request { return new(query) }, isMutating: true},
+	"respond":          {request: func() request { return new(respond) }, hasPayload: true, isMutating: true},
+	"tags":             {request: func() request { return new(tags) }, isMutating: true},
+	"join":             {request: func() request { return new(join) }, isMutating: true, errorBody: []any{joinReply{}}},
+	"force-leave":      {request: func() request { return new(forceLeave) }, isMutating: true},
+	"leave":            {request: func() request { return new(leave) }, hasNoBody: true, isMutating: true},
 }
 
 // unchangedKeys is the body of a reply that no key was changed. Serf never sends nil for the messages, and clients in
@@ -81,13 +81,13 @@ func (r *handshake) answer(c *connection, seq uint64) {
 	switch {
 	case r.Version != 1:
 		c.reply(seq, errVersion)
-	case c.greeted:
-		c.reply(seq, errGreeted)
+	case c.hasHandshake:
+		c.reply(seq, errRepeatedHandshake)
 	default:
-		c.greeted = true
+		c.hasHandshake = true
 		var err error
-		if !c.keyNeeded {
-			err = c.letIn()
+		if !c.isKeyRequired {
+			err = c.admitProgram()
 		}
 		c.reply(seq, err)
 	}
@@ -97,13 +97,13 @@ type auth struct{ AuthKey string }
 
 // A wrong key costs a second and the connection: strangers can try 32 in a second.
 func (r *auth) answer(c *connection, seq uint64) {
-	if !c.knows(r.AuthKey) {
-		c.ignoreRest()
-		c.over = true
+	if !c.isAuthKey(r.AuthKey) {
+		c.drainInput()
+		c.isFinished = true
 		c.reply(seq, errKey)
 		return
 	}
-	c.reply(seq, c.letIn())
+	c.reply(seq, c.admitProgram())
 }
 
 // members asks for members, all or some.
@@ -199,7 +199,7 @@ type leave struct{}
 func (*leave) answer(c *connection, seq uint64) {
 	err := c.agent.Leave(c.ctx)
 	c.reply(seq, err)
-	c.over = err == nil // as the agent is
+	c.isFinished = err == nil // as the agent is
 }
 
 type stream struct{ Type string }
@@ -210,7 +210,7 @@ func (r *stream) answer(c *connection, seq uint64) {
 		show = c.numberQuery
 	}
 	c.followCall("stream", seq, func(ctx context.Context, began func()) error {
-		return c.agent.Stream(ctx, r.Type, began, show, func(record any) { c.record(ctx, seq, record) })
+		return c.agent.Stream(ctx, r.Type, began, show, func(record any) { c.sendRecord(ctx, seq, record) })
 	})
 }
 
@@ -220,7 +220,7 @@ type logRecord struct{ Log string }
 
 func (r *monitor) answer(c *connection, seq uint64) {
 	c.followCall("monitor", seq, func(ctx context.Context, began func()) error {
-		return c.agent.Monitor(ctx, r.LogLevel, began, func(line string) { c.record(ctx, seq, logRecord{line}) })
+		return c.agent.Monitor(ctx, r.LogLevel, began, func(line string) { c.sendRecord(ctx, seq, logRecord{line}) })
 	})
 }
 
@@ -243,12 +243,12 @@ func (r *query) answer(c *connection, seq uint64) {
 		err := c.agent.Query(ctx, r.Query, func() {
 			taken = true
 			began()
-		}, func(record serf.QueryRecord) { c.record(ctx, seq, record) })
+		}, func(record serf.QueryRecord) { c.sendRecord(ctx, seq, record) })
 		if !taken {
 			return err
 		}
 		wait(ctx, queryPause)
-		c.record(ctx, seq, serf.QueryRecord{Type: "done"})
+		c.sendRecord(ctx, seq, serf.QueryRecord{Type: "done"})
 		return nil
 	})
 }
@@ -259,7 +259,7 @@ type respond struct {
 }
 
 func (r *respond) answer(c *connection, seq uint64) {
-	id, known := c.shownQuery(r.ID)
+	id, known := c.lookUpQuery(r.ID)
 	if !known {
 		c.reply(seq, serf.ErrNoQuery)
 		return

@@ -29,8 +29,8 @@ import (
 // Limits on connections. A program is a stranger until it has shaken hands and, if there is a
 // key, has named it. One that reads nothing and sends the longest request holds 2 MiB.
 const (
-	maxStrangers = 32
-	maxPrograms  = 64
+	maxUnauthenticated = 32
+	maxPrograms        = 64
 )
 
 // Agent is who answers: a serf.Agent.
@@ -67,13 +67,13 @@ const All = "all"
 
 // Proxy passes calls of programs on to an agent.
 type Proxy struct {
-	agent     Agent
-	explain   func(error) string
-	key       [sha256.Size]byte
-	keyNeeded bool
-	allowed   map[string]bool
-	strangers *slots.Pool
-	programs  chan struct{} // has one for each that was let in
+	agent           Agent
+	explain         func(error) string
+	key             [sha256.Size]byte
+	isKeyRequired   bool
+	allowed         map[string]bool
+	unauthenticated *slots.Pool
+	programs        chan struct{} // has one for each that was let in
 }
 
 // ErrAllow says that Config.Allow names no command that changes something.
@@ -85,19 +85,19 @@ var ErrAddress = errors.New("want an address of loopback with a port, as in 127.
 // New returns a proxy.
 func New(config Config) (*Proxy, error) {
 	p := &Proxy{
-		agent:     config.Agent,
-		explain:   config.Explain,
-		key:       sha256.Sum256([]byte(config.AuthKey)),
-		keyNeeded: config.AuthKey != "",
-		allowed:   make(map[string]bool),
+		agent:         config.Agent,
+		explain:       config.Explain,
+		key:           sha256.Sum256([]byte(config.AuthKey)),
+		isKeyRequired: config.AuthKey != "",
+		allowed:       make(map[string]bool),
 		// All come from loopback, which is one source.
-		strangers: slots.New(slots.Limits{Total: maxStrangers, PerSource: maxStrangers}, func(netip.Prefix) bool { return false }),
-		programs:  make(chan struct{}, maxPrograms),
+		unauthenticated: slots.New(slots.Limits{Total: maxUnauthenticated, PerSource: maxUnauthenticated}, func(netip.Prefix) bool { return false }),
+		programs:        make(chan struct{}, maxPrograms),
 	}
 	if p.explain == nil {
 		p.explain = serf.Message
 	}
-	changing := Changing()
+	changing := MutatingCommands()
 	for _, name := range config.Allow {
 		switch {
 		case name == All:
@@ -113,11 +113,11 @@ func New(config Config) (*Proxy, error) {
 	return p, nil
 }
 
-// Changing returns the commands of Serf's RPC that change something, or have a host run or
+// MutatingCommands returns the commands of Serf's RPC that change something, or have a host run or
 // say something.
-func Changing() []string {
+func MutatingCommands() []string {
 	all := maps.Clone(commands)
-	maps.DeleteFunc(all, func(_ string, c command) bool { return !c.changes })
+	maps.DeleteFunc(all, func(_ string, c command) bool { return !c.isMutating })
 	return slices.Sorted(maps.Keys(all))
 }
 
@@ -134,26 +134,26 @@ func Listen(addr string) (net.Listener, error) {
 func (p *Proxy) Serve(ctx context.Context, listener net.Listener) {
 	ctx, cancel := context.WithCancel(ctx)
 	var awake sync.WaitGroup
-	awake.Go(func() { p.stayKnown(ctx) })
+	awake.Go(func() { p.keepClientRenewed(ctx) })
 	defer awake.Wait()
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { listener.Close() })()
-	p.strangers.Serve(ctx, listener, func() {}, func(place *slots.Conn) {
+	p.unauthenticated.Serve(ctx, listener, func() {}, func(place *slots.Conn) {
 		p.serveProgram(ctx, place.Conn, func() { place.Release() }) // one that had to make room is closed
 	})
 	listener.Close()
 }
 
-// stayKnown calls the agent once a minute. A client is renewed beside its calls, and a program may
+// keepClientRenewed calls the agent once a minute. A client is renewed beside its calls, and a program may
 // watch a stream for months without another.
-func (p *Proxy) stayKnown(ctx context.Context) {
+func (p *Proxy) keepClientRenewed(ctx context.Context) {
 	for wait(ctx, time.Minute); ctx.Err() == nil; wait(ctx, time.Minute) {
 		_, _ = p.agent.Coordinate(ctx, "") // of no node: the smallest call
 	}
 }
 
-// knows reports whether a key is the one that programs must name. It takes as long for each.
-func (p *Proxy) knows(key string) bool {
+// isAuthKey reports whether a key is the one that programs must name. It takes as long for each.
+func (p *Proxy) isAuthKey(key string) bool {
 	digest := sha256.Sum256([]byte(key))
 	return subtle.ConstantTimeCompare(digest[:], p.key[:]) == 1
 }

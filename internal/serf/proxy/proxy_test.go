@@ -22,13 +22,13 @@ import (
 // agent answers with little, or with an error. What it is to do it notes.
 type agent struct {
 	Agent
-	err     error
-	done    []string
-	located int // how often it was asked for a coordinate
+	err             error
+	actions         []string
+	coordinateCalls int // how often it was asked for a coordinate
 }
 
-func (a *agent) did(what string) error {
-	a.done = append(a.done, what)
+func (a *agent) recordAction(what string) error {
+	a.actions = append(a.actions, what)
 	return a.err
 }
 
@@ -41,24 +41,26 @@ func (a *agent) Stats(context.Context) (map[string]map[string]string, error) {
 }
 
 func (a *agent) Coordinate(context.Context, string) (*coordinate.Coordinate, error) {
-	a.located++
+	a.coordinateCalls++
 	return nil, a.err
 }
 
 func (a *agent) Keys(context.Context) (serf.Keys, error) { return serf.Keys{}, a.err }
 
-func (a *agent) Event(context.Context, string, []byte, bool) error { return a.did("event") }
+func (a *agent) Event(context.Context, string, []byte, bool) error { return a.recordAction("event") }
 func (a *agent) Respond(_ context.Context, id string, _ []byte) error {
-	return a.did("respond to " + id)
+	return a.recordAction("respond to " + id)
 }
-func (a *agent) Tags(context.Context, map[string]string, []string) error { return a.did("tags") }
-func (a *agent) Join(context.Context, []string) (int, error)             { return 1, a.did("join") }
-func (a *agent) ForceLeave(context.Context, string, bool) error          { return a.did("force-leave") }
-func (a *agent) Leave(context.Context) error                             { return a.did("leave") }
+func (a *agent) Tags(context.Context, map[string]string, []string) error {
+	return a.recordAction("tags")
+}
+func (a *agent) Join(context.Context, []string) (int, error)    { return 1, a.recordAction("join") }
+func (a *agent) ForceLeave(context.Context, string, bool) error { return a.recordAction("force-leave") }
+func (a *agent) Leave(context.Context) error                    { return a.recordAction("leave") }
 
 // Query has an answer of one host.
 func (a *agent) Query(_ context.Context, _ serf.Query, began func(), said func(serf.QueryRecord)) error {
-	if err := a.did("query"); err != nil {
+	if err := a.recordAction("query"); err != nil {
 		return err
 	}
 	began()
@@ -124,7 +126,7 @@ func connect(t *testing.T, config Config) *program {
 func greet(t *testing.T, config Config) *program {
 	t.Helper()
 	p := connect(t, config)
-	p.says("", "handshake", handshake{Version: 1})
+	p.expectReply("", "handshake", handshake{Version: 1})
 	return p
 }
 
@@ -149,19 +151,19 @@ func (p *program) read(into any) {
 	}
 }
 
-// says sends a request and holds the reply to an error that begins so, or to none.
-func (p *program) says(want, command string, body ...any) {
+// expectReply sends a request and holds the reply to an error that begins so, or to none.
+func (p *program) expectReply(want, command string, body ...any) {
 	p.t.Helper()
 	p.send(command, 7, body...)
-	var head answered
+	var head responseHeader
 	p.read(&head)
 	if head.Seq != 7 || (want == "") != (head.Error == "") || !strings.HasPrefix(head.Error, want) {
 		p.t.Errorf("%s: got %+v, want the error %q", command, head, want)
 	}
 }
 
-// ended checks that the proxy has hung up.
-func (p *program) ended(why string) {
+// expectClosed checks that the proxy has hung up.
+func (p *program) expectClosed(why string) {
 	p.t.Helper()
 	if n, err := p.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		p.t.Errorf("%s: got %d bytes and %v, want the end of the connection", why, n, err)
@@ -171,19 +173,19 @@ func (p *program) ended(why string) {
 func TestHandshakeComesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := connect(t, Config{Agent: new(agent)})
-		p.says("Unsupported IPC version", "handshake", handshake{Version: 2})
-		p.says("", "handshake", handshake{Version: 1})
-		p.says("Handshake already performed", "handshake", handshake{Version: 1})
-		p.says("Unsupported command", "nonsense")
-		p.ended("an unknown command")
+		p.expectReply("Unsupported IPC version", "handshake", handshake{Version: 2})
+		p.expectReply("", "handshake", handshake{Version: 1})
+		p.expectReply("Handshake already performed", "handshake", handshake{Version: 1})
+		p.expectReply("Unsupported command", "nonsense")
+		p.expectClosed("an unknown command")
 		p = connect(t, Config{Agent: new(agent)})
-		p.says("Handshake required", "members")
-		p.ended("no handshake")
+		p.expectReply("Handshake required", "members")
+		p.expectClosed("no handshake")
 	})
 }
 
 // Threat: another user of this host.
-func TestOnlyWhoKnowsTheKeyIsAnswered(t *testing.T) {
+func TestRequestsNeedTheAuthKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := new(agent)
 		config := Config{Agent: a, AuthKey: "a key", Allow: []string{All}}
@@ -192,54 +194,54 @@ func TestOnlyWhoKnowsTheKeyIsAnswered(t *testing.T) {
 			if name == "handshake" || name == "auth" {
 				continue
 			}
-			if what.bare {
-				p.says("Authentication required", name)
+			if what.hasNoBody {
+				p.expectReply("Authentication required", name)
 			} else {
-				p.says("Authentication required", name, what.request())
+				p.expectReply("Authentication required", name, what.request())
 			}
 		}
 		begun := time.Now()
-		p.says("Invalid authentication token", "auth", auth{"a kez"})
-		if took := time.Since(begun); took != silence {
+		p.expectReply("Invalid authentication token", "auth", auth{"a kez"})
+		if took := time.Since(begun); took != drainIdleTime {
 			t.Errorf("a wrong key took %v", took)
 		}
-		p.ended("a wrong key")
-		if len(a.done) > 0 {
-			t.Errorf("strangers had the agent do %q", a.done)
+		p.expectClosed("a wrong key")
+		if len(a.actions) > 0 {
+			t.Errorf("strangers had the agent do %q", a.actions)
 		}
 		p = greet(t, config)
-		p.says("", "auth", auth{"a key"})
-		p.says("", "event", event{Name: "deploy"})
+		p.expectReply("", "auth", auth{"a key"})
+		p.expectReply("", "event", event{Name: "deploy"})
 		// A program that was told to bring a key is to hear that there is none.
 		p = greet(t, Config{Agent: a})
-		p.says("Invalid authentication token", "auth", auth{"a key"})
+		p.expectReply("Invalid authentication token", "auth", auth{"a key"})
 	})
 }
 
-func TestProgramsChangeNothingUnlessTheyMay(t *testing.T) {
+func TestMutatingCommandsNeedAllow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		want := []string{"event", "force-leave", "join", "leave", "query", "respond", "tags"}
-		if got := Changing(); !slices.Equal(got, want) {
+		if got := MutatingCommands(); !slices.Equal(got, want) {
 			t.Fatalf("got %q, want %q", got, want)
 		}
 		for _, name := range want {
 			var body []any
-			if !commands[name].bare {
+			if !commands[name].hasNoBody {
 				body = append(body, commands[name].request())
 			}
 			others := slices.DeleteFunc(slices.Clone(want), func(other string) bool { return other == name })
 			a := new(agent)
-			greet(t, Config{Agent: a, Allow: others}).says(name+" is not allowed", name, body...)
-			if len(a.done) > 0 {
+			greet(t, Config{Agent: a, Allow: others}).expectReply(name+" is not allowed", name, body...)
+			if len(a.actions) > 0 {
 				t.Errorf("%s was done", name)
 			}
 			refusal := ""
 			if name == "respond" {
 				refusal = serf.ErrNoQuery.Error()
 			}
-			greet(t, Config{Agent: a, Allow: []string{name}}).says(refusal, name, body...)
-			if name != "respond" && !slices.Equal(a.done, []string{name}) {
-				t.Errorf("%s: the agent did %q", name, a.done)
+			greet(t, Config{Agent: a, Allow: []string{name}}).expectReply(refusal, name, body...)
+			if name != "respond" && !slices.Equal(a.actions, []string{name}) {
+				t.Errorf("%s: the agent did %q", name, a.actions)
 			}
 		}
 	})
@@ -266,12 +268,12 @@ func TestRepliesHaveTheirBodyAlsoWithAnError(t *testing.T) {
 					continue // the connection goes on otherwise
 				}
 				p := greet(t, test.config)
-				if command.bare {
+				if command.hasNoBody {
 					p.send(name, 8)
 				} else {
 					p.send(name, 8, command.request())
 				}
-				var head answered
+				var head responseHeader
 				p.read(&head)
 				if slices.Contains(bodies, name) {
 					var body map[string]any
@@ -286,10 +288,10 @@ func TestRepliesHaveTheirBodyAlsoWithAnError(t *testing.T) {
 				if name == "auth" {
 					continue
 				}
-				if test.err != "" && command.changes && name != "respond" && head.Error != test.err {
+				if test.err != "" && command.isMutating && name != "respond" && head.Error != test.err {
 					t.Errorf("%s: %s: got %q", what, name, head.Error)
 				}
-				p.says("", "stop", stop{}) // and nothing is left before this reply
+				p.expectReply("", "stop", stop{}) // and nothing is left before this reply
 			}
 		}
 	})
@@ -306,7 +308,7 @@ func TestReplyComesInOnePiece(t *testing.T) {
 			t.Fatal(err)
 		}
 		objects := codec.NewDecoderBytes(piece[:n], serf.Codec())
-		var head answered
+		var head responseHeader
 		var body membersReply
 		if err := errors.Join(objects.Decode(&head), objects.Decode(&body)); err != nil || len(body.Members) != 2 {
 			t.Errorf("the first of them has %+v and %v", body, err)
@@ -318,13 +320,13 @@ func TestMembersAreFilteredByWholeExpressions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := greet(t, Config{Agent: new(agent)})
 		var body membersReply
-		p.says("", "members-filtered", map[string]any{"Status": "a.*"})
+		p.expectReply("", "members-filtered", map[string]any{"Status": "a.*"})
 		if p.read(&body); len(body.Members) != 1 || body.Members[0].Name != "web-1" {
 			t.Errorf("got %+v", body.Members)
 		}
-		p.says("Failed to compile regex", "members-filtered", map[string]any{"Name": "("})
+		p.expectReply("Failed to compile regex", "members-filtered", map[string]any{"Name": "("})
 		p.read(&body)
-		p.says("", "members")
+		p.expectReply("", "members")
 	})
 }
 
@@ -333,7 +335,7 @@ func TestStreamsEndWhenTheyAreStopped(t *testing.T) {
 		a := new(agent)
 		p := greet(t, Config{Agent: a, Allow: []string{"respond"}})
 		shown := func() (id any) {
-			var head answered
+			var head responseHeader
 			var event map[string]any
 			p.read(&head)
 			if p.read(&event); head.Seq != 7 || event["Event"] != "query" {
@@ -341,32 +343,32 @@ func TestStreamsEndWhenTheyAreStopped(t *testing.T) {
 			}
 			return event["ID"]
 		}
-		p.says("", "stream", stream{"*"})
+		p.expectReply("", "stream", stream{"*"})
 		first, second := shown(), shown()
 		if first == second {
 			t.Errorf("two queries have the number %v", first)
 		}
-		p.says("", "respond", map[string]any{"ID": second, "Payload": []byte("yes")})
-		if !slices.Equal(a.done, []string{"respond to a query's id"}) {
-			t.Errorf("the agent did %q", a.done)
+		p.expectReply("", "respond", map[string]any{"ID": second, "Payload": []byte("yes")})
+		if !slices.Equal(a.actions, []string{"respond to a query's id"}) {
+			t.Errorf("the agent did %q", a.actions)
 		}
-		p.says("Stream with given sequence exists", "stream", stream{"*"})
-		p.says("", "stop", stop{7})
+		p.expectReply("Stream with given sequence exists", "stream", stream{"*"})
+		p.expectReply("", "stop", stop{7})
 		time.Sleep(time.Minute)
-		p.says("", "stop", stop{7}) // nothing came before this reply
-		p.says("", "stream", stream{"*"})
+		p.expectReply("", "stop", stop{7}) // nothing came before this reply
+		p.expectReply("", "stream", stream{"*"})
 	})
 }
 
 func TestEndOfTheAgentEndsTheConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := greet(t, Config{Agent: new(agent)})
-		p.says("", "monitor", monitor{"info"})
-		var head answered
+		p.expectReply("", "monitor", monitor{"info"})
+		var head responseHeader
 		var record logRecord
 		p.read(&head)
 		p.read(&record)
-		p.ended("the agent has ended")
+		p.expectClosed("the agent has ended")
 	})
 }
 
@@ -374,8 +376,8 @@ func TestEndOfTheAgentEndsTheConnection(t *testing.T) {
 func TestQueryEndsSomeTimeAfterItsLastAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := greet(t, Config{Agent: new(agent), Allow: []string{"query"}})
-		p.says("", "query", query{})
-		var head answered
+		p.expectReply("", "query", query{})
+		var head responseHeader
 		var answer, end serf.QueryRecord
 		p.read(&head)
 		p.read(&answer)
@@ -402,47 +404,47 @@ func TestConnectionsAreBounded(t *testing.T) {
 		var all []*program
 		for range maxPrograms {
 			p := more()
-			p.says("", "handshake", handshake{Version: 1})
+			p.expectReply("", "handshake", handshake{Version: 1})
 			all = append(all, p)
 		}
 		late := more()
-		late.says("Too many connections", "handshake", handshake{Version: 1})
-		late.ended("too many")
+		late.expectReply("Too many connections", "handshake", handshake{Version: 1})
+		late.expectClosed("too many")
 		all[0].Close()
 		synctest.Wait()
-		more().says("", "handshake", handshake{Version: 1})
+		more().expectReply("", "handshake", handshake{Version: 1})
 		for i := range maxCalls {
 			all[1].send("stream", uint64(i+10), stream{"user"})
-			var head answered
+			var head responseHeader
 			if all[1].read(&head); head.Error != "" {
 				t.Fatalf("stream %d: %s", i, head.Error)
 			}
 		}
-		all[1].says("Too many streams", "stream", stream{"user"})
-		all[1].says("", "stop", stop{10})
-		all[1].says("", "stream", stream{"user"})
+		all[1].expectReply("Too many streams", "stream", stream{"user"})
+		all[1].expectReply("", "stop", stop{10})
+		all[1].expectReply("", "stream", stream{"user"})
 		for _, p := range all {
 			p.Close()
 		}
 	})
 }
 
-func TestNobodyIsWaitedForWithoutEnd(t *testing.T) {
+func TestStalledProgramsTimeOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begun := time.Now()
-		connect(t, Config{Agent: new(agent)}).ended("a stranger is silent")
-		if took := time.Since(begun); took != strangerTimeout {
+		connect(t, Config{Agent: new(agent)}).expectClosed("a stranger is silent")
+		if took := time.Since(begun); took != authTimeout {
 			t.Errorf("a silent stranger was there for %v", took)
 		}
 
 		p := greet(t, Config{Agent: new(agent)})
 		time.Sleep(24 * time.Hour) // a program that watches
-		p.says("", "stop", stop{})
+		p.expectReply("", "stop", stop{})
 		begun = time.Now()
 		if _, err := p.Write([]byte{0x82}); err != nil { // a map of two, and no more
 			t.Fatal(err)
 		}
-		p.ended("half a request")
+		p.expectClosed("half a request")
 		if took := time.Since(begun); took != requestTimeout {
 			t.Errorf("half a request was waited for %v", took)
 		}
@@ -450,7 +452,7 @@ func TestNobodyIsWaitedForWithoutEnd(t *testing.T) {
 		p = greet(t, Config{Agent: new(agent)})
 		p.send("members", 1)
 		time.Sleep(writeTimeout + time.Second)
-		p.ended("a program that takes no reply")
+		p.expectClosed("a program that takes no reply")
 	})
 }
 
@@ -464,8 +466,8 @@ func TestAgentIsCalledWhileProgramsOnlyWatch(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		if p.stayKnown(ctx); a.located < 50 {
-			t.Errorf("called %d times in an hour", a.located)
+		if p.keepClientRenewed(ctx); a.coordinateCalls < 50 {
+			t.Errorf("called %d times in an hour", a.coordinateCalls)
 		}
 	})
 }
@@ -478,16 +480,16 @@ func TestOtherProtocolsAreRefused(t *testing.T) {
 			if _, err := p.Write([]byte(first)); err != nil {
 				t.Fatal(err)
 			}
-			var head answered
+			var head responseHeader
 			if p.read(&head); !strings.HasPrefix(head.Error, "This is no request") {
 				t.Errorf("got %+v", head)
 			}
-			p.ended(first)
+			p.expectClosed(first)
 		}
 	})
 }
 
-func TestOnlyLoopbackIsListenedAt(t *testing.T) {
+func TestListenAcceptsOnlyLoopback(t *testing.T) {
 	for _, addr := range []string{
 		"", ":7374", "7374", "127.0.0.1", "0.0.0.0:0", "[::]:0", "192.0.2.1:0", "[::ffff:192.0.2.1]:0", "[fe80::1%lo]:0", "localhost:0", "host.example:0",
 	} {
@@ -534,39 +536,39 @@ func dial(t *testing.T, addr string) *program {
 	return newProgram(t, conn)
 }
 
-func TestLongRequestIsRefusedAndSaysWhy(t *testing.T) {
+func TestLongRequestIsRefusedWithAReason(t *testing.T) {
 	addr := serve(t, Config{Agent: new(agent), Allow: []string{All}})
 	long := strings.Repeat("x", 4<<20)
 	for name, body := range map[string]any{
 		"event": event{Payload: []byte(long)}, "tags": tags{Tags: map[string]string{"a": long}}, "monitor": monitor{long[:2*maxBody]},
 	} {
 		p := dial(t, addr)
-		p.says("", "handshake", handshake{Version: 1})
-		p.says("Request exceeds limit of ", name, body)
+		p.expectReply("", "handshake", handshake{Version: 1})
+		p.expectReply("Request exceeds limit of ", name, body)
 	}
 	// As long as an agent takes them.
 	p := dial(t, addr)
-	p.says("", "handshake", handshake{Version: 1})
-	p.says("", "event", event{Payload: []byte(long[:1<<20])})
+	p.expectReply("", "handshake", handshake{Version: 1})
+	p.expectReply("", "event", event{Payload: []byte(long[:1<<20])})
 }
 
 // Threat: another user of this host, who holds all connections that it can have.
-func TestProgramGetsPastStrangers(t *testing.T) {
+func TestIdleConnectionsDoNotBlockAProgram(t *testing.T) {
 	addr := serve(t, Config{Agent: new(agent), AuthKey: "a key"})
-	for range 3 * maxStrangers {
+	for range 3 * maxUnauthenticated {
 		dial(t, addr)
 	}
 	p := dial(t, addr)
-	p.says("", "handshake", handshake{Version: 1})
-	p.says("", "auth", auth{"a key"})
-	for range 3 * maxStrangers {
+	p.expectReply("", "handshake", handshake{Version: 1})
+	p.expectReply("", "auth", auth{"a key"})
+	for range 3 * maxUnauthenticated {
 		dial(t, addr)
 	}
-	p.says("", "stop", stop{})
+	p.expectReply("", "stop", stop{})
 }
 
-// claims are objects that say that much is to come, and end.
-var claims = map[string]string{
+// oversizedPrefixes are objects that say that much is to come, and end.
+var oversizedPrefixes = map[string]string{
 	"text": "\xdb\xff\xff\xff\xff", "bytes": "\xc6\xff\xff\xff\xff", "list": "\xdd\xff\xff\xff\xff", "pairs": "\xdf\xff\xff\xff\xff",
 	"lists in lists":    strings.Repeat("\xdd\x00\x00\x03\xff", 100),
 	"a time":            "\xc9\xff\xff\xff\xff\xff", // package codec would take 4 GiB for it
@@ -574,7 +576,7 @@ var claims = map[string]string{
 }
 
 func TestClaimedLengthsTakeNoMemory(t *testing.T) {
-	for what, claim := range claims {
+	for what, claim := range oversizedPrefixes {
 		for where, input := range map[string]string{"a header": "\x82\xa7Command" + claim, "no field of ours": "\x82\xa1x" + claim, "no map": claim} {
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
@@ -597,7 +599,7 @@ func FuzzReader(f *testing.F) {
 		}
 		f.Add(frame)
 	}
-	for _, claim := range claims {
+	for _, claim := range oversizedPrefixes {
 		f.Add([]byte("\x82\xa7Command\xa4join\xa3Seq\x01\x81\xa8Existing" + claim))
 	}
 	f.Fuzz(func(t *testing.T, input []byte) {
@@ -608,7 +610,7 @@ func FuzzReader(f *testing.F) {
 				return
 			}
 			what, exists := commands[head.Command]
-			if !exists || what.bare {
+			if !exists || what.hasNoBody {
 				continue
 			}
 			asked := what.request()

@@ -63,7 +63,7 @@ func (r *reader) read(object any, most int) error {
 	case errors.Is(err, msgpack.ErrMalformed):
 		return errNoRequest
 	case err != nil:
-		return errGone
+		return errDisconnected
 	}
 	if err := codec.NewDecoderBytes(raw, r.handle).Decode(object); err != nil {
 		return errNoRequest
@@ -71,5 +71,5 @@ func (r *reader) read(object any, most int) error {
 	return nil
 }
 
-// errGone says that a program has gone, or is too slow.
-var errGone = errors.New("the program has gone")
+// errDisconnected says that a program has gone, or is too slow.
+var errDisconnected = errors.New("the program has gone")
