@@ -98,7 +98,7 @@ var defences = map[string]string{
 	"K01": "TestEpochSecretAloneSealsNothing TestMemberOfAnotherClusterIsNobody " +
 		"TestBadCertificatesEndHandshakesInBothDirections TestKnockAloneAdmitsNobody " +
 		"TestHandshakesOfAThiefDelayNoMember TestHandshakeThatWaitsHasNoTurn TestDocumentIsEnoughToOpenTheVectors",
-	"K02": "TestLeaveIsBelievedWithTheLeaversRecord TestEntryNobodyMayMakeIsDropped " +
+	"K02": "TestLeaveIsBelievedWithTheLeaversRecord TestEntryThatIsNotCredibleIsDropped " +
 		"FuzzScreenedStateIsCredibleAndWrittenBackTheSame TestNodeThatLeavesIsNotCalledFailed",
 	"K03": "TestMemberCannotMakeOthersRunAnything TestEventSignedByAnyOtherKeyIsRefused " +
 		"TestEventOutsideTheGrantIsRefusedByName TestEventWithAnExpiredTokenIsRefused " +
@@ -134,7 +134,7 @@ var defences = map[string]string{
 		"TestRandomRevocationsConvergeInAnyOrder TestSecretIsWithheldUntilItsRevocationsAreKnown " +
 		"TestEpochFollowsARevocationThatWasCutShort TestKeepersThatRevokeAtOnceEndWithOne " +
 		"TestRevocationClosesStreamsAtOnce TestNoSecretIsServedToWhoWasRevokedMeanwhile " +
-		"TestRevocationsAreToldInASync TestRevokedNodeIsNotPassedOn TestDamagedRevocationsAreLearnedAgain " +
+		"TestRevocationsAreToldInASync TestRecordOfARevokedNodeIsNotSent TestDamagedRevocationsAreLearnedAgain " +
 		"TestRevocationHoldsThoughItCannotBeWritten TestRevocationsAreDroppedAfterAllCertificatesExpire " +
 		"TestRevocationCountsAtTheNextVerification TestRevokedPeerIsShutOutOfWhatRuns " +
 		"TestUnmarshalRefusesASecondEncoding TestClaimsInAnotherEncodingAreRefused " +
@@ -159,22 +159,22 @@ var defences = map[string]string{
 	"C01": "TestNobodyChangesTheTagsOfAnother TestDeadMemberStaysDead TestClaimHoldsForItsSignerAndClusterOnly " +
 		"TestEveryFlippedBitOfARecordIsRefused TestMalformedRecordIsRefusedThoughItVerifies " +
 		"TestRecordAndStatementDoNotPassForEachOther TestCredentialAndCertificateMustAgree " +
-		"TestRecordThatIsNotTheNodesOwnIsRefused TestNodeIsBelievedAliveAtItsOwnAddressOnly " +
+		"TestRecordThatIsNotTheNodesOwnIsRefused TestNodeIsAcceptedOnlyAtItsVirtualAddress " +
 		"TestForgedEvidenceIsCountedAndNotBelieved TestKeyIssuedLaterWinsWhateverTheSequence " +
-		"TestMemberWithAnothersRecordIsRefused TestNodeAtAnothersAddressIsRefused TestReplacedKeySignsForNobody " +
+		"TestMemberWithAnothersRecordIsRefused TestNodeAtAnothersAddressIsRefused TestReplacedKeyIsNotAccepted " +
 		"TestReplacedNodeCannotShowTheRecordOfItsSuccessor",
 	"C02": "TestContradictionThatNobodyWasSentIsRepeated TestUnsignedReportsCountUntilASettingEndsIt " +
-		"TestNobodyVouchesForTheDead TestMembersThatOthersReachAreAlive TestWhoSuspectsEverybodyIsCaught " +
-		"TestOnlyWhatIsSignedIsHeardOfOthers TestOneVoiceFailsNobody TestWhatMemberlistHears " +
+		"TestNobodyVouchesForTheDead TestMembersThatOthersReachAreAlive TestMemberThatSuspectsAllOthersIsReported " +
+		"TestUnsignedMessagesAboutThirdMembersAreDropped TestOneVoiceFailsNobody TestFilterSelectsMessagesForMemberlist " +
 		"TestDeadMemberIsFoundThoughAnotherAnswersForIt TestSuspectIsSentTheSuspicion " +
 		"TestSuspicionAsOfAnEarlierIncarnationIsAnswered TestRefusedConnectionsAloneFailNobody " +
-		"TestOnlyWhoIsProbedProvesThatItAnswers TestSuspicionOfAnEarlierStartIsOver " +
-		"TestUnsignedSuspicionIsOfWhoSendsIt TestWhoIsWrongNowAndThenIsNotCaught " +
+		"TestOnlyWhoIsProbedProvesThatItAnswers TestSuspicionFromBeforeARestartIsDropped " +
+		"TestSenderIsResponsibleForUnsignedSuspicion TestFewFalseSuspicionsAreNotReported " +
 		"TestSuspectIsGivenUpWhenItsHostRefusesTwice",
-	"C03": "TestNodeExceedsWhatItHasSigned TestIncarnationNobodyCanContradictIsRefused " +
-		"TestEntryNobodyMayMakeIsDropped TestSequenceFarAheadSilencesNobody TestSequenceIsAtMostAYearAhead " +
+	"C03": "TestRestartedNodeReceivesItsHighestIncarnation TestIncarnationAboveTheLimitIsRejected " +
+		"TestEntryThatIsNotCredibleIsDropped TestSequenceFarAheadSilencesNobody TestSequenceIsAtMostAYearAhead " +
 		"TestNoLamportTimeMovesAClockToTheEndOfTimes TestKeptClocksOutOfBoundsArePutAsideAndNamed " +
-		"TestSuspicionsOfOldMembersAreFewAndCanBeContradicted TestWitnessedTimeIsCappedAtTheClockTolerance",
+		"TestUnsignedSuspicionsAreLimited TestWitnessedTimeIsCappedAtTheClockTolerance",
 	"C04": "TestMemberCannotMakeOthersRunAnything TestEveryFlippedBitOfAnEventIsRefused " +
 		"TestEveryTruncationAndExtensionOfAnEventIsRefused TestSignedBodiesOutsideTheProfileAreRefused " +
 		"TestSignedQueriesOutsideTheProfileAreRefused TestAReplyIsTheNodesWordAndNobodyElses " +
@@ -201,7 +201,7 @@ var defences = map[string]string{
 		"TestEventsHoursApartWaitForNothingAndNoneIsMissed TestInflatedSummaryDoesNotReorderLaterEvents",
 	"C07": "TestClaimsOfAStreamCostNoMemory TestStateThatNoMemberWritesIsRefused TestStreamIsScreenedAtBothEnds " +
 		"TestRosterIsFullAt4096Nodes TestDamagedRecordIsRefused TestBatchOverItsLimitsIsRefused",
-	"C08": "TestMemberHasUsProbeNowAndThen TestProbeInAnothersNameIsForged TestEndpointThatIsNoHostIsRefused " +
+	"C08": "TestRelayedProbesAreLimited TestProbeInAnothersNameIsForged TestEndpointThatIsNoHostIsRefused " +
 		"TestLoopbackOfAnotherHostIsNoEndpoint TestAReplyIsPassedOnOnceAndToItsOriginOnly " +
 		"TestMemberHasUsPassOnFewQuestions TestFewPacketsAreForwardedForOneMember",
 	"C09": "TestStatementsOfOthersThanKeepersAreIgnored TestOnlyAKeeperRotates " +
@@ -209,7 +209,7 @@ var defences = map[string]string{
 		"TestWhatCannotBeRevokedIsRefused TestEveryFlippedBitOfARevocationIsRefused " +
 		"TestImpossibleRevocationIsRefused TestEveryFlippedBitOfAStatementIsRefused TestEveryProcedureHasARule " +
 		"TestEvictedKeeperBeginsNoEpoch",
-	"C10": "TestFloodingSenderLeavesRoomForOthers TestLeaveMessagesOfOneMemberAreForwardedOnceAMinute TestTagsChangeNowAndThen TestJournalIsBounded TestABurstOfEventsCostsOneSignatureCheckEach " +
+	"C10": "TestFloodingSenderLeavesRoomForOthers TestLeaveMessagesOfOneMemberAreForwardedOnceAMinute TestTagChangesAreLimited TestJournalIsBounded TestABurstOfEventsCostsOneSignatureCheckEach " +
 		"TestMemoryIsBoundedAndKeepsUsedKeys TestOriginThatLiesAboutSequencesHarmsOnlyItsOwn " +
 		"TestEventIsPassedOnUnderOneMarkOnly TestFloodOfTalliesIsAnsweredSoOftenAndNoMore TestStoreIsBounded " +
 		"TestClientWaitsForGossipBeforeAnythingIsLost TestTallyThatNobodyHonestTellsIsRefused " +
@@ -226,10 +226,10 @@ var defences = map[string]string{
 		"TestClientThatFillsThePayloadsLeavesRoomForOthers TestFollowingEndsWhenTheEventExpires " +
 		"TestLimiterRemovesIdleClients TestAnExpressionThatWouldRunLongIsRefused " +
 		"TestExpressionsThatWouldRunLongAreRefusedByTheAgentToo TestMemberFilterTimesOut " +
-		"TestSuspicionsOfOneMemberAreFew TestTagsThatOthersPassOnChangeNowAndThen " +
-		"TestTagsOfANewStartCountAsChanges TestKnownRevocationIsNotVerifiedAgain TestEndedQueriesAreBounded " +
+		"TestStoredSuspicionsAreLimited TestForwardedTagChangesAreLimited " +
+		"TestTagChangesAfterRestartsAreLimited TestKnownRevocationIsNotVerifiedAgain TestEndedQueriesAreBounded " +
 		"TestFullBacklogRefusesEvents",
-	"C11": "TestWhatMemberlistDoesNotWriteIsRefused TestEveryTruncationOfAPacketIsRefused TestOneByteMoreIsRefused " +
+	"C11": "TestPacketThatMemberlistNeverWritesIsRejected TestEveryTruncationOfAPacketIsRefused TestOneByteMoreIsRefused " +
 		"TestEverythingMemberlistWritesIsAccepted FuzzAcceptedPacketsAreWrittenBackTheSame " +
 		"TestPacketThatNobodyHonestSendsIsRefused TestCarriedPacketsAreChecked",
 	"C12": "TestShellExecutesNothingOfAnEvent TestNamesAreRefusedAndNeverNormalised TestEventNames TestBadTagsAreRefused " +
@@ -244,7 +244,7 @@ var defences = map[string]string{
 		"TestHandlerIsDegradedWhileItsQueueOverflows BenchmarkHangingHandlers TestUselessPreforkedShimCostsNoRun " +
 		"TestBurstTakesThePreforkedShimAndStartsTheRest",
 	"C15": "TestSilentCopyOfAHomeIsReportedEverywhere " +
-		"TestCopiedHostIsNamedEverywhere TestRecordOfAnotherStartInBetweenIsNoticed " +
+		"TestCopiedHostIsNamedEverywhere TestRecordOfAnOverlappingRunIsReported " +
 		"TestBootNonceThatComesBackGetsNoKeys TestOneStartOfAPeerHasOneSenderForGood",
 	"C16": "TestWitnessesTellWhatWasRewritten TestWhatWasDoneToRecordsIsFound TestCheckpointsAreSigned " +
 		"TestRecordsThatAreNotOnDiskGoOnWaiting TestWitnessIsRateLimitedPerNode",
@@ -252,15 +252,15 @@ var defences = map[string]string{
 	"C19": "TestRemovalNeedsItsClientAndAMember TestLiveMemberRefutesItsRemoval " +
 		"TestRemovalSaysNothingAboutALaterLife TestPrunedMemberIsForgottenEverywhereAndComesBack " +
 		"TestRemovalIsGoodInItsTime TestRemovalOfAnEarlierRecordIsIgnored TestRemovalThatNobodySignedIsRefused",
-	"C20": "TestTwoClaimsForOneIncarnationConvict TestMemberThatIsCaughtIsNotBelievedAboutOthers " +
-		"TestOnlyWhatNoHonestMemberSendsConvicts TestWhatMemberlistHears " +
-		"TestEntriesAboutOthersAreNotHeardFromQuarantine TestStreamFromQuarantineIsOfItsMemberAlone " +
+	"C20": "TestConflictingClaimsAreReported TestMemberThatIsCaughtIsNotBelievedAboutOthers " +
+		"TestOnlyInvalidPacketsProveMisconduct TestFilterSelectsMessagesForMemberlist " +
+		"TestQuarantineDropsEntriesAboutThirdMembers TestStreamFromQuarantineIsOfItsMemberAlone " +
 		"TestNewIdentityIsNotInQuarantine TestProblemsOfTheClusterAreNamed " +
 		"TestQuarantineIsReportedOnce",
 	"C21": "TestNobodySaysForAnotherThatItHasAnEvent TestWhoLacksThePayloadHasNotTheEvent TestClientIsToldWhoHasItsEvent",
 	"C22": "TestWhoWasEvictedCannotShutOutOthers TestMemberThatGivesNoReasonIsNoted TestReplacedNodeKnowsByWhom " +
 		"TestRevokedNodeIsToldWhyAndNothingElse TestRevokedNodeCannotHoldAPlace " +
-		"TestRevokedRecordIsAdmittedOfOurselvesAlone",
+		"TestOnlyTheLocalNodeAdmitsItsRevokedRecord",
 	"C23": "TestNobodyElseLowersTheVersionOfAPeer TestBootNonceWithoutTheMarkIsOfVersion10",
 	"L01": "TestWithoutTLSNobodyIsLetIn TestGateOverTLS TestPrincipalIsOnlyBehindTheGate " +
 		"TestHostSocketAllowsOnlyLocalProcedures TestHostSocketRejectsEscapedPaths",
@@ -388,7 +388,7 @@ var claimsOfSerf = map[string]string{
 		"TestMemberThatHasSignedThatItGoesIsLeavingUntilItHas",
 	"leave, and return": "TestNodeThatLeavesIsNotCalledFailed TestNodeThatLeftComesBack TestNodeThatLeftMayComeBackAtOnce",
 	"words about a member that come early, late or again: a later one counts, an older one does not, a return undoes a leave": "TestHigherSequenceWinsUnderOneKey TestOlderRecordIsRefused TestLeaveIsBelievedWithTheLeaversRecord " +
-		"TestSameRecordFromTwoSidesIsNewsOnce TestForgottenRecordIsNotTakenAgainAndALaterLifeIs",
+		"TestSameRecordIsReportedOnce TestForgottenRecordIsRejectedUntilARestart",
 	"a leave that is said again does not go round for ever": "TestRepeatedRemovalIsNotForwarded",
 	"a new name at a known address":                         "TestNewNameAtTheAddressOfAnotherIsAMemberBesideIt",
 	"reap":                                                  "TestMembersThatAreGoneAreForgottenInTime",

@@ -15,7 +15,7 @@ import (
 func (n *Node) AskEnrollments(ctx context.Context, digest [32]byte) (lists [][]byte, silent []string) {
 	var mu sync.Mutex
 	var asked sync.WaitGroup
-	for _, p := range n.roster.Valid() {
+	for _, p := range n.roster.ValidPeers() {
 		if _, known := n.members.Holder(string(p.Name)); !known || p.Name == n.config.Identity.Name || !p.Credential.HasRole(pki.RoleKeeper) {
 			continue
 		}

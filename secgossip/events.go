@@ -85,7 +85,7 @@ func (n *Node) FireAll(raws [][]byte, client ed25519.PublicKey) []error {
 
 // TakesTogether reports whether a client may sign several events as one, because every member
 // understands that.
-func (n *Node) TakesTogether() bool { return n.members.Understand(wire.Together) }
+func (n *Node) TakesTogether() bool { return n.members.Understand(wire.SignedBatches) }
 
 // Follow waits until each live member that an event is for has said that it has the
 // event, payload and all, and calls said with each of them as it comes, from this

@@ -34,7 +34,7 @@ func TestForgottenHostIsNotMentionedAgain(t *testing.T) {
 		if got := a.statuses(); got != "a alive" {
 			t.Fatalf("a sees %s, want b forgotten", got)
 		}
-		if seen := a.node.transport.Seen(peer); seen.Epoch != 0 {
+		if seen := a.node.transport.PeerStatus(peer); seen.Epoch != 0 {
 			t.Errorf("a has a session with b: %+v", seen)
 		}
 		for _, line := range lines(log, "peer rejected") {

@@ -459,7 +459,7 @@ func (h *host) keeps(content, payload []byte) {
 
 // origin is what a node marks events with.
 func (h *host) origin() wire.Origin {
-	return wire.Origin{Node: wire.OriginHint(h.node.self.Key()), Start: wire.OriginStart(h.node.self.Boot())}
+	return wire.Origin{Node: wire.OriginHint(h.node.self.Key()), RunID: wire.RunID(h.node.self.Boot())}
 }
 
 // record is what a host says about itself, signed with another sequence.
@@ -508,6 +508,6 @@ func (h *host) gossips(kind wire.PacketType, items ...[]byte) {
 func (h *host) mark(sequence uint32, raw []byte) []byte {
 	h.c.t.Helper()
 	origin := h.origin()
-	origin.Start = 99
-	return must(wire.MarkEvent(h.identity.Signing, h.c.root.Trust().Cluster(), wire.Mark{Origin: origin, Sequence: sequence}, raw))(h.c.t)
+	origin.RunID = 99
+	return must(wire.SignOrigin(h.identity.Signing, h.c.root.Trust().Cluster(), wire.OriginSequence{Origin: origin, Sequence: sequence}, raw))(h.c.t)
 }

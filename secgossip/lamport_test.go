@@ -78,7 +78,7 @@ func TestNoLamportTimeMovesAClockToTheEndOfTimes(t *testing.T) {
 func TestMembersAndQueriesMoveTheirClocks(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.three()
-		for _, p := range a.node.roster.All() {
+		for _, p := range a.node.roster.Peers() {
 			if got, _ := strconv.ParseUint(a.node.Info()["gossip"]["member_time"], 10, 64); got <= p.Record.Sequence {
 				t.Errorf("the clock of members shows %d, and %s has signed %d", got, p.Name, p.Record.Sequence)
 			}

@@ -26,7 +26,7 @@ var careful = map[string]lie{
 	},
 	"C01 address": func(liar, to, about *host, random *rand.Rand) {
 		elsewhere := *liar.peer(about)
-		elsewhere.Virtual = liar.peer(liar).Virtual
+		elsewhere.VirtualAddr = liar.peer(liar).VirtualAddr
 		liar.tell(to, aliveWith(&elsewhere, anIncarnation(random), "\xc0"))
 	},
 	"C02 suspicion by another": func(liar, to, about *host, random *rand.Rand) {
@@ -41,7 +41,7 @@ var careful = map[string]lie{
 		liar.say(to, aliveWith(liar.peer(about), 1<<31-1, "\xc0"))
 	},
 	"C07 state": func(liar, to, about *host, random *rand.Rand) {
-		addr := liar.peer(about).Virtual.Addr().As16()
+		addr := liar.peer(about).VirtualAddr.Addr().As16()
 		entry := func(name string, state byte) string {
 			return "\x87\xa4Addr\xb0" + string(addr[:]) + "\xabIncarnation" + number(anIncarnation(random)) +
 				"\xa4Meta\xc0\xa4Name" + text(name) + "\xa4Port\xcd\x1f\x0a\xa5State" + string([]byte{state}) + "\xa3Vsn\xa6\x01\x05\x02\x01\x01\x01"
@@ -79,7 +79,7 @@ var reckless = map[string]lie{
 			packet[random.IntN(len(packet))] = byte(random.Uint32())
 		}
 		liar.say(to, string(packet))
-		kinds := []wire.PacketType{wire.PacketEvents, wire.PacketEpochs, wire.PacketRecords, wire.PacketTally, wire.PacketReplies, wire.PacketProbe, wire.PacketVouch}
+		kinds := []wire.PacketType{wire.PacketEvents, wire.PacketEpochs, wire.PacketRecords, wire.PacketSummary, wire.PacketReplies, wire.PacketProbe, wire.PacketVouch}
 		liar.send(to, kinds[random.IntN(len(kinds))], packet[:1+random.IntN(len(packet)-1)])
 	},
 }

@@ -55,7 +55,7 @@ func (n *Node) Probes(ctx context.Context) []Probe {
 	asking.Wait()
 	all[0] = Probe{Node: n.Name(), Ways: make(map[string]string)}
 	for _, p := range peers {
-		all[0].setWay(p, n.transport.Seen(p).Way)
+		all[0].setWay(p, n.transport.PeerStatus(p).Route)
 	}
 	return all
 }
@@ -77,21 +77,21 @@ func (n *Node) probeMember(ctx context.Context, member *guard.Peer, peers []*gua
 	for _, at := range probed.Endpoints {
 		answer.Endpoints = append(answer.Endpoints, probedEndpoint(at))
 	}
-	for i, way := range probed.Ways[:min(len(probed.Ways), len(about))] {
+	for i, way := range probed.Routes[:min(len(probed.Routes), len(about))] {
 		answer.setWay(about[i], way)
 	}
 	return answer
 }
 
-func (p *Probe) setWay(to *guard.Peer, way wire.Way) {
+func (p *Probe) setWay(to *guard.Peer, way wire.Route) {
 	// Reports are about direct ways: packets that others forward have none.
-	if text := []string{wire.WayUDP: "udp", wire.WayTCP: "stream", wire.WayNone: "none", wire.WayForwarded: "none"}[way]; text != "" {
+	if text := []string{wire.RouteUDP: "udp", wire.RouteTCP: "stream", wire.RouteNone: "none", wire.RouteForwarded: "none"}[way]; text != "" {
 		p.Ways[string(to.Name)] = text
 	}
 }
 
 func probedEndpoint(at transport.ProbedEndpoint) ProbedEndpoint {
-	return ProbedEndpoint{At: at.At, Short: at.Short, Full: at.Full, Stream: []string{
-		wire.DialledWell: "yes", wire.DialRefused: "refused", wire.DialSilent: "silent", wire.DialStranger: "stranger",
-	}[at.Dialled]}
+	return ProbedEndpoint{At: at.At, Short: at.HasShortEcho, Full: at.HasFullEcho, Stream: []string{
+		wire.DialSucceeded: "yes", wire.DialRefused: "refused", wire.DialTimedOut: "silent", wire.DialWrongPeer: "stranger",
+	}[at.DialResult]}
 }

@@ -28,7 +28,7 @@ func aliveOf(p *guard.Peer, incarnation uint32, x string) string {
 
 // aliveWith is the same with any tags, as memberlist writes them.
 func aliveWith(p *guard.Peer, incarnation uint32, tags string) string {
-	addr := p.Virtual.Addr().As16()
+	addr := p.VirtualAddr.Addr().As16()
 	return "\x04\x86\xa4Addr\xb0" + string(addr[:]) + "\xabIncarnation" + number(incarnation) +
 		"\xa4Meta" + tags + "\xa4Node" + text(string(p.Name)) + "\xa4Port\xcd\x1f\x0a\xa3Vsn\xa6\x01\x05\x02\x01\x01\x01"
 }

@@ -140,7 +140,7 @@ func TestReceiptsHaveBounds(t *testing.T) {
 			if i%32 == 0 {
 				time.Sleep(time.Millisecond) // a socket's queue is bounded
 			}
-			_ = a.node.transport.Send(a.node.roster.Get("b"), wire.PacketAskReceipt, wire.Receipt{Event: event.Key()}.Append(nil))
+			_ = a.node.transport.Send(a.node.roster.Get("b"), wire.PacketReceiptRequest, wire.Receipt{Event: event.Key()}.Append(nil))
 		}
 		time.Sleep(100 * time.Millisecond)
 		if n := b.node.transport.Counters()["packets_sent"] - sent; n > events.MaxReceipts+20 || b.node.events.Counters()["receipts_dropped"] == 0 {

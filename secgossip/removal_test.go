@@ -195,7 +195,7 @@ func TestMembersThatAreGoneAreForgottenInTime(t *testing.T) {
 				t.Errorf("got %q, want %q", got, step.want)
 			}
 		}
-		if got := len(a.node.roster.All()); got != 1 {
+		if got := len(a.node.roster.Peers()); got != 1 {
 			t.Errorf("the roster holds %d nodes", got)
 		}
 		d.start().join(a)

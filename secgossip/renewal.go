@@ -58,7 +58,7 @@ func (n *Node) AskKeeper(ctx context.Context, request []byte) (answer []byte, er
 // askToReturn asks as AskToReturn does, at the addresses of all nodes that are known.
 func (n *Node) askToReturn(ctx context.Context, request []byte) ([]byte, error) {
 	var nodes []wire.Record
-	for _, p := range n.roster.Valid() {
+	for _, p := range n.roster.ValidPeers() {
 		if p.Name != n.config.Identity.Name {
 			nodes = append(nodes, p.Record)
 		}
@@ -86,15 +86,15 @@ func AskToReturn(ctx context.Context, config Config, members []string, request [
 	if config.Network == nil {
 		config.Network = transport.Host{}
 	}
-	returning := transport.Returning{
-		Trust: config.Trust, Certificate: config.Identity.Certificate, Knock: config.preambleMAC, Network: config.Network,
+	returning := transport.RenewalClient{
+		Trust: config.Trust, Certificate: config.Identity.Certificate, PreambleMAC: config.preambleMAC, Network: config.Network,
 	}
 	problems := []error{errors.New("no member has answered")}
 	for _, member := range members {
 		endpoints, err := detector.Resolve(ctx, member)
 		problems = append(problems, err)
 		for _, at := range endpoints {
-			answer, err := returning.Ask(ctx, at, request)
+			answer, err := returning.RequestCertificate(ctx, at, request)
 			if err == nil {
 				return answer, nil
 			}

@@ -66,7 +66,7 @@ func TestWhoSaysItHasMoreIsAskedAgainOnlyWhenItBroughtSomething(t *testing.T) {
 		client := c.client("memo", "event:*")
 		time.Sleep(rejoin.FreshFor + time.Second) // until then they meet anyway
 		lie := b.node.events.Summary()
-		lie.Entries = append(lie.Entries, wire.TallyEntry{Origin: wire.Origin{Node: lie.To}, Next: 1 << 20})
+		lie.Entries = append(lie.Entries, wire.SummaryEntry{Origin: wire.Origin{Node: lie.To}, Next: 1 << 20})
 		bring := func(items ...[]byte) uint64 {
 			before := b.node.transport.Counters()["streams_opened"]
 			b.node.events.Take(b.node.roster.Get("a"), b.node.events.Summary(), lie, items)

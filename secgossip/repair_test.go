@@ -133,7 +133,7 @@ func TestMarkThatItsOriginDidNotSignIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.three()
 		raw := c.client("memo", "event:*").sign("deploy", "v1")
-		forged := must(wire.MarkEvent(a.identity.Signing, c.root.Trust().Cluster(), wire.Mark{Origin: d.origin(), Sequence: 1}, raw))(t)
+		forged := must(wire.SignOrigin(a.identity.Signing, c.root.Trust().Cluster(), wire.OriginSequence{Origin: d.origin(), Sequence: 1}, raw))(t)
 		altered := a.mark(1, raw)
 		altered[15] ^= 2
 		for _, item := range [][]byte{forged, altered} {
@@ -191,7 +191,7 @@ func TestEventIsPassedOnUnderOneMarkOnly(t *testing.T) {
 			b.takes(a.mark(1+i, raw))
 		}
 		time.Sleep(100 * time.Millisecond)
-		if got := d.node.events.Summary().Entries; len(got) != 1 || got[0].Next != 2 || got[0].Above != 0 {
+		if got := d.node.events.Summary().Entries; len(got) != 1 || got[0].Next != 2 || got[0].Bitmap != 0 {
 			t.Errorf("b was sent 20 marks of one event, and d has %+v, want the first", got)
 		}
 	})
@@ -239,8 +239,8 @@ func TestEventsFromBeforeAStartAreNotMissedHoweverLateTheNextComes(t *testing.T)
 		client := c.client("memo", "event:*")
 		time.Sleep(2 * events.MissingAfter)
 		spread := func(sequence uint32, name string) {
-			mark := wire.Mark{Origin: a.origin(), Sequence: sequence}
-			a.gossips(wire.PacketEvents, must(wire.MarkEvent(a.identity.Signing, c.root.Trust().Cluster(), mark, client.sign(name, "")))(t))
+			mark := wire.OriginSequence{Origin: a.origin(), Sequence: sequence}
+			a.gossips(wire.PacketEvents, must(wire.SignOrigin(a.identity.Signing, c.root.Trust().Cluster(), mark, client.sign(name, "")))(t))
 		}
 		spread(5, "five")
 		time.Sleep(events.OrderWait + time.Second)
@@ -272,10 +272,10 @@ func TestFloodOfTalliesIsAnsweredSoOftenAndNoMore(t *testing.T) {
 		}
 		c.settle()
 		to := a.node.roster.Get("b")
-		nothing := must(wire.Tally{To: [8]byte{255, 255, 255, 255, 255, 255, 255, 255}}.Append(nil))(t)
+		nothing := must(wire.Summary{To: [8]byte{255, 255, 255, 255, 255, 255, 255, 255}}.Append(nil))(t)
 		sent := b.node.transport.Counters()["packets_sent"]
 		for range 1000 {
-			a.node.transport.Send(to, wire.PacketTally, nothing)
+			a.node.transport.Send(to, wire.PacketSummary, nothing)
 			time.Sleep(time.Millisecond)
 		}
 		c.settle()

@@ -42,7 +42,7 @@ func (c *cluster) issuedBy(authority *pki.Authority, h *host, roles ...pki.Role)
 }
 
 // revoked stands for all revocations that a node knows.
-func (h *host) revoked() [wire.RevokedSize]byte {
+func (h *host) revoked() [wire.RevocationsDigestSize]byte {
 	sum, _ := h.node.revocations.Sum()
 	return sum
 }

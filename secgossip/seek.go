@@ -23,13 +23,13 @@ const (
 // a restart, so the members might never meet again. A node that is evicted itself asks these nodes for a trust list.
 func (n *Node) seekEvicted(ctx context.Context) {
 	for retry.Sleep(ctx, seekPause) {
-		isEvicted := n.roster.Revoked(n.roster.Get(n.config.Identity.Name))
+		isEvicted := n.roster.IsRevoked(n.roster.Get(n.config.Identity.Name))
 		if n.self.Leaving() || !isEvicted && n.config.Trust.ListMark() == (pki.ListMark{}) {
 			continue
 		}
 		lost := slices.DeleteFunc(n.firstSeen.EvictedNodes(), func(one firstseen.Identity) bool {
 			p := n.roster.Get(one.Name)
-			isKnown := p != nil && !n.roster.Revoked(p)
+			isKnown := p != nil && !n.roster.IsRevoked(p)
 			return one.Name == n.config.Identity.Name || isKnown || !isEvicted && n.isRevokedNow(one)
 		})
 		for _, i := range rand.Perm(len(lost))[:min(len(lost), seekBatchSize)] {

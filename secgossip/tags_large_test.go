@@ -73,7 +73,7 @@ func TestShortTagsAreKnownWithoutTheRest(t *testing.T) {
 		var cut atomic.Bool
 		a.settings = func(config *Config) { config.Network = datagramsOnly{config.Network, &cut} }
 		b.settings = func(config *Config) {
-			config.Tags, config.version = largeTags("web"), &wire.Version{Minor: wire.Parts.Since - 1}
+			config.Tags, config.version = largeTags("web"), &wire.Version{Minor: wire.PayloadParts.Since - 1}
 		}
 		a.start()
 		b.start().join(a)

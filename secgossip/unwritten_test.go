@@ -91,8 +91,8 @@ func TestWhatTheDiskDoesNotTakeCountsAndIsWrittenLater(t *testing.T) {
 		a.stop()
 		e.stop()
 		b.start() // with what is on its disk
-		if got := len(b.node.Revocations()); got != 1 || len(b.node.roster.All()) < 3 {
-			t.Errorf("after a restart it knows %d revocations and %d records", got, len(b.node.roster.All()))
+		if got := len(b.node.Revocations()); got != 1 || len(b.node.roster.Peers()) < 3 {
+			t.Errorf("after a restart it knows %d revocations and %d records", got, len(b.node.roster.Peers()))
 		}
 	})
 }

@@ -65,7 +65,7 @@ func TestNodeKnowsWhatEachMemberRuns(t *testing.T) {
 		var lacking []string
 		for _, f := range wire.Features {
 			where := "on"
-			if f.All {
+			if f.NeedsAllMembers {
 				where = "because of"
 			}
 			lacking = append(lacking, fmt.Sprintf("not available %s b (older version): %s", where, f.Name))

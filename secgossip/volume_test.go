@@ -26,7 +26,7 @@ func TestEpochIsRotatedByTheVolumeOfAllMembers(t *testing.T) {
 			if len(lines(log, "epoch rotated")) > 0 {
 				break
 			}
-			own, all = a.node.transport.Sealed(1), a.node.Epochs()[0].Sealed
+			own, all = a.node.transport.SealedCount(1), a.node.Epochs()[0].Sealed
 		}
 		if got := lines(log, "epoch rotated"); len(got) != 1 || !strings.Contains(got[0], "reason=volume") {
 			t.Fatalf("a has sealed %d and heard of %d, and logs %q, want one rotation by volume", own, all, got)
@@ -44,7 +44,9 @@ func TestMembersThatWereNotHeardAreAsked(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.three()
 		time.Sleep(rejoin.FreshFor) // until then nodes that are there are asked in any case
-		heard := func(h *host) time.Time { return a.node.transport.Seen(a.node.roster.Get(h.identity.Name)).Synced }
+		heard := func(h *host) time.Time {
+			return a.node.transport.PeerStatus(a.node.roster.Get(h.identity.Name)).StateTime
+		}
 		before := []time.Time{heard(b), heard(d)}
 		a.node.rotator.SyncStaleMembers(t.Context(), time.Minute)
 		if !heard(b).Equal(before[0]) || !heard(d).Equal(before[1]) {

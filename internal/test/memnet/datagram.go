@@ -24,8 +24,8 @@ func (d Datagram) clone() Datagram {
 // may change rules and Inject, and must not send from a host. Injected datagrams are not
 // shown.
 func (n *Network) Tap(record func(Datagram)) {
-	n.tapping.Lock()
-	defer n.tapping.Unlock()
+	n.tapMu.Lock()
+	defer n.tapMu.Unlock()
 	n.taps = append(n.taps, record)
 }
 
@@ -35,14 +35,14 @@ func (n *Network) Tap(record func(Datagram)) {
 func (n *Network) Inject(d Datagram) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.takeLocked(d.clone())
+	return n.deliverLocked(d.clone())
 }
 
 // Hold keeps back every datagram that would arrive from now on.
 func (n *Network) Hold() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.holding = true
+	n.isHolding = true
 }
 
 // Take removes the datagrams held so far from the network and returns them in
@@ -51,8 +51,8 @@ func (n *Network) Hold() {
 func (n *Network) Take() []Datagram {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	taken := n.held
-	n.held = nil
+	taken := n.heldDatagrams
+	n.heldDatagrams = nil
 	return taken
 }
 
@@ -61,9 +61,9 @@ func (n *Network) Take() []Datagram {
 func (n *Network) Release() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.holding = false
-	held := n.held
-	n.held = nil
+	n.isHolding = false
+	held := n.heldDatagrams
+	n.heldDatagrams = nil
 	for _, d := range held {
 		n.arriveLocked(d)
 	}
@@ -71,16 +71,16 @@ func (n *Network) Release() {
 
 // transmit sends a datagram of a host; d is the network's own copy.
 func (n *Network) transmit(d Datagram) {
-	n.tapping.Lock()
+	n.tapMu.Lock()
 	for _, tap := range n.taps {
 		tap(d.clone())
 	}
 	n.mu.Lock()
-	n.tapping.Unlock() // only now: taps see datagrams in the order they are sent
+	n.tapMu.Unlock() // only now: taps see datagrams in the order they are sent
 	defer n.mu.Unlock()
 	n.traffic.Datagrams++
 	n.traffic.Bytes += uint64(len(d.Data))
-	if n.closed || !n.openUDPLocked(d.From.Addr(), d.To.Addr()) || n.chanceLocked(n.loss) {
+	if n.closed || !n.isUDPOpenLocked(d.From.Addr(), d.To.Addr()) || n.chanceLocked(n.loss) {
 		return
 	}
 	copies := 1
@@ -94,20 +94,20 @@ func (n *Network) transmit(d Datagram) {
 
 func (n *Network) arriveLocked(d Datagram) {
 	switch {
-	case !n.openUDPLocked(d.From.Addr(), d.To.Addr()):
-	case n.holding:
-		n.held = append(n.held, d.clone())
+	case !n.isUDPOpenLocked(d.From.Addr(), d.To.Addr()):
+	case n.isHolding:
+		n.heldDatagrams = append(n.heldDatagrams, d.clone())
 	default:
-		n.takeLocked(d)
+		n.deliverLocked(d)
 	}
 }
 
-// takeLocked hands d to the socket it is for, if there is one with room.
-func (n *Network) takeLocked(d Datagram) bool {
+// deliverLocked hands d to the socket it is for, if there is one with room.
+func (n *Network) deliverLocked(d Datagram) bool {
 	h := n.hosts[d.To.Addr().Unmap()]
 	if h == nil {
 		return false
 	}
 	socket := h.packets[d.To.Port()]
-	return socket != nil && socket.takeLocked(d)
+	return socket != nil && socket.enqueueLocked(d)
 }

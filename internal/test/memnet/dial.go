@@ -20,11 +20,11 @@ const (
 
 // listener is a net.Listener.
 type listener struct {
-	host    *Host
-	bound   netip.AddrPort // as asked for: may be unspecified
-	queue   []*conn
-	closed  bool
-	arrived *sync.Cond
+	host      *Host
+	addr      netip.AddrPort // as asked for: may be unspecified
+	queue     []*conn
+	closed    bool
+	queueCond *sync.Cond
 }
 
 // Listen accepts streams. The address is the host's own, unspecified or
@@ -36,7 +36,7 @@ func (h *Host) Listen(addr netip.AddrPort) (net.Listener, error) {
 	if err != nil {
 		return nil, &net.OpError{Op: "listen", Net: "tcp", Addr: net.TCPAddrFromAddrPort(addr), Err: err}
 	}
-	l := &listener{host: h, bound: bound, arrived: sync.NewCond(&h.net.mu)}
+	l := &listener{host: h, addr: bound, queueCond: sync.NewCond(&h.net.mu)}
 	h.listeners[bound.Port()] = l
 	return l, nil
 }
@@ -46,14 +46,14 @@ func (l *listener) Accept() (net.Conn, error) {
 	l.host.net.mu.Lock()
 	defer l.host.net.mu.Unlock()
 	for len(l.queue) == 0 && !l.closed {
-		l.arrived.Wait()
+		l.queueCond.Wait()
 	}
 	if l.closed {
 		return nil, l.errorOf("accept", net.ErrClosed)
 	}
 	c := l.queue[0]
 	l.queue = l.queue[1:]
-	l.host.net.changed.Broadcast() // there is room for another
+	l.host.net.dialCond.Broadcast() // there is room for another
 	return c, nil
 }
 
@@ -65,21 +65,21 @@ func (l *listener) Close() error {
 		return l.errorOf("close", net.ErrClosed)
 	}
 	l.closeLocked()
-	l.host.net.changed.Broadcast()
+	l.host.net.dialCond.Broadcast()
 	return nil
 }
 
 func (l *listener) closeLocked() {
 	l.closed = true
-	delete(l.host.listeners, l.bound.Port())
+	delete(l.host.listeners, l.addr.Port())
 	for _, c := range l.queue {
 		c.abortLocked()
 	}
-	l.arrived.Broadcast()
+	l.queueCond.Broadcast()
 }
 
 // Addr returns a *net.TCPAddr.
-func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.bound) }
+func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.addr) }
 
 func (l *listener) errorOf(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Addr: l.Addr(), Err: err}
@@ -101,14 +101,14 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*conn, error) {
 	if !to.Addr().IsValid() {
 		return nil, &net.AddrError{Err: "missing address"}
 	}
-	h.greet(ctx)
+	h.waitRoundTrip(ctx)
 	n := h.net
 	// ctx wakes the wait below. Its function takes the lock, so that it cannot
 	// fall between the look at ctx and the wait.
 	stop := context.AfterFunc(ctx, func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		n.changed.Broadcast()
+		n.dialCond.Broadcast()
 	})
 	defer stop()
 
@@ -117,19 +117,19 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*conn, error) {
 	late := false
 	timer := n.startTimerLocked(dialTimeout, func() {
 		late = true
-		n.changed.Broadcast()
+		n.dialCond.Broadcast()
 	})
 	defer n.stopTimerLocked(timer)
 	for {
 		switch {
-		case h.goneLocked():
+		case h.isGoneLocked():
 			return nil, net.ErrClosed
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
 		case late:
 			return nil, os.NewSyscallError("connect", syscall.ETIMEDOUT)
 		}
-		if n.openLocked(h.addr, to.Addr()) && n.openLocked(to.Addr(), h.addr) {
+		if n.isOpenLocked(h.addr, to.Addr()) && n.isOpenLocked(to.Addr(), h.addr) {
 			l := n.listenerLocked(to)
 			if l == nil {
 				return nil, os.NewSyscallError("connect", syscall.ECONNREFUSED)
@@ -138,13 +138,13 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*conn, error) {
 				return h.connectLocked(l, to)
 			}
 		}
-		n.changed.Wait()
+		n.dialCond.Wait()
 	}
 }
 
-// greet takes the time of the first packet there and of its answer, or as long
+// waitRoundTrip takes the time of the first packet there and of its answer, or as long
 // as ctx lets it.
-func (h *Host) greet(ctx context.Context) {
+func (h *Host) waitRoundTrip(ctx context.Context) {
 	h.net.mu.Lock()
 	trip := time.Until(h.net.arrivalLocked()) + time.Until(h.net.arrivalLocked())
 	h.net.mu.Unlock()
@@ -171,6 +171,6 @@ func (h *Host) connectLocked(l *listener, to netip.AddrPort) (*conn, error) {
 	}
 	ours, theirs := newStreamLocked(h, netip.AddrPortFrom(h.addr, port), l.host, to)
 	l.queue = append(l.queue, theirs)
-	l.arrived.Signal()
+	l.queueCond.Signal()
 	return ours, nil
 }

@@ -18,7 +18,7 @@ const (
 type Host struct {
 	net       *Network
 	addr      netip.Addr
-	killed    bool
+	isKilled  bool
 	packets   map[uint16]*packetConn
 	listeners map[uint16]*listener
 	conns     map[*conn]bool // that were not closed here
@@ -47,17 +47,17 @@ func (h *Host) Addr() netip.Addr { return h.addr }
 func (h *Host) Kill() {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
-	if h.killed {
+	if h.isKilled {
 		return
 	}
-	h.killed = true
+	h.isKilled = true
 	delete(h.net.hosts, h.addr)
-	h.shutLocked(func(c *conn) { c.abortLocked() })
-	h.net.changed.Broadcast()
+	h.closeSocketsLocked(func(c *conn) { c.abortLocked() })
+	h.net.dialCond.Broadcast()
 }
 
-// shutLocked closes every socket, streams in the way end says.
-func (h *Host) shutLocked(end func(*conn)) {
+// closeSocketsLocked closes every socket, streams in the way end says.
+func (h *Host) closeSocketsLocked(end func(*conn)) {
 	for _, c := range h.packets {
 		c.closeLocked()
 	}
@@ -69,11 +69,11 @@ func (h *Host) shutLocked(end func(*conn)) {
 	}
 }
 
-func (h *Host) goneLocked() bool { return h.killed || h.net.closed }
+func (h *Host) isGoneLocked() bool { return h.isKilled || h.net.closed }
 
 // bindLocked checks the address of a new socket and picks its port.
 func (h *Host) bindLocked(addr netip.AddrPort, taken func(port uint16) bool) (netip.AddrPort, error) {
-	if h.goneLocked() {
+	if h.isGoneLocked() {
 		return netip.AddrPort{}, net.ErrClosed
 	}
 	ip := addr.Addr().Unmap()

@@ -54,28 +54,28 @@ type Network struct {
 	minDelay, maxDelay time.Duration
 
 	// Who reaches whom; see rules.go.
-	blocked    map[path]bool
-	blockedUDP map[path]bool
-	groups     map[netip.Addr]int
-	stalled    []*pipe    // pipes with bytes that wait for their path
-	changed    *sync.Cond // a dial that could not go on may try again
+	blockedPaths map[path]bool
+	blockedUDP   map[path]bool
+	groups       map[netip.Addr]int
+	stalledPipes []*pipe    // pipes with bytes that wait for their path
+	dialCond     *sync.Cond // a dial that could not go on may try again
 
 	// What is on its way, and what was stopped; see schedule.go, datagram.go.
-	flights flights
-	flight  *time.Timer
-	sent    uint64
-	traffic Traffic
-	holding bool
-	held    []Datagram
+	flights       flights
+	flightTimer   *time.Timer
+	flightCount   uint64
+	traffic       Traffic
+	isHolding     bool
+	heldDatagrams []Datagram
 
 	// timers whose function has not finished; Close waits for them on idle.
-	timers int
-	idle   *sync.Cond
+	timers     int
+	timersCond *sync.Cond
 
-	// tapping is held while a tap runs, so that a recorder needs no lock. It
+	// tapMu is held while a tap runs, so that a recorder needs no lock. It
 	// is never taken under mu: a tap may call Inject and the rules.
-	tapping sync.Mutex
-	taps    []func(Datagram)
+	tapMu sync.Mutex
+	taps  []func(Datagram)
 }
 
 // Option changes a Network before its first use.
@@ -90,12 +90,12 @@ func Seed(seed uint64) Option {
 // New returns a network on which everything arrives at once and exactly once.
 func New(options ...Option) *Network {
 	n := &Network{
-		hosts:      make(map[netip.Addr]*Host),
-		blocked:    make(map[path]bool),
-		blockedUDP: make(map[path]bool),
+		hosts:        make(map[netip.Addr]*Host),
+		blockedPaths: make(map[path]bool),
+		blockedUDP:   make(map[path]bool),
 	}
-	n.changed = sync.NewCond(&n.mu)
-	n.idle = sync.NewCond(&n.mu)
+	n.dialCond = sync.NewCond(&n.mu)
+	n.timersCond = sync.NewCond(&n.mu)
 	Seed(1)(n)
 	for _, option := range options {
 		option(n)
@@ -125,13 +125,13 @@ func (n *Network) Close() {
 	defer n.mu.Unlock()
 	n.closed = true
 	for _, h := range n.hosts {
-		h.shutLocked(func(c *conn) { c.shutLocked() })
+		h.closeSocketsLocked(func(c *conn) { c.shutLocked() })
 	}
 	n.flights = nil
 	n.rearmLocked()
-	n.changed.Broadcast()
+	n.dialCond.Broadcast()
 	for n.timers > 0 {
-		n.idle.Wait()
+		n.timersCond.Wait()
 	}
 }
 
@@ -156,7 +156,7 @@ func (n *Network) startTimerLocked(d time.Duration, f func()) *time.Timer {
 		defer n.mu.Unlock()
 		f()
 		n.timers--
-		n.idle.Broadcast()
+		n.timersCond.Broadcast()
 	})
 }
 
@@ -165,6 +165,6 @@ func (n *Network) startTimerLocked(d time.Duration, f func()) *time.Timer {
 func (n *Network) stopTimerLocked(t *time.Timer) {
 	if t != nil && t.Stop() {
 		n.timers--
-		n.idle.Broadcast()
+		n.timersCond.Broadcast()
 	}
 }

@@ -30,11 +30,11 @@ const (
 
 // packetConn is a bound UDP socket.
 type packetConn struct {
-	host    *Host
-	bound   netip.AddrPort // as asked for: may be unspecified
-	queue   []Datagram
-	closed  bool
-	arrived *sync.Cond
+	host      *Host
+	addr      netip.AddrPort // as asked for: may be unspecified
+	queue     []Datagram
+	closed    bool
+	queueCond *sync.Cond
 }
 
 // ListenPacket binds a UDP socket. The address is the host's own, unspecified
@@ -46,18 +46,18 @@ func (h *Host) ListenPacket(addr netip.AddrPort) (PacketConn, error) {
 	if err != nil {
 		return nil, &net.OpError{Op: "listen", Net: "udp", Addr: net.UDPAddrFromAddrPort(addr), Err: err}
 	}
-	c := &packetConn{host: h, bound: bound, arrived: sync.NewCond(&h.net.mu)}
+	c := &packetConn{host: h, addr: bound, queueCond: sync.NewCond(&h.net.mu)}
 	h.packets[bound.Port()] = c
 	return c, nil
 }
 
-// takeLocked queues d. A full queue drops what comes last, as a kernel does.
-func (c *packetConn) takeLocked(d Datagram) bool {
+// enqueueLocked queues d. A full queue drops what comes last, as a kernel does.
+func (c *packetConn) enqueueLocked(d Datagram) bool {
 	if len(c.queue) >= packetQueue {
 		return false
 	}
 	c.queue = append(c.queue, d)
-	c.arrived.Signal()
+	c.queueCond.Signal()
 	return true
 }
 
@@ -66,7 +66,7 @@ func (c *packetConn) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error) 
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
 	for len(c.queue) == 0 && !c.closed {
-		c.arrived.Wait()
+		c.queueCond.Wait()
 	}
 	if c.closed {
 		return 0, netip.AddrPort{}, c.errorOf("read", nil, net.ErrClosed)
@@ -79,11 +79,11 @@ func (c *packetConn) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error) 
 // WriteToUDPAddrPort sends a datagram. As with a real socket, success says
 // nothing about its arrival.
 func (c *packetConn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error) {
-	if err := c.mayWrite(b, to); err != nil {
+	if err := c.checkWrite(b, to); err != nil {
 		return 0, c.errorOf("write", net.UDPAddrFromAddrPort(to), err)
 	}
 	c.host.net.transmit(Datagram{
-		From: netip.AddrPortFrom(c.host.addr, c.bound.Port()),
+		From: netip.AddrPortFrom(c.host.addr, c.addr.Port()),
 		To:   netip.AddrPortFrom(to.Addr().Unmap(), to.Port()),
 		Data: bytes.Clone(b),
 		At:   time.Now(),
@@ -91,7 +91,7 @@ func (c *packetConn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error
 	return len(b), nil
 }
 
-func (c *packetConn) mayWrite(b []byte, to netip.AddrPort) error {
+func (c *packetConn) checkWrite(b []byte, to netip.AddrPort) error {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
 	switch {
@@ -108,7 +108,7 @@ func (c *packetConn) mayWrite(b []byte, to netip.AddrPort) error {
 }
 
 // LocalAddr returns a *net.UDPAddr.
-func (c *packetConn) LocalAddr() net.Addr { return net.UDPAddrFromAddrPort(c.bound) }
+func (c *packetConn) LocalAddr() net.Addr { return net.UDPAddrFromAddrPort(c.addr) }
 
 // Close frees the port. A read that waits returns net.ErrClosed.
 func (c *packetConn) Close() error {
@@ -123,8 +123,8 @@ func (c *packetConn) Close() error {
 
 func (c *packetConn) closeLocked() {
 	c.closed = true
-	delete(c.host.packets, c.bound.Port())
-	c.arrived.Broadcast()
+	delete(c.host.packets, c.addr.Port())
+	c.queueCond.Broadcast()
 }
 
 func (c *packetConn) errorOf(op string, to net.Addr, err error) error {

@@ -14,25 +14,25 @@ const streamBuffer = 64 << 10
 // before a blocked path, or arrived. They stay in order in one buffer, so that
 // counting is enough: whichever bytes arrive, the reader gets the first ones.
 type pipe struct {
-	net      *Network
-	from, to *conn
-	buffer   bytes.Buffer
-	arrived  int    // bytes of buffer that may be read
-	ended    bool   // the end has arrived
-	stalled  parcel // what waits for the path
-	cut      bool   // from received a reset: nothing more comes out of it
-	latest   time.Time
-	moved    *sync.Cond // something arrived, or was read, or failed
+	net            *Network
+	from, to       *conn
+	buffer         bytes.Buffer
+	arrivedBytes   int     // bytes of buffer that may be read
+	hasEnded       bool    // the end has arrived
+	stalledSegment segment // what waits for the path
+	isCut          bool    // from received a reset: nothing more comes out of it
+	lastArrival    time.Time
+	cond           *sync.Cond // something arrived, or was read, or failed
 }
 
-// parcel is what travels on a pipe: some bytes of its buffer, the end of the
+// segment is what travels on a pipe: some bytes of its buffer, the end of the
 // stream after them, a reset.
-type parcel struct {
+type segment struct {
 	bytes      int
 	end, reset bool
 }
 
-func newPipe(n *Network) *pipe { return &pipe{net: n, moved: sync.NewCond(&n.mu)} }
+func newPipe(n *Network) *pipe { return &pipe{net: n, cond: sync.NewCond(&n.mu)} }
 
 func (p *pipe) roomLocked() int { return streamBuffer - p.buffer.Len() }
 
@@ -40,47 +40,47 @@ func (p *pipe) roomLocked() int { return streamBuffer - p.buffer.Len() }
 func (p *pipe) writeLocked(b []byte) {
 	p.net.traffic.Bytes += uint64(len(b))
 	p.buffer.Write(b)
-	p.sendLocked(parcel{bytes: len(b)})
+	p.sendLocked(segment{bytes: len(b)})
 }
 
 func (p *pipe) readLocked(b []byte) int {
-	n, _ := p.buffer.Read(b[:min(len(b), p.arrived)]) // fails only when empty, and then n is 0
-	p.arrived -= n
-	p.moved.Broadcast()
+	n, _ := p.buffer.Read(b[:min(len(b), p.arrivedBytes)]) // fails only when empty, and then n is 0
+	p.arrivedBytes -= n
+	p.cond.Broadcast()
 	return n
 }
 
 // sendLocked puts something on its way. It never arrives before what was sent
 // earlier.
-func (p *pipe) sendLocked(what parcel) {
+func (p *pipe) sendLocked(seg segment) {
 	switch {
-	case p.cut:
-	case !p.openLocked():
-		p.stallLocked(what)
+	case p.isCut:
+	case !p.isOpenLocked():
+		p.stallLocked(seg)
 	default:
-		if at := p.net.arrivalLocked(); at.After(p.latest) {
-			p.latest = at
+		if at := p.net.arrivalLocked(); at.After(p.lastArrival) {
+			p.lastArrival = at
 		}
-		p.net.sendLocked(p.latest, func() { p.arriveLocked(what) })
+		p.net.sendLocked(p.lastArrival, func() { p.arriveLocked(seg) })
 	}
 }
 
-func (p *pipe) arriveLocked(what parcel) {
+func (p *pipe) arriveLocked(seg segment) {
 	switch {
-	case p.cut:
-	case !p.openLocked():
-		p.stallLocked(what)
+	case p.isCut:
+	case !p.isOpenLocked():
+		p.stallLocked(seg)
 	case p.to.closed:
-		if what.bytes > 0 {
-			p.to.out.sendLocked(parcel{reset: true}) // nobody will read this: say so
+		if seg.bytes > 0 {
+			p.to.out.sendLocked(segment{reset: true}) // nobody will read this: say so
 		}
 	default:
-		p.arrived += what.bytes
-		p.ended = p.ended || what.end
-		if what.reset {
+		p.arrivedBytes += seg.bytes
+		p.hasEnded = p.hasEnded || seg.end
+		if seg.reset {
 			p.to.failLocked()
 		}
-		p.moved.Broadcast()
+		p.cond.Broadcast()
 	}
 }
 
@@ -88,24 +88,24 @@ func (p *pipe) arriveLocked(what parcel) {
 // that is what repetition comes to on a real network. A real reset is lost, and
 // sent again in answer to whatever the other end says next; here it comes
 // without being asked for.
-func (p *pipe) stallLocked(what parcel) {
-	if p.stalled == (parcel{}) {
-		p.net.stalled = append(p.net.stalled, p)
+func (p *pipe) stallLocked(seg segment) {
+	if p.stalledSegment == (segment{}) {
+		p.net.stalledPipes = append(p.net.stalledPipes, p)
 	}
-	p.stalled.bytes += what.bytes
-	p.stalled.end = p.stalled.end || what.end
-	p.stalled.reset = p.stalled.reset || what.reset
+	p.stalledSegment.bytes += seg.bytes
+	p.stalledSegment.end = p.stalledSegment.end || seg.end
+	p.stalledSegment.reset = p.stalledSegment.reset || seg.reset
 }
 
 // resumeLocked sends what stalled; it stalls again when the path is not open.
 func (p *pipe) resumeLocked() {
-	what := p.stalled
-	p.stalled = parcel{}
-	if what != (parcel{}) {
-		p.sendLocked(what)
+	seg := p.stalledSegment
+	p.stalledSegment = segment{}
+	if seg != (segment{}) {
+		p.sendLocked(seg)
 	}
 }
 
-func (p *pipe) openLocked() bool {
-	return p.net.openLocked(p.from.local.Addr(), p.to.local.Addr())
+func (p *pipe) isOpenLocked() bool {
+	return p.net.isOpenLocked(p.from.local.Addr(), p.to.local.Addr())
 }

@@ -12,7 +12,7 @@ type path struct{ from, to netip.Addr }
 func (n *Network) Block(from, to netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.blocked[path{from.Unmap(), to.Unmap()}] = true
+	n.blockedPaths[path{from.Unmap(), to.Unmap()}] = true
 }
 
 // BlockUDP stops the datagrams from one host to another and lets streams pass.
@@ -26,7 +26,7 @@ func (n *Network) BlockUDP(from, to netip.Addr) {
 func (n *Network) Unblock(from, to netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	delete(n.blocked, path{from.Unmap(), to.Unmap()})
+	delete(n.blockedPaths, path{from.Unmap(), to.Unmap()})
 	delete(n.blockedUDP, path{from.Unmap(), to.Unmap()})
 	n.resumeLocked()
 }
@@ -71,20 +71,20 @@ func (n *Network) CutStreams(a, b netip.Addr) {
 	}
 }
 
-func (n *Network) openLocked(from, to netip.Addr) bool {
-	return !n.blocked[path{from, to}] && n.groups[from] == n.groups[to]
+func (n *Network) isOpenLocked(from, to netip.Addr) bool {
+	return !n.blockedPaths[path{from, to}] && n.groups[from] == n.groups[to]
 }
 
-func (n *Network) openUDPLocked(from, to netip.Addr) bool {
-	return n.openLocked(from, to) && !n.blockedUDP[path{from, to}]
+func (n *Network) isUDPOpenLocked(from, to netip.Addr) bool {
+	return n.isOpenLocked(from, to) && !n.blockedUDP[path{from, to}]
 }
 
 // resumeLocked sends on what waited for a path that may be open now.
 func (n *Network) resumeLocked() {
-	waiting := n.stalled
-	n.stalled = nil
+	waiting := n.stalledPipes
+	n.stalledPipes = nil
 	for _, p := range waiting {
 		p.resumeLocked()
 	}
-	n.changed.Broadcast()
+	n.dialCond.Broadcast()
 }

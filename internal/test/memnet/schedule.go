@@ -39,23 +39,23 @@ func (n *Network) sendLocked(at time.Time, arrive func()) {
 		arrive()
 		return
 	}
-	n.sent++
-	heap.Push(&n.flights, flight{at: at, seq: n.sent, arrive: arrive})
-	if n.flights[0].seq == n.sent {
+	n.flightCount++
+	heap.Push(&n.flights, flight{at: at, seq: n.flightCount, arrive: arrive})
+	if n.flights[0].seq == n.flightCount {
 		n.rearmLocked()
 	}
 }
 
 // rearmLocked sets the one timer to the next arrival.
 func (n *Network) rearmLocked() {
-	n.stopTimerLocked(n.flight)
+	n.stopTimerLocked(n.flightTimer)
 	if len(n.flights) > 0 {
-		n.flight = n.startTimerLocked(time.Until(n.flights[0].at), n.landLocked)
+		n.flightTimer = n.startTimerLocked(time.Until(n.flights[0].at), n.deliverDueLocked)
 	}
 }
 
-// landLocked lets everything arrive that is due.
-func (n *Network) landLocked() {
+// deliverDueLocked lets everything arrive that is due.
+func (n *Network) deliverDueLocked() {
 	for now := time.Now(); len(n.flights) > 0 && !n.flights[0].at.After(now); {
 		heap.Pop(&n.flights).(flight).arrive()
 	}

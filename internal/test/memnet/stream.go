@@ -16,10 +16,10 @@ type conn struct {
 	in, out       *pipe
 	closed        bool // by this end
 	writeClosed   bool
-	failed        bool // a reset arrived
-	writing       bool // a Write is under way: they do not mix
-	readBy        deadline
-	writeBy       deadline
+	isReset       bool // a reset arrived
+	isWriting     bool // a Write is under way: they do not mix
+	readDeadline  deadline
+	writeDeadline deadline
 }
 
 // newStreamLocked connects two hosts.
@@ -43,18 +43,18 @@ func (c *conn) Read(b []byte) (int, error) {
 		switch {
 		case c.closed:
 			return 0, c.errorOf("read", net.ErrClosed)
-		case c.readBy.passed():
+		case c.readDeadline.hasPassed():
 			return 0, c.errorOf("read", os.ErrDeadlineExceeded)
 		case len(b) == 0:
 			return 0, nil
-		case c.in.arrived > 0:
+		case c.in.arrivedBytes > 0:
 			return c.in.readLocked(b), nil
-		case c.in.ended && c.in.buffer.Len() == 0:
+		case c.in.hasEnded && c.in.buffer.Len() == 0:
 			return 0, io.EOF
-		case c.failed:
+		case c.isReset:
 			return 0, c.errorOf("read", os.NewSyscallError("read", syscall.ECONNRESET))
 		}
-		c.in.moved.Wait()
+		c.in.cond.Wait()
 	}
 }
 
@@ -62,13 +62,13 @@ func (c *conn) Read(b []byte) (int, error) {
 func (c *conn) Write(b []byte) (int, error) {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
-	for c.writing { // whatever ends this Write also ends the one before
-		c.out.moved.Wait()
+	for c.isWriting { // whatever ends this Write also ends the one before
+		c.out.cond.Wait()
 	}
-	c.writing = true
+	c.isWriting = true
 	defer func() {
-		c.writing = false
-		c.out.moved.Broadcast()
+		c.isWriting = false
+		c.out.cond.Broadcast()
 	}()
 	written := 0
 	for {
@@ -83,7 +83,7 @@ func (c *conn) Write(b []byte) (int, error) {
 			return written, nil
 		}
 		if c.out.roomLocked() == 0 {
-			c.out.moved.Wait()
+			c.out.cond.Wait()
 		}
 	}
 }
@@ -92,11 +92,11 @@ func (c *conn) writeErrorLocked() error {
 	switch {
 	case c.closed:
 		return c.errorOf("write", net.ErrClosed)
-	case c.writeBy.passed():
+	case c.writeDeadline.hasPassed():
 		return c.errorOf("write", os.ErrDeadlineExceeded)
-	case c.writeClosed, c.failed && c.in.ended:
+	case c.writeClosed, c.isReset && c.in.hasEnded:
 		return c.errorOf("write", os.NewSyscallError("write", syscall.EPIPE))
-	case c.failed:
+	case c.isReset:
 		return c.errorOf("write", os.NewSyscallError("write", syscall.ECONNRESET))
 	}
 	return nil
@@ -115,10 +115,10 @@ func (c *conn) CloseWrite() error {
 }
 
 func (c *conn) endLocked() {
-	if !c.writeClosed && !c.failed {
+	if !c.writeClosed && !c.isReset {
 		c.writeClosed = true
-		c.out.sendLocked(parcel{end: true})
-		c.out.moved.Broadcast()
+		c.out.sendLocked(segment{end: true})
+		c.out.cond.Broadcast()
 	}
 }
 
@@ -131,7 +131,7 @@ func (c *conn) Close() error {
 	switch {
 	case c.closed:
 		return c.errorOf("close", net.ErrClosed)
-	case c.in.arrived > 0:
+	case c.in.arrivedBytes > 0:
 		c.abortLocked()
 	default:
 		c.endLocked()
@@ -144,14 +144,14 @@ func (c *conn) Close() error {
 // on its way; what stalled never leaves.
 func (c *conn) abortLocked() {
 	c.shutLocked()
-	c.out.stalled = parcel{}
-	c.out.sendLocked(parcel{reset: true})
+	c.out.stalledSegment = segment{}
+	c.out.sendLocked(segment{reset: true})
 }
 
 // failLocked ends the stream for this end: a reset has arrived.
 func (c *conn) failLocked() {
-	c.failed = true
-	c.out.cut = true
+	c.isReset = true
+	c.out.isCut = true
 	c.wakeLocked()
 }
 
@@ -159,14 +159,14 @@ func (c *conn) failLocked() {
 func (c *conn) shutLocked() {
 	c.closed = true
 	delete(c.host.conns, c)
-	c.readBy.stopLocked(c.host.net)
-	c.writeBy.stopLocked(c.host.net)
+	c.readDeadline.stopLocked(c.host.net)
+	c.writeDeadline.stopLocked(c.host.net)
 	c.wakeLocked()
 }
 
 func (c *conn) wakeLocked() {
-	c.in.moved.Broadcast()
-	c.out.moved.Broadcast()
+	c.in.cond.Broadcast()
+	c.out.cond.Broadcast()
 }
 
 // LocalAddr returns a *net.TCPAddr.
@@ -176,13 +176,15 @@ func (c *conn) LocalAddr() net.Addr { return net.TCPAddrFromAddrPort(c.local) }
 func (c *conn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
 
 // SetDeadline sets both deadlines.
-func (c *conn) SetDeadline(t time.Time) error { return c.setDeadlines(t, &c.readBy, &c.writeBy) }
+func (c *conn) SetDeadline(t time.Time) error {
+	return c.setDeadlines(t, &c.readDeadline, &c.writeDeadline)
+}
 
 // SetReadDeadline applies to a Read that waits, too. The zero time is none.
-func (c *conn) SetReadDeadline(t time.Time) error { return c.setDeadlines(t, &c.readBy) }
+func (c *conn) SetReadDeadline(t time.Time) error { return c.setDeadlines(t, &c.readDeadline) }
 
 // SetWriteDeadline applies to a Write that waits, too. The zero time is none.
-func (c *conn) SetWriteDeadline(t time.Time) error { return c.setDeadlines(t, &c.writeBy) }
+func (c *conn) SetWriteDeadline(t time.Time) error { return c.setDeadlines(t, &c.writeDeadline) }
 
 func (c *conn) setDeadlines(t time.Time, deadlines ...*deadline) error {
 	c.host.net.mu.Lock()
@@ -206,7 +208,7 @@ type deadline struct {
 	timer *time.Timer
 }
 
-func (d *deadline) passed() bool { return !d.at.IsZero() && !time.Now().Before(d.at) }
+func (d *deadline) hasPassed() bool { return !d.at.IsZero() && !time.Now().Before(d.at) }
 
 func (d *deadline) setLocked(n *Network, t time.Time, wake func()) {
 	d.stopLocked(n)

@@ -46,9 +46,9 @@ type Members interface {
 
 // Transport provides samples of the members' clocks.
 type Transport interface {
-	// Ahead returns how far a member's clock was ahead of this host's clock, and the time of the sample. at
+	// ClockOffset returns how far a member's clock was ahead of this host's clock, and the time of the sample. at
 	// is zero if there is no sample.
-	Ahead(*guard.Peer) (ahead time.Duration, at time.Time)
+	ClockOffset(*guard.Peer) (ahead time.Duration, at time.Time)
 }
 
 // New returns a Clock. Call Connect before using it.
@@ -220,7 +220,7 @@ func (c *Clock) readOffsets() (names []string, ahead []time.Duration) {
 // offsetOf returns how far a member's clock is ahead of this host's, and whether the sample is younger than
 // maxReadingAge.
 func (c *Clock) offsetOf(p *guard.Peer) (ahead time.Duration, read bool) {
-	ahead, at := c.transport.Ahead(p)
+	ahead, at := c.transport.ClockOffset(p)
 	return ahead, !at.IsZero() && time.Since(at) < maxReadingAge
 }
 

@@ -20,7 +20,7 @@ func (p peers) Peers() []*guard.Peer { return *p.all }
 // clocks is a Transport that returns the offset of each member's clock.
 type clocks func(*guard.Peer) time.Duration
 
-func (c clocks) Ahead(p *guard.Peer) (time.Duration, time.Time) { return c(p), time.Now() }
+func (c clocks) ClockOffset(p *guard.Peer) (time.Duration, time.Time) { return c(p), time.Now() }
 
 // With two differing clocks, it is unknown which is wrong. A third clock decides.
 func TestWarningChangesWhenAThirdClockDecides(t *testing.T) {

@@ -46,7 +46,7 @@ func (d *Detector) NotifyAlive(m *memberlist.Node) error {
 		return err
 	}
 	// memberlist must always accept the local node, even if it is revoked.
-	if p := d.config.Roster.Get(pki.Name(m.Name)); p != nil && p.Name != d.config.Name && d.config.Roster.Revoked(p) {
+	if p := d.config.Roster.Get(pki.Name(m.Name)); p != nil && p.Name != d.config.Name && d.config.Roster.IsRevoked(p) {
 		return fmt.Errorf("%w: %w", errMember, pki.ErrRevoked)
 	}
 	if !bytes.Equal([]byte{m.PMin, m.PMax, m.PCur, m.DMin, m.DMax, m.DCur}, d.settings.BuildVsnArray()) {

@@ -41,17 +41,17 @@ type Config struct {
 // Transport carries the packets and streams of memberlist.
 type Transport interface {
 	memberlist.NodeAwareTransport
-	// Seed makes dials to a join address use ctx and the address's IPv6 zone, until end is called. end
+	// RegisterSeed makes dials to a join address use ctx and the address's IPv6 zone, until end is called. end
 	// returns the error of these dials.
-	Seed(ctx context.Context, at netip.AddrPort) (end func() error)
+	RegisterSeed(ctx context.Context, at netip.AddrPort) (end func() error)
 }
 
 // Roster holds the records of all nodes, including this node.
 type Roster interface {
 	Get(name pki.Name) *guard.Peer
-	At(virtual netip.Addr) *guard.Peer
-	Valid() []*guard.Peer // returns the nodes that are not revoked
-	Revoked(p *guard.Peer) bool
+	GetByAddr(virtual netip.Addr) *guard.Peer
+	ValidPeers() []*guard.Peer // returns the nodes that are not revoked
+	IsRevoked(p *guard.Peer) bool
 	CheckAlive(name string, addr net.IP, port uint16) error
 }
 

@@ -48,7 +48,7 @@ func (d *Detector) Join(ctx context.Context, addresses []string) (joined int, er
 // unknown addresses first finds members whose address has changed.
 func (d *Detector) sortUnknownFirst(endpoints []netip.AddrPort) []netip.AddrPort {
 	rank := make(map[netip.AddrPort]int)
-	for _, p := range d.config.Roster.Valid() {
+	for _, p := range d.config.Roster.ValidPeers() {
 		for _, at := range p.Record.Endpoints {
 			if p.Name == d.config.Name {
 				rank[at] = 2
@@ -63,7 +63,7 @@ func (d *Detector) sortUnknownFirst(endpoints []netip.AddrPort) []netip.AddrPort
 }
 
 func (d *Detector) joinBy(ctx context.Context, at netip.AddrPort) error {
-	end := d.config.Transport.Seed(ctx, at)
+	end := d.config.Transport.RegisterSeed(ctx, at)
 	err := d.Reach(withoutZone(at).String())
 	if met := end(); err != nil {
 		return fmt.Errorf("%w%.0w", joinError(at, err), errors.Join(err, met))

@@ -15,7 +15,7 @@ type endpointRoster struct {
 	at map[pki.Name]netip.AddrPort
 }
 
-func (k endpointRoster) Valid() (all []*guard.Peer) {
+func (k endpointRoster) ValidPeers() (all []*guard.Peer) {
 	for name, at := range k.at {
 		p := &guard.Peer{Name: name}
 		p.Record.Endpoints = []netip.AddrPort{at}

@@ -52,7 +52,7 @@ func (l *logWriter) admitWarning(now time.Time) (skipped int, ok bool) {
 // duplicateWarnings holds substrings of memberlist warnings that are logged at debug level only. Other
 // components log these conditions once and in more detail: blocked UDP, and nodes that are no longer members.
 var duplicateWarnings = []string{
-	"over TCP but UDP probes failed", transport.ErrOut.Error(), errMember.Error() + ": " + pki.ErrRevoked.Error(),
+	"over TCP but UDP probes failed", transport.ErrNotMember.Error(), errMember.Error() + ": " + pki.ErrRevoked.Error(),
 }
 
 // virtualAddress matches the virtual address of a member in memberlist's log lines.
@@ -62,7 +62,7 @@ var virtualAddress = pattern.New(`\[?(fd[0-9a-f:]+?)\]?:7946`)
 func (d *Detector) nameNodes(text string) string {
 	return virtualAddress().ReplaceAllStringFunc(text, func(found string) string {
 		at, err := netip.ParseAddr(virtualAddress().FindStringSubmatch(found)[1])
-		p := d.config.Roster.At(at)
+		p := d.config.Roster.GetByAddr(at)
 		if err != nil || p == nil {
 			return found
 		}

@@ -19,14 +19,14 @@ import (
 // roster is a Roster that contains only node b.
 type roster struct{}
 
-var b = &guard.Peer{Name: "b", Virtual: guard.VirtualAddr(pki.ClusterID{}, "b")}
+var b = &guard.Peer{Name: "b", VirtualAddr: guard.VirtualAddr(pki.ClusterID{}, "b")}
 
 func (roster) Get(pki.Name) *guard.Peer                { return b }
-func (roster) Valid() []*guard.Peer                    { return []*guard.Peer{b} }
-func (roster) Revoked(*guard.Peer) bool                { return false }
+func (roster) ValidPeers() []*guard.Peer               { return []*guard.Peer{b} }
+func (roster) IsRevoked(*guard.Peer) bool              { return false }
 func (roster) CheckAlive(string, net.IP, uint16) error { return nil }
-func (roster) At(at netip.Addr) *guard.Peer {
-	if at == b.Virtual.Addr() {
+func (roster) GetByAddr(at netip.Addr) *guard.Peer {
+	if at == b.VirtualAddr.Addr() {
 		return b
 	}
 	return nil
@@ -70,7 +70,7 @@ func TestWarningsOfMemberlistAreBounded(t *testing.T) {
 // memberlist identifies members by virtual address, but operators need their names.
 func TestWarningsNameNodes(t *testing.T) {
 	l, out := newTestLogWriter(t, false)
-	fmt.Fprintf(l, "[ERR] memberlist: Failed to send gossip to %s: timeout\n", b.Virtual)
+	fmt.Fprintf(l, "[ERR] memberlist: Failed to send gossip to %s: timeout\n", b.VirtualAddr)
 	if want := `detail="Failed to send gossip to node b: timeout"`; !strings.Contains(out.String(), want) {
 		t.Errorf("got %q, want %s", out, want)
 	}

@@ -146,7 +146,7 @@ func (r *Rotator) reportState() {
 	for _, p := range r.config.Members.Peers() {
 		if p.Credential.HasRole(pki.RoleKeeper) && sent < maxReports {
 			sent++
-			_ = r.transport.Report(p)
+			_ = r.transport.ReportState(p)
 		}
 	}
 }
@@ -203,7 +203,7 @@ func (r *Rotator) statementLoop() {
 // next unnecessary. After a failure it pauses, so that a member cannot cause a flood of connections and log
 // lines.
 func (r *Rotator) catchUp(from *guard.Peer, wanted []wire.SecretRequest) {
-	if !r.transport.Dials(from) && r.catchUpElsewhere(wanted) {
+	if !r.transport.CanDial(from) && r.catchUpElsewhere(wanted) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, syncTimeout)
@@ -223,7 +223,7 @@ const catchUpAttempts = 6
 // be dialled. It returns false if no member can be dialled. If all attempts fail, a later sync delivers the
 // epoch.
 func (r *Rotator) catchUpElsewhere(wanted []wire.SecretRequest) bool {
-	others := slices.DeleteFunc(slices.Clone(r.config.Members.Peers()), func(p *guard.Peer) bool { return !r.transport.Dials(p) })
+	others := slices.DeleteFunc(slices.Clone(r.config.Members.Peers()), func(p *guard.Peer) bool { return !r.transport.CanDial(p) })
 	pause := 50 * time.Millisecond
 	for try := 0; try < catchUpAttempts && len(others) > 0 && retry.Sleep(r.ctx, pause); try++ {
 		ctx, cancel := context.WithTimeout(r.ctx, syncTimeout)

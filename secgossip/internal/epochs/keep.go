@@ -148,7 +148,7 @@ func (r *Rotator) isEpochExposed(now time.Time) bool {
 		return false
 	}
 	begun, ok := r.config.Ledger.UnusedInstall(now)
-	return !ok || begun.Revoked != sum || now.Sub(begun.Issued) >= UnfinishedAfter
+	return !ok || begun.RevocationsDigest != sum || now.Sub(begun.Issued) >= UnfinishedAfter
 }
 
 // isEpochOlder reports whether the primary epoch has reached the given age. It returns false if there is no
@@ -228,7 +228,7 @@ func (r *Rotator) leftoverEpochs(now time.Time) []keyring.EpochInfo {
 // hasLaggingMember reports whether a live member has not reported that it uses the primary epoch.
 func (r *Rotator) hasLaggingMember() bool {
 	primary := r.config.Ledger.State().Primary
-	return slices.ContainsFunc(r.config.Members.Peers(), func(p *guard.Peer) bool { return !isUsing(primary)(r.transport.Seen(p).Said) })
+	return slices.ContainsFunc(r.config.Members.Peers(), func(p *guard.Peer) bool { return !isUsing(primary)(r.transport.PeerStatus(p).State) })
 }
 
 // finishRotation removes the older epochs if no live member needs them any more.

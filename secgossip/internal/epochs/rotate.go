@@ -136,7 +136,7 @@ func (r *Rotator) missingMembers(reached map[pki.Name]bool) []string {
 func (r *Rotator) Begin(reason string) (wire.Statement, *ledger.Statement, error) {
 	sum, named := r.config.Revocations.NamedRevocations(r.config.Clock.Cluster())
 	// Do not resume an epoch from before the latest revocation, because the revoked node may have it.
-	if install, ok := r.config.Ledger.UnusedInstall(r.config.Clock.Cluster()); ok && install.Revoked == sum && install.Number > r.config.Ledger.HighestRevoked() {
+	if install, ok := r.config.Ledger.UnusedInstall(r.config.Clock.Cluster()); ok && install.RevocationsDigest == sum && install.Number > r.config.Ledger.HighestRevoked() {
 		return install.Statement, install, nil
 	}
 	highest := r.config.Ledger.State().Highest
@@ -145,12 +145,12 @@ func (r *Rotator) Begin(reason string) (wire.Statement, *ledger.Statement, error
 		return wire.Statement{}, nil, err
 	}
 	said := wire.Statement{
-		Number:     r.config.Ledger.NextNumber(),
-		Previous:   r.config.Ledger.InstallDigest(highest),
-		Commitment: secret.Commitment(),
-		Reason:     reason,
-		Revoked:    sum,
-		Named:      named,
+		Number:            r.config.Ledger.NextNumber(),
+		Previous:          r.config.Ledger.InstallDigest(highest),
+		Commitment:        secret.Commitment(),
+		Reason:            reason,
+		RevocationsDigest: sum,
+		NamedRevocations:  named,
 	}
 	install, err := r.signStatement(said, wire.ActionInstall)
 	if err == nil {
@@ -167,7 +167,7 @@ func (r *Rotator) Begin(reason string) (wire.Statement, *ledger.Statement, error
 func (r *Rotator) signStatement(s wire.Statement, action wire.Action) (*ledger.Statement, error) {
 	s.Action, s.Keeper, s.Issued = action, string(r.config.Name), r.config.Clock.Cluster()
 	if action != wire.ActionInstall {
-		s.Revoked, s.Named = [wire.RevokedSize]byte{}, nil
+		s.RevocationsDigest, s.NamedRevocations = [wire.RevocationsDigestSize]byte{}, nil
 	}
 	raw, err := wire.SignStatement(r.config.Signing, r.config.Trust.Cluster(), s)
 	if err != nil {
@@ -224,7 +224,7 @@ func (r *Rotator) Distribute(ctx context.Context, s *ledger.Statement, step Step
 		for _, p := range r.config.Members.Peers() {
 			switch {
 			case reached[p.Name]:
-			case done(r.transport.Seen(p).Said):
+			case done(r.transport.PeerStatus(p).State):
 				reach(p.Name)
 			default:
 				waiting = append(waiting, p)
@@ -242,7 +242,7 @@ func (r *Rotator) Distribute(ctx context.Context, s *ledger.Statement, step Step
 		case <-r.progress:
 		case <-quiet.C:
 			// A member that cannot be dialled fetches the secret from other members, and reports that by a packet.
-			waiting = slices.DeleteFunc(waiting, func(p *guard.Peer) bool { return !r.transport.Dials(p) })
+			waiting = slices.DeleteFunc(waiting, func(p *guard.Peer) bool { return !r.transport.CanDial(p) })
 			for _, name := range r.syncAll(ctx, waiting, done) {
 				reach(name)
 			}
@@ -308,7 +308,7 @@ func (r *Rotator) Rehearse(ctx context.Context) (Rehearsal, error) {
 	reached := make(map[pki.Name]bool)
 	peers := slices.Clone(r.config.Members.Peers())
 	for _, p := range peers {
-		if r.transport.Seen(p).Way == wire.WayForwarded {
+		if r.transport.PeerStatus(p).Route == wire.RouteForwarded {
 			reached[p.Name] = true
 			all.Reached = append(all.Reached, string(p.Name))
 		}
@@ -374,7 +374,7 @@ func (r *Rotator) needEpoch() error {
 
 func (r *Rotator) IsKeeper() bool {
 	p := r.config.Roster.Get(r.config.Name)
-	return p != nil && p.Credential.HasRole(pki.RoleKeeper) && !r.config.Roster.Revoked(p)
+	return p != nil && p.Credential.HasRole(pki.RoleKeeper) && !r.config.Roster.IsRevoked(p)
 }
 
 // keepers returns the names of the live keepers for an error message, or a placeholder if there are none.

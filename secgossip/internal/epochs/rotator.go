@@ -98,11 +98,11 @@ type Followers interface {
 // Transport is the part of the transport that exchanges epochs and epoch states with members.
 type Transport interface {
 	Send(to *guard.Peer, kind wire.PacketType, payload []byte) error
-	Report(to *guard.Peer) error
+	ReportState(to *guard.Peer) error
 	Sync(ctx context.Context, with memberlist.Address) (transport.State, error)
-	Seen(peer *guard.Peer) transport.Seen
-	Dials(peer *guard.Peer) bool // reports whether a stream to peer can probably be opened
-	Sealed(epoch uint64) uint64
+	PeerStatus(peer *guard.Peer) transport.PeerStatus
+	CanDial(peer *guard.Peer) bool // reports whether a stream to peer can probably be opened
+	SealedCount(epoch uint64) uint64
 	SetEpochs(primary uint64, held map[uint64]seal.EpochSecret)
 }
 

@@ -30,12 +30,12 @@ func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread S
 		spread = SpreadResult{}
 		for _, name := range slices.Sorted(slices.Values(names)) {
 			p := r.config.Roster.Get(pki.Name(name))
-			if p != nil && r.config.Roster.Revoked(p) {
+			if p != nil && r.config.Roster.IsRevoked(p) {
 				p = nil // the attacker's node has this name until the real member connects
 			}
 			// A member behind NAT opens the sync itself. Count only syncs that ended more than syncTimeout
 			// after begin, because an earlier sync may have missed the list.
-			if p != nil && r.transport.Seen(p).Synced.Sub(begin) > syncTimeout {
+			if p != nil && r.transport.PeerStatus(p).StateTime.Sub(begin) > syncTimeout {
 				synced[p.Name] = true
 			}
 			switch isOlder := p != nil && !p.Record.Version().Understands(wire.TrustLists); {

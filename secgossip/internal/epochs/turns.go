@@ -35,7 +35,7 @@ const (
 type keeperTurns struct {
 	since      map[task]time.Time // when this node first saw that the task is due
 	failures   map[task]*retry.Reminder
-	rotatedFor [wire.RevokedSize]byte // revocation checksum at this node's last automatic rotation
+	rotatedFor [wire.RevocationsDigestSize]byte // revocation checksum at this node's last automatic rotation
 }
 
 func newKeeperTurns() *keeperTurns {
@@ -57,7 +57,7 @@ func (t *keeperTurns) shouldAct(what task, due bool, before int) bool {
 
 // hasRotatedFor reports whether this node has already rotated for these revocations and is not the first
 // keeper. Without this check, keepers with different revocations would replace each other's epochs forever.
-func (t *keeperTurns) hasRotatedFor(reason string, revocations [wire.RevokedSize]byte, before int) bool {
+func (t *keeperTurns) hasRotatedFor(reason string, revocations [wire.RevocationsDigestSize]byte, before int) bool {
 	return reason == reasonRevocation && before > 0 && revocations == t.rotatedFor
 }
 
@@ -121,6 +121,6 @@ func (r *Rotator) actingOrder() []string {
 // rotation.
 func (r *Rotator) isLagging(p *guard.Peer) bool {
 	inUse := r.inUse.Load()
-	seen := r.transport.Seen(p)
-	return inUse != nil && seen.Said.Primary < inUse.number && seen.Synced.Sub(inUse.since) >= UnfinishedAfter
+	seen := r.transport.PeerStatus(p)
+	return inUse != nil && seen.State.Primary < inUse.number && seen.StateTime.Sub(inUse.since) >= UnfinishedAfter
 }

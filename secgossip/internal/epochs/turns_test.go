@@ -35,7 +35,7 @@ func TestKeepersTakeTurns(t *testing.T) {
 // Otherwise two keepers with different revocations would replace each other's epochs forever.
 func TestLaterKeeperRotatesOnceForTheSameRevocations(t *testing.T) {
 	turns := newKeeperTurns()
-	turns.rotatedFor = [wire.RevokedSize]byte{1}
+	turns.rotatedFor = [wire.RevocationsDigestSize]byte{1}
 	for _, test := range []struct {
 		reason string
 		sum    byte
@@ -47,7 +47,7 @@ func TestLaterKeeperRotatesOnceForTheSameRevocations(t *testing.T) {
 		{reasonRevocation, 1, 0, false}, // the first keeper always rotates
 		{"age", 1, 1, false},
 	} {
-		if got := turns.hasRotatedFor(test.reason, [wire.RevokedSize]byte{test.sum}, test.before); got != test.want {
+		if got := turns.hasRotatedFor(test.reason, [wire.RevocationsDigestSize]byte{test.sum}, test.before); got != test.want {
 			t.Errorf("%+v: got %v", test, got)
 		}
 	}

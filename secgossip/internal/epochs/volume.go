@@ -47,11 +47,11 @@ const (
 func (r *Rotator) SealedCount(number uint64, age time.Duration) uint64 {
 	var said []uint64
 	for _, p := range r.config.Members.Peers() {
-		if state := r.transport.Seen(p).Said; state.Primary == number {
-			said = append(said, state.Sealed)
+		if state := r.transport.PeerStatus(p).State; state.Primary == number {
+			said = append(said, state.SealedCount)
 		}
 	}
-	return countSealed(r.transport.Sealed(number), said, age)
+	return countSealed(r.transport.SealedCount(number), said, age)
 }
 
 // countSealed returns the sum of the local count and the reported counts. It caps each reported count at
@@ -79,7 +79,7 @@ func (r *Rotator) SyncStaleMembers(ctx context.Context, long time.Duration) {
 func (r *Rotator) syncSome(ctx context.Context, long time.Duration, count int) {
 	var unheard []*guard.Peer
 	for _, p := range r.config.Members.Peers() {
-		if synced := r.transport.Seen(p).Synced; time.Since(synced) >= long {
+		if synced := r.transport.PeerStatus(p).StateTime; time.Since(synced) >= long {
 			unheard = append(unheard, p)
 		}
 	}

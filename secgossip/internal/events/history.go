@@ -44,8 +44,8 @@ var errVerifierBusy = errors.New("this node is busy with earlier events")
 // History hands over the events of the log that a request is for, with their marks, as many at once as fit a
 // frame. Expired ones come apart. It is for a member, and ends with the error of send.
 func (b *Bus) History(request wire.HistoryRequest, send func(items [][]byte, expired bool) error) error {
-	theirs := make(map[wire.Origin]wire.TallyEntry, len(request.Tally.Entries))
-	for _, e := range request.Tally.Entries {
+	theirs := make(map[wire.Origin]wire.SummaryEntry, len(request.Summary.Entries))
+	for _, e := range request.Summary.Entries {
 		theirs[e.Origin] = e
 	}
 	var items [][]byte
@@ -59,8 +59,8 @@ func (b *Bus) History(request wire.HistoryRequest, send func(items [][]byte, exp
 	}
 	now := b.config.Now()
 	if err := b.log.replay(func(e loggedEvent) error {
-		marked, err := wire.ParseMarkedEvent(e.raw)
-		if err != nil || bytes.Compare(marked.Node[:], request.Tally.From[:]) < 0 || bytes.Compare(marked.Node[:], request.Tally.To[:]) > 0 {
+		marked, err := wire.ParseOriginEvent(e.raw)
+		if err != nil || bytes.Compare(marked.Node[:], request.Summary.From[:]) < 0 || bytes.Compare(marked.Node[:], request.Summary.To[:]) > 0 {
 			return nil
 		}
 		entry, known := theirs[marked.Origin]
@@ -80,14 +80,14 @@ func (b *Bus) History(request wire.HistoryRequest, send func(items [][]byte, exp
 		return err
 	}
 	if b.log.folder == "" {
-		items = b.EventsMissingFrom(request.Tally, wire.MaxRepair)
+		items = b.EventsMissingFrom(request.Summary, wire.MaxRepair)
 	}
 	return flush()
 }
 
 // readHistory takes in what a member has on its disk and this node lacks, of the origins from one hint to another.
 func (b *Bus) readHistory(from *guard.Peer, since time.Time, first, last [8]byte) error {
-	request := wire.HistoryRequest{Since: since, Tally: b.store.historySummary(first, last)}
+	request := wire.HistoryRequest{Since: since, Summary: b.store.historySummary(first, last)}
 	return b.transport.History(b.ctx, from, request, func(items [][]byte, expired bool) error {
 		patience := time.NewTimer(historyQueueTimeout)
 		defer patience.Stop()
@@ -148,12 +148,12 @@ func (b *Bus) catchUp(first *guard.Peer) {
 //
 // Threat C04: the client's signature is verified as of when it was made, so no member can make one up.
 func (b *Bus) handleExpired(raw []byte) {
-	marked, err := wire.ParseMarkedEvent(raw)
+	marked, err := wire.ParseOriginEvent(raw)
 	if err != nil {
 		b.counts.refused.Add(1)
 		return
 	}
-	lacking, isKnown := b.store.lacksSequence(marked.Mark)
+	lacking, isKnown := b.store.lacksSequence(marked.OriginSequence)
 	if !lacking || !isKnown && !b.origins.hasRunBefore || b.verifiedEvents.Has(raw) {
 		return
 	}
@@ -174,7 +174,7 @@ func (b *Bus) handleExpired(raw []byte) {
 			return
 		}
 		event.Origin = string(origin.Name)
-		ready, _ := b.store.add(marked, raw, Event{}, false, b.origins.baselineFor(marked.Mark), b.config.Now())
+		ready, _ := b.store.add(marked, raw, Event{}, false, b.origins.baselineFor(marked.OriginSequence), b.config.Now())
 		b.queueArrivals(ready)
 	}
 	if !had && !b.isStale(event, true) && event.isFor(string(b.config.Name), b.config.Members.OwnTags()) {

@@ -15,7 +15,7 @@ const (
 	SummaryFile = "tally"
 
 	// maxSummaryFileSize bounds its content.
-	maxSummaryFileSize = wire.MaxTallyBody + maxMissed*(1024+17*persist.MaxMissedIDs) + 64
+	maxSummaryFileSize = wire.MaxSummaryBody + maxMissed*(1024+17*persist.MaxMissedIDs) + 64
 
 	// saveInterval is how old what is on disk may be: a node that is killed looks twice at the events of that time.
 	saveInterval = 10 * time.Second
@@ -37,7 +37,7 @@ func (b *Bus) loadSummary() error {
 		if err := cose.Unmarshal(content, &k); err != nil {
 			return err
 		}
-		summary, err := wire.ParseWholeTally(k.Summary)
+		summary, err := wire.ParseFullSummary(k.Summary)
 		if err != nil {
 			return err
 		}
@@ -87,7 +87,7 @@ func (b *Bus) saveSummary() error {
 	if b.needsCatchUp.Load() { // what was missed before this start is still to be read
 		k.At = b.missedSince
 	}
-	tally, err := b.store.savedSummary().AppendWhole(nil)
+	tally, err := b.store.savedSummary().AppendFull(nil)
 	if err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ const (
 	logWithdrawn    = 4 // it was not accepted after all; earlier versions wrote that
 
 	logEntryHeaderSize = 8
-	maxLogEntry        = 1 + 16 + 8 + wire.MaxMarkedEvent
+	maxLogEntry        = 1 + 16 + 8 + wire.MaxOriginEvent
 )
 
 // loggedEvent is an event as the log knows it.

@@ -52,7 +52,7 @@ func (o *origins) update(before, now *guard.Peer) {
 	o.nodes[hint] = now
 	// A node that is heard of shortly after our start was there before it, or might as well
 	// have been.
-	if start := wire.OriginStart(now.Record.Boot); o.hasJustStarted() && o.earlierRuns[hint].runID != start {
+	if start := wire.RunID(now.Record.Boot); o.hasJustStarted() && o.earlierRuns[hint].runID != start {
 		o.earlierRuns[hint] = earlierRun{runID: start}
 	}
 }
@@ -64,11 +64,11 @@ func (o *origins) forgetLocked(hint [8]byte) {
 
 // baselineFor says what is known of events before one that is heard. Events from before the first start of this node do not
 // count as missed.
-func (o *origins) baselineFor(m wire.Mark) (known baseline) {
+func (o *origins) baselineFor(m wire.OriginSequence) (known baseline) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	ran, ok := o.earlierRuns[m.Node]
-	ok = ok && ran.runID == m.Start
+	ok = ok && ran.runID == m.RunID
 	if ok || o.hasJustStarted() {
 		known.oldBelow = m.Sequence
 		if !o.hasRunBefore {
@@ -84,11 +84,11 @@ func (o *origins) baselineFor(m wire.Mark) (known baseline) {
 }
 
 // recordComplete notes by a member's tally what need not be waited for. It has nothing that we lack.
-func (o *origins) recordComplete(theirs wire.Tally) {
+func (o *origins) recordComplete(theirs wire.Summary) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, e := range theirs.Entries {
-		if ran, ok := o.earlierRuns[e.Node]; ok && ran.runID == e.Start && ran.completeBelow < e.Next {
+		if ran, ok := o.earlierRuns[e.Node]; ok && ran.runID == e.RunID && ran.completeBelow < e.Next {
 			ran.completeBelow = e.Next
 			o.earlierRuns[e.Node] = ran
 		}
@@ -98,7 +98,7 @@ func (o *origins) recordComplete(theirs wire.Tally) {
 // isRunning reports whether a known node marks as origin now.
 func (o *origins) isRunning(origin wire.Origin) bool {
 	p := o.node(origin)
-	return p != nil && wire.OriginStart(p.Record.Boot) == origin.Start && o.roster.Get(p.Name) != nil
+	return p != nil && wire.RunID(p.Record.Boot) == origin.RunID && o.roster.Get(p.Name) != nil
 }
 
 // node is the one that marks as origin, nil if none is known.

@@ -181,7 +181,7 @@ func (b *Bus) pickPullSource(w *pull, now time.Time) (from *guard.Peer, soon boo
 	free := func(p *guard.Peer) bool { return b.pulls.activeByMember[string(p.Name)] < PullsPerMember }
 	if origin := pki.Name(w.event.Origin); w.tries%2 == 0 && origin != b.config.Name {
 		switch p, _ := b.config.Members.Live(origin); {
-		case p == nil, w.tries%4 == 0 && !b.transport.Dials(p):
+		case p == nil, w.tries%4 == 0 && !b.transport.CanDial(p):
 		case free(p):
 			return p, false
 		case now.Sub(w.nextTry) < pullOriginWait:
@@ -193,7 +193,7 @@ func (b *Bus) pickPullSource(w *pull, now time.Time) (from *guard.Peer, soon boo
 		if !free(p) || !w.event.isFor(string(p.Name), tags) {
 			continue
 		}
-		if from = p; b.transport.Dials(p) {
+		if from = p; b.transport.CanDial(p) {
 			break
 		}
 	}

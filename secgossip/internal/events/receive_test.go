@@ -68,7 +68,7 @@ type dialTransport struct {
 	unreachable pki.Name
 }
 
-func (d dialTransport) Dials(p *guard.Peer) bool { return p.Name != d.unreachable }
+func (d dialTransport) CanDial(p *guard.Peer) bool { return p.Name != d.unreachable }
 
 // Threat C10.
 func TestFloodingMemberLeavesQueueRoomForOthers(t *testing.T) {

@@ -40,18 +40,18 @@ const (
 // summaryPacket is a member's tally.
 type summaryPacket struct {
 	from       *guard.Peer
-	summary    wire.Tally
+	summary    wire.Summary
 	wantsReply bool // wants to be told what we lack
 }
 
 // ReceiveSummary queues a member's tally.
 func (b *Bus) ReceiveSummary(from *guard.Peer, kind wire.PacketType, payload []byte) error {
-	summary, err := wire.ParseTally(payload)
+	summary, err := wire.ParseSummary(payload)
 	if err != nil {
 		return err
 	}
 	select {
-	case b.summaries <- summaryPacket{from, summary, kind == wire.PacketTally}:
+	case b.summaries <- summaryPacket{from, summary, kind == wire.PacketSummary}:
 	default:
 		b.counts.summariesDropped.Add(1)
 	}
@@ -83,7 +83,7 @@ func (b *Bus) repairLoop() {
 				b.store.shrink()
 			}
 			for _, peer := range b.config.Members.Random(1) {
-				b.sendSummaries(peer, wire.PacketTally)
+				b.sendSummaries(peer, wire.PacketSummary)
 			}
 			if tick, news = time.After(summaryInterval), nil; b.store.isQuiet(b.config.Now()) {
 				tick, news = time.After(quietInterval), b.store.activity
@@ -109,14 +109,14 @@ func (b *Bus) askForMissingEvents() {
 	origin, since := b.store.originWithMissing()
 	if since.IsZero() && b.config.Relay.IsLossy() {
 		for _, peer := range b.config.Members.Random(1) {
-			b.sendSummaries(peer, wire.PacketTally)
+			b.sendSummaries(peer, wire.PacketSummary)
 		}
 	}
 	if since.IsZero() {
 		return
 	}
 	from := b.pickRepairSource(origin)
-	b.sendSummaries(from, wire.PacketTally)
+	b.sendSummaries(from, wire.PacketSummary)
 	if from != nil && b.config.Now().Sub(since) >= gapHistoryDelay {
 		b.requestSync(syncRequest{from: from, gapOrigin: &origin})
 	}
@@ -145,7 +145,7 @@ func (b *Bus) answerSummary(t summaryPacket) {
 	// An answer is not answered with another tally, or two that lack what the other
 	// cannot give would never end.
 	if lacking && t.wantsReply {
-		b.sendSummaries(t.from, wire.PacketLacks)
+		b.sendSummaries(t.from, wire.PacketSummaryReply)
 	}
 }
 

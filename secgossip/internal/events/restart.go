@@ -26,7 +26,7 @@ func (b *Bus) loadEvents() error {
 	var all []loggedEvent
 	var err error
 	b.log, all, err = openLog(b.config.State.Path, b.config.State.Cluster, b.config.Now(), func(e loggedEvent) {
-		if marked, err := wire.ParseMarkedEvent(e.raw); err == nil {
+		if marked, err := wire.ParseOriginEvent(e.raw); err == nil {
 			b.store.restoreEvent(marked, e.key, e.raw, e.expires, b.config.Now())
 		}
 	})
@@ -110,7 +110,7 @@ func (b *Bus) redeliver(events []loggedEvent) (later []loggedEvent) {
 
 // recordMissedFromLog notes that handlers had not begun with an event of the log when it expired.
 func (b *Bus) recordMissedFromLog(e loggedEvent) {
-	marked, err := wire.ParseMarkedEvent(e.raw)
+	marked, err := wire.ParseOriginEvent(e.raw)
 	if err != nil {
 		return
 	}
@@ -122,7 +122,7 @@ func (b *Bus) recordMissedFromLog(e loggedEvent) {
 
 // verifyLogged verifies an event of the log anew: its client may have been revoked since.
 func (b *Bus) verifyLogged(e loggedEvent) (Event, error) {
-	marked, err := wire.ParseMarkedEvent(e.raw)
+	marked, err := wire.ParseOriginEvent(e.raw)
 	if err != nil {
 		return Event{}, err
 	}

@@ -181,7 +181,7 @@ func (s *store) originLocked(origin wire.Origin, before baseline, now time.Time)
 // add takes in an event whose mark was verified, and returns what should be handed on now,
 // in order. One that is not wanted takes its place in the order, and is neither handed on
 // nor kept for others. fresh is false if this very event is held, under any mark.
-func (s *store) add(m wire.MarkedEvent, raw []byte, event Event, wanted bool, before baseline, now time.Time) (ready []Event, fresh bool) {
+func (s *store) add(m wire.OriginEvent, raw []byte, event Event, wanted bool, before baseline, now time.Time) (ready []Event, fresh bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.originLocked(m.Origin, before, now)
@@ -197,7 +197,7 @@ func (s *store) add(m wire.MarkedEvent, raw []byte, event Event, wanted bool, be
 		alone = []Event{event}
 		o.unsaved[m.Sequence] = event.Expires
 	}
-	if held := o.stored[m.Sequence]; held != nil && !bytes.Equal(held.raw[wire.MarkSize:], m.Event) {
+	if held := o.stored[m.Sequence]; held != nil && !bytes.Equal(held.raw[wire.OriginSignatureSize:], m.Event) {
 		// One sequence, two events. A client signed both, so both are delivered; the
 		// second is not passed on as that sequence.
 		s.counts.forked.Add(1)
@@ -237,7 +237,7 @@ func (s *store) add(m wire.MarkedEvent, raw []byte, event Event, wanted bool, be
 }
 
 // markSaved notes that an event of a member is on disk.
-func (s *store) markSaved(m wire.Mark) {
+func (s *store) markSaved(m wire.OriginSequence) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if o := s.origins[m.Origin]; o != nil {
@@ -246,7 +246,7 @@ func (s *store) markSaved(m wire.Mark) {
 }
 
 // addOwn takes in an event of our own origin, the next in order.
-func (s *store) addOwn(m wire.Mark, key persist.Key, raw []byte, expires, now time.Time) {
+func (s *store) addOwn(m wire.OriginSequence, key persist.Key, raw []byte, expires, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.originLocked(m.Origin, baseline{}, now)
@@ -254,13 +254,13 @@ func (s *store) addOwn(m wire.Mark, key persist.Key, raw []byte, expires, now ti
 	o.next = m.Sequence + 1
 	o.stopWaitingLocked(o.next)
 	if _, known := s.keys[key]; !known {
-		s.storeLocked(o, wire.MarkedEvent{Mark: m}, key, raw, expires)
+		s.storeLocked(o, wire.OriginEvent{OriginSequence: m}, key, raw, expires)
 	}
 }
 
 // restoreEvent takes in an event that was accepted before this start, for members that lack it unless it has expired. Events
 // that are missing before it are asked for and not waited for. They count as missed if restoreTally was called before.
-func (s *store) restoreEvent(m wire.MarkedEvent, key persist.Key, raw []byte, expires, now time.Time) {
+func (s *store) restoreEvent(m wire.OriginEvent, key persist.Key, raw []byte, expires, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.restoreOriginLocked(m.Origin, m.Sequence, expires)
@@ -275,7 +275,7 @@ func (s *store) restoreEvent(m wire.MarkedEvent, key persist.Key, raw []byte, ex
 }
 
 // restoreSummary takes up what this node had at a time before this start.
-func (s *store) restoreSummary(t wire.Tally, at time.Time) {
+func (s *store) restoreSummary(t wire.Summary, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.hasSavedSummary = true
@@ -287,7 +287,7 @@ func (s *store) restoreSummary(t wire.Tally, at time.Time) {
 			o.above.forgetBelow(e.Next)
 		}
 		for ahead := uint32(1); ahead < 64 && ahead <= math.MaxUint32-e.Next; ahead++ {
-			if e.Above>>ahead&1 == 1 {
+			if e.Bitmap>>ahead&1 == 1 {
 				s.addSequenceLocked(o, e.Next+ahead)
 			}
 		}
@@ -407,7 +407,7 @@ func (s *store) completePayload(key persist.Key, now time.Time) (ready []Event, 
 	return ready, waited
 }
 
-func (s *store) storeLocked(o *originEvents, m wire.MarkedEvent, key persist.Key, raw []byte, expires time.Time) {
+func (s *store) storeLocked(o *originEvents, m wire.OriginEvent, key persist.Key, raw []byte, expires time.Time) {
 	if o.stored[m.Sequence] != nil {
 		return
 	}
@@ -559,7 +559,7 @@ func (s *store) originWithMissing() (wire.Origin, time.Time) {
 }
 
 // isWaitListFull reports whether an event would have to wait behind more than may wait.
-func (s *store) isWaitListFull(m wire.Mark) bool {
+func (s *store) isWaitListFull(m wire.OriginSequence) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.origins[m.Origin]
@@ -567,7 +567,7 @@ func (s *store) isWaitListFull(m wire.Mark) bool {
 }
 
 // lacksSequence reports whether a sequence was not taken in and would be missed, and whether its origin is known.
-func (s *store) lacksSequence(m wire.Mark) (lacking, known bool) {
+func (s *store) lacksSequence(m wire.OriginSequence) (lacking, known bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.origins[m.Origin]
@@ -575,15 +575,15 @@ func (s *store) lacksSequence(m wire.Mark) (lacking, known bool) {
 }
 
 // historySummary is a tally of the nodes from one hint to another that is without gaps from before we were there.
-func (s *store) historySummary(first, last [8]byte) wire.Tally {
+func (s *store) historySummary(first, last [8]byte) wire.Summary {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t := wire.Tally{From: first, To: last}
+	t := wire.Summary{From: first, To: last}
 	for _, origin := range slices.SortedFunc(maps.Keys(s.origins), wire.CompareOrigins) {
 		if bytes.Compare(origin.Node[:], first[:]) < 0 || bytes.Compare(origin.Node[:], last[:]) > 0 {
 			continue
 		}
-		if len(t.Entries) == wire.MaxWholeTally {
+		if len(t.Entries) == wire.MaxFullSummaryEntries {
 			t.To = t.Entries[len(t.Entries)-1].Node // more of that one are known to the journal
 			break
 		}
@@ -594,7 +594,7 @@ func (s *store) historySummary(first, last [8]byte) wire.Tally {
 
 // packetSummaries says what we have, of all origins that are not idle: of the others there is
 // nothing to be had.
-func (s *store) packetSummaries() []wire.Tally {
+func (s *store) packetSummaries() []wire.Summary {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var order []wire.Origin
@@ -604,11 +604,11 @@ func (s *store) packetSummaries() []wire.Tally {
 		}
 	}
 	slices.SortFunc(order, wire.CompareOrigins)
-	var all []wire.Tally
+	var all []wire.Summary
 	from := [8]byte{}
 	for {
-		t := wire.Tally{From: from}
-		n := min(len(order), wire.MaxTally)
+		t := wire.Summary{From: from}
+		n := min(len(order), wire.MaxSummaryEntries)
 		// One node's starts, eight at most, are not torn apart.
 		for n < len(order) && order[n-1].Node == order[n].Node {
 			n--
@@ -629,19 +629,19 @@ func (s *store) packetSummaries() []wire.Tally {
 }
 
 // fullSummary says what we have, in one tally.
-func (s *store) fullSummary() wire.Tally { return s.buildSummary((*originEvents).entry) }
+func (s *store) fullSummary() wire.Summary { return s.buildSummary((*originEvents).entry) }
 
 // savedSummary says what is also on disk, in one tally: a crash loses the rest.
-func (s *store) savedSummary() wire.Tally { return s.buildSummary((*originEvents).savedEntry) }
+func (s *store) savedSummary() wire.Summary { return s.buildSummary((*originEvents).savedEntry) }
 
 // buildSummary puts the entries of all origins into one tally. Of more origins than that can hold those with
 // the highest hints are left out of its range.
-func (s *store) buildSummary(entry func(*originEvents, wire.Origin) wire.TallyEntry) wire.Tally {
+func (s *store) buildSummary(entry func(*originEvents, wire.Origin) wire.SummaryEntry) wire.Summary {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t := wire.Tally{To: [8]byte(bytes.Repeat([]byte{0xff}, 8))}
+	t := wire.Summary{To: [8]byte(bytes.Repeat([]byte{0xff}, 8))}
 	order := slices.SortedFunc(maps.Keys(s.origins), wire.CompareOrigins)
-	if n := wire.MaxWholeTally; len(order) > n {
+	if n := wire.MaxFullSummaryEntries; len(order) > n {
 		for order[n-1].Node == order[n].Node { // eight at most
 			n--
 		}
@@ -653,14 +653,16 @@ func (s *store) buildSummary(entry func(*originEvents, wire.Origin) wire.TallyEn
 	return t
 }
 
-func (o *originEvents) entry(origin wire.Origin) wire.TallyEntry { return o.entryFrom(origin, o.next) }
+func (o *originEvents) entry(origin wire.Origin) wire.SummaryEntry {
+	return o.entryFrom(origin, o.next)
+}
 
 // entryFrom is entry as if all before a sequence were there.
-func (o *originEvents) entryFrom(origin wire.Origin, from uint32) wire.TallyEntry {
-	e := wire.TallyEntry{Origin: origin, Next: o.above.firstMissing(max(o.next, from))}
+func (o *originEvents) entryFrom(origin wire.Origin, from uint32) wire.SummaryEntry {
+	e := wire.SummaryEntry{Origin: origin, Next: o.above.firstMissing(max(o.next, from))}
 	for _, there := range o.above[o.above.findSpan(e.Next):] {
 		for ahead := max(1, there.first-e.Next); ahead < 64 && ahead <= there.last-e.Next; ahead++ {
-			e.Above |= 1 << ahead
+			e.Bitmap |= 1 << ahead
 		}
 	}
 	return e
@@ -668,15 +670,15 @@ func (o *originEvents) entryFrom(origin wire.Origin, from uint32) wire.TallyEntr
 
 // savedEntry is entry without the events that are not on disk yet. Of those behind the first of them it has 63: the next
 // start finds the others in the event log.
-func (o *originEvents) savedEntry(origin wire.Origin) wire.TallyEntry {
+func (o *originEvents) savedEntry(origin wire.Origin) wire.SummaryEntry {
 	e := o.entry(origin)
 	for sequence := range o.unsaved {
 		e.Next = min(e.Next, sequence)
 	}
-	e.Above = 0
+	e.Bitmap = 0
 	for ahead := uint32(1); ahead < 64 && ahead <= math.MaxUint32-e.Next; ahead++ {
 		if _, unsaved := o.unsaved[e.Next+ahead]; !unsaved && o.has(e.Next+ahead) {
-			e.Above |= 1 << ahead
+			e.Bitmap |= 1 << ahead
 		}
 	}
 	return e
@@ -684,11 +686,11 @@ func (o *originEvents) savedEntry(origin wire.Origin) wire.TallyEntry {
 
 // eventsLackedBy returns what a member lacks by its tally and this node has had for so long: at most so many bytes, oldest
 // first. It also reports whether we lack something that it has.
-func (s *store) eventsLackedBy(t wire.Tally, most int, age time.Duration, now time.Time) (items [][]byte, lacking bool) {
+func (s *store) eventsLackedBy(t wire.Summary, most int, age time.Duration, now time.Time) (items [][]byte, lacking bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	lacking = slices.ContainsFunc(t.Entries, s.lacksLocked)
-	theirs := make(map[wire.Origin]wire.TallyEntry, len(t.Entries))
+	theirs := make(map[wire.Origin]wire.SummaryEntry, len(t.Entries))
 	for _, e := range t.Entries {
 		theirs[e.Origin] = e
 	}
@@ -718,22 +720,22 @@ func (s *store) eventsLackedBy(t wire.Tally, most int, age time.Duration, now ti
 }
 
 // lacks reports whether we lack something that a member has by its tally.
-func (s *store) lacks(t wire.Tally) bool {
+func (s *store) lacks(t wire.Summary) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(t.Entries, s.lacksLocked)
 }
 
-func (s *store) lacksLocked(e wire.TallyEntry) bool {
+func (s *store) lacksLocked(e wire.SummaryEntry) bool {
 	o := s.origins[e.Origin]
 	if o == nil {
-		return e.Next > 1 || e.Above != 0
+		return e.Next > 1 || e.Bitmap != 0
 	}
 	if o.next < e.Next {
 		return true
 	}
 	for ahead := uint32(1); ahead < 64; ahead++ {
-		if e.Above>>ahead&1 == 1 && !o.has(e.Next+ahead) {
+		if e.Bitmap>>ahead&1 == 1 && !o.has(e.Next+ahead) {
 			return true
 		}
 	}

@@ -14,15 +14,15 @@ import (
 
 // put takes an event into the store, and returns the names of what is handed on.
 func put(s *store, node byte, start, sequence uint32, now time.Time) []string {
-	m := wire.MarkedEvent{
-		Mark:  wire.Mark{Origin: wire.Origin{Node: [8]byte{node}, Start: start}, Sequence: sequence},
-		Event: fmt.Appendf(nil, "%d/%d/%d", node, start, sequence),
+	m := wire.OriginEvent{
+		OriginSequence: wire.OriginSequence{Origin: wire.Origin{Node: [8]byte{node}, RunID: start}, Sequence: sequence},
+		Event:          fmt.Appendf(nil, "%d/%d/%d", node, start, sequence),
 	}
 	event := Event{Name: string(m.Event), Expires: now.Add(time.Minute)}
 	event.ClientKey[0] = node
 	binary.BigEndian.PutUint32(event.ID[:], start)
 	binary.BigEndian.PutUint32(event.ID[4:], sequence)
-	ready, _ := s.add(m, append(make([]byte, wire.MarkSize), m.Event...), event, true, baseline{missedFrom: 1}, now)
+	ready, _ := s.add(m, append(make([]byte, wire.OriginSignatureSize), m.Event...), event, true, baseline{missedFrom: 1}, now)
 	return eventNames(ready)
 }
 
@@ -93,10 +93,10 @@ func TestEventsFromBeforeThisRunAreAwaitedOnce(t *testing.T) {
 	s := newStore(new(counts))
 	now := time.Unix(1_800_000_000, 0)
 	add := func(sequence uint32, at time.Time) []string {
-		m := wire.MarkedEvent{Mark: wire.Mark{Origin: wire.Origin{Node: [8]byte{1}, Start: 1}, Sequence: sequence}, Event: fmt.Append(nil, sequence)}
+		m := wire.OriginEvent{OriginSequence: wire.OriginSequence{Origin: wire.Origin{Node: [8]byte{1}, RunID: 1}, Sequence: sequence}, Event: fmt.Append(nil, sequence)}
 		event := Event{Name: string(m.Event), Expires: at.Add(time.Minute)}
 		binary.BigEndian.PutUint32(event.ID[:], sequence)
-		ready, _ := s.add(m, append(make([]byte, wire.MarkSize), m.Event...), event, true, baseline{missedFrom: sequence, oldBelow: sequence}, at)
+		ready, _ := s.add(m, append(make([]byte, wire.OriginSignatureSize), m.Event...), event, true, baseline{missedFrom: sequence, oldBelow: sequence}, at)
 		return eventNames(ready)
 	}
 	// The first that is heard is 9: what is before it is from before our start.
@@ -213,8 +213,8 @@ func TestOnlyObtainableEventsAreAwaited(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	for complete, want := range map[uint32]int{0: 0, 4: 0, 5: 1} {
 		s := newStore(new(counts))
-		m := wire.MarkedEvent{Mark: wire.Mark{Origin: wire.Origin{Node: [8]byte{1}, Start: 1}, Sequence: 5}}
-		ready, _ := s.add(m, make([]byte, wire.MarkSize), Event{Expires: now.Add(time.Minute)}, true, baseline{missedFrom: 5, oldBelow: 5, completeBelow: complete}, now)
+		m := wire.OriginEvent{OriginSequence: wire.OriginSequence{Origin: wire.Origin{Node: [8]byte{1}, RunID: 1}, Sequence: 5}}
+		ready, _ := s.add(m, make([]byte, wire.OriginSignatureSize), Event{Expires: now.Add(time.Minute)}, true, baseline{missedFrom: 5, oldBelow: 5, completeBelow: complete}, now)
 		if len(ready) != want {
 			t.Errorf("complete below %d: %d of the fifth are handed on, want %d", complete, len(ready), want)
 		}
@@ -279,14 +279,14 @@ func TestFloodingMemberLosesOnlyItsOwnEvents(t *testing.T) {
 		}
 	}
 	for node := range byte(3) {
-		if got := len(s.origins[wire.Origin{Node: [8]byte{2 + node}, Start: 1}].stored); got != few {
+		if got := len(s.origins[wire.Origin{Node: [8]byte{2 + node}, RunID: 1}].stored); got != few {
 			t.Errorf("of node %d %d events are held, want all %d", 2+node, got, few)
 		}
 	}
 	if got := s.shares[[8]byte{1}].byAge.Len(); got != maxStoredEvents-3*few || s.byAge.Len() != maxStoredEvents || len(s.keys) != maxStoredEvents {
 		t.Errorf("of the flood %d events are held, of %d in all, want all the room that the others leave", got, s.byAge.Len())
 	}
-	if last := s.origins[wire.Origin{Node: [8]byte{1}, Start: maxRuns}]; len(last.stored) != maxStoredEvents/4 {
+	if last := s.origins[wire.Origin{Node: [8]byte{1}, RunID: maxRuns}]; len(last.stored) != maxStoredEvents/4 {
 		t.Errorf("of its latest %d are held: the oldest go first", len(last.stored))
 	}
 	// Somebody with fewer than that takes room from whoever has most.
@@ -309,7 +309,7 @@ func TestOriginThatLeavesGapsIsRememberedWithinBounds(t *testing.T) {
 		put(s, 1, 1, 2+2*i, now.Add(time.Duration(i)*10*time.Millisecond))
 	}
 	put(s, 1, 1, math.MaxUint32, now)
-	if o := s.origins[wire.Origin{Node: [8]byte{1}, Start: 1}]; len(o.above) > maxGaps || o.lostCount != maxGaps+1 {
+	if o := s.origins[wire.Origin{Node: [8]byte{1}, RunID: 1}]; len(o.above) > maxGaps || o.lostCount != maxGaps+1 {
 		t.Errorf("%d gaps are remembered and %d events given up, want %d at most and the rest", len(o.above), o.lostCount, maxGaps)
 	}
 }

@@ -27,10 +27,10 @@ const (
 )
 
 // Summary says what this node has of all origins.
-func (b *Bus) Summary() wire.Tally { return b.store.fullSummary() }
+func (b *Bus) Summary() wire.Summary { return b.store.fullSummary() }
 
 // EventsMissingFrom returns the events that a member lacks by its tally, most bytes of them at most.
-func (b *Bus) EventsMissingFrom(theirs wire.Tally, most int) [][]byte {
+func (b *Bus) EventsMissingFrom(theirs wire.Summary, most int) [][]byte {
 	items, _ := b.store.eventsLackedBy(theirs, most, 0, b.config.Now())
 	for i, item := range items { // their lengths count too
 		if most -= wire.LengthSize + len(item); most < 0 || i >= wire.MaxRepairItems {
@@ -57,7 +57,7 @@ func (b *Bus) requestSync(m syncRequest) {
 
 // Take has events verified that a member brought when it was told mine. They have a way of their own to eventLoop, so that gossip
 // gets half of its time whatever a stream brings.
-func (b *Bus) Take(from *guard.Peer, mine, theirs wire.Tally, items [][]byte) {
+func (b *Bus) Take(from *guard.Peer, mine, theirs wire.Summary, items [][]byte) {
 	if len(items) == 0 {
 		b.origins.recordComplete(theirs)
 		if b.needsCatchUp.Load() || b.store.lacks(theirs) {

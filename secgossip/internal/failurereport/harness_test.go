@@ -62,13 +62,13 @@ func inBubble(t *testing.T, names string, story func(t *testing.T, c *cluster)) 
 			records = append(records, c.startNode(t, pki.Name(name), byte(i)))
 		}
 		for _, n := range c.nodes {
-			n.Learn(records)
+			n.AddEvidence(records)
 		}
 		for _, n := range c.nodes {
 			for _, other := range c.nodes {
 				if other != n {
-					evidence, _ := other.CheckSent(other.peer(n), newAlive(c, other.config.Name, 1))
-					n.Learn(evidence)
+					evidence, _ := other.TrackSentPacket(other.peer(n), newAlive(c, other.config.Name, 1))
+					n.AddEvidence(evidence)
 				}
 			}
 		}
@@ -91,16 +91,16 @@ func (c *cluster) startNode(t *testing.T, name pki.Name, number byte) (record []
 	issued := must(c.root.Node(pki.NodeRequest{Name: name, SigningKey: public, AgreementKey: [32]byte{9, number}}, time.Now()))(t)
 	version := wire.Version{Minor: wire.Minor}
 	record = must(wire.SignRecord(signing, c.root.Trust().Cluster(), wire.Record{
-		Name: string(name), Sequence: 1, Boot: wire.MakeBoot([8]byte{number}, version), Credential: issued.Credential,
+		Name: string(name), Sequence: 1, Boot: wire.NewBootNonce([8]byte{number}, version), Credential: issued.Credential,
 		Endpoints: []netip.AddrPort{netip.AddrPortFrom(netip.AddrFrom4([4]byte{203, 0, 113, number}), 7946)},
 	}))(t)
 	n := &node{c: c, ctx: t.Context()}
 	n.refuses.Store(func() bool { return false })
 	roster := guard.NewRoster(c.root.Trust(), nil)
 	n.Checker = New(Config{
-		Name: name, Roster: roster, Self: n, Members: n, Transport: n, ProbeInterval: time.Second, Now: time.Now,
+		Name: name, Roster: roster, LocalNode: n, Members: n, Transport: n, ProbeInterval: time.Second, Now: time.Now,
 		Filter: guard.NewFilter(guard.FilterConfig{
-			Self: name, Signing: signing, Cluster: c.root.Trust().Cluster(), Roster: roster, Version: version, Convicted: n.QuarantineMember,
+			LocalName: name, SigningKey: signing, Cluster: c.root.Trust().Cluster(), Roster: roster, Version: version, MarkUnreliable: n.QuarantineMember,
 		}),
 	})
 	go n.Run(t.Context())
@@ -113,8 +113,8 @@ func (n *node) peer(other *node) *guard.Peer { return n.config.Roster.Get(other.
 
 // gossip sends a packet of memberlist, and lets it arrive.
 func (n *node) gossip(to *node, packet []byte) {
-	evidence, _ := n.CheckSent(n.peer(to), packet)
-	n.SendAside(n.peer(to), packet, evidence)
+	evidence, _ := n.TrackSentPacket(n.peer(to), packet)
+	n.SendUntracked(n.peer(to), packet, evidence)
 	synctest.Wait()
 }
 
@@ -132,7 +132,7 @@ func (n *node) countRead(packet []byte) (times int) {
 	return times
 }
 
-func (n *node) Repeat() { n.repeats.Add(1) }
+func (n *node) RepeatAlive() { n.repeats.Add(1) }
 
 func (n *node) RecordClaims([]guard.Message)        {}
 func (n *node) QuarantineMember(*guard.Peer, error) {}
@@ -154,7 +154,7 @@ func (n *node) Send(to *guard.Peer, kind wire.PacketType, payload []byte) error 
 	return nil
 }
 
-func (n *node) SendAside(to *guard.Peer, packet []byte, evidence [][]byte) {
+func (n *node) SendUntracked(to *guard.Peer, packet []byte, evidence [][]byte) {
 	n.aside.Add(1)
 	payload, err := wire.Gossip{Packet: packet, Evidence: evidence}.Append(nil)
 	if err != nil {
@@ -166,7 +166,7 @@ func (n *node) SendAside(to *guard.Peer, packet []byte, evidence [][]byte) {
 func (n *node) Deliver(_ *guard.Peer, messages []guard.Message) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.read = append(n.read, guard.Packet(messages))
+	n.read = append(n.read, guard.EncodePacket(messages))
 	return true
 }
 
@@ -174,11 +174,11 @@ func (n *node) RefusesConnections(_ context.Context, member *guard.Peer) bool {
 	return n.c.nodes[member.Name].refuses.Load().(func() bool)()
 }
 
-func (n *node) Starved(time.Time) bool { return n.starved.Load() }
+func (n *node) IsStarved(time.Time) bool { return n.starved.Load() }
 
 func (n *node) CountForged(error) {}
 
-func (n *node) Background(f func(ctx context.Context)) bool {
+func (n *node) RunInBackground(f func(ctx context.Context)) bool {
 	go f(n.ctx)
 	return true
 }

@@ -29,17 +29,17 @@ type Config struct {
 	Name          pki.Name
 	Filter        *guard.Filter
 	Roster        *guard.Roster
-	Self          Self
+	LocalNode     LocalNode
 	Members       Members
 	Transport     Transport
 	ProbeInterval time.Duration    // memberlist's
 	Now           func() time.Time // this host's clock, for certificates
 }
 
-// Self is this node.
-type Self interface {
-	// Repeat has memberlist say again that this node is alive. It does not block.
-	Repeat()
+// LocalNode is this node.
+type LocalNode interface {
+	// RepeatAlive has memberlist say again that this node is alive. It does not block.
+	RepeatAlive()
 }
 
 // Members keeps how each member is. None of this blocks.
@@ -56,34 +56,34 @@ type Members interface {
 // Transport sends packets to members, and messages to memberlist.
 type Transport interface {
 	Send(to *guard.Peer, kind wire.PacketType, payload []byte) error
-	// SendAside sends a packet of memberlist with its evidence. It may get lost, and does not count as use of the path.
-	SendAside(to *guard.Peer, packet []byte, evidence [][]byte)
+	// SendUntracked sends a packet of memberlist with its evidence. It may get lost, and does not count as use of the path.
+	SendUntracked(to *guard.Peer, packet []byte, evidence [][]byte)
 	// Deliver hands messages of a member to memberlist. It is false if memberlist does not keep up.
 	Deliver(from *guard.Peer, messages []guard.Message) bool
 	// RefusesConnections reports whether a member's host refuses a connection, at each endpoint.
 	RefusesConnections(ctx context.Context, member *guard.Peer) bool
-	// Starved reports whether this node lacked processor time of late.
-	Starved(now time.Time) bool
+	// IsStarved reports whether this node lacked processor time of late.
+	IsStarved(now time.Time) bool
 	// CountForged counts err, if it says that evidence was forged.
 	CountForged(err error)
-	// Background runs f, whose context ends with the transport.
-	Background(f func(ctx context.Context)) bool
+	// RunInBackground runs f, whose context ends with the transport.
+	RunInBackground(f func(ctx context.Context)) bool
 }
 
 // New returns the Checker of a node.
 func New(config Config) *Checker { return &Checker{config: config, wake: make(chan struct{}, 1)} }
 
-// CheckSent takes note of a packet that memberlist sends to a member. It returns the evidence that goes with it, so that
+// TrackSentPacket takes note of a packet that memberlist sends to a member. It returns the evidence that goes with it, so that
 // the receiver need not believe this node, and requests that go beside it.
-func (c *Checker) CheckSent(to *guard.Peer, packet []byte) (evidence [][]byte, requests []wire.Vouch) {
+func (c *Checker) TrackSentPacket(to *guard.Peer, packet []byte) (evidence [][]byte, requests []wire.Vouch) {
 	messages, err := guard.CheckPacket(packet, "")
 	if err != nil {
 		return nil, nil // the receiver will judge what our own memberlist wrote
 	}
-	evidence = c.config.Filter.Send(to, messages, time.Now())
-	c.refutation.noteOwnState(c.config.Name, messages)
-	c.noteStates(messages, true)
-	return evidence, c.config.Filter.Ask(to, messages, rand.Read)
+	evidence = c.config.Filter.TrackMessages(to, messages, time.Now())
+	c.refutation.recordOwnState(c.config.Name, messages)
+	c.recordStates(messages, true)
+	return evidence, c.config.Filter.NewVouchRequests(to, messages, rand.Read)
 }
 
 // ReceiveGossip checks a packet of a member's memberlist with the evidence beside it, and hands on what our own memberlist
@@ -94,20 +94,20 @@ func (c *Checker) ReceiveGossip(from *guard.Peer, _ wire.PacketType, payload []b
 		return err
 	}
 	messages, err := guard.CheckPacket(gossip.Packet, string(from.Name))
-	if guard.Convicts(err) {
+	if guard.ProvesMisconduct(err) {
 		c.config.Members.QuarantineMember(from, err)
 	}
 	if err != nil {
 		return err
 	}
-	c.Learn(gossip.Evidence)
-	messages, unproven := c.config.Filter.Hear(from, c.config.Members.IsQuarantined(from.Name), messages, time.Now())
+	c.AddEvidence(gossip.Evidence)
+	messages, unproven := c.config.Filter.FilterMessages(from, c.config.Members.IsQuarantined(from.Name), messages, time.Now())
 	for _, p := range unproven {
 		c.askToRefute(p)
 	}
 	if len(messages) > 0 && c.config.Transport.Deliver(from, messages) {
-		c.contradict(from, messages)
-		c.noteStates(messages, false)
+		c.answerSuspicions(from, messages)
+		c.recordStates(messages, false)
 	}
 	return nil
 }
@@ -119,12 +119,12 @@ func (c *Checker) NewStateReader(in io.Reader, from *guard.Peer) io.Reader {
 
 // ReceiveRecords takes in records and claims that a member has sent ahead of a packet.
 func (c *Checker) ReceiveRecords(_ *guard.Peer, _ wire.PacketType, evidence [][]byte) {
-	c.Learn(evidence)
+	c.AddEvidence(evidence)
 }
 
-// Learn takes in records and then claims, which are about nodes with a record. It counts those that nobody honest passes
+// AddEvidence takes in records and then claims, which are about nodes with a record. It counts those that nobody honest passes
 // on.
-func (c *Checker) Learn(evidence [][]byte) {
+func (c *Checker) AddEvidence(evidence [][]byte) {
 	for _, raw := range evidence {
 		if !wire.IsClaim(raw) {
 			_, err := c.config.Roster.Admit(raw, c.config.Now())
@@ -133,7 +133,7 @@ func (c *Checker) Learn(evidence [][]byte) {
 	}
 	for _, raw := range evidence {
 		if wire.IsClaim(raw) {
-			c.config.Transport.CountForged(c.config.Filter.Learn(raw, time.Now()))
+			c.config.Transport.CountForged(c.config.Filter.AddClaim(raw, time.Now()))
 		}
 	}
 }

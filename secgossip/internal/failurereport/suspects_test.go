@@ -76,7 +76,7 @@ func TestStarvedNodePassesOnItsOwnSuspicionsAlone(t *testing.T) {
 			b := c.nodes["b"]
 			b.starved.Store(row.starved)
 			before := b.aside.Load()
-			b.noteStates(must(guard.CheckPacket(newSuspicion("d", row.from, 1), row.from))(t), row.from == "b")
+			b.recordStates(must(guard.CheckPacket(newSuspicion("d", row.from, 1), row.from))(t), row.from == "b")
 			if passedOn := b.aside.Load() > before; passedOn != row.want {
 				t.Errorf("starved %t, a suspicion of %s: passed on %t, want %t", row.starved, row.from, passedOn, row.want)
 			}
@@ -106,10 +106,10 @@ func TestSuspectIsGivenUpWhenItsHostRefusesTwice(t *testing.T) {
 	} {
 		inBubble(t, "ab", func(t *testing.T, c *cluster) {
 			a, b := c.nodes["a"], c.nodes["b"]
-			a.CheckSent(a.peer(b), newSuspicion("b", "a", 1))
+			a.TrackSentPacket(a.peer(b), newSuspicion("b", "a", 1))
 			test.happens(b)
 			time.Sleep(time.Second)
-			want := guard.Packet([]guard.Message{guard.Death(guard.Message{Node: "b", Incarnation: 1}, "a")})
+			want := guard.EncodePacket([]guard.Message{guard.NewDeadMessage(guard.Message{Node: "b", Incarnation: 1}, "a")})
 			if got := a.countRead(want); got != test.want {
 				t.Errorf("%s: memberlist reads %d times that it is dead, want %d", claim, got, test.want)
 			}
@@ -122,7 +122,7 @@ func TestSuspicionIsForgotten(t *testing.T) {
 	inBubble(t, "abd", func(t *testing.T, c *cluster) {
 		a, b, d := c.nodes["a"], c.nodes["b"], c.nodes["d"]
 		a.gossip(b, newSuspicion("d", "a", 1))
-		time.Sleep(2 * forgetAfter)
+		time.Sleep(2 * suspicionLifetime)
 		d.countRead(nil)
 		time.Sleep(time.Hour)
 		if got := d.countRead(newSuspicion("d", "a", 1)); got != 0 || len(a.suspects.listSuspects()) != 0 {

@@ -15,25 +15,25 @@ func (c *Checker) ReceiveVouch(from *guard.Peer, _ wire.PacketType, payload []by
 		return err
 	}
 	if v.Step == wire.VouchProof {
-		if m, ok := c.config.Filter.Proven(v); ok {
+		if m, ok := c.config.Filter.VerifyVouch(v); ok {
 			c.config.Transport.Deliver(from, []guard.Message{m})
 		}
 		return nil
 	}
-	if !c.config.Filter.Relays(from.Name, time.Now()) {
+	if !c.config.Filter.AllowRelay(from.Name, time.Now()) {
 		return nil
 	}
-	to := c.config.Roster.Signed(v.Other)
+	to := c.config.Roster.GetByKeyHint(v.Peer)
 	switch v.Step {
 	case wire.VouchAsk:
-		v.Step, v.Other = wire.VouchPassOn, from.Origin().Node
+		v.Step, v.Peer = wire.VouchPassOn, from.Origin().Node
 	case wire.VouchPassOn:
 		v.Step, to = wire.VouchSigned, from
-		if v.Signature, err = c.config.Filter.SignAnswer(v); err != nil {
+		if v.Signature, err = c.config.Filter.SignVouch(v); err != nil {
 			return nil // the node is closed, and its key wiped
 		}
 	case wire.VouchSigned:
-		v.Step, v.Other = wire.VouchProof, from.Origin().Node
+		v.Step, v.Peer = wire.VouchProof, from.Origin().Node
 	}
 	if to != nil && to.Name != c.config.Name {
 		_ = c.config.Transport.Send(to, wire.PacketVouch, v.Append(nil)) // memberlist has several members asked

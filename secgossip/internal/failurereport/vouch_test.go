@@ -11,7 +11,7 @@ import (
 func TestMemberHasUsPassOnFewQuestions(t *testing.T) {
 	inBubble(t, "abd", func(t *testing.T, c *cluster) {
 		a, b, d := c.nodes["a"], c.nodes["b"], c.nodes["d"]
-		question := wire.Vouch{Step: wire.VouchAsk, Other: b.peer(d).Origin().Node}.Append(nil)
+		question := wire.Vouch{Step: wire.VouchAsk, Peer: b.peer(d).Origin().Node}.Append(nil)
 		for range 100 {
 			if err := a.Send(a.peer(b), wire.PacketVouch, question); err != nil {
 				t.Fatal(err)

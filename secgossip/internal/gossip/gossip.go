@@ -130,7 +130,7 @@ func (s *Spreader) sendRound() (sent bool) {
 	}
 	for _, peer := range peers {
 		for _, q := range s.queues {
-			if !peer.Record.Version().Knows(q.kind) {
+			if !peer.Record.Version().CanRead(q.kind) {
 				continue
 			}
 			for range packetsPerRound {

@@ -40,7 +40,7 @@ func (m *Monitor) OverdueCount() int {
 
 // overdueOthers returns the credentials of other members that are overdue for renewal.
 func (m *Monitor) overdueOthers(now time.Time) (all []*pki.Credential) {
-	for _, p := range m.config.Roster.Valid() {
+	for _, p := range m.config.Roster.ValidPeers() {
 		if p.Name == m.config.Name || !isRenewalOverdue(p.Credential, now) {
 			continue
 		}

@@ -46,7 +46,7 @@ func (m *Monitor) hostProblems() (all []problem) {
 	// An unauthenticated peer can fake this condition by replaying a recorded connection. Report it only
 	// while no other member is alive, because then no other clock is available and the node has a problem
 	// anyway.
-	if ahead := m.config.Transport.Standing().Ahead; ahead != 0 && m.config.Members.Count() == 1 {
+	if ahead := m.config.Transport.Acceptance().ClockOffset; ahead != 0 && m.config.Members.Count() == 1 {
 		all = append(all, problem{
 			key: "untimely", kind: problems.Clock, isDerived: true,
 			summary: fmt.Sprintf("members do not reach this host because clocks differ: theirs are %v ahead of it", ahead),

@@ -53,9 +53,9 @@ func (m *Monitor) NoteRecord(before, now *guard.Peer) {
 		return
 	}
 	if before.Record.Endpoints[0] != now.Record.Endpoints[0] {
-		m.config.Transport.Show(before, now.Raw) // if the old run is still active, it signs a later record
+		m.config.Transport.SendRecords(before, now.Raw) // if the old run is still active, it signs a later record
 	}
-	if m.copies.noteRun(before, now, now.IsAhead(m.config.Now())) {
+	if m.copies.noteRun(before, now, now.IsClockAhead(m.config.Now())) {
 		m.spreadCopyEvidence(before, now)
 	}
 }
@@ -69,7 +69,7 @@ func (m *Monitor) NoteConcurrentRun(held, other *guard.Peer) {
 
 func (m *Monitor) spreadCopyEvidence(earlier, later *guard.Peer) {
 	for _, p := range m.config.Members.Random(copyFanout) {
-		m.config.Transport.Show(p, earlier.Raw, later.Raw)
+		m.config.Transport.SendRecords(p, earlier.Raw, later.Raw)
 	}
 }
 

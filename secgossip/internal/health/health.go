@@ -106,7 +106,7 @@ type Trust interface {
 // Roster holds the records of all nodes, including this node.
 type Roster interface {
 	Get(name pki.Name) *guard.Peer
-	Valid() []*guard.Peer // returns the nodes that are not revoked
+	ValidPeers() []*guard.Peer // returns the nodes that are not revoked
 	Admit(record []byte, now time.Time) (*guard.Peer, error)
 }
 
@@ -140,12 +140,12 @@ type Members interface {
 // Transport reports the connectivity between this node and the other members.
 type Transport interface {
 	Port() uint16
-	Standing() transport.Standing
-	Seen(p *guard.Peer) transport.Seen
-	// CallBack asks a member to open a stream to this node. It returns false if the request cannot be sent.
-	CallBack(p *guard.Peer) bool
-	// Show sends signed node records to a member.
-	Show(to *guard.Peer, records ...[]byte)
+	Acceptance() transport.Acceptance
+	PeerStatus(p *guard.Peer) transport.PeerStatus
+	// RequestCallback asks a member to open a stream to this node. It returns false if the request cannot be sent.
+	RequestCallback(p *guard.Peer) bool
+	// SendRecords sends signed node records to a member.
+	SendRecords(to *guard.Peer, records ...[]byte)
 }
 
 // New returns a Monitor for a node that is starting.

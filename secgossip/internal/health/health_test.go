@@ -30,8 +30,8 @@ type node struct {
 	own         *pki.Credential
 	b           *guard.Peer
 	revocations []*ledger.Revocation
-	standing    transport.Standing
-	seen        transport.Seen
+	standing    transport.Acceptance
+	seen        transport.PeerStatus
 	endpoint    string // advertised address; default: a public address
 	calls       int
 	missed      []persist.Missed
@@ -67,7 +67,7 @@ func runMonitorTest(t *testing.T, story func(t *testing.T, n *node, m *Monitor))
 				Name: "b", Credential: &pki.Credential{Name: "b", SigningKey: make([]byte, 32), NotBefore: issued, NotAfter: issued.Add(60 * 24 * time.Hour)},
 				Record: wire.Record{Boot: [wire.BootSize]byte{1}, Endpoints: []netip.AddrPort{netip.MustParseAddrPort("203.0.113.2:7946")}},
 			},
-			seen:    transport.Seen{Epoch: 1},
+			seen:    transport.PeerStatus{Epoch: 1},
 			created: time.Now().Add(24 * 365 * 10 * time.Hour), keeper: "a", clocks: clock.View{Clocks: 1, Agree: 1},
 		}
 		logger := slog.New(slog.DiscardHandler)
@@ -155,7 +155,7 @@ func TestBanOlderThanTheIdentityCountsOnlyAfterARefusal(t *testing.T) {
 		if s := m.ShutOut(); s != nil {
 			t.Errorf("when a member closed one connection: %v", s)
 		}
-		n.standing.Dismissed = true
+		n.standing.IsDismissed = true
 		if s := m.ShutOut(); !errors.Is(s, pki.ErrRevoked) || !strings.Contains(s.Error(), "banned") || strings.Contains(s.Error(), "stolen\x1b") {
 			t.Errorf("got %q, want that it is banned, in printable text", s)
 		}
@@ -167,16 +167,16 @@ func TestRefusalsCountIfNoMemberAcceptsTheNode(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		now := time.Now()
 		for _, test := range []struct {
-			standing transport.Standing
+			standing transport.Acceptance
 			out      bool
 		}{
-			{transport.Standing{}, false},
-			{transport.Standing{Refusals: 1, Refused: now, RefusedSince: now}, false},
-			{transport.Standing{Refusals: 1, Refused: now, RefusedSince: now, Dismissed: true}, true},
-			{transport.Standing{Refusals: minRefusals, Refused: now.Add(minRefusalTime), RefusedSince: now}, true},
-			{transport.Standing{LetIn: now, Refusals: 1, Refused: now, RefusedSince: now}, false},
-			{transport.Standing{LetIn: now, Refusals: minRefusals, Refused: now.Add(time.Second), RefusedSince: now}, false},
-			{transport.Standing{LetIn: now, Refusals: minRefusals, Refused: now.Add(minRefusalTime), RefusedSince: now}, true},
+			{transport.Acceptance{}, false},
+			{transport.Acceptance{Refusals: 1, LastRefused: now, RefusedSince: now}, false},
+			{transport.Acceptance{Refusals: 1, LastRefused: now, RefusedSince: now, IsDismissed: true}, true},
+			{transport.Acceptance{Refusals: minRefusals, LastRefused: now.Add(minRefusalTime), RefusedSince: now}, true},
+			{transport.Acceptance{LastAccepted: now, Refusals: 1, LastRefused: now, RefusedSince: now}, false},
+			{transport.Acceptance{LastAccepted: now, Refusals: minRefusals, LastRefused: now.Add(time.Second), RefusedSince: now}, false},
+			{transport.Acceptance{LastAccepted: now, Refusals: minRefusals, LastRefused: now.Add(minRefusalTime), RefusedSince: now}, true},
 		} {
 			n.standing = test.standing
 			if s := m.ShutOut(); (s != nil) != test.out || s != nil && !errors.Is(s, ErrRefused) {
@@ -197,7 +197,7 @@ func TestReplacementIsForgottenIfMembersAcceptTheNode(t *testing.T) {
 		}{{false, true}, {true, false}} {
 			time.Sleep(replacedGrace + time.Second)
 			if step.letIn {
-				n.standing.LetIn = time.Now()
+				n.standing.LastAccepted = time.Now()
 			}
 			if s := m.ShutOut(); (s != nil) != step.out || s != nil && !errors.Is(s, ErrReplaced) {
 				t.Errorf("let in %t: got %v", step.letIn, s)
@@ -243,7 +243,7 @@ func TestPortIsReportedClosedIfNoMemberCallsBack(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		for range 2 * minCalls {
 			m.expectProblem(t, "until all were asked", "")
-			n.standing.Datagram = time.Now()
+			n.standing.LastDatagram = time.Now()
 			m.port.testPort(n.Peers(), n)
 			time.Sleep(checkInterval)
 		}
@@ -257,7 +257,7 @@ func TestPortIsReportedClosedIfNoMemberCallsBack(t *testing.T) {
 			n.seen.Endpoint = netip.MustParseAddrPort(at)
 			m.expectProblem(t, "at a private address, with a member at "+at, want)
 		}
-		n.standing.Stream = time.Now()
+		n.standing.LastStream = time.Now()
 		m.expectProblem(t, "when one comes", "")
 	})
 }
@@ -316,7 +316,7 @@ func (n *node) CheckRevoked(pki.Kind, pki.Name, ed25519.PublicKey, time.Time) er
 func (n *node) ReadVerified([]byte) (*pki.Credential, error) { return n.own, nil }
 func (n *node) Authorities() []pki.Description               { return n.authorities }
 func (n *node) Get(pki.Name) *guard.Peer                     { return n.b }
-func (n *node) Valid() []*guard.Peer                         { return []*guard.Peer{n.b} }
+func (n *node) ValidPeers() []*guard.Peer                    { return []*guard.Peer{n.b} }
 func (n *node) Admit([]byte, time.Time) (*guard.Peer, error) { return nil, nil }
 func (n *node) About(pki.Name, ed25519.PublicKey) []*ledger.Revocation {
 	return slices.Clone(n.revocations)
@@ -325,20 +325,20 @@ func (n *node) Credential() []byte { return nil }
 func (n *node) Endpoint() netip.AddrPort {
 	return netip.MustParseAddrPort(cmp.Or(n.endpoint, "203.0.113.1:7946"))
 }
-func (n *node) Status(pki.Name) members.Status     { return members.StatusAlive }
-func (n *node) Count() int                         { return 2 }
-func (n *node) Peers() []*guard.Peer               { return n.Valid() }
-func (n *node) Random(int) []*guard.Peer           { return n.Valid() }
-func (n *node) Show(*guard.Peer, ...[]byte)        {}
-func (n *node) Port() uint16                       { return 7946 }
-func (n *node) Standing() transport.Standing       { return n.standing }
-func (n *node) Seen(*guard.Peer) transport.Seen    { return n.seen }
-func (n *node) CallBack(*guard.Peer) bool          { n.calls++; return true }
-func (n *node) View() clock.View                   { return n.clocks }
-func (n *node) Cluster() time.Time                 { return time.Now() }
-func (n *node) All() []members.Member              { return n.members }
-func (n *node) ListQuarantined() map[string]string { return n.quarantine }
-func (n *node) Others() []problems.Problem         { return n.others }
+func (n *node) Status(pki.Name) members.Status              { return members.StatusAlive }
+func (n *node) Count() int                                  { return 2 }
+func (n *node) Peers() []*guard.Peer                        { return n.ValidPeers() }
+func (n *node) Random(int) []*guard.Peer                    { return n.ValidPeers() }
+func (n *node) SendRecords(*guard.Peer, ...[]byte)          {}
+func (n *node) Port() uint16                                { return 7946 }
+func (n *node) Acceptance() transport.Acceptance            { return n.standing }
+func (n *node) PeerStatus(*guard.Peer) transport.PeerStatus { return n.seen }
+func (n *node) RequestCallback(*guard.Peer) bool            { n.calls++; return true }
+func (n *node) View() clock.View                            { return n.clocks }
+func (n *node) Cluster() time.Time                          { return time.Now() }
+func (n *node) All() []members.Member                       { return n.members }
+func (n *node) ListQuarantined() map[string]string          { return n.quarantine }
+func (n *node) Others() []problems.Problem                  { return n.others }
 func (n *node) Report(_ []string, own []problems.Problem, joined time.Time) {
 	n.reported, n.joined = own, joined
 }

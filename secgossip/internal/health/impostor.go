@@ -14,7 +14,7 @@ const impostorReportTime = 24 * time.Hour
 // impostorProblems returns a problem if another host has connected to a member with the keys of this node. It
 // returns nil if that host runs an agent, because copyProblems reports such a host.
 func (m *Monitor) impostorProblems() []problem {
-	impostor := m.config.Transport.Standing().Impostor
+	impostor := m.config.Transport.Acceptance().Impostor
 	if time.Since(impostor.Time) > impostorReportTime || impostor.Time.Sub(m.copies.lastEvidenceOf(m.config.Name)) < copyReportTime {
 		return nil
 	}

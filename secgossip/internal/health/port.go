@@ -37,7 +37,7 @@ const (
 func (p *portCheck) testPort(peers []*guard.Peer, transport Transport) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now, stream := time.Now(), transport.Standing().Stream
+	now, stream := time.Now(), transport.Acceptance().LastStream
 	if len(peers) == 0 || now.Sub(p.lastCheck) > 3*checkInterval { // no peers, or this host was suspended
 		p.peersSince, p.calls = time.Time{}, 0
 	} else if p.peersSince.IsZero() {
@@ -50,7 +50,7 @@ func (p *portCheck) testPort(peers []*guard.Peer, transport Transport) {
 		p.calls = 0
 	case now.Sub(p.peersSince) < checkInterval, p.calls >= minCalls && now.Sub(p.lastCall) < time.Minute:
 	default:
-		if transport.CallBack(peers[rand.IntN(len(peers))]) {
+		if transport.RequestCallback(peers[rand.IntN(len(peers))]) {
 			p.calls++
 			p.lastCall = now
 		}
@@ -62,7 +62,7 @@ func (p *portCheck) testPort(peers []*guard.Peer, transport Transport) {
 // own packets.
 func (m *Monitor) isBehindRouter() bool {
 	return m.config.Self.Endpoint().Addr().IsPrivate() && slices.ContainsFunc(m.config.Members.Peers(), func(p *guard.Peer) bool {
-		at := m.config.Transport.Seen(p).Endpoint.Addr()
+		at := m.config.Transport.PeerStatus(p).Endpoint.Addr()
 		return at.IsGlobalUnicast() && !at.IsPrivate()
 	})
 }
@@ -77,17 +77,17 @@ func (m *Monitor) networkProblems() []problem {
 	}
 	var all []problem
 	transport, at := m.config.Transport, m.config.Self.Endpoint()
-	standing := transport.Standing()
+	standing := transport.Acceptance()
 	open := fmt.Sprintf("open port %d, TCP and UDP, in the firewall of this host; behind port mapping, forward both and name the public address by --advertise", transport.Port())
-	if calls >= minCalls && time.Since(called) >= callTimeout && standing.Stream.Before(called) && !m.isBehindRouter() {
+	if calls >= minCalls && time.Since(called) >= callTimeout && standing.LastStream.Before(called) && !m.isBehindRouter() {
 		all = append(all, problem{key: "tcp", summary: fmt.Sprintf("no member can open a TCP connection to this host at %s", at), cause: "a firewall, or port mapping that does not lead here", next: open, severity: problems.Warning, isShared: true})
 	}
 	// Only members with the same epoch can exchange packets with this node.
 	heard, blocked, epoch := false, true, m.config.Epoch()
 	for _, p := range m.config.Members.Peers() {
-		if seen := transport.Seen(p); seen.Epoch == epoch {
+		if seen := transport.PeerStatus(p); seen.Epoch == epoch {
 			heard = true
-			if seen.Way != wire.WayTCP { // only a working TCP fallback proves that UDP is blocked
+			if seen.Route != wire.RouteTCP { // only a working TCP fallback proves that UDP is blocked
 				blocked = false
 				break // usually at the first peer
 			}
@@ -98,7 +98,7 @@ func (m *Monitor) networkProblems() []problem {
 	}
 	// After this time, memberlist would have declared a silent member failed.
 	patience := m.config.Suspicion(m.config.Members.Count()) + 2*checkInterval
-	if time.Since(company) >= patience && time.Since(standing.Datagram) >= patience {
+	if time.Since(company) >= patience && time.Since(standing.LastDatagram) >= patience {
 		all = append(all, problem{key: "udp", summary: fmt.Sprintf("no UDP packet of the other members reaches this host at %s", at), cause: "a firewall, or port mapping that forwards TCP alone", next: open, severity: problems.Warning, isShared: true})
 	}
 	if blocked {

@@ -53,7 +53,7 @@ func (m *Monitor) Load() error {
 // saveReplacement updates ReplacedFile if the holder of the name differs from saved. It returns the node that
 // the file now contains.
 func (m *Monitor) saveReplacement(saved *guard.Peer) *guard.Peer {
-	by := m.replacement.currentHolder(m.config.Transport.Standing().LetIn)
+	by := m.replacement.currentHolder(m.config.Transport.Acceptance().LastAccepted)
 	if by == saved {
 		return saved
 	}

@@ -62,8 +62,8 @@ var (
 // signed revocation, a trust list, or the record of the node that has the name now. If all members close the connections
 // without a reason, the error reports only that.
 func (m *Monitor) ShutOut() *ShutOut {
-	standing := m.config.Transport.Standing()
-	if s := m.findRevoked(standing.Dismissed || isRefusedByAll(standing)); s != nil {
+	standing := m.config.Transport.Acceptance()
+	if s := m.findRevoked(standing.IsDismissed || isRefusedByAll(standing)); s != nil {
 		return s
 	}
 	if s := UnlistedError(m.config.Trust, m.OwnCredential()); s != nil {
@@ -72,7 +72,7 @@ func (m *Monitor) ShutOut() *ShutOut {
 	if s := validityError(m.OwnCredential(), m.config.Now()); s != nil {
 		return s
 	}
-	if by := m.replacement.currentHolder(standing.LetIn); by != nil && m.config.Trust.CheckListed(by.Credential) == nil {
+	if by := m.replacement.currentHolder(standing.LastAccepted); by != nil && m.config.Trust.CheckListed(by.Credential) == nil {
 		return &ShutOut{
 			message: fmt.Sprintf("the name %s was issued anew at %s, and the host at %s uses it: this one is not a member any more",
 				by.Name, minuteText(issuedAt(by.Credential)), by.Record.Endpoints[0]),
@@ -80,7 +80,7 @@ func (m *Monitor) ShutOut() *ShutOut {
 			cause: ErrReplaced,
 		}
 	}
-	if isRefusedByAll(standing) || standing.Dismissed && standing.LetIn.IsZero() {
+	if isRefusedByAll(standing) || standing.IsDismissed && standing.LastAccepted.IsZero() {
 		return m.refusalError(standing)
 	}
 	return nil
@@ -151,22 +151,22 @@ const (
 	minRefusals    = 3
 )
 
-func isRefusedByAll(s transport.Standing) bool {
-	return s.Refusals >= minRefusals && s.Refused.Sub(s.RefusedSince) >= minRefusalTime
+func isRefusedByAll(s transport.Acceptance) bool {
+	return s.Refusals >= minRefusals && s.LastRefused.Sub(s.RefusedSince) >= minRefusalTime
 }
 
 // refusalError returns the error for a node that no member accepts.
-func (m *Monitor) refusalError(s transport.Standing) *ShutOut {
+func (m *Monitor) refusalError(s transport.Acceptance) *ShutOut {
 	if own := m.OwnCredential(); m.config.Trust.IssuerRevoked(own) {
 		return &ShutOut{
-			message: fmt.Sprintf("the keeper that issued this node was revoked, and members that had not met the node before refuse it, the last one was %s", s.By),
+			message: fmt.Sprintf("the keeper that issued this node was revoked, and members that had not met the node before refuse it, the last one was %s", s.RefusedBy),
 			next:    "let it reach a keeper, which renews its certificate within a minute; or " + reenrollHint(own),
 			cause:   ErrRefused,
 		}
 	}
 	return &ShutOut{
 		message: fmt.Sprintf("members close the connections of this node when they see its certificate, the last one was %s: "+
-			"it was probably evicted, or its name was issued anew", s.By),
+			"it was probably evicted, or its name was issued anew", s.RefusedBy),
 		next: fmt.Sprintf("at another host, `other: secgossip evict --list` and `other: secgossip members --name %s` tell which; for a new identity, %s",
 			m.config.Name, reenrollHint(m.OwnCredential())),
 		cause: ErrRefused,

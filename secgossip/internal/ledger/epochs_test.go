@@ -41,7 +41,7 @@ func (c *cluster) epoch(by identity, number uint64, change func(*wire.Statement)
 	sign := func(action wire.Action) [][]byte {
 		one := said
 		if one.Action = action; action != wire.ActionInstall {
-			one.Revoked, one.Named = [wire.RevokedSize]byte{}, nil
+			one.RevocationsDigest, one.NamedRevocations = [wire.RevocationsDigestSize]byte{}, nil
 		}
 		return [][]byte{must(wire.SignStatement(by.key, c.root.Trust().Cluster(), one))(c.t), by.credential}
 	}
@@ -391,7 +391,7 @@ func TestSecretIsWithheldUntilItsRevocationsAreKnown(t *testing.T) {
 	a := c.keeper("a")
 	evicted := parseRevocation("a evict x 5")
 	two := c.epoch(a, 2, func(s *wire.Statement) {
-		s.Revoked, s.Named = [wire.RevokedSize]byte{1}, []wire.Named{{Subject: evicted.Hash(), Issued: evicted.Issued}}
+		s.RevocationsDigest, s.NamedRevocations = [wire.RevocationsDigestSize]byte{1}, []wire.NamedRevocation{{Subject: evicted.Hash(), Issued: evicted.Issued}}
 	})
 	file, _ := c.keyring(t.TempDir())
 	l := c.epochs(file)

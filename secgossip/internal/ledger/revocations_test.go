@@ -425,8 +425,8 @@ func TestRevocationsAfterARestart(t *testing.T) {
 	path := folder.File(RevocationsFile)
 	whole := must(os.ReadFile(path))(t)
 	items := first.Revocations()
-	half := must(wire.BatchRevoked.Append(nil, items[:3]))(t)
-	other := must(wire.BatchRevoked.Append(nil, [][]byte{items[0], items[1], items[2], []byte("x")}))(t)
+	half := must(wire.BatchAllRevocations.Append(nil, items[:3]))(t)
+	other := must(wire.BatchAllRevocations.Append(nil, [][]byte{items[0], items[1], items[2], []byte("x")}))(t)
 	for what, content := range map[string][]byte{
 		"cut off":                        whole[:len(whole)-1],
 		"without the last credential":    append(persist.Header(folder.Cluster, half), half...),

@@ -11,25 +11,25 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// moveEvery is how often a node looks at its host's addresses. They change while it runs: the
+// addressCheckInterval is how often a node looks at its host's addresses. They change while it runs: the
 // host moves to another network, or gets another lease. Those who talk to it notice that by
 // themselves; everybody else learns it from a new record.
-const moveEvery = 30 * time.Second
+const addressCheckInterval = 30 * time.Second
 
-// lookForMove notes the addresses of this host for the next record, if they have changed.
-func (r *Record) lookForMove() {
+// checkAddresses notes the addresses of this host for the next record, if they have changed.
+func (r *Record) checkAddresses() {
 	endpoints := r.advertisedEndpoints()
 	// A host that has lost its network keeps its record: it may come back.
 	if len(endpoints) == 0 || endpoints[0].Addr().IsLoopback() && !r.Endpoint().Addr().IsLoopback() {
 		return
 	}
-	if !r.Leaving() && r.moveTo(endpoints) {
+	if !r.Leaving() && r.setEndpoints(endpoints) {
 		r.config.Logger.Info("the addresses of this host have changed", slog.Any("endpoints", endpoints))
 	}
 }
 
-// moveTo notes where the next record says that this node is. It reports whether that is news.
-func (r *Record) moveTo(endpoints []netip.AddrPort) bool {
+// setEndpoints notes where the next record says that this node is. It reports whether that is news.
+func (r *Record) setEndpoints(endpoints []netip.AddrPort) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(endpoints) == 0 || slices.Equal(r.endpoints, endpoints) {
@@ -43,14 +43,14 @@ func (r *Record) moveTo(endpoints []netip.AddrPort) bool {
 // the node listens.
 func (r *Record) advertisedEndpoints() []netip.AddrPort {
 	if named := r.config.Advertise; len(named) > 0 {
-		return append(slices.Clone(named), r.behindRouter(named)...)
+		return append(slices.Clone(named), r.privateEndpoints(named)...)
 	}
 	return r.listeningAddresses()
 }
 
-// behindRouter returns the private address of a host that has none of the named addresses: a router has them, and
+// privateEndpoints returns the private address of a host that has none of the named addresses: a router has them, and
 // most routers do not lead hosts behind them back to each other.
-func (r *Record) behindRouter(named []netip.AddrPort) []netip.AddrPort {
+func (r *Record) privateEndpoints(named []netip.AddrPort) []netip.AddrPort {
 	if len(named) == wire.MaxEndpoints {
 		return nil
 	}
@@ -95,9 +95,9 @@ func (r *Record) listeningAddresses() []netip.AddrPort {
 	return all
 }
 
-// translated are addresses that a host with IPv6 alone gives itself, so that its programs can still use IPv4 (464XLAT,
+// translationPrefix are addresses that a host with IPv6 alone gives itself, so that its programs can still use IPv4 (464XLAT,
 // RFC 7335). Other hosts cannot reach these addresses.
-var translated = netip.MustParsePrefix("192.0.0.0/29")
+var translationPrefix = netip.MustParsePrefix("192.0.0.0/29")
 
 // HostAddresses lists this host's unicast addresses, without those that mean nothing elsewhere. Of those
 // that change by themselves it has none if there are others in their family.
@@ -107,7 +107,7 @@ func HostAddresses(only4 bool) []netip.Addr {
 		return nil
 	}
 	var all, passing []netip.Addr
-	isPassing := passingAddresses()
+	isPassing := unstableAddresses()
 	for _, a := range found {
 		ipnet, ok := a.(*net.IPNet)
 		if !ok {
@@ -119,7 +119,7 @@ func HostAddresses(only4 bool) []netip.Addr {
 		}
 		addr = addr.Unmap()
 		switch {
-		case addr.IsLinkLocalUnicast(), addr.IsMulticast(), translated.Contains(addr), only4 && !addr.Is4():
+		case addr.IsLinkLocalUnicast(), addr.IsMulticast(), translationPrefix.Contains(addr), only4 && !addr.Is4():
 		case isPassing[addr]:
 			passing = append(passing, addr)
 		default:

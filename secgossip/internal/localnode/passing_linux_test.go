@@ -45,7 +45,7 @@ func TestAddressesThatPassAreTheLastToBeTold(t *testing.T) {
 	told("2001:db8::1")
 	ip("addr add 2001:db8::2/64 dev eth0 nodad")
 	told("2001:db8::2")
-	if addr := netip.MustParseAddr("2001:db8::1"); !passingAddresses()[addr] {
+	if addr := netip.MustParseAddr("2001:db8::1"); !unstableAddresses()[addr] {
 		t.Errorf("%s does not count as passing", addr)
 	}
 }

@@ -5,4 +5,4 @@ package localnode
 import "net/netip"
 
 // passingAddresses are not known on this system.
-func passingAddresses() map[netip.Addr]bool { return nil }
+func unstableAddresses() map[netip.Addr]bool { return nil }

@@ -76,17 +76,17 @@ func TestRefusedRecordIsSignedAgain(t *testing.T) {
 			before := c.held()
 			refused.Store(true)
 			change(r, h)
-			time.Sleep(10 * moveEvery)
+			time.Sleep(10 * addressCheckInterval)
 			if c.held().Sequence != before.Sequence {
 				t.Fatalf("%s: a record was accepted that the roster refuses", name)
 			}
 			refused.Store(false)
-			time.Sleep(2 * moveEvery)
+			time.Sleep(2 * addressCheckInterval)
 			after := c.held()
 			if after.Sequence <= before.Sequence || !slices.Equal(after.Endpoints, r.Endpoints()) || !bytes.Equal(after.Credential, r.Credential()) {
 				t.Errorf("%s: the cluster holds %+v, want a later record with %v and credential %x", name, after, r.Endpoints(), r.Credential())
 			}
-			time.Sleep(10 * moveEvery)
+			time.Sleep(10 * addressCheckInterval)
 			if c.held().Sequence != after.Sequence {
 				t.Errorf("%s: a record was signed without a reason", name)
 			}

@@ -28,30 +28,30 @@ import (
 // Record is the signed record of this node. Whenever what it says changes, a new one with a
 // higher sequence takes its place.
 type Record struct {
-	config  Config
-	leaving atomic.Bool
+	config    Config
+	isLeaving atomic.Bool
 
-	resumed  chan struct{} // holds a token when another boot nonce is needed
-	overtake chan struct{} // holds a token when a later record is needed
-	announce chan struct{} // holds a token when the cluster has not been told the record
+	resumeSignal   chan struct{} // holds a token when another boot nonce is needed
+	overtakeSignal chan struct{} // holds a token when a later record is needed
+	announceSignal chan struct{} // holds a token when the cluster has not been told the record
 
-	publishing sync.Mutex // held while a record is signed and admitted
+	publishMu sync.Mutex // held while a record is signed and admitted
 
-	mu         sync.Mutex
-	boot       [wire.BootSize]byte // for the next record; new at every start and after Resume
-	credential []byte              // likewise
-	endpoints  []netip.AddrPort    // likewise
-	heard      uint64              // the next record has a sequence above this one
-	record     wire.Record         // in force: the roster has taken it in
-	raw        []byte              // the same, signed
-	offered    []byte              // signed; the roster may refuse it
-	problems   retry.Reminder      // why no record could be signed
+	mu            sync.Mutex
+	boot          [wire.BootSize]byte // for the next record; new at every start and after Resume
+	credential    []byte              // likewise
+	endpoints     []netip.AddrPort    // likewise
+	sequenceFloor uint64              // the next record has a sequence above this one
+	record        wire.Record         // in force: the roster has taken it in
+	raw           []byte              // the same, signed
+	candidate     []byte              // signed; the roster may refuse it
+	problems      retry.Reminder      // why no record could be signed
 }
 
 // Config is what a Record needs of its node.
 type Config struct {
 	Name       pki.Name
-	Signing    crypto.Signer
+	SigningKey crypto.Signer
 	Credential []byte
 	Cluster    pki.ClusterID
 	Version    wire.Version // what the node runs
@@ -79,18 +79,18 @@ type Config struct {
 func New(config Config) *Record {
 	r := &Record{
 		config: config, credential: config.Credential,
-		resumed: make(chan struct{}, 1), overtake: make(chan struct{}, 1), announce: make(chan struct{}, 1),
+		resumeSignal: make(chan struct{}, 1), overtakeSignal: make(chan struct{}, 1), announceSignal: make(chan struct{}, 1),
 	}
 	var random [8]byte
 	rand.Read(random[:])
-	r.boot = wire.MakeBoot(random, config.Version)
+	r.boot = wire.NewBootNonce(random, config.Version)
 	return r
 }
 
 // Open signs the first record of a node that listens on a port.
 func (r *Record) Open(port uint16) error {
 	r.config.Bind = netip.AddrPortFrom(r.config.Bind.Addr(), port)
-	if !r.moveTo(r.advertisedEndpoints()) {
+	if !r.setEndpoints(r.advertisedEndpoints()) {
 		return errors.New("this host has no address in the family of --bind: bind to one that it has, or set --advertise")
 	}
 	if r.config.Bind.Addr().IsUnspecified() && r.Endpoint().Addr().IsLoopback() {
@@ -106,23 +106,23 @@ func (r *Record) Open(port uint16) error {
 
 // Run signs new records when they are needed, until ctx ends.
 func (r *Record) Run(ctx context.Context) {
-	look := time.NewTicker(moveEvery)
+	look := time.NewTicker(addressCheckInterval)
 	defer look.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.resumed:
+		case <-r.resumeSignal:
 			r.changeBoot()
-			r.complain(r.publishAndAnnounce()) // if it fails, look.C has it repeated
-		case <-r.overtake:
-			r.complain(r.publishAbove(0)) // if it fails, look.C has it repeated
-		case <-r.announce:
+			r.logError(r.publishAndAnnounce()) // if it fails, look.C has it repeated
+		case <-r.overtakeSignal:
+			r.logError(r.publishAbove(0)) // if it fails, look.C has it repeated
+		case <-r.announceSignal:
 			_ = r.config.Announce(announceTimeout) // else the next sync brings it
 		case <-look.C:
-			r.lookForMove()
+			r.checkAddresses()
 			if r.isOutdated() {
-				r.complain(r.publishAndAnnounce())
+				r.logError(r.publishAndAnnounce())
 			}
 		}
 	}
@@ -133,13 +133,13 @@ func (r *Record) Run(ctx context.Context) {
 func (r *Record) isOutdated() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.record.Sequence <= r.heard || r.record.Leaving != r.Leaving() || r.record.Boot != r.boot ||
+	return r.record.Sequence <= r.sequenceFloor || r.record.Leaving != r.Leaving() || r.record.Boot != r.boot ||
 		!slices.Equal(r.record.Endpoints, r.endpoints) || !bytes.Equal(r.record.Credential, r.credential)
 }
 
-// complain logs why there is no new record. Package health reports a certificate that is not valid now, with
+// logError logs why there is no new record. Package health reports a certificate that is not valid now, with
 // the next step.
-func (r *Record) complain(err error) {
+func (r *Record) logError(err error) {
 	if errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrNotYetValid) {
 		return
 	}
@@ -153,12 +153,12 @@ func (r *Record) complain(err error) {
 // announceTimeout is how long memberlist waits for a member that takes the news.
 const announceTimeout = time.Second
 
-// Know hears that the roster holds a record of this node. If it is not the one that was
+// ObserveRecord hears that the roster holds a record of this node. If it is not the one that was
 // signed last, an earlier run of this node had its clock ahead, or a copy of it runs: a
 // later record overtakes it.
-func (r *Record) Know(now *guard.Peer) {
+func (r *Record) ObserveRecord(now *guard.Peer) {
 	r.mu.Lock()
-	own := now.Digest == sha256.Sum256(r.raw) || now.Digest == sha256.Sum256(r.offered)
+	own := now.Digest == sha256.Sum256(r.raw) || now.Digest == sha256.Sum256(r.candidate)
 	r.mu.Unlock()
 	if !own {
 		r.Overtake(now.Record.Sequence)
@@ -169,13 +169,13 @@ func (r *Record) Know(now *guard.Peer) {
 // next sync brings it to others.
 func (r *Record) Overtake(above uint64) {
 	r.mu.Lock()
-	r.heard = max(r.heard, above, r.record.Sequence)
+	r.sequenceFloor = max(r.sequenceFloor, above, r.record.Sequence)
 	r.mu.Unlock()
-	signal(r.overtake)
+	signal(r.overtakeSignal)
 }
 
 // Resume requests a record with another boot nonce, because this host may have resumed from a snapshot.
-func (r *Record) Resume() { signal(r.resumed) }
+func (r *Record) Resume() { signal(r.resumeSignal) }
 
 // changeBoot draws bytes 4 to 7 of the boot nonce again. The first four bytes stay, because they identify this run in
 // events and claims. The time is mixed in, because a snapshot also restores the random generator of the kernel.
@@ -198,14 +198,14 @@ func signal(c chan<- struct{}) {
 // Refute signs a record with a sequence above this one at once, and has the cluster told.
 func (r *Record) Refute(above uint64) {
 	if err := r.publishAbove(above); err != nil {
-		r.complain(err)
+		r.logError(err)
 		return
 	}
-	signal(r.announce)
+	signal(r.announceSignal)
 }
 
-// Repeat has the cluster told again that this node is alive.
-func (r *Record) Repeat() { signal(r.announce) }
+// RepeatAlive has the cluster told again that this node is alive.
+func (r *Record) RepeatAlive() { signal(r.announceSignal) }
 
 // Renew shows the cluster another credential for the same name and keys, which the caller
 // has verified.
@@ -219,20 +219,20 @@ func (r *Record) Renew(credential []byte) error {
 // Leave signs the last record: it proves to everybody that this node left, and was not
 // declared failed by somebody else.
 func (r *Record) Leave() error {
-	r.leaving.Store(true)
+	r.isLeaving.Store(true)
 	return r.publishAbove(0)
 }
 
-// Farewell signs that this node leaves for good: Leave was called before.
-func (r *Record) Farewell() ([]byte, error) {
+// SignLeaveMessage signs that this node leaves for good: Leave was called before.
+func (r *Record) SignLeaveMessage() ([]byte, error) {
 	r.mu.Lock()
 	last := r.record.Sequence
 	r.mu.Unlock()
-	return wire.SignFarewell(r.config.Signing, r.config.Cluster, wire.Farewell{Name: string(r.config.Name), Sequence: last})
+	return wire.SignLeaveMessage(r.config.SigningKey, r.config.Cluster, wire.LeaveMessage{Name: string(r.config.Name), Sequence: last})
 }
 
 // Leaving reports whether Leave was called.
-func (r *Record) Leaving() bool { return r.leaving.Load() }
+func (r *Record) Leaving() bool { return r.isLeaving.Load() }
 
 // publishAndAnnounce signs a record and tells the cluster. If nobody takes it now, the next
 // sync brings it.
@@ -248,19 +248,19 @@ func (r *Record) publishAndAnnounce() error {
 // lock, because the roster refuses records that arrive out of order. If the roster refuses the record, the former
 // record stays in force, because other members would refuse it too.
 func (r *Record) publishAbove(above uint64) error {
-	r.publishing.Lock()
-	defer r.publishing.Unlock()
+	r.publishMu.Lock()
+	defer r.publishMu.Unlock()
 	now := r.config.Now()
-	record, err := r.signRecordFor(above, now)
+	record, err := r.signNextRecord(above, now)
 	if err != nil {
 		return err
 	}
-	if _, err := r.config.Admit(r.offered, now); err != nil {
+	if _, err := r.config.Admit(r.candidate, now); err != nil {
 		return err
 	}
 	r.mu.Lock()
 	hasNewBoot := r.raw != nil && r.record.Boot != record.Boot
-	r.record, r.raw = record, r.offered
+	r.record, r.raw = record, r.candidate
 	r.mu.Unlock()
 	if hasNewBoot {
 		r.config.BootChanged(record.Boot)
@@ -268,8 +268,8 @@ func (r *Record) publishAbove(above uint64) error {
 	return nil
 }
 
-// signRecordFor signs the next record, with a sequence higher than above. The roster has not accepted it yet.
-func (r *Record) signRecordFor(above uint64, now time.Time) (wire.Record, error) {
+// signNextRecord signs the next record, with a sequence higher than above. The roster has not accepted it yet.
+func (r *Record) signNextRecord(above uint64, now time.Time) (wire.Record, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	millis := uint64(now.UnixMilli())
@@ -280,17 +280,17 @@ func (r *Record) signRecordFor(above uint64, now time.Time) (wire.Record, error)
 		Name: string(r.config.Name),
 		// above counts for this record alone: one that cannot be exceeded must not stand in the way
 		// of every later record. The roster takes in no such record, so heard is none.
-		Sequence:   max(r.record.Sequence+1, r.heard+1, above+1, millis),
+		Sequence:   max(r.record.Sequence+1, r.sequenceFloor+1, above+1, millis),
 		Boot:       r.boot,
 		Endpoints:  r.endpoints,
 		Credential: r.credential,
 		Leaving:    r.Leaving(),
 	}
-	raw, err := wire.SignRecord(r.config.Signing, r.config.Cluster, record)
+	raw, err := wire.SignRecord(r.config.SigningKey, r.config.Cluster, record)
 	if err != nil {
 		return wire.Record{}, fmt.Errorf("signing our node record: %w", err)
 	}
-	r.offered = raw
+	r.candidate = raw
 	return record, nil
 }
 
@@ -324,7 +324,7 @@ func (r *Record) Endpoint() netip.AddrPort {
 }
 
 // Key is the Ed25519 key of this node.
-func (r *Record) Key() [32]byte { return [32]byte(r.config.Signing.Public().(ed25519.PublicKey)) }
+func (r *Record) Key() [32]byte { return [32]byte(r.config.SigningKey.Public().(ed25519.PublicKey)) }
 
 // Boot returns the boot nonce of the record in force, or of the first record before Open.
 func (r *Record) Boot() [wire.BootSize]byte {

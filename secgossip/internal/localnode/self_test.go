@@ -91,7 +91,7 @@ func node(t *testing.T, bind string, addresses ...string) (*Record, *cluster, *h
 	c, h := new(cluster), new(host)
 	h.has(addresses...)
 	return New(Config{
-		Name: "a", Signing: key, Credential: []byte{1}, Cluster: pki.ClusterID{1}, Logger: slog.New(slog.DiscardHandler), Now: time.Now,
+		Name: "a", SigningKey: key, Credential: []byte{1}, Cluster: pki.ClusterID{1}, Logger: slog.New(slog.DiscardHandler), Now: time.Now,
 		Bind: netip.MustParseAddrPort(cmp.Or(bind, "[::]:0")), IPv4First: bind == "", Addresses: h.list, Admit: c.admit, Announce: c.announce,
 	}), c, h
 }
@@ -175,7 +175,7 @@ func TestOtherAddressesAreAnnounced(t *testing.T) {
 			{[]string{"127.0.0.1"}, []string{"203.0.113.1:7946", "198.51.100.1:7946"}, 1},
 		} {
 			h.has(step.has...)
-			time.Sleep(2 * moveEvery)
+			time.Sleep(2 * addressCheckInterval)
 			if got := c.endpoints(); !slices.Equal(got, step.want) || c.announced != step.announced {
 				t.Errorf("with %q: told %q and announced %d times, want %q and %d", step.has, got, c.announced, step.want, step.announced)
 			}
@@ -225,7 +225,7 @@ func TestALaterRecordIsOvertaken(t *testing.T) {
 		defer cancel()
 		go r.Run(ctx)
 		for name, hear := range map[string]func(sequence uint64){
-			"heard of": func(sequence uint64) { r.Know(&guard.Peer{Record: wire.Record{Sequence: sequence}}) },
+			"heard of": func(sequence uint64) { r.ObserveRecord(&guard.Peer{Record: wire.Record{Sequence: sequence}}) },
 			"refuted":  r.Refute,
 		} {
 			c.mu.Lock()
@@ -251,7 +251,7 @@ func TestTheLatestRecordIsOvertaken(t *testing.T) {
 		open(t, r)
 		latest := c.record.Sequence + 1_000_000
 		for _, sequence := range []uint64{latest - 10, latest, latest - 5} {
-			r.Know(&guard.Peer{Record: wire.Record{Sequence: sequence}})
+			r.ObserveRecord(&guard.Peer{Record: wire.Record{Sequence: sequence}})
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()

@@ -53,7 +53,7 @@ func (l *List) Random(count int) []*guard.Peer {
 // peer returns a live member that packets of ours may go to, nil if it is this node, was
 // revoked, or has no record.
 func (l *List) peer(name string) *guard.Peer {
-	if p := l.config.Roster.Get(pki.Name(name)); p != nil && p.Name != l.config.Name && !l.config.Roster.Revoked(p) {
+	if p := l.config.Roster.Get(pki.Name(name)); p != nil && p.Name != l.config.Name && !l.config.Roster.IsRevoked(p) {
 		return p
 	}
 	return nil

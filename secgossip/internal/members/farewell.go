@@ -23,7 +23,7 @@ func (r Removal) isLeaveMessage() bool { return r.ClientKey == [32]byte{} }
 // those that are still held, and counts if it was valid when it was signed.
 func (l *List) verifyRemoval(raw []byte, late bool) (Removal, error) {
 	now := l.config.Now()
-	if farewell, err := wire.ParseFarewell(raw); err == nil {
+	if farewell, err := wire.ParseLeaveMessage(raw); err == nil {
 		return l.verifyLeaveMessage(farewell, now)
 	}
 	if late {
@@ -41,7 +41,7 @@ func (l *List) verifyRemoval(raw []byte, late bool) (Removal, error) {
 	return l.config.Verify(raw, now)
 }
 
-func (l *List) verifyLeaveMessage(farewell wire.SignedFarewell, now time.Time) (Removal, error) {
+func (l *List) verifyLeaveMessage(farewell wire.SignedLeaveMessage, now time.Time) (Removal, error) {
 	p := l.config.Roster.Get(pki.Name(farewell.Name))
 	if p == nil {
 		return Removal{}, ErrUnknown

@@ -16,7 +16,7 @@ import (
 // signLeaveMessage is a node that signs its own farewells.
 func (l lab) signLeaveMessage(name pki.Name, sequence uint64, key ed25519.PrivateKey) (farewell []byte) {
 	l.recordWithKey(name, sequence, true, key.Public().(ed25519.PublicKey))
-	farewell, err := wire.SignFarewell(key, l.config.Cluster, wire.Farewell{Name: string(name), Sequence: sequence})
+	farewell, err := wire.SignLeaveMessage(key, l.config.Cluster, wire.LeaveMessage{Name: string(name), Sequence: sequence})
 	if err != nil {
 		panic(err)
 	}

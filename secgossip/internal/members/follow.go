@@ -78,7 +78,7 @@ func (l *List) RecordClaims(messages []guard.Message) { l.states.recordClaims(me
 // again as what memberlist says about it.
 func (l *List) UpdateRecord(now *guard.Peer) {
 	l.states.changes.Add(1)
-	if now.Name == l.config.Name || l.config.Roster.Revoked(now) || !l.states.restoreMember(string(now.Name)) {
+	if now.Name == l.config.Name || l.config.Roster.IsRevoked(now) || !l.states.restoreMember(string(now.Name)) {
 		return
 	}
 	l.quarantine.releaseMember(now.Name)
@@ -92,7 +92,7 @@ func (l *List) ReportEvictions() {
 	l.states.changes.Add(1)
 	for _, name := range l.states.memberNames() {
 		p := l.config.Roster.Get(pki.Name(name))
-		if p == nil || !l.config.Roster.Revoked(p) {
+		if p == nil || !l.config.Roster.IsRevoked(p) {
 			continue
 		}
 		news, alive := l.states.evict(name)
@@ -116,7 +116,7 @@ func (l *List) QuarantineMember(from *guard.Peer, err error) {
 	}
 	l.quarantineCount.Add(1)
 	why := "member sent invalid authenticated data: its reports about others are ignored for an hour; check its host, or evict it"
-	if guard.Accuses(err) {
+	if guard.IsFalseSuspicion(err) {
 		why = "member reports live members as failed: its reports about others are ignored for an hour; check its network, or evict it"
 	}
 	l.logger.Error(why,

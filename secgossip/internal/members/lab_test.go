@@ -35,9 +35,9 @@ type fakeNode struct {
 	mu            sync.Mutex
 	records       map[pki.Name]*guard.Peer
 	revoked       map[pki.Name]bool
-	signed        map[string]Removal // what clients signed, by the raw removal
-	paths         transport.Seen     // to every member
-	observed      []string           // what the observer was told
+	signed        map[string]Removal   // what clients signed, by the raw removal
+	paths         transport.PeerStatus // to every member
+	observed      []string             // what the observer was told
 	list          *List
 	refuted       []uint64
 	overtakeCount int
@@ -156,8 +156,8 @@ func (w *fakeNode) Pull(context.Context, *guard.Peer, [32]byte, int) ([]byte, er
 	return nil, errors.New("nothing to pull")
 }
 
-// Seen implements Transport.
-func (w *fakeNode) Seen(*guard.Peer) transport.Seen {
+// PeerStatus implements Transport.
+func (w *fakeNode) PeerStatus(*guard.Peer) transport.PeerStatus {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.paths
@@ -176,8 +176,8 @@ func (w *fakeNode) Get(name pki.Name) *guard.Peer {
 	return w.records[name]
 }
 
-// All implements Roster.
-func (w *fakeNode) All() (all []*guard.Peer) {
+// Peers implements Roster.
+func (w *fakeNode) Peers() (all []*guard.Peer) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, p := range w.records {
@@ -187,8 +187,8 @@ func (w *fakeNode) All() (all []*guard.Peer) {
 	return all
 }
 
-// Revoked implements Roster.
-func (w *fakeNode) Revoked(p *guard.Peer) bool {
+// IsRevoked implements Roster.
+func (w *fakeNode) IsRevoked(p *guard.Peer) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.revoked[p.Name]

@@ -82,19 +82,19 @@ func TestMemberThatFailsWhileItIsEvictedFailsOnce(t *testing.T) {
 func TestMemberPathMatchesTheTransport(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		for _, test := range []struct {
-			seen transport.Seen
+			seen transport.PeerStatus
 			want Path
 		}{
-			{transport.Seen{}, PathUDP},
-			{transport.Seen{Way: wire.WayTCP}, PathStream},
-			{transport.Seen{Way: wire.WayNone}, ""},
+			{transport.PeerStatus{}, PathUDP},
+			{transport.PeerStatus{Route: wire.RouteTCP}, PathStream},
+			{transport.PeerStatus{Route: wire.RouteNone}, ""},
 		} {
 			l.world.paths = test.seen
 			if m, _ := l.Get("b"); m.Path != test.want {
 				t.Errorf("%+v: got %q, want %q", test.seen, m.Path, test.want)
 			}
 		}
-		l.world.paths = transport.Seen{}
+		l.world.paths = transport.PeerStatus{}
 		l.notifyLeave("b")
 		for _, name := range []string{"a", "b"} { // this node, and one that is not alive
 			if m, ok := l.Get(name); !ok || m.Path != "" {

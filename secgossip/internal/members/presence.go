@@ -31,8 +31,8 @@ const (
 // ExpectKnownNodes makes members of all nodes that are in the roster and were not revoked: they are known from an earlier
 // run. memberlist forgets them at a restart, and ignores what others say of a member that has failed.
 func (l *List) ExpectKnownNodes() {
-	for _, p := range l.config.Roster.All() {
-		if p.Name != l.config.Name && !l.config.Roster.Revoked(p) {
+	for _, p := range l.config.Roster.Peers() {
+		if p.Name != l.config.Name && !l.config.Roster.IsRevoked(p) {
 			l.states.expectMember(string(p.Name))
 		}
 	}
@@ -47,7 +47,7 @@ func (l *List) presence(p *guard.Peer) (status Status, state State, since time.T
 	switch {
 	case !one.isMember():
 		return "", "", time.Time{}
-	case l.config.Roster.Revoked(p):
+	case l.config.Roster.IsRevoked(p):
 		status = StatusEvicted // whatever memberlist has found out yet
 	case one.status == StatusAlive && p.Record.Leaving:
 		status = StatusLeaving

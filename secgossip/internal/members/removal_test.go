@@ -158,8 +158,8 @@ func TestAbsentMembersAreForgottenAfterTheirTimeout(t *testing.T) {
 			{5 * time.Minute, "a alive", "member-reap d", 1},
 		} {
 			time.Sleep(step.after)
-			if got, told := l.statuses(), l.takeObserved(); got != step.want || told != step.told || len(l.world.All()) != step.nodes {
-				t.Errorf("got %q, told %q, %d records; want %q, %q, %d", got, told, len(l.world.All()), step.want, step.told, step.nodes)
+			if got, told := l.statuses(), l.takeObserved(); got != step.want || told != step.told || len(l.world.Peers()) != step.nodes {
+				t.Errorf("got %q, told %q, %d records; want %q, %q, %d", got, told, len(l.world.Peers()), step.want, step.told, step.nodes)
 			}
 		}
 		if l.world.overtakeCount == 0 {

@@ -10,7 +10,7 @@ import (
 )
 
 func TestFeatureForAllWaitsForTheLastMember(t *testing.T) {
-	second := wire.Feature{Since: 2, All: true, Name: "x"}
+	second := wire.Feature{Since: 2, NeedsAllMembers: true, Name: "x"}
 	all := Versions{"a": {Minor: 2}, "b": {Minor: 0}, "d": {Minor: 1}, "e": {Minor: 0}}
 	least, who := all.Least()
 	if least.Protocol() != "1.0" || least.Understands(second) || !slices.Equal(who, []string{"b", "e"}) {
@@ -52,10 +52,10 @@ func TestGoneMembersDoNotLowerTheLeastVersion(t *testing.T) {
 
 // Who left gets what was sent meanwhile when it is back, and who was evicted never does.
 func TestFeatureForAllWaitsForThoseThatLeft(t *testing.T) {
-	newest := wire.Feature{Since: wire.Minor, All: true, Name: "x"}
+	newest := wire.Feature{Since: wire.Minor, NeedsAllMembers: true, Name: "x"}
 	inLab(t, func(t *testing.T, l lab) {
-		for _, p := range l.world.All() {
-			p.Record.Boot = wire.MakeBoot([8]byte{1}, wire.Version{Minor: wire.Minor})
+		for _, p := range l.world.Peers() {
+			p.Record.Boot = wire.NewBootNonce([8]byte{1}, wire.Version{Minor: wire.Minor})
 		}
 		if !l.Understand(newest) {
 			t.Error("all members understand it, and it is not used")

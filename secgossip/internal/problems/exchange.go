@@ -42,7 +42,7 @@ type Config struct {
 // Roster holds the records of all nodes.
 type Roster interface {
 	Get(name pki.Name) *guard.Peer
-	Revoked(p *guard.Peer) bool
+	IsRevoked(p *guard.Peer) bool
 }
 
 // Gossip sends health reports to the members.
@@ -109,8 +109,8 @@ func (e *Exchange) Report(keys []string, own []Problem, joined time.Time) {
 	e.own.number++
 	r := wire.HealthReport{Name: string(e.config.Name), Boot: e.config.Boot(), Number: e.own.number}
 	for _, p := range byUrgency(own) { // the last problems may not fit the packet
-		r.List = append(r.List, wire.HealthProblem{
-			What: strings.ToValidUTF8(p.What, "?"), Next: strings.ToValidUTF8(p.Next, "?"),
+		r.Problems = append(r.Problems, wire.HealthProblem{
+			Description: strings.ToValidUTF8(p.What, "?"), NextStep: strings.ToValidUTF8(p.Next, "?"),
 			Severity: p.Severity.number(), Kind: p.Kind.number(), Seconds: uint32(now.Sub(p.Since) / time.Second),
 		})
 	}
@@ -157,7 +157,7 @@ func (e *Exchange) acceptReport(raw []byte) bool {
 	}
 	name := pki.Name(r.Name)
 	p := e.config.Roster.Get(name)
-	if p == nil || name == e.config.Name || p.Record.Boot != r.Boot || e.config.Roster.Revoked(p) {
+	if p == nil || name == e.config.Name || p.Record.Boot != r.Boot || e.config.Roster.IsRevoked(p) {
 		return false
 	}
 	e.mu.Lock()
@@ -169,7 +169,7 @@ func (e *Exchange) acceptReport(raw []byte) bool {
 	if r.Number <= before.number || r.Verify(p.Credential.SigningKey, e.config.Cluster) != nil {
 		return false
 	}
-	if len(r.List) > 0 && len(before.list) == 0 && e.countLocked() >= maxHosts {
+	if len(r.Problems) > 0 && len(before.list) == 0 && e.countLocked() >= maxHosts {
 		return false
 	}
 	now := time.Now()
@@ -185,9 +185,9 @@ func (e *Exchange) acceptReport(raw []byte) bool {
 // listOf returns the problems in a report of another host.
 func listOf(r wire.HealthReport, now time.Time) (list []Problem) {
 	nodes := []string{r.Name}
-	for _, p := range r.List {
+	for _, p := range r.Problems {
 		list = append(list, Problem{
-			Nodes: nodes, What: p.What, Next: p.Next, Severity: Severities[p.Severity-1], Kind: kindOf(p.Kind),
+			Nodes: nodes, What: p.Description, Next: p.NextStep, Severity: Severities[p.Severity-1], Kind: kindOf(p.Kind),
 			Since: now.Add(-time.Duration(p.Seconds) * time.Second),
 		})
 	}
@@ -206,7 +206,7 @@ func (e *Exchange) countLocked() (count int) {
 		if p == nil {
 			return true
 		}
-		if p.Record.Boot != r.boot || now.Sub(r.at) >= reportLifetime || e.config.Roster.Revoked(p) {
+		if p.Record.Boot != r.boot || now.Sub(r.at) >= reportLifetime || e.config.Roster.IsRevoked(p) {
 			r.list = nil
 		}
 		if len(r.list) > 0 {

@@ -24,7 +24,7 @@ type cluster struct {
 }
 
 func (c *cluster) Get(name pki.Name) *guard.Peer { return c.peers[name] }
-func (c *cluster) Revoked(p *guard.Peer) bool    { return p.Name == c.revoked }
+func (c *cluster) IsRevoked(p *guard.Peer) bool  { return p.Name == c.revoked }
 func (c *cluster) SpreadUntil(_ time.Time, items ...[]byte) []byte {
 	c.sent = append(c.sent, items...)
 	return nil
@@ -107,8 +107,8 @@ func TestMostUrgentProblemsAreReportedFirst(t *testing.T) {
 	c := new(cluster)
 	c.start("a", 1).Report([]string{"x"}, []Problem{{What: "x", Severity: Advice}, {What: "y", Severity: Warning}, {What: "z", Severity: Critical}}, time.Time{})
 	got, err := wire.ParseHealthReport(c.sent[0])
-	if err != nil || len(got.List) != 3 || got.List[0].What != "z" || got.List[2].What != "x" {
-		t.Errorf("got %+v, %v, want z first and x last", got.List, err)
+	if err != nil || len(got.Problems) != 3 || got.Problems[0].Description != "z" || got.Problems[2].Description != "x" {
+		t.Errorf("got %+v, %v, want z first and x last", got.Problems, err)
 	}
 }
 

@@ -67,8 +67,8 @@ type Config struct {
 type Roster interface {
 	// Get returns a node, nil if it is unknown.
 	Get(name pki.Name) *guard.Peer
-	// Revoked reports whether a node's identity was revoked.
-	Revoked(peer *guard.Peer) bool
+	// IsRevoked reports whether a node's identity was revoked.
+	IsRevoked(peer *guard.Peer) bool
 }
 
 // Members is what is known of the other nodes.
@@ -90,7 +90,7 @@ type Members interface {
 type Transport interface {
 	Send(to *guard.Peer, kind wire.PacketType, payload []byte) error
 	SendReply(ctx context.Context, to *guard.Peer, raw []byte) error
-	Dials(p *guard.Peer) bool // whether a stream to it can probably be opened
+	CanDial(p *guard.Peer) bool // whether a stream to it can probably be opened
 }
 
 // counts are the counters of an Exchange.

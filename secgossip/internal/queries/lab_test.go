@@ -80,7 +80,7 @@ func (l *lab) start(ctx context.Context, t *testing.T, name pki.Name) *node {
 	}
 	n := &node{lab: l, key: key, peer: &guard.Peer{
 		Name: name, Credential: &pki.Credential{SigningKey: public},
-		Record: wire.Record{Boot: wire.MakeBoot([8]byte{}, wire.Version{Minor: wire.Minor})},
+		Record: wire.Record{Boot: wire.NewBootNonce([8]byte{}, wire.Version{Minor: wire.Minor})},
 	}, streams: make(map[string]int)}
 	spreader := gossip.New(gossip.Config{Interval: 200 * time.Millisecond, Fanout: 3, Retransmit: 4})
 	n.Exchange = New(ctx, &l.running, Config{
@@ -200,8 +200,8 @@ func (l *lab) Get(name pki.Name) *guard.Peer {
 	return nil
 }
 
-// Revoked implements Roster.
-func (l *lab) Revoked(peer *guard.Peer) bool {
+// IsRevoked implements Roster.
+func (l *lab) IsRevoked(peer *guard.Peer) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.revoked[peer.Name]
@@ -248,7 +248,7 @@ func (n *node) Send(to *guard.Peer, kind wire.PacketType, payload []byte) error 
 	if at == nil || n.lab.find(n.peer.Name) == nil {
 		return nil // lost on the way
 	}
-	if kind == wire.PacketTaken {
+	if kind == wire.PacketReplyAck {
 		return at.ReceiveConfirmation(n.peer, kind, payload)
 	}
 	if kind == wire.PacketOffer { // for which streams fail
@@ -259,8 +259,8 @@ func (n *node) Send(to *guard.Peer, kind wire.PacketType, payload []byte) error 
 	return err
 }
 
-// Dials implements Transport.
-func (n *node) Dials(*guard.Peer) bool { return true }
+// CanDial implements Transport.
+func (n *node) CanDial(*guard.Peer) bool { return true }
 
 // SendReply implements Transport.
 func (n *node) SendReply(_ context.Context, to *guard.Peer, raw []byte) error {

@@ -34,7 +34,7 @@ func (x *Exchange) relay(from *guard.Peer, raw []byte) {
 		return // late, or sent again: nothing that its sender did wrong
 	}
 	x.mu.Unlock()
-	if s.Verify(from.Credential.SigningKey, x.config.Cluster) != nil || x.config.Roster.Revoked(from) {
+	if s.Verify(from.Credential.SigningKey, x.config.Cluster) != nil || x.config.Roster.IsRevoked(from) {
 		x.counts.repliesRefused.Add(1)
 		return
 	}

@@ -94,7 +94,7 @@ func (x *Exchange) Delay(id ID, busy bool) error {
 
 // understandsReasons reports whether a node takes replies that explain why there is no answer.
 func understandsReasons(p *guard.Peer) bool {
-	return p != nil && p.Record.Version().Understands(wire.Reasons)
+	return p != nil && p.Record.Version().Understands(wire.ReplyReasons)
 }
 
 // Open returns a query that this node may still answer. The error is ErrNoQuery.
@@ -164,7 +164,7 @@ func (x *Exchange) sendReplies(h *acceptedQuery, now time.Time) {
 // maxPacketReplySize is how many bytes of a reply a packet to the origin can have. If others may have to forward it, there
 // is a little less room.
 func (x *Exchange) maxPacketReplySize(h *acceptedQuery) int {
-	if origin := x.config.Roster.Get(pki.Name(h.query.Origin)); origin != nil && !x.transport.Dials(origin) {
+	if origin := x.config.Roster.Get(pki.Name(h.query.Origin)); origin != nil && !x.transport.CanDial(origin) {
 		return wire.MaxForwardedPayload - wire.LengthSize
 	}
 	return wire.MaxPacketReply
@@ -219,7 +219,7 @@ func (x *Exchange) sendByPacket(h *acceptedQuery, raw []byte, relays int) {
 
 // offerReply tells the origin to fetch a long reply by packets. An origin of an earlier version does not know how.
 func (x *Exchange) offerReply(origin *guard.Peer, out *outgoingReply) {
-	if !origin.Record.Version().Understands(wire.Parts) {
+	if !origin.Record.Version().Understands(wire.PayloadParts) {
 		return
 	}
 	digest := sha256.Sum256(out.raw)
@@ -247,7 +247,7 @@ func (x *Exchange) OfferedReply(digest [sha256.Size]byte) []byte {
 // origin, it offers the reply.
 func (x *Exchange) sendByStream(h *acceptedQuery, out *outgoingReply) {
 	origin := x.config.Roster.Get(pki.Name(h.query.Origin))
-	if origin != nil && !x.transport.Dials(origin) {
+	if origin != nil && !x.transport.CanDial(origin) {
 		x.offerReply(origin, out)
 	}
 	x.mu.Lock()
@@ -285,7 +285,7 @@ func (x *Exchange) markConfirmed(id ID, kind reply.Kind) {
 
 // ReceiveConfirmation notes that a reply has arrived. Only the origin of its query can say so.
 func (x *Exchange) ReceiveConfirmation(from *guard.Peer, _ wire.PacketType, payload []byte) error {
-	taken, err := wire.ParseTaken(payload)
+	taken, err := wire.ParseReplyAck(payload)
 	if err != nil {
 		return err
 	}

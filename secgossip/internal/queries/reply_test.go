@@ -45,7 +45,7 @@ func TestAReplyIsSentUntilItIsConfirmed(t *testing.T) {
 		asked := l.ask(t, a, func(q *Query) { q.Nodes, q.Ping = []string{"d"}, true })
 		d.Receive(a.peer, wire.PacketQueries, [][]byte{asked.Query.Raw})
 		time.Sleep(time.Millisecond)
-		if err := d.ReceiveConfirmation(b.peer, wire.PacketTaken, wire.Taken{Query: asked.Query.ID, Kind: uint8(reply.Ack)}.Append(nil)); err != nil { // which is not b's to say
+		if err := d.ReceiveConfirmation(b.peer, wire.PacketReplyAck, wire.ReplyAck{Query: asked.Query.ID, Kind: uint8(reply.Ack)}.Append(nil)); err != nil { // which is not b's to say
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
@@ -74,7 +74,7 @@ func TestAReplyThatComesAgainIsConfirmedAgain(t *testing.T) {
 		ack := d.signReply(t, reply.Reply{Query: asked.Query.ID, Node: "d", Kind: reply.Ack})
 		for want := 1; want <= 3; want++ {
 			time.Sleep(time.Millisecond)
-			if got := a.count(wire.PacketTaken); got != want {
+			if got := a.count(wire.PacketReplyAck); got != want {
 				t.Errorf("confirmed %d times, want %d", got, want)
 			}
 			a.Receive(d.peer, wire.PacketReplies, [][]byte{ack})

@@ -70,8 +70,8 @@ type Trust interface {
 // Roster holds the records of all nodes, including this node.
 type Roster interface {
 	Admit(record []byte, now time.Time) (*guard.Peer, error)
-	// Valid returns the nodes that are not revoked, sorted by name.
-	Valid() []*guard.Peer
+	// ValidPeers returns the nodes that are not revoked, sorted by name.
+	ValidPeers() []*guard.Peer
 }
 
 // Self provides the addresses of this node and reports whether it is leaving.
@@ -102,13 +102,13 @@ type Members interface {
 
 // Transport reports when and from which address packets of a node arrived.
 type Transport interface {
-	// Quiet returns the time since the last packet from a node. It returns false if no packet has arrived.
-	Quiet(p *guard.Peer) (time.Duration, bool)
-	// TakenOver returns the address of a node if a different node answered the latest dial to that address.
-	TakenOver(p *guard.Peer) (netip.AddrPort, bool)
-	Seen(p *guard.Peer) transport.Seen
-	// Starved reports whether this node was recently short of CPU time.
-	Starved(now time.Time) bool
+	// IdleTime returns the time since the last packet from a node. It returns false if no packet has arrived.
+	IdleTime(p *guard.Peer) (time.Duration, bool)
+	// ReassignedEndpoint returns the address of a node if a different node answered the latest dial to that address.
+	ReassignedEndpoint(p *guard.Peer) (netip.AddrPort, bool)
+	PeerStatus(p *guard.Peer) transport.PeerStatus
+	// IsStarved reports whether this node was recently short of CPU time.
+	IsStarved(now time.Time) bool
 }
 
 const (
@@ -169,7 +169,7 @@ func (f *Finder) Run(ctx context.Context) {
 				former.Failed()
 			}
 		case <-reconnect.C:
-			if omitted++; omitted < starvedRounds && !f.isAlone() && f.config.Transport.Starved(time.Now()) {
+			if omitted++; omitted < starvedRounds && !f.isAlone() && f.config.Transport.IsStarved(time.Now()) {
 				continue
 			}
 			omitted = 0
@@ -234,7 +234,7 @@ func (f *Finder) startTry(reach func() bool, reached chan<- struct{}) {
 func (f *Finder) nextAbsent() *guard.Peer {
 	absent := f.absentNodes()
 	for _, p := range absent {
-		if quiet, ok := f.config.Transport.Quiet(p); ok && quiet < recentPacketAge {
+		if quiet, ok := f.config.Transport.IdleTime(p); ok && quiet < recentPacketAge {
 			return p
 		}
 	}
@@ -257,7 +257,7 @@ func (f *Finder) shouldTryNow(absent int) bool {
 func (f *Finder) absentNodes() []*guard.Peer {
 	var absent, left []*guard.Peer
 	live := f.config.Members.Peers()
-	for _, p := range f.config.Roster.Valid() {
+	for _, p := range f.config.Roster.ValidPeers() {
 		if len(live) > 0 && live[0] == p { // fast path for live members; both lists are sorted by name
 			live = live[1:]
 			continue
@@ -286,7 +286,7 @@ func (f *Finder) isAlone() bool { return f.config.Members.Count() <= 1 }
 // reassigned to other members.
 func (f *Finder) tryToReach(p *guard.Peer) bool {
 	before := f.config.Members.Status(p.Name)
-	err := f.config.Reach(string(p.Name) + "/" + p.Virtual.String())
+	err := f.config.Reach(string(p.Name) + "/" + p.VirtualAddr.String())
 	if err == nil {
 		if before != members.StatusAlive {
 			f.logger.Debug("node is reachable again", slog.String("node", string(p.Name)))
@@ -295,7 +295,7 @@ func (f *Finder) tryToReach(p *guard.Peer) bool {
 	}
 	f.logger.Debug("node is still away", slog.String("node", string(p.Name)), slog.Any("error", err))
 	var reassigned []netip.AddrPort
-	if endpoint, ok := f.config.Transport.TakenOver(p); ok {
+	if endpoint, ok := f.config.Transport.ReassignedEndpoint(p); ok {
 		reassigned = append(reassigned, endpoint)
 	}
 	if f.isAlone() {
@@ -321,6 +321,6 @@ func (f *Finder) reachAny(addresses []netip.AddrPort) bool {
 // isKnownAt reports whether endpoint belongs to this node or a live member.
 func (f *Finder) isKnownAt(endpoint netip.AddrPort) bool {
 	return slices.Contains(f.config.Self.Endpoints(), endpoint) || slices.ContainsFunc(f.config.Members.Peers(), func(p *guard.Peer) bool {
-		return f.config.Transport.Seen(p).Endpoint == endpoint
+		return f.config.Transport.PeerStatus(p).Endpoint == endpoint
 	})
 }

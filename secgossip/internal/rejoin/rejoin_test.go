@@ -49,7 +49,7 @@ func newTestFinder(folder string, others ...pki.Name) (*Finder, *cluster) {
 		taken: make(map[pki.Name]netip.AddrPort), answers: make(map[string]pki.Name), tags: make(map[pki.Name]map[string]string),
 	}
 	for i, name := range append([]pki.Name{"a"}, others...) {
-		c.nodes = append(c.nodes, &guard.Peer{Name: name, Raw: []byte(name), Virtual: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}), 7946)})
+		c.nodes = append(c.nodes, &guard.Peer{Name: name, Raw: []byte(name), VirtualAddr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}), 7946)})
 	}
 	logger := slog.New(slog.DiscardHandler)
 	return New(Config{
@@ -264,7 +264,7 @@ func (c *cluster) AddIssuer([]byte, time.Time) (bool, error) { return false, nil
 
 func (c *cluster) Admit([]byte, time.Time) (*guard.Peer, error) { return nil, nil }
 
-func (c *cluster) Valid() []*guard.Peer {
+func (c *cluster) ValidPeers() []*guard.Peer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.renews {
@@ -314,16 +314,16 @@ func (c *cluster) Peers() []*guard.Peer { return nil }
 
 func (c *cluster) Random(int) []*guard.Peer { return nil }
 
-func (c *cluster) Quiet(p *guard.Peer) (time.Duration, bool) {
+func (c *cluster) IdleTime(p *guard.Peer) (time.Duration, bool) {
 	at, ok := c.lastPacket[p.Name]
 	return time.Since(at), ok
 }
 
-func (c *cluster) TakenOver(p *guard.Peer) (netip.AddrPort, bool) {
+func (c *cluster) ReassignedEndpoint(p *guard.Peer) (netip.AddrPort, bool) {
 	at, ok := c.taken[p.Name]
 	return at, ok
 }
 
-func (c *cluster) Seen(*guard.Peer) transport.Seen { return transport.Seen{} }
+func (c *cluster) PeerStatus(*guard.Peer) transport.PeerStatus { return transport.PeerStatus{} }
 
-func (c *cluster) Starved(time.Time) bool { return c.starved }
+func (c *cluster) IsStarved(time.Time) bool { return c.starved }

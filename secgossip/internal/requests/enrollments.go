@@ -15,7 +15,7 @@ import (
 // AskEnrollments returns the enrollment list of another keeper. The result is empty if that list has the
 // given digest.
 func (d *Service) AskEnrollments(ctx context.Context, keeper *guard.Peer, digest [32]byte) (list []byte, err error) {
-	err = d.config.Transport.Visit(ctx, keeper, wire.PurposeEnrollments, frameTimeout, func(conn net.Conn) error {
+	err = d.config.Transport.WithStream(ctx, keeper, wire.PurposeEnrollments, frameTimeout, func(conn net.Conn) error {
 		err := wire.WriteFrame(conn, wire.FrameEnrollmentsRequest, digest[:])
 		if err == nil {
 			_, list, err = wire.ReadFrame(conn, wire.FrameEnrollments)

@@ -32,7 +32,7 @@ func (d *Service) History(ctx context.Context, from *guard.Peer, request wire.Hi
 	}
 	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
-	return d.config.Transport.Visit(ctx, from, wire.PurposeHistory, historyTimeout, func(conn net.Conn) error {
+	return d.config.Transport.WithStream(ctx, from, wire.PurposeHistory, historyTimeout, func(conn net.Conn) error {
 		err := wire.WriteFrame(conn, wire.FrameHistoryRequest, body)
 		for err == nil {
 			var items [][]byte

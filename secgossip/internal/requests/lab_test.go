@@ -46,7 +46,7 @@ func withPair(t *testing.T, story func(t *testing.T, a, b *node)) {
 		all := make(map[pki.Name]*node)
 		for _, name := range []pki.Name{"a", "b"} {
 			n := &node{
-				peer:    &guard.Peer{Name: name, Record: wire.Record{Boot: wire.MakeBoot([8]byte{}, wire.Version{Minor: wire.Minor})}},
+				peer:    &guard.Peer{Name: name, Record: wire.Record{Boot: wire.NewBootNonce([8]byte{}, wire.Version{Minor: wire.Minor})}},
 				others:  all,
 				streams: make(map[wire.Purpose]transport.StreamHandler), packets: make(map[wire.PacketType]transport.PacketHandler),
 			}
@@ -87,7 +87,7 @@ func (n *node) open(ctx context.Context, to *guard.Peer, purpose wire.Purpose) (
 	return near, nil
 }
 
-func (n *node) Visit(ctx context.Context, to *guard.Peer, purpose wire.Purpose, limit time.Duration, do func(net.Conn) error) error {
+func (n *node) WithStream(ctx context.Context, to *guard.Peer, purpose wire.Purpose, limit time.Duration, do func(net.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	conn, err := n.open(ctx, to, purpose)
@@ -113,10 +113,10 @@ func (n *node) Send(to *guard.Peer, kind wire.PacketType, payload []byte) error 
 	return nil
 }
 
-func (n *node) Dials(*guard.Peer) bool { return true }
-func (n *node) NoteUndialled(pki.Name) {}
+func (n *node) CanDial(*guard.Peer) bool   { return true }
+func (n *node) RecordDialFailure(pki.Name) {}
 
-func (n *node) Background(f func(context.Context)) bool {
+func (n *node) RunInBackground(f func(context.Context)) bool {
 	go f(context.Background())
 	return true
 }

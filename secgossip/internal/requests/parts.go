@@ -78,7 +78,7 @@ func (d *Service) handlePart(from *guard.Peer, _ wire.PacketType, payload []byte
 	d.parts.mu.Lock()
 	defer d.parts.mu.Unlock()
 	select {
-	case d.parts.all[partsKey{from.Name, part.Of}] <- part:
+	case d.parts.all[partsKey{from.Name, part.DigestPrefix}] <- part:
 	default: // no such pull, or its channel is full of duplicates
 	}
 	return nil
@@ -99,8 +99,8 @@ func (d *Service) pullParts(ctx context.Context, from *guard.Peer, digest [32]by
 		if first < 0 {
 			break
 		}
-		ask := wire.AskParts{Digest: digest, First: uint16(first), Wanted: got.missingFrom(first)}
-		_ = d.config.Transport.Send(from, wire.PacketAskParts, ask.Append(nil)) // the loop retries
+		ask := wire.PartsRequest{Digest: digest, First: uint16(first), Bitmap: got.missingFrom(first)}
+		_ = d.config.Transport.Send(from, wire.PacketPartsRequest, ask.Append(nil)) // the loop retries
 		took, came, err := got.receiveParts(ctx, coming, first, within)
 		if err != nil {
 			return nil, err
@@ -188,14 +188,14 @@ func nextPart(ctx context.Context, coming <-chan wire.Part, wait time.Duration) 
 
 // answerParts handles a member's request for parts and sends them in the background.
 func (d *Service) answerParts(from *guard.Peer, _ wire.PacketType, payload []byte) error {
-	ask, err := wire.ParseAskParts(payload)
+	ask, err := wire.ParsePartsRequest(payload)
 	if err != nil {
 		return err
 	}
 	if !d.payloads.Take(from.Name) {
 		return nil // busy; the member retries
 	}
-	if !d.config.Transport.Background(func(context.Context) {
+	if !d.config.Transport.RunInBackground(func(context.Context) {
 		defer d.payloads.GiveBack(from.Name)
 		d.sendParts(from, ask)
 	}) {
@@ -204,8 +204,8 @@ func (d *Service) answerParts(from *guard.Peer, _ wire.PacketType, payload []byt
 	return nil
 }
 
-func (d *Service) sendParts(to *guard.Peer, ask wire.AskParts) {
-	part := wire.Part{Of: [8]byte(ask.Digest[:]), Number: ask.First}
+func (d *Service) sendParts(to *guard.Peer, ask wire.PartsRequest) {
+	part := wire.Part{DigestPrefix: [8]byte(ask.Digest[:]), Number: ask.First}
 	content := d.config.Payload(ask.Digest)
 	if content == nil {
 		_ = d.config.Transport.Send(to, wire.PacketPart, part.Append(nil)) // the member retries
@@ -213,7 +213,7 @@ func (d *Service) sendParts(to *guard.Peer, ask wire.AskParts) {
 	}
 	for i := range partsAtOnce {
 		at := (int(ask.First) + i) * wire.PartSize
-		if ask.Wanted&(1<<i) != 0 && at < len(content) {
+		if ask.Bitmap&(1<<i) != 0 && at < len(content) {
 			part.Number = ask.First + uint16(i)
 			part.Content = content[at:min(at+wire.PartSize, len(content))]
 			_ = d.config.Transport.Send(to, wire.PacketPart, part.Append(nil)) // the member retries
@@ -231,7 +231,7 @@ func (d *Service) handleOffer(from *guard.Peer, _ wire.PacketType, payload []byt
 	if !d.replies.Take(from.Name) {
 		return nil // busy; the member repeats the offer
 	}
-	if !d.config.Transport.Background(func(ctx context.Context) {
+	if !d.config.Transport.RunInBackground(func(ctx context.Context) {
 		defer d.replies.GiveBack(from.Name)
 		ctx, cancel := context.WithTimeout(ctx, payloadTimeout)
 		defer cancel()

@@ -40,17 +40,17 @@ func (d *Service) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, s
 		err     error
 	}
 	dialled, pulled := make(chan struct{}), make(chan result, 1)
-	if !d.config.Transport.Background(func(context.Context) {
+	if !d.config.Transport.RunInBackground(func(context.Context) {
 		payload, err := d.pullByStream(ctx, from, digest, size, func() { close(dialled) })
 		pulled <- result{payload, err}
 	}) {
 		return nil, net.ErrClosed
 	}
 	patience := dialGrace
-	if !d.config.Transport.Dials(from) {
+	if !d.config.Transport.CanDial(from) {
 		patience = 0
 	}
-	if from.Record.Version().Understands(wire.Parts) {
+	if from.Record.Version().Understands(wire.PayloadParts) {
 		select {
 		case <-dialled:
 		case <-ctx.Done():
@@ -60,7 +60,7 @@ func (d *Service) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, s
 			case <-dialled:
 			default:
 				if len(pulled) == 0 { // the dial is still pending
-					d.config.Transport.NoteUndialled(from.Name)
+					d.config.Transport.RecordDialFailure(from.Name)
 					cancel() // give up, so that the caller can ask another member
 				}
 			}
@@ -75,7 +75,7 @@ func (d *Service) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, s
 
 // pullByStream fetches a payload over a stream. It calls dialled when the stream is open.
 func (d *Service) pullByStream(ctx context.Context, from *guard.Peer, digest [32]byte, size int, dialled func()) (payload []byte, err error) {
-	err = d.config.Transport.Visit(ctx, from, wire.PurposePayload, payloadTimeout, func(conn net.Conn) error {
+	err = d.config.Transport.WithStream(ctx, from, wire.PurposePayload, payloadTimeout, func(conn net.Conn) error {
 		dialled()
 		if err := wire.WriteFrame(conn, wire.FramePayloadRequest, digest[:]); err != nil {
 			return err

@@ -26,11 +26,11 @@ var ErrNotTaken = errors.New("reply was not taken")
 
 // SendReply sends one signed reply to a member over a stream. It takes at most frameTimeout.
 func (d *Service) SendReply(ctx context.Context, to *guard.Peer, raw []byte) error {
-	return d.config.Transport.Visit(ctx, to, wire.PurposeReply, frameTimeout, func(conn net.Conn) error {
+	return d.config.Transport.WithStream(ctx, to, wire.PurposeReply, frameTimeout, func(conn net.Conn) error {
 		// A listener without a free slot closes the stream without reading, so the write can fail.
 		err := wire.WriteFrame(conn, wire.FrameReply, raw)
 		if err == nil {
-			_, _, err = wire.ReadFrame(conn, wire.FrameTaken)
+			_, _, err = wire.ReadFrame(conn, wire.FrameReplyAck)
 		}
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrNotTaken, err)
@@ -55,5 +55,5 @@ func (d *Service) serveReply(conn net.Conn, member *guard.Peer) error {
 	if err := d.config.Reply(member, raw); err != nil {
 		return errors.Join(err, wire.WriteRefusal(conn, wire.RefusedBusy))
 	}
-	return wire.WriteFrame(conn, wire.FrameTaken, nil)
+	return wire.WriteFrame(conn, wire.FrameReplyAck, nil)
 }

@@ -51,22 +51,22 @@ type Events interface {
 
 // Transport opens streams and sends packets to members.
 type Transport interface {
-	// Visit opens a stream to a member for one purpose, calls do, and closes the stream. The whole call takes
+	// WithStream opens a stream to a member for one purpose, calls do, and closes the stream. The whole call takes
 	// at most limit.
-	Visit(ctx context.Context, member *guard.Peer, purpose wire.Purpose, limit time.Duration, do func(conn net.Conn) error) error
+	WithStream(ctx context.Context, member *guard.Peer, purpose wire.Purpose, limit time.Duration, do func(conn net.Conn) error) error
 	HandleStreams(serve transport.StreamHandler, purpose wire.Purpose)
 
 	Send(to *guard.Peer, kind wire.PacketType, payload []byte) error
 	HandlePackets(handle transport.PacketHandler, kinds ...wire.PacketType)
 
-	// Dials reports whether a stream to a member can probably be opened. NoteUndialled records that a dial
+	// CanDial reports whether a stream to a member can probably be opened. NoteUndialled records that a dial
 	// did not succeed.
-	Dials(member *guard.Peer) bool
-	NoteUndialled(name pki.Name)
+	CanDial(member *guard.Peer) bool
+	RecordDialFailure(name pki.Name)
 
-	// Background runs f in a goroutine, with a context that ends when the transport closes. It reports
+	// RunInBackground runs f in a goroutine, with a context that ends when the transport closes. It reports
 	// whether f was started.
-	Background(f func(ctx context.Context)) bool
+	RunInBackground(f func(ctx context.Context)) bool
 }
 
 // frameTimeout limits the transfer of one frame, or of a request with a short answer.
@@ -85,7 +85,7 @@ func New(config Config) *Service {
 	t.HandleStreams(d.serveReply, wire.PurposeReply)
 	t.HandleStreams(d.serveHistory, wire.PurposeHistory)
 	t.HandleStreams(d.serveEnrollments, wire.PurposeEnrollments)
-	t.HandlePackets(d.answerParts, wire.PacketAskParts)
+	t.HandlePackets(d.answerParts, wire.PacketPartsRequest)
 	t.HandlePackets(d.handlePart, wire.PacketPart)
 	t.HandlePackets(d.handleOffer, wire.PacketOffer)
 	return d

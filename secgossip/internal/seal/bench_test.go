@@ -34,7 +34,7 @@ func TestDropsDoNotAllocate(t *testing.T) {
 		datagram []byte
 	}{
 		{DropSize, make([]byte, 1300)},
-		{DropDoor, stranger()},
+		{DropHeader, stranger()},
 		{DropSender, unknown},
 		{DropReplay, replayed},
 		{DropSeal, forged},
@@ -175,11 +175,11 @@ func BenchmarkSealAgainstOthers(b *testing.B) {
 	nothing := func() {}
 	b.Run("bare", func(b *testing.B) { // as many bytes, from one place to another, and one block
 		plaintext := make([]byte, wire.LengthSize+wire.MaxPayload)
-		gcm, block, nonce, door := bareGCM(b), mustAES(make([]byte, 32)), make([]byte, 12), make([]byte, 16)
+		gcm, block, nonce, header := bareGCM(b), mustAES(make([]byte, 32)), make([]byte, 12), make([]byte, 16)
 		costs := race(b, batch, nothing, ours(b), func(times int) {
 			for range times {
-				block.Encrypt(door, door)
-				gcm.Seal(dst, nonce, plaintext, door)
+				block.Encrypt(header, header)
+				gcm.Seal(dst, nonce, plaintext, header)
 			}
 		})
 		b.ReportMetric(costs[0], "ns/seal")
@@ -212,18 +212,18 @@ func BenchmarkOpenAgainstOthers(b *testing.B) {
 	}
 	b.Run("bare", func(b *testing.B) {
 		sealAll, open := ours(b)
-		gcm, block, nonce, door := bareGCM(b), mustAES(make([]byte, 32)), make([]byte, 12), make([]byte, 16)
+		gcm, block, nonce, header := bareGCM(b), mustAES(make([]byte, 32)), make([]byte, 12), make([]byte, 16)
 		datagrams, plaintext := buffers(), make([]byte, wire.LengthSize+wire.MaxPayload)
 		before := func() {
 			for i := range datagrams {
-				datagrams[i] = gcm.Seal(datagrams[i][:wire.DoorSize], nonce, plaintext, door)
+				datagrams[i] = gcm.Seal(datagrams[i][:wire.HeaderSize], nonce, plaintext, header)
 			}
 			sealAll()
 		}
 		costs := race(b, batch, before, open, func(times int) {
 			for i := range times {
-				block.Decrypt(datagrams[i][:wire.DoorSize], datagrams[i][:wire.DoorSize])
-				if _, err := gcm.Open(dst, nonce, datagrams[i][wire.DoorSize:], door); err != nil {
+				block.Decrypt(datagrams[i][:wire.HeaderSize], datagrams[i][:wire.HeaderSize])
+				if _, err := gcm.Open(dst, nonce, datagrams[i][wire.HeaderSize:], header); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -38,8 +38,8 @@ func TestEveryFlippedBitIsDropped(t *testing.T) {
 		bad := bytes.Clone(datagram)
 		bad[bit/8] ^= 1 << (bit % 8)
 		want := DropSeal
-		if bit < wire.DoorSize*8 {
-			want = DropDoor
+		if bit < wire.HeaderSize*8 {
+			want = DropHeader
 		}
 		if _, got := c.inbox.Open(bad, nil); got != want {
 			t.Errorf("bit %d flipped: got %v, want %v", bit, got, want)
@@ -70,7 +70,7 @@ func TestMemberCannotChangeTheTypeOfAnothersDatagram(t *testing.T) {
 	c := newConversation(t)
 	gossip := c.seal("gossip")
 	forged := c.reference().datagram(byte(wire.PacketEpochs), 0, nil) // the same hint and counter
-	forged = append(forged[:wire.DoorSize], gossip[wire.DoorSize:]...)
+	forged = append(forged[:wire.HeaderSize], gossip[wire.HeaderSize:]...)
 	wantDrop(t, "another type", c.inbox, forged, DropSeal)
 	wantDrop(t, "as it was sealed", c.inbox, gossip, Accepted)
 }
@@ -83,7 +83,7 @@ func TestJunkOfAnyLengthIsDropped(t *testing.T) {
 		random.Read(junk)
 		want := DropSize
 		if n >= wire.MinDatagram && n <= wire.MaxDatagram && n%wire.DatagramStep == 0 {
-			want = DropDoor
+			want = DropHeader
 		}
 		wantDrop(t, "junk", c.inbox, junk, want)
 	}
@@ -97,7 +97,7 @@ func TestStrangerCostsOneBlockPerEpoch(t *testing.T) {
 	}
 	blocks := 0
 	for _, epoch := range *c.inbox.epochs.Load() {
-		epoch.door = countedBlock{epoch.door, &blocks}
+		epoch.headerCipher = countedBlock{epoch.headerCipher, &blocks}
 	}
 	for _, test := range []struct {
 		size, want int
@@ -126,7 +126,7 @@ func (b countedBlock) Decrypt(dst, src []byte) {
 func TestInboxWithoutEpochsOpensNothing(t *testing.T) {
 	c := newConversation(t)
 	empty := NewInbox[string](c.cluster, c.bob)
-	wantDrop(t, "a datagram", empty, c.seal("x"), DropDoor)
+	wantDrop(t, "a datagram", empty, c.seal("x"), DropHeader)
 }
 
 func TestSealedNonsenseIsDropped(t *testing.T) {
@@ -141,8 +141,8 @@ func TestSealedNonsenseIsDropped(t *testing.T) {
 		sealed   []byte
 		expected Drop
 	}{
-		{"unknown type", 99, 0, good, DropDoor},
-		{"type zero", 0, 0, good, DropDoor},
+		{"unknown type", 99, 0, good, DropHeader},
+		{"type zero", 0, 0, good, DropHeader},
 		{"padding that is not zero", 1, 1, badPadding, DropPlaintext},
 		{"length beyond the end", 1, 2, append([]byte{0xff, 0xff}, good[2:]...), DropPlaintext},
 		{"a step too many", 1, 3, append(good[:len(good):len(good)], make([]byte, 64)...), DropPlaintext},
@@ -179,7 +179,7 @@ func TestPayloadIsAppendedAndSharesNothing(t *testing.T) {
 	if got := string(buffer[:14]); drop != Accepted || got != "before payload" {
 		t.Errorf("got %q (%v), want it in the caller's room", got, drop)
 	}
-	wantDrop(t, "junk", c.inbox, make([]byte, 64), DropDoor)
+	wantDrop(t, "junk", c.inbox, make([]byte, 64), DropHeader)
 	if got := string(buffer[:14]); got != "before payload" {
 		t.Errorf("a drop changed the caller's room: %q", got)
 	}
@@ -199,10 +199,10 @@ func FuzzNothingUnsealedIsAccepted(f *testing.F) {
 		if opened, drop := c.inbox.Open(raw, nil); drop == Accepted {
 			t.Errorf("accepted as %+v", opened)
 		}
-		if len(raw) < wire.DoorSize {
+		if len(raw) < wire.HeaderSize {
 			return
 		}
-		copy(raw, datagram[:wire.DoorSize])
+		copy(raw, datagram[:wire.HeaderSize])
 		if opened, drop := c.inbox.Open(raw, nil); drop == Accepted && !bytes.Equal(raw, datagram) {
 			t.Errorf("behind a good door: accepted as %+v", opened)
 		}

@@ -77,14 +77,14 @@ func (k known) derive(t *testing.T) keys {
 
 	epoch := string(binary.BigEndian.AppendUint64(nil, k.Epoch))
 	doorInfo := "secgossip/1 door" + string(k.Cluster) + epoch + string(k.ReceiverKey)
-	door, err := hkdf.Key(sha256.New, k.Secret, nil, doorInfo, 32)
+	header, err := hkdf.Key(sha256.New, k.Secret, nil, doorInfo, 32)
 	must(t, err)
 	trafficInfo := "secgossip/1 traffic" + string(k.Cluster) + epoch +
 		string(k.SenderKey) + string(k.ReceiverKey) + string(k.SenderBoot) + string(k.ReceiverBoot)
 	out, err := hkdf.Key(sha256.New, append(bytes.Clone(agreement), k.Secret...), nil, trafficInfo, 38)
 	must(t, err)
 
-	all := keys{agreement: agreement, door: door, hint: out[32:]}
+	all := keys{agreement: agreement, door: header, hint: out[32:]}
 	secret := out[:32]
 	for g := range all.traffic {
 		next, err := hkdf.Expand(sha256.New, secret, "secgossip/1 key", 64)
@@ -148,12 +148,12 @@ func (r *receiver) open(datagram []byte) (kind byte, payload []byte, drop string
 // seal is section 4.5, but for the padding: vectors have it wrong on purpose.
 func seal(k keys, kind byte, counter uint64, plaintext []byte) []byte {
 	count := binary.BigEndian.AppendUint64(nil, counter)
-	door := append([]byte{kind}, k.hint...)
-	door = append(door, count[3:]...)
-	door = append(door, 0, 0, 0, 0)
-	aesOf(k.door).Encrypt(door, door)
+	header := append([]byte{kind}, k.hint...)
+	header = append(header, count[3:]...)
+	header = append(header, 0, 0, 0, 0)
+	aesOf(k.door).Encrypt(header, header)
 	nonce := append(make([]byte, 4), count...)
-	return append(door, gcmOf(k.traffic[counter>>30]).Seal(nil, nonce, plaintext, door)...)
+	return append(header, gcmOf(k.traffic[counter>>30]).Seal(nil, nonce, plaintext, header)...)
 }
 
 func TestDocumentIsEnoughToOpenTheVectors(t *testing.T) {

@@ -8,14 +8,14 @@ type Drop uint8
 const (
 	Accepted      Drop = iota
 	DropSize           // not a length that any datagram has
-	DropDoor           // from a stranger, for another node, from an epoch not held, or damaged
+	DropHeader         // from a stranger, for another node, from an epoch not held, or damaged
 	DropSender         // no peer we know seals like this: an unknown one, or before a restart
 	DropReplay         // seen before, older than the window, or past wire.StopAfter
 	DropSeal           // forged or damaged behind its door
 	DropPlaintext      // sealed by the peer, but not as wire has it: its software is wrong
 
-	// Drops is the number of values above.
-	Drops
+	// DropCount is the number of values above.
+	DropCount
 )
 
 // String returns the one-word name, as counters and metrics have it.
@@ -25,7 +25,7 @@ func (d Drop) String() string {
 		return "accepted"
 	case DropSize:
 		return "size"
-	case DropDoor:
+	case DropHeader:
 		return "door"
 	case DropSender:
 		return "sender"

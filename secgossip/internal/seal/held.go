@@ -8,11 +8,11 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A heldEpoch is an epoch in an inbox: its door, and the peers behind it.
-type heldEpoch[P any] struct {
-	number      uint64
-	door        cipher.Block
-	fingerprint [wire.DoorSize]byte // tells this epoch from another of its number
+// A inboxEpoch is an epoch in an inbox: its door, and the peers behind it.
+type inboxEpoch[P any] struct {
+	number       uint64
+	headerCipher cipher.Block
+	fingerprint  [wire.HeaderSize]byte // tells this epoch from another of its number
 
 	// The lock is for the maps only, and only those whose datagram opened the
 	// door reach it. Copying the maps at each change instead would cost a
@@ -35,44 +35,44 @@ type sendingPeer[P any] struct {
 	handle   P
 }
 
-func newHeldEpoch[P any](number uint64, door cipher.Block) *heldEpoch[P] {
-	e := &heldEpoch[P]{
-		number: number,
-		door:   door,
-		byHint: make(map[[wire.HintSize]byte][]*sendingPeer[P]),
-		byKey:  make(map[[32]byte]*sendingPeer[P]),
+func newInboxEpoch[P any](number uint64, headerCipher cipher.Block) *inboxEpoch[P] {
+	e := &inboxEpoch[P]{
+		number:       number,
+		headerCipher: headerCipher,
+		byHint:       make(map[[wire.HintSize]byte][]*sendingPeer[P]),
+		byKey:        make(map[[32]byte]*sendingPeer[P]),
 	}
 	// A block that no sender makes: its check bytes are not zero.
-	fingerprinted := [wire.DoorSize]byte{15: 1}
-	door.Encrypt(e.fingerprint[:], fingerprinted[:])
+	fingerprinted := [wire.HeaderSize]byte{15: 1}
+	headerCipher.Encrypt(e.fingerprint[:], fingerprinted[:])
 	return e
 }
 
 // open opens a datagram whose door was this epoch's.
-func (e *heldEpoch[P]) open(scratch *scratch, door wire.Door, datagram, dst []byte) (Opened[P], Drop) {
+func (e *inboxEpoch[P]) open(scratch *scratch, header wire.Header, datagram, dst []byte) (Packet[P], Drop) {
 	e.mu.RLock()
-	peers := e.byHint[door.Hint] // what is in the slice never changes
+	peers := e.byHint[header.Hint] // what is in the slice never changes
 	e.mu.RUnlock()
 
 	drop := DropSender
 	for _, peer := range peers {
 		var payload []byte
-		payload, drop = peer.receiver.open(scratch, datagram, door.Counter)
+		payload, drop = peer.receiver.open(scratch, datagram, header.Counter)
 		if drop == Accepted {
 			dst = append(dst, payload...)
 			payload = dst[len(dst)-len(payload):]
-			return Opened[P]{Peer: peer.handle, Epoch: e.number, Type: door.Type, Payload: payload}, Accepted
+			return Packet[P]{Peer: peer.handle, Epoch: e.number, Type: header.Type, Payload: payload}, Accepted
 		}
 	}
-	return Opened[P]{}, drop
+	return Packet[P]{}, drop
 }
 
 // add adds a peer that forgetEarlier has seen.
-func (e *heldEpoch[P]) add(r *Receiver, handle P) {
+func (e *inboxEpoch[P]) add(r *Receiver, handle P) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if old := e.byKey[r.peer.Key]; old != nil {
-		e.unlistLocked(old)
+		e.removeHintLocked(old)
 		r = old.receiver
 	}
 	peer := &sendingPeer[P]{receiver: r, handle: handle}
@@ -80,28 +80,28 @@ func (e *heldEpoch[P]) add(r *Receiver, handle P) {
 	e.byHint[r.hint] = append(e.byHint[r.hint], peer)
 }
 
-// forgetEarlier forgets the receiver of the same node with another boot nonce.
+// removeEarlierRun forgets the receiver of the same node with another boot nonce.
 // Its window is of no more use: the node's record, whose sequence only grows,
 // never brings the earlier nonce back.
-func (e *heldEpoch[P]) forgetEarlier(peer Party) {
+func (e *inboxEpoch[P]) removeEarlierRun(peer Party) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if old := e.byKey[peer.Key]; old != nil && old.receiver.peer.Boot != peer.Boot {
-		e.unlistLocked(old)
+		e.removeHintLocked(old)
 		delete(e.byKey, peer.Key)
 	}
 }
 
-// silence makes the peer's hint unknown, and keeps its window.
-func (e *heldEpoch[P]) silence(key [32]byte) {
+// disablePeer makes the peer's hint unknown, and keeps its window.
+func (e *inboxEpoch[P]) disablePeer(key [32]byte) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if old := e.byKey[key]; old != nil {
-		e.unlistLocked(old)
+		e.removeHintLocked(old)
 	}
 }
 
-func (e *heldEpoch[P]) unlistLocked(peer *sendingPeer[P]) {
+func (e *inboxEpoch[P]) removeHintLocked(peer *sendingPeer[P]) {
 	hint := peer.receiver.hint
 	rest := slices.DeleteFunc(slices.Clone(e.byHint[hint]), func(p *sendingPeer[P]) bool { return p == peer })
 	if len(rest) == 0 {

@@ -15,9 +15,9 @@ var (
 	ErrEpochKnown = errors.New("epoch is already held")
 	// ErrEpochUnknown says that no epoch of this number is held.
 	ErrEpochUnknown = errors.New("epoch is not held")
-	// ErrEpochSpent says that the epoch was held and removed. Its windows are
+	// ErrEpochRemoved says that the epoch was held and removed. Its windows are
 	// gone, and whatever was recorded in it would open once more.
-	ErrEpochSpent = errors.New("epoch was removed before")
+	ErrEpochRemoved = errors.New("epoch was removed before")
 	// ErrTooManyEpochs says that wire.MaxEpochs are held.
 	ErrTooManyEpochs = errors.New("too many epochs held")
 	// ErrForeignReceiver says that a receiver was made for another node,
@@ -32,16 +32,16 @@ type Inbox[P any] struct {
 	cluster [32]byte
 	self    Party
 
-	epochs  atomic.Pointer[[]*heldEpoch[P]] // newest first; never changed, only replaced
-	spare   atomic.Pointer[scratch]         // for one reader: a third cheaper to take than from a pool
-	scratch sync.Pool                       // of *scratch, for a reader that finds none
+	epochs       atomic.Pointer[[]*inboxEpoch[P]] // newest first; never changed, only replaced
+	spareScratch atomic.Pointer[scratch]          // for one reader: a third cheaper to take than from a pool
+	scratch      sync.Pool                        // of *scratch, for a reader that finds none
 
-	mu    sync.Mutex // for changes; Open does not take it
-	spent spentEpochs
+	mu            sync.Mutex // for changes; Open does not take it
+	removedEpochs removedEpochs
 }
 
-// Opened is an accepted datagram.
-type Opened[P any] struct {
+// Packet is an accepted datagram.
+type Packet[P any] struct {
 	Peer    P
 	Epoch   uint64
 	Type    wire.PacketType
@@ -51,7 +51,7 @@ type Opened[P any] struct {
 // NewInbox makes an empty inbox for one start of a node.
 func NewInbox[P any](cluster [32]byte, self Party) *Inbox[P] {
 	in := &Inbox[P]{cluster: cluster, self: self}
-	in.epochs.Store(new([]*heldEpoch[P]))
+	in.epochs.Store(new([]*inboxEpoch[P]))
 	in.scratch.New = func() any { return new(scratch) }
 	return in
 }
@@ -62,55 +62,55 @@ func NewInbox[P any](cluster [32]byte, self Party) *Inbox[P] {
 // What a stranger sends costs a comparison when its length is wrong and one AES
 // block per epoch otherwise, no lock and no allocation. Nothing is allocated
 // for any drop. Protocol 4.6.
-func (in *Inbox[P]) Open(datagram, dst []byte) (opened Opened[P], drop Drop) {
+func (in *Inbox[P]) Open(datagram, dst []byte) (opened Packet[P], drop Drop) {
 	if len(datagram) < wire.MinDatagram || len(datagram) > wire.MaxDatagram || len(datagram)%wire.DatagramStep != 0 {
 		return opened, DropSize
 	}
 	scratch := in.takeScratch()
-	drop = DropDoor
-	if epoch, door := in.tryDoors(scratch, datagram); epoch != nil {
-		opened, drop = epoch.open(scratch, door, datagram, dst)
+	drop = DropHeader
+	if epoch, header := in.decryptHeader(scratch, datagram); epoch != nil {
+		opened, drop = epoch.open(scratch, header, datagram, dst)
 	}
-	in.giveBack(scratch)
+	in.releaseScratch(scratch)
 	return opened, drop
 }
 
 // takeScratch returns memory for one datagram. The node has one reader, as a rule, and
 // that one always finds the spare.
 func (in *Inbox[P]) takeScratch() *scratch {
-	if s := in.spare.Swap(nil); s != nil {
+	if s := in.spareScratch.Swap(nil); s != nil {
 		return s
 	}
 	return in.scratch.Get().(*scratch)
 }
 
-func (in *Inbox[P]) giveBack(s *scratch) {
-	if !in.spare.CompareAndSwap(nil, s) {
+func (in *Inbox[P]) releaseScratch(s *scratch) {
+	if !in.spareScratch.CompareAndSwap(nil, s) {
 		in.scratch.Put(s)
 	}
 }
 
-// tryDoors finds the epoch whose door a datagram opens, nil for none.
+// decryptHeader finds the epoch whose door a datagram opens, nil for none.
 //
 // The door of one epoch opens by accident to one datagram of another in 2^37.
 // Losing that one is no worse than what networks do.
-func (in *Inbox[P]) tryDoors(scratch *scratch, datagram []byte) (*heldEpoch[P], wire.Door) {
+func (in *Inbox[P]) decryptHeader(scratch *scratch, datagram []byte) (*inboxEpoch[P], wire.Header) {
 	for _, epoch := range *in.epochs.Load() {
-		epoch.door.Decrypt(scratch.door[:], datagram[:wire.DoorSize])
-		if door, ok := wire.ParseDoor(&scratch.door); ok {
-			return epoch, door
+		epoch.headerCipher.Decrypt(scratch.header[:], datagram[:wire.HeaderSize])
+		if header, ok := wire.ParseHeader(&scratch.header); ok {
+			return epoch, header
 		}
 	}
-	return nil, wire.Door{}
+	return nil, wire.Header{}
 }
 
 // AddEpoch adds an epoch without any peer. The secret is not kept.
 func (in *Inbox[P]) AddEpoch(number uint64, secret EpochSecret) error {
-	door, err := doorCipher(secret, in.cluster, number, in.self.Key)
+	headerCipher, err := newHeaderCipher(secret, in.cluster, number, in.self.Key)
 	if err != nil {
 		return err
 	}
-	epoch := newHeldEpoch[P](number, door)
+	epoch := newInboxEpoch[P](number, headerCipher)
 
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -118,13 +118,13 @@ func (in *Inbox[P]) AddEpoch(number uint64, secret EpochSecret) error {
 	switch {
 	case in.findLocked(number) != nil:
 		return ErrEpochKnown
-	case in.spent.has(number, epoch.fingerprint):
-		return ErrEpochSpent
+	case in.removedEpochs.has(number, epoch.fingerprint):
+		return ErrEpochRemoved
 	case len(held) >= wire.MaxEpochs:
 		return ErrTooManyEpochs
 	}
 	held = append(slices.Clone(held), epoch)
-	slices.SortFunc(held, func(a, b *heldEpoch[P]) int { // newest first
+	slices.SortFunc(held, func(a, b *inboxEpoch[P]) int { // newest first
 		if a.number > b.number {
 			return -1
 		}
@@ -142,9 +142,9 @@ func (in *Inbox[P]) RemoveEpoch(number uint64) {
 	if epoch == nil {
 		return
 	}
-	held := slices.DeleteFunc(slices.Clone(*in.epochs.Load()), func(e *heldEpoch[P]) bool { return e == epoch })
+	held := slices.DeleteFunc(slices.Clone(*in.epochs.Load()), func(e *inboxEpoch[P]) bool { return e == epoch })
 	in.epochs.Store(&held)
-	in.spent.add(number, epoch.fingerprint)
+	in.removedEpochs.add(number, epoch.fingerprint)
 }
 
 // AddPeer adds the receiver of a peer in one epoch. Open reports its datagrams
@@ -165,7 +165,7 @@ func (in *Inbox[P]) AddPeer(r *Receiver, handle P) error {
 		return ErrEpochUnknown
 	}
 	for _, epoch := range *in.epochs.Load() {
-		epoch.forgetEarlier(r.peer)
+		epoch.removeEarlierRun(r.peer)
 	}
 	target.add(r, handle)
 	return nil
@@ -177,9 +177,9 @@ func (in *Inbox[P]) SetBoot(boot [wire.BootSize]byte) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.self.Boot = boot
-	var emptied []*heldEpoch[P]
+	var emptied []*inboxEpoch[P]
 	for _, epoch := range *in.epochs.Load() {
-		emptied = append(emptied, newHeldEpoch[P](epoch.number, epoch.door))
+		emptied = append(emptied, newInboxEpoch[P](epoch.number, epoch.headerCipher))
 	}
 	in.epochs.Store(&emptied)
 }
@@ -189,11 +189,11 @@ func (in *Inbox[P]) RemovePeer(key [32]byte) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for _, epoch := range *in.epochs.Load() {
-		epoch.silence(key)
+		epoch.disablePeer(key)
 	}
 }
 
-func (in *Inbox[P]) findLocked(number uint64) *heldEpoch[P] {
+func (in *Inbox[P]) findLocked(number uint64) *inboxEpoch[P] {
 	for _, epoch := range *in.epochs.Load() {
 		if epoch.number == number {
 			return epoch

@@ -46,7 +46,7 @@ func TestRemovedEpochOpensNothing(t *testing.T) {
 	datagram := c.seal("x")
 	c.inbox.RemoveEpoch(99) // not held
 	c.inbox.RemoveEpoch(7)
-	wantDrop(t, "after removal", c.inbox, datagram, DropDoor)
+	wantDrop(t, "after removal", c.inbox, datagram, DropHeader)
 	if err := c.inbox.AddPeer(c.receiverOf(c.alice), "alice"); !errors.Is(err, ErrEpochUnknown) {
 		t.Errorf("adding a peer: got %v, want ErrEpochUnknown", err)
 	}
@@ -58,10 +58,10 @@ func TestRemovedEpochIsNotAddedAgain(t *testing.T) {
 	datagram := c.seal("x")
 	wantDrop(t, "at first", c.inbox, datagram, Accepted)
 	c.inbox.RemoveEpoch(7)
-	if err := c.inbox.AddEpoch(7, c.secret); !errors.Is(err, ErrEpochSpent) {
+	if err := c.inbox.AddEpoch(7, c.secret); !errors.Is(err, ErrEpochRemoved) {
 		t.Errorf("got %v, want ErrEpochSpent", err)
 	}
-	wantDrop(t, "again", c.inbox, datagram, DropDoor)
+	wantDrop(t, "again", c.inbox, datagram, DropHeader)
 	// Two keepers had taken the number, and the other one's epoch holds.
 	if err := c.inbox.AddEpoch(7, filled[plainSecret](0xdd)); err != nil {
 		t.Errorf("another epoch of that number: %v", err)
@@ -69,12 +69,12 @@ func TestRemovedEpochIsNotAddedAgain(t *testing.T) {
 }
 
 func TestVeryOldEpochsAreRefusedByNumber(t *testing.T) {
-	var spent spentEpochs
-	for number := range uint64(wire.MaxSpentEpochs + 10) {
+	var spent removedEpochs
+	for number := range uint64(wire.MaxRemovedEpochs + 10) {
 		spent.add(number, [16]byte{1})
 	}
-	if len(spent.list) != wire.MaxSpentEpochs {
-		t.Errorf("remembers %d, want %d", len(spent.list), wire.MaxSpentEpochs)
+	if len(spent.list) != wire.MaxRemovedEpochs {
+		t.Errorf("remembers %d, want %d", len(spent.list), wire.MaxRemovedEpochs)
 	}
 	for _, test := range []struct {
 		number      uint64
@@ -82,7 +82,7 @@ func TestVeryOldEpochsAreRefusedByNumber(t *testing.T) {
 		want        bool
 	}{
 		{0, 1, true}, {9, 1, true}, {9, 2, true}, // forgotten one by one
-		{10, 1, true}, {10, 2, false}, {wire.MaxSpentEpochs + 9, 1, true}, {wire.MaxSpentEpochs + 10, 1, false},
+		{10, 1, true}, {10, 2, false}, {wire.MaxRemovedEpochs + 9, 1, true}, {wire.MaxRemovedEpochs + 10, 1, false},
 	} {
 		if got := spent.has(test.number, [16]byte{test.fingerprint}); got != test.want {
 			t.Errorf("number %d, fingerprint %d: got %t, want %t", test.number, test.fingerprint, got, test.want)
@@ -310,14 +310,14 @@ func TestChangesWhileReading(t *testing.T) {
 
 func TestDropsHaveNames(t *testing.T) {
 	seen := make(map[string]bool)
-	for d := range Drops {
+	for d := range DropCount {
 		if name := d.String(); name == "unknown" || seen[name] {
 			t.Errorf("drop %d is called %q", d, name)
 		} else {
 			seen[name] = true
 		}
 	}
-	if got := Drops.String(); got != "unknown" {
+	if got := DropCount.String(); got != "unknown" {
 		t.Errorf("got %q, want unknown", got)
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 // What the keys are derived for.
 const (
-	doorLabel    = "secgossip/1 door"
+	headerLabel  = "secgossip/1 door"
 	trafficLabel = "secgossip/1 traffic"
 	keyLabel     = "secgossip/1 key"
 )
@@ -36,18 +36,18 @@ type Party struct {
 	Boot [wire.BootSize]byte // which start of its process this is
 }
 
-// doorCipher derives the door of receiver in an epoch. A door is bound to its
+// newHeaderCipher derives the door of receiver in an epoch. A door is bound to its
 // receiver, so that what was sent to one node dies at the door of any other.
-func doorCipher(secret EpochSecret, cluster [32]byte, epoch uint64, receiver [32]byte) (door cipher.Block, err error) {
-	erasing(func() { door, err = newDoor(secret, cluster, epoch, receiver) })
-	return door, err
+func newHeaderCipher(secret EpochSecret, cluster [32]byte, epoch uint64, receiver [32]byte) (headerCipher cipher.Block, err error) {
+	runAndErase(func() { headerCipher, err = deriveHeaderCipher(secret, cluster, epoch, receiver) })
+	return headerCipher, err
 }
 
-func newDoor(secret EpochSecret, cluster [32]byte, epoch uint64, receiver [32]byte) (cipher.Block, error) {
-	info := append([]byte(doorLabel), cluster[:]...)
+func deriveHeaderCipher(secret EpochSecret, cluster [32]byte, epoch uint64, receiver [32]byte) (cipher.Block, error) {
+	info := append([]byte(headerLabel), cluster[:]...)
 	info = binary.BigEndian.AppendUint64(info, epoch)
 	info = append(info, receiver[:]...)
-	key, err := deriveKey(secret, nil, info, doorKeySize)
+	key, err := deriveKey(secret, nil, info, headerKeySize)
 	if err != nil {
 		return nil, fmt.Errorf("deriving a door key: %w", err)
 	}
@@ -59,7 +59,7 @@ func newDoor(secret EpochSecret, cluster [32]byte, epoch uint64, receiver [32]by
 func newChain(
 	shared []byte, secret EpochSecret, cluster [32]byte, epoch uint64, sender, receiver Party,
 ) (c chain, hint [wire.HintSize]byte, err error) {
-	erasing(func() { c, hint, err = deriveChain(shared, secret, cluster, epoch, sender, receiver) })
+	runAndErase(func() { c, hint, err = deriveChain(shared, secret, cluster, epoch, sender, receiver) })
 	return c, hint, err
 }
 
@@ -91,8 +91,8 @@ func deriveChain(
 // A chain makes the keys of one direction, a generation after another. What it
 // holds leads to later keys only: an earlier one cannot be made again.
 type chain struct {
-	secret *[chainSize]byte // of the next generation; a pointer, so that it is not printed
-	made   uint64           // generations so far
+	secret   *[chainSize]byte // of the next generation; a pointer, so that it is not printed
+	keyCount uint64           // generations so far
 }
 
 // generations is how many keys there are for one direction in one epoch.
@@ -105,7 +105,7 @@ func generationOf(counter uint64) uint64 { return counter / wire.RekeyAfter }
 // HKDF-Expand(secret; "secgossip/1 key"), 64 bytes. The second half is the secret
 // after it.
 func (c *chain) nextKey() (key cipher.AEAD, err error) {
-	erasing(func() { key, err = c.expand() })
+	runAndErase(func() { key, err = c.expand() })
 	return key, err
 }
 
@@ -124,13 +124,13 @@ func (c *chain) expand() (cipher.AEAD, error) {
 		return nil, err
 	}
 	copy(c.secret[:], out[trafficKeySize:])
-	c.made++
+	c.keyCount++
 	return aead, nil
 }
 
 // Lengths of what is derived.
 const (
-	doorKeySize    = 32
+	headerKeySize  = 32
 	trafficKeySize = 32
 	chainSize      = 32
 )

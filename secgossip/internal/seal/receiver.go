@@ -36,12 +36,12 @@ func NewReceiver(shared []byte, secret EpochSecret, cluster [32]byte, epoch uint
 // allows, nil if there is none. It makes generations that are new: any member can
 // claim a counter of the last one, so none is given up for a claim.
 func (r *Receiver) keyLocked(counter uint64) cipher.AEAD {
-	for r.chain.made <= generationOf(counter) {
+	for r.chain.keyCount <= generationOf(counter) {
 		key, err := r.chain.nextKey()
 		if err != nil {
 			return nil // the cipher refuses its own key length: it never does
 		}
-		r.keys[r.chain.made-1] = key
+		r.keys[r.chain.keyCount-1] = key
 	}
 	return r.keys[generationOf(counter)]
 }
@@ -64,13 +64,13 @@ func (r *Receiver) open(scratch *scratch, datagram []byte, counter uint64) ([]by
 	if counter >= wire.StopAfter || !r.window.check(counter) {
 		return nil, DropReplay
 	}
-	door, sealed := datagram[:wire.DoorSize], datagram[wire.DoorSize:]
+	header, sealed := datagram[:wire.HeaderSize], datagram[wire.HeaderSize:]
 	putNonce(&scratch.nonce, counter)
 	key := r.keyLocked(counter)
 	if key == nil {
 		return nil, DropSeal
 	}
-	plaintext, err := key.Open(scratch.plaintext[:0], scratch.nonce[:], sealed, door)
+	plaintext, err := key.Open(scratch.plaintext[:0], scratch.nonce[:], sealed, header)
 	if err != nil {
 		return nil, DropSeal
 	}
@@ -86,6 +86,6 @@ func (r *Receiver) open(scratch *scratch, datagram []byte, counter uint64) ([]by
 // that what is dropped costs none.
 type scratch struct {
 	plaintext [wire.MaxDatagram]byte // first, so that whole blocks are written to whole lines of the cache
-	door      [wire.DoorSize]byte
+	header    [wire.HeaderSize]byte
 	nonce     [nonceSize]byte
 }

@@ -57,17 +57,17 @@ func (r reference) datagram(packet byte, counter uint64, plaintext []byte) []byt
 	_, hint := r.secretAndHint()
 	counterBytes := binary.BigEndian.AppendUint64(nil, counter)
 
-	door := append([]byte{packet}, hint...)
-	door = append(door, counterBytes[3:]...)
-	door = append(door, 0, 0, 0, 0)
-	mustAES(r.doorKey()).Encrypt(door, door)
+	header := append([]byte{packet}, hint...)
+	header = append(header, counterBytes[3:]...)
+	header = append(header, 0, 0, 0, 0)
+	mustAES(r.doorKey()).Encrypt(header, header)
 
 	gcm, err := cipher.NewGCM(mustAES(r.trafficKey(counter)))
 	if err != nil {
 		panic(err)
 	}
 	nonce := append(make([]byte, 4), counterBytes...)
-	return append(door, gcm.Seal(nil, nonce, plaintext, door)...)
+	return append(header, gcm.Seal(nil, nonce, plaintext, header)...)
 }
 
 func mustAES(key []byte) cipher.Block {

@@ -29,7 +29,7 @@ func TestReplayedHeaderWithOtherBodyIsDroppedAtTheWindow(t *testing.T) {
 
 	datagram := c.seal("once")
 	wantDrop(t, "first", c.inbox, datagram, Accepted)
-	clear(datagram[wire.DoorSize:])
+	clear(datagram[wire.HeaderSize:])
 	wantDrop(t, "its door again", c.inbox, datagram, DropReplay)
 	if opened != 1 {
 		t.Errorf("AES-GCM ran %d times, want once", opened)
@@ -143,10 +143,10 @@ func TestReplayIntoAnotherPlaceIsDropped(t *testing.T) {
 		change func(*conversation)
 		want   Drop
 	}{
-		{"another epoch secret", func(c *conversation) { c.secret = filled[plainSecret](0xdd) }, DropDoor},
-		{"another number of the same secret", func(c *conversation) { c.epoch = 8 }, DropDoor},
-		{"another cluster of the same secret", func(c *conversation) { c.cluster = filled[[32]byte](0xc2) }, DropDoor},
-		{"another receiver", func(c *conversation) { c.bob = party(0xd1, 0xb0) }, DropDoor},
+		{"another epoch secret", func(c *conversation) { c.secret = filled[plainSecret](0xdd) }, DropHeader},
+		{"another number of the same secret", func(c *conversation) { c.epoch = 8 }, DropHeader},
+		{"another cluster of the same secret", func(c *conversation) { c.cluster = filled[[32]byte](0xc2) }, DropHeader},
+		{"another receiver", func(c *conversation) { c.bob = party(0xd1, 0xb0) }, DropHeader},
 		{"another agreement", func(c *conversation) { c.shared = filled[[32]byte](0x56) }, DropSender},
 		{"another sender", func(c *conversation) { c.alice = party(0xd1, 0xa0) }, DropSender},
 		{"the same place", func(*conversation) {}, Accepted},
@@ -170,7 +170,7 @@ func TestReflectedDatagramIsDropped(t *testing.T) {
 	if err := alices.AddPeer(r, "bob"); err != nil {
 		t.Fatal(err)
 	}
-	wantDrop(t, "reflected", alices, datagram, DropDoor)
+	wantDrop(t, "reflected", alices, datagram, DropHeader)
 }
 
 // Threat K01: who has the epoch secret, but neither agreement key, makes doors
@@ -183,8 +183,8 @@ func TestEpochSecretAloneSealsNothing(t *testing.T) {
 	forged := r.datagram(1, 0, padded([]byte("forged")))
 	wantDrop(t, "with a hint of its own", c.inbox, forged, DropSender)
 
-	door := append([]byte{1}, hint...)
-	door = append(door, make([]byte, 9)...)
-	mustAES(r.doorKey()).Encrypt(forged, door)
+	header := append([]byte{1}, hint...)
+	header = append(header, make([]byte, 9)...)
+	mustAES(r.doorKey()).Encrypt(forged, header)
 	wantDrop(t, "with alice's hint", c.inbox, forged, DropSeal)
 }

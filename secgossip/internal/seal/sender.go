@@ -29,8 +29,8 @@ var (
 // ErrEpochSpent says that no Sender may be made for it either. Across restarts
 // our own boot nonce sees to it. Protocol 4.5 and 4.8.
 type Sender struct {
-	door cipher.Block
-	hint [wire.HintSize]byte
+	headerCipher cipher.Block
+	hint         [wire.HintSize]byte
 
 	mu      sync.Mutex
 	chain   chain
@@ -42,11 +42,11 @@ type Sender struct {
 // NewSender makes the sender from self to peer. shared is the X25519 agreement
 // of the two, 32 bytes; it is not kept.
 func NewSender(shared []byte, secret EpochSecret, cluster [32]byte, epoch uint64, self, peer Party) (*Sender, error) {
-	door, err := doorCipher(secret, cluster, epoch, peer.Key)
+	headerCipher, err := newHeaderCipher(secret, cluster, epoch, peer.Key)
 	if err != nil {
 		return nil, err
 	}
-	s := &Sender{door: door}
+	s := &Sender{headerCipher: headerCipher}
 	if s.chain, s.hint, err = newChain(shared, secret, cluster, epoch, self, peer); err != nil {
 		return nil, err
 	}
@@ -57,40 +57,40 @@ func NewSender(shared []byte, secret EpochSecret, cluster [32]byte, epoch uint64
 // allocates only if dst has no room for it. payload must not be in that room.
 // The error is ErrTooLarge or ErrExhausted; dst is then as it was.
 func (s *Sender) Seal(dst []byte, packet wire.PacketType, payload []byte) ([]byte, error) {
-	if !packet.Known() {
+	if !packet.IsKnown() {
 		return dst, fmt.Errorf("unknown packet type %d", packet)
 	}
 	if len(payload) > wire.MaxPayload {
 		return dst, ErrTooLarge
 	}
 	out := slices.Grow(dst, wire.DatagramSize(len(payload)))
-	out = out[:len(dst)+wire.DoorSize]
+	out = out[:len(dst)+wire.HeaderSize]
 	out, err := wire.AppendPlaintext(out, payload)
 	if err != nil {
 		return dst, err
 	}
-	door := out[len(dst) : len(dst)+wire.DoorSize]
-	plaintext := out[len(dst)+wire.DoorSize:]
+	header := out[len(dst) : len(dst)+wire.HeaderSize]
+	plaintext := out[len(dst)+wire.HeaderSize:]
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.counter >= wire.StopAfter {
 		return dst, ErrExhausted
 	}
-	for s.chain.made <= generationOf(s.counter) { // threat N11: the key changes, the counter goes on
+	for s.chain.keyCount <= generationOf(s.counter) { // threat N11: the key changes, the counter goes on
 		if s.aead, err = s.chain.nextKey(); err != nil {
 			return dst, err
 		}
 	}
-	wire.Door{Type: packet, Hint: s.hint, Counter: s.counter}.Put((*[wire.DoorSize]byte)(door))
-	s.door.Encrypt(door, door)
+	wire.Header{Type: packet, Hint: s.hint, Counter: s.counter}.Put((*[wire.HeaderSize]byte)(header))
+	s.headerCipher.Encrypt(header, header)
 	putNonce(&s.nonce, s.counter)
 	s.counter++
-	return s.aead.Seal(out[:len(dst)+wire.DoorSize], s.nonce[:], plaintext, door), nil
+	return s.aead.Seal(out[:len(dst)+wire.HeaderSize], s.nonce[:], plaintext, header), nil
 }
 
-// Sealed returns the number of datagrams sealed so far.
-func (s *Sender) Sealed() uint64 {
+// SealedCount returns the number of datagrams sealed so far.
+func (s *Sender) SealedCount() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.counter

@@ -2,37 +2,37 @@ package seal
 
 import "github.com/secgossip/secgossip/secgossip/internal/wire"
 
-// spentEpochs remembers the epochs that were removed. A member that still has one would
+// removedEpochs remembers the epochs that were removed. A member that still has one would
 // hand it out on request, and adding it again would start its windows empty: everything
 // recorded in it since this node started would open once more.
 //
 // Numbers alone do not do: when two keepers start an epoch of one number at
 // once, the loser's is removed and the winner's added. Protocol 4.9. The zero value
 // is ready.
-type spentEpochs struct {
-	list  []spentEpoch // in the order of removal
-	floor uint64       // the highest number that is no longer in the list
+type removedEpochs struct {
+	list  []removedEpoch // in the order of removal
+	floor uint64         // the highest number that is no longer in the list
 }
 
-type spentEpoch struct {
+type removedEpoch struct {
 	number      uint64
-	fingerprint [wire.DoorSize]byte
+	fingerprint [wire.HeaderSize]byte
 }
 
-func (s *spentEpochs) add(number uint64, fingerprint [wire.DoorSize]byte) {
-	s.list = append(s.list, spentEpoch{number, fingerprint})
-	if len(s.list) > wire.MaxSpentEpochs {
+func (s *removedEpochs) add(number uint64, fingerprint [wire.HeaderSize]byte) {
+	s.list = append(s.list, removedEpoch{number, fingerprint})
+	if len(s.list) > wire.MaxRemovedEpochs {
 		s.floor = max(s.floor, s.list[0].number)
 		s.list = s.list[1:]
 	}
 }
 
-func (s *spentEpochs) has(number uint64, fingerprint [wire.DoorSize]byte) bool {
+func (s *removedEpochs) has(number uint64, fingerprint [wire.HeaderSize]byte) bool {
 	if number <= s.floor {
 		return true
 	}
 	for _, e := range s.list {
-		if e == (spentEpoch{number, fingerprint}) {
+		if e == (removedEpoch{number, fingerprint}) {
 			return true
 		}
 	}

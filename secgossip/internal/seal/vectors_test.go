@@ -197,10 +197,10 @@ func flip(at int) func([]byte) []byte {
 // withDoor puts another door block before the rest, one that the receiver opens.
 func withDoor(r reference, change func(block []byte)) func([]byte) []byte {
 	return func(d []byte) []byte {
-		door := mustAES(r.doorKey())
-		door.Decrypt(d, d[:16])
+		headerCipher := mustAES(r.doorKey())
+		headerCipher.Decrypt(d, d[:16])
 		change(d[:16])
-		door.Encrypt(d, d[:16])
+		headerCipher.Encrypt(d, d[:16])
 		return d
 	}
 }
@@ -234,25 +234,25 @@ func scenarios() []scenario {
 		{name: "over-the-largest", why: "a step more than the largest datagram has", steps: func(r reference) []step {
 			return []step{changed(sealed(r, Accepted, 1, 0, long), DropSize, func(d []byte) []byte { return append(d, make([]byte, 64)...) })}
 		}},
-		{name: "stranger", why: "64 bytes of chance", steps: damaged(DropDoor, func(d []byte) []byte {
+		{name: "stranger", why: "64 bytes of chance", steps: damaged(DropHeader, func(d []byte) []byte {
 			rand.NewChaCha8([32]byte{8}).Read(d)
 			return d
 		})},
-		{name: "damaged-door", why: "one bit of the door is flipped", steps: damaged(DropDoor, flip(0))},
-		{name: "check", why: "the last check byte of the door is 1", steps: behindDoor(DropDoor, func(block []byte) { block[15] = 1 })},
-		{name: "unknown-type", why: "type 99", steps: one(DropDoor, 99, 0, short)},
-		{name: "type-zero", why: "type 0", steps: one(DropDoor, 0, 0, short)},
-		{name: "other-epoch", why: "the receiver holds epoch 8", receiver: func(s *scene) { s.epoch = 8 }, steps: one(DropDoor, 1, 0, short)},
+		{name: "damaged-door", why: "one bit of the door is flipped", steps: damaged(DropHeader, flip(0))},
+		{name: "check", why: "the last check byte of the door is 1", steps: behindDoor(DropHeader, func(block []byte) { block[15] = 1 })},
+		{name: "unknown-type", why: "type 99", steps: one(DropHeader, 99, 0, short)},
+		{name: "type-zero", why: "type 0", steps: one(DropHeader, 0, 0, short)},
+		{name: "other-epoch", why: "the receiver holds epoch 8", receiver: func(s *scene) { s.epoch = 8 }, steps: one(DropHeader, 1, 0, short)},
 		{name: "other-secret", why: "the receiver holds another secret for this epoch",
-			receiver: func(s *scene) { s.secret[0]++ }, steps: one(DropDoor, 1, 0, short)},
+			receiver: func(s *scene) { s.secret[0]++ }, steps: one(DropHeader, 1, 0, short)},
 		{name: "other-node", why: "it reaches another node", receiver: func(s *scene) { s.conversation.bob.Key = signingKeyOf(0xd1) },
-			steps: one(DropDoor, 1, 0, short)},
-		{name: "other-cluster", why: "it reaches another cluster", receiver: func(s *scene) { s.cluster[0]++ }, steps: one(DropDoor, 1, 0, short)},
+			steps: one(DropHeader, 1, 0, short)},
+		{name: "other-cluster", why: "it reaches another cluster", receiver: func(s *scene) { s.cluster[0]++ }, steps: one(DropHeader, 1, 0, short)},
 		{name: "reflected", why: "it comes back to the node that sealed it, which has a receiver for the other direction",
 			receiver: func(s *scene) {
 				s.conversation.alice, s.conversation.bob = s.conversation.bob, s.conversation.alice
 				s.alice, s.bob = s.bob, s.alice
-			}, steps: one(DropDoor, 1, 0, short)},
+			}, steps: one(DropHeader, 1, 0, short)},
 		{name: "unknown-hint", why: "the door names a hint that no peer has",
 			steps: behindDoor(DropSender, func(block []byte) { block[1] ^= 1 })},
 		{name: "receiver-restarted", why: "the receiver's boot nonce is new",
@@ -399,7 +399,7 @@ func (v vector) check(t *testing.T, path string) {
 		}
 		sender.counter = s.Counter
 		again, err := sender.Seal(nil, wire.PacketType(s.Type), s.Payload)
-		if sender.chain.made > generationOf(s.Counter)+1 {
+		if sender.chain.keyCount > generationOf(s.Counter)+1 {
 			continue // ours goes on and never back: this one it has sealed before
 		}
 		if err != nil || !bytes.Equal(again, s.Datagram) {

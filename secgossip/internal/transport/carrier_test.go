@@ -57,7 +57,7 @@ func TestPacketsGoByStreamWhileUDPIsBlockedOneWay(t *testing.T) {
 		if atA, atB := talk(a, b, 60); atA != 60 || atB != 60 {
 			t.Errorf("%d and %d of 60 packets arrived with UDP blocked one way", atA, atB)
 		}
-		if a.Seen(a.of(b)).Way != wire.WayTCP || b.Seen(b.of(a)).Way == wire.WayTCP {
+		if a.PeerStatus(a.of(b)).Route != wire.RouteTCP || b.PeerStatus(b.of(a)).Route == wire.RouteTCP {
 			t.Error("a does not say that its packets are carried, or b says so of its own")
 		}
 		if a.logged(saysBlocked) != 1 || b.log.String() != "" {
@@ -73,7 +73,7 @@ func TestPacketsGoByStreamWhileUDPIsBlockedOneWay(t *testing.T) {
 		if got := a.Counters()["packets_carried"] - before["packets_carried"]; got != 0 {
 			t.Errorf("%d packets went by stream after UDP was back", got)
 		}
-		if a.Seen(a.of(b)).Way == wire.WayTCP || a.logged(saysOpen) != 1 || a.logged("\n") != 2 {
+		if a.PeerStatus(a.of(b)).Route == wire.RouteTCP || a.logged(saysOpen) != 1 || a.logged("\n") != 2 {
 			t.Errorf("a still carries, or logged\n%s", a.log.String())
 		}
 	})
@@ -92,7 +92,7 @@ func TestStreamAfterALostProbeHasThePathChecked(t *testing.T) {
 		}
 		stream.Close()
 		talk(a, b, 10)
-		if a.Seen(a.of(b)).Way != wire.WayTCP || b.Seen(b.of(a)).Way == wire.WayTCP {
+		if a.PeerStatus(a.of(b)).Route != wire.RouteTCP || b.PeerStatus(b.of(a)).Route == wire.RouteTCP {
 			t.Error("a has not found out, or b thinks that it is concerned")
 		}
 		c.net.Unblock(a.addr.Addr(), b.addr.Addr())
@@ -102,7 +102,7 @@ func TestStreamAfterALostProbeHasThePathChecked(t *testing.T) {
 			t.Fatal(err)
 		}
 		stream.Close()
-		if _, atB := talk(a, b, 40); atB != 40 || a.Seen(a.of(b)).Way == wire.WayTCP || a.logged("\n") != 2 {
+		if _, atB := talk(a, b, 40); atB != 40 || a.PeerStatus(a.of(b)).Route == wire.RouteTCP || a.logged("\n") != 2 {
 			t.Errorf("%d of 40 packets arrived, and a logged\n%s", atB, a.log.String())
 		}
 	})
@@ -126,7 +126,7 @@ func TestPacketsGoByStreamWhileUDPIsBlockedBothWays(t *testing.T) {
 		c.net.Unblock(a.addr.Addr(), b.addr.Addr())
 		c.net.Unblock(b.addr.Addr(), a.addr.Addr())
 		talk(a, b, 10)
-		if a.Seen(a.of(b)).Way == wire.WayTCP || b.Seen(b.of(a)).Way == wire.WayTCP {
+		if a.PeerStatus(a.of(b)).Route == wire.RouteTCP || b.PeerStatus(b.of(a)).Route == wire.RouteTCP {
 			t.Error("they do not find out that UDP is back")
 		}
 	})
@@ -206,7 +206,7 @@ func TestPeerThatNeverReadsHoldsUpNobodyElse(t *testing.T) {
 		d.learn(a)
 		c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
 		talk(a, b, detected)
-		if a.Seen(a.of(b)).Way != wire.WayTCP {
+		if a.PeerStatus(a.of(b)).Route != wire.RouteTCP {
 			t.Fatal("a does not carry")
 		}
 		c.net.Block(a.addr.Addr(), b.addr.Addr()) // what is written waits in the stream
@@ -233,11 +233,11 @@ func TestPeerThatNeverReadsHoldsUpNobodyElse(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		q := &a.sessions.get("b").carrier
+		q := &a.sessions.get("b").fallback
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		if len(q.queue) != 0 || q.busy {
-			t.Errorf("%d packets wait, busy %t, a minute later", len(q.queue), q.busy)
+		if len(q.queue) != 0 || q.isWriting {
+			t.Errorf("%d packets wait, busy %t, a minute later", len(q.queue), q.isWriting)
 		}
 	})
 }
@@ -279,14 +279,14 @@ func TestCarrierThatAFirewallForgotIsReplaced(t *testing.T) {
 			a.config.Network = forgetful{a.network, forgot}
 			c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
 			talk(a, b, detected)
-			if _, atB := talk(a, b, 2*int(carrierIdle.Seconds())); atB != 2*int(carrierIdle.Seconds()) {
+			if _, atB := talk(a, b, 2*int(fallbackIdleTimeout.Seconds())); atB != 2*int(fallbackIdleTimeout.Seconds()) {
 				t.Errorf("%s: %d packets arrived while all was well", claim, atB)
 			}
 			if got := a.Counters()["streams_opened"]; got != 1 {
 				t.Errorf("%s: %d streams were opened, want one that lasts", claim, got)
 			}
 			forgot.Store(true)
-			least := 600 - int((carrierIdle + aliveEvery).Seconds())
+			least := 600 - int((fallbackIdleTimeout + keepaliveInterval).Seconds())
 			if moves {
 				b.endpoints = []netip.AddrPort{b.addr, netip.MustParseAddrPort("198.51.100.9:7946")}
 				b.say(func(*wire.Record) {})
@@ -310,10 +310,10 @@ func TestCarrierThatSomethingComesByIsWrittenTo(t *testing.T) {
 		a.config.Network = deaf{a.network, b.addr}
 		talk(a, b, detected)
 		p := b.sessions.get("a")
-		p.carrier.mu.Lock()
-		first := p.carrier.streams[0]
-		p.carrier.mu.Unlock()
-		if _, err := b.dialCarrier(p); err != nil {
+		p.fallback.mu.Lock()
+		first := p.fallback.streams[0]
+		p.fallback.mu.Unlock()
+		if _, err := b.dialFallback(p); err != nil {
 			t.Fatal(err)
 		}
 		talk(a, b, 5)
@@ -337,7 +337,7 @@ func TestPacketNowAndThenGoesByStreamToo(t *testing.T) {
 		arrived := 0
 		for i := range 20 {
 			a.WriteToAddress(ackOf(uint32(i)), b.to())
-			time.Sleep(pathUsed + 10*time.Second)
+			time.Sleep(pathIdleTimeout + 10*time.Second)
 			arrived += len(b.delivered())
 		}
 		if arrived != 20 {
@@ -357,11 +357,11 @@ func TestCarriersLeaveRoomForOtherStreams(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		refused := 0
-		good := must(wire.Carried{Type: wire.PacketGossip, Payload: must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t)}.Append(nil))(t)
-		for i := range maxTaken/takenPerMember + 1 {
+		good := must(wire.FallbackPacket{Type: wire.PacketGossip, Payload: must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t)}.Append(nil))(t)
+		for i := range maxAcceptedFallbacks/acceptedFallbacksPerMember + 1 {
 			n := c.node(fmt.Sprint("m", i)).start().learn(v)
-			for range takenPerMember + 1 {
-				conn, _, _, err := n.dialMember(ctx, memberlist.Address{Name: "v"}, wire.PurposeCarrier)
+			for range acceptedFallbacksPerMember + 1 {
+				conn, _, _, err := n.dialMember(ctx, memberlist.Address{Name: "v"}, wire.PurposeFallback)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -372,14 +372,14 @@ func TestCarriersLeaveRoomForOtherStreams(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if got := v.streams(); got != maxTaken {
-			t.Errorf("%d carriers are open, want %d", got, maxTaken)
+		if got := v.streams(); got != maxAcceptedFallbacks {
+			t.Errorf("%d carriers are open, want %d", got, maxAcceptedFallbacks)
 		}
 		honest := c.node("honest").start().learn(v)
 		if _, err := honest.Sync(t.Context(), v.to()); err != nil {
 			t.Errorf("a member cannot sync: %v", err)
 		}
-		time.Sleep(carrierIdle + carryTimeout)
+		time.Sleep(fallbackIdleTimeout + fallbackTimeout)
 		synctest.Wait()
 		if got := v.streams(); got != 0 {
 			t.Errorf("%d carriers are still open after a silence", got)
@@ -393,14 +393,14 @@ func TestCarrierWithoutPacketsEnds(t *testing.T) {
 		a, b := c.pair()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		conn, _, _, err := a.dialMember(ctx, memberlist.Address{Name: "b"}, wire.PurposeCarrier)
+		conn, _, _, err := a.dialMember(ctx, memberlist.Address{Name: "b"}, wire.PurposeFallback)
 		if err != nil {
 			t.Fatal(err)
 		}
 		conn.SetDeadline(time.Time{})
 		for range 5 {
 			wire.WriteFrame(conn, wire.FramePacket, []byte{99})
-			time.Sleep(carrierIdle / 4)
+			time.Sleep(fallbackIdleTimeout / 4)
 		}
 		synctest.Wait()
 		if got := b.streams(); got != 0 {
@@ -419,7 +419,7 @@ func TestEpochOfACarriedPeerIsKnown(t *testing.T) {
 		if _, err := a.Sync(t.Context(), b.to()); err != nil {
 			t.Fatal(err)
 		}
-		if got := a.Seen(a.of(b)).Epoch; got != 7 {
+		if got := a.PeerStatus(a.of(b)).Epoch; got != 7 {
 			t.Errorf("whoever dialled sees epoch %d, want 7", got)
 		}
 		a.ledger.mu.Lock()
@@ -429,7 +429,7 @@ func TestEpochOfACarriedPeerIsKnown(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if got := b.Seen(b.of(a)).Epoch; got != 8 {
+		if got := b.PeerStatus(b.of(a)).Epoch; got != 8 {
 			t.Errorf("whoever was dialled sees epoch %d, want 8", got)
 		}
 	})
@@ -458,33 +458,33 @@ func TestAnAddressOfOursIsNoEndpointOfAnother(t *testing.T) {
 // The order in which packets wait is kept, and the oldest goes first when there is
 // no more room.
 func TestQueueOfACarrierDropsTheOldest(t *testing.T) {
-	var q carrier
+	var q fallback
 	now := time.Unix(1_800_000_000, 0)
-	for i := range maxWaiting + 3 {
-		dropped, start := q.queuePacket(wire.Carried{Type: 1, Payload: []byte{byte(i)}}, now)
-		if dropped != (i >= maxWaiting) || start != (i == 0) {
+	for i := range maxFallbackQueue + 3 {
+		dropped, start := q.queuePacket(wire.FallbackPacket{Type: 1, Payload: []byte{byte(i)}}, now)
+		if dropped != (i >= maxFallbackQueue) || start != (i == 0) {
 			t.Errorf("packet %d: dropped %t, start %t", i, dropped, start)
 		}
 	}
-	for i := range maxWaiting {
-		if packet, _, ok := q.nextCarried(); !ok || packet.Payload[0] != byte(i+3) {
+	for i := range maxFallbackQueue {
+		if packet, _, ok := q.nextPacket(); !ok || packet.Payload[0] != byte(i+3) {
 			t.Fatalf("%d out of the queue: %v, %t", i, packet, ok)
 		}
 	}
-	if _, _, ok := q.nextCarried(); ok || q.busy {
+	if _, _, ok := q.nextPacket(); ok || q.isWriting {
 		t.Error("the queue does not end")
 	}
 	// A peer that could not be dialled is left alone for a while.
-	if dropped, start := q.queuePacket(wire.Carried{Type: 1}, now); dropped || !start {
+	if dropped, start := q.queuePacket(wire.FallbackPacket{Type: 1}, now); dropped || !start {
 		t.Error("the queue does not start again")
 	}
-	if got := q.giveUp(now.Add(carryAgain)); got != 1 {
+	if got := q.dropQueue(now.Add(fallbackRetryDelay)); got != 1 {
 		t.Errorf("%d packets given up, want 1", got)
 	}
-	if dropped, start := q.queuePacket(wire.Carried{Type: 1}, now.Add(carryAgain-1)); !dropped || start {
+	if dropped, start := q.queuePacket(wire.FallbackPacket{Type: 1}, now.Add(fallbackRetryDelay-1)); !dropped || start {
 		t.Error("it is dialled again at once")
 	}
-	if dropped, start := q.queuePacket(wire.Carried{Type: 1}, now.Add(carryAgain)); dropped || !start {
+	if dropped, start := q.queuePacket(wire.FallbackPacket{Type: 1}, now.Add(fallbackRetryDelay)); dropped || !start {
 		t.Error("it is not dialled again")
 	}
 }
@@ -522,7 +522,7 @@ func TestEndpointThatAnswersIsUsed(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		b.delivered()
-		if at := a.Seen(a.of(b)).Endpoint; at != b.addr {
+		if at := a.PeerStatus(a.of(b)).Endpoint; at != b.addr {
 			t.Errorf("a reaches b at %s, want %s", at, b.addr)
 		}
 		a.gossip(b, ackOf(9))
@@ -572,7 +572,7 @@ func TestPeerThatNothingReachesIsNeitherReachedByUDPNorByStream(t *testing.T) {
 			a.WriteToAddress(ackOf(uint32(i)), b.to())
 			time.Sleep(time.Second)
 		}
-		if way := a.Seen(a.of(b)).Way; way != wire.WayNone {
+		if way := a.PeerStatus(a.of(b)).Route; way != wire.RouteNone {
 			t.Errorf("way %v", way)
 		}
 		if got := a.log.String(); got != "" {
@@ -597,13 +597,13 @@ func TestLoopbackOfAnotherHostIsNoEndpoint(t *testing.T) {
 		if _, err := a.DialAddressTimeout(b.to(), time.Second); err == nil {
 			t.Error("a dialled itself")
 		}
-		if len(*record) != 0 || a.Seen(a.of(b)).Endpoint.IsValid() {
-			t.Errorf("a sent %d datagrams, and reaches b at %s", len(*record), a.Seen(a.of(b)).Endpoint)
+		if len(*record) != 0 || a.PeerStatus(a.of(b)).Endpoint.IsValid() {
+			t.Errorf("a sent %d datagrams, and reaches b at %s", len(*record), a.PeerStatus(a.of(b)).Endpoint)
 		}
 		// Where all are on one host it is an endpoint as any other.
 		a.endpoints = []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:7947")}
 		a.say(func(*wire.Record) {})
-		if at := a.Seen(a.of(b)).Endpoint; at != b.endpoints[0] {
+		if at := a.PeerStatus(a.of(b)).Endpoint; at != b.endpoints[0] {
 			t.Errorf("on one host a reaches b at %q", at)
 		}
 	})
@@ -616,17 +616,17 @@ func TestCarriedPacketsAreChecked(t *testing.T) {
 		challenge := wire.Challenge{Token: [8]byte{1}, Try: 5}.Append(nil)
 		gossip := func(packet []byte) []byte { return must(wire.Gossip{Packet: packet}.Append(nil))(t) }
 		for claim, test := range map[string]struct {
-			packet wire.Carried
+			packet wire.FallbackPacket
 			want   map[string]uint64
 		}{
-			"a path challenge":     {wire.Carried{Type: wire.PacketPathChallenge, Payload: challenge}, map[string]uint64{"drop_forged": 1}},
-			"a malformed packet":   {wire.Carried{Type: wire.PacketGossip, Payload: gossip([]byte{99})}, map[string]uint64{"packets_received": 1, "drop_forged": 1}},
-			"another asker's ping": {wire.Carried{Type: wire.PacketGossip, Payload: gossip(pingBy("x"))}, map[string]uint64{"packets_received": 1, "drop_forged": 1}},
-			"an answer to nothing": {wire.Carried{Type: wire.PacketPathResponse, Payload: wire.Response{Time: time.Now()}.Append(nil)}, map[string]uint64{"checks_received": 1}},
-			"a packet":             {wire.Carried{Type: wire.PacketGossip, Payload: gossip(ackOf(1))}, map[string]uint64{"packets_received": 1}},
+			"a path challenge":     {wire.FallbackPacket{Type: wire.PacketPathChallenge, Payload: challenge}, map[string]uint64{"drop_forged": 1}},
+			"a malformed packet":   {wire.FallbackPacket{Type: wire.PacketGossip, Payload: gossip([]byte{99})}, map[string]uint64{"packets_received": 1, "drop_forged": 1}},
+			"another asker's ping": {wire.FallbackPacket{Type: wire.PacketGossip, Payload: gossip(pingBy("x"))}, map[string]uint64{"packets_received": 1, "drop_forged": 1}},
+			"an answer to nothing": {wire.FallbackPacket{Type: wire.PacketPathResponse, Payload: wire.Response{Time: time.Now()}.Append(nil)}, map[string]uint64{"checks_received": 1}},
+			"a packet":             {wire.FallbackPacket{Type: wire.PacketGossip, Payload: gossip(ackOf(1))}, map[string]uint64{"packets_received": 1}},
 		} {
 			before := b.Counters()
-			a.carry(a.sessions.get("b"), test.packet.Type, test.packet.Payload)
+			a.sendByFallback(a.sessions.get("b"), test.packet.Type, test.packet.Payload)
 			synctest.Wait()
 			test.want["streams_accepted"] = b.Counters()["streams_accepted"] - before["streams_accepted"]
 			b.counts(claim, before, test.want)
@@ -641,14 +641,14 @@ func TestCarriedPacketsAreChecked(t *testing.T) {
 func TestCarriersThatWeOpenAreBounded(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.node("a").start()
-		for i := range maxCarriers + 5 {
+		for i := range maxDialledFallbacks + 5 {
 			n := c.node(fmt.Sprint("n", i)).start().learn(a)
 			a.learn(n)
-			a.carry(a.sessions.get(n.name), wire.PacketGossip, must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t))
+			a.sendByFallback(a.sessions.get(n.name), wire.PacketGossip, must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t))
 		}
 		synctest.Wait()
-		if got := a.streams(); got != maxCarriers {
-			t.Errorf("%d streams are open, want %d", got, maxCarriers)
+		if got := a.streams(); got != maxDialledFallbacks {
+			t.Errorf("%d streams are open, want %d", got, maxDialledFallbacks)
 		}
 		if got := a.Counters()["packets_dropped"]; got != 5 {
 			t.Errorf("%d packets were dropped, want those to the other 5", got)
@@ -660,13 +660,13 @@ func TestCarriersThatWeOpenAreBounded(t *testing.T) {
 func TestIdleCarrierIsClosed(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		a.carry(a.sessions.get("b"), wire.PacketGossip, must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t))
+		a.sendByFallback(a.sessions.get("b"), wire.PacketGossip, must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t))
 		synctest.Wait()
 		open := func() string { return fmt.Sprint(a.streams(), b.streams()) }
 		if got := open(); got != "1 1" {
 			t.Fatalf("%s streams are open, want one at each", got)
 		}
-		time.Sleep(carrierIdle + carryTimeout)
+		time.Sleep(fallbackIdleTimeout + fallbackTimeout)
 		synctest.Wait()
 		if got := open(); got != "0 0" {
 			t.Errorf("%s streams are open after a minute of silence", got)
@@ -676,9 +676,9 @@ func TestIdleCarrierIsClosed(t *testing.T) {
 
 // streams counts the connections a node has open.
 func (n *node) streams() int {
-	n.open.mu.Lock()
-	defer n.open.mu.Unlock()
-	return len(n.open.conns)
+	n.openConns.mu.Lock()
+	defer n.openConns.mu.Unlock()
+	return len(n.openConns.conns)
 }
 
 // deaf is a network on which one address cannot be dialled.
@@ -699,7 +699,7 @@ func TestPacketThatWaitsDoesNotChange(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		payload := must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t)
-		a.carry(a.sessions.get(b.name), wire.PacketGossip, payload)
+		a.sendByFallback(a.sessions.get(b.name), wire.PacketGossip, payload)
 		clear(payload)
 		synctest.Wait()
 		if got := b.delivered(); len(got) != 1 || !bytes.Equal(got[0], ackOf(1)) {
@@ -712,8 +712,8 @@ func TestNoCarrierIsOpenedToWhoIsShutOut(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		p := a.sessions.get(b.name)
-		p.out.Store(true)
-		if _, err := a.dialCarrier(p); !errors.Is(err, errNoKeys) {
+		p.isCutOff.Store(true)
+		if _, err := a.dialFallback(p); !errors.Is(err, errNoKeys) {
 			t.Errorf("got %v, want %v", err, errNoKeys)
 		}
 	})

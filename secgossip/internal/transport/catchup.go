@@ -36,11 +36,11 @@ func (t *Transport) readStatements(conn net.Conn) (wanted []wire.SecretRequest, 
 	return t.config.Ledger.Learn(items), nil
 }
 
-// fetch asks for each wanted secret and says how far we then are. A peer that
+// fetchSecrets asks for each wanted secret and says how far we then are. A peer that
 // has dropped the epoch meanwhile refuses, which is no error: the next member
 // asked has it. Nor is it one that we cannot keep a secret, on a full disk say:
 // we stay a member with the epochs we have.
-func (t *Transport) fetch(conn secured, wanted []wire.SecretRequest) error {
+func (t *Transport) fetchSecrets(conn tlsStream, wanted []wire.SecretRequest) error {
 	for _, request := range wanted {
 		if err := wire.WriteFrame(conn, wire.FrameSecretRequest, request.Append(nil)); err != nil {
 			return err
@@ -65,33 +65,33 @@ func (t *Transport) fetch(conn secured, wanted []wire.SecretRequest) error {
 // stateMessage is what we say of how far we are.
 func (t *Transport) stateMessage() []byte {
 	state := t.config.Ledger.State()
-	state.Sealed = t.sessions.sealed(state.Primary)
+	state.SealedCount = t.sessions.sealedCount(state.Primary)
 	return wire.Ack(state).Append(nil)
 }
 
-// Report tells a peer by packet how far we are. What does not arrive it asks for.
-func (t *Transport) Report(peer *guard.Peer) error {
+// ReportState tells a peer by packet how far we are. What does not arrive it asks for.
+func (t *Transport) ReportState(peer *guard.Peer) error {
 	return t.Send(peer, wire.PacketState, t.stateMessage())
 }
 
-// takeState notes how far a peer says it is.
-func (t *Transport) takeState(from *guard.Peer, payload []byte) error {
+// handleState notes how far a peer says it is.
+func (t *Transport) handleState(from *guard.Peer, payload []byte) error {
 	ack, err := wire.ParseAck(payload)
 	if err != nil {
 		return err
 	}
-	t.synced(from, State(ack))
+	t.recordState(from, State(ack))
 	return nil
 }
 
-func (t *Transport) synced(peer *guard.Peer, state State) {
-	t.sessions.synced(peer, state)
-	t.config.Reported()
+func (t *Transport) recordState(peer *guard.Peer, state State) {
+	t.sessions.recordState(peer, state)
+	t.config.OnStateReport()
 }
 
 // serveEpochs answers the peer's requests until it says how far it is. It has proved
 // to be a member; it may have what every member has.
-func (t *Transport) serveEpochs(conn secured, member *guard.Peer) (State, error) {
+func (t *Transport) serveEpochs(conn tlsStream, member *guard.Peer) (State, error) {
 	for range wire.MaxEpochs + 1 {
 		kind, body, err := wire.ReadFrame(conn, wire.FrameSecretRequest, wire.FrameAck)
 		if err != nil {
@@ -109,7 +109,7 @@ func (t *Transport) serveEpochs(conn secured, member *guard.Peer) (State, error)
 			return State{}, fmt.Errorf("serving epochs: %w", err)
 		}
 		// It may have been revoked since it proved itself.
-		if t.config.Roster.Revoked(member) {
+		if t.config.Roster.IsRevoked(member) {
 			return State{}, fmt.Errorf("serving epoch %d: %w", request.Number, pki.ErrRevoked)
 		}
 		if err := t.serveSecret(conn, request); err != nil {
@@ -119,7 +119,7 @@ func (t *Transport) serveEpochs(conn secured, member *guard.Peer) (State, error)
 	return State{}, errors.New("serving epochs: too many requests")
 }
 
-func (t *Transport) serveSecret(conn secured, request wire.SecretRequest) error {
+func (t *Transport) serveSecret(conn tlsStream, request wire.SecretRequest) error {
 	secret, err := t.config.Ledger.Secret(request)
 	if err != nil {
 		refusal, err := wire.Refusal{Code: wire.RefusedUnknown}.Append(nil)
@@ -138,8 +138,8 @@ func (t *Transport) serveSecret(conn secured, request wire.SecretRequest) error 
 // maskLabel is what the mask of a secret is exported for.
 const maskLabel = "secgossip/1 mask"
 
-// secured is a stream inside TLS.
-type secured interface {
+// tlsStream is a stream inside TLS.
+type tlsStream interface {
 	io.ReadWriter
 	ConnectionState() tls.ConnectionState
 }
@@ -150,7 +150,7 @@ type secured interface {
 // Threat L03: TLS keeps what it received last in a buffer that nobody can reach to
 // wipe, and that outlived retired epochs there. Under the mask it keeps bytes that
 // are not the secret. Protocol 7.5.
-func maskSecret(conn secured, of wire.SecretRequest, secret []byte) error {
+func maskSecret(conn tlsStream, of wire.SecretRequest, secret []byte) error {
 	state := conn.ConnectionState()
 	pad, err := state.ExportKeyingMaterial(maskLabel, of.Append(nil), wire.SecretSize)
 	if err != nil {

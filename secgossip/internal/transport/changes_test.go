@@ -22,7 +22,7 @@ import (
 func TestRevokedPeerIsShutOutOfWhatRuns(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		a.carry(a.sessions.get("b"), wire.PacketGossip, must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t))
+		a.sendByFallback(a.sessions.get("b"), wire.PacketGossip, must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t))
 		record := c.recorded()
 		a.gossip(b, ackOf(2))
 		if got := len(b.delivered()); got != 2 {
@@ -35,7 +35,7 @@ func TestRevokedPeerIsShutOutOfWhatRuns(t *testing.T) {
 		if _, err := b.Sync(t.Context(), a.to()); !errors.Is(err, pki.ErrRevoked) {
 			t.Errorf("b dials a: got %v, want ErrRevoked", err)
 		}
-		time.Sleep(recheckEvery)
+		time.Sleep(credentialCheckInterval)
 		synctest.Wait()
 		if got := b.streams(); got != 0 {
 			t.Errorf("%d streams with a are still open", got)
@@ -48,7 +48,7 @@ func TestRevokedPeerIsShutOutOfWhatRuns(t *testing.T) {
 		}
 
 		b.config.Trust.SetRevoked(nil)
-		time.Sleep(recheckEvery)
+		time.Sleep(credentialCheckInterval)
 		synctest.Wait()
 		a.gossip(b, ackOf(4))
 		if got := len(b.delivered()); got != 1 {
@@ -80,7 +80,7 @@ func TestRevocationClosesStreamsAtOnce(t *testing.T) {
 		dialled := must(b.DialAddressTimeout(a.to(), time.Second))(t)
 		defer dialled.Close()
 		defer (<-a.StreamCh()).Close()
-		if got := len(b.open.conns); got != 3 {
+		if got := len(b.openConns.conns); got != 3 {
 			t.Fatalf("%d streams are open, want 3", got)
 		}
 		b.config.Trust.SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool { return name == "a" })
@@ -89,10 +89,10 @@ func TestRevocationClosesStreamsAtOnce(t *testing.T) {
 			t.Errorf("reading from a's stream: %v, want that it is closed", err)
 		}
 		closed := 0
-		for conn, who := range b.open.conns {
+		for conn, peer := range b.openConns.conns {
 			if _, err := conn.Write(nil); err != nil {
 				closed++
-			} else if who.name == "a" {
+			} else if peer.name == "a" {
 				t.Error("a stream of a's is open")
 			}
 		}
@@ -139,7 +139,7 @@ func TestNodeWhoseCredentialEndsIsHeardAgainOnceRenewed(t *testing.T) {
 		a.start().learn(b)
 		b.learn(a)
 		a.gossip(b, ackOf(1))
-		time.Sleep(pki.MinLife + pki.Tolerance + recheckEvery)
+		time.Sleep(pki.MinLife + pki.Tolerance + credentialCheckInterval)
 		synctest.Wait()
 		a.gossip(b, ackOf(2))
 		if got := len(b.delivered()); got != 1 {
@@ -217,7 +217,7 @@ func TestNewEpochLetsNoRevokedPeerIn(t *testing.T) {
 func TestCarriersOfAShutOutPeerEndAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		a.carry(a.sessions.get("b"), wire.PacketGossip, must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t))
+		a.sendByFallback(a.sessions.get("b"), wire.PacketGossip, must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t))
 		synctest.Wait()
 		if b.streams() == 0 {
 			t.Fatal("no carrier is open")

@@ -14,29 +14,29 @@ import (
 type claimsSync struct {
 	*Transport
 	conn             net.Conn
-	is               bool // whether there is such a part
+	isEnabled        bool // whether there is such a part
 	claims, removals [][]byte
 
-	// own and theirs are digests of what the two hold. The first split bytes are about claims, and the others about
+	// localDigest and theirs are digests of what the two hold. The first split bytes are about claims, and the others about
 	// removals.
-	own, theirs [32]byte
-	split       int
+	localDigest, peerDigest [32]byte
+	split                   int
 }
 
 func (t *Transport) syncClaims(conn net.Conn, theirs wire.Hello) *claimsSync {
 	s := &claimsSync{Transport: t, conn: conn, split: len(wire.Claims{}.Digest)}
 	understand := func(f wire.Feature) bool {
-		return speaker(theirs).Understands(f) && versionOf(t.config.Party.Boot).Understands(f)
+		return helloVersion(theirs).Understands(f) && versionOf(t.config.Party.Boot).Understands(f)
 	}
-	if s.is = theirs.Purpose == wire.PurposeGossip && understand(wire.SignedLife); s.is {
-		claims := t.hearsay.Claims()
-		s.own, s.claims = claims.Digest, claims.Items
+	if s.isEnabled = theirs.Purpose == wire.PurposeGossip && understand(wire.SignedClaims); s.isEnabled {
+		claims := t.checker.Claims()
+		s.localDigest, s.claims = claims.Digest, claims.Items
 	}
-	if s.is && understand(wire.Parting) {
+	if s.isEnabled && understand(wire.LeaveMessages) {
 		var digest [32]byte
 		digest, s.removals = t.config.Removals.Removals()
 		s.split /= 2
-		copy(s.own[s.split:], digest[:])
+		copy(s.localDigest[s.split:], digest[:])
 	}
 	return s
 }
@@ -44,19 +44,19 @@ func (t *Transport) syncClaims(conn net.Conn, theirs wire.Hello) *claimsSync {
 // versionOf is the version of a node with this boot nonce.
 func versionOf(boot [wire.BootSize]byte) wire.Version { return wire.Record{Boot: boot}.Version() }
 
-// differ reports whether the two hold different ones, once theirs was read.
-func (s *claimsSync) differ() bool { return s.is && s.own != s.theirs }
+// hasDifference reports whether the two hold different ones, once theirs was read.
+func (s *claimsSync) hasDifference() bool { return s.isEnabled && s.localDigest != s.peerDigest }
 
 // sendClaims tells our digest and, if it is asked for, all that we hold of what differs.
 func (s *claimsSync) sendClaims(all bool) error {
-	if !s.is {
+	if !s.isEnabled {
 		return nil
 	}
-	ours := wire.Claims{Digest: s.own}
-	if all && !bytes.Equal(s.own[:s.split], s.theirs[:s.split]) {
+	ours := wire.Claims{Digest: s.localDigest}
+	if all && !bytes.Equal(s.localDigest[:s.split], s.peerDigest[:s.split]) {
 		ours.Items = s.claims
 	}
-	if all && !bytes.Equal(s.own[s.split:], s.theirs[s.split:]) {
+	if all && !bytes.Equal(s.localDigest[s.split:], s.peerDigest[s.split:]) {
 		ours.Items = append(ours.Items, s.removals...)
 	}
 	body, err := ours.Append(nil)
@@ -68,7 +68,7 @@ func (s *claimsSync) sendClaims(all bool) error {
 
 // readClaims takes in what they tell.
 func (s *claimsSync) readClaims() error {
-	if !s.is {
+	if !s.isEnabled {
 		return nil
 	}
 	_, body, err := wire.ReadFrame(s.conn, wire.FrameClaims)
@@ -79,10 +79,10 @@ func (s *claimsSync) readClaims() error {
 	if err != nil {
 		return fmt.Errorf("reading claims: %w", err)
 	}
-	s.theirs = claims.Digest
+	s.peerDigest = claims.Digest
 	for _, raw := range claims.Items {
 		if wire.IsClaim(raw) {
-			s.hearsay.Learn([][]byte{raw})
+			s.checker.AddEvidence([][]byte{raw})
 		} else {
 			s.CountForged(s.config.Removals.LearnRemoval(raw))
 		}

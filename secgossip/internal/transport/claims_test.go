@@ -11,8 +11,8 @@ import (
 func TestRemovalsGoToMembersThatKnowFarewells(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		for minor, want := range map[uint8]bool{wire.SignedLife.Since - 1: false, wire.Parting.Since - 1: false, wire.Parting.Since: true} {
-			record := b.sign(func(r *wire.Record) { r.Boot = wire.MakeBoot([8]byte{}, wire.Version{Minor: minor}) })
+		for minor, want := range map[uint8]bool{wire.SignedClaims.Since - 1: false, wire.LeaveMessages.Since - 1: false, wire.LeaveMessages.Since: true} {
+			record := b.sign(func(r *wire.Record) { r.Boot = wire.NewBootNonce([8]byte{}, wire.Version{Minor: minor}) })
 			s := a.syncClaims(nil, wire.Hello{Purpose: wire.PurposeGossip, Record: record})
 			if got := len(s.removals) > 0; got != want {
 				t.Errorf("version 1.%d gets removals: %t, want %t", minor, got, want)
@@ -36,7 +36,7 @@ func TestOnlyWhatDiffersIsSent(t *testing.T) {
 		} {
 			here, there := net.Pipe()
 			s := &claimsSync{
-				Transport: a.Transport, conn: here, is: true, split: 16, own: [32]byte{0: 1, 16: 1}, theirs: test.theirs,
+				Transport: a.Transport, conn: here, isEnabled: true, split: 16, localDigest: [32]byte{0: 1, 16: 1}, peerDigest: test.theirs,
 				claims: [][]byte{[]byte("claim")}, removals: [][]byte{[]byte("removal")},
 			}
 			go func() { _ = s.sendClaims(true) }()

@@ -9,14 +9,14 @@ import (
 // A reading is what a peer's clock showed at one moment. It is kept beside our own
 // steady clock, so that it stays right when the clock of this host is set, and when the
 // host was suspended.
-type reading struct {
-	theirs time.Time
-	at     time.Duration // see Transport.steady
+type clockReading struct {
+	peerTime time.Time
+	at       time.Duration // see Transport.steady
 }
 
-// steady is how long this transport has lived, also while this host was suspended.
-func (t *Transport) steady() time.Duration {
-	return t.now().Sub(t.begun) + t.config.Suspended()
+// uptime is how long this transport has lived, also while this host was suspended.
+func (t *Transport) uptime() time.Duration {
+	return t.now().Sub(t.startTime) + t.config.SuspendedTime()
 }
 
 // readClock notes what the peer's clock showed some time between a question that took so long
@@ -24,15 +24,15 @@ func (t *Transport) steady() time.Duration {
 // the delay: what took longer than a sync may take tells nothing.
 func (p *session) readClock(theirs time.Time, took, now time.Duration) {
 	if took <= streamTimeout {
-		p.clock.Store(&reading{theirs: theirs, at: now - took/2})
+		p.clock.Store(&clockReading{peerTime: theirs, at: now - took/2})
 	}
 }
 
 // clockNow is what the peer's clock shows now, if it goes as ours does.
-func (r *reading) clockNow(steady time.Duration) time.Time { return r.theirs.Add(steady - r.at) }
+func (r *clockReading) clockNow(steady time.Duration) time.Time { return r.peerTime.Add(steady - r.at) }
 
 // clockOf is what is known of a node's clock, nil if nothing.
-func (t *Transport) clockOf(name pki.Name) *reading {
+func (t *Transport) clockOf(name pki.Name) *clockReading {
 	if p := t.sessions.get(name); p != nil {
 		return p.clock.Load()
 	}
@@ -41,7 +41,7 @@ func (t *Transport) clockOf(name pki.Name) *reading {
 
 // forgetClock gives up a reading by which a knock was made that was not accepted: the
 // clock there has been set since. The next knock bears the cluster's time.
-func (t *Transport) forgetClock(name pki.Name, clock *reading) {
+func (t *Transport) forgetClock(name pki.Name, clock *clockReading) {
 	if p := t.sessions.get(name); p != nil && clock != nil {
 		p.clock.CompareAndSwap(clock, nil)
 	}

@@ -19,11 +19,11 @@ func TestSyncTellsBothWhatWasSealedAndTheTime(t *testing.T) {
 			t.Fatal(err)
 		}
 		// At the least a's packet and a challenge.
-		if got := b.Seen(b.of(a)); got.Said.Primary != 1 || got.Said.Sealed < 1 || got.Said.Sealed != a.Sealed(1) || got.Ahead != -wrong {
-			t.Errorf("b knows of a %+v, want %d sealed and a clock %v behind", got, a.Sealed(1), wrong)
+		if got := b.PeerStatus(b.of(a)); got.State.Primary != 1 || got.State.SealedCount < 1 || got.State.SealedCount != a.SealedCount(1) || got.ClockOffset != -wrong {
+			t.Errorf("b knows of a %+v, want %d sealed and a clock %v behind", got, a.SealedCount(1), wrong)
 		}
-		if got := a.Seen(a.of(b)); got.Said != state || state.Sealed != b.Sealed(1) || got.Ahead != wrong || got.Synced.IsZero() {
-			t.Errorf("a knows of b %+v, want %d sealed and a clock %v ahead", got, b.Sealed(1), wrong)
+		if got := a.PeerStatus(a.of(b)); got.State != state || state.SealedCount != b.SealedCount(1) || got.ClockOffset != wrong || got.StateTime.IsZero() {
+			t.Errorf("a knows of b %+v, want %d sealed and a clock %v ahead", got, b.SealedCount(1), wrong)
 		}
 	})
 }
@@ -37,14 +37,14 @@ func TestAnsweredChallengeTellsTheTime(t *testing.T) {
 		b.wrong.Store(int64(wrong))
 		a.gossip(b, ackOf(1))
 		time.Sleep(3 * time.Second)
-		if got := a.Seen(a.of(b)); got.Ahead != wrong || got.Read.IsZero() {
-			t.Errorf("a reads b's clock as %v ahead at %v, want %v", got.Ahead, got.Read, wrong)
+		if got := a.PeerStatus(a.of(b)); got.ClockOffset != wrong || got.ClockReadAt.IsZero() {
+			t.Errorf("a reads b's clock as %v ahead at %v, want %v", got.ClockOffset, got.ClockReadAt, wrong)
 		}
 		// Time goes on, there as here, also when this host's own clock is set.
 		a.wrong.Store(int64(-time.Hour))
 		time.Sleep(10 * time.Second)
-		if got := a.Seen(a.of(b)); got.Ahead != 0 {
-			t.Errorf("once a's clock is as wrong as b's, b's is %v ahead, want 0", got.Ahead)
+		if got := a.PeerStatus(a.of(b)); got.ClockOffset != 0 {
+			t.Errorf("once a's clock is as wrong as b's, b's is %v ahead, want 0", got.ClockOffset)
 		}
 	})
 }
@@ -56,12 +56,12 @@ func TestClocksThatWereReadAreRightAfterTheHostWasSuspended(t *testing.T) {
 		a, b := c.pair()
 		a.gossip(b, ackOf(1))
 		time.Sleep(3 * time.Second)
-		before := a.Seen(a.of(b))
+		before := a.PeerStatus(a.of(b))
 		const night = 8 * time.Hour
 		a.suspended.Store(int64(night))
 		a.wrong.Store(int64(night)) // time goes on in the bubble for all or for nobody
-		if got := a.Seen(a.of(b)); got.Ahead != before.Ahead || !got.Read.Equal(before.Read.Add(-night)) {
-			t.Errorf("after a night b's clock is %v ahead, as of %v; want %v, and that it was read before the night", got.Ahead, got.Read, before.Ahead)
+		if got := a.PeerStatus(a.of(b)); got.ClockOffset != before.ClockOffset || !got.ClockReadAt.Equal(before.ClockReadAt.Add(-night)) {
+			t.Errorf("after a night b's clock is %v ahead, as of %v; want %v, and that it was read before the night", got.ClockOffset, got.ClockReadAt, before.ClockOffset)
 		}
 	})
 }
@@ -72,15 +72,15 @@ func TestHostThatSleptReadsClocksAgain(t *testing.T) {
 		a, b := c.pair()
 		a.gossip(b, ackOf(1))
 		time.Sleep(3 * time.Second)
-		before := a.Seen(a.of(b)).Read
-		a.wrong.Store(int64(sleepTime - time.Second))
+		before := a.PeerStatus(a.of(b)).ClockReadAt
+		a.wrong.Store(int64(minClockJump - time.Second))
 		time.Sleep(3 * time.Second)
-		if read := a.Seen(a.of(b)).Read; read != before {
+		if read := a.PeerStatus(a.of(b)).ClockReadAt; read != before {
 			t.Errorf("read again at %v though nothing has changed much since %v", read, before)
 		}
-		a.wrong.Store(int64(sleepTime))
+		a.wrong.Store(int64(minClockJump))
 		time.Sleep(3 * time.Second)
-		if read := a.Seen(a.of(b)).Read; read == before {
+		if read := a.PeerStatus(a.of(b)).ClockReadAt; read == before {
 			t.Error("not read again")
 		}
 	})
@@ -122,7 +122,7 @@ func TestHostWithAWrongClockIsReachedByWhoeverReadIt(t *testing.T) {
 					to = a
 				}
 				n.gossip(to, ackOf(1))
-				time.Sleep(3 * tryEvery)
+				time.Sleep(3 * challengeInterval)
 				if _, err := n.Sync(t.Context(), to.to()); err != nil {
 					t.Errorf("clock %v off: %s does not reach %s: %v", wrong, n.name, to.name, err)
 				}
@@ -137,7 +137,7 @@ func TestClockThatWasSetSinceItWasReadCostsOneKnock(t *testing.T) {
 		a, b := c.pair()
 		b.wrong.Store(int64(time.Hour))
 		a.gossip(b, ackOf(1))
-		time.Sleep(3 * tryEvery)
+		time.Sleep(3 * challengeInterval)
 		b.wrong.Store(int64(0))
 		if _, err := a.Sync(t.Context(), b.to()); err == nil {
 			t.Error("a knock an hour ahead is accepted")

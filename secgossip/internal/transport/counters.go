@@ -13,18 +13,18 @@ type counter uint8
 const (
 	packetsSent counter = iota
 	packetsReceived
-	checksReceived   // path challenges and responses
-	packetsUnsent    // no key or no endpoint for a peer
-	packetsOverflow  // opened, and memberlist did not keep up
-	packetsCarried   // sent by stream
-	packetsDropped   // a carrier did not take them
-	packetsForwarded // for other members
-	dropForged       // opened, and refused by wire or guard
+	checksReceived    // path challenges and responses
+	packetsUnsent     // no key or no endpoint for a peer
+	packetsOverflow   // opened, and memberlist did not keep up
+	packetsByFallback // sent by stream
+	packetsDropped    // a carrier did not take them
+	packetsForwarded  // for other members
+	dropForged        // opened, and refused by wire or guard
 	streamsOpened
 	streamsAccepted
-	streamsRefused   // authenticated, then refused
-	strangersDropped // no knock, no certificate, or too many at once
-	knocksUntimely   // of them, those whose knock was wrong in its time alone
+	streamsRefused         // authenticated, then refused
+	unauthenticatedDropped // no knock, no certificate, or too many at once
+	preamblesUntimely      // of them, those whose knock was wrong in its time alone
 	counterCount
 )
 
@@ -35,7 +35,7 @@ var counterNames = [counterCount]string{
 
 type counters struct {
 	counts [counterCount]atomic.Uint64
-	drops  [seal.Drops]atomic.Uint64 // datagrams that were not opened, by reason
+	drops  [seal.DropCount]atomic.Uint64 // datagrams that were not opened, by reason
 }
 
 func (c *counters) add(which counter)         { c.counts[which].Add(1) }
@@ -43,12 +43,12 @@ func (c *counters) addN(which counter, n int) { c.counts[which].Add(uint64(n)) }
 func (c *counters) addDrop(drop seal.Drop)    { c.drops[drop].Add(1) }
 
 func (c *counters) snapshotCounters() map[string]uint64 {
-	all := make(map[string]uint64, counterCount+counter(seal.Drops))
+	all := make(map[string]uint64, counterCount+counter(seal.DropCount))
 	for i := range c.counts {
 		all[counterNames[i]] = c.counts[i].Load()
 	}
-	for drop := seal.Accepted + 1; drop < seal.Drops; drop++ {
-		all[dropOf(drop)] = c.drops[drop].Load()
+	for drop := seal.Accepted + 1; drop < seal.DropCount; drop++ {
+		all[dropCounterName(drop)] = c.drops[drop].Load()
 	}
 	return all
 }

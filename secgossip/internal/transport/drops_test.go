@@ -101,7 +101,7 @@ func TestReplayIsDropped(t *testing.T) {
 		a, b := c.pair()
 		record := exchange(t, c, a, b)
 		replay("to its receiver", record, b, "drop_replay")
-		if at := b.Seen(b.of(a)).Endpoint; at != a.addr {
+		if at := b.PeerStatus(b.of(a)).Endpoint; at != a.addr {
 			t.Errorf("b now reaches a at %s: a replay moved it", at)
 		}
 		// What comes after them still opens.
@@ -166,8 +166,8 @@ func TestEveryFlippedBitOfADatagramIsDropped(t *testing.T) {
 		// A bit of the first block makes another block: nobody's door. Any
 		// other leaves the door as it was, and the tag wrong.
 		b.counts("flipped bits", before, map[string]uint64{
-			"drop_door": wire.DoorSize * 8,
-			"drop_seal": uint64(len(original)-wire.DoorSize) * 8,
+			"drop_door": wire.HeaderSize * 8,
+			"drop_seal": uint64(len(original)-wire.HeaderSize) * 8,
 		})
 		b.nothingHappened("flipped bits")
 		for n := range original {
@@ -195,7 +195,7 @@ func TestPlaintextMemberlistPacketIsDropped(t *testing.T) {
 			b.inject(append(bytes.Clone(packet), padding...), a.addr)
 			b.inject(append(padding, packet...), a.addr)
 			payload := must(wire.AppendPlaintext(nil, packet))(t)
-			b.inject(append(make([]byte, wire.DoorSize), append(payload, make([]byte, wire.TagSize)...)...), a.addr)
+			b.inject(append(make([]byte, wire.HeaderSize), append(payload, make([]byte, wire.TagSize)...)...), a.addr)
 			b.counts("padded", before, map[string]uint64{"drop_size": 1, "drop_door": 3})
 		}
 		b.nothingHappened("plaintext")
@@ -257,7 +257,7 @@ func TestJunkOfEverySizeIsDropped(t *testing.T) {
 			t.Errorf("%d datagrams were sent in answer to junk", len(*record))
 		}
 		// Threat N11: a stranger causes no seal.
-		if got := b.Sealed(1); got != 0 {
+		if got := b.SealedCount(1); got != 0 {
 			t.Errorf("%d datagrams were sealed", got)
 		}
 	})
@@ -275,7 +275,7 @@ func TestDroppedDatagramCostsNoMemory(t *testing.T) {
 		for claim, data := range map[string][]byte{
 			"junk": make([]byte, 128), "an odd length": make([]byte, 100), "a replay": original, "a forgery behind a genuine door": forged,
 		} {
-			if allocations := testing.AllocsPerRun(100, func() { b.takeDatagram(data, elsewhere) }); allocations != 0 {
+			if allocations := testing.AllocsPerRun(100, func() { b.handleDatagram(data, elsewhere) }); allocations != 0 {
 				t.Errorf("%s: %v allocations, want none", claim, allocations)
 			}
 		}

@@ -21,11 +21,11 @@ const (
 	// maxForwarders is how many members get a packet to forward: it is not known who reaches the peer.
 	maxForwarders = 3
 
-	// forwarderFor is how long a member that has forwarded a packet of the peer counts as one that reaches it.
-	forwarderFor = time.Minute
+	// forwarderLifetime is how long a member that has forwarded a packet of the peer counts as one that reaches it.
+	forwarderLifetime = time.Minute
 
-	// maxForwarded is how many packets of one member are forwarded in a second: 300 KB.
-	maxForwarded = 256
+	// maxForwardsPerSecond is how many packets of one member are forwarded in a second: 300 KB.
+	maxForwardsPerSecond = 256
 )
 
 // forwarder is a member that has forwarded a packet of a peer.
@@ -37,56 +37,58 @@ type forwarder struct {
 // isForwarded reports whether packets of the peer come by way of others.
 func (p *session) isForwarded(now time.Time) bool {
 	by := p.forwarder.Load()
-	return by != nil && now.Sub(by.at) < forwarderFor
+	return by != nil && now.Sub(by.at) < forwarderLifetime
 }
 
 // isDirect reports whether packets are known to get to the peer without another member.
-func (p *session) isDirect() bool { return !p.out.Load() && (p.path.isKnown() || p.carrier.isOpen()) }
+func (p *session) isDirect() bool {
+	return !p.isCutOff.Load() && (p.path.isWorking() || p.fallback.isOpen())
+}
 
-// noteDial records whether a stream to a peer could be opened.
-func (t *Transport) noteDial(ctx context.Context, name pki.Name, err error) {
+// recordDial records whether a stream to a peer could be opened.
+func (t *Transport) recordDial(ctx context.Context, name pki.Name, err error) {
 	p := t.sessions.get(name)
 	switch {
 	case p == nil || errors.Is(ctx.Err(), context.Canceled): // which says nothing about the peer
 	case err == nil:
-		p.undialled.Store(0)
-		p.port.noteAccepted()
+		p.lastDialFailure.Store(0)
+		p.port.recordAccepted()
 	default:
-		t.NoteUndialled(name)
+		t.RecordDialFailure(name)
 	}
 }
 
-// NoteUndialled notes that no stream to a peer could be opened, or not soon enough.
-func (t *Transport) NoteUndialled(name pki.Name) {
+// RecordDialFailure notes that no stream to a peer could be opened, or not soon enough.
+func (t *Transport) RecordDialFailure(name pki.Name) {
 	if p := t.sessions.get(name); p != nil {
-		p.undialled.Store(int64(t.now().Sub(t.begun)))
+		p.lastDialFailure.Store(int64(t.now().Sub(t.startTime)))
 	}
 }
 
-// undialledFor is how long a peer that could not be dialled counts as one that cannot be.
-const undialledFor = time.Minute
+// dialFailureLifetime is how long a peer that could not be dialled counts as one that cannot be.
+const dialFailureLifetime = time.Minute
 
-// Dials reports whether a stream to a peer can probably be opened: the latest attempt did not fail.
-func (t *Transport) Dials(peer *guard.Peer) bool {
+// CanDial reports whether a stream to a peer can probably be opened: the latest attempt did not fail.
+func (t *Transport) CanDial(peer *guard.Peer) bool {
 	p := t.sessions.get(peer.Name)
 	if p == nil {
 		return true
 	}
-	failed := p.undialled.Load()
-	return failed == 0 || t.now().Sub(t.begun)-time.Duration(failed) > undialledFor
+	failed := p.lastDialFailure.Load()
+	return failed == 0 || t.now().Sub(t.startTime)-time.Duration(failed) > dialFailureLifetime
 }
 
-func (t *Transport) forwards(p *session) bool {
+func (t *Transport) supportsForwarding(p *session) bool {
 	return versionOf(t.config.Party.Boot).Understands(wire.Forwarding) && p.peer.Load().Record.Version().Understands(wire.Forwarding)
 }
 
 // forward seals a packet for a peer and has others forward it. It reports whether there is anybody to do so.
-func (t *Transport) forward(p *session, packet wire.Carried) bool {
-	sender := p.sending.Load()
-	if sender == nil || packet.Type == wire.PacketForward || len(packet.Payload) > wire.MaxForwardedPayload || !t.forwards(p) {
+func (t *Transport) forward(p *session, packet wire.FallbackPacket) bool {
+	sender := p.primarySender.Load()
+	if sender == nil || packet.Type == wire.PacketForward || len(packet.Payload) > wire.MaxForwardedPayload || !t.supportsForwarding(p) {
 		return false
 	}
-	forwarders := t.forwardersTo(p)
+	forwarders := t.pickForwarders(p)
 	if len(forwarders) == 0 {
 		return false
 	}
@@ -101,18 +103,18 @@ func (t *Transport) forward(p *session, packet wire.Carried) bool {
 	return true
 }
 
-// forwardersTo picks members that may reach a peer: the member that last forwarded a packet of the peer, and otherwise
+// pickForwarders picks members that may reach a peer: the member that last forwarded a packet of the peer, and otherwise
 // some at random. A member with a public address reaches most others; a member without one may be in the network of the
 // peer.
-func (t *Transport) forwardersTo(p *session) (all []*session) {
+func (t *Transport) pickForwarders(p *session) (all []*session) {
 	now := t.now()
 	if by := p.forwarder.Load(); p.isForwarded(now) && by.isDirect() {
 		all = append(all, by.session)
 	}
 	var public, private []*session
-	for _, other := range t.used.pathsInUse(now) {
+	for _, other := range t.usedPaths.pathsInUse(now) {
 		switch {
-		case other == p || !other.isDirect() || !t.forwards(other) || slices.Contains(all, other):
+		case other == p || !other.isDirect() || !t.supportsForwarding(other) || slices.Contains(all, other):
 		case slices.ContainsFunc(other.peer.Load().Record.Endpoints, func(at netip.AddrPort) bool { return !at.Addr().IsPrivate() }):
 			public = append(public, other)
 		default:
@@ -131,16 +133,16 @@ func (t *Transport) sendDirectly(p *session, kind wire.PacketType, payload []byt
 	switch {
 	case !t.usePath(p):
 		_ = t.sendDatagram(p, kind, payload) // it may get lost as well
-	case p.carrier.isOpen():
-		t.carry(p, kind, payload)
+	case p.fallback.isOpen():
+		t.sendByFallback(p, kind, payload)
 	}
 }
 
-// takeForward forwards a packet to the member that it is for, or opens it if that is this node.
+// handleForward forwards a packet to the member that it is for, or opens it if that is this node.
 //
 // Threat C08: a member can have packets forwarded to members alone, and not more of them than maxForwarded. A member
 // that forwards a packet can drop it, but cannot read or change it.
-func (t *Transport) takeForward(from *guard.Peer, payload []byte) error {
+func (t *Transport) handleForward(from *guard.Peer, payload []byte) error {
 	forward, err := wire.ParseForward(payload)
 	if err != nil {
 		return err
@@ -148,11 +150,11 @@ func (t *Transport) takeForward(from *guard.Peer, payload []byte) error {
 	if forward.To == wire.OriginHint(t.config.Party.Key) {
 		return t.openForwarded(from, forward.Datagram)
 	}
-	to := t.config.Roster.Signed(forward.To)
-	if to == nil || !t.forwarded.allowForwarding(from.Name, t.now()) {
+	to := t.config.Roster.GetByKeyHint(forward.To)
+	if to == nil || !t.forwardLimiter.allowForwarding(from.Name, t.now()) {
 		return nil
 	}
-	if p := t.sessions.get(to.Name); p != nil && !p.out.Load() && t.forwards(p) {
+	if p := t.sessions.get(to.Name); p != nil && !p.isCutOff.Load() && t.supportsForwarding(p) {
 		t.counters.add(packetsForwarded)
 		t.sendDirectly(p, wire.PacketForward, payload)
 	}
@@ -173,36 +175,36 @@ func (t *Transport) openForwarded(by *guard.Peer, datagram []byte) error {
 	if forwarderSession := t.sessions.get(by.Name); forwarderSession != nil {
 		p.forwarder.Store(&forwarder{forwarderSession, t.now()})
 	}
-	t.noteReceived(p, opened.Type)
+	t.recordReceived(p, opened.Type)
 	p.epoch.Store(opened.Epoch)
 	t.confirmForwarded(p)
-	return t.handPacketOn(p.peer.Load(), opened.Type, opened.Payload)
+	return t.dispatchPacket(p.peer.Load(), opened.Type, opened.Payload)
 }
 
 // confirmForwarded tells a peer that its packets arrive by way of others, and through whom, at most once in aliveEvery.
 // The peer may have no other way to know: what this node sends can have a direct way.
 func (t *Transport) confirmForwarded(p *session) {
-	now := int64(t.now().Sub(t.begun))
-	if before := p.confirmed.Load(); before != 0 && time.Duration(now-before) < aliveEvery || !p.confirmed.CompareAndSwap(before, now) {
+	now := int64(t.now().Sub(t.startTime))
+	if before := p.lastForwardAck.Load(); before != 0 && time.Duration(now-before) < keepaliveInterval || !p.lastForwardAck.CompareAndSwap(before, now) {
 		return
 	}
 	alive := wire.Response{Time: t.config.Clock()} // to no challenge
-	t.forward(p, wire.Carried{Type: wire.PacketPathResponse, Payload: alive.Append(nil)})
+	t.forward(p, wire.FallbackPacket{Type: wire.PacketPathResponse, Payload: alive.Append(nil)})
 }
 
-// forwardedCount counts the packets that are forwarded for each member in a second. The zero value is ready.
-type forwardedCount struct {
-	mu     sync.Mutex
-	second time.Time
-	of     map[pki.Name]int
+// forwardLimiter counts the packets that are forwarded for each member in a second. The zero value is ready.
+type forwardLimiter struct {
+	mu          sync.Mutex
+	windowStart time.Time
+	counts      map[pki.Name]int
 }
 
-func (c *forwardedCount) allowForwarding(name pki.Name, now time.Time) bool {
+func (c *forwardLimiter) allowForwarding(name pki.Name, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.of == nil || now.Sub(c.second) >= time.Second {
-		c.second, c.of = now, make(map[pki.Name]int)
+	if c.counts == nil || now.Sub(c.windowStart) >= time.Second {
+		c.windowStart, c.counts = now, make(map[pki.Name]int)
 	}
-	c.of[name]++
-	return c.of[name] <= maxForwarded
+	c.counts[name]++
+	return c.counts[name] <= maxForwardsPerSecond
 }

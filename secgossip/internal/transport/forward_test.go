@@ -15,7 +15,7 @@ func TestFewPacketsAreForwardedForOneMember(t *testing.T) {
 		for _, n := range []*node{a, b, d} {
 			n.learn(a, b, d)
 		}
-		var seals = a.sessions.get(d.name).sending.Load()
+		var seals = a.sessions.get(d.name).primarySender.Load()
 		forward := func(to [8]byte, kind wire.PacketType, payload []byte, change func(datagram []byte)) {
 			t.Helper()
 			datagram := must(seals.Seal(nil, kind, payload))(t)
@@ -38,10 +38,10 @@ func TestFewPacketsAreForwardedForOneMember(t *testing.T) {
 				forward(toD, wire.PacketForward, wire.Forward{To: toD, Datagram: make([]byte, wire.MinDatagram)}.Append(nil), nothing)
 			}, 0},
 			"packets without end": {func() {
-				for range 2 * maxForwarded {
+				for range 2 * maxForwardsPerSecond {
 					forward(toD, wire.PacketReceipt, receipt, nothing)
 				}
-			}, maxForwarded},
+			}, maxForwardsPerSecond},
 		} {
 			time.Sleep(time.Second) // packets of the case before do not count
 			before := d.events.heard.Load()
@@ -50,7 +50,7 @@ func TestFewPacketsAreForwardedForOneMember(t *testing.T) {
 				t.Errorf("%s: %d arrived, want %d", claim, got, test.want)
 			}
 		}
-		if got := d.sessions.get(a.name).seen.Load(); got != nil && *got == b.addr {
+		if got := d.sessions.get(a.name).endpoint.Load(); got != nil && *got == b.addr {
 			t.Error("d takes the address of who has forwarded for that of a")
 		}
 	})

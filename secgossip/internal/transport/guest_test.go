@@ -12,7 +12,7 @@ import (
 )
 
 // shakeAsGuest connects to a node with these first bytes and no certificate.
-func shakeAsGuest(t *testing.T, c *cluster, b *node, knock [wire.KnockSize]byte) (*tls.Conn, net.Conn, error) {
+func shakeAsGuest(t *testing.T, c *cluster, b *node, knock [wire.PreambleSize]byte) (*tls.Conn, net.Conn, error) {
 	t.Helper()
 	raw := dialFrom(t, c, "198.51.100.66", b)
 	if _, err := raw.Write(knock[:]); err != nil {
@@ -26,8 +26,8 @@ func shakeAsGuest(t *testing.T, c *cluster, b *node, knock [wire.KnockSize]byte)
 func TestGuestIsServedWithoutACertificate(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b")
-		invited := [wire.KnockSize]byte{1, 2, 3}
-		b.invited = func(knock [wire.KnockSize]byte) Guest {
+		invited := [wire.PreambleSize]byte{1, 2, 3}
+		b.invited = func(knock [wire.PreambleSize]byte) EnrollHandler {
 			if knock != invited {
 				return nil
 			}
@@ -68,7 +68,7 @@ func TestGuestIsServedWithoutACertificate(t *testing.T) {
 func TestSilentGuestIsCutOff(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b")
-		b.invited = func([wire.KnockSize]byte) Guest {
+		b.invited = func([wire.PreambleSize]byte) EnrollHandler {
 			return func(conn *tls.Conn) error {
 				_, err := io.ReadAll(conn)
 				return err
@@ -76,16 +76,16 @@ func TestSilentGuestIsCutOff(t *testing.T) {
 		}
 		b.start()
 		start := time.Now()
-		conn, raw, err := shakeAsGuest(t, c, b, [wire.KnockSize]byte{})
+		conn, raw, err := shakeAsGuest(t, c, b, [wire.PreambleSize]byte{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := io.ReadAll(conn); len(got) > 0 || time.Since(start) != guestTimeout {
+		if got, err := io.ReadAll(conn); len(got) > 0 || time.Since(start) != enrollTimeout {
 			t.Errorf("got %x (%v) after %v", got, err, time.Since(start))
 		}
 		raw.Close()
 		silent := dialFrom(t, c, "198.51.100.66", b)
-		silent.Write(make([]byte, wire.KnockSize))
+		silent.Write(make([]byte, wire.PreambleSize))
 		if got := hearOut(silent); got.after != handshakeTimeout || len(got.bytes) > 0 {
 			t.Errorf("before the handshake: got %x after %v", got.bytes, got.after)
 		}

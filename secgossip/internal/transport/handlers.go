@@ -40,24 +40,24 @@ func (t *Transport) HandleStreams(serve StreamHandler, purpose wire.Purpose) {
 	t.streams[purpose] = serve
 }
 
-// handleOwn registers what the transport deals with itself.
-func (t *Transport) handleOwn() {
+// registerOwnHandlers registers what the transport deals with itself.
+func (t *Transport) registerOwnHandlers() {
 	for kind, handle := range map[wire.PacketType]func(from *guard.Peer, payload []byte) error{
-		wire.PacketForward:       t.takeForward,
-		wire.PacketState:         t.takeState,
+		wire.PacketForward:       t.handleForward,
+		wire.PacketState:         t.handleState,
 		wire.PacketPathChallenge: t.answerChallenge,
-		wire.PacketPathResponse:  t.takeResponse,
+		wire.PacketPathResponse:  t.handleResponse,
 		wire.PacketProbe:         t.answerProbe,
-		wire.PacketEcho:          t.takeEcho,
-		wire.PacketReport:        t.takeReport,
-		wire.PacketSighting:      t.takeSighting,
+		wire.PacketEcho:          t.handleEcho,
+		wire.PacketReport:        t.handleReport,
+		wire.PacketSighting:      t.handleSighting,
 	} {
 		t.HandlePackets(func(from *guard.Peer, _ wire.PacketType, payload []byte) error { return handle(from, payload) }, kind)
 	}
 }
 
-// handPacketOn hands an opened payload to the part of the node that it is for.
-func (t *Transport) handPacketOn(from *guard.Peer, kind wire.PacketType, payload []byte) error {
+// dispatchPacket hands an opened payload to the part of the node that it is for.
+func (t *Transport) dispatchPacket(from *guard.Peer, kind wire.PacketType, payload []byte) error {
 	if handle := t.handlers[kind]; handle != nil {
 		return handle(from, kind, payload)
 	}

@@ -12,13 +12,13 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// makeKnock returns a knock for the node want, or for the endpoint if want is empty. If the clock of the listener was
+// newPreamble returns a knock for the node want, or for the endpoint if want is empty. If the clock of the listener was
 // read, the knock has the time of that clock, so that a host with a wrong clock is reached too. A listener that lies
 // about its clock gets a knock that is valid at no other node.
-func (t *Transport) makeKnock(want pki.Name, endpoint netip.AddrPort, clock *reading) wire.Knock {
+func (t *Transport) newPreamble(want pki.Name, endpoint netip.AddrPort, clock *clockReading) wire.Preamble {
 	var now time.Time
 	if clock != nil {
-		now = clock.clockNow(t.steady())
+		now = clock.clockNow(t.uptime())
 	} else {
 		now = t.config.ClusterTime()
 	}
@@ -28,13 +28,13 @@ func (t *Transport) makeKnock(want pki.Name, endpoint netip.AddrPort, clock *rea
 	}
 	var random [8]byte
 	rand.Read(random[:])
-	return wire.MakeKnock(t.config.Knock, t.config.Trust.Cluster(), target, now, t.tagKnock(uint64(now.UnixMilli()), random))
+	return wire.NewPreamble(t.config.PreambleMAC, t.config.Trust.Cluster(), target, now, t.tagPreamble(uint64(now.UnixMilli()), random))
 }
 
-// targets is what a knock that came to the address local may be for: this node,
+// preambleTargets is what a knock that came to the address local may be for: this node,
 // that address, or one that this node tells others it is at. Behind port mapping
 // only the last is what a dialler knows.
-func (t *Transport) targets(local net.Addr) []wire.Target {
+func (t *Transport) preambleTargets(local net.Addr) []wire.Target {
 	all := []wire.Target{wire.NodeTarget(string(t.config.Name))}
 	if tcp, ok := local.(*net.TCPAddr); ok {
 		all = append(all, wire.EndpointTarget(tcp.AddrPort()))
@@ -47,36 +47,36 @@ func (t *Transport) targets(local net.Addr) []wire.Target {
 	return all
 }
 
-// knockMemory remembers knocks that were accepted, for as long as their time
+// preambleCache remembers knocks that were accepted, for as long as their time
 // stamp would be: a recorded knock opens nothing. It turns every two tolerances, so an
 // entry lives at least as long as its knock is valid.
-type knockMemory struct {
-	mu     sync.Mutex
-	seen   slots.Memory[wire.Knock, struct{}]
-	turned time.Time
+type preambleCache struct {
+	mu        sync.Mutex
+	entries   slots.Memory[wire.Preamble, struct{}]
+	rotatedAt time.Time
 }
 
-// maxKnocks bounds a generation. Only holders of the knock key can fill it: the
+// maxCachedPreambles bounds a generation. Only holders of the knock key can fill it: the
 // MAC is checked before.
-const maxKnocks = 65_536
+const maxCachedPreambles = 65_536
 
-func newKnockMemory() *knockMemory {
-	return &knockMemory{seen: slots.Memory[wire.Knock, struct{}]{Limit: maxKnocks}}
+func newPreambleCache() *preambleCache {
+	return &preambleCache{entries: slots.Memory[wire.Preamble, struct{}]{Limit: maxCachedPreambles}}
 }
 
-// rememberKnock reports whether the knock was not seen before, and remembers it. When the memory is
+// addIfNew reports whether the knock was not seen before, and remembers it. When the memory is
 // full, no knock is the first: to forget one early would let a recorded one in.
-func (m *knockMemory) rememberKnock(knock wire.Knock, now time.Time) bool {
+func (m *preambleCache) addIfNew(preamble wire.Preamble, now time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	// A knock stays valid from its stamp minus to its stamp plus the tolerance.
-	if age := now.Sub(m.turned); age >= 2*wire.KnockTolerance {
-		m.seen.Age()
-		m.turned = now
+	if age := now.Sub(m.rotatedAt); age >= 2*wire.PreambleTolerance {
+		m.entries.Age()
+		m.rotatedAt = now
 	}
-	if m.seen.Has(knock) || m.seen.IsFull() {
+	if m.entries.Has(preamble) || m.entries.IsFull() {
 		return false
 	}
-	m.seen.Put(knock, struct{}{})
+	m.entries.Put(preamble, struct{}{})
 	return true
 }

@@ -52,9 +52,9 @@ func TestReplayedKnockOpensNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		recorded := tap.first(wire.KnockSize)
+		recorded := tap.first(wire.PreambleSize)
 		start := time.Now()
-		for _, age := range []time.Duration{0, time.Second, wire.KnockTolerance, 2 * wire.KnockTolerance, 2*wire.KnockTolerance + time.Second, time.Hour} {
+		for _, age := range []time.Duration{0, time.Second, wire.PreambleTolerance, 2 * wire.PreambleTolerance, 2*wire.PreambleTolerance + time.Second, time.Hour} {
 			time.Sleep(time.Until(start.Add(age)))
 			before := b.Counters()
 			conn := dialFrom(t, c, a.addr.Addr().String(), b)
@@ -65,7 +65,7 @@ func TestReplayedKnockOpensNothing(t *testing.T) {
 			conn.Close()
 			synctest.Wait()
 			want := map[string]uint64{"strangers_dropped": 1}
-			if age > wire.KnockTolerance {
+			if age > wire.PreambleTolerance {
 				want["knocks_untimely"] = 1
 			}
 			b.counts(fmt.Sprint(age), before, want)
@@ -88,7 +88,7 @@ func TestKnockRecordedAtOneNodeOpensNoOther(t *testing.T) {
 			}
 			before := d.Counters()
 			conn := dialFrom(t, c, a.addr.Addr().String(), d)
-			conn.Write(append(bytes.Clone(tap.first(wire.KnockSize)), clientHello(t)...))
+			conn.Write(append(bytes.Clone(tap.first(wire.PreambleSize)), clientHello(t)...))
 			if got := hearOut(conn); len(got.bytes) != 0 || got.after != 0 {
 				t.Errorf("%s: answered with %d bytes after %v", claim, len(got.bytes), got.after)
 			}
@@ -133,17 +133,17 @@ func (n *mappedNetwork) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn
 
 func TestKnocksAreRememberedWhileTheyAreValid(t *testing.T) {
 	start := time.Unix(1_800_000_000, 0)
-	for skew := -wire.KnockTolerance; skew <= wire.KnockTolerance; skew += 10 * time.Second {
-		for first := time.Duration(0); first < 5*wire.KnockTolerance; first += 7 * time.Second {
-			m := newKnockMemory()
-			m.rememberKnock(wire.Knock{Millis: 1}, start) // when generations begin
+	for skew := -wire.PreambleTolerance; skew <= wire.PreambleTolerance; skew += 10 * time.Second {
+		for first := time.Duration(0); first < 5*wire.PreambleTolerance; first += 7 * time.Second {
+			m := newPreambleCache()
+			m.addIfNew(wire.Preamble{Millis: 1}, start) // when generations begin
 			seen := start.Add(first)
-			knock := wire.Knock{Millis: uint64(seen.Add(skew).UnixMilli())}
-			if !m.rememberKnock(knock, seen) {
+			preamble := wire.Preamble{Millis: uint64(seen.Add(skew).UnixMilli())}
+			if !m.addIfNew(preamble, seen) {
 				t.Fatalf("a new knock after %v is taken for a known one", first)
 			}
-			for now := seen; !now.After(seen.Add(skew + wire.KnockTolerance)); now = now.Add(5 * time.Second) {
-				if m.rememberKnock(knock, now) {
+			for now := seen; !now.After(seen.Add(skew + wire.PreambleTolerance)); now = now.Add(5 * time.Second) {
+				if m.addIfNew(preamble, now) {
 					t.Fatalf("a knock of %v is forgotten %v later", skew, now.Sub(seen))
 				}
 			}
@@ -153,23 +153,23 @@ func TestKnocksAreRememberedWhileTheyAreValid(t *testing.T) {
 
 func TestMemoryOfKnocksIsBounded(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
-	m := newKnockMemory()
-	for i := range uint64(maxKnocks) {
-		if !m.rememberKnock(wire.Knock{Millis: i}, now) {
+	m := newPreambleCache()
+	for i := range uint64(maxCachedPreambles) {
+		if !m.addIfNew(wire.Preamble{Millis: i}, now) {
 			t.Fatalf("knock %d is refused", i)
 		}
 	}
-	if m.rememberKnock(wire.Knock{Millis: maxKnocks}, now) {
+	if m.addIfNew(wire.Preamble{Millis: maxCachedPreambles}, now) {
 		t.Error("one more is accepted: it would not be remembered")
 	}
-	later := now.Add(2 * wire.KnockTolerance)
-	if !m.rememberKnock(wire.Knock{Millis: maxKnocks}, later) || m.rememberKnock(wire.Knock{Millis: 1}, later) {
+	later := now.Add(2 * wire.PreambleTolerance)
+	if !m.addIfNew(wire.Preamble{Millis: maxCachedPreambles}, later) || m.addIfNew(wire.Preamble{Millis: 1}, later) {
 		t.Error("after a generation: a new knock is refused, or an old one accepted")
 	}
-	if m.rememberKnock(wire.Knock{Millis: maxKnocks}, later.Add(2*wire.KnockTolerance)) {
+	if m.addIfNew(wire.Preamble{Millis: maxCachedPreambles}, later.Add(2*wire.PreambleTolerance)) {
 		t.Error("a generation later the knock is forgotten")
 	}
-	if m.seen.Has(wire.Knock{Millis: 1}) {
+	if m.entries.Has(wire.Preamble{Millis: 1}) {
 		t.Error("two generations later a knock is still remembered")
 	}
 }

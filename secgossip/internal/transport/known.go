@@ -16,9 +16,9 @@ import (
 // What members know of the cluster is issuers, revocations and node records. Each is
 // signed, so it does not matter who passes it on.
 
-// knownDigest stands for everything Issuers, Revocations and Roster frames would
+// membershipDigest stands for everything Issuers, Revocations and Roster frames would
 // carry, in whatever order it was learned.
-func (t *Transport) knownDigest() [32]byte {
+func (t *Transport) membershipDigest() [32]byte {
 	var issuers [][32]byte
 	for _, der := range t.config.Trust.Issuers() {
 		issuers = append(issuers, sha256.Sum256(der))
@@ -35,16 +35,16 @@ func (t *Transport) knownDigest() [32]byte {
 	return [32]byte(h.Sum(nil))
 }
 
-func (t *Transport) sendKnown(conn net.Conn) error {
+func (t *Transport) sendMembership(conn net.Conn) error {
 	var records [][]byte
-	for _, p := range t.config.Roster.Valid() {
+	for _, p := range t.config.Roster.ValidPeers() {
 		records = append(records, p.Raw)
 	}
-	return writeKnown(conn, t.config.Trust.Issuers(), t.config.Revocations.Revocations(), records)
+	return writeMembership(conn, t.config.Trust.Issuers(), t.config.Revocations.Revocations(), records)
 }
 
-// writeKnown writes the three frames that readKnown reads.
-func writeKnown(conn net.Conn, issuers, revocations, records [][]byte) error {
+// writeMembership writes the three frames that readKnown reads.
+func writeMembership(conn net.Conn, issuers, revocations, records [][]byte) error {
 	body, err := wire.BatchIssuers.Append(nil, issuers)
 	if err != nil {
 		return err
@@ -52,7 +52,7 @@ func writeKnown(conn net.Conn, issuers, revocations, records [][]byte) error {
 	if err := wire.WriteFrame(conn, wire.FrameIssuers, body); err != nil {
 		return err
 	}
-	if body, err = wire.BatchRevoked.Append(nil, revocations); err != nil {
+	if body, err = wire.BatchAllRevocations.Append(nil, revocations); err != nil {
 		return err
 	}
 	if err := wire.WriteFrame(conn, wire.FrameRevocations, body); err != nil {
@@ -64,10 +64,10 @@ func writeKnown(conn net.Conn, issuers, revocations, records [][]byte) error {
 	return wire.WriteFrame(conn, wire.FrameRoster, body)
 }
 
-// readKnown takes in the peer's issuers, revocations and records, in this order: what comes
+// readMembership takes in the peer's issuers, revocations and records, in this order: what comes
 // first says whom to believe of what comes after. One that does not verify is passed over:
 // it says something about its author, not about the peer.
-func (t *Transport) readKnown(conn net.Conn) error {
+func (t *Transport) readMembership(conn net.Conn) error {
 	_, body, err := wire.ReadFrame(conn, wire.FrameIssuers)
 	if err != nil {
 		return fmt.Errorf("reading issuers: %w", err)
@@ -82,14 +82,14 @@ func (t *Transport) readKnown(conn net.Conn) error {
 		t.CountForged(err)
 		news = news || added
 	}
-	if news && t.config.Succeeded != nil && (t.config.Trust.IsRootChanging() || t.config.Trust.IsRootReplaced()) {
-		t.config.Succeeded()
+	if news && t.config.OnRootChange != nil && (t.config.Trust.IsRootChanging() || t.config.Trust.IsRootReplaced()) {
+		t.config.OnRootChange()
 	}
 	_, body, err = wire.ReadFrame(conn, wire.FrameRevocations)
 	if err != nil {
 		return fmt.Errorf("reading revocations: %w", err)
 	}
-	revoked, err := wire.BatchRevoked.Parse(body)
+	revoked, err := wire.BatchAllRevocations.Parse(body)
 	if err != nil {
 		return fmt.Errorf("reading revocations: %w", err)
 	}
@@ -102,7 +102,7 @@ func (t *Transport) readKnown(conn net.Conn) error {
 	if err != nil {
 		return fmt.Errorf("reading roster: %w", err)
 	}
-	t.hearsay.Learn(records)
+	t.checker.AddEvidence(records)
 	return nil
 }
 

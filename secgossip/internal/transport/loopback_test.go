@@ -78,7 +78,7 @@ func TestRealSocketsCarryPacketsAndStreams(t *testing.T) {
 				}
 				a.received()
 			}
-			at := b.Seen(b.of(a)).Endpoint
+			at := b.PeerStatus(b.of(a)).Endpoint
 			if at.Addr().Is4In6() || at.Port() != a.Port() || !at.Addr().IsLoopback() {
 				t.Errorf("b reaches a at %s", at)
 			}
@@ -121,7 +121,7 @@ func TestRealSocketsAreSilentToStrangers(t *testing.T) {
 		t.Errorf("the stranger got %d bytes, %v", n, err)
 	}
 
-	for _, says := range [][]byte{make([]byte, wire.KnockSize), []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\nand more")} {
+	for _, says := range [][]byte{make([]byte, wire.PreambleSize), []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\nand more")} {
 		conn := must(net.Dial("tcp", b.endpoints[0].String()))(t)
 		conn.Write(says)
 		if got := hearOut(conn); len(got.bytes) != 0 {

@@ -40,8 +40,8 @@ func TestPathIsBlockedAfterSixChallengesWithoutAnAnswer(t *testing.T) {
 		t.Error("blocked before the sixth challenge had its second")
 	}
 	at, tries, _ = p.walk(&now, 11*time.Second, one, two)
-	if len(at) != 3 || at[0] != 0 || at[1] != blockedEvery || tries[0] != 6 {
-		t.Errorf("blocked: challenges at %v, tries %v, want one every %v", at, tries, blockedEvery)
+	if len(at) != 3 || at[0] != 0 || at[1] != blockedRetryInterval || tries[0] != 6 {
+		t.Errorf("blocked: challenges at %v, tries %v, want one every %v", at, tries, blockedRetryInterval)
 	}
 	if !p.useForPacket(now) {
 		t.Error("not blocked")
@@ -58,19 +58,19 @@ func TestPathIsNotBlockedWhileTheHostIsStarved(t *testing.T) {
 		if due, _ := p.isChallengeDue(now, true); !due {
 			t.Fatalf("challenge %d is not due", i)
 		}
-		if c, _ := p.nextChallenge(now, [8]byte{i}, []netip.AddrPort{one}); c.Try >= answerByStream {
+		if c, _ := p.nextChallenge(now, [8]byte{i}, []netip.AddrPort{one}); c.Try >= fallbackAnswerTry {
 			t.Fatalf("challenge %d has the peer open a stream", i)
 		}
-		now = now.Add(starvedEvery / 2)
+		now = now.Add(starvedChallengeInterval / 2)
 		if due, _ := p.isChallengeDue(now, true); due {
-			t.Fatalf("another one %v after challenge %d", starvedEvery/2, i)
+			t.Fatalf("another one %v after challenge %d", starvedChallengeInterval/2, i)
 		}
-		now = now.Add(starvedEvery / 2)
+		now = now.Add(starvedChallengeInterval / 2)
 	}
 	if p.useForPacket(now) {
 		t.Error("blocked")
 	}
-	if _, _, ok := p.noteResponse([8]byte{4}); !ok || !p.isKnown() {
+	if _, _, ok := p.recordResponse([8]byte{4}); !ok || !p.isWorking() {
 		t.Error("a late answer does not count")
 	}
 }
@@ -82,7 +82,7 @@ func TestCheckTakesSixSecondsWhateverTheTickerDoes(t *testing.T) {
 	var p path
 	p.useForPacket(now)
 	for i := range 6 {
-		at := now.Add(time.Duration(i) * tryEvery)
+		at := now.Add(time.Duration(i) * challengeInterval)
 		if i%2 == 1 {
 			at = at.Add(-time.Millisecond)
 		}
@@ -90,11 +90,11 @@ func TestCheckTakesSixSecondsWhateverTheTickerDoes(t *testing.T) {
 			t.Fatalf("no challenge at the %dth tick", i)
 		}
 		p.nextChallenge(at, [8]byte{byte(i)}, []netip.AddrPort{one})
-		if p.isDue(at.Add(tryEvery / 4)) {
+		if p.isDue(at.Add(challengeInterval / 4)) {
 			t.Errorf("another one a quarter of a second after the %dth", i)
 		}
 	}
-	if end := now.Add(6*tryEvery - time.Millisecond); !p.isDue(end) || !p.useForPacket(end) {
+	if end := now.Add(6*challengeInterval - time.Millisecond); !p.isDue(end) || !p.useForPacket(end) {
 		t.Error("not blocked after six seconds")
 	}
 }
@@ -105,26 +105,26 @@ func TestAnyAnswerOpensThePathAndNamesTheEndpoint(t *testing.T) {
 	var p path
 	p.useForPacket(now)
 	p.walk(&now, 10*time.Second, one, two)
-	if !p.useForPacket(now) || !p.carried(now) || p.carried(now) {
+	if !p.useForPacket(now) || !p.recordFallback(now) || p.recordFallback(now) {
 		t.Fatal("not blocked, or not told of once")
 	}
 	// The newest six are known; this one is too old, and that one was never sent.
 	for _, token := range [][8]byte{{1, 0}, {2, 3}, {}} {
-		if _, _, ok := p.noteResponse(token); ok {
+		if _, _, ok := p.recordResponse(token); ok {
 			t.Errorf("%v is taken for an answer", token)
 		}
 	}
-	sent, reopened, ok := p.noteResponse([8]byte{1, 3})
+	sent, reopened, ok := p.recordResponse([8]byte{1, 3})
 	if !ok || !reopened || sent.to != two {
 		t.Errorf("got %v, %t, %t, want %v, true, true", sent.to, reopened, ok, two)
 	}
-	if p.useForPacket(now) || !p.isKnown() {
+	if p.useForPacket(now) || !p.isWorking() {
 		t.Error("still blocked, or not known to work")
 	}
-	if _, _, ok := p.noteResponse([8]byte{1, 3}); ok {
+	if _, _, ok := p.recordResponse([8]byte{1, 3}); ok {
 		t.Error("one answer counts twice")
 	}
-	if asked, _, _ := p.walk(&now, checkEvery-blockedEvery, one); len(asked) != 0 {
+	if asked, _, _ := p.walk(&now, pathCheckInterval-blockedRetryInterval, one); len(asked) != 0 {
 		t.Errorf("a path that works is asked at %v", asked)
 	}
 }
@@ -137,7 +137,7 @@ func TestPathThatNobodyUsesIsLeftAlone(t *testing.T) {
 		t.Errorf("challenges at %v before the first use", at)
 	}
 	p.useForPacket(now)
-	p.walk(&now, pathUsed+blockedEvery, one)
+	p.walk(&now, pathIdleTimeout+blockedRetryInterval, one)
 	if at, _, _ := p.walk(&now, time.Hour, one); len(at) != 0 {
 		t.Errorf("challenges at %v long after the last use", at)
 	}
@@ -155,14 +155,14 @@ func TestCheckThatWasLeftOffBeginsAgain(t *testing.T) {
 	var p path
 	p.useForPacket(now)
 	p.walk(&now, time.Second, one)
-	p.noteResponse([8]byte{1, 0})
-	now = now.Add(checkEvery)
+	p.recordResponse([8]byte{1, 0})
+	now = now.Add(pathCheckInterval)
 	p.useForPacket(now)
 	p.walk(&now, 3*time.Second, one)
-	now = now.Add(pathUsed)
+	now = now.Add(pathIdleTimeout)
 	p.useForPacket(now)
-	if c, _ := p.nextChallenge(now, [8]byte{}, []netip.AddrPort{one}); c.Try != 0 || p.isKnown() {
-		t.Errorf("the next is try %d, and the path is known: %t", c.Try, p.isKnown())
+	if c, _ := p.nextChallenge(now, [8]byte{}, []netip.AddrPort{one}); c.Try != 0 || p.isWorking() {
+		t.Errorf("the next is try %d, and the path is known: %t", c.Try, p.isWorking())
 	}
 }
 
@@ -175,10 +175,10 @@ func TestPathThatComesAndGoesIsToldOfNowAndThen(t *testing.T) {
 	for begin := now; now.Sub(begin) < time.Hour; {
 		p.useForPacket(now)
 		p.walk(&now, 40*time.Second, one)
-		if p.carried(now) {
+		if p.recordFallback(now) {
 			told++
 		}
-		if _, reopened, _ := p.noteResponse(p.sent[0].token); reopened {
+		if _, reopened, _ := p.recordResponse(p.challenges[0].token); reopened {
 			opened++
 		}
 	}
@@ -193,9 +193,9 @@ func TestPeerThatMovedIsAskedAtOnce(t *testing.T) {
 	var p path
 	p.useForPacket(now)
 	p.walk(&now, time.Second, one)
-	p.noteResponse([8]byte{1, 0})
+	p.recordResponse([8]byte{1, 0})
 	p.resetPath()
-	if p.isKnown() || !p.isDue(now) {
+	if p.isWorking() || !p.isDue(now) {
 		t.Error("a new endpoint is taken for one that works")
 	}
 }

@@ -52,11 +52,11 @@ func silence() []byte { return nil }
 
 // Threat N08: one source cannot use up what there is for all. Where members are, there may be many.
 func TestOneSourceGetsItsShareOfConnections(t *testing.T) {
-	for source, share := range map[string]int{"198.51.100.66": strangersPerSource, "a member's": knownPerSource} {
+	for source, share := range map[string]int{"198.51.100.66": slotsPerSource, "a member's": slotsPerMemberSource} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b := c.pair()
 			from := source
-			if share == knownPerSource {
+			if share == slotsPerMemberSource {
 				from = a.addr.Addr().String()
 			}
 			var held crowd
@@ -78,10 +78,10 @@ func TestOneSourceGetsItsShareOfConnections(t *testing.T) {
 			if _, err := d.Sync(t.Context(), b.to()); err != nil {
 				t.Errorf("%s: a member from elsewhere: %v", source, err)
 			}
-			time.Sleep(knockTimeout)
+			time.Sleep(preambleTimeout)
 			synctest.Wait()
 			if got := held.open(t); got != 0 {
-				t.Errorf("%s: %d are open after %v", source, got, knockTimeout)
+				t.Errorf("%s: %d are open after %v", source, got, preambleTimeout)
 			}
 			held.close()
 		})
@@ -95,20 +95,20 @@ func TestStrangersTogetherAreBounded(t *testing.T) {
 		a, b := c.pair()
 		var held crowd
 		defer func() { held.close() }()
-		for i := range 2 * maxStrangers {
+		for i := range 2 * maxUnauthenticated {
 			held.join(t, c, 1, fmt.Sprintf("198.51.%d.%d", i%100, i/100+1), b, silence)
 		}
-		const most = maxStrangers - strangersReserved
+		const most = maxUnauthenticated - reservedSlots
 		if got := held.open(t); got != most {
 			t.Errorf("%d strangers are connected, want %d", got, most)
 		}
 		if got := held[len(held)-most:].open(t); got != most {
 			t.Errorf("%d of the newest %d are connected", got, most)
 		}
-		if got := b.strangers.InUse(); got != most {
+		if got := b.unauthenticatedSlots.InUse(); got != most {
 			t.Errorf("%d places are taken, want %d", got, most)
 		}
-		b.counts("so many", nil, map[string]uint64{"strangers_dropped": 2*maxStrangers - most})
+		b.counts("so many", nil, map[string]uint64{"strangers_dropped": 2*maxUnauthenticated - most})
 		before := b.Counters()
 		if _, err := a.Sync(t.Context(), b.to()); err != nil {
 			t.Errorf("a member: %v", err)
@@ -116,7 +116,7 @@ func TestStrangersTogetherAreBounded(t *testing.T) {
 		b.counts("a member among them", before, map[string]uint64{"streams_accepted": 1})
 		held.close()
 		synctest.Wait()
-		if got := b.strangers.InUse(); got != 0 {
+		if got := b.unauthenticatedSlots.InUse(); got != 0 {
 			t.Errorf("%d places are taken when all are gone", got)
 		}
 	})
@@ -140,7 +140,7 @@ func TestNewcomerGetsInThroughACrowd(t *testing.T) {
 			x := c.node("x")
 			x.start().learn(b)
 			var held crowd
-			for i := range maxStrangers {
+			for i := range maxUnauthenticated {
 				held.join(t, c, 1, test.from(i), b, test.says(c))
 			}
 			c.net.Delay(20*time.Millisecond, 20*time.Millisecond)
@@ -185,7 +185,7 @@ func TestSilentOnesMakeRoomFirst(t *testing.T) {
 		b := c.node("b").start()
 		var held crowd
 		held.join(t, c, 1, "198.51.100.66", b, c.nodes["b"].validKnock)
-		held.join(t, c, 3*strangersPerSource, "198.51.100.66", b, silence)
+		held.join(t, c, 3*slotsPerSource, "198.51.100.66", b, silence)
 		if got := hearOut(held[0]); got.after != handshakeTimeout {
 			t.Errorf("it was closed after %v, want %v", got.after, handshakeTimeout)
 		}
@@ -201,7 +201,7 @@ func TestNobodyStaysUnproven(t *testing.T) {
 		hello := clientHello(t)
 		for claim, says := range map[string]func(conn net.Conn){
 			"a knock at the last moment": func(conn net.Conn) {
-				time.Sleep(knockTimeout - time.Millisecond)
+				time.Sleep(preambleTimeout - time.Millisecond)
 				conn.Write(c.nodes["b"].validKnock())
 			},
 			"a hello byte for byte": func(conn net.Conn) {
@@ -229,7 +229,7 @@ func TestNobodyStaysUnproven(t *testing.T) {
 			conn.Close()
 			time.Sleep(time.Minute) // whoever still writes finds it closed
 		}
-		if got := b.strangers.InUse(); got != 0 {
+		if got := b.unauthenticatedSlots.InUse(); got != 0 {
 			t.Errorf("%d places are taken", got)
 		}
 	})
@@ -261,12 +261,12 @@ func TestSourcesOfMembersAreKnown(t *testing.T) {
 		a.say(func(*wire.Record) {})
 		b.learn(a)
 		known("in its next record", own)
-		b.sources.noteSource("a", record)
+		b.sources.recordSource("a", record)
 		a.endpoints = []netip.AddrPort{netip.MustParseAddrPort("203.0.113.99:7946")}
 		a.say(func(*wire.Record) {})
 		b.learn(a)
 		known("where it is seen now", record)
-		b.sources.noteSource("a", own)
+		b.sources.recordSource("a", own)
 		known("when it is seen elsewhere", own)
 
 		x := c.node("x")
@@ -294,7 +294,7 @@ func TestHandshakesOfAThiefDelayNoMember(t *testing.T) {
 		a, b := c.pair()
 		hello := clientHello(t)
 		var held crowd
-		for i := range maxStrangers {
+		for i := range maxUnauthenticated {
 			held.join(t, c, 1, everywhere(i), b, func() []byte { return append(c.nodes["b"].validKnock(), hello...) })
 		}
 		start := time.Now()
@@ -309,7 +309,7 @@ func TestHandshakesOfAThiefDelayNoMember(t *testing.T) {
 		}
 		held.close()
 		synctest.Wait()
-		if got := b.strangers.InUse(); got != 0 {
+		if got := b.unauthenticatedSlots.InUse(); got != 0 {
 			t.Errorf("%d places are taken when all are gone", got)
 		}
 	})

@@ -30,19 +30,19 @@ var errPortCheck = errors.New("port check")
 type portState struct {
 	isChecked   atomic.Bool  // the port check has begun
 	hasAccepted atomic.Bool  // a connection has succeeded
-	refused     atomic.Int64 // time of the first refusal since then, like session.last; 0: none
+	refusedAt   atomic.Int64 // time of the first refusal since then, like session.last; 0: none
 }
 
-// noteAccepted records a connection that has succeeded.
-func (s *portState) noteAccepted() {
+// recordAccepted records a connection that has succeeded.
+func (s *portState) recordAccepted() {
 	s.hasAccepted.Store(true)
-	s.refused.Store(0)
+	s.refusedAt.Store(0)
 }
 
 // isPortOpen reports whether the host of the peer accepts connections of this node while its agent runs. Peers that do
 // not understand port checks count as open. A packet that arrives after a refusal proves that a firewall refuses.
 func (p *session) isPortOpen() bool {
-	if refused := p.port.refused.Load(); refused != 0 && p.last.Load() > refused {
+	if refused := p.port.refusedAt.Load(); refused != 0 && p.lastPacket.Load() > refused {
 		return false
 	}
 	return p.port.hasAccepted.Load() || !p.peer.Load().Record.Version().Understands(wire.PortCheck)
@@ -58,7 +58,7 @@ func (t *Transport) startPortCheck(peer *guard.Peer) {
 		t.portChecks <- struct{}{}
 		defer func() { <-t.portChecks }()
 		for _, at := range t.sessions.endpointsOf(p) {
-			if p.out.Load() || p.port.hasAccepted.Load() || t.ctx.Err() != nil {
+			if p.isCutOff.Load() || p.port.hasAccepted.Load() || t.ctx.Err() != nil {
 				return
 			}
 			t.checkPort(p, at)
@@ -76,10 +76,10 @@ func (t *Transport) checkPort(p *session, at netip.AddrPort) {
 		return
 	}
 	defer conn.Close()
-	p.port.noteAccepted()
-	defer endWith(ctx, conn)()
+	p.port.recordAccepted()
+	defer interruptOnDone(ctx, conn)()
 	target := wire.PortCheckTarget(string(p.peer.Load().Name))
-	_, _ = conn.Write(wire.MakeKnock(t.config.Knock, t.config.Trust.Cluster(), target, t.config.Clock(), [8]byte{}).Append(nil))
+	_, _ = conn.Write(wire.NewPreamble(t.config.PreambleMAC, t.config.Trust.Cluster(), target, t.config.Clock(), [8]byte{}).Append(nil))
 }
 
 // RefusesConnections reports whether the host of a member has stopped accepting connections, at each endpoint. It
@@ -94,12 +94,12 @@ func (t *Transport) RefusesConnections(ctx context.Context, member *guard.Peer) 
 		conn, err := t.config.Network.Dial(ctx, at)
 		if err == nil {
 			conn.Close()
-			p.port.noteAccepted()
+			p.port.recordAccepted()
 		}
 		if !errors.Is(err, syscall.ECONNREFUSED) {
 			return false
 		}
 	}
-	p.port.refused.CompareAndSwap(0, int64(t.now().Sub(t.begun)))
+	p.port.refusedAt.CompareAndSwap(0, int64(t.now().Sub(t.startTime)))
 	return len(endpoints) > 0
 }

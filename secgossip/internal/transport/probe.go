@@ -21,70 +21,70 @@ import (
 // asker has signed as its own, and at no other. Protocol 6.
 
 const (
-	// probeEvery is how often a probe is repeated without a report, and the least time that an
+	// probeInterval is how often a probe is repeated without a report, and the least time that an
 	// answer takes: so one member has at most one answered in a second.
-	probeEvery = time.Second
+	probeInterval = time.Second
 
 	// maxProbes is how many are answered at once, and how many endpoints are dialled for them at once.
 	maxProbes = 4
 
-	// probeTime is how long all these dials take together, at most. One dial takes half of that time at most, because a
+	// probeTimeout is how long all these dials take together, at most. One dial takes half of that time at most, because a
 	// member has at most twice as many endpoints as are dialled at once.
-	probeTime = 6 * time.Second
+	probeTimeout = 6 * time.Second
 )
 
 // ProbedEndpoint is what a member got to one endpoint of ours.
 type ProbedEndpoint struct {
-	At      netip.AddrPort
-	Short   bool // a short datagram arrived
-	Full    bool // one of full length did
-	Dialled wire.Dialled
+	At           netip.AddrPort
+	HasShortEcho bool // a short datagram arrived
+	HasFullEcho  bool // one of full length did
+	DialResult   wire.DialResult
 }
 
-// Probed is what a member says.
-type Probed struct {
+// ProbeResult is what a member says.
+type ProbeResult struct {
 	From      netip.AddrPort // where our datagrams come from, as it sees them; invalid if none do
 	Endpoints []ProbedEndpoint
-	Ways      []wire.Way // to each node that it was asked about
+	Routes    []wire.Route // to each node that it was asked about
 }
 
 // openProbes are those of ours that are not over. The zero value is ready.
 type openProbes struct {
-	mu  sync.Mutex
-	all map[[8]byte]*probe
+	mu      sync.Mutex
+	byToken map[[8]byte]*probe
 }
 
 type probe struct {
-	of       pki.Name
-	result   Probed // guarded by openProbes.mu
-	reported chan struct{}
-	once     sync.Once
+	member pki.Name
+	result ProbeResult // guarded by openProbes.mu
+	done   chan struct{}
+	once   sync.Once
 }
 
-func (p *openProbes) add(token [8]byte, one *probe) {
+func (p *openProbes) add(token [8]byte, pending *probe) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.all == nil {
-		p.all = make(map[[8]byte]*probe)
+	if p.byToken == nil {
+		p.byToken = make(map[[8]byte]*probe)
 	}
-	p.all[token] = one
+	p.byToken[token] = pending
 }
 
 // endProbe returns what has come until now. Nothing more is taken.
-func (p *openProbes) endProbe(token [8]byte) Probed {
+func (p *openProbes) endProbe(token [8]byte) ProbeResult {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	one := p.all[token]
-	delete(p.all, token)
-	return one.result
+	pending := p.byToken[token]
+	delete(p.byToken, token)
+	return pending.result
 }
 
 // updateProbe has f note what a member says about a probe of ours, if it was asked.
 func (p *openProbes) updateProbe(token [8]byte, from *guard.Peer, f func(*probe)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if one := p.all[token]; one != nil && one.of == from.Name {
-		f(one)
+	if pending := p.byToken[token]; pending != nil && pending.member == from.Name {
+		f(pending)
 	}
 }
 
@@ -93,68 +93,68 @@ var errNoReport = errors.New("it did not answer")
 
 // Probe has a member try what gets from it to this node, and tell how it reaches the others. It
 // takes as long as ctx, which needs a deadline, if the member does not answer.
-func (t *Transport) Probe(ctx context.Context, member *guard.Peer, others []*guard.Peer) (Probed, error) {
+func (t *Transport) Probe(ctx context.Context, member *guard.Peer, others []*guard.Peer) (ProbeResult, error) {
 	self := t.config.Roster.Get(t.config.Name)
 	p := t.sessions.get(member.Name)
 	if p == nil || self == nil {
-		return Probed{}, errNoKeys
+		return ProbeResult{}, errNoKeys
 	}
 	question := wire.Probe{}
 	rand.Read(question.Token[:])
-	for _, other := range others[:min(len(others), wire.MaxProbed)] {
-		question.About = append(question.About, wire.OriginHint(other.Key()))
+	for _, other := range others[:min(len(others), wire.MaxProbeSubjects)] {
+		question.Subjects = append(question.Subjects, wire.OriginHint(other.Key()))
 	}
-	one := &probe{of: member.Name, reported: make(chan struct{})}
+	pending := &probe{member: member.Name, done: make(chan struct{})}
 	for _, at := range self.Record.Endpoints {
-		one.result.Endpoints = append(one.result.Endpoints, ProbedEndpoint{At: at})
+		pending.result.Endpoints = append(pending.result.Endpoints, ProbedEndpoint{At: at})
 	}
-	t.probes.add(question.Token, one)
+	t.probes.add(question.Token, pending)
 	payload := question.Append(nil)
 	for first := true; ; first = false {
 		_ = t.sendDatagram(p, wire.PacketProbe, payload) // it is repeated
 		if p.path.isBlocked() || !first {
-			t.carry(p, wire.PacketProbe, payload)
+			t.sendByFallback(p, wire.PacketProbe, payload)
 		}
 		select {
-		case <-one.reported:
+		case <-pending.done:
 			return t.probes.endProbe(question.Token), nil
 		case <-ctx.Done():
 			return t.probes.endProbe(question.Token), errNoReport
 		case <-t.ctx.Done():
 			return t.probes.endProbe(question.Token), net.ErrClosed
-		case <-time.After(probeEvery):
+		case <-time.After(probeInterval):
 		}
 	}
 }
 
-// takeEcho notes that a datagram of a probe got here.
-func (t *Transport) takeEcho(from *guard.Peer, payload []byte) error {
+// handleEcho notes that a datagram of a probe got here.
+func (t *Transport) handleEcho(from *guard.Peer, payload []byte) error {
 	echo, err := wire.ParseEcho(payload)
 	if err != nil {
 		return err
 	}
-	t.probes.updateProbe(echo.Token, from, func(one *probe) {
-		if int(echo.Endpoint) < len(one.result.Endpoints) {
-			at := &one.result.Endpoints[echo.Endpoint]
-			at.Short, at.Full = at.Short || !echo.Full, at.Full || echo.Full
+	t.probes.updateProbe(echo.Token, from, func(pending *probe) {
+		if int(echo.Endpoint) < len(pending.result.Endpoints) {
+			at := &pending.result.Endpoints[echo.Endpoint]
+			at.HasShortEcho, at.HasFullEcho = at.HasShortEcho || !echo.IsFullSize, at.HasFullEcho || echo.IsFullSize
 		}
 	})
 	return nil
 }
 
-// takeReport notes the rest, which ends the probe.
-func (t *Transport) takeReport(from *guard.Peer, payload []byte) error {
+// handleReport notes the rest, which ends the probe.
+func (t *Transport) handleReport(from *guard.Peer, payload []byte) error {
 	report, err := wire.ParseReport(payload)
 	if err != nil {
 		return err
 	}
-	t.probes.updateProbe(report.Token, from, func(one *probe) {
-		one.once.Do(func() {
-			one.result.From, one.result.Ways = report.From, report.Ways
-			for i, outcome := range report.Dialled[:min(len(report.Dialled), len(one.result.Endpoints))] {
-				one.result.Endpoints[i].Dialled = outcome
+	t.probes.updateProbe(report.Token, from, func(pending *probe) {
+		pending.once.Do(func() {
+			pending.result.From, pending.result.Routes = report.From, report.Routes
+			for i, outcome := range report.DialResults[:min(len(report.DialResults), len(pending.result.Endpoints))] {
+				pending.result.Endpoints[i].DialResult = outcome
 			}
-			close(one.reported)
+			close(pending.done)
 		})
 	})
 	return nil
@@ -166,95 +166,95 @@ func (t *Transport) answerProbe(from *guard.Peer, payload []byte) error {
 	if err != nil {
 		return err
 	}
-	if !t.probed.Take(from.Name) {
+	if !t.probeSlots.Take(from.Name) {
 		return nil
 	}
 	if !t.startBackground(func() {
-		defer t.probed.GiveBack(from.Name)
+		defer t.probeSlots.GiveBack(from.Name)
 		begun := t.now()
-		t.tryBack(from, question)
-		t.pauseOrStop(probeEvery - t.now().Sub(begun))
+		t.testEndpoints(from, question)
+		t.sleep(probeInterval - t.now().Sub(begun))
 	}) {
-		t.probed.GiveBack(from.Name)
+		t.probeSlots.GiveBack(from.Name)
 	}
 	return nil
 }
 
-// tryBack sends echoes to each endpoint of a member, dials it, and reports.
-func (t *Transport) tryBack(from *guard.Peer, question wire.Probe) {
+// testEndpoints sends echoes to each endpoint of a member, dials it, and reports.
+func (t *Transport) testEndpoints(from *guard.Peer, question wire.Probe) {
 	p := t.sessions.get(from.Name)
-	if p == nil || p.out.Load() {
+	if p == nil || p.isCutOff.Load() {
 		return
 	}
-	report := wire.Report{Token: question.Token, Dialled: make([]wire.Dialled, len(from.Record.Endpoints))}
+	report := wire.Report{Token: question.Token, DialResults: make([]wire.DialResult, len(from.Record.Endpoints))}
 	if source := p.source.Load(); source != nil {
 		report.From = *source
 	}
-	ctx, cancel := context.WithTimeout(t.ctx, probeTime)
+	ctx, cancel := context.WithTimeout(t.ctx, probeTimeout)
 	defer cancel()
 	var dials sync.WaitGroup
 	for i, at := range from.Record.Endpoints {
-		if !t.sessions.meansAnother(at) {
+		if !t.sessions.isRemote(at) {
 			continue
 		}
-		if sender := p.sending.Load(); sender != nil && t.sessions.reaches(at) {
+		if sender := p.primarySender.Load(); sender != nil && t.sessions.canSendTo(at) {
 			for range 2 { // one of them may get lost
 				for _, full := range []bool{false, true} {
-					echo := wire.Echo{Token: question.Token, Endpoint: uint8(i), Full: full}
+					echo := wire.Echo{Token: question.Token, Endpoint: uint8(i), IsFullSize: full}
 					_ = t.sealAndWrite(sender, at, wire.PacketEcho, echo.Append(nil)) // that it cannot be sent is an answer too
 				}
 			}
 		}
-		dials.Go(func() { report.Dialled[i] = t.dialBackInTurn(ctx, from.Name, at) })
+		dials.Go(func() { report.DialResults[i] = t.dialBackLimited(ctx, from.Name, at) })
 	}
 	dials.Wait()
-	for _, hint := range question.About {
-		report.Ways = append(report.Ways, t.wayTo(hint))
+	for _, hint := range question.Subjects {
+		report.Routes = append(report.Routes, t.routeTo(hint))
 	}
 	payload := report.Append(nil)
 	_ = t.Send(from, wire.PacketReport, payload) // it asks again
-	if p.carrier.isOpen() {
-		t.carry(p, wire.PacketReport, payload)
+	if p.fallback.isOpen() {
+		t.sendByFallback(p, wire.PacketReport, payload)
 	}
 }
 
-// dialBackInTurn is dialBack as soon as fewer than maxProbes endpoints are being dialled.
-func (t *Transport) dialBackInTurn(ctx context.Context, name pki.Name, at netip.AddrPort) wire.Dialled {
+// dialBackLimited is dialBack as soon as fewer than maxProbes endpoints are being dialled.
+func (t *Transport) dialBackLimited(ctx context.Context, name pki.Name, at netip.AddrPort) wire.DialResult {
 	select {
-	case t.dialsBack <- struct{}{}:
-		defer func() { <-t.dialsBack }()
+	case t.dialBackSlots <- struct{}{}:
+		defer func() { <-t.dialBackSlots }()
 	case <-ctx.Done():
 		return wire.NotDialled
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTime/2)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout/2)
 	defer cancel()
 	return t.dialBack(ctx, name, at)
 }
 
 // dialBack opens a stream to one endpoint of a member, and says what came of it.
-func (t *Transport) dialBack(ctx context.Context, name pki.Name, at netip.AddrPort) wire.Dialled {
+func (t *Transport) dialBack(ctx context.Context, name pki.Name, at netip.AddrPort) wire.DialResult {
 	conn, _, _, err := t.dialEndpoint(ctx, at, name, wire.PurposeEpoch)
 	var late net.Error
 	switch {
 	case err == nil:
-		t.hangUp(conn)
-		return wire.DialledWell
+		t.closeStream(conn)
+		return wire.DialSucceeded
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return wire.DialRefused
 	case errors.Is(err, syscall.ENETUNREACH), errors.Is(err, syscall.EADDRNOTAVAIL), errors.Is(err, syscall.EAFNOSUPPORT):
 		return wire.NotDialled
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &late) && late.Timeout(), errors.Is(err, syscall.EHOSTUNREACH):
-		return wire.DialSilent
+		return wire.DialTimedOut
 	}
-	return wire.DialStranger
+	return wire.DialWrongPeer
 }
 
-// wayTo is how this node reaches another, by the hint of its key.
-func (t *Transport) wayTo(hint [8]byte) wire.Way {
+// routeTo is how this node reaches another, by the hint of its key.
+func (t *Transport) routeTo(hint [8]byte) wire.Route {
 	all := t.sessions.all()
 	i := slices.IndexFunc(all, func(p *session) bool { return wire.OriginHint(p.party.Key) == hint })
 	if i < 0 {
-		return wire.WayUnknown
+		return wire.RouteUnknown
 	}
-	return all[i].path.way()
+	return all[i].path.route()
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // asks has a node ask another what gets back to it.
-func (n *node) asks(other *node, about ...*node) (Probed, error) {
+func (n *node) asks(other *node, about ...*node) (ProbeResult, error) {
 	ctx, cancel := context.WithTimeout(n.t.Context(), 15*time.Second)
 	defer cancel()
 	var others []*guard.Peer
@@ -31,14 +31,14 @@ func TestProbeTellsWhatGetsThrough(t *testing.T) {
 		want   ProbedEndpoint // of the first endpoint of a
 		from   bool           // b hears datagrams of a
 	}{
-		"everything": {func(*cluster, *node, *node) {}, ProbedEndpoint{Short: true, Full: true, Dialled: wire.DialledWell}, true},
+		"everything": {func(*cluster, *node, *node) {}, ProbedEndpoint{HasShortEcho: true, HasFullEcho: true, DialResult: wire.DialSucceeded}, true},
 		"no UDP to the asker": {
-			func(c *cluster, a, b *node) { c.net.BlockUDP(b.addr.Addr(), a.addr.Addr()) }, ProbedEndpoint{Dialled: wire.DialledWell}, true,
+			func(c *cluster, a, b *node) { c.net.BlockUDP(b.addr.Addr(), a.addr.Addr()) }, ProbedEndpoint{DialResult: wire.DialSucceeded}, true,
 		},
 		"no UDP at all": {func(c *cluster, a, b *node) {
 			c.net.BlockUDP(b.addr.Addr(), a.addr.Addr())
 			c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
-		}, ProbedEndpoint{Dialled: wire.DialledWell}, false},
+		}, ProbedEndpoint{DialResult: wire.DialSucceeded}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, c *cluster) {
@@ -57,11 +57,11 @@ func TestProbeTellsWhatGetsThrough(t *testing.T) {
 				if got.Endpoints[0] != test.want || got.From.IsValid() != test.from || test.from && got.From != a.addr {
 					t.Errorf("got %+v, want %+v", got, test.want)
 				}
-				if e := got.Endpoints[1]; e.Short || e.Full || e.Dialled != wire.DialSilent && e.Dialled != wire.DialRefused {
+				if e := got.Endpoints[1]; e.HasShortEcho || e.HasFullEcho || e.DialResult != wire.DialTimedOut && e.DialResult != wire.DialRefused {
 					t.Errorf("where nobody is: %+v", e)
 				}
-				if len(got.Ways) != 1 || got.Ways[0] != wire.WayUnknown {
-					t.Errorf("b reaches itself by %v", got.Ways)
+				if len(got.Routes) != 1 || got.Routes[0] != wire.RouteUnknown {
+					t.Errorf("b reaches itself by %v", got.Routes)
 				}
 			})
 		})
@@ -80,12 +80,12 @@ func TestProbeTriesEveryEndpoint(t *testing.T) {
 			t.Fatalf("%+v, %v", got, err)
 		}
 		for _, e := range got.Endpoints {
-			want := wire.DialSilent
+			want := wire.DialTimedOut
 			if e.At == a.addr {
-				want = wire.DialledWell
+				want = wire.DialSucceeded
 			}
-			if e.Dialled != want {
-				t.Errorf("%s: got %v, want %v", e.At, e.Dialled, want)
+			if e.DialResult != want {
+				t.Errorf("%s: got %v, want %v", e.At, e.DialResult, want)
 			}
 		}
 	})
@@ -104,24 +104,24 @@ func TestProbesAreBounded(t *testing.T) {
 		for range 100 {
 			_ = a.Send(a.of(b), wire.PacketProbe, wire.Probe{Token: [8]byte{1}}.Append(nil))
 		}
-		time.Sleep(probeEvery / 2)
+		time.Sleep(probeInterval / 2)
 		synctest.Wait()
 		if opened := a.Counters()["streams_accepted"] - before; opened != 1 {
 			t.Errorf("b has opened %d streams for a hundred probes, want one", opened)
 		}
 		token := [8]byte{7}
-		one := &probe{of: "b", reported: make(chan struct{}), result: Probed{Endpoints: make([]ProbedEndpoint, 1)}}
-		a.probes.add(token, one)
+		pending := &probe{member: "b", done: make(chan struct{}), result: ProbeResult{Endpoints: make([]ProbedEndpoint, 1)}}
+		a.probes.add(token, pending)
 		_ = d.Send(d.of(a), wire.PacketEcho, wire.Echo{Token: token}.Append(nil))
 		_ = d.Send(d.of(a), wire.PacketReport, wire.Report{Token: token}.Append(nil))
 		synctest.Wait()
 		time.Sleep(time.Second)
 		select {
-		case <-one.reported:
+		case <-pending.done:
 			t.Error("a report of somebody who was not asked was taken")
 		default:
 		}
-		if got := a.probes.endProbe(token); got.Endpoints[0].Short {
+		if got := a.probes.endProbe(token); got.Endpoints[0].HasShortEcho {
 			t.Error("an echo of somebody who was not asked was taken")
 		}
 	})
@@ -147,7 +147,7 @@ func TestEveryProbeHasATokenOfItsOwn(t *testing.T) {
 		}
 		synctest.Wait()
 		a.probes.mu.Lock()
-		got := len(a.probes.all)
+		got := len(a.probes.byToken)
 		a.probes.mu.Unlock()
 		if got != 2 {
 			t.Errorf("two probes have %d tokens", got)

@@ -23,19 +23,19 @@ func (t *Transport) receiveDatagrams() {
 		n, from, err := t.packets.ReadFromUDPAddrPort(buffer)
 		switch {
 		case err == nil:
-			t.takeDatagram(buffer[:n], from)
+			t.handleDatagram(buffer[:n], from)
 		case t.ctx.Err() != nil, errors.Is(err, net.ErrClosed):
 			return
 		default:
 			// Some systems report the fate of an earlier write here. Whatever
 			// it is, it must not make us spin.
-			t.pauseOrStop(time.Millisecond)
+			t.sleep(time.Millisecond)
 		}
 	}
 }
 
-// pauseOrStop waits, or until Shutdown.
-func (t *Transport) pauseOrStop(d time.Duration) {
+// sleep waits, or until Shutdown.
+func (t *Transport) sleep(d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -44,26 +44,26 @@ func (t *Transport) pauseOrStop(d time.Duration) {
 	}
 }
 
-// takeDatagram opens one datagram and passes on what it holds.
-func (t *Transport) takeDatagram(datagram []byte, from netip.AddrPort) {
+// handleDatagram opens one datagram and passes on what it holds.
+func (t *Transport) handleDatagram(datagram []byte, from netip.AddrPort) {
 	opened, drop := t.sessions.inbox.Open(datagram, nil)
 	if drop != seal.Accepted {
 		t.counters.addDrop(drop)
 		return
 	}
-	t.noteReceived(opened.Peer, opened.Type)
-	opened.Peer.heard(from, opened.Epoch)
-	t.datagram.Store(int64(t.now().Sub(t.begun)))
-	t.sources.noteSource(opened.Peer.peer.Load().Name, slots.SourceOf(from.Addr()))
-	if err := t.handPacketOn(opened.Peer.peer.Load(), opened.Type, opened.Payload); err != nil {
+	t.recordReceived(opened.Peer, opened.Type)
+	opened.Peer.recordDatagram(from, opened.Epoch)
+	t.lastDatagram.Store(int64(t.now().Sub(t.startTime)))
+	t.sources.recordSource(opened.Peer.peer.Load().Name, slots.SourceOf(from.Addr()))
+	if err := t.dispatchPacket(opened.Peer.peer.Load(), opened.Type, opened.Payload); err != nil {
 		t.counters.add(dropForged)
 	}
 }
 
-// noteReceived notes that a packet of a peer came, in whichever way, and counts what
+// recordReceived notes that a packet of a peer came, in whichever way, and counts what
 // somebody said apart from what keeps the way open.
-func (t *Transport) noteReceived(p *session, kind wire.PacketType) {
-	p.last.Store(int64(t.now().Sub(t.begun)))
+func (t *Transport) recordReceived(p *session, kind wire.PacketType) {
+	p.lastPacket.Store(int64(t.now().Sub(t.startTime)))
 	switch kind {
 	case wire.PacketPathChallenge, wire.PacketPathResponse:
 		t.counters.add(checksReceived)
@@ -75,7 +75,7 @@ func (t *Transport) noteReceived(p *session, kind wire.PacketType) {
 // Deliver hands messages of a member to memberlist. It is false if memberlist does not keep up.
 func (t *Transport) Deliver(from *guard.Peer, messages []guard.Message) bool {
 	select {
-	case t.packetCh <- &memberlist.Packet{Buf: guard.Packet(messages), From: net.UDPAddrFromAddrPort(from.Virtual), Timestamp: t.now()}:
+	case t.packetCh <- &memberlist.Packet{Buf: guard.EncodePacket(messages), From: net.UDPAddrFromAddrPort(from.VirtualAddr), Timestamp: t.now()}:
 		return true
 	default:
 		t.counters.add(packetsOverflow)

@@ -31,13 +31,13 @@ func FuzzMemberlistGetsOnlyWhatGuardAccepts(f *testing.F) {
 	f.Add(uint8(wire.PacketQueries), must(wire.BatchQueries.Append(nil, [][]byte{[]byte("query")}))(f))
 	f.Add(uint8(wire.PacketReplies), must(wire.BatchReplies.Append(nil, [][]byte{[]byte("reply")}))(f))
 	f.Add(uint8(wire.PacketRelay), must(wire.BatchReplies.Append(nil, [][]byte{[]byte("reply")}))(f))
-	f.Add(uint8(wire.PacketTaken), wire.Taken{Kind: 1}.Append(nil))
+	f.Add(uint8(wire.PacketReplyAck), wire.ReplyAck{Kind: 1}.Append(nil))
 	f.Add(uint8(99), []byte("x"))
 	f.Fuzz(func(t *testing.T, kind uint8, payload []byte) {
 		if len(payload) > wire.MaxPayload {
 			return
 		}
-		err := b.handPacketOn(from, wire.PacketType(kind), payload)
+		err := b.dispatchPacket(from, wire.PacketType(kind), payload)
 		delivered := b.delivered()
 		if err != nil && len(delivered) != 0 {
 			t.Errorf("refused with %v, and delivered %x", err, delivered)
@@ -48,7 +48,7 @@ func FuzzMemberlistGetsOnlyWhatGuardAccepts(f *testing.F) {
 				t.Errorf("delivered %x, which is %v to guard", packet, err)
 			}
 			for _, m := range messages {
-				if raw := guard.Packet([]guard.Message{m}); !bytes.Contains(payload, raw[1:]) { // a death is told as a suspicion
+				if raw := guard.EncodePacket([]guard.Message{m}); !bytes.Contains(payload, raw[1:]) { // a death is told as a suspicion
 					t.Errorf("delivered %x, which nobody has sent", raw)
 				}
 			}

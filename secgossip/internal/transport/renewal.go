@@ -17,10 +17,10 @@ import (
 // Renew hands a request for a new certificate to a keeper and returns the answer. It takes
 // streamTimeout at most.
 func (t *Transport) Renew(ctx context.Context, keeper *guard.Peer, request []byte) (answer []byte, err error) {
-	err = t.Visit(ctx, keeper, wire.PurposeRenewal, streamTimeout, func(conn net.Conn) error {
+	err = t.WithStream(ctx, keeper, wire.PurposeRenewal, streamTimeout, func(conn net.Conn) error {
 		err := wire.WriteFrame(conn, wire.FrameRenewal, request)
 		if err == nil {
-			_, answer, err = wire.ReadFrame(conn, wire.FrameRenewed)
+			_, answer, err = wire.ReadFrame(conn, wire.FrameRenewalReply)
 		}
 		if err != nil {
 			return fmt.Errorf("asking %s for a certificate: %w", keeper.Name, err)
@@ -47,5 +47,5 @@ func answerRenewal(conn *tls.Conn, request []byte, renew func(request []byte) (a
 	if err != nil {
 		return errors.Join(err, wire.WriteRefusal(conn, wire.RefusedBusy))
 	}
-	return wire.WriteFrame(conn, wire.FrameRenewed, answer)
+	return wire.WriteFrame(conn, wire.FrameRenewalReply, answer)
 }

@@ -12,40 +12,40 @@ import (
 // The part of a sync that is about events: tallies both ways, then what the other
 // side lacks. It adds no round trip: tallies go with the acks.
 
-// maxBeside is how many bytes of events go with a sync for something else, which waits
+// maxPiggybackBytes is how many bytes of events go with a sync for something else, which waits
 // behind them: as many as one tally is answered with by packets. A node that lacks more
 // opens a stream for that.
-const maxBeside = 32 << 10
+const maxPiggybackBytes = 32 << 10
 
 // Repair has us and a member bring each other the events that one of us lacks. It takes
 // streamTimeout at most.
 func (t *Transport) Repair(ctx context.Context, with *guard.Peer) error {
-	return t.Visit(ctx, with, wire.PurposeRepair, streamTimeout, func(net.Conn) error { return nil }) // the sync is all
+	return t.WithStream(ctx, with, wire.PurposeRepair, streamTimeout, func(net.Conn) error { return nil }) // the sync is all
 }
 
-// sendTally tells what we have, if streams of this purpose repair, and returns it.
-func (t *Transport) sendTally(conn net.Conn, purpose wire.Purpose) (wire.Tally, error) {
-	if !purpose.Repairs() {
-		return wire.Tally{}, nil
+// sendSummary tells what we have, if streams of this purpose repair, and returns it.
+func (t *Transport) sendSummary(conn net.Conn, purpose wire.Purpose) (wire.Summary, error) {
+	if !purpose.IncludesRepair() {
+		return wire.Summary{}, nil
 	}
-	tally := t.config.Events.Summary()
-	body, err := tally.AppendWhole(nil)
+	summary := t.config.Events.Summary()
+	body, err := summary.AppendFull(nil)
 	if err != nil {
-		return wire.Tally{}, err
+		return wire.Summary{}, err
 	}
-	return tally, wire.WriteFrame(conn, wire.FrameTally, body)
+	return summary, wire.WriteFrame(conn, wire.FrameSummary, body)
 }
 
-func (t *Transport) readTally(conn net.Conn) (wire.Tally, error) {
-	_, body, err := wire.ReadFrame(conn, wire.FrameTally)
+func (t *Transport) readSummary(conn net.Conn) (wire.Summary, error) {
+	_, body, err := wire.ReadFrame(conn, wire.FrameSummary)
 	if err != nil {
-		return wire.Tally{}, fmt.Errorf("reading a tally: %w", err)
+		return wire.Summary{}, fmt.Errorf("reading a tally: %w", err)
 	}
-	return wire.ParseWholeTally(body)
+	return wire.ParseFullSummary(body)
 }
 
-func (t *Transport) sendRepair(conn net.Conn, purpose wire.Purpose, theirs wire.Tally) error {
-	most := maxBeside
+func (t *Transport) sendRepair(conn net.Conn, purpose wire.Purpose, theirs wire.Summary) error {
+	most := maxPiggybackBytes
 	if purpose == wire.PurposeRepair {
 		most = wire.MaxRepair
 	}

@@ -17,9 +17,9 @@ func TestEventsAreBroughtInASync(t *testing.T) {
 		purpose wire.Purpose
 		most    int // 0: no events go by such a stream
 	}{
-		{wire.PurposeGossip, maxBeside},
+		{wire.PurposeGossip, maxPiggybackBytes},
 		{wire.PurposeEpoch, 0},
-		{wire.PurposeCarrier, maxBeside},
+		{wire.PurposeFallback, maxPiggybackBytes},
 		{wire.PurposeReply, 0},
 		{wire.PurposeRepair, wire.MaxRepair},
 	} {
@@ -35,7 +35,7 @@ func TestEventsAreBroughtInASync(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				defer from.hangUp(conn)
+				defer from.closeStream(conn)
 				synctest.Wait()
 				want := "one two"
 				if test.most == 0 {
@@ -61,19 +61,19 @@ func TestStreamThatRepairsIsClosedAfterwards(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if len(a.events.items) != 1 || len(a.open.conns) != 0 || len(b.open.conns) != 0 {
-			t.Errorf("a has %d items, %d and %d connections are open", len(a.events.items), len(a.open.conns), len(b.open.conns))
+		if len(a.events.items) != 1 || len(a.openConns.conns) != 0 || len(b.openConns.conns) != 0 {
+			t.Errorf("a has %d items, %d and %d connections are open", len(a.events.items), len(a.openConns.conns), len(b.openConns.conns))
 		}
 	})
 }
 
 // Threat C10: a member sends as a tally or as events what is none, or too much of it.
 func TestRepairThatDoesNotParseEndsTheStream(t *testing.T) {
-	whole := must(wire.Tally{To: [8]byte{0xff}}.AppendWhole(nil))(t)
+	whole := must(wire.Summary{To: [8]byte{0xff}}.AppendFull(nil))(t)
 	for name, body := range map[string]struct{ tally, repair []byte }{
 		"half a tally":     {whole[:15], nil},
 		"an empty event":   {whole, []byte{0, 0}},
-		"an endless event": {whole, append([]byte{0x04, 0x9d}, make([]byte, wire.MaxMarkedEvent+1)...)},
+		"an endless event": {whole, append([]byte{0x04, 0x9d}, make([]byte, wire.MaxOriginEvent+1)...)},
 	} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			b, x := c.node("b").start(), c.node("x").start()
@@ -82,14 +82,14 @@ func TestRepairThatDoesNotParseEndsTheStream(t *testing.T) {
 			if _, _, err := x.readHello(conn, pki.Identity{Name: "b", Key: b.public()}); err != nil {
 				t.Fatal(err)
 			}
-			x.sendKnown(conn)
-			x.readKnown(conn)
+			x.sendMembership(conn)
+			x.readMembership(conn)
 			x.sendStatements(conn)
 			x.readStatements(conn)
 			wire.WriteFrame(conn, wire.FrameAck, x.stateMessage())
-			wire.WriteFrame(conn, wire.FrameTally, body.tally)
+			wire.WriteFrame(conn, wire.FrameSummary, body.tally)
 			if _, _, err := wire.ReadFrame(conn, wire.FrameAck); err == nil {
-				x.readTally(conn)
+				x.readSummary(conn)
 				x.readRepair(conn)
 				wire.WriteFrame(conn, wire.FrameRepair, body.repair)
 			}

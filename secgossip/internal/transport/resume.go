@@ -31,16 +31,16 @@ func (s *sessions) setBoot(boot [wire.BootSize]byte) {
 	defer s.mu.Unlock()
 	s.config.Party.Boot = boot
 	s.inbox.SetBoot(boot)
-	for _, p := range s.keyedLocked() {
+	for _, p := range s.allWithRetiredLocked() {
 		for number, sender := range p.senders {
-			s.past[number] += sender.Sealed()
+			s.retiredCounts[number] += sender.SealedCount()
 		}
 		clear(p.senders)
 		for number := range s.epochs {
-			s.keyLocked(p, number)
+			s.deriveKeysLocked(p, number)
 		}
-		p.sending.Store(p.senders[s.primary])
-		p.carrier.hangUp()
+		p.primarySender.Store(p.senders[s.primary])
+		p.fallback.closeStreams()
 	}
 }
 
@@ -53,13 +53,13 @@ func (t *Transport) syncWithAll() {
 	all := t.sessions.all()
 	for _, i := range rand.Perm(len(all)) {
 		p := all[i]
-		if p.out.Load() || p.last.Load() == 0 {
+		if p.isCutOff.Load() || p.lastPacket.Load() == 0 {
 			continue
 		}
 		slots <- struct{}{}
 		syncs.Go(func() {
 			defer func() { <-slots }()
-			ctx, cancel := context.WithTimeout(t.ctx, carryTimeout)
+			ctx, cancel := context.WithTimeout(t.ctx, fallbackTimeout)
 			defer cancel()
 			_, _ = t.Sync(ctx, memberlist.Address{Name: string(p.peer.Load().Name)})
 		})

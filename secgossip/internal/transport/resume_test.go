@@ -14,7 +14,7 @@ func TestPacketsOfAFormerBootNonceOpenInNeitherDirection(t *testing.T) {
 		a, b := c.pair()
 		time.Sleep(time.Millisecond) // a packet at the time of the start counts as none
 		sealFor := func(from, to *node) []byte {
-			return must(from.sessions.get(to.name).sending.Load().Seal(nil, wire.PacketReceipt, make([]byte, 16)))(t)
+			return must(from.sessions.get(to.name).primarySender.Load().Seal(nil, wire.PacketReceipt, make([]byte, 16)))(t)
 		}
 		if err := b.Send(b.of(a), wire.PacketReceipt, make([]byte, 16)); err != nil {
 			t.Fatal(err)

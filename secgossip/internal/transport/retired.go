@@ -10,7 +10,7 @@ import (
 func (s *sessions) forgetSession(name pki.Name) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.warned, name)
+	delete(s.lastWarnings, name)
 	p := s.get(name)
 	if p == nil {
 		return
@@ -18,35 +18,35 @@ func (s *sessions) forgetSession(name pki.Name) {
 	s.peersMu.Lock()
 	delete(s.peers, name)
 	s.peersMu.Unlock()
-	p.out.Store(true)
+	p.isCutOff.Store(true)
 	s.inbox.RemovePeer(p.party.Key)
-	p.carrier.hangUp()
-	s.retired[name] = p
+	p.fallback.closeStreams()
+	s.retiredSessions[name] = p
 	s.dropRetiredLocked()
 }
 
 // resumeLocked goes on with the session of a node that was forgotten and is back.
 func (s *sessions) resumeLocked(name pki.Name) {
-	p := s.retired[name]
+	p := s.retiredSessions[name]
 	if p == nil {
 		return
 	}
-	delete(s.retired, name)
-	p.out.Store(false)
+	delete(s.retiredSessions, name)
+	p.isCutOff.Store(false)
 	for number := range s.epochs {
 		if p.senders[number] == nil {
-			s.keyLocked(p, number)
+			s.deriveKeysLocked(p, number)
 		} else {
-			s.listenLocked(p, number)
+			s.addReceiverLocked(p, number)
 		}
 	}
-	p.sending.Store(p.senders[s.primary])
+	p.primarySender.Store(p.senders[s.primary])
 	s.putSession(name, p)
 }
 
 // dropRetiredLocked drops the retired sessions without a key in an epoch that is held.
 func (s *sessions) dropRetiredLocked() {
-	maps.DeleteFunc(s.retired, func(_ pki.Name, p *session) bool {
+	maps.DeleteFunc(s.retiredSessions, func(_ pki.Name, p *session) bool {
 		if len(p.senders) > 0 {
 			return false
 		}
@@ -55,10 +55,10 @@ func (s *sessions) dropRetiredLocked() {
 	})
 }
 
-// keyedLocked returns all sessions that have keys.
-func (s *sessions) keyedLocked() []*session {
+// allWithRetiredLocked returns all sessions that have keys.
+func (s *sessions) allWithRetiredLocked() []*session {
 	all := s.all()
-	for _, p := range s.retired {
+	for _, p := range s.retiredSessions {
 		all = append(all, p)
 	}
 	return all

@@ -21,15 +21,15 @@ func TestForgottenNodeLeavesNothingBehind(t *testing.T) {
 		if got := a.delivered(); len(got) > 0 {
 			t.Errorf("a packet of a forgotten node was delivered: %x", got)
 		}
-		if seen := a.Seen(peer); seen.Epoch != 0 || a.sources.isMemberSource(slots.SourceOf(b.addr.Addr())) {
+		if seen := a.PeerStatus(peer); seen.Epoch != 0 || a.sources.isMemberSource(slots.SourceOf(b.addr.Addr())) {
 			t.Errorf("a still knows %+v", seen)
 		}
-		if got := a.Sealed(1); got != 1 {
+		if got := a.SealedCount(1); got != 1 {
 			t.Errorf("%d datagrams were sealed, want 1", got)
 		}
 		a.SetEpochs(2, map[uint64]seal.EpochSecret{2: epochSecret{2}})
-		if s := a.sessions; len(s.retired) > 0 || len(s.starts.last) > 0 || len(s.starts.nodes) > 0 || len(a.sources.members) > 0 {
-			t.Errorf("a keeps %d sessions, %d starts of %d nodes, and sources of %d", len(s.retired), len(s.starts.last), len(s.starts.nodes), len(a.sources.members))
+		if s := a.sessions; len(s.retiredSessions) > 0 || len(s.runs.lastUses) > 0 || len(s.runs.counts) > 0 || len(a.sources.members) > 0 {
+			t.Errorf("a keeps %d sessions, %d starts of %d nodes, and sources of %d", len(s.retiredSessions), len(s.runs.lastUses), len(s.runs.counts), len(a.sources.members))
 		}
 	})
 }
@@ -49,7 +49,7 @@ func TestForgottenNodeThatReturnsHasTheSameKeys(t *testing.T) {
 		both := map[uint64]seal.EpochSecret{1: c.epoch, 2: epochSecret{2}}
 		a.SetEpochs(1, both)
 		b.SetEpochs(1, both)
-		a.roster.Recall(b.name)
+		a.roster.DeleteTombstone(b.name)
 		a.learn(b)
 		if a.senderTo(b) != sender {
 			t.Error("there is another sender for the same start and epoch")

@@ -25,8 +25,8 @@ func (c *cluster) away() (a, b *node) {
 }
 
 func (n *node) returnTo(ctx context.Context, at netip.AddrPort) ([]byte, error) {
-	r := Returning{Trust: n.c.trust(), Certificate: n.certificate, Knock: n.c.mac, Network: n.network}
-	return r.Ask(ctx, at, []byte("a"))
+	r := RenewalClient{Trust: n.c.trust(), Certificate: n.certificate, PreambleMAC: n.c.mac, Network: n.network}
+	return r.RequestCertificate(ctx, at, []byte("a"))
 }
 
 func TestExpiredNodeIsHeardForARenewal(t *testing.T) {

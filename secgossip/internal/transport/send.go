@@ -16,9 +16,9 @@ import (
 // errNoKeys: there is no session with the member, or no epoch to seal with.
 var errNoKeys = errors.New("no keys with this member")
 
-// ErrOut says that a member's credential does not hold any more. That was said when it
+// ErrNotMember says that a member's credential does not hold any more. That was said when it
 // began.
-var ErrOut = errors.New("this node is no member any more")
+var ErrNotMember = errors.New("this node is no member any more")
 
 // WriteToAddress sends one of memberlist's packets. It puts beside it the record
 // of every node the packet says is alive or has left, so that the receiver need
@@ -28,7 +28,7 @@ func (t *Transport) WriteToAddress(b []byte, addr memberlist.Address) (time.Time
 	if err != nil {
 		return time.Time{}, writeError(err)
 	}
-	evidence, requests := t.hearsay.CheckSent(peer, b)
+	evidence, requests := t.checker.TrackSentPacket(peer, b)
 	payload, ahead, err := packGossip(b, evidence)
 	if err != nil {
 		return time.Time{}, err // our own fault: it says nothing about the member
@@ -47,15 +47,15 @@ func (t *Transport) WriteToAddress(b []byte, addr memberlist.Address) (time.Time
 	return t.now(), nil
 }
 
-// SendAside sends one of memberlist's packets to a member and does not count that as use of the path: the path may be dead,
+// SendUntracked sends one of memberlist's packets to a member and does not count that as use of the path: the path may be dead,
 // and nobody else needs to know the way. The packet may get lost.
-func (t *Transport) SendAside(to *guard.Peer, packet []byte, evidence [][]byte) {
+func (t *Transport) SendUntracked(to *guard.Peer, packet []byte, evidence [][]byte) {
 	p := t.sessions.get(to.Name)
 	payload, _, err := packGossip(packet, evidence)
 	switch {
-	case err != nil || p == nil || p.out.Load():
+	case err != nil || p == nil || p.isCutOff.Load():
 	case p.path.isBlocked():
-		t.carry(p, wire.PacketGossip, payload)
+		t.sendByFallback(p, wire.PacketGossip, payload)
 	default:
 		_ = t.sendDatagram(p, wire.PacketGossip, payload)
 	}
@@ -71,7 +71,7 @@ func writeError(err error) error {
 // beside it. The rest goes ahead of it, in payloads of records.
 func packGossip(packet []byte, evidence [][]byte) (payload []byte, ahead [][]byte, err error) {
 	gossip := wire.Gossip{Packet: packet}
-	n := fitting(evidence, wire.MaxPayload-gossip.Size())
+	n := countFitting(evidence, wire.MaxPayload-gossip.Size())
 	gossip.Evidence = evidence[:n]
 	if payload, err = gossip.Append(nil); err != nil {
 		return nil, nil, err
@@ -83,7 +83,7 @@ func packGossip(packet []byte, evidence [][]byte) (payload []byte, ahead [][]byt
 // packRecords makes payloads of records and claims, as few as they fit in.
 func packRecords(rest [][]byte) (payloads [][]byte, err error) {
 	for len(rest) > 0 {
-		n := max(1, fitting(rest, wire.MaxPayload)) // one always fits: a record has at most wire.MaxRecord
+		n := max(1, countFitting(rest, wire.MaxPayload)) // one always fits: a record has at most wire.MaxRecord
 		records, err := wire.BatchRecords.Append(nil, rest[:n])
 		if err != nil {
 			return nil, err
@@ -94,8 +94,8 @@ func packRecords(rest [][]byte) (payloads [][]byte, err error) {
 	return payloads, nil
 }
 
-// Show sends records of nodes to a member. They may get lost.
-func (t *Transport) Show(to *guard.Peer, records ...[]byte) {
+// SendRecords sends records of nodes to a member. They may get lost.
+func (t *Transport) SendRecords(to *guard.Peer, records ...[]byte) {
 	payloads, err := packRecords(records)
 	if err != nil {
 		return // they were read as records
@@ -105,8 +105,8 @@ func (t *Transport) Show(to *guard.Peer, records ...[]byte) {
 	}
 }
 
-// fitting counts the first items that fit into so many bytes of one datagram.
-func fitting(items [][]byte, room int) int {
+// countFitting counts the first items that fit into so many bytes of one datagram.
+func countFitting(items [][]byte, room int) int {
 	n := 0
 	for n < min(len(items), wire.MaxPacketItems) {
 		room -= wire.LengthSize + len(items[n])
@@ -136,11 +136,11 @@ func (t *Transport) sendPayload(peer *guard.Peer, kind wire.PacketType, payload 
 	if p == nil {
 		return errNoKeys
 	}
-	if p.out.Load() {
-		return ErrOut
+	if p.isCutOff.Load() {
+		return ErrNotMember
 	}
 	if t.usePath(p) {
-		t.carry(p, kind, payload)
+		t.sendByFallback(p, kind, payload)
 		return nil
 	}
 	return t.sendDatagram(p, kind, payload)
@@ -149,14 +149,14 @@ func (t *Transport) sendPayload(peer *guard.Peer, kind wire.PacketType, payload 
 // sendDatagram seals one payload and writes it to where the peer is. If none of its
 // endpoints is one that our socket can send to, a stream may still get there.
 func (t *Transport) sendDatagram(p *session, kind wire.PacketType, payload []byte) error {
-	sender := p.sending.Load()
+	sender := p.primarySender.Load()
 	if sender == nil {
 		return errNoKeys
 	}
-	to, ok := t.sessions.wayTo(p)
+	to, ok := t.sessions.udpEndpoint(p)
 	if !ok {
 		p.path.block()
-		t.carry(p, kind, payload)
+		t.sendByFallback(p, kind, payload)
 		return nil
 	}
 	if err := t.sealAndWrite(sender, to, kind, payload); err != nil {
@@ -168,7 +168,7 @@ func (t *Transport) sendDatagram(p *session, kind wire.PacketType, payload []byt
 // sendElsewhere sends a payload to another endpoint of a peer, because this host has no route to the first: it
 // has no network of that family now, for example. Without another one it returns err.
 func (t *Transport) sendElsewhere(p *session, sender *seal.Sender, first netip.AddrPort, kind wire.PacketType, payload []byte, err error) error {
-	for _, at := range t.sessions.reachable(p) {
+	for _, at := range t.sessions.udpEndpoints(p) {
 		if at != first && t.sealAndWrite(sender, at, kind, payload) == nil {
 			p.moveEndpoint(at)
 			return nil

@@ -14,40 +14,40 @@ import (
 
 // session is one start of one peer: the keys with it, and the ways to it.
 type session struct {
-	peer    atomic.Pointer[guard.Peer]
-	epoch   atomic.Uint64                  // the epoch it last sealed with
-	sending atomic.Pointer[seal.Sender]    // in the primary epoch; nil: none yet
-	source  atomic.Pointer[netip.AddrPort] // where its last authenticated datagram came from
-	seen    atomic.Pointer[netip.AddrPort] // where it was last reached, or came from when that changed
-	said    atomic.Pointer[said]           // how far it said it is, and when last; nil: not yet
-	clock   atomic.Pointer[reading]        // its clock; nil: not read yet
-	taken   atomic.Pointer[netip.AddrPort] // where somebody answered, and not as this peer; nil: nowhere
-	last    atomic.Int64                   // when its last packet came, in nanoseconds since Transport.begun; 0: none did
-	path    path
-	watched atomic.Bool   // path is in Transport.used
-	turn    atomic.Uint32 // which endpoint is dialled second, see endpointsInTurn
-	carrier carrier
-	port    portState
+	peer               atomic.Pointer[guard.Peer]
+	epoch              atomic.Uint64                  // the epoch it last sealed with
+	primarySender      atomic.Pointer[seal.Sender]    // in the primary epoch; nil: none yet
+	source             atomic.Pointer[netip.AddrPort] // where its last authenticated datagram came from
+	endpoint           atomic.Pointer[netip.AddrPort] // where it was last reached, or came from when that changed
+	reportedState      atomic.Pointer[timedState]     // how far it said it is, and when last; nil: not yet
+	clock              atomic.Pointer[clockReading]   // its clock; nil: not read yet
+	reassignedEndpoint atomic.Pointer[netip.AddrPort] // where somebody answered, and not as this peer; nil: nowhere
+	lastPacket         atomic.Int64                   // when its last packet came, in nanoseconds since Transport.begun; 0: none did
+	path               path
+	isTracked          atomic.Bool   // path is in Transport.used
+	dialOffset         atomic.Uint32 // which endpoint is dialled second, see endpointsInTurn
+	fallback           fallback
+	port               portState
 
-	forwarder atomic.Pointer[forwarder] // who has forwarded a packet of it last; nil: nobody
-	confirmed atomic.Int64              // when it was last told that its forwarded packets arrive, as last; 0: never
-	undialled atomic.Int64              // when the latest stream to it could not be opened, as last; 0: it was
+	forwarder       atomic.Pointer[forwarder] // who has forwarded a packet of it last; nil: nobody
+	lastForwardAck  atomic.Int64              // when it was last told that its forwarded packets arrive, as last; 0: never
+	lastDialFailure atomic.Int64              // when the latest stream to it could not be opened, as last; 0: it was
 
-	// out says that the peer's credential does not hold any more, or that another
+	// isCutOff says that the peer's credential does not hold any more, or that another
 	// start of it has a session: nothing goes to it, nothing is taken from it. Its
 	// keys and windows stay as they are until they are dropped.
-	out atomic.Bool
+	isCutOff atomic.Bool
 
 	// Under sessions.mu.
-	party   seal.Party
-	shared  []byte // X25519 with the peer
-	senders map[uint64]*seal.Sender
+	party        seal.Party
+	sharedSecret []byte // X25519 with the peer
+	senders      map[uint64]*seal.Sender
 }
 
-// heard notes an authenticated datagram. When the peer's datagrams come from
+// recordDatagram notes an authenticated datagram. When the peer's datagrams come from
 // somewhere else than before, it has moved and is followed: a recorded one cannot
 // mislead us, because it does not open again.
-func (p *session) heard(from netip.AddrPort, epoch uint64) {
+func (p *session) recordDatagram(from netip.AddrPort, epoch uint64) {
 	at := netip.AddrPortFrom(from.Addr().Unmap(), from.Port())
 	if source := p.source.Load(); source == nil || *source != at {
 		p.source.Store(&at)
@@ -58,28 +58,28 @@ func (p *session) heard(from netip.AddrPort, epoch uint64) {
 
 // moveEndpoint notes that the peer is at an endpoint. Whether datagrams get there is not known yet.
 func (p *session) moveEndpoint(at netip.AddrPort) {
-	if seen := p.seen.Swap(&at); seen == nil || *seen != at {
+	if seen := p.endpoint.Swap(&at); seen == nil || *seen != at {
 		p.path.resetPath()
 	}
 }
 
-// said is what a peer said about itself, and when.
-type said struct {
+// timedState is what a peer said about itself, and when.
+type timedState struct {
 	State
 	at time.Time
 }
 
-// synced notes how far the peer says that it is; of two words, which may come in any
+// recordState notes how far the peer says that it is; of two words, which may come in any
 // order, the one that is further. It may be the only word of the epoch that it seals
 // with: what is carried is sealed by TLS.
-func (p *session) synced(state State) {
+func (p *session) recordState(state State) {
 	for {
-		before := p.said.Load()
-		now := &said{state, time.Now()}
-		if before != nil && before.isFurtherThan(state) {
+		before := p.reportedState.Load()
+		now := &timedState{state, time.Now()}
+		if before != nil && before.isNewerThan(state) {
 			now.State = before.State
 		}
-		if p.said.CompareAndSwap(before, now) {
+		if p.reportedState.CompareAndSwap(before, now) {
 			break
 		}
 	}
@@ -88,27 +88,27 @@ func (p *session) synced(state State) {
 	}
 }
 
-// isFurtherThan reports whether a node says s later than before: epochs only rise.
-func (s State) isFurtherThan(before State) bool {
-	return cmp.Or(cmp.Compare(s.Primary, before.Primary), cmp.Compare(s.Highest, before.Highest), cmp.Compare(s.Lowest, before.Lowest), cmp.Compare(s.Sealed, before.Sealed)) > 0
+// isNewerThan reports whether a node says s later than before: epochs only rise.
+func (s State) isNewerThan(before State) bool {
+	return cmp.Or(cmp.Compare(s.Primary, before.Primary), cmp.Compare(s.Highest, before.Highest), cmp.Compare(s.Lowest, before.Lowest), cmp.Compare(s.SealedCount, before.SealedCount)) > 0
 }
 
-// followRecord takes a newer record of the peer. When it names other endpoints than
+// updateRecord takes a newer record of the peer. When it names other endpoints than
 // the one before, the peer has moved, and where it was seen says nothing.
-func (p *session) followRecord(peer *guard.Peer) {
+func (p *session) updateRecord(peer *guard.Peer) {
 	before := p.peer.Swap(peer)
 	if !slices.Equal(before.Record.Endpoints, peer.Record.Endpoints) {
 		p.source.Store(nil)
-		p.seen.Store(nil)
+		p.endpoint.Store(nil)
 		p.path.resetPath()
-		p.carrier.hangUp()
+		p.fallback.closeStreams()
 	}
 }
 
 // wipeKeys forgets the keys.
 func (p *session) wipeKeys() {
-	p.sending.Store(nil)
-	clear(p.shared)
+	p.primarySender.Store(nil)
+	clear(p.sharedSecret)
 }
 
 // isCopy reports whether the keys are those of another start of the node than its record:
@@ -120,38 +120,38 @@ func (p *session) isCopy() bool { return p.party.Boot != p.peer.Load().Record.Bo
 func (s *sessions) endpointsOf(p *session) []netip.AddrPort {
 	record := p.peer.Load().Record
 	all := make([]netip.AddrPort, 0, 2+len(record.Endpoints))
-	for _, at := range []*netip.AddrPort{p.seen.Load(), p.source.Load()} {
+	for _, at := range []*netip.AddrPort{p.endpoint.Load(), p.source.Load()} {
 		if at != nil && !p.isCopy() && !slices.Contains(all, *at) {
 			all = append(all, *at)
 		}
 	}
 	for _, at := range record.Endpoints {
-		if s.meansAnother(at) && !slices.Contains(all, at) {
+		if s.isRemote(at) && !slices.Contains(all, at) {
 			all = append(all, at)
 		}
 	}
 	return all
 }
 
-// reachable lists those of them that datagrams of ours can get to.
-func (s *sessions) reachable(p *session) []netip.AddrPort {
-	return slices.DeleteFunc(s.endpointsOf(p), func(at netip.AddrPort) bool { return !s.reaches(at) })
+// udpEndpoints lists those of them that datagrams of ours can get to.
+func (s *sessions) udpEndpoints(p *session) []netip.AddrPort {
+	return slices.DeleteFunc(s.endpointsOf(p), func(at netip.AddrPort) bool { return !s.canSendTo(at) })
 }
 
-// wayTo is the first of those: where datagrams go. It is false if there is none.
-func (s *sessions) wayTo(p *session) (netip.AddrPort, bool) {
-	if seen := p.seen.Load(); seen != nil && !p.isCopy() && s.reaches(*seen) {
+// udpEndpoint is the first of those: where datagrams go. It is false if there is none.
+func (s *sessions) udpEndpoint(p *session) (netip.AddrPort, bool) {
+	if seen := p.endpoint.Load(); seen != nil && !p.isCopy() && s.canSendTo(*seen) {
 		return *seen, true // as nearly always, and without allocation
 	}
-	if all := s.reachable(p); len(all) > 0 {
+	if all := s.udpEndpoints(p); len(all) > 0 {
 		return all[0], true
 	}
 	return netip.AddrPort{}, false
 }
 
-// reaches reports whether a socket of ours can send to an endpoint: it is of one
+// canSendTo reports whether a socket of ours can send to an endpoint: it is of one
 // family or of both.
-func (s *sessions) reaches(at netip.AddrPort) bool {
+func (s *sessions) canSendTo(at netip.AddrPort) bool {
 	bound := s.config.Bind.Addr()
 	if bound.Is6() && bound.IsUnspecified() {
 		return true
@@ -159,10 +159,10 @@ func (s *sessions) reaches(at netip.AddrPort) bool {
 	return bound.Is4() == at.Addr().Is4()
 }
 
-// meansAnother reports whether an endpoint in somebody's record leads to them. One of our
+// isRemote reports whether an endpoint in somebody's record leads to them. One of our
 // own leads to us, even if another host has the same on a network of its own; and so does a
 // loopback address, unless all of us are on this host.
-func (s *sessions) meansAnother(at netip.AddrPort) bool {
+func (s *sessions) isRemote(at netip.AddrPort) bool {
 	self := s.config.Roster.Get(s.config.Name)
 	if self == nil {
 		return !at.Addr().IsLoopback()
@@ -173,9 +173,9 @@ func (s *sessions) meansAnother(at netip.AddrPort) bool {
 	return !at.Addr().IsLoopback() || self.Record.Endpoints[0].Addr().IsLoopback() // a record has none of them or no others
 }
 
-// noteDialled notes where a peer was dialled. An endpoint that datagrams have proved counts more.
-func (s *sessions) noteDialled(peer *guard.Peer, at netip.AddrPort) {
-	if p := s.get(peer.Name); p != nil && (p.seen.Load() == nil || !p.path.isKnown()) {
+// recordDialSuccess notes where a peer was dialled. An endpoint that datagrams have proved counts more.
+func (s *sessions) recordDialSuccess(peer *guard.Peer, at netip.AddrPort) {
+	if p := s.get(peer.Name); p != nil && (p.endpoint.Load() == nil || !p.path.isWorking()) {
 		p.moveEndpoint(at)
 	}
 }
@@ -185,24 +185,24 @@ func (s *sessions) endpoints(peer *guard.Peer) []netip.AddrPort {
 	if p := s.get(peer.Name); p != nil {
 		return s.endpointsOf(p)
 	}
-	return slices.DeleteFunc(slices.Clone(peer.Record.Endpoints), func(at netip.AddrPort) bool { return !s.meansAnother(at) })
+	return slices.DeleteFunc(slices.Clone(peer.Record.Endpoints), func(at netip.AddrPort) bool { return !s.isRemote(at) })
 }
 
-// endpointsInTurn lists them for a dial, which may have no time for all. The first is where the
+// dialOrder lists them for a dial, which may have no time for all. The first is where the
 // peer is most likely. The others begin with those that the last dial in vain had no time for.
-func (s *sessions) endpointsInTurn(peer *guard.Peer) []netip.AddrPort {
+func (s *sessions) dialOrder(peer *guard.Peer) []netip.AddrPort {
 	all := s.endpoints(peer)
 	p := s.get(peer.Name)
 	if p == nil || len(all) < 2 {
 		return all
 	}
-	next := 1 + int(p.turn.Load())%(len(all)-1)
+	next := 1 + int(p.dialOffset.Load())%(len(all)-1)
 	return slices.Concat(all[:1], all[next:], all[1:next])
 }
 
-// dialledInVain notes that a dial to a peer ended when it had tried so many of its endpoints.
-func (s *sessions) dialledInVain(name pki.Name, tried int) {
+// rotateDialOrder notes that a dial to a peer ended when it had tried so many of its endpoints.
+func (s *sessions) rotateDialOrder(name pki.Name, tried int) {
 	if p := s.get(name); p != nil {
-		p.turn.Add(uint32(tried - 1))
+		p.dialOffset.Add(uint32(tried - 1))
 	}
 }

@@ -21,16 +21,16 @@ type sessions struct {
 
 	// What is made of keys, of thousands at once when an epoch comes. Nobody who
 	// sends waits for this lock.
-	mu      sync.Mutex
-	epochs  map[uint64]seal.EpochSecret
-	primary uint64
-	starts  starts
-	past    map[uint64]uint64      // datagrams sealed by senders that are gone, by epoch
-	warned  map[pki.Name]time.Time // when the trouble of a node was last logged
+	mu            sync.Mutex
+	epochs        map[uint64]seal.EpochSecret
+	primary       uint64
+	runs          runSet
+	retiredCounts map[uint64]uint64      // datagrams sealed by senders that are gone, by epoch
+	lastWarnings  map[pki.Name]time.Time // when the trouble of a node was last logged
 
-	// retired are the sessions with nodes that were forgotten, until the epochs of that time are gone.
+	// retiredSessions are the sessions with nodes that were forgotten, until the epochs of that time are gone.
 	// Such a node may be back before, and the keys with it must not be made anew: see starts.
-	retired map[pki.Name]*session
+	retiredSessions map[pki.Name]*session
 
 	peersMu sync.RWMutex // taken after mu, for a look or an entry
 	peers   map[pki.Name]*session
@@ -38,15 +38,15 @@ type sessions struct {
 
 func newSessions(config Config) *sessions {
 	return &sessions{
-		config: config,
-		inbox:  seal.NewInbox[*session](config.Trust.Cluster(), config.Party),
-		epochs: make(map[uint64]seal.EpochSecret),
-		peers:  make(map[pki.Name]*session),
-		starts: newStarts(),
-		past:   make(map[uint64]uint64),
-		warned: make(map[pki.Name]time.Time),
+		config:        config,
+		inbox:         seal.NewInbox[*session](config.Trust.Cluster(), config.Party),
+		epochs:        make(map[uint64]seal.EpochSecret),
+		peers:         make(map[pki.Name]*session),
+		runs:          newRunSet(),
+		retiredCounts: make(map[uint64]uint64),
+		lastWarnings:  make(map[pki.Name]time.Time),
 
-		retired: make(map[pki.Name]*session),
+		retiredSessions: make(map[pki.Name]*session),
 	}
 }
 
@@ -82,35 +82,35 @@ func (s *sessions) setPeerLocked(peer *guard.Peer) {
 	s.resumeLocked(peer.Name)
 	old := s.get(peer.Name)
 	if old != nil && old.party == party { // the same start: the same keys
-		old.followRecord(peer)
+		old.updateRecord(peer)
 		s.cutOffOrReadmitLocked(old) // it may have been renewed
 		return
 	}
 	shared, err := s.config.Agree(peer.Credential.AgreementKey)
 	if err == nil {
-		err = s.starts.mayMakeKeys(peer.Name, party)
+		err = s.runs.addRun(peer.Name, party)
 	}
 	if err != nil {
 		clear(shared)
 		s.warnLocked(peer.Name, err)
 		if old != nil {
-			old.followRecord(peer) // its streams find it; its datagrams have to wait, see setEpochs
+			old.updateRecord(peer) // its streams find it; its datagrams have to wait, see setEpochs
 		}
 		return
 	}
-	next := &session{party: party, shared: shared, senders: make(map[uint64]*seal.Sender)}
+	next := &session{party: party, sharedSecret: shared, senders: make(map[uint64]*seal.Sender)}
 	next.peer.Store(peer)
 	if old != nil {
 		s.dropLocked(old)
 		next.peer.Store(old.peer.Load())
 		next.source.Store(old.source.Load())
-		next.seen.Store(old.seen.Load())
-		next.followRecord(peer)
+		next.endpoint.Store(old.endpoint.Load())
+		next.updateRecord(peer)
 	}
 	for number := range s.epochs {
-		s.keyLocked(next, number)
+		s.deriveKeysLocked(next, number)
 	}
-	next.sending.Store(next.senders[s.primary])
+	next.primarySender.Store(next.senders[s.primary])
 	s.putSession(peer.Name, next)
 }
 
@@ -125,8 +125,8 @@ func (s *sessions) setEpochs(primary uint64, held map[uint64]seal.EpochSecret) (
 		removed = true
 		s.inbox.RemoveEpoch(number)
 		delete(s.epochs, number)
-		delete(s.past, number)
-		for _, p := range s.keyedLocked() {
+		delete(s.retiredCounts, number)
+		for _, p := range s.allWithRetiredLocked() {
 			delete(p.senders, number)
 		}
 	}
@@ -143,11 +143,11 @@ func (s *sessions) setEpochs(primary uint64, held map[uint64]seal.EpochSecret) (
 		}
 		s.epochs[number] = secret
 		for _, p := range s.all() {
-			s.keyLocked(p, number)
+			s.deriveKeysLocked(p, number)
 		}
 	}
 	if numbers := slices.Sorted(maps.Keys(s.epochs)); len(numbers) > 0 {
-		s.starts.forgetStartsBefore(numbers[0])
+		s.runs.removeRunsBefore(numbers[0])
 	}
 	s.primary = primary
 	for _, p := range s.all() {
@@ -157,30 +157,30 @@ func (s *sessions) setEpochs(primary uint64, held map[uint64]seal.EpochSecret) (
 		}
 	}
 	for _, p := range s.all() {
-		p.sending.Store(p.senders[primary])
+		p.primarySender.Store(p.senders[primary])
 	}
 	return removed
 }
 
-// keyLocked derives the keys with one peer in one epoch.
-func (s *sessions) keyLocked(p *session, number uint64) {
-	sender, err := seal.NewSender(p.shared, s.epochs[number], s.config.Trust.Cluster(), number, s.config.Party, p.party)
+// deriveKeysLocked derives the keys with one peer in one epoch.
+func (s *sessions) deriveKeysLocked(p *session, number uint64) {
+	sender, err := seal.NewSender(p.sharedSecret, s.epochs[number], s.config.Trust.Cluster(), number, s.config.Party, p.party)
 	if err != nil {
 		s.warnLocked(p.peer.Load().Name, err)
 		return
 	}
-	if s.listenLocked(p, number) {
+	if s.addReceiverLocked(p, number) {
 		p.senders[number] = sender
 	}
 }
 
-// listenLocked lets the inbox hear one peer in one epoch, unless it is shut out. It
+// addReceiverLocked lets the inbox hear one peer in one epoch, unless it is shut out. It
 // reports whether nothing was wrong. A window that the inbox has stays.
-func (s *sessions) listenLocked(p *session, number uint64) bool {
-	if p.out.Load() {
+func (s *sessions) addReceiverLocked(p *session, number uint64) bool {
+	if p.isCutOff.Load() {
 		return true
 	}
-	receiver, err := seal.NewReceiver(p.shared, s.epochs[number], s.config.Trust.Cluster(), number, s.config.Party, p.party)
+	receiver, err := seal.NewReceiver(p.sharedSecret, s.epochs[number], s.config.Trust.Cluster(), number, s.config.Party, p.party)
 	if err == nil {
 		err = s.inbox.AddPeer(receiver, p)
 	}
@@ -190,10 +190,10 @@ func (s *sessions) listenLocked(p *session, number uint64) bool {
 	return err == nil
 }
 
-// synced notes how far a member said it is at the end of a sync.
-func (s *sessions) synced(peer *guard.Peer, state State) {
+// recordState notes how far a member said it is at the end of a sync.
+func (s *sessions) recordState(peer *guard.Peer, state State) {
 	if p := s.get(peer.Name); p != nil {
-		p.synced(state)
+		p.recordState(state)
 	}
 }
 
@@ -210,11 +210,11 @@ func (s *sessions) dropLocked(p *session) {
 	var highest uint64
 	for number, sender := range p.senders {
 		highest = max(highest, number)
-		s.past[number] += sender.Sealed()
+		s.retiredCounts[number] += sender.SealedCount()
 	}
-	s.starts.noteStartOver(p.party, highest)
-	p.out.Store(true)
-	p.carrier.hangUp()
+	s.runs.endRun(p.party, highest)
+	p.isCutOff.Store(true)
+	p.fallback.closeStreams()
 	p.wipeKeys()
 }
 
@@ -234,37 +234,37 @@ func (s *sessions) cutOffOrReadmitLocked(p *session) {
 	peer := p.peer.Load()
 	err := s.config.Trust.Recheck(peer.Credential, s.config.Clock())
 	switch {
-	case err != nil && !p.out.Swap(true):
+	case err != nil && !p.isCutOff.Swap(true):
 		s.config.Logger.Warn("peer rejected", slog.String("node", string(peer.Name)), slog.Any("error", err))
 		s.inbox.RemovePeer(p.party.Key)
-		p.carrier.hangUp()
-	case err == nil && p.out.Swap(false):
+		p.fallback.closeStreams()
+	case err == nil && p.isCutOff.Swap(false):
 		s.config.Logger.Info("peer accepted again", slog.String("node", string(peer.Name)))
 		for number := range s.epochs {
-			s.listenLocked(p, number)
+			s.addReceiverLocked(p, number)
 		}
 	}
 }
 
-// warnEvery is how often the log may say that there are no keys with a node: a member can make
+// keyWarningInterval is how often the log may say that there are no keys with a node: a member can make
 // that happen as often as it likes.
-const warnEvery = time.Hour
+const keyWarningInterval = time.Hour
 
 func (s *sessions) warnLocked(name pki.Name, err error) {
-	if last := s.warned[name]; last.IsZero() || time.Since(last) >= warnEvery {
-		s.warned[name] = time.Now()
+	if last := s.lastWarnings[name]; last.IsZero() || time.Since(last) >= keyWarningInterval {
+		s.lastWarnings[name] = time.Now()
 		s.config.Logger.Warn("cannot derive traffic keys for peer", slog.String("node", string(name)), slog.Any("error", err))
 	}
 }
 
-// sealed counts the datagrams sealed in an epoch that is held.
-func (s *sessions) sealed(number uint64) uint64 {
+// sealedCount counts the datagrams sealed in an epoch that is held.
+func (s *sessions) sealedCount(number uint64) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	sum := s.past[number]
-	for _, p := range s.keyedLocked() {
+	sum := s.retiredCounts[number]
+	for _, p := range s.allWithRetiredLocked() {
 		if sender := p.senders[number]; sender != nil {
-			sum += sender.Sealed()
+			sum += sender.SealedCount()
 		}
 	}
 	return sum
@@ -274,7 +274,7 @@ func (s *sessions) sealed(number uint64) uint64 {
 func (s *sessions) wipeSessions() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, p := range s.keyedLocked() {
+	for _, p := range s.allWithRetiredLocked() {
 		p.wipeKeys()
 	}
 	s.peersMu.Lock()

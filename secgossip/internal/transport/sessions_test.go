@@ -17,7 +17,7 @@ func TestPeerThatMovesIsFollowedAfterItsFirstPacket(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		record := c.recorded()
-		if seen := b.Seen(b.of(a)); seen.Endpoint != a.addr || seen.Epoch != 0 {
+		if seen := b.PeerStatus(b.of(a)); seen.Endpoint != a.addr || seen.Epoch != 0 {
 			t.Errorf("before it spoke b reaches a at %s, epoch %d; want its record's %s and none", seen.Endpoint, seen.Epoch, a.addr)
 		}
 		// a's next packet comes from another address.
@@ -27,7 +27,7 @@ func TestPeerThatMovesIsFollowedAfterItsFirstPacket(t *testing.T) {
 		c.net.Release()
 		moved := netip.MustParseAddrPort("198.51.100.7:1234")
 		b.inject(packet, moved)
-		if seen := b.Seen(b.of(a)); seen.Endpoint != moved || seen.Epoch != 1 {
+		if seen := b.PeerStatus(b.of(a)); seen.Endpoint != moved || seen.Epoch != 1 {
 			t.Errorf("b reaches a at %s, epoch %d; want %s, 1", seen.Endpoint, seen.Epoch, moved)
 		}
 		*record = nil
@@ -41,7 +41,7 @@ func TestPeerThatMovesIsFollowedAfterItsFirstPacket(t *testing.T) {
 		for _, data := range [][]byte{packet, damaged, make([]byte, 64)} {
 			b.inject(data, elsewhere)
 		}
-		if at := b.Seen(b.of(a)).Endpoint; at != moved {
+		if at := b.PeerStatus(b.of(a)).Endpoint; at != moved {
 			t.Errorf("a stranger moved a to %s", at)
 		}
 	})
@@ -57,8 +57,8 @@ func TestIPv4InIPv6IsIPv4(t *testing.T) {
 		if !mapped.Addr().Is4In6() {
 			t.Fatalf("%s is no mapped address", mapped)
 		}
-		b.takeDatagram(packet, mapped)
-		if at := b.Seen(b.of(a)).Endpoint; at != netip.AddrPortFrom(a.addr.Addr(), 999) {
+		b.handleDatagram(packet, mapped)
+		if at := b.PeerStatus(b.of(a)).Endpoint; at != netip.AddrPortFrom(a.addr.Addr(), 999) {
 			t.Errorf("b reaches a at %s", at)
 		}
 	})
@@ -78,9 +78,9 @@ func TestEndpointsStartWhereThePeerWasSeen(t *testing.T) {
 			}
 		}
 		check("as the record has them", first, second, third)
-		b.sessions.noteDialled(b.of(a), second)
+		b.sessions.recordDialSuccess(b.of(a), second)
 		check("one of them was seen", second, first, third)
-		b.sessions.noteDialled(b.of(a), elsewhere)
+		b.sessions.recordDialSuccess(b.of(a), elsewhere)
 		check("another was seen", elsewhere, first, second, third)
 		if got := b.of(a).Record.Endpoints; got[0] != first || len(got) != 3 {
 			t.Errorf("the record now has %v", got)
@@ -96,7 +96,7 @@ func TestEndpointsStartWhereThePeerWasSeen(t *testing.T) {
 		a.say(func(*wire.Record) {})
 		b.learn(a)
 		check("a record with other endpoints", third)
-		b.sessions.noteDialled(b.of(a), elsewhere)
+		b.sessions.recordDialSuccess(b.of(a), elsewhere)
 		a.endpoints = []netip.AddrPort{second}
 		a.restart()
 		b.learn(a)
@@ -111,7 +111,7 @@ func TestSealedCountsEveryDatagramOfAnEpoch(t *testing.T) {
 		a.learn(d)
 		check := func(what string, one, two uint64) {
 			t.Helper()
-			if got1, got2 := a.Sealed(1), a.Sealed(2); got1 != one || got2 != two {
+			if got1, got2 := a.SealedCount(1), a.SealedCount(2); got1 != one || got2 != two {
 				t.Errorf("%s: %d and %d sealed, want %d and %d", what, got1, got2, one, two)
 			}
 		}
@@ -150,10 +150,10 @@ func TestBothEndsFollowTheEpochs(t *testing.T) {
 		if len(a.delivered()) != 1 || len(b.delivered()) != 1 {
 			t.Error("between two epochs both hold packets are lost")
 		}
-		if epoch := b.Seen(b.of(a)).Epoch; epoch != 2 {
+		if epoch := b.PeerStatus(b.of(a)).Epoch; epoch != 2 {
 			t.Errorf("b knows a to seal with epoch %d, want 2", epoch)
 		}
-		if epoch := a.Seen(a.of(b)).Epoch; epoch != 1 {
+		if epoch := a.PeerStatus(a.of(b)).Epoch; epoch != 1 {
 			t.Errorf("a knows b to seal with epoch %d, want 1", epoch)
 		}
 	})
@@ -183,7 +183,7 @@ func TestEpochThatComesBackIsNotSealedWith(t *testing.T) {
 // senderTo is the sender a node has for another, to be told from a second one.
 func (n *node) senderTo(other *node) *seal.Sender {
 	if p := n.sessions.get(other.name); p != nil {
-		return p.sending.Load()
+		return p.primarySender.Load()
 	}
 	return nil
 }
@@ -255,12 +255,12 @@ func TestStartsOfEpochsThatAreGoneAreForgotten(t *testing.T) {
 		}
 		both := map[uint64]seal.EpochSecret{1: c.epoch, 2: epochSecret{2}}
 		a.SetEpochs(2, both)
-		if got := len(a.sessions.starts.last); got != 4 {
+		if got := len(a.sessions.runs.lastUses); got != 4 {
 			t.Errorf("%d starts are remembered while their epoch is held, want 4", got)
 		}
 		delete(both, 1)
 		a.SetEpochs(2, both)
-		if got := len(a.sessions.starts.last); got != 1 {
+		if got := len(a.sessions.runs.lastUses); got != 1 {
 			t.Errorf("%d starts are remembered, want the present one", got)
 		}
 	})
@@ -283,39 +283,39 @@ func TestTwoNamesDoNotShareAStart(t *testing.T) {
 }
 
 func TestStartsAreBoundedAndForgottenWithTheirEpochs(t *testing.T) {
-	s := newStarts()
+	s := newRunSet()
 	party := func(i int) seal.Party { return seal.Party{Boot: [wire.BootSize]byte{byte(i), byte(i >> 8)}} }
-	for i := range maxStarts {
-		if err := s.mayMakeKeys("x", party(i)); err != nil {
+	for i := range maxRuns {
+		if err := s.addRun("x", party(i)); err != nil {
 			t.Fatalf("start %d: %v", i, err)
 		}
 		if i > 0 {
-			s.noteStartOver(party(i-1), uint64(1+i%2))
+			s.endRun(party(i-1), uint64(1+i%2))
 		}
 	}
-	if err := s.mayMakeKeys("x", party(maxStarts)); err != errTooManyStarts {
-		t.Errorf("one more: got %v, want %v", err, errTooManyStarts)
+	if err := s.addRun("x", party(maxRuns)); err != errTooManyRuns {
+		t.Errorf("one more: got %v, want %v", err, errTooManyRuns)
 	}
-	if err := s.mayMakeKeys("y", seal.Party{Key: [32]byte{1}}); err != nil {
+	if err := s.addRun("y", seal.Party{Key: [32]byte{1}}); err != nil {
 		t.Errorf("another node: %v", err)
 	}
-	s.forgetStartsBefore(1)
-	if err := s.mayMakeKeys("x", party(0)); err != errSecondStart {
-		t.Errorf("while an epoch of its time is held: got %v, want %v", err, errSecondStart)
+	s.removeRunsBefore(1)
+	if err := s.addRun("x", party(0)); err != errBootReused {
+		t.Errorf("while an epoch of its time is held: got %v, want %v", err, errBootReused)
 	}
-	s.forgetStartsBefore(3)
-	if err := s.mayMakeKeys("x", party(0)); err != nil {
+	s.removeRunsBefore(3)
+	if err := s.addRun("x", party(0)); err != nil {
 		t.Errorf("after its epochs: %v", err)
 	}
-	if err := s.mayMakeKeys("x", party(maxStarts-1)); err != errSecondStart {
-		t.Errorf("the start in use: got %v, want %v", err, errSecondStart)
+	if err := s.addRun("x", party(maxRuns-1)); err != errBootReused {
+		t.Errorf("the start in use: got %v, want %v", err, errBootReused)
 	}
-	s.noteStartOver(party(0), 1)
-	s.noteStartOver(party(maxStarts-1), 1)
-	s.noteStartOver(seal.Party{Key: [32]byte{1}}, 1)
-	s.forgetStartsBefore(2)
-	if len(s.last) != 0 || len(s.nodes) != 0 {
-		t.Errorf("%d starts of %d nodes are left", len(s.last), len(s.nodes))
+	s.endRun(party(0), 1)
+	s.endRun(party(maxRuns-1), 1)
+	s.endRun(seal.Party{Key: [32]byte{1}}, 1)
+	s.removeRunsBefore(2)
+	if len(s.lastUses) != 0 || len(s.counts) != 0 {
+		t.Errorf("%d starts of %d nodes are left", len(s.lastUses), len(s.counts))
 	}
 }
 
@@ -356,8 +356,8 @@ func TestKeysChangeWhilePacketsFly(t *testing.T) {
 						return
 					default:
 						a.WriteToAddress(ackOf(i), b.to()) // an epoch may be missing at times
-						a.Sealed(1)
-						b.Seen(b.of(a))
+						a.SealedCount(1)
+						b.PeerStatus(b.of(a))
 						b.delivered()
 					}
 				}
@@ -394,10 +394,10 @@ func TestAgreementsThatAreOverAreWiped(t *testing.T) {
 			return shared, err
 		}
 		old, boot := a.sessions.get(b.name), b.boot
-		agreed = append(agreed, old.shared)
+		agreed = append(agreed, old.sharedSecret)
 		b.restart()
 		a.learn(b)
-		if !old.out.Load() || old.sending.Load() != nil {
+		if !old.isCutOff.Load() || old.primarySender.Load() != nil {
 			t.Error("something may still be sent to an earlier start")
 		}
 		b.say(func(r *wire.Record) { r.Boot = boot }) // which has had its keys
@@ -430,7 +430,7 @@ func TestTroubleWithKeysIsLoggedOnceAnHour(t *testing.T) {
 			if got := b.logged("cannot derive traffic keys"); got != hour {
 				t.Errorf("in hour %d there are %d lines, want one for each:\n%s", hour, got, b.log.String())
 			}
-			time.Sleep(warnEvery)
+			time.Sleep(keyWarningInterval)
 		}
 	})
 }

@@ -162,7 +162,7 @@ func TestShutdownInTheMiddleOfEverythingLeavesNothing(t *testing.T) {
 		if took := time.Since(start); took != 0 {
 			t.Errorf("Shutdown took %v", took)
 		}
-		if strangers, members := b.strangers.InUse(), b.members.InUse(); strangers+members != 0 {
+		if strangers, members := b.unauthenticatedSlots.InUse(), b.memberSlots.InUse(); strangers+members != 0 {
 			t.Errorf("Shutdown did not wait for %d strangers and %d members", strangers, members)
 		}
 		synctest.Wait()
@@ -214,9 +214,9 @@ func TestKeysAreWipedAtShutdown(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		s := a.sessions.get(b.name)
-		shared := s.shared
+		shared := s.sharedSecret
 		a.Shutdown()
-		if [32]byte(shared) != [32]byte{} || s.sending.Load() != nil {
+		if [32]byte(shared) != [32]byte{} || s.primarySender.Load() != nil {
 			t.Error("keys are left")
 		}
 	})

@@ -26,10 +26,10 @@ type Impostor struct {
 	Time    time.Time  // when the report of the witness arrived; zero: there was no such stream
 }
 
-// tagKnock returns the random field of a knock. It keeps the first four bytes, and replaces the others with a MAC. The
+// tagPreamble returns the random field of a knock. It keeps the first four bytes, and replaces the others with a MAC. The
 // key of the MAC exists only in the memory of this run, so a copy of the home does not have it.
-func (t *Transport) tagKnock(millis uint64, random [8]byte) [8]byte {
-	mac := hmac.New(sha256.New, t.knockTagKey[:])
+func (t *Transport) tagPreamble(millis uint64, random [8]byte) [8]byte {
+	mac := hmac.New(sha256.New, t.preambleTagKey[:])
 	mac.Write(binary.BigEndian.AppendUint64(random[:4:4], millis))
 	copy(random[4:], mac.Sum(nil))
 	return random
@@ -37,12 +37,12 @@ func (t *Transport) tagKnock(millis uint64, random [8]byte) [8]byte {
 
 // sendSighting reports a stream to the peer in whose name it was opened, unless it came from an address in the record
 // of that peer. p is the session from before the stream's hello, and may be nil.
-func (t *Transport) sendSighting(p *session, knock wire.Knock, remote net.Addr) {
+func (t *Transport) sendSighting(p *session, preamble wire.Preamble, remote net.Addr) {
 	tcp, ok := remote.(*net.TCPAddr)
 	if !ok || p == nil {
 		return
 	}
-	source, record, sender := tcp.AddrPort().Addr(), p.peer.Load().Record, p.sending.Load()
+	source, record, sender := tcp.AddrPort().Addr(), p.peer.Load().Record, p.primarySender.Load()
 	isSigned := slices.ContainsFunc(record.Endpoints, func(at netip.AddrPort) bool {
 		return slots.SourceOf(at.Addr()) == slots.SourceOf(source)
 	})
@@ -50,20 +50,20 @@ func (t *Transport) sendSighting(p *session, knock wire.Knock, remote net.Addr) 
 	if isSigned || sender == nil || !record.Version().Understands(wire.Sightings) {
 		return
 	}
-	payload := wire.Sighting{Millis: knock.Millis, Random: knock.Random, Source: source}.Append(nil)
+	payload := wire.Sighting{Millis: preamble.Millis, Random: preamble.Random, Source: source}.Append(nil)
 	// All endpoints get the report, because the attacker can redirect the current endpoint by a datagram.
-	for _, at := range t.sessions.reachable(p) {
+	for _, at := range t.sessions.udpEndpoints(p) {
 		_ = t.sealAndWrite(sender, at, wire.PacketSighting, payload) // the next stream is reported again
 	}
 }
 
-// takeSighting records an Impostor if this run has not made the knock of the reported stream.
-func (t *Transport) takeSighting(from *guard.Peer, payload []byte) error {
+// handleSighting records an Impostor if this run has not made the knock of the reported stream.
+func (t *Transport) handleSighting(from *guard.Peer, payload []byte) error {
 	sighting, err := wire.ParseSighting(payload)
 	// Shortly after the start, a member may still be serving a stream of the previous run.
-	isEarly := t.now().Sub(t.begun) < knockTimeout+handshakeTimeout+streamTimeout
-	if err == nil && !isEarly && sighting.Random != t.tagKnock(sighting.Millis, sighting.Random) {
-		t.standing.noteImpostor(Impostor{Source: sighting.Source, Witness: from.Name, Time: t.now()})
+	isEarly := t.now().Sub(t.startTime) < preambleTimeout+handshakeTimeout+streamTimeout
+	if err == nil && !isEarly && sighting.Random != t.tagPreamble(sighting.Millis, sighting.Random) {
+		t.acceptance.recordImpostor(Impostor{Source: sighting.Source, Witness: from.Name, Time: t.now()})
 	}
 	return err
 }

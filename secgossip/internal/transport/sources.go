@@ -18,17 +18,17 @@ import (
 // reserve with members, at most knownPerSource places for each.
 type sources struct {
 	mu      sync.Mutex
-	members map[pki.Name]*whereabouts
+	members map[pki.Name]*memberSources
 	count   map[netip.Prefix]int // how often members name or use a source
 }
 
-type whereabouts struct {
-	named []netip.Prefix
-	seen  netip.Prefix // zero: nowhere yet
+type memberSources struct {
+	advertised []netip.Prefix
+	lastSource netip.Prefix // zero: nowhere yet
 }
 
 func newSources() *sources {
-	return &sources{members: make(map[pki.Name]*whereabouts), count: make(map[netip.Prefix]int)}
+	return &sources{members: make(map[pki.Name]*memberSources), count: make(map[netip.Prefix]int)}
 }
 
 // isMemberSource reports whether a member is at a source.
@@ -38,22 +38,22 @@ func (s *sources) isMemberSource(source netip.Prefix) bool {
 	return s.count[source] > 0
 }
 
-// followSourceOf follows a new or changed record.
-func (s *sources) followSourceOf(peer *guard.Peer) {
+// updateFromRecord follows a new or changed record.
+func (s *sources) updateFromRecord(peer *guard.Peer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	at := s.members[peer.Name]
 	if at == nil {
-		at = new(whereabouts)
+		at = new(memberSources)
 		s.members[peer.Name] = at
 	}
-	for _, source := range at.named {
-		s.lessLocked(source)
+	for _, source := range at.advertised {
+		s.decrementLocked(source)
 	}
-	at.named = at.named[:0]
+	at.advertised = at.advertised[:0]
 	for _, endpoint := range peer.Record.Endpoints {
 		source := slots.SourceOf(endpoint.Addr())
-		at.named = append(at.named, source)
+		at.advertised = append(at.advertised, source)
 		s.count[source]++
 	}
 }
@@ -66,26 +66,26 @@ func (s *sources) forgetSource(name pki.Name) {
 	if at == nil {
 		return
 	}
-	for _, source := range append(at.named, at.seen) {
-		s.lessLocked(source)
+	for _, source := range append(at.advertised, at.lastSource) {
+		s.decrementLocked(source)
 	}
 	delete(s.members, name)
 }
 
-// noteSource notes where something authenticated came from, if its node is in the roster.
-func (s *sources) noteSource(name pki.Name, source netip.Prefix) {
+// recordSource notes where something authenticated came from, if its node is in the roster.
+func (s *sources) recordSource(name pki.Name, source netip.Prefix) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	at := s.members[name]
-	if at == nil || at.seen == source {
+	if at == nil || at.lastSource == source {
 		return
 	}
-	s.lessLocked(at.seen)
-	at.seen = source
+	s.decrementLocked(at.lastSource)
+	at.lastSource = source
 	s.count[source]++
 }
 
-func (s *sources) lessLocked(source netip.Prefix) {
+func (s *sources) decrementLocked(source netip.Prefix) {
 	if s.count[source]--; s.count[source] <= 0 {
 		delete(s.count, source)
 	}

@@ -11,80 +11,80 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Standing is how the other members treat this node, as far as its sockets tell.
-type Standing struct {
-	// LetIn is when a member last took us for one. Zero: never.
-	LetIn time.Time
-	// Refused is when a member last ended a stream because of who we are, RefusedSince
+// Acceptance is how the other members treat this node, as far as its sockets tell.
+type Acceptance struct {
+	// LastAccepted is when a member last took us for one. Zero: never.
+	LastAccepted time.Time
+	// LastRefused is when a member last ended a stream because of who we are, RefusedSince
 	// the first time of that since LetIn, Refusals how often since then, and By who did
 	// so last. Dismissed says that one of them gave the reason: we are no member.
-	Refused, RefusedSince time.Time
-	Refusals              int
-	By                    pki.Name
-	Dismissed             bool
-	// Datagram and Stream are when a datagram of a member, and a stream that a member
+	LastRefused, RefusedSince time.Time
+	Refusals                  int
+	RefusedBy                 pki.Name
+	IsDismissed               bool
+	// LastDatagram and Stream are when a datagram of a member, and a stream that a member
 	// opened, last came in: whether our port is reached. Zero: never.
-	Datagram, Stream time.Time
-	// Ahead is how far ahead the clocks of nodes are whose connections were refused for that, minute by minute until
+	LastDatagram, LastStream time.Time
+	// ClockOffset is how far ahead the clocks of nodes are whose connections were refused for that, minute by minute until
 	// now. Zero: there are none. An attacker who has recorded a connection can replay it.
-	Ahead time.Duration
+	ClockOffset time.Duration
 	// Impostor is the latest stream that another host has opened in the name of this node.
 	Impostor Impostor
 }
 
-// standing keeps a Standing but for Datagram, which Transport.datagram has. The zero
+// acceptanceTracker keeps a Standing but for Datagram, which Transport.datagram has. The zero
 // value is ready.
-type standing struct {
-	mu  sync.Mutex
-	now Standing
+type acceptanceTracker struct {
+	mu      sync.Mutex
+	current Acceptance
 }
 
-// noteLetIn notes that a member took us for one.
-func (s *standing) noteLetIn() {
+// recordAccepted notes that a member took us for one.
+func (s *acceptanceTracker) recordAccepted() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.now.LetIn, s.now.RefusedSince, s.now.Refusals, s.now.Dismissed = time.Now(), time.Time{}, 0, false
+	s.current.LastAccepted, s.current.RefusedSince, s.current.Refusals, s.current.IsDismissed = time.Now(), time.Time{}, 0, false
 }
 
-// noteRefused notes that a member did not, and whether it gave the reason.
-func (s *standing) noteRefused(by pki.Name, dismissed bool) {
+// recordRefused notes that a member did not, and whether it gave the reason.
+func (s *acceptanceTracker) recordRefused(by pki.Name, dismissed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.now.Refused, s.now.By = time.Now(), by
-	s.now.Dismissed = s.now.Dismissed || dismissed
-	if s.now.Refusals++; s.now.Refusals == 1 {
-		s.now.RefusedSince = s.now.Refused
+	s.current.LastRefused, s.current.RefusedBy = time.Now(), by
+	s.current.IsDismissed = s.current.IsDismissed || dismissed
+	if s.current.Refusals++; s.current.Refusals == 1 {
+		s.current.RefusedSince = s.current.LastRefused
 	}
 }
 
-// came notes that a member has opened a stream to us.
-func (s *standing) came() {
+// recordStream notes that a member has opened a stream to us.
+func (s *acceptanceTracker) recordStream() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.now.Stream = time.Now()
+	s.current.LastStream = time.Now()
 }
 
-// untimely notes Ahead.
-func (s *standing) untimely(ahead time.Duration) {
+// setClockOffset notes Ahead.
+func (s *acceptanceTracker) setClockOffset(ahead time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.now.Ahead = ahead
+	s.current.ClockOffset = ahead
 }
 
-// noteImpostor records the latest Impostor.
-func (s *standing) noteImpostor(impostor Impostor) {
+// recordImpostor records the latest Impostor.
+func (s *acceptanceTracker) recordImpostor(impostor Impostor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.now.Impostor = impostor
+	s.current.Impostor = impostor
 }
 
-// Standing returns how the other members treat this node.
-func (t *Transport) Standing() Standing {
-	t.standing.mu.Lock()
-	defer t.standing.mu.Unlock()
-	now := t.standing.now
-	if at := t.datagram.Load(); at != 0 {
-		now.Datagram = t.begun.Add(time.Duration(at))
+// Acceptance returns how the other members treat this node.
+func (t *Transport) Acceptance() Acceptance {
+	t.acceptance.mu.Lock()
+	defer t.acceptance.mu.Unlock()
+	now := t.acceptance.current
+	if at := t.lastDatagram.Load(); at != 0 {
+		now.LastDatagram = t.startTime.Add(time.Duration(at))
 	}
 	return now
 }

@@ -52,18 +52,18 @@ func TestStrangerWithoutAKnockGetsNoByte(t *testing.T) {
 			says  []byte
 			after time.Duration
 		}{
-			"nothing":                          {nil, knockTimeout},
-			"one byte":                         {[]byte{0}, knockTimeout},
-			"half a knock":                     {b.validKnock()[:16], knockTimeout},
-			"all but the last byte of a knock": {b.validKnock()[:wire.KnockSize-1], knockTimeout},
-			"31 zeros":                         {make([]byte, 31), knockTimeout},
+			"nothing":                          {nil, preambleTimeout},
+			"one byte":                         {[]byte{0}, preambleTimeout},
+			"half a knock":                     {b.validKnock()[:16], preambleTimeout},
+			"all but the last byte of a knock": {b.validKnock()[:wire.PreambleSize-1], preambleTimeout},
+			"31 zeros":                         {make([]byte, 31), preambleTimeout},
 			"32 zeros":                         {make([]byte, 32), 0},
 			"much junk":                        {bytes.Repeat([]byte{0xff}, 60_000), 0},
 			"TLS at once":                      {hello, 0},
 			"HTTP":                             {[]byte("GET / HTTP/1.1\r\nHost: 203.0.113.1\r\n\r\n"), 0},
 			"a memberlist push/pull":           {append([]byte{6}, make([]byte, 100)...), 0},
-			"an old knock":                     {c.knockFor(b, now.Add(-wire.KnockTolerance-time.Second)), 0},
-			"a knock of the future":            {c.knockFor(b, now.Add(wire.KnockTolerance+time.Hour)), 0},
+			"an old knock":                     {c.knockFor(b, now.Add(-wire.PreambleTolerance-time.Second)), 0},
+			"a knock of the future":            {c.knockFor(b, now.Add(wire.PreambleTolerance+time.Hour)), 0},
 			"a knock of 1970":                  {c.knockFor(b, time.Unix(0, 0)), 0},
 			"a knock of a foreign cluster":     {foreign.knockFor(b, now), 0},
 			"the same key, another cluster":    {sameKnock.knockFor(b, now), 0},
@@ -101,7 +101,7 @@ func TestSlowKnockIsCutOff(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 		}()
-		if got := hearOut(conn); got.after != knockTimeout || len(got.bytes) != 0 {
+		if got := hearOut(conn); got.after != preambleTimeout || len(got.bytes) != 0 {
 			t.Errorf("closed after %v with %x", got.after, got.bytes)
 		}
 		conn.Close()
@@ -187,7 +187,7 @@ func TestKnockAloneAdmitsNobody(t *testing.T) {
 			b.counts(claim, before, map[string]uint64{"strangers_dropped": 1})
 			b.nothingHappened(claim)
 		}
-		if got := b.roster.All(); len(got) != 1 {
+		if got := b.roster.Peers(); len(got) != 1 {
 			t.Errorf("b now knows %d nodes", len(got))
 		}
 	})

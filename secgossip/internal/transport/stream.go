@@ -16,7 +16,7 @@ type stream struct {
 	*tls.Conn
 	local, remote net.Addr
 	in            io.Reader
-	forget        func()
+	unregister    func()
 	done          chan struct{} // closed by Close
 	once          sync.Once
 }
@@ -28,12 +28,12 @@ func (t *Transport) memberStream(conn *tls.Conn, member *guard.Peer) (*stream, e
 		return nil, err
 	}
 	return &stream{
-		Conn:   conn,
-		local:  net.TCPAddrFromAddrPort(guard.VirtualAddr(t.config.Trust.Cluster(), t.config.Name)),
-		remote: net.TCPAddrFromAddrPort(member.Virtual),
-		in:     t.hearsay.NewStateReader(io.LimitReader(conn, wire.MaxStreamBytes), member),
-		forget: func() { t.open.remove(conn.NetConn()) },
-		done:   make(chan struct{}),
+		Conn:       conn,
+		local:      net.TCPAddrFromAddrPort(guard.VirtualAddr(t.config.Trust.Cluster(), t.config.Name)),
+		remote:     net.TCPAddrFromAddrPort(member.VirtualAddr),
+		in:         t.checker.NewStateReader(io.LimitReader(conn, wire.MaxStreamBytes), member),
+		unregister: func() { t.openConns.remove(conn.NetConn()) },
+		done:       make(chan struct{}),
 	}, nil
 }
 
@@ -47,7 +47,7 @@ func (s *stream) Close() error {
 	var err error
 	s.once.Do(func() {
 		err = s.Conn.Close()
-		s.forget()
+		s.unregister()
 		close(s.done)
 	})
 	return err

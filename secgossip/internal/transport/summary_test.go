@@ -24,7 +24,7 @@ func TestStrangersMoveOneLineAMinute(t *testing.T) {
 			}
 			for i := range 1000 {
 				conn := dialFrom(t, c, everywhere(i), b)
-				conn.Write(make([]byte, wire.KnockSize))
+				conn.Write(make([]byte, wire.PreambleSize))
 				hearOut(conn)
 				conn.Close()
 			}

@@ -56,13 +56,13 @@ func TestMembersOfManyIssuersHaveNothingToTellEachOther(t *testing.T) {
 			must(a.config.Trust.AddIssuer(der, time.Now()))(t)
 			must(b.config.Trust.AddIssuer(issuers[len(issuers)-1-i], time.Now()))(t)
 		}
-		if a.knownDigest() != b.knownDigest() {
+		if a.membershipDigest() != b.membershipDigest() {
 			t.Error("the order in which issuers were learned shows")
 		}
-		before := a.knownDigest()
+		before := a.membershipDigest()
 		b.say(func(*wire.Record) {})
 		a.learn(b)
-		if a.knownDigest() == before {
+		if a.membershipDigest() == before {
 			t.Error("a record does not show")
 		}
 	})
@@ -74,7 +74,7 @@ func TestRevocationsAreToldInASync(t *testing.T) {
 		a, b := c.pair()
 		a.revoked.Learn([][]byte{[]byte("one"), []byte("its credential")})
 		b.revoked.Learn([][]byte{[]byte("two"), []byte("its credential")})
-		if a.knownDigest() == b.knownDigest() {
+		if a.membershipDigest() == b.membershipDigest() {
 			t.Fatal("a revocation does not show")
 		}
 		must(a.Sync(t.Context(), b.to()))(t)
@@ -99,8 +99,8 @@ func TestEpochsAreFetchedWhereTheyAre(t *testing.T) {
 			counted := &countedNetwork{Network: from.network}
 			from.config.Network = counted
 			state, err := from.Sync(t.Context(), to.to())
-			if open := counted.open.Load(); open != 0 || len(from.open.conns) != 0 {
-				t.Errorf("%s dials: %d connections are open after the sync, %d counted", dialler, open, len(from.open.conns))
+			if open := counted.open.Load(); open != 0 || len(from.openConns.conns) != 0 {
+				t.Errorf("%s dials: %d connections are open after the sync, %d counted", dialler, open, len(from.openConns.conns))
 			}
 			if err != nil || state != (State{Lowest: 1, Highest: 2, Primary: 1}) {
 				t.Errorf("%s dials: %+v, %v", dialler, state, err)
@@ -126,8 +126,8 @@ func TestSecretIsUnderAMaskInsideTLS(t *testing.T) {
 		x.sendHello(conn, x.hello(wire.PurposeEpoch))
 		x.readHello(conn, pki.Identity{Name: "b", Key: b.public()})
 		x.compareTrustLists(conn)
-		x.sendKnown(conn)
-		x.readKnown(conn)
+		x.sendMembership(conn)
+		x.readMembership(conn)
 		x.sendStatements(conn)
 		x.readStatements(conn)
 		seen := make(map[string]bool)
@@ -259,8 +259,8 @@ func TestMemberThatNeverStopsAskingIsRefused(t *testing.T) {
 		x.sendHello(conn, x.hello(wire.PurposeEpoch))
 		x.readHello(conn, pki.Identity{Name: "b", Key: b.public()})
 		x.compareTrustLists(conn)
-		x.sendKnown(conn)
-		x.readKnown(conn)
+		x.sendMembership(conn)
+		x.readMembership(conn)
 		x.sendStatements(conn)
 		x.readStatements(conn)
 		answers := 0

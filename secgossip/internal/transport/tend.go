@@ -12,25 +12,25 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// answerByStream is from which try on an answer also goes by stream. The asker
+// fallbackAnswerTry is from which try on an answer also goes by stream. The asker
 // has heard none of the earlier ones: either its challenges get lost, and then
 // this one would not be here, or our answers do.
-const answerByStream = 3
+const fallbackAnswerTry = 3
 
 // maxChecks is how many challenges are sent in one second, when many paths are
 // new at once: 40 KB.
 const maxChecks = 32
 
-// recheckEvery is how often credentials are checked again of nodes that say
+// credentialCheckInterval is how often credentials are checked again of nodes that say
 // nothing new about themselves.
-const recheckEvery = time.Minute
+const credentialCheckInterval = time.Minute
 
-// tendPeers checks the paths to the peers, their credentials and the clock of this host, until Shutdown.
-func (t *Transport) tendPeers() {
-	paths, credentials := time.NewTicker(tryEvery), time.NewTicker(recheckEvery)
+// monitorPeers checks the paths to the peers, their credentials and the clock of this host, until Shutdown.
+func (t *Transport) monitorPeers() {
+	paths, credentials := time.NewTicker(challengeInterval), time.NewTicker(credentialCheckInterval)
 	defer paths.Stop()
 	defer credentials.Stop()
-	ahead := t.aheadOfSteady()
+	ahead := t.wallClockDrift()
 	var turn time.Time // when a path that works was last checked
 	last := t.now()
 	for {
@@ -39,19 +39,19 @@ func (t *Transport) tendPeers() {
 			return
 		case <-paths.C:
 			now := t.now()
-			if now.Sub(last) >= 3*tryEvery/2 {
-				t.late.Store(int64(now.Sub(t.begun)))
+			if now.Sub(last) >= 3*challengeInterval/2 {
+				t.lastLateTick.Store(int64(now.Sub(t.startTime)))
 			}
 			last = now
-			if clock := t.aheadOfSteady(); (clock - ahead).Abs() >= sleepTime {
-				t.doubtPaths()
+			if clock := t.wallClockDrift(); (clock - ahead).Abs() >= minClockJump {
+				t.recheckAllPaths()
 				if clock > ahead {
-					t.config.Resumed()
+					t.config.OnResume()
 				}
 				ahead = clock
 			}
 			// The ticker may be a little early.
-			if t.checkPaths(now.Sub(turn) >= checkPause-tryEvery/2) {
+			if t.checkPaths(now.Sub(turn) >= checkPause-challengeInterval/2) {
 				turn = now
 			}
 		case <-credentials.C:
@@ -60,29 +60,29 @@ func (t *Transport) tendPeers() {
 	}
 }
 
-// starvedFor is how long a node that got its turn half a second late counts as short of processor
+// starvedDuration is how long a node that got its turn half a second late counts as short of processor
 // time. An answer to one of memberlist's probes is late by then.
-const starvedFor = time.Minute
+const starvedDuration = time.Minute
 
-// Starved reports whether this node lacked processor time of late. Other members may be on the same host.
-func (t *Transport) Starved(now time.Time) bool {
-	late := t.late.Load()
-	return late > 0 && now.Sub(t.begun) < time.Duration(late)+starvedFor
+// IsStarved reports whether this node lacked processor time of late. Other members may be on the same host.
+func (t *Transport) IsStarved(now time.Time) bool {
+	late := t.lastLateTick.Load()
+	return late > 0 && now.Sub(t.startTime) < time.Duration(late)+starvedDuration
 }
 
-// sleepTime is the smallest jump of the clock that counts as a sleep of this host.
-const sleepTime = 5 * time.Second
+// minClockJump is the smallest jump of the clock that counts as a sleep of this host.
+const minClockJump = 5 * time.Second
 
-// aheadOfSteady is how far this host's clock is ahead of the one that counts since the start.
+// wallClockDrift is how far this host's clock is ahead of the one that counts since the start.
 // That one stands still while the host sleeps.
-func (t *Transport) aheadOfSteady() time.Duration {
-	return suspend.ClockMoved(t.begun, t.config.Clock())
+func (t *Transport) wallClockDrift() time.Duration {
+	return suspend.ClockMoved(t.startTime, t.config.Clock())
 }
 
-// doubtPaths has all paths checked: a host that slept may wake up in another network.
-func (t *Transport) doubtPaths() {
+// recheckAllPaths has all paths checked: a host that slept may wake up in another network.
+func (t *Transport) recheckAllPaths() {
 	for _, p := range t.sessions.all() {
-		p.path.doubt()
+		p.path.requestCheck()
 	}
 }
 
@@ -94,16 +94,16 @@ func (t *Transport) checkPaths(turn bool) (took bool) {
 		checked time.Duration
 	}
 	var waiting []working
-	sent, starved := 0, t.Starved(t.now())
-	for _, p := range t.used.pathsInUse(t.now()) {
-		if p.out.Load() {
+	sent, starved := 0, t.IsStarved(t.now())
+	for _, p := range t.usedPaths.pathsInUse(t.now()) {
+		if p.isCutOff.Load() {
 			continue
 		}
 		switch due, checked := p.path.isChallengeDue(t.now(), starved); {
 		case !due:
 		case checked > 0:
 			waiting = append(waiting, working{p, checked})
-		case sent < maxChecks && t.challenge(p):
+		case sent < maxChecks && t.sendChallenge(p):
 			sent++
 		}
 	}
@@ -111,14 +111,14 @@ func (t *Transport) checkPaths(turn bool) (took bool) {
 		return false
 	}
 	slices.SortFunc(waiting, func(a, b working) int { return cmp.Compare(b.checked, a.checked) })
-	return slices.ContainsFunc(waiting, func(w working) bool { return t.challenge(w.session) })
+	return slices.ContainsFunc(waiting, func(w working) bool { return t.sendChallenge(w.session) })
 }
 
-// challenge sends the next challenge to a peer. It goes by datagram or not at
+// sendChallenge sends the next challenge to a peer. It goes by datagram or not at
 // all, and takes what it learns from that alone.
-func (t *Transport) challenge(p *session) bool {
-	endpoints := t.sessions.reachable(p)
-	sender := p.sending.Load()
+func (t *Transport) sendChallenge(p *session) bool {
+	endpoints := t.sessions.udpEndpoints(p)
+	sender := p.primarySender.Load()
 	if sender == nil || len(endpoints) == 0 {
 		return false
 	}
@@ -130,20 +130,20 @@ func (t *Transport) challenge(p *session) bool {
 	return true
 }
 
-// CallBack has a peer open a stream to us: it answers a late try by stream too. It is
+// RequestCallback has a peer open a stream to us: it answers a late try by stream too. It is
 // false if one that packets go by is open already, which the answer would take, or if the
 // peer cannot be asked. Protocol 6.
-func (t *Transport) CallBack(peer *guard.Peer) bool {
+func (t *Transport) RequestCallback(peer *guard.Peer) bool {
 	p := t.sessions.get(peer.Name)
-	if p == nil || p.out.Load() || p.carrier.isOpen() {
+	if p == nil || p.isCutOff.Load() || p.fallback.isOpen() {
 		return false
 	}
-	sender := p.sending.Load()
-	to, ok := t.sessions.wayTo(p)
+	sender := p.primarySender.Load()
+	to, ok := t.sessions.udpEndpoint(p)
 	if sender == nil || !ok {
 		return false
 	}
-	c := wire.Challenge{Try: answerByStream} // whose answer says nothing about the path
+	c := wire.Challenge{Try: fallbackAnswerTry} // whose answer says nothing about the path
 	rand.Read(c.Token[:])
 	return t.sealAndWrite(sender, to, wire.PacketPathChallenge, c.Append(nil)) == nil
 }
@@ -166,14 +166,14 @@ func (t *Transport) answerChallenge(from *guard.Peer, payload []byte) error {
 		// What does not get there is asked for again.
 		_ = t.sendDatagram(p, wire.PacketPathResponse, response)
 	}
-	if blocked || c.Try >= answerByStream {
-		t.carry(p, wire.PacketPathResponse, response)
+	if blocked || c.Try >= fallbackAnswerTry {
+		t.sendByFallback(p, wire.PacketPathResponse, response)
 	}
 	return nil
 }
 
-// takeResponse notes that a challenge of ours got through.
-func (t *Transport) takeResponse(from *guard.Peer, payload []byte) error {
+// handleResponse notes that a challenge of ours got through.
+func (t *Transport) handleResponse(from *guard.Peer, payload []byte) error {
 	response, err := wire.ParseResponse(payload)
 	if err != nil {
 		return err
@@ -182,12 +182,12 @@ func (t *Transport) takeResponse(from *guard.Peer, payload []byte) error {
 	if p == nil {
 		return nil
 	}
-	sent, reopened, ok := p.path.noteResponse(response.Token)
+	sent, reopened, ok := p.path.recordResponse(response.Token)
 	if !ok {
 		return nil // late, or made up: it says nothing
 	}
-	p.seen.Store(&sent.to)
-	p.readClock(response.Time, t.now().Sub(sent.at), t.steady())
+	p.endpoint.Store(&sent.to)
+	p.readClock(response.Time, t.now().Sub(sent.at), t.uptime())
 	if reopened {
 		t.logger.Info("udp to a member works again", slog.String("node", string(from.Name)))
 	}

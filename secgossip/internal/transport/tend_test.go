@@ -24,7 +24,7 @@ func TestPathsThatWorkAreCheckedInTurn(t *testing.T) {
 				}
 			}
 		}
-		use(checkEvery)
+		use(pathCheckInterval)
 		begin, before := time.Now(), a.Counters()["checks_received"]
 		cycle := time.Duration(len(peers)) * checkPause
 		use(2 * cycle)
@@ -32,7 +32,7 @@ func TestPathsThatWorkAreCheckedInTurn(t *testing.T) {
 			t.Errorf("%d answers in %v, want one every %v", n, 2*cycle, checkPause)
 		}
 		for _, p := range peers {
-			if read := a.Seen(a.of(p)).Read; read.Before(begin.Add(cycle - checkPause)) {
+			if read := a.PeerStatus(a.of(p)).ClockReadAt; read.Before(begin.Add(cycle - checkPause)) {
 				t.Errorf("the path to %s was last checked %v ago", p.name, time.Since(read))
 			}
 		}
@@ -42,17 +42,17 @@ func TestPathsThatWorkAreCheckedInTurn(t *testing.T) {
 func TestNodeThatGotItsTurnLateIsStarvedForAMinute(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.node("a").start()
-		time.Sleep(starvedFor)
-		if a.Starved(time.Now()) {
+		time.Sleep(starvedDuration)
+		if a.IsStarved(time.Now()) {
 			t.Error("a node that always got its turn is starved")
 		}
-		a.late.Store(int64(time.Since(a.begun)))
-		time.Sleep(starvedFor - time.Second)
-		if !a.Starved(time.Now()) {
+		a.lastLateTick.Store(int64(time.Since(a.startTime)))
+		time.Sleep(starvedDuration - time.Second)
+		if !a.IsStarved(time.Now()) {
 			t.Error("one that did not is not")
 		}
 		time.Sleep(2 * time.Second)
-		if a.Starved(time.Now()) {
+		if a.IsStarved(time.Now()) {
 			t.Error("one that did not is starved for ever")
 		}
 	})
@@ -65,11 +65,11 @@ func TestEveryChallengeHasATokenOfItsOwn(t *testing.T) {
 		b.stop() // an answer would clear the tokens
 		p := a.sessions.get(b.name)
 		for range 2 {
-			if !a.challenge(p) {
+			if !a.sendChallenge(p) {
 				t.Fatal("no challenge was sent")
 			}
 		}
-		if first, second := p.path.sent[0].token, p.path.sent[1].token; first == second {
+		if first, second := p.path.challenges[0].token, p.path.challenges[1].token; first == second {
 			t.Errorf("two challenges have the token %x", first)
 		}
 	})

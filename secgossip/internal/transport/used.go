@@ -10,17 +10,17 @@ import (
 // usedPaths are the sessions with paths in use. In a large cluster those are few, and the others
 // need no look each second.
 type usedPaths struct {
-	mu  sync.Mutex
-	all []*session
+	mu       sync.Mutex
+	sessions []*session
 }
 
 // usePath notes that a packet is sent to a peer, and reports whether UDP is blocked for it.
 func (t *Transport) usePath(p *session) (blocked bool) {
 	blocked = p.path.useForPacket(t.now())
-	if !p.watched.Load() && !p.watched.Swap(true) {
-		t.used.mu.Lock()
-		defer t.used.mu.Unlock()
-		t.used.all = append(t.used.all, p)
+	if !p.isTracked.Load() && !p.isTracked.Swap(true) {
+		t.usedPaths.mu.Lock()
+		defer t.usedPaths.mu.Unlock()
+		t.usedPaths.sessions = append(t.usedPaths.sessions, p)
 	}
 	return blocked
 }
@@ -30,14 +30,14 @@ func (t *Transport) usePath(p *session) (blocked bool) {
 func (u *usedPaths) pathsInUse(now time.Time) []*session {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.all = slices.DeleteFunc(u.all, func(p *session) bool {
+	u.sessions = slices.DeleteFunc(u.sessions, func(p *session) bool {
 		unused := !p.path.isUsed(now)
 		if unused {
-			p.watched.Store(false)
+			p.isTracked.Store(false)
 		}
 		return unused
 	})
-	all := slices.Clone(u.all)
+	all := slices.Clone(u.sessions)
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all
 }

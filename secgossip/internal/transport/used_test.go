@@ -11,7 +11,7 @@ func TestPathsAreLookedAtWhileTheyAreUsed(t *testing.T) {
 		node, p, other := new(Transport), new(session), new(session)
 		want := func(when string, want int) {
 			t.Helper()
-			if got := len(node.used.pathsInUse(time.Now())); got != want {
+			if got := len(node.usedPaths.pathsInUse(time.Now())); got != want {
 				t.Errorf("%s: %d paths, want %d", when, got, want)
 			}
 		}
@@ -20,7 +20,7 @@ func TestPathsAreLookedAtWhileTheyAreUsed(t *testing.T) {
 			node.usePath(p)
 		}
 		want("after three packets to one peer", 1)
-		time.Sleep(pathUsed)
+		time.Sleep(pathIdleTimeout)
 		node.usePath(other)
 		want("a minute later, after one to another", 2)
 		time.Sleep(time.Second)

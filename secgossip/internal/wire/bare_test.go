@@ -12,9 +12,9 @@ import (
 func TestBareSignaturesCoverTheBytesOfTheProtocol(t *testing.T) {
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	cluster, event, asker, nonce := [32]byte{1}, []byte("event"), [8]byte{2}, [NonceSize]byte{3}
-	origin, digest := Origin{Node: [8]byte{4}, Start: 5}, sha256.Sum256(event)
+	origin, digest := Origin{Node: [8]byte{4}, RunID: 5}, sha256.Sum256(event)
 
-	marked, err := MarkEvent(key, cluster, Mark{Origin: origin, Sequence: 6}, event)
+	marked, err := SignOrigin(key, cluster, OriginSequence{Origin: origin, Sequence: 6}, event)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestBareSignaturesCoverTheBytesOfTheProtocol(t *testing.T) {
 	}
 	claimSize := len(claim) - ed25519.SignatureSize
 	for label, row := range map[string]struct{ message, got []byte }{
-		"secgossip/1 origin mark": {slices.Concat(digest[:], marked[:16]), marked[16:MarkSize]},
+		"secgossip/1 origin mark": {slices.Concat(digest[:], marked[:16]), marked[16:OriginSignatureSize]},
 		"secgossip/1 claim":       {claim[:claimSize], claim[claimSize:]},
 		"secgossip/1 vouch":       {slices.Concat(asker[:], nonce[:]), vouch[:]},
 	} {

@@ -15,8 +15,8 @@ const (
 	BatchIssuers                     // body of FrameIssuers: issuers' certificates in DER
 	BatchStatements                  // body of FrameEpochs: signed epoch statements, each followed by a credential
 
-	BatchRevocations // payload of PacketRevocations: signed revocations, each followed by a credential
-	BatchRevoked     // body of FrameRevocations: signed revocations, each followed by a credential
+	BatchRevocations    // payload of PacketRevocations: signed revocations, each followed by a credential
+	BatchAllRevocations // body of FrameRevocations: signed revocations, each followed by a credential
 
 	BatchQueries  // payload of PacketQueries: signed queries
 	BatchReplies  // payload of PacketReplies and PacketRelay: signed replies
@@ -57,9 +57,9 @@ func (t PacketType) Batch() Batch {
 func (b Batch) limits() (fewest, most, item, total int) {
 	switch b {
 	case BatchEvents:
-		return 1, MaxPacketItems, MaxMarkedEvent, MaxPayload
+		return 1, MaxPacketItems, MaxOriginEvent, MaxPayload
 	case BatchRepair:
-		return 0, MaxRepairItems, MaxMarkedEvent, MaxRepair
+		return 0, MaxRepairItems, MaxOriginEvent, MaxRepair
 	case BatchRemovals:
 		return 1, MaxPacketItems, MaxEventRaw, MaxPayload
 	case BatchHealth:
@@ -76,7 +76,7 @@ func (b Batch) limits() (fewest, most, item, total int) {
 		return 0, MaxIssuers, MaxIssuer, MaxIssuers * (LengthSize + MaxIssuer)
 	case BatchRevocations:
 		return 1, MaxPacketItems, MaxRevocation, MaxPayload
-	case BatchRevoked:
+	case BatchAllRevocations:
 		return 0, 2 * MaxRevocations, MaxRevocation, 2 * MaxRevocations * (LengthSize + MaxRevocation)
 	case BatchQueries:
 		return 1, MaxPacketItems, MaxQueryRaw, MaxPayload
@@ -98,7 +98,7 @@ func (b Batch) String() string {
 		return "batch of node records"
 	case BatchIssuers:
 		return "batch of issuers"
-	case BatchRevocations, BatchRevoked:
+	case BatchRevocations, BatchAllRevocations:
 		return "batch of revocations"
 	case BatchQueries:
 		return "batch of queries"

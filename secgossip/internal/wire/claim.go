@@ -78,7 +78,7 @@ func ParseClaim(raw []byte) (SignedClaim, error) {
 		return SignedClaim{}, errClaim
 	}
 	copy(c.Subject.Node[:], raw[1:])
-	c.Subject.Start, c.Incarnation = binary.BigEndian.Uint32(raw[9:]), binary.BigEndian.Uint32(raw[13:])
+	c.Subject.RunID, c.Incarnation = binary.BigEndian.Uint32(raw[9:]), binary.BigEndian.Uint32(raw[13:])
 	return c, nil
 }
 
@@ -107,7 +107,7 @@ func (c Claim) append(b []byte) []byte {
 		kind, last = claimSuspect, c.Accuser[:]
 	}
 	b = append(append(b, kind), c.Subject.Node[:]...)
-	b = binary.BigEndian.AppendUint32(b, c.Subject.Start)
+	b = binary.BigEndian.AppendUint32(b, c.Subject.RunID)
 	b = binary.BigEndian.AppendUint32(b, c.Incarnation)
 	return append(b, last...)
 }

@@ -12,7 +12,7 @@ import (
 func TestClaimHoldsForItsSignerAndClusterOnly(t *testing.T) {
 	key := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{1}, ed25519.SeedSize))
 	public := [32]byte(key.Public().(ed25519.PublicKey))
-	cluster, own, other := [32]byte{1}, Origin{Node: OriginHint(public), Start: 7}, Origin{Node: [8]byte{9}, Start: 8}
+	cluster, own, other := [32]byte{1}, Origin{Node: OriginHint(public), RunID: 7}, Origin{Node: [8]byte{9}, RunID: 8}
 	for what, claim := range map[string]Claim{
 		"a node that is alive":   {Subject: own, Incarnation: 3, Tags: TagsDigest([]byte("tags"))},
 		"a node without tags":    {Subject: own, Incarnation: 1<<32 - 1, Tags: TagsDigest(nil)},

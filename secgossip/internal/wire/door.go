@@ -19,18 +19,18 @@ const (
 
 	PacketRevocations PacketType = 8 // signed revocations, each with its keeper's credential
 
-	PacketRepair PacketType = 9  // events that the receiver's tally lacked
-	PacketTally  PacketType = 10 // what its sender has of each origin's events
-	PacketLacks  PacketType = 11 // the same, in answer to a tally that had more
+	PacketRepair       PacketType = 9  // events that the receiver's tally lacked
+	PacketSummary      PacketType = 10 // what its sender has of each origin's events
+	PacketSummaryReply PacketType = 11 // the same, in answer to a tally that had more
 
 	PacketQueries  PacketType = 13 // signed queries
 	PacketReplies  PacketType = 14 // signed replies, for the receiver
 	PacketRelay    PacketType = 15 // signed replies, to be passed on to who collects them
-	PacketTaken    PacketType = 16 // a Taken: the reply has arrived
+	PacketReplyAck PacketType = 16 // a Taken: the reply has arrived
 	PacketRemovals PacketType = 17 // signed removals
 
-	PacketAskReceipt PacketType = 18 // the key of an event: does its receiver have it?
-	PacketReceipt    PacketType = 19 // the same key: its sender has it
+	PacketReceiptRequest PacketType = 18 // the key of an event: does its receiver have it?
+	PacketReceipt        PacketType = 19 // the same key: its sender has it
 
 	PacketProbe  PacketType = 20 // a Probe: do you reach me?
 	PacketEcho   PacketType = 21 // an Echo: this got to you
@@ -44,28 +44,28 @@ const (
 
 	PacketForward PacketType = 26 // a Forward: a datagram for another member, or by way of one
 
-	PacketAskParts PacketType = 27 // an AskParts: some parts of a payload
-	PacketPart     PacketType = 28 // a Part of it
-	PacketOffer    PacketType = 29 // an Offer: a long reply waits for its receiver
+	PacketPartsRequest PacketType = 27 // an AskParts: some parts of a payload
+	PacketPart         PacketType = 28 // a Part of it
+	PacketOffer        PacketType = 29 // an Offer: a long reply waits for its receiver
 
 	PacketSighting PacketType = 30 // a Sighting: a stream in the receiver's name from an unknown address
 )
 
-// Known reports whether t is one of the packet types above.
-func (t PacketType) Known() bool {
-	return t >= PacketGossip && t <= PacketLacks || t >= PacketQueries && t <= PacketSighting
+// IsKnown reports whether t is one of the packet types above.
+func (t PacketType) IsKnown() bool {
+	return t >= PacketGossip && t <= PacketSummaryReply || t >= PacketQueries && t <= PacketSighting
 }
 
-// A Door is the first block of a datagram, decrypted: what a receiver must know
+// A Header is the first block of a datagram, decrypted: what a receiver must know
 // before it can open the rest. Protocol 4.2.
-type Door struct {
+type Header struct {
 	Type    PacketType
 	Hint    [HintSize]byte // which traffic key sealed the rest
 	Counter uint64         // at most MaxCounter
 }
 
 // Put writes the door into block.
-func (d Door) Put(block *[DoorSize]byte) {
+func (d Header) Put(block *[HeaderSize]byte) {
 	if d.Counter > MaxCounter {
 		panic("internal error: counter of more than 40 bits") // seal stops at 2^32
 	}
@@ -75,14 +75,14 @@ func (d Door) Put(block *[DoorSize]byte) {
 	block[15] = 0
 }
 
-// ParseDoor reads a decrypted block. It is false when the check bytes are not
+// ParseHeader reads a decrypted block. It is false when the check bytes are not
 // zero or the type is unknown: what a stranger sends passes once in 2^37 times.
-func ParseDoor(block *[DoorSize]byte) (Door, bool) {
-	d := Door{
+func ParseHeader(block *[HeaderSize]byte) (Header, bool) {
+	d := Header{
 		Type:    PacketType(block[0]),
 		Hint:    [HintSize]byte(block[1:7]),
 		Counter: binary.BigEndian.Uint64(block[4:12]) & MaxCounter,
 	}
 	check := binary.BigEndian.Uint32(block[12:16])
-	return d, check == 0 && d.Type.Known()
+	return d, check == 0 && d.Type.IsKnown()
 }

@@ -3,11 +3,11 @@ package wire
 import "testing"
 
 func TestDoorWithAWrongCheckIsRefused(t *testing.T) {
-	var block [DoorSize]byte
-	Door{Type: PacketGossip, Hint: [6]byte{1}, Counter: 5}.Put(&block)
+	var block [HeaderSize]byte
+	Header{Type: PacketGossip, Hint: [6]byte{1}, Counter: 5}.Put(&block)
 	for bit := 12 * 8; bit < 16*8; bit++ {
-		bad := [DoorSize]byte(flipped(block[:], bit))
-		if d, ok := ParseDoor(&bad); ok {
+		bad := [HeaderSize]byte(flipped(block[:], bit))
+		if d, ok := ParseHeader(&bad); ok {
 			t.Errorf("check bit %d flipped: accepted as %+v", bit, d)
 		}
 	}
@@ -15,19 +15,19 @@ func TestDoorWithAWrongCheckIsRefused(t *testing.T) {
 
 func TestDoorOfUnknownTypeIsRefused(t *testing.T) {
 	for i := range 256 {
-		block := [DoorSize]byte{0: byte(i)}
+		block := [HeaderSize]byte{0: byte(i)}
 		want := i >= 1 && i <= 11 || i >= 13 && i <= 30
-		if _, ok := ParseDoor(&block); ok != want {
+		if _, ok := ParseHeader(&block); ok != want {
 			t.Errorf("type %d: got %t, want %t", i, ok, want)
 		}
 	}
 }
 
 func TestDoorCounterHas40Bits(t *testing.T) {
-	want := Door{Type: PacketEpochs, Hint: [6]byte{255, 255, 255, 255, 255, 255}, Counter: MaxCounter}
-	var block [DoorSize]byte
+	want := Header{Type: PacketEpochs, Hint: [6]byte{255, 255, 255, 255, 255, 255}, Counter: MaxCounter}
+	var block [HeaderSize]byte
 	want.Put(&block)
-	if got, ok := ParseDoor(&block); !ok || got != want {
+	if got, ok := ParseHeader(&block); !ok || got != want {
 		t.Errorf("got %+v (%t), want %+v", got, ok, want)
 	}
 	defer func() {
@@ -35,5 +35,5 @@ func TestDoorCounterHas40Bits(t *testing.T) {
 			t.Error("a counter of 41 bits: no panic, it would have become another counter")
 		}
 	}()
-	Door{Type: PacketGossip, Counter: MaxCounter + 1}.Put(&block)
+	Header{Type: PacketGossip, Counter: MaxCounter + 1}.Put(&block)
 }

@@ -50,8 +50,8 @@ type Statement struct {
 
 	// Of an install alone: the digest of the revocations that its keeper knew,
 	// zeros for none, and the newest of them.
-	Revoked [RevokedSize]byte
-	Named   []Named
+	RevocationsDigest [RevocationsDigestSize]byte
+	NamedRevocations  []NamedRevocation
 }
 
 // statementBody is the signed CBOR map.
@@ -71,7 +71,7 @@ type statementBody struct {
 // Verify, and only a keeper's key counts.
 type SignedStatement struct {
 	Statement
-	Signed
+	SignedMessage
 }
 
 // SignStatement signs s with the keeper's node key, for one cluster. Issued is
@@ -100,7 +100,7 @@ func ParseStatement(raw []byte) (SignedStatement, error) {
 		Issued:     time.Unix(int64(body.Issued), 0).UTC(), // what overflows is negative, and refused
 		Reason:     body.Reason,
 	}
-	if err := s.readNamed(body); err != nil {
+	if err := s.readRevocations(body); err != nil {
 		return SignedStatement{}, fmt.Errorf("epoch statement: %w", err)
 	}
 	if err := s.check(); err != nil {
@@ -119,30 +119,30 @@ func (s Statement) body() statementBody {
 		Issued:     uint64(s.Issued.Unix()),
 		Reason:     s.Reason,
 	}
-	if s.Revoked != ([RevokedSize]byte{}) {
-		body.Revoked = s.Revoked[:]
+	if s.RevocationsDigest != ([RevocationsDigestSize]byte{}) {
+		body.Revoked = s.RevocationsDigest[:]
 	}
-	for _, named := range s.Named {
+	for _, named := range s.NamedRevocations {
 		body.Named = append(body.Named, named.encode())
 	}
 	return body
 }
 
-// readNamed reads what a statement says about revocations. What is absent is zero,
+// readRevocations reads what a statement says about revocations. What is absent is zero,
 // and zeros are never written.
-func (s *Statement) readNamed(body statementBody) error {
+func (s *Statement) readRevocations(body statementBody) error {
 	if len(body.Revoked) > 0 {
-		if len(body.Revoked) != RevokedSize || bytes.Equal(body.Revoked, s.Revoked[:]) {
+		if len(body.Revoked) != RevocationsDigestSize || bytes.Equal(body.Revoked, s.RevocationsDigest[:]) {
 			return errors.New("the digest of revocations is none")
 		}
-		s.Revoked = [RevokedSize]byte(body.Revoked)
+		s.RevocationsDigest = [RevocationsDigestSize]byte(body.Revoked)
 	}
 	for _, raw := range body.Named {
-		named, err := parseNamed(raw)
+		named, err := parseNamedRevocation(raw)
 		if err != nil {
 			return err
 		}
-		s.Named = append(s.Named, named)
+		s.NamedRevocations = append(s.NamedRevocations, named)
 	}
 	return nil
 }
@@ -169,5 +169,5 @@ func (s Statement) check() error {
 	if len(s.Reason) == 0 || len(s.Reason) > MaxReason {
 		return fmt.Errorf("a reason of %d bytes, want 1 to %d", len(s.Reason), MaxReason)
 	}
-	return s.checkNamed()
+	return s.checkRevocations()
 }

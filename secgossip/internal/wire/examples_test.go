@@ -82,9 +82,9 @@ func testStatement() Statement {
 // namingStatement is testStatement with all that it can say about revocations.
 func namingStatement() Statement {
 	s := testStatement()
-	s.Revoked = [16]byte(bytes.Repeat([]byte{0x0d}, 16))
-	for i := range MaxNamed {
-		s.Named = append(s.Named, Named{Subject: [16]byte{byte(i + 1)}, Issued: testTime.Add(time.Duration(i) * time.Millisecond)})
+	s.RevocationsDigest = [16]byte(bytes.Repeat([]byte{0x0d}, 16))
+	for i := range MaxNamedRevocations {
+		s.NamedRevocations = append(s.NamedRevocations, NamedRevocation{Subject: [16]byte{byte(i + 1)}, Issued: testTime.Add(time.Duration(i) * time.Millisecond)})
 	}
 	return s
 }
@@ -163,18 +163,18 @@ func codecs() []codec {
 	}
 	return []codec{
 		{name: "door", example: func(testing.TB) []byte {
-			var block [DoorSize]byte
-			Door{Type: PacketEvents, Hint: [6]byte{1, 2, 3, 4, 5, 6}, Counter: 0x0a0b0c0d0e}.Put(&block)
+			var block [HeaderSize]byte
+			Header{Type: PacketEvents, Hint: [6]byte{1, 2, 3, 4, 5, 6}, Counter: 0x0a0b0c0d0e}.Put(&block)
 			return block[:]
 		}, again: func(raw []byte) ([]byte, error) {
-			if len(raw) != DoorSize {
+			if len(raw) != HeaderSize {
 				return nil, errBool
 			}
-			d, ok := ParseDoor((*[DoorSize]byte)(raw))
+			d, ok := ParseHeader((*[HeaderSize]byte)(raw))
 			if !ok {
 				return nil, errBool
 			}
-			var block [DoorSize]byte
+			var block [HeaderSize]byte
 			d.Put(&block)
 			return block[:], nil
 		}},
@@ -239,13 +239,13 @@ func codecs() []codec {
 			return reencoded(r.Raw, r.message.Payload, r.body())
 		}},
 		{name: "farewell", example: func(t testing.TB) []byte {
-			return must(t)(SignFarewell(testKey(1), testCluster, Farewell{Name: "web-1", Sequence: 1_780_000_000_123}))
+			return must(t)(SignLeaveMessage(testKey(1), testCluster, LeaveMessage{Name: "web-1", Sequence: 1_780_000_000_123}))
 		}, again: func(raw []byte) ([]byte, error) {
-			f, err := ParseFarewell(raw)
+			f, err := ParseLeaveMessage(raw)
 			if err != nil {
 				return nil, err
 			}
-			return reencoded(f.Raw, f.message.Payload, farewellBody(f.Farewell))
+			return reencoded(f.Raw, f.message.Payload, leaveBody(f.LeaveMessage))
 		}},
 		{name: "health report", example: func(t testing.TB) []byte {
 			return must(t)(SignHealthReport(testKey(1), testCluster, testHealthReport()))
@@ -254,13 +254,13 @@ func codecs() []codec {
 			if err != nil {
 				return nil, err
 			}
-			return reencoded(r.Raw, r.message.Payload, r.bodyOfReport())
+			return reencoded(r.Raw, r.message.Payload, r.toBody())
 		}},
 		{name: "health reports", open: true, example: items(BatchHealth), again: batch(BatchHealth)},
 		{name: "revocations", open: true, example: items(BatchRevocations), again: batch(BatchRevocations)},
 		{name: "removals", open: true, example: items(BatchRemovals), again: batch(BatchRemovals)},
 		{name: "repair", open: true, example: items(BatchRepair), again: batch(BatchRepair)},
-		{name: "revoked", open: true, example: items(BatchRevoked), again: batch(BatchRevoked)},
+		{name: "revoked", open: true, example: items(BatchAllRevocations), again: batch(BatchAllRevocations)},
 		{name: "hello", example: func(t testing.TB) []byte {
 			return must(t)(testHello().Append(nil))
 		}, again: func(raw []byte) ([]byte, error) {
@@ -296,8 +296,8 @@ func codecs() []codec {
 			return q.Append(nil), err
 		}},
 		{name: "history request", open: true, example: func(t testing.TB) []byte {
-			return must(t)(HistoryRequest{Since: testTime, Tally: Tally{To: [8]byte{0xff}, Entries: []TallyEntry{
-				{Origin: Origin{Node: [8]byte{1}, Start: 2}, Next: 3, Above: 4},
+			return must(t)(HistoryRequest{Since: testTime, Summary: Summary{To: [8]byte{0xff}, Entries: []SummaryEntry{
+				{Origin: Origin{Node: [8]byte{1}, RunID: 2}, Next: 3, Bitmap: 4},
 			}}}.Append(nil))
 		}, again: func(raw []byte) ([]byte, error) {
 			r, err := ParseHistoryRequest(raw)
@@ -307,7 +307,7 @@ func codecs() []codec {
 			return r.Append(nil)
 		}},
 		{name: "ack", example: func(testing.TB) []byte {
-			return Ack{Lowest: 5, Highest: 7, Primary: 6, Sealed: 4}.Append(nil)
+			return Ack{Lowest: 5, Highest: 7, Primary: 6, SealedCount: 4}.Append(nil)
 		}, again: func(raw []byte) ([]byte, error) {
 			a, err := ParseAck(raw)
 			return a.Append(nil), err
@@ -322,9 +322,9 @@ func codecs() []codec {
 			return r.Append(nil)
 		}},
 		{name: "knock", example: func(testing.TB) []byte {
-			return MakeKnock(testMAC, testCluster, testTarget, testTime, [8]byte{1, 2, 3, 4, 5, 6, 7, 8}).Append(nil)
+			return NewPreamble(testMAC, testCluster, testTarget, testTime, [8]byte{1, 2, 3, 4, 5, 6, 7, 8}).Append(nil)
 		}, again: func(raw []byte) ([]byte, error) {
-			k, err := ParseKnock(raw)
+			k, err := ParsePreamble(raw)
 			return k.Append(nil), err
 		}},
 		{name: "challenge", example: func(testing.TB) []byte {
@@ -361,13 +361,13 @@ func codecs() []codec {
 			return r.Append(nil), err
 		}},
 		{name: "probe", open: true, example: func(testing.TB) []byte {
-			return Probe{Token: [8]byte{1, 2}, About: [][8]byte{{3}, {4}}}.Append(nil)
+			return Probe{Token: [8]byte{1, 2}, Subjects: [][8]byte{{3}, {4}}}.Append(nil)
 		}, again: func(raw []byte) ([]byte, error) {
 			p, err := ParseProbe(raw)
 			return p.Append(nil), err
 		}},
 		{name: "echo", open: true, example: func(testing.TB) []byte {
-			return Echo{Token: [8]byte{1, 2}, Endpoint: 3, Full: true}.Append(nil)
+			return Echo{Token: [8]byte{1, 2}, Endpoint: 3, IsFullSize: true}.Append(nil)
 		}, again: func(raw []byte) ([]byte, error) {
 			e, err := ParseEcho(raw)
 			return e.Append(nil), err
@@ -375,7 +375,7 @@ func codecs() []codec {
 		{name: "report", open: true, example: func(testing.TB) []byte {
 			return Report{
 				Token: [8]byte{1, 2}, From: netip.MustParseAddrPort("203.0.113.7:7946"),
-				Dialled: []Dialled{DialledWell, DialStranger}, Ways: []Way{WayNone, WayUDP},
+				DialResults: []DialResult{DialSucceeded, DialWrongPeer}, Routes: []Route{RouteNone, RouteUDP},
 			}.Append(nil)
 		}, again: func(raw []byte) ([]byte, error) {
 			r, err := ParseReport(raw)
@@ -388,15 +388,15 @@ func codecs() []codec {
 			return h.Append(nil), err
 		}},
 		{name: "taken", example: func(testing.TB) []byte {
-			return Taken{Query: [16]byte{1, 2, 3}, Kind: 2}.Append(nil)
+			return ReplyAck{Query: [16]byte{1, 2, 3}, Kind: 2}.Append(nil)
 		}, again: func(raw []byte) ([]byte, error) {
-			t, err := ParseTaken(raw)
+			t, err := ParseReplyAck(raw)
 			return t.Append(nil), err
 		}},
 		{name: "carried packet", open: true, example: func(t testing.TB) []byte {
-			return must(t)(Carried{Type: PacketEvents, Payload: []byte("payload")}.Append(nil))
+			return must(t)(FallbackPacket{Type: PacketEvents, Payload: []byte("payload")}.Append(nil))
 		}, again: func(raw []byte) ([]byte, error) {
-			c, err := ParseCarried(raw)
+			c, err := ParseFallbackPacket(raw)
 			if err != nil {
 				return nil, err
 			}
@@ -409,13 +409,13 @@ func codecs() []codec {
 			return f.Append(nil), err
 		}},
 		{name: "ask parts", example: func(testing.TB) []byte {
-			return AskParts{Digest: [32]byte{1}, First: 2, Wanted: 3}.Append(nil)
+			return PartsRequest{Digest: [32]byte{1}, First: 2, Bitmap: 3}.Append(nil)
 		}, again: func(raw []byte) ([]byte, error) {
-			a, err := ParseAskParts(raw)
+			a, err := ParsePartsRequest(raw)
 			return a.Append(nil), err
 		}},
 		{name: "part", open: true, example: func(testing.TB) []byte {
-			return Part{Of: [8]byte{1}, Number: 2, Content: []byte("content")}.Append(nil)
+			return Part{DigestPrefix: [8]byte{1}, Number: 2, Content: []byte("content")}.Append(nil)
 		}, again: func(raw []byte) ([]byte, error) {
 			p, err := ParsePart(raw)
 			return p.Append(nil), err
@@ -448,7 +448,7 @@ func reencoded(raw, payload []byte, body any) ([]byte, error) {
 func allFrames() []FrameType {
 	return []FrameType{
 		FrameHello, FrameRoster, FrameIssuers, FrameEpochs, FrameSecretRequest, FrameSecret, FrameAck, FrameRefusal,
-		FramePacket, FrameAlive, FrameRevocations, FrameReply, FrameTaken, FrameTally, FrameRepair,
+		FramePacket, FrameAlive, FrameRevocations, FrameReply, FrameReplyAck, FrameSummary, FrameRepair,
 		FrameHistoryRequest, FrameExpired,
 	}
 }

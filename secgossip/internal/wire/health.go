@@ -15,22 +15,22 @@ const healthLabel = "secgossip/1 health"
 
 // A HealthReport lists the problems of one host, so that operators see them on every host. Protocol 3.12.
 type HealthReport struct {
-	Name    string
-	Boot    [BootSize]byte // of the node's record: a report of an earlier start does not count
-	Number  uint64         // higher than that of each earlier report of this start
-	List    []HealthProblem
-	Omitted uint32 // problems for which there was no room
+	Name     string
+	Boot     [BootSize]byte // of the node's record: a report of an earlier start does not count
+	Number   uint64         // higher than that of each earlier report of this start
+	Problems []HealthProblem
+	Omitted  uint32 // problems for which there was no room
 }
 
 // A HealthProblem is something that an operator should mend on the host that reports it.
 type HealthProblem struct {
 	_ struct{} `cbor:",toarray"`
 
-	What     string
-	Next     string // the next step
-	Severity uint8  // 1: somebody must act; 2: it can wait; 3: advice
-	Kind     uint8  // what it is about, for metrics: a number that package problems defines
-	Seconds  uint32 // how long the host has had the problem
+	Description string
+	NextStep    string // the next step
+	Severity    uint8  // 1: somebody must act; 2: it can wait; 3: advice
+	Kind        uint8  // what it is about, for metrics: a number that package problems defines
+	Seconds     uint32 // how long the host has had the problem
 }
 
 // healthBody is the signed CBOR map.
@@ -45,7 +45,7 @@ type healthBody struct {
 // A SignedHealthReport is a health report as it travels. It proves nothing before Verify.
 type SignedHealthReport struct {
 	HealthReport
-	Signed
+	SignedMessage
 }
 
 // SignHealthReport signs r with the node's key, for one cluster. Problems for which there is no room are
@@ -55,11 +55,11 @@ func SignHealthReport(key crypto.Signer, cluster [32]byte, r HealthReport) ([]by
 		if err := r.check(); err != nil {
 			return nil, fmt.Errorf("health report: %w", err)
 		}
-		raw, err := cose.SignBody(key, cose.Context(healthLabel, cluster), r.bodyOfReport())
+		raw, err := cose.SignBody(key, cose.Context(healthLabel, cluster), r.toBody())
 		if err != nil || len(raw) <= MaxHealthReport {
 			return raw, err
 		}
-		r.List = r.List[:len(r.List)-1] // without a problem it is short enough
+		r.Problems = r.Problems[:len(r.Problems)-1] // without a problem it is short enough
 		r.Omitted++
 	}
 }
@@ -81,19 +81,19 @@ func ParseHealthReport(raw []byte) (SignedHealthReport, error) {
 	return SignedHealthReport{r, signed}, nil
 }
 
-func (r HealthReport) bodyOfReport() healthBody {
-	return healthBody{r.Name, r.Boot[:], r.Number, r.List, r.Omitted}
+func (r HealthReport) toBody() healthBody {
+	return healthBody{r.Name, r.Boot[:], r.Number, r.Problems, r.Omitted}
 }
 
 func (r HealthReport) check() error {
 	if r.Number == 0 || r.Number > math.MaxInt64 {
 		return errors.New("number out of range")
 	}
-	for _, p := range r.List {
+	for _, p := range r.Problems {
 		switch {
-		case p.What == "":
+		case p.Description == "":
 			return errors.New("a problem without a description")
-		case !utf8.ValidString(p.What) || !utf8.ValidString(p.Next):
+		case !utf8.ValidString(p.Description) || !utf8.ValidString(p.NextStep):
 			return errors.New("a problem that is not UTF-8")
 		case p.Severity < 1 || p.Severity > 3:
 			return fmt.Errorf("severity %d, want 1 to 3", p.Severity)

@@ -10,16 +10,16 @@ import (
 func testHealthReport() HealthReport {
 	return HealthReport{
 		Name: "web-1", Boot: [16]byte(bytes.Repeat([]byte{0xb0}, 16)), Number: 2,
-		List: []HealthProblem{{What: "files cannot be written", Next: "free disk space", Severity: 1, Seconds: 61}},
+		Problems: []HealthProblem{{Description: "files cannot be written", NextStep: "free disk space", Severity: 1, Seconds: 61}},
 	}
 }
 
 // The most urgent problems come first, so the last ones are omitted, and counted.
 func TestHealthReportOmitsProblemsWithoutRoom(t *testing.T) {
 	r := testHealthReport()
-	r.List = nil
+	r.Problems = nil
 	for i := range 40 {
-		r.List = append(r.List, HealthProblem{What: fmt.Sprintf("problem %d %s", i, strings.Repeat("x", 80)), Next: strings.Repeat("y", 80), Severity: 2})
+		r.Problems = append(r.Problems, HealthProblem{Description: fmt.Sprintf("problem %d %s", i, strings.Repeat("x", 80)), NextStep: strings.Repeat("y", 80), Severity: 2})
 	}
 	raw, err := SignHealthReport(testKey(1), testCluster, r)
 	if err != nil {
@@ -29,8 +29,8 @@ func TestHealthReportOmitsProblemsWithoutRoom(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(got.List) < 4 || len(got.List)+int(got.Omitted) != 40 || got.List[0].What != r.List[0].What {
-		t.Errorf("%d problems and %d omitted in %d bytes", len(got.List), got.Omitted, len(raw))
+	if len(got.Problems) < 4 || len(got.Problems)+int(got.Omitted) != 40 || got.Problems[0].Description != r.Problems[0].Description {
+		t.Errorf("%d problems and %d omitted in %d bytes", len(got.Problems), got.Omitted, len(raw))
 	}
 	if _, err := BatchHealth.Append(nil, [][]byte{raw}); err != nil {
 		t.Errorf("the report does not fit a packet: %v", err)
@@ -40,9 +40,9 @@ func TestHealthReportOmitsProblemsWithoutRoom(t *testing.T) {
 func TestHealthReportWithUnreadableContentIsRefused(t *testing.T) {
 	for name, change := range map[string]func(*HealthReport){
 		"no number":      func(r *HealthReport) { r.Number = 0 },
-		"no description": func(r *HealthReport) { r.List[0].What = "" },
-		"no UTF-8":       func(r *HealthReport) { r.List[0].Next = "\xff" },
-		"no severity":    func(r *HealthReport) { r.List[0].Severity = 0 },
+		"no description": func(r *HealthReport) { r.Problems[0].Description = "" },
+		"no UTF-8":       func(r *HealthReport) { r.Problems[0].NextStep = "\xff" },
+		"no severity":    func(r *HealthReport) { r.Problems[0].Severity = 0 },
 		"no name":        func(r *HealthReport) { r.Name = "" },
 	} {
 		r := testHealthReport()

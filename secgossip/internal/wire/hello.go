@@ -13,14 +13,14 @@ type Purpose uint8
 
 // The purposes.
 const (
-	PurposeGossip  Purpose = 1 // memberlist's own stream follows
-	PurposeEpoch   Purpose = 2 // ask for epochs, or announce one
-	PurposeCarrier Purpose = 3 // carry packets while UDP is blocked
-	PurposePayload Purpose = 4 // ask for a payload that no datagram holds
-	PurposeReply   Purpose = 5 // a reply that no datagram holds
-	PurposeRepair  Purpose = 6 // bring each other the events that one of us lacks
-	PurposeRenewal Purpose = 7 // ask a keeper for a new certificate; see Renewal
-	PurposeHistory Purpose = 8 // ask for events from the log of a member; see History
+	PurposeGossip   Purpose = 1 // memberlist's own stream follows
+	PurposeEpoch    Purpose = 2 // ask for epochs, or announce one
+	PurposeFallback Purpose = 3 // carry packets while UDP is blocked
+	PurposePayload  Purpose = 4 // ask for a payload that no datagram holds
+	PurposeReply    Purpose = 5 // a reply that no datagram holds
+	PurposeRepair   Purpose = 6 // bring each other the events that one of us lacks
+	PurposeRenewal  Purpose = 7 // ask a keeper for a new certificate; see Renewal
+	PurposeHistory  Purpose = 8 // ask for events from the log of a member; see History
 
 	PurposeEnrollments Purpose = 9 // ask a keeper whom it has let in
 )
@@ -29,9 +29,9 @@ func (p Purpose) isKnownPurpose() bool {
 	return p >= PurposeGossip && p <= PurposeEnrollments
 }
 
-// Repairs reports whether the sync of a stream also brings events.
-func (p Purpose) Repairs() bool {
-	return p == PurposeGossip || p == PurposeCarrier || p == PurposeRepair
+// IncludesRepair reports whether the sync of a stream also brings events.
+func (p Purpose) IncludesRepair() bool {
+	return p == PurposeGossip || p == PurposeFallback || p == PurposeRepair
 }
 
 // A Hello is the first frame of either side of a stream: who speaks, and what it

@@ -9,8 +9,8 @@ import (
 // A HistoryRequest asks a member for the events of its log that the tally lacks, also for those
 // that have expired since a time. It is the body of a FrameHistoryRequest. Protocol 7.12.
 type HistoryRequest struct {
-	Since time.Time // in whole milliseconds
-	Tally Tally     // with at most MaxWholeTally entries
+	Since   time.Time // in whole milliseconds
+	Summary Summary   // with at most MaxWholeTally entries
 }
 
 // Append appends the body of a FrameHistoryRequest to dst.
@@ -18,7 +18,7 @@ func (r HistoryRequest) Append(dst []byte) ([]byte, error) {
 	if err := checkClock(r.Since); err != nil {
 		return dst, fmt.Errorf("request for history: %w", err)
 	}
-	return r.Tally.AppendWhole(binary.BigEndian.AppendUint64(dst, uint64(r.Since.UnixMilli())))
+	return r.Summary.AppendFull(binary.BigEndian.AppendUint64(dst, uint64(r.Since.UnixMilli())))
 }
 
 // ParseHistoryRequest reads the body of a FrameHistoryRequest.
@@ -32,6 +32,6 @@ func ParseHistoryRequest(body []byte) (HistoryRequest, error) {
 		return HistoryRequest{}, fmt.Errorf("request for history: %w", err)
 	}
 	var err error
-	r.Tally, err = ParseWholeTally(body[8:])
+	r.Summary, err = ParseFullSummary(body[8:])
 	return r, err
 }

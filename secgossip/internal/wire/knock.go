@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// knockLabel is what a knock's MAC is for.
-const knockLabel = "secgossip/1 knock"
+// preambleLabel is what a knock's MAC is for.
+const preambleLabel = "secgossip/1 knock"
 
-// A Knock is what a dialler sends first: proof that it belongs to the cluster,
+// A Preamble is what a dialler sends first: proof that it belongs to the cluster,
 // cheap to check, fresh, and for one listener. It is comparable, so that a
 // listener can remember the ones it has seen; without that memory it could be
 // sent again. Protocol 7.1.
-type Knock struct {
+type Preamble struct {
 	Millis uint64  // milliseconds since 1970
 	Random [8]byte // tells two knocks of one millisecond apart
 	MAC    [16]byte
@@ -43,41 +43,41 @@ func EndpointTarget(endpoint netip.AddrPort) Target {
 // PortCheckTarget returns the target of a knock that only checks whether the node of that name accepts connections.
 func PortCheckTarget(name string) Target { return append(Target{3}, name...) }
 
-// MakeKnock makes a knock for one listener of one cluster at a time. random is
+// NewPreamble makes a knock for one listener of one cluster at a time. random is
 // fresh randomness.
-func MakeKnock(mac MAC, cluster [32]byte, target Target, now time.Time, random [8]byte) Knock {
-	k := Knock{Millis: uint64(now.UnixMilli()), Random: random}
-	k.MAC = k.knockProof(mac, cluster, target)
+func NewPreamble(mac MAC, cluster [32]byte, target Target, now time.Time, random [8]byte) Preamble {
+	k := Preamble{Millis: uint64(now.UnixMilli()), Random: random}
+	k.MAC = k.computeMAC(mac, cluster, target)
 	return k
 }
 
 // IsFor reports whether k was made with the key behind mac, for this cluster and one of the
 // things that the listener is. Ask it first, and only then what Ahead says, which must be within
 // KnockTolerance: no byte of a stranger decides anything.
-func (k Knock) IsFor(listener []Target, mac MAC, cluster [32]byte) bool {
+func (k Preamble) IsFor(listener []Target, mac MAC, cluster [32]byte) bool {
 	right := 0
 	for _, target := range listener {
-		want := k.knockProof(mac, cluster, target)
+		want := k.computeMAC(mac, cluster, target)
 		right |= subtle.ConstantTimeCompare(k.MAC[:], want[:])
 	}
 	return right == 1
 }
 
-// Ahead is how far the dialler's clock was ahead of now, and a century at most.
-func (k Knock) Ahead(now time.Time) time.Duration {
+// ClockOffset is how far the dialler's clock was ahead of now, and a century at most.
+func (k Preamble) ClockOffset(now time.Time) time.Duration {
 	const century = 100 * 365 * 24 * time.Hour
-	ours := uint64(now.UnixMilli())
-	apart := max(k.Millis, ours) - min(k.Millis, ours)
+	local := uint64(now.UnixMilli())
+	apart := max(k.Millis, local) - min(k.Millis, local)
 	ahead := time.Duration(min(apart, uint64(century.Milliseconds()))) * time.Millisecond
-	if k.Millis < ours {
+	if k.Millis < local {
 		return -ahead
 	}
 	return ahead
 }
 
-// knockProof is the first half of HMAC(key, label || cluster || time || random || target).
-func (k Knock) knockProof(mac MAC, cluster [32]byte, target Target) [16]byte {
-	data := append([]byte(knockLabel), cluster[:]...)
+// computeMAC is the first half of HMAC(key, label || cluster || time || random || target).
+func (k Preamble) computeMAC(mac MAC, cluster [32]byte, target Target) [16]byte {
+	data := append([]byte(preambleLabel), cluster[:]...)
 	data = binary.BigEndian.AppendUint64(data, k.Millis)
 	data = append(data, k.Random[:]...)
 	sum := mac(append(data, target...))
@@ -85,19 +85,19 @@ func (k Knock) knockProof(mac MAC, cluster [32]byte, target Target) [16]byte {
 }
 
 // Append appends the KnockSize bytes of the knock to dst.
-func (k Knock) Append(dst []byte) []byte {
+func (k Preamble) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, k.Millis)
 	dst = append(dst, k.Random[:]...)
 	return append(dst, k.MAC[:]...)
 }
 
-// ParseKnock reads a knock of KnockSize bytes. Every value of them is a knock,
+// ParsePreamble reads a knock of KnockSize bytes. Every value of them is a knock,
 // until IsFor.
-func ParseKnock(raw []byte) (Knock, error) {
-	if len(raw) != KnockSize {
-		return Knock{}, fmt.Errorf("knock: %d bytes, want %d", len(raw), KnockSize)
+func ParsePreamble(raw []byte) (Preamble, error) {
+	if len(raw) != PreambleSize {
+		return Preamble{}, fmt.Errorf("knock: %d bytes, want %d", len(raw), PreambleSize)
 	}
-	return Knock{
+	return Preamble{
 		Millis: binary.BigEndian.Uint64(raw),
 		Random: [8]byte(raw[8:16]),
 		MAC:    [16]byte(raw[16:32]),

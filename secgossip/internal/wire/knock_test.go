@@ -21,9 +21,9 @@ func TestKnockIsWhatItsDescriptionSays(t *testing.T) {
 		{EndpointTarget(netip.MustParseAddrPort("[::ffff:192.0.2.1]:7946")), v4},
 		{EndpointTarget(netip.MustParseAddrPort("[2001:db8::1]:7946")), v6},
 	} {
-		raw := MakeKnock(testMAC, testCluster, test.target, testTime, [8]byte{8}).Append(nil)
+		raw := NewPreamble(testMAC, testCluster, test.target, testTime, [8]byte{8}).Append(nil)
 		sum := testMAC(slices.Concat([]byte("secgossip/1 knock"), testCluster[:], raw[:16], test.bytes))
-		if !hmac.Equal(raw[16:], sum[:16]) || len(raw) != KnockSize {
+		if !hmac.Equal(raw[16:], sum[:16]) || len(raw) != PreambleSize {
 			t.Errorf("got %x, want a MAC of %x", raw, sum[:16])
 		}
 	}
@@ -31,7 +31,7 @@ func TestKnockIsWhatItsDescriptionSays(t *testing.T) {
 
 func TestKnockIsBoundToKeyClusterListenerAndTime(t *testing.T) {
 	otherMAC := func(data []byte) [32]byte { return sha256.Sum256(data) }
-	k := MakeKnock(testMAC, testCluster, testTarget, testTime, [8]byte{8})
+	k := NewPreamble(testMAC, testCluster, testTarget, testTime, [8]byte{8})
 	here := []Target{testTarget}
 	at := func(endpoint string) Target { return EndpointTarget(netip.MustParseAddrPort(endpoint)) }
 	for _, test := range []struct {
@@ -43,10 +43,10 @@ func TestKnockIsBoundToKeyClusterListenerAndTime(t *testing.T) {
 		want    bool
 	}{
 		{"at once", testMAC, testCluster, here, testTime, true},
-		{"its clock is behind by the tolerance", testMAC, testCluster, here, testTime.Add(KnockTolerance), true},
-		{"its clock is ahead by the tolerance", testMAC, testCluster, here, testTime.Add(-KnockTolerance), true},
-		{"too old", testMAC, testCluster, here, testTime.Add(KnockTolerance + time.Millisecond), false},
-		{"from the future", testMAC, testCluster, here, testTime.Add(-KnockTolerance - time.Millisecond), false},
+		{"its clock is behind by the tolerance", testMAC, testCluster, here, testTime.Add(PreambleTolerance), true},
+		{"its clock is ahead by the tolerance", testMAC, testCluster, here, testTime.Add(-PreambleTolerance), true},
+		{"too old", testMAC, testCluster, here, testTime.Add(PreambleTolerance + time.Millisecond), false},
+		{"from the future", testMAC, testCluster, here, testTime.Add(-PreambleTolerance - time.Millisecond), false},
 		{"another key", otherMAC, testCluster, here, testTime, false},
 		{"another cluster", testMAC, otherCluster, here, testTime, false},
 		{"a listener that is more than that", testMAC, testCluster, []Target{at("192.0.2.1:7946"), testTarget}, testTime, true},
@@ -63,8 +63,8 @@ func TestKnockIsBoundToKeyClusterListenerAndTime(t *testing.T) {
 // A member with a broken clock cannot make the difference overflow into the tolerance.
 func TestKnockFarFromNowIsRefused(t *testing.T) {
 	for _, millis := range []uint64{0, 1 << 63, 1<<64 - 1} {
-		k := Knock{Millis: millis}
-		k.MAC = k.knockProof(testMAC, testCluster, testTarget)
+		k := Preamble{Millis: millis}
+		k.MAC = k.computeMAC(testMAC, testCluster, testTarget)
 		if checkKnock(k, testMAC, testCluster, []Target{testTarget}, testTime) {
 			t.Errorf("%d ms: accepted", millis)
 		}
@@ -72,9 +72,9 @@ func TestKnockFarFromNowIsRefused(t *testing.T) {
 }
 
 func TestEveryFlippedBitOfAKnockIsRefused(t *testing.T) {
-	raw := MakeKnock(testMAC, testCluster, testTarget, testTime, [8]byte{8}).Append(nil)
+	raw := NewPreamble(testMAC, testCluster, testTarget, testTime, [8]byte{8}).Append(nil)
 	for bit := range len(raw) * 8 {
-		k, err := ParseKnock(flipped(raw, bit))
+		k, err := ParsePreamble(flipped(raw, bit))
 		if err != nil || checkKnock(k, testMAC, testCluster, []Target{testTarget}, testTime) {
 			t.Errorf("bit %d flipped: accepted (%v)", bit, err)
 		}
@@ -85,7 +85,7 @@ func TestEveryFlippedBitOfAKnockIsRefused(t *testing.T) {
 // stand for another.
 func TestKnockForAnEndpointOpensNoOther(t *testing.T) {
 	dialled := netip.MustParseAddrPort("192.0.2.1:7946")
-	k := MakeKnock(testMAC, testCluster, EndpointTarget(dialled), testTime, [8]byte{8})
+	k := NewPreamble(testMAC, testCluster, EndpointTarget(dialled), testTime, [8]byte{8})
 	for text, want := range map[string]bool{
 		"192.0.2.1:7946": true, "192.0.2.1:7947": false, "192.0.2.2:7946": false, "[2001:db8::1]:7946": false,
 		"[::192.0.2.1]:7946": false, "[::ffff:192.0.2.1]:7946": true,
@@ -98,6 +98,6 @@ func TestKnockForAnEndpointOpensNoOther(t *testing.T) {
 }
 
 // checkKnock is what a listener asks, in that order.
-func checkKnock(k Knock, mac MAC, cluster [32]byte, listener []Target, now time.Time) bool {
-	return k.IsFor(listener, mac, cluster) && k.Ahead(now).Abs() <= KnockTolerance
+func checkKnock(k Preamble, mac MAC, cluster [32]byte, listener []Target, now time.Time) bool {
+	return k.IsFor(listener, mac, cluster) && k.ClockOffset(now).Abs() <= PreambleTolerance
 }

@@ -19,8 +19,8 @@ const (
 	// MinDatagram is the smallest datagram: one step.
 	MinDatagram = DatagramStep
 
-	// DoorSize is one AES block: the least a stranger can cost us.
-	DoorSize = 16
+	// HeaderSize is one AES block: the least a stranger can cost us.
+	HeaderSize = 16
 
 	// TagSize is the full AES-GCM tag.
 	TagSize = 16
@@ -29,7 +29,7 @@ const (
 	LengthSize = 2
 
 	// MaxPayload is what one datagram carries: 1216 - 16 - 2 - 16 = 1182.
-	MaxPayload = MaxDatagram - DoorSize - LengthSize - TagSize
+	MaxPayload = MaxDatagram - HeaderSize - LengthSize - TagSize
 
 	// HintSize is the hint's length. Two of a node's 4,096 possible senders
 	// share a 48-bit hint once in 2^48 / 2^23 = 2^25 epochs, and seal copes
@@ -68,10 +68,10 @@ const (
 	// A stranger's datagram costs one AES block for each.
 	MaxEpochs = 4
 
-	// MaxSpentEpochs is how many removed epochs a node remembers one by one, so
+	// MaxRemovedEpochs is how many removed epochs a node remembers one by one, so
 	// as not to take one back: 42 days of hourly ones in 24 KiB. What is older
 	// than all of them is refused by number.
-	MaxSpentEpochs = 1024
+	MaxRemovedEpochs = 1024
 )
 
 // What travels in datagrams.
@@ -97,15 +97,15 @@ const (
 	// has 12 in memory at once for members, four that come and eight that go.
 	MaxLargePayload = 1 << 20
 
-	// MaxForwarded is the longest datagram that fits into another one behind the 8 bytes of a Forward: the
+	// MaxForwardedDatagram is the longest datagram that fits into another one behind the 8 bytes of a Forward: the
 	// largest multiple of DatagramStep up to 1182 - 8 = 1174.
-	MaxForwarded = 1152
+	MaxForwardedDatagram = 1152
 
 	// MaxForwardedPayload is what such a datagram carries: 1152 - 16 - 2 - 16 = 1118.
-	MaxForwardedPayload = MaxForwarded - DoorSize - LengthSize - TagSize
+	MaxForwardedPayload = MaxForwardedDatagram - HeaderSize - LengthSize - TagSize
 
-	// AskPartsSize is a question for parts of a payload: 32 + 2 + 2 bytes.
-	AskPartsSize = 36
+	// PartsRequestSize is a question for parts of a payload: 32 + 2 + 2 bytes.
+	PartsRequestSize = 36
 
 	// PartSize is what one packet holds of a payload. With the 10 bytes of a Part before it, it still fits
 	// into a Forward.
@@ -117,9 +117,9 @@ const (
 	// OfferSize is a digest and the size of a reply: 32 + 4 bytes.
 	OfferSize = 36
 
-	// MaxProbed is how many other nodes a probe may ask about: so many fit into a table that
+	// MaxProbeSubjects is how many other nodes a probe may ask about: so many fit into a table that
 	// people read.
-	MaxProbed = 32
+	MaxProbeSubjects = 32
 
 	// ReceiptSize is the key of an event: the hash of its client's key and its id, cut.
 	// Two of 2^18 events that a journal holds share one with a probability of 2^-93.
@@ -128,20 +128,20 @@ const (
 	// AuditHeadSize is the number of a record and its hash.
 	AuditHeadSize = 40
 
-	// MarkSize is an origin's hint, its start, a sequence and a signature.
+	// OriginSignatureSize is an origin's hint, its start, a sequence and a signature.
 	// MaxMarkedEvent is an event behind its mark.
-	MarkSize       = 8 + 4 + 4 + 64
-	MaxMarkedEvent = MarkSize + MaxEventRaw
+	OriginSignatureSize = 8 + 4 + 4 + 64
+	MaxOriginEvent      = OriginSignatureSize + MaxEventRaw
 
-	// TallyEntrySize is an origin's hint, its start, a sequence and 64 bits.
+	// SummaryEntrySize is an origin's hint, its start, a sequence and 64 bits.
 	// MaxTally is how many of them fit beside the range that a tally is about:
 	// (1182 - 16) / 24 = 48.
-	TallyEntrySize = 8 + 4 + 4 + 8
-	MaxTally       = (MaxPayload - 16) / TallyEntrySize
+	SummaryEntrySize  = 8 + 4 + 4 + 8
+	MaxSummaryEntries = (MaxPayload - 16) / SummaryEntrySize
 
-	// MaxWholeTally is how many entries a tally on a stream has: eight starts of
+	// MaxFullSummaryEntries is how many entries a tally on a stream has: eight starts of
 	// each node, 786,432 bytes.
-	MaxWholeTally = 8 * MaxRecords
+	MaxFullSummaryEntries = 8 * MaxRecords
 
 	// MaxQueryRaw is a whole signed query with its token. Beside what an event has
 	// it holds an origin and filters; what is too long its client is told.
@@ -151,8 +151,8 @@ const (
 	// the payload leave 990 for an answer.
 	MaxPacketReply = MaxPayload - LengthSize
 
-	// TakenSize is the id of a query and the kind of a reply to it.
-	TakenSize = QueryIDSize + 1
+	// ReplyAckSize is the id of a query and the kind of a reply to it.
+	ReplyAckSize = QueryIDSize + 1
 
 	// QueryIDSize is the hash of a client's key and of what it chose, cut.
 	QueryIDSize = 16
@@ -208,21 +208,21 @@ const (
 	// SubjectSize is the hash of whom a revocation is about, cut: two of 1,024
 	// share one with a probability of 2^-109. RevokedSize is the digest of all
 	// revocations, cut alike.
-	SubjectSize = 16
-	RevokedSize = 16
+	SubjectSize           = 16
+	RevocationsDigestSize = 16
 
-	// NamedSize is a revocation as an epoch statement names it, by subject and
+	// NamedRevocationSize is a revocation as an epoch statement names it, by subject and
 	// time, and MaxNamed how many it names: 6 x (2 + 24) + 2 = 158 bytes.
-	NamedSize = SubjectSize + 8
-	MaxNamed  = 6
+	NamedRevocationSize = SubjectSize + 8
+	MaxNamedRevocations = 6
 
 	// MaxRevocation is a whole signed revocation: 94 COSE + 1 map + 2 verb + 2
 	// kind + 66 name + 35 key + 10 before + 66 keeper + 10 issued + 67 reason =
 	// 353, or the credential beside it.
 	MaxRevocation = MaxCredential
 
-	// MaxFarewell is a whole signed farewell: 94 COSE + 1 map + 66 name + 10 sequence = 171.
-	MaxFarewell = 171
+	// MaxLeaveMessage is a whole signed farewell: 94 COSE + 1 map + 66 name + 10 sequence = 171.
+	MaxLeaveMessage = 171
 
 	// MaxHealthReport is a whole signed health report. Its 211 bytes around the problems leave 969: five
 	// problems, each with its next step.
@@ -274,11 +274,11 @@ const (
 	// MaxHello is 1 map + 2 purpose + 803 record + 36 digest + 30 numbers = 872.
 	MaxHello = MaxRecord + 72
 
-	// MaxTallyBody is a tally of all origins, with its range. MaxRepair is what one
+	// MaxSummaryBody is a tally of all origins, with its range. MaxRepair is what one
 	// stream brings of what the other side lacks: some 900 events, 4 s at 1 Mbit/s of
 	// the 15 that a sync may take. None of them is shorter than 128 bytes, so that
 	// there are at most MaxRepairItems.
-	MaxTallyBody   = 16 + MaxWholeTally*TallyEntrySize
+	MaxSummaryBody = 16 + MaxFullSummaryEntries*SummaryEntrySize
 	MaxRepair      = 512 << 10
 	MaxRepairItems = MaxRepair / 128
 
@@ -294,26 +294,26 @@ const (
 
 	// MaxRenewal holds a client's token and certificate with that of its issuer, MaxRenewed the
 	// same or a node's credential instead of the token, and some text.
-	MaxRenewal = 4096
-	MaxRenewed = 4096
+	MaxRenewal      = 4096
+	MaxRenewalReply = 4096
 
 	// EnrollmentsRequestSize is that of a digest.
 	EnrollmentsRequestSize = 32
 	// MaxEnrollments is what keepers remember of whom they have let in: 8,000 identities.
 	MaxEnrollments = 1 << 20
 
-	// MaxCarried is a packet on a stream: its type and what a datagram carries.
-	MaxCarried = 1 + MaxPayload
+	// MaxFallbackPacket is a packet on a stream: its type and what a datagram carries.
+	MaxFallbackPacket = 1 + MaxPayload
 
 	// MaxRefusalText is one line for the other side's log.
 	MaxRefusalText = 128
 
-	// KnockSize is what a dialler sends before it is answered at all.
-	KnockSize = 32
+	// PreambleSize is what a dialler sends before it is answered at all.
+	PreambleSize = 32
 
-	// KnockTolerance is how far a knock's time may be from ours: the skew that
+	// PreambleTolerance is how far a knock's time may be from ours: the skew that
 	// certificates tolerate too. Knocks are remembered for twice as long.
-	KnockTolerance = 2 * time.Minute
+	PreambleTolerance = 2 * time.Minute
 )
 
 // maxUnixSeconds is 9999-12-31T23:59:59Z. No time on the wire may be later, so

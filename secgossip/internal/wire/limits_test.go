@@ -43,8 +43,8 @@ func TestLargestSignedMessagesFitTheirLimits(t *testing.T) {
 	}
 
 	s := namingStatement()
-	for i := range s.Named {
-		s.Named[i].Issued = Forever
+	for i := range s.NamedRevocations {
+		s.NamedRevocations[i].Issued = Forever
 	}
 	s.Number = 1<<64 - 1
 	s.Keeper = strings.Repeat("k", MaxName)

@@ -13,10 +13,10 @@ func TestMarkHoldsForItsEventOriginAndClusterOnly(t *testing.T) {
 	key := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{1}, ed25519.SeedSize))
 	public := [32]byte(key.Public().(ed25519.PublicKey))
 	cluster := [32]byte{1}
-	mark := Mark{Origin: Origin{Node: OriginHint(public), Start: 7}, Sequence: 3}
-	raw := must(t)(MarkEvent(key, cluster, mark, []byte("event")))
+	position := OriginSequence{Origin: Origin{Node: OriginHint(public), RunID: 7}, Sequence: 3}
+	raw := must(t)(SignOrigin(key, cluster, position, []byte("event")))
 	verify := func(raw []byte, cluster [32]byte) error {
-		m, err := ParseMarkedEvent(raw)
+		m, err := ParseOriginEvent(raw)
 		if err != nil {
 			return err
 		}
@@ -44,12 +44,12 @@ func TestMarkHoldsForItsEventOriginAndClusterOnly(t *testing.T) {
 
 func TestLargestMarkedEventFitsADatagram(t *testing.T) {
 	key := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{1}, ed25519.SeedSize))
-	raw := must(t)(MarkEvent(key, [32]byte{}, Mark{Sequence: 1}, make([]byte, MaxEventRaw)))
+	raw := must(t)(SignOrigin(key, [32]byte{}, OriginSequence{Sequence: 1}, make([]byte, MaxEventRaw)))
 	if _, err := BatchEvents.Append(nil, [][]byte{raw}); err != nil {
 		t.Error(err)
 	}
 	for _, event := range [][]byte{nil, make([]byte, MaxEventRaw+1)} {
-		if _, err := MarkEvent(key, [32]byte{}, Mark{Sequence: 1}, event); err == nil {
+		if _, err := SignOrigin(key, [32]byte{}, OriginSequence{Sequence: 1}, event); err == nil {
 			t.Errorf("an event of %d bytes was marked", len(event))
 		}
 	}

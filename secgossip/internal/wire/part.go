@@ -7,42 +7,42 @@ import (
 	"math/bits"
 )
 
-// AskParts asks for some parts of a payload, of PartSize bytes each but for the last. Protocol 5.14.
-type AskParts struct {
+// PartsRequest asks for some parts of a payload, of PartSize bytes each but for the last. Protocol 5.14.
+type PartsRequest struct {
 	Digest [32]byte // of the payload
 	First  uint16
-	Wanted uint16 // bit i stands for part First+i
+	Bitmap uint16 // bit i stands for part First+i
 }
 
 var errParts = errors.New("parts: none is asked for, or more than a payload has")
 
 // Append appends the payload of a PacketAskParts.
-func (a AskParts) Append(dst []byte) []byte {
-	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(append(dst, a.Digest[:]...), a.First), a.Wanted)
+func (a PartsRequest) Append(dst []byte) []byte {
+	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(append(dst, a.Digest[:]...), a.First), a.Bitmap)
 }
 
-// ParseAskParts reads the payload of a PacketAskParts.
-func ParseAskParts(payload []byte) (a AskParts, err error) {
-	if len(payload) != AskPartsSize {
-		return AskParts{}, fmt.Errorf("parts: %d bytes, want %d", len(payload), AskPartsSize)
+// ParsePartsRequest reads the payload of a PacketAskParts.
+func ParsePartsRequest(payload []byte) (a PartsRequest, err error) {
+	if len(payload) != PartsRequestSize {
+		return PartsRequest{}, fmt.Errorf("parts: %d bytes, want %d", len(payload), PartsRequestSize)
 	}
-	a = AskParts{[32]byte(payload), binary.BigEndian.Uint16(payload[32:]), binary.BigEndian.Uint16(payload[34:])}
-	if a.Wanted == 0 || int(a.First)+bits.Len16(a.Wanted) > MaxParts {
-		return AskParts{}, errParts
+	a = PartsRequest{[32]byte(payload), binary.BigEndian.Uint16(payload[32:]), binary.BigEndian.Uint16(payload[34:])}
+	if a.Bitmap == 0 || int(a.First)+bits.Len16(a.Bitmap) > MaxParts {
+		return PartsRequest{}, errParts
 	}
 	return a, nil
 }
 
 // A Part is one of those. It has no content if its sender has no such payload.
 type Part struct {
-	Of      [8]byte // how the digest of the payload begins
-	Number  uint16
-	Content []byte
+	DigestPrefix [8]byte // how the digest of the payload begins
+	Number       uint16
+	Content      []byte
 }
 
 // Append appends the payload of a PacketPart.
 func (p Part) Append(dst []byte) []byte {
-	return append(binary.BigEndian.AppendUint16(append(dst, p.Of[:]...), p.Number), p.Content...)
+	return append(binary.BigEndian.AppendUint16(append(dst, p.DigestPrefix[:]...), p.Number), p.Content...)
 }
 
 // ParsePart reads the payload of a PacketPart.

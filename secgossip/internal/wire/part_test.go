@@ -5,13 +5,13 @@ import "testing"
 func TestPartsArePartsOfAPayload(t *testing.T) {
 	last := uint16(MaxParts - 1)
 	for _, test := range []struct {
-		ask AskParts
+		ask PartsRequest
 		ok  bool
 	}{
-		{AskParts{First: 0, Wanted: 1}, true}, {AskParts{First: last, Wanted: 1}, true}, {AskParts{First: last - 15, Wanted: 0xffff}, true},
-		{AskParts{First: last, Wanted: 2}, false}, {AskParts{First: last - 14, Wanted: 0xffff}, false}, {AskParts{First: 0xffff, Wanted: 1}, false}, {AskParts{}, false},
+		{PartsRequest{First: 0, Bitmap: 1}, true}, {PartsRequest{First: last, Bitmap: 1}, true}, {PartsRequest{First: last - 15, Bitmap: 0xffff}, true},
+		{PartsRequest{First: last, Bitmap: 2}, false}, {PartsRequest{First: last - 14, Bitmap: 0xffff}, false}, {PartsRequest{First: 0xffff, Bitmap: 1}, false}, {PartsRequest{}, false},
 	} {
-		if got, err := ParseAskParts(test.ask.Append(nil)); (err == nil) != test.ok || test.ok && got != test.ask {
+		if got, err := ParsePartsRequest(test.ask.Append(nil)); (err == nil) != test.ok || test.ok && got != test.ask {
 			t.Errorf("%+v: got %+v, %v, want accepted: %t", test.ask, got, err, test.ok)
 		}
 	}

@@ -75,35 +75,35 @@ func checkClock(t time.Time) error {
 	return nil
 }
 
-// A Carried packet is one that goes by stream, because UDP to its receiver is
+// A FallbackPacket packet is one that goes by stream, because UDP to its receiver is
 // blocked: what a datagram would say, without door and padding. TLS seals it.
 // Protocol 7.7.
-type Carried struct {
+type FallbackPacket struct {
 	Type    PacketType
 	Payload []byte
 }
 
 // Append appends the body of a FramePacket to dst. The error is ErrTooLarge or
 // says that the type is unknown.
-func (c Carried) Append(dst []byte) ([]byte, error) {
+func (c FallbackPacket) Append(dst []byte) ([]byte, error) {
 	if err := c.check(); err != nil {
 		return dst, err
 	}
 	return append(append(dst, byte(c.Type)), c.Payload...), nil
 }
 
-// ParseCarried reads the body of a FramePacket. The payload shares its memory.
-func ParseCarried(body []byte) (Carried, error) {
+// ParseFallbackPacket reads the body of a FramePacket. The payload shares its memory.
+func ParseFallbackPacket(body []byte) (FallbackPacket, error) {
 	if len(body) == 0 {
-		return Carried{}, errors.New("carried packet: nothing in it")
+		return FallbackPacket{}, errors.New("carried packet: nothing in it")
 	}
-	c := Carried{Type: PacketType(body[0]), Payload: body[1:]}
+	c := FallbackPacket{Type: PacketType(body[0]), Payload: body[1:]}
 	return c, c.check()
 }
 
-func (c Carried) check() error {
+func (c FallbackPacket) check() error {
 	switch {
-	case !c.Type.Known():
+	case !c.Type.IsKnown():
 		return fmt.Errorf("carried packet: unknown type %d", c.Type)
 	case len(c.Payload) > MaxPayload:
 		return fmt.Errorf("carried packet: %d bytes: %w", len(c.Payload), ErrTooLarge)

@@ -11,7 +11,7 @@ var ErrTooLarge = errors.New("too large for one message")
 // DatagramSize returns the length of the datagram that carries a payload of n
 // bytes, n at most MaxPayload.
 func DatagramSize(n int) int {
-	bare := DoorSize + LengthSize + n + TagSize
+	bare := HeaderSize + LengthSize + n + TagSize
 	return (bare + DatagramStep - 1) / DatagramStep * DatagramStep
 }
 
@@ -22,7 +22,7 @@ func AppendPlaintext(dst, payload []byte) ([]byte, error) {
 	if len(payload) > MaxPayload {
 		return dst, ErrTooLarge
 	}
-	padding := DatagramSize(len(payload)) - DoorSize - LengthSize - len(payload) - TagSize
+	padding := DatagramSize(len(payload)) - HeaderSize - LengthSize - len(payload) - TagSize
 	dst = binary.BigEndian.AppendUint16(dst, uint16(len(payload)))
 	dst = append(dst, payload...)
 	return append(dst, make([]byte, padding)...), nil
@@ -36,7 +36,7 @@ func ParsePlaintext(plaintext []byte) (payload []byte, ok bool) {
 		return nil, false
 	}
 	end := LengthSize + int(binary.BigEndian.Uint16(plaintext))
-	if DoorSize+len(plaintext)+TagSize != DatagramSize(end-LengthSize) || len(plaintext) > LengthSize+MaxPayload {
+	if HeaderSize+len(plaintext)+TagSize != DatagramSize(end-LengthSize) || len(plaintext) > LengthSize+MaxPayload {
 		return nil, false
 	}
 	var padding byte

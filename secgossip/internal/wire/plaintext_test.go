@@ -14,7 +14,7 @@ func TestEveryPayloadSizeFillsWholeSteps(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		size := DoorSize + len(plaintext) + TagSize
+		size := HeaderSize + len(plaintext) + TagSize
 		if size%DatagramStep != 0 || size < MinDatagram || size > MaxDatagram || size != DatagramSize(n) {
 			t.Fatalf("payload of %d: datagram of %d bytes, DatagramSize says %d", n, size, DatagramSize(n))
 		}
@@ -53,7 +53,7 @@ func TestPaddingHidesNothing(t *testing.T) {
 // A length that needs fewer or more steps than the datagram has is another
 // encoding of the same payload, or reads past the end.
 func TestLengthThatBelongsToAnotherSizeIsRefused(t *testing.T) {
-	plaintext := make([]byte, DatagramSize(100)-DoorSize-TagSize) // 192: payloads of 95 to 158 bytes
+	plaintext := make([]byte, DatagramSize(100)-HeaderSize-TagSize) // 192: payloads of 95 to 158 bytes
 	for length := range 1 << 16 {
 		binary.BigEndian.PutUint16(plaintext, uint16(length))
 		_, ok := ParsePlaintext(plaintext)
@@ -64,7 +64,7 @@ func TestLengthThatBelongsToAnotherSizeIsRefused(t *testing.T) {
 }
 
 func TestPlaintextOfMoreThanOneDatagramIsRefused(t *testing.T) {
-	plaintext := make([]byte, MaxDatagram+DatagramStep-DoorSize-TagSize)
+	plaintext := make([]byte, MaxDatagram+DatagramStep-HeaderSize-TagSize)
 	binary.BigEndian.PutUint16(plaintext, MaxPayload+1)
 	if _, ok := ParsePlaintext(plaintext); ok {
 		t.Error("accepted")

@@ -10,8 +10,8 @@ import (
 // A Probe asks a member whether it reaches the sender, at each endpoint of the sender's record,
 // and how it reaches some others. It is the payload of a PacketProbe. Protocol 6.
 type Probe struct {
-	Token [8]byte   // chosen by the asker, who takes no other answer
-	About [][8]byte // the others, by the hints of their keys: see OriginHint
+	Token    [8]byte   // chosen by the asker, who takes no other answer
+	Subjects [][8]byte // the others, by the hints of their keys: see OriginHint
 }
 
 var errProbe = errors.New("probe: wrong length")
@@ -19,7 +19,7 @@ var errProbe = errors.New("probe: wrong length")
 // Append appends the payload to dst.
 func (p Probe) Append(dst []byte) []byte {
 	dst = append(dst, p.Token[:]...)
-	for _, hint := range p.About {
+	for _, hint := range p.Subjects {
 		dst = append(dst, hint[:]...)
 	}
 	return dst
@@ -27,12 +27,12 @@ func (p Probe) Append(dst []byte) []byte {
 
 // ParseProbe reads the payload.
 func ParseProbe(payload []byte) (Probe, error) {
-	if len(payload) < 8 || len(payload)%8 != 0 || len(payload) > 8*(1+MaxProbed) {
+	if len(payload) < 8 || len(payload)%8 != 0 || len(payload) > 8*(1+MaxProbeSubjects) {
 		return Probe{}, errProbe
 	}
 	p := Probe{Token: [8]byte(payload)}
 	for hint := range slices.Chunk(payload[8:], 8) {
-		p.About = append(p.About, [8]byte(hint))
+		p.Subjects = append(p.Subjects, [8]byte(hint))
 	}
 	return p, nil
 }
@@ -40,15 +40,15 @@ func ParseProbe(payload []byte) (Probe, error) {
 // An Echo is sent to one endpoint of the node that has sent a Probe. That it arrives is all
 // that it says. It is the payload of a PacketEcho. Protocol 6.
 type Echo struct {
-	Token    [8]byte
-	Endpoint uint8 // its number in the record
-	Full     bool  // it is as long as a payload can be
+	Token      [8]byte
+	Endpoint   uint8 // its number in the record
+	IsFullSize bool  // it is as long as a payload can be
 }
 
 // Append appends the payload to dst.
 func (e Echo) Append(dst []byte) []byte {
 	dst = append(append(dst, e.Token[:]...), e.Endpoint)
-	if e.Full {
+	if e.IsFullSize {
 		dst = append(dst, make([]byte, ChallengeSize-9)...)
 	}
 	return dst
@@ -66,39 +66,39 @@ func ParseEcho(payload []byte) (Echo, error) {
 	if padding != 0 {
 		return Echo{}, errors.New("echo: not filled up with zeros")
 	}
-	return Echo{Token: [8]byte(payload), Endpoint: payload[8], Full: len(payload) > 9}, nil
+	return Echo{Token: [8]byte(payload), Endpoint: payload[8], IsFullSize: len(payload) > 9}, nil
 }
 
-// Dialled is what came of a stream to one endpoint.
-type Dialled uint8
+// DialResult is what came of a stream to one endpoint.
+type DialResult uint8
 
 // The outcomes.
 const (
-	NotDialled   Dialled = iota // no way from there: another family, or an address of its own
-	DialledWell                 // the asker answered
-	DialRefused                 // nobody listens there
-	DialSilent                  // nothing came back
-	DialStranger                // somebody else answered
+	NotDialled    DialResult = iota // no way from there: another family, or an address of its own
+	DialSucceeded                   // the asker answered
+	DialRefused                     // nobody listens there
+	DialTimedOut                    // nothing came back
+	DialWrongPeer                   // somebody else answered
 )
 
-// Way is how a member reaches another.
-type Way uint8
+// Route is how a member reaches another.
+type Route uint8
 
 // The ways.
 const (
-	WayUnknown Way = iota
-	WayUDP
-	WayTCP // UDP is blocked
-	WayNone
-	WayForwarded // by way of others; no report says so
+	RouteUnknown Route = iota
+	RouteUDP
+	RouteTCP // UDP is blocked
+	RouteNone
+	RouteForwarded // by way of others; no report says so
 )
 
 // A Report answers a Probe. It is the payload of a PacketReport. Protocol 6.
 type Report struct {
-	Token   [8]byte
-	From    netip.AddrPort // where the probe came from, as a datagram; invalid if none did
-	Dialled []Dialled      // of each endpoint in the record, in its order
-	Ways    []Way          // to each node that the probe is about, in its order
+	Token       [8]byte
+	From        netip.AddrPort // where the probe came from, as a datagram; invalid if none did
+	DialResults []DialResult   // of each endpoint in the record, in its order
+	Routes      []Route        // to each node that the probe is about, in its order
 }
 
 // Append appends the payload to dst.
@@ -109,11 +109,11 @@ func (r Report) Append(dst []byte) []byte {
 		from = appendEndpoint(nil, r.From)
 	}
 	dst = append(append(dst, byte(len(from))), from...)
-	dst = append(dst, byte(len(r.Dialled)))
-	for _, outcome := range r.Dialled {
+	dst = append(dst, byte(len(r.DialResults)))
+	for _, outcome := range r.DialResults {
 		dst = append(dst, byte(outcome))
 	}
-	for _, way := range r.Ways {
+	for _, way := range r.Routes {
 		dst = append(dst, byte(way))
 	}
 	return dst
@@ -138,14 +138,14 @@ func ParseReport(payload []byte) (Report, error) {
 		rest = rest[size:]
 	}
 	count, rest := int(rest[0]), rest[1:]
-	if count > MaxEndpoints || len(rest) < count || len(rest)-count > MaxProbed {
+	if count > MaxEndpoints || len(rest) < count || len(rest)-count > MaxProbeSubjects {
 		return Report{}, errors.New("report: wrong length")
 	}
 	for i, b := range rest {
-		if i < count && Dialled(b) <= DialStranger {
-			r.Dialled = append(r.Dialled, Dialled(b))
-		} else if i >= count && Way(b) <= WayNone {
-			r.Ways = append(r.Ways, Way(b))
+		if i < count && DialResult(b) <= DialWrongPeer {
+			r.DialResults = append(r.DialResults, DialResult(b))
+		} else if i >= count && Route(b) <= RouteNone {
+			r.Routes = append(r.Routes, Route(b))
 		} else {
 			return Report{}, fmt.Errorf("report: unknown outcome %d", b)
 		}

@@ -38,7 +38,7 @@ type recordBody struct {
 // A SignedRecord is a record as it travels. It proves nothing before Verify.
 type SignedRecord struct {
 	Record
-	Signed
+	SignedMessage
 }
 
 // SignRecord signs r with the node's key, for one cluster.

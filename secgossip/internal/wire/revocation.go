@@ -96,7 +96,7 @@ type revocationBody struct {
 // Verify, and only a keeper's key counts.
 type SignedRevocation struct {
 	Revocation
-	Signed
+	SignedMessage
 }
 
 // SignRevocation signs r with the keeper's node key, for one cluster.
@@ -168,43 +168,43 @@ func (r Revocation) check() error {
 	return nil
 }
 
-// A Named revocation is one that an epoch's install statement names: nobody gets
+// A NamedRevocation revocation is one that an epoch's install statement names: nobody gets
 // the epoch's secret from a member that does not know it, or a later one about the
 // same subject.
-type Named struct {
+type NamedRevocation struct {
 	Subject [SubjectSize]byte
 	Issued  time.Time // in whole milliseconds
 }
 
-func (n Named) encode() []byte {
+func (n NamedRevocation) encode() []byte {
 	return binary.BigEndian.AppendUint64(bytes.Clone(n.Subject[:]), uint64(n.Issued.UnixMilli()))
 }
 
-func parseNamed(raw []byte) (Named, error) {
-	if len(raw) != NamedSize {
-		return Named{}, fmt.Errorf("a named revocation of %d bytes, want %d", len(raw), NamedSize)
+func parseNamedRevocation(raw []byte) (NamedRevocation, error) {
+	if len(raw) != NamedRevocationSize {
+		return NamedRevocation{}, fmt.Errorf("a named revocation of %d bytes, want %d", len(raw), NamedRevocationSize)
 	}
 	issued := binary.BigEndian.Uint64(raw[SubjectSize:])
-	return Named{Subject: [SubjectSize]byte(raw), Issued: time.UnixMilli(int64(issued)).UTC()}, nil
+	return NamedRevocation{Subject: [SubjectSize]byte(raw), Issued: time.UnixMilli(int64(issued)).UTC()}, nil
 }
 
-// checkNamed checks the revocations in a statement: a digest of all there are, and
+// checkRevocations checks the revocations in a statement: a digest of all there are, and
 // the newest, each subject once, ascending.
-func (s Statement) checkNamed() error {
-	if (len(s.Named) > 0 || s.Revoked != [RevokedSize]byte{}) && s.Action != ActionInstall {
+func (s Statement) checkRevocations() error {
+	if (len(s.NamedRevocations) > 0 || s.RevocationsDigest != [RevocationsDigestSize]byte{}) && s.Action != ActionInstall {
 		return errors.New("revocations in a statement that installs nothing")
 	}
-	if len(s.Named) > MaxNamed {
-		return fmt.Errorf("%d revocations are named, at most %d", len(s.Named), MaxNamed)
+	if len(s.NamedRevocations) > MaxNamedRevocations {
+		return fmt.Errorf("%d revocations are named, at most %d", len(s.NamedRevocations), MaxNamedRevocations)
 	}
-	if len(s.Named) > 0 && s.Revoked == ([RevokedSize]byte{}) {
+	if len(s.NamedRevocations) > 0 && s.RevocationsDigest == ([RevocationsDigestSize]byte{}) {
 		return errors.New("revocations are named where there are none")
 	}
-	for i, named := range s.Named {
+	for i, named := range s.NamedRevocations {
 		if ms := named.Issued.UnixMilli(); ms <= 0 || ms > maxUnixSeconds*1000 {
 			return errors.New("time of a named revocation out of range")
 		}
-		if i > 0 && bytes.Compare(s.Named[i-1].Subject[:], named.Subject[:]) >= 0 {
+		if i > 0 && bytes.Compare(s.NamedRevocations[i-1].Subject[:], named.Subject[:]) >= 0 {
 			return errors.New("named revocations out of order")
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// Signed is what node records, epoch statements and revocations have in common: each
+// SignedMessage is what node records, epoch statements and revocations have in common: each
 // is a COSE_Sign1, and travels as such.
-type Signed struct {
+type SignedMessage struct {
 	Raw    []byte   // the whole message, in memory of its own
 	Digest [32]byte // SHA-256 of Raw
 
@@ -22,20 +22,20 @@ type Signed struct {
 // parseSigned reads a message of at most limit bytes, and its payload into body. It
 // verifies nothing and keeps nothing of raw: a record lives as long as its member, and
 // must not hold on to the buffer of the stream it came from.
-func parseSigned(raw []byte, limit int, label string, body any) (Signed, error) {
+func parseSigned(raw []byte, limit int, label string, body any) (SignedMessage, error) {
 	if len(raw) > limit {
-		return Signed{}, fmt.Errorf("%d bytes, at most %d: %w", len(raw), limit, ErrTooLarge)
+		return SignedMessage{}, fmt.Errorf("%d bytes, at most %d: %w", len(raw), limit, ErrTooLarge)
 	}
 	message, err := cose.ParseBody(raw, body)
 	if err != nil {
-		return Signed{}, err
+		return SignedMessage{}, err
 	}
-	return Signed{Raw: bytes.Clone(raw), Digest: sha256.Sum256(raw), label: label, message: message}, nil
+	return SignedMessage{Raw: bytes.Clone(raw), Digest: sha256.Sum256(raw), label: label, message: message}, nil
 }
 
 // Verify checks that key signed the message, as what it is and for this cluster. The
 // error is cose.ErrSignature. Whose key that is, a credential says.
-func (s Signed) Verify(key ed25519.PublicKey, cluster [32]byte) error {
+func (s SignedMessage) Verify(key ed25519.PublicKey, cluster [32]byte) error {
 	return s.message.Verify(key, cose.Context(s.label, cluster))
 }
 

@@ -8,79 +8,79 @@ import (
 	"fmt"
 )
 
-// A Tally says what its sender has of the events of each origin whose hint is
+// A Summary says what its sender has of the events of each origin whose hint is
 // within From and To. What lies there and is not in it, the sender has nothing of.
 // Protocol 5.8.
-type Tally struct {
+type Summary struct {
 	From, To [8]byte
-	Entries  []TallyEntry // ascending by origin; at most MaxTally, on a stream MaxWholeTally
+	Entries  []SummaryEntry // ascending by origin; at most MaxTally, on a stream MaxWholeTally
 }
 
-// A TallyEntry is about one origin.
-type TallyEntry struct {
+// A SummaryEntry is about one origin.
+type SummaryEntry struct {
 	Origin
-	Next  uint32 // the lowest sequence that the sender lacks, not 0
-	Above uint64 // bit i: it has Next+i all the same; bit 0 is never set
+	Next   uint32 // the lowest sequence that the sender lacks, not 0
+	Bitmap uint64 // bit i: it has Next+i all the same; bit 0 is never set
 }
 
 // Has reports whether the sender has this sequence.
-func (e TallyEntry) Has(sequence uint32) bool {
-	return sequence < e.Next || sequence-e.Next < 64 && e.Above>>(sequence-e.Next)&1 == 1
+func (e SummaryEntry) Has(sequence uint32) bool {
+	return sequence < e.Next || sequence-e.Next < 64 && e.Bitmap>>(sequence-e.Next)&1 == 1
 }
 
 // CompareOrigins orders as tallies do.
 func CompareOrigins(a, b Origin) int {
-	return cmp.Or(bytes.Compare(a.Node[:], b.Node[:]), cmp.Compare(a.Start, b.Start))
+	return cmp.Or(bytes.Compare(a.Node[:], b.Node[:]), cmp.Compare(a.RunID, b.RunID))
 }
 
 // Append appends the payload of a PacketTally or PacketLacks to dst.
-func (t Tally) Append(dst []byte) ([]byte, error) { return t.append(dst, MaxTally) }
+func (t Summary) Append(dst []byte) ([]byte, error) { return t.append(dst, MaxSummaryEntries) }
 
-// AppendWhole appends the body of a FrameTally to dst.
-func (t Tally) AppendWhole(dst []byte) ([]byte, error) { return t.append(dst, MaxWholeTally) }
+// AppendFull appends the body of a FrameTally to dst.
+func (t Summary) AppendFull(dst []byte) ([]byte, error) { return t.append(dst, MaxFullSummaryEntries) }
 
-func (t Tally) append(dst []byte, most int) ([]byte, error) {
+func (t Summary) append(dst []byte, most int) ([]byte, error) {
 	if err := t.check(most); err != nil {
 		return dst, fmt.Errorf("tally: %w", err)
 	}
 	dst = append(append(dst, t.From[:]...), t.To[:]...)
 	for _, e := range t.Entries {
 		dst = append(dst, e.Node[:]...)
-		dst = binary.BigEndian.AppendUint32(dst, e.Start)
+		dst = binary.BigEndian.AppendUint32(dst, e.RunID)
 		dst = binary.BigEndian.AppendUint32(dst, e.Next)
-		dst = binary.BigEndian.AppendUint64(dst, e.Above)
+		dst = binary.BigEndian.AppendUint64(dst, e.Bitmap)
 	}
 	return dst, nil
 }
 
-// ParseTally reads the payload of a PacketTally or PacketLacks.
-func ParseTally(raw []byte) (Tally, error) { return parseTally(raw, MaxTally) }
+// ParseSummary reads the payload of a PacketTally or PacketLacks.
+func ParseSummary(raw []byte) (Summary, error) { return parseSummary(raw, MaxSummaryEntries) }
 
-// ParseWholeTally reads the body of a FrameTally.
-func ParseWholeTally(raw []byte) (Tally, error) { return parseTally(raw, MaxWholeTally) }
+// ParseFullSummary reads the body of a FrameTally.
+func ParseFullSummary(raw []byte) (Summary, error) { return parseSummary(raw, MaxFullSummaryEntries) }
 
-func parseTally(raw []byte, most int) (Tally, error) {
-	if len(raw) > 16+most*TallyEntrySize {
-		return Tally{}, fmt.Errorf("tally: %w", ErrTooLarge)
+func parseSummary(raw []byte, most int) (Summary, error) {
+	if len(raw) > 16+most*SummaryEntrySize {
+		return Summary{}, fmt.Errorf("tally: %w", ErrTooLarge)
 	}
-	if len(raw) < 16 || (len(raw)-16)%TallyEntrySize != 0 {
-		return Tally{}, fmt.Errorf("tally: %d bytes", len(raw))
+	if len(raw) < 16 || (len(raw)-16)%SummaryEntrySize != 0 {
+		return Summary{}, fmt.Errorf("tally: %d bytes", len(raw))
 	}
-	t := Tally{From: [8]byte(raw[:8]), To: [8]byte(raw[8:16])}
-	for rest := raw[16:]; len(rest) > 0; rest = rest[TallyEntrySize:] {
-		t.Entries = append(t.Entries, TallyEntry{
-			Origin: Origin{Node: [8]byte(rest[:8]), Start: binary.BigEndian.Uint32(rest[8:])},
+	t := Summary{From: [8]byte(raw[:8]), To: [8]byte(raw[8:16])}
+	for rest := raw[16:]; len(rest) > 0; rest = rest[SummaryEntrySize:] {
+		t.Entries = append(t.Entries, SummaryEntry{
+			Origin: Origin{Node: [8]byte(rest[:8]), RunID: binary.BigEndian.Uint32(rest[8:])},
 			Next:   binary.BigEndian.Uint32(rest[12:]),
-			Above:  binary.BigEndian.Uint64(rest[16:]),
+			Bitmap: binary.BigEndian.Uint64(rest[16:]),
 		})
 	}
 	if err := t.check(most); err != nil {
-		return Tally{}, fmt.Errorf("tally: %w", err)
+		return Summary{}, fmt.Errorf("tally: %w", err)
 	}
 	return t, nil
 }
 
-func (t Tally) check(most int) error {
+func (t Summary) check(most int) error {
 	if bytes.Compare(t.From[:], t.To[:]) > 0 {
 		return errors.New("range ends before it begins")
 	}
@@ -89,7 +89,7 @@ func (t Tally) check(most int) error {
 	}
 	for i, e := range t.Entries {
 		switch {
-		case e.Next == 0 || e.Above&1 != 0:
+		case e.Next == 0 || e.Bitmap&1 != 0:
 			return errors.New("sequence that is both there and lacking")
 		case bytes.Compare(e.Node[:], t.From[:]) < 0 || bytes.Compare(e.Node[:], t.To[:]) > 0:
 			return errors.New("origin out of range")

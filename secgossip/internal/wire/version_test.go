@@ -5,21 +5,21 @@ import "testing"
 func TestBootNonceSaysWhichVersionRuns(t *testing.T) {
 	random := [8]byte{0xa0, 0xa1, 0xa2, 0xa3, 0xa4, 0xa5, 0xa6, 0xa7}
 	want := Version{Minor: 1, Release: Release{0, 1, 255}}
-	boot := MakeBoot(random, want)
+	boot := NewBootNonce(random, want)
 	if got := string(boot[:]); got != "\xa0\xa1\xa2\xa3\xa4\xa5\xa6\xa7sgv1\x01\x00\x01\xff" {
 		t.Errorf("boot nonce %x is not what the protocol says", got)
 	}
 	if got := (Record{Boot: boot}).Version(); got != want {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	if got := OriginStart(boot); got != 0xa0a1a2a3 {
+	if got := RunID(boot); got != 0xa0a1a2a3 {
 		t.Errorf("the start in marks is %x: not random", got)
 	}
 }
 
 // An agent of version 1.0 draws 16 random bytes.
 func TestBootNonceWithoutTheMarkIsOfVersion10(t *testing.T) {
-	boot := MakeBoot([8]byte{1}, Version{Minor: 3, Release: Release{9, 9, 9}})
+	boot := NewBootNonce([8]byte{1}, Version{Minor: 3, Release: Release{9, 9, 9}})
 	for i := 8; i < 12; i++ {
 		random := boot
 		random[i]++

@@ -17,7 +17,7 @@ const vouchLabel = "secgossip/1 vouch"
 // the relay to the subject, who signs it, and the same way back. Protocol 5.11.
 type Vouch struct {
 	Step  VouchStep
-	Other [8]byte         // OriginHint of the subject, for the asker's side, or of the asker, for the subject's
+	Peer  [8]byte         // OriginHint of the subject, for the asker's side, or of the asker, for the subject's
 	Nonce [NonceSize]byte // the number of the probe, and randomness of the asker
 	// Signature is the subject's, on the way back.
 	Signature [ed25519.SignatureSize]byte
@@ -39,7 +39,7 @@ func (v Vouch) Sequence() uint32 { return binary.BigEndian.Uint32(v.Nonce[:]) }
 
 // Append appends the payload of the packet.
 func (v Vouch) Append(dst []byte) []byte {
-	dst = append(append(append(dst, byte(v.Step)), v.Other[:]...), v.Nonce[:]...)
+	dst = append(append(append(dst, byte(v.Step)), v.Peer[:]...), v.Nonce[:]...)
 	if v.Step >= VouchSigned {
 		dst = append(dst, v.Signature[:]...)
 	}
@@ -53,7 +53,7 @@ func ParseVouch(payload []byte) (v Vouch, err error) {
 		return Vouch{}, errVouch
 	}
 	v.Step = VouchStep(payload[0])
-	copy(v.Other[:], payload[1:])
+	copy(v.Peer[:], payload[1:])
 	copy(v.Nonce[:], payload[9:])
 	switch {
 	case (v.Step == VouchAsk || v.Step == VouchPassOn) && len(payload) == size:

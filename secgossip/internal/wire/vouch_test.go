@@ -9,7 +9,7 @@ import (
 func TestVouchHoldsForItsSubjectAskerAndProbeOnly(t *testing.T) {
 	key := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{1}, ed25519.SeedSize))
 	subject, cluster, asker := [32]byte(key.Public().(ed25519.PublicKey)), [32]byte{1}, [8]byte{2}
-	v := Vouch{Step: VouchProof, Other: [8]byte{3}, Nonce: [NonceSize]byte{0, 0, 1, 2, 9}}
+	v := Vouch{Step: VouchProof, Peer: [8]byte{3}, Nonce: [NonceSize]byte{0, 0, 1, 2, 9}}
 	var err error
 	if v.Signature, err = SignVouch(key, cluster, asker, v.Nonce); err != nil {
 		t.Fatal(err)
