@@ -5,23 +5,23 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// witnessCount is how many members are told how far an audit log is: who wants to write another history
-// unseen has to break into all of them.
+// witnessCount is the number of members that receive the head of the audit log. An attacker must control all
+// of them to rewrite the log unnoticed.
 const witnessCount = 3
 
-// ShowAudit tells a few members how far the audit log of this node is. They hear it by their
-// Config.Witness.
+// ShowAudit sends the head of this node's audit log to a few random members: the number of the latest record,
+// and a hash over all records. The members pass it to their Config.Witness.
 func (n *Node) ShowAudit(record uint64, hash [32]byte) {
 	sent := 0
 	for _, peer := range n.members.Random(2 * witnessCount) {
 		if sent < witnessCount && peer.Record.Version().Understands(wire.Audit) {
 			sent++
-			_ = n.transport.Send(peer, wire.PacketAuditHead, wire.AuditHead{Number: record, Hash: hash}.Append(nil)) // others hear the next
+			_ = n.transport.Send(peer, wire.PacketAuditHead, wire.AuditHead{Number: record, Hash: hash}.Append(nil)) // after a loss, a later head covers this record too
 		}
 	}
 }
 
-// receiveAuditHead tells Config.Witness how far the audit log of a member is.
+// receiveAuditHead passes the head of a member's audit log to Config.Witness.
 func (n *Node) receiveAuditHead(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 	head, err := wire.ParseAuditHead(payload)
 	if err == nil && n.config.Witness != nil {

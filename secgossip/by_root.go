@@ -13,13 +13,16 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Keepers are equals: a stolen keeper can evict the others, and date that before its own eviction. The root key signs a
-// keeper that exists for one moment, and whose key is destroyed afterwards. Its revocations come before those of all other
-// keepers.
+// All keepers have equal rights. So an attacker who controls a keeper can evict the other keepers, and
+// backdate these evictions. To overrule them, the root key certifies a one-time keeper, whose key is
+// destroyed after signing. Its revocations take precedence over those of all other keepers.
 
-// RevokeByRoot signs the revocations for an order to evict, ban or unban a node, for Node.TakeRevocations. The revocations
-// of an evicted keeper end with it, so the root key signs them again. It omits those about other keepers, because an
-// attacker evicts these first. valid has their names. After the theft of a keeper, use PlanRecovery instead.
+// RevokeByRoot uses the root key to sign the revocations that evict, ban or unban a node. Pass them to
+// Node.TakeRevocations.
+//
+// The revocations that an evicted keeper has signed become invalid, so RevokeByRoot signs them again. It
+// omits revocations of other keepers, because an attacker evicts these first. valid holds the names of these
+// keepers. After the theft of a keeper, use PlanRecovery instead.
 func (k *Known) RevokeByRoot(root *pki.Authority, order Order, now time.Time) (signed [][]byte, valid []string, err error) {
 	refused := func(what string) ([][]byte, []string, error) { return nil, nil, fmt.Errorf("%w: %s", ErrRevoke, what) }
 	if !root.IsRoot() || order.Client || !slices.Contains([]Verb{VerbEvict, VerbBan, VerbUnban}, order.Verb) {
@@ -58,7 +61,7 @@ func (k *Known) RevokeByRoot(root *pki.Authority, order Order, now time.Time) (s
 		}
 	}
 	if len(keys) == 0 {
-		keys[[32]byte{}] = true // its name alone
+		keys[[32]byte{}] = true // no key is known, so revoke the name
 	}
 	for key := range keys {
 		one := template
@@ -69,7 +72,7 @@ func (k *Known) RevokeByRoot(root *pki.Authority, order Order, now time.Time) (s
 	return signed, valid, err
 }
 
-// unbanByRoot lifts the bans of the name in said.
+// unbanByRoot signs an unban for each ban of the node in template.
 func (k *Known) unbanByRoot(root *pki.Authority, template wire.Revocation, now time.Time) ([][]byte, error) {
 	var all []wire.Revocation
 	for _, held := range k.revocations.ByName(wire.KindNode, template.Name) {
@@ -84,12 +87,13 @@ func (k *Known) unbanByRoot(root *pki.Authority, template wire.Revocation, now t
 	return k.signWithOneTimeKeeper(root, all, now)
 }
 
-// knownAsKeeper reports whether a node of that name has, or had, an issuer.
+// knownAsKeeper reports whether a node of this name has, or had, an issuing CA.
 func (k *Known) knownAsKeeper(name string) bool {
 	return slices.ContainsFunc(k.trust.Authorities(), func(one pki.Description) bool { return one.Class == "issuer" && string(one.Name) == name })
 }
 
-// signWithOneTimeKeeper signs revocations with a new keeper of the root key, and destroys the key of this keeper.
+// signWithOneTimeKeeper certifies a new keeper with the root key, signs revocations with it, and destroys its
+// key. It returns pairs of revocation and credential.
 func (k *Known) signWithOneTimeKeeper(root *pki.Authority, all []wire.Revocation, now time.Time) (signed [][]byte, err error) {
 	key, err := keyring.NewSigningKey()
 	if err != nil {
@@ -108,13 +112,13 @@ func (k *Known) signWithOneTimeKeeper(root *pki.Authority, all []wire.Revocation
 	life := pki.MinLife
 	for i := range all {
 		one := &all[i]
-		one.Keeper, one.Issued = string(name), now // its signer has not been there before
+		one.Keeper, one.Issued = string(name), now // the signer's credential is not valid earlier
 		for _, held := range k.revocations.List() {
 			if held.Subject == one.Subject && !one.Issued.After(held.Issued) {
 				one.Issued = held.Issued.Add(time.Millisecond)
 			}
 		}
-		life = max(life, one.Issued.Sub(now)+pki.MinLife) // its credential is judged at that time
+		life = max(life, one.Issued.Sub(now)+pki.MinLife) // the credential must be valid at Issued
 	}
 	issued, err := root.Node(pki.NodeRequest{
 		Name: name, SigningKey: key.Public().(ed25519.PublicKey), AgreementKey: agreement.Public(), Roles: []pki.Role{pki.RoleKeeper}, Life: life,

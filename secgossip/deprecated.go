@@ -6,63 +6,63 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Memberlist used to call these on Node itself. They stay for programs that name them.
+// memberlist used to call these methods on Node. They remain so that existing programs still compile.
 
-// NodeMeta is for memberlist alone.
+// NodeMeta implements memberlist.Delegate.
 //
-// Deprecated: no program has a use for it.
+// Deprecated: the node no longer uses this method, and programs should not call it.
 func (n *Node) NodeMeta(limit int) []byte { return n.detector.NodeMeta(limit) }
 
-// NotifyMsg is for memberlist alone.
+// NotifyMsg implements memberlist.Delegate.
 //
-// Deprecated: no program has a use for it.
+// Deprecated: the node no longer uses this method, and programs should not call it.
 func (n *Node) NotifyMsg(message []byte) { n.detector.NotifyMsg(message) }
 
-// GetBroadcasts is for memberlist alone.
+// GetBroadcasts implements memberlist.Delegate.
 //
-// Deprecated: no program has a use for it.
+// Deprecated: the node no longer uses this method, and programs should not call it.
 func (n *Node) GetBroadcasts(overhead, limit int) [][]byte {
 	return n.detector.GetBroadcasts(overhead, limit)
 }
 
-// LocalState is for memberlist alone.
+// LocalState implements memberlist.Delegate.
 //
-// Deprecated: no program has a use for it.
+// Deprecated: the node no longer uses this method, and programs should not call it.
 func (n *Node) LocalState(join bool) []byte { return n.detector.LocalState(join) }
 
-// MergeRemoteState is for memberlist alone.
+// MergeRemoteState implements memberlist.Delegate.
 //
-// Deprecated: no program has a use for it.
+// Deprecated: the node no longer uses this method, and programs should not call it.
 func (n *Node) MergeRemoteState(state []byte, join bool) { n.detector.MergeRemoteState(state, join) }
 
-// NotifyAlive is for memberlist alone.
+// NotifyAlive implements memberlist.AliveDelegate.
 //
-// Deprecated: no program has a use for it.
+// Deprecated: the node no longer uses this method, and programs should not call it.
 func (n *Node) NotifyAlive(m *memberlist.Node) error { return n.detector.NotifyAlive(m) }
 
-// NotifyJoin is for memberlist alone.
+// NotifyJoin implements memberlist.EventDelegate.
 //
-// Deprecated: no program has a use for it.
+// Deprecated: the node no longer uses this method, and programs should not call it.
 func (n *Node) NotifyJoin(m *memberlist.Node) { n.detector.NotifyJoin(m) }
 
-// NotifyUpdate is for memberlist alone.
+// NotifyUpdate implements memberlist.EventDelegate.
 //
-// Deprecated: no program has a use for it.
+// Deprecated: the node no longer uses this method, and programs should not call it.
 func (n *Node) NotifyUpdate(m *memberlist.Node) { n.detector.NotifyUpdate(m) }
 
-// NotifyLeave is for memberlist alone.
+// NotifyLeave implements memberlist.EventDelegate.
 //
-// Deprecated: no program has a use for it.
+// Deprecated: the node no longer uses this method, and programs should not call it.
 func (n *Node) NotifyLeave(m *memberlist.Node) { n.detector.NotifyLeave(m) }
 
-// AckPayload is for memberlist alone.
+// AckPayload implements memberlist.PingDelegate.
 //
-// Deprecated: no program has a use for it.
+// Deprecated: the node no longer uses this method, and programs should not call it.
 func (n *Node) AckPayload() []byte { return n.members.AckPayload() }
 
-// NotifyPingComplete is for memberlist alone.
+// NotifyPingComplete implements memberlist.PingDelegate.
 //
-// Deprecated: no program has a use for it.
+// Deprecated: the node no longer uses this method, and programs should not call it.
 func (n *Node) NotifyPingComplete(m *memberlist.Node, rtt time.Duration, payload []byte) {
 	n.members.NotifyPingComplete(m, rtt, payload)
 }

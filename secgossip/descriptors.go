@@ -2,6 +2,6 @@ package secgossip
 
 import "github.com/secgossip/secgossip/secgossip/internal/transport"
 
-// Descriptors is how many file descriptors a node may hold at once: its
-// connections, the journal, and one file that is being written.
+// Descriptors is the number of file descriptors that a node needs: its connections, the journal, and one file
+// that is being written.
 const Descriptors = transport.Descriptors + 2

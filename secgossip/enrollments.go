@@ -9,9 +9,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// AskEnrollments asks the other keepers whom they have let in, at once. The result has the lists that differ from the
-// one with this digest, as Config.Enrollments of those keepers returns them, and the names of keepers that have not
-// answered: they are away, or run an earlier version.
+// AskEnrollments requests the enrollment lists of all other keepers in parallel. It returns the lists that do
+// not match digest, as the Config.Enrollments of each keeper returned them. silent holds the sorted names of
+// the keepers that did not answer, for example because they are down or too old.
 func (n *Node) AskEnrollments(ctx context.Context, digest [32]byte) (lists [][]byte, silent []string) {
 	var mu sync.Mutex
 	var asked sync.WaitGroup

@@ -8,95 +8,95 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Event is a user event that was verified: who fired it, what it says, and for whom.
+// Event is a verified user event. It has these fields:
 //
-//	ID        [16]byte  chosen by the client, unique among its events
+//	ID        [16]byte  chosen by the client, unique among that client's events
 //	Name      string
-//	Payload   []byte    of one beside the event nil until it is delivered
-//	LTime     uint64    the same number on every node; grows with time
+//	Payload   []byte    a large payload is nil until the event is delivered
+//	LTime     uint64    Lamport time; equal on all nodes
 //	Issued    time.Time
 //	Expires   time.Time
 //	Coalesce  bool
-//	Nodes     []string  names of the nodes it is for; empty: all
-//	Principal string    name of the client that signed it
-//	ClientKey [32]byte  its Ed25519 key
-//	TokenID   [16]byte  the token it was fired with
-//	Raw       []byte    as it was signed, for whoever checks it again; not to be changed
-//	Origin    string    name of the node that took it in from the client
-//	Digest    [32]byte  SHA-256 of a payload that travels beside the event
-//	Size      int       the bytes of that payload; 0 when there is none
-//	Together  []Event   the single events, if the client signed several as this one; see Each
+//	Nodes     []string  names of the target nodes; empty means all
+//	Principal string    name of the client that signed the event
+//	ClientKey [32]byte  Ed25519 key of the client
+//	TokenID   [16]byte  id of the client's token
+//	Raw       []byte    the signed event, for later verification; read-only
+//	Origin    string    name of the node that accepted the event from the client
+//	Digest    [32]byte  SHA-256 of a large payload, which is transferred separately
+//	Size      int       length of the large payload; 0 if there is none
+//	Together  []Event   the single events, if the client signed several as one bundle
 //	For       func(node string, tags map[string]string) bool
 //
-// For reports whether it is meant for a node of that name and those tags. Nil goes by Nodes
-// alone.
+// For reports whether the event is addressed to a node with this name and these tags. If For is nil, only
+// Nodes decides. The method Each returns the single events of a bundle, and Key returns the key for
+// Node.Acknowledge.
 type Event = events.Event
 
-// What Fire and Follow may return.
+// Fire and Follow return these errors.
 var (
-	// ErrBusy says that events come faster than this node can take them in. The event was
-	// not accepted; firing it again later is safe.
+	// ErrBusy is returned if events arrive faster than this node can accept them. The event was not accepted,
+	// so it is safe to fire it again.
 	ErrBusy = events.ErrBusy
 
-	// ErrTooLarge says that an event does not fit one datagram. A shorter payload fits, or
-	// a token with fewer grants: the token travels with the event.
+	// ErrTooLarge is returned if an event does not fit in one datagram. The event contains the token, so a
+	// shorter payload or fewer grants help.
 	ErrTooLarge = events.ErrTooLarge
 
-	// ErrPayload says that the payload that was handed over is not the one that the event
-	// announces.
+	// ErrPayload is returned if a payload does not match the digest and size in its event.
 	ErrPayload = events.ErrPayload
 
-	// ErrTogether says that a client signed several events as one, and that a member would
-	// not take them: its version of the protocol is older. Each can be signed by itself.
+	// ErrTogether is returned for a bundle of events if a member is too old to accept bundles. The client can
+	// sign each event separately.
 	ErrTogether = events.ErrTogether
-	// ErrPunctuation says that a member of an older version would refuse an event or query, because its
-	// name or a grant of its client holds ':' or '@'.
+	// ErrPunctuation is returned if an older member would reject an event or query, because its name or a
+	// grant of its client contains ':' or '@'.
 	ErrPunctuation = events.ErrPunctuation
 
-	// ErrNotYours says that a client handed in an event that another one signed.
+	// ErrNotYours is returned if a client submits an event that another client signed.
 	ErrNotYours = events.ErrNotYours
 
-	// ErrStale says that an event was issued before this node began its journal, so that it
-	// does not know what it accepted before: its journal is in memory, lost or damaged.
+	// ErrStale is returned if an event is older than the journal of this node, so that the node cannot detect
+	// a replay. This happens if the journal is in memory, or was lost or damaged.
 	ErrStale = events.ErrStale
 
-	// ErrDuplicate says that this very event was accepted before.
+	// ErrDuplicate is returned if the same event was accepted before.
 	ErrDuplicate = events.ErrDuplicate
 )
 
-// Fire takes in an event from the client with the given key, spreads it and
-// delivers it here if it is for us. On return the event is on disk and on its
-// way. Errors: ErrNotYours, ErrBusy, ErrDuplicate, and what the verifier says.
+// Fire accepts an event that the client with the given key has signed with package rpcauth. It sends the
+// event to the members, and delivers it locally if this node is a target. On success, the event is on disk.
+// The error is ErrNotYours, ErrBusy, ErrDuplicate, ErrStale, ErrTooLarge, ErrTogether, ErrPunctuation, a
+// verification error or a disk error.
 func (n *Node) Fire(raw []byte, client ed25519.PublicKey) (Event, error) {
 	return n.events.Fire(raw, nil, client)
 }
 
-// FireLarge is Fire for an event with a payload beside it, which is on disk as well on
-// return. Errors: ErrPayload too.
+// FireLarge is like Fire, for an event with a separate large payload. On success, the payload is on disk too.
+// It can also return ErrPayload.
 func (n *Node) FireLarge(raw, payload []byte, client ed25519.PublicKey) (Event, error) {
 	return n.events.Fire(raw, payload, client)
 }
 
-// FireAll is Fire for many events, in their order, and returns an error or nil for each. When
-// the node is busy, it takes in none of those behind, so that they can be fired again in order.
+// FireAll calls Fire for several events in order, and returns an error or nil for each. If the node is too
+// busy for an event, it also refuses all later events. The client can then fire them again in order.
 func (n *Node) FireAll(raws [][]byte, client ed25519.PublicKey) []error {
 	return n.events.FireAll(raws, client)
 }
 
-// TakesTogether reports whether a client may sign several events as one, because every member
-// understands that.
+// TakesTogether reports whether all members support bundles, so that a client may sign several events as one.
 func (n *Node) TakesTogether() bool { return n.members.Understand(wire.SignedBatches) }
 
-// Follow waits until each live member that an event is for has said that it has the
-// event, payload and all, and calls said with each of them as it comes, from this
-// goroutine. It ends with ctx, with what said returns, when the event expires, or when all
-// have; then it names those that have not said so, and those that the client named and
-// that are not alive, ascending. The client must have signed the event. targets, which may
-// be nil, is first told who is waited for.
+// Follow waits until each live target of an event has confirmed that it has the event and its payload. The
+// client must have signed the event. Follow first calls targets, if not nil, with the members that it waits
+// for. Then it calls said for each confirmation, on the calling goroutine.
+//
+// Follow returns early if ctx ends, said returns an error, the event expires or all remaining targets have
+// failed. The result is the sorted list of the targets that are absent or have not confirmed.
 func (n *Node) Follow(ctx context.Context, raw []byte, client ed25519.PublicKey, targets func([]string), said func(node string) error) (missing []string, err error) {
 	return n.events.Follow(ctx, raw, client, targets, said)
 }
 
-// Acknowledge says that events, by their Key, need not be delivered again after a restart.
-// It is for observers of a node whose Config.Acknowledged is set.
+// Acknowledge marks events as handled, so that a restart does not deliver them again. The keys come from
+// Event.Key. The observer calls it if Config.Acknowledged is set.
 func (n *Node) Acknowledge(keys ...[16]byte) { n.events.Acknowledge(keys...) }

@@ -5,24 +5,24 @@ import (
 	"time"
 )
 
-// Figures are the node's statistics, for monitoring. No name is among them.
+// Figures holds the statistics of a node for monitoring. It contains no names.
 type Figures struct {
 	Members     map[Status]int
 	States      map[State]int
-	Epoch       uint64 // the one in use
+	Epoch       uint64 // number of the epoch in use
 	Age         time.Duration
-	Sealed      uint64 // datagrams sealed in it, as EpochStatus has it
-	Rotations   uint64 // how often another epoch came into use since the start
-	Keepers     int    // that are alive
-	Behind      int    // live members not known to use the epoch in use
+	Sealed      uint64 // datagrams encrypted with the epoch in use; see EpochStatus
+	Rotations   uint64 // number of epoch changes since the node started
+	Keepers     int    // number of live keepers
+	Behind      int    // live members that are not known to use the current epoch
 	ClockOffset time.Duration
-	Unwritten   int               // files that the disk did not take the last time
-	Overdue     int               // members whose certificate should have been renewed by now
-	Until       time.Time         // when the certificate of this node ends
-	Counters    map[string]uint64 // of what was sent, received, refused and dropped
+	Unwritten   int               // number of state files whose last write failed
+	Overdue     int               // number of members whose certificate renewal is overdue
+	Until       time.Time         // when the certificate of this node expires
+	Counters    map[string]uint64 // counters of sent, received, refused and dropped items, by metric name
 }
 
-// Figures returns the node's numbers as they are now.
+// Figures returns the current statistics of the node.
 func (n *Node) Figures() Figures {
 	primary := n.config.Keyring.Keyring().Primary()
 	age := n.clock.Cluster().Sub(primary.Created)
@@ -55,7 +55,7 @@ func (n *Node) Figures() Figures {
 	return f
 }
 
-// counters are the node's own and its transport's.
+// counters returns the counters of all parts of the node, by metric name.
 func (n *Node) counters() map[string]uint64 {
 	all := map[string]uint64{
 		"statements_bad":  n.rotator.BadStatements(),

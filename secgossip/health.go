@@ -6,77 +6,75 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
 )
 
-// ShutOut is the error of a node that the others do not accept as a member. It wraps
-// pki.ErrRevoked, pki.ErrNotListed, pki.ErrExpired, pki.ErrNotYetValid, ErrReplaced or ErrNotLetIn. Its method Hint
-// returns the next step, for the operator.
+// ShutOut is an error that explains why the cluster does not accept this node as a member. It wraps
+// pki.ErrRevoked, pki.ErrNotListed, pki.ErrExpired, pki.ErrNotYetValid, ErrReplaced or ErrNotLetIn. Its
+// method Hint returns the next step for the operator.
 type ShutOut = health.ShutOut
 
 var (
-	// ErrReplaced says that the name of this node was issued again, and that another host uses
-	// it.
+	// ErrReplaced means that the name of this node was issued again, and that another host uses it.
 	ErrReplaced = health.ErrReplaced
 
-	// ErrNotLetIn says that members do not let this node in, without saying why.
+	// ErrNotLetIn means that members reject this node for an unknown reason.
 	ErrNotLetIn = health.ErrRefused
 )
 
-// Authorities returns what signs certificates in this cluster: the root, and the issuer of each
+// Authorities returns the certificate authorities of the cluster: the root CA, and the issuing CA of each
 // keeper.
 func (n *Node) Authorities() []pki.Description { return n.health.Authorities() }
 
-// StillAccepted returns the keepers that were revoked and whose issuing CAs some members go on to accept, and these
-// members: they run the first release.
+// StillAccepted returns the revoked keepers whose issuing CAs some members still accept, and the names of
+// these members. Such members run the first release.
 func (n *Node) StillAccepted() (keepers, by []string) { return n.health.StillAccepted() }
 
-// ShutOut says why the others do not accept this node as a member, nil if they do, as far as it
-// is known.
+// ShutOut returns the reason why the cluster rejects this node, or nil if no rejection is known.
 func (n *Node) ShutOut() *ShutOut { return n.health.ShutOut() }
 
-// Problem is something that an operator should mend. String names the hosts and the problem, and
-// Step the hosts and the next step.
+// Problem is a fault that an operator should fix. The method String describes the hosts and the problem. The
+// method Step describes the hosts and the next step.
 //
-//	Nodes      []string  the hosts that have it; none: the cluster, or this host alone
-//	What       string
-//	Cause      string    how it comes about; empty if that is not known here
-//	Next       string    the next step
+//	Nodes      []string    affected hosts; empty for the whole cluster or only this host
+//	What       string      description
+//	Cause      string      empty if unknown
+//	Next       string      next step for the operator
 //	Severity   Severity
 //	Kind       ProblemKind
 //	Since      time.Time
-//	Unanswered bool      members do not answer, and nothing else is known to be wrong
+//	Unanswered bool        members do not answer, and no other fault is known
 type Problem = problems.Problem
 
-// Severity says how urgent a problem is.
+// Severity is the urgency of a problem.
 type Severity = problems.Severity
 
-// The severities, the most urgent first.
+// These are the severities, most urgent first.
 const (
-	SeverityCritical = problems.Critical // somebody must act
-	SeverityWarning  = problems.Warning  // it can wait
+	SeverityCritical = problems.Critical // an operator must act now
+	SeverityWarning  = problems.Warning  // the fix can wait
 	SeverityAdvice   = problems.Advice   // nothing is broken
 )
 
-// Severities are all of them.
+// Severities lists all values of Severity.
 var Severities = problems.Severities
 
-// ProblemKind says what part of a cluster a problem is about: one of ProblemKinds.
+// ProblemKind is the part of a cluster that a problem concerns. It is one of ProblemKinds.
 type ProblemKind = problems.Kind
 
-// The kinds of problems that a program around a node may find.
+// A program can use these kinds for the problems that it returns from Config.Problems.
 const (
 	KindOther    = problems.Other
 	KindHandlers = problems.Handlers
 	KindSecurity = problems.Security
 )
 
-// ProblemKinds are all kinds.
+// ProblemKinds lists all values of ProblemKind.
 var ProblemKinds = problems.Kinds
 
-// ListProblems returns what an operator should mend, the most urgent first: on this host, in the cluster, and on
-// other hosts, which report it.
+// ListProblems returns the problems of this host, of the cluster, and those that other hosts report, most
+// urgent first.
 func (n *Node) ListProblems() []Problem { return n.health.List() }
 
-// Problems returns the texts of problems, each with the next step, without those that other methods tell, such as
-// a member that failed. ListProblems returns all.
+// Problems maps the description of each problem to the next step. It omits problems that other methods show,
+// such as a failed member. ListProblems returns all problems.
 func (n *Node) Problems() map[string]string {
 	next, _ := n.health.Info()
 	return next

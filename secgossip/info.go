@@ -9,9 +9,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Info returns the node's own figures in sections, in the manner of Serf. It
-// holds no payload, no key, and no names but our own, the acting keeper's and those of
-// members in quarantine, with problems or of older versions.
+// Info returns the statistics of the node in sections, like Serf's Stats. It contains no payloads and no
+// keys. It names only this node, the acting keeper, and members that are quarantined, have problems or run
+// older versions.
 func (n *Node) Info() map[string]map[string]string {
 	count := make(map[Status]int)
 	all := n.Members()
@@ -45,7 +45,7 @@ func (n *Node) Info() map[string]map[string]string {
 
 		"coordinate_resets": strconv.Itoa(n.members.CoordinateResets()),
 	}
-	for _, status := range Statuses[1:] { // who is in none of these is alive
+	for _, status := range Statuses[1:] { // all other members are alive
 		gossip[string(status)] = strconv.Itoa(count[status])
 	}
 	for name, count := range n.counters() {

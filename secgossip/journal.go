@@ -7,14 +7,14 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
-// Journal remembers which events were accepted, so that none is accepted twice: not from
-// another peer, not by replay, not after a restart. A Node has its own; a program that acts
-// on events may keep another of what it has begun. It is safe for concurrent use.
+// Journal is a persistent set of accepted events, which prevents duplicates and replays across restarts. Each
+// Node has its own journal. A program can open another to record the events that it has started to handle. A
+// Journal is safe for concurrent use.
 type Journal struct{ journal *persist.Journal }
 
-// OpenJournal reads a cluster's journal at path, drops what has expired and writes it anew.
-// An empty path keeps it in memory. The error of another cluster's journal is
-// pki.ErrForeign, and the file stays as it is.
+// OpenJournal opens the journal at path and rewrites it without the expired entries. If path is empty, the
+// journal is in memory. If the file belongs to another cluster, OpenJournal returns pki.ErrForeign and leaves
+// the file unchanged.
 func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, error) {
 	j, err := persist.OpenJournal(path, cluster, now)
 	if err != nil {
@@ -23,8 +23,8 @@ func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, e
 	return &Journal{j}, nil
 }
 
-// Accept records the event with the given key, which is known until it expires, and reports
-// whether it was new. When it returns true, the entry is on disk.
+// Accept records the event with the given key until it expires, and reports whether it was new. If the result
+// is true, the entry is on disk.
 func (j *Journal) Accept(key [16]byte, expires, now time.Time) (bool, error) {
 	return j.journal.Accept(key, expires, now)
 }
@@ -32,17 +32,16 @@ func (j *Journal) Accept(key [16]byte, expires, now time.Time) (bool, error) {
 // Has reports whether the event with the given key was accepted before.
 func (j *Journal) Has(key [16]byte) bool { return j.journal.Has(key) }
 
-// Expire gives up the memory of what has expired, at most once a minute. Call it now and then.
+// Expire frees the memory of expired entries, at most once a minute. Call it periodically.
 func (j *Journal) Expire(now time.Time) { j.journal.Expire(now) }
 
-// Damaged says what OpenJournal found wrong in the file, nil if nothing. Nothing that may
-// have been accepted before is accepted again.
+// Damaged returns the damage that OpenJournal found in the file, or nil. A damaged journal still never
+// accepts an event twice, if the caller rejects events from before Since.
 func (j *Journal) Damaged() error { return j.journal.DamageError() }
 
-// Since returns the time from which on the journal knows all that was accepted: it was
-// new then, damaged or emptied. It is the zero time if nothing can be missing, and follows the clock of
-// this host when that is set.
+// Since returns the time from which the journal is complete, because it was created, found damaged or emptied
+// then. It returns the zero time if no entry can be missing. The result follows changes of the host's clock.
 func (j *Journal) Since() time.Time { return j.journal.Since(time.Now()) }
 
-// Close closes the file. What is accepted afterwards is in memory only.
+// Close closes the file. Later calls of Accept record events only in memory.
 func (j *Journal) Close() error { return j.journal.Close() }

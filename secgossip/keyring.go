@@ -9,27 +9,27 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/ledger"
 )
 
-// Found makes the keyring of a new cluster: a knock secret, and epoch 1 in use,
-// with the statements of the keeper that founds it.
+// Found creates the keyring of a new cluster. It contains the secret for connection preambles, and epoch 1
+// with the signed statements of the founding keeper.
 func Found(founder Identity, trust *pki.Trust, now time.Time) (*keyring.Keyring, error) {
 	return ledger.NewClusterKeyring(ledger.Founder{Name: founder.Name, Credential: founder.Credential, Signing: founder.Signing}, trust, now)
 }
 
-// CheckKeyring reports pki.ErrForeign when an epoch of a keyring was not announced in
-// this cluster: two hosts may be opened by one passphrase and be of two clusters.
+// CheckKeyring returns pki.ErrForeign if an epoch in the keyring does not belong to this cluster. Decrypting
+// a keyring does not prove that, because two clusters may share a passphrase.
 func CheckKeyring(ring *keyring.Keyring, trust *pki.Trust) error {
 	return ledger.CheckKeyring(ring, trust)
 }
 
 var (
-	// ErrUnwritten says that the keyring cannot be written, so nothing has changed: an
-	// epoch that a crash would take away is used by nobody.
+	// ErrUnwritten is returned if the keyring cannot be written. Nothing has changed then, because a node
+	// never uses an epoch that a crash could lose.
 	ErrUnwritten = ledger.ErrUnwritten
 
-	// ErrClock says that this host's clock is too far from the others' to begin an epoch: its
-	// statements would be from the future, or too old. Set the clock.
+	// ErrClock is returned if the host's clock differs too much from the other members' clocks to start an
+	// epoch. They would reject its statements. Set the clock.
 	ErrClock = clock.ErrWrong
 
-	// ErrRevocations says that the cluster cannot hold another revocation.
+	// ErrRevocations is returned if the cluster's list of revocations is full.
 	ErrRevocations = ledger.ErrRevocations
 )

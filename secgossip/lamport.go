@@ -1,7 +1,7 @@
 package secgossip
 
-// EventTime is the lowest Lamport time for a new event.
+// EventTime returns the lowest Lamport time that a new event should use.
 func (n *Node) EventTime() uint64 { return n.clocks.Times().Event }
 
-// QueryTime is the lowest Lamport time for a new query.
+// QueryTime returns the lowest Lamport time that a new query should use.
 func (n *Node) QueryTime() uint64 { return n.clocks.Times().Query }

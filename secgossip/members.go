@@ -6,113 +6,113 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 )
 
-// Member is a node as this node sees it.
+// Member is a node as this node sees it. It has these fields:
 //
 //	Name     string
-//	Endpoint netip.AddrPort     where it is reached; invalid if nobody said
+//	Endpoint netip.AddrPort    address of the member; invalid if unknown
 //	Tags     map[string]string
 //	Status   Status
-//	Epoch    uint64             the epoch it last sealed with, 0 if nothing came yet
-//	Key      [32]byte           its Ed25519 key
-//	Keeper   bool
+//	Epoch    uint64            epoch of the member's last packet; 0 if none has arrived
+//	Key      [32]byte          Ed25519 key of the member
+//	Keeper   bool              the member may rotate keys and revoke identities
 //	Path     Path
-//	Sequence uint64             of its newest record
-//	Flapping bool               it failed and came back often of late
-//	Protocol string             the version of the protocol that it understands, as in 1.1
-//	Release  string             the version of its program, as in 1.2.3; empty if it does not say
-//	Signed   time.Time          when its certificate was issued, or last renewed
-//	Until    time.Time          when that ends
-//	State    State              Status in more detail
-//	Since    time.Time          when State became what it is
-//	Overdue  bool               it should have been renewed by now
+//	Sequence uint64            sequence number of the member's newest signed record
+//	Flapping bool              the member recently failed and rejoined several times
+//	Protocol string            protocol version, such as 1.1
+//	Release  string            program version, such as 1.2.3; empty if unknown
+//	Signed   time.Time         when the certificate was issued or last renewed
+//	Until    time.Time         when the certificate expires
+//	State    State             a more detailed form of Status
+//	Since    time.Time         when State last changed
+//	Overdue  bool              the certificate should have been renewed by now
 type Member = members.Member
 
-// Status is what a node thinks of a member. IsLive reports whether it talks to a member of this
-// status.
+// Status is the status of a member as this node sees it. Its method IsLive reports whether the status is
+// alive, suspect or leaving.
 type Status = members.Status
 
-// The states of a member. Those of Serf are alive, leaving, left and failed.
+// These are the statuses of a member. Serf has only alive, leaving, left and failed.
 const (
 	StatusAlive   = members.StatusAlive
-	StatusSuspect = members.StatusSuspect // it did not answer, and has some seconds to say that it is there
+	StatusSuspect = members.StatusSuspect // missed a probe, and has some seconds to refute the suspicion
 	StatusFailed  = members.StatusFailed
-	StatusLeaving = members.StatusLeaving // it has signed that it goes, and is still there
+	StatusLeaving = members.StatusLeaving // has announced its leave, but is still running
 	StatusLeft    = members.StatusLeft
-	StatusEvicted = members.StatusEvicted // a keeper revoked its identity
+	StatusEvicted = members.StatusEvicted // a keeper revoked the member's identity
 )
 
-// Statuses are all of them.
+// Statuses lists all values of Status.
 var Statuses = members.Statuses
 
-// State is how a member is, in more detail than its Status, which has Serf's words.
+// State is a more detailed form of Status. Status keeps to the terms of Serf.
 type State = members.State
 
-// The states that no Status has. A member that is away or unseen for too long has the Status failed.
+// These states have no Status of the same name. A member that is away or unseen for too long has
+// StatusFailed.
 const (
-	StateAway   = members.StateAway   // its agent was stopped, as at a reboot, and is expected back
-	StateUnseen = members.StateUnseen // known from an earlier run of this node, and not met since its start
-	StateGone   = members.StateGone   // it left for good, or was removed
+	StateAway   = members.StateAway   // the agent was stopped, as for a reboot, and is expected back
+	StateUnseen = members.StateUnseen // known from an earlier run of this node, but not seen in this run
+	StateGone   = members.StateGone   // left for good, or was removed
 )
 
-// Path is how packets get from this node to a member. It is empty for this node itself, for a
-// member that is not alive, and for one that nothing reaches from here: others vouch for it.
+// Path is the route by which packets travel from this node to a member. It is empty for this node, for
+// members that are not alive, and for members that only other nodes can reach.
 type Path = members.Path
 
-// The paths.
+// These are the values of Path.
 const (
 	PathUDP    = members.PathUDP
-	PathStream = members.PathStream // while UDP to the member is blocked
+	PathStream = members.PathStream // TCP, while UDP to the member is blocked
 
-	PathForwarded = members.PathForwarded // by way of other members, while streams are blocked too
+	PathForwarded = members.PathForwarded // through other members, while UDP and TCP are blocked
 )
 
-// Coordinate is where a node is in a space in which the distance between two is about the time
-// of a round trip between them (Vivaldi, as in Serf). All values are in seconds, except Error,
-// which has no unit.
+// Coordinate is a Vivaldi network coordinate, as in Serf. The distance between two coordinates estimates the
+// round-trip time between their nodes. All values are in seconds, except Error, which has no unit.
 type Coordinate = members.Coordinate
 
-// Removal is a client's signed word that a member is gone, once it was verified.
+// Removal is a client's verified order to mark a member as left (force-leave). It has these fields:
 //
 //	Node      string
-//	Key       [32]byte   SHA-256 of the node's Ed25519 key
-//	Sequence  uint64     of the newest record that is meant
-//	Prune     bool       forget the member
+//	Key       [32]byte  SHA-256 of the node's Ed25519 key
+//	Sequence  uint64    sequence number of the newest record that the removal applies to
+//	Prune     bool      forget the member at once
 //	Issued    time.Time
-//	Principal string     name of the client that signed it
-//	ClientKey [32]byte   its Ed25519 key
+//	Principal string    name of the client that signed the removal
+//	ClientKey [32]byte  Ed25519 key of the client
 type Removal = members.Removal
 
 var (
-	// ErrUnknownMember says that nobody of that name is known.
+	// ErrUnknownMember is returned if no member has the given name.
 	ErrUnknownMember = members.ErrUnknown
 
-	// ErrAlive says that a removal is about a member that is there, or has signed a record
-	// since.
+	// ErrAlive is returned if the member of a removal is alive or has signed a newer record.
 	ErrAlive = members.ErrAlive
 
-	// ErrNoCoordinate says that a member has not answered a probe of ours yet.
+	// ErrNoCoordinate is returned if a member has not answered a probe of this node yet.
 	ErrNoCoordinate = members.ErrNoCoordinate
 
-	// ErrChoosing says that tag filters take too long for a cluster of this size.
+	// ErrChoosing is returned if tag filters take too long for a cluster of this size.
 	ErrChoosing = members.ErrChoosing
 )
 
-// Members returns every member known, this node included, by name.
+// Members returns all known members including this node, sorted by name.
 func (n *Node) Members() []Member { return n.members.All() }
 
-// Member returns the member of a name, false if there is none.
+// Member returns the member with this name, or false if there is none.
 func (n *Node) Member(name string) (Member, bool) { return n.members.Get(name) }
 
-// Holder returns the node that has a name, also if it has failed or is away. It is false if the name is free.
+// Holder returns the node that owns a name, even if it has failed or is away. It returns false if the name is
+// free.
 func (n *Node) Holder(name string) (Member, bool) { return n.members.Holder(name) }
 
-// Coordinate returns where a member is, by what it says itself. Errors: ErrNoCoordinate,
+// Coordinate returns the coordinate that a member last reported. The error is ErrNoCoordinate or
 // ErrUnknownMember.
 func (n *Node) Coordinate(name string) (*Coordinate, error) { return n.members.Coordinate(name) }
 
-// ForceLeave takes in a removal from the client with the given key, applies it and spreads it.
-// It returns the member's status, none if it was forgotten. Errors: ErrNotYours,
-// ErrUnknownMember, ErrAlive, and what the verifier says.
+// ForceLeave verifies, applies and gossips a removal that the client with the given key has signed. It
+// returns the member's new status, or "" if the member was forgotten. The error is ErrNotYours, ErrTooLarge,
+// ErrUnknownMember, ErrAlive or a verification error.
 func (n *Node) ForceLeave(raw []byte, client ed25519.PublicKey) (Status, error) {
 	return n.members.Remove(raw, client)
 }

@@ -10,21 +10,22 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// notices holds the calls that the observer has yet to receive. Member events and epoch events have a queue of their own, so
+// notices holds the pending calls to the observer. Member events and epoch events have their own queue, so
 // that a flood of user events can neither delay nor drop them.
 type notices struct {
 	logger     *slog.Logger
-	events     chan func() // user events, which wait for room, and queries
+	events     chan func() // user events and queries; if full, events wait and queries are dropped
 	changes    chan func() // member events and epoch events
 	dropped    atomic.Uint64
-	lastLogged atomic.Int64 // when a dropped call was last logged, in seconds since 1970
+	lastLogged atomic.Int64 // when a dropped call was last logged, in Unix seconds
 }
 
 const (
 	// maxEventNotices is the maximum number of user events and queries that wait for the observer.
 	maxEventNotices = 4096
 
-	// maxChangeNotices is the maximum number of member events and epoch events that wait: two for each member of the largest cluster.
+	// maxChangeNotices is the maximum number of member events and epoch events that wait. It allows two for
+	// each member of the largest cluster.
 	maxChangeNotices = 2 * wire.MaxRecords
 
 	// noticeLogInterval is the minimum time between two log messages about dropped calls.
@@ -38,10 +39,10 @@ func newNotices(logger *slog.Logger) *notices {
 // addChange queues a call about a member or an epoch. It never waits, because membership must not wait for the observer.
 func (n *notices) addChange(f func()) { n.add(n.changes, f) }
 
-// addQuery queues a call about a query, behind the user events that came before the query. It never waits.
+// addQuery queues a call about a query, after the user events that arrived earlier. It never waits.
 func (n *notices) addQuery(f func()) { n.add(n.events, f) }
 
-// add drops, counts and logs a call if its queue is full.
+// add queues a call. If the queue is full, it drops, counts and logs the call.
 func (n *notices) add(queue chan<- func(), f func()) {
 	select {
 	case queue <- f:
@@ -82,7 +83,8 @@ func (n *notices) runChanges() {
 	}
 }
 
-// runRemaining calls the observer for everything that was queued before the end, because an accepted event does not come again.
+// runRemaining makes the calls that are still queued at shutdown, because members do not send an accepted
+// event again.
 func (n *notices) runRemaining() {
 	n.runChanges()
 	for range len(n.events) {

@@ -14,34 +14,34 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// maxProbed is how many members are asked at once whether they reach this node.
+// maxProbed is the maximum number of members that Probes asks.
 const maxProbed = 12
 
-// probeTimeout is how long they have to answer.
+// probeTimeout is how long Probes waits for the answers.
 const probeTimeout = 8 * time.Second
 
-// Probe is what a member says about its way to this node, and to others.
+// Probe is one member's report on how it reaches this node and other members.
 type Probe struct {
 	Node string
-	Err  error // why there is nothing else; ErrTooOld if the member does not know the question
+	Err  error // why the report is empty; ErrTooOld if the member does not support probes
 
-	From      netip.AddrPort // where this node's datagrams come from; invalid if none arrive
+	From      netip.AddrPort // source address of this node's datagrams, as the member sees it; invalid if none arrive
 	Endpoints []ProbedEndpoint
-	Ways      map[string]string // by name: "udp", "stream" where UDP is blocked, "none"; the others are not known
+	Ways      map[string]string // route to each member: "udp", "stream" (TCP) or "none"; absent if unknown
 }
 
-// ProbedEndpoint is what gets from a member to an address of this node.
+// ProbedEndpoint is the result of a member's attempts to reach one address of this node.
 type ProbedEndpoint struct {
 	At          netip.AddrPort
-	Short, Full bool   // a short datagram, and one of full length
-	Stream      string // "yes", "refused", "silent", "stranger" if somebody else answers there, or "" if it was not tried
+	Short, Full bool   // whether a short datagram and a full-size datagram arrived
+	Stream      string // TCP result: "yes", "refused", "silent", "stranger" (another host answered) or "" (not tried)
 }
 
-// ErrTooOld says that a member runs a version that does not understand a question.
+// ErrTooOld is returned if a member's version does not support a request.
 var ErrTooOld = errors.New("it runs an older version")
 
-// Probes asks live members, all of them or 12 by chance, to try whether they reach this node at
-// each of its endpoints. The first answer is this node's own, and has its ways alone.
+// Probes asks up to 12 random live members to test whether they can reach each endpoint of this node. The
+// first result is this node's own report, which has only Node and Ways.
 func (n *Node) Probes(ctx context.Context) []Probe {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -84,7 +84,7 @@ func (n *Node) probeMember(ctx context.Context, member *guard.Peer, peers []*gua
 }
 
 func (p *Probe) setWay(to *guard.Peer, way wire.Route) {
-	// Reports are about direct ways: packets that others forward have none.
+	// Reports cover only direct routes, so a forwarded route counts as "none".
 	if text := []string{wire.RouteUDP: "udp", wire.RouteTCP: "stream", wire.RouteNone: "none", wire.RouteForwarded: "none"}[way]; text != "" {
 		p.Ways[string(to.Name)] = text
 	}

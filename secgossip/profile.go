@@ -11,25 +11,25 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Profile is a set of timings, named as in Serf.
+// Profile names a set of timings for gossip and failure detection, as in Serf.
 type Profile string
 
-// The profiles. Those of Serf's names have memberlist's own values.
+// These are the profiles. lan, wan and local use memberlist's default timings.
 const (
 	ProfileLAN   Profile = "lan"
 	ProfileWAN   Profile = "wan"
 	ProfileLocal Profile = "local"
 
-	// ProfileInternet is for hosts with public addresses: packets take up to
-	// 300 ms there and back, and some are lost for seconds. It finds a failure in
-	// some twice the time of lan, and a third of that of wan.
+	// ProfileInternet is for hosts with public addresses. It tolerates round trips of up to 300 ms, and
+	// seconds of packet loss. Failure detection takes about twice as long as with lan, and a third as long as
+	// with wan.
 	ProfileInternet Profile = "internet"
 )
 
-// Profiles are all of them.
+// Profiles lists all values of Profile.
 var Profiles = []Profile{ProfileLAN, ProfileWAN, ProfileLocal, ProfileInternet}
 
-// ParseProfile accepts lan, wan, local and internet.
+// ParseProfile parses "lan", "wan", "local" or "internet".
 func ParseProfile(s string) (Profile, error) {
 	if p := Profile(s); slices.Contains(Profiles, p) {
 		return p, nil
@@ -37,8 +37,8 @@ func ParseProfile(s string) (Profile, error) {
 	return "", fmt.Errorf("profile %q: use lan, wan, local or internet", s)
 }
 
-// ProfileFor is the profile of a node that is reached at these addresses: internet
-// if any is public, else lan.
+// ProfileFor returns the default profile for a node with these addresses. That is ProfileInternet if any
+// address is public, and otherwise ProfileLAN.
 func ProfileFor(addrs []netip.Addr) Profile {
 	if slices.ContainsFunc(addrs, isPublic) {
 		return ProfileInternet
@@ -46,15 +46,15 @@ func ProfileFor(addrs []netip.Addr) Profile {
 	return ProfileLAN
 }
 
-// sharedAddresses is what carriers use behind their routers (RFC 6598).
+// sharedAddresses is the address range of carrier-grade NAT (RFC 6598).
 var sharedAddresses = netip.MustParsePrefix("100.64.0.0/10")
 
 func isPublic(a netip.Addr) bool {
 	return a.IsGlobalUnicast() && !a.IsPrivate() && !sharedAddresses.Contains(a)
 }
 
-// memberlist returns the profile's settings with everything off that is ours to
-// do: encryption, compression, labels, names from addresses.
+// memberlist returns the memberlist configuration of a profile. It disables memberlist's encryption,
+// compression and label, because the transport encrypts and frames all traffic.
 func (p Profile) memberlist() *memberlist.Config {
 	var c *memberlist.Config
 	switch p {
@@ -74,17 +74,17 @@ func (p Profile) memberlist() *memberlist.Config {
 	c.SecretKey, c.Keyring = nil, nil
 	c.EnableCompression = false
 	c.Label = ""
-	// Every packet memberlist builds fits one datagram of ours. It fills this
-	// much and then puts its checksum in front.
+	// Each memberlist packet must fit in one datagram of the transport. memberlist adds its checksum on top
+	// of UDPBufferSize.
 	c.UDPBufferSize = wire.MaxGossipPacket - memberlistChecksum
 	return c
 }
 
-// memberlistChecksum is what memberlist puts before gossip to members that speak
-// its protocol 5: a type byte and a CRC-32.
+// memberlistChecksum is the size of the header that memberlist's protocol 5 adds to a packet: a type byte and
+// a CRC-32.
 const memberlistChecksum = 5
 
-// effectiveProfile is the one in force.
+// effectiveProfile returns the configured profile, or else the default profile for the node's addresses.
 func (c *Config) effectiveProfile() Profile {
 	if c.Profile != "" {
 		return c.Profile
@@ -95,7 +95,7 @@ func (c *Config) effectiveProfile() Profile {
 	}
 	if len(c.Advertise) == 0 && c.Bind.Addr().IsUnspecified() {
 		addrs = c.addresses(c.Bind.Addr().Is4())
-		// In local networks too, most IPv6 addresses are public ones. The IPv4 address tells more.
+		// Prefer IPv4 addresses, because most IPv6 addresses are public even in local networks.
 		isOther := func(a netip.Addr) bool { return !a.Is4() || a.IsLoopback() }
 		if only4 := slices.DeleteFunc(slices.Clone(addrs), isOther); c.IPv4First && len(only4) > 0 {
 			addrs = only4

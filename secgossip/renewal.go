@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// ErrNoKeeper says that no keeper is alive that can do what was asked.
+// ErrNoKeeper is returned if no live keeper can serve a request.
 var ErrNoKeeper = errors.New("no keeper is alive that can do that")
 
 // AskKeeper sends a request for a new certificate to Config.Renew, and then to the live keepers, until a keeper answers. The
@@ -40,7 +40,7 @@ func (n *Node) AskKeeper(ctx context.Context, request []byte) (answer []byte, er
 		}
 	}
 	shuffle(keepers)
-	// What a keeper signs ends with its issuer: who has a month more comes first.
+	// Prefer keepers whose issuing CA expires later, because a certificate cannot outlive its issuer.
 	slices.SortStableFunc(keepers, func(a, b *guard.Peer) int { return n.issuerEnd(b).Compare(n.issuerEnd(a)) })
 	for _, keeper := range keepers {
 		answer, err := n.transport.Renew(ctx, keeper, request)
@@ -50,12 +50,12 @@ func (n *Node) AskKeeper(ctx context.Context, request []byte) (answer []byte, er
 		problems = append(problems, err)
 	}
 	if len(keepers) == 0 && n.config.Trust.IssuerRevoked(n.health.OwnCredential()) {
-		return n.askToReturn(ctx, request) // nobody may know this node from before
+		return n.askToReturn(ctx, request) // members may reject this node, because its issuer is revoked
 	}
 	return nil, errors.Join(problems...)
 }
 
-// askToReturn asks as AskToReturn does, at the addresses of all nodes that are known.
+// askToReturn calls AskToReturn with the addresses of the nodes in the roster.
 func (n *Node) askToReturn(ctx context.Context, request []byte) ([]byte, error) {
 	var nodes []wire.Record
 	for _, p := range n.roster.ValidPeers() {
@@ -66,22 +66,22 @@ func (n *Node) askToReturn(ctx context.Context, request []byte) ([]byte, error) 
 	return AskToReturn(ctx, n.config, returnAddresses(nodes, n.config.Trust), request)
 }
 
-// issuerEnd returns when the issuer of a keeper ends, to the month. It has signed the keeper's own
-// credential.
+// issuerEnd returns the expiry time of the CA that signed a keeper's credential, rounded down to 30 days.
+// That CA is the keeper's issuing CA.
 func (n *Node) issuerEnd(p *guard.Peer) time.Time {
 	return n.config.Trust.SignerEnd(p.Credential).Truncate(30 * 24 * time.Hour)
 }
 
-// hasExpired reports whether members accept the certificate of this node no more.
+// hasExpired reports whether the certificate of this node has expired, so that members reject it.
 func (n *Node) hasExpired() bool {
 	own := n.health.OwnCredential()
 	return errors.Is(pki.CheckTime(own.NotBefore, own.NotAfter, n.config.now()), pki.ErrExpired)
 }
 
-// AskToReturn is AskKeeper for a node whose certificate has expired. No member lets it in, but
-// each of them hands this one request on to a keeper. It tries the addresses of members, which
-// are written as for Join, in turn. It needs no running node: of config it uses Identity, Trust,
-// Keyring and Network.
+// AskToReturn is like AskKeeper, for a node whose certificate has expired. Members do not let such a node
+// join, but they forward this request to a keeper. AskToReturn tries the addresses in members in order. They
+// have the same form as for Join. It needs no running node, and uses only Identity, Trust, Keyring and
+// Network of config.
 func AskToReturn(ctx context.Context, config Config, members []string, request []byte) (answer []byte, err error) {
 	if config.Network == nil {
 		config.Network = transport.Host{}
@@ -107,11 +107,11 @@ func AskToReturn(ctx context.Context, config Config, members []string, request [
 	return nil, errors.Join(problems...)
 }
 
-// maxReturnAddresses is how many addresses are tried at a time.
+// maxReturnAddresses is the maximum number of addresses that an expired node tries in one attempt.
 const maxReturnAddresses = 8
 
-// returnAddresses returns addresses of nodes by which one that has expired may return. The keepers come
-// first, who answer themselves.
+// returnAddresses returns up to maxReturnAddresses random addresses at which an expired node can request a
+// certificate. Keepers come first, because they need not forward the request.
 func returnAddresses(nodes []wire.Record, trust *pki.Trust) []string {
 	var keepers, others []string
 	for _, r := range nodes {
@@ -133,13 +133,13 @@ func shuffle[T any](all []T) {
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 }
 
-// forwardRenewalTimeout is how long a node may take to hand such a request on.
+// forwardRenewalTimeout limits the time to forward the renewal request of an expired node.
 const forwardRenewalTimeout = 8 * time.Second
 
-// forwardRenewal forwards the renewal request of a returning node to a keeper.
+// forwardRenewal forwards the renewal request of an expired node to a keeper.
 func (n *Node) forwardRenewal(request []byte) ([]byte, error) {
 	if n.hasExpired() && (n.config.Renew == nil || !n.health.OwnCredential().HasRole(pki.RoleKeeper)) {
-		return nil, pki.ErrExpired // it asks for itself
+		return nil, pki.ErrExpired // this node cannot reach a keeper as a member either
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, forwardRenewalTimeout)
 	defer cancel()

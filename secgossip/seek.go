@@ -19,8 +19,9 @@ const (
 	seekBatchSize = 4
 )
 
-// seekEvicted contacts nodes that an attacker may have evicted, until ctx ends. The roster does not store evicted nodes over
-// a restart, so the members might never meet again. A node that is evicted itself asks these nodes for a trust list.
+// seekEvicted contacts nodes that an attacker may have evicted, until ctx ends. The roster drops evicted
+// nodes at a restart, so these nodes would otherwise never be contacted again. If this node is evicted
+// itself, it asks them for a trust list.
 func (n *Node) seekEvicted(ctx context.Context) {
 	for retry.Sleep(ctx, seekPause) {
 		isEvicted := n.roster.IsRevoked(n.roster.Get(n.config.Identity.Name))

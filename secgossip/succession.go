@@ -8,15 +8,17 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// One root takes the place of another by certificates, which members tell each other on every stream, as they
-// do those of issuers. So that nobody has to wait for the next stream, a node that hears of one calls a few
-// others.
+// The root key is replaced through certificates, which members exchange on every stream, like the
+// certificates of issuers. A node that receives such a certificate opens streams to a few members at once, so
+// that the change spreads quickly.
 
-// rootChangeFanout is how many members a node calls then. With three, a thousand have heard after five rounds.
+// rootChangeFanout is the number of members that a node contacts after a change of the root key. Five rounds
+// of three reach a thousand members.
 const rootChangeFanout = 3
 
-// TakeRoots takes in what roots of this cluster have signed about each other and for issuers, in DER, and
-// tells the others. Nobody need be believed for it but the roots. The error says what was not taken.
+// TakeRoots adds DER certificates that the cluster's root keys have signed for each other or for issuers, and
+// sends them to the members. Each certificate is verified against the trusted roots, so the source need not
+// be trusted. The error lists the rejected certificates.
 func (n *Node) TakeRoots(certificates [][]byte) error {
 	var problems []error
 	for i, raw := range certificates {
@@ -24,12 +26,12 @@ func (n *Node) TakeRoots(certificates [][]byte) error {
 			problems = append(problems, fmt.Errorf("certificate %d: %w", i+1, err))
 		}
 	}
-	n.rejoin.Save() // a backup may come sooner than the next time
+	n.rejoin.Save() // save now, because a backup may precede the periodic save
 	n.signalRootChange()
 	return errors.Join(problems...)
 }
 
-// signalRootChange has a few members called, unless that is about to happen.
+// signalRootChange wakes spreadRootChanges, unless a signal is already pending.
 func (n *Node) signalRootChange() {
 	select {
 	case n.rootChanges <- struct{}{}:
@@ -37,7 +39,7 @@ func (n *Node) signalRootChange() {
 	}
 }
 
-// spreadRootChanges calls members whenever there is news of a root.
+// spreadRootChanges syncs with a few members after each new root certificate or trust list, until ctx ends.
 func (n *Node) spreadRootChanges(ctx context.Context) {
 	for {
 		select {
@@ -45,9 +47,9 @@ func (n *Node) spreadRootChanges(ctx context.Context) {
 			return
 		case <-n.rootChanges:
 		}
-		n.transport.CutOffRevoked() // of a root that was replaced not everything counts any more
+		n.transport.CutOffRevoked() // some certificates of a replaced root key are no longer valid
 		for _, p := range n.members.Random(rootChangeFanout) {
-			// Who is not reached hears of it from others.
+			// A member that is not reached learns of the change from other members.
 			_, _ = n.transport.Sync(ctx, memberlist.Address{Name: string(p.Name)})
 		}
 	}

@@ -6,17 +6,17 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/tags"
 )
 
-// CheckTags reports every problem of a set of tags at once.
+// CheckTags validates a set of tags and returns all problems in one error.
 func CheckTags(all map[string]string) error { return tags.Check(all) }
 
-// ErrTags says that tags are outside their limits, and which.
+// ErrTags is returned if tags violate a limit. The message names the limit.
 var ErrTags = tags.ErrRefused
 
-// Tags are the node's tags, as the cluster is told.
+// Tags returns a copy of the tags that the node advertises.
 func (n *Node) Tags() map[string]string { return maps.Clone(n.tags.Current()) }
 
-// UpdateTags sets and deletes tags and tells the cluster. They are on disk before anybody
-// hears of them. It returns all tags that there are now. Errors: ErrTags, ErrClosed.
+// UpdateTags sets and deletes tags, saves them, and then announces them to the cluster. It returns the
+// resulting tags. The error is ErrTags, ErrClosed or a disk error.
 func (n *Node) UpdateTags(set map[string]string, deleted []string) (map[string]string, error) {
 	if n.ctx.Err() != nil {
 		return nil, ErrClosed
@@ -24,9 +24,9 @@ func (n *Node) UpdateTags(set map[string]string, deleted []string) (map[string]s
 	return n.tags.Update(set, deleted)
 }
 
-// SetTags replaces the tags from Config.Tags and tells the cluster. Tags that UpdateTags has set
-// or deleted take precedence. Members that do not hear it now learn it with their next exchange.
-// Errors: ErrTags, ErrClosed.
+// SetTags replaces the tags from Config.Tags and announces the result. Changes made by UpdateTags take
+// precedence. A member that misses the announcement learns the tags at its next sync. The error is ErrTags or
+// ErrClosed.
 func (n *Node) SetTags(all map[string]string) error {
 	if n.ctx.Err() != nil {
 		return ErrClosed
@@ -34,7 +34,7 @@ func (n *Node) SetTags(all map[string]string) error {
 	return n.tags.SetSettings(all)
 }
 
-// lookupByDigest returns what members pull by its digest: tags, or the payload of an event.
+// lookupByDigest returns the tags, long reply or large payload that a member requests by digest, or nil.
 func (n *Node) lookupByDigest(digest [32]byte) []byte {
 	if tags := n.members.Tags(digest); tags != nil {
 		return tags

@@ -11,17 +11,17 @@ import (
 //
 // Deprecated: leave Config.Verifier nil, and the node verifies them itself.
 type Verifier interface {
-	// VerifyEvent checks raw, one signed event, at the given time. It must
-	// check everything: signature, token, grant, times, limits.
+	// VerifyEvent verifies one signed event at the given time. It must check the signature, token, grant,
+	// validity period and size limits.
 	VerifyEvent(raw []byte, now time.Time) (Event, error)
-	// VerifyQuery does the same for a signed query, and sets all but Deadline.
+	// VerifyQuery verifies one signed query in the same way. It sets all fields except Deadline.
 	VerifyQuery(raw []byte, now time.Time) (Query, error)
-	// VerifyRemoval checks raw, one signed removal, likewise.
+	// VerifyRemoval verifies one signed removal in the same way.
 	VerifyRemoval(raw []byte, now time.Time) (Removal, error)
 }
 
-// clientVerifier accepts what the clients of a cluster sign. It is what a node uses
-// unless its Config names another Verifier.
+// clientVerifier is the default Verifier. It accepts the events, queries and removals that clients of the
+// cluster have signed.
 type clientVerifier struct{ verifier *rpcauth.Verifier }
 
 // VerifyQuery implements Verifier.
@@ -67,7 +67,7 @@ func (v clientVerifier) VerifyEvent(raw []byte, now time.Time) (Event, error) {
 	return event, nil
 }
 
-// verifyExpired verifies an event as of when it was signed.
+// verifyExpired verifies an event as of the time at which it was signed.
 func (c *Config) verifyExpired(raw []byte) (Event, error) {
 	issued, err := rpcauth.EventIssued(raw)
 	if err != nil {

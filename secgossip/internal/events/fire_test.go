@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Threat C10: what the handlers of a host cannot keep up with is refused before it fills the disk.
+// Threat C10: if handlers are too slow, the node refuses events before they fill the disk.
 func TestFullBacklogRefusesEvents(t *testing.T) {
 	l, _ := openTestLog(t, "", time.Now())
 	l.backlog.maxCount = 1
@@ -28,7 +28,7 @@ func TestFullBacklogRefusesEvents(t *testing.T) {
 	}
 }
 
-// A client that hears that the node is busy fires again. Its first event must not run as well.
+// A client that gets ErrBusy fires the event again. So the refused event must never run.
 func TestEventRefusedAsBusyIsNeverAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -43,7 +43,7 @@ func TestEventRefusedAsBusyIsNeverAccepted(t *testing.T) {
 			t.Errorf("got %v, want ErrBusy", err)
 		}
 		b.acceptMu.Lock()
-		b.running.Go(b.acceptLoop) // which was held up until now
+		b.running.Go(b.acceptLoop) // starts only after the client has given up
 		time.Sleep(time.Minute)
 		if got := b.journal.Len(); got != 0 {
 			t.Errorf("%d events were accepted, want none", got)
@@ -53,7 +53,7 @@ func TestEventRefusedAsBusyIsNeverAccepted(t *testing.T) {
 	})
 }
 
-// Gossip has no packet for it, and panics.
+// The relay would panic, because the event does not fit in a packet.
 func TestTooLargeAnEventIsRefused(t *testing.T) {
 	key := make(ed25519.PublicKey, ed25519.PublicKeySize)
 	b := &Bus{config: Config{
@@ -65,7 +65,7 @@ func TestTooLargeAnEventIsRefused(t *testing.T) {
 	}
 }
 
-// A client that learns that the node is busy fires the refused events again, in order. So the node must not accept an event
+// A client that gets ErrBusy fires the refused events again, in order. So the node must not accept an event
 // after a refused one.
 func TestEventsAfterARefusedEventAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -10,39 +10,43 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// This file brings events from the disks of members: what a node missed while it was off or cut off is more than
-// members hold in memory, or has expired. A member sends its log from the oldest event on, without those that the
-// asker has. Expired events are not delivered: the node learns by them what it has missed.
+// This file fetches events from the on-disk logs of members. A node that was down or partitioned may need
+// events that have expired or are no longer cached. The member sends its log, oldest event first, and omits
+// the events that the requester has. Expired events are not delivered. They only show the node which events
+// it has missed.
 
 const (
-	// catchUpSources is how many members are asked for what was fired before this start: one may have been away itself.
+	// catchUpSources is the number of members whose logs a node reads after a restart. One is not enough,
+	// because that member may have been down too.
 	catchUpSources = 3
 
-	// historyRetry is how soon a member is asked again that says it has more and brought nothing. The time
-	// doubles, up to askedAgainMax.
+	// historyRetry is the first delay before a node asks a member again that claimed more events but sent no
+	// new ones. The delay doubles up to historyRetryMax.
 	historyRetry    = 10 * time.Minute
 	historyRetryMax = 24 * time.Hour
 
-	// gapHistoryDelay is how long packets have to bring what is lacking before disks are read for it. It is less than
-	// OrderWait.
+	// gapHistoryDelay is how long repair by packets may try to fill a gap before the node reads a member's
+	// log. It is shorter than OrderWait.
 	gapHistoryDelay = time.Second
 
-	// gapHistoryInterval is how often disks are read for what is lacking.
+	// gapHistoryInterval is the minimum time between two reads of a member's log to fill gaps.
 	gapHistoryInterval = 5 * time.Second
 
-	// maxHistoryAge is how long ago something may have expired that is asked for while this node runs. Origins that
-	// run no more are known for longer.
+	// maxHistoryAge limits how long ago the events that a running node requests may have expired. It is
+	// shorter than the time for which the node remembers a stopped origin.
 	maxHistoryAge = OriginLifetime - 10*time.Minute
 
-	// historyQueueTimeout is how long what a log has brought waits for the goroutines that verify events.
+	// historyQueueTimeout is how long a batch from a member's log may wait for verification.
 	historyQueueTimeout = 10 * time.Second
 )
 
-// errVerifierBusy means that this node cannot deal with what a member brings. It is asked again later.
+// errVerifierBusy is returned if this node cannot verify the events of a member's log in time. The node asks
+// again later.
 var errVerifierBusy = errors.New("this node is busy with earlier events")
 
-// History hands over the events of the log that a request is for, with their marks, as many at once as fit a
-// frame. Expired ones come apart. It is for a member, and ends with the error of send.
+// History answers a member's request with the logged events that the member lacks, including their origin
+// signatures. It calls send with one frame of events at a time. Expired and unexpired events never share a
+// frame. An error of send ends the transfer.
 func (b *Bus) History(request wire.HistoryRequest, send func(items [][]byte, expired bool) error) error {
 	theirs := make(map[wire.Origin]wire.SummaryEntry, len(request.Summary.Entries))
 	for _, e := range request.Summary.Entries {
@@ -85,7 +89,8 @@ func (b *Bus) History(request wire.HistoryRequest, send func(items [][]byte, exp
 	return flush()
 }
 
-// readHistory takes in what a member has on its disk and this node lacks, of the origins from one hint to another.
+// readHistory fetches missing events from a member's log and queues them for verification. It covers the
+// origins whose hints are between first and last.
 func (b *Bus) readHistory(from *guard.Peer, since time.Time, first, last [8]byte) error {
 	request := wire.HistoryRequest{Since: since, Summary: b.store.historySummary(first, last)}
 	return b.transport.History(b.ctx, from, request, func(items [][]byte, expired bool) error {
@@ -104,13 +109,14 @@ func (b *Bus) readHistory(from *guard.Peer, since time.Time, first, last [8]byte
 	})
 }
 
-// mayHaveMissedEvents reports whether members may have something for this node that it lacks: what was fired before its
-// first start is not for it.
+// mayHaveMissedEvents reports whether the logs of members may contain events that this node should have
+// received. Events from before the node's first run do not count.
 func (b *Bus) mayHaveMissedEvents() bool {
 	return b.origins.hasRunBefore || b.config.Now().Sub(b.startTime) > OriginLifetime
 }
 
-// historyCutoff is since when something may have expired that is asked for while this node runs.
+// historyCutoff returns the earliest expiry time of the events that a running node requests from the logs of
+// members.
 func (b *Bus) historyCutoff() time.Time {
 	if recent := b.config.Now().Add(-maxHistoryAge); recent.After(b.startTime) {
 		return recent
@@ -120,7 +126,8 @@ func (b *Bus) historyCutoff() time.Time {
 
 var fullHintRange = [2][8]byte{1: {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}
 
-// catchUp takes in what was fired since this node last ran, from the first member that it meets and from others.
+// catchUp fetches the events that were fired since the last run of this node. It reads the logs of first and
+// of further random members.
 func (b *Bus) catchUp(first *guard.Peer) {
 	read, asked := 0, map[string]bool{string(b.config.Name): true}
 	for _, from := range append([]*guard.Peer{first}, b.config.Members.Random(wire.MaxRecords)...) {
@@ -137,16 +144,17 @@ func (b *Bus) catchUp(first *guard.Peer) {
 			break
 		}
 	}
-	if read > 0 || len(asked) == 1 { // or nobody can say it
+	if read > 0 || len(asked) == 1 { // or no member can send its log
 		b.needsCatchUp.Store(false)
 		b.SaveSoon()
 	}
 }
 
-// handleExpired looks at an event of a member's log that has expired. If it was for this node, it is missed. It takes
-// its place in the order of its origin either way.
+// handleExpired processes an expired event from a member's log. It records the sequence number, and lists the
+// event as missed if this node was a target.
 //
-// Threat C04: the client's signature is verified as of when it was made, so no member can make one up.
+// Threat C04: a member cannot invent such an event, because the client's signature is verified as of its
+// signing time.
 func (b *Bus) handleExpired(raw []byte) {
 	marked, err := wire.ParseOriginEvent(raw)
 	if err != nil {
@@ -162,11 +170,11 @@ func (b *Bus) handleExpired(raw []byte) {
 		b.counts.refused.Add(1)
 		return
 	}
-	if b.config.Now().Before(event.Expires) { // by this clock it has not
+	if b.config.Now().Before(event.Expires) { // not expired by the local clock
 		b.queueArrivals(b.processIncoming(incomingEvent{raw: raw, isRepair: true}))
 		return
 	}
-	b.verifiedEvents.Add(raw) // other members bring it too
+	b.verifiedEvents.Add(raw) // other members will send it too
 	had := b.journal.Has(event.Key())
 	if origin := b.origins.node(marked.Origin); origin != nil {
 		if marked.Verify(origin.Key(), b.config.State.Cluster) != nil {

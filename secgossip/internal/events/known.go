@@ -10,25 +10,27 @@ import (
 )
 
 const (
-	// SummaryFile is the name of the file that says which events this node had, so that the next start knows what it
-	// has missed.
+	// SummaryFile is the name of the state file that lists the events of this node. The next run uses it to
+	// find missed events.
 	SummaryFile = "tally"
 
-	// maxSummaryFileSize bounds its content.
+	// maxSummaryFileSize is the maximum size of SummaryFile in bytes.
 	maxSummaryFileSize = wire.MaxSummaryBody + maxMissed*(1024+17*persist.MaxMissedIDs) + 64
 
-	// saveInterval is how old what is on disk may be: a node that is killed looks twice at the events of that time.
+	// saveInterval is the delay between a change and the write of SummaryFile. After a crash, the node checks
+	// the events of that period again.
 	saveInterval = 10 * time.Second
 )
 
-// savedSummary is the content of KnownFile.
+// savedSummary is the content of SummaryFile.
 type savedSummary struct {
-	At      time.Time        `cbor:"1,keyasint"` // what expired later, of origins that are not in the tally, was missed
+	At      time.Time        `cbor:"1,keyasint"` // events of unlisted origins that expired after this time were missed
 	Summary []byte           `cbor:"2,keyasint"`
 	Missed  []persist.Missed `cbor:"3,keyasint,omitempty"`
 }
 
-// loadSummary takes up what this node had when it last ran. Without the file it is new: nothing was for it.
+// loadSummary restores the summary and the missed events of the previous run. Without SummaryFile, the node
+// is new and has missed no events.
 func (b *Bus) loadSummary() error {
 	b.startTime = b.config.Now()
 	b.missedSince = b.startTime
@@ -41,7 +43,7 @@ func (b *Bus) loadSummary() error {
 		if err != nil {
 			return err
 		}
-		if k.At.Before(b.missedSince) { // or the clock was ahead then
+		if k.At.Before(b.missedSince) { // otherwise the clock was ahead in the previous run
 			b.missedSince = k.At
 		}
 		b.origins.hasRunBefore = true
@@ -59,15 +61,15 @@ func (b *Bus) loadSummary() error {
 	})
 }
 
-// SaveSoon has saveLoop write KnownFile, also again when the disk has refused it.
+// SaveSoon asks saveLoop to write SummaryFile. It also serves to retry a failed write.
 func (b *Bus) SaveSoon() {
 	select {
 	case b.saveRequests <- struct{}{}:
-	default: // it will
+	default: // a request is already pending
 	}
 }
 
-// saveLoop writes the file when something has changed, away from everybody who must not wait for the disk.
+// saveLoop writes SummaryFile after changes, so that other goroutines do not wait for the disk.
 func (b *Bus) saveLoop() {
 	for {
 		select {
@@ -84,7 +86,7 @@ func (b *Bus) saveLoop() {
 
 func (b *Bus) saveSummary() error {
 	k := savedSummary{At: b.config.Now(), Missed: b.Missed()}
-	if b.needsCatchUp.Load() { // what was missed before this start is still to be read
+	if b.needsCatchUp.Load() { // keep the old time until catchUp has finished
 		k.At = b.missedSince
 	}
 	tally, err := b.store.savedSummary().AppendFull(nil)

@@ -31,10 +31,11 @@ func openTestLog(t *testing.T, folder string, now time.Time) (*log, []loggedEven
 	return l, all
 }
 
-// journalSucceeds is how the journal answers whose disk takes everything.
+// journalSucceeds simulates a successful write of the journal.
 func journalSucceeds() error { return nil }
 
-// writeLegacyWithdrawal writes what earlier versions wrote when the journal did not take an event of the log.
+// writeLegacyWithdrawal writes the entry with which earlier versions withdrew a logged event after a journal
+// error.
 func (l *log) writeLegacyWithdrawal(e loggedEvent) {
 	l.pendingAcks = appendLogEntry(l.pendingAcks, logWithdrawn, e)
 	l.flushPendingLocked()
@@ -59,7 +60,7 @@ func TestEventLogHasAfterACrashWhatWasAddedAndNotAcknowledged(t *testing.T) {
 	}
 	l.backlog.acknowledge(testEntry(0, late).key)
 	l.writeLegacyWithdrawal(testEntry(4, late))
-	again, all := openTestLog(t, folder, now.Add(2*time.Minute)) // the first was not closed: it was killed
+	again, all := openTestLog(t, folder, now.Add(2*time.Minute)) // simulates a crash: the first log is not closed
 	if got, want := describe(all), []string{"event 0 false", "event 1 false", "event 2 true", "event 6 true"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -67,14 +68,14 @@ func TestEventLogHasAfterACrashWhatWasAddedAndNotAcknowledged(t *testing.T) {
 		t.Errorf("%d events wait, want the one that has expired and another", got)
 	}
 	again.backlog.acknowledge(testEntry(2, soon).key, testEntry(6, late).key)
-	again.expire(now.Add(2 * time.Minute)) // each second; without it, it would be written with the next event
+	again.expire(now.Add(2 * time.Minute)) // writes the acknowledgements, as it does each second in a node
 	_, all = openTestLog(t, folder, now.Add(2*time.Minute))
 	if got, want := describe(all), []string{"event 0 false", "event 1 false", "event 6 false"}; !slices.Equal(got, want) {
 		t.Errorf("after the second start: %q, want %q", got, want)
 	}
 }
 
-// Wherever a crash cuts the file, every event before that is there, in order.
+// If a crash truncates the file at any byte, all earlier events must be readable in order.
 func TestEventLogReadsUpToWhereItWasCut(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	l, _ := openTestLog(t, folder, now)
@@ -106,7 +107,7 @@ func TestEventLogReadsUpToWhereItWasCut(t *testing.T) {
 			t.Fatalf("cut at %d of %d: %d events, want %d", cut, len(whole), len(all), want)
 		}
 	}
-	// Nor does one wrong byte bring up an event that nobody added.
+	// A flipped bit must not produce an event that was never added.
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
 		wrong := bytes.Clone(whole)
@@ -123,7 +124,7 @@ func TestEventLogReadsUpToWhereItWasCut(t *testing.T) {
 	}
 }
 
-// Too many open files, say, are no damage: the next start reads the events.
+// A temporary error, such as too many open files, is not damage. The next run must still read the events.
 func TestTemporarilyUnreadableEventLogIsKept(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	l, _ := openTestLog(t, folder, now)
@@ -151,8 +152,8 @@ func TestEventLogOfAnotherClusterIsRefused(t *testing.T) {
 	}
 }
 
-// One event that lives for an hour keeps no others on disk, and is not lost for that. One that
-// was withdrawn does not come back.
+// A long-lived event must survive without keeping expired events on disk. A withdrawn event must not
+// reappear.
 func TestEventLogShrinksAroundEventsThatLiveLong(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	l, _ := openTestLog(t, folder, now)
@@ -161,7 +162,7 @@ func TestEventLogShrinksAroundEventsThatLiveLong(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.writeLegacyWithdrawal(withdrawn)
-	l, _ = openTestLog(t, folder, now) // the first was killed
+	l, _ = openTestLog(t, folder, now) // simulates a crash
 	number := 1
 	for range 30 {
 		var group []loggedEvent
@@ -184,7 +185,7 @@ func TestEventLogShrinksAroundEventsThatLiveLong(t *testing.T) {
 	if l.size > logSlack+logFileSize+2000 {
 		t.Errorf("the log has %d bytes, of which some hundred are needed", l.size)
 	}
-	if err := l.close(); err != nil { // which removes the zeros
+	if err := l.close(); err != nil { // truncates the preallocated zeros
 		t.Fatal(err)
 	}
 	var onDisk int64
@@ -243,7 +244,7 @@ func TestEventsAreInTheLogOnlyOnceTheyAreSynced(t *testing.T) {
 	}
 }
 
-// Its client was told that it was not accepted, and may have fired it again.
+// The client got an error for this event, and may have fired it again.
 func TestEventThatTheDiskRefusedIsNotThereAfterACrash(t *testing.T) {
 	full := errors.New("full")
 	for what, refuse := range map[string]func(l *log, e loggedEvent) error{
@@ -263,20 +264,20 @@ func TestEventThatTheDiskRefusedIsNotThereAfterACrash(t *testing.T) {
 			} else if err := l.add([]loggedEvent{e}, journalSucceeds); err != nil {
 				t.Fatal(err)
 			}
-			l.backlog.acknowledge(testEntry(0, now).key) // it is written with the next one, whatever becomes of that
+			l.backlog.acknowledge(testEntry(0, now).key) // written with the next event, and must survive its failure
 		}
-		_, all := openTestLog(t, folder, now) // the first was not closed: it was killed
+		_, all := openTestLog(t, folder, now) // simulates a crash: the first log is not closed
 		if got, want := describe(all), []string{"event 0 false", "event 4 true"}; !slices.Equal(got, want) {
 			t.Errorf("%s was full: after a crash there are %q, want %q", what, got, want)
 		}
 	}
 }
 
-// What is still needed of the oldest file is written to another. A power cut must not come between.
+// The needed events of the oldest file are copied to another file. A power cut must not lose both copies.
 func TestOldestLogFileIsRemovedOnlyAfterItsEventsAreSynced(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	for i := range 2 {
-		l, _ := openTestLog(t, folder, now) // each start begins another file
+		l, _ := openTestLog(t, folder, now) // each run starts a new file
 		if err := l.add([]loggedEvent{testEntry(i, now.Add(time.Hour))}, journalSucceeds); err != nil {
 			t.Fatal(err)
 		}
@@ -293,7 +294,7 @@ func TestOldestLogFileIsRemovedOnlyAfterItsEventsAreSynced(t *testing.T) {
 	}
 }
 
-// Members are sent the log while it goes on: it is not locked meanwhile, and what comes late comes too.
+// A replay must not lock the log, and must include events that are added meanwhile.
 func TestLogIsReplayedInOrderWhileItGrows(t *testing.T) {
 	l, _ := openTestLog(t, t.TempDir(), time.Now())
 	large := bytes.Repeat([]byte("x"), 1000)
@@ -304,7 +305,7 @@ func TestLogIsReplayedInOrderWhileItGrows(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	const before, late = logFileSize/1000 + 10, 5 // more than a file
+	const before, late = logFileSize/1000 + 10, 5 // more than one file
 	for i := range before {
 		add(i)
 	}
@@ -318,7 +319,7 @@ func TestLogIsReplayedInOrderWhileItGrows(t *testing.T) {
 			t.Errorf("entry %d is %q, want the event for others", got, e.raw)
 		}
 		if got++; got <= late {
-			add(before + got) // it takes the event for others along
+			add(before + got) // also writes the buffered event for other nodes
 		}
 		return nil
 	}); err != nil {
@@ -333,7 +334,7 @@ func TestLogIsReplayedInOrderWhileItGrows(t *testing.T) {
 	}
 }
 
-// Who was away learns by expired events what it has missed. They are bounded.
+// Members that were down use expired events to find missed events. Their age and size are limited.
 func TestExpiredEventsStayForAWhile(t *testing.T) {
 	now := time.Now()
 	l, _ := openTestLog(t, t.TempDir(), now)
@@ -346,7 +347,7 @@ func TestExpiredEventsStayForAWhile(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for range 6 { // a file and a half
+	for range 6 { // one and a half files
 		fill()
 	}
 	l.expire(now.Add(expiredRetention))
@@ -366,8 +367,8 @@ func TestExpiredEventsStayForAWhile(t *testing.T) {
 	}
 }
 
-// The handlers are behind, and the agent restarts after the events have expired. The node must know all events that no
-// handler has begun, also if they need more room than expired events have.
+// The handlers are slow, and the agent restarts after the events have expired. The log must keep all
+// unacknowledged events, even if they exceed the limit for expired events.
 func TestExpiredEventsOfTheBacklogStayInTheLog(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	l, _ := openTestLog(t, folder, now)

@@ -13,46 +13,47 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// The log is a sequence of files in the state folder, events-NUMBER.log, each of about
-// logFileSize. A file begins with logMark and the cluster id. Entries follow:
+// The log is a series of files in the state folder. Each is named events-NUMBER.log and has about logFileSize
+// bytes. A file starts with logMagic and the cluster id. Big-endian entries follow:
 //
-//	length 4 | CRC-32 (IEEE) of the rest 4 | kind 1 | key 16 | expires 8, unix milliseconds | event, with its mark
+//	length 4 | CRC-32 (IEEE) of the rest 4 | kind 1 | key 16 | expires 8, unix milliseconds | origin signature and event
 //	length 4 | CRC-32 (IEEE) of the rest 4 | kind 1 | key 16
 //
-// big-endian; the second form acknowledges an event, or withdraws it. An entry that a crash cut short ends
-// its file: nobody was told that it was accepted. So do zeros, which are written ahead of the
-// entries: a sync takes half the time while the length of a file stays the same. What is lost of acknowledgements is
-// delivered again, and the observer must know that.
+// The second form acknowledges or withdraws an event. An entry that a crash has truncated ends its file. That
+// is safe, because the event was never confirmed. Zeros also end a file. They are preallocated, because an
+// fsync takes half the time if the file size does not change.
+//
+// If an acknowledgement is lost, the event is delivered again. The observer must tolerate that.
 
 const (
 	logMagic = "sgevlog1"
 
-	logAccepted     = 1 // for others
-	logNeedsAck     = 2 // for the observer as well
+	logAccepted     = 1 // event that is stored only for other members
+	logNeedsAck     = 2 // event that the local observer must acknowledge
 	logAcknowledged = 3
-	logWithdrawn    = 4 // it was not accepted after all; earlier versions wrote that
+	logWithdrawn    = 4 // cancels an earlier event entry; only older versions write it
 
 	logEntryHeaderSize = 8
 	maxLogEntry        = 1 + 16 + 8 + wire.MaxOriginEvent
 )
 
-// loggedEvent is an event as the log knows it.
+// loggedEvent is an event in the log.
 type loggedEvent struct {
 	key      persist.Key
 	expires  time.Time
-	raw      []byte        // with its mark
-	size     int           // bytes of a payload beside it
-	digest   payloadDigest // of that payload
-	count    int           // how many single events it is; 0 counts as one, since a restart does not know
-	needsAck bool          // the observer is to acknowledge it
+	raw      []byte        // origin signature and event
+	size     int           // length of the large payload, or 0
+	digest   payloadDigest // SHA-256 of the large payload
+	count    int           // number of single events; 0 if not verified since a restart
+	needsAck bool          // the observer must acknowledge the event
 }
 
 // loggedSize returns the size of the event in the log.
 func (e *loggedEvent) loggedSize() int64 { return int64(logEntryHeaderSize + 25 + len(e.raw)) }
 
-// read hands every entry of a file to take, up to the first that does not read.
+// read calls take for each entry of a file, and stops at the first invalid entry.
 func (l *log) read(f *logFile, take func(kind byte, e loggedEvent)) error {
-	content, err := os.ReadFile(f.path) // logFileSize and an entry
+	content, err := os.ReadFile(f.path) // about logFileSize bytes
 	if err != nil {
 		return fmt.Errorf("event log: %w", err)
 	}
@@ -62,7 +63,7 @@ func (l *log) read(f *logFile, take func(kind byte, e loggedEvent)) error {
 		if strings.HasPrefix(string(content), logMagic) && len(content) >= len(head) {
 			return fmt.Errorf("%s: %w: of another cluster; move the file away, or use the home that it belongs to", f.path, pki.ErrForeign)
 		}
-		if len(content) < len(head) { // it was just made
+		if len(content) < len(head) { // the file was just created
 			return nil
 		}
 		return fmt.Errorf("%s: %w: it does not begin as a log of events", f.path, persist.ErrDamaged)
@@ -77,13 +78,13 @@ func (l *log) read(f *logFile, take func(kind byte, e loggedEvent)) error {
 	return nil
 }
 
-// eachEntry hands over the entries that a file begins with, behind its head, and returns when the last of them
-// expires.
+// eachEntry calls take for each valid entry at the start of content, which excludes the file header. It
+// returns the latest expiry time of these entries.
 func eachEntry(content []byte, take func(kind byte, e loggedEvent)) (expires time.Time, err error) {
 	for len(content) >= logEntryHeaderSize {
 		size := int(binary.BigEndian.Uint32(content))
 		if size == 0 || size > maxLogEntry || len(content) < logEntryHeaderSize+size {
-			break // the end, or cut short
+			break // end of the entries, or a truncated entry
 		}
 		body := content[logEntryHeaderSize : logEntryHeaderSize+size]
 		if crc32.ChecksumIEEE(body) != binary.BigEndian.Uint32(content[4:]) {

@@ -12,29 +12,31 @@ import (
 )
 
 const (
-	// KeepMissed is how long missed events are listed: over a weekend.
+	// KeepMissed is how long missed events stay in the list. It covers a weekend.
 	KeepMissed = 3 * 24 * time.Hour
 
-	// maxMissed bounds the entries of the list, one for each name and for each origin. Beyond it the oldest goes.
+	// maxMissed is the maximum number of entries in the list of missed events. If the list is full, the
+	// oldest entry is dropped.
 	maxMissed = 64
 )
 
-// isSupersededBy reports whether an event was fired after all those that were missed. An earlier one may be delivered again
-// after a restart.
+// isSupersededBy reports whether the event by has the same name as the missed events and was fired after
+// them. An earlier event does not count, because a restart may deliver it again.
 func isSupersededBy(one persist.Missed, by Event) bool {
 	return one.Name == by.Name && one.LTime < by.LTime
 }
 
-// missedList lists what was missed. The zero value is ready.
+// missedList holds the missed events, with one entry per event name. Events of unknown name have one entry
+// per origin. The zero value is ready to use.
 type missedList struct {
-	count      atomic.Uint64 // since the start
-	hasEntries atomic.Bool   // the list is not empty: who delivers events need not lock it otherwise
+	count      atomic.Uint64 // number of events missed in this run
+	hasEntries atomic.Bool   // the list is not empty; lets delivery skip the lock
 
 	mu   sync.Mutex
-	list []persist.Missed // the latest last
+	list []persist.Missed // oldest entry first
 }
 
-// add puts events into the entry that they belong to, and makes that the latest.
+// add merges missed events into the entry with the same name or origin, and moves that entry to the end.
 func (m *missedList) add(one persist.Missed) {
 	m.count.Add(one.Count)
 	m.mu.Lock()
@@ -57,7 +59,7 @@ func (m *missedList) add(one persist.Missed) {
 	m.hasEntries.Store(true)
 }
 
-// remove takes entries out of the list, and reports whether there were any.
+// remove deletes the entries for which over returns true, and reports whether it deleted any.
 func (m *missedList) remove(over func(persist.Missed) bool) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -67,8 +69,8 @@ func (m *missedList) remove(over func(persist.Missed) bool) bool {
 	return len(m.list) < before
 }
 
-// Missed lists the events that this node should have delivered and did not, the latest last. An entry ends when an
-// event of that name is delivered, and after KeepMissed.
+// Missed returns the events that this node should have delivered but did not, oldest entry first. An entry is
+// removed after KeepMissed, or when a newer event of the same name is delivered.
 func (b *Bus) Missed() []persist.Missed {
 	now := b.config.Now()
 	b.missed.remove(func(one persist.Missed) bool { return now.Sub(one.Noted) >= KeepMissed })
@@ -77,7 +79,8 @@ func (b *Bus) Missed() []persist.Missed {
 	return slices.Clone(b.missed.list)
 }
 
-// recordMissed notes that an event for this node has expired undelivered, unless nothing here is for it.
+// recordMissed adds an undelivered event to the list of missed events, unless Config.OnMissed reports that no
+// handler matches it.
 func (b *Bus) recordMissed(event Event) {
 	for _, one := range event.Each() {
 		if b.config.OnMissed != nil && !b.config.OnMissed(one) {
@@ -89,7 +92,8 @@ func (b *Bus) recordMissed(event Event) {
 	}
 }
 
-// recordLost notes that no member had these events of an origin any more.
+// recordLost adds events that no member could supply to the list of missed events. Only their origin and
+// number are known.
 func (b *Bus) recordLost(lost lostEvents) {
 	name := b.origins.originName(lost.origin)
 	now := b.config.Now()

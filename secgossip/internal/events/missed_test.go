@@ -40,10 +40,11 @@ func TestMissedEventsAreListedByNameForThreeDays(t *testing.T) {
 	}
 }
 
-// After a restart a node delivers events again that handlers had not begun with. They do not make up for a later one.
+// After a restart, a node delivers unacknowledged events again. Such an old event must not clear a newer
+// missed event.
 func TestEarlierEventDoesNotClearAMissedEvent(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	cancel() // nobody observes
+	cancel() // there is no observer to wait for
 	b := newTestBus(ctx)
 	b.recordMissed(Event{Name: "deploy", LTime: 5})
 	for _, test := range []struct {

@@ -8,39 +8,41 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// origins knows whose marks can be verified, and which events are from before this start.
+// origins maps the hints in origin signatures to nodes. It also tracks which origins were running before this
+// node started.
 type origins struct {
 	roster       *guard.Roster
 	now          func() time.Time
 	startTime    time.Time
-	hasRunBefore bool // what was fired before our start was for us as well: we were there before
+	hasRunBefore bool // this node has run before, so earlier events were addressed to it too
 
 	mu          sync.Mutex
 	nodes       map[[8]byte]*guard.Peer // by origin hint
-	earlierRuns map[[8]byte]earlierRun  // starts that are not younger than ours; likewise
+	earlierRuns map[[8]byte]earlierRun  // origin runs that began before this node started, by origin hint
 }
 
-// earlierRun is a start of an origin that is not younger than ours.
+// earlierRun is a run of an origin that began before the current run of this node.
 type earlierRun struct {
 	runID         uint32
-	completeBelow uint32 // below it a member had everything, and nothing that we lack
+	completeBelow uint32 // a member had all lower sequence numbers and no event to send
 }
 
 func newOrigins(roster *guard.Roster, now func() time.Time) *origins {
 	return &origins{roster: roster, now: now, startTime: now(), nodes: make(map[[8]byte]*guard.Peer), earlierRuns: make(map[[8]byte]earlierRun)}
 }
 
-// hasJustStarted reports whether this start was a moment ago.
+// hasJustStarted reports whether this node started less than MissingAfter ago.
 func (o *origins) hasJustStarted() bool { return o.now().Sub(o.startTime) < MissingAfter }
 
-// update notes whose marks a new record lets us verify.
+// update stores the new record of a node, so that its origin signatures can be verified.
 func (o *origins) update(before, now *guard.Peer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if before != nil && before.Key() != now.Key() {
 		o.forgetLocked(wire.OriginHint(before.Key()))
 	}
-	// Whom the roster has forgotten may still have events on their way: a while longer.
+	// Nodes that the roster has forgotten stay until the map is large, because their events may still be in
+	// transit.
 	if len(o.nodes) >= 2*wire.MaxRecords {
 		for hint, p := range o.nodes {
 			if held := o.roster.Get(p.Name); held == nil || held.Key() != p.Key() {
@@ -50,8 +52,7 @@ func (o *origins) update(before, now *guard.Peer) {
 	}
 	hint := wire.OriginHint(now.Key())
 	o.nodes[hint] = now
-	// A node that is heard of shortly after our start was there before it, or might as well
-	// have been.
+	// Assume that a node which appears shortly after the local start was running before it.
 	if start := wire.RunID(now.Record.Boot); o.hasJustStarted() && o.earlierRuns[hint].runID != start {
 		o.earlierRuns[hint] = earlierRun{runID: start}
 	}
@@ -62,8 +63,8 @@ func (o *origins) forgetLocked(hint [8]byte) {
 	delete(o.earlierRuns, hint)
 }
 
-// baselineFor says what is known of events before one that is heard. Events from before the first start of this node do not
-// count as missed.
+// baselineFor returns the baseline for an origin whose first received event is m. Events from before the
+// first run of this node do not count as missed.
 func (o *origins) baselineFor(m wire.OriginSequence) (known baseline) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -76,14 +77,15 @@ func (o *origins) baselineFor(m wire.OriginSequence) (known baseline) {
 		}
 	}
 	if ok {
-		// Threat C06: who claims to have had more than there was changes the order of
-		// what comes behind this one no further.
+		// Threat C06: a member that claims too high a sequence number cannot change the order of later
+		// events.
 		known.completeBelow = min(ran.completeBelow, m.Sequence)
 	}
 	return known
 }
 
-// recordComplete notes by a member's tally what need not be waited for. It has nothing that we lack.
+// recordComplete records that this node need not wait for the events that a member's summary covers. The
+// caller has found that the member has no event to send.
 func (o *origins) recordComplete(theirs wire.Summary) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -95,20 +97,20 @@ func (o *origins) recordComplete(theirs wire.Summary) {
 	}
 }
 
-// isRunning reports whether a known node marks as origin now.
+// isRunning reports whether origin is the current run of a node in the roster.
 func (o *origins) isRunning(origin wire.Origin) bool {
 	p := o.node(origin)
 	return p != nil && wire.RunID(p.Record.Boot) == origin.RunID && o.roster.Get(p.Name) != nil
 }
 
-// node is the one that marks as origin, nil if none is known.
+// node returns the node of an origin, or nil if it is unknown.
 func (o *origins) node(origin wire.Origin) *guard.Peer {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.nodes[origin.Node]
 }
 
-// originName is that of the node, empty if none is known.
+// originName returns the node name of an origin, or "" if it is unknown.
 func (o *origins) originName(origin wire.Origin) string {
 	if p := o.node(origin); p != nil {
 		return string(p.Name)

@@ -8,7 +8,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Threat C06: who claims to have had more than there was changes the order of what follows no further.
+// Threat C06: a member that claims too high a sequence number cannot change the order of later events.
 func TestInflatedSummaryDoesNotReorderLaterEvents(t *testing.T) {
 	o := newOrigins(nil, time.Now)
 	origin := wire.Origin{Node: [8]byte{1}, RunID: 7}

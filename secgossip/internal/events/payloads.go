@@ -19,24 +19,23 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// payloads are those that travel beside their events, kept until the events expire: for
-// members that pull them. One that an event of the backlog needs stays until the observer has
-// acknowledged that event, also across a restart. They are in the state folder, or in memory where
-// there is none.
+// payloads stores large payloads until their events expire, so that members can pull them. A payload also
+// stays until the observer has acknowledged its event, even across a restart. Without a state folder, the
+// payloads are in memory.
 //
-// A file is called payload-DIGEST-EXPIRES, SHA-256 in hexadecimal and milliseconds since
-// 1970, and holds nothing but the payload: its name is its checksum.
+// Each file is named payload-DIGEST-EXPIRES, with the SHA-256 in hexadecimal and the expiry in Unix
+// milliseconds. It contains only the payload, because the name serves as checksum.
 type payloads struct {
-	folder         string        // empty: memory only
-	writeToken     chan struct{} // holds a token while nobody writes
-	lastFailedSize int           // bytes of the last payload that the disk did not take; of who holds the token
-	maxCount       int           // maxPayloads, and maxPayloadBytes; a test has fewer
+	folder         string        // state folder; if empty, payloads are in memory
+	writeToken     chan struct{} // write lock with a timeout; holds a token while it is free
+	lastFailedSize int           // size of the last payload whose write failed; guarded by writeToken
+	maxCount       int           // maxPayloads; lower in tests
 	maxBytes       int
-	isNeeded       func(digest payloadDigest, found bool) bool // backlog.needs
+	isNeeded       func(digest payloadDigest, found bool) bool // backlog.needsPayload
 
 	mu       sync.Mutex
 	byDigest map[payloadDigest]*storedPayload
-	byAge    list.List // of *heldPayload, the one taken in first in front
+	byAge    list.List // *storedPayload values, oldest first
 	bytes    int
 }
 
@@ -44,46 +43,46 @@ type payloadDigest = [sha256.Size]byte
 
 type storedPayload struct {
 	digest           payloadDigest
-	client           [32]byte // who signed its event; zero, which no key is: found at the start
+	client           [32]byte // key of the client that signed the event; zero if loaded from disk
 	size             int
 	expires          time.Time
 	storedAt         time.Time
-	isFromEarlierRun bool   // it was there before this start
-	content          []byte // nil: in the folder
+	isFromEarlierRun bool   // loaded from disk at startup
+	content          []byte // nil if the payload is in a file
 	ageElement       *list.Element
 }
 
 const (
-	// maxPayloads and maxPayloadBytes bound what is kept for members: 64 of the largest, or three
-	// a second of short ones for as long as events live by default. What is older than PayloadAge and
-	// waits for the observer comes on top, and counts in the backlog.
+	// maxPayloads and maxPayloadBytes limit the payloads that are stored for members. They allow 64 payloads
+	// of maximum size, or three small payloads per second with the default event lifetime. Payloads that are
+	// older than PayloadAge and wait for the observer count in the backlog instead.
 	maxPayloads     = 1024
 	maxPayloadBytes = 64 * wire.MaxLargePayload
 
-	// PayloadAge is how long a payload is safe from newer ones when there is no room: a
-	// live member has pulled it by then. So a cluster takes in as much in a minute at
-	// most, and clients hear that it is busy before anything is lost.
+	// PayloadAge is the minimum age at which a payload may be evicted for a newer one. All live members have
+	// pulled it by then. If all payloads are younger, clients get ErrBusy and no payload is lost.
 	PayloadAge = time.Minute
 
-	// payloadWait is how long somebody waits for a slow disk.
+	// payloadWait is how long put waits for another write to finish.
 	payloadWait = acceptTimeout
 
 	payloadPrefix = "payload-"
 
-	// PayloadFiles names the files of payloads for an operator.
+	// PayloadFiles is the pattern by which operators see the payload files in messages.
 	PayloadFiles = payloadPrefix + "*"
 )
 
-// errPayloadsFull means that large events come faster than they are spread. It is ErrBusy.
+// errPayloadsFull is returned if large events arrive faster than old payloads can be evicted. It wraps
+// ErrBusy.
 var errPayloadsFull = fmt.Errorf("%w: the payloads of the last minute are %d or have %d MiB", ErrBusy, maxPayloads, maxPayloadBytes>>20)
 
-// errClientPayloadsFull means that those of one client do. It is ErrBusy.
+// errClientPayloadsFull is returned if the recent payloads of one client exceed its share. It wraps ErrBusy.
 var errClientPayloadsFull = fmt.Errorf("%w: one client's payloads of the last minute are %d or have %d MiB", ErrBusy,
 	clientShare(maxPayloads), clientShare(maxPayloadBytes>>20))
 
-// clientShare is how much of a bound is one client's at most. Payloads that were found at the start are in no
-// client's share, because their clients are not known. So a client may have more than its share until these payloads
-// are a minute old.
+// clientShare returns the part of a limit that one client may use. Payloads that were loaded from disk count
+// for no client, because their clients are unknown. So a client may exceed its share until these payloads are
+// a minute old.
 func clientShare(most int) int { return most * 3 / 4 }
 
 func newPayloads(folder string) *payloads {
@@ -96,7 +95,8 @@ func newPayloads(folder string) *payloads {
 	return p
 }
 
-// loadPayloads finds what was kept before this start, and removes what is of no more use.
+// loadPayloads indexes the payload files of earlier runs. It removes files that are invalid, expired or over
+// the limits.
 func (p *payloads) loadPayloads(now time.Time) error {
 	if p.folder == "" {
 		return nil
@@ -117,15 +117,15 @@ func (p *payloads) loadPayloads(now time.Time) error {
 		info, statErr := entry.Info()
 		if err = errors.Join(err, statErr); err == nil && info.Mode().IsRegular() && info.Size() <= wire.MaxLargePayload && now.Before(h.expires) {
 			h.size, h.storedAt, h.isFromEarlierRun = int(info.Size()), info.ModTime(), true
-			if h.storedAt.After(now) { // the clock was ahead then
+			if h.storedAt.After(now) { // the clock was ahead in the earlier run
 				h.storedAt = now
 			}
 			found = append(found, h)
 			continue
 		}
-		_ = os.Remove(filepath.Join(p.folder, entry.Name())) // the next start tries again
+		_ = os.Remove(filepath.Join(p.folder, entry.Name())) // the next run tries again
 	}
-	// Of those that nothing here needs there may be too many. The ones that expire last stay.
+	// If there are too many payloads, keep the needed payloads and those that expire last.
 	slices.SortFunc(found, func(a, b *storedPayload) int { return b.expires.Compare(a.expires) })
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -163,7 +163,7 @@ func parsePayloadName(name string) (*storedPayload, error) {
 	}
 	h := &storedPayload{digest: payloadDigest(raw), expires: time.UnixMilli(millis)}
 	if h.payloadFileName() != name {
-		return nil, fmt.Errorf("%q is not what we call a payload", name) // nor what we would remove
+		return nil, fmt.Errorf("%q is not what we call a payload", name) // payloadPath would not find this file
 	}
 	return h, nil
 }
@@ -182,7 +182,7 @@ func (p *payloads) removeLocked(h *storedPayload) {
 	}
 }
 
-// has reports whether a payload is here.
+// has reports whether a payload with this digest and size is stored.
 func (p *payloads) has(digest payloadDigest, size int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -190,16 +190,17 @@ func (p *payloads) has(digest payloadDigest, size int) bool {
 	return h != nil && h.size == size
 }
 
-// hasRoom reports whether one more payload of this size can be kept for a client.
+// hasRoom reports whether a client may store another payload of this size.
 func (p *payloads) hasRoom(client [32]byte, size int, now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.checkRoomLocked(client, size, now) == nil
 }
 
-// checkRoomLocked says why there is none.
+// checkRoomLocked returns an error if a payload of this size would exceed the total limits or the client's
+// share.
 //
-// Threat C10: one client, whatever it fires, leaves room for others.
+// Threat C10: one client cannot use all the room for payloads.
 func (p *payloads) checkRoomLocked(client [32]byte, size int, now time.Time) error {
 	all, own := p.usageLocked(client, func(h *storedPayload) bool { return !h.isEvictable(now) })
 	switch {
@@ -211,14 +212,14 @@ func (p *payloads) checkRoomLocked(client [32]byte, size int, now time.Time) err
 	return nil
 }
 
-// payloadUsage is what some payloads take.
+// payloadUsage holds the number and total size of a set of payloads.
 type payloadUsage struct{ count, bytes int }
 
 func (f *payloadUsage) add(h *storedPayload) { f.count, f.bytes = f.count+1, f.bytes+h.size }
 
 func (f *payloadUsage) remove(h *storedPayload) { f.count, f.bytes = f.count-1, f.bytes-h.size }
 
-// usageLocked is what those payloads take that count, and a client's among them.
+// usageLocked sums the payloads for which counts returns true, in total and for one client.
 func (p *payloads) usageLocked(client [32]byte, counts func(*storedPayload) bool) (all, own payloadUsage) {
 	for _, h := range p.byDigest {
 		if !counts(h) {
@@ -232,7 +233,7 @@ func (p *payloads) usageLocked(client [32]byte, counts func(*storedPayload) bool
 	return all, own
 }
 
-// exceedsTotal reports whether one more of this size is too much.
+// exceedsTotal reports whether another payload of this size would exceed the total limits.
 func (p *payloads) exceedsTotal(all payloadUsage, size int) bool {
 	return all.count >= p.maxCount || all.bytes+size > p.maxBytes
 }
@@ -241,13 +242,14 @@ func (p *payloads) exceedsClientShare(own payloadUsage, size int) bool {
 	return own.count >= clientShare(p.maxCount) || own.bytes+size > clientShare(p.maxBytes)
 }
 
-// isEvictable reports whether a payload may go for a newer one.
+// isEvictable reports whether a payload has expired or is old enough to be replaced by a newer one.
 func (h *storedPayload) isEvictable(now time.Time) bool {
 	return !now.Before(h.expires) || now.Sub(h.storedAt) >= PayloadAge
 }
 
-// makeRoomLocked takes out what has expired and, if that makes room, the oldest ones of
-// which there are too many: first of the client's own.
+// makeRoomLocked removes expired payloads, and then evicts the oldest payloads until a new one fits. If the
+// client is over its share, its own payloads are evicted first. It returns the removed payloads, whose files
+// the caller must delete.
 func (p *payloads) makeRoomLocked(client [32]byte, size int, now time.Time) ([]*storedPayload, error) {
 	out := p.expireLocked(now)
 	if err := p.checkRoomLocked(client, size, now); err != nil {
@@ -275,7 +277,7 @@ func (p *payloads) makeRoomLocked(client [32]byte, size int, now time.Time) ([]*
 	return out, nil
 }
 
-// expireLocked takes out what has expired and nothing needs.
+// expireLocked removes and returns the expired payloads that no unacknowledged event needs.
 func (p *payloads) expireLocked(now time.Time) (out []*storedPayload) {
 	for _, h := range p.byDigest {
 		if !now.Before(h.expires) && !p.isNeeded(h.digest, h.isFromEarlierRun) {
@@ -286,8 +288,8 @@ func (p *payloads) expireLocked(now time.Time) (out []*storedPayload) {
 	return out
 }
 
-// put keeps a payload whose digest was checked, until its event expires, for the client
-// that signed the event. On return it is on disk. Errors: ErrBusy, and what writing gives.
+// put stores a payload until expires, and counts it for client. The caller must have checked the digest. On
+// success the payload is on disk, if there is a state folder. The error is ErrBusy or a write error.
 func (p *payloads) put(client [32]byte, digest payloadDigest, content []byte, expires, now time.Time) error {
 	patience := time.NewTimer(payloadWait)
 	defer patience.Stop()
@@ -320,7 +322,7 @@ func (p *payloads) put(client [32]byte, digest payloadDigest, content []byte, ex
 	return nil
 }
 
-// replaceSame puts a payload that is on disk in the place of the same one that would expire sooner.
+// replaceSame adds a payload to the index, and removes an existing copy that would expire sooner.
 func (p *payloads) replaceSame(next *storedPayload) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -331,11 +333,11 @@ func (p *payloads) replaceSame(next *storedPayload) {
 	p.addLocked(next)
 }
 
-// probeDisk reports whether the disk takes as much again as it refused the last time.
+// probeDisk tests whether the disk accepts a file as large as the last payload whose write failed.
 func (p *payloads) probeDisk() error {
 	<-p.writeToken
 	defer func() { p.writeToken <- struct{}{} }()
-	path := filepath.Join(p.folder, payloadPrefix+"probe") // if it stays, the next start removes it
+	path := filepath.Join(p.folder, payloadPrefix+"probe") // the next run removes a leftover file
 	_ = os.Remove(path)
 	if err := disk.WriteNew(path, make([]byte, p.lastFailedSize), 0o600); err != nil {
 		return err
@@ -343,16 +345,16 @@ func (p *payloads) probeDisk() error {
 	return os.Remove(path)
 }
 
-// unlink removes the files of payloads that are not held any more.
+// unlink deletes the files of payloads that were removed from the index.
 func (p *payloads) unlink(out []*storedPayload) {
 	for _, h := range out {
 		if h.content == nil {
-			_ = os.Remove(p.payloadPath(h)) // the next start tries again
+			_ = os.Remove(p.payloadPath(h)) // the next run tries again
 		}
 	}
 }
 
-// get returns a payload, nil if it is not here. One that is damaged is not.
+// get returns a payload, or nil if it is missing, damaged or currently unreadable.
 func (p *payloads) get(digest payloadDigest) []byte {
 	for {
 		p.mu.Lock()
@@ -364,18 +366,18 @@ func (p *payloads) get(digest payloadDigest) []byte {
 		if h.content != nil {
 			return h.content
 		}
-		content, err := os.ReadFile(p.payloadPath(h)) // of a file of ours; its size was looked at
+		content, err := os.ReadFile(p.payloadPath(h)) // the size was checked when the file was indexed
 		if err == nil && len(content) == h.size && sha256.Sum256(content) == digest {
 			return content
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) || p.dropUnreadable(h) {
-			return nil // with too many open files, say, it is still there
+			return nil // after a temporary error the payload stays in the index
 		}
-		// It got another name meanwhile, because a later event needs it for longer.
+		// Retry, because the file was replaced by a copy with a later expiry.
 	}
 }
 
-// dropUnreadable removes a payload that does not read. It reports whether that was still the one in use.
+// dropUnreadable removes a missing or damaged payload. It returns false if h is no longer the indexed entry.
 func (p *payloads) dropUnreadable(h *storedPayload) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -387,7 +389,7 @@ func (p *payloads) dropUnreadable(h *storedPayload) bool {
 	return true
 }
 
-// expire removes what has expired.
+// expire deletes the expired payloads that no unacknowledged event needs.
 func (p *payloads) expire(now time.Time) {
 	p.mu.Lock()
 	out := p.expireLocked(now)
@@ -395,9 +397,9 @@ func (p *payloads) expire(now time.Time) {
 	p.unlink(out)
 }
 
-// StorePayload keeps a payload, whose digest was checked, until it expires: for this node and for
-// members that pull it. It counts as one of the client's. Errors: ErrBusy, and what writing
-// gives.
+// StorePayload stores a payload until it expires, for this node and for members that pull it. The payload
+// counts toward the share of client. The caller must have checked the digest. The error is ErrBusy or a write
+// error.
 func (b *Bus) StorePayload(client, digest [32]byte, content []byte, expires time.Time) error {
 	err := b.payloads.put(client, digest, content, expires, b.config.Now())
 	if !errors.Is(err, ErrBusy) {
@@ -406,10 +408,10 @@ func (b *Bus) StorePayload(client, digest [32]byte, content []byte, expires time
 	return err
 }
 
-// ProbePayloads has Config.Unwritten told whether the disk takes payloads.
+// ProbePayloads tests whether payloads can be written, and reports the result to Config.Unwritten.
 func (b *Bus) ProbePayloads() { b.config.Unwritten.Note(PayloadFiles, b.payloads.probeDisk()) }
 
-// storeClientPayload keeps the payload of a client's event.
+// storeClientPayload checks a client's payload against the digest and size in its event, and stores it.
 func (b *Bus) storeClientPayload(event Event, payload []byte) error {
 	if len(payload) != event.Size || sha256.Sum256(payload) != event.Digest {
 		return ErrPayload

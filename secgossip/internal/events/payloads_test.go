@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// clientOf is one of ten clients, by the last digit of a payload.
+// clientOf assigns a payload to one of ten clients by its last digit.
 func clientOf(content []byte) [32]byte { return [32]byte{content[len(content)-1]} }
 
 func (p *payloads) mustPut(t *testing.T, content []byte, expires, now time.Time) payloadDigest {
@@ -33,7 +33,7 @@ func fileNames(t *testing.T, folder string) (names []string) {
 	return names
 }
 
-// setModTimes sets when the payloads in a folder were written, since the clock of these tests is another one.
+// setModTimes sets the modification time of all files in a folder, because these tests use a fake clock.
 func setModTimes(t *testing.T, folder string, at time.Time) {
 	t.Helper()
 	for _, name := range fileNames(t, folder) {
@@ -43,7 +43,7 @@ func setModTimes(t *testing.T, folder string, at time.Time) {
 	}
 }
 
-// What is older than a minute makes room, also if this node has just started. The oldest goes first.
+// Payloads that are older than a minute are evicted, oldest first, even directly after a restart.
 func TestOldPayloadsMakeRoomAfterARestart(t *testing.T) {
 	folder, now := t.TempDir(), time.Unix(1_800_000_000, 0)
 	p := newPayloads(folder)
@@ -70,8 +70,7 @@ func TestOldPayloadsMakeRoomAfterARestart(t *testing.T) {
 	}
 }
 
-// However many there are, in memory or on disk: what is new is kept and spread, or its
-// client is told that the node is busy.
+// A new payload is either stored or refused with ErrBusy, both in memory and on disk.
 func TestPayloadsAreBounded(t *testing.T) {
 	for _, folder := range []string{"", t.TempDir()} {
 		now := time.Unix(1_800_000_000, 0)
@@ -86,7 +85,7 @@ func TestPayloadsAreBounded(t *testing.T) {
 		if err := p.put(clientOf(one), sha256.Sum256(one), one, late.Add(time.Hour), late); !errors.Is(err, ErrBusy) || p.hasRoom(clientOf(one), 1000, late) {
 			t.Errorf("one more: got %v, and room is %t; want ErrBusy", err, p.hasRoom(clientOf(one), 1000, late))
 		}
-		p.mustPut(t, testPayload(3, 1000), now.Add(2*time.Hour), late) // one that is there is kept for longer
+		p.mustPut(t, testPayload(3, 1000), now.Add(2*time.Hour), late) // only extends the expiry of a stored payload
 		later := now.Add(PayloadAge)
 		if !p.hasRoom(clientOf(one), 1000, later) {
 			t.Error("after a minute there is no room for another")
@@ -122,8 +121,8 @@ func TestPayloadsOfOneMiBAreBoundedToo(t *testing.T) {
 	}
 }
 
-// Threat C10: by number or by size, in memory or on disk, one client leaves room for
-// others, and what is new of it takes the place of what is old of it.
+// Threat C10: one client cannot use all the room, by count or by size. Its new payloads evict its own old
+// payloads.
 func TestClientThatFillsThePayloadsLeavesRoomForOthers(t *testing.T) {
 	flood, other := [32]byte{1}, [32]byte{2}
 	for claim, bound := range map[string]func(*payloads){
@@ -161,7 +160,7 @@ func TestClientThatFillsThePayloadsLeavesRoomForOthers(t *testing.T) {
 		if _, err := put(flood); err != nil || !p.has(spare, 1000) || p.has(oldest, 1000) {
 			t.Errorf("%s: a minute later one more: %v; the other's oldest is there: %t, and its own: %t", claim, err, p.has(spare, 1000), p.has(oldest, 1000))
 		}
-		// Nobody knows whose are there after a restart.
+		// After a restart, the clients of the stored payloads are unknown.
 		setModTimes(t, folder, now)
 		p = newPayloads(folder)
 		bound(p)
@@ -180,7 +179,7 @@ func TestClientThatFillsThePayloadsLeavesRoomForOthers(t *testing.T) {
 	}
 }
 
-// However many are newer, and however long the observer takes, also across a restart.
+// The payload of an unacknowledged event survives newer payloads, its expiry and a restart.
 func TestPayloadStaysWhileAnEventNeedsIt(t *testing.T) {
 	folder, now := t.TempDir(), time.Unix(1_800_000_000, 0)
 	b := newBacklog()
@@ -214,7 +213,7 @@ func TestPayloadStaysWhileAnEventNeedsIt(t *testing.T) {
 	if got := there(); got != 8 {
 		t.Errorf("%d payloads are there, want all 8 that wait for the observer", got)
 	}
-	// After a restart an event has to be verified before its payload is known.
+	// After a restart, the payload of an event is unknown until the event is verified.
 	b = newBacklog()
 	for i := range needed {
 		b.add(loggedEvent{key: [16]byte{byte(i)}})
@@ -237,7 +236,8 @@ func TestPayloadStaysWhileAnEventNeedsIt(t *testing.T) {
 	}
 }
 
-// An event with the same payload that lives for longer gives the file another name.
+// An event with the same payload and a later expiry replaces the file, because the file name contains the
+// expiry.
 func TestPayloadStaysReadableWhileItsFileIsReplaced(t *testing.T) {
 	p, content, now := newPayloads(t.TempDir()), testPayload(1, 4096), time.Now()
 	digest := p.mustPut(t, content, now.Add(time.Minute), now)
@@ -268,8 +268,7 @@ func TestPayloadStaysReadableWhileItsFileIsReplaced(t *testing.T) {
 	}
 }
 
-// A start finds what was kept, removes what is of no use, and gives nothing that is
-// damaged.
+// A restart loads valid payloads, removes expired and invalid files, and never returns a damaged payload.
 func TestPayloadsOutliveARestart(t *testing.T) {
 	folder := t.TempDir()
 	now := time.Unix(1_800_000_000, 0)
@@ -319,7 +318,7 @@ func TestPayloadThatCannotBeWrittenIsNotStored(t *testing.T) {
 	}
 }
 
-// What is read as the name of a payload is what it is written as.
+// A payload file name that parses must be formatted as the same name again.
 func FuzzPayloadNameIsWrittenBackTheSame(f *testing.F) {
 	f.Add((&storedPayload{digest: payloadDigest{1}, expires: time.UnixMilli(1_800_000_000_000)}).payloadFileName())
 	f.Add("payload-" + strings.Repeat("0", 64) + "-+1")
@@ -332,7 +331,7 @@ func FuzzPayloadNameIsWrittenBackTheSame(f *testing.F) {
 	})
 }
 
-// Whatever else has the name of a payload is not read into memory.
+// Oversized files and symbolic links must not be read into memory, even if they are named like payloads.
 func TestOversizedAndIrregularFilesAreNotLoadedAsPayloads(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	name := func(i byte) string {

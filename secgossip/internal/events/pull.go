@@ -16,49 +16,48 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// pulls are the payloads that this node lacks, of events that it has verified.
+// pulls tracks the downloads of large payloads for verified events.
 type pulls struct {
-	wake chan struct{} // somebody has put one in
+	wake chan struct{} // wakes pullLoop
 
 	mu             sync.Mutex
 	pending        map[persist.Key]*pull
-	clients        *slots.Quota[[32]byte] // who signed their events
+	clients        *slots.Quota[[32]byte] // number of pending pulls by the client that signed the event
 	activeCount    int
-	activeByMember map[string]int   // how many are under way, by member
-	activeByClient map[[32]byte]int // the same, by client
+	activeByMember map[string]int   // number of active downloads from each member
+	activeByClient map[[32]byte]int // number of active downloads for each client's events
 }
 
-// pull is one of them.
+// pull is the download of one payload.
 type pull struct {
 	event    Event
 	tries    int
-	nextTry  time.Time // when it is tried again
-	isActive bool      // it is under way
+	nextTry  time.Time // earliest time of the next attempt
+	isActive bool      // a download is in progress
 }
 
 const (
-	// MaxPulls bounds the events whose payload is still to come, at 2 KiB each. What is
-	// announced beyond that is not taken, and repaired later.
+	// MaxPulls is the maximum number of events that wait for their payload. Each takes 2 KiB. Further events
+	// are dropped, and repair fetches them later.
 	MaxPulls = 256
 
-	// MaxPullsPerClient is how many of them are one client's: one whose payloads nobody gives
-	// leaves room for others.
+	// MaxPullsPerClient is the share of MaxPulls for one client, so that unavailable payloads of one client
+	// do not block others.
 	MaxPullsPerClient = MaxPulls * 3 / 4
 
-	// MaxActivePulls is how many payloads are under way at once, 1 MiB of memory each, and
-	// pullsPerMember how many from one member: a slow one holds up few.
+	// MaxActivePulls is the maximum number of concurrent downloads, each of which takes up to 1 MiB of
+	// memory. PullsPerMember is the limit for one member, so that a slow member blocks few downloads.
 	MaxActivePulls = 4
 	PullsPerMember = 2
 
-	// pullTick is how often is looked after pulls that wait, and pullAgain the first
-	// wait after one that failed. The wait doubles, up to pullAgainMax, and half of it
-	// is chance: members that lack the same do not come at the same time.
+	// pullTick is the interval at which pending pulls are checked. pullRetry is the first delay after a
+	// failed pull. The delay doubles up to PullRetryMax. Half of it is random, so that members do not retry
+	// at the same time.
 	pullTick     = 50 * time.Millisecond
 	pullRetry    = 100 * time.Millisecond
 	PullRetryMax = 5 * time.Second
 
-	// pullOriginWait is how long a pull waits for others from the same origin to end
-	// before it tries elsewhere.
+	// pullOriginWait is how long a pull waits for a free slot at the origin before it tries another member.
 	pullOriginWait = 2 * time.Second
 )
 
@@ -66,10 +65,10 @@ func newPulls() *pulls {
 	return &pulls{clients: slots.NewQuota[[32]byte](MaxPulls, MaxPullsPerClient), wake: make(chan struct{}, 1), pending: make(map[persist.Key]*pull), activeByMember: make(map[string]int), activeByClient: make(map[[32]byte]int)}
 }
 
-// add has the payload of a verified event pulled. It is false when too many are wanted,
-// or too many of its client.
+// add queues the payload of a verified event for download. It returns false if the queue or the client's
+// share is full.
 //
-// Threat C10: what is announced and not given is wanted until it expires.
+// Threat C10: a payload that no member supplies occupies its slot until the event expires.
 func (p *pulls) add(event Event, now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -85,15 +84,15 @@ func (p *pulls) add(event Event, now time.Time) bool {
 	return true
 }
 
-// wakePullLoop has pullLoop look after the pulls now.
+// wakePullLoop makes pullLoop check the pending pulls now.
 func (p *pulls) wakePullLoop() {
 	select {
 	case p.wake <- struct{}{}:
-	default: // it will
+	default: // a signal is already pending
 	}
 }
 
-// removeLocked lets go of a payload that has come, or is of no more use.
+// removeLocked removes a pull that has finished or expired.
 func (p *pulls) removeLocked(w *pull) {
 	delete(p.pending, w.event.Key())
 	p.clients.GiveBack(w.event.ClientKey)
@@ -105,9 +104,9 @@ func (p *pulls) hasPending() bool {
 	return len(p.pending) > 0
 }
 
-// pullLoop starts pulls when it is their time.
+// pullLoop starts downloads when they are due.
 func (b *Bus) pullLoop() {
-	var tick <-chan time.Time // nil: nothing to look after
+	var tick <-chan time.Time // nil while no pull is pending
 	for {
 		if tick == nil && b.pulls.hasPending() {
 			tick = time.After(pullTick)
@@ -123,9 +122,9 @@ func (b *Bus) pullLoop() {
 	}
 }
 
-// startDuePulls starts what is due, and gives up what has expired. Whose client has the fewest
-// under way comes first, and of one client what has been due for longest: what was tried
-// in vain holds up neither others nor what was not tried yet.
+// startDuePulls starts the downloads that are due, and drops the pulls of expired events. Clients with the
+// fewest active downloads go first, then the pulls that have been due longest. So failing pulls delay neither
+// other clients nor new pulls.
 func (b *Bus) startDuePulls() {
 	p, now := b.pulls, time.Now()
 	p.mu.Lock()
@@ -163,20 +162,21 @@ func (b *Bus) startDuePulls() {
 		p.activeCount++
 		p.activeByMember[string(from.Name)]++
 		p.activeByClient[w.event.ClientKey]++
-		b.running.Go(func() { b.pull(w, from) }) // pullLoop is one of them: Close waits
+		b.running.Go(func() { b.pull(w, from) }) // safe, because pullLoop itself is in the wait group
 	}
 }
 
-// scheduleRetry has a pull wait for its next try.
+// scheduleRetry sets the time of the next attempt, with exponential backoff and jitter.
 func (w *pull) scheduleRetry(now time.Time) {
 	wait := min(pullRetry<<min(w.tries, 10), PullRetryMax)
 	w.tries++
 	w.nextTry = now.Add(wait/2 + rand.N(wait/2))
 }
 
-// pickPullSource picks whom to ask, with pulls.mu held: the origin, and every other time, or when it is away, another
-// member that the event is for. Every one of them pulls too. Members that can be dialled come first. soon says that the
-// origin is asked for others just now, and to wait for that.
+// pickPullSource chooses the member to download a payload from. Attempts alternate between the origin and
+// another target of the event, because all targets pull the payload. Members that can be dialed are
+// preferred. soon is true if the pull should wait for a free slot at the origin. The caller must hold
+// pulls.mu.
 func (b *Bus) pickPullSource(w *pull, now time.Time) (from *guard.Peer, soon bool) {
 	free := func(p *guard.Peer) bool { return b.pulls.activeByMember[string(p.Name)] < PullsPerMember }
 	if origin := pki.Name(w.event.Origin); w.tries%2 == 0 && origin != b.config.Name {
@@ -188,7 +188,7 @@ func (b *Bus) pickPullSource(w *pull, now time.Time) (from *guard.Peer, soon boo
 			return nil, true
 		}
 	}
-	for _, p := range b.config.Members.Random(wire.MaxRecords) { // all of them
+	for _, p := range b.config.Members.Random(wire.MaxRecords) { // all live members
 		_, tags := b.config.Members.Live(p.Name)
 		if !free(p) || !w.event.isFor(string(p.Name), tags) {
 			continue
@@ -200,7 +200,8 @@ func (b *Bus) pickPullSource(w *pull, now time.Time) (from *guard.Peer, soon boo
 	return from, false
 }
 
-// pull fetches one payload, and hands its event on when it is kept.
+// pull downloads and stores one payload, and then passes its event to eventLoop. After an error it schedules
+// a retry.
 func (b *Bus) pull(w *pull, from *guard.Peer) {
 	p := b.pulls
 	content, err := b.transport.Pull(b.ctx, from, w.event.Digest, w.event.Size)

@@ -21,7 +21,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// fakeMembers are the live members of a test.
+// fakeMembers implements Members for a fixed list of live members.
 type fakeMembers []pki.Name
 
 func (c fakeMembers) Peers() []*guard.Peer { return c.Random(len(c)) }
@@ -48,8 +48,8 @@ func (c fakeMembers) Targets([]string, func(string, map[string]string) bool) (li
 	return nil, nil, nil
 }
 
-// newTestBus is a Bus of which nothing runs, among these members. Every event is one of the
-// client whose key it is.
+// newTestBus returns an unstarted Bus with the given members. Its verifier accepts every event, and uses the
+// raw bytes as the client's key.
 func newTestBus(ctx context.Context, members ...pki.Name) *Bus {
 	b := New(ctx, new(sync.WaitGroup), Config{
 		Name: "self", Roster: guard.NewRoster(nil, nil), Members: fakeMembers(members), Logger: slog.New(slog.DiscardHandler), Now: time.Now,
@@ -62,7 +62,7 @@ func newTestBus(ctx context.Context, members ...pki.Name) *Bus {
 	return b
 }
 
-// dialTransport is a transport by which all members but one can be dialled.
+// dialTransport is a Transport that can dial all members except one.
 type dialTransport struct {
 	Transport
 	unreachable pki.Name
@@ -70,7 +70,7 @@ type dialTransport struct {
 
 func (d dialTransport) CanDial(p *guard.Peer) bool { return p.Name != d.unreachable }
 
-// Threat C10.
+// Threat C10: one member cannot fill the verification queue.
 func TestFloodingMemberLeavesQueueRoomForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -87,7 +87,7 @@ func TestFloodingMemberLeavesQueueRoomForOthers(t *testing.T) {
 			t.Errorf("%d events of one member were dropped, and %d of another; want most and none", dropped, got-dropped)
 		}
 		send("other", incomingQueueSize)
-		// As many as are taken out have room again, whoever had it.
+		// eventLoop must process every event that fitted in the queue.
 		b.running.Go(b.eventLoop)
 		time.Sleep(pace.Gather)
 		if b.counts.refused.Load() != incomingQueueSize {
@@ -98,7 +98,7 @@ func TestFloodingMemberLeavesQueueRoomForOthers(t *testing.T) {
 	})
 }
 
-// An origin whose streams are slow is waited for a moment, and then others are asked.
+// A pull waits briefly for a busy origin, and then asks another member.
 func TestOthersAreAskedWhenTheOriginIsSlowOrAway(t *testing.T) {
 	now := time.Now()
 	w := &pull{event: Event{Origin: "a"}, nextTry: now}
@@ -134,7 +134,7 @@ func TestOthersAreAskedWhenTheOriginIsSlowOrAway(t *testing.T) {
 	}
 }
 
-// Threat C10: of one client some are refused when there is room for others yet.
+// Threat C10: a client is refused at its own limit, while other clients still have room.
 func TestOneClientCannotUseAllFollowSlots(t *testing.T) {
 	b := newTestBus(t.Context())
 	for _, many := range []struct {
@@ -159,7 +159,7 @@ func TestOneClientCannotUseAllFollowSlots(t *testing.T) {
 	}
 }
 
-// must returns v, and ends the test if there is an error.
+// must returns v, or fails the test if err is not nil.
 func must[T any](v T, err error) func(t testing.TB) T {
 	return func(t testing.TB) T {
 		t.Helper()
@@ -170,7 +170,7 @@ func must[T any](v T, err error) func(t testing.TB) T {
 	}
 }
 
-// testPayload is one of many, of the given size.
+// testPayload returns a payload of the given size that is unique for each number.
 func testPayload(number, size int) []byte {
 	return append(bytes.Repeat([]byte{'x'}, size-8), fmt.Sprintf("%08d", number)...)
 }

@@ -9,42 +9,41 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// This file finds missing events, whose packets were lost in gossip, and gets them from other members. Each node
-// sends a tally of the events that it has to one random member a second, and to five a second while an event is
-// missing. That member sends the missing events, and asks for those that it misses itself. Larger numbers of events
-// come by stream (stream.go).
+// This file repairs lost gossip with packets. Each node sends a summary of its events to one random member
+// per second, and to five per second while an event is missing. The member replies with the missing events,
+// and requests the events that it lacks itself. Larger repairs use streams (stream.go).
 
 const (
 	summaryInterval = time.Second
 	gapInterval     = 200 * time.Millisecond
 
-	// After quietAfter without an event a node tells what it has only every quietInterval:
-	// by then each member was told by sixty others, and by streams too.
+	// After quietAfter without an event, a node sends its summary only every quietInterval. By then each
+	// member has received about sixty summaries.
 	quietAfter    = time.Minute
 	quietInterval = 10 * time.Second
 
-	// summaryQueueSize bounds the tallies that wait for an answer.
+	// summaryQueueSize is the maximum number of summaries that wait for an answer.
 	summaryQueueSize = 256
 
-	// shrinkInterval is how often memory is given up that a flood has needed. What was verified is
-	// forgotten then, unless it came again: gossip brings an event for some seconds.
+	// shrinkInterval is the interval at which the memory of a past flood is released. It also ages the set of
+	// verified events, which is needed only for the few seconds of gossip.
 	shrinkInterval = time.Minute
 
-	// maxSummariesPerSecond is how many tallies of one member are answered in a second, and
-	// maxAnswer how many bytes each answer has: 512 KiB a second for a member. A
-	// cluster of 4,096 restarted nodes needs 86 packets for one whole tally.
+	// maxSummariesPerSecond limits the summaries that this node answers for one member, and maxRepairBytes
+	// limits each answer. Together they allow 512 KiB per second. A complete summary of 4,096 restarted nodes
+	// takes 86 packets.
 	maxSummariesPerSecond = 16
 	maxRepairBytes        = 32 << 10
 )
 
-// summaryPacket is a member's tally.
+// summaryPacket is an event summary that a member has sent.
 type summaryPacket struct {
 	from       *guard.Peer
 	summary    wire.Summary
-	wantsReply bool // wants to be told what we lack
+	wantsReply bool // the sender wants a summary back if this node lacks events
 }
 
-// ReceiveSummary queues a member's tally.
+// ReceiveSummary queues a member's summary for repairLoop.
 func (b *Bus) ReceiveSummary(from *guard.Peer, kind wire.PacketType, payload []byte) error {
 	summary, err := wire.ParseSummary(payload)
 	if err != nil {
@@ -58,11 +57,12 @@ func (b *Bus) ReceiveSummary(from *guard.Peer, kind wire.PacketType, payload []b
 	return nil
 }
 
-// repairLoop tells tallies and answers those of others.
+// repairLoop sends summaries to random members and answers their summaries. It also removes expired events
+// and payloads.
 func (b *Bus) repairLoop() {
 	tick := time.After(summaryInterval)
-	var news <-chan struct{}           // nil: there was some
-	answered := make(map[pki.Name]int) // in the second that began at since
+	var news <-chan struct{}           // signals the end of a quiet period; nil outside of one
+	answered := make(map[pki.Name]int) // summaries of each member in the current second
 	var since time.Time
 	tidied := time.Now()
 	for {
@@ -93,8 +93,7 @@ func (b *Bus) repairLoop() {
 				clear(answered)
 				since = now
 			}
-			// Threat C10: a member that tells tallies without end is answered so often
-			// and no more.
+			// Threat C10: the rate of answers to each member is limited.
 			if answered[t.from.Name]++; answered[t.from.Name] > maxSummariesPerSecond {
 				b.counts.summariesDropped.Add(1)
 				continue
@@ -138,12 +137,12 @@ func (b *Bus) answerSummary(t summaryPacket) {
 			panic("internal error: an event larger than its limit: " + err.Error())
 		}
 		if b.transport.Send(t.from, wire.PacketRepair, payload) != nil {
-			return // it asks again
+			return // the member will ask again
 		}
 		items = items[count:]
 	}
-	// An answer is not answered with another tally, or two that lack what the other
-	// cannot give would never end.
+	// Never reply to a reply with another summary. Otherwise two nodes that cannot fill each other's gaps
+	// would loop forever.
 	if lacking && t.wantsReply {
 		b.sendSummaries(t.from, wire.PacketSummaryReply)
 	}
@@ -159,13 +158,13 @@ func (b *Bus) sendSummaries(peer *guard.Peer, kind wire.PacketType) {
 			panic("internal error: a tally of ours: " + err.Error())
 		}
 		if b.transport.Send(peer, kind, payload) != nil {
-			return // the next one is a second away
+			return // the next round tries again
 		}
 	}
 }
 
-// pickRepairSource picks whom to ask for what is lacking of an origin: the origin itself, or,
-// every other time and when it is away, any member.
+// pickRepairSource chooses the member to ask for missing events of an origin. It picks the origin half of the
+// time if the origin is alive, and otherwise a random member.
 func (b *Bus) pickRepairSource(origin wire.Origin) *guard.Peer {
 	if p := b.origins.node(origin); p != nil && rand.IntN(2) == 0 {
 		if live, _ := b.config.Members.Live(p.Name); live != nil {

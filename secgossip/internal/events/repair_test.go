@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// countingTransport counts packets.
+// countingTransport counts the packets that are sent.
 type countingTransport struct {
 	Transport
 	count atomic.Int32
@@ -25,7 +25,7 @@ func (s *countingTransport) Send(*guard.Peer, wire.PacketType, []byte) error {
 	return nil
 }
 
-// An idle node need not say each second that nothing has changed.
+// An idle node need not send an unchanged summary every second.
 func TestSummariesAreRareUntilAnEventArrives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -55,7 +55,7 @@ func TestSummariesAreRareUntilAnEventArrives(t *testing.T) {
 			if n := within(quietAfter); n < int32(quietAfter/summaryInterval)-1 {
 				t.Errorf("%d tallies in the minute after an event, want one every %v", n, summaryInterval)
 			}
-			time.Sleep(quietInterval / 2) // no minute begins or ends with a tally
+			time.Sleep(quietInterval / 2) // avoid a summary exactly at the boundary of a minute
 		}
 		cancel()
 		b.running.Wait()

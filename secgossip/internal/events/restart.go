@@ -11,17 +11,17 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// This file deals with events that were accepted before this start.
+// This file restores the events that were accepted in earlier runs.
 
 const (
-	// verifyRetry and verifyAgainMax bound the time between two attempts to verify events. A member
-	// brings the certificates of issuers within seconds after the start, or when it joins.
+	// verifyRetry and verifyRetryMax are the first and the longest delay between attempts to verify a logged
+	// event. Missing issuer certificates usually arrive within seconds after the node has joined.
 	verifyRetry    = time.Second
 	verifyRetryMax = 30 * time.Second
 )
 
-// loadEvents reads the event log: events are kept for members that lack them, and delivered if the
-// observer has not acknowledged them.
+// loadEvents reads the event log. It caches the events for repair, and queues the unacknowledged events for
+// delivery.
 func (b *Bus) loadEvents() error {
 	var all []loggedEvent
 	var err error
@@ -48,11 +48,11 @@ func (b *Bus) loadEvents() error {
 		}
 		entries = append(entries, persist.Entry{Key: e.key, Expires: e.expires})
 	}
-	b.journal.Remember(entries) // a crash may have come between the log and the journal
+	b.journal.Remember(entries) // the node may have crashed between the writes of log and journal
 	return nil
 }
 
-// deliverUndelivered delivers what the observer has not acknowledged, and goes on with the events that
+// deliverUndelivered delivers the unacknowledged events of earlier runs. A goroutine retries the events that
 // cannot be verified yet.
 func (b *Bus) deliverUndelivered() {
 	later := b.redeliver(b.undeliveredEvents)
@@ -72,8 +72,8 @@ func (b *Bus) deliverUndelivered() {
 	})
 }
 
-// redeliver delivers events of before this start, and drops those that have expired or are no longer
-// valid. It returns the events that may be verified later.
+// redeliver delivers events of an earlier run, and drops the expired and invalid events. It returns the
+// events that may pass verification later.
 func (b *Bus) redeliver(events []loggedEvent) (later []loggedEvent) {
 	invalid := make(map[string]int) // number of events, by error
 	var valid []Event
@@ -91,7 +91,7 @@ func (b *Bus) redeliver(events []loggedEvent) (later []loggedEvent) {
 			b.notifyAccepted(event)
 			valid = append(valid, event)
 		case err == nil:
-			b.Acknowledge(e.key) // its filters fitted the tags of before
+			b.Acknowledge(e.key) // the event's filters no longer match the tags of this node
 		case mayVerifyLater(err):
 			later = append(later, e)
 		default:
@@ -99,7 +99,7 @@ func (b *Bus) redeliver(events []loggedEvent) (later []loggedEvent) {
 			b.Acknowledge(e.key)
 		}
 	}
-	for _, event := range valid { // which may take long if handlers are busy
+	for _, event := range valid { // may block while handlers are busy
 		b.deliverAccepted(event)
 	}
 	for what, count := range invalid {
@@ -108,19 +108,19 @@ func (b *Bus) redeliver(events []loggedEvent) (later []loggedEvent) {
 	return later
 }
 
-// recordMissedFromLog notes that handlers had not begun with an event of the log when it expired.
+// recordMissedFromLog lists a logged event as missed, because it expired before a handler started.
 func (b *Bus) recordMissedFromLog(e loggedEvent) {
 	marked, err := wire.ParseOriginEvent(e.raw)
 	if err != nil {
 		return
 	}
-	if event, err := b.config.VerifyExpired(marked.Event); err == nil { // it is still valid as it was
+	if event, err := b.config.VerifyExpired(marked.Event); err == nil { // ignore events that are no longer valid
 		event.Origin = b.origins.originName(marked.Origin)
 		b.recordMissed(event)
 	}
 }
 
-// verifyLogged verifies an event of the log anew: its client may have been revoked since.
+// verifyLogged verifies a logged event again, because its client may have been revoked meanwhile.
 func (b *Bus) verifyLogged(e loggedEvent) (Event, error) {
 	marked, err := wire.ParseOriginEvent(e.raw)
 	if err != nil {
@@ -135,8 +135,8 @@ func (b *Bus) verifyLogged(e loggedEvent) (Event, error) {
 	return event, nil
 }
 
-// mayVerifyLater reports whether an event that does not verify now may do so later: a member has still to bring
-// the certificate of an issuer, or the clock of this host is behind.
+// mayVerifyLater reports whether a verification error may be temporary. The certificate of an issuer may
+// still arrive, or the local clock may be slow.
 func mayVerifyLater(err error) bool {
 	return errors.Is(err, pki.ErrUnknownSigner) || errors.Is(err, pki.ErrNotYetValid)
 }

@@ -6,13 +6,13 @@ import (
 	"sort"
 )
 
-// sequences is a set of an origin's sequences: ascending spans that neither overlap nor touch.
+// sequences is a set of sequence numbers, stored as sorted spans that neither overlap nor touch.
 type sequences []span
 
-// span is all sequences from first to last.
+// span is an inclusive range of sequence numbers.
 type span struct{ first, last uint32 }
 
-// findSpan returns the place of the first span that ends at a sequence or behind it.
+// findSpan returns the index of the first span that ends at or after sequence.
 func (s sequences) findSpan(sequence uint32) int {
 	return sort.Search(len(s), func(i int) bool { return s[i].last >= sequence })
 }
@@ -22,7 +22,7 @@ func (s sequences) has(sequence uint32) bool {
 	return i < len(s) && s[i].first <= sequence
 }
 
-// add puts a sequence in, which may be there.
+// add inserts a sequence number. It does nothing if the set contains the number.
 func (s *sequences) add(sequence uint32) {
 	all := *s
 	i := all.findSpan(sequence)
@@ -30,7 +30,7 @@ func (s *sequences) add(sequence uint32) {
 		return
 	}
 	joinsLast := i > 0 && all[i-1].last+1 == sequence
-	joinsNext := i < len(all) && all[i].first == sequence+1 // which is behind it, so that it has a next
+	joinsNext := i < len(all) && all[i].first == sequence+1 // no overflow, because all[i].first > sequence
 	switch {
 	case joinsLast && joinsNext:
 		all[i-1].last = all[i].last
@@ -44,7 +44,8 @@ func (s *sequences) add(sequence uint32) {
 	}
 }
 
-// firstMissing returns the first sequence from a given one on that is not in the set, or the highest there is.
+// firstMissing returns the lowest number at or above sequence that is not in the set. If there is none, it
+// returns math.MaxUint32.
 func (s sequences) firstMissing(sequence uint32) uint32 {
 	if i := s.findSpan(sequence); i < len(s) && s[i].first <= sequence {
 		return s[i].last + min(1, math.MaxUint32-s[i].last)
@@ -52,5 +53,5 @@ func (s sequences) firstMissing(sequence uint32) uint32 {
 	return sequence
 }
 
-// forgetBelow takes out the spans that end below a sequence.
+// forgetBelow removes the spans that end before the given number.
 func (s *sequences) forgetBelow(below uint32) { *s = slices.Delete(*s, 0, s.findSpan(below)) }

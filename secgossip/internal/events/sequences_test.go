@@ -6,13 +6,13 @@ import (
 	"testing"
 )
 
-// Spans are the same set as a map, whatever is put in, in whatever order.
+// sequences must behave like a map for any order of insertions.
 func TestSequencesAreASet(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
 		var s sequences
 		in := make(map[uint32]bool)
-		base := uint32(random.IntN(3)) * (math.MaxUint32 / 2) // at both ends of what there is
+		base := uint32(random.IntN(3)) * (math.MaxUint32 / 2) // low end, middle or high end of the range
 		base -= min(base, 15)
 		for range random.IntN(30) {
 			sequence := base + uint32(random.IntN(16))

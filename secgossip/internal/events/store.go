@@ -15,72 +15,71 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// store knows which events of each origin this node has, keeps those that have not expired
-// for members that lack them, and holds back what is ahead of its turn. It has no clock and
-// no socket of its own. It is safe for concurrent use.
+// store tracks which events of each origin this node has. It holds back events that arrive out of order, and
+// caches unexpired events for repair. It uses no clock and no socket, and is safe for concurrent use.
 //
-// Whether an event was accepted is not its to say but the journal's: what it forgets
-// is at worst looked at again.
+// The journal, not the store, decides whether an event is a duplicate. If the store forgets an event, the
+// only cost is a second verification.
 type store struct {
 	counts   *counts
-	maxCount int // maxHeldEvents; a test has fewer
+	maxCount int // maxStoredEvents; lower in tests
 
 	mu              sync.Mutex
 	origins         map[wire.Origin]*originEvents
-	keys            map[persist.Key]struct{} // of the events held
-	byAge           list.List                // of *heldEvent, the one taken in first in front
-	bytes           int                      // of the events held
-	shares          map[[8]byte]*share       // of them, by the node of their origin
-	hasSavedSummary bool                     // what we had before this start was kept; see restoreTally
-	hasPendingWork  bool                     // tick has something to do: an event may be lacking, or wait for its turn
-	lastEventAt     time.Time                // when an event was last taken in
-	activity        chan struct{}            // holds a token when one was that ended newsLife without any
+	keys            map[persist.Key]struct{} // keys of the stored events
+	byAge           list.List                // *storedEvent values, oldest first
+	bytes           int                      // total size of the stored events
+	shares          map[[8]byte]*share       // stored events by origin node
+	hasSavedSummary bool                     // restoreSummary has loaded the summary of the previous run
+	hasPendingWork  bool                     // an event may be missing or waiting, so tick must run
+	lastEventAt     time.Time                // when the last event was added
+	activity        chan struct{}            // signals the first event after a quiet period
 }
 
-// share is what of the events held came by one node.
+// share is the set of stored events that originated at one node.
 type share struct {
-	byAge list.List // of *heldEvent
+	byAge list.List // *storedEvent values, oldest first
 	bytes int
 }
 
-// weight is how much of all that may be held a node has, in bytes: whichever of the two
-// bounds it is nearer to.
+// weight returns the part of the store that a share uses, in bytes. It scales the event count to bytes, and
+// returns the larger measure.
 func (s *share) weight() int { return max(s.bytes, s.byAge.Len()*(maxStoredBytes/maxStoredEvents)) }
 
-// originEvents is what is known of one origin's events.
+// originEvents holds the ordering state and the stored events of one origin.
 type originEvents struct {
-	next          uint32    // the lowest sequence that we lack
-	above         sequences // what we have above next
-	missedFrom    uint32    // below it nothing is missed: we had it in an earlier start, or were not there
-	oldBelow      uint32    // below it all is from before our start
-	waitFrom      uint32    // below it nothing is waited for; not less than next
-	firstSeen     time.Time // when it was first heard of since our start; zero: it was not
+	next          uint32    // lowest missing sequence number
+	above         sequences // received sequence numbers above next
+	missedFrom    uint32    // gaps below this number do not count as missed events
+	oldBelow      uint32    // events below this number were fired before this run
+	waitFrom      uint32    // delivery does not wait for events below this number; at least next
+	firstSeen     time.Time // when the first event of this run arrived; zero before that
 	stored        map[uint32]*storedEvent
-	waiting       []waitingEvent       // ascending; until next has passed them, or OrderWait
-	unsaved       map[uint32]time.Time // when events expire that are taken in and not on disk yet, by sequence
-	lastGapFilled time.Time            // when an event last came that others waited for
-	missingSince  time.Time            // when the event `next` was first seen to be missing; zero: none is
-	lostCount     uint64               // events that were given up, until tick reports them
-	lastActive    time.Time            // when something of it was last taken in, or the last of that expires
-	isIdle        bool                 // nothing is held, and nothing was heard for OriginLife
+	waiting       []waitingEvent       // undelivered events that wait for earlier events or their payload, sorted
+	unsaved       map[uint32]time.Time // expiry times of events that are not on disk yet, by sequence number
+	lastGapFilled time.Time            // when an event last arrived that precedes all waiting events
+	missingSince  time.Time            // when the gap at next was first noticed; zero without a gap
+	lostCount     uint64               // number of skipped events that tick has not reported yet
+	lastActive    time.Time            // latest arrival or expiry time of an event of this origin
+	isIdle        bool                 // no event is stored, and none arrived for OriginLifetime
 }
 
-// baseline is what a node knows of what an origin fired before the first event that it hears.
+// baseline describes the events that an origin fired before the first event that this node receives from it.
 type baseline struct {
-	missedFrom    uint32 // below it nothing is missed: this node was not there
-	oldBelow      uint32 // below it all is from before our start, and most of it has expired
-	completeBelow uint32 // below it nothing is waited for: a member had all of it, and brought what there still is
+	missedFrom    uint32 // events below this number predate the node's first run and are not missed
+	oldBelow      uint32 // events below this number predate this run; most have expired
+	completeBelow uint32 // a member had no event to send below this number, so do not wait
 }
 
 type storedEvent struct {
 	origin       wire.Origin
 	sequence     uint32
 	key          persist.Key
-	raw          []byte // with its mark
+	raw          []byte // origin signature and event
 	expires      time.Time
-	storedAt     int64 // when it was taken in, in milliseconds since 1970
+	storedAt     int64 // when the event was stored, in Unix milliseconds
 	ageElement   *list.Element
-	shareElement *list.Element // the same, in its share
+	shareElement *list.Element // position in share.byAge
 }
 
 type waitingEvent struct {
@@ -90,42 +89,42 @@ type waitingEvent struct {
 }
 
 const (
-	// maxStoredEvents and maxHeldBytes bound what is kept for others: at 100 events a
-	// second of the default life, 30,000 of them, and 600 bytes each. Beyond it goes the
-	// one taken in first of a node that has more than its share, which is what there is
-	// divided by the nodes that have some.
+	// maxStoredEvents and maxStoredBytes limit the repair cache. At 100 events per second and the default
+	// lifetime, it holds 30,000 events of about 600 bytes. A full cache evicts the oldest event of a node
+	// that uses at least an average share.
 	maxStoredEvents = 32_768
 	maxStoredBytes  = 32 << 20
 
-	// maxGaps bounds the gaps of one origin that are remembered, 8 bytes each. An origin that
-	// leaves more loses its own events.
+	// maxGaps is the maximum number of gaps that are tracked for one origin. Each takes 8 bytes. An origin
+	// that leaves more gaps loses only its own events.
 	maxGaps = 1024
 
-	// maxWaiting bounds the events of one origin that wait for others, 2 KiB each: most of them while
-	// thousands from before them are brought. Members bring again what is beyond that.
+	// maxWaiting is the maximum number of events of one origin that wait for earlier events. Each takes 2
+	// KiB. Repair fetches further events again later.
 	maxWaiting = 8192
 
-	// maxRuns bounds the starts of one node that are told apart. A member can make
-	// up starts of itself, and loses its own older ones by that.
+	// maxRuns is the maximum number of runs that are tracked for one node. A member that invents runs only
+	// displaces its own older runs.
 	maxRuns = 8
 
-	// OrderWait is how long an event waits for those before it, since it came or since the last of
-	// them did: repair asks five times a second meanwhile.
+	// OrderWait is how long an event waits for earlier events of its origin. The time restarts whenever such
+	// an event arrives. Meanwhile repair asks five times per second.
 	OrderWait = 2 * time.Second
 
-	// PayloadOrderWait is how long an event waits for one before it whose payload is
-	// still to come: ten pulls of the largest over 10 Mbit/s.
+	// PayloadOrderWait is how long an event waits for an earlier event whose payload is missing. It allows
+	// ten downloads of the largest payload at 10 Mbit/s.
 	PayloadOrderWait = 10 * time.Second
 
-	// MissingAfter is when events that nobody has brought are given up and named: a minute
-	// of asking. Events that come after that are still accepted.
+	// MissingAfter is how long a node requests missing events before it reports them as lost. It still
+	// accepts them if they arrive later.
 	MissingAfter = time.Minute
 
-	// minRepairAge is how old an event is before packets bring it: until then gossip may.
+	// minRepairAge is the minimum age of an event that is sent in a repair packet. A younger event may still
+	// arrive by gossip.
 	minRepairAge = 100 * time.Millisecond
 
-	// OriginLifetime is how long an origin that runs no more is remembered after its last event has expired, and
-	// how long packets speak of one of which nothing is held: no event lives longer.
+	// OriginLifetime is how long a stopped origin is remembered after its last event has expired. After the
+	// same time, summary packets omit a running origin. No event lives longer.
 	OriginLifetime = time.Hour
 )
 
@@ -133,19 +132,19 @@ func newStore(c *counts) *store {
 	return &store{counts: c, maxCount: maxStoredEvents, origins: make(map[wire.Origin]*originEvents), keys: make(map[persist.Key]struct{}), shares: make(map[[8]byte]*share), activity: make(chan struct{}, 1)}
 }
 
-// isQuiet reports whether newsLife has passed without an event.
+// isQuiet reports whether no event has arrived for quietAfter.
 func (s *store) isQuiet(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return now.Sub(s.lastEventAt) >= quietAfter
 }
 
-// touchLocked notes that something of an origin is taken in.
+// touchLocked records that an event of an origin has arrived, and signals the end of a quiet period.
 func (s *store) touchLocked(o *originEvents, now time.Time) {
 	if now.Sub(s.lastEventAt) >= quietAfter {
 		select {
 		case s.activity <- struct{}{}:
-		default: // one token is enough
+		default: // a signal is already pending
 		}
 	}
 	s.lastEventAt, o.isIdle = now, false
@@ -154,7 +153,8 @@ func (s *store) touchLocked(o *originEvents, now time.Time) {
 	}
 }
 
-// originLocked finds an origin, or makes room for a new one.
+// originLocked returns the state of an origin, and creates it if necessary. If the node already has maxRuns
+// runs, it drops the least recently active run.
 func (s *store) originLocked(origin wire.Origin, before baseline, now time.Time) *originEvents {
 	if o := s.origins[origin]; o != nil {
 		return o
@@ -178,9 +178,9 @@ func (s *store) originLocked(origin wire.Origin, before baseline, now time.Time)
 	return o
 }
 
-// add takes in an event whose mark was verified, and returns what should be handed on now,
-// in order. One that is not wanted takes its place in the order, and is neither handed on
-// nor kept for others. fresh is false if this very event is held, under any mark.
+// add stores an event whose origin signature was verified. It returns the events that are now ready for
+// delivery, in order. If wanted is false, add records the sequence number, but does not deliver or store the
+// event. fresh is false if the event is already stored under any origin signature.
 func (s *store) add(m wire.OriginEvent, raw []byte, event Event, wanted bool, before baseline, now time.Time) (ready []Event, fresh bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -198,8 +198,8 @@ func (s *store) add(m wire.OriginEvent, raw []byte, event Event, wanted bool, be
 		o.unsaved[m.Sequence] = event.Expires
 	}
 	if held := o.stored[m.Sequence]; held != nil && !bytes.Equal(held.raw[wire.OriginSignatureSize:], m.Event) {
-		// One sequence, two events. A client signed both, so both are delivered; the
-		// second is not passed on as that sequence.
+		// The origin used one sequence number for two events. Deliver both, because a client signed each.
+		// Only the first is stored for repair.
 		s.counts.forked.Add(1)
 		return alone, !known
 	}
@@ -208,7 +208,7 @@ func (s *store) add(m wire.OriginEvent, raw []byte, event Event, wanted bool, be
 		return nil, !known
 	}
 	if o.has(m.Sequence) {
-		// Late, or given up before. The journal says whether it is a copy.
+		// The event is a duplicate, or arrives after its gap was skipped. The journal filters duplicates.
 		if wanted && !known {
 			s.storeLocked(o, m, key, raw, event.Expires)
 		}
@@ -218,25 +218,25 @@ func (s *store) add(m wire.OriginEvent, raw []byte, event Event, wanted bool, be
 		o.lastGapFilled = now
 	}
 	s.addSequenceLocked(o, m.Sequence)
-	if o.missingSince.IsZero() && o.hasGap() { // an event before this one is missing: its packet was lost, or is late
+	if o.missingSince.IsZero() && o.hasGap() { // an earlier event is lost or late
 		o.missingSince = now
 	}
 	if wanted && !known {
 		s.storeLocked(o, m, key, raw, event.Expires)
 	}
-	if known && event.needsPayload { // it waits under one mark, however many there are
+	if known && event.needsPayload { // the event already waits under another origin signature
 		delete(o.unsaved, m.Sequence)
 	} else if wanted {
 		o.waiting = slices.Insert(o.waiting, at, waitingEvent{m.Sequence, event, now})
 	}
-	if o.stopWaitingForOld(now); m.Sequence >= o.waitFrom { // something before it is lacking, and thousands may wait for that
+	if o.stopWaitingForOld(now); m.Sequence >= o.waitFrom { // an earlier event is missing; skip the scan of all waiting events
 		s.hasPendingWork = true
 		return nil, !known
 	}
 	return s.takeReadyLocked(o, now), !known
 }
 
-// markSaved notes that an event of a member is on disk.
+// markSaved records that an event from a member is on disk.
 func (s *store) markSaved(m wire.OriginSequence) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -245,7 +245,7 @@ func (s *store) markSaved(m wire.OriginSequence) {
 	}
 }
 
-// addOwn takes in an event of our own origin, the next in order.
+// addOwn stores the next event that originates at this node.
 func (s *store) addOwn(m wire.OriginSequence, key persist.Key, raw []byte, expires, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -258,8 +258,9 @@ func (s *store) addOwn(m wire.OriginSequence, key persist.Key, raw []byte, expir
 	}
 }
 
-// restoreEvent takes in an event that was accepted before this start, for members that lack it unless it has expired. Events
-// that are missing before it are asked for and not waited for. They count as missed if restoreTally was called before.
+// restoreEvent records a logged event of an earlier run, and caches it for repair unless it has expired.
+// Repair requests the events that are missing before it, but delivery does not wait for them. They count as
+// missed only if restoreSummary was called before.
 func (s *store) restoreEvent(m wire.OriginEvent, key persist.Key, raw []byte, expires, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -274,7 +275,7 @@ func (s *store) restoreEvent(m wire.OriginEvent, key persist.Key, raw []byte, ex
 	}
 }
 
-// restoreSummary takes up what this node had at a time before this start.
+// restoreSummary loads the summary that an earlier run saved at the given time.
 func (s *store) restoreSummary(t wire.Summary, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -295,8 +296,8 @@ func (s *store) restoreSummary(t wire.Summary, at time.Time) {
 	}
 }
 
-// restoreOriginLocked returns an origin of which something was taken in before this start: what was fired before
-// a sequence, and heard at that time.
+// restoreOriginLocked returns the state of an origin that is known from an earlier run. It marks the origin
+// as active at the given time, and stops waiting for events below sequence.
 func (s *store) restoreOriginLocked(origin wire.Origin, sequence uint32, heard time.Time) *originEvents {
 	o := s.originLocked(origin, baseline{}, heard)
 	if heard.After(o.lastActive) {
@@ -306,13 +307,14 @@ func (s *store) restoreOriginLocked(origin wire.Origin, sequence uint32, heard t
 	return o
 }
 
-// has reports whether a sequence was taken in or given up.
+// has reports whether a sequence number was received or skipped.
 func (o *originEvents) has(sequence uint32) bool { return sequence < o.next || o.above.has(sequence) }
 
-// hasGap reports whether something is there behind a sequence that is not.
+// hasGap reports whether a sequence number is missing below a received number.
 func (o *originEvents) hasGap() bool { return len(o.above) > 0 && o.above[0].first > o.next }
 
-// addSequenceLocked notes that a sequence is there, and gives up the lowest gaps if there are too many.
+// addSequenceLocked records a received sequence number. If the origin has more than maxGaps gaps, it skips
+// the lowest gaps.
 func (s *store) addSequenceLocked(o *originEvents, sequence uint32) {
 	if o.has(sequence) {
 		return
@@ -323,16 +325,16 @@ func (s *store) addSequenceLocked(o *originEvents, sequence uint32) {
 	}
 }
 
-// advanceLocked moves next over all that follows and is there.
+// advanceLocked moves next past all consecutive received sequence numbers.
 func (s *store) advanceLocked(o *originEvents) {
 	if next := o.above.firstMissing(o.next); next > o.next {
-		o.next, o.missingSince = next, time.Time{} // another gap has its own time
+		o.next, o.missingSince = next, time.Time{} // the next gap gets its own timeout
 		o.above.forgetBelow(next)
 	}
 	o.stopWaitingLocked(o.next)
 }
 
-// skipGapLocked moves next over the first gap. The events that were expected there are lost.
+// skipGapLocked moves next past the first gap, and counts the events in the gap as lost.
 func (s *store) skipGapLocked(o *originEvents) {
 	to := o.above[0].first
 	if from := max(o.next, o.missedFrom); to > from {
@@ -343,24 +345,24 @@ func (s *store) skipGapLocked(o *originEvents) {
 	s.advanceLocked(o)
 }
 
-// stopWaitingLocked ends the wait for what is below the given sequence, and for all that
-// follows and is there.
+// stopWaitingLocked ends the wait for events below the given number. It moves waitFrom to the first missing
+// number from there on.
 func (o *originEvents) stopWaitingLocked(to uint32) {
 	o.waitFrom = o.above.firstMissing(max(o.waitFrom, o.next, to))
 }
 
-// stopWaitingForOld ends the wait for what an origin fired before our start, if nobody has brought it by
-// now. It is asked for, but most of it has expired, and every event would wait until it is given
-// up.
+// stopWaitingForOld ends the wait for events from before this run if none has arrived for OrderWait. Repair
+// still requests them. Most have expired, so otherwise all new events would be delayed until the gap is
+// skipped.
 func (o *originEvents) stopWaitingForOld(now time.Time) {
 	if o.waitFrom < o.oldBelow && now.Sub(o.firstSeen) >= OrderWait && now.Sub(o.lastGapFilled) >= OrderWait {
 		o.stopWaitingLocked(o.oldBelow)
 	}
 }
 
-// takeReadyLocked takes out what need not wait any longer: all before its turn, all up to the last one that waited for
-// OrderWait, and the first ones if too many wait. An event whose payload has not come yet stays, and holds up the
-// events behind it for PayloadOrderWait.
+// takeReadyLocked removes and returns the waiting events that are ready for delivery. An event is ready if it
+// is below waitFrom, if it or a later event has waited for OrderWait, or if too many events wait. An event
+// without its payload stays, and blocks later events for up to PayloadOrderWait.
 func (s *store) takeReadyLocked(o *originEvents, now time.Time) []Event {
 	o.stopWaitingForOld(now)
 	count := 0
@@ -391,12 +393,12 @@ func (s *store) takeReadyLocked(o *originEvents, now time.Time) []Event {
 	return ready
 }
 
-// completePayload says that the payload of an event is there, and returns what is now to be
-// handed on. waited is false if the event has no turn to wait for.
+// completePayload records that the payload of an event has arrived, and returns the events that are now
+// ready. waited is false if the event was not waiting in the store.
 func (s *store) completePayload(key persist.Key, now time.Time) (ready []Event, waited bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, o := range s.origins { // two may have marked it
+	for _, o := range s.origins { // several origins may have signed the event
 		for i := range o.waiting {
 			if w := &o.waiting[i]; w.event.needsPayload && w.event.Key() == key {
 				w.event.needsPayload, waited = false, true
@@ -431,10 +433,10 @@ func (s *store) storeLocked(o *originEvents, m wire.OriginEvent, key persist.Key
 	}
 }
 
-// shareToEvictLocked is a share that is not below the average: this one if it is not, which in a
-// flood costs nothing to find out, or the heaviest.
+// shareToEvictLocked returns a share of at least average weight. It returns own if that exceeds an equal part
+// of the store, which is the fast case in a flood. Otherwise it returns the heaviest share.
 //
-// Threat C10: a member that floods loses events of its own, and nobody else's.
+// Threat C10: a flooding member displaces only its own events.
 func (s *store) shareToEvictLocked(own *share) *share {
 	if own.weight() > maxStoredBytes/len(s.shares) {
 		return own
@@ -466,25 +468,26 @@ func (s *store) dropLocked(origin wire.Origin) {
 	for _, h := range o.stored {
 		s.releaseLocked(h)
 	}
-	// Events that wait for their turn are not delivered then: a node with eight starts at a
-	// time makes them up.
+	// Waiting events of this origin are never delivered. Only a node that invents runs has so many at the
+	// same time.
 	delete(s.origins, origin)
 }
 
-// lostEvents is what nobody brought in time.
+// lostEvents is a number of events of one origin that no member supplied in time.
 type lostEvents struct {
 	origin wire.Origin
 	count  uint64
 }
 
-// needsTick reports whether tick has something to do.
+// needsTick reports whether an event may be missing or waiting.
 func (s *store) needsTick() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.hasPendingWork
 }
 
-// tick gives up what nobody brings, and returns what has waited for long enough.
+// tick skips the gaps that are older than MissingAfter. It returns the events that have waited long enough,
+// and the lost events.
 func (s *store) tick(now time.Time) (ready []Event, lost []lostEvents) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -506,8 +509,8 @@ func (s *store) tick(now time.Time) (ready []Event, lost []lostEvents) {
 	return ready, lost
 }
 
-// expire drops what is held and has expired, and forgets the origins of which nothing is
-// held and that run no more. It looks at all of them.
+// expire drops expired events. It forgets stopped origins, and marks running origins as idle, after
+// OriginLifetime without events. It scans the whole store.
 func (s *store) expire(runs func(wire.Origin) bool, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -525,13 +528,13 @@ func (s *store) expire(runs func(wire.Origin) bool, now time.Time) {
 		}
 		if !runs(origin) {
 			delete(s.origins, origin)
-		} else if !o.isIdle && len(o.above) == 0 { // its next event is the one after its last, whenever that comes
+		} else if !o.isIdle && len(o.above) == 0 { // keep the sequence number for the next event
 			o.isIdle = true
 		}
 	}
 }
 
-// shrink gives up the room that maps and lists once needed: by themselves they keep it.
+// shrink reallocates the maps and slices of the store, because they do not release memory by themselves.
 func (s *store) shrink() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -545,8 +548,8 @@ func (s *store) shrink() {
 	}
 }
 
-// originWithMissing returns an origin with missing events, and since when the first of them is missing. The time is zero
-// if there is no such origin.
+// originWithMissing returns an origin that has a gap, and the time at which the gap was noticed. The time is
+// zero if no origin has a gap.
 func (s *store) originWithMissing() (wire.Origin, time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -558,7 +561,7 @@ func (s *store) originWithMissing() (wire.Origin, time.Time) {
 	return wire.Origin{}, time.Time{}
 }
 
-// isWaitListFull reports whether an event would have to wait behind more than may wait.
+// isWaitListFull reports whether an event would have to wait after maxWaiting other events of its origin.
 func (s *store) isWaitListFull(m wire.OriginSequence) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -566,7 +569,8 @@ func (s *store) isWaitListFull(m wire.OriginSequence) bool {
 	return o != nil && len(o.waiting) >= maxWaiting && m.Sequence > o.waiting[len(o.waiting)-1].sequence
 }
 
-// lacksSequence reports whether a sequence was not taken in and would be missed, and whether its origin is known.
+// lacksSequence reports whether an event was not received and would count as missed. known reports whether
+// the store tracks its origin.
 func (s *store) lacksSequence(m wire.OriginSequence) (lacking, known bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -574,7 +578,8 @@ func (s *store) lacksSequence(m wire.OriginSequence) (lacking, known bool) {
 	return o == nil || m.Sequence >= o.missedFrom && !o.has(m.Sequence), o != nil
 }
 
-// historySummary is a tally of the nodes from one hint to another that is without gaps from before we were there.
+// historySummary returns the summary for a history request, for the origin hints from first to last. It hides
+// the gaps that do not count as missed events.
 func (s *store) historySummary(first, last [8]byte) wire.Summary {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -584,7 +589,7 @@ func (s *store) historySummary(first, last [8]byte) wire.Summary {
 			continue
 		}
 		if len(t.Entries) == wire.MaxFullSummaryEntries {
-			t.To = t.Entries[len(t.Entries)-1].Node // more of that one are known to the journal
+			t.To = t.Entries[len(t.Entries)-1].Node // the journal filters duplicates of this node's omitted runs
 			break
 		}
 		t.Entries = append(t.Entries, s.origins[origin].entryFrom(origin, s.origins[origin].missedFrom))
@@ -592,8 +597,8 @@ func (s *store) historySummary(first, last [8]byte) wire.Summary {
 	return t
 }
 
-// packetSummaries says what we have, of all origins that are not idle: of the others there is
-// nothing to be had.
+// packetSummaries returns a summary of the store, split into parts that each fit in a packet. It omits idle
+// origins, because they have no events to repair.
 func (s *store) packetSummaries() []wire.Summary {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -609,7 +614,7 @@ func (s *store) packetSummaries() []wire.Summary {
 	for {
 		t := wire.Summary{From: from}
 		n := min(len(order), wire.MaxSummaryEntries)
-		// One node's starts, eight at most, are not torn apart.
+		// Keep all runs of one node in the same summary.
 		for n < len(order) && order[n-1].Node == order[n].Node {
 			n--
 		}
@@ -623,26 +628,26 @@ func (s *store) packetSummaries() []wire.Summary {
 		}
 		t.To = t.Entries[n-1].Node
 		all = append(all, t)
-		// The next one begins where this one ends: between them nothing is left out.
+		// Start the next range directly after this range, so that every hint is covered.
 		binary.BigEndian.PutUint64(from[:], binary.BigEndian.Uint64(t.To[:])+1)
 	}
 }
 
-// fullSummary says what we have, in one tally.
+// fullSummary returns one summary of all origins.
 func (s *store) fullSummary() wire.Summary { return s.buildSummary((*originEvents).entry) }
 
-// savedSummary says what is also on disk, in one tally: a crash loses the rest.
+// savedSummary returns one summary of the events that are on disk, because a crash loses the others.
 func (s *store) savedSummary() wire.Summary { return s.buildSummary((*originEvents).savedEntry) }
 
-// buildSummary puts the entries of all origins into one tally. Of more origins than that can hold those with
-// the highest hints are left out of its range.
+// buildSummary returns one summary with an entry for each origin. If there are too many origins, it narrows
+// the range and omits the highest hints.
 func (s *store) buildSummary(entry func(*originEvents, wire.Origin) wire.SummaryEntry) wire.Summary {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := wire.Summary{To: [8]byte(bytes.Repeat([]byte{0xff}, 8))}
 	order := slices.SortedFunc(maps.Keys(s.origins), wire.CompareOrigins)
 	if n := wire.MaxFullSummaryEntries; len(order) > n {
-		for order[n-1].Node == order[n].Node { // eight at most
+		for order[n-1].Node == order[n].Node { // keep all runs of one node together
 			n--
 		}
 		order, t.To = order[:n], order[n-1].Node
@@ -657,7 +662,7 @@ func (o *originEvents) entry(origin wire.Origin) wire.SummaryEntry {
 	return o.entryFrom(origin, o.next)
 }
 
-// entryFrom is entry as if all before a sequence were there.
+// entryFrom returns the summary entry of an origin as if all events below from had been received.
 func (o *originEvents) entryFrom(origin wire.Origin, from uint32) wire.SummaryEntry {
 	e := wire.SummaryEntry{Origin: origin, Next: o.above.firstMissing(max(o.next, from))}
 	for _, there := range o.above[o.above.findSpan(e.Next):] {
@@ -668,8 +673,8 @@ func (o *originEvents) entryFrom(origin wire.Origin, from uint32) wire.SummaryEn
 	return e
 }
 
-// savedEntry is entry without the events that are not on disk yet. Of those behind the first of them it has 63: the next
-// start finds the others in the event log.
+// savedEntry returns the summary entry of an origin without the events that are not on disk yet. The entry
+// covers only 63 numbers after the first unsaved event. The next run finds the others in the event log.
 func (o *originEvents) savedEntry(origin wire.Origin) wire.SummaryEntry {
 	e := o.entry(origin)
 	for sequence := range o.unsaved {
@@ -684,8 +689,9 @@ func (o *originEvents) savedEntry(origin wire.Origin) wire.SummaryEntry {
 	return e
 }
 
-// eventsLackedBy returns what a member lacks by its tally and this node has had for so long: at most so many bytes, oldest
-// first. It also reports whether we lack something that it has.
+// eventsLackedBy returns the stored events that are missing from a member's summary and are at least age old.
+// It returns up to most bytes, in sequence order for each origin. lacking reports whether the member has
+// events that this node lacks.
 func (s *store) eventsLackedBy(t wire.Summary, most int, age time.Duration, now time.Time) (items [][]byte, lacking bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -719,7 +725,7 @@ func (s *store) eventsLackedBy(t wire.Summary, most int, age time.Duration, now 
 	return items, lacking
 }
 
-// lacks reports whether we lack something that a member has by its tally.
+// lacks reports whether a member's summary lists an event that this node does not have.
 func (s *store) lacks(t wire.Summary) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// put takes an event into the store, and returns the names of what is handed on.
+// put adds an event to the store, and returns the names of the events that become ready.
 func put(s *store, node byte, start, sequence uint32, now time.Time) []string {
 	m := wire.OriginEvent{
 		OriginSequence: wire.OriginSequence{Origin: wire.Origin{Node: [8]byte{node}, RunID: start}, Sequence: sequence},
@@ -61,22 +61,22 @@ func TestEventsWaitForThoseBeforeThemAndNoLongerThanOrderWait(t *testing.T) {
 	}
 }
 
-// eventLoop is woken by time only while the store says so.
+// eventLoop runs its timer only while needsTick returns true.
 func TestStoreNeedsTicksWhileAnEventIsMissingOrWaiting(t *testing.T) {
 	s := newStore(new(counts))
 	now := time.Unix(1_800_000_000, 0)
 	for _, step := range []struct {
-		sequence uint32 // 0: none comes
+		sequence uint32 // 0 means a tick instead of an event
 		after    time.Duration
 		want     bool
 	}{
 		{1, 0, false},
 		{3, 0, true},
-		{0, OrderWait, true}, // 3 is handed on, and 2 still asked for
-		{2, OrderWait, true}, // until the next look
+		{0, OrderWait, true}, // event 3 is delivered, and event 2 is still missing
+		{2, OrderWait, true}, // true until the next tick
 		{0, OrderWait, false},
 		{5, OrderWait, true},
-		{0, OrderWait + MissingAfter, false}, // 4 is given up
+		{0, OrderWait + MissingAfter, false}, // the gap at event 4 is skipped
 	} {
 		if at := now.Add(step.after); step.sequence > 0 {
 			put(s, 1, 1, step.sequence, at)
@@ -99,7 +99,7 @@ func TestEventsFromBeforeThisRunAreAwaitedOnce(t *testing.T) {
 		ready, _ := s.add(m, append(make([]byte, wire.OriginSignatureSize), m.Event...), event, true, baseline{missedFrom: sequence, oldBelow: sequence}, at)
 		return eventNames(ready)
 	}
-	// The first that is heard is 9: what is before it is from before our start.
+	// Event 9 arrives first, so all earlier events predate this run.
 	if got := add(9, now); len(got) > 0 {
 		t.Errorf("at first: got %q, want that it waits for those that may be brought", got)
 	}
@@ -122,7 +122,7 @@ func TestEventsFromBeforeThisRunAreAwaitedOnce(t *testing.T) {
 	if got := add(12, now.Add(OrderWait)); !slices.Equal(got, []string{"12", "13"}) {
 		t.Errorf("when the gap is closed: got %q", got)
 	}
-	// Those that are brought late are still taken, and asked for until they are given up.
+	// Late events are still delivered. The remaining old events do not count as lost.
 	if got := add(7, now.Add(OrderWait)); !slices.Equal(got, []string{"7"}) {
 		t.Errorf("late: got %q", got)
 	}
@@ -156,7 +156,7 @@ func TestStoreIsBounded(t *testing.T) {
 	}
 }
 
-// heapBytes is how many bytes are in use.
+// heapBytes returns the size of the live heap.
 func heapBytes() int {
 	runtime.GC()
 	var now runtime.MemStats
@@ -170,7 +170,7 @@ func TestStoreIsSmallAgainAfterAFlood(t *testing.T) {
 	const flood = 8192
 	before := heapBytes()
 	for i := range uint32(flood) {
-		put(s, 1, 1, i+2, now) // the first is lacking
+		put(s, 1, 1, i+2, now) // event 1 is missing
 	}
 	s.expire(noOriginRuns, now.Add(time.Hour))
 	s.tick(now.Add(time.Hour))
@@ -178,12 +178,12 @@ func TestStoreIsSmallAgainAfterAFlood(t *testing.T) {
 	if more := heapBytes() - before; more > 64<<10 {
 		t.Errorf("%d KiB are kept of %d events that have expired", more>>10, flood)
 	}
-	put(s, 1, 1, flood+2, now) // it goes on
+	put(s, 1, 1, flood+2, now) // the store still works
 }
 
 func noOriginRuns(wire.Origin) bool { return false }
 
-// Of an origin that runs and fires nothing packets do not speak, but its place is kept.
+// Summary packets omit a running origin that fires no events, but the store keeps its sequence number.
 func TestIdleOriginKeepsItsSequenceNumber(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	s := newStore(new(counts))
@@ -208,7 +208,7 @@ func TestIdleOriginKeepsItsSequenceNumber(t *testing.T) {
 	}
 }
 
-// What a member had before the first event that we hear is not waited for; the rest is.
+// The first event of an origin does not wait for earlier events that a member has reported as complete.
 func TestOnlyObtainableEventsAreAwaited(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	for complete, want := range map[uint32]int{0: 0, 4: 0, 5: 1} {
@@ -221,7 +221,7 @@ func TestOnlyObtainableEventsAreAwaited(t *testing.T) {
 	}
 }
 
-// Every origin is in exactly one tally, and no hint between two of them is left out.
+// Every origin is in exactly one summary, and the ranges of the summaries have no gaps.
 func TestSummariesCoverEveryOrigin(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	full, empty := newStore(new(counts)), newStore(new(counts))
@@ -251,7 +251,7 @@ func TestSummariesCoverEveryOrigin(t *testing.T) {
 	if items, _ := tell(empty, full); items != 599 {
 		t.Errorf("who has one is brought %d, want 599", items)
 	}
-	// What lies between two origins is asked for too.
+	// A summary also requests the events of unknown origins between two listed origins.
 	put(empty, 200, 1, 1, now)
 	other := newStore(new(counts))
 	put(other, 60, 7, 1, now)
@@ -263,7 +263,7 @@ func TestSummariesCoverEveryOrigin(t *testing.T) {
 	}
 }
 
-// Threat C10.
+// Threat C10: a flood of one member must not evict the events of other members.
 func TestFloodingMemberLosesOnlyItsOwnEvents(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	s := newStore(new(counts))
@@ -273,7 +273,7 @@ func TestFloodingMemberLosesOnlyItsOwnEvents(t *testing.T) {
 			put(s, 2+node, 1, i+1, now)
 		}
 	}
-	for start := range uint32(maxRuns) { // it may have several
+	for start := range uint32(maxRuns) { // all runs of a node count toward one share
 		for i := range uint32(maxStoredEvents / 4) {
 			put(s, 1, start+1, i+1, now)
 		}
@@ -289,7 +289,7 @@ func TestFloodingMemberLosesOnlyItsOwnEvents(t *testing.T) {
 	if last := s.origins[wire.Origin{Node: [8]byte{1}, RunID: maxRuns}]; len(last.stored) != maxStoredEvents/4 {
 		t.Errorf("of its latest %d are held: the oldest go first", len(last.stored))
 	}
-	// Somebody with fewer than that takes room from whoever has most.
+	// A node that is below its share evicts events of the node with the largest share.
 	for i := range uint32(maxStoredEvents / 8) {
 		put(s, 5, 1, i+1, now)
 	}
@@ -302,7 +302,7 @@ func TestFloodingMemberLosesOnlyItsOwnEvents(t *testing.T) {
 	}
 }
 
-// Threat C10: an origin that claims sequences without end costs a bounded memory.
+// Threat C10: an origin that skips many sequence numbers uses only bounded memory.
 func TestOriginThatLeavesGapsIsRememberedWithinBounds(t *testing.T) {
 	s, now := newStore(new(counts)), time.Unix(1_800_000_000, 0)
 	for i := range uint32(2 * maxGaps) {

@@ -11,28 +11,27 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// This file mends by stream what packets do not: two members that meet on a stream tell
-// their tallies and bring each other what one of them lacks. memberlist has them meet when
-// one joins, twice a minute, and when a probe by datagram is not answered. So a node that
-// was away for long, or that no datagram reaches, soon has everything.
+// This file repairs events over streams. Two members that open a stream exchange summaries and send each
+// other the missing events. memberlist opens a stream at a join, twice a minute, and after a failed UDP
+// probe. So a node soon catches up after a long absence, or if UDP is blocked.
 
 const (
-	// SyncPause is between two streams for that: 9,000 events a second, and of a member
-	// that lies about what it has ten handshakes a second at most.
+	// SyncPause is the pause between two repair streams. It allows 9,000 events per second. A member that
+	// lies about its events causes at most ten handshakes per second.
 	SyncPause = 100 * time.Millisecond
 
-	// streamQueueTimeout is how long what a stream brought waits for the goroutines that verify
-	// events. Other parts of the stream wait as well.
+	// streamQueueTimeout is how long the events of a stream may wait for verification. The wait also delays
+	// the rest of the stream.
 	streamQueueTimeout = time.Second
 )
 
-// Summary says what this node has of all origins.
+// Summary returns the sequence numbers that this node has of each origin.
 func (b *Bus) Summary() wire.Summary { return b.store.fullSummary() }
 
-// EventsMissingFrom returns the events that a member lacks by its tally, most bytes of them at most.
+// EventsMissingFrom returns the cached events that a member's summary does not list, up to most bytes.
 func (b *Bus) EventsMissingFrom(theirs wire.Summary, most int) [][]byte {
 	items, _ := b.store.eventsLackedBy(theirs, most, 0, b.config.Now())
-	for i, item := range items { // their lengths count too
+	for i, item := range items { // count the length prefixes too
 		if most -= wire.LengthSize + len(item); most < 0 || i >= wire.MaxRepairItems {
 			return items[:i]
 		}
@@ -40,14 +39,14 @@ func (b *Bus) EventsMissingFrom(theirs wire.Summary, most int) [][]byte {
 	return items
 }
 
-// syncRequest is a member that may have events which this node lacks.
+// syncRequest asks syncLoop to contact a member that may have missing events.
 type syncRequest struct {
 	from         *guard.Peer
-	hadNewEvents bool         // some were new
-	gapOrigin    *wire.Origin // packets do not bring what is lacking of this one; nil: it is not known of which
+	hadNewEvents bool         // the member has just sent new events
+	gapOrigin    *wire.Origin // origin whose gap packets have not filled; nil if no specific origin
 }
 
-// requestSync has moreLoop ask a member, unless it has somebody to ask already.
+// requestSync passes a request to syncLoop. It drops the request if another is pending.
 func (b *Bus) requestSync(m syncRequest) {
 	select {
 	case b.syncRequests <- m:
@@ -55,8 +54,9 @@ func (b *Bus) requestSync(m syncRequest) {
 	}
 }
 
-// Take has events verified that a member brought when it was told mine. They have a way of their own to eventLoop, so that gossip
-// gets half of its time whatever a stream brings.
+// Take queues for verification the events that a member sent in answer to the summary mine. If the member has
+// more events, Take requests another stream. Streams have their own queue, so that gossip always gets half of
+// eventLoop's time.
 func (b *Bus) Take(from *guard.Peer, mine, theirs wire.Summary, items [][]byte) {
 	if len(items) == 0 {
 		b.origins.recordComplete(theirs)
@@ -68,7 +68,7 @@ func (b *Bus) Take(from *guard.Peer, mine, theirs wire.Summary, items [][]byte) 
 	before := b.repairedCount.Load()
 	deadline := time.NewTimer(streamQueueTimeout)
 	defer deadline.Stop()
-	// The empty one at the end is taken when those before it were dealt with.
+	// eventLoop receives the final nil item only after it has processed all events.
 	for i, item := range append(items, nil) {
 		select {
 		case b.streamQueue <- incomingEvent{raw: item, isRepair: true}:
@@ -86,7 +86,7 @@ func (b *Bus) Take(from *guard.Peer, mine, theirs wire.Summary, items [][]byte) 
 	}
 }
 
-// retryState says when a member is asked again that has brought nothing new. Nil: now.
+// retryState schedules the next request to a member that had no new events. Nil allows a request now.
 type retryState struct {
 	at   time.Time
 	wait time.Duration
@@ -101,7 +101,7 @@ func (v *retryState) planAgain(now time.Time, brought bool) *retryState {
 	return &retryState{now, min(2*v.wait, historyRetryMax)}
 }
 
-// syncLoop opens streams to members that have more than they brought.
+// syncLoop opens streams to members that may have events which this node lacks.
 func (b *Bus) syncLoop() {
 	asked := make(map[pki.Name]*retryState)
 	var readForGap time.Time
@@ -119,17 +119,17 @@ func (b *Bus) syncLoop() {
 		}
 		var err error
 		switch {
-		case wasBehind && hasHistory: // it has brought all
+		case wasBehind && hasHistory: // catchUp has read the member's log
 		case m.gapOrigin != nil && hasHistory && now.Sub(readForGap) >= gapHistoryInterval:
 			err = b.readHistory(m.from, b.config.Now(), m.gapOrigin.Node, m.gapOrigin.Node)
 			readForGap = time.Now()
-		case m.gapOrigin != nil: // packets go on
+		case m.gapOrigin != nil: // leave the gap to repair by packets
 			continue
 		case !hasHistory && m.hadNewEvents:
 			err = b.transport.Repair(b.ctx, m.from)
 		case hasHistory && (m.hadNewEvents || b.mayHaveMissedEvents() && asked[m.from.Name].mayAskAgain(now)):
-			// Threat C10: a member that claims to have more is asked again at once only as long as it brings
-			// valid events.
+			// Threat C10: a member that claims more events is asked again at once only while it sends valid
+			// new events.
 			if len(asked) >= wire.MaxRecords {
 				clear(asked)
 			}
@@ -138,7 +138,7 @@ func (b *Bus) syncLoop() {
 		default:
 			continue
 		}
-		if err != nil { // at the next meeting
+		if err != nil { // the next stream tries again
 			b.logger.Debug("events not brought", slog.String("node", string(m.from.Name)), slog.Any("error", err))
 		}
 		if !retry.Sleep(b.ctx, SyncPause) {

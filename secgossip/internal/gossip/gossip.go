@@ -1,6 +1,10 @@
-// Package gossip spreads signed items. A Spreader sends each to a few random members, who pass it on, a bounded number
-// of times. A Relay sends events, which members fetch if they lack them: a tenth of the copies is enough there. Both
-// have packets of their own, so that a flood takes no room from membership.
+// Package gossip spreads signed items to all members of a cluster.
+//
+// A Spreader uses classic gossip. It sends the items of its queues to a few random members, a limited number
+// of times. The receivers add the items to their own queues. A Relay sends events along broadcast trees. It
+// needs only a tenth of the copies, because members fetch missing events themselves.
+//
+// Both use their own packets instead of memberlist's, so that a flood cannot displace membership messages.
 package gossip
 
 import (
@@ -13,18 +17,18 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Config is what a Spreader needs of its node.
+// Config holds the settings of a Spreader.
 type Config struct {
-	Interval   time.Duration // between two rounds
-	Fanout     int           // members that a round goes to
-	Retransmit int           // memberlist's factor for its own news
+	Interval   time.Duration // time between two rounds
+	Fanout     int           // number of members that each round sends to
+	Retransmit int           // memberlist's retransmit multiplier
 }
 
-// Members are the live members of the cluster.
+// Members lists the live members of the cluster.
 type Members interface {
-	// Count returns how many there are, this node included.
+	// Count returns the number of live members, including this node.
 	Count() int
-	// Random returns up to so many others in random order.
+	// Random returns up to count other live members in random order.
 	Random(count int) []*guard.Peer
 }
 
@@ -33,27 +37,27 @@ type Transport interface {
 	Send(to *guard.Peer, kind wire.PacketType, payload []byte) error
 }
 
-// Spreader sends what its queues hold.
+// Spreader gossips the items of its queues to random members.
 type Spreader struct {
 	config Config
 	queues []*Queue
-	wake   chan struct{} // holds a token when something new was queued
+	wake   chan struct{} // signals that a new item was queued
 
-	members   Members // of Run
+	members   Members // set by Run
 	transport Transport
 }
 
 const (
-	// With more than burst items in a queue, or one that nobody has got yet, a round follows the
-	// other after BurstPause.
+	// burstThreshold is the queue length above which rounds follow each other after BurstPause. An item that
+	// was never sent has the same effect.
 	burstThreshold = 16
 
 	// BurstPause is the time between two rounds while many items wait.
 	BurstPause = 2 * time.Millisecond
 
-	// packetsPerRound is how many packets of a queue a member gets in one round: 2,000 in a second,
-	// or 19 Mbit/s. The kernel of a small host has room for ninety until they are read, and
-	// there is room left on the way for membership.
+	// packetsPerRound is the maximum number of packets of one queue that a member gets in one round. It
+	// allows 2,000 packets per second, or 19 Mbit/s. That leaves room for membership traffic, although a
+	// small host buffers only ninety packets.
 	packetsPerRound = 4
 )
 
@@ -62,27 +66,27 @@ func New(config Config) *Spreader {
 	return &Spreader{config: config, wake: make(chan struct{}, 1)}
 }
 
-// Fallback is how members get an item that gossip did not bring them.
+// Fallback describes how members get an item if gossip does not deliver it.
 type Fallback int
 
 const (
-	NoFallback   Fallback = iota // not soon: the item is sent until all should have it
-	SentDirectly                 // its maker tells each member: it is passed on in one round
+	NoFallback   Fallback = iota // no timely alternative: gossip the item until all members should have it
+	SentDirectly                 // the author also contacts each member, so one round is enough
 )
 
-// Queue adds a queue, which is sent after those that are there.
+// Queue adds a queue. Each round sends the queues in the order in which they were added.
 func (s *Spreader) Queue(kind wire.PacketType, fallback Fallback) *Queue {
 	q := &Queue{spreader: s, kind: kind, batch: kind.Batch(), fallback: fallback}
 	s.queues = append(s.queues, q)
 	return q
 }
 
-// Run sends what is queued until ctx ends: at once when something new came in, and at
-// every interval while something is left.
+// Run sends queued items until ctx ends. It starts a round when an item is added, and at every interval while
+// items remain.
 func (s *Spreader) Run(ctx context.Context, members Members, transport Transport) {
 	s.members, s.transport = members, transport
 	streams := pace.Of(s.wake)
-	var tick <-chan time.Time // nil: nothing is left
+	var tick <-chan time.Time // nil while all queues are empty
 	for {
 		if tick == nil && s.maxQueueLen() > 0 {
 			tick = time.After(s.config.Interval)
@@ -98,7 +102,7 @@ func (s *Spreader) Run(ctx context.Context, members Members, transport Transport
 		case <-s.wake:
 			streams.Wait(ctx)
 			select {
-			case <-s.wake: // what it was for goes with this round
+			case <-s.wake: // this round also sends the items that were added meanwhile
 			default:
 			}
 		}
@@ -119,9 +123,9 @@ func (s *Spreader) maxQueueLen() (most int) {
 	return most
 }
 
-// sendRound sends what is queued to a few members. It reports whether there was anything to send.
+// sendRound sends queued items to a few random members. It reports whether it sent a packet.
 func (s *Spreader) sendRound() (sent bool) {
-	if s.maxQueueLen() == 0 { // nearly always, and then nobody need be picked
+	if s.maxQueueLen() == 0 { // the usual case; avoid picking members
 		return false
 	}
 	others, peers := s.members.Count()-1, s.members.Random(s.config.Fanout)
@@ -138,7 +142,7 @@ func (s *Spreader) sendRound() (sent bool) {
 				if payload == nil {
 					break
 				}
-				if s.transport.Send(peer, q.kind, payload) != nil { // nor would the next packet get there
+				if s.transport.Send(peer, q.kind, payload) != nil { // further packets to this member would fail too
 					q.requeue(items, peer.Name)
 					break
 				}

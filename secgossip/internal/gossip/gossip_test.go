@@ -16,14 +16,14 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// network notes what a Spreader sends to so many members.
+// network implements Members and Transport, and records the packets that a Spreader sends.
 type network struct {
 	members int
 
 	mu          sync.Mutex
-	unreachable map[pki.Name]bool // members to which nothing can be sent
+	unreachable map[pki.Name]bool // members for which Send fails
 	sent        []wire.PacketType
-	eventCounts map[pki.Name]int // events, by member
+	eventCounts map[pki.Name]int // number of events that each member has received
 }
 
 func (n *network) start(ctx context.Context) (events, queries *Queue) {
@@ -69,12 +69,12 @@ func (n *network) Send(to *guard.Peer, kind wire.PacketType, payload []byte) err
 	return err
 }
 
-// A small cluster need not hear everything eight times.
+// In a small cluster, a member should not receive each item eight times.
 func TestMembersGetEventsOnceInABurstAndElseTwice(t *testing.T) {
 	for _, test := range []struct{ events, least, most int }{
 		{1, 4 * maxSendsPerMember, 4 * maxSendsPerMember},
 		{burstThreshold, 4 * maxSendsPerMember * burstThreshold, 4 * maxSendsPerMember * burstThreshold},
-		{10 * burstThreshold, 4 * 10 * burstThreshold, 4 * 11 * burstThreshold}, // the last ones are no burst any more
+		{10 * burstThreshold, 4 * 10 * burstThreshold, 4 * 11 * burstThreshold}, // the last items are below the burst threshold
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
@@ -134,7 +134,7 @@ func TestItemsBeyondOneRoundDoNotWaitForTheInterval(t *testing.T) {
 		n := &network{members: 1}
 		s, events, _ := n.spreader()
 		for range burstThreshold {
-			events.Spread(make([]byte, wire.MaxPayload/2)) // one in each packet
+			events.Spread(make([]byte, wire.MaxPayload/2)) // one item per packet
 		}
 		go s.Run(ctx, n, n)
 		time.Sleep(burstThreshold * BurstPause)
@@ -147,7 +147,7 @@ func TestItemsBeyondOneRoundDoNotWaitForTheInterval(t *testing.T) {
 	})
 }
 
-// A member that joins a day later would refuse them.
+// A member that joins much later would reject the expired items.
 func TestItemsLeaveTheQueueOfALoneNodeAtTheirDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -167,7 +167,7 @@ func TestItemsLeaveTheQueueOfALoneNodeAtTheirDeadline(t *testing.T) {
 	})
 }
 
-// setReachable has packets get to these members alone.
+// setReachable makes Send fail for all members except the named ones.
 func (n *network) setReachable(names ...pki.Name) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -178,7 +178,8 @@ func (n *network) setReachable(names ...pki.Name) {
 	}
 }
 
-// A member that has just joined has no keys yet. Neither it nor the others may miss an item for that.
+// A member that has just joined has no session keys yet. Failed sends to it must not make any member miss an
+// item.
 func TestItemsThatCannotBeSentAreSentLater(t *testing.T) {
 	for _, first := range [][]pki.Name{nil, {"web-0"}, {"web-0", "web-1"}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -204,7 +205,7 @@ func TestItemsThatCannotBeSentAreSentLater(t *testing.T) {
 	}
 }
 
-// No member has the keys of a node that was shut out.
+// A node that the cluster rejects never gets session keys, so all its sends fail.
 func TestItemsThatCannotBeSentLeaveTheQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -220,7 +221,7 @@ func TestItemsThatCannotBeSentLeaveTheQueue(t *testing.T) {
 	})
 }
 
-// Of a hundred agents on one host each would otherwise read a rotation's statements 24 times.
+// Otherwise each agent in a cluster of 100 would receive the statements of a rotation 24 times.
 func TestDirectlySentItemsAreGossipedInOneRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())

@@ -11,8 +11,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Queue holds the items of one kind that are still to be sent. Unlike memberlist's it knows who
-// has an item: most of a small cluster would get each eight times.
+// Queue holds the items of one packet type that wait to be gossiped. Unlike memberlist's queue, it tracks the
+// recipients of each item. Otherwise most members of a small cluster would get each item eight times.
 type Queue struct {
 	spreader *Spreader
 	kind     wire.PacketType
@@ -20,45 +20,45 @@ type Queue struct {
 	fallback Fallback
 
 	mu        sync.Mutex
-	items     []*item // from begin on those sent least often first, and of these the oldest
-	peerCount int     // how many other members there are
+	items     []*item // sorted by beginRound: least often sent first
+	peerCount int     // number of other live members
 }
 
-// item is a payload, or a part of one.
+// item is an encoded batch that fills a packet or a part of one.
 type item struct {
 	payload   []byte
 	sendCount int
-	sentTo    []pki.Name // to whom it was sent
-	failedTo  []pki.Name // to whom it could not be sent since the last interval
-	deadline  time.Time  // from then on it is no longer sent; zero: it never becomes too old
+	sentTo    []pki.Name // members that the item was sent to
+	failedTo  []pki.Name // members for which a send failed in this interval
+	deadline  time.Time  // when the item is dropped; zero means no deadline
 }
 
 const (
-	// MaxQueued bounds a queue; beyond it the item sent most often goes first.
+	// MaxQueued is the maximum number of items in a queue. A full queue drops the item that was sent most
+	// often.
 	MaxQueued = 1024
 
-	// retransmitFactor is how much more often items are passed on than memberlist passes on its
-	// own news, which push/pull repairs. Of 30 nodes each sends an item to 16 others at
-	// random; with one datagram in ten lost, one node misses it with a probability of
-	// e^(-16*0.9), and any of them once in 60,000 items. While many items wait it is half of
-	// that.
+	// retransmitFactor multiplies memberlist's retransmit limit, because memberlist can rely on push/pull to
+	// repair losses. In a cluster of 30, each node sends an item to 16 random members. At 10 % packet loss, a
+	// node misses the item with probability e^(-16*0.9). So one item in 60,000 misses some node. During a
+	// burst the factor is not applied.
 	retransmitFactor = 2
 
-	// maxSendsPerMember is how often a member gets an item from one other, the second time after an
-	// interval, and not while many items wait.
+	// maxSendsPerMember is how often this node sends an item to the same member. The second send follows
+	// after an interval, and is omitted during a burst.
 	maxSendsPerMember = 2
 
-	// retryPeriod is how long an item is kept that could not be sent to a member, which has no keys yet, say. Later the
-	// member has met others, and knows from them what there is to know.
+	// retryPeriod is how long an item stays queued after a failed send, for example to a member without
+	// session keys. After that time, the member has learned the current state from other members.
 	retryPeriod = time.Minute
 )
 
-// Spread queues items that belong together and starts the next round now. They travel in
-// one packet, of which it returns the payload.
+// Spread queues related items and starts a round now. The items travel in one packet. Spread returns their
+// encoded batch.
 func (q *Queue) Spread(items ...[]byte) []byte { return q.SpreadUntil(time.Time{}, items...) }
 
-// SpreadUntil is Spread for items that no member can use after a deadline. They leave the queue by
-// then, also when this node is alone.
+// SpreadUntil is like Spread, for items that are useless after a deadline. The items leave the queue at the
+// deadline, even if this node has no peers.
 func (q *Queue) SpreadUntil(deadline time.Time, items ...[]byte) []byte {
 	payload, err := q.batch.Append(nil, items)
 	if err != nil {
@@ -69,7 +69,7 @@ func (q *Queue) SpreadUntil(deadline time.Time, items ...[]byte) []byte {
 	q.mu.Unlock()
 	select {
 	case q.spreader.wake <- struct{}{}:
-	default: // one token is enough for several items
+	default: // a signal is already pending
 	}
 	return payload
 }
@@ -87,22 +87,23 @@ func (q *Queue) insertLocked(one *item) {
 	}
 }
 
-// Len returns how many items are still to be sent.
+// Len returns the number of queued items.
 func (q *Queue) Len() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.items)
 }
 
-// isUrgent reports whether the next round is to come soon.
+// isUrgent reports whether the queue is long or has an unsent item, so that the next round should start after
+// BurstPause.
 func (q *Queue) isUrgent() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.items) > burstThreshold || slices.ContainsFunc(q.items, func(one *item) bool { return one.sendCount == 0 })
 }
 
-// resetRecipients lets members get those items once more that all of them have got, and tries those again to whom an item could
-// not be sent.
+// resetRecipients allows a second send of the items that all members have received. It also allows retries of
+// failed sends.
 func (q *Queue) resetRecipients() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -114,8 +115,8 @@ func (q *Queue) resetRecipients() {
 	}
 }
 
-// beginRound prepares a round in a cluster with so many others, and drops the items whose deadline is
-// over.
+// beginRound stores the number of other members, drops the items whose deadline has passed, and sorts the
+// rest.
 func (q *Queue) beginRound(others int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -125,8 +126,8 @@ func (q *Queue) beginRound(others int) {
 	slices.SortStableFunc(q.items, func(a, b *item) int { return cmp.Compare(a.sendCount, b.sendCount) })
 }
 
-// nextPayload returns the payload of one packet for a member, nil when there is nothing, and the items in it. Batches
-// joined are a batch again.
+// nextPayload returns the payload of the next packet for a member, and the items in it. The payload is nil if
+// no item is due. Concatenated batches form a valid batch.
 func (q *Queue) nextPayload(to pki.Name) (payload []byte, items []*item) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -142,8 +143,7 @@ func (q *Queue) nextPayload(to pki.Name) (payload []byte, items []*item) {
 	return payload, items
 }
 
-// requeue notes that items could not be sent to the member that nextPayload was called for. The member is tried again after an
-// interval.
+// requeue undoes nextPayload after a failed send. The items are sent to that member again after an interval.
 func (q *Queue) requeue(items []*item, to pki.Name) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -160,8 +160,8 @@ func (q *Queue) requeue(items []*item, to pki.Name) {
 	}
 }
 
-// limitsLocked returns how often an item is sent at most, in all and to each member. It grows
-// with the digits of the cluster's size, as memberlist has it.
+// limitsLocked returns how often an item may be sent in total and to each member. As in memberlist, the total
+// grows with the logarithm of the cluster size.
 func (q *Queue) limitsLocked() (most, each int) {
 	if q.fallback == SentDirectly {
 		return q.spreader.config.Fanout, 1

@@ -14,56 +14,56 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Relay sends events to all members by trees. All members know their order by name, and the number of an event
-// turns that order. So each member knows to which others it passes an event on, and nearly every member gets as
-// many copies as there are trees. Repair brings what is lost on all of these ways.
+// Relay broadcasts events along trees. Each member computes the same trees from the sorted member names,
+// rotated by the event's sequence number. Nearly every member gets one copy per tree. Repair fetches an event
+// that is lost in all trees.
 type Relay struct {
 	self    pki.Name
 	members PeerLister
-	wake    chan struct{} // holds a token when an event was queued
+	wake    chan struct{} // signals that events are ready to be sent
 
 	mu         sync.Mutex
-	lossyUntil time.Time                // until then events need more trees
-	queues     map[*guard.Peer][][]byte // the events that wait for each member, each as a batch
+	lossyUntil time.Time                // events use lossyTrees trees until this time
+	queues     map[*guard.Peer][][]byte // unsent events for each member, each encoded as a batch
 }
 
-// PeerLister are the live members other than this node.
+// PeerLister lists the live members except this node.
 type PeerLister interface {
-	// Peers returns them by name. The caller must not change them.
+	// Peers returns the members sorted by name. The caller must not modify the result.
 	Peers() []*guard.Peer
 }
 
 const (
-	// fanout is to how many members a node sends an event in one tree: three steps reach 4,096.
+	// fanout is the maximum number of children of a node in one tree. Three hops reach 4,096 members.
 	fanout = 16
 
-	// trees is how many trees an event takes. With one datagram in a hundred lost, two leave out a member once
-	// in 5,000 times.
+	// trees is the usual number of trees per event. At 1 % packet loss, two trees miss a member once in 5,000
+	// times.
 	trees = 2
 
-	// lossyTrees is how many it takes for lossyTime after an event had to be brought: with three datagrams in ten
-	// lost, one member in a thousand is left out.
+	// lossyTrees is the number of trees per event for lossyTime after a loss. At 30 % packet loss, they miss
+	// one member in a thousand.
 	lossyTrees = 8
 	lossyTime  = time.Minute
 
-	// relayPackets is how many packets go to all members together in one round: 16,000 in a second.
+	// relayPackets is the maximum total number of packets in one round. It allows 16,000 packets per second.
 	relayPackets = 32
 )
 
-// NewRelay returns the relay of a node.
+// NewRelay returns a Relay for the node with the name self.
 func NewRelay(self pki.Name, members PeerLister) *Relay {
 	return &Relay{self: self, members: members, wake: make(chan struct{}, 1), queues: make(map[*guard.Peer][][]byte)}
 }
 
-// Event is one that a node passes on.
+// Event is an event that a Relay forwards.
 type Event struct {
-	Raw    []byte   // behind its mark
-	Number uint32   // in that
-	Origin pki.Name // who has marked it
-	From   pki.Name // who has sent it to this node; empty if a client did
+	Raw    []byte   // origin signature and event
+	Number uint32   // sequence number in the origin signature
+	Origin pki.Name // node that accepted the event from the client
+	From   pki.Name // member that sent the event to this node; empty if a client did
 }
 
-// Add queues an event for the members to which this node sends it. Hurry sends what is queued.
+// Add queues an event for this node's children in the trees. Call Flush to send it.
 func (r *Relay) Add(event Event) {
 	batch, err := wire.BatchEvents.Append(nil, [][]byte{event.Raw})
 	if err != nil {
@@ -73,7 +73,7 @@ func (r *Relay) Add(event Event) {
 	defer r.mu.Unlock()
 	count := trees
 	switch {
-	case r.maxQueueLenLocked() > burstThreshold: // who lacks one of many notices that at once
+	case r.maxQueueLenLocked() > burstThreshold: // in a burst, the next event reveals a loss at once
 		count = 1
 	case time.Now().Before(r.lossyUntil):
 		count = lossyTrees
@@ -84,29 +84,30 @@ func (r *Relay) Add(event Event) {
 	}
 }
 
-// Flush sends now what is queued.
+// Flush wakes Run to send the queued events. It does not wait.
 func (r *Relay) Flush() {
 	select {
 	case r.wake <- struct{}{}:
-	default: // one token is enough for several events
+	default: // a signal is already pending
 	}
 }
 
-// ReportLoss notes that an event had to be brought: to this node, or to another by this one.
+// ReportLoss records that this node has sent or received an event through repair. The Relay then uses more
+// trees for lossyTime.
 func (r *Relay) ReportLoss() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lossyUntil = time.Now().Add(lossyTime)
 }
 
-// IsLossy reports whether that was of late.
+// IsLossy reports whether ReportLoss was called within lossyTime.
 func (r *Relay) IsLossy() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return time.Now().Before(r.lossyUntil)
 }
 
-// Len returns how many events wait for the member for which most do.
+// Len returns the length of the longest queue of any member.
 func (r *Relay) Len() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -120,13 +121,14 @@ func (r *Relay) maxQueueLenLocked() (most int) {
 	return most
 }
 
-// nextInTrees returns to whom this node sends an event in the first trees.
+// nextInTrees returns this node's children in the given number of trees of an event. It omits the member that
+// sent the event.
 func (r *Relay) nextInTrees(event Event, trees int) (to []*guard.Peer) {
 	peers := r.members.Peers()
 	find := func(name pki.Name) (int, bool) {
 		return slices.BinarySearchFunc(peers, name, func(p *guard.Peer, name pki.Name) int { return cmp.Compare(p.Name, name) })
 	}
-	// The order is that of all members, this node included, and begins behind the origin.
+	// The members, including this node, form a ring that is sorted by name and starts after the origin.
 	all, others := len(peers)+1, len(peers)+1
 	self, _ := find(r.self)
 	first, isLive := find(event.Origin)
@@ -138,7 +140,8 @@ func (r *Relay) nextInTrees(event Event, trees int) (to []*guard.Peer) {
 	}
 	width := min(fanout, (others+1)/2)
 	for tree := range min(trees, others) {
-		// Halves, quarters and eighths: no two trees have the same members near their root.
+		// Rotate the trees by halves, quarters and eighths of the ring, so that different members are near
+		// each root.
 		turn := (int(event.Number%uint32(others)) + others*int(bits.Reverse8(uint8(tree)))>>8) % others
 		place := 0
 		if event.Origin != r.self {
@@ -160,7 +163,7 @@ func (r *Relay) nextInTrees(event Event, trees int) (to []*guard.Peer) {
 	return to
 }
 
-// Run sends what is queued until ctx ends.
+// Run sends queued events until ctx ends.
 func (r *Relay) Run(ctx context.Context, transport Transport) {
 	streams := pace.Of(r.wake)
 	for {
@@ -180,19 +183,19 @@ func (r *Relay) Run(ctx context.Context, transport Transport) {
 	}
 }
 
-// packet is one that a round sends.
+// packet is a payload and its recipient.
 type packet struct {
 	to      *guard.Peer
 	payload []byte
 }
 
-// sendRound sends some packets to each member, and reports whether more is left.
+// sendRound sends up to relayPackets packets, and reports whether events remain in the queues.
 func (r *Relay) sendRound(transport Transport) (left bool) {
 	var out []packet
 	r.mu.Lock()
 	for to, line := range r.queues { // in random order
 		for count := 0; len(line) > 0 && count < packetsPerRound && len(out) < relayPackets; count++ {
-			var payload []byte // batches joined are a batch again
+			var payload []byte // concatenated batches form a valid batch
 			for len(line) > 0 && len(payload)+len(line[0]) <= wire.MaxPayload {
 				payload, line = append(payload, line[0]...), line[1:]
 			}
@@ -205,7 +208,7 @@ func (r *Relay) sendRound(transport Transport) (left bool) {
 	left = len(r.queues) > 0
 	r.mu.Unlock()
 	for _, p := range out {
-		_ = transport.Send(p.to, wire.PacketEvents, p.payload) // one that has just joined, and has no keys yet, is brought them
+		_ = transport.Send(p.to, wire.PacketEvents, p.payload) // repair covers a new member that has no session keys yet
 	}
 	return left
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// peerList are live members, ascending by name.
+// peerList is a list of live members, sorted by name.
 type peerList []*guard.Peer
 
 func newPeerList(count int) (all peerList) {
@@ -22,15 +22,16 @@ func newPeerList(count int) (all peerList) {
 	return all
 }
 
-// Peers implements Live.
+// Peers implements PeerLister.
 func (c peerList) Peers() []*guard.Peer { return c }
 
-// relayOf is the relay of one of them.
+// relayOf returns the Relay of one member of the list.
 func (c peerList) relayOf(name pki.Name) *Relay {
 	return NewRelay(name, slices.DeleteFunc(slices.Clone(c), func(p *guard.Peer) bool { return p.Name == name }))
 }
 
-// propagate passes an event on from member to member. It returns how many copies each gets, and by how many steps the first.
+// propagate simulates the broadcast of an event, in which the silent members forward nothing. It returns the
+// number of copies that each member gets, and the number of hops of its first copy.
 func (c peerList) propagate(event Event, trees int, silent ...pki.Name) (copies, steps map[pki.Name]int) {
 	copies, steps = make(map[pki.Name]int), map[pki.Name]int{event.Origin: 0}
 	for next := []pki.Name{event.Origin}; len(next) > 0; next = next[1:] {
@@ -70,7 +71,7 @@ func TestEventReachesEveryMemberByEachTree(t *testing.T) {
 	}
 }
 
-// Threat C06: no member is between others and all events of an origin, nor between them and one event.
+// Threat C06: a single member that forwards nothing cannot keep an event from any other member.
 func TestNoMemberCanKeepAnEventFromOthers(t *testing.T) {
 	for _, size := range []int{3, 10, 30, 100} {
 		c := newPeerList(size)
@@ -82,7 +83,7 @@ func TestNoMemberCanKeepAnEventFromOthers(t *testing.T) {
 	}
 }
 
-// A member that leaves right after its event is still where the order of that event begins.
+// The trees of an event must still work if its origin leaves directly after sending it.
 func TestEventOfAMemberThatHasLeftIsPassedOn(t *testing.T) {
 	c := newPeerList(30)
 	event := Event{Number: 3, Origin: c[12].Name}

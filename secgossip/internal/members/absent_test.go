@@ -9,7 +9,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
-// More members are down than a decoded map may have pairs.
+// The number of absent members exceeds the CBOR decoder's limit for the size of a map.
 func TestTimesOfManyAbsentMembersAreKnownAfterARestart(t *testing.T) {
 	folder := t.TempDir()
 	const count = 300

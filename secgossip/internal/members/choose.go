@@ -11,19 +11,19 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// peerCache is the answer of Peers, kept until a member is another than before: a node asks for it
-// many times a second, and in a large cluster it takes a look at thousands.
+// peerCache caches the result of Peers until a member changes. Peers is called many times per second, and a
+// large cluster has thousands of members.
 type peerCache struct {
 	mu      sync.Mutex
-	all     []*guard.Peer // never changed, only replaced
-	version uint64        // states.changes when that was put together
+	all     []*guard.Peer // immutable; replaced as a whole
+	version uint64        // value of states.changes when the list was built
 }
 
-// Peers returns the live members other than this node, by name. The caller must not change them.
+// Peers returns the live members except this node, sorted by name. The caller must not modify the result.
 func (l *List) Peers() []*guard.Peer {
 	l.peers.mu.Lock()
 	defer l.peers.mu.Unlock()
-	if changes := l.states.changes.Load(); l.peers.version != changes { // what changes from now on counts the next time
+	if changes := l.states.changes.Load(); l.peers.version != changes { // read first, so that a concurrent change invalidates the cache
 		l.peers.all, l.peers.version = nil, changes
 		for _, name := range slices.Sorted(slices.Values(l.states.liveNames())) {
 			if p := l.peer(name); p != nil {
@@ -34,12 +34,12 @@ func (l *List) Peers() []*guard.Peer {
 	return l.peers.all
 }
 
-// Random returns up to so many of them in random order. It looks at no others: a node in a large
-// cluster does this hundreds of times a second.
+// Random returns up to count members of Peers in random order. Its cost does not depend on the cluster size,
+// because it runs hundreds of times per second.
 func (l *List) Random(count int) []*guard.Peer {
 	all := l.Peers()
 	picked := make([]*guard.Peer, 0, min(count, len(all)))
-	for last := len(all) - cap(picked); last < len(all); last++ { // Floyd's algorithm: all are equally likely
+	for last := len(all) - cap(picked); last < len(all); last++ { // Floyd's algorithm for a uniform sample
 		p := all[rand.IntN(last+1)]
 		if slices.Contains(picked, p) {
 			p = all[last]
@@ -50,8 +50,8 @@ func (l *List) Random(count int) []*guard.Peer {
 	return picked
 }
 
-// peer returns a live member that packets of ours may go to, nil if it is this node, was
-// revoked, or has no record.
+// peer returns the record of a node that packets may be sent to. It returns nil for this node and for revoked
+// or unknown nodes.
 func (l *List) peer(name string) *guard.Peer {
 	if p := l.config.Roster.Get(pki.Name(name)); p != nil && p.Name != l.config.Name && !l.config.Roster.IsRevoked(p) {
 		return p
@@ -59,7 +59,7 @@ func (l *List) peer(name string) *guard.Peer {
 	return nil
 }
 
-// Live returns a live member and its tags, nil if it is not alive.
+// Live returns a member and its tags, or nil if the member is not alive.
 func (l *List) Live(name pki.Name) (*guard.Peer, map[string]string) {
 	status, tags := l.states.get(string(name))
 	if status != StatusAlive {
@@ -68,7 +68,7 @@ func (l *List) Live(name pki.Name) (*guard.Peer, map[string]string) {
 	return l.config.Roster.Get(name), tags
 }
 
-// ExpectedNames names all others that have neither left nor been evicted, by name.
+// ExpectedNames returns the sorted names of the other members that have neither left nor been evicted.
 func (l *List) ExpectedNames() (names []string) {
 	for _, m := range l.All() {
 		if m.Status != StatusLeft && m.Status != StatusEvicted && m.Name != string(l.config.Name) {
@@ -78,18 +78,18 @@ func (l *List) ExpectedNames() (names []string) {
 	return names
 }
 
-// OwnTags are the tags of this node.
+// OwnTags returns the tags of this node.
 func (l *List) OwnTags() map[string]string { return l.config.Tags() }
 
-// targetsTimeout is how long Targets takes at most: in a large cluster slow tag filters could each
-// keep a processor busy for many seconds.
+// targetsTimeout limits the run time of Targets. In a large cluster, slow tag filters could otherwise occupy
+// a CPU for many seconds.
 const targetsTimeout = 5 * time.Second
 
-// ErrChoosing says that tag filters take too long for a cluster of this size.
+// ErrChoosing is returned if tag filters take too long for a cluster of this size.
 var ErrChoosing = fmt.Errorf("choosing among the members took more than %v: use fewer or simpler tag filters", targetsTimeout)
 
-// Targets returns the live members that something is for, ascending, and those that cannot get it now:
-// members that have failed or are away, and those that a client named and that are not alive.
+// Targets returns the sorted names of the live members that isFor selects. absent holds the selected members
+// that have failed or are away, followed by the other names in named that are not alive.
 func (l *List) Targets(named []string, isFor func(node string, tags map[string]string) bool) (live, absent []string, err error) {
 	alive := make(map[string]bool)
 	begun := time.Now()

@@ -14,51 +14,47 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Coordinate is where a node is in a space in which the distance between two is about the time
-// of a round trip between them (Vivaldi, as in Serf). All values are in seconds, except Error,
-// which has no unit.
+// Coordinate is a Vivaldi network coordinate, as in Serf. The distance between two coordinates estimates the
+// round-trip time between their nodes. All values are in seconds, except Error, which has no unit.
 type Coordinate = coordinate.Coordinate
 
-// coordinates holds this node's coordinate and those that others claim to have. Each answer to a
-// probe carries one.
+// coordinates holds the coordinate of this node and the coordinates that members report in their probe acks.
 //
-// Threat C18: a member may claim to be anywhere, and may answer late. Its claim tells others only
-// about itself, and one answer moves this node by at most half of the time that it took, whatever
-// it says.
+// Threat C18: a member can report a false coordinate and delay its acks. The report describes only that
+// member. One ack moves the local coordinate by at most half of the measured round-trip time.
 type coordinates struct {
 	client       *coordinate.Client
-	invalidCount atomic.Uint64 // claims that no node of ours makes
-	clampedCount atomic.Uint64 // answers that would have moved us further than they may
+	invalidCount atomic.Uint64 // reported coordinates that were invalid
+	clampedCount atomic.Uint64 // acks whose effect on the local coordinate was limited
 
 	mu     sync.Mutex
-	claims map[string]*Coordinate // of members that are alive
+	claims map[string]*Coordinate // last reported coordinate of each live member
 }
 
 func newCoordinates() *coordinates {
 	config := coordinate.DefaultConfig()
-	// Serf corrects each distance by how wrong the latest ones were. A single liar can make
-	// that seconds.
+	// Disable Serf's correction by recent estimation errors, because one lying member can inflate it to
+	// seconds.
 	config.AdjustmentWindowSize = 0
 	client, err := coordinate.NewClient(config)
 	if err != nil {
-		panic("internal error: " + err.Error()) // its own defaults
+		panic("internal error: " + err.Error()) // the default configuration is valid
 	}
 	return &coordinates{client: client, claims: make(map[string]*Coordinate)}
 }
 
-// A coordinate in an answer is its version and ten 64-bit floats, big-endian: the eight
-// dimensions, error, height.
+// An encoded coordinate is a version byte and ten big-endian 64-bit floats: eight dimensions, error and
+// height.
 const (
 	coordinateVersion    = 1
 	coordinateDimensions = 8
 	coordinateSize       = 1 + 8*(coordinateDimensions+2)
 )
 
-// The largest values that are accepted. A probe has failed long before its round trip takes
-// maxCoordinate seconds.
+// These are the largest accepted values in a coordinate. A probe times out long before maxCoordinate seconds.
 const (
 	maxCoordinate      = 10
-	maxCoordinateError = 1.5 // what a node begins with
+	maxCoordinateError = 1.5 // the initial error of a node
 )
 
 func appendCoordinate(b []byte, c *Coordinate) []byte {
@@ -69,7 +65,7 @@ func appendCoordinate(b []byte, c *Coordinate) []byte {
 	return b
 }
 
-// parseCoordinate accepts what a node of ours can say, and nothing else.
+// parseCoordinate decodes a coordinate. It returns false for values that a correct node never sends.
 func parseCoordinate(b []byte) (*Coordinate, bool) {
 	if len(b) != coordinateSize || b[0] != coordinateVersion {
 		return nil, false
@@ -77,7 +73,7 @@ func parseCoordinate(b []byte) (*Coordinate, bool) {
 	var values [coordinateDimensions + 2]float64
 	for i := range values {
 		values[i] = math.Float64frombits(binary.BigEndian.Uint64(b[1+8*i:]))
-		if !(math.Abs(values[i]) <= maxCoordinate) { // NaN is not
+		if !(math.Abs(values[i]) <= maxCoordinate) { // also rejects NaN
 			return nil, false
 		}
 	}
@@ -89,7 +85,8 @@ func parseCoordinate(b []byte) (*Coordinate, bool) {
 	return c, c.Error >= 0 && c.Error <= maxCoordinateError && c.Height >= 0
 }
 
-// learnCoordinate takes in what a member said in an answer that took rtt.
+// learnCoordinate stores the coordinate from a member's ack, and updates the local coordinate with the
+// round-trip time rtt.
 func (c *coordinates) learnCoordinate(name string, payload []byte, rtt time.Duration) {
 	claim, ok := parseCoordinate(payload)
 	if !ok {
@@ -114,10 +111,10 @@ func (c *coordinates) learnCoordinate(name string, payload []byte, rtt time.Dura
 		after.Vec[i] = before.Vec[i] + (after.Vec[i]-before.Vec[i])*most/moved
 	}
 	after.Height = before.Height + (after.Height-before.Height)*most/moved
-	_ = c.client.SetCoordinate(after) // It lies between two that are valid.
+	_ = c.client.SetCoordinate(after) // valid, because it lies between two valid coordinates
 }
 
-// planarDistance is the distance without heights, in seconds.
+// planarDistance returns the distance between two coordinates in seconds, ignoring their heights.
 func planarDistance(a, b *Coordinate) float64 {
 	var sum float64
 	for i := range a.Vec {
@@ -139,14 +136,13 @@ func (c *coordinates) forgetCoordinate(name string) {
 	c.client.ForgetNode(name)
 }
 
-// ownCoordinate returns where this node is.
+// ownCoordinate returns the coordinate of this node.
 func (c *coordinates) ownCoordinate() *Coordinate { return c.client.GetCoordinate() }
 
-// ErrNoCoordinate says that a member has not answered a probe of ours yet.
+// ErrNoCoordinate is returned if a member has not answered a probe of this node yet.
 var ErrNoCoordinate = errors.New("no coordinate is known")
 
-// Coordinate returns where a member is, by what it says itself. Errors: ErrNoCoordinate,
-// ErrUnknown.
+// Coordinate returns the coordinate that a member last reported. The error is ErrNoCoordinate or ErrUnknown.
 func (l *List) Coordinate(name string) (*Coordinate, error) {
 	if name == string(l.config.Name) {
 		return l.coordinates.ownCoordinate(), nil

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// simulatedNode is a node of a made-up network: its round trips are known, its
-// coordinates have to find out.
+// simulatedNode is a node at a known position in a simulated network. Its coordinates must converge to the
+// resulting round-trip times.
 type simulatedNode struct {
-	x, y float64 // milliseconds
+	x, y float64 // position, in milliseconds
 	*coordinates
 }
 
@@ -29,8 +29,8 @@ func simulatedNodes(n int) []simulatedNode {
 
 func (p simulatedNode) ackPayload() []byte { return appendCoordinate(nil, p.client.GetCoordinate()) }
 
-// probe lets each probe each other, so often. A probe of a liar is answered with
-// what lie returns.
+// probe lets each node probe all others for some rounds. If lie is not nil, it replaces the acks of the first
+// node.
 func probe(all []simulatedNode, rounds int, lie func(honest []byte) []byte) {
 	for range rounds {
 		for i, a := range all {
@@ -48,8 +48,8 @@ func probe(all []simulatedNode, rounds int, lie func(honest []byte) []byte) {
 	}
 }
 
-// meanRelativeError is by how much the estimates between honest nodes are off: the mean of
-// their shares.
+// meanRelativeError returns the mean relative error of the round-trip estimates between all nodes except the
+// first.
 func meanRelativeError(all []simulatedNode) float64 {
 	var sum, count float64
 	for i, a := range all[1:] {
@@ -72,7 +72,7 @@ func TestCoordinatesEstimateRoundTripTimes(t *testing.T) {
 	}
 }
 
-// Threat C18: one of ten says that it is where it is not.
+// Threat C18: one of ten nodes reports false coordinates.
 func TestOneFalseCoordinateDistortsEstimatesLittle(t *testing.T) {
 	with := func(change func(c *Coordinate)) func([]byte) []byte {
 		return func(honest []byte) []byte {
@@ -101,8 +101,8 @@ func TestOneFalseCoordinateDistortsEstimatesLittle(t *testing.T) {
 	}
 }
 
-// Threat C18: one that stands almost where we stand, and high up, would lift us
-// out of the world.
+// Threat C18: without a limit, a nearby coordinate with a large height would move the local coordinate very
+// far.
 func TestOneAckMovesTheCoordinateByAtMostHalfItsRoundTrip(t *testing.T) {
 	const rtt = 100 * time.Millisecond
 	for name, claim := range map[string]Coordinate{

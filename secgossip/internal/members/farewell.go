@@ -13,14 +13,14 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// SpreadLeaveMessage tells the others that this node leaves for good. Protocol 3.9.
+// SpreadLeaveMessage gossips the signed message that this node leaves for good. Protocol 3.9.
 func (l *List) SpreadLeaveMessage(raw []byte) { l.config.Removals.Spread(raw) }
 
-// isLeaveMessage reports whether the node itself has said that it is gone, and no client.
+// isLeaveMessage reports whether the node itself signed the removal, instead of a client.
 func (r Removal) isLeaveMessage() bool { return r.ClientKey == [32]byte{} }
 
-// verifyRemoval verifies the word of a client that a member is gone, or of the member itself. A late one is as old as
-// those that are still held, and counts if it was valid when it was signed.
+// verifyRemoval verifies a client's removal or a member's leave message. If late is true, a client's removal
+// is verified as of its signing time, and may be up to removalLifetime old.
 func (l *List) verifyRemoval(raw []byte, late bool) (Removal, error) {
 	now := l.config.Now()
 	if farewell, err := wire.ParseLeaveMessage(raw); err == nil {
@@ -52,8 +52,8 @@ func (l *List) verifyLeaveMessage(farewell wire.SignedLeaveMessage, now time.Tim
 	return Removal{Node: farewell.Name, Key: keyDigest(p), Sequence: farewell.Sequence, Issued: now}, nil
 }
 
-// Removals returns the removals and farewells that hold, for a member that may have missed them, and what identifies
-// all of them. If they are too long for a stream, it returns some at random.
+// Removals returns the stored removals and leave messages, for a member that may have missed them, and a
+// digest of all of them. If they exceed the size limit of a stream, it returns a random subset.
 func (l *List) Removals() (digest [sha256.Size]byte, items [][]byte) {
 	l.removals.mu.Lock()
 	defer l.removals.mu.Unlock()
@@ -74,15 +74,15 @@ func (l *List) Removals() (digest [sha256.Size]byte, items [][]byte) {
 	return [sha256.Size]byte(sum.Sum(nil)), items
 }
 
-// LearnRemoval takes in a removal or a farewell that another member holds: this node may have been off when all others
-// heard of it.
+// LearnRemoval verifies and stores a removal or leave message from another member's list. This node may have
+// been down when the removal was gossiped.
 func (l *List) LearnRemoval(raw []byte) error {
 	if l.removals.verified.Has(raw) {
 		return nil
 	}
 	r, err := l.verifyRemoval(raw, true)
 	if errors.Is(err, ErrUnknown) {
-		return nil // the node was forgotten here
+		return nil // this node has already forgotten the member
 	}
 	if err == nil {
 		l.storeRemoval(signedRemoval{Removal: r, raw: bytes.Clone(raw)})

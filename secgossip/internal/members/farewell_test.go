@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// signLeaveMessage is a node that signs its own farewells.
+// signLeaveMessage gives a node a leaving record, and returns its signed leave message.
 func (l lab) signLeaveMessage(name pki.Name, sequence uint64, key ed25519.PrivateKey) (farewell []byte) {
 	l.recordWithKey(name, sequence, true, key.Public().(ed25519.PublicKey))
 	farewell, err := wire.SignLeaveMessage(key, l.config.Cluster, wire.LeaveMessage{Name: string(name), Sequence: sequence})
@@ -23,7 +23,7 @@ func (l lab) signLeaveMessage(name pki.Name, sequence uint64, key ed25519.Privat
 	return farewell
 }
 
-// Threat C10: a member leaves for good without end, each time with another record.
+// Threat C10: a member keeps sending leave messages, each for a new record.
 func TestLeaveMessagesOfOneMemberAreForwardedOnceAMinute(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		_, key, _ := ed25519.GenerateKey(nil)
@@ -47,9 +47,9 @@ func TestLeaveMessagesOfOneMemberAreForwardedOnceAMinute(t *testing.T) {
 	})
 }
 
-// Threat C10: packets that nobody can look at yet wait in a bounded queue.
+// Threat C10: one member cannot fill the queue of unverified removals.
 func TestRemovalsOfOneMemberLeaveRoomForOthers(t *testing.T) {
-	l := New(Config{}) // which does not run
+	l := New(Config{}) // not running, so the queue fills
 	for range removalQueueSize {
 		l.ReceiveRemovals(&guard.Peer{Name: "b"}, wire.PacketRemovals, [][]byte{{1}})
 	}
@@ -60,7 +60,8 @@ func TestRemovalsOfOneMemberLeaveRoomForOthers(t *testing.T) {
 	}
 }
 
-// A stream brings what was said while this node was off. Its clients may say nothing new that way about the past.
+// A stream supplies the removals that this node missed while it was down. Removals that are older than
+// removalLifetime are rejected.
 func TestRemovalFromAStreamCountsForAsLongAsOthersHoldIt(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		early, late := l.removal(1, "b", 1, false), l.removal(1, "d", 1, false)
@@ -80,7 +81,7 @@ func TestRemovalFromAStreamCountsForAsLongAsOthersHoldIt(t *testing.T) {
 	})
 }
 
-// Hosts that are off meanwhile still have the record of a pruned node.
+// Hosts that are down still have the record of a pruned node, and need the removal later.
 func TestRemovalIsStoredAfterItsNodeIsForgotten(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.notifyLeave("d")
@@ -97,7 +98,7 @@ func TestRemovalIsStoredAfterItsNodeIsForgotten(t *testing.T) {
 	})
 }
 
-// Hosts that live for minutes say farewell thousands of times a day.
+// Short-lived hosts can send thousands of leave messages a day.
 func TestNewRemovalsReplaceTheOldest(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		for i := range wire.MaxRecords {
@@ -117,7 +118,8 @@ func TestNewRemovalsReplaceTheOldest(t *testing.T) {
 	})
 }
 
-// Two clients remove a member at two nodes. Both nodes then hold the same removal, or each stream would bring both.
+// Two clients remove a member at two nodes. Both nodes must store the same removal, or every stream would
+// transfer both removals.
 func TestMembersHoldTheSameRemoval(t *testing.T) {
 	var digests [2][32]byte
 	for i := range digests {
@@ -137,8 +139,8 @@ func TestMembersHoldTheSameRemoval(t *testing.T) {
 	}
 }
 
-// It was cut off, and does not know that it was removed: a node of an earlier version, or one that has not heard it yet.
-// When it fails later on, it is missed.
+// A partitioned member may rejoin without having seen its removal. If it fails later, it must count as failed
+// and not as left.
 func TestRemovalEndsWhenItsMemberIsBack(t *testing.T) {
 	for _, prune := range []bool{false, true} {
 		inLab(t, func(t *testing.T, l lab) {
@@ -157,7 +159,7 @@ func TestRemovalEndsWhenItsMemberIsBack(t *testing.T) {
 	}
 }
 
-// It was back for a moment, and only its record came here. Now it is missed.
+// The member was back briefly, and only its new record reached this node.
 func TestRemovedMemberThatSignsAnotherRecordIsExpectedBack(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.notifyLeave("d")

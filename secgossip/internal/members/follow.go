@@ -10,8 +10,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// memberlist calls the methods that begin with Notify under its lock: they note and queue,
-// nothing more.
+// memberlist holds its lock while it calls the Notify methods. So they only record changes and queue work.
 var _ interface {
 	memberlist.EventDelegate
 	memberlist.PingDelegate
@@ -23,15 +22,15 @@ func (l *List) NotifyJoin(m *memberlist.Node) { l.recordStatus("member-join", St
 // NotifyUpdate implements memberlist.EventDelegate.
 func (l *List) NotifyUpdate(m *memberlist.Node) { l.recordStatus("member-update", StatusAlive, m) }
 
-// NotifyLeave implements memberlist.EventDelegate. memberlist does not say why; a member
-// that left said so itself, in its last signed record.
+// NotifyLeave implements memberlist.EventDelegate. memberlist gives no reason, so the member's last signed
+// record decides whether it left or failed.
 func (l *List) NotifyLeave(m *memberlist.Node) {
 	defer l.requestReap()
 	l.coordinates.forgetCoordinate(m.Name)
 	switch p := l.config.Roster.Get(pki.Name(m.Name)); {
-	case p == nil: // forgotten for a new node
+	case p == nil: // forgotten to make room for a new node
 	case l.states.isEvicted(m.Name):
-		l.states.set(m.Name, StatusFailed) // the observer was told when it was evicted
+		l.states.set(m.Name, StatusFailed) // ReportEvictions has notified the observer
 	case p.Record.Leaving:
 		l.recordStatus("member-leave", StatusLeft, m)
 	default:
@@ -46,7 +45,7 @@ func (l *List) recordStatus(kind string, status Status, m *memberlist.Node) {
 		l.flaps.Add(1)
 	}
 	if status == StatusFailed && evicted {
-		return // a moment ago: Evict tells the observer
+		return // just evicted; ReportEvictions notifies the observer
 	}
 	l.queueMemberEvent(kind, status, m.Name)
 }
@@ -61,7 +60,7 @@ func (l *List) queueMemberEvent(kind string, status Status, name string) {
 	})
 }
 
-// AckPayload implements memberlist.PingDelegate: an answer to a probe says where we are.
+// AckPayload implements memberlist.PingDelegate. It returns the encoded coordinate of this node.
 func (l *List) AckPayload() []byte { return appendCoordinate(nil, l.coordinates.ownCoordinate()) }
 
 // NotifyPingComplete implements memberlist.PingDelegate.
@@ -71,11 +70,11 @@ func (l *List) NotifyPingComplete(m *memberlist.Node, rtt time.Duration, payload
 	}
 }
 
-// RecordClaims hears who is called suspect or alive, by our own memberlist and by others.
+// RecordClaims records the suspect and alive messages that the local memberlist sends or receives.
 func (l *List) RecordClaims(messages []guard.Message) { l.states.recordClaims(messages) }
 
-// UpdateRecord hears of each new record of a node. An evicted member that has a new identity counts
-// again as what memberlist says about it.
+// UpdateRecord processes a new record of a node. If an evicted member has a new, valid identity, it gets its
+// memberlist status back.
 func (l *List) UpdateRecord(now *guard.Peer) {
 	l.states.changes.Add(1)
 	if now.Name == l.config.Name || l.config.Roster.IsRevoked(now) || !l.states.restoreMember(string(now.Name)) {
@@ -87,7 +86,7 @@ func (l *List) UpdateRecord(now *guard.Peer) {
 	}
 }
 
-// ReportEvictions tells the observer which members were revoked since the last time.
+// ReportEvictions notifies the observer of the members that were revoked since the last call.
 func (l *List) ReportEvictions() {
 	l.states.changes.Add(1)
 	for _, name := range l.states.memberNames() {
@@ -101,15 +100,15 @@ func (l *List) ReportEvictions() {
 		}
 		l.queueMemberEvent("member-evict", StatusEvicted, name)
 		if p.Name != l.config.Name && alive {
-			// An observer that knows only Serf's events must hear too that it is gone. If it
-			// had failed or left, it was told.
+			// Also report member-failed, for observers that know only Serf's events. A member that had failed
+			// or left was already reported.
 			l.queueMemberEvent("member-failed", StatusEvicted, name)
 		}
 	}
 }
 
-// QuarantineMember hears of a member that has sent what no honest member sends, or that suspects live members
-// without end. It runs where packets are received.
+// QuarantineMember quarantines a member that has sent invalid authenticated data, or that keeps suspecting
+// live members. It runs on the receive path and must not block.
 func (l *List) QuarantineMember(from *guard.Peer, err error) {
 	if !l.quarantine.quarantineMember(from.Name) {
 		return
@@ -129,5 +128,5 @@ func (l *List) QuarantineMember(from *guard.Peer, err error) {
 // IsQuarantined reports whether a member is in quarantine.
 func (l *List) IsQuarantined(name pki.Name) bool { return l.quarantine.isQuarantined(name) }
 
-// ListQuarantined says of each member in quarantine how long it stays there.
+// ListQuarantined returns the remaining quarantine time of each quarantined member, as text.
 func (l *List) ListQuarantined() map[string]string { return l.quarantine.listQuarantined() }

@@ -22,28 +22,28 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// lab is the List of node a, without memberlist, sockets and certificates.
+// lab is the List of node a with fake dependencies. It needs no memberlist, sockets or certificates.
 type lab struct {
 	*List
 	world *fakeNode
 }
 
-// fakeNode is all that a List needs of its node.
+// fakeNode implements the dependencies of a List.
 type fakeNode struct {
-	gossip *gossip.Queue // of removals
+	gossip *gossip.Queue // queue of removals
 
 	mu            sync.Mutex
 	records       map[pki.Name]*guard.Peer
 	revoked       map[pki.Name]bool
-	signed        map[string]Removal   // what clients signed, by the raw removal
-	paths         transport.PeerStatus // to every member
-	observed      []string             // what the observer was told
+	signed        map[string]Removal   // valid removals, by their raw form
+	paths         transport.PeerStatus // result of Seen for every member
+	observed      []string             // events that the observer has received
 	list          *List
 	refuted       []uint64
 	overtakeCount int
 }
 
-// inLab runs a story in virtual time at node a, for which b and d are alive.
+// inLab runs a test in virtual time on node a, whose members b and d are alive.
 func inLab(t *testing.T, story func(t *testing.T, l lab)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -87,11 +87,11 @@ func (l lab) recordWithKey(name pki.Name, sequence uint64, leaving bool, key ed2
 	l.UpdateRecord(peer)
 }
 
-// notifyLeave has memberlist say that a member is gone, and joins that it is there.
+// notifyLeave and notifyJoin simulate the callbacks of memberlist.
 func (l lab) notifyLeave(name string) { l.NotifyLeave(&memberlist.Node{Name: name}) }
 func (l lab) notifyJoin(name string)  { l.NotifyJoin(&memberlist.Node{Name: name}) }
 
-// removal is a client's word that a member is gone, about its record with this sequence.
+// removal returns a client's valid removal for the record of a node with this sequence number.
 func (l lab) removal(client byte, node string, sequence uint64, prune bool) []byte {
 	key := append([]byte(node), make([]byte, 32-len(node))...)
 	l.world.mu.Lock()
@@ -103,7 +103,7 @@ func (l lab) removal(client byte, node string, sequence uint64, prune bool) []by
 	return raw
 }
 
-// removalOf is any word of a client, of which the signed form ends in more bytes.
+// removalOf returns a raw removal that verifies as r. It appends more to the raw form.
 func (l lab) removalOf(client byte, r Removal, more ...byte) []byte {
 	raw := append(l.removal(client, r.Node, r.Sequence, r.Prune), more...)
 	l.world.mu.Lock()
@@ -113,7 +113,7 @@ func (l lab) removalOf(client byte, r Removal, more ...byte) []byte {
 	return raw
 }
 
-// statuses is how the members are: "a alive, b failed".
+// statuses returns the members and their statuses, as in "a alive, b failed".
 func (l lab) statuses() string {
 	var all []string
 	for _, m := range l.All() {
@@ -122,7 +122,7 @@ func (l lab) statuses() string {
 	return strings.Join(all, ", ")
 }
 
-// takeObserved returns what the observer was told since the last call.
+// takeObserved returns the events that the observer has received since the last call.
 func (l lab) takeObserved() string {
 	l.world.mu.Lock()
 	defer l.world.mu.Unlock()
@@ -151,7 +151,7 @@ func (w *fakeNode) whenSigned(raw []byte) (time.Time, error) {
 	return r.Issued, err
 }
 
-// Pull implements Transport. No member has tags that do not fit its record.
+// Pull implements Transport. It always fails, because no member in these tests has large tags.
 func (w *fakeNode) Pull(context.Context, *guard.Peer, [32]byte, int) ([]byte, error) {
 	return nil, errors.New("nothing to pull")
 }

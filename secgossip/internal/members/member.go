@@ -5,58 +5,59 @@ import (
 	"time"
 )
 
-// Status is what a node thinks of a member.
+// Status is the status of a member as this node sees it.
 type Status string
 
-// The states of a member. Those of Serf are alive, leaving, left and failed.
+// These are the statuses of a member. Serf has only alive, leaving, left and failed.
 const (
 	StatusAlive   Status = "alive"
-	StatusSuspect Status = "suspect" // it did not answer, and has some seconds to say that it is there
+	StatusSuspect Status = "suspect" // missed a probe, and has some seconds to refute the suspicion
 	StatusFailed  Status = "failed"
-	StatusLeaving Status = "leaving" // it has signed that it goes, and is still there
+	StatusLeaving Status = "leaving" // has announced its leave, but is still running
 	StatusLeft    Status = "left"
-	StatusEvicted Status = "evicted" // a keeper revoked its identity
+	StatusEvicted Status = "evicted" // a keeper revoked the member's identity
 )
 
-// Statuses are all of them.
+// Statuses lists all values of Status.
 var Statuses = []Status{StatusAlive, StatusSuspect, StatusFailed, StatusLeaving, StatusLeft, StatusEvicted}
 
-// IsLive reports whether this node talks to a member of this status.
+// IsLive reports whether the status is alive, suspect or leaving. This node sends packets only to such
+// members.
 func (s Status) IsLive() bool { return s == StatusAlive || s == StatusSuspect || s == StatusLeaving }
 
-// Path is how packets get from this node to a member. It is empty for this node itself, for
-// a member that is not alive, and for one that nothing reaches from here: others vouch for it.
+// Path is the route by which packets travel from this node to a member. It is empty for this node, for
+// members that are not alive, and for members that only other nodes can reach.
 type Path string
 
-// The paths.
+// These are the values of Path.
 const (
 	PathUDP    Path = "udp"
-	PathStream Path = "stream" // while UDP to the member is blocked
+	PathStream Path = "stream" // TCP, while UDP to the member is blocked
 
-	PathForwarded Path = "forwarded" // by way of other members, while streams are blocked too
+	PathForwarded Path = "forwarded" // through other members, while UDP and TCP are blocked
 )
 
 // Member is a node as this node sees it. Package secgossip describes its fields.
 type Member struct {
 	Name     string
-	Endpoint netip.AddrPort // where it is reached; invalid if nobody said
+	Endpoint netip.AddrPort // address of the member; invalid if unknown
 	Tags     map[string]string
 	Status   Status
-	Epoch    uint64   // the epoch it last sealed with, 0 if nothing came yet
-	Key      [32]byte // its Ed25519 key
+	Epoch    uint64   // epoch of the member's last packet; 0 if none has arrived
+	Key      [32]byte // Ed25519 key of the member
 	Keeper   bool
 	Path     Path
-	Sequence uint64 // of its newest record
-	Flapping bool   // it failed and came back often of late
-	Protocol string // the version of the protocol that it understands, as in 1.1
-	Release  string // the version of its program, as in 1.2.3; empty if it does not say
+	Sequence uint64 // sequence number of the member's newest record
+	Flapping bool   // the member recently failed and rejoined several times
+	Protocol string // protocol version, such as 1.1
+	Release  string // program version, such as 1.2.3; empty if unknown
 
-	Signed time.Time // when its certificate was issued, or last renewed
-	Until  time.Time // when that ends
-	State  State     // Status in more detail
-	Since  time.Time // when State became what it is
+	Signed time.Time // when the member's certificate was issued or last renewed
+	Until  time.Time // when the member's certificate expires
+	State  State     // a more detailed form of Status
+	Since  time.Time // when State last changed
 
-	// Overdue is set if the certificate should have been renewed by now: less than a third of its
-	// life is left.
+	// Overdue reports whether the certificate should have been renewed by now, because less than a third of
+	// its lifetime is left.
 	Overdue bool
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// What memberlist says of a member, and what that and keepers have signed, make its status.
 func TestStatusFollowsMemberlistRecordsAndRevocations(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		for _, step := range []struct {
@@ -48,7 +47,8 @@ func TestStatusFollowsMemberlistRecordsAndRevocations(t *testing.T) {
 	})
 }
 
-// An evicted member stops answering at once: memberlist may say so while the observer is being told.
+// An evicted member stops answering at once. So memberlist may report its failure while the eviction is being
+// reported.
 func TestMemberThatFailsWhileItIsEvictedFailsOnce(t *testing.T) {
 	for _, first := range []string{"eviction", "failure", "both"} {
 		inLab(t, func(t *testing.T, l lab) {
@@ -96,7 +96,7 @@ func TestMemberPathMatchesTheTransport(t *testing.T) {
 		}
 		l.world.paths = transport.PeerStatus{}
 		l.notifyLeave("b")
-		for _, name := range []string{"a", "b"} { // this node, and one that is not alive
+		for _, name := range []string{"a", "b"} { // this node, and a failed member
 			if m, ok := l.Get(name); !ok || m.Path != "" {
 				t.Errorf("there is a path to %s: %q", name, m.Path)
 			}
@@ -119,7 +119,7 @@ func TestFlappingMemberIsFlagged(t *testing.T) {
 		}
 		l.notifyLeave("d")
 		time.Sleep(flapWindow)
-		l.notifyJoin("d") // late: that is no flap
+		l.notifyJoin("d") // too late to count as a flap
 		if got := l.Counters()["flaps"]; got != maxFlaps {
 			t.Errorf("got %d flaps, want %d", got, maxFlaps)
 		}
@@ -130,7 +130,7 @@ func TestFlappingMemberIsFlagged(t *testing.T) {
 	})
 }
 
-// Packets go to no member that is gone or evicted, and not to this node.
+// Peers and Random must omit failed members, evicted members and this node.
 func TestOnlyLiveMembersAreChosen(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.record("e", 1, false)
@@ -145,13 +145,13 @@ func TestOnlyLiveMembersAreChosen(t *testing.T) {
 				t.Fatalf("got %d at random, want d alone", len(got))
 			}
 		}
-		if got := l.Count(); got != 3 { // to memberlist e is alive yet
+		if got := l.Count(); got != 3 { // memberlist still counts e as alive
 			t.Errorf("%d are alive, want 3", got)
 		}
 	})
 }
 
-// Who was chosen before is chosen no more once it is gone, and again when it is back, by its newest record.
+// The cached result of Peers must follow failures, rejoins, new records and evictions.
 func TestPeersFollowMembershipChanges(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		want := func(when string, want ...string) {
@@ -180,7 +180,7 @@ func TestPeersFollowMembershipChanges(t *testing.T) {
 	})
 }
 
-// Each member is chosen once at most, and equally often.
+// A sample has no duplicates, and each member is equally likely.
 func TestRandomMembersAreChosenUniformly(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		for _, name := range []pki.Name{"e", "f"} {
@@ -209,7 +209,8 @@ func TestRandomMembersAreChosenUniformly(t *testing.T) {
 	})
 }
 
-// Whoever fires a deploy learns that a failed member does not get it. A member that left does not count.
+// A client that fires an event must learn that a failed member does not get it. A member that left for good
+// is not reported.
 func TestFailedMemberIsAnAbsentTarget(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.notifyLeave("d")
@@ -244,7 +245,7 @@ func TestFailedMemberIsAnAbsentTarget(t *testing.T) {
 	})
 }
 
-// Tag filters that are slow hold no processor for as long as there are members.
+// Slow tag filters must not occupy a CPU for a time that grows with the cluster.
 func TestTargetSelectionTimesOut(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		slow := func(d time.Duration) func(string, map[string]string) bool {
@@ -259,7 +260,7 @@ func TestTargetSelectionTimesOut(t *testing.T) {
 	})
 }
 
-// Another record of a member that is revoked does not bring it back, as one with a new identity does.
+// A new record does not restore a revoked member. Only a new identity does.
 func TestEvictedMemberStaysSoWithAnotherRecord(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.world.revoke("d", true)
@@ -277,7 +278,7 @@ func TestEvictedMemberStaysSoWithAnotherRecord(t *testing.T) {
 	})
 }
 
-// A host that is away keeps its name, also at a member that knows no more of it than its record.
+// A host that is away keeps its name, even at a member that knows only its record.
 func TestNameIsFreeWhenItsNodeIsGoneForGood(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.notifyLeave("b")

@@ -8,28 +8,29 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// State is how a member is, in more detail than its Status, which has Serf's words.
+// State is a more detailed form of Status. Status keeps to the terms of Serf.
 type State string
 
-// The states that no Status has. The others are those of the same name.
+// These states have no Status of the same name. Every Status is also a State.
 const (
-	StateAway   State = "away"   // its agent was stopped, as at a reboot, and is expected back
-	StateUnseen State = "unseen" // known from an earlier run of this node, and not met since its start
-	StateGone   State = "gone"   // it left for good, or was removed
+	StateAway   State = "away"   // the agent was stopped, as for a reboot, and is expected back
+	StateUnseen State = "unseen" // known from an earlier run of this node, but not seen in this run
+	StateGone   State = "gone"   // left for good, or was removed
 )
 
 const (
-	// awayTimeout is how long a member may be away: longer than a reboot or an upgrade takes. Then it counts as
-	// failed.
+	// awayTimeout is how long a member may be away before it counts as failed. It is longer than a reboot or
+	// an upgrade.
 	awayTimeout = 10 * time.Minute
 
-	// unseenTimeout is how long a node that starts looks for a member before the member counts as failed: it
-	// tries all that it knows several times meanwhile.
+	// unseenTimeout is how long after its start a node waits for a known member before that member counts as
+	// failed. The node tries each known member several times meanwhile.
 	unseenTimeout = time.Minute
 )
 
-// ExpectKnownNodes makes members of all nodes that are in the roster and were not revoked: they are known from an earlier
-// run. memberlist forgets them at a restart, and ignores what others say of a member that has failed.
+// ExpectKnownNodes lists all unrevoked nodes of the roster as members, because they are known from an earlier
+// run. memberlist forgets its members at a restart, and ignores gossip about failed members that it does not
+// know.
 func (l *List) ExpectKnownNodes() {
 	for _, p := range l.config.Roster.Peers() {
 		if p.Name != l.config.Name && !l.config.Roster.IsRevoked(p) {
@@ -38,17 +39,19 @@ func (l *List) ExpectKnownNodes() {
 	}
 }
 
-// ExpectNode does the same for one node, whose record is accepted only now.
+// ExpectNode lists one node as a member, like ExpectKnownNodes. It is for a saved record that was accepted
+// late.
 func (l *List) ExpectNode(name pki.Name) { l.states.expectMember(string(name)) }
 
-// presence returns how a member is, and since when. Both are empty for a node that is no member.
+// presence returns the status and state of a member, and the time of the last change. All results are zero if
+// the node is not a member.
 func (l *List) presence(p *guard.Peer) (status Status, state State, since time.Time) {
 	one := l.states.copyState(string(p.Name))
 	switch {
 	case !one.isMember():
 		return "", "", time.Time{}
 	case l.config.Roster.IsRevoked(p):
-		status = StatusEvicted // whatever memberlist has found out yet
+		status = StatusEvicted // even if memberlist still reports it as alive
 	case one.status == StatusAlive && p.Record.Leaving:
 		status = StatusLeaving
 	case one.status == StatusAlive && l.states.isSuspect(string(p.Name)):
@@ -57,7 +60,7 @@ func (l *List) presence(p *guard.Peer) (status Status, state State, since time.T
 		status = StatusAlive
 	case one.isGone:
 		return StatusLeft, StateGone, one.since
-	case p.Record.Leaving, one.status == StatusLeft: // the latter has a new record, and is not back yet
+	case p.Record.Leaving, one.status == StatusLeft: // StatusLeft here means a new record, but no rejoin yet
 		if since = one.since; one.status == "" {
 			since = l.signedAt(p.Record, one.since)
 		}
@@ -70,7 +73,8 @@ func (l *List) presence(p *guard.Peer) (status Status, state State, since time.T
 	return status, State(status), one.since
 }
 
-// statusWithTimeout is StatusFailed when a member has been missed for too long, and the given status before.
+// statusWithTimeout returns StatusFailed if the member has been absent for at least patience. Otherwise it
+// returns before.
 func statusWithTimeout(before Status, since time.Time, patience time.Duration) Status {
 	if time.Since(since) >= patience {
 		return StatusFailed
@@ -78,7 +82,7 @@ func statusWithTimeout(before Status, since time.Time, patience time.Duration) S
 	return before
 }
 
-// signedAt is when a node signed a record by its own clock, and at the latest when this node started.
+// signedAt returns when a node signed a record according to that node's clock, but no later than started.
 func (l *List) signedAt(r wire.Record, started time.Time) time.Time {
 	ago := l.config.Now().Sub(time.UnixMilli(int64(r.Sequence)))
 	if signed := time.Now().Add(-ago); signed.Before(started) {
@@ -87,8 +91,8 @@ func (l *List) signedAt(r wire.Record, started time.Time) time.Time {
 	return started
 }
 
-// reportOverdue tells the observer once that a member counts as failed which memberlist has not reported so: it
-// has been away for too long, or was not met since the start.
+// reportOverdue reports member-failed once for a member that has been away or unseen for too long. memberlist
+// does not report such members as failed.
 func (l *List) reportOverdue(p *guard.Peer) {
 	status, state, _ := l.presence(p)
 	if status == StatusFailed && (state == StateAway || state == StateUnseen) && l.states.markFailureReported(string(p.Name)) {
@@ -96,15 +100,15 @@ func (l *List) reportOverdue(p *guard.Peer) {
 	}
 }
 
-// isGone reports whether a node has left for good, or was removed. A node that had left before this node knew it
-// counts as gone, because it is no member here: only its record came, from a member that still holds it.
+// isGone reports whether a node has left for good or was removed. A node that left before this node saw it
+// also counts as gone, because only its record is known here.
 func (l *List) isGone(name pki.Name) bool {
 	one, p := l.states.copyState(string(name)), l.config.Roster.Get(name)
 	return one.isGone || !one.isMember() && p != nil && p.Record.Leaving
 }
 
-// IsExpected reports whether a node is a member, also if it has failed or is away: it has neither left for good nor
-// been removed.
+// IsExpected reports whether a node is a member that has neither left for good nor been removed. The member
+// may have failed or be away.
 func (l *List) IsExpected(name pki.Name) bool {
 	one := l.states.copyState(string(name))
 	return one.isMember() && !one.isGone

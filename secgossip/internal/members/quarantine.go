@@ -7,20 +7,18 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// quarantine holds members that have sealed something for us that no honest member sends. Such
-// a member stays one and is probed: even if its host was broken into, everybody must still see
-// it fail, leave or be evicted. But what it says about others is not believed here until it has
-// behaved for quarantineTime.
+// quarantine holds the members that have sent authenticated data that no honest member sends. This node
+// ignores their reports about other members until they have behaved for quarantineTime. They remain members
+// and are probed, so that their failure, leave or eviction is still noticed.
 //
-// Threat C20: a member that is caught lying goes on to have others suspected, and spreads
-// what it likes about them.
+// Threat C20: without a quarantine, a member that was caught lying could continue to spread false reports
+// about others.
 type quarantine struct {
 	mu    sync.Mutex
-	until map[pki.Name]time.Time // of members, so there are no more than those
+	until map[pki.Name]time.Time // end of each member's quarantine; bounded by the number of members
 }
 
-// quarantineTime is as long as an epoch is used by default: an operator has had time to evict
-// the member.
+// quarantineTime equals the default duration of an epoch. It gives an operator time to evict the member.
 const quarantineTime = time.Hour
 
 func newQuarantine() *quarantine { return &quarantine{until: make(map[pki.Name]time.Time)} }
@@ -33,8 +31,7 @@ func (q *quarantine) isQuarantined(name pki.Name) bool {
 	return ok && time.Now().Before(until)
 }
 
-// quarantineMember puts a member into quarantine, or makes it stay for longer. It reports whether it was
-// not in quarantine.
+// quarantineMember starts or extends the quarantine of a member. It reports whether the quarantine is new.
 func (q *quarantine) quarantineMember(name pki.Name) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -44,14 +41,14 @@ func (q *quarantine) quarantineMember(name pki.Name) bool {
 	return !ok || !now.Before(until)
 }
 
-// releaseMember lets a member out.
+// releaseMember ends the quarantine of a member.
 func (q *quarantine) releaseMember(name pki.Name) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	delete(q.until, name)
 }
 
-// listQuarantined says of each member in quarantine how long it stays there.
+// listQuarantined returns the remaining quarantine time of each quarantined member, as text.
 func (q *quarantine) listQuarantined() map[string]string {
 	q.mu.Lock()
 	defer q.mu.Unlock()

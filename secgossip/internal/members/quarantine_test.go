@@ -31,7 +31,7 @@ func TestQuarantineEndsAnHourAfterTheLastOffence(t *testing.T) {
 	})
 }
 
-// A member that goes on lying does not fill the log, nor what observers are told.
+// A member that keeps sending forged data must not flood the log or the observer.
 func TestQuarantineIsReportedOnce(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		for range 10 {

@@ -13,12 +13,12 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// receiveRemovals takes in a packet of removals from a member.
+// receiveRemovals simulates a packet of removals from a member.
 func (l lab) receiveRemovals(from pki.Name, removals [][]byte) {
 	l.ReceiveRemovals(&guard.Peer{Name: from}, wire.PacketRemovals, removals)
 }
 
-// What everybody knows is passed on no more, whoever says it again in whatever words.
+// A duplicate or equivalent removal is not forwarded, even if another client signed it.
 func TestRepeatedRemovalIsNotForwarded(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.notifyLeave("d")
@@ -68,7 +68,7 @@ func TestOnlyMembersThatAreGoneAreRemoved(t *testing.T) {
 	})
 }
 
-// What is about an earlier record is neither held nor passed on, and costs this node no signature.
+// A removal for an outdated record is not stored, forwarded or refuted.
 func TestRemovalOfAnEarlierRecordIsIgnored(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.record("a", 5, false)
@@ -91,7 +91,7 @@ func TestRemovalThatNobodySignedIsRefused(t *testing.T) {
 	})
 }
 
-// They wait to be verified while the next packets come.
+// Removals must be copied, because the packet buffer is reused while they wait for verification.
 func TestRemovalsOutliveTheirPacket(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.notifyLeave("d")
@@ -110,7 +110,7 @@ func TestRemovalsOutliveTheirPacket(t *testing.T) {
 	})
 }
 
-// The limits are for members that are gone.
+// The reconnect and tombstone timeouts apply only to absent members.
 func TestLiveMembersAreNotForgotten(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		time.Sleep(time.Hour)
@@ -120,7 +120,7 @@ func TestLiveMembersAreNotForgotten(t *testing.T) {
 	})
 }
 
-// A removal of a member that lives holds until that has signed another record.
+// A removal of a live member stays valid until that member signs a newer record.
 func TestRemovalIsRefuted(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.receiveRemovals("b", [][]byte{l.removal(1, "a", 3, true), l.removal(1, "b", 1, true), l.removal(1, "d", 1, true)})
@@ -138,7 +138,7 @@ func TestRemovalIsRefuted(t *testing.T) {
 	})
 }
 
-// Also a node of which there is only a record is forgotten.
+// The timeouts also apply to a node of which only the record is known.
 func TestAbsentMembersAreForgottenAfterTheirTimeout(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.record("e", 1, false)
@@ -168,7 +168,7 @@ func TestAbsentMembersAreForgottenAfterTheirTimeout(t *testing.T) {
 	})
 }
 
-// memberlist has not met it since the start, so it is this node that reported the failure.
+// memberlist has not seen the member in this run, so the List itself has reported the failure.
 func TestObserverIsNotifiedWhenAnUnseenMemberIsRemoved(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.record("e", 1, false)
@@ -182,7 +182,8 @@ func TestObserverIsNotifiedWhenAnUnseenMemberIsRemoved(t *testing.T) {
 	})
 }
 
-// At a restart this node expects the members that it knew. Of e it has only the record.
+// After a restart, a node expects the members that it knew. Node e was never a member, because only its
+// record is known.
 func TestRemovedMembersAreNotExpected(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.record("e", 1, false)
@@ -209,7 +210,7 @@ func TestLeaveReceivedAfterTheFailureCounts(t *testing.T) {
 	})
 }
 
-// A node that is about to leave may be forgotten for a new one, before memberlist says that it is gone.
+// A new node may replace a leaving node in the roster before memberlist reports the leave.
 func TestForgottenNodeThatIsGoneIsNotListedAgain(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.record("d", 2, true)
@@ -221,8 +222,8 @@ func TestForgottenNodeThatIsGoneIsNotListedAgain(t *testing.T) {
 	})
 }
 
-// When there is no room for a new node, one that is gone for good is forgotten, and otherwise the one that has been away
-// for the longest time. One that failed a moment ago, or of which there is only a new record, is not.
+// A full roster first forgets a node that is gone for good, and then the node that has been absent longest.
+// It keeps a node that has just failed or whose record has just arrived.
 func TestGoneOrLongestAbsentNodeIsReplacedFirst(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		wants := func(when string, want pki.Name) {
@@ -232,7 +233,7 @@ func TestGoneOrLongestAbsentNodeIsReplacedFirst(t *testing.T) {
 			}
 		}
 		l.record("d", 2, true)
-		l.notifyLeave("d") // for a reboot
+		l.notifyLeave("d") // as for a reboot
 		time.Sleep(replaceableAfter / 2)
 		l.notifyLeave("b")
 		l.record("x", 1, false)

@@ -9,15 +9,15 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// memberlist may forget to pass on that a member is alive again. No suspicion outlasts its
-// own limit for that.
+// memberlist does not always forward the message that refutes a suspicion. So a suspicion must end after its
+// timeout.
 func TestNoSuspicionOutlastsItsLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newStates(func(int) time.Duration { return 24 * time.Second })
 		m.set("d", StatusAlive)
 		m.recordClaims([]guard.Message{{Kind: guard.Alive, Node: "d", Incarnation: 1}, {Kind: guard.Suspect, Node: "d", Incarnation: 1}})
 		time.Sleep(23 * time.Second)
-		m.recordClaims([]guard.Message{{Kind: guard.Suspect, Node: "d", Incarnation: 1}}) // with every probe
+		m.recordClaims([]guard.Message{{Kind: guard.Suspect, Node: "d", Incarnation: 1}}) // repeated with every probe
 		if !m.isSuspect("d") {
 			t.Error("d is not suspect")
 		}
@@ -28,8 +28,8 @@ func TestNoSuspicionOutlastsItsLimit(t *testing.T) {
 	})
 }
 
-// After a network split most members are suspects. The time to list one of them must not grow with their number, because
-// packets wait for the same lock.
+// After a network split most members are suspects. The time to list one suspect must not grow with their
+// number, because packets wait for the same lock.
 func TestListingASuspectTakesTheSameTimeInALargeCluster(t *testing.T) {
 	listing := func(members int) time.Duration {
 		s := newStates(func(int) time.Duration { return time.Hour })

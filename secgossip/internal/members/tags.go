@@ -16,22 +16,23 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/tags"
 )
 
-// Tags that memberlist has no room for come by a stream: from the member itself, or from another that has
-// them. Until then the shortest are known.
+// Tags that do not fit in memberlist's metadata are fetched by stream, from the member itself or from another
+// member. Until then, only the shortest tags are known.
 
 const (
-	// maxTagFetches is how many members' tags are fetched at the same time.
+	// maxTagFetches is the maximum number of concurrent tag downloads.
 	maxTagFetches = 4
 
-	// fetchTimeout is how long one member has to give them.
+	// fetchTimeout limits one download of tags.
 	fetchTimeout = 5 * time.Second
 
-	// Those that nobody gave are asked for again, after twice as long each time.
+	// A failed download is retried after fetchRetry. The delay doubles up to fetchRetryMax.
 	fetchRetry    = time.Second
 	fetchRetryMax = time.Minute
 )
 
-// recordTags notes the tags that memberlist has of a member.
+// recordTags stores the tags from a member's memberlist metadata, and requests a download if they are
+// incomplete.
 func (l *List) recordTags(m *memberlist.Node) {
 	if m.Name == string(l.config.Name) {
 		l.states.setTags(m.Name, l.config.Tags(), tags.Reference{})
@@ -39,7 +40,7 @@ func (l *List) recordTags(m *memberlist.Node) {
 	}
 	theirs, whole, err := tags.FromMetadata(m.Meta)
 	if err != nil {
-		theirs = map[string]string{} // such a member is refused before memberlist believes in it
+		theirs = map[string]string{} // not reached: invalid tags are rejected before memberlist accepts the member
 	}
 	if l.states.setTags(m.Name, theirs, whole) {
 		select {
@@ -49,7 +50,8 @@ func (l *List) recordTags(m *memberlist.Node) {
 	}
 }
 
-// setTags notes the tags of a member, and whether those are all. It reports whether some must be fetched.
+// setTags stores the tags from a member's metadata. whole is zero if these tags are complete. setTags reports
+// whether the full tags must be fetched.
 func (s *states) setTags(name string, theirs map[string]string, whole tags.Reference) (lacks bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -60,14 +62,14 @@ func (s *states) setTags(name string, theirs map[string]string, whole tags.Refer
 	return one.hasPartialTags
 }
 
-// MemberTags returns the tags that a member had last; nil if they are not known. The caller must not change them.
+// MemberTags returns the last known tags of a member, or nil. The caller must not modify them.
 func (l *List) MemberTags(name pki.Name) map[string]string {
 	_, last := l.states.get(string(name))
 	return last
 }
 
-// RestoreTags stores the tags that a member had in an earlier run of this node. They are valid until memberlist meets
-// the member.
+// RestoreTags stores the tags that a member had in an earlier run of this node. They are valid until
+// memberlist sees the member.
 func (l *List) RestoreTags(name pki.Name, last map[string]string) {
 	l.states.mu.Lock()
 	defer l.states.mu.Unlock()
@@ -76,7 +78,8 @@ func (l *List) RestoreTags(name pki.Name, last map[string]string) {
 	}
 }
 
-// completeTags notes all tags of a member. It is false if it has others by now.
+// completeTags stores the downloaded tags of a member. It returns false if the member's tags have changed
+// meanwhile or are already complete.
 func (s *states) completeTags(name string, whole tags.Reference, all map[string]string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,7 +91,8 @@ func (s *states) completeTags(name string, whole tags.Reference, all map[string]
 	return true
 }
 
-// incompleteTags returns the live members whose tags are not all known.
+// incompleteTags returns the live members whose full tags must be fetched, with the digest and size of these
+// tags.
 func (s *states) incompleteTags() map[string]tags.Reference {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,7 +105,7 @@ func (s *states) incompleteTags() map[string]tags.Reference {
 	return all
 }
 
-// FetchTags fetches tags that are lacking, until ctx ends.
+// FetchTags downloads the full tags of members whose tags are incomplete, until ctx ends.
 func (l *List) FetchTags(ctx context.Context) {
 	again := retry.NewTimer(fetchRetry, fetchRetryMax)
 	for {
@@ -120,7 +124,7 @@ func (l *List) FetchTags(ctx context.Context) {
 	}
 }
 
-// fetchAll reports whether nothing is lacking any more.
+// fetchAll tries to download all incomplete tags, and reports whether all downloads succeeded.
 func (l *List) fetchAll(ctx context.Context) bool {
 	var fetching sync.WaitGroup
 	var missed atomic.Bool
@@ -138,7 +142,8 @@ func (l *List) fetchAll(ctx context.Context) bool {
 	return !missed.Load()
 }
 
-// fetchTags asks the member itself, and then another.
+// fetchTags downloads the tags of a member from that member, or else from one random member. It reports
+// whether that succeeded.
 func (l *List) fetchTags(ctx context.Context, name string, whole tags.Reference) bool {
 	sources := slices.DeleteFunc(l.Random(2), func(p *guard.Peer) bool { return string(p.Name) == name })
 	if p := l.config.Roster.Get(pki.Name(name)); p != nil {
@@ -147,7 +152,7 @@ func (l *List) fetchTags(ctx context.Context, name string, whole tags.Reference)
 	for _, from := range sources[:min(2, len(sources))] {
 		all, err := l.fetchFrom(ctx, from, whole)
 		if err != nil {
-			continue // it is busy, or has other tags by now
+			continue // the source is busy or does not have these tags
 		}
 		if l.states.completeTags(name, whole, all) {
 			l.queueMemberEvent("member-update", StatusAlive, name)
@@ -167,7 +172,8 @@ func (l *List) fetchFrom(ctx context.Context, from *guard.Peer, whole tags.Refer
 	return tags.Decode(raw)
 }
 
-// Tags returns the encoded tags of a member by their digest, for one that lacks them; nil if they are not known.
+// Tags returns the encoded tags with this digest, for a member that downloads them. It returns nil if no
+// known member has these tags.
 func (l *List) Tags(digest [sha256.Size]byte) []byte {
 	if own := tags.Encode(l.config.Tags()); tags.ReferenceTo(own).Digest == digest {
 		return own

@@ -50,7 +50,8 @@ func TestGoneMembersDoNotLowerTheLeastVersion(t *testing.T) {
 	})
 }
 
-// Who left gets what was sent meanwhile when it is back, and who was evicted never does.
+// A member that left receives the missed events when it returns, so its version counts. An evicted member
+// does not count.
 func TestFeatureForAllWaitsForThoseThatLeft(t *testing.T) {
 	newest := wire.Feature{Since: wire.Minor, NeedsAllMembers: true, Name: "x"}
 	inLab(t, func(t *testing.T, l lab) {
@@ -60,7 +61,7 @@ func TestFeatureForAllWaitsForThoseThatLeft(t *testing.T) {
 		if !l.Understand(newest) {
 			t.Error("all members understand it, and it is not used")
 		}
-		l.record("b", 2, true) // it runs version 1.0
+		l.record("b", 2, true) // the new record has version 1.0
 		time.Sleep(2 * featureCacheTime)
 		if l.Understand(newest) {
 			t.Error("it is used, and a member that left does not understand it")

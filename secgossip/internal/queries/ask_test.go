@@ -28,7 +28,7 @@ func TestAskTakesAQueryOnceFromItsClientAtItsOrigin(t *testing.T) {
 		if _, err := a.Ask(raw, clientKey(1)); !errors.Is(err, persist.ErrDuplicate) {
 			t.Errorf("again: got %v, want ErrDuplicate", err)
 		}
-		time.Sleep(time.Minute) // only the journal remembers it
+		time.Sleep(time.Minute) // now only the journal remembers the query
 		if _, err := a.Ask(raw, clientKey(1)); !errors.Is(err, persist.ErrDuplicate) {
 			t.Errorf("a minute later: got %v, want ErrDuplicate", err)
 		}
@@ -42,7 +42,7 @@ func TestAskTakesAQueryOnceFromItsClientAtItsOrigin(t *testing.T) {
 func TestTheFirstAnswerCounts(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, l *lab, a, b, d *node) {
 		answerWith("yes", a)
-		// The query is still open when d has said all that it says.
+		// b answers late, so that the query is still open after all replies of d.
 		b.answer = func(q Query) {
 			time.Sleep(time.Second)
 			_ = b.Answer(q.ID, []byte("yes"))
@@ -56,7 +56,7 @@ func TestTheFirstAnswerCounts(t *testing.T) {
 					t.Errorf("another one: got %v, want ErrNoQuery", again)
 				}
 			}
-			// A node that was broken into signs both.
+			// A compromised node signs contradictory replies.
 			d.mu.Lock()
 			h := d.accepted[q.ID]
 			d.mu.Unlock()
@@ -70,7 +70,7 @@ func TestTheFirstAnswerCounts(t *testing.T) {
 	})
 }
 
-// To ask again does not end what is under way.
+// A duplicate call of Ask must not end the running query.
 func TestQueryThatIsAskedAgainStillGetsItsReplies(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, l *lab, a, b, d *node) {
 		for _, n := range []*node{a, b, d} {
@@ -94,7 +94,7 @@ func TestQueryThatIsAskedAgainStillGetsItsReplies(t *testing.T) {
 	})
 }
 
-// Threat C10: queries that are over are remembered for replies that come again, and not without end.
+// Threat C10: ended queries are remembered to confirm resent replies, but their number is limited.
 func TestEndedQueriesAreBounded(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, l *lab, a, _, _ *node) {
 		for range 2 * maxTrackedQueries {
@@ -120,8 +120,8 @@ func TestTooLargeAQueryIsRefused(t *testing.T) {
 	})
 }
 
-// Two members may bring one reply at once, and each looks whether it is new before either has taken it.
-// What a client is yet to read does not change with the packet that it came in.
+// Two members may deliver the same reply concurrently, so that both copies pass the duplicate check. The
+// stored reply must also not share memory with its packet.
 func TestAReplyIsTakenOnceAndKept(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, l *lab, a, b, d *node) {
 		l.cut(b, true)
@@ -149,8 +149,7 @@ func TestAReplyIsTakenOnceAndKept(t *testing.T) {
 	})
 }
 
-// What waits for clients has a bound: an answer that does not fit comes again, until
-// somebody has read.
+// Unread replies are limited in size. An answer that does not fit is resent until the client has read enough.
 func TestUnreadAnswersAreBounded(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, l *lab, a, b, d *node) {
 		answerWith(strings.Repeat("x", reply.MaxPayload), a, b, d)
@@ -169,7 +168,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 		if len(asked.replies) != 3 {
 			t.Errorf("%d replies wait, want the three acks", len(asked.replies))
 		}
-		unread(reply.MaxPayload - maxPendingBytes) // somebody reads
+		unread(reply.MaxPayload - maxPendingBytes) // simulates a client that reads replies
 		want := []string{"a acks", "a answers xxxxxxxxxx", "b acks", "b answers xxxxxxxxxx", "d acks", "d answers xxxxxxxxxx"}
 		if got := replies(asked); !slices.Equal(got, want) {
 			t.Errorf("got  %q\nwant %q", got, want)
@@ -180,7 +179,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 	})
 }
 
-// Threat C10: a node collects for so many queries and no more, whoever asks them.
+// Threat C10: the number of open queries is limited across all clients.
 func TestOpenQueriesAreBounded(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, l *lab, a, _, _ *node) {
 		for i := range maxOpenQueries {
@@ -199,7 +198,7 @@ func TestOpenQueriesAreBounded(t *testing.T) {
 	})
 }
 
-// Threat C10.
+// Threat C10: one client can use only its share of the open queries.
 func TestOneClientCannotUseAllQuerySlots(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, l *lab, a, _, _ *node) {
 		for i := range maxOpenPerClient + 1 {
@@ -229,7 +228,7 @@ func TestRevokedNodeCannotReply(t *testing.T) {
 	})
 }
 
-// The timeout is Serf's: 16 gossip intervals by the digits of the size.
+// As in Serf, the timeout is 16 gossip intervals times the number of digits of the cluster size.
 func TestTimeoutGrowsWithTheDigitsOfTheSize(t *testing.T) {
 	for members, want := range map[int]time.Duration{
 		1: 3200 * time.Millisecond, 9: 3200 * time.Millisecond, 10: 6400 * time.Millisecond, 99: 6400 * time.Millisecond, 100: 9600 * time.Millisecond,

@@ -1,8 +1,10 @@
-// Package queries brings each query to every node and the replies back to the client.
+// Package queries delivers each query to all nodes and returns their replies to the client.
 //
-// A query comes from a client (Ask) or from a member (Receive). It is verified, put into
-// the journal and spread further. The nodes that it is for reply (Answer, NoAnswer) to the
-// node that took it from the client, and send each reply again until that node confirms it.
+// The main type is Exchange. A query comes from a client (Ask) or from a member (Receive). The Exchange
+// verifies the query, records it in the journal and gossips it. The origin of a query is the node that
+// accepted it from the client. Each target node sends signed replies (Answer, NoAnswer) to the origin, and
+// repeats them until the origin confirms them. The origin collects the replies in an Asked, from which the
+// client reads them.
 package queries
 
 import (
@@ -22,31 +24,31 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Exchange takes in queries from clients and members, passes them on, replies to them, and
-// collects the replies for the clients of its node.
+// Exchange accepts and gossips queries, sends the replies of this node, and collects replies for local
+// clients.
 type Exchange struct {
 	config    Config
 	logger    *slog.Logger
-	journal   *persist.Journal // which events share
+	journal   *persist.Journal // ids of accepted queries; shared with events
 	transport Transport
 
-	incoming *slots.Queue[pki.Name, packet] // to verify
-	verified slots.Seen                     // queries that need not be looked at again
-	wake     chan struct{}                  // holds a token when tend has something new to look after
+	incoming *slots.Queue[pki.Name, packet] // queries and replies that wait for verification
+	verified slots.Seen                     // recently verified queries, to skip duplicates
+	wake     chan struct{}                  // wakes receiveLoop, so that it starts its timer
 
 	mu            sync.Mutex
-	accepted      map[ID]*acceptedQuery  // to reply to, or to pass replies on for
-	clients       *slots.Quota[[32]byte] // who asked those
-	asked         map[ID]*Asked          // by clients of this node
-	pendingBytes  int                    // bytes of replies that clients have yet to read
-	activeStreams int                    // long replies being sent
+	accepted      map[ID]*acceptedQuery  // queries that this node replies to or relays replies for
+	clients       *slots.Quota[[32]byte] // number of accepted queries by client
+	asked         map[ID]*Asked          // queries of local clients
+	pendingBytes  int                    // total size of the replies that clients have not read yet
+	activeStreams int                    // number of long replies that are being sent
 
 	counts  counts
-	ctx     context.Context // ends with the node
+	ctx     context.Context // canceled when the node closes
 	running *sync.WaitGroup
 }
 
-// Config is what an Exchange needs of its node.
+// Config holds the settings and dependencies of an Exchange.
 type Config struct {
 	Name    pki.Name
 	Signing crypto.Signer
@@ -54,58 +56,58 @@ type Config struct {
 	Logger  *slog.Logger
 	Now     func() time.Time
 	Verify  func(raw []byte, now time.Time) (Query, error)
-	Observe func(Query) // has the observer told of a query for this node; must not block
+	Observe func(Query) // queues a query for the observer; must not block
 
 	Clocks         *persist.Clocks
 	Gossip         *gossip.Queue
-	GossipInterval time.Duration // between two rounds of gossip
+	GossipInterval time.Duration // time between two rounds of gossip
 	Roster         Roster
 	Members        Members
 }
 
-// Roster knows the nodes by their signed records.
+// Roster holds the signed records of all nodes.
 type Roster interface {
-	// Get returns a node, nil if it is unknown.
+	// Get returns a node, or nil if it is unknown.
 	Get(name pki.Name) *guard.Peer
 	// IsRevoked reports whether a node's identity was revoked.
 	IsRevoked(peer *guard.Peer) bool
 }
 
-// Members is what is known of the other nodes.
+// Members is the part of the member list that an Exchange uses.
 type Members interface {
-	// Count returns how many are alive, this node included.
+	// Count returns the number of live members, including this node.
 	Count() int
-	// Random returns up to so many live members in random order.
+	// Random returns up to count live members in random order.
 	Random(count int) []*guard.Peer
-	// Understand reports whether every member understands a feature.
+	// Understand reports whether every member supports a feature.
 	Understand(wire.Feature) bool
-	// OwnTags are the tags of this node.
+	// OwnTags returns the tags of this node.
 	OwnTags() map[string]string
-	// Targets returns the live members that a query is for and, of those that its client
-	// named, the ones that are not alive; both ascending.
+	// Targets returns the names of the live and the absent members that isFor selects. live is sorted. absent
+	// also contains each name in named that is not alive.
 	Targets(named []string, isFor func(node string, tags map[string]string) bool) (live, absent []string, err error)
 }
 
-// Transport sends packets, and replies too long for one, to members.
+// Transport sends packets to members, and sends long replies by stream.
 type Transport interface {
 	Send(to *guard.Peer, kind wire.PacketType, payload []byte) error
 	SendReply(ctx context.Context, to *guard.Peer, raw []byte) error
-	CanDial(p *guard.Peer) bool // whether a stream to it can probably be opened
+	CanDial(p *guard.Peer) bool // reports whether a stream to p can probably be opened
 }
 
-// counts are the counters of an Exchange.
+// counts holds the counters of an Exchange.
 type counts struct {
 	accepted atomic.Uint64
-	refused  atomic.Uint64 // did not verify
-	overflow atomic.Uint64 // dropped: too many at once, or the journal took no more
+	refused  atomic.Uint64 // queries that failed verification or were stale
+	overflow atomic.Uint64 // items dropped because a queue or the journal was full
 
-	repliesTaken   atomic.Uint64 // for clients of this node
-	repliesRefused atomic.Uint64 // forged, or to a query that nobody here asked
-	repliesLate    atomic.Uint64 // after the deadline of their query
-	repliesRelayed atomic.Uint64 // passed on for others
+	repliesTaken   atomic.Uint64 // replies accepted for local clients
+	repliesRefused atomic.Uint64 // replies that were invalid or matched no local query
+	repliesLate    atomic.Uint64 // replies that arrived after their query had ended
+	repliesRelayed atomic.Uint64 // replies forwarded for other nodes
 }
 
-// Counters returns what was counted, by the names of the metrics.
+// Counters returns the counters by metric name.
 func (x *Exchange) Counters() map[string]uint64 {
 	return map[string]uint64{
 		"queries_accepted": x.counts.accepted.Load(),
@@ -118,7 +120,7 @@ func (x *Exchange) Counters() map[string]uint64 {
 	}
 }
 
-// New returns an Exchange that takes in nothing yet.
+// New returns an Exchange. Call Start before use.
 func New(ctx context.Context, running *sync.WaitGroup, config Config) *Exchange {
 	return &Exchange{
 		config:   config,
@@ -133,41 +135,42 @@ func New(ctx context.Context, running *sync.WaitGroup, config Config) *Exchange 
 	}
 }
 
-// Start has queries taken in. It returns at once; what it started ends with the context.
+// Start starts to process received queries and returns. The processing stops when the context of New ends.
 func (x *Exchange) Start(journal *persist.Journal, transport Transport) {
 	x.journal, x.transport = journal, transport
 	x.running.Go(x.receiveLoop)
 }
 
-// Close returns when no more replies will be started by stream. The context must have ended;
-// only then may the caller wait for what is running.
+// Close waits until no new reply stream can start. Call it after the context of New has ended, and before you
+// wait for the wait group.
 func (x *Exchange) Close() {
-	// sendByStream looks at the context, and starts, with the lock held.
+	// sendByStream holds the lock while it checks the context and starts its goroutine.
 	x.mu.Lock()
 	defer x.mu.Unlock()
 }
 
-// QueueLen returns how many queries are still to be passed on.
+// QueueLen returns the number of queries that wait to be gossiped.
 func (x *Exchange) QueueLen() int { return x.config.Gossip.Len() }
 
-// Timeout is how long replies are waited for unless a client says otherwise.
+// Timeout returns the default time that a query waits for replies.
 func (x *Exchange) Timeout() time.Duration {
 	return defaultTimeout(x.config.GossipInterval, x.config.Members.Count())
 }
 
-// defaultTimeout grows with the number of digits of the cluster's size, as in Serf: gossip takes longer.
+// defaultTimeout returns Serf's query timeout. It grows with the logarithm of the cluster size, as the time
+// for gossip does.
 func defaultTimeout(gossipInterval time.Duration, members int) time.Duration {
 	digits := math.Ceil(math.Log10(float64(members + 1)))
 	return gossipInterval * timeoutMult * time.Duration(max(1, digits))
 }
 
-// timeoutMult is Serf's.
+// timeoutMult is Serf's default QueryTimeoutMult.
 const timeoutMult = 16
 
-// wakeLoop has the loop tend to what was just added.
+// wakeLoop wakes receiveLoop after a query or reply was added, so that the loop starts its timer.
 func (x *Exchange) wakeLoop() {
 	select {
 	case x.wake <- struct{}{}:
-	default: // one token is enough for several
+	default: // a signal is already pending
 	}
 }

@@ -21,37 +21,37 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// lab is a cluster without memberlist, sockets and certificates: Exchanges that hand each
-// other their packets.
+// lab is a cluster of Exchanges that pass packets to each other directly. It needs no memberlist, sockets or
+// certificates.
 type lab struct {
 	running sync.WaitGroup
 	nodes   []*node
 
 	mu       sync.Mutex
-	signed   map[string]Query // what clients signed, by the raw query
+	signed   map[string]Query // valid queries, by their raw form
 	isCutOff map[pki.Name]bool
 	revoked  map[pki.Name]bool
 }
 
-// node is an Exchange and all that it needs of its node.
+// node is an Exchange with fake dependencies.
 type node struct {
 	*Exchange
 	lab  *lab
 	peer *guard.Peer
 	key  ed25519.PrivateKey
 
-	answer func(Query) // what the observer does with a query; nil: nothing
+	answer func(Query) // called by the observer for each query; may be nil
 
 	// Guarded by lab.mu.
-	observed           []Query // what the observer was told of
+	observed           []Query // queries that the observer has received
 	sent               []wire.PacketType
-	streamDelay        time.Duration  // how long a reply takes by stream
-	streams            map[string]int // replies that are on their way so, by content
-	maxStreams         int            // the most of them at one time
-	hasDuplicateStream bool           // one was sent twice at one time
+	streamDelay        time.Duration  // how long SendReply takes
+	streams            map[string]int // running SendReply calls, by reply
+	maxStreams         int            // highest number of concurrent streams so far
+	hasDuplicateStream bool           // two concurrent streams carried the same reply
 }
 
-// withThreeNodes runs a story in virtual time with the nodes a, b and d.
+// withThreeNodes runs a test in virtual time with the nodes a, b and d.
 func withThreeNodes(t *testing.T, story func(t *testing.T, l *lab, a, b, d *node)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -97,7 +97,7 @@ func (l *lab) start(ctx context.Context, t *testing.T, name pki.Name) *node {
 	return n
 }
 
-// sign returns a query of a client that is to be handed to a node. change may be nil.
+// sign returns a client's valid query whose origin is at. change may modify the query, or be nil.
 func (l *lab) sign(client byte, at *node, change func(*Query)) []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,7 +116,7 @@ func (l *lab) sign(client byte, at *node, change func(*Query)) []byte {
 	return raw
 }
 
-// ask asks a query of client 1.
+// ask submits a new query of client 1 at a node.
 func (l *lab) ask(t *testing.T, at *node, change func(*Query)) *Asked {
 	t.Helper()
 	asked, err := at.Ask(l.sign(1, at, change), clientKey(1))
@@ -128,7 +128,7 @@ func (l *lab) ask(t *testing.T, at *node, change func(*Query)) *Asked {
 
 func clientKey(client byte) ed25519.PublicKey { return append([]byte{client}, make([]byte, 31)...) }
 
-// replies waits for the end of a query and returns what the nodes said, ascending.
+// replies waits until a query ends, and returns a sorted description of its replies.
 func replies(asked *Asked) []string {
 	var all []string
 	for {
@@ -162,7 +162,7 @@ func (l *lab) verify(raw []byte, _ time.Time) (Query, error) {
 	return Query{}, errors.New("no client signed that")
 }
 
-// find returns a node that can be reached, nil if it cannot.
+// find returns the node with this name, or nil if it is unknown or cut off.
 func (l *lab) find(name pki.Name) *node {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -174,14 +174,14 @@ func (l *lab) find(name pki.Name) *node {
 	return nil
 }
 
-// cut has nothing more get to a node or away from it, or joins it again.
+// cut disconnects a node from all others, or reconnects it.
 func (l *lab) cut(n *node, off bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.isCutOff[n.peer.Name] = off
 }
 
-// revoke has the identity of a node revoked, or holds it for valid again.
+// revoke sets whether the identity of a node is revoked.
 func (l *lab) revoke(name pki.Name, revoked bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -210,7 +210,7 @@ func (l *lab) IsRevoked(peer *guard.Peer) bool {
 // Count implements Members.
 func (n *node) Count() int { return 3 }
 
-// Random implements Members. It is the others in the order in which they were started.
+// Random implements Members. It returns the other nodes in the order in which they were started.
 func (n *node) Random(count int) (peers []*guard.Peer) {
 	n.lab.mu.Lock()
 	defer n.lab.mu.Unlock()
@@ -225,7 +225,7 @@ func (n *node) Random(count int) (peers []*guard.Peer) {
 // OwnTags implements Members.
 func (n *node) OwnTags() map[string]string { return nil }
 
-// Targets implements Members.
+// Understand implements Members.
 func (n *node) Understand(wire.Feature) bool { return true }
 
 func (n *node) Targets(named []string, isFor func(string, map[string]string) bool) (live, absent []string, err error) {
@@ -246,12 +246,12 @@ func (n *node) Send(to *guard.Peer, kind wire.PacketType, payload []byte) error 
 	n.lab.mu.Unlock()
 	at := n.lab.find(to.Name)
 	if at == nil || n.lab.find(n.peer.Name) == nil {
-		return nil // lost on the way
+		return nil // the packet is lost
 	}
 	if kind == wire.PacketReplyAck {
 		return at.ReceiveConfirmation(n.peer, kind, payload)
 	}
-	if kind == wire.PacketOffer { // for which streams fail
+	if kind == wire.PacketOffer { // sent after a failed stream; ignored here
 		return nil
 	}
 	items, err := kind.Batch().Parse(payload)
@@ -301,21 +301,21 @@ func (n *node) observe(q Query) {
 	}
 }
 
-// observedQueries returns what the observer was told of.
+// observedQueries returns the queries that the observer has received.
 func (n *node) observedQueries() []Query {
 	n.lab.mu.Lock()
 	defer n.lab.mu.Unlock()
 	return slices.Clone(n.observed)
 }
 
-// answerWith has the observers of nodes answer every query with text.
+// answerWith makes the observers of nodes answer every query with text.
 func answerWith(text string, nodes ...*node) {
 	for _, n := range nodes {
 		n.answer = func(q Query) { _ = n.Answer(q.ID, []byte(text)) }
 	}
 }
 
-// signReply returns a reply that a node has signed.
+// signReply signs a reply with the key of the node.
 func (n *node) signReply(t *testing.T, r reply.Reply) []byte {
 	t.Helper()
 	raw, err := reply.Sign(n.key, pki.ClusterID{}, r)
@@ -325,7 +325,7 @@ func (n *node) signReply(t *testing.T, r reply.Reply) []byte {
 	return raw
 }
 
-// queryCounts counts the queries that an Exchange has heard and collects for.
+// queryCounts returns the number of accepted queries and of local queries that an Exchange tracks.
 func (x *Exchange) queryCounts() (heard, asked int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

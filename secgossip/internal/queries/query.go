@@ -5,48 +5,49 @@ import (
 	"time"
 )
 
-// ID names a query. It is a hash over the client's key too, so no client can take the id of
-// another's query.
+// ID identifies a query. It is a hash that includes the client's key, so that a client cannot use the id of
+// another client's query.
 type ID [16]byte
 
-// Query is a query that was verified: who asks what, and whom. Every node that has it has
-// checked signature, token, grant and times itself.
+// Query is a verified query. Every node that accepts it has checked the signature, token, grant and validity
+// period.
 type Query struct {
 	ID        ID
 	Name      string
 	Payload   []byte
 	LTime     uint64
 	Issued    time.Time
-	Expires   time.Time     // from then on no node takes it
-	Timeout   time.Duration // how long a node that has it waits for replies, or gives them
-	Ack       bool          // every node that it is for acknowledges it
-	Ping      bool          // only acknowledgements are asked for
+	Expires   time.Time     // no node accepts the query after this time
+	Timeout   time.Duration // how long after its arrival a node sends or collects replies
+	Ack       bool          // each target must acknowledge the query
+	Ping      bool          // the query asks only for acknowledgements
 	Relay     int           // number of other nodes that also relay each reply
-	Origin    string        // the node that took it from the client and collects the replies
-	Nodes     []string      // names of the nodes it is for; empty: all
-	Principal string        // name of the client that signed it
-	ClientKey [32]byte      // its Ed25519 key
-	TokenID   [16]byte      // the token it was asked with
-	Raw       []byte        // as the client signed it
+	Origin    string        // node that accepted the query from the client and collects the replies
+	Nodes     []string      // names of the target nodes; empty means all
+	Principal string        // name of the client that signed the query
+	ClientKey [32]byte      // Ed25519 key of the client
+	TokenID   [16]byte      // id of the client's token
+	Raw       []byte        // the signed query
 
-	// Punctuated says that its name, or a grant of its client, is one that older members refuse.
+	// Punctuated reports whether the name or a grant of the client contains ':' or '@', which older members
+	// reject.
 	Punctuated bool
 
-	// For reports whether it is meant for a node of that name and those tags.
+	// For reports whether the query is addressed to a node with this name and these tags.
 	For func(node string, tags map[string]string) bool
 
-	// Deadline is when this node stops waiting for replies, or giving them. The node sets it.
+	// Deadline is the time at which this node stops sending or collecting replies. The node sets it.
 	Deadline time.Time
 }
 
-// ErrNoQuery says that no such query waits for an answer: it never came, its deadline is
-// over, or this node has given its answer.
+// ErrNoQuery is returned if a query is unknown, has passed its deadline, or was already answered by this
+// node.
 var ErrNoQuery = errors.New("no such query waits for an answer")
 
-// ErrOrigin says that a query was signed to be handed to another node.
+// ErrOrigin is returned if a client submits a query that names another node as its origin.
 var ErrOrigin = errors.New("query was signed to be handed to another node")
 
-// refusal is an error that events have too, such as kept.ErrDuplicate, in the words of
+// refusal wraps an error that queries share with events, such as persist.ErrDuplicate, in a message about
 // queries.
 type refusal struct {
 	text string

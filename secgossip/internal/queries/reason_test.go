@@ -8,7 +8,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Whoever asks learns why a node has no answer. A node that has nothing to say is something else.
+// The client learns why a node did not answer. A node that replies that it has no answer is not listed.
 func TestNodesThatDoNotAnswerAreNamedWithTheReason(t *testing.T) {
 	delay := func(n *node, busy bool, answer string) func(Query) {
 		return func(q Query) {
@@ -23,10 +23,10 @@ func TestNodesThatDoNotAnswerAreNamedWithTheReason(t *testing.T) {
 		}
 	}
 	for name, test := range map[string]struct {
-		old      bool // the origin is of version 1.0
+		old      bool // the origin runs version 1.0
 		b, d     func(b, d *node) func(Query)
 		want     []string
-		deadline bool // the end is that of the query's time
+		deadline bool // the query ends only at its deadline
 	}{
 		"busy and running": {
 			b:    func(b, _ *node) func(Query) { return delay(b, true, "") },

@@ -13,42 +13,42 @@ import (
 )
 
 const (
-	// maxAccepted is how many queries a node remembers until their deadline: at three
-	// seconds each, more than 1,000 a second.
+	// maxAccepted is the maximum number of queries that a node tracks until their deadline. With a timeout of
+	// three seconds, it allows more than 1,000 queries per second.
 	maxAccepted = 4096
 
-	// maxAcceptedPerClient is how many of them one client has at most, so that there is room for
-	// others whatever it does.
+	// maxAcceptedPerClient is the share of maxAccepted for one client, so that other clients always have
+	// room.
 	maxAcceptedPerClient = maxAccepted / 2
 
-	// incomingQueueSize bounds the queries and replies that were opened and not yet looked
-	// at. At 0.15 ms for each, 300 ms of work.
+	// incomingQueueSize is the maximum number of decrypted queries and replies that wait for verification. A
+	// full queue is 300 ms of work, at 0.15 ms each.
 	incomingQueueSize = 2048
 
-	// tickInterval is how often replies are sent again and old queries forgotten.
+	// tickInterval is the interval at which replies are resent and ended queries are removed.
 	tickInterval = 100 * time.Millisecond
 )
 
-// packet is one item of a packet about queries.
+// packet is one query or reply from a received packet.
 type packet struct {
 	from *guard.Peer
 	kind wire.PacketType
 	raw  []byte
 }
 
-// acceptedQuery is a query that this node has accepted, until its deadline.
+// acceptedQuery holds the state of an accepted query until its deadline.
 type acceptedQuery struct {
 	query         Query
-	isForThisNode bool // it is for this node
+	isForThisNode bool // this node is a target of the query
 
 	// Guarded by Exchange.mu.
-	isAnswered  bool // or it was said that no answer will come
+	isAnswered  bool // this node has answered, or has replied that no answer will come
 	unconfirmed []*outgoingReply
-	relayed     map[relayedReply]bool // what was passed on for others; three at most for each node
+	relayed     map[relayedReply]bool // replies of other nodes that were relayed; one per node and kind
 }
 
-// Receive takes what packets say about queries. It runs where packets are received: it only
-// queues. What is dropped is sent again.
+// Receive queues the queries or replies of a packet. It runs on the receive path and never blocks. If the
+// queue is full, it drops the item, which the sender repeats.
 func (x *Exchange) Receive(from *guard.Peer, kind wire.PacketType, items [][]byte) {
 	for _, raw := range items {
 		if !x.incoming.Add(from.Name, packet{from, kind, raw}) {
@@ -57,9 +57,10 @@ func (x *Exchange) Receive(from *guard.Peer, kind wire.PacketType, items [][]byt
 	}
 }
 
-// receiveLoop deals with what members send, and tends to queries while there are any.
+// receiveLoop processes queued queries and replies. While queries are tracked, it also calls expireAndResend
+// periodically.
 func (x *Exchange) receiveLoop() {
-	var tick <-chan time.Time // nil: nothing to look after
+	var tick <-chan time.Time // nil while no query is tracked
 	for {
 		if tick == nil && x.hasQueries() {
 			tick = time.After(tickInterval)
@@ -78,7 +79,7 @@ func (x *Exchange) receiveLoop() {
 					x.handleQuery(in.raw)
 				}
 			case wire.PacketReplies:
-				_ = x.handleReply(in.raw) // its node sends it again until it is confirmed
+				_ = x.handleReply(in.raw) // the sender repeats the reply until it is confirmed
 			case wire.PacketRelay:
 				x.relay(in.from, in.raw)
 			}
@@ -92,7 +93,7 @@ func (x *Exchange) hasQueries() bool {
 	return len(x.accepted)+len(x.asked) > 0
 }
 
-// expireAndResend forgets queries whose time is over, and sends again what nobody has confirmed.
+// expireAndResend removes the queries whose deadline has passed, and resends unconfirmed replies.
 func (x *Exchange) expireAndResend(now time.Time) {
 	var open []*acceptedQuery
 	x.mu.Lock()
@@ -114,7 +115,7 @@ func (x *Exchange) expireAndResend(now time.Time) {
 	}
 }
 
-// verifyQuery checks a query, and that it fits a packet.
+// verifyQuery verifies a query, checks that it fits in a packet, and sets its deadline.
 func (x *Exchange) verifyQuery(raw []byte) (Query, error) {
 	query, err := x.config.Verify(raw, x.config.Now())
 	if err != nil {
@@ -125,14 +126,13 @@ func (x *Exchange) verifyQuery(raw []byte) (Query, error) {
 			fmt.Sprintf("query is too large: %d bytes with signature and token, at most %d", len(raw), wire.MaxQueryRaw), persist.ErrTooLarge,
 		}
 	}
-	// Timers run by the monotonic clock: setting the clock of the host must not keep a query
-	// open.
+	// The deadline uses the monotonic clock, so that a change of the host's clock cannot keep a query open.
 	left := min(query.Timeout, query.Expires.Sub(x.config.Now()))
 	query.Deadline = time.Now().Add(left)
 	return query, nil
 }
 
-// handleQuery verifies and accepts one query from a member.
+// handleQuery verifies and accepts a query from a member.
 func (x *Exchange) handleQuery(raw []byte) {
 	query, err := x.verifyQuery(raw)
 	if err != nil {
@@ -153,11 +153,10 @@ func (x *Exchange) handleQuery(raw []byte) {
 	}
 }
 
-// acceptQuery puts a verified query into the journal, spreads it, and replies if it is for this
-// node.
+// acceptQuery records a verified query in the journal, gossips it, and responds if this node is a target.
 //
-// Threat C05: a query is accepted once, like an event, however often and by whomever it is
-// sent again, and after a loss of the journal none from before the start.
+// Threat C05: a replayed query is never accepted twice. After a loss of the journal, queries that are older
+// than the new journal are rejected.
 func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 	if query.Issued.Before(x.journal.Since(x.config.Now()).Add(-pki.Tolerance)) {
 		return &refusal{"query was asked before this node began its journal, which does not say whether it was accepted; ask again", persist.ErrStale}
@@ -176,7 +175,7 @@ func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 	}
 	x.counts.accepted.Add(1)
 	x.config.Clocks.WitnessQuery(query.LTime)
-	x.verified.Add(raw) // gossip brings it back
+	x.verified.Add(raw) // gossip will send it back to this node
 	x.config.Gossip.SpreadUntil(query.Deadline, raw)
 	if h.isForThisNode {
 		x.respond(h)
@@ -184,12 +183,13 @@ func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 	return nil
 }
 
-// remember keeps a query until its deadline. It is false when there are too many.
+// remember tracks a query until its deadline. It returns false if the total limit or the client's share is
+// reached.
 func (x *Exchange) remember(h *acceptedQuery) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.accepted[h.query.ID] != nil {
-		return true // the journal will say that it is a duplicate
+		return true // the journal will report the duplicate
 	}
 	if !x.clients.Take(h.query.ClientKey) {
 		return false
@@ -199,7 +199,7 @@ func (x *Exchange) remember(h *acceptedQuery) bool {
 	return true
 }
 
-// forgetQuery undoes remember, unless that found the query there already.
+// forgetQuery undoes remember. It does nothing if remember found an existing entry for the query.
 func (x *Exchange) forgetQuery(h *acceptedQuery) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -11,9 +11,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Threat C10: packets that nobody can look at yet wait in a bounded queue.
+// Threat C10: one member cannot fill the queue of unverified packets.
 func TestQueriesHaveBounds(t *testing.T) {
-	x := New(t.Context(), new(sync.WaitGroup), Config{}) // which was not started
+	x := New(t.Context(), new(sync.WaitGroup), Config{}) // not started, so the queue fills
 	for i := range incomingQueueSize {
 		x.Receive(&guard.Peer{Name: "b"}, wire.PacketQueries, [][]byte{{byte(i)}})
 	}
@@ -24,7 +24,7 @@ func TestQueriesHaveBounds(t *testing.T) {
 	}
 }
 
-// The clock of this host was ahead when its agent started without a journal, and was set right.
+// The host's clock was ahead when the agent created its journal, and was corrected later.
 func TestQueriesCountWhenTheClockIsSetBack(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, l *lab, a, _, _ *node) {
 		journal, err := persist.OpenJournal("", pki.ClusterID{}, time.Now().Add(time.Hour))
@@ -38,7 +38,7 @@ func TestQueriesCountWhenTheClockIsSetBack(t *testing.T) {
 	})
 }
 
-// Threat C10.
+// Threat C10: one client can use only its share of the accepted queries.
 func TestQueriesOfOneClientLeaveRoomForOthers(t *testing.T) {
 	x := New(t.Context(), new(sync.WaitGroup), Config{})
 	remember := func(client byte, number int) bool {

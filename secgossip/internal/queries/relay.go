@@ -9,17 +9,17 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// relayedReply is a reply that was passed on.
+// relayedReply identifies a reply that this node has relayed.
 type relayedReply struct {
 	node string
 	kind reply.Kind
 }
 
-// relay passes a reply of another node on to the origin of its query, and to nobody else.
+// relay forwards the reply of another node to the origin of its query.
 //
-// Threat C08: nobody can make this node send packets to a host of their choice. A reply is
-// passed on only for a query that a client signed and that asks for it, from the node that
-// signed the reply, until the query's deadline, and once for each kind.
+// Threat C08: an attacker cannot make this node send packets to an arbitrary host. The query must be signed
+// by a client, request relaying and still be open. The reply must come from the node that signed it. Each
+// kind of reply is relayed once.
 func (x *Exchange) relay(from *guard.Peer, raw []byte) {
 	s, err := reply.Parse(raw)
 	if err != nil || s.Node != string(from.Name) {
@@ -31,7 +31,7 @@ func (x *Exchange) relay(from *guard.Peer, raw []byte) {
 	h := x.accepted[s.Query]
 	if h == nil || h.query.Relay == 0 || time.Now().After(h.query.Deadline) || h.relayed[passed] {
 		x.mu.Unlock()
-		return // late, or sent again: nothing that its sender did wrong
+		return // late or repeated, which is not the sender's fault
 	}
 	x.mu.Unlock()
 	if s.Verify(from.Credential.SigningKey, x.config.Cluster) != nil || x.config.Roster.IsRevoked(from) {
@@ -50,5 +50,5 @@ func (x *Exchange) relay(from *guard.Peer, raw []byte) {
 		return
 	}
 	x.counts.repliesRelayed.Add(1)
-	_ = x.transport.Send(origin, wire.PacketReplies, payload) // its node also sends it directly, and again
+	_ = x.transport.Send(origin, wire.PacketReplies, payload) // the replying node also sends it directly, and repeats it
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/secgossip/secgossip/internal/reply"
 )
 
-// Threat C08: nobody can have a node send what they want to whom they want.
+// Threat C08: an attacker cannot use a node to send arbitrary data to an arbitrary host.
 func TestAReplyIsPassedOnOnceAndToItsOriginOnly(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, l *lab, a, b, d *node) {
 		relayed := l.ask(t, a, func(q *Query) { q.Nodes, q.Relay = []string{"d"}, 1 })
@@ -17,7 +17,7 @@ func TestAReplyIsPassedOnOnceAndToItsOriginOnly(t *testing.T) {
 		sign := func(key *node, query ID, kind reply.Kind) []byte {
 			return key.signReply(t, reply.Reply{Query: query, Node: "d", Kind: kind})
 		}
-		before := b.counts.repliesRelayed.Load() // d's ack went this way
+		before := b.counts.repliesRelayed.Load() // b has relayed the ack of d
 		if before != 1 {
 			t.Errorf("b has passed on %d acks of d, want 1", before)
 		}
@@ -53,7 +53,7 @@ func TestAReplyIsPassedOnOnceAndToItsOriginOnly(t *testing.T) {
 		if got := replies(relayed); !slices.Equal(got, []string{"d acks", "d has no answer"}) {
 			t.Errorf("the origin has %q", got)
 		}
-		for _, late := range []time.Duration{50 * time.Millisecond, 2 * time.Second} { // remembered, and forgotten
+		for _, late := range []time.Duration{50 * time.Millisecond, 2 * time.Second} { // before and after b forgets the query
 			time.Sleep(time.Until(relayed.Query.Deadline.Add(late)))
 			b.relay(d.peer, sign(d, relayed.Query.ID, reply.Answer))
 			if got := b.counts.repliesRelayed.Load(); got != before+1 {

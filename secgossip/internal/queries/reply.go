@@ -17,17 +17,17 @@ import (
 )
 
 const (
-	// resendAfter is the first wait for a confirmation before a reply is sent again. The
-	// wait grows by a quarter each time, up to resendAfterMax: in the six seconds that thirty
-	// nodes have, a reply is sent seven times.
+	// resendAfter is the first delay before an unconfirmed reply is sent again. The delay grows by a quarter
+	// each time, up to resendAfterMax. With the six-second timeout of a 30-node cluster, a reply is sent
+	// seven times.
 	resendAfter    = 500 * time.Millisecond
 	resendAfterMax = 4 * time.Second
 
-	// maxRelayed is how often a reply goes through other members as well. A client can ask
-	// for 255 of them, and an origin that has died confirms nothing.
+	// maxRelayed is the number of sends of a reply that also use relays. The limit matters because a client
+	// can request 255 relays, and a dead origin never confirms.
 	maxRelayed = 2
 
-	// maxStreams is how many long replies are sent at once.
+	// maxStreams is the maximum number of long replies that are sent at the same time.
 	maxStreams = 4
 )
 
@@ -35,15 +35,15 @@ const (
 type outgoingReply struct {
 	kind        reply.Kind
 	raw         []byte
-	nextSend    time.Time     // when it is sent again
-	wait        time.Duration // from then until the time after that
-	isStreaming bool          // it is being sent by stream
-	sendCount   int           // how often it was sent
+	nextSend    time.Time     // earliest time of the next send
+	wait        time.Duration // delay after the next send
+	isStreaming bool          // a stream is sending the reply
+	sendCount   int           // number of sends so far
 
-	offeredDigest [sha256.Size]byte // digest of raw, if the origin was told to fetch it; else zero
+	offeredDigest [sha256.Size]byte // digest of raw if the origin was asked to fetch the reply; otherwise zero
 }
 
-// respond acknowledges a query for this node, and has the observer answer it.
+// respond acknowledges a query if requested, and passes it to the observer unless it is a ping.
 func (x *Exchange) respond(h *acceptedQuery) {
 	if h.query.Ack {
 		x.sendOwnReply(h, reply.Ack, nil)
@@ -53,8 +53,8 @@ func (x *Exchange) respond(h *acceptedQuery) {
 	}
 }
 
-// Answer gives this node's answer to a query that the observer was told of: the first one
-// counts. Errors: ErrNoQuery, and persist.ErrTooLarge.
+// Answer sends this node's answer to a query that the observer has received. Only the first answer counts.
+// The error is ErrNoQuery or persist.ErrTooLarge.
 func (x *Exchange) Answer(id ID, payload []byte) error {
 	if len(payload) > reply.MaxPayload {
 		return &refusal{fmt.Sprintf("answer of %d bytes: %d is the most", len(payload), reply.MaxPayload), persist.ErrTooLarge}
@@ -62,18 +62,18 @@ func (x *Exchange) Answer(id ID, payload []byte) error {
 	return x.concludeQuery(id, reply.Answer, payload)
 }
 
-// NoAnswer says that no answer to a query will come from this node, so that nobody
-// waits for it. Errors: ErrNoQuery.
+// NoAnswer replies that this node has no answer to a query, so that the origin stops waiting. The error is
+// ErrNoQuery.
 func (x *Exchange) NoAnswer(id ID) error { return x.concludeQuery(id, reply.Nothing, nil) }
 
-// Fail says that no answer to a query will come from this node because a handler failed, and how.
-// Errors: ErrNoQuery.
+// Fail replies that this node has no answer to a query because a handler failed. how describes the failure.
+// The error is ErrNoQuery.
 func (x *Exchange) Fail(id ID, how string) error {
 	return x.concludeQuery(id, reply.Failed, []byte(strings.ToValidUTF8(how[:min(len(how), reply.MaxReason)], "")))
 }
 
-// Delay says that this node has no answer to a query yet: its handler runs, or is busy with
-// events that came before. An answer may still come. Errors: ErrNoQuery.
+// Delay replies that the handler of a query is still running or, if busy is true, is busy with earlier
+// events. The node may still answer later. The error is ErrNoQuery.
 func (x *Exchange) Delay(id ID, busy bool) error {
 	x.mu.Lock()
 	h := x.accepted[id]
@@ -92,7 +92,7 @@ func (x *Exchange) Delay(id ID, busy bool) error {
 	return nil
 }
 
-// understandsReasons reports whether a node takes replies that explain why there is no answer.
+// understandsReasons reports whether a node supports replies that explain a missing answer.
 func understandsReasons(p *guard.Peer) bool {
 	return p != nil && p.Record.Version().Understands(wire.ReplyReasons)
 }
@@ -108,7 +108,7 @@ func (x *Exchange) Open(id ID) (Query, error) {
 	return h.query, nil
 }
 
-// isOpenLocked reports whether this node may still answer. h may be nil.
+// isOpenLocked reports whether this node may still answer the query. h may be nil.
 func (h *acceptedQuery) isOpenLocked(now time.Time) bool {
 	return h != nil && h.isForThisNode && !h.isAnswered && !h.query.Ping && !now.After(h.query.Deadline)
 }
@@ -129,12 +129,13 @@ func (x *Exchange) concludeQuery(id ID, kind reply.Kind, payload []byte) error {
 	return nil
 }
 
-// sendOwnReply signs a reply and sends it, until it is confirmed or the deadline is over.
+// sendOwnReply signs and sends a reply. The reply is resent until the origin confirms it or the deadline
+// passes.
 func (x *Exchange) sendOwnReply(h *acceptedQuery, kind reply.Kind, payload []byte) {
 	raw, err := reply.Sign(x.config.Signing, x.config.Cluster, reply.Reply{
 		Query: h.query.ID, Node: string(x.config.Name), Kind: kind, Payload: payload,
 	})
-	if err != nil { // the key may be gone when the agent stops
+	if err != nil { // the key may already be destroyed during shutdown
 		x.logger.Error("reply not signed", slog.String("query", h.query.Name), slog.Any("error", err))
 		return
 	}
@@ -145,7 +146,7 @@ func (x *Exchange) sendOwnReply(h *acceptedQuery, kind reply.Kind, payload []byt
 	x.wakeLoop()
 }
 
-// sendReplies sends to the origin what is due.
+// sendReplies sends the due replies of a query to its origin.
 func (x *Exchange) sendReplies(h *acceptedQuery, now time.Time) {
 	for _, out := range x.takeDueReplies(h, now) {
 		switch {
@@ -161,8 +162,8 @@ func (x *Exchange) sendReplies(h *acceptedQuery, now time.Time) {
 	}
 }
 
-// maxPacketReplySize is how many bytes of a reply a packet to the origin can have. If others may have to forward it, there
-// is a little less room.
+// maxPacketReplySize returns the size of the largest reply that fits in a packet to the origin. The limit is
+// lower if other members may have to forward the packet.
 func (x *Exchange) maxPacketReplySize(h *acceptedQuery) int {
 	if origin := x.config.Roster.Get(pki.Name(h.query.Origin)); origin != nil && !x.transport.CanDial(origin) {
 		return wire.MaxForwardedPayload - wire.LengthSize
@@ -170,13 +171,13 @@ func (x *Exchange) maxPacketReplySize(h *acceptedQuery) int {
 	return wire.MaxPacketReply
 }
 
-// dueReply is a reply that is sent now.
+// dueReply is a reply that must be sent now.
 type dueReply struct {
 	*outgoingReply
-	relays int // other members that it also goes through
+	relays int // number of other members that also relay it
 }
 
-// takeDueReplies takes the replies whose time to be sent has come.
+// takeDueReplies returns the replies that must be sent now, and schedules their next send.
 func (x *Exchange) takeDueReplies(h *acceptedQuery, now time.Time) []dueReply {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -196,8 +197,8 @@ func (x *Exchange) takeDueReplies(h *acceptedQuery, now time.Time) []dueReply {
 	return due
 }
 
-// sendByPacket sends a short reply straight to the origin, and through so many other members.
-// Errors do not matter: what is not confirmed is sent again.
+// sendByPacket sends a short reply to the origin, directly and through the given number of relays. It ignores
+// errors, because unconfirmed replies are resent.
 func (x *Exchange) sendByPacket(h *acceptedQuery, raw []byte, relays int) {
 	payload, err := wire.BatchReplies.Append(nil, [][]byte{raw})
 	if err != nil {
@@ -210,14 +211,15 @@ func (x *Exchange) sendByPacket(h *acceptedQuery, raw []byte, relays int) {
 	if relays == 0 {
 		return
 	}
-	others := x.config.Members.Random(relays + 1) // one of them may be the origin
+	others := x.config.Members.Random(relays + 1) // one extra, because the origin may be among them
 	others = slices.DeleteFunc(others, func(p *guard.Peer) bool { return string(p.Name) == h.query.Origin })
 	for _, other := range others[:min(len(others), relays)] {
 		_ = x.transport.Send(other, wire.PacketRelay, payload)
 	}
 }
 
-// offerReply tells the origin to fetch a long reply by packets. An origin of an earlier version does not know how.
+// offerReply asks the origin to fetch a long reply in packets. It does nothing if the origin's version cannot
+// do that.
 func (x *Exchange) offerReply(origin *guard.Peer, out *outgoingReply) {
 	if !origin.Record.Version().Understands(wire.PayloadParts) {
 		return
@@ -226,10 +228,10 @@ func (x *Exchange) offerReply(origin *guard.Peer, out *outgoingReply) {
 	x.mu.Lock()
 	out.offeredDigest = digest
 	x.mu.Unlock()
-	_ = x.transport.Send(origin, wire.PacketOffer, wire.Offer{Digest: digest, Size: len(out.raw)}.Append(nil)) // it is offered again
+	_ = x.transport.Send(origin, wire.PacketOffer, wire.Offer{Digest: digest, Size: len(out.raw)}.Append(nil)) // the offer is repeated
 }
 
-// OfferedReply returns a reply of this node that its origin may fetch, by its digest; nil if there is none.
+// OfferedReply returns the reply with this digest that this node has offered to an origin, or nil.
 func (x *Exchange) OfferedReply(digest [sha256.Size]byte) []byte {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -243,8 +245,8 @@ func (x *Exchange) OfferedReply(digest [sha256.Size]byte) []byte {
 	return nil
 }
 
-// sendByStream sends a long reply by a stream of its own, and does not wait for it. If no stream gets to the
-// origin, it offers the reply.
+// sendByStream sends a long reply over a new stream in the background. If the origin cannot be reached by
+// stream, it offers the reply for download.
 func (x *Exchange) sendByStream(h *acceptedQuery, out *outgoingReply) {
 	origin := x.config.Roster.Get(pki.Name(h.query.Origin))
 	if origin != nil && !x.transport.CanDial(origin) {
@@ -274,7 +276,7 @@ func (x *Exchange) sendByStream(h *acceptedQuery, out *outgoingReply) {
 	})
 }
 
-// markConfirmed ends the sending of a reply: it has arrived.
+// markConfirmed stops resending a reply, because the origin has received it.
 func (x *Exchange) markConfirmed(id ID, kind reply.Kind) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -283,7 +285,8 @@ func (x *Exchange) markConfirmed(id ID, kind reply.Kind) {
 	}
 }
 
-// ReceiveConfirmation notes that a reply has arrived. Only the origin of its query can say so.
+// ReceiveConfirmation processes the confirmation of a reply. It ignores confirmations that do not come from
+// the origin of the query.
 func (x *Exchange) ReceiveConfirmation(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 	taken, err := wire.ParseReplyAck(payload)
 	if err != nil {

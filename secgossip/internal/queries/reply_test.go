@@ -23,7 +23,7 @@ func TestAQueryWhoseOriginDiesEndsByItsDeadline(t *testing.T) {
 		if err := b.Answer(b.observedQueries()[0].ID, []byte("too late")); err != nil {
 			t.Errorf("b answers nobody: %v", err)
 		}
-		time.Sleep(3 * time.Second) // it is not forgotten yet
+		time.Sleep(3 * time.Second) // past the deadline, but the query is still tracked
 		if err := d.Answer(d.observedQueries()[0].ID, nil); !errors.Is(err, ErrNoQuery) {
 			t.Errorf("d answers just after the deadline: got %v, want ErrNoQuery", err)
 		}
@@ -41,11 +41,11 @@ func TestAQueryWhoseOriginDiesEndsByItsDeadline(t *testing.T) {
 
 func TestAReplyIsSentUntilItIsConfirmed(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, l *lab, a, b, d *node) {
-		l.cut(a, true) // its gossip is lost
+		l.cut(a, true) // the gossip of a is lost
 		asked := l.ask(t, a, func(q *Query) { q.Nodes, q.Ping = []string{"d"}, true })
 		d.Receive(a.peer, wire.PacketQueries, [][]byte{asked.Query.Raw})
 		time.Sleep(time.Millisecond)
-		if err := d.ReceiveConfirmation(b.peer, wire.PacketReplyAck, wire.ReplyAck{Query: asked.Query.ID, Kind: uint8(reply.Ack)}.Append(nil)); err != nil { // which is not b's to say
+		if err := d.ReceiveConfirmation(b.peer, wire.PacketReplyAck, wire.ReplyAck{Query: asked.Query.ID, Kind: uint8(reply.Ack)}.Append(nil)); err != nil { // b is not the origin, so d must ignore this
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
@@ -64,7 +64,7 @@ func TestAReplyIsSentUntilItIsConfirmed(t *testing.T) {
 	})
 }
 
-// Whoever sends a reply again has not heard that it was taken.
+// A node resends a reply only if it has missed the confirmation.
 func TestAReplyThatComesAgainIsConfirmedAgain(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, l *lab, a, _, d *node) {
 		asked := l.ask(t, a, func(q *Query) { q.Nodes, q.Ping = []string{"d"}, true })
@@ -85,9 +85,9 @@ func TestAReplyThatComesAgainIsConfirmedAgain(t *testing.T) {
 func TestFewLongRepliesAreSentAtOnce(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, l *lab, a, _, d *node) {
 		answerWith(strings.Repeat("x", 2000), d)
-		d.streamDelay = 2 * time.Second // longer than until a reply is sent again
+		d.streamDelay = 2 * time.Second // longer than the resend delay
 		var all []*Asked
-		for range 2*maxStreams - 1 { // in the end there is room to send one twice
+		for range 2*maxStreams - 1 { // leaves a free slot that could send a reply twice
 			all = append(all, l.ask(t, a, func(q *Query) { q.Nodes, q.Timeout = []string{"d"}, time.Minute }))
 		}
 		for _, asked := range all {
@@ -101,8 +101,7 @@ func TestFewLongRepliesAreSentAtOnce(t *testing.T) {
 	})
 }
 
-// An origin that has died confirms nothing: it is tried less and less, and others are
-// not asked again and again to pass it on.
+// A dead origin confirms nothing. So the resend delay grows, and only the first sends use relays.
 func TestUnconfirmedReplyIsResentWithBackoff(t *testing.T) {
 	x, begin := new(Exchange), time.Now()
 	h := &acceptedQuery{query: Query{Relay: 255}, unconfirmed: []*outgoingReply{{kind: reply.Ack, wait: resendAfter}}}
@@ -118,7 +117,7 @@ func TestUnconfirmedReplyIsResentWithBackoff(t *testing.T) {
 	}
 }
 
-// No node takes a query from then on, so nobody waits for what one might say.
+// No node accepts an expired query, so the origin need not wait longer.
 func TestAQueryIsOpenNoLongerThanItIsValid(t *testing.T) {
 	withThreeNodes(t, func(t *testing.T, l *lab, a, _, _ *node) {
 		asked := l.ask(t, a, func(q *Query) { q.Timeout, q.Expires = time.Minute, q.Issued.Add(time.Second) })
