@@ -16,48 +16,48 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Limits of carriers.
+// Limits of the TCP fallback.
 const (
-	// maxFallbackQueue is how many packets wait for one peer: 76 KB.
+	// maxFallbackQueue is the maximum number of packets that wait for one peer (76 KB).
 	maxFallbackQueue = 64
 
-	// fallbackTimeout bounds a dial, and a write that the peer does not take.
+	// fallbackTimeout limits the duration of a dial and of a blocked write.
 	fallbackTimeout = 5 * time.Second
 
-	// fallbackRetryDelay is when a peer that could not be dialled is dialled again.
+	// fallbackRetryDelay is the time between a failed dial and the next dial to the same peer.
 	fallbackRetryDelay = 5 * time.Second
 
-	// keepaliveInterval is how often a reader of packets says that it is alive, and carrierIdle
-	// how long a carrier lasts that nothing comes by. Writing says nothing: into a stream
-	// that a firewall has forgotten it succeeds for a quarter of an hour.
+	// keepaliveInterval is the minimum time between two keepalives from the receiver of packets. A connection
+	// that receives nothing for fallbackIdleTimeout is closed. Write errors cannot replace keepalives: if a
+	// firewall has dropped the connection, writes still succeed for 15 minutes.
 	keepaliveInterval   = 10 * time.Second
 	fallbackIdleTimeout = 30 * time.Second
 
-	// maxDialledFallbacks is how many carriers we open at once: one for each peer that UDP
-	// does not reach. Where it reaches nobody, a node of a larger cluster gossips
-	// with these and those who opened one to it.
+	// maxDialledFallbacks is the maximum number of fallback connections that this node opens at once, one for
+	// each peer. If UDP reaches no member of a larger cluster, the node gossips only with these peers and
+	// with the peers that have dialled it.
 	maxDialledFallbacks = 32
 
-	// maxAcceptedFallbacks is how many carriers we take, and takenPerMember from one member.
-	// They last, other streams do not: half of the members' places stay for those.
+	// maxAcceptedFallbacks is the maximum number of fallback connections that this node accepts. These
+	// connections last long, so half of the slots for members stay free for other streams.
 	maxAcceptedFallbacks       = maxMemberStreams / 2
-	acceptedFallbacksPerMember = 2 // one may still be closing
+	acceptedFallbacksPerMember = 2 // the previous connection may still be closing
 )
 
-// A carrier brings packets to one peer by stream while UDP to it is blocked. It
-// has a queue of its own and, while something is in that, a goroutine of its own:
-// a peer that is slow or dead holds up nobody but itself. The zero value is ready.
+// fallback is the TCP fallback to one peer. It transports packets while UDP to that peer is blocked. Each
+// fallback has its own queue and writer goroutine, so a slow or dead peer delays no other peer. The zero
+// value is ready to use.
 type fallback struct {
 	mu            sync.Mutex
-	queue         []wire.FallbackPacket // one without a type says that we are alive
-	isWriting     bool                  // somebody is writing what is in the queue
-	streams       []*fallbackConn       // that are open, four at most; the last one is written to
-	retryAt       time.Time             // not dialled before then
-	lastKeepalive time.Time             // when the peer was last told that packets arrive
+	queue         []wire.FallbackPacket // a packet of type 0 is a keepalive
+	isWriting     bool                  // a goroutine is writing the queue
+	streams       []*fallbackConn       // open connections, at most four; packets go to the last
+	retryAt       time.Time             // earliest time of the next dial
+	lastKeepalive time.Time             // when the last keepalive was queued
 }
 
-// queuePacket queues a packet. It reports whether the oldest had to go for it, and
-// whether the caller must see to it that the queue is written.
+// queuePacket queues a packet. It reports whether a packet was dropped, and whether the caller must start the
+// writer. A full queue drops its oldest packet. Shortly after a failed dial, the new packet is dropped.
 func (c *fallback) queuePacket(packet wire.FallbackPacket, now time.Time) (dropped, start bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -72,8 +72,8 @@ func (c *fallback) queuePacket(packet wire.FallbackPacket, now time.Time) (dropp
 	return dropped, start
 }
 
-// nextPacket takes the oldest packet and the stream to write it to, if one is open. When nothing
-// waits, the writer is done.
+// nextPacket removes the oldest packet from the queue. It returns the packet and the connection for it, which
+// is nil if none is open. If the queue is empty, ok is false and the writer must end.
 func (c *fallback) nextPacket() (packet wire.FallbackPacket, stream *fallbackConn, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -85,7 +85,7 @@ func (c *fallback) nextPacket() (packet wire.FallbackPacket, stream *fallbackCon
 	return packet, c.streamLocked(), true
 }
 
-// replaceStream is what to write to instead of a stream that failed; nil: none is open.
+// replaceStream removes a failed connection and returns another open connection, or nil.
 func (c *fallback) replaceStream(failed *fallbackConn) *fallbackConn {
 	c.detach(failed)
 	c.mu.Lock()
@@ -93,7 +93,7 @@ func (c *fallback) replaceStream(failed *fallbackConn) *fallbackConn {
 	return c.streamLocked()
 }
 
-// isOpen reports whether a stream is open.
+// isOpen reports whether a fallback connection is open.
 func (c *fallback) isOpen() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -107,8 +107,8 @@ func (c *fallback) streamLocked() *fallbackConn {
 	return c.streams[len(c.streams)-1]
 }
 
-// dropQueue drops what waits: the peer cannot be dialled, and is not until again. It returns how many packets
-// that were.
+// dropQueue empties the queue after a failed dial, and allows the next dial at the time again. It returns the
+// number of dropped packets.
 func (c *fallback) dropQueue(again time.Time) (dropped int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -121,14 +121,14 @@ func (c *fallback) dropQueue(again time.Time) (dropped int) {
 	return dropped
 }
 
-// attach makes a stream the one to write to: it is new, or something came by it.
+// attach selects s for the next writes. Callers attach a connection that is new or has just received a frame.
 func (c *fallback) attach(s *fallbackConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.streams = append(slices.DeleteFunc(c.streams, func(other *fallbackConn) bool { return other == s }), s)
 }
 
-// isKeepaliveDue reports whether to tell the peer that its packets arrive.
+// isKeepaliveDue reports whether the peer needs a keepalive. If so, it starts the next interval.
 func (c *fallback) isKeepaliveDue(now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -139,14 +139,14 @@ func (c *fallback) isKeepaliveDue(now time.Time) bool {
 	return true
 }
 
-// detach forgets a stream that has ended. What waits goes by another that is open.
+// detach removes a closed connection. Queued packets use another connection.
 func (c *fallback) detach(s *fallbackConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.streams = slices.DeleteFunc(c.streams, func(other *fallbackConn) bool { return other == s })
 }
 
-// closeStreams ends the streams that are open. What waits goes by another.
+// closeStreams closes all open connections. Queued packets stay in the queue and use a new connection.
 func (c *fallback) closeStreams() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -156,21 +156,21 @@ func (c *fallback) closeStreams() {
 	c.streams = nil
 }
 
-// fallbackConn is a synced stream that packets go over, both ways.
+// fallbackConn is a TLS connection that transports packets in both directions, after the sync.
 type fallbackConn struct {
 	*tls.Conn
-	idleTimer *time.Timer // closes what is below TLS
+	idleTimer *time.Timer // closes the TCP connection if nothing arrives
 }
 
 func newFallbackConn(conn *tls.Conn) (*fallbackConn, error) {
-	if err := conn.SetDeadline(time.Time{}); err != nil { // the sync's
+	if err := conn.SetDeadline(time.Time{}); err != nil { // remove the deadline of the sync
 		return nil, err
 	}
 	raw := conn.NetConn()
 	return &fallbackConn{Conn: conn, idleTimer: time.AfterFunc(fallbackIdleTimeout, func() { raw.Close() })}, nil
 }
 
-// writePacket writes one packet, or that we are alive.
+// writePacket writes one packet, or a keepalive if the type is 0.
 func (c *fallbackConn) writePacket(packet wire.FallbackPacket, now time.Time) error {
 	kind, body := wire.FrameAlive, []byte(nil)
 	if packet.Type != 0 {
@@ -180,7 +180,7 @@ func (c *fallbackConn) writePacket(packet wire.FallbackPacket, now time.Time) er
 		}
 		kind = wire.FramePacket
 	}
-	var frame bytes.Buffer // so that it is one record of TLS
+	var frame bytes.Buffer // header and body form one TLS record
 	if err := wire.WriteFrame(&frame, kind, body); err != nil {
 		return err
 	}
@@ -191,11 +191,12 @@ func (c *fallbackConn) writePacket(packet wire.FallbackPacket, now time.Time) er
 	return err
 }
 
-// sendByFallback sends a packet by stream, or by way of others while none is open. It never waits.
+// sendByFallback queues a packet for the TCP fallback. While no connection is open, it also asks other
+// members to forward the packet. It never blocks.
 func (t *Transport) sendByFallback(p *session, kind wire.PacketType, payload []byte) {
 	packet := wire.FallbackPacket{Type: kind, Payload: bytes.Clone(payload)}
 	if !p.fallback.isOpen() && t.forward(p, packet) && p.isForwarded(t.now()) {
-		packet = wire.FallbackPacket{} // it is on its way; this one has a stream opened, if that works by now
+		packet = wire.FallbackPacket{} // already forwarded; the keepalive only triggers a dial
 	}
 	t.queueFallbackPacket(p, packet)
 }
@@ -210,7 +211,7 @@ func (t *Transport) queueFallbackPacket(p *session, packet wire.FallbackPacket) 
 	}
 }
 
-// drainFallbackQueue writes what waits for one peer.
+// drainFallbackQueue writes the queued packets of one peer until the queue is empty or a dial fails.
 func (t *Transport) drainFallbackQueue(p *session) {
 	for {
 		packet, stream, ok := p.fallback.nextPacket()
@@ -220,7 +221,7 @@ func (t *Transport) drainFallbackQueue(p *session) {
 		if err := t.writeFallbackPacket(p, stream, packet); err != nil {
 			again := fallbackRetryDelay
 			if p.isForwarded(t.now()) {
-				again = forwarderLifetime // packets do not wait for it
+				again = forwarderLifetime // forwarding works, so dial less often
 			}
 			dropped := p.fallback.dropQueue(t.now().Add(again))
 			if packet.Type != 0 {
@@ -240,8 +241,8 @@ func (t *Transport) drainFallbackQueue(p *session) {
 	}
 }
 
-// writeFallbackPacket writes one packet over a stream that is open, or if that fails or
-// none is, over one that it opens.
+// writeFallbackPacket writes one packet to an open connection. If all open connections fail, it dials a new
+// connection.
 func (t *Transport) writeFallbackPacket(p *session, stream *fallbackConn, packet wire.FallbackPacket) error {
 	for ; stream != nil; stream = p.fallback.replaceStream(stream) {
 		if stream.writePacket(packet, t.now()) == nil {
@@ -256,7 +257,7 @@ func (t *Transport) writeFallbackPacket(p *session, stream *fallbackConn, packet
 	return stream.writePacket(packet, t.now())
 }
 
-// dialFallback opens a carrier to a peer and reads from it as long as it lives.
+// dialFallback opens a fallback connection to a peer, within the limit of maxDialledFallbacks.
 func (t *Transport) dialFallback(p *session) (*fallbackConn, error) {
 	peer := p.peer.Load()
 	if p.isCutOff.Load() {
@@ -275,7 +276,8 @@ func (t *Transport) dialFallback(p *session) (*fallbackConn, error) {
 
 var errTooManyFallbacks = errors.New("too many carriers are open")
 
-// openFallback dials a peer for a carrier. When that ends, it calls ended.
+// openFallback dials a peer and starts a goroutine that reads the connection. The goroutine calls ended after
+// the connection is closed.
 func (t *Transport) openFallback(p *session, peer *guard.Peer, ended func()) (*fallbackConn, error) {
 	ctx, cancel := context.WithTimeout(t.ctx, fallbackTimeout)
 	defer cancel()
@@ -300,8 +302,8 @@ func (t *Transport) openFallback(p *session, peer *guard.Peer, ended func()) (*f
 	return stream, nil
 }
 
-// serveFallback reads from a carrier that a peer opened. We may write to it too: a
-// host that nobody can dial is reached so.
+// serveFallback reads a fallback connection that a peer has opened. This node also writes to the connection,
+// so that it reaches peers that cannot be dialled.
 func (t *Transport) serveFallback(conn *tls.Conn, member *guard.Peer) error {
 	p := t.sessions.get(member.Name)
 	if p == nil {
@@ -320,9 +322,8 @@ func (t *Transport) serveFallback(conn *tls.Conn, member *guard.Peer) error {
 	return nil
 }
 
-// readFallback takes packets from a carrier until it ends, or its peer is no longer
-// the node that proved itself: it is shut out, or another start of it has a session
-// of its own.
+// readFallback handles packets from a fallback connection until the connection ends. It also stops if the
+// peer is cut off, or if a new run of the peer has replaced the session.
 func (t *Transport) readFallback(p *session, stream *fallbackConn) {
 	defer stream.idleTimer.Stop()
 	defer p.fallback.detach(stream)
@@ -334,7 +335,7 @@ func (t *Transport) readFallback(p *session, stream *fallbackConn) {
 		if kind == wire.FramePacket {
 			if err := t.handleFallbackPacket(p, body); err != nil {
 				t.counters.add(dropForged)
-				continue // and it does not keep the carrier alive
+				continue // an invalid packet does not reset the idle timer
 			}
 		}
 		stream.idleTimer.Reset(fallbackIdleTimeout)
@@ -345,7 +346,7 @@ func (t *Transport) readFallback(p *session, stream *fallbackConn) {
 	}
 }
 
-// handleFallbackPacket passes on what came by stream, under the rules for what comes by
+// handleFallbackPacket parses a packet from a fallback connection and passes it to the same handlers as a
 // datagram.
 func (t *Transport) handleFallbackPacket(p *session, body []byte) error {
 	packet, err := wire.ParseFallbackPacket(body)
@@ -353,7 +354,7 @@ func (t *Transport) handleFallbackPacket(p *session, body []byte) error {
 		return err
 	}
 	if packet.Type == wire.PacketPathChallenge || packet.Type == wire.PacketEcho {
-		return guard.ErrMalformed // it asks about datagrams
+		return guard.ErrMalformed // these types test UDP, so they are invalid on TCP
 	}
 	t.recordReceived(p, packet.Type)
 	return t.dispatchPacket(p.peer.Load(), packet.Type, packet.Payload)

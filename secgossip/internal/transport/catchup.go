@@ -13,8 +13,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// The part of a sync that is about epochs: statements both ways, then secrets. A node that
-// lacks an epoch asks one that has it. Protocol: catch-up.
+// sendStatements sends the signed epoch statements. It begins the catch-up, the part of a sync in which both
+// sides exchange statements and then fetch the epoch secrets that they lack. Protocol: catch-up.
 
 func (t *Transport) sendStatements(conn net.Conn) error {
 	body, err := wire.BatchStatements.Append(nil, t.config.Ledger.Statements())
@@ -36,10 +36,11 @@ func (t *Transport) readStatements(conn net.Conn) (wanted []wire.SecretRequest, 
 	return t.config.Ledger.Learn(items), nil
 }
 
-// fetchSecrets asks for each wanted secret and says how far we then are. A peer that
-// has dropped the epoch meanwhile refuses, which is no error: the next member
-// asked has it. Nor is it one that we cannot keep a secret, on a full disk say:
-// we stay a member with the epochs we have.
+// fetchSecrets requests each wanted secret, and then sends the epoch state of this node.
+//
+// A refusal is not an error, because the peer may have removed the epoch in the meantime. A secret that
+// cannot be stored, for example on a full disk, does not end the sync either. The node continues with the
+// epochs that it has.
 func (t *Transport) fetchSecrets(conn tlsStream, wanted []wire.SecretRequest) error {
 	for _, request := range wanted {
 		if err := wire.WriteFrame(conn, wire.FrameSecretRequest, request.Append(nil)); err != nil {
@@ -62,19 +63,20 @@ func (t *Transport) fetchSecrets(conn tlsStream, wanted []wire.SecretRequest) er
 	return wire.WriteFrame(conn, wire.FrameAck, t.stateMessage())
 }
 
-// stateMessage is what we say of how far we are.
+// stateMessage returns the encoded epoch state of this node.
 func (t *Transport) stateMessage() []byte {
 	state := t.config.Ledger.State()
 	state.SealedCount = t.sessions.sealedCount(state.Primary)
 	return wire.Ack(state).Append(nil)
 }
 
-// ReportState tells a peer by packet how far we are. What does not arrive it asks for.
+// ReportState sends the epoch state of this node to a peer in a packet. If the packet is lost, the next sync
+// brings the state.
 func (t *Transport) ReportState(peer *guard.Peer) error {
 	return t.Send(peer, wire.PacketState, t.stateMessage())
 }
 
-// handleState notes how far a peer says it is.
+// handleState records the epoch state that a peer has sent in a packet.
 func (t *Transport) handleState(from *guard.Peer, payload []byte) error {
 	ack, err := wire.ParseAck(payload)
 	if err != nil {
@@ -89,8 +91,8 @@ func (t *Transport) recordState(peer *guard.Peer, state State) {
 	t.config.OnStateReport()
 }
 
-// serveEpochs answers the peer's requests until it says how far it is. It has proved
-// to be a member; it may have what every member has.
+// serveEpochs answers the peer's requests for secrets until the peer sends its epoch state, and returns that
+// state. Every authenticated member may have the secrets.
 func (t *Transport) serveEpochs(conn tlsStream, member *guard.Peer) (State, error) {
 	for range wire.MaxEpochs + 1 {
 		kind, body, err := wire.ReadFrame(conn, wire.FrameSecretRequest, wire.FrameAck)
@@ -108,7 +110,7 @@ func (t *Transport) serveEpochs(conn tlsStream, member *guard.Peer) (State, erro
 		if err != nil {
 			return State{}, fmt.Errorf("serving epochs: %w", err)
 		}
-		// It may have been revoked since it proved itself.
+		// The peer may have been revoked after the handshake.
 		if t.config.Roster.IsRevoked(member) {
 			return State{}, fmt.Errorf("serving epoch %d: %w", request.Number, pki.ErrRevoked)
 		}
@@ -135,21 +137,20 @@ func (t *Transport) serveSecret(conn tlsStream, request wire.SecretRequest) erro
 	return wire.WriteFrame(conn, wire.FrameSecret, secret)
 }
 
-// maskLabel is what the mask of a secret is exported for.
+// maskLabel is the TLS exporter label for the mask of a secret.
 const maskLabel = "secgossip/1 mask"
 
-// tlsStream is a stream inside TLS.
+// tlsStream is the part of *tls.Conn that the exchange of secrets needs.
 type tlsStream interface {
 	io.ReadWriter
 	ConnectionState() tls.ConnectionState
 }
 
-// maskSecret puts the mask of an epoch on its secret, or takes it off: bytes that only
-// the two ends of this connection have, from TLS (RFC 8446, section 7.5).
+// maskSecret XORs a secret with keying material exported from the TLS connection (RFC 8446, section 7.5). A
+// second call removes the mask.
 //
-// Threat L03: TLS keeps what it received last in a buffer that nobody can reach to
-// wipe, and that outlived retired epochs there. Under the mask it keeps bytes that
-// are not the secret. Protocol 7.5.
+// Threat L03: crypto/tls keeps the last received record in a buffer that cannot be wiped. Without the mask,
+// that buffer would still contain the secret after its epoch was removed. Protocol 7.5.
 func maskSecret(conn tlsStream, of wire.SecretRequest, secret []byte) error {
 	state := conn.ConnectionState()
 	pad, err := state.ExportKeyingMaterial(maskLabel, of.Append(nil), wire.SecretSize)
@@ -160,7 +161,7 @@ func maskSecret(conn tlsStream, of wire.SecretRequest, secret []byte) error {
 	if len(secret) != len(pad) {
 		return fmt.Errorf("a secret of %d bytes, want %d", len(secret), len(pad))
 	}
-	for i := range secret { // one at a time: whole registers would keep half of the secret
+	for i := range secret { // byte by byte, so that wide registers keep no part of the secret
 		secret[i] ^= pad[i]
 	}
 	return nil

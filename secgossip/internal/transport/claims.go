@@ -8,17 +8,18 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// claimsSync is the part of a sync in which two members exchange the claims that make credible what
-// memberlist is about to say: only if they hold different ones, and with members that sign them. With them go the
-// removals of members that are gone for good, to members that know farewells. Protocol 7.4.
+// claimsSync is the part of a sync in which two members exchange signed claims, the evidence for memberlist's
+// push/pull. The members compare digests first, and send claims only if the digests differ. If both
+// understand leave messages, they also exchange the removals of members that are permanently gone. Protocol
+// 7.4.
 type claimsSync struct {
 	*Transport
 	conn             net.Conn
-	isEnabled        bool // whether there is such a part
+	isEnabled        bool // the sync includes this part
 	claims, removals [][]byte
 
-	// localDigest and theirs are digests of what the two hold. The first split bytes are about claims, and the others about
-	// removals.
+	// localDigest and peerDigest identify the items that each side stores. The first split bytes cover the
+	// claims, and the remaining bytes cover the removals.
 	localDigest, peerDigest [32]byte
 	split                   int
 }
@@ -41,13 +42,14 @@ func (t *Transport) syncClaims(conn net.Conn, theirs wire.Hello) *claimsSync {
 	return s
 }
 
-// versionOf is the version of a node with this boot nonce.
+// versionOf returns the version that is encoded in a boot nonce.
 func versionOf(boot [wire.BootSize]byte) wire.Version { return wire.Record{Boot: boot}.Version() }
 
-// hasDifference reports whether the two hold different ones, once theirs was read.
+// hasDifference reports whether the digests of the two sides differ. It is valid after readClaims.
 func (s *claimsSync) hasDifference() bool { return s.isEnabled && s.localDigest != s.peerDigest }
 
-// sendClaims tells our digest and, if it is asked for, all that we hold of what differs.
+// sendClaims sends the local digest. If all is true, it also sends the claims or removals whose digest
+// differs.
 func (s *claimsSync) sendClaims(all bool) error {
 	if !s.isEnabled {
 		return nil
@@ -66,7 +68,7 @@ func (s *claimsSync) sendClaims(all bool) error {
 	return wire.WriteFrame(s.conn, wire.FrameClaims, body)
 }
 
-// readClaims takes in what they tell.
+// readClaims reads the digest of the peer, and stores the claims and removals that come with it.
 func (s *claimsSync) readClaims() error {
 	if !s.isEnabled {
 		return nil

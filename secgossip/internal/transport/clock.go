@@ -6,32 +6,32 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// A reading is what a peer's clock showed at one moment. It is kept beside our own
-// steady clock, so that it stays right when the clock of this host is set, and when the
-// host was suspended.
+// clockReading is the time that a peer's clock showed at one moment. The moment is measured by
+// Transport.uptime, so the reading stays valid if the local clock is set or the host is suspended.
 type clockReading struct {
 	peerTime time.Time
-	at       time.Duration // see Transport.steady
+	at       time.Duration // Transport.uptime at the moment of the reading
 }
 
-// uptime is how long this transport has lived, also while this host was suspended.
+// uptime returns the monotonic time since the transport was created, plus the time that the host was
+// suspended.
 func (t *Transport) uptime() time.Duration {
 	return t.now().Sub(t.startTime) + t.config.SuspendedTime()
 }
 
-// readClock notes what the peer's clock showed some time between a question that took so long
-// and now: in the middle, as far as we can tell. An answer that is delayed moves that by half of
-// the delay: what took longer than a sync may take tells nothing.
+// readClock stores the time that the peer has reported in a round trip of duration took. It assumes that the
+// peer read its clock in the middle of the round trip. A delayed answer shifts the result by half of the
+// delay, so round trips longer than streamTimeout are ignored.
 func (p *session) readClock(theirs time.Time, took, now time.Duration) {
 	if took <= streamTimeout {
 		p.clock.Store(&clockReading{peerTime: theirs, at: now - took/2})
 	}
 }
 
-// clockNow is what the peer's clock shows now, if it goes as ours does.
+// clockNow estimates the time on the peer's clock at the given uptime.
 func (r *clockReading) clockNow(steady time.Duration) time.Time { return r.peerTime.Add(steady - r.at) }
 
-// clockOf is what is known of a node's clock, nil if nothing.
+// clockOf returns the latest reading of a node's clock, or nil.
 func (t *Transport) clockOf(name pki.Name) *clockReading {
 	if p := t.sessions.get(name); p != nil {
 		return p.clock.Load()
@@ -39,8 +39,8 @@ func (t *Transport) clockOf(name pki.Name) *clockReading {
 	return nil
 }
 
-// forgetClock gives up a reading by which a knock was made that was not accepted: the
-// clock there has been set since. The next knock bears the cluster's time.
+// forgetClock discards a reading after the peer has rejected a preamble that was based on it. The peer's
+// clock was probably set since the reading. The next preamble uses the cluster time.
 func (t *Transport) forgetClock(name pki.Name, clock *clockReading) {
 	if p := t.sessions.get(name); p != nil && clock != nil {
 		p.clock.CompareAndSwap(clock, nil)

@@ -6,25 +6,25 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 )
 
-// counter names one thing that is counted.
+// counter is the index of one traffic counter.
 type counter uint8
 
-// What is counted. A stranger moves counters and nothing else.
+// The traffic counters. Unauthenticated traffic changes counters, but no other state.
 const (
 	packetsSent counter = iota
 	packetsReceived
 	checksReceived    // path challenges and responses
-	packetsUnsent     // no key or no endpoint for a peer
-	packetsOverflow   // opened, and memberlist did not keep up
-	packetsByFallback // sent by stream
-	packetsDropped    // a carrier did not take them
-	packetsForwarded  // for other members
-	dropForged        // opened, and refused by wire or guard
+	packetsUnsent     // no key or no endpoint for the peer
+	packetsOverflow   // dropped because memberlist's queue was full
+	packetsByFallback // sent over the TCP fallback
+	packetsDropped    // dropped by the TCP fallback
+	packetsForwarded  // forwarded for other members
+	dropForged        // decrypted, then rejected by wire or guard
 	streamsOpened
 	streamsAccepted
 	streamsRefused         // authenticated, then refused
-	unauthenticatedDropped // no knock, no certificate, or too many at once
-	preamblesUntimely      // of them, those whose knock was wrong in its time alone
+	unauthenticatedDropped // bad preamble, failed handshake or no free slot
+	preamblesUntimely      // valid preambles that were rejected for their time
 	counterCount
 )
 
@@ -35,7 +35,7 @@ var counterNames = [counterCount]string{
 
 type counters struct {
 	counts [counterCount]atomic.Uint64
-	drops  [seal.DropCount]atomic.Uint64 // datagrams that were not opened, by reason
+	drops  [seal.DropCount]atomic.Uint64 // datagrams that package seal rejected, by reason
 }
 
 func (c *counters) add(which counter)         { c.counts[which].Add(1) }

@@ -14,33 +14,35 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Two members may have no way to each other, neither by datagram nor by stream: both are behind routers, or a
-// firewall is between them. Then others that reach both forward their packets. Protocol 5.13.
+// Two members may reach each other by neither UDP nor TCP, for example because both use NAT. Other members
+// that reach both then forward their packets. Protocol 5.13.
 
 const (
-	// maxForwarders is how many members get a packet to forward: it is not known who reaches the peer.
+	// maxForwarders is the number of members that are asked to forward a packet if no working forwarder is
+	// known.
 	maxForwarders = 3
 
-	// forwarderLifetime is how long a member that has forwarded a packet of the peer counts as one that reaches it.
+	// forwarderLifetime is how long a member counts as a working forwarder after it has forwarded a packet
+	// from the peer.
 	forwarderLifetime = time.Minute
 
-	// maxForwardsPerSecond is how many packets of one member are forwarded in a second: 300 KB.
+	// maxForwardsPerSecond limits the packets that this node forwards for one member (300 KB/s).
 	maxForwardsPerSecond = 256
 )
 
-// forwarder is a member that has forwarded a packet of a peer.
+// forwarder is a member that has forwarded a packet from a peer, with the time of that packet.
 type forwarder struct {
 	*session
 	at time.Time
 }
 
-// isForwarded reports whether packets of the peer come by way of others.
+// isForwarded reports whether a forwarded packet from the peer has arrived within forwarderLifetime.
 func (p *session) isForwarded(now time.Time) bool {
 	by := p.forwarder.Load()
 	return by != nil && now.Sub(by.at) < forwarderLifetime
 }
 
-// isDirect reports whether packets are known to get to the peer without another member.
+// isDirect reports whether UDP or the TCP fallback is known to reach the peer.
 func (p *session) isDirect() bool {
 	return !p.isCutOff.Load() && (p.path.isWorking() || p.fallback.isOpen())
 }
@@ -49,7 +51,7 @@ func (p *session) isDirect() bool {
 func (t *Transport) recordDial(ctx context.Context, name pki.Name, err error) {
 	p := t.sessions.get(name)
 	switch {
-	case p == nil || errors.Is(ctx.Err(), context.Canceled): // which says nothing about the peer
+	case p == nil || errors.Is(ctx.Err(), context.Canceled): // a cancelled dial is not the peer's fault
 	case err == nil:
 		p.lastDialFailure.Store(0)
 		p.port.recordAccepted()
@@ -58,17 +60,18 @@ func (t *Transport) recordDial(ctx context.Context, name pki.Name, err error) {
 	}
 }
 
-// RecordDialFailure notes that no stream to a peer could be opened, or not soon enough.
+// RecordDialFailure records that a dial to a peer has failed or was too slow.
 func (t *Transport) RecordDialFailure(name pki.Name) {
 	if p := t.sessions.get(name); p != nil {
 		p.lastDialFailure.Store(int64(t.now().Sub(t.startTime)))
 	}
 }
 
-// dialFailureLifetime is how long a peer that could not be dialled counts as one that cannot be.
+// dialFailureLifetime is how long CanDial returns false after a failed dial.
 const dialFailureLifetime = time.Minute
 
-// CanDial reports whether a stream to a peer can probably be opened: the latest attempt did not fail.
+// CanDial reports whether a dial to a peer will probably succeed. It returns false if the latest dial has
+// failed recently.
 func (t *Transport) CanDial(peer *guard.Peer) bool {
 	p := t.sessions.get(peer.Name)
 	if p == nil {
@@ -82,7 +85,8 @@ func (t *Transport) supportsForwarding(p *session) bool {
 	return versionOf(t.config.Party.Boot).Understands(wire.Forwarding) && p.peer.Load().Record.Version().Understands(wire.Forwarding)
 }
 
-// forward seals a packet for a peer and has others forward it. It reports whether there is anybody to do so.
+// forward seals a packet for a peer and asks other members to forward it. It returns false if the packet
+// cannot be forwarded or no forwarder is available.
 func (t *Transport) forward(p *session, packet wire.FallbackPacket) bool {
 	sender := p.primarySender.Load()
 	if sender == nil || packet.Type == wire.PacketForward || len(packet.Payload) > wire.MaxForwardedPayload || !t.supportsForwarding(p) {
@@ -103,9 +107,9 @@ func (t *Transport) forward(p *session, packet wire.FallbackPacket) bool {
 	return true
 }
 
-// pickForwarders picks members that may reach a peer: the member that last forwarded a packet of the peer, and otherwise
-// some at random. A member with a public address reaches most others; a member without one may be in the network of the
-// peer.
+// pickForwarders returns members that may reach a peer. It prefers the member that last forwarded a packet
+// from the peer, and otherwise picks at random. It mixes members with public addresses, which reach most
+// hosts, and members with private addresses, which may share the peer's network.
 func (t *Transport) pickForwarders(p *session) (all []*session) {
 	now := t.now()
 	if by := p.forwarder.Load(); p.isForwarded(now) && by.isDirect() {
@@ -121,27 +125,28 @@ func (t *Transport) pickForwarders(p *session) (all []*session) {
 			private = append(private, other)
 		}
 	}
-	if len(all) > 0 { // the other is there in case this one has just failed
+	if len(all) > 0 { // add a second member in case the known forwarder has just failed
 		return append(all, slices.Concat(public, private)[:min(1, len(public)+len(private))]...)
 	}
 	public = public[:min(len(public), maxForwarders-min(1, len(private)))]
 	return append(public, private[:min(len(private), maxForwarders-len(public))]...)
 }
 
-// sendDirectly sends a packet to a peer, and by no way through others.
+// sendDirectly sends a packet by UDP or by an open fallback connection. If neither works, it drops the
+// packet.
 func (t *Transport) sendDirectly(p *session, kind wire.PacketType, payload []byte) {
 	switch {
 	case !t.usePath(p):
-		_ = t.sendDatagram(p, kind, payload) // it may get lost as well
+		_ = t.sendDatagram(p, kind, payload) // treated like packet loss
 	case p.fallback.isOpen():
 		t.sendByFallback(p, kind, payload)
 	}
 }
 
-// handleForward forwards a packet to the member that it is for, or opens it if that is this node.
+// handleForward forwards a packet to its destination, or opens the packet if the destination is this node.
 //
-// Threat C08: a member can have packets forwarded to members alone, and not more of them than maxForwarded. A member
-// that forwards a packet can drop it, but cannot read or change it.
+// Threat C08: packets are only forwarded to members, and at most maxForwardsPerSecond for each sender. The
+// forwarder can drop a packet, but cannot read or change it.
 func (t *Transport) handleForward(from *guard.Peer, payload []byte) error {
 	forward, err := wire.ParseForward(payload)
 	if err != nil {
@@ -161,15 +166,16 @@ func (t *Transport) handleForward(from *guard.Peer, payload []byte) error {
 	return nil
 }
 
-// openForwarded takes a packet that another member has forwarded. It says nothing about where its sender is.
+// openForwarded opens and dispatches a datagram that another member has forwarded. It does not update the
+// endpoint of the original sender.
 func (t *Transport) openForwarded(by *guard.Peer, datagram []byte) error {
 	opened, drop := t.sessions.inbox.Open(datagram, nil)
 	if drop != seal.Accepted {
-		return nil // mostly because it came before, by way of another
+		return nil // usually a duplicate from another forwarder
 	}
 	switch opened.Type {
 	case wire.PacketPathChallenge, wire.PacketProbe, wire.PacketEcho, wire.PacketForward:
-		return guard.ErrMalformed // they ask about direct ways
+		return guard.ErrMalformed // these types are only valid on a direct path
 	}
 	p := opened.Peer
 	if forwarderSession := t.sessions.get(by.Name); forwarderSession != nil {
@@ -181,18 +187,20 @@ func (t *Transport) openForwarded(by *guard.Peer, datagram []byte) error {
 	return t.dispatchPacket(p.peer.Load(), opened.Type, opened.Payload)
 }
 
-// confirmForwarded tells a peer that its packets arrive by way of others, and through whom, at most once in aliveEvery.
-// The peer may have no other way to know: what this node sends can have a direct way.
+// confirmForwarded notifies a peer that its forwarded packets arrive, at most once in keepaliveInterval. The
+// notification is forwarded too, so that the peer learns a working forwarder. Other packets may not show
+// that, because this direction may have a direct path.
 func (t *Transport) confirmForwarded(p *session) {
 	now := int64(t.now().Sub(t.startTime))
 	if before := p.lastForwardAck.Load(); before != 0 && time.Duration(now-before) < keepaliveInterval || !p.lastForwardAck.CompareAndSwap(before, now) {
 		return
 	}
-	alive := wire.Response{Time: t.config.Clock()} // to no challenge
+	alive := wire.Response{Time: t.config.Clock()} // the zero token matches no challenge
 	t.forward(p, wire.FallbackPacket{Type: wire.PacketPathResponse, Payload: alive.Append(nil)})
 }
 
-// forwardLimiter counts the packets that are forwarded for each member in a second. The zero value is ready.
+// forwardLimiter counts the packets that were forwarded for each member in the current second. The zero value
+// is ready to use.
 type forwardLimiter struct {
 	mu          sync.Mutex
 	windowStart time.Time

@@ -10,15 +10,15 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// EnrollHandler serves a host that has no certificate of the cluster yet, and has shown by its knock
-// that it was invited. It has guestTimeout. The caller closes the connection.
+// EnrollHandler serves an enrolling host: a host without a certificate whose preamble proves an invitation.
+// The connection times out after enrollTimeout. The caller closes the connection.
 type EnrollHandler func(conn *tls.Conn) error
 
-// enrollTimeout is how long a guest may take after the handshake: two round trips, and a few
-// writes to disk. It keeps its place among the strangers meanwhile.
+// enrollTimeout limits an enrollment after the TLS handshake. It allows two round trips and a few disk
+// writes. During that time the connection keeps its slot for unauthenticated peers.
 const enrollTimeout = 10 * time.Second
 
-// serveEnrollee shakes hands with a guest and has it served. It shows no certificate.
+// serveEnrollee runs a TLS handshake without a client certificate, and then calls serve.
 func (t *Transport) serveEnrollee(raw *slots.Conn, serve EnrollHandler) {
 	raw.MarkHello()
 	ctx, cancel := context.WithTimeout(t.ctx, handshakeTimeout)
@@ -35,5 +35,5 @@ func (t *Transport) serveEnrollee(raw *slots.Conn, serve EnrollHandler) {
 		t.logger.Debug("guest not served", slog.String("source", raw.RemoteAddr().String()), slog.Any("error", err))
 		return
 	}
-	conn.Close() // all there was to say is said
+	conn.Close() // the exchange is complete, so an error does not matter
 }

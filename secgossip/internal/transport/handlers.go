@@ -7,21 +7,22 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// PacketHandler takes the payload of a packet that a member has sent. It runs where packets are received, on several
-// goroutines at once, and must not block. An error says that no honest member sends such a payload.
+// PacketHandler handles the payload of a packet from a member. It runs on the receiving goroutines, possibly
+// on several at once, and must not block. It returns an error only for a payload that no honest member sends.
 type PacketHandler func(from *guard.Peer, kind wire.PacketType, payload []byte) error
 
-// ItemHandler takes the signed items of such a packet.
+// ItemHandler is like PacketHandler, but receives the signed items of a packet that contains a batch.
 type ItemHandler func(from *guard.Peer, kind wire.PacketType, items [][]byte)
 
-// HandlePackets registers the handler of some types of packets. It is for the time before Start.
+// HandlePackets registers the handler for the given packet types. It must be called before Start.
 func (t *Transport) HandlePackets(handle PacketHandler, kinds ...wire.PacketType) {
 	for _, kind := range kinds {
 		t.handlers[kind] = handle
 	}
 }
 
-// HandleItems registers the handler of some types of packets that carry signed items.
+// HandleItems registers the handler for packet types that contain a batch of signed items. It must be called
+// before Start.
 func (t *Transport) HandleItems(handle ItemHandler, kinds ...wire.PacketType) {
 	t.HandlePackets(func(from *guard.Peer, kind wire.PacketType, payload []byte) error {
 		items, err := kind.Batch().Parse(payload)
@@ -32,15 +33,16 @@ func (t *Transport) HandleItems(handle ItemHandler, kinds ...wire.PacketType) {
 	}, kinds...)
 }
 
-// StreamHandler serves a member that has opened a stream for one purpose. The stream is closed when it returns.
+// StreamHandler serves a stream that a member has opened for one purpose. The transport closes the stream
+// when the handler returns.
 type StreamHandler func(conn net.Conn, member *guard.Peer) error
 
-// HandleStreams registers the handler of streams for a purpose. It is for the time before Start.
+// HandleStreams registers the handler for streams with the given purpose. It must be called before Start.
 func (t *Transport) HandleStreams(serve StreamHandler, purpose wire.Purpose) {
 	t.streams[purpose] = serve
 }
 
-// registerOwnHandlers registers what the transport deals with itself.
+// registerOwnHandlers registers the handlers for the packet types that the transport handles itself.
 func (t *Transport) registerOwnHandlers() {
 	for kind, handle := range map[wire.PacketType]func(from *guard.Peer, payload []byte) error{
 		wire.PacketForward:       t.handleForward,
@@ -56,7 +58,8 @@ func (t *Transport) registerOwnHandlers() {
 	}
 }
 
-// dispatchPacket hands an opened payload to the part of the node that it is for.
+// dispatchPacket passes a decrypted payload to the handler for its type. Without a handler it returns
+// guard.ErrMalformed.
 func (t *Transport) dispatchPacket(from *guard.Peer, kind wire.PacketType, payload []byte) error {
 	if handle := t.handlers[kind]; handle != nil {
 		return handle(from, kind, payload)

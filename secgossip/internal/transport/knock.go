@@ -12,9 +12,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// newPreamble returns a knock for the node want, or for the endpoint if want is empty. If the clock of the listener was
-// read, the knock has the time of that clock, so that a host with a wrong clock is reached too. A listener that lies
-// about its clock gets a knock that is valid at no other node.
+// newPreamble returns a preamble for the node want, or for the endpoint if want is empty. If clock is not
+// nil, the preamble uses the listener's time, so that a host with a wrong clock accepts it. A listener that
+// reports a false time gains nothing, because the preamble is valid at no other node.
 func (t *Transport) newPreamble(want pki.Name, endpoint netip.AddrPort, clock *clockReading) wire.Preamble {
 	var now time.Time
 	if clock != nil {
@@ -31,9 +31,9 @@ func (t *Transport) newPreamble(want pki.Name, endpoint netip.AddrPort, clock *c
 	return wire.NewPreamble(t.config.PreambleMAC, t.config.Trust.Cluster(), target, now, t.tagPreamble(uint64(now.UnixMilli()), random))
 }
 
-// preambleTargets is what a knock that came to the address local may be for: this node,
-// that address, or one that this node tells others it is at. Behind port mapping
-// only the last is what a dialler knows.
+// preambleTargets returns the targets for which this node accepts a preamble: its name, the local address of
+// the connection, and its advertised endpoints. With port mapping, a dialler knows only an advertised
+// endpoint.
 func (t *Transport) preambleTargets(local net.Addr) []wire.Target {
 	all := []wire.Target{wire.NodeTarget(string(t.config.Name))}
 	if tcp, ok := local.(*net.TCPAddr); ok {
@@ -47,29 +47,28 @@ func (t *Transport) preambleTargets(local net.Addr) []wire.Target {
 	return all
 }
 
-// preambleCache remembers knocks that were accepted, for as long as their time
-// stamp would be: a recorded knock opens nothing. It turns every two tolerances, so an
-// entry lives at least as long as its knock is valid.
+// preambleCache stores accepted preambles, so that a replayed preamble is rejected. It starts a new
+// generation after twice wire.PreambleTolerance, so each entry stays for as long as its timestamp is valid.
 type preambleCache struct {
 	mu        sync.Mutex
 	entries   slots.Memory[wire.Preamble, struct{}]
 	rotatedAt time.Time
 }
 
-// maxCachedPreambles bounds a generation. Only holders of the knock key can fill it: the
-// MAC is checked before.
+// maxCachedPreambles limits one generation of the cache. Only peers with the preamble key can fill the cache,
+// because the MAC is checked first.
 const maxCachedPreambles = 65_536
 
 func newPreambleCache() *preambleCache {
 	return &preambleCache{entries: slots.Memory[wire.Preamble, struct{}]{Limit: maxCachedPreambles}}
 }
 
-// addIfNew reports whether the knock was not seen before, and remembers it. When the memory is
-// full, no knock is the first: to forget one early would let a recorded one in.
+// addIfNew stores a preamble and reports whether it was new. If the cache is full, addIfNew returns false,
+// because removing an entry early would allow a replay.
 func (m *preambleCache) addIfNew(preamble wire.Preamble, now time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	// A knock stays valid from its stamp minus to its stamp plus the tolerance.
+	// A preamble is valid for the tolerance before and after its timestamp.
 	if age := now.Sub(m.rotatedAt); age >= 2*wire.PreambleTolerance {
 		m.entries.Age()
 		m.rotatedAt = now

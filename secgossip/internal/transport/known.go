@@ -13,11 +13,11 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// What members know of the cluster is issuers, revocations and node records. Each is
-// signed, so it does not matter who passes it on.
+// The membership data of a cluster consists of issuers, revocations and node records. Each item is signed, so
+// any member may forward it.
 
-// membershipDigest stands for everything Issuers, Revocations and Roster frames would
-// carry, in whatever order it was learned.
+// membershipDigest returns a digest of all issuers, revocations and records that this node would send. The
+// digest does not depend on the order in which they arrived.
 func (t *Transport) membershipDigest() [32]byte {
 	var issuers [][32]byte
 	for _, der := range t.config.Trust.Issuers() {
@@ -43,7 +43,7 @@ func (t *Transport) sendMembership(conn net.Conn) error {
 	return writeMembership(conn, t.config.Trust.Issuers(), t.config.Revocations.Revocations(), records)
 }
 
-// writeMembership writes the three frames that readKnown reads.
+// writeMembership writes the three frames that readMembership reads.
 func writeMembership(conn net.Conn, issuers, revocations, records [][]byte) error {
 	body, err := wire.BatchIssuers.Append(nil, issuers)
 	if err != nil {
@@ -64,9 +64,9 @@ func writeMembership(conn net.Conn, issuers, revocations, records [][]byte) erro
 	return wire.WriteFrame(conn, wire.FrameRoster, body)
 }
 
-// readMembership takes in the peer's issuers, revocations and records, in this order: what comes
-// first says whom to believe of what comes after. One that does not verify is passed over:
-// it says something about its author, not about the peer.
+// readMembership reads and stores the peer's issuers, revocations and records. The order matters, because
+// each list is needed to verify the next. An item that does not verify is skipped, because the peer may only
+// have forwarded it.
 func (t *Transport) readMembership(conn net.Conn) error {
 	_, body, err := wire.ReadFrame(conn, wire.FrameIssuers)
 	if err != nil {
@@ -106,9 +106,9 @@ func (t *Transport) readMembership(conn net.Conn) error {
 	return nil
 }
 
-// CountForged counts what was refused, unless an honest member may hold and pass
-// it on: what was overtaken, has expired, or is vouched for by an issuer that we
-// shall hear of only at the next sync.
+// CountForged increments the counter drop_forged if err means that a signed item was forged. It ignores nil,
+// and errors for items that an honest member may forward, such as stale or expired items and items with an
+// unknown issuer.
 func (t *Transport) CountForged(err error) {
 	for _, honest := range []error{
 		nil, guard.ErrStale, guard.ErrFull, pki.ErrExpired, pki.ErrNotYetValid, pki.ErrRevoked,

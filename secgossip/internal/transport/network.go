@@ -8,15 +8,15 @@ import (
 	"github.com/secgossip/secgossip/internal/sockets"
 )
 
-// Network is where sockets come from: the host's, or an in-memory one in tests.
+// Network opens sockets. Host implements it with real sockets, and tests use a network in memory.
 type Network interface {
 	ListenPacket(addr netip.AddrPort) (PacketConn, error)
 	Listen(addr netip.AddrPort) (net.Listener, error)
 	Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error)
 }
 
-// PacketConn is the part of *net.UDPConn the transport uses. It is an alias so
-// that another package can have the same type without knowing this one.
+// PacketConn is the part of *net.UDPConn that the transport uses. It is an alias, so that another package can
+// declare the same type without importing this package.
 type PacketConn = interface {
 	ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error)
 	WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error)
@@ -24,15 +24,16 @@ type PacketConn = interface {
 	Close() error
 }
 
-// Host is the Network of the machine we run on.
+// Host is the Network that uses the sockets of the operating system.
 type Host struct {
-	// From is where streams are opened from if they are not answered otherwise: see sockets.DialFrom.
+	// From is the source address for a dial that gets no answer from the default source address. See
+	// sockets.DialFrom.
 	From netip.Addr
 }
 
-// receiveBuffer is what the kernel may hold for us, in bytes: 1,800 of the largest
-// datagrams with its bookkeeping, so that a burst of junk, or a moment without a
-// processor, costs no member's datagram. Linux gives what net.core.rmem_max allows.
+// receiveBuffer is the requested size of the kernel's UDP receive buffer in bytes. It holds about 1,800 full
+// datagrams, so that a burst of junk or a short CPU stall loses no packets. Linux limits the size to
+// net.core.rmem_max.
 const receiveBuffer = 4 << 20
 
 // ListenPacket opens a UDP socket.
@@ -41,7 +42,7 @@ func (Host) ListenPacket(addr netip.AddrPort) (PacketConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = conn.SetReadBuffer(receiveBuffer) // with less we lose more, and nothing else
+	_ = conn.SetReadBuffer(receiveBuffer) // a smaller buffer only increases packet loss
 	return conn, nil
 }
 

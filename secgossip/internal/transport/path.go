@@ -8,64 +8,63 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// The times of a path check. Protocol: path check.
+// Timing of the path check, which tests with challenges whether UDP reaches a peer. Protocol: path check.
 const (
-	// challengeInterval is how long an answer may take; satellites need 0.6 s. After
-	// pathTries challenges without one the path is blocked: with three datagrams
-	// in ten lost, both ways, that happens by accident once in 280 checks (the
-	// last three are answered by stream, so that only they themselves can get
-	// lost: 0.51^3 * 0.3^3), and ends with the first answer.
+	// challengeInterval is the time to wait for a response; satellite links need 0.6 s. After pathTries
+	// unanswered challenges, the path counts as blocked.
+	//
+	// With 30% loss in each direction, one check in 280 fails by chance (0.51^3 * 0.3^3, because the last
+	// three responses also use TCP). The next response corrects that.
 	challengeInterval = time.Second
 	pathTries         = 6
 
-	// pathCheckInterval is how often a path that works is checked at most, and checkPause the time
-	// between two such checks, of whatever peers: what they cost does not grow with the cluster.
-	// Meanwhile memberlist's own probes show that a path works: see doubtPath.
+	// pathCheckInterval is the minimum time between two checks of one working path. checkPause is the minimum
+	// time between checks of any two working paths, so that the cost does not grow with the cluster. Between
+	// checks, a lost probe of memberlist triggers a check; see recheckPath.
 	pathCheckInterval = 30 * time.Second
 	checkPause        = 2 * time.Second
 
-	// blockedRetryInterval is how often a blocked path is tried.
+	// blockedRetryInterval is the time between two challenges on a blocked path.
 	blockedRetryInterval = 5 * time.Second
 
-	// starvedChallengeInterval is how long an answer may take while this host lacks processor time. A hundred agents on
-	// one host would otherwise be busy with nothing but challenges.
+	// starvedChallengeInterval replaces challengeInterval while this host is short of CPU time. Otherwise a
+	// hundred agents on one host would spend all their time on challenges.
 	starvedChallengeInterval = 5 * time.Second
 
-	// pathIdleTimeout is how long after the last packet a path counts as used. Nobody
-	// looks after the others: most peers of a large cluster, and the dead.
+	// pathIdleTimeout is how long a path counts as used after the last sent packet. Unused paths are not
+	// checked. In a large cluster, most paths are unused.
 	pathIdleTimeout = time.Minute
 
-	// warningInterval is how often the log may mention one path. An attacker who can drop
-	// datagrams decides how often it changes, and not how much we write.
+	// warningInterval is the minimum time between two warnings about one path. Without it, an attacker who
+	// can drop datagrams could flood the log.
 	warningInterval = 10 * time.Minute
 )
 
-// A path is what is known of the way by UDP to one peer: whether datagrams of
-// full length get there. It is about one direction; the other is the peer's to
-// find out. It has no clock, no chance and no socket of its own. The zero value
-// is a path that was never used.
+// path is the state machine that finds out whether full-size datagrams reach one peer. It covers only the
+// direction to the peer. Callers supply the time and the random tokens, and send the challenges. The zero
+// value is an unused path.
 type path struct {
 	mu            sync.Mutex
 	blocked       bool
-	usesFallback  bool      // packets went by stream since it is blocked
-	isLogged      bool      // and that was logged
-	loggedAt      time.Time // when it last was
-	isConfirmed   bool      // a challenge was answered since the path was new, or blocked
+	usesFallback  bool      // the TCP fallback was used since the path became blocked
+	isLogged      bool      // the current use of the fallback was logged
+	loggedAt      time.Time // time of the last warning
+	isConfirmed   bool      // a response arrived since the path was reset or blocked
 	lastUse       time.Time
 	lastChallenge time.Time
-	tries         int                  // challenges since the last answer
-	challenges    [pathTries]challenge // the last ones
-	next          int                  // where the next one goes in sent
+	tries         int                  // challenges since the last response
+	challenges    [pathTries]challenge // ring buffer of the latest challenges
+	next          int                  // next index in challenges
 }
 
-// challenge is one that awaits its answer.
+// challenge is a sent challenge that has no response yet.
 type challenge struct {
 	token [8]byte
 	to    netip.AddrPort
 	at    time.Time
 }
 
-// resetPath makes the path a new one: the peer is somewhere else now.
+// resetPath restarts the check, because the peer has a new endpoint.
 func (p *path) resetPath() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -73,11 +72,11 @@ func (p *path) resetPath() {
 	p.resetTriesLocked()
 }
 
-// resetTriesLocked has the next check begin with its first try. Later answers to the last one say nothing.
+// resetTriesLocked discards the open challenges. Later responses to them are ignored.
 func (p *path) resetTriesLocked() { p.tries, p.next, p.challenges = 0, 0, [pathTries]challenge{} }
 
-// useForPacket notes that a packet is sent, and reports whether UDP is blocked for it. When nobody
-// used the path for long, a check that was left off begins again.
+// useForPacket records that a packet is being sent, and reports whether UDP is blocked. If the path was idle,
+// an interrupted check starts again.
 func (p *path) useForPacket(now time.Time) (blocked bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -89,15 +88,14 @@ func (p *path) useForPacket(now time.Time) (blocked bool) {
 	return p.blocked
 }
 
-// isUsed reports whether a packet was sent of late.
+// isUsed reports whether a packet was sent within pathIdleTimeout.
 func (p *path) isUsed(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return now.Sub(p.lastUse) <= pathIdleTimeout
 }
 
-// requestCheck has a path that works checked now: something did not come back. A check
-// that is under way goes on.
+// requestCheck makes the next challenge on a working path due now. It does not affect a running check.
 func (p *path) requestCheck() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -106,21 +104,25 @@ func (p *path) requestCheck() {
 	}
 }
 
-// block makes the path a blocked one: there is no way at all.
+// block marks the path as blocked without a check. It is used if the UDP socket can send to no endpoint of
+// the peer.
 func (p *path) block() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.blocked, p.isConfirmed = true, false
 }
 
-// isChallengeDue reports whether a challenge is due. One to a path that works can wait for its turn: the
-// path was checked so long ago. It blocks the path when the last try has had its time. On a starved
-// host, where answers are late, the tries begin again before a peer answers by stream.
+// isChallengeDue reports whether a challenge is due. For a routine check of a working path, checked is the
+// time since the last challenge; otherwise it is zero. If the last try has timed out, isChallengeDue marks
+// the path as blocked.
+//
+// If starved is true, responses are probably just late. The count of tries then restarts before the peer
+// would open a TCP connection for its response.
 func (p *path) isChallengeDue(now time.Time, starved bool) (due bool, checked time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if starved && !p.blocked && p.tries >= fallbackAnswerTry {
-		p.tries = 1 // answers to the last pathTries still count
+		p.tries = 1 // responses to the stored challenges still count
 	}
 	ago, wait := now.Sub(p.lastChallenge), time.Duration(0)
 	switch {
@@ -135,8 +137,8 @@ func (p *path) isChallengeDue(now time.Time, starved bool) (due bool, checked ti
 	case p.isConfirmed && !p.lastChallenge.IsZero():
 		return ago >= pathCheckInterval-challengeInterval/2, ago
 	}
-	// The asker tries every tryEvery, now a little early and now a little late. A challenge
-	// that is all but due must not wait for the next time.
+	// The caller's ticker may fire slightly early. A challenge that is almost due must not wait for the next
+	// tick.
 	if ago < wait-challengeInterval/2 {
 		return false, 0
 	}
@@ -146,7 +148,7 @@ func (p *path) isChallengeDue(now time.Time, starved bool) (due bool, checked ti
 	return true, 0
 }
 
-// nextChallenge makes the next challenge, to one of the peer's endpoints in turn.
+// nextChallenge returns the next challenge and its destination. It rotates through the peer's endpoints.
 func (p *path) nextChallenge(now time.Time, token [8]byte, endpoints []netip.AddrPort) (wire.Challenge, netip.AddrPort) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -159,8 +161,8 @@ func (p *path) nextChallenge(now time.Time, token [8]byte, endpoints []netip.Add
 	return c, at
 }
 
-// recordResponse notes a response. It reports which challenge it answers, and whether a
-// blocked path that was told of is open again.
+// recordResponse marks the path as working if token matches an open challenge, and returns that challenge.
+// reopened reports whether the path had been logged as blocked.
 func (p *path) recordResponse(token [8]byte) (sent challenge, reopened, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -175,8 +177,8 @@ func (p *path) recordResponse(token [8]byte) (sent challenge, reopened, ok bool)
 	return challenge{}, false, false
 }
 
-// recordFallback notes that a packet went by stream, and reports whether to log that: once until
-// the path opens, and no more often than every tellEvery.
+// recordFallback records that a packet used the TCP fallback, and reports whether the caller should log a
+// warning. It returns true at most once for each blockage, and at most once in warningInterval.
 func (p *path) recordFallback(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -188,22 +190,22 @@ func (p *path) recordFallback(now time.Time) bool {
 	return true
 }
 
-// isWorking reports whether datagrams are known to get there.
+// isWorking reports whether a response has confirmed that datagrams reach the peer.
 func (p *path) isWorking() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.isConfirmed
 }
 
-// isBlocked reports whether datagrams do not get there.
+// isBlocked reports whether datagrams do not reach the peer.
 func (p *path) isBlocked() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.blocked
 }
 
-// route is how packets get to the peer, as far as that is known. To one that is not there
-// at all it is wire.WayNone.
+// route returns how packets reach the peer. It returns wire.RouteNone if UDP is blocked and the TCP fallback
+// has not worked either.
 func (p *path) route() wire.Route {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -12,8 +12,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A host refuses connections after its agent has crashed, and so does a firewall in front of a live agent. To distinguish
-// the two, a node connects once to each start of a peer: the port check. Protocol 6.
+// A host refuses connections after its agent has crashed, and so does a firewall in front of a live agent. To
+// distinguish the two cases, a node connects once to each run of a peer. This connection is the port check.
+// Protocol 6.
 
 const (
 	// maxPortChecks is the maximum number of port checks that run at once.
@@ -23,14 +24,14 @@ const (
 	portCheckTimeout = 2 * time.Second
 )
 
-// errPortCheck is returned if the first bytes of a connection are the knock of a port check.
+// errPortCheck is returned if a connection begins with the preamble of a port check.
 var errPortCheck = errors.New("port check")
 
-// portState holds the results of connections to one start of a peer. The zero value is ready.
+// portState holds the results of connections to one run of a peer. The zero value is ready to use.
 type portState struct {
 	isChecked   atomic.Bool  // the port check has begun
 	hasAccepted atomic.Bool  // a connection has succeeded
-	refusedAt   atomic.Int64 // time of the first refusal since then, like session.last; 0: none
+	refusedAt   atomic.Int64 // first refusal since the last success, in ns since Transport.startTime; 0: none
 }
 
 // recordAccepted records a connection that has succeeded.
@@ -48,7 +49,7 @@ func (p *session) isPortOpen() bool {
 	return p.port.hasAccepted.Load() || !p.peer.Load().Record.Version().Understands(wire.PortCheck)
 }
 
-// startPortCheck starts the port check of a peer, unless this start of the peer was checked before.
+// startPortCheck starts the port check of a peer, unless this run of the peer was checked before.
 func (t *Transport) startPortCheck(peer *guard.Peer) {
 	p := t.sessions.get(peer.Name)
 	if p == nil || peer.Record.Leaving || !peer.Record.Version().Understands(wire.PortCheck) || p.port.isChecked.Swap(true) {
@@ -66,8 +67,8 @@ func (t *Transport) startPortCheck(peer *guard.Peer) {
 	})
 }
 
-// checkPort connects to one endpoint of a peer. It sends a knock, so that the peer does not count the connection as
-// unauthenticated traffic.
+// checkPort connects to one endpoint of a peer. It sends a preamble, so that the peer does not count the
+// connection as unauthenticated traffic.
 func (t *Transport) checkPort(p *session, at netip.AddrPort) {
 	ctx, cancel := context.WithTimeout(t.ctx, portCheckTimeout)
 	defer cancel()
@@ -82,8 +83,8 @@ func (t *Transport) checkPort(p *session, at netip.AddrPort) {
 	_, _ = conn.Write(wire.NewPreamble(t.config.PreambleMAC, t.config.Trust.Cluster(), target, t.config.Clock(), [8]byte{}).Append(nil))
 }
 
-// RefusesConnections reports whether the host of a member has stopped accepting connections, at each endpoint. It
-// makes no handshake, because a suspect may be short of processor time.
+// RefusesConnections reports whether every endpoint of a member refuses connections, although the member
+// accepted them before. It makes no TLS handshake, because a suspected member may be short of CPU time.
 func (t *Transport) RefusesConnections(ctx context.Context, member *guard.Peer) bool {
 	p := t.sessions.get(member.Name)
 	if p == nil || !p.isPortOpen() {

@@ -16,39 +16,40 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// An operator whose host is not reached wants to know what gets there. Nobody but another host
-// can tell, so members try it for each other, when they are asked: at every address that the
-// asker has signed as its own, and at no other. Protocol 6.
+// A reachability probe shows an operator which traffic reaches this host. Only another host can test that, so
+// this node asks a member to send datagrams and to dial. The member uses only the endpoints in this node's
+// signed record. Protocol 6.
 
 const (
-	// probeInterval is how often a probe is repeated without a report, and the least time that an
-	// answer takes: so one member has at most one answered in a second.
+	// probeInterval is the time between two repetitions of an unanswered probe. A node also answers at most
+	// one probe of each member in that time.
 	probeInterval = time.Second
 
-	// maxProbes is how many are answered at once, and how many endpoints are dialled for them at once.
+	// maxProbes limits both the probes that are answered at once and the endpoints that are dialled for them
+	// at once.
 	maxProbes = 4
 
-	// probeTimeout is how long all these dials take together, at most. One dial takes half of that time at most, because a
-	// member has at most twice as many endpoints as are dialled at once.
+	// probeTimeout limits the total time of the dials for one probe. One dial takes at most half of that
+	// time, because a member has at most 2*maxProbes endpoints.
 	probeTimeout = 6 * time.Second
 )
 
-// ProbedEndpoint is what a member got to one endpoint of ours.
+// ProbedEndpoint is the result of a reachability probe for one endpoint of this node.
 type ProbedEndpoint struct {
 	At           netip.AddrPort
 	HasShortEcho bool // a short datagram arrived
-	HasFullEcho  bool // one of full length did
+	HasFullEcho  bool // a full-size datagram arrived
 	DialResult   wire.DialResult
 }
 
-// ProbeResult is what a member says.
+// ProbeResult is the result of a reachability probe by one member.
 type ProbeResult struct {
-	From      netip.AddrPort // where our datagrams come from, as it sees them; invalid if none do
+	From      netip.AddrPort // source address of this node's datagrams at the member; invalid if none arrived
 	Endpoints []ProbedEndpoint
-	Routes    []wire.Route // to each node that it was asked about
+	Routes    []wire.Route // the member's route to each of the other nodes
 }
 
-// openProbes are those of ours that are not over. The zero value is ready.
+// openProbes holds the running probes of this node. The zero value is ready to use.
 type openProbes struct {
 	mu      sync.Mutex
 	byToken map[[8]byte]*probe
@@ -70,7 +71,7 @@ func (p *openProbes) add(token [8]byte, pending *probe) {
 	p.byToken[token] = pending
 }
 
-// endProbe returns what has come until now. Nothing more is taken.
+// endProbe removes a probe and returns the results that have arrived so far.
 func (p *openProbes) endProbe(token [8]byte) ProbeResult {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -79,7 +80,7 @@ func (p *openProbes) endProbe(token [8]byte) ProbeResult {
 	return pending.result
 }
 
-// updateProbe has f note what a member says about a probe of ours, if it was asked.
+// updateProbe calls f with the probe that has this token, if that probe was sent to the member from.
 func (p *openProbes) updateProbe(token [8]byte, from *guard.Peer, f func(*probe)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -88,11 +89,11 @@ func (p *openProbes) updateProbe(token [8]byte, from *guard.Peer, f func(*probe)
 	}
 }
 
-// errNoReport says that a member was asked, and has not answered.
+// errNoReport is returned if a member does not answer a probe.
 var errNoReport = errors.New("it did not answer")
 
-// Probe has a member try what gets from it to this node, and tell how it reaches the others. It
-// takes as long as ctx, which needs a deadline, if the member does not answer.
+// Probe asks a member to test each endpoint of this node, and to report its routes to the nodes in others. If
+// the member does not answer, Probe waits until ctx ends, so ctx needs a deadline.
 func (t *Transport) Probe(ctx context.Context, member *guard.Peer, others []*guard.Peer) (ProbeResult, error) {
 	self := t.config.Roster.Get(t.config.Name)
 	p := t.sessions.get(member.Name)
@@ -111,7 +112,7 @@ func (t *Transport) Probe(ctx context.Context, member *guard.Peer, others []*gua
 	t.probes.add(question.Token, pending)
 	payload := question.Append(nil)
 	for first := true; ; first = false {
-		_ = t.sendDatagram(p, wire.PacketProbe, payload) // it is repeated
+		_ = t.sendDatagram(p, wire.PacketProbe, payload) // the loop sends the probe again
 		if p.path.isBlocked() || !first {
 			t.sendByFallback(p, wire.PacketProbe, payload)
 		}
@@ -127,7 +128,7 @@ func (t *Transport) Probe(ctx context.Context, member *guard.Peer, others []*gua
 	}
 }
 
-// handleEcho notes that a datagram of a probe got here.
+// handleEcho records that a test datagram of a probe has arrived.
 func (t *Transport) handleEcho(from *guard.Peer, payload []byte) error {
 	echo, err := wire.ParseEcho(payload)
 	if err != nil {
@@ -142,7 +143,7 @@ func (t *Transport) handleEcho(from *guard.Peer, payload []byte) error {
 	return nil
 }
 
-// handleReport notes the rest, which ends the probe.
+// handleReport stores the report of a member and completes the probe.
 func (t *Transport) handleReport(from *guard.Peer, payload []byte) error {
 	report, err := wire.ParseReport(payload)
 	if err != nil {
@@ -160,7 +161,8 @@ func (t *Transport) handleReport(from *guard.Peer, payload []byte) error {
 	return nil
 }
 
-// answerProbe tries the endpoints of a member that asks for it, unless that was just done.
+// answerProbe starts a test of the sender's endpoints. It ignores the probe if the sender was tested within
+// probeInterval, or if maxProbes tests are running.
 func (t *Transport) answerProbe(from *guard.Peer, payload []byte) error {
 	question, err := wire.ParseProbe(payload)
 	if err != nil {
@@ -180,7 +182,7 @@ func (t *Transport) answerProbe(from *guard.Peer, payload []byte) error {
 	return nil
 }
 
-// testEndpoints sends echoes to each endpoint of a member, dials it, and reports.
+// testEndpoints sends echoes to each endpoint of a member, dials each endpoint, and sends the report.
 func (t *Transport) testEndpoints(from *guard.Peer, question wire.Probe) {
 	p := t.sessions.get(from.Name)
 	if p == nil || p.isCutOff.Load() {
@@ -198,10 +200,10 @@ func (t *Transport) testEndpoints(from *guard.Peer, question wire.Probe) {
 			continue
 		}
 		if sender := p.primarySender.Load(); sender != nil && t.sessions.canSendTo(at) {
-			for range 2 { // one of them may get lost
+			for range 2 { // twice, in case a datagram is lost
 				for _, full := range []bool{false, true} {
 					echo := wire.Echo{Token: question.Token, Endpoint: uint8(i), IsFullSize: full}
-					_ = t.sealAndWrite(sender, at, wire.PacketEcho, echo.Append(nil)) // that it cannot be sent is an answer too
+					_ = t.sealAndWrite(sender, at, wire.PacketEcho, echo.Append(nil)) // a missing echo is a valid result
 				}
 			}
 		}
@@ -212,13 +214,13 @@ func (t *Transport) testEndpoints(from *guard.Peer, question wire.Probe) {
 		report.Routes = append(report.Routes, t.routeTo(hint))
 	}
 	payload := report.Append(nil)
-	_ = t.Send(from, wire.PacketReport, payload) // it asks again
+	_ = t.Send(from, wire.PacketReport, payload) // the member repeats the probe if the report is lost
 	if p.fallback.isOpen() {
 		t.sendByFallback(p, wire.PacketReport, payload)
 	}
 }
 
-// dialBackLimited is dialBack as soon as fewer than maxProbes endpoints are being dialled.
+// dialBackLimited waits until fewer than maxProbes endpoints are being dialled, and then calls dialBack.
 func (t *Transport) dialBackLimited(ctx context.Context, name pki.Name, at netip.AddrPort) wire.DialResult {
 	select {
 	case t.dialBackSlots <- struct{}{}:
@@ -231,7 +233,7 @@ func (t *Transport) dialBackLimited(ctx context.Context, name pki.Name, at netip
 	return t.dialBack(ctx, name, at)
 }
 
-// dialBack opens a stream to one endpoint of a member, and says what came of it.
+// dialBack opens a stream to one endpoint of a member and classifies the result.
 func (t *Transport) dialBack(ctx context.Context, name pki.Name, at netip.AddrPort) wire.DialResult {
 	conn, _, _, err := t.dialEndpoint(ctx, at, name, wire.PurposeEpoch)
 	var late net.Error
@@ -249,7 +251,7 @@ func (t *Transport) dialBack(ctx context.Context, name pki.Name, at netip.AddrPo
 	return wire.DialWrongPeer
 }
 
-// routeTo is how this node reaches another, by the hint of its key.
+// routeTo returns the route from this node to the node with the given key hint.
 func (t *Transport) routeTo(hint [8]byte) wire.Route {
 	all := t.sessions.all()
 	i := slices.IndexFunc(all, func(p *session) bool { return wire.OriginHint(p.party.Key) == hint })

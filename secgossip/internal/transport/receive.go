@@ -14,10 +14,10 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// receiveDatagrams reads datagrams until Shutdown, into one buffer. Nothing is allocated
-// before a datagram has been opened.
+// receiveDatagrams reads datagrams until Shutdown. It reuses one buffer, and allocates nothing for a datagram
+// that is not authentic.
 func (t *Transport) receiveDatagrams() {
-	// One byte more than a datagram may have, so that a longer one shows.
+	// The extra byte reveals datagrams that are too long.
 	buffer := make([]byte, wire.MaxDatagram+1)
 	for {
 		n, from, err := t.packets.ReadFromUDPAddrPort(buffer)
@@ -27,14 +27,13 @@ func (t *Transport) receiveDatagrams() {
 		case t.ctx.Err() != nil, errors.Is(err, net.ErrClosed):
 			return
 		default:
-			// Some systems report the fate of an earlier write here. Whatever
-			// it is, it must not make us spin.
+			// Some systems report the failure of an earlier write here. The pause prevents a busy loop.
 			t.sleep(time.Millisecond)
 		}
 	}
 }
 
-// sleep waits, or until Shutdown.
+// sleep waits for d, or until Shutdown.
 func (t *Transport) sleep(d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -44,7 +43,7 @@ func (t *Transport) sleep(d time.Duration) {
 	}
 }
 
-// handleDatagram opens one datagram and passes on what it holds.
+// handleDatagram decrypts one datagram and passes its payload to the handler.
 func (t *Transport) handleDatagram(datagram []byte, from netip.AddrPort) {
 	opened, drop := t.sessions.inbox.Open(datagram, nil)
 	if drop != seal.Accepted {
@@ -60,8 +59,8 @@ func (t *Transport) handleDatagram(datagram []byte, from netip.AddrPort) {
 	}
 }
 
-// recordReceived notes that a packet of a peer came, in whichever way, and counts what
-// somebody said apart from what keeps the way open.
+// recordReceived records the arrival of a packet by any route. It counts path checks separately from other
+// packets.
 func (t *Transport) recordReceived(p *session, kind wire.PacketType) {
 	p.lastPacket.Store(int64(t.now().Sub(t.startTime)))
 	switch kind {
@@ -72,7 +71,8 @@ func (t *Transport) recordReceived(p *session, kind wire.PacketType) {
 	}
 }
 
-// Deliver hands messages of a member to memberlist. It is false if memberlist does not keep up.
+// Deliver queues messages of a member for memberlist. If the queue is full, it drops the messages and returns
+// false.
 func (t *Transport) Deliver(from *guard.Peer, messages []guard.Message) bool {
 	select {
 	case t.packetCh <- &memberlist.Packet{Buf: guard.EncodePacket(messages), From: net.UDPAddrFromAddrPort(from.VirtualAddr), Timestamp: t.now()}:

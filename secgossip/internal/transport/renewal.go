@@ -11,11 +11,11 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A node has its certificate renewed by a stream of its own: after the sync it sends what it
-// wants signed, and the keeper its answer. Protocol 7.11.
+// A node renews its certificate on a separate stream. After the sync, the node sends a request, and the
+// keeper sends the answer. Protocol 7.11.
 
-// Renew hands a request for a new certificate to a keeper and returns the answer. It takes
-// streamTimeout at most.
+// Renew sends a request for a new certificate to a keeper and returns the answer. It takes at most
+// streamTimeout.
 func (t *Transport) Renew(ctx context.Context, keeper *guard.Peer, request []byte) (answer []byte, err error) {
 	err = t.WithStream(ctx, keeper, wire.PurposeRenewal, streamTimeout, func(conn net.Conn) error {
 		err := wire.WriteFrame(conn, wire.FrameRenewal, request)
@@ -30,9 +30,9 @@ func (t *Transport) Renew(ctx context.Context, keeper *guard.Peer, request []byt
 	return answer, err
 }
 
-// serveRenewal has one request answered.
+// serveRenewal reads one request for a certificate and sends the answer of renew.
 func serveRenewal(conn *tls.Conn, renew func(request []byte) (answer []byte, err error)) error {
-	_, request, err := wire.ReadFrame(conn, wire.FrameRenewal) // by the deadline of the sync
+	_, request, err := wire.ReadFrame(conn, wire.FrameRenewal) // the caller has set the deadline
 	if err != nil {
 		return fmt.Errorf("reading a request for a certificate: %w", err)
 	}

@@ -9,21 +9,21 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// The part of a sync that is about events: tallies both ways, then what the other
-// side lacks. It adds no round trip: tallies go with the acks.
+// Repair is the part of a sync that exchanges missing events. Each side sends an event summary, and then the
+// events that the other side lacks. The summaries travel with the acks, so repair adds no round trip.
 
-// maxPiggybackBytes is how many bytes of events go with a sync for something else, which waits
-// behind them: as many as one tally is answered with by packets. A node that lacks more
-// opens a stream for that.
+// maxPiggybackBytes limits the events in a sync that has another purpose, because they delay that purpose.
+// The same limit applies to repair by packets. A node that lacks more events opens a stream for repair.
 const maxPiggybackBytes = 32 << 10
 
-// Repair has us and a member bring each other the events that one of us lacks. It takes
-// streamTimeout at most.
+// Repair opens a stream on which this node and a member exchange the events that either side lacks. It takes
+// at most streamTimeout.
 func (t *Transport) Repair(ctx context.Context, with *guard.Peer) error {
-	return t.WithStream(ctx, with, wire.PurposeRepair, streamTimeout, func(net.Conn) error { return nil }) // the sync is all
+	return t.WithStream(ctx, with, wire.PurposeRepair, streamTimeout, func(net.Conn) error { return nil }) // the sync does all the work
 }
 
-// sendSummary tells what we have, if streams of this purpose repair, and returns it.
+// sendSummary sends and returns the event summary of this node. It does nothing if the purpose includes no
+// repair.
 func (t *Transport) sendSummary(conn net.Conn, purpose wire.Purpose) (wire.Summary, error) {
 	if !purpose.IncludesRepair() {
 		return wire.Summary{}, nil

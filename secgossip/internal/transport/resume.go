@@ -17,15 +17,15 @@ import (
 // maxResumeSyncs is the maximum number of peers that are dialled at once to show them the new record.
 const maxResumeSyncs = 4
 
-// SetBoot replaces all traffic keys, after this node has signed a record with another boot nonce. Peers need that
-// record to open packets, so SetBoot starts a sync with each peer that has sent a packet.
+// SetBoot replaces all traffic keys after this node has signed a record with a new boot nonce. Peers need
+// that record to open packets, so SetBoot starts a sync with each peer that has sent a packet.
 func (t *Transport) SetBoot(boot [wire.BootSize]byte) {
 	t.sessions.setBoot(boot)
 	t.startBackground(t.syncWithAll)
 }
 
-// setBoot derives the keys of all sessions again, with another boot nonce of this node. It closes the carriers,
-// because their TLS connections would repeat nonces too.
+// setBoot derives the keys of all sessions again, with a new boot nonce of this node. It closes the fallback
+// connections, because TLS would repeat nonces too.
 func (s *sessions) setBoot(boot [wire.BootSize]byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// forgetSession ends the session with a node that the roster has forgotten.
+// forgetSession retires the session with a node that the roster has forgotten.
 func (s *sessions) forgetSession(name pki.Name) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -25,7 +25,7 @@ func (s *sessions) forgetSession(name pki.Name) {
 	s.dropRetiredLocked()
 }
 
-// resumeLocked goes on with the session of a node that was forgotten and is back.
+// resumeLocked reactivates the retired session of a node that has returned.
 func (s *sessions) resumeLocked(name pki.Name) {
 	p := s.retiredSessions[name]
 	if p == nil {
@@ -44,7 +44,7 @@ func (s *sessions) resumeLocked(name pki.Name) {
 	s.putSession(name, p)
 }
 
-// dropRetiredLocked drops the retired sessions without a key in an epoch that is held.
+// dropRetiredLocked drops the retired sessions that have no key in any stored epoch.
 func (s *sessions) dropRetiredLocked() {
 	maps.DeleteFunc(s.retiredSessions, func(_ pki.Name, p *session) bool {
 		if len(p.senders) > 0 {
@@ -55,7 +55,7 @@ func (s *sessions) dropRetiredLocked() {
 	})
 }
 
-// allWithRetiredLocked returns all sessions that have keys.
+// allWithRetiredLocked returns the active and the retired sessions.
 func (s *sessions) allWithRetiredLocked() []*session {
 	all := s.all()
 	for _, p := range s.retiredSessions {

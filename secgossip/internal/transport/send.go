@@ -13,16 +13,15 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// errNoKeys: there is no session with the member, or no epoch to seal with.
+// errNoKeys is returned if there is no session with the member, or no primary epoch.
 var errNoKeys = errors.New("no keys with this member")
 
-// ErrNotMember says that a member's credential does not hold any more. That was said when it
-// began.
+// ErrNotMember is returned if the credential of the destination is revoked or has expired. The transport has
+// logged that already.
 var ErrNotMember = errors.New("this node is no member any more")
 
-// WriteToAddress sends one of memberlist's packets. It puts beside it the record
-// of every node the packet says is alive or has left, so that the receiver need
-// not believe us.
+// WriteToAddress sends a packet for memberlist. It attaches the signed records and claims that prove the
+// packet's messages, so that the receiver need not trust this node.
 func (t *Transport) WriteToAddress(b []byte, addr memberlist.Address) (time.Time, error) {
 	peer, err := t.peerAt(addr)
 	if err != nil {
@@ -31,7 +30,7 @@ func (t *Transport) WriteToAddress(b []byte, addr memberlist.Address) (time.Time
 	evidence, requests := t.checker.TrackSentPacket(peer, b)
 	payload, ahead, err := packGossip(b, evidence)
 	if err != nil {
-		return time.Time{}, err // our own fault: it says nothing about the member
+		return time.Time{}, err // not a writeError, so memberlist does not suspect the member
 	}
 	for _, records := range ahead {
 		if err := t.Send(peer, wire.PacketRecords, records); err != nil {
@@ -42,13 +41,13 @@ func (t *Transport) WriteToAddress(b []byte, addr memberlist.Address) (time.Time
 		return time.Time{}, writeError(err)
 	}
 	for _, v := range requests {
-		_ = t.Send(peer, wire.PacketVouch, v.Append(nil)) // as the probe beside it, it may get lost
+		_ = t.Send(peer, wire.PacketVouch, v.Append(nil)) // treated like packet loss
 	}
 	return t.now(), nil
 }
 
-// SendUntracked sends one of memberlist's packets to a member and does not count that as use of the path: the path may be dead,
-// and nobody else needs to know the way. The packet may get lost.
+// SendUntracked sends a memberlist packet with its evidence to a member, without marking the path as used. So
+// a packet to a dead member starts no path checks. The packet may be lost.
 func (t *Transport) SendUntracked(to *guard.Peer, packet []byte, evidence [][]byte) {
 	p := t.sessions.get(to.Name)
 	payload, _, err := packGossip(packet, evidence)
@@ -61,14 +60,14 @@ func (t *Transport) SendUntracked(to *guard.Peer, packet []byte, evidence [][]by
 	}
 }
 
-// writeError is the form memberlist knows for "the other end failed": with any
-// other error it would never come to suspect the member.
+// writeError wraps err in the form that memberlist treats as a failure of the peer. With any other error
+// type, memberlist would never suspect the member.
 func writeError(err error) error {
 	return &net.OpError{Op: "write", Net: "udp", Err: err}
 }
 
-// packGossip makes a gossip payload of a packet and as much of its evidence as fits
-// beside it. The rest goes ahead of it, in payloads of records.
+// packGossip returns a gossip payload with the packet and as much evidence as fits. The remaining evidence is
+// returned in ahead, as payloads that must be sent first.
 func packGossip(packet []byte, evidence [][]byte) (payload []byte, ahead [][]byte, err error) {
 	gossip := wire.Gossip{Packet: packet}
 	n := countFitting(evidence, wire.MaxPayload-gossip.Size())
@@ -80,10 +79,10 @@ func packGossip(packet []byte, evidence [][]byte) (payload []byte, ahead [][]byt
 	return payload, ahead, err
 }
 
-// packRecords makes payloads of records and claims, as few as they fit in.
+// packRecords packs records and claims into as few payloads as possible, in their order.
 func packRecords(rest [][]byte) (payloads [][]byte, err error) {
 	for len(rest) > 0 {
-		n := max(1, countFitting(rest, wire.MaxPayload)) // one always fits: a record has at most wire.MaxRecord
+		n := max(1, countFitting(rest, wire.MaxPayload)) // a single record always fits
 		records, err := wire.BatchRecords.Append(nil, rest[:n])
 		if err != nil {
 			return nil, err
@@ -94,18 +93,18 @@ func packRecords(rest [][]byte) (payloads [][]byte, err error) {
 	return payloads, nil
 }
 
-// SendRecords sends records of nodes to a member. They may get lost.
+// SendRecords sends signed node records to a member. The packets may be lost.
 func (t *Transport) SendRecords(to *guard.Peer, records ...[]byte) {
 	payloads, err := packRecords(records)
 	if err != nil {
-		return // they were read as records
+		return // cannot happen for records that were parsed before
 	}
 	for _, payload := range payloads {
 		_ = t.Send(to, wire.PacketRecords, payload)
 	}
 }
 
-// countFitting counts the first items that fit into so many bytes of one datagram.
+// countFitting returns how many of the first items fit into room bytes of one datagram.
 func countFitting(items [][]byte, room int) int {
 	n := 0
 	for n < min(len(items), wire.MaxPacketItems) {
@@ -118,9 +117,8 @@ func countFitting(items [][]byte, room int) int {
 	return n
 }
 
-// Send seals one payload to a peer and writes it, or lets a carrier bring it if UDP
-// to the peer is blocked. It never blocks for long: UDP either takes a datagram or
-// loses it, and a carrier has a queue.
+// Send seals a payload and sends it to a peer by UDP. If UDP to the peer is blocked, Send queues the payload
+// for the TCP fallback. It does not wait for the peer, and the packet may be lost.
 func (t *Transport) Send(peer *guard.Peer, kind wire.PacketType, payload []byte) error {
 	err := t.sendPayload(peer, kind, payload)
 	if err != nil {
@@ -146,8 +144,8 @@ func (t *Transport) sendPayload(peer *guard.Peer, kind wire.PacketType, payload 
 	return t.sendDatagram(p, kind, payload)
 }
 
-// sendDatagram seals one payload and writes it to where the peer is. If none of its
-// endpoints is one that our socket can send to, a stream may still get there.
+// sendDatagram seals a payload and sends it to the current endpoint of a peer. If the UDP socket can send to
+// no endpoint of the peer, it uses the TCP fallback.
 func (t *Transport) sendDatagram(p *session, kind wire.PacketType, payload []byte) error {
 	sender := p.primarySender.Load()
 	if sender == nil {
@@ -165,8 +163,8 @@ func (t *Transport) sendDatagram(p *session, kind wire.PacketType, payload []byt
 	return nil
 }
 
-// sendElsewhere sends a payload to another endpoint of a peer, because this host has no route to the first: it
-// has no network of that family now, for example. Without another one it returns err.
+// sendElsewhere tries the other endpoints of a peer after the write to first has failed. For example, this
+// host may have no route for that address family. If all writes fail, it returns err.
 func (t *Transport) sendElsewhere(p *session, sender *seal.Sender, first netip.AddrPort, kind wire.PacketType, payload []byte, err error) error {
 	for _, at := range t.sessions.udpEndpoints(p) {
 		if at != first && t.sealAndWrite(sender, at, kind, payload) == nil {

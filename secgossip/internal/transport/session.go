@@ -12,41 +12,42 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 )
 
-// session is one start of one peer: the keys with it, and the ways to it.
+// session holds the traffic keys and the routes for one run of one peer. A run lasts from the start of an
+// agent to its exit.
 type session struct {
 	peer               atomic.Pointer[guard.Peer]
-	epoch              atomic.Uint64                  // the epoch it last sealed with
-	primarySender      atomic.Pointer[seal.Sender]    // in the primary epoch; nil: none yet
-	source             atomic.Pointer[netip.AddrPort] // where its last authenticated datagram came from
-	endpoint           atomic.Pointer[netip.AddrPort] // where it was last reached, or came from when that changed
-	reportedState      atomic.Pointer[timedState]     // how far it said it is, and when last; nil: not yet
-	clock              atomic.Pointer[clockReading]   // its clock; nil: not read yet
-	reassignedEndpoint atomic.Pointer[netip.AddrPort] // where somebody answered, and not as this peer; nil: nowhere
-	lastPacket         atomic.Int64                   // when its last packet came, in nanoseconds since Transport.begun; 0: none did
+	epoch              atomic.Uint64                  // epoch that the peer last used for sealing
+	primarySender      atomic.Pointer[seal.Sender]    // nil if there is no primary epoch yet
+	source             atomic.Pointer[netip.AddrPort] // source address of the last authenticated datagram
+	endpoint           atomic.Pointer[netip.AddrPort] // preferred destination: the last confirmed endpoint or new source
+	reportedState      atomic.Pointer[timedState]     // epoch state that the peer has reported; nil: none yet
+	clock              atomic.Pointer[clockReading]   // latest reading of the peer's clock; nil: none yet
+	reassignedEndpoint atomic.Pointer[netip.AddrPort] // endpoint where another host may have answered; nil: none
+	lastPacket         atomic.Int64                   // arrival time in ns since Transport.startTime; 0: no packet yet
 	path               path
-	isTracked          atomic.Bool   // path is in Transport.used
-	dialOffset         atomic.Uint32 // which endpoint is dialled second, see endpointsInTurn
+	isTracked          atomic.Bool   // the session is listed in Transport.usedPaths
+	dialOffset         atomic.Uint32 // selects the second endpoint to dial; see dialOrder
 	fallback           fallback
 	port               portState
 
-	forwarder       atomic.Pointer[forwarder] // who has forwarded a packet of it last; nil: nobody
-	lastForwardAck  atomic.Int64              // when it was last told that its forwarded packets arrive, as last; 0: never
-	lastDialFailure atomic.Int64              // when the latest stream to it could not be opened, as last; 0: it was
+	forwarder       atomic.Pointer[forwarder] // member that last forwarded a packet from the peer; nil: none
+	lastForwardAck  atomic.Int64              // time of the last confirmForwarded, in ns since Transport.startTime; 0: never
+	lastDialFailure atomic.Int64              // in ns since Transport.startTime; 0: the last dial succeeded
 
-	// isCutOff says that the peer's credential does not hold any more, or that another
-	// start of it has a session: nothing goes to it, nothing is taken from it. Its
-	// keys and windows stay as they are until they are dropped.
+	// isCutOff is true if the peer's credential is no longer valid, the peer was forgotten, or a newer run
+	// has replaced the session. No packets are then sent or accepted. The keys and replay windows stay until
+	// the session is dropped.
 	isCutOff atomic.Bool
 
-	// Under sessions.mu.
+	// The following fields are guarded by sessions.mu.
 	party        seal.Party
-	sharedSecret []byte // X25519 with the peer
+	sharedSecret []byte // X25519 shared secret with the peer
 	senders      map[uint64]*seal.Sender
 }
 
-// recordDatagram notes an authenticated datagram. When the peer's datagrams come from
-// somewhere else than before, it has moved and is followed: a recorded one cannot
-// mislead us, because it does not open again.
+// recordDatagram records the source and epoch of an authenticated datagram. If the source has changed, it
+// becomes the peer's endpoint. A replayed datagram cannot redirect traffic, because the replay window has
+// rejected it before.
 func (p *session) recordDatagram(from netip.AddrPort, epoch uint64) {
 	at := netip.AddrPortFrom(from.Addr().Unmap(), from.Port())
 	if source := p.source.Load(); source == nil || *source != at {
@@ -56,22 +57,22 @@ func (p *session) recordDatagram(from netip.AddrPort, epoch uint64) {
 	p.epoch.Store(epoch)
 }
 
-// moveEndpoint notes that the peer is at an endpoint. Whether datagrams get there is not known yet.
+// moveEndpoint sets the preferred endpoint of the peer. A new endpoint restarts the path check.
 func (p *session) moveEndpoint(at netip.AddrPort) {
 	if seen := p.endpoint.Swap(&at); seen == nil || *seen != at {
 		p.path.resetPath()
 	}
 }
 
-// timedState is what a peer said about itself, and when.
+// timedState is the epoch state that a peer has reported, with the time of its latest report.
 type timedState struct {
 	State
 	at time.Time
 }
 
-// recordState notes how far the peer says that it is; of two words, which may come in any
-// order, the one that is further. It may be the only word of the epoch that it seals
-// with: what is carried is sealed by TLS.
+// recordState stores the epoch state that the peer has reported. Reports may arrive out of order, so an older
+// state never replaces a newer state. It also updates the peer's epoch, because packets on the TCP fallback
+// contain no epoch.
 func (p *session) recordState(state State) {
 	for {
 		before := p.reportedState.Load()
@@ -88,13 +89,13 @@ func (p *session) recordState(state State) {
 	}
 }
 
-// isNewerThan reports whether a node says s later than before: epochs only rise.
+// isNewerThan reports whether s is a later state of a node than before. Epoch numbers only increase.
 func (s State) isNewerThan(before State) bool {
 	return cmp.Or(cmp.Compare(s.Primary, before.Primary), cmp.Compare(s.Highest, before.Highest), cmp.Compare(s.Lowest, before.Lowest), cmp.Compare(s.SealedCount, before.SealedCount)) > 0
 }
 
-// updateRecord takes a newer record of the peer. When it names other endpoints than
-// the one before, the peer has moved, and where it was seen says nothing.
+// updateRecord stores a newer record of the peer. If the record lists other endpoints, the peer has moved.
+// The observed endpoints and the fallback connections are then discarded.
 func (p *session) updateRecord(peer *guard.Peer) {
 	before := p.peer.Swap(peer)
 	if !slices.Equal(before.Record.Endpoints, peer.Record.Endpoints) {
@@ -105,18 +106,18 @@ func (p *session) updateRecord(peer *guard.Peer) {
 	}
 }
 
-// wipeKeys forgets the keys.
+// wipeKeys erases the shared secret and disables sending.
 func (p *session) wipeKeys() {
 	p.primarySender.Store(nil)
 	clear(p.sharedSecret)
 }
 
-// isCopy reports whether the keys are those of another start of the node than its record:
-// a copy of it has run, see starts.
+// isCopy reports whether the session's keys belong to another run than the peer's current record. That
+// happens after a copy of the peer's host has run; see runSet.
 func (p *session) isCopy() bool { return p.party.Boot != p.peer.Load().Record.Boot }
 
-// endpointsOf lists where a peer may be: where it was last, where its datagrams
-// come from, then what its record says.
+// endpointsOf returns the possible endpoints of a peer in order of preference: the preferred endpoint, the
+// source of its datagrams, then the endpoints in its record.
 func (s *sessions) endpointsOf(p *session) []netip.AddrPort {
 	record := p.peer.Load().Record
 	all := make([]netip.AddrPort, 0, 2+len(record.Endpoints))
@@ -133,15 +134,16 @@ func (s *sessions) endpointsOf(p *session) []netip.AddrPort {
 	return all
 }
 
-// udpEndpoints lists those of them that datagrams of ours can get to.
+// udpEndpoints returns the endpoints of a peer to which the local UDP socket can send.
 func (s *sessions) udpEndpoints(p *session) []netip.AddrPort {
 	return slices.DeleteFunc(s.endpointsOf(p), func(at netip.AddrPort) bool { return !s.canSendTo(at) })
 }
 
-// udpEndpoint is the first of those: where datagrams go. It is false if there is none.
+// udpEndpoint returns the destination for datagrams to a peer, the first of udpEndpoints. It returns false if
+// there is none.
 func (s *sessions) udpEndpoint(p *session) (netip.AddrPort, bool) {
 	if seen := p.endpoint.Load(); seen != nil && !p.isCopy() && s.canSendTo(*seen) {
-		return *seen, true // as nearly always, and without allocation
+		return *seen, true // fast path without allocation
 	}
 	if all := s.udpEndpoints(p); len(all) > 0 {
 		return all[0], true
@@ -149,8 +151,7 @@ func (s *sessions) udpEndpoint(p *session) (netip.AddrPort, bool) {
 	return netip.AddrPort{}, false
 }
 
-// canSendTo reports whether a socket of ours can send to an endpoint: it is of one
-// family or of both.
+// canSendTo reports whether the local UDP socket supports the address family of an endpoint.
 func (s *sessions) canSendTo(at netip.AddrPort) bool {
 	bound := s.config.Bind.Addr()
 	if bound.Is6() && bound.IsUnspecified() {
@@ -159,9 +160,9 @@ func (s *sessions) canSendTo(at netip.AddrPort) bool {
 	return bound.Is4() == at.Addr().Is4()
 }
 
-// isRemote reports whether an endpoint in somebody's record leads to them. One of our
-// own leads to us, even if another host has the same on a network of its own; and so does a
-// loopback address, unless all of us are on this host.
+// isRemote reports whether an endpoint in a peer's record can lead to that peer. An endpoint of this node
+// cannot, even if the peer has the same address in its own network. A loopback address counts only if this
+// node also uses loopback addresses.
 func (s *sessions) isRemote(at netip.AddrPort) bool {
 	self := s.config.Roster.Get(s.config.Name)
 	if self == nil {
@@ -170,17 +171,18 @@ func (s *sessions) isRemote(at netip.AddrPort) bool {
 	if slices.Contains(self.Record.Endpoints, at) {
 		return false
 	}
-	return !at.Addr().IsLoopback() || self.Record.Endpoints[0].Addr().IsLoopback() // a record has none of them or no others
+	return !at.Addr().IsLoopback() || self.Record.Endpoints[0].Addr().IsLoopback() // a record never mixes loopback and other addresses
 }
 
-// recordDialSuccess notes where a peer was dialled. An endpoint that datagrams have proved counts more.
+// recordDialSuccess makes a dialled endpoint the preferred endpoint, unless a path check has confirmed the
+// current endpoint.
 func (s *sessions) recordDialSuccess(peer *guard.Peer, at netip.AddrPort) {
 	if p := s.get(peer.Name); p != nil && (p.endpoint.Load() == nil || !p.path.isWorking()) {
 		p.moveEndpoint(at)
 	}
 }
 
-// endpoints lists where a peer may be dialled.
+// endpoints returns the endpoints at which a peer may be dialled, with or without a session.
 func (s *sessions) endpoints(peer *guard.Peer) []netip.AddrPort {
 	if p := s.get(peer.Name); p != nil {
 		return s.endpointsOf(p)
@@ -188,8 +190,8 @@ func (s *sessions) endpoints(peer *guard.Peer) []netip.AddrPort {
 	return slices.DeleteFunc(slices.Clone(peer.Record.Endpoints), func(at netip.AddrPort) bool { return !s.isRemote(at) })
 }
 
-// dialOrder lists them for a dial, which may have no time for all. The first is where the
-// peer is most likely. The others begin with those that the last dial in vain had no time for.
+// dialOrder returns the endpoints of a peer in the order for the next dial. The most likely endpoint is
+// first. The endpoints that the last failed dial had no time for come next.
 func (s *sessions) dialOrder(peer *guard.Peer) []netip.AddrPort {
 	all := s.endpoints(peer)
 	p := s.get(peer.Name)
@@ -200,7 +202,8 @@ func (s *sessions) dialOrder(peer *guard.Peer) []netip.AddrPort {
 	return slices.Concat(all[:1], all[next:], all[1:next])
 }
 
-// rotateDialOrder notes that a dial to a peer ended when it had tried so many of its endpoints.
+// rotateDialOrder records that a dial has timed out after tried endpoints, so that the next dial continues
+// with the remaining endpoints.
 func (s *sessions) rotateDialOrder(name pki.Name, tried int) {
 	if p := s.get(name); p != nil {
 		p.dialOffset.Add(uint32(tried - 1))

@@ -12,27 +12,26 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 )
 
-// sessions holds the traffic keys: for each peer and each epoch held, one sender
-// and one receiver. It follows the roster and the keyring; the path of a packet
-// never makes a key.
+// sessions holds the traffic keys: one sender and one receiver for each peer and each stored epoch. Keys are
+// derived when the roster or the keyring changes, never while a packet is handled.
 type sessions struct {
 	config Config
 	inbox  *seal.Inbox[*session]
 
-	// What is made of keys, of thousands at once when an epoch comes. Nobody who
-	// sends waits for this lock.
+	// mu guards the key material. A new epoch holds the lock during thousands of derivations, so the code
+	// that sends packets never takes it.
 	mu            sync.Mutex
 	epochs        map[uint64]seal.EpochSecret
 	primary       uint64
 	runs          runSet
-	retiredCounts map[uint64]uint64      // datagrams sealed by senders that are gone, by epoch
-	lastWarnings  map[pki.Name]time.Time // when the trouble of a node was last logged
+	retiredCounts map[uint64]uint64      // datagrams that dropped senders have sealed, by epoch
+	lastWarnings  map[pki.Name]time.Time // time of the last key warning for each node
 
-	// retiredSessions are the sessions with nodes that were forgotten, until the epochs of that time are gone.
-	// Such a node may be back before, and the keys with it must not be made anew: see starts.
+	// retiredSessions holds the sessions of forgotten nodes until their epochs are removed. If such a node
+	// returns earlier, its keys must not be derived a second time; see runSet.
 	retiredSessions map[pki.Name]*session
 
-	peersMu sync.RWMutex // taken after mu, for a look or an entry
+	peersMu sync.RWMutex // guards peers; taken after mu, and held only briefly
 	peers   map[pki.Name]*session
 }
 
@@ -50,7 +49,7 @@ func newSessions(config Config) *sessions {
 	}
 }
 
-// get returns the session with a peer, nil if it has none.
+// get returns the session with a peer, or nil.
 func (s *sessions) get(name pki.Name) *session {
 	s.peersMu.RLock()
 	defer s.peersMu.RUnlock()
@@ -70,7 +69,7 @@ func (s *sessions) putSession(name pki.Name, p *session) {
 	s.peers[name] = p
 }
 
-// setPeer follows a new or changed record.
+// setPeer creates or updates the session for a new record of a peer.
 func (s *sessions) setPeer(peer *guard.Peer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -81,9 +80,9 @@ func (s *sessions) setPeerLocked(peer *guard.Peer) {
 	party := seal.Party{Key: peer.Key(), Boot: peer.Record.Boot}
 	s.resumeLocked(peer.Name)
 	old := s.get(peer.Name)
-	if old != nil && old.party == party { // the same start: the same keys
+	if old != nil && old.party == party { // the same run keeps its keys
 		old.updateRecord(peer)
-		s.cutOffOrReadmitLocked(old) // it may have been renewed
+		s.cutOffOrReadmitLocked(old) // the credential may have been renewed
 		return
 	}
 	shared, err := s.config.Agree(peer.Credential.AgreementKey)
@@ -94,7 +93,7 @@ func (s *sessions) setPeerLocked(peer *guard.Peer) {
 		clear(shared)
 		s.warnLocked(peer.Name, err)
 		if old != nil {
-			old.updateRecord(peer) // its streams find it; its datagrams have to wait, see setEpochs
+			old.updateRecord(peer) // streams use the new record; datagrams wait for setEpochs
 		}
 		return
 	}
@@ -114,12 +113,13 @@ func (s *sessions) setPeerLocked(peer *guard.Peer) {
 	s.putSession(peer.Name, next)
 }
 
-// setEpochs follows the keyring.
+// setEpochs adds and removes keys to match the given epochs, and selects the primary epoch. It reports
+// whether it has removed an epoch.
 func (s *sessions) setEpochs(primary uint64, held map[uint64]seal.EpochSecret) (removed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for number, secret := range s.epochs {
-		if held[number] == secret { // of two epochs of one number, the other may have come
+		if held[number] == secret { // compare secrets, because two epochs can have the same number
 			continue
 		}
 		removed = true
@@ -135,8 +135,8 @@ func (s *sessions) setEpochs(primary uint64, held map[uint64]seal.EpochSecret) (
 		if _, known := s.epochs[number]; known {
 			continue
 		}
-		// An epoch the inbox refuses is not sealed with either: after a
-		// removal its counters would start again under the same keys.
+		// If the inbox refuses an epoch, this node must not seal with it either. After a removal, new senders
+		// would repeat nonces under the same keys.
 		if err := s.inbox.AddEpoch(number, secret); err != nil {
 			s.config.Logger.Error("epoch not accepted", slog.Uint64("epoch", number), slog.Any("error", err))
 			continue
@@ -151,7 +151,8 @@ func (s *sessions) setEpochs(primary uint64, held map[uint64]seal.EpochSecret) (
 	}
 	s.primary = primary
 	for _, p := range s.all() {
-		// A copy of this node ran, and the epochs in which it did are gone.
+		// A copy of the peer has run. Its epochs may be removed now, so try again to derive keys for the
+		// current record.
 		if removed && p.isCopy() {
 			s.setPeerLocked(p.peer.Load())
 		}
@@ -162,7 +163,7 @@ func (s *sessions) setEpochs(primary uint64, held map[uint64]seal.EpochSecret) (
 	return removed
 }
 
-// deriveKeysLocked derives the keys with one peer in one epoch.
+// deriveKeysLocked derives the sender and the receiver for one peer in one epoch.
 func (s *sessions) deriveKeysLocked(p *session, number uint64) {
 	sender, err := seal.NewSender(p.sharedSecret, s.epochs[number], s.config.Trust.Cluster(), number, s.config.Party, p.party)
 	if err != nil {
@@ -174,8 +175,8 @@ func (s *sessions) deriveKeysLocked(p *session, number uint64) {
 	}
 }
 
-// addReceiverLocked lets the inbox hear one peer in one epoch, unless it is shut out. It
-// reports whether nothing was wrong. A window that the inbox has stays.
+// addReceiverLocked adds the receiver for one peer and epoch to the inbox, unless the peer is cut off. An
+// existing replay window is kept. It returns false after an error.
 func (s *sessions) addReceiverLocked(p *session, number uint64) bool {
 	if p.isCutOff.Load() {
 		return true
@@ -190,21 +191,21 @@ func (s *sessions) addReceiverLocked(p *session, number uint64) bool {
 	return err == nil
 }
 
-// recordState notes how far a member said it is at the end of a sync.
+// recordState stores the epoch state that a member has reported.
 func (s *sessions) recordState(peer *guard.Peer, state State) {
 	if p := s.get(peer.Name); p != nil {
 		p.recordState(state)
 	}
 }
 
-// readClock notes what a member's clock showed, some time between sent and now.
+// readClock stores a reading of a member's clock that was taken between the uptimes sent and now.
 func (s *sessions) readClock(peer *guard.Peer, theirs time.Time, sent, now time.Duration) {
 	if p := s.get(peer.Name); p != nil {
 		p.readClock(theirs, now-sent, now)
 	}
 }
 
-// dropLocked forgets the keys with an earlier start of a node.
+// dropLocked ends a session and wipes its keys.
 func (s *sessions) dropLocked(p *session) {
 	s.inbox.RemovePeer(p.party.Key)
 	var highest uint64
@@ -246,8 +247,8 @@ func (s *sessions) cutOffOrReadmitLocked(p *session) {
 	}
 }
 
-// keyWarningInterval is how often the log may say that there are no keys with a node: a member can make
-// that happen as often as it likes.
+// keyWarningInterval is the minimum time between two warnings that keys with one node cannot be derived. A
+// malicious member could otherwise flood the log.
 const keyWarningInterval = time.Hour
 
 func (s *sessions) warnLocked(name pki.Name, err error) {
@@ -257,7 +258,7 @@ func (s *sessions) warnLocked(name pki.Name, err error) {
 	}
 }
 
-// sealedCount counts the datagrams sealed in an epoch that is held.
+// sealedCount returns the number of datagrams that this node has sealed in a stored epoch.
 func (s *sessions) sealedCount(number uint64) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -270,7 +271,7 @@ func (s *sessions) sealedCount(number uint64) uint64 {
 	return sum
 }
 
-// wipeSessions forgets every key, at the end.
+// wipeSessions wipes the keys of all sessions at shutdown.
 func (s *sessions) wipeSessions() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

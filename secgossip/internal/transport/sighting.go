@@ -15,9 +15,10 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Threat C15: an attacker with a copy of a home can open streams as that node and fetch gossip keys, without signing a
-// record. An unknown source address proves nothing, because routers and proxies change addresses. So the listener
-// reports the stream to the node, and the node checks whether it has made the knock. Protocol 5.15.
+// Threat C15: an attacker with a copy of a home can open streams as that node and fetch gossip keys, without
+// signing a record. An unknown source address proves nothing, because routers and proxies change addresses.
+// So the listener reports the stream to the node in a sighting. The node then checks whether it has made the
+// preamble. Protocol 5.15.
 
 // Impostor describes a stream in the name of this node that this node has not opened.
 type Impostor struct {
@@ -26,8 +27,9 @@ type Impostor struct {
 	Time    time.Time  // when the report of the witness arrived; zero: there was no such stream
 }
 
-// tagPreamble returns the random field of a knock. It keeps the first four bytes, and replaces the others with a MAC. The
-// key of the MAC exists only in the memory of this run, so a copy of the home does not have it.
+// tagPreamble returns the random field of a preamble. It keeps the first four bytes, and replaces the other
+// four with a MAC. The key of the MAC exists only in the memory of this run, so a copy of the home does not
+// have it.
 func (t *Transport) tagPreamble(millis uint64, random [8]byte) [8]byte {
 	mac := hmac.New(sha256.New, t.preambleTagKey[:])
 	mac.Write(binary.BigEndian.AppendUint64(random[:4:4], millis))
@@ -46,7 +48,7 @@ func (t *Transport) sendSighting(p *session, preamble wire.Preamble, remote net.
 	isSigned := slices.ContainsFunc(record.Endpoints, func(at netip.AddrPort) bool {
 		return slots.SourceOf(at.Addr()) == slots.SourceOf(source)
 	})
-	// The sender is nil if the hello has shown another start of the peer.
+	// The sender is nil if the hello has shown another run of the peer.
 	if isSigned || sender == nil || !record.Version().Understands(wire.Sightings) {
 		return
 	}
@@ -57,7 +59,7 @@ func (t *Transport) sendSighting(p *session, preamble wire.Preamble, remote net.
 	}
 }
 
-// handleSighting records an Impostor if this run has not made the knock of the reported stream.
+// handleSighting records an Impostor if this run has not made the preamble of the reported stream.
 func (t *Transport) handleSighting(from *guard.Peer, payload []byte) error {
 	sighting, err := wire.ParseSighting(payload)
 	// Shortly after the start, a member may still be serving a stream of the previous run.

@@ -9,36 +9,35 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// sources knows where members are: what their signed records name, and where something
-// authenticated of theirs last came from. It follows both as they come, so that the source
-// of a connection is looked up in one step. It holds the nodes of the roster, each with
-// at most wire.MaxEndpoints sources and the one seen.
+// sources indexes the source addresses of members, so that a new connection is classified with one lookup.
+// For each node in the roster it holds the advertised addresses and the source of the last authenticated
+// traffic.
 //
-// A member that lies can name the sources of strangers. They then share the
-// reserve with members, at most knownPerSource places for each.
+// A malicious member can advertise the addresses of attackers. These attackers can then use the reserved
+// slots, at most slotsPerMemberSource for each source.
 type sources struct {
 	mu      sync.Mutex
 	members map[pki.Name]*memberSources
-	count   map[netip.Prefix]int // how often members name or use a source
+	count   map[netip.Prefix]int // number of references to each source in members
 }
 
 type memberSources struct {
 	advertised []netip.Prefix
-	lastSource netip.Prefix // zero: nowhere yet
+	lastSource netip.Prefix // source of the last authenticated traffic; zero: none yet
 }
 
 func newSources() *sources {
 	return &sources{members: make(map[pki.Name]*memberSources), count: make(map[netip.Prefix]int)}
 }
 
-// isMemberSource reports whether a member is at a source.
+// isMemberSource reports whether a member advertises or uses a source.
 func (s *sources) isMemberSource(source netip.Prefix) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.count[source] > 0
 }
 
-// updateFromRecord follows a new or changed record.
+// updateFromRecord replaces the advertised sources of a peer with the sources in its record.
 func (s *sources) updateFromRecord(peer *guard.Peer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -58,7 +57,7 @@ func (s *sources) updateFromRecord(peer *guard.Peer) {
 	}
 }
 
-// forgetSource drops a node that the roster has forgotten.
+// forgetSource removes the sources of a node that the roster has forgotten.
 func (s *sources) forgetSource(name pki.Name) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -72,7 +71,8 @@ func (s *sources) forgetSource(name pki.Name) {
 	delete(s.members, name)
 }
 
-// recordSource notes where something authenticated came from, if its node is in the roster.
+// recordSource stores the source of authenticated traffic from a node. It ignores nodes that are not in the
+// roster.
 func (s *sources) recordSource(name pki.Name, source netip.Prefix) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,42 +11,44 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Acceptance is how the other members treat this node, as far as its sockets tell.
+// Acceptance describes whether the other members accept and reach this node, as observed by the transport.
 type Acceptance struct {
-	// LastAccepted is when a member last took us for one. Zero: never.
+	// LastAccepted is when a member last accepted this node in a sync. It is zero if that never happened.
 	LastAccepted time.Time
-	// LastRefused is when a member last ended a stream because of who we are, RefusedSince
-	// the first time of that since LetIn, Refusals how often since then, and By who did
-	// so last. Dismissed says that one of them gave the reason: we are no member.
+	// LastRefused is when a member last refused this node's identity, and RefusedBy is that member. Refusals
+	// counts the refusals since LastAccepted, and RefusedSince is the time of the first. IsDismissed reports
+	// whether one of these refusals stated that this node is no longer a member.
 	LastRefused, RefusedSince time.Time
 	Refusals                  int
 	RefusedBy                 pki.Name
 	IsDismissed               bool
-	// LastDatagram and Stream are when a datagram of a member, and a stream that a member
-	// opened, last came in: whether our port is reached. Zero: never.
+	// LastDatagram and LastStream are when a datagram and a stream from a member last arrived. They show
+	// whether this node's port is reachable. Zero means never.
 	LastDatagram, LastStream time.Time
-	// ClockOffset is how far ahead the clocks of nodes are whose connections were refused for that, minute by minute until
-	// now. Zero: there are none. An attacker who has recorded a connection can replay it.
+	// ClockOffset is the amount by which the latest untimely preamble was ahead of the local clock. It is
+	// zero unless such preambles arrived in each of the last two minutes. An attacker can cause an offset by
+	// replaying a recorded connection.
 	ClockOffset time.Duration
 	// Impostor is the latest stream that another host has opened in the name of this node.
 	Impostor Impostor
 }
 
-// acceptanceTracker keeps a Standing but for Datagram, which Transport.datagram has. The zero
-// value is ready.
+// acceptanceTracker collects all fields of Acceptance except LastDatagram, which comes from
+// Transport.lastDatagram. The zero value is ready to use.
 type acceptanceTracker struct {
 	mu      sync.Mutex
 	current Acceptance
 }
 
-// recordAccepted notes that a member took us for one.
+// recordAccepted records that a member has accepted this node, and resets the refusals.
 func (s *acceptanceTracker) recordAccepted() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.current.LastAccepted, s.current.RefusedSince, s.current.Refusals, s.current.IsDismissed = time.Now(), time.Time{}, 0, false
 }
 
-// recordRefused notes that a member did not, and whether it gave the reason.
+// recordRefused records that a member has refused this node. dismissed is true if the member stated that this
+// node is no longer a member.
 func (s *acceptanceTracker) recordRefused(by pki.Name, dismissed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,28 +59,26 @@ func (s *acceptanceTracker) recordRefused(by pki.Name, dismissed bool) {
 	}
 }
 
-// recordStream notes that a member has opened a stream to us.
+// recordStream records that a member has opened a stream to this node.
 func (s *acceptanceTracker) recordStream() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.current.LastStream = time.Now()
 }
 
-// setClockOffset notes Ahead.
 func (s *acceptanceTracker) setClockOffset(ahead time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.current.ClockOffset = ahead
 }
 
-// recordImpostor records the latest Impostor.
 func (s *acceptanceTracker) recordImpostor(impostor Impostor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.current.Impostor = impostor
 }
 
-// Acceptance returns how the other members treat this node.
+// Acceptance returns whether the other members currently accept and reach this node.
 func (t *Transport) Acceptance() Acceptance {
 	t.acceptance.mu.Lock()
 	defer t.acceptance.mu.Unlock()
@@ -89,8 +89,7 @@ func (t *Transport) Acceptance() Acceptance {
 	return now
 }
 
-// isClosedByPeer reports whether an error of a stream says that the other end closed
-// it, and neither ourselves nor a deadline.
+// isClosedByPeer reports whether err means that the peer has closed or reset the stream.
 func isClosedByPeer(err error) bool {
 	for _, target := range []error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE} {
 		if errors.Is(err, target) {
@@ -100,9 +99,8 @@ func isClosedByPeer(err error) bool {
 	return false
 }
 
-// isAlert reports whether an error of a stream is what the other end said when its handshake
-// failed.
+// isAlert reports whether err is a TLS alert from the peer.
 func isAlert(err error) bool {
 	var alert *net.OpError
-	return errors.As(err, &alert) && alert.Op == "remote error" // as crypto/tls calls it
+	return errors.As(err, &alert) && alert.Op == "remote error" // the name that crypto/tls uses
 }

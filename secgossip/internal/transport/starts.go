@@ -9,31 +9,29 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 )
 
-// runSet remembers each start of a node that traffic keys were made with, as long
-// as an epoch from then is held. Keys are made with a start once: a second
-// seal.Sender for the same arguments would use its nonces again, and a second
-// seal.Receiver would open what was opened before.
+// runSet records each run of a peer for which traffic keys were derived, until the epochs of those keys are
+// removed. Keys must be derived only once for each run. A second seal.Sender would repeat nonces, and a
+// second seal.Receiver would accept replays.
 //
-// An honest node has a fresh boot nonce at every start. But two copies of one
-// machine, both running, take turns at signing the latest record of their one
-// identity, and a member may say what it likes.
+// An honest node has a new boot nonce in each run. But an old nonce can return if two copies of one host sign
+// records in turn, or if a member is malicious.
 type runSet struct {
 	counts   map[pki.Name]int
 	lastUses map[seal.Party]lastUse
 }
 
-// lastUse says whose start it was and the highest epoch there were keys in.
+// lastUse holds the node of a run and the highest epoch in which the run had keys.
 type lastUse struct {
 	node  pki.Name
 	epoch uint64
 }
 
-// stillUsed is later than every epoch.
+// stillUsed is the lastUse.epoch of a run whose keys are in use. It is higher than every epoch.
 const stillUsed = math.MaxUint64
 
-// maxRuns bounds what one node can make us remember: 64 KiB. A node that
-// crashes every four seconds gets there within an hour; its datagrams are then not
-// heard until the next rotation, its streams are.
+// maxRuns is the maximum number of recorded runs of one node (64 KiB). A node that crashes every four seconds
+// reaches it in about an hour. Its datagrams are then dropped until the next key rotation, but its streams
+// still work.
 const maxRuns = 1024
 
 var (
@@ -45,7 +43,7 @@ func newRunSet() runSet {
 	return runSet{counts: make(map[pki.Name]int), lastUses: make(map[seal.Party]lastUse)}
 }
 
-// addRun reports whether keys may be made with party, and remembers it.
+// addRun records a new run of a node. If it returns an error, the caller must not derive keys for party.
 func (s *runSet) addRun(node pki.Name, party seal.Party) error {
 	if _, ok := s.lastUses[party]; ok {
 		return errBootReused
@@ -58,13 +56,13 @@ func (s *runSet) addRun(node pki.Name, party seal.Party) error {
 	return nil
 }
 
-// endRun notes that the keys with party are gone, the highest of them in epoch.
+// endRun records that the keys for party were dropped. epoch is the highest epoch of those keys.
 func (s *runSet) endRun(party seal.Party, epoch uint64) {
 	s.lastUses[party] = lastUse{node: s.lastUses[party].node, epoch: epoch}
 }
 
-// removeRunsBefore forgets what lies before the oldest epoch held. An epoch does not come
-// back: the inbox refuses it.
+// removeRunsBefore removes the runs that had keys only in epochs before oldest. That is safe, because the
+// inbox never accepts a removed epoch again.
 func (s *runSet) removeRunsBefore(oldest uint64) {
 	maps.DeleteFunc(s.lastUses, func(_ seal.Party, use lastUse) bool {
 		if use.epoch >= oldest {

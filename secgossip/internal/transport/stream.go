@@ -10,8 +10,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// stream is a connection as memberlist sees it, once the sync is done: between
-// virtual addresses, with a cap on what may be read, and screened by guard.
+// stream is the connection that memberlist receives after the sync. It reports virtual addresses, limits the
+// bytes that can be read, and filters them through package guard.
 type stream struct {
 	*tls.Conn
 	local, remote net.Addr
@@ -21,8 +21,8 @@ type stream struct {
 	once          sync.Once
 }
 
-// memberStream dresses a synced connection for memberlist. The deadline of the
-// sync is over; a new one stands until memberlist sets its own.
+// memberStream wraps a connection for memberlist after the sync. It sets a new deadline, which applies until
+// memberlist sets its own.
 func (t *Transport) memberStream(conn *tls.Conn, member *guard.Peer) (*stream, error) {
 	if err := conn.SetDeadline(t.now().Add(streamTimeout)); err != nil {
 		return nil, err
@@ -41,8 +41,7 @@ func (s *stream) Read(b []byte) (int, error) { return s.in.Read(b) }
 func (s *stream) LocalAddr() net.Addr        { return s.local }
 func (s *stream) RemoteAddr() net.Addr       { return s.remote }
 
-// Close says goodbye, for which TLS allows itself five seconds. It may be called
-// more than once.
+// Close closes the TLS connection, which can take up to five seconds. It may be called more than once.
 func (s *stream) Close() error {
 	var err error
 	s.once.Do(func() {

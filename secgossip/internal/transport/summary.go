@@ -9,24 +9,23 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 )
 
-// summaryInterval is how often the log may mention strangers. They decide how
-// often they come; they must not decide how much we write.
+// summaryInterval is the minimum time between two log lines about unauthenticated traffic, so that an
+// attacker cannot flood the log.
 const summaryInterval = time.Minute
 
-// maxQuietSenderDrops is how many datagrams of nobody in a minute are no news: a member that
-// starts is heard only once its record is here, and what it sent before opens no further
-// than that. A stranger must have recorded what he sends to get there.
+// maxQuietSenderDrops is the number of datagrams from unknown senders in one minute that is not logged. Such
+// drops are normal while the record of a restarted member has not arrived. An attacker can cause them only by
+// replaying recorded datagrams.
 const maxQuietSenderDrops = 100
 
-// logRejectedTraffic says in one line each minute what strangers moved, and nothing when
-// they moved nothing. What is written is reasons and numbers, no byte or address
-// of theirs.
+// logRejectedTraffic logs one line for each minute in which unauthenticated traffic was rejected. The line
+// contains only counter names and numbers, and no data or address from that traffic.
 func (t *Transport) logRejectedTraffic() {
 	ticker := time.NewTicker(summaryInterval)
 	defer ticker.Stop()
 	var before map[string]uint64
-	var untimely uint64 // knocks with a wrong time until the last minute
-	var lately bool     // whether there were some in it
+	var untimely uint64 // count of untimely preambles at the previous tick
+	var lately bool     // the previous minute had untimely preambles
 	var loggedAt time.Time
 	for {
 		select {
@@ -37,7 +36,7 @@ func (t *Transport) logRejectedTraffic() {
 		now := t.unauthenticatedCounts()
 		var moved []any
 		for _, name := range slices.Sorted(maps.Keys(now)) {
-			if now[name] <= before[name] { // other listeners may have begun anew
+			if now[name] <= before[name] { // the counters of other listeners may have been reset
 				continue
 			}
 			if more := now[name] - before[name]; name != dropCounterName(seal.DropSender) || more > maxQuietSenderDrops {
@@ -48,8 +47,9 @@ func (t *Transport) logRejectedTraffic() {
 		if len(moved) > 0 {
 			t.logger.Info("unauthenticated traffic rejected", moved...)
 		}
-		// A recorded knock can be sent again and again: no line each minute for that. And a
-		// host that was frozen finds old ones in its queue when it wakes, once.
+		// Warn only if untimely preambles arrive in two consecutive minutes, because a host that was frozen
+		// finds old preambles in its queue once. The warning is rate-limited, because an attacker can replay
+		// a preamble at any time.
 		preambles := t.counters.counts[preamblesUntimely].Load()
 		again := preambles > untimely
 		goesOn := again && lately
@@ -67,11 +67,10 @@ func (t *Transport) logRejectedTraffic() {
 	}
 }
 
-// dropCounterName is the name of the counter of a drop.
+// dropCounterName returns the name of the counter for a drop reason.
 func dropCounterName(drop seal.Drop) string { return "drop_" + drop.String() }
 
-// unauthenticatedCounts reads all that somebody without a key can move. A datagram
-// that was opened is not among it.
+// unauthenticatedCounts returns the counters that a peer without any key can increase.
 func (t *Transport) unauthenticatedCounts() map[string]uint64 {
 	all := make(map[string]uint64)
 	for _, drop := range []seal.Drop{seal.DropSize, seal.DropHeader, seal.DropSender, seal.DropReplay, seal.DropSeal} {

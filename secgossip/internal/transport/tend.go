@@ -12,17 +12,15 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// fallbackAnswerTry is from which try on an answer also goes by stream. The asker
-// has heard none of the earlier ones: either its challenges get lost, and then
-// this one would not be here, or our answers do.
+// fallbackAnswerTry is the first try whose response is also sent over the TCP fallback. If such a late
+// challenge arrives, the earlier responses were probably lost.
 const fallbackAnswerTry = 3
 
-// maxChecks is how many challenges are sent in one second, when many paths are
-// new at once: 40 KB.
+// maxChecks is the maximum number of challenges in one second (40 KB). It matters if many paths are new at
+// once.
 const maxChecks = 32
 
-// credentialCheckInterval is how often credentials are checked again of nodes that say
-// nothing new about themselves.
+// credentialCheckInterval is the time between two checks of all peers' credentials for expiry and revocation.
 const credentialCheckInterval = time.Minute
 
 // monitorPeers checks the paths to the peers, their credentials and the clock of this host, until Shutdown.
@@ -31,7 +29,7 @@ func (t *Transport) monitorPeers() {
 	defer paths.Stop()
 	defer credentials.Stop()
 	ahead := t.wallClockDrift()
-	var turn time.Time // when a path that works was last checked
+	var turn time.Time // time of the last routine check of a working path
 	last := t.now()
 	for {
 		select {
@@ -50,7 +48,7 @@ func (t *Transport) monitorPeers() {
 				}
 				ahead = clock
 			}
-			// The ticker may be a little early.
+			// The ticker may fire slightly early.
 			if t.checkPaths(now.Sub(turn) >= checkPause-challengeInterval/2) {
 				turn = now
 			}
@@ -60,34 +58,35 @@ func (t *Transport) monitorPeers() {
 	}
 }
 
-// starvedDuration is how long a node that got its turn half a second late counts as short of processor
-// time. An answer to one of memberlist's probes is late by then.
+// starvedDuration is how long this node counts as short of CPU time after a tick was half a second late. Such
+// a delay is enough to miss the timeout of a memberlist probe.
 const starvedDuration = time.Minute
 
-// IsStarved reports whether this node lacked processor time of late. Other members may be on the same host.
+// IsStarved reports whether this node was recently short of CPU time. Members on the same host are then
+// probably slow too.
 func (t *Transport) IsStarved(now time.Time) bool {
 	late := t.lastLateTick.Load()
 	return late > 0 && now.Sub(t.startTime) < time.Duration(late)+starvedDuration
 }
 
-// minClockJump is the smallest jump of the clock that counts as a sleep of this host.
+// minClockJump is the smallest jump of the wall clock that is treated as a suspend of this host.
 const minClockJump = 5 * time.Second
 
-// wallClockDrift is how far this host's clock is ahead of the one that counts since the start.
-// That one stands still while the host sleeps.
+// wallClockDrift returns how far the wall clock has moved ahead of the monotonic clock since the transport
+// was created. The monotonic clock stops while the host is suspended.
 func (t *Transport) wallClockDrift() time.Duration {
 	return suspend.ClockMoved(t.startTime, t.config.Clock())
 }
 
-// recheckAllPaths has all paths checked: a host that slept may wake up in another network.
+// recheckAllPaths requests a check of every path, because a suspended host may resume in another network.
 func (t *Transport) recheckAllPaths() {
 	for _, p := range t.sessions.all() {
 		p.path.requestCheck()
 	}
 }
 
-// checkPaths sends the challenges that are due. If it is the turn of a path that works, that is
-// the one that was checked longest ago; checkPaths reports whether there was one.
+// checkPaths sends the challenges that are due on new, failing and blocked paths. If turn is true, it also
+// checks the working path with the oldest check, and reports whether it did.
 func (t *Transport) checkPaths(turn bool) (took bool) {
 	type working struct {
 		*session
@@ -114,8 +113,8 @@ func (t *Transport) checkPaths(turn bool) (took bool) {
 	return slices.ContainsFunc(waiting, func(w working) bool { return t.sendChallenge(w.session) })
 }
 
-// sendChallenge sends the next challenge to a peer. It goes by datagram or not at
-// all, and takes what it learns from that alone.
+// sendChallenge sends the next challenge to a peer, always by UDP. It returns false if there is no key or no
+// usable endpoint.
 func (t *Transport) sendChallenge(p *session) bool {
 	endpoints := t.sessions.udpEndpoints(p)
 	sender := p.primarySender.Load()
@@ -125,14 +124,14 @@ func (t *Transport) sendChallenge(p *session) bool {
 	var token [8]byte
 	rand.Read(token[:])
 	c, at := p.path.nextChallenge(t.now(), token, endpoints)
-	// Refused by our own host it does not arrive, as if it were lost on the way.
+	// A failed write is treated like packet loss.
 	_ = t.sealAndWrite(sender, at, wire.PacketPathChallenge, c.Append(nil))
 	return true
 }
 
-// RequestCallback has a peer open a stream to us: it answers a late try by stream too. It is
-// false if one that packets go by is open already, which the answer would take, or if the
-// peer cannot be asked. Protocol 6.
+// RequestCallback asks a peer to open a TCP connection to this node. It sends a challenge with a late try
+// number, which the peer answers over the TCP fallback. It returns false if the challenge cannot be sent, or
+// if a fallback connection is open already. Protocol 6.
 func (t *Transport) RequestCallback(peer *guard.Peer) bool {
 	p := t.sessions.get(peer.Name)
 	if p == nil || p.isCutOff.Load() || p.fallback.isOpen() {
@@ -143,12 +142,12 @@ func (t *Transport) RequestCallback(peer *guard.Peer) bool {
 	if sender == nil || !ok {
 		return false
 	}
-	c := wire.Challenge{Try: fallbackAnswerTry} // whose answer says nothing about the path
+	c := wire.Challenge{Try: fallbackAnswerTry} // not stored, so the response does not change the path
 	rand.Read(c.Token[:])
 	return t.sealAndWrite(sender, to, wire.PacketPathChallenge, c.Append(nil)) == nil
 }
 
-// answerChallenge answers a challenge that came by datagram.
+// answerChallenge sends the response to a path challenge.
 func (t *Transport) answerChallenge(from *guard.Peer, payload []byte) error {
 	c, err := wire.ParseChallenge(payload)
 	if err != nil {
@@ -158,12 +157,11 @@ func (t *Transport) answerChallenge(from *guard.Peer, payload []byte) error {
 	if p == nil {
 		return nil
 	}
-	// Not t.Send: to answer is not to use a path, or two nodes that have nothing
-	// to say would keep each other busy for good.
+	// t.Send would mark the path as used. Two idle nodes would then check each other forever.
 	blocked := p.path.isBlocked()
 	response := wire.Response{Token: c.Token, Time: t.config.Clock()}.Append(nil)
 	if !blocked {
-		// What does not get there is asked for again.
+		// If the response is lost, the peer sends another challenge.
 		_ = t.sendDatagram(p, wire.PacketPathResponse, response)
 	}
 	if blocked || c.Try >= fallbackAnswerTry {
@@ -172,7 +170,8 @@ func (t *Transport) answerChallenge(from *guard.Peer, payload []byte) error {
 	return nil
 }
 
-// handleResponse notes that a challenge of ours got through.
+// handleResponse marks the path as working if the response matches an open challenge. It also stores a
+// reading of the peer's clock.
 func (t *Transport) handleResponse(from *guard.Peer, payload []byte) error {
 	response, err := wire.ParseResponse(payload)
 	if err != nil {
@@ -184,7 +183,7 @@ func (t *Transport) handleResponse(from *guard.Peer, payload []byte) error {
 	}
 	sent, reopened, ok := p.path.recordResponse(response.Token)
 	if !ok {
-		return nil // late, or made up: it says nothing
+		return nil // the response is late or matches no challenge
 	}
 	p.endpoint.Store(&sent.to)
 	p.readClock(response.Time, t.now().Sub(sent.at), t.uptime())

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// usedPaths are the sessions with paths in use. In a large cluster those are few, and the others
-// need no look each second.
+// usedPaths lists the sessions whose paths are in use, so that the path check need not scan all peers each
+// second.
 type usedPaths struct {
 	mu       sync.Mutex
 	sessions []*session
 }
 
-// usePath notes that a packet is sent to a peer, and reports whether UDP is blocked for it.
+// usePath records that a packet is being sent to a peer, and reports whether UDP to the peer is blocked.
 func (t *Transport) usePath(p *session) (blocked bool) {
 	blocked = p.path.useForPacket(t.now())
 	if !p.isTracked.Load() && !p.isTracked.Swap(true) {
@@ -25,8 +25,8 @@ func (t *Transport) usePath(p *session) (blocked bool) {
 	return blocked
 }
 
-// pathsInUse returns the sessions whose paths were used of late, in random order, so that none always comes last. A
-// session that is used again at this very moment may be dropped; its next packet brings it back.
+// pathsInUse returns the sessions whose paths were used recently, in random order for fairness. It may drop a
+// session that is used concurrently. The next packet adds that session again.
 func (u *usedPaths) pathsInUse(now time.Time) []*session {
 	u.mu.Lock()
 	defer u.mu.Unlock()
