@@ -6,13 +6,13 @@ import (
 	"fmt"
 )
 
-// An Ack says how far a node is with epochs. It ends one side's part of a sync, and
-// is the payload of a PacketState.
+// An Ack is the epoch state of a node. It ends one side's requests for secrets in a sync, and is also the
+// payload of a PacketState.
 type Ack struct {
-	Lowest      uint64 // the lowest epoch held; 0 for none
-	Highest     uint64 // the highest epoch held; 0 for none
-	Primary     uint64 // the epoch it seals with; 0 for none
-	SealedCount uint64 // datagrams it has sealed with that one since it started, to all peers together
+	Lowest      uint64 // lowest stored epoch; 0 for none
+	Highest     uint64 // highest stored epoch; 0 for none
+	Primary     uint64 // epoch that the node uses for sealing; 0 for none
+	SealedCount uint64 // datagrams sealed in the primary epoch during this run, for all peers
 }
 
 // Append appends the body of a FrameAck, or the payload of a PacketState, to dst.

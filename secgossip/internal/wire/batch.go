@@ -2,13 +2,13 @@ package wire
 
 import "fmt"
 
-// A Batch is a list of items of one kind, each behind its length in two bytes.
-// The kind says how many there may be and how long.
+// Batch identifies a kind of list. Each item of the list follows its two-byte length. The kind determines the
+// limits for the number and size of the items.
 type Batch uint8
 
-// The kinds of batches and where they travel.
+// The kinds of batches, with the messages that contain them.
 const (
-	BatchEvents     Batch = iota + 1 // payload of PacketEvents and PacketRepair: signed events, each behind its mark
+	BatchEvents     Batch = iota + 1 // payload of PacketEvents and PacketRepair: events with their origin signatures
 	BatchEpochs                      // payload of PacketEpochs: signed epoch statements, each followed by a credential
 	BatchRecords                     // payload of PacketRecords: signed node records
 	BatchRoster                      // body of FrameRoster: signed node records
@@ -23,12 +23,12 @@ const (
 	BatchRemovals // payload of PacketRemovals: signed removals
 	BatchHealth   // payload of PacketHealth: signed health reports
 
-	BatchRepair // body of FrameRepair: signed events, each behind its mark
+	BatchRepair // body of FrameRepair: events with their origin signatures
 
-	BatchClaims // in the body of FrameClaims: claims of live nodes, then removals and farewells
+	BatchClaims // in the body of FrameClaims: claims of live nodes, then removals and leave messages
 )
 
-// Batch is what packets of this type carry, 0 if that is no batch.
+// Batch returns the kind of batch that packets of this type contain, or 0 if they contain no batch.
 func (t PacketType) Batch() Batch {
 	switch t {
 	case PacketEvents, PacketRepair:
@@ -51,9 +51,8 @@ func (t PacketType) Batch() Batch {
 	return 0
 }
 
-// limits gives the fewest and the most items, the longest item and the most
-// bytes in all. A datagram about nothing is not sent; a stream's answer may be
-// that there is nothing.
+// limits returns the minimum and maximum number of items, the maximum size of one item, and the maximum total
+// size. A batch in a datagram needs at least one item. A batch in a stream may be empty.
 func (b Batch) limits() (fewest, most, item, total int) {
 	switch b {
 	case BatchEvents:
@@ -114,8 +113,8 @@ func (b Batch) String() string {
 	return fmt.Sprintf("batch of kind %d", uint8(b))
 }
 
-// Append appends items as a batch of this kind. The error is ErrTooLarge when
-// there are too many or too long ones.
+// Append appends items to dst as a batch of this kind. It returns ErrTooLarge if there are too many items or
+// bytes.
 func (b Batch) Append(dst []byte, items [][]byte) ([]byte, error) {
 	fewest, most, longest, total := b.limits()
 	if len(items) < fewest {
@@ -137,8 +136,8 @@ func (b Batch) Append(dst []byte, items [][]byte) ([]byte, error) {
 	return out, nil
 }
 
-// Parse reads a batch of this kind. The items share the memory of body. They are
-// counted before anything is allocated.
+// Parse reads a batch of this kind. The items share the memory of body. Parse checks all limits before it
+// allocates.
 func (b Batch) Parse(body []byte) ([][]byte, error) {
 	fewest, most, longest, total := b.limits()
 	if len(body) > total {
@@ -159,7 +158,7 @@ func (b Batch) Parse(body []byte) ([][]byte, error) {
 	}
 	items := make([][]byte, count)
 	for i := range items {
-		items[i], body, _ = nextItem(body, longest) // the loop above saw no error
+		items[i], body, _ = nextItem(body, longest) // the loop above has checked each item
 	}
 	return items, nil
 }

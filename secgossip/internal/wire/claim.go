@@ -11,38 +11,38 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// claimLabel is what a claim's signature is for.
+// claimLabel is the domain separation label for the signature of a claim.
 const claimLabel = "secgossip/1 claim"
 
-// A Claim is what a member signs for others to pass on with memberlist's messages: of itself, that
-// it is alive, with which tags; of another, that it does not answer. It is not COSE, so that several
-// fit beside a packet. Protocol 5.11.
+// A Claim is a short signed statement that accompanies memberlist's messages. A member claims either that it
+// is alive with certain tags, or that another member does not answer. Claims do not use COSE, so that several
+// fit into a datagram. Protocol 5.11.
 type Claim struct {
-	Subject     Origin // who is alive or suspect
-	Incarnation uint32 // of the subject
-	// Tags is TagsDigest of the subject's tags, which signs; zeros if somebody else does.
+	Subject     Origin // node that is alive or suspected
+	Incarnation uint32 // memberlist incarnation of the subject
+	// Tags is the TagsDigest of the subject's tags in an alive claim, and zero in a suspicion.
 	Tags [TagsDigestSize]byte
-	// Accuser is OriginHint of who signs; zeros if the subject does.
+	// Accuser is the OriginHint of the signer of a suspicion, and zero in an alive claim.
 	Accuser [8]byte
 }
 
-// A SignedClaim proves nothing before Verify.
+// A SignedClaim is a parsed claim with its encoding. It is not authentic until Verify succeeds.
 type SignedClaim struct {
 	Claim
 	Raw []byte
 }
 
-// suspicionSize is the length of a claim that another does not answer.
+// suspicionSize is the length of a signed suspicion in bytes.
 const suspicionSize = MaxClaim - TagsDigestSize + 8
 
-// The first byte of a claim says which one it is. A node record, which travels in the same lists,
-// begins with another.
+// The first byte of a claim is its type. Node records appear in the same lists, and begin with a different
+// byte.
 const (
 	claimAlive   = 1
 	claimSuspect = 2
 )
 
-// TagsDigest stands for tags as memberlist has them: the first half of their SHA-256.
+// TagsDigest returns the first half of the SHA-256 of tags, as memberlist encodes them.
 func TagsDigest(tags []byte) [TagsDigestSize]byte {
 	sum := sha256.Sum256(tags)
 	return [TagsDigestSize]byte(sum[:])
@@ -53,7 +53,7 @@ func IsClaim(evidence []byte) bool {
 	return len(evidence) > 0 && (evidence[0] == claimAlive || evidence[0] == claimSuspect)
 }
 
-// SignClaim signs a claim with the key of its maker.
+// SignClaim encodes c and signs it with key, for one cluster.
 func SignClaim(key crypto.Signer, cluster [32]byte, c Claim) ([]byte, error) {
 	raw := c.append(nil)
 	signature, err := cose.SignBare(key, claimLabel, cluster, raw)
@@ -84,7 +84,7 @@ func ParseClaim(raw []byte) (SignedClaim, error) {
 
 var errClaim = errors.New("claim: neither of a live node nor of a suspect")
 
-// Signer is OriginHint of who has signed it.
+// Signer returns the OriginHint of the node that must have signed the claim.
 func (c Claim) Signer() [8]byte {
 	if c.Accuser != [8]byte{} {
 		return c.Accuser
@@ -92,7 +92,7 @@ func (c Claim) Signer() [8]byte {
 	return c.Subject.Node
 }
 
-// Verify checks that key signed the claim, for this cluster. The error is cose.ErrSignature.
+// Verify checks that key has signed the claim for this cluster. Otherwise it returns cose.ErrSignature.
 func (c SignedClaim) Verify(key [32]byte, cluster [32]byte) error {
 	body, signature := c.Raw[:len(c.Raw)-ed25519.SignatureSize], c.Raw[len(c.Raw)-ed25519.SignatureSize:]
 	if OriginHint(key) != c.Signer() {
@@ -112,19 +112,19 @@ func (c Claim) append(b []byte) []byte {
 	return append(b, last...)
 }
 
-// A Claims frame tells the claims of live nodes that one side of a stream holds, and the removals and farewells of those
-// that are gone, if the other side holds others. Protocol 7.4.
+// Claims is the body of a FrameClaims. It lists the sender's claims of live nodes, and its removals and leave
+// messages. Protocol 7.4.
 type Claims struct {
-	Digest [32]byte // of all that the speaker holds
-	Items  [][]byte // those; none while the two may be the same
+	Digest [32]byte // digest of all items that the sender stores
+	Items  [][]byte // empty unless the sender knows that the digests differ
 }
 
-// Append appends the body of the frame.
+// Append appends the body of a FrameClaims to dst.
 func (c Claims) Append(dst []byte) ([]byte, error) {
 	return BatchClaims.Append(append(dst, c.Digest[:]...), c.Items)
 }
 
-// ParseClaims reads the body of the frame.
+// ParseClaims reads the body of a FrameClaims.
 func ParseClaims(body []byte) (c Claims, err error) {
 	if len(body) < len(c.Digest) {
 		return Claims{}, errors.New("claims: cut short")

@@ -2,72 +2,87 @@ package wire
 
 import "encoding/binary"
 
-// PacketType says what the payload of a datagram is. Protocol 5.
+// PacketType identifies the format of a packet's payload. Protocol 5.
 type PacketType uint8
 
 // The packet types.
 const (
 	PacketGossip  PacketType = 1 // a memberlist packet, with the evidence for it
-	PacketEvents  PacketType = 2 // signed events, each behind its origin's mark
+	PacketEvents  PacketType = 2 // signed events with their origin signatures
 	PacketEpochs  PacketType = 3 // signed epoch statements, each with its keeper's credential
-	PacketRecords PacketType = 4 // signed node records that did not fit beside a memberlist packet
+	PacketRecords PacketType = 4 // signed records and claims that did not fit into a PacketGossip
 
-	PacketPathChallenge PacketType = 5 // does a datagram of this length reach you?
-	PacketPathResponse  PacketType = 6 // yes, it did
+	PacketPathChallenge PacketType = 5 // a Challenge: tests whether a full-size datagram arrives
+	PacketPathResponse  PacketType = 6 // a Response to a Challenge
 
-	PacketState PacketType = 7 // how far its sender is with epochs
+	PacketState PacketType = 7 // an Ack: the sender's epoch state
 
 	PacketRevocations PacketType = 8 // signed revocations, each with its keeper's credential
 
-	PacketRepair       PacketType = 9  // events that the receiver's tally lacked
-	PacketSummary      PacketType = 10 // what its sender has of each origin's events
-	PacketSummaryReply PacketType = 11 // the same, in answer to a tally that had more
+	PacketRepair       PacketType = 9  // events that were missing from the receiver's summary
+	PacketSummary      PacketType = 10 // a Summary of the sender's events
+	PacketSummaryReply PacketType = 11 // a Summary, in answer to a summary that listed more events
 
 	PacketQueries  PacketType = 13 // signed queries
-	PacketReplies  PacketType = 14 // signed replies, for the receiver
-	PacketRelay    PacketType = 15 // signed replies, to be passed on to who collects them
-	PacketReplyAck PacketType = 16 // a Taken: the reply has arrived
+	PacketReplies  PacketType = 14 // signed replies to the receiver's queries
+	PacketRelay    PacketType = 15 // signed replies that the receiver relays to the query's origin
+	PacketReplyAck PacketType = 16 // a ReplyAck: a reply has arrived
 	PacketRemovals PacketType = 17 // signed removals
 
-	PacketReceiptRequest PacketType = 18 // the key of an event: does its receiver have it?
-	PacketReceipt        PacketType = 19 // the same key: its sender has it
+	PacketReceiptRequest PacketType = 18 // a Receipt: asks whether the receiver has an event
+	PacketReceipt        PacketType = 19 // a Receipt: confirms that the sender has the event
 
-	PacketProbe  PacketType = 20 // a Probe: do you reach me?
-	PacketEcho   PacketType = 21 // an Echo: this got to you
-	PacketReport PacketType = 22 // a Report: what else came of it
+	PacketProbe  PacketType = 20 // a Probe: asks the receiver to test the sender's endpoints
+	PacketEcho   PacketType = 21 // an Echo: the test datagram for a Probe
+	PacketReport PacketType = 22 // a Report: the result of a Probe
 
-	PacketAuditHead PacketType = 23 // an AuditHead of its sender
+	PacketAuditHead PacketType = 23 // the AuditHead of the sender
 
-	PacketVouch PacketType = 24 // a Vouch: a probe by way of another member, or its proof
+	PacketVouch PacketType = 24 // a Vouch: one step of a signed indirect probe
 
 	PacketHealth PacketType = 25 // signed health reports
 
-	PacketForward PacketType = 26 // a Forward: a datagram for another member, or by way of one
+	PacketForward PacketType = 26 // a Forward: a datagram that travels through a third member
 
-	PacketPartsRequest PacketType = 27 // an AskParts: some parts of a payload
-	PacketPart         PacketType = 28 // a Part of it
-	PacketOffer        PacketType = 29 // an Offer: a long reply waits for its receiver
+	PacketPartsRequest PacketType = 27 // a PartsRequest: asks for parts of a large payload
+	PacketPart         PacketType = 28 // a Part of a large payload
+	PacketOffer        PacketType = 29 // an Offer: a large reply is ready for download
 
 	PacketSighting PacketType = 30 // a Sighting: a stream in the receiver's name from an unknown address
 )
 
-// IsKnown reports whether t is one of the packet types above.
+// IsKnown reports whether t is a defined packet type.
 func (t PacketType) IsKnown() bool {
 	return t >= PacketGossip && t <= PacketSummaryReply || t >= PacketQueries && t <= PacketSighting
 }
 
-// A Header is the first block of a datagram, decrypted: what a receiver must know
-// before it can open the rest. Protocol 4.2.
+// A Header is the decrypted first block of a datagram. It contains the values that the receiver needs to
+// decrypt the rest. Protocol 4.2.
+//
+// A datagram has 64 to 1,216 bytes. The encrypted header is the associated data for the plaintext:
+//
+//	 0                16                                    n-16         n
+//	+----------------+-------------------------------------+------------+
+//	| header         | length, payload and zero padding    | tag        |
+//	| one AES block  | AES-256-GCM                         |            |
+//	+----------------+-------------------------------------+------------+
+//
+// The decrypted header:
+//
+//	 0      1                 7                12              16
+//	+------+-----------------+----------------+---------------+
+//	| type | hint            | counter        | check: zeros  |
+//	+------+-----------------+----------------+---------------+
 type Header struct {
 	Type    PacketType
-	Hint    [HintSize]byte // which traffic key sealed the rest
-	Counter uint64         // at most MaxCounter
+	Hint    [HintSize]byte // identifies the traffic key
+	Counter uint64         // packet number, at most MaxCounter
 }
 
-// Put writes the door into block.
+// Put encodes the header into block.
 func (d Header) Put(block *[HeaderSize]byte) {
 	if d.Counter > MaxCounter {
-		panic("internal error: counter of more than 40 bits") // seal stops at 2^32
+		panic("internal error: counter of more than 40 bits") // package seal stops at 2^32
 	}
 	block[0] = byte(d.Type)
 	copy(block[1:7], d.Hint[:])
@@ -75,8 +90,8 @@ func (d Header) Put(block *[HeaderSize]byte) {
 	block[15] = 0
 }
 
-// ParseHeader reads a decrypted block. It is false when the check bytes are not
-// zero or the type is unknown: what a stranger sends passes once in 2^37 times.
+// ParseHeader reads a decrypted header block. It returns false if the check bytes are not zero or the type is
+// unknown. A random block passes with a probability of about 2^-35.
 func ParseHeader(block *[HeaderSize]byte) (Header, bool) {
 	d := Header{
 		Type:    PacketType(block[0]),

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 )
 
-// An endpoint is 4 or 16 address bytes and a port of 2: 6 or 18 bytes.
+// appendEndpoint appends an address of 4 or 16 bytes and a port of 2 bytes to dst.
 
 func appendEndpoint(dst []byte, endpoint netip.AddrPort) []byte {
 	dst = append(dst, endpoint.Addr().AsSlice()...)
@@ -18,14 +18,13 @@ func parseEndpoint(raw []byte) (netip.AddrPort, error) {
 		return netip.AddrPort{}, fmt.Errorf("an endpoint of %d bytes", len(raw))
 	}
 	split := len(raw) - 2
-	addr, _ := netip.AddrFromSlice(raw[:split]) // 4 and 16 bytes are the two it takes
+	addr, _ := netip.AddrFromSlice(raw[:split]) // cannot fail for 4 or 16 bytes
 	endpoint := netip.AddrPortFrom(addr, binary.BigEndian.Uint16(raw[split:]))
 	return endpoint, checkEndpoint(endpoint)
 }
 
-// checkEndpoint refuses what is not one host's address in its only form. A
-// member that claims a multicast or broadcast address would have us send to
-// many hosts at once.
+// checkEndpoint returns an error unless endpoint is a unicast address in canonical form with a port. With a
+// multicast or broadcast address, a member could direct traffic to many hosts.
 func checkEndpoint(endpoint netip.AddrPort) error {
 	addr := endpoint.Addr()
 	broadcast := netip.AddrFrom4([4]byte{255, 255, 255, 255})
@@ -42,8 +41,8 @@ func checkEndpoint(endpoint netip.AddrPort) error {
 	return nil
 }
 
-// countLoopback counts the endpoints that lead every dialler to itself. A node has either
-// none of them or no others: it runs on its host alone.
+// countLoopback returns the number of loopback endpoints. A valid record has either only loopback endpoints
+// or none.
 func countLoopback(endpoints []netip.AddrPort) int {
 	count := 0
 	for _, endpoint := range endpoints {

@@ -10,17 +10,17 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// epochLabel is what an epoch statement's signature is for.
+// epochLabel is the domain separation label for the signature of an epoch statement.
 const epochLabel = "secgossip/1 epoch"
 
-// Action is what a keeper wants done with an epoch. The three are Serf's verbs.
+// Action is the operation that a keeper orders for an epoch. The actions match the key commands of Serf.
 type Action uint8
 
-// The actions, in the order of an epoch's life.
+// The actions, in the order in which they apply to an epoch.
 const (
-	ActionInstall Action = 1 // fetch the secret and open with it
-	ActionUse     Action = 2 // seal with it from now on
-	ActionRemove  Action = 3 // forget it
+	ActionInstall Action = 1 // fetch the secret and accept packets of the epoch
+	ActionUse     Action = 2 // seal packets with the epoch
+	ActionRemove  Action = 3 // delete the secret
 )
 
 func (a Action) String() string {
@@ -35,21 +35,20 @@ func (a Action) String() string {
 	return fmt.Sprintf("action %d", uint8(a))
 }
 
-// A Statement is what a keeper says about an epoch. All statements about one
-// epoch repeat its number, its predecessor and its commitment, so that each says
-// by itself which epoch it means, even when two keepers took the same number.
-// Protocol 3.6.
+// A Statement is a keeper's order about an epoch, a numbered generation of the gossip key. Every statement
+// contains the number, predecessor and commitment of its epoch. So it is unambiguous even if two keepers have
+// chosen the same number. Protocol 3.6.
 type Statement struct {
 	Action     Action
-	Number     uint64   // 1 is the cluster's first
-	Previous   [32]byte // Digest of the install statement before it; zero for number 1
-	Commitment [32]byte // which secret; see keyring
-	Keeper     string   // name of the node that signs
+	Number     uint64   // the first epoch of a cluster is 1
+	Previous   [32]byte // digest of the previous epoch's install statement; zero for epoch 1
+	Commitment [32]byte // identifies the secret; see package keyring
+	Keeper     string   // name of the signing node
 	Issued     time.Time
 	Reason     string // 1 to MaxReason bytes: "init", "operator", ...
 
-	// Of an install alone: the digest of the revocations that its keeper knew,
-	// zeros for none, and the newest of them.
+	// RevocationsDigest covers all revocations that the keeper knew, and is zero if there were none.
+	// NamedRevocations lists the newest revocations. Only an install statement has these fields.
 	RevocationsDigest [RevocationsDigestSize]byte
 	NamedRevocations  []NamedRevocation
 }
@@ -67,15 +66,14 @@ type statementBody struct {
 	Named      [][]byte `cbor:"9,keyasint,omitempty"`
 }
 
-// A SignedStatement is a statement as it travels. It proves nothing before
-// Verify, and only a keeper's key counts.
+// A SignedStatement is a parsed statement with its signature. It is not authentic until Verify succeeds with
+// the key of a keeper.
 type SignedStatement struct {
 	Statement
 	SignedMessage
 }
 
-// SignStatement signs s with the keeper's node key, for one cluster. Issued is
-// kept in whole seconds.
+// SignStatement signs s with the keeper's node key, for one cluster. Issued is truncated to seconds.
 func SignStatement(key crypto.Signer, cluster [32]byte, s Statement) ([]byte, error) {
 	if err := s.check(); err != nil {
 		return nil, fmt.Errorf("epoch statement: %w", err)
@@ -83,8 +81,7 @@ func SignStatement(key crypto.Signer, cluster [32]byte, s Statement) ([]byte, er
 	return cose.SignBody(key, cose.Context(epochLabel, cluster), s.body())
 }
 
-// ParseStatement reads a signed statement. It does not verify it, and keeps
-// nothing of raw.
+// ParseStatement reads a signed statement without verifying it. The result shares no memory with raw.
 func ParseStatement(raw []byte) (SignedStatement, error) {
 	var body statementBody
 	signed, err := parseSigned(raw, MaxEpochStatement, epochLabel, &body)
@@ -97,7 +94,7 @@ func ParseStatement(raw []byte) (SignedStatement, error) {
 		Previous:   body.Previous,
 		Commitment: body.Commitment,
 		Keeper:     body.Keeper,
-		Issued:     time.Unix(int64(body.Issued), 0).UTC(), // what overflows is negative, and refused
+		Issued:     time.Unix(int64(body.Issued), 0).UTC(), // check rejects a value that has overflowed
 		Reason:     body.Reason,
 	}
 	if err := s.readRevocations(body); err != nil {
@@ -128,8 +125,8 @@ func (s Statement) body() statementBody {
 	return body
 }
 
-// readRevocations reads what a statement says about revocations. What is absent is zero,
-// and zeros are never written.
+// readRevocations copies the revocation fields from body. A zero digest must be omitted, so an encoded zero
+// digest is an error.
 func (s *Statement) readRevocations(body statementBody) error {
 	if len(body.Revoked) > 0 {
 		if len(body.Revoked) != RevocationsDigestSize || bytes.Equal(body.Revoked, s.RevocationsDigest[:]) {

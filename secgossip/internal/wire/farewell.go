@@ -9,14 +9,14 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// leaveLabel is what a farewell's signature is for.
+// leaveLabel is the domain separation label for the signature of a leave message.
 const leaveLabel = "secgossip/1 farewell"
 
-// A LeaveMessage says that a node leaves for good. A node that leaves without one is expected back. Farewells
-// travel among removals. Protocol 3.9.
+// A LeaveMessage declares that a node leaves the cluster permanently. A node that leaves without this message
+// is expected to return. Leave messages travel in the same lists as removals. Protocol 3.9.
 type LeaveMessage struct {
 	Name     string
-	Sequence uint64 // of the last record of the node; a later record overrules the farewell
+	Sequence uint64 // sequence of the node's last record; a later record cancels the message
 }
 
 // leaveBody is the signed CBOR map.
@@ -25,7 +25,8 @@ type leaveBody struct {
 	Sequence uint64 `cbor:"2,keyasint"`
 }
 
-// A SignedLeaveMessage is a farewell as it travels. It proves nothing before Verify.
+// A SignedLeaveMessage is a parsed leave message with its signature. It is not authentic until Verify
+// succeeds.
 type SignedLeaveMessage struct {
 	LeaveMessage
 	SignedMessage
@@ -39,7 +40,7 @@ func SignLeaveMessage(key crypto.Signer, cluster [32]byte, f LeaveMessage) ([]by
 	return cose.SignBody(key, cose.Context(leaveLabel, cluster), leaveBody(f))
 }
 
-// ParseLeaveMessage reads a signed farewell. It does not verify it, and keeps nothing of raw.
+// ParseLeaveMessage reads a signed leave message without verifying it. The result shares no memory with raw.
 func ParseLeaveMessage(raw []byte) (SignedLeaveMessage, error) {
 	var body leaveBody
 	signed, err := parseSigned(raw, MaxLeaveMessage, leaveLabel, &body)

@@ -2,14 +2,14 @@ package wire
 
 import "fmt"
 
-// A Forward is a datagram that one member has sealed for another, on its way through a third, which reaches
-// both. Protocol 5.13.
+// A Forward wraps a sealed datagram that travels through a third member, because sender and receiver cannot
+// reach each other. Protocol 5.13.
 type Forward struct {
-	To       [8]byte // OriginHint of the member that it is for
+	To       [8]byte // OriginHint of the final receiver
 	Datagram []byte
 }
 
-// Append appends the payload of the packet.
+// Append appends the payload of a PacketForward to dst.
 func (f Forward) Append(dst []byte) []byte { return append(append(dst, f.To[:]...), f.Datagram...) }
 
 // ParseForward reads the payload of a PacketForward.

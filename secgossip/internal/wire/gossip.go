@@ -5,11 +5,11 @@ import (
 	"fmt"
 )
 
-// Gossip is the payload of a PacketGossip: one memberlist packet, and beside it
-// the signed records that prove what it says about members. Protocol 5.1.
+// Gossip is the payload of a PacketGossip. It contains one memberlist packet, and the signed records and
+// claims that prove its messages. Protocol 5.1.
 type Gossip struct {
-	Evidence [][]byte // at most MaxPacketItems, each at most MaxRecord bytes
-	Packet   []byte   // what memberlist wrote; never empty
+	Evidence [][]byte // at most MaxPacketItems items of at most MaxRecord bytes
+	Packet   []byte   // packet in memberlist's encoding; never empty
 }
 
 var errNoPacket = errors.New("gossip: no memberlist packet")
@@ -23,8 +23,7 @@ func (g Gossip) Size() int {
 	return size
 }
 
-// Append appends the payload to dst. The error is ErrTooLarge when it does not
-// fit one datagram.
+// Append appends the payload to dst. It returns ErrTooLarge if the payload does not fit into one datagram.
 func (g Gossip) Append(dst []byte) ([]byte, error) {
 	if len(g.Packet) == 0 {
 		return dst, errNoPacket
@@ -42,7 +41,7 @@ func (g Gossip) Append(dst []byte) ([]byte, error) {
 	return append(out, g.Packet...), nil
 }
 
-// ParseGossip reads the payload of a PacketGossip. The parts share its memory.
+// ParseGossip reads the payload of a PacketGossip. The result shares the memory of payload.
 func ParseGossip(payload []byte) (Gossip, error) {
 	if len(payload) == 0 {
 		return Gossip{}, errNoPacket

@@ -10,26 +10,26 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// healthLabel is what the signature of a health report is for.
+// healthLabel is the domain separation label for the signature of a health report.
 const healthLabel = "secgossip/1 health"
 
 // A HealthReport lists the problems of one host, so that operators see them on every host. Protocol 3.12.
 type HealthReport struct {
 	Name     string
-	Boot     [BootSize]byte // of the node's record: a report of an earlier start does not count
-	Number   uint64         // higher than that of each earlier report of this start
+	Boot     [BootSize]byte // boot nonce of the node's record; reports of earlier runs are ignored
+	Number   uint64         // increases with each report of a run
 	Problems []HealthProblem
-	Omitted  uint32 // problems for which there was no room
+	Omitted  uint32 // number of problems that did not fit
 }
 
-// A HealthProblem is something that an operator should mend on the host that reports it.
+// A HealthProblem is a fault that an operator should fix on the reporting host.
 type HealthProblem struct {
 	_ struct{} `cbor:",toarray"`
 
 	Description string
-	NextStep    string // the next step
-	Severity    uint8  // 1: somebody must act; 2: it can wait; 3: advice
-	Kind        uint8  // what it is about, for metrics: a number that package problems defines
+	NextStep    string // instruction for the operator
+	Severity    uint8  // 1: needs action; 2: can wait; 3: advice
+	Kind        uint8  // category for metrics, defined by package problems
 	Seconds     uint32 // how long the host has had the problem
 }
 
@@ -42,14 +42,15 @@ type healthBody struct {
 	Omitted uint32          `cbor:"5,keyasint,omitempty"`
 }
 
-// A SignedHealthReport is a health report as it travels. It proves nothing before Verify.
+// A SignedHealthReport is a parsed health report with its signature. It is not authentic until Verify
+// succeeds.
 type SignedHealthReport struct {
 	HealthReport
 	SignedMessage
 }
 
-// SignHealthReport signs r with the node's key, for one cluster. Problems for which there is no room are
-// omitted, the last ones first.
+// SignHealthReport signs r with the node's key, for one cluster. It omits problems from the end of the list
+// until the report fits into MaxHealthReport.
 func SignHealthReport(key crypto.Signer, cluster [32]byte, r HealthReport) ([]byte, error) {
 	for {
 		if err := r.check(); err != nil {
@@ -59,12 +60,12 @@ func SignHealthReport(key crypto.Signer, cluster [32]byte, r HealthReport) ([]by
 		if err != nil || len(raw) <= MaxHealthReport {
 			return raw, err
 		}
-		r.Problems = r.Problems[:len(r.Problems)-1] // without a problem it is short enough
+		r.Problems = r.Problems[:len(r.Problems)-1] // a report without problems always fits
 		r.Omitted++
 	}
 }
 
-// ParseHealthReport reads a signed health report. It does not verify it, and keeps nothing of raw.
+// ParseHealthReport reads a signed health report without verifying it. The result shares no memory with raw.
 func ParseHealthReport(raw []byte) (SignedHealthReport, error) {
 	var body healthBody
 	signed, err := parseSigned(raw, MaxHealthReport, healthLabel, &body)

@@ -8,44 +8,44 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// Purpose is what a stream was opened for.
+// Purpose identifies how a stream is used after the sync.
 type Purpose uint8
 
-// The purposes.
+// The purposes of streams.
 const (
-	PurposeGossip   Purpose = 1 // memberlist's own stream follows
-	PurposeEpoch    Purpose = 2 // ask for epochs, or announce one
-	PurposeFallback Purpose = 3 // carry packets while UDP is blocked
-	PurposePayload  Purpose = 4 // ask for a payload that no datagram holds
-	PurposeReply    Purpose = 5 // a reply that no datagram holds
-	PurposeRepair   Purpose = 6 // bring each other the events that one of us lacks
+	PurposeGossip   Purpose = 1 // a stream of memberlist follows
+	PurposeEpoch    Purpose = 2 // only the sync, which exchanges epochs
+	PurposeFallback Purpose = 3 // transport packets while UDP is blocked
+	PurposePayload  Purpose = 4 // download a payload that is too large for a datagram
+	PurposeReply    Purpose = 5 // send a reply that is too large for a datagram
+	PurposeRepair   Purpose = 6 // exchange the events that either side lacks
 	PurposeRenewal  Purpose = 7 // ask a keeper for a new certificate; see Renewal
 	PurposeHistory  Purpose = 8 // ask for events from the log of a member; see History
 
-	PurposeEnrollments Purpose = 9 // ask a keeper whom it has let in
+	PurposeEnrollments Purpose = 9 // ask a keeper for its list of enrolled identities
 )
 
 func (p Purpose) isKnownPurpose() bool {
 	return p >= PurposeGossip && p <= PurposeEnrollments
 }
 
-// IncludesRepair reports whether the sync of a stream also brings events.
+// IncludesRepair reports whether the sync of such a stream also exchanges missing events.
 func (p Purpose) IncludesRepair() bool {
 	return p == PurposeGossip || p == PurposeFallback || p == PurposeRepair
 }
 
-// A Hello is the first frame of either side of a stream: who speaks, and what it
-// knows, so that the other sends only what is missing. Protocol 7.4.
+// A Hello is the first frame from each side of a stream. It identifies the sender and summarizes its state,
+// so that the peer sends only missing data. Protocol 7.4.
 type Hello struct {
 	Purpose Purpose
-	Record  []byte    // the speaker's signed node record
-	Roster  [32]byte  // digest of the records and issuers it has
-	Highest uint64    // the highest epoch it holds; 0 for none
-	Primary uint64    // the epoch it seals with; 0 for none
-	Time    time.Time // the speaker's clock, in whole milliseconds
+	Record  []byte    // the sender's signed node record
+	Roster  [32]byte  // digest of the sender's records, revocations and issuers
+	Highest uint64    // highest stored epoch; 0 for none
+	Primary uint64    // epoch that the sender uses for sealing; 0 for none
+	Time    time.Time // the sender's clock, in whole milliseconds
 }
 
-// helloBody is the CBOR map. It is not signed: it travels inside TLS.
+// helloBody is the CBOR map. It needs no signature, because TLS authenticates it.
 type helloBody struct {
 	Purpose uint8    `cbor:"1,keyasint"`
 	Record  []byte   `cbor:"2,keyasint"`
@@ -70,8 +70,8 @@ func (h Hello) Append(dst []byte) ([]byte, error) {
 	return append(dst, raw...), nil
 }
 
-// ParseHello reads the body of a FrameHello. It keeps nothing of body. The
-// record in it is not parsed.
+// ParseHello reads the body of a FrameHello, without parsing the record. The result shares no memory with
+// body.
 func ParseHello(body []byte) (Hello, error) {
 	if len(body) > MaxHello {
 		return Hello{}, fmt.Errorf("hello: %d bytes: %w", len(body), ErrTooLarge)

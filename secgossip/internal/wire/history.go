@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// A HistoryRequest asks a member for the events of its log that the tally lacks, also for those
-// that have expired since a time. It is the body of a FrameHistoryRequest. Protocol 7.12.
+// A HistoryRequest asks a member for the events in its log that are missing from Summary. The answer includes
+// events that expired after Since. It is the body of a FrameHistoryRequest. Protocol 7.12.
 type HistoryRequest struct {
 	Since   time.Time // in whole milliseconds
-	Summary Summary   // with at most MaxWholeTally entries
+	Summary Summary   // at most MaxFullSummaryEntries entries
 }
 
 // Append appends the body of a FrameHistoryRequest to dst.

@@ -11,7 +11,7 @@ var (
 	errItemTruncated = errors.New("an item is cut off")
 )
 
-// appendItem appends one item of a list: its length in two bytes, then itself.
+// appendItem appends a two-byte length and the item to dst. The item must have 1 to most bytes.
 func appendItem(dst, item []byte, most int) ([]byte, error) {
 	if len(item) == 0 {
 		return dst, errItemEmpty
@@ -23,7 +23,7 @@ func appendItem(dst, item []byte, most int) ([]byte, error) {
 	return append(dst, item...), nil
 }
 
-// nextItem splits the first item off a list.
+// nextItem returns the first item of a list and the remaining bytes. The item must have 1 to most bytes.
 func nextItem(list []byte, most int) (item, rest []byte, err error) {
 	if len(list) < LengthSize {
 		return nil, nil, errItemTruncated

@@ -8,52 +8,54 @@ import (
 	"time"
 )
 
-// preambleLabel is what a knock's MAC is for.
+// preambleLabel is the domain separation label for the MAC of a preamble.
 const preambleLabel = "secgossip/1 knock"
 
-// A Preamble is what a dialler sends first: proof that it belongs to the cluster,
-// cheap to check, fresh, and for one listener. It is comparable, so that a
-// listener can remember the ones it has seen; without that memory it could be
-// sent again. Protocol 7.1.
+// A Preamble is the first message on a TCP connection, before TLS. It is a cheap proof that the dialler knows
+// a cluster secret, bound to a time and to one listener. The type is comparable, so that a listener can store
+// preambles to reject replays. Protocol 7.1.
+//
+//	 0                8                16                              32
+//	+----------------+----------------+-------------------------------+
+//	| milliseconds   | random         | MAC, first 16 bytes           |
+//	+----------------+----------------+-------------------------------+
 type Preamble struct {
-	Millis uint64  // milliseconds since 1970
-	Random [8]byte // tells two knocks of one millisecond apart
+	Millis uint64  // Unix milliseconds
+	Random [8]byte // distinguishes preambles of the same millisecond
 	MAC    [16]byte
 }
 
-// A MAC computes HMAC-SHA256 under the cluster's knock key. The key stays where
-// it is.
+// A MAC computes HMAC-SHA256 under the cluster's preamble key, without exposing the key.
 type MAC func(data []byte) [32]byte
 
-// A Target is whom a knock is for. It is in the MAC and not on the wire: the
-// listener knows who it is. So a knock recorded on its way to one listener opens
-// nothing at another.
+// A Target identifies the listener for which a preamble is made. The MAC covers the target, but the target is
+// not sent. So a recorded preamble is invalid at every other listener.
 type Target []byte
 
-// NodeTarget is the node of that name, wherever it is reached.
+// NodeTarget returns the target for the node with that name, at any address.
 func NodeTarget(name string) Target { return append(Target{1}, name...) }
 
-// EndpointTarget is any node at an address and port. A dialler that joins by an address
-// knows no more.
+// EndpointTarget returns the target for any node at an endpoint. A join uses it, because the name of the seed
+// is not known.
 func EndpointTarget(endpoint netip.AddrPort) Target {
 	addr := endpoint.Addr().WithZone("").As16() // IPv4 as ::ffff:a.b.c.d
 	return binary.BigEndian.AppendUint16(append(Target{2}, addr[:]...), endpoint.Port())
 }
 
-// PortCheckTarget returns the target of a knock that only checks whether the node of that name accepts connections.
+// PortCheckTarget returns the target of a preamble that only checks whether the node with that name accepts
+// connections.
 func PortCheckTarget(name string) Target { return append(Target{3}, name...) }
 
-// NewPreamble makes a knock for one listener of one cluster at a time. random is
-// fresh randomness.
+// NewPreamble returns a preamble for one target in one cluster at the time now. random must be fresh random
+// bytes.
 func NewPreamble(mac MAC, cluster [32]byte, target Target, now time.Time, random [8]byte) Preamble {
 	k := Preamble{Millis: uint64(now.UnixMilli()), Random: random}
 	k.MAC = k.computeMAC(mac, cluster, target)
 	return k
 }
 
-// IsFor reports whether k was made with the key behind mac, for this cluster and one of the
-// things that the listener is. Ask it first, and only then what Ahead says, which must be within
-// KnockTolerance: no byte of a stranger decides anything.
+// IsFor reports whether the MAC of k is valid for this cluster and one of the listener's targets. Call it
+// before you compare ClockOffset with PreambleTolerance, so that unauthenticated bytes influence no decision.
 func (k Preamble) IsFor(listener []Target, mac MAC, cluster [32]byte) bool {
 	right := 0
 	for _, target := range listener {
@@ -63,7 +65,8 @@ func (k Preamble) IsFor(listener []Target, mac MAC, cluster [32]byte) bool {
 	return right == 1
 }
 
-// ClockOffset is how far the dialler's clock was ahead of now, and a century at most.
+// ClockOffset returns how far the timestamp of k is ahead of now. The result is limited to 100 years in each
+// direction.
 func (k Preamble) ClockOffset(now time.Time) time.Duration {
 	const century = 100 * 365 * 24 * time.Hour
 	local := uint64(now.UnixMilli())
@@ -75,7 +78,7 @@ func (k Preamble) ClockOffset(now time.Time) time.Duration {
 	return ahead
 }
 
-// computeMAC is the first half of HMAC(key, label || cluster || time || random || target).
+// computeMAC returns the first half of HMAC(key, label || cluster || time || random || target).
 func (k Preamble) computeMAC(mac MAC, cluster [32]byte, target Target) [16]byte {
 	data := append([]byte(preambleLabel), cluster[:]...)
 	data = binary.BigEndian.AppendUint64(data, k.Millis)
@@ -84,15 +87,14 @@ func (k Preamble) computeMAC(mac MAC, cluster [32]byte, target Target) [16]byte 
 	return [16]byte(sum[:16])
 }
 
-// Append appends the KnockSize bytes of the knock to dst.
+// Append appends the PreambleSize bytes of the preamble to dst.
 func (k Preamble) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, k.Millis)
 	dst = append(dst, k.Random[:]...)
 	return append(dst, k.MAC[:]...)
 }
 
-// ParsePreamble reads a knock of KnockSize bytes. Every value of them is a knock,
-// until IsFor.
+// ParsePreamble reads a preamble. It checks only the length; IsFor checks the content.
 func ParsePreamble(raw []byte) (Preamble, error) {
 	if len(raw) != PreambleSize {
 		return Preamble{}, fmt.Errorf("knock: %d bytes, want %d", len(raw), PreambleSize)

@@ -11,43 +11,44 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// originLabel is what a mark's signature is for.
+// originLabel is the domain separation label for an origin signature.
 const originLabel = "secgossip/1 origin mark"
 
-// An Origin is one start of the node that took an event in from its client. Its
-// sequences begin at 1, so that a restart, however it came about and whatever of
-// the state it lost, uses none of them again.
+// An Origin identifies one run of a node, for example the run that accepted an event from a client. Each run
+// is a separate origin whose sequences begin at 1. So a restarted node never repeats a sequence, even if it
+// has lost its state.
 type Origin struct {
 	Node  [8]byte // OriginHint of the node's signing key
-	RunID uint32  // the first 4 bytes of its boot nonce
+	RunID uint32  // first 4 bytes of the run's boot nonce
 }
 
-// OriginHint is what stands for a node's signing key in a mark: the first 8 bytes
-// of its SHA-256. It finds the key; the signature proves it.
+// OriginHint returns the short identifier of a node's signing key, the first 8 bytes of its SHA-256. A hint
+// only selects the key; a signature is still needed as proof.
 func OriginHint(key [32]byte) [8]byte {
 	sum := sha256.Sum256(key[:])
 	return [8]byte(sum[:8])
 }
 
-// RunID is what stands for a boot nonce in a mark.
+// RunID returns the short identifier of a run, the first 4 bytes of its boot nonce.
 func RunID(boot [BootSize]byte) uint32 { return binary.BigEndian.Uint32(boot[:]) }
 
-// A OriginSequence says that an origin took in an event, and as which of its events. It is
-// not COSE: beside an event 80 bytes are free. Protocol 5.2.
+// An OriginSequence is the position of an event in the sequence of its origin. The origin signs it together
+// with the event. The signature does not use COSE, because only 80 bytes of a datagram are free. Protocol
+// 5.2.
 type OriginSequence struct {
 	Origin
 	Sequence uint32
 }
 
-// A OriginEvent is an event behind its mark, as it travels. It proves nothing
-// before Verify, and then nothing about the event but its origin.
+// An OriginEvent is a signed event with its origin signature. It is not authentic until Verify succeeds, and
+// Verify does not check the client's signature.
 type OriginEvent struct {
 	OriginSequence
-	Event     []byte // the signed event
+	Event     []byte // the event as its client has signed it
 	Signature [ed25519.SignatureSize]byte
 }
 
-// SignOrigin puts a mark, signed with the origin's key, in front of an event.
+// SignOrigin returns event with a prefix that contains position and the origin's signature.
 func SignOrigin(key crypto.Signer, cluster [32]byte, position OriginSequence, event []byte) ([]byte, error) {
 	if position.Sequence == 0 || len(event) == 0 || len(event) > MaxEventRaw {
 		return nil, fmt.Errorf("mark of event %d with %d bytes: out of range", position.Sequence, len(event))
@@ -59,8 +60,7 @@ func SignOrigin(key crypto.Signer, cluster [32]byte, position OriginSequence, ev
 	return append(append(position.append(nil), signature...), event...), nil
 }
 
-// ParseOriginEvent reads a mark and the event behind it, which shares the memory
-// of raw.
+// ParseOriginEvent reads an event with its origin signature. The field Event shares the memory of raw.
 func ParseOriginEvent(raw []byte) (OriginEvent, error) {
 	if len(raw) <= OriginSignatureSize {
 		return OriginEvent{}, errors.New("marked event: cut short")
@@ -77,8 +77,8 @@ func ParseOriginEvent(raw []byte) (OriginEvent, error) {
 	return m, nil
 }
 
-// Verify checks that key signed the mark, for this event and this cluster. The
-// error is cose.ErrSignature.
+// Verify checks that key has made the origin signature for this event and cluster. Otherwise it returns
+// cose.ErrSignature.
 func (m OriginEvent) Verify(key [32]byte, cluster [32]byte) error {
 	if OriginHint(key) != m.Node {
 		return cose.ErrSignature

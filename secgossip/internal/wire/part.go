@@ -7,11 +7,12 @@ import (
 	"math/bits"
 )
 
-// PartsRequest asks for some parts of a payload, of PartSize bytes each but for the last. Protocol 5.14.
+// A PartsRequest asks for up to 16 parts of a large payload. Each part except the last has PartSize bytes.
+// Protocol 5.14.
 type PartsRequest struct {
-	Digest [32]byte // of the payload
+	Digest [32]byte // SHA-256 of the payload
 	First  uint16
-	Bitmap uint16 // bit i stands for part First+i
+	Bitmap uint16 // bit i requests part First+i
 }
 
 var errParts = errors.New("parts: none is asked for, or more than a payload has")
@@ -33,9 +34,10 @@ func ParsePartsRequest(payload []byte) (a PartsRequest, err error) {
 	return a, nil
 }
 
-// A Part is one of those. It has no content if its sender has no such payload.
+// A Part is one piece of a large payload, in answer to a PartsRequest. Content is empty if the sender does
+// not have the payload.
 type Part struct {
-	DigestPrefix [8]byte // how the digest of the payload begins
+	DigestPrefix [8]byte // first bytes of the payload's digest
 	Number       uint16
 	Content      []byte
 }
@@ -53,9 +55,9 @@ func ParsePart(payload []byte) (Part, error) {
 	return Part{[8]byte(payload), binary.BigEndian.Uint16(payload[8:]), payload[10:]}, nil
 }
 
-// An Offer says that a reply waits at its sender for the receiver, who can ask for it by AskParts.
+// An Offer announces a large reply. The receiver can download the reply with PartsRequest messages.
 type Offer struct {
-	Digest [32]byte // of the signed reply
+	Digest [32]byte // SHA-256 of the signed reply
 	Size   int
 }
 

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// A Challenge asks whether datagrams of full length reach the other side. It is
-// as long as a payload can be, so that an answer speaks for all of them. Protocol 6.
+// A Challenge tests whether datagrams reach a peer. It has the maximum payload size, so that a response
+// confirms the path for all packets. Protocol 6.
 type Challenge struct {
-	Token [8]byte // chosen by the asker, who takes no other answer
-	Try   uint8   // how many challenges before this one went unanswered
+	Token [8]byte // random value that the response must repeat
+	Try   uint8   // number of unanswered challenges before this challenge
 }
 
 var errPadding = errors.New("challenge: not filled up with zeros")
@@ -40,11 +40,11 @@ func ParseChallenge(payload []byte) (Challenge, error) {
 	return c, nil
 }
 
-// A Response says that a challenge arrived, and what time it then was. So members
-// that cannot open streams to each other, because of their clocks, learn that.
+// A Response confirms that a challenge has arrived. It contains the sender's time, so that members can
+// measure a clock offset that is too large for streams.
 type Response struct {
-	Token [8]byte   // of the challenge
-	Time  time.Time // the speaker's clock, in whole milliseconds
+	Token [8]byte   // token of the challenge
+	Time  time.Time // the sender's clock, in whole milliseconds
 }
 
 // Append appends the payload of a PacketPathResponse to dst.
@@ -64,10 +64,11 @@ func ParseResponse(payload []byte) (Response, error) {
 	return r, nil
 }
 
-// fromMillis reads a clock as it travels. What overflows is negative, and refused.
+// fromMillis converts Unix milliseconds to a time. A value that overflows becomes negative, and checkClock
+// rejects it.
 func fromMillis(millis uint64) time.Time { return time.UnixMilli(int64(millis)).UTC() }
 
-// checkClock refuses times that would overflow where they are used.
+// checkClock returns an error unless t is after 1970-01-01 and before the year 10000.
 func checkClock(t time.Time) error {
 	if millis := t.UnixMilli(); millis <= 0 || millis > maxUnixSeconds*1000 {
 		return errors.New("time out of range")
@@ -75,16 +76,15 @@ func checkClock(t time.Time) error {
 	return nil
 }
 
-// A FallbackPacket packet is one that goes by stream, because UDP to its receiver is
-// blocked: what a datagram would say, without door and padding. TLS seals it.
-// Protocol 7.7.
+// A FallbackPacket is a packet that travels over TCP, because UDP to its receiver is blocked. It has no
+// encrypted header and no padding, because TLS protects it. Protocol 7.7.
 type FallbackPacket struct {
 	Type    PacketType
 	Payload []byte
 }
 
-// Append appends the body of a FramePacket to dst. The error is ErrTooLarge or
-// says that the type is unknown.
+// Append appends the body of a FramePacket to dst. It returns an error for an unknown type, and ErrTooLarge
+// for a payload above MaxPayload.
 func (c FallbackPacket) Append(dst []byte) ([]byte, error) {
 	if err := c.check(); err != nil {
 		return dst, err
@@ -92,7 +92,7 @@ func (c FallbackPacket) Append(dst []byte) ([]byte, error) {
 	return append(append(dst, byte(c.Type)), c.Payload...), nil
 }
 
-// ParseFallbackPacket reads the body of a FramePacket. The payload shares its memory.
+// ParseFallbackPacket reads the body of a FramePacket. The payload shares the memory of body.
 func ParseFallbackPacket(body []byte) (FallbackPacket, error) {
 	if len(body) == 0 {
 		return FallbackPacket{}, errors.New("carried packet: nothing in it")

@@ -5,19 +5,17 @@ import (
 	"errors"
 )
 
-// ErrTooLarge says that something does not fit the message it was meant for.
+// ErrTooLarge is returned if data exceeds a size or count limit of its message.
 var ErrTooLarge = errors.New("too large for one message")
 
-// DatagramSize returns the length of the datagram that carries a payload of n
-// bytes, n at most MaxPayload.
+// DatagramSize returns the size of the datagram for a payload of n bytes. n must not exceed MaxPayload.
 func DatagramSize(n int) int {
 	bare := HeaderSize + LengthSize + n + TagSize
 	return (bare + DatagramStep - 1) / DatagramStep * DatagramStep
 }
 
-// AppendPlaintext appends what is sealed into a datagram: the payload between
-// its length and zeros up to the next step. The only error is ErrTooLarge.
-// Protocol 4.3.
+// AppendPlaintext appends the plaintext of a datagram to dst: the length, the payload and zero padding. The
+// only error is ErrTooLarge. Protocol 4.3.
 func AppendPlaintext(dst, payload []byte) ([]byte, error) {
 	if len(payload) > MaxPayload {
 		return dst, ErrTooLarge
@@ -28,9 +26,8 @@ func AppendPlaintext(dst, payload []byte) ([]byte, error) {
 	return append(dst, make([]byte, padding)...), nil
 }
 
-// ParsePlaintext returns the payload inside an opened plaintext. It is false for
-// a length that does not belong to this size of datagram and for padding that is
-// not zero: both would be a place to hide bytes in.
+// ParsePlaintext returns the payload of a decrypted plaintext. It returns false if the padding has the wrong
+// length or is not zero, because such padding could hide data.
 func ParsePlaintext(plaintext []byte) (payload []byte, ok bool) {
 	if len(plaintext) < LengthSize {
 		return nil, false

@@ -7,16 +7,16 @@ import (
 	"slices"
 )
 
-// A Probe asks a member whether it reaches the sender, at each endpoint of the sender's record,
-// and how it reaches some others. It is the payload of a PacketProbe. Protocol 6.
+// A Probe asks a member to test each endpoint in the sender's record, and to report its routes to some other
+// nodes. It is the payload of a PacketProbe. Protocol 6.
 type Probe struct {
-	Token    [8]byte   // chosen by the asker, who takes no other answer
-	Subjects [][8]byte // the others, by the hints of their keys: see OriginHint
+	Token    [8]byte   // random value that the echoes and the report must repeat
+	Subjects [][8]byte // OriginHint of each node whose route is requested
 }
 
 var errProbe = errors.New("probe: wrong length")
 
-// Append appends the payload to dst.
+// Append appends the payload of a PacketProbe to dst.
 func (p Probe) Append(dst []byte) []byte {
 	dst = append(dst, p.Token[:]...)
 	for _, hint := range p.Subjects {
@@ -25,7 +25,7 @@ func (p Probe) Append(dst []byte) []byte {
 	return dst
 }
 
-// ParseProbe reads the payload.
+// ParseProbe reads the payload of a PacketProbe.
 func ParseProbe(payload []byte) (Probe, error) {
 	if len(payload) < 8 || len(payload)%8 != 0 || len(payload) > 8*(1+MaxProbeSubjects) {
 		return Probe{}, errProbe
@@ -37,15 +37,15 @@ func ParseProbe(payload []byte) (Probe, error) {
 	return p, nil
 }
 
-// An Echo is sent to one endpoint of the node that has sent a Probe. That it arrives is all
-// that it says. It is the payload of a PacketEcho. Protocol 6.
+// An Echo is a test datagram to one endpoint of the node that has sent a Probe. It is the payload of a
+// PacketEcho. Protocol 6.
 type Echo struct {
 	Token      [8]byte
-	Endpoint   uint8 // its number in the record
-	IsFullSize bool  // it is as long as a payload can be
+	Endpoint   uint8 // index of the endpoint in the receiver's record
+	IsFullSize bool  // padded to the maximum payload size
 }
 
-// Append appends the payload to dst.
+// Append appends the payload of a PacketEcho to dst.
 func (e Echo) Append(dst []byte) []byte {
 	dst = append(append(dst, e.Token[:]...), e.Endpoint)
 	if e.IsFullSize {
@@ -54,7 +54,7 @@ func (e Echo) Append(dst []byte) []byte {
 	return dst
 }
 
-// ParseEcho reads the payload.
+// ParseEcho reads the payload of a PacketEcho.
 func ParseEcho(payload []byte) (Echo, error) {
 	if len(payload) != 9 && len(payload) != ChallengeSize || payload[8] >= MaxEndpoints {
 		return Echo{}, errors.New("echo: wrong length, or no such endpoint")
@@ -69,39 +69,39 @@ func ParseEcho(payload []byte) (Echo, error) {
 	return Echo{Token: [8]byte(payload), Endpoint: payload[8], IsFullSize: len(payload) > 9}, nil
 }
 
-// DialResult is what came of a stream to one endpoint.
+// DialResult is the result of a test dial to one endpoint.
 type DialResult uint8
 
-// The outcomes.
+// The results of a test dial.
 const (
-	NotDialled    DialResult = iota // no way from there: another family, or an address of its own
-	DialSucceeded                   // the asker answered
-	DialRefused                     // nobody listens there
-	DialTimedOut                    // nothing came back
-	DialWrongPeer                   // somebody else answered
+	NotDialled    DialResult = iota // not tested: unsupported address family, or an address of the tester
+	DialSucceeded                   // the expected node answered
+	DialRefused                     // the connection was refused
+	DialTimedOut                    // no answer, or the host is unreachable
+	DialWrongPeer                   // another node or program answered
 )
 
-// Route is how a member reaches another.
+// Route is the means by which a member's packets reach another member.
 type Route uint8
 
-// The ways.
+// The routes. RouteNone means that neither UDP nor TCP works.
 const (
 	RouteUnknown Route = iota
 	RouteUDP
-	RouteTCP // UDP is blocked
+	RouteTCP // TCP fallback, because UDP is blocked
 	RouteNone
-	RouteForwarded // by way of others; no report says so
+	RouteForwarded // through other members; never sent in a Report
 )
 
 // A Report answers a Probe. It is the payload of a PacketReport. Protocol 6.
 type Report struct {
 	Token       [8]byte
-	From        netip.AddrPort // where the probe came from, as a datagram; invalid if none did
-	DialResults []DialResult   // of each endpoint in the record, in its order
-	Routes      []Route        // to each node that the probe is about, in its order
+	From        netip.AddrPort // source address of the prober's datagrams; invalid if none arrived
+	DialResults []DialResult   // one result for each endpoint in the prober's record, in order
+	Routes      []Route        // one route for each of Probe.Subjects, in order
 }
 
-// Append appends the payload to dst.
+// Append appends the payload of a PacketReport to dst.
 func (r Report) Append(dst []byte) []byte {
 	dst = append(dst, r.Token[:]...)
 	var from []byte
@@ -119,7 +119,7 @@ func (r Report) Append(dst []byte) []byte {
 	return dst
 }
 
-// ParseReport reads the payload.
+// ParseReport reads the payload of a PacketReport.
 func ParseReport(payload []byte) (Report, error) {
 	var r Report
 	if len(payload) < 10 {

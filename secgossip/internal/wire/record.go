@@ -11,18 +11,18 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// recordLabel is what a node record's signature is for.
+// recordLabel is the domain separation label for the signature of a node record.
 const recordLabel = "secgossip/1 node record"
 
-// A Record is what a node says about itself: who it is, where it is, and which
-// of its lives this is. Protocol 3.5.
+// A Record is a node's signed description of itself: its identity, its endpoints and the boot nonce of its
+// current run. Protocol 3.5.
 type Record struct {
 	Name       string
-	Sequence   uint64 // milliseconds since 1970, growing with every record of this node
+	Sequence   uint64 // Unix milliseconds; increases with each record of the node
 	Boot       [BootSize]byte
-	Endpoints  []netip.AddrPort // 1 to MaxEndpoints, the preferred one first
-	Credential []byte           // see pki; at most MaxCredential bytes, opaque here
-	Leaving    bool             // the node's last words: it leaves, nobody declared it failed
+	Endpoints  []netip.AddrPort // 1 to MaxEndpoints addresses, in order of preference
+	Credential []byte           // encoded pki.Credential of at most MaxCredential bytes
+	Leaving    bool             // the node is leaving voluntarily; set in its last record
 }
 
 // recordBody is the signed CBOR map.
@@ -35,7 +35,7 @@ type recordBody struct {
 	Leaving    bool           `cbor:"6,keyasint,omitempty"`
 }
 
-// A SignedRecord is a record as it travels. It proves nothing before Verify.
+// A SignedRecord is a parsed record with its signature. It is not authentic until Verify succeeds.
 type SignedRecord struct {
 	Record
 	SignedMessage
@@ -49,8 +49,7 @@ func SignRecord(key crypto.Signer, cluster [32]byte, r Record) ([]byte, error) {
 	return cose.SignBody(key, cose.Context(recordLabel, cluster), r.body())
 }
 
-// ParseRecord reads a signed record. It does not verify it, and keeps nothing
-// of raw.
+// ParseRecord reads a signed record without verifying it. The result shares no memory with raw.
 func ParseRecord(raw []byte) (SignedRecord, error) {
 	var body recordBody
 	signed, err := parseSigned(raw, MaxRecord, recordLabel, &body)
@@ -83,8 +82,7 @@ func (r Record) check() error {
 	if err := checkNameLength(r.Name); err != nil {
 		return err
 	}
-	// Zero is what a node has of which nothing is known; more than an int64
-	// would turn negative as a time.
+	// Zero is reserved for an unknown node. A value above MaxInt64 would become a negative time.
 	if r.Sequence == 0 || r.Sequence > math.MaxInt64 {
 		return errors.New("sequence out of range")
 	}

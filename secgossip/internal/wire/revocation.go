@@ -13,21 +13,21 @@ import (
 )
 
 const (
-	// revocationLabel is what a revocation's signature is for.
+	// revocationLabel is the domain separation label for the signature of a revocation.
 	revocationLabel = "secgossip/1 revocation"
 
-	// subjectLabel begins what a subject is hashed from.
+	// subjectLabel is the domain separation label for the hash of a Subject.
 	subjectLabel = "secgossip/1 subject\x00"
 )
 
-// Verb is what a keeper does to an identity.
+// Verb is the operation of a revocation.
 type Verb uint8
 
-// The verbs.
+// The operations of a revocation.
 const (
-	VerbEvict Verb = 1 // revokes what was issued before; the name may be issued anew
-	VerbBan   Verb = 2 // revokes whatever was or will be issued
-	VerbUnban Verb = 3 // ends a ban; what was issued before stays revoked
+	VerbEvict Verb = 1 // revokes existing certificates; the name may be issued again
+	VerbBan   Verb = 2 // revokes existing and future certificates
+	VerbUnban Verb = 3 // ends a ban; earlier certificates stay revoked
 )
 
 func (v Verb) String() string {
@@ -42,40 +42,39 @@ func (v Verb) String() string {
 	return fmt.Sprintf("verb %d", uint8(v))
 }
 
-// Kind is whose identity is meant, with the numbers that credentials have.
+// Kind is the type of an identity. The numbers are the same as in credentials.
 type Kind uint8
 
-// The kinds.
+// The kinds of identities.
 const (
 	KindNode   Kind = 1
 	KindClient Kind = 2
 )
 
-// Forever is the end of a ban: later than anything is issued.
+// Forever is the Before time of a ban. It is later than the issue time of every certificate.
 var Forever = time.UnixMilli(maxUnixSeconds * 1000).UTC()
 
-// A Subject is whom a revocation is about. A key of zeros is none: the name alone
-// is meant.
+// A Subject is the identity that a revocation applies to. If Key is zero, only the name counts.
 type Subject struct {
 	Kind Kind
 	Name string
 	Key  [32]byte
 }
 
-// Hash names a subject in an epoch statement.
+// Hash returns the identifier of the subject in epoch statements.
 func (s Subject) Hash() (hash [SubjectSize]byte) {
 	sum := sha256.Sum256([]byte(subjectLabel + string([]byte{byte(s.Kind)}) + string(s.Key[:]) + s.Name))
 	copy(hash[:], sum[:])
 	return hash
 }
 
-// A Revocation is what a keeper says about an identity: what was issued to this name, or
-// with this key, before a time is revoked. Protocol 3.8.
+// A Revocation is a keeper's order that revokes the certificates for a name or key that were issued before a
+// given time. Protocol 3.8.
 type Revocation struct {
 	Verb Verb
 	Subject
-	Before time.Time // in whole milliseconds, as Issued
-	Keeper string    // name of the node that signs
+	Before time.Time // in whole milliseconds, like Issued
+	Keeper string    // name of the signing node
 	Issued time.Time
 	Reason string // 1 to MaxReason bytes
 }
@@ -92,8 +91,8 @@ type revocationBody struct {
 	Reason string   `cbor:"8,keyasint"`
 }
 
-// A SignedRevocation is a revocation as it travels. It proves nothing before
-// Verify, and only a keeper's key counts.
+// A SignedRevocation is a parsed revocation with its signature. It is not authentic until Verify succeeds
+// with the key of a keeper.
 type SignedRevocation struct {
 	Revocation
 	SignedMessage
@@ -107,8 +106,7 @@ func SignRevocation(key crypto.Signer, cluster [32]byte, r Revocation) ([]byte, 
 	return cose.SignBody(key, cose.Context(revocationLabel, cluster), r.body())
 }
 
-// ParseRevocation reads a signed revocation. It does not verify it, and keeps
-// nothing of raw.
+// ParseRevocation reads a signed revocation without verifying it. The result shares no memory with raw.
 func ParseRevocation(raw []byte) (SignedRevocation, error) {
 	var body revocationBody
 	signed, err := parseSigned(raw, MaxRevocation, revocationLabel, &body)
@@ -118,7 +116,7 @@ func ParseRevocation(raw []byte) (SignedRevocation, error) {
 	r := Revocation{
 		Verb:    Verb(body.Verb),
 		Subject: Subject{Kind: Kind(body.Kind), Name: body.Name, Key: body.Key},
-		Before:  time.UnixMilli(int64(body.Before)).UTC(), // what overflows is negative, and refused
+		Before:  time.UnixMilli(int64(body.Before)).UTC(), // check rejects a value that has overflowed
 		Keeper:  body.Keeper,
 		Issued:  time.UnixMilli(int64(body.Issued)).UTC(),
 		Reason:  body.Reason,
@@ -168,9 +166,8 @@ func (r Revocation) check() error {
 	return nil
 }
 
-// A NamedRevocation revocation is one that an epoch's install statement names: nobody gets
-// the epoch's secret from a member that does not know it, or a later one about the
-// same subject.
+// A NamedRevocation is a reference to a revocation in an install statement. A member serves the epoch's
+// secret only if it has that revocation, or a later revocation of the same subject.
 type NamedRevocation struct {
 	Subject [SubjectSize]byte
 	Issued  time.Time // in whole milliseconds
@@ -188,8 +185,8 @@ func parseNamedRevocation(raw []byte) (NamedRevocation, error) {
 	return NamedRevocation{Subject: [SubjectSize]byte(raw), Issued: time.UnixMilli(int64(issued)).UTC()}, nil
 }
 
-// checkRevocations checks the revocations in a statement: a digest of all there are, and
-// the newest, each subject once, ascending.
+// checkRevocations validates the revocation fields of a statement. Named revocations require a digest, and
+// must be sorted by subject without duplicates.
 func (s Statement) checkRevocations() error {
 	if (len(s.NamedRevocations) > 0 || s.RevocationsDigest != [RevocationsDigestSize]byte{}) && s.Action != ActionInstall {
 		return errors.New("revocations in a statement that installs nothing")

@@ -6,8 +6,8 @@ import (
 	"fmt"
 )
 
-// A SecretRequest asks for the secret of one epoch. It names the commitment too:
-// two keepers may have taken the same number. Protocol 7.5.
+// A SecretRequest asks for the secret of one epoch. It includes the commitment, because two keepers may have
+// chosen the same number. Protocol 7.5.
 type SecretRequest struct {
 	Number     uint64
 	Commitment [32]byte

@@ -9,8 +9,8 @@ import (
 // A Sighting reports a stream in the name of the receiver that came from an address outside the receiver's record. It is
 // the payload of a PacketSighting. Protocol 5.15.
 type Sighting struct {
-	Millis uint64     // from the knock of the stream
-	Random [8]byte    // likewise
+	Millis uint64     // Millis of the stream's preamble
+	Random [8]byte    // Random of the stream's preamble
 	Source netip.Addr // the address that the stream came from
 }
 

@@ -9,19 +9,18 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// SignedMessage is what node records, epoch statements and revocations have in common: each
-// is a COSE_Sign1, and travels as such.
+// SignedMessage holds the COSE_Sign1 envelope of a parsed record, epoch statement, revocation or other signed
+// message.
 type SignedMessage struct {
-	Raw    []byte   // the whole message, in memory of its own
+	Raw    []byte   // copy of the encoded message
 	Digest [32]byte // SHA-256 of Raw
 
-	label   string // what its signature is for
+	label   string // domain separation label of the signature
 	message cose.Message
 }
 
-// parseSigned reads a message of at most limit bytes, and its payload into body. It
-// verifies nothing and keeps nothing of raw: a record lives as long as its member, and
-// must not hold on to the buffer of the stream it came from.
+// parseSigned reads a message of at most limit bytes and decodes its payload into body. It does not verify
+// the signature. It copies raw, so that a long-lived record does not keep a large stream buffer in memory.
 func parseSigned(raw []byte, limit int, label string, body any) (SignedMessage, error) {
 	if len(raw) > limit {
 		return SignedMessage{}, fmt.Errorf("%d bytes, at most %d: %w", len(raw), limit, ErrTooLarge)
@@ -33,14 +32,13 @@ func parseSigned(raw []byte, limit int, label string, body any) (SignedMessage, 
 	return SignedMessage{Raw: bytes.Clone(raw), Digest: sha256.Sum256(raw), label: label, message: message}, nil
 }
 
-// Verify checks that key signed the message, as what it is and for this cluster. The
-// error is cose.ErrSignature. Whose key that is, a credential says.
+// Verify checks that key has signed the message for its label and this cluster. Otherwise it returns
+// cose.ErrSignature. The caller must check that key belongs to the right signer.
 func (s SignedMessage) Verify(key ed25519.PublicKey, cluster [32]byte) error {
 	return s.message.Verify(key, cose.Context(s.label, cluster))
 }
 
-// checkNameLength checks that a name has a possible length. Whether it is the name of the key
-// that signed takes the credential.
+// checkNameLength returns an error unless name has 1 to MaxName bytes.
 func checkNameLength(name string) error {
 	if len(name) == 0 || len(name) > MaxName {
 		return fmt.Errorf("a name of %d bytes, want 1 to %d", len(name), MaxName)

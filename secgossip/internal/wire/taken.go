@@ -2,14 +2,14 @@ package wire
 
 import "fmt"
 
-// A ReplyAck tells the node that replied that its reply has arrived, so that it does not
-// send it again. It is the payload of a PacketTaken. Protocol 5.7.
+// A ReplyAck confirms that a reply to a query has arrived, so that the replying node does not send it again.
+// It is the payload of a PacketReplyAck. Protocol 5.7.
 type ReplyAck struct {
 	Query [QueryIDSize]byte
 	Kind  uint8 // the kind of the reply
 }
 
-// The kinds of replies that there are: internal/reply says what they mean.
+// maxReplyKind is the highest kind of reply. Package internal/reply defines the kinds.
 const maxReplyKind = 6
 
 // Append appends the payload of a PacketTaken to dst.

@@ -8,19 +8,19 @@ import (
 	"fmt"
 )
 
-// A Summary says what its sender has of the events of each origin whose hint is
-// within From and To. What lies there and is not in it, the sender has nothing of.
-// Protocol 5.8.
+// A Summary is a version vector that lists which events its sender has from each origin. It covers the
+// origins whose key hints lie between From and To. If such an origin has no entry, the sender has none of its
+// events. Protocol 5.8.
 type Summary struct {
 	From, To [8]byte
-	Entries  []SummaryEntry // ascending by origin; at most MaxTally, on a stream MaxWholeTally
+	Entries  []SummaryEntry // sorted by origin; at most MaxSummaryEntries in a packet
 }
 
-// A SummaryEntry is about one origin.
+// A SummaryEntry lists the sequences that the sender has from one origin.
 type SummaryEntry struct {
 	Origin
-	Next   uint32 // the lowest sequence that the sender lacks, not 0
-	Bitmap uint64 // bit i: it has Next+i all the same; bit 0 is never set
+	Next   uint32 // lowest sequence that the sender lacks; never 0
+	Bitmap uint64 // bit i is set if the sender has Next+i; bit 0 is never set
 }
 
 // Has reports whether the sender has this sequence.
@@ -28,7 +28,7 @@ func (e SummaryEntry) Has(sequence uint32) bool {
 	return sequence < e.Next || sequence-e.Next < 64 && e.Bitmap>>(sequence-e.Next)&1 == 1
 }
 
-// CompareOrigins orders as tallies do.
+// CompareOrigins compares two origins in the order of summary entries: by key hint, then by run ID.
 func CompareOrigins(a, b Origin) int {
 	return cmp.Or(bytes.Compare(a.Node[:], b.Node[:]), cmp.Compare(a.RunID, b.RunID))
 }

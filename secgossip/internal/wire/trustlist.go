@@ -9,7 +9,7 @@ const (
 	// TrustDigestSize is the length of a digest of trust lists in bytes.
 	TrustDigestSize = 32
 
-	// maxTrustLists and maxTrustList are pki.MaxTrustLists and pki.MaxTrustList.
+	// maxTrustLists and maxTrustList must equal pki.MaxTrustLists and pki.MaxTrustList.
 	maxTrustLists = 4
 	maxTrustList  = 128 << 10
 

@@ -10,34 +10,34 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// vouchLabel is what the signature of a Vouch is for.
+// vouchLabel is the domain separation label for the signature of a Vouch.
 const vouchLabel = "secgossip/1 vouch"
 
-// A Vouch is a probe of one member by way of another, on its way there and back: from the asker to
-// the relay to the subject, who signs it, and the same way back. Protocol 5.11.
+// A Vouch is one step of a signed indirect probe. The request travels from the asker through a relay to the
+// subject. The subject signs it, and the answer returns through the relay. Protocol 5.12.
 type Vouch struct {
 	Step  VouchStep
-	Peer  [8]byte         // OriginHint of the subject, for the asker's side, or of the asker, for the subject's
-	Nonce [NonceSize]byte // the number of the probe, and randomness of the asker
-	// Signature is the subject's, on the way back.
+	Peer  [8]byte         // OriginHint of the subject between asker and relay, otherwise of the asker
+	Nonce [NonceSize]byte // sequence number of the probe, then random bytes from the asker
+	// Signature is the subject's signature. Only VouchSigned and VouchProof contain it.
 	Signature [ed25519.SignatureSize]byte
 }
 
-// VouchStep says between whom a Vouch is.
+// VouchStep identifies the hop of a Vouch.
 type VouchStep uint8
 
-// The steps.
+// The hops of a Vouch, in order.
 const (
-	VouchAsk    VouchStep = 1 // asker to relay: does the subject answer?
-	VouchPassOn VouchStep = 2 // relay to subject: the asker wants to know
-	VouchSigned VouchStep = 3 // subject to relay, for the asker
-	VouchProof  VouchStep = 4 // relay to asker, by the subject
+	VouchAsk    VouchStep = 1 // request from the asker to the relay
+	VouchPassOn VouchStep = 2 // request from the relay to the subject
+	VouchSigned VouchStep = 3 // answer from the subject to the relay
+	VouchProof  VouchStep = 4 // answer from the relay to the asker
 )
 
-// Sequence is the number of the probe.
+// Sequence returns memberlist's sequence number of the probe.
 func (v Vouch) Sequence() uint32 { return binary.BigEndian.Uint32(v.Nonce[:]) }
 
-// Append appends the payload of the packet.
+// Append appends the payload of a PacketVouch to dst.
 func (v Vouch) Append(dst []byte) []byte {
 	dst = append(append(append(dst, byte(v.Step)), v.Peer[:]...), v.Nonce[:]...)
 	if v.Step >= VouchSigned {
@@ -76,7 +76,7 @@ func SignVouch(key crypto.Signer, cluster [32]byte, asker [8]byte, nonce [NonceS
 	return [ed25519.SignatureSize]byte(raw), nil
 }
 
-// Verify reports whether the subject with this key has signed for this asker.
+// Verify reports whether the subject's key has signed the nonce for this asker.
 func (v Vouch) Verify(subject, cluster [32]byte, asker [8]byte) bool {
 	return cose.VerifyBare(subject, vouchLabel, cluster, append(asker[:], v.Nonce[:]...), v.Signature[:]) == nil
 }
