@@ -2,32 +2,30 @@ package memnet
 
 import "time"
 
-// Loss sets the share of datagrams that get lost, from 0 to 1. Injected
-// datagrams and streams are not affected.
+// Loss sets the probability, from 0 to 1, that a datagram is lost. It does not affect injected datagrams or
+// streams.
 func (n *Network) Loss(p float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.loss = p
 }
 
-// Duplicate sets the share of datagrams that arrive twice, from 0 to 1. The
-// second copy has a delay of its own.
+// Duplicate sets the probability, from 0 to 1, that a datagram arrives twice. Each copy gets its own delay.
 func (n *Network) Duplicate(p float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.duplicate = p
 }
 
-// Delay sets how long everything is on its way, each time anew between min and
-// max. Datagrams overtake each other when the two differ; equal delays keep the
-// order. The bytes of a stream never overtake, and Dial takes two delays.
+// Delay gives each datagram and each write a random delay between min and max. If the two differ, datagrams
+// can be reordered. The bytes of a stream stay in order, and Dial takes two delays.
 func (n *Network) Delay(min, max time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.minDelay, n.maxDelay = min, max
 }
 
-// arrivalLocked returns when something sent now arrives.
+// arrivalLocked returns a random arrival time for data that is sent now.
 func (n *Network) arrivalLocked() time.Time {
 	delay := n.minDelay
 	if spread := n.maxDelay - n.minDelay; spread > 0 {
@@ -36,8 +34,8 @@ func (n *Network) arrivalLocked() time.Time {
 	return time.Now().Add(delay)
 }
 
-// chanceLocked is true in a share p of all calls. It draws nothing for 0, so
-// that switching one condition on leaves the others' choices alone.
+// chanceLocked returns true with probability p. For p = 0 it draws no random number, so that disabled
+// conditions do not change the random sequence.
 func (n *Network) chanceLocked(p float64) bool {
 	return p > 0 && n.random.Float64() < p
 }

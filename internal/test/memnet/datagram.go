@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// Datagram is one datagram as the network sees it.
+// Datagram is a UDP datagram with its addresses.
 type Datagram struct {
 	From, To netip.AddrPort
 	Data     []byte
-	At       time.Time // when it was sent; Inject does not look at it
+	At       time.Time // send time; Inject ignores it
 }
 
 // clone returns a datagram that shares no bytes with d.
@@ -19,35 +19,32 @@ func (d Datagram) clone() Datagram {
 	return d
 }
 
-// Tap lets record see every datagram a host sends, before loss and rules, in the order in
-// which they are sent; Data is its own to keep. record is never called twice at once. It
-// may change rules and Inject, and must not send from a host. Injected datagrams are not
-// shown.
+// Tap registers a function that receives a copy of every datagram that a host sends, in order, before loss
+// and rules apply. record is never called concurrently. It may change rules and call Inject, but must not
+// send from a host. It does not receive injected datagrams.
 func (n *Network) Tap(record func(Datagram)) {
 	n.tapMu.Lock()
 	defer n.tapMu.Unlock()
 	n.taps = append(n.taps, record)
 }
 
-// Inject lets a datagram arrive now, from any source, as somebody on the way
-// could: no rule, loss, delay or Hold applies. It reports whether a socket took
-// it.
+// Inject delivers a datagram immediately, with any source address. No rule, loss, delay or Hold applies. It
+// reports whether a socket has accepted the datagram.
 func (n *Network) Inject(d Datagram) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.deliverLocked(d.clone())
 }
 
-// Hold keeps back every datagram that would arrive from now on.
+// Hold makes the network store arriving datagrams instead of delivering them, until Release.
 func (n *Network) Hold() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.isHolding = true
 }
 
-// Take removes the datagrams held so far from the network and returns them in
-// the order of their arrival; holding goes on. Inject puts back those that
-// shall arrive, in any order.
+// Take removes and returns the datagrams that Hold has stored, in order of arrival. Hold stays active. Use
+// Inject to deliver them in any order.
 func (n *Network) Take() []Datagram {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -56,8 +53,7 @@ func (n *Network) Take() []Datagram {
 	return taken
 }
 
-// Release ends Hold and lets the held datagrams arrive in their order, as far
-// as their path is open now.
+// Release ends Hold and delivers the stored datagrams in order. It drops datagrams whose path is now blocked.
 func (n *Network) Release() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -69,14 +65,14 @@ func (n *Network) Release() {
 	}
 }
 
-// transmit sends a datagram of a host; d is the network's own copy.
+// transmit sends a datagram from a host. The network takes ownership of d.Data.
 func (n *Network) transmit(d Datagram) {
 	n.tapMu.Lock()
 	for _, tap := range n.taps {
 		tap(d.clone())
 	}
 	n.mu.Lock()
-	n.tapMu.Unlock() // only now: taps see datagrams in the order they are sent
+	n.tapMu.Unlock() // after mu is locked, so that taps see the true send order
 	defer n.mu.Unlock()
 	n.traffic.Datagrams++
 	n.traffic.Bytes += uint64(len(d.Data))
@@ -102,7 +98,8 @@ func (n *Network) arriveLocked(d Datagram) {
 	}
 }
 
-// deliverLocked hands d to the socket it is for, if there is one with room.
+// deliverLocked queues d at its destination socket. It returns false if there is no such socket or its queue
+// is full.
 func (n *Network) deliverLocked(d Datagram) bool {
 	h := n.hosts[d.To.Addr().Unmap()]
 	if h == nil {

@@ -11,24 +11,23 @@ import (
 )
 
 const (
-	// backlog is how many streams wait for Accept. A dialler beyond waits.
+	// backlog is the maximum number of connections that wait for Accept. Further dials block.
 	backlog = 128
-	// dialTimeout is when a dial without an answer ends by itself: Linux gives
-	// up after its seventh attempt, 127 s after the first.
+	// dialTimeout ends a dial that gets no answer. Linux gives up after 127 s, too.
 	dialTimeout = 127 * time.Second
 )
 
-// listener is a net.Listener.
+// listener implements net.Listener.
 type listener struct {
 	host      *Host
-	addr      netip.AddrPort // as asked for: may be unspecified
+	addr      netip.AddrPort // bind address; may be unspecified
 	queue     []*conn
 	closed    bool
 	queueCond *sync.Cond
 }
 
-// Listen accepts streams. The address is the host's own, unspecified or
-// missing; port 0 picks a free one.
+// Listen opens a TCP listener. The address must be the host's address, unspecified or zero. Port 0 selects a
+// free port.
 func (h *Host) Listen(addr netip.AddrPort) (net.Listener, error) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
@@ -41,7 +40,7 @@ func (h *Host) Listen(addr netip.AddrPort) (net.Listener, error) {
 	return l, nil
 }
 
-// Accept waits for a stream, or for Close: then its error is net.ErrClosed.
+// Accept waits for a connection. After Close it returns net.ErrClosed.
 func (l *listener) Accept() (net.Conn, error) {
 	l.host.net.mu.Lock()
 	defer l.host.net.mu.Unlock()
@@ -53,11 +52,11 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 	c := l.queue[0]
 	l.queue = l.queue[1:]
-	l.host.net.dialCond.Broadcast() // there is room for another
+	l.host.net.dialCond.Broadcast() // a blocked dial may now find room in the backlog
 	return c, nil
 }
 
-// Close frees the port and resets the streams nobody accepted.
+// Close frees the port and resets the connections that were not accepted.
 func (l *listener) Close() error {
 	l.host.net.mu.Lock()
 	defer l.host.net.mu.Unlock()
@@ -85,9 +84,8 @@ func (l *listener) errorOf(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Addr: l.Addr(), Err: err}
 }
 
-// Dial opens a stream. Where nobody listens it is refused. Where the path is
-// blocked in either direction it waits: until that ends, until ctx does, or for
-// 127 seconds.
+// Dial opens a TCP connection. Without a listener it returns ECONNREFUSED. If the path is blocked in either
+// direction, Dial waits until the path opens, ctx ends, or 127 seconds have passed.
 func (h *Host) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 	to := netip.AddrPortFrom(addr.Addr().Unmap(), addr.Port())
 	c, err := h.dial(ctx, to)
@@ -103,8 +101,8 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*conn, error) {
 	}
 	h.waitRoundTrip(ctx)
 	n := h.net
-	// ctx wakes the wait below. Its function takes the lock, so that it cannot
-	// fall between the look at ctx and the wait.
+	// Wake the loop below when ctx ends. The function takes the lock, so that the wake-up cannot be lost
+	// between the check of ctx and Wait.
 	stop := context.AfterFunc(ctx, func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
@@ -142,8 +140,7 @@ func (h *Host) dial(ctx context.Context, to netip.AddrPort) (*conn, error) {
 	}
 }
 
-// waitRoundTrip takes the time of the first packet there and of its answer, or as long
-// as ctx lets it.
+// waitRoundTrip waits for the round trip of the TCP handshake, or until ctx ends.
 func (h *Host) waitRoundTrip(ctx context.Context) {
 	h.net.mu.Lock()
 	trip := time.Until(h.net.arrivalLocked()) + time.Until(h.net.arrivalLocked())

@@ -7,21 +7,20 @@ import (
 	"syscall"
 )
 
-// Ports that are picked when none is asked for, as the IANA has them.
+// The IANA range of ephemeral ports.
 const (
 	firstPort = 49152
 	lastPort  = 65535
 )
 
-// Host is a machine with one address, from its start to its end. It opens
-// sockets in the manner of package net.
+// Host is a simulated machine with one IP address. It opens sockets like package net, until Kill.
 type Host struct {
 	net       *Network
 	addr      netip.Addr
 	isKilled  bool
 	packets   map[uint16]*packetConn
 	listeners map[uint16]*listener
-	conns     map[*conn]bool // that were not closed here
+	conns     map[*conn]bool // connections that this host has not closed
 	nextPort  uint16
 }
 
@@ -39,11 +38,9 @@ func newHost(n *Network, addr netip.Addr) *Host {
 // Addr returns the host's address.
 func (h *Host) Addr() netip.Addr { return h.addr }
 
-// Kill ends the host: all its sockets close abruptly and whatever was not sent
-// is lost. The other ends of its streams see a reset, those that are cut off
-// see nothing until they are reached. The Host opens nothing any more, so that
-// goroutines that still use it are dead to the network; a restart at the same
-// address is a new Host, from Network.Host.
+// Kill simulates a crash. It closes all sockets of the host and discards unsent data. Its peers see a
+// connection reset as soon as their path is open. The Host cannot open sockets afterwards. To simulate a
+// restart, get a new Host from Network.Host.
 func (h *Host) Kill() {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
@@ -56,7 +53,7 @@ func (h *Host) Kill() {
 	h.net.dialCond.Broadcast()
 }
 
-// closeSocketsLocked closes every socket, streams in the way end says.
+// closeSocketsLocked closes all sockets of the host. It calls end to close each connection.
 func (h *Host) closeSocketsLocked(end func(*conn)) {
 	for _, c := range h.packets {
 		c.closeLocked()
@@ -71,7 +68,7 @@ func (h *Host) closeSocketsLocked(end func(*conn)) {
 
 func (h *Host) isGoneLocked() bool { return h.isKilled || h.net.closed }
 
-// bindLocked checks the address of a new socket and picks its port.
+// bindLocked validates the address of a new socket, and selects a port if the port is 0.
 func (h *Host) bindLocked(addr netip.AddrPort, taken func(port uint16) bool) (netip.AddrPort, error) {
 	if h.isGoneLocked() {
 		return netip.AddrPort{}, net.ErrClosed
@@ -93,14 +90,13 @@ func (h *Host) bindLocked(addr netip.AddrPort, taken func(port uint16) bool) (ne
 	return netip.AddrPortFrom(ip, port), nil
 }
 
-// freePortLocked returns a port that neither kind of socket is bound to, so
-// that an agent that takes one for datagrams gets the same one for streams. It
-// is 0 when there is none.
+// freePortLocked returns a port that is free for both UDP and TCP, because an agent uses one port for both.
+// It returns 0 if no port is free.
 func (h *Host) freePortLocked() uint16 {
 	for range lastPort - firstPort + 1 {
 		port := h.nextPort
 		h.nextPort++
-		if h.nextPort < firstPort { // after the last port comes 0
+		if h.nextPort < firstPort { // the uint16 has wrapped to 0
 			h.nextPort = firstPort
 		}
 		if h.packets[port] == nil && h.listeners[port] == nil {

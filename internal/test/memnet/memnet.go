@@ -1,37 +1,16 @@
-// Package memnet is a network in memory, for tests.
+// Package memnet simulates an IP network in memory, for tests.
 //
-// Hosts with IP addresses exchange datagrams and streams without a socket of
-// the operating system. A test can drop, hold, delay, reorder, duplicate,
-// record and forge datagrams, and stall or reset streams:
+// A Network contains Hosts, which open UDP and TCP sockets with the errors and end-of-stream behaviour of
+// Linux. A test can drop, hold, delay, reorder, duplicate, record and forge datagrams, and stall or reset
+// streams. Fragmentation, congestion and ICMP are not simulated.
 //
-//	synctest.Test(t, func(t *testing.T) {
-//		n := memnet.New(memnet.Seed(7))
-//		defer n.Close()
-//		a, b := n.Host(addrA), n.Host(addrB)
-//		... a.ListenPacket, b.Listen, a.Dial ...
-//		n.Partition([]netip.Addr{addrA}, []netip.Addr{addrB})
-//		...
-//		n.Heal()
-//	})
+// The package is designed for testing/synctest, and also works in real time. Create the Network inside the
+// bubble that uses it:
 //
-// It is made for testing/synctest: whatever waits, waits on a sync.Cond, a
-// channel or a timer, so that a bubble's clock moves on as soon as nothing else
-// can happen. Make the Network inside the bubble that uses it. It works outside
-// of one too, in real time.
-//
-// A bubble does not count a goroutine that waits for a mutex as waiting. Over a
-// network with delays, code that keeps a mutex during I/O can therefore stop the
-// clock. crypto/tls does so in one place: let one goroutine finish the handshake
-// before a second reads or writes.
-//
-// What sockets report is what Linux reports: the same error types, addresses
-// and end-of-stream rules, so that code under test cannot tell. What is not
-// modelled: fragmentation, congestion, ICMP. A stream loses nothing; Loss,
-// Duplicate, Hold, Tap and Inject are about datagrams only.
-//
-// A seed fixes every random choice of the network. The order in which
-// goroutines send is still the scheduler's, so two runs with one seed are alike
-// and not identical.
+//	n := memnet.New(memnet.Seed(7))
+//	defer n.Close()
+//	a, b := n.Host(addrA), n.Host(addrB) // then a.Dial, b.Listen, ...
+//	n.Partition([]netip.Addr{addrA}, []netip.Addr{addrB})
 package memnet
 
 import (
@@ -41,26 +20,31 @@ import (
 	"time"
 )
 
-// Network connects hosts. It has one lock for everything: a test's traffic is
-// small, and one lock makes each step of the network easy to reason about.
+// Network connects simulated hosts. One lock guards all of its state, which is simple and fast enough for
+// tests.
+//
+// All calls block on a sync.Cond, a channel or a timer, so that the clock of a synctest bubble can advance. A
+// goroutine that waits for a mutex stops that clock. With delays, code must therefore not hold a mutex during
+// I/O. crypto/tls does so during the handshake, so finish the handshake before a second goroutine uses the
+// connection.
 type Network struct {
 	mu     sync.Mutex
 	closed bool
 	random *rand.Rand
 	hosts  map[netip.Addr]*Host
 
-	// Conditions of datagrams; see condition.go.
+	// Loss, duplication and delay; see condition.go.
 	loss, duplicate    float64
 	minDelay, maxDelay time.Duration
 
-	// Who reaches whom; see rules.go.
+	// Blocked paths and partitions; see rules.go.
 	blockedPaths map[path]bool
 	blockedUDP   map[path]bool
 	groups       map[netip.Addr]int
-	stalledPipes []*pipe    // pipes with bytes that wait for their path
-	dialCond     *sync.Cond // a dial that could not go on may try again
+	stalledPipes []*pipe    // pipes with data that waits for a blocked path
+	dialCond     *sync.Cond // signals that a blocked dial should try again
 
-	// What is on its way, and what was stopped; see schedule.go, datagram.go.
+	// Data in transit and datagrams stored by Hold; see schedule.go and datagram.go.
 	flights       flights
 	flightTimer   *time.Timer
 	flightCount   uint64
@@ -68,26 +52,26 @@ type Network struct {
 	isHolding     bool
 	heldDatagrams []Datagram
 
-	// timers whose function has not finished; Close waits for them on idle.
+	// timers counts the timers that are pending or running. Close waits on timersCond until it is zero.
 	timers     int
 	timersCond *sync.Cond
 
-	// tapMu is held while a tap runs, so that a recorder needs no lock. It
-	// is never taken under mu: a tap may call Inject and the rules.
+	// tapMu is held while a tap runs, so that a tap needs no lock of its own. It is never taken while mu is
+	// held, because a tap may call Inject or change rules.
 	tapMu sync.Mutex
 	taps  []func(Datagram)
 }
 
-// Option changes a Network before its first use.
+// Option configures a Network in New.
 type Option func(*Network)
 
-// Seed fixes the random choices: loss, duplicates, delays. Without it the seed
-// is 1, so that a test does the same thing each time.
+// Seed sets the seed for loss, duplicates and delays. The default is 1. The scheduler still decides the order
+// in which goroutines send, so two runs with one seed can differ.
 func Seed(seed uint64) Option {
 	return func(n *Network) { n.random = rand.New(rand.NewPCG(seed, 0)) }
 }
 
-// New returns a network on which everything arrives at once and exactly once.
+// New returns a network without loss, duplicates or delay.
 func New(options ...Option) *Network {
 	n := &Network{
 		hosts:        make(map[netip.Addr]*Host),
@@ -103,8 +87,7 @@ func New(options ...Option) *Network {
 	return n
 }
 
-// Host returns the host at addr. It exists from its first mention on; after
-// Kill the next mention makes a new one.
+// Host returns the host at addr. It creates the host on the first call, and again after Kill.
 func (n *Network) Host(addr netip.Addr) *Host {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -117,9 +100,8 @@ func (n *Network) Host(addr netip.Addr) *Host {
 	return h
 }
 
-// Close ends the network: every socket of every host is closed, what is on its
-// way is dropped, and no timer or goroutine of the network is left. Calls that
-// wait return net.ErrClosed.
+// Close closes all sockets, drops the data in transit, and waits for the network's timers. Blocked calls
+// return net.ErrClosed.
 func (n *Network) Close() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -135,13 +117,13 @@ func (n *Network) Close() {
 	}
 }
 
-// Traffic is what all hosts have sent so far, whether or not it arrived.
+// Traffic counts the data that all hosts have sent, including data that was lost.
 type Traffic struct {
 	Datagrams uint64
-	Bytes     uint64 // in datagrams and in streams, without headers of IP, UDP and TCP
+	Bytes     uint64 // payload of datagrams and streams, without IP, UDP and TCP headers
 }
 
-// Traffic counts what was sent. What was injected is not counted.
+// Traffic returns the totals so far, without injected datagrams.
 func (n *Network) Traffic() Traffic {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -160,8 +142,8 @@ func (n *Network) startTimerLocked(d time.Duration, f func()) *time.Timer {
 	})
 }
 
-// stopTimerLocked stops a timer of startTimerLocked; nil is none. Its function
-// may still run once when it had started already.
+// stopTimerLocked stops a timer from startTimerLocked. t may be nil. If the timer has already fired, its
+// function still runs.
 func (n *Network) stopTimerLocked(t *time.Timer) {
 	if t != nil && t.Stop() {
 		n.timers--

@@ -10,9 +10,8 @@ import (
 	"time"
 )
 
-// PacketConn is a socket for datagrams, as far as a transport needs it;
-// *net.UDPConn is one. It is an alias so that a package that writes down the
-// same methods itself has the same type, without importing this one.
+// PacketConn is the part of *net.UDPConn that a transport needs. It is an alias, so that another package can
+// declare the same type without importing this package.
 type PacketConn = interface {
 	ReadFromUDPAddrPort(b []byte) (n int, from netip.AddrPort, err error)
 	WriteToUDPAddrPort(b []byte, to netip.AddrPort) (n int, err error)
@@ -21,24 +20,24 @@ type PacketConn = interface {
 }
 
 const (
-	// packetQueue is how many datagrams wait in a socket. A kernel's default of
-	// 208 KiB holds about that many of ours with its bookkeeping.
+	// packetQueue is the maximum number of datagrams that wait in a socket. The default buffer of Linux, 208
+	// KiB, holds about as many gossip datagrams.
 	packetQueue = 256
-	// maxDatagram is what fits into IPv4: 65,535 less 20 and 8 bytes of headers.
+	// maxDatagram is the largest UDP payload in IPv4: 65,535 bytes minus 28 bytes of headers.
 	maxDatagram = 65507
 )
 
 // packetConn is a bound UDP socket.
 type packetConn struct {
 	host      *Host
-	addr      netip.AddrPort // as asked for: may be unspecified
+	addr      netip.AddrPort // bind address; may be unspecified
 	queue     []Datagram
 	closed    bool
 	queueCond *sync.Cond
 }
 
-// ListenPacket binds a UDP socket. The address is the host's own, unspecified
-// or missing; port 0 picks a free one.
+// ListenPacket opens a UDP socket. The address must be the host's address, unspecified or zero. Port 0
+// selects a free port.
 func (h *Host) ListenPacket(addr netip.AddrPort) (PacketConn, error) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
@@ -51,7 +50,7 @@ func (h *Host) ListenPacket(addr netip.AddrPort) (PacketConn, error) {
 	return c, nil
 }
 
-// enqueueLocked queues d. A full queue drops what comes last, as a kernel does.
+// enqueueLocked queues d. If the queue is full, it drops d like a kernel and returns false.
 func (c *packetConn) enqueueLocked(d Datagram) bool {
 	if len(c.queue) >= packetQueue {
 		return false
@@ -61,7 +60,7 @@ func (c *packetConn) enqueueLocked(d Datagram) bool {
 	return true
 }
 
-// ReadFromUDPAddrPort waits for a datagram. What does not fit into b is lost.
+// ReadFromUDPAddrPort waits for a datagram. It truncates a datagram that is longer than b.
 func (c *packetConn) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error) {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
@@ -76,8 +75,8 @@ func (c *packetConn) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error) 
 	return copy(b, d.Data), d.From, nil
 }
 
-// WriteToUDPAddrPort sends a datagram. As with a real socket, success says
-// nothing about its arrival.
+// WriteToUDPAddrPort sends a datagram. As with a real socket, success does not mean that the datagram
+// arrives.
 func (c *packetConn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error) {
 	if err := c.checkWrite(b, to); err != nil {
 		return 0, c.errorOf("write", net.UDPAddrFromAddrPort(to), err)
@@ -110,7 +109,7 @@ func (c *packetConn) checkWrite(b []byte, to netip.AddrPort) error {
 // LocalAddr returns a *net.UDPAddr.
 func (c *packetConn) LocalAddr() net.Addr { return net.UDPAddrFromAddrPort(c.addr) }
 
-// Close frees the port. A read that waits returns net.ErrClosed.
+// Close frees the port. A blocked read returns net.ErrClosed.
 func (c *packetConn) Close() error {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()

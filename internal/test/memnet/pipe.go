@@ -6,27 +6,25 @@ import (
 	"time"
 )
 
-// streamBuffer is how many bytes one direction of a stream holds: written by
-// one end and not yet read by the other.
+// streamBuffer is the maximum number of unread bytes in one direction of a stream.
 const streamBuffer = 64 << 10
 
-// pipe is one direction of a stream. Each of its bytes is on its way, stalled
-// before a blocked path, or arrived. They stay in order in one buffer, so that
-// counting is enough: whichever bytes arrive, the reader gets the first ones.
+// pipe is one direction of a stream. All unread bytes stay in order in one buffer. Counts record how many of
+// them have arrived and how many wait for a blocked path.
 type pipe struct {
 	net            *Network
 	from, to       *conn
 	buffer         bytes.Buffer
-	arrivedBytes   int     // bytes of buffer that may be read
-	hasEnded       bool    // the end has arrived
-	stalledSegment segment // what waits for the path
-	isCut          bool    // from received a reset: nothing more comes out of it
+	arrivedBytes   int     // number of bytes in buffer that may be read
+	hasEnded       bool    // the end of the stream has arrived
+	stalledSegment segment // data that waits for a blocked path
+	isCut          bool    // the sending end was reset, so the pipe delivers nothing more
 	lastArrival    time.Time
-	cond           *sync.Cond // something arrived, or was read, or failed
+	cond           *sync.Cond // signals an arrival, a read or a failure
 }
 
-// segment is what travels on a pipe: some bytes of its buffer, the end of the
-// stream after them, a reset.
+// segment is the unit of transfer in a pipe: a number of bytes from the buffer, the end of the stream (FIN),
+// or a reset (RST).
 type segment struct {
 	bytes      int
 	end, reset bool
@@ -36,7 +34,7 @@ func newPipe(n *Network) *pipe { return &pipe{net: n, cond: sync.NewCond(&n.mu)}
 
 func (p *pipe) roomLocked() int { return streamBuffer - p.buffer.Len() }
 
-// writeLocked takes bytes, no more than there is room for.
+// writeLocked buffers and sends b. The caller must check roomLocked first.
 func (p *pipe) writeLocked(b []byte) {
 	p.net.traffic.Bytes += uint64(len(b))
 	p.buffer.Write(b)
@@ -44,14 +42,13 @@ func (p *pipe) writeLocked(b []byte) {
 }
 
 func (p *pipe) readLocked(b []byte) int {
-	n, _ := p.buffer.Read(b[:min(len(b), p.arrivedBytes)]) // fails only when empty, and then n is 0
+	n, _ := p.buffer.Read(b[:min(len(b), p.arrivedBytes)]) // fails only if the buffer is empty, and then n is 0
 	p.arrivedBytes -= n
 	p.cond.Broadcast()
 	return n
 }
 
-// sendLocked puts something on its way. It never arrives before what was sent
-// earlier.
+// sendLocked sends a segment. The segment never arrives before an earlier segment.
 func (p *pipe) sendLocked(seg segment) {
 	switch {
 	case p.isCut:
@@ -72,7 +69,7 @@ func (p *pipe) arriveLocked(seg segment) {
 		p.stallLocked(seg)
 	case p.to.closed:
 		if seg.bytes > 0 {
-			p.to.out.sendLocked(segment{reset: true}) // nobody will read this: say so
+			p.to.out.sendLocked(segment{reset: true}) // data for a closed socket causes a reset
 		}
 	default:
 		p.arrivedBytes += seg.bytes
@@ -84,10 +81,8 @@ func (p *pipe) arriveLocked(seg segment) {
 	}
 }
 
-// stallLocked lets something wait until the path opens. For bytes and the end
-// that is what repetition comes to on a real network. A real reset is lost, and
-// sent again in answer to whatever the other end says next; here it comes
-// without being asked for.
+// stallLocked stores a segment until the path opens, which simulates retransmission. Unlike real TCP, it also
+// retransmits a reset without waiting for data from the peer.
 func (p *pipe) stallLocked(seg segment) {
 	if p.stalledSegment == (segment{}) {
 		p.net.stalledPipes = append(p.net.stalledPipes, p)
@@ -97,7 +92,7 @@ func (p *pipe) stallLocked(seg segment) {
 	p.stalledSegment.reset = p.stalledSegment.reset || seg.reset
 }
 
-// resumeLocked sends what stalled; it stalls again when the path is not open.
+// resumeLocked sends the stalled segment. If the path is still blocked, the segment stalls again.
 func (p *pipe) resumeLocked() {
 	seg := p.stalledSegment
 	p.stalledSegment = segment{}

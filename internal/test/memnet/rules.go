@@ -5,17 +5,16 @@ import "net/netip"
 // path is one direction between two hosts.
 type path struct{ from, to netip.Addr }
 
-// Block stops everything from one host to another. Datagrams are dropped, also
-// those on their way. Streams stall: what was written waits and arrives after
-// Unblock. The other direction stays open, but no new stream can be dialled
-// without both.
+// Block blocks all traffic from one host to another. Datagrams are dropped, including datagrams in transit.
+// Stream data waits and arrives after Unblock. The opposite direction stays open, but a dial needs both
+// directions.
 func (n *Network) Block(from, to netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.blockedPaths[path{from.Unmap(), to.Unmap()}] = true
 }
 
-// BlockUDP stops the datagrams from one host to another and lets streams pass.
+// BlockUDP drops the datagrams from one host to another. It does not affect streams.
 func (n *Network) BlockUDP(from, to netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -31,22 +30,21 @@ func (n *Network) Unblock(from, to netip.Addr) {
 	n.resumeLocked()
 }
 
-// Partition splits the network: two hosts reach each other only when they are
-// in the same group. The hosts in no group form one more. A second Partition
-// replaces the first. Streams across stall, as with Block.
+// Partition splits the network, so that hosts reach each other only within a group. All unlisted hosts form
+// one further group. Streams between groups stall, as with Block. A later call replaces the partition.
 func (n *Network) Partition(groups ...[]netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.groups = make(map[netip.Addr]int)
 	for i, group := range groups {
 		for _, addr := range group {
-			n.groups[addr.Unmap()] = i + 1 // 0 is every host not named
+			n.groups[addr.Unmap()] = i + 1 // group 0 contains the unlisted hosts
 		}
 	}
 	n.resumeLocked()
 }
 
-// Heal ends a Partition. What was blocked by Block or BlockUDP stays so.
+// Heal ends a Partition. It does not undo Block or BlockUDP.
 func (n *Network) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -54,8 +52,7 @@ func (n *Network) Heal() {
 	n.resumeLocked()
 }
 
-// CutStreams resets every stream between two hosts, at both ends and at once,
-// as a router on the way would that forgot about them.
+// CutStreams immediately resets both ends of every stream between two hosts.
 func (n *Network) CutStreams(a, b netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -79,7 +76,7 @@ func (n *Network) isUDPOpenLocked(from, to netip.Addr) bool {
 	return n.isOpenLocked(from, to) && !n.blockedUDP[path{from, to}]
 }
 
-// resumeLocked sends on what waited for a path that may be open now.
+// resumeLocked retries stalled streams and blocked dials after the rules have changed.
 func (n *Network) resumeLocked() {
 	waiting := n.stalledPipes
 	n.stalledPipes = nil

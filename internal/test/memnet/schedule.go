@@ -5,16 +5,15 @@ import (
 	"time"
 )
 
-// flight is something that happens when it arrives. arrive runs under the
-// network's lock.
+// flight is a scheduled arrival of a datagram or segment. arrive runs under the network's lock.
 type flight struct {
 	at     time.Time
 	seq    uint64
 	arrive func()
 }
 
-// flights is a heap by time of arrival. What arrives at the same instant
-// arrives in the order it was sent, which separate timers would not promise.
+// flights is a heap ordered by arrival time. Flights with the same time arrive in the order of sending, which
+// separate timers would not guarantee.
 type flights []flight
 
 func (f flights) Len() int { return len(f) }
@@ -33,7 +32,7 @@ func (f *flights) Pop() any {
 	return last
 }
 
-// sendLocked lets something arrive at a time: now, when that has come already.
+// sendLocked schedules arrive for the time at. If that time has come, it calls arrive immediately.
 func (n *Network) sendLocked(at time.Time, arrive func()) {
 	if !at.After(time.Now()) {
 		arrive()
@@ -46,7 +45,7 @@ func (n *Network) sendLocked(at time.Time, arrive func()) {
 	}
 }
 
-// rearmLocked sets the one timer to the next arrival.
+// rearmLocked sets the timer to the next arrival.
 func (n *Network) rearmLocked() {
 	n.stopTimerLocked(n.flightTimer)
 	if len(n.flights) > 0 {
@@ -54,7 +53,7 @@ func (n *Network) rearmLocked() {
 	}
 }
 
-// deliverDueLocked lets everything arrive that is due.
+// deliverDueLocked completes all flights whose time has come.
 func (n *Network) deliverDueLocked() {
 	for now := time.Now(); len(n.flights) > 0 && !n.flights[0].at.After(now); {
 		heap.Pop(&n.flights).(flight).arrive()

@@ -9,20 +9,20 @@ import (
 	"time"
 )
 
-// conn is one end of a stream: a net.Conn with CloseWrite, as *net.TCPConn.
+// conn is one end of a stream. It implements net.Conn, and has CloseWrite like *net.TCPConn.
 type conn struct {
 	host          *Host
 	local, remote netip.AddrPort
 	in, out       *pipe
-	closed        bool // by this end
+	closed        bool // this end was closed
 	writeClosed   bool
-	isReset       bool // a reset arrived
-	isWriting     bool // a Write is under way: they do not mix
+	isReset       bool // a reset has arrived
+	isWriting     bool // a Write is running; other Writes wait
 	readDeadline  deadline
 	writeDeadline deadline
 }
 
-// newStreamLocked connects two hosts.
+// newStreamLocked returns both ends of a new stream, the dialler's end first.
 func newStreamLocked(dialler *Host, from netip.AddrPort, acceptor *Host, to netip.AddrPort) (*conn, *conn) {
 	there, back := newPipe(dialler.net), newPipe(dialler.net)
 	a := &conn{host: dialler, local: from, remote: to, in: back, out: there}
@@ -34,8 +34,8 @@ func newStreamLocked(dialler *Host, from netip.AddrPort, acceptor *Host, to neti
 	return a, b
 }
 
-// Read reads what has arrived. After the last byte it returns io.EOF when the
-// other end finished, or ECONNRESET when the stream was cut.
+// Read waits for data. After the last byte it returns io.EOF if the peer has closed its end, or ECONNRESET
+// after a reset.
 func (c *conn) Read(b []byte) (int, error) {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
@@ -58,11 +58,11 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 }
 
-// Write waits until all bytes have found room. On an error it says how many did.
+// Write blocks until all bytes are buffered. With an error it returns the number of buffered bytes.
 func (c *conn) Write(b []byte) (int, error) {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
-	for c.isWriting { // whatever ends this Write also ends the one before
+	for c.isWriting { // a deadline or Close also ends the running Write, and so this wait
 		c.out.cond.Wait()
 	}
 	c.isWriting = true
@@ -102,8 +102,8 @@ func (c *conn) writeErrorLocked() error {
 	return nil
 }
 
-// CloseWrite ends this direction: after what was written the other end reads
-// io.EOF. The other direction goes on.
+// CloseWrite closes the sending direction. The peer reads io.EOF after the written data. The other direction
+// stays open.
 func (c *conn) CloseWrite() error {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
@@ -122,9 +122,8 @@ func (c *conn) endLocked() {
 	}
 }
 
-// Close ends both directions. What was written still arrives, unless bytes lie
-// here unread: then the other end sees a reset, as on Linux, where this is how
-// an answer gets lost that is sent before a request was read to its end.
+// Close closes both directions. Written data still arrives. If received data is unread, the peer gets a reset
+// instead of io.EOF, as on Linux.
 func (c *conn) Close() error {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
@@ -140,22 +139,22 @@ func (c *conn) Close() error {
 	return nil
 }
 
-// abortLocked closes this end without a farewell. The reset comes after what is
-// on its way; what stalled never leaves.
+// abortLocked closes this end with a reset. The reset arrives after the data in transit, and stalled data is
+// discarded.
 func (c *conn) abortLocked() {
 	c.shutLocked()
 	c.out.stalledSegment = segment{}
 	c.out.sendLocked(segment{reset: true})
 }
 
-// failLocked ends the stream for this end: a reset has arrived.
+// failLocked marks this end as reset.
 func (c *conn) failLocked() {
 	c.isReset = true
 	c.out.isCut = true
 	c.wakeLocked()
 }
 
-// shutLocked closes this end and tells nobody.
+// shutLocked closes this end without notifying the peer.
 func (c *conn) shutLocked() {
 	c.closed = true
 	delete(c.host.conns, c)
@@ -180,10 +179,10 @@ func (c *conn) SetDeadline(t time.Time) error {
 	return c.setDeadlines(t, &c.readDeadline, &c.writeDeadline)
 }
 
-// SetReadDeadline applies to a Read that waits, too. The zero time is none.
+// SetReadDeadline sets the read deadline, also for a blocked Read. The zero time means no deadline.
 func (c *conn) SetReadDeadline(t time.Time) error { return c.setDeadlines(t, &c.readDeadline) }
 
-// SetWriteDeadline applies to a Write that waits, too. The zero time is none.
+// SetWriteDeadline sets the write deadline, also for a blocked Write. The zero time means no deadline.
 func (c *conn) SetWriteDeadline(t time.Time) error { return c.setDeadlines(t, &c.writeDeadline) }
 
 func (c *conn) setDeadlines(t time.Time, deadlines ...*deadline) error {
@@ -202,7 +201,7 @@ func (c *conn) errorOf(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
 }
 
-// deadline is a time after which a call no longer waits. Zero is never.
+// deadline is the time at which blocked calls fail. The zero value means no deadline.
 type deadline struct {
 	at    time.Time
 	timer *time.Timer
@@ -214,11 +213,10 @@ func (d *deadline) setLocked(n *Network, t time.Time, wake func()) {
 	d.stopLocked(n)
 	d.at = time.Time{}
 	if !t.IsZero() {
-		// Counted from now on the monotonic clock, so that the deadline has
-		// passed for sure when the timer fires.
+		// Convert t to the monotonic clock, so that the deadline has certainly passed when the timer fires.
 		left := time.Until(t)
 		d.at = time.Now().Add(left)
-		d.timer = n.startTimerLocked(left, wake) // at once when t has passed
+		d.timer = n.startTimerLocked(left, wake) // fires immediately if t has passed
 	}
 }
 

@@ -1,8 +1,10 @@
-// Package failurereport checks what members say about each other before memberlist reads it, and has each member that is
-// suspected say itself that it is alive.
+// Package failurereport checks the reports of members about each other before memberlist reads them, and
+// speeds up the resolution of suspicions.
 //
-// guard.Filter decides which message is credible. This package asks where nothing is proven: it sends suspected members
-// the suspicion, passes on their answers, and looks whether their agents still run.
+// The main type, Checker, sits between the transport and memberlist. It uses guard.Filter to drop messages
+// that lack signed evidence, and attaches evidence to outgoing messages. It also sends each suspicion
+// directly to the suspected member, so that a live member refutes it quickly. If the host of a suspect
+// refuses connections, the Checker declares the member dead without waiting for memberlist's timeout.
 package failurereport
 
 import (
@@ -16,15 +18,15 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Checker stands between the transport and memberlist.
+// Checker checks the messages between the transport and memberlist, and follows up on suspicions.
 type Checker struct {
 	config     Config
 	suspects   suspects
 	refutation refutation
-	wake       chan struct{} // for Run: somebody is suspected
+	wake       chan struct{} // wakes Run when there is a new suspicion
 }
 
-// Config is what a Checker needs of its node.
+// Config holds the components that a Checker uses.
 type Config struct {
 	Name          pki.Name
 	Filter        *guard.Filter
@@ -32,53 +34,54 @@ type Config struct {
 	LocalNode     LocalNode
 	Members       Members
 	Transport     Transport
-	ProbeInterval time.Duration    // memberlist's
-	Now           func() time.Time // this host's clock, for certificates
+	ProbeInterval time.Duration    // memberlist's probe interval
+	Now           func() time.Time // this host's clock, for the validation of certificates
 }
 
-// LocalNode is this node.
+// LocalNode announces the state of this node.
 type LocalNode interface {
-	// RepeatAlive has memberlist say again that this node is alive. It does not block.
+	// RepeatAlive makes memberlist announce again that this node is alive. It must not block.
 	RepeatAlive()
 }
 
-// Members keeps how each member is. None of this blocks.
+// Members tracks the state of each member. Its methods must not block.
 type Members interface {
-	// RecordClaims takes what the memberlist of this node sends about who is suspect or alive, and what it is told about who
-	// is alive.
+	// Claimed receives the messages that the local memberlist sends, and the accepted incoming messages
+	// except suspicions.
 	RecordClaims(messages []guard.Message)
-	// QuarantineMember notes that a member has sealed for this node what no honest member sends.
+	// Convicted records that a member has sent an authentic packet that no honest member sends.
 	QuarantineMember(from *guard.Peer, err error)
-	// IsQuarantined reports whether nothing is believed that a member says about others.
+	// Quarantined reports whether a member's statements about other members must be ignored.
 	IsQuarantined(name pki.Name) bool
 }
 
 // Transport sends packets to members, and messages to memberlist.
 type Transport interface {
 	Send(to *guard.Peer, kind wire.PacketType, payload []byte) error
-	// SendUntracked sends a packet of memberlist with its evidence. It may get lost, and does not count as use of the path.
+	// SendUntracked sends a memberlist packet with its evidence, without marking the path as used. The packet
+	// may be lost.
 	SendUntracked(to *guard.Peer, packet []byte, evidence [][]byte)
-	// Deliver hands messages of a member to memberlist. It is false if memberlist does not keep up.
+	// Deliver queues messages of a member for memberlist. It returns false if the queue is full.
 	Deliver(from *guard.Peer, messages []guard.Message) bool
-	// RefusesConnections reports whether a member's host refuses a connection, at each endpoint.
+	// RefusesConnections reports whether every endpoint of a member refuses connections.
 	RefusesConnections(ctx context.Context, member *guard.Peer) bool
-	// IsStarved reports whether this node lacked processor time of late.
+	// IsStarved reports whether this node was recently short of CPU time.
 	IsStarved(now time.Time) bool
-	// CountForged counts err, if it says that evidence was forged.
+	// CountForged counts err if it means that evidence was forged.
 	CountForged(err error)
-	// RunInBackground runs f, whose context ends with the transport.
+	// RunInBackground runs f in a goroutine with a context that ends when the transport shuts down.
 	RunInBackground(f func(ctx context.Context)) bool
 }
 
 // New returns the Checker of a node.
 func New(config Config) *Checker { return &Checker{config: config, wake: make(chan struct{}, 1)} }
 
-// TrackSentPacket takes note of a packet that memberlist sends to a member. It returns the evidence that goes with it, so that
-// the receiver need not believe this node, and requests that go beside it.
+// TrackSentPacket records a packet that memberlist sends to a member. It returns the signed evidence for the
+// packet, and the vouch requests that must be sent with it.
 func (c *Checker) TrackSentPacket(to *guard.Peer, packet []byte) (evidence [][]byte, requests []wire.Vouch) {
 	messages, err := guard.CheckPacket(packet, "")
 	if err != nil {
-		return nil, nil // the receiver will judge what our own memberlist wrote
+		return nil, nil // send the packet anyway; the receiver checks it
 	}
 	evidence = c.config.Filter.TrackMessages(to, messages, time.Now())
 	c.refutation.recordOwnState(c.config.Name, messages)
@@ -86,8 +89,8 @@ func (c *Checker) TrackSentPacket(to *guard.Peer, packet []byte) (evidence [][]b
 	return evidence, c.config.Filter.NewVouchRequests(to, messages, rand.Read)
 }
 
-// ReceiveGossip checks a packet of a member's memberlist with the evidence beside it, and hands on what our own memberlist
-// may read. When that does not keep up, the packet is dropped, as a network would.
+// ReceiveGossip checks a member's gossip packet against its evidence, and passes the credible messages to
+// memberlist. If memberlist's queue is full, the messages are dropped.
 func (c *Checker) ReceiveGossip(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 	gossip, err := wire.ParseGossip(payload)
 	if err != nil {
@@ -112,18 +115,18 @@ func (c *Checker) ReceiveGossip(from *guard.Peer, _ wire.PacketType, payload []b
 	return nil
 }
 
-// NewStateReader returns what memberlist may read of a stream of a member.
+// NewStateReader returns a reader for the part of a member's stream that memberlist may read.
 func (c *Checker) NewStateReader(in io.Reader, from *guard.Peer) io.Reader {
 	return c.config.Filter.NewStateReader(in, from, c.config.Members.IsQuarantined(from.Name), time.Now(), c.askToRefute)
 }
 
-// ReceiveRecords takes in records and claims that a member has sent ahead of a packet.
+// ReceiveRecords verifies and stores the records and claims from a PacketRecords.
 func (c *Checker) ReceiveRecords(_ *guard.Peer, _ wire.PacketType, evidence [][]byte) {
 	c.AddEvidence(evidence)
 }
 
-// AddEvidence takes in records and then claims, which are about nodes with a record. It counts those that nobody honest passes
-// on.
+// AddEvidence verifies and stores records and claims, and counts forged items. It handles records first,
+// because a claim needs the record of its signer.
 func (c *Checker) AddEvidence(evidence [][]byte) {
 	for _, raw := range evidence {
 		if !wire.IsClaim(raw) {
@@ -141,5 +144,5 @@ func (c *Checker) AddEvidence(evidence [][]byte) {
 // Claims returns the claims of live nodes and their digest.
 func (c *Checker) Claims() wire.Claims { return c.config.Filter.Claims() }
 
-// Forget drops what is held against a node that the roster has forgotten.
+// Forget removes the failure history of a node that the roster has forgotten.
 func (c *Checker) Forget(name pki.Name) { c.config.Filter.Forget(name) }

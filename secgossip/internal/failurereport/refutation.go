@@ -9,26 +9,28 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// refutation is how this node contradicts that it is suspect. The zero value is ready.
+// refutation tracks how this node refutes suspicions about itself. The zero value is ready to use.
 type refutation struct {
 	mu           sync.Mutex
-	aliveMessage guard.Message          // the latest that our memberlist has sent about this node: that it is alive
-	lastAnswers  map[pki.Name]time.Time // when a member that suspects this node was last answered, within answerEvery
+	aliveMessage guard.Message          // latest alive message that the local memberlist has sent about this node
+	lastAnswers  map[pki.Name]time.Time // time of the last answer to each member, within answerInterval
 
-	// A suspicion of this node that its memberlist has read and has to contradict.
-	suspectedAt time.Time // zero: there is none
+	// suspectedAt and incarnation describe a suspicion of this node that memberlist has yet to refute.
+	suspectedAt time.Time // zero: no open suspicion
 	incarnation uint32
 }
 
 const (
-	// answerInterval is how often one member is answered: it says each thing once a second.
+	// answerInterval is the minimum time between two answers to one member. Members repeat a suspicion once a
+	// second.
 	answerInterval = time.Second / 2
 
-	// refuteTimeout is how long memberlist may take to contradict. It sends within a gossip interval.
+	// refuteTimeout is how long memberlist may take to send a refutation. It normally needs one gossip
+	// interval.
 	refuteTimeout = 3 * reminderInterval / 2
 )
 
-// recordOwnState notes what our own memberlist says of this node.
+// recordOwnState stores the newest alive message about this node from the messages that memberlist sends.
 func (r *refutation) recordOwnState(self pki.Name, messages []guard.Message) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -39,8 +41,8 @@ func (r *refutation) recordOwnState(self pki.Name, messages []guard.Message) {
 	}
 }
 
-// answerSuspicions answers a member that suspects this node as of an incarnation that is over. memberlist does not: it has
-// contradicted before, and that member has missed it.
+// answerSuspicions sends the latest alive message to a member that suspects an old incarnation of this node.
+// memberlist ignores such a suspicion, although the member has missed the earlier refutation.
 func (c *Checker) answerSuspicions(from *guard.Peer, messages []guard.Message) {
 	for _, m := range messages {
 		if m.Kind != guard.Suspect || pki.Name(m.Node) != c.config.Name {
@@ -55,7 +57,8 @@ func (c *Checker) answerSuspicions(from *guard.Peer, messages []guard.Message) {
 	}
 }
 
-// answerTo returns the answer to a suspicion, if it is due: memberlist itself contradicts a suspicion that is new.
+// answerTo returns the answer to an outdated suspicion, unless the member was answered recently. For a
+// current suspicion it starts the timeout of checkOverdue, because memberlist sends that refutation.
 func (r *refutation) answerTo(from pki.Name, m guard.Message, now time.Time) (answer guard.Message, due bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -77,9 +80,11 @@ func (r *refutation) answerTo(from pki.Name, m guard.Message, now time.Time) (an
 	return r.aliveMessage, true
 }
 
-// checkOverdue reports whether memberlist should have contradicted a suspicion by now, and sent that to anybody, and whether that
-// is still open. Under load memberlist's queue drops one of two messages that are equally long, also one that it has sent
-// to nobody; and it does not contradict the same suspicion again.
+// checkOverdue reports whether memberlist has sent no refutation within refuteTimeout (overdue), or still has
+// time for it (open).
+//
+// Under load, memberlist's queue can drop one of two messages of equal length, even before it was sent.
+// memberlist does not refute the same suspicion again.
 func (r *refutation) checkOverdue(now time.Time) (overdue, open bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

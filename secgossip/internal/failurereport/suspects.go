@@ -13,50 +13,52 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// suspects are the members that our own memberlist suspects, and those that somebody says are alive and cannot prove it.
-// This node itself sends each of them the suspicion, a few times, until the member has said that it is alive: gossip may
-// not reach it, or its answer may not reach us. The zero value is ready.
+// suspects holds the open suspicions, including members that were reported alive without proof. This node
+// sends each suspicion directly to its subject until the subject refutes it, because gossip may be lost in
+// either direction. The zero value is ready to use.
 //
-// Threat C02: a member that says of others that they are dead has them suspected everywhere. They contradict long before
-// anybody gives them up.
+// Threat C02: a malicious member can make the whole cluster suspect other members. With direct messages,
+// those members refute the suspicion long before they are declared dead.
 type suspects struct {
 	mu     sync.Mutex
-	byName map[pki.Name]*suspicion // of nodes in the roster, for forgetAfter
+	byName map[pki.Name]*suspicion // entries expire after suspicionLifetime
 }
 
 type suspicion struct {
 	guard.Message
-	reminders int // how often the member was sent it
+	reminders int // how often the suspicion was sent to its subject
 	isLocal   bool
 	since     time.Time
 }
 
 const (
-	// maxReminders is how often a member is sent the suspicion, once a second. memberlist waits for 4 seconds at least
-	// before it gives a member up. Where our own memberlist has found no answer, the member is reminded until it is given
-	// up: it may be cut off for longer than that, and back in time. These are few, since each member is probed by one other
-	// a second.
+	// maxReminders is how often a suspicion is sent to its subject, once a second. memberlist waits at least
+	// 4 seconds before it declares a suspect dead.
+	//
+	// The limit does not apply if the local memberlist is the accuser, because the subject may return from a
+	// longer outage in time. Such suspicions are rare, because memberlist probes one member a second.
 	maxReminders     = 4
 	reminderInterval = time.Second
 
-	// suspicionLifetime is when a suspicion that was not contradicted counts as new again.
+	// suspicionLifetime is the time after which an unrefuted suspicion is removed, and so counts as new
+	// again.
 	suspicionLifetime = time.Minute
 
-	// notifyCount is how many members are told at once that another one is suspect, or has contradicted.
+	// notifyCount is the number of members that immediately receive a new suspicion or refutation.
 	notifyCount = 3
 )
 
-// recordStates notes who is suspect or alive, by what our own memberlist sends and by what it is sent. It may not believe
-// what it is sent, and does not always pass on what it believes: under load its queue drops one of two messages that are
-// equally long.
+// recordStates updates the suspicions from outgoing (own) and incoming messages, and spreads each change.
+// Both directions are needed. memberlist may ignore an incoming message, and under load its queue may drop an
+// outgoing message.
 func (c *Checker) recordStates(messages []guard.Message, own bool) {
 	for _, m := range messages {
 		name, isLocal := pki.Name(m.Node), m.From == string(c.config.Name)
 		if name == c.config.Name || !c.suspects.recordState(name, m, isLocal) {
 			continue
 		}
-		// Where a hundred agents share one busy host, each is suspect now and then. If all of them passed on all of
-		// that at once, the host would be busy with nothing else. memberlist passes it on in any case.
+		// If a hundred agents share a busy host, false suspicions are frequent. Spreading them immediately
+		// would overload the host. memberlist still gossips them.
 		if !isLocal && c.config.Transport.IsStarved(time.Now()) {
 			continue
 		}
@@ -74,15 +76,15 @@ func (c *Checker) recordStates(messages []guard.Message, own bool) {
 	c.config.Members.RecordClaims(messages)
 }
 
-// recordState reports whether a member came to be suspect as of a later incarnation than before, or has contradicted that.
-// ours says that our own memberlist suspects it.
+// recordState stores or removes a suspicion. It reports whether m is a new suspicion, or refutes a stored
+// suspicion. isLocal is true if the local memberlist is the accuser.
 func (s *suspects) recordState(name pki.Name, m guard.Message, isLocal bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := s.byName[name]
 	if before != nil && m.Incarnation <= before.Incarnation {
 		if isLocal && m.Incarnation == before.Incarnation {
-			before.isLocal = m.Kind == guard.Suspect // and not Dead
+			before.isLocal = m.Kind == guard.Suspect // false once memberlist has declared the member dead
 		}
 		return false
 	}
@@ -100,7 +102,7 @@ func (s *suspects) recordState(name pki.Name, m guard.Message, isLocal bool) boo
 	return false
 }
 
-// isUnrefuted reports whether a member has not contradicted a suspicion.
+// isUnrefuted reports whether the suspicion m is still open.
 func (s *suspects) isUnrefuted(m guard.Message) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -108,8 +110,8 @@ func (s *suspects) isUnrefuted(m guard.Message) bool {
 	return entry != nil && entry.Incarnation == m.Incarnation
 }
 
-// nextReminder returns the suspicion to send to a member now. A member that was sent it often enough is still known, so
-// that the suspicion is no news when it comes again late.
+// nextReminder returns the suspicion to send to a member now, or false after maxReminders. The entry stays,
+// so that a late copy of the suspicion does not count as new.
 func (s *suspects) nextReminder(name pki.Name) (guard.Message, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,7 +123,7 @@ func (s *suspects) nextReminder(name pki.Name) (guard.Message, bool) {
 	return entry.Message, true
 }
 
-// listSuspects drops old suspicions, and returns whose are left.
+// listSuspects removes expired suspicions and returns the names of the remaining suspects.
 func (s *suspects) listSuspects() []pki.Name {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,8 +131,8 @@ func (s *suspects) listSuspects() []pki.Name {
 	return slices.Collect(maps.Keys(s.byName))
 }
 
-// Run reminds suspects, and has memberlist repeat that this node is alive, until ctx ends. It sleeps while nobody is
-// suspected.
+// Run sends reminders to suspects and repeats overdue refutations of this node, until ctx ends. It sleeps
+// while there is no suspicion.
 func (c *Checker) Run(ctx context.Context) {
 	for {
 		select {
@@ -152,7 +154,7 @@ func (c *Checker) Run(ctx context.Context) {
 	}
 }
 
-// wakeUp has Run begin, if it sleeps.
+// wakeUp wakes Run if it is sleeping.
 func (c *Checker) wakeUp() {
 	select {
 	case c.wake <- struct{}{}:
@@ -168,7 +170,8 @@ func (c *Checker) sendReminder(name pki.Name) {
 	}
 }
 
-// askToRefute has a member say itself that it is alive, because whoever says so has no proof of it.
+// askToRefute asks a member for a signed alive message, after another member has reported it alive without
+// proof.
 func (c *Checker) askToRefute(p *guard.Peer) {
 	if c.suspects.recordState(p.Name, guard.NewAliveRequest(p.Name, c.config.Name), false) {
 		c.sendReminder(p.Name)
@@ -176,8 +179,8 @@ func (c *Checker) askToRefute(p *guard.Peer) {
 	}
 }
 
-// notifySomeMembers sends some members now what memberlist sends them at its next rounds: a suspect must hear of the
-// suspicion, and be heard, before the others look whether its agent runs; see checkEnded.
+// notifySomeMembers sends m to a few random members without waiting for memberlist's gossip. A suspicion and
+// its refutation must spread before other members run checkCrashed.
 func (c *Checker) notifySomeMembers(m guard.Message) {
 	all, count := c.config.Roster.ValidPeers(), 0
 	for _, i := range rand.Perm(len(all)) {
@@ -188,19 +191,20 @@ func (c *Checker) notifySomeMembers(m guard.Message) {
 	}
 }
 
-// sendMessage sends a message of memberlist to one member, with the evidence for it. A lost one is sent again.
+// sendMessage sends one memberlist message with its evidence to a member. The packet may be lost.
 func (c *Checker) sendMessage(to *guard.Peer, m guard.Message) {
 	about := []guard.Message{m}
 	c.config.Transport.SendUntracked(to, guard.EncodePacket(about), c.config.Filter.TrackMessages(to, about, time.Now()))
 }
 
-// A host refuses connections to a port where nothing listens. So a crashed agent is told from one that is slow or far
-// away, and is given up sooner.
+// A host refuses connections to a port without a listener. That distinguishes a crashed agent from a slow or
+// distant agent, so a crash is detected sooner.
 //
-// Threat C02: an attacker on the way can refuse connections in the name of the host. So that counts only for a member that
-// is suspect, and that has had the time to contradict, because no other member passes on that it is alive.
+// Threat C02: an attacker on the network path can forge a refusal. So a refusal counts only for a suspect
+// that has had time to refute the suspicion through any other member.
 
-// checkCrashed has memberlist give up a suspect whose host refuses connections twice.
+// checkCrashed makes memberlist declare a suspect dead if its host refuses connections twice and the
+// suspicion is still open.
 func (c *Checker) checkCrashed(ctx context.Context, suspicion guard.Message) {
 	self, suspect := c.config.Roster.Get(c.config.Name), c.config.Roster.Get(pki.Name(suspicion.Node))
 	if self == nil || suspect == nil {

@@ -7,8 +7,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// ReceiveVouch passes on a probe by way of this node, signs one for this node, or has memberlist read that a probe of its
-// own was answered. Packets go to members alone, and are no longer on the way out than they came in.
+// ReceiveVouch handles one step of a signed indirect probe. As the relay it forwards the vouch, as the
+// subject it signs the vouch, and as the asker it passes an ack to memberlist. It sends at most one packet,
+// and only to a member.
 func (c *Checker) ReceiveVouch(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 	v, err := wire.ParseVouch(payload)
 	if err != nil {
@@ -30,13 +31,13 @@ func (c *Checker) ReceiveVouch(from *guard.Peer, _ wire.PacketType, payload []by
 	case wire.VouchPassOn:
 		v.Step, to = wire.VouchSigned, from
 		if v.Signature, err = c.config.Filter.SignVouch(v); err != nil {
-			return nil // the node is closed, and its key wiped
+			return nil // the node is closed, and its key is wiped
 		}
 	case wire.VouchSigned:
 		v.Step, v.Peer = wire.VouchProof, from.Origin().Node
 	}
 	if to != nil && to.Name != c.config.Name {
-		_ = c.config.Transport.Send(to, wire.PacketVouch, v.Append(nil)) // memberlist has several members asked
+		_ = c.config.Transport.Send(to, wire.PacketVouch, v.Append(nil)) // loss is tolerable, because memberlist asks several relays
 	}
 	return nil
 }

@@ -11,15 +11,15 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// addressCheckInterval is how often a node looks at its host's addresses. They change while it runs: the
-// host moves to another network, or gets another lease. Those who talk to it notice that by
-// themselves; everybody else learns it from a new record.
+// addressCheckInterval is the time between two checks of the host's addresses. They can change, for example
+// with a new DHCP lease. Peers that receive packets from this node notice a move immediately, and other peers
+// need a new record.
 const addressCheckInterval = 30 * time.Second
 
-// checkAddresses notes the addresses of this host for the next record, if they have changed.
+// checkAddresses stores the current addresses of this host for the next record, if they have changed.
 func (r *Record) checkAddresses() {
 	endpoints := r.advertisedEndpoints()
-	// A host that has lost its network keeps its record: it may come back.
+	// Keep the old addresses if the host has lost its network, because the network may return.
 	if len(endpoints) == 0 || endpoints[0].Addr().IsLoopback() && !r.Endpoint().Addr().IsLoopback() {
 		return
 	}
@@ -28,7 +28,8 @@ func (r *Record) checkAddresses() {
 	}
 }
 
-// setEndpoints notes where the next record says that this node is. It reports whether that is news.
+// setEndpoints sets the endpoints for the next record, and reports whether they have changed. It ignores an
+// empty list.
 func (r *Record) setEndpoints(endpoints []netip.AddrPort) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -39,8 +40,8 @@ func (r *Record) setEndpoints(endpoints []netip.AddrPort) bool {
 	return true
 }
 
-// advertisedEndpoints returns the addresses that others are told: those of the settings, else the ones at which
-// the node listens.
+// advertisedEndpoints returns the endpoints for the record: the configured addresses if there are any,
+// otherwise the listening addresses.
 func (r *Record) advertisedEndpoints() []netip.AddrPort {
 	if named := r.config.Advertise; len(named) > 0 {
 		return append(slices.Clone(named), r.privateEndpoints(named)...)
@@ -48,8 +49,9 @@ func (r *Record) advertisedEndpoints() []netip.AddrPort {
 	return r.listeningAddresses()
 }
 
-// privateEndpoints returns the private address of a host that has none of the named addresses: a router has them, and
-// most routers do not lead hosts behind them back to each other.
+// privateEndpoints returns one private address of this host if the host has none of the configured addresses.
+// The host then uses NAT. Other hosts in its network need the private address, because most routers do not
+// support hairpinning.
 func (r *Record) privateEndpoints(named []netip.AddrPort) []netip.AddrPort {
 	if len(named) == wire.MaxEndpoints {
 		return nil
@@ -65,8 +67,8 @@ func (r *Record) privateEndpoints(named []netip.AddrPort) []netip.AddrPort {
 	return own[first : first+1]
 }
 
-// listeningAddresses returns the address that the node listens on, or else those of this host's interfaces. Loopback
-// addresses are told only if there is nothing else.
+// listeningAddresses returns the bind address or, for an unspecified bind address, the addresses of the
+// host's interfaces. It returns loopback addresses only if there are no other addresses.
 func (r *Record) listeningAddresses() []netip.AddrPort {
 	bind := r.config.Bind
 	if !bind.Addr().IsUnspecified() {
@@ -95,12 +97,12 @@ func (r *Record) listeningAddresses() []netip.AddrPort {
 	return all
 }
 
-// translationPrefix are addresses that a host with IPv6 alone gives itself, so that its programs can still use IPv4 (464XLAT,
-// RFC 7335). Other hosts cannot reach these addresses.
+// translationPrefix contains the addresses that an IPv6-only host assigns to itself for 464XLAT (RFC 7335).
+// Other hosts cannot reach these addresses.
 var translationPrefix = netip.MustParsePrefix("192.0.0.0/29")
 
-// HostAddresses lists this host's unicast addresses, without those that mean nothing elsewhere. Of those
-// that change by themselves it has none if there are others in their family.
+// HostAddresses returns this host's unicast addresses, without link-local and 464XLAT addresses. It includes
+// unstable IPv6 addresses only if the host has no stable IPv6 address other than loopback.
 func HostAddresses(only4 bool) []netip.Addr {
 	found, err := net.InterfaceAddrs()
 	if err != nil {

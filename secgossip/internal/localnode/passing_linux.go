@@ -5,8 +5,9 @@ import (
 	"syscall"
 )
 
-// unstableAddresses are the IPv6 addresses of this host that others should not be told: temporary ones, which hide a
-// host and change every day (RFC 8981), those that have been replaced, and those that may turn out to be another host's.
+// unstableAddresses returns the IPv6 addresses of this host that are unsuitable for a record: temporary
+// privacy addresses (RFC 8981), deprecated addresses, and addresses that have not passed duplicate address
+// detection.
 func unstableAddresses() map[netip.Addr]bool {
 	all := make(map[netip.Addr]bool)
 	table, err := syscall.NetlinkRIB(syscall.RTM_GETADDR, syscall.AF_INET6)

@@ -4,5 +4,5 @@ package localnode
 
 import "net/netip"
 
-// passingAddresses are not known on this system.
+// unstableAddresses returns nil, because it is implemented only for Linux.
 func unstableAddresses() map[netip.Addr]bool { return nil }

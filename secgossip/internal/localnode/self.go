@@ -1,5 +1,9 @@
-// Package localnode is what a node says about itself: a signed record with its credential, its
-// addresses, and whether it is leaving.
+// Package localnode maintains the signed record of the local node. The record contains the node's credential,
+// its addresses, the boot nonce of this run, and whether the node is leaving.
+//
+// The main type is Record. Open signs the first record, and Run signs a new record when the host's addresses
+// change or another record must be superseded. Each new record comes into force only after the local roster
+// has accepted it. memberlist and the sync of the transport then spread it.
 package localnode
 
 import (
@@ -25,57 +29,57 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Record is the signed record of this node. Whenever what it says changes, a new one with a
-// higher sequence takes its place.
+// Record holds the signed record of this node. After each change it signs a new record with a higher
+// sequence.
 type Record struct {
 	config    Config
 	isLeaving atomic.Bool
 
-	resumeSignal   chan struct{} // holds a token when another boot nonce is needed
-	overtakeSignal chan struct{} // holds a token when a later record is needed
-	announceSignal chan struct{} // holds a token when the cluster has not been told the record
+	resumeSignal   chan struct{} // holds a token when a new boot nonce is needed
+	overtakeSignal chan struct{} // holds a token when a record with a higher sequence is needed
+	announceSignal chan struct{} // holds a token when the record must be announced
 
 	publishMu sync.Mutex // held while a record is signed and admitted
 
 	mu            sync.Mutex
-	boot          [wire.BootSize]byte // for the next record; new at every start and after Resume
-	credential    []byte              // likewise
-	endpoints     []netip.AddrPort    // likewise
-	sequenceFloor uint64              // the next record has a sequence above this one
-	record        wire.Record         // in force: the roster has taken it in
-	raw           []byte              // the same, signed
-	candidate     []byte              // signed; the roster may refuse it
-	problems      retry.Reminder      // why no record could be signed
+	boot          [wire.BootSize]byte // boot nonce for the next record; new in each run and after Resume
+	credential    []byte              // credential for the next record
+	endpoints     []netip.AddrPort    // endpoints for the next record
+	sequenceFloor uint64              // the next record must have a higher sequence
+	record        wire.Record         // record in force, which the roster has accepted
+	raw           []byte              // signed encoding of the record in force
+	candidate     []byte              // last signed record; the roster may have refused it
+	problems      retry.Reminder      // limits the log messages about failed records
 }
 
-// Config is what a Record needs of its node.
+// Config holds the identity and the callbacks that a Record uses.
 type Config struct {
 	Name       pki.Name
 	SigningKey crypto.Signer
 	Credential []byte
 	Cluster    pki.ClusterID
-	Version    wire.Version // what the node runs
+	Version    wire.Version // protocol version and release of this agent
 	Logger     *slog.Logger
 	Now        func() time.Time
 
-	Bind      netip.AddrPort                // where the node listens
-	IPv4First bool                          // of the addresses found from Bind; otherwise public ones are first
-	Advertise []netip.AddrPort              // where others reach it; empty: found from Bind
-	Addresses func(only4 bool) []netip.Addr // those of this host
+	Bind      netip.AddrPort                // listening address
+	IPv4First bool                          // prefer IPv4 among detected addresses; otherwise prefer public addresses
+	Advertise []netip.AddrPort              // configured addresses; if empty, they are detected from Bind
+	Addresses func(only4 bool) []netip.Addr // returns the addresses of this host
 
-	// Admit puts a record into the roster.
+	// Admit adds a record to the roster.
 	Admit func(record []byte, now time.Time) (*guard.Peer, error)
 
-	// BootChanged is called when a record with another boot nonce has come into force. Nil is allowed if Resume is
-	// never called.
+	// BootChanged is called when a record with a new boot nonce has come into force. It may be nil if Resume
+	// is never called.
 	BootChanged func(boot [wire.BootSize]byte)
 
-	// Announce has memberlist tell the cluster again that this node is alive, with the record
-	// as evidence, and waits so long for a member that takes it.
+	// Announce makes memberlist broadcast that this node is alive, with the record as evidence. It waits at
+	// most wait for the broadcast.
 	Announce func(wait time.Duration) error
 }
 
-// New returns a record that says nothing yet.
+// New returns a Record with a new boot nonce. Open signs the first record.
 func New(config Config) *Record {
 	r := &Record{
 		config: config, credential: config.Credential,
@@ -87,7 +91,7 @@ func New(config Config) *Record {
 	return r
 }
 
-// Open signs the first record of a node that listens on a port.
+// Open detects the endpoints for the given listening port and signs the first record.
 func (r *Record) Open(port uint16) error {
 	r.config.Bind = netip.AddrPortFrom(r.config.Bind.Addr(), port)
 	if !r.setEndpoints(r.advertisedEndpoints()) {
@@ -114,11 +118,11 @@ func (r *Record) Run(ctx context.Context) {
 			return
 		case <-r.resumeSignal:
 			r.changeBoot()
-			r.logError(r.publishAndAnnounce()) // if it fails, look.C has it repeated
+			r.logError(r.publishAndAnnounce()) // after a failure, the next tick tries again
 		case <-r.overtakeSignal:
-			r.logError(r.publishAbove(0)) // if it fails, look.C has it repeated
+			r.logError(r.publishAbove(0)) // after a failure, the next tick tries again
 		case <-r.announceSignal:
-			_ = r.config.Announce(announceTimeout) // else the next sync brings it
+			_ = r.config.Announce(announceTimeout) // after a failure, the next sync spreads the record
 		case <-look.C:
 			r.checkAddresses()
 			if r.isOutdated() {
@@ -128,8 +132,8 @@ func (r *Record) Run(ctx context.Context) {
 	}
 }
 
-// isOutdated reports whether the record in force is not what this node has to say: the roster has refused
-// a later one, because the clock of this host was wrong, for example.
+// isOutdated reports whether the record in force needs a replacement. Either the addresses have changed, or
+// the roster has refused a newer record, for example because the clock was wrong.
 func (r *Record) isOutdated() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -137,8 +141,8 @@ func (r *Record) isOutdated() bool {
 		!slices.Equal(r.record.Endpoints, r.endpoints) || !bytes.Equal(r.record.Credential, r.credential)
 }
 
-// logError logs why there is no new record. Package health reports a certificate that is not valid now, with
-// the next step.
+// logError logs why a new record has failed. It skips expired and not yet valid certificates, because package
+// health reports those with a hint.
 func (r *Record) logError(err error) {
 	if errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrNotYetValid) {
 		return
@@ -150,12 +154,12 @@ func (r *Record) logError(err error) {
 	}
 }
 
-// announceTimeout is how long memberlist waits for a member that takes the news.
+// announceTimeout limits the wait for memberlist's broadcast of a new record.
 const announceTimeout = time.Second
 
-// ObserveRecord hears that the roster holds a record of this node. If it is not the one that was
-// signed last, an earlier run of this node had its clock ahead, or a copy of it runs: a
-// later record overtakes it.
+// ObserveRecord is called when the roster has stored a record of this node. If this run did not sign that
+// record, ObserveRecord requests a record with a higher sequence. The cause is an earlier run with a fast
+// clock, or a copy of this host.
 func (r *Record) ObserveRecord(now *guard.Peer) {
 	r.mu.Lock()
 	own := now.Digest == sha256.Sum256(r.raw) || now.Digest == sha256.Sum256(r.candidate)
@@ -165,8 +169,8 @@ func (r *Record) ObserveRecord(now *guard.Peer) {
 	}
 }
 
-// Overtake has a record signed soon, with a sequence above this one and that of the record in force. The
-// next sync brings it to others.
+// Overtake requests a record whose sequence is higher than both above and the current sequence. Run signs the
+// record, and the next sync spreads it.
 func (r *Record) Overtake(above uint64) {
 	r.mu.Lock()
 	r.sequenceFloor = max(r.sequenceFloor, above, r.record.Sequence)
@@ -174,7 +178,7 @@ func (r *Record) Overtake(above uint64) {
 	signal(r.overtakeSignal)
 }
 
-// Resume requests a record with another boot nonce, because this host may have resumed from a snapshot.
+// Resume requests a record with a new boot nonce, because this host may have resumed from a snapshot.
 func (r *Record) Resume() { signal(r.resumeSignal) }
 
 // changeBoot draws bytes 4 to 7 of the boot nonce again. The first four bytes stay, because they identify this run in
@@ -187,7 +191,7 @@ func (r *Record) changeBoot() {
 	binary.BigEndian.PutUint32(r.boot[4:], binary.BigEndian.Uint32(random[:])^uint32(r.config.Now().UnixNano()))
 }
 
-// signal puts a token into c, which has room for one.
+// signal puts a token into c, unless c already has a token.
 func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -195,7 +199,7 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// Refute signs a record with a sequence above this one at once, and has the cluster told.
+// Refute immediately signs a record with a sequence higher than above, and requests its announcement.
 func (r *Record) Refute(above uint64) {
 	if err := r.publishAbove(above); err != nil {
 		r.logError(err)
@@ -204,11 +208,11 @@ func (r *Record) Refute(above uint64) {
 	signal(r.announceSignal)
 }
 
-// RepeatAlive has the cluster told again that this node is alive.
+// RepeatAlive requests a new announcement that this node is alive. It does not block.
 func (r *Record) RepeatAlive() { signal(r.announceSignal) }
 
-// Renew shows the cluster another credential for the same name and keys, which the caller
-// has verified.
+// Renew signs and announces a record with a new credential for the same name and keys. The caller must have
+// verified the credential.
 func (r *Record) Renew(credential []byte) error {
 	r.mu.Lock()
 	r.credential = credential
@@ -216,14 +220,14 @@ func (r *Record) Renew(credential []byte) error {
 	return r.publishAndAnnounce()
 }
 
-// Leave signs the last record: it proves to everybody that this node left, and was not
-// declared failed by somebody else.
+// Leave signs the last record, which proves to other members that this node has left voluntarily.
 func (r *Record) Leave() error {
 	r.isLeaving.Store(true)
 	return r.publishAbove(0)
 }
 
-// SignLeaveMessage signs that this node leaves for good: Leave was called before.
+// SignLeaveMessage returns the signed declaration that this node leaves permanently. Leave must be called
+// first.
 func (r *Record) SignLeaveMessage() ([]byte, error) {
 	r.mu.Lock()
 	last := r.record.Sequence
@@ -234,8 +238,8 @@ func (r *Record) SignLeaveMessage() ([]byte, error) {
 // Leaving reports whether Leave was called.
 func (r *Record) Leaving() bool { return r.isLeaving.Load() }
 
-// publishAndAnnounce signs a record and tells the cluster. If nobody takes it now, the next
-// sync brings it.
+// publishAndAnnounce signs a record and announces it. If the announcement fails, the next sync spreads the
+// record.
 func (r *Record) publishAndAnnounce() error {
 	if err := r.publishAbove(0); err != nil {
 		return err
@@ -278,8 +282,8 @@ func (r *Record) signNextRecord(above uint64, now time.Time) (wire.Record, error
 	}
 	record := wire.Record{
 		Name: string(r.config.Name),
-		// above counts for this record alone: one that cannot be exceeded must not stand in the way
-		// of every later record. The roster takes in no such record, so heard is none.
+		// above is not stored, so that an excessive value cannot block all later records. sequenceFloor
+		// cannot be excessive, because it comes from records that the roster has accepted.
 		Sequence:   max(r.record.Sequence+1, r.sequenceFloor+1, above+1, millis),
 		Boot:       r.boot,
 		Endpoints:  r.endpoints,
@@ -301,29 +305,28 @@ func (r *Record) Current() []byte {
 	return r.raw
 }
 
-// Credential returns the one in force.
+// Credential returns the latest credential of this node.
 func (r *Record) Credential() []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.credential
 }
 
-// Endpoints are the addresses at which others are told to reach this node, the preferred one
-// first.
+// Endpoints returns the advertised addresses of this node, in order of preference.
 func (r *Record) Endpoints() []netip.AddrPort {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.endpoints)
 }
 
-// Endpoint is the preferred one.
+// Endpoint returns the preferred address of this node.
 func (r *Record) Endpoint() netip.AddrPort {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.endpoints[0]
 }
 
-// Key is the Ed25519 key of this node.
+// Key returns the Ed25519 public key of this node.
 func (r *Record) Key() [32]byte { return [32]byte(r.config.SigningKey.Public().(ed25519.PublicKey)) }
 
 // Boot returns the boot nonce of the record in force, or of the first record before Open.

@@ -1,24 +1,24 @@
 package seal
 
-// A Drop says what became of a datagram. There is one counter for each, and no
-// error value: a stranger could make us build millions.
+// A Drop is the result of opening a datagram: Accepted, or the reason for dropping it. It is not an error
+// value, so that a flood of junk causes no allocations.
 type Drop uint8
 
-// The drops, in the order in which a datagram meets them.
+// The results, in the order of the checks.
 const (
 	Accepted      Drop = iota
-	DropSize           // not a length that any datagram has
-	DropHeader         // from a stranger, for another node, from an epoch not held, or damaged
-	DropSender         // no peer we know seals like this: an unknown one, or before a restart
-	DropReplay         // seen before, older than the window, or past wire.StopAfter
-	DropSeal           // forged or damaged behind its door
-	DropPlaintext      // sealed by the peer, but not as wire has it: its software is wrong
+	DropSize           // invalid length
+	DropHeader         // header does not decrypt: junk, another receiver or an unknown epoch
+	DropSender         // unknown hint: an unknown peer, or keys from before a restart
+	DropReplay         // seen before, older than the replay window, or past wire.StopAfter
+	DropSeal           // valid header, but the body is forged or damaged
+	DropPlaintext      // authentic, but with a wrong length or padding
 
-	// DropCount is the number of values above.
+	// DropCount is the number of Drop values.
 	DropCount
 )
 
-// String returns the one-word name, as counters and metrics have it.
+// String returns the one-word name that counters and metrics use.
 func (d Drop) String() string {
 	switch d {
 	case Accepted:

@@ -7,11 +7,10 @@ import (
 	"runtime/secret"
 )
 
-// erasing calls f and erases its stack and registers when it returns, and what
-// it allocated as soon as that is garbage: keys as crypto/aes expands them.
+// runAndErase calls f, and then erases its stack and registers. The runtime erases the allocations of f, such
+// as expanded AES keys, when it collects them.
 func runAndErase(f func()) { secret.Do(f) }
 
-// Sweep erases the keys of an epoch that was removed, or of a peer, now: an agent
-// that is idle collects its garbage every two minutes only. It takes some
-// milliseconds.
+// EraseUnusedKeys runs the garbage collector, which erases the keys of removed epochs and peers. An idle
+// agent would otherwise keep them for up to two minutes. The call takes a few milliseconds.
 func EraseUnusedKeys() { runtime.GC() }

@@ -8,28 +8,25 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A inboxEpoch is an epoch in an inbox: its door, and the peers behind it.
+// An inboxEpoch holds the header cipher and the receivers of one epoch in an Inbox.
 type inboxEpoch[P any] struct {
 	number       uint64
 	headerCipher cipher.Block
-	fingerprint  [wire.HeaderSize]byte // tells this epoch from another of its number
+	fingerprint  [wire.HeaderSize]byte // distinguishes epochs with the same number
 
-	// The lock is for the maps only, and only those whose datagram opened the
-	// door reach it. Copying the maps at each change instead would cost a
-	// cluster of 4,096, which adds them all at each epoch, eight million steps.
+	// mu guards the maps. Only datagrams with a valid header take the lock. Copy-on-write maps would be too
+	// slow: adding 4,096 peers to a new epoch would copy eight million entries.
 	mu sync.RWMutex
 
-	// byHint has more than one peer for a hint about once in 2^25 epochs of
-	// the largest cluster. They are tried in turn: refusing the later one would
-	// be a silence between two nodes that nobody could ever explain.
+	// byHint lists the peers for each hint. In the largest cluster, hints collide about once in 2^25 epochs.
+	// Then each peer is tried, because otherwise two nodes would lose contact without a visible cause.
 	byHint map[[wire.HintSize]byte][]*sendingPeer[P]
 
-	// byKey also has the peers that were silenced, for the sake of their windows.
+	// byKey also contains disabled peers, so that their replay windows are kept.
 	byKey map[[32]byte]*sendingPeer[P]
 }
 
-// A sendingPeer is a receiver and what the caller knows its peer by. It is never
-// changed, only replaced.
+// A sendingPeer pairs a receiver with the caller's handle for the peer. It is immutable.
 type sendingPeer[P any] struct {
 	receiver *Receiver
 	handle   P
@@ -42,16 +39,16 @@ func newInboxEpoch[P any](number uint64, headerCipher cipher.Block) *inboxEpoch[
 		byHint:       make(map[[wire.HintSize]byte][]*sendingPeer[P]),
 		byKey:        make(map[[32]byte]*sendingPeer[P]),
 	}
-	// A block that no sender makes: its check bytes are not zero.
+	// No sender encrypts this block, because its check bytes are not zero.
 	fingerprinted := [wire.HeaderSize]byte{15: 1}
 	headerCipher.Encrypt(e.fingerprint[:], fingerprinted[:])
 	return e
 }
 
-// open opens a datagram whose door was this epoch's.
+// open decrypts a datagram whose header belongs to this epoch.
 func (e *inboxEpoch[P]) open(scratch *scratch, header wire.Header, datagram, dst []byte) (Packet[P], Drop) {
 	e.mu.RLock()
-	peers := e.byHint[header.Hint] // what is in the slice never changes
+	peers := e.byHint[header.Hint] // existing elements never change, so the loop needs no lock
 	e.mu.RUnlock()
 
 	drop := DropSender
@@ -67,7 +64,8 @@ func (e *inboxEpoch[P]) open(scratch *scratch, header wire.Header, datagram, dst
 	return Packet[P]{}, drop
 }
 
-// add adds a peer that forgetEarlier has seen.
+// add adds or enables a peer. An existing receiver of the peer is kept, with its replay window. The caller
+// must call removeEarlierRun first.
 func (e *inboxEpoch[P]) add(r *Receiver, handle P) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -80,9 +78,8 @@ func (e *inboxEpoch[P]) add(r *Receiver, handle P) {
 	e.byHint[r.hint] = append(e.byHint[r.hint], peer)
 }
 
-// removeEarlierRun forgets the receiver of the same node with another boot nonce.
-// Its window is of no more use: the node's record, whose sequence only grows,
-// never brings the earlier nonce back.
+// removeEarlierRun removes the receiver of the same node if it has another boot nonce. Its replay window is
+// no longer needed, because the transport never derives keys for that nonce again.
 func (e *inboxEpoch[P]) removeEarlierRun(peer Party) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -92,7 +89,7 @@ func (e *inboxEpoch[P]) removeEarlierRun(peer Party) {
 	}
 }
 
-// disablePeer makes the peer's hint unknown, and keeps its window.
+// disablePeer stops accepting the peer's datagrams, but keeps its replay window.
 func (e *inboxEpoch[P]) disablePeer(key [32]byte) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

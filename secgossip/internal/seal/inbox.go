@@ -9,38 +9,36 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Why an epoch or a peer was not added.
+// Errors of AddEpoch and AddPeer.
 var (
-	// ErrEpochKnown says that an epoch of this number is held.
+	// ErrEpochKnown is returned if the inbox already has an epoch with this number.
 	ErrEpochKnown = errors.New("epoch is already held")
-	// ErrEpochUnknown says that no epoch of this number is held.
+	// ErrEpochUnknown is returned if the inbox has no epoch with this number.
 	ErrEpochUnknown = errors.New("epoch is not held")
-	// ErrEpochRemoved says that the epoch was held and removed. Its windows are
-	// gone, and whatever was recorded in it would open once more.
+	// ErrEpochRemoved is returned if the epoch was removed earlier. Its replay windows are gone, so adding it
+	// again would allow replays.
 	ErrEpochRemoved = errors.New("epoch was removed before")
-	// ErrTooManyEpochs says that wire.MaxEpochs are held.
+	// ErrTooManyEpochs is returned if the inbox already has wire.MaxEpochs epochs.
 	ErrTooManyEpochs = errors.New("too many epochs held")
-	// ErrForeignReceiver says that a receiver was made for another node,
-	// another start of this one, or another cluster.
+	// ErrForeignReceiver is returned if a receiver was made for another node, run or cluster.
 	ErrForeignReceiver = errors.New("receiver does not belong to this inbox")
 )
 
-// An Inbox is the receiving side of a node: it finds out who sealed a datagram
-// and opens it. P is what the caller knows its peers by. It is safe for
-// concurrent use, and meant for a reader that never waits for a change.
+// An Inbox is the receiving side of a node. It identifies the sender of each datagram and decrypts the
+// datagram. P is the caller's handle for a peer. An Inbox is safe for concurrent use.
 type Inbox[P any] struct {
 	cluster [32]byte
 	self    Party
 
-	epochs       atomic.Pointer[[]*inboxEpoch[P]] // newest first; never changed, only replaced
-	spareScratch atomic.Pointer[scratch]          // for one reader: a third cheaper to take than from a pool
-	scratch      sync.Pool                        // of *scratch, for a reader that finds none
+	epochs       atomic.Pointer[[]*inboxEpoch[P]] // newest first; the slice is replaced, never modified
+	spareScratch atomic.Pointer[scratch]          // for the usual single reader; faster than the pool
+	scratch      sync.Pool                        // pool of *scratch for concurrent readers
 
-	mu            sync.Mutex // for changes; Open does not take it
+	mu            sync.Mutex // serializes changes; Open does not take it
 	removedEpochs removedEpochs
 }
 
-// Packet is an accepted datagram.
+// Packet is the content and the sender of an accepted datagram.
 type Packet[P any] struct {
 	Peer    P
 	Epoch   uint64
@@ -48,7 +46,7 @@ type Packet[P any] struct {
 	Payload []byte
 }
 
-// NewInbox makes an empty inbox for one start of a node.
+// NewInbox returns an empty inbox for one run of a node.
 func NewInbox[P any](cluster [32]byte, self Party) *Inbox[P] {
 	in := &Inbox[P]{cluster: cluster, self: self}
 	in.epochs.Store(new([]*inboxEpoch[P]))
@@ -56,12 +54,11 @@ func NewInbox[P any](cluster [32]byte, self Party) *Inbox[P] {
 	return in
 }
 
-// Open opens a datagram and appends its payload to dst; Opened.Payload is the
-// part appended. It reads datagram only, and keeps none of it.
+// Open decrypts a datagram and appends its payload to dst. Packet.Payload is the appended part. Open neither
+// modifies nor retains datagram.
 //
-// What a stranger sends costs a comparison when its length is wrong and one AES
-// block per epoch otherwise, no lock and no allocation. Nothing is allocated
-// for any drop. Protocol 4.6.
+// Junk costs at most one AES block for each epoch, and takes no lock. No dropped datagram causes an
+// allocation. Protocol 4.6.
 func (in *Inbox[P]) Open(datagram, dst []byte) (opened Packet[P], drop Drop) {
 	if len(datagram) < wire.MinDatagram || len(datagram) > wire.MaxDatagram || len(datagram)%wire.DatagramStep != 0 {
 		return opened, DropSize
@@ -75,8 +72,7 @@ func (in *Inbox[P]) Open(datagram, dst []byte) (opened Packet[P], drop Drop) {
 	return opened, drop
 }
 
-// takeScratch returns memory for one datagram. The node has one reader, as a rule, and
-// that one always finds the spare.
+// takeScratch returns working memory for one datagram. The caller returns it with releaseScratch.
 func (in *Inbox[P]) takeScratch() *scratch {
 	if s := in.spareScratch.Swap(nil); s != nil {
 		return s
@@ -90,10 +86,11 @@ func (in *Inbox[P]) releaseScratch(s *scratch) {
 	}
 }
 
-// decryptHeader finds the epoch whose door a datagram opens, nil for none.
+// decryptHeader returns the epoch whose key decrypts the header of a datagram, and that header. The epoch is
+// nil if no key fits.
 //
-// The door of one epoch opens by accident to one datagram of another in 2^37.
-// Losing that one is no worse than what networks do.
+// A wrong epoch's key fits by chance for about one datagram in 2^35. That datagram is lost, which is
+// harmless.
 func (in *Inbox[P]) decryptHeader(scratch *scratch, datagram []byte) (*inboxEpoch[P], wire.Header) {
 	for _, epoch := range *in.epochs.Load() {
 		epoch.headerCipher.Decrypt(scratch.header[:], datagram[:wire.HeaderSize])
@@ -104,7 +101,7 @@ func (in *Inbox[P]) decryptHeader(scratch *scratch, datagram []byte) (*inboxEpoc
 	return nil, wire.Header{}
 }
 
-// AddEpoch adds an epoch without any peer. The secret is not kept.
+// AddEpoch adds an epoch without peers. It does not retain the secret.
 func (in *Inbox[P]) AddEpoch(number uint64, secret EpochSecret) error {
 	headerCipher, err := newHeaderCipher(secret, in.cluster, number, in.self.Key)
 	if err != nil {
@@ -134,7 +131,7 @@ func (in *Inbox[P]) AddEpoch(number uint64, secret EpochSecret) error {
 	return nil
 }
 
-// RemoveEpoch forgets an epoch with all its receivers. It cannot be added again.
+// RemoveEpoch removes an epoch with all its receivers. The epoch cannot be added again.
 func (in *Inbox[P]) RemoveEpoch(number uint64) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -147,13 +144,11 @@ func (in *Inbox[P]) RemoveEpoch(number uint64) {
 	in.removedEpochs.add(number, epoch.fingerprint)
 }
 
-// AddPeer adds the receiver of a peer in one epoch. Open reports its datagrams
-// as handle's.
+// AddPeer adds the receiver of a peer in one epoch. Open returns handle as the sender of its datagrams.
 //
-// When the peer has restarted, its receivers from before go, in all epochs: what
-// was sealed then opens no more. When it has not, and the inbox had a receiver
-// for it in this epoch, even one removed since, that one stays with its window:
-// a new one would accept everything again.
+// If the peer has a new boot nonce, AddPeer removes its earlier receivers in all epochs. If the inbox had a
+// receiver for the same run and epoch, it keeps that receiver, even after RemovePeer. A new receiver would
+// have an empty replay window.
 func (in *Inbox[P]) AddPeer(r *Receiver, handle P) error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -171,8 +166,8 @@ func (in *Inbox[P]) AddPeer(r *Receiver, handle P) error {
 	return nil
 }
 
-// SetBoot replaces the boot nonce of this node with a nonce that it has never had. It removes all receivers, and keeps
-// the epochs.
+// SetBoot replaces the boot nonce of this node with a nonce that was never used. It removes all receivers,
+// and keeps the epochs.
 func (in *Inbox[P]) SetBoot(boot [wire.BootSize]byte) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -184,7 +179,7 @@ func (in *Inbox[P]) SetBoot(boot [wire.BootSize]byte) {
 	in.epochs.Store(&emptied)
 }
 
-// RemovePeer stops accepting what the node with this key sends, in all epochs.
+// RemovePeer stops accepting datagrams from the node with this key, in all epochs.
 func (in *Inbox[P]) RemovePeer(key [32]byte) {
 	in.mu.Lock()
 	defer in.mu.Unlock()

@@ -13,31 +13,42 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// What the keys are derived for.
+// The labels of the key derivations:
+//
+//	header key       = HKDF(secret; "secgossip/1 door" || cluster || epoch ||
+//	                   receiver key), 32 bytes
+//	traffic secret 0 = HKDF(agreement || secret; "secgossip/1 traffic" ||
+//	                   cluster || epoch || sender key || receiver key ||
+//	                   sender boot || receiver boot), 38 bytes: secret 32, hint 6
+//	traffic key g    = HKDF-Expand(traffic secret g; "secgossip/1 key"), 64
+//	                   bytes: AES-256-GCM key 32, traffic secret g+1 32
+//
+// HKDF uses SHA-256 and no salt. The epoch number has 8 bytes, big endian. There are four traffic keys, and
+// key g seals the counters from g * 2^30.
 const (
 	headerLabel  = "secgossip/1 door"
 	trafficLabel = "secgossip/1 traffic"
 	keyLabel     = "secgossip/1 key"
 )
 
-// sharedSize is the length of an X25519 agreement. It goes before the epoch
-// secret without a length of its own and must not vary.
+// sharedSize is the length of an X25519 shared secret. It must be fixed, because the shared secret precedes
+// the epoch secret without a length prefix.
 const sharedSize = 32
 
-// An EpochSecret derives keys from the secret of an epoch:
-// HKDF-SHA256(prefix || secret, no salt, info). The secret itself stays with it.
+// An EpochSecret derives keys from the secret of an epoch, without exposing the secret. Derive returns
+// HKDF-SHA256(prefix || secret, no salt, info).
 type EpochSecret interface {
 	Derive(prefix, info []byte, size int) ([]byte, error)
 }
 
-// A Party is one end of a conversation.
+// A Party identifies one run of a node in key derivations.
 type Party struct {
-	Key  [32]byte            // the node's Ed25519 public key: who it is
-	Boot [wire.BootSize]byte // which start of its process this is
+	Key  [32]byte            // the node's Ed25519 public key
+	Boot [wire.BootSize]byte // boot nonce of the run
 }
 
-// newHeaderCipher derives the door of receiver in an epoch. A door is bound to its
-// receiver, so that what was sent to one node dies at the door of any other.
+// newHeaderCipher derives the cipher for the headers of datagrams to receiver in an epoch. Each node has its
+// own header key, so other nodes drop such a datagram at the header.
 func newHeaderCipher(secret EpochSecret, cluster [32]byte, epoch uint64, receiver [32]byte) (headerCipher cipher.Block, err error) {
 	runAndErase(func() { headerCipher, err = deriveHeaderCipher(secret, cluster, epoch, receiver) })
 	return headerCipher, err
@@ -55,7 +66,7 @@ func deriveHeaderCipher(secret EpochSecret, cluster [32]byte, epoch uint64, rece
 	return aes.NewCipher(key)
 }
 
-// newChain derives what the keys of one direction come from, and its hint.
+// newChain derives the key chain and the hint for the direction from sender to receiver.
 func newChain(
 	shared []byte, secret EpochSecret, cluster [32]byte, epoch uint64, sender, receiver Party,
 ) (c chain, hint [wire.HintSize]byte, err error) {
@@ -69,7 +80,7 @@ func deriveChain(
 	if len(shared) != sharedSize {
 		return c, hint, fmt.Errorf("an agreement of %d bytes, want %d", len(shared), sharedSize)
 	}
-	// Between a node and itself both directions would have one key.
+	// Both directions would have the same key.
 	if sender.Key == receiver.Key {
 		return c, hint, errors.New("sender and receiver are the same node")
 	}
@@ -88,22 +99,20 @@ func deriveChain(
 	return c, [wire.HintSize]byte(out[chainSize:]), nil
 }
 
-// A chain makes the keys of one direction, a generation after another. What it
-// holds leads to later keys only: an earlier one cannot be made again.
+// A chain derives the successive traffic keys of one direction. Earlier keys cannot be derived from its
+// state.
 type chain struct {
-	secret   *[chainSize]byte // of the next generation; a pointer, so that it is not printed
-	keyCount uint64           // generations so far
+	secret   *[chainSize]byte // secret of the next generation; a pointer, so that fmt does not print it
+	keyCount uint64           // number of keys derived so far
 }
 
-// generations is how many keys there are for one direction in one epoch.
+// generations is the number of traffic keys for one direction in one epoch.
 const generations = wire.StopAfter / wire.RekeyAfter
 
-// generationOf is the generation that seals a counter.
+// generationOf returns the generation of the key that seals a counter.
 func generationOf(counter uint64) uint64 { return counter / wire.RekeyAfter }
 
-// nextKey makes the key of the next generation: AES-256-GCM from the first half of
-// HKDF-Expand(secret; "secgossip/1 key"), 64 bytes. The second half is the secret
-// after it.
+// nextKey returns the AES-256-GCM cipher of the next generation and advances the chain.
 func (c *chain) nextKey() (key cipher.AEAD, err error) {
 	runAndErase(func() { key, err = c.expand() })
 	return key, err
@@ -128,15 +137,14 @@ func (c *chain) expand() (cipher.AEAD, error) {
 	return aead, nil
 }
 
-// Lengths of what is derived.
+// Sizes of derived keys and secrets in bytes.
 const (
 	headerKeySize  = 32
 	trafficKeySize = 32
 	chainSize      = 32
 )
 
-// deriveKey asks secret for a key and trusts nothing about the answer but its bytes:
-// a short one would become AES-128 without a word.
+// deriveKey derives a key from secret and checks its length. A short key would silently select AES-128.
 func deriveKey(secret EpochSecret, prefix, info []byte, size int) ([]byte, error) {
 	key, err := secret.Derive(prefix, info, size)
 	if err != nil {
@@ -148,11 +156,10 @@ func deriveKey(secret EpochSecret, prefix, info []byte, size int) ([]byte, error
 	return key, nil
 }
 
-// nonceSize is that of AES-GCM.
+// nonceSize is the size of an AES-GCM nonce.
 const nonceSize = 12
 
-// putNonce writes the nonce of a counter: 4 zeros, which are there already, and
-// the counter.
+// putNonce writes the counter into the last 8 bytes of nonce. The first 4 bytes stay zero.
 func putNonce(nonce *[nonceSize]byte, counter uint64) {
 	binary.BigEndian.PutUint64(nonce[4:], counter)
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A Receiver opens the datagrams of one peer in one epoch, each once. It does so
-// inside an Inbox, which finds the right one.
+// A Receiver decrypts the datagrams of one peer in one epoch, and rejects replays. It is used through an
+// Inbox.
 type Receiver struct {
 	cluster    [32]byte
 	epoch      uint64
@@ -18,11 +18,11 @@ type Receiver struct {
 	mu     sync.Mutex
 	window window
 	chain  chain
-	keys   [generations]cipher.AEAD // by generation; nil: not made yet, or of no more use
+	keys   [generations]cipher.AEAD // indexed by generation; nil: not derived yet, or discarded
 }
 
-// NewReceiver makes the receiver at self for what peer's Sender seals, from the
-// same arguments.
+// NewReceiver returns the receiver for datagrams from peer to self. shared, secret, cluster and epoch must be
+// the same as for the peer's Sender.
 func NewReceiver(shared []byte, secret EpochSecret, cluster [32]byte, epoch uint64, self, peer Party) (*Receiver, error) {
 	r := &Receiver{cluster: cluster, epoch: epoch, self: self, peer: peer}
 	var err error
@@ -32,22 +32,22 @@ func NewReceiver(shared []byte, secret EpochSecret, cluster [32]byte, epoch uint
 	return r, nil
 }
 
-// keyLocked returns the key of a counter below wire.StopAfter that the window
-// allows, nil if there is none. It makes generations that are new: any member can
-// claim a counter of the last one, so none is given up for a claim.
+// keyLocked returns the key for a counter that has passed the replay check, or nil. It derives later
+// generations on demand. It discards no earlier key, because any member can forge a header with a high
+// counter.
 func (r *Receiver) keyLocked(counter uint64) cipher.AEAD {
 	for r.chain.keyCount <= generationOf(counter) {
 		key, err := r.chain.nextKey()
 		if err != nil {
-			return nil // the cipher refuses its own key length: it never does
+			return nil // cannot happen, because the key length is fixed
 		}
 		r.keys[r.chain.keyCount-1] = key
 	}
 	return r.keys[generationOf(counter)]
 }
 
-// markLocked notes a counter whose datagram has opened. The window is far shorter
-// than a generation: of those before the one before, nothing opens any more.
+// markLocked records the counter of an authentic datagram. It discards all keys older than the previous
+// generation, because their counters are outside the replay window.
 func (r *Receiver) markLocked(counter uint64) {
 	r.window.mark(counter)
 	if g := generationOf(counter); g > 1 {
@@ -55,9 +55,8 @@ func (r *Receiver) markLocked(counter uint64) {
 	}
 }
 
-// open opens a datagram whose door gave counter. The payload is in scratch. From
-// the check of the window to its mark the lock is held: of two copies that are
-// opened at once, one is late.
+// open decrypts a datagram whose header contains counter. The payload points into scratch. The lock covers
+// the replay check and the update of the window, so only one of two concurrent copies is accepted.
 func (r *Receiver) open(scratch *scratch, datagram []byte, counter uint64) ([]byte, Drop) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -82,10 +81,10 @@ func (r *Receiver) open(scratch *scratch, datagram []byte, counter uint64) ([]by
 	return payload, Accepted
 }
 
-// scratch is the memory that opening one datagram takes. It is used again, so
-// that what is dropped costs none.
+// scratch is the working memory for opening one datagram. It is reused, so that dropped datagrams cause no
+// allocation.
 type scratch struct {
-	plaintext [wire.MaxDatagram]byte // first, so that whole blocks are written to whole lines of the cache
+	plaintext [wire.MaxDatagram]byte // first field, so that AES blocks are aligned with cache lines
 	header    [wire.HeaderSize]byte
 	nonce     [nonceSize]byte
 }

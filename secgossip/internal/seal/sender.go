@@ -10,37 +10,33 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Why nothing was sealed.
+// Errors of Seal.
 var (
-	// ErrTooLarge says that a payload has more than wire.MaxPayload bytes.
+	// ErrTooLarge is returned if a payload has more than wire.MaxPayload bytes.
 	ErrTooLarge = wire.ErrTooLarge
-	// ErrExhausted says that wire.StopAfter datagrams were sealed. There are no
-	// more counters; another epoch is needed.
+	// ErrExhausted is returned if the sender has sealed wire.StopAfter datagrams. A new epoch is then needed.
 	ErrExhausted = errors.New("traffic key is exhausted")
 )
 
-// A Sender seals datagrams to one peer in one epoch. It is safe for concurrent
-// use.
+// A Sender seals datagrams to one peer in one epoch. It is safe for concurrent use.
 //
-// There must be only one for its arguments, ever: a second one would begin at
-// counter zero again and use every nonce twice, which gives AES-GCM away. So keep
-// it as long as the epoch is held, also while the peer is away, and make another
-// only for another boot nonce or epoch. An Inbox that refuses an epoch with
-// ErrEpochSpent says that no Sender may be made for it either. Across restarts
-// our own boot nonce sees to it. Protocol 4.5 and 4.8.
+// Never create two Senders with the same arguments. The second would start at counter zero and repeat nonces,
+// which breaks AES-GCM. Keep a Sender for as long as its epoch is stored, even while the peer is away. Do not
+// create a Sender for an epoch that the Inbox refuses with ErrEpochRemoved. After a restart, the new boot
+// nonce gives new keys. Protocol 4.5 and 4.8.
 type Sender struct {
 	headerCipher cipher.Block
 	hint         [wire.HintSize]byte
 
 	mu      sync.Mutex
 	chain   chain
-	aead    cipher.AEAD     // of the newest generation made; nil: nothing was sealed yet
-	counter uint64          // of the next datagram
-	nonce   [nonceSize]byte // here because the cipher would make a local one escape
+	aead    cipher.AEAD     // cipher of the current generation; nil before the first datagram
+	counter uint64          // counter of the next datagram
+	nonce   [nonceSize]byte // a field, because a local variable would escape to the heap
 }
 
-// NewSender makes the sender from self to peer. shared is the X25519 agreement
-// of the two, 32 bytes; it is not kept.
+// NewSender returns the sender from self to peer. shared is their 32-byte X25519 shared secret, which is not
+// retained.
 func NewSender(shared []byte, secret EpochSecret, cluster [32]byte, epoch uint64, self, peer Party) (*Sender, error) {
 	headerCipher, err := newHeaderCipher(secret, cluster, epoch, peer.Key)
 	if err != nil {
@@ -53,9 +49,9 @@ func NewSender(shared []byte, secret EpochSecret, cluster [32]byte, epoch uint64
 	return s, nil
 }
 
-// Seal appends one datagram to dst, wire.DatagramSize(len(payload)) bytes, and
-// allocates only if dst has no room for it. payload must not be in that room.
-// The error is ErrTooLarge or ErrExhausted; dst is then as it was.
+// Seal appends a datagram of wire.DatagramSize(len(payload)) bytes to dst. It allocates only if the capacity
+// of dst is too small. payload must not overlap that spare capacity. After an error, such as ErrTooLarge or
+// ErrExhausted, it returns dst unchanged.
 func (s *Sender) Seal(dst []byte, packet wire.PacketType, payload []byte) ([]byte, error) {
 	if !packet.IsKnown() {
 		return dst, fmt.Errorf("unknown packet type %d", packet)
@@ -77,7 +73,7 @@ func (s *Sender) Seal(dst []byte, packet wire.PacketType, payload []byte) ([]byt
 	if s.counter >= wire.StopAfter {
 		return dst, ErrExhausted
 	}
-	for s.chain.keyCount <= generationOf(s.counter) { // threat N11: the key changes, the counter goes on
+	for s.chain.keyCount <= generationOf(s.counter) { // threat N11: the key changes, and the counter continues
 		if s.aead, err = s.chain.nextKey(); err != nil {
 			return dst, err
 		}

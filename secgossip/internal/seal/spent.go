@@ -2,16 +2,14 @@ package seal
 
 import "github.com/secgossip/secgossip/secgossip/internal/wire"
 
-// removedEpochs remembers the epochs that were removed. A member that still has one would
-// hand it out on request, and adding it again would start its windows empty: everything
-// recorded in it since this node started would open once more.
+// removedEpochs records the epochs that were removed from an Inbox. Another member may still serve such an
+// epoch. Adding it again would start with empty replay windows, and so allow replays.
 //
-// Numbers alone do not do: when two keepers start an epoch of one number at
-// once, the loser's is removed and the winner's added. Protocol 4.9. The zero value
-// is ready.
+// Entries include a fingerprint, because two keepers can create different epochs with the same number. The
+// losing epoch is then removed and the winning epoch is added. Protocol 4.9. The zero value is ready to use.
 type removedEpochs struct {
 	list  []removedEpoch // in the order of removal
-	floor uint64         // the highest number that is no longer in the list
+	floor uint64         // highest number dropped from the list; all epochs up to it count as removed
 }
 
 type removedEpoch struct {

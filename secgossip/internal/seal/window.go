@@ -5,24 +5,22 @@ import "github.com/secgossip/secgossip/secgossip/internal/wire"
 const (
 	wordBits = 64
 
-	// windowWords has one word more than the window is long: the newest word
-	// is rarely full, and the oldest is then still partly inside.
+	// windowWords is the size of the ring. It has one extra word, because the window usually covers only
+	// parts of its newest and oldest words.
 	windowWords = wire.ReplayWindow/wordBits + 1
 )
 
-// A window remembers which counters were seen among the newest ReplayWindow, in
-// a ring of bits as in RFC 6479: it moves by clearing whole words and never
-// shifts. The zero value has seen nothing. It must not be used concurrently.
+// A window is a replay window. It records which of the newest wire.ReplayWindow counters were seen, in a ring
+// of bits as in RFC 6479. The zero value is empty. A window is not safe for concurrent use.
 //
-// Checking and marking are apart because a counter may be marked only once its
-// datagram was opened: otherwise forgeries could use up counters to come.
-// Protocol 4.7.
+// check and mark are separate, because a counter may be marked only after its datagram was authenticated.
+// Otherwise forged datagrams could block future counters. Protocol 4.7.
 type window struct {
-	next uint64   // newest counter seen, plus one
-	bits []uint64 // up to windowWords, as far as counters have come: most peers of a large cluster seal a few datagrams
+	next uint64   // highest counter seen, plus one
+	bits []uint64 // grows to windowWords on demand, because most peers send few datagrams
 }
 
-// check reports whether counter is neither seen nor older than the window.
+// check reports whether counter is new and not older than the window.
 func (w *window) check(counter uint64) bool {
 	if counter >= w.next {
 		return true
@@ -31,17 +29,17 @@ func (w *window) check(counter uint64) bool {
 		return false
 	}
 	word, bit := bitOfCounter(counter)
-	return w.bits[word]&bit == 0 // it is below next, and bits reach as far
+	return w.bits[word]&bit == 0 // in range, because counter is below next
 }
 
-// mark remembers a counter that check allowed.
+// mark records a counter that has passed check.
 func (w *window) mark(counter uint64) {
 	if counter >= w.next {
 		if words := int(min(counter/wordBits+1, windowWords)); words > len(w.bits) {
 			w.bits = append(w.bits, make([]uint64, words-len(w.bits))...)
 		}
-		// The words from the first one that held nothing yet up to the
-		// counter's own are from the last time around.
+		// Clear the words that the window moves into, because they contain bits from the previous round of
+		// the ring.
 		first := (w.next + wordBits - 1) / wordBits
 		last := counter / wordBits
 		for i := first; i <= last && i-first < windowWords; i++ {
@@ -53,7 +51,7 @@ func (w *window) mark(counter uint64) {
 	w.bits[word] |= bit
 }
 
-// bitOfCounter finds the bit of a counter.
+// bitOfCounter returns the word index and the bit mask for a counter.
 func bitOfCounter(counter uint64) (word, bit uint64) {
 	return counter / wordBits % windowWords, 1 << (counter % wordBits)
 }
