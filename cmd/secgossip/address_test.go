@@ -11,8 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/home"
 )
 
-// The flag, then what the home says, then the variable of Serf's scripts; and what is
-// passed over is said.
+// The flag overrides the home, and the home overrides SERF_RPC_ADDR. An ignored variable causes a warning.
 func TestAgentAddressComesFromFlagThenHomeThenVariable(t *testing.T) {
 	for _, test := range []struct {
 		flag, client, settings, serf string

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// commands returns every command of the program by its path, hidden ones too.
+// commands returns every command, including hidden commands, keyed by its path.
 func commands() map[string]*cobra.Command {
 	all := make(map[string]*cobra.Command)
 	var add func(*cobra.Command)
@@ -65,7 +65,8 @@ func TestHelpOfEveryCommandShowsAnExampleThatParses(t *testing.T) {
 	}
 }
 
-// secretWords are in no name of a flag: what a flag takes, others can read.
+// secretWords matches words that no flag name may contain, because other processes can read the values of
+// flags.
 var secretWords = regexp.MustCompile(`(?i)pass|secret|token|key|credential|encrypt|auth|insecure|skip|plain`)
 
 func TestNoFlagTakesASecretOrWeakensACheck(t *testing.T) {
@@ -113,7 +114,7 @@ func TestUnprintableTextFromTheNetworkIsEscaped(t *testing.T) {
 		"\x1b[2Jweb":      `"\x1b[2Jweb"`,
 		"a\tb":            `"a\tb"`,
 		"a\nb":            `"a\nb"`,
-		"\u202ebew":       `"\u202ebew"`, // turns the line around
+		"\u202ebew":       `"\u202ebew"`, // right-to-left override
 		"a\u00a0b":        `"a\u00a0b"`,
 		"\xff":            `"\xff"`,
 		"\u200b":          `"\u200b"`,
@@ -129,7 +130,7 @@ func TestUnprintableTextFromTheNetworkIsEscaped(t *testing.T) {
 	}
 }
 
-// Neither in an error nor in its hint does a name reach the terminal as it is.
+// Control characters in a name must be escaped in both the error and its hint.
 func TestErrorsAreEscapedForTheTerminal(t *testing.T) {
 	dir := t.TempDir() + "/\x1b[2J"
 	if err := os.Mkdir(dir+".new", 0o700); err != nil {

@@ -20,16 +20,16 @@ import (
 	"github.com/secgossip/secgossip/internal/home"
 )
 
-// fault is something that is wrong with a host, made on purpose.
+// fault is a deliberate misconfiguration of a host, with the expected finding.
 type fault struct {
-	script  string // makes it; $H is the home of web-2, $K that of keeper web-1, $O that of another cluster
-	check   string // what doctor must say
-	pattern string // the same, an expression
-	prefix  string // what starts doctor, before its command; empty: nothing
-	fix     string // what a person does who reads the next step; empty: what that says, word by word
+	script  string // creates the fault; $H, $K and $O are the homes of web-2, a keeper and another cluster
+	check   string // expected Check of the finding
+	pattern string // regular expression for the text of the finding
+	prefix  string // optional shell prefix for the doctor command
+	fix     string // script that fixes the fault; if empty, the suggested commands are run
 }
 
-// faults are those of a host whose agent does not run.
+// faults lists faults of a host whose agent is not running.
 var faults = map[string]fault{
 	"nothing there":              {script: `rm -r $H`, check: doctor.Home, pattern: `is not set up: no bundle.pem`, fix: `cp -rp $S $H`},
 	"copied into the old folder": {script: `mkdir up && mv $H up/ && mv up $H`, check: doctor.Home, pattern: `is not set up`},
@@ -65,7 +65,7 @@ var faults = map[string]fault{
 	"a port that is taken":    {script: `echo "rpc-addr: $TAKEN" > $H/config.yaml`, check: doctor.Addresses, pattern: `is already in use`, fix: `: > $H/config.yaml`},
 	"a port for root":         {script: `echo 'rpc-addr: 127.0.0.1:81' > $H/config.yaml`, check: doctor.Addresses, pattern: `127.0.0.1:81: permission denied`, fix: `: > $H/config.yaml`},
 	"one port for two":        {script: `printf 'bind: 127.0.0.1:17946\nrpc-addr: 127.0.0.1:17946\n' > $H/config.yaml`, check: doctor.Addresses, pattern: `17946 is already in use`, fix: `: > $H/config.yaml`},
-	// With two dots it is not asked for outside this host.
+	// The two dots make the name invalid, so no DNS query leaves this host.
 	"a name that is none": {script: `echo 'retry-join: [no..such.host]' > $H/config.yaml`, check: doctor.Names, pattern: `no..such.host, which cannot be looked up`, fix: `: > $H/config.yaml`},
 	"too few open files":  {script: `:`, check: doctor.Limits, pattern: `the limit of open files is 64`, prefix: `ulimit -n 64;`, fix: `:`},
 	"too little locked memory": {
@@ -76,10 +76,10 @@ var faults = map[string]fault{
 	"a read-only disk": {script: `mount --bind $H $H && mount -o remount,bind,ro $H`, check: doctor.Disk, pattern: `read-only file system, and an agent writes there`, fix: `umount $H`},
 }
 
-// commands finds those in a next step.
+// inBackquotes matches the commands in a hint.
 var inBackquotes = regexp.MustCompile("`([^`]+)`")
 
-// Each fault is named, with a cause, and what doctor says mends it.
+// Doctor reports each fault with a cause, and following its hint removes the finding.
 func TestDoctorNamesEachFaultAndItsFix(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts many processes")
@@ -88,7 +88,7 @@ func TestDoctorNamesEachFaultAndItsFix(t *testing.T) {
 		t.Skip("makes files of other users, and mounts")
 	}
 	made := templates(t)
-	// As a host sees it whose clock was reset.
+	// This home is from tomorrow, as it would appear to a host whose clock is behind.
 	check(t, home.Home(filepath.Join(made, "ahead")).Init(t.Context(), home.InitRequest{
 		Cluster: "demo", Node: "web-1", Passphrase: []byte(passphrase), WorkFactor: cheapWorkFactor,
 	}, time.Now().Add(24*time.Hour)))
@@ -116,7 +116,7 @@ func TestDoctorNamesEachFaultAndItsFix(t *testing.T) {
 					t.Fatalf("%s: %v: %s", script, err, exit.Stderr)
 				}
 			}
-			// find returns what doctor says of the fault.
+			// find runs doctor and returns its findings, except for the stopped agent.
 			find := func() (found []doctor.Finding) {
 				out, err := sh(f.prefix + " secgossip --json --home $H doctor")
 				var view doctorView
@@ -131,7 +131,7 @@ func TestDoctorNamesEachFaultAndItsFix(t *testing.T) {
 				return slices.DeleteFunc(view.Findings, func(one doctor.Finding) bool { return one.Check == doctor.Agent })
 			}
 			must("cp -rp $S $H && " + f.script)
-			t.Cleanup(func() { _, _ = sh("umount $H") }) // where the test has failed
+			t.Cleanup(func() { _, _ = sh("umount $H") }) // in case the test fails before it unmounts
 			found := find()
 			i := slices.IndexFunc(found, func(one doctor.Finding) bool {
 				return one.Check == f.check && regexp.MustCompile(f.pattern).MatchString(one.What)
@@ -152,8 +152,8 @@ func TestDoctorNamesEachFaultAndItsFix(t *testing.T) {
 	}
 }
 
-// runKeeper runs the agent of a copy of a keeper until the test ends, and returns what begins a
-// command to it.
+// runKeeper runs an agent in a copy of a keeper's home until the test ends. It returns the prefix for
+// commands to that agent.
 func runKeeper(t *testing.T, dir, from string) string {
 	t.Helper()
 	at := filepath.Join(dir, "keeper")
@@ -168,7 +168,7 @@ func runKeeper(t *testing.T, dir, from string) string {
 	return command
 }
 
-// runSuggestedCommands does what the next steps say, as an operator reads them.
+// runSuggestedCommands runs the commands in the hints of the findings, as an operator would.
 func runSuggestedCommands(t *testing.T, dir, keeper string, must func(script string), found []doctor.Finding) {
 	done := make(map[string]bool)
 	for _, f := range found {
@@ -179,10 +179,10 @@ func runSuggestedCommands(t *testing.T, dir, keeper string, must func(script str
 			}
 			done[step] = true
 			switch {
-			case strings.HasPrefix(step, "secgossip invite "): // "on a keeper"
+			case strings.HasPrefix(step, "secgossip invite "): // the hint runs this command on a keeper
 				order := runKeeper(t, dir, keeper) + strings.TrimPrefix(step, "secgossip")
 				must("for try in $(seq 50); do " + order + " >$D/line && exit; sleep 0.1; done; exit 1")
-			case strings.Contains(step, " enroll"): // "which asks for the line that it prints"
+			case strings.Contains(step, " enroll"): // enroll reads the invitation from stdin
 				must("{ " + step + "; } < $D/line")
 			default:
 				must(step)

@@ -25,7 +25,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// remoteError is an error that an agent sent; broken is one of the way to it.
+// remoteError returns an error that the agent sent. transportError returns an error of the connection.
 func remoteError(code connect.Code, message string) error {
 	return connect.NewError(code, message).WithRemote()
 }
@@ -38,7 +38,7 @@ func TestEachErrorHasItsExitCode(t *testing.T) {
 	dial := &url.Error{Op: "Post", URL: "https://127.0.0.1:1", Err: &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}}
 	tests := []struct {
 		name string
-		err  error // as a command returns it
+		err  error // error before explainCallError
 		want int
 	}{
 		{"anything", errors.New("anything"), exitFailed},
@@ -96,7 +96,7 @@ func TestEachErrorHasItsExitCode(t *testing.T) {
 	}
 }
 
-// An agent whose certificate has expired is one of this cluster all the same.
+// The error must not claim that an agent with an expired certificate belongs to another cluster.
 func TestAgentWithAnExpiredCertificateIsNamed(t *testing.T) {
 	s := session{addr: "127.0.0.1:1", timeout: time.Second, operator: new(home.Client)}
 	err := s.explainCallError(connect.NewError(connect.CodeUnavailable, "x").WithCause(fmt.Errorf("certificate %w", pki.ErrExpired)))
@@ -119,7 +119,7 @@ func TestAgentErrorsArePrintedWithoutTheirCode(t *testing.T) {
 	}
 }
 
-// commandsPage is beside this module's code.
+// commandsPage is the documentation page that lists the exit codes.
 const commandsPage = "../../docs/commands.md"
 
 func TestTheDocumentsHaveTheExitCodes(t *testing.T) {
@@ -130,7 +130,7 @@ func TestTheDocumentsHaveTheExitCodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// A word of each meaning; how it is put is the document's to choose.
+	// Check only a keyword for each code, so that the page can choose its wording.
 	want := map[int]string{
 		exitDone: "done", exitFailed: "failed", exitUsage: "usage or settings",
 		exitUnreachable: "agent", exitForbidden: "not permitted", exitSilent: "silent",

@@ -34,7 +34,7 @@ func TestFlagsAcceptTheSpellingsOfSettings(t *testing.T) {
 	}
 }
 
-// Every flag of every command with a time, a number, yes or no goes through package value.
+// Package scalar must parse every duration, number and boolean flag.
 func TestEveryTypedFlagUsesTheLenientParser(t *testing.T) {
 	var check func(cmd *cobra.Command)
 	check = func(cmd *cobra.Command) {

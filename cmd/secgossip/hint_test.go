@@ -33,8 +33,8 @@ func TestCommandsOfHintsWorkWhenTheyArePasted(t *testing.T) {
 	}
 }
 
-// Agents say apart from the text which host a command is for. Agents of earlier versions do not: then a command stays as
-// it is.
+// An agent reports the target host of each command in a separate field. Older agents omit the field, and
+// their commands stay unchanged.
 func TestOnlyLocalCommandsInAgentHintsGetFlags(t *testing.T) {
 	e := &env{homeDir: "x"}
 	const next = "on a keeper, `secgossip invite web-2`; here, `secgossip enroll`"

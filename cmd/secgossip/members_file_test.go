@@ -17,7 +17,7 @@ func writeList(t *testing.T, file string) {
 	check(t, e.printList(memberList{line: "{name}", path: file}, []memberView{{Name: "web-1", Addr: "192.0.2.1", Status: "alive"}}))
 }
 
-// A program such as Prometheus reads its list as a member of the group of the file.
+// A program such as Prometheus may need the file's group to read the list.
 func TestListKeepsOwnerGroupAndModeOfItsFile(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to change the owner of a file")

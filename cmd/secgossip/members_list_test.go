@@ -8,14 +8,14 @@ import (
 	"testing"
 )
 
-// A list for a proxy keeps a host whose agent restarts or failed, and drops one that is gone.
+// A list for a proxy keeps hosts that restart or have failed, and omits hosts that left or were evicted.
 func TestListHasTheExpectedMembers(t *testing.T) {
 	views := []memberView{
 		{Name: "web-9", Addr: "192.0.2.9", Status: "alive", State: "alive"},
 		{Name: "away", Addr: "2001:db8::1", Status: "left", State: "away"},
 		{Name: "failed", Addr: "192.0.2.1", Status: "failed", State: "failed"},
 		{Name: "gone", Addr: "192.0.2.2", Status: "left", State: "gone"},
-		{Name: "old", Addr: "192.0.2.3", Status: "left"}, // of an agent that does not say more
+		{Name: "old", Addr: "192.0.2.3", Status: "left"}, // an older agent reports no state
 		{Name: "evicted", Addr: "192.0.2.4", Status: "evicted", State: "evicted"},
 		{Name: "nowhere", Status: "failed", State: "unseen"},
 	}
@@ -37,11 +37,11 @@ func TestListIsWrittenOnlyWhenItChanges(t *testing.T) {
 		name, then, want string
 		runs             int
 	}{
-		{"web-1", "printf x; false", "", 1}, // there was no file
+		{"web-1", "printf x; false", "", 1}, // the file did not exist before, so it is removed
 		{"web-1", "printf x", "web-1\n", 2},
 		{"web-1", "printf x", "web-1\n", 2},
 		{"web-2", "printf x; false", "web-1\n", 3},
-		{"web-2", "printf x", "web-2\n", 4}, // it was not used yet
+		{"web-2", "printf x", "web-2\n", 4}, // the previous step restored the file, so the command runs again
 	} {
 		var out bytes.Buffer
 		e := &env{stdout: &out, stderr: &out}

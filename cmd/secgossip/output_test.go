@@ -10,14 +10,13 @@ import (
 	"github.com/secgossip/secgossip/internal/test/hostiletext"
 )
 
-// Threat C13: whatever members and programs say, a terminal only prints it, and no
-// line begins like one of ours.
+// Threat C13: text from members and handlers cannot control the terminal, and cannot forge a line of output.
 func TestHostileTextCannotControlTheTerminal(t *testing.T) {
 	for _, text := range hostiletext.Texts(5, 2500, "/canary") {
 		var out bytes.Buffer
 		e := &env{stdout: &out}
 		showHandlers(&out, []handlerView{{Name: text, User: text, Filters: []string{text}, Program: text, Degraded: text, Missing: []string{text}}}, 0)
-		heads := 3 // the head, the handler, what is missing
+		heads := 3 // the heading, the handler and the missing layers
 		showReload(&out, []reloadRow{{"handler added", []string{text}}})
 		heads++
 		showRun(&out, runView{Begin: time.Unix(0, 0), Event: "user", Name: text, Principal: text, EventID: text, Error: text, Stdout: []byte(text), Stderr: []byte(text)})

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// A payload arrives as the script gave it, or the exit code says that it did not.
+// A payload either arrives unchanged, or the command fails with a usage error.
 func TestPayloadThatLooksLikeAFlagIsKeptOrRefused(t *testing.T) {
 	const refused = "refused"
 	for line, want := range map[string]string{
@@ -96,7 +96,7 @@ func TestPayloadThatLooksLikeAFlagIsKeptOrRefused(t *testing.T) {
 	}
 }
 
-// fullDisk is a disk without room.
+// fullDisk is a writer that always fails with ENOSPC.
 type fullDisk struct{}
 
 func (fullDisk) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
@@ -109,7 +109,7 @@ func TestAResultThatCannotBeWrittenIsAFailure(t *testing.T) {
 			t.Errorf("%s: exit code %d, %q", line, code, &stderr)
 		}
 	}
-	// Every command prints by this.
+	// All commands print through printResult, so one command covers both formats.
 	for _, json := range []bool{false, true} {
 		out := &output{Writer: fullDisk{}}
 		e := &env{stdout: out, json: json}

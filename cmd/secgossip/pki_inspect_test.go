@@ -15,7 +15,8 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// newHomeReader makes the home of a keeper and operator, and returns a file of it.
+// newHomeReader creates a home with a keeper and an operator. It returns a function that reads a file of that
+// home.
 func newHomeReader(t testing.TB) func(name string) []byte {
 	at := home.Home(filepath.Join(t.TempDir(), "home"))
 	err := at.Init(t.Context(), home.InitRequest{Cluster: "demo", Node: "web-1", Passphrase: []byte(passphrase), WorkFactor: cheapWorkFactor, RPCAddr: defaultRPC}, time.Now())
@@ -40,7 +41,7 @@ func TestInspectShowsTheIdentityInEachFile(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		content []byte
-		want    string // kind, name and rights of each
+		want    string // kind, name and rights of each identity
 	}{
 		{"bundle.pem", file("bundle.pem"), "root demo"},
 		{"bundle.pem as Windows saves it", crlf(file("bundle.pem")), "root demo"},
@@ -73,7 +74,7 @@ func TestInspectShowsTheIdentityInEachFile(t *testing.T) {
 	}
 }
 
-// Whatever a file holds, nothing but printable names comes out of it.
+// For any input, inspect returns only printable names and valid grants.
 func FuzzInspect(f *testing.F) {
 	file := newHomeReader(f)
 	for _, name := range []string{"bundle.pem", "node/node.crt", "node/node.cred", "client/token", "client/client.key", "node/signing.key.age"} {

@@ -2,5 +2,5 @@
 
 package main
 
-// raceDetector makes every program need several times the memory.
+// raceDetector reports whether the race detector is on, which multiplies memory use.
 const raceDetector = true

@@ -9,7 +9,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// To a view that knows the first field alone, all others are new.
+// The view covers only the first field, so all other fields count as new.
 func TestNewAPIFieldsAppearInJSON(t *testing.T) {
 	viewOf := func(m *secgossipv1.Member) any {
 		return struct {

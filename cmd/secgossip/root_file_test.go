@@ -13,7 +13,8 @@ import (
 	"github.com/secgossip/secgossip/internal/home"
 )
 
-// moveRoot creates a home whose root is in a backup. It returns the home, the backup and the file with the passphrase.
+// moveRoot creates a home and moves its root key to a backup. It returns the home, the backup and the
+// passphrase file.
 func moveRoot(t *testing.T) (at home.Home, backup, pass string) {
 	t.Helper()
 	if testing.Short() {
@@ -54,7 +55,7 @@ func interrupt(t *testing.T, hasSecret func() bool, args ...string) {
 	}
 }
 
-// No agent is needed, because the root signs first.
+// The test needs no agent, because the command signs with the root key before it connects.
 func TestInterruptedBanLeavesNoRootOnTheHost(t *testing.T) {
 	at, backup, pass := moveRoot(t)
 	interrupt(t, at.HasRoot, "--home", string(at), "--rpc-addr", freeAddress(t), "ban", "node", "web-2", "--root-file", backup, "--passphrase-file", pass)
@@ -77,12 +78,12 @@ func TestInterruptedCommandLeavesNoKeysOfANewHome(t *testing.T) {
 			if hasDraft() || at.HasRoot() {
 				t.Errorf("keys are left: in the new home %t, the root %t", hasDraft(), at.HasRoot())
 			}
-			check(t, os.RemoveAll(made)) // the signal may have come too late
+			check(t, os.RemoveAll(made)) // the signal may have arrived after the home was complete
 		})
 	}
 }
 
-// The command has no chance to remove the root itself.
+// After SIGKILL, the command cannot remove the root key itself.
 func TestRootOfAKilledCommandIsRemovedByTheNextCommand(t *testing.T) {
 	at, backup, pass := moveRoot(t)
 	ban := []string{"--home", string(at), "--rpc-addr", freeAddress(t), "ban", "node", "web-2", "--root-file", backup, "--passphrase-file", pass}

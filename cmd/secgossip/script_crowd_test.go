@@ -19,7 +19,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// crowd is strangers that hold connections until the script ends.
+// crowd is a set of unauthenticated peers that hold connections open until the script ends.
 type crowd struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
@@ -30,12 +30,11 @@ func (c *crowd) end() {
 	c.running.Wait()
 }
 
-// crowdSize is how many connections a crowd wants to each address. It has fewer
-// where we may not open so many.
+// crowdSize is the number of connections to each address, unless the limit of open files is lower.
 const crowdSize = 5000
 
-// crowdPrefixes is what strangers begin with: nothing, the half of something, and what
-// claims that 20 MB follow.
+// crowdPrefixes are the first bytes that the peers send: nothing, incomplete messages, and headers that
+// announce huge messages.
 var crowdPrefixes = []string{
 	"",
 	"half a knock....",
@@ -64,7 +63,7 @@ func cmdCrowd(ts *testscript.TestScript, args []string) {
 				conn := crowdDial(ctx, i, address)
 				<-dialling
 				come.Done()
-				for { // whoever is closed comes back
+				for { // reconnect after the agent closes the connection
 					if conn != nil {
 						stop := context.AfterFunc(ctx, func() { conn.Close() })
 						_, _ = io.Copy(io.Discard, conn)
@@ -84,8 +83,8 @@ func cmdCrowd(ts *testscript.TestScript, args []string) {
 	come.Wait()
 }
 
-// crowdDial connects as the stranger with this number: one in ten from the address
-// that everybody else in the script has.
+// crowdDial opens the connection of peer i. Every tenth peer uses the same source address as the script's
+// legitimate clients.
 func crowdDial(ctx context.Context, i int, address string) net.Conn {
 	dialer := &net.Dialer{Timeout: 10 * time.Second}
 	if i%10 != 0 {
@@ -103,7 +102,7 @@ func cmdFiles(ts *testscript.TestScript, args []string) {
 	usage(ts, len(args) == 2, "files NAME LIMIT")
 	for _, pid := range processesOf(ts, stateOf(ts).daemon(ts, args[0])) {
 		cmd := exec.Command("prlimit", "--pid", strconv.Itoa(pid), "--nofile="+args[1]+":"+args[1])
-		if os.Geteuid() == 0 { // whom it belongs to may do it without any capability
+		if os.Geteuid() == 0 { // run as the owner of the process, which needs no capability
 			user := uint32(statusNumber(ts, pid, "Uid"))
 			cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: user, Gid: user}}
 		}
@@ -114,7 +113,7 @@ func cmdFiles(ts *testscript.TestScript, args []string) {
 	}
 }
 
-// processesOf are a daemon's own process and its network process.
+// processesOf returns the process IDs of a daemon and its network process.
 func processesOf(ts *testscript.TestScript, d *daemon) []int {
 	own := d.cmd.Process.Pid
 	all := []int{own}
@@ -152,7 +151,7 @@ func cmdMemory(ts *testscript.TestScript, args []string) {
 	}
 }
 
-// memoryOf is that of both processes.
+// memoryOf returns the sum of a memory field, in KiB, over both processes of a daemon.
 func memoryOf(ts *testscript.TestScript, d *daemon, what string) (sum int) {
 	for _, pid := range processesOf(ts, d) {
 		sum += statusNumber(ts, pid, what)
@@ -160,7 +159,7 @@ func memoryOf(ts *testscript.TestScript, d *daemon, what string) (sum int) {
 	return sum
 }
 
-// statusNumber is the first number in a line of a process's status.
+// statusNumber returns the first number of the named field in /proc/PID/status.
 func statusNumber(ts *testscript.TestScript, pid int, what string) int {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	ts.Check(err)
@@ -173,7 +172,7 @@ func statusNumber(ts *testscript.TestScript, pid int, what string) int {
 	return number
 }
 
-// cpuOf is the processor time that a daemon had until now, for the log.
+// cpuOf returns the CPU time that a daemon has used so far.
 func cpuOf(ts *testscript.TestScript, d *daemon) (sum time.Duration) {
 	for _, pid := range processesOf(ts, d) {
 		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))

@@ -22,20 +22,20 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// passphrase opens the root of every cluster in these tests.
+// passphrase protects the root key of every cluster in these tests.
 const passphrase = "correct horse battery staple"
 
-// templates makes these homes and returns the folder they are in:
+// templates creates the following homes and returns their parent folder:
 //
-//	web-1            first keeper of cluster demo, with root and operator
-//	web-2, web-3     nodes of it
-//	keeper-2         another keeper of it
-//	deployer         a client who may fire deploy
-//	reader           a client who may list members
-//	other            first keeper of another cluster, whose node is a web-1 too
-//	old              a keeper and operator of a third, whose identities expired too long ago
-//	aged, aged-2     the keeper and a node of a fourth, made 70 days ago for 90 days
-//	off, off-2       the same of a fifth, whose certificates expired 10 days ago
+//	web-1         first keeper of cluster demo, with the root key and the operator
+//	web-2, web-3  nodes of demo
+//	keeper-2      second keeper of demo
+//	deployer      client that may fire the event deploy
+//	reader        client that may list members
+//	other         first keeper of another cluster, also named web-1
+//	old           keeper and operator that expired too long ago for a renewal
+//	aged, aged-2  keeper and node that were created 70 days ago, valid for 90 days
+//	off, off-2    keeper and node whose certificates expired 10 days ago
 func templates(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -71,9 +71,9 @@ func templates(t *testing.T) string {
 }
 
 const (
-	// agedHomeAge is when hosts have had their certificates renewed.
+	// agedHomeAge is an age at which certificates are due for renewal.
 	agedHomeAge = 70 * 24 * time.Hour
-	// expiredHomeAge is when those have expired, and can still be renewed.
+	// expiredHomeAge is an age at which certificates have expired, but can still be renewed.
 	expiredHomeAge = home.NodeLife + 10*24*time.Hour
 )
 
@@ -89,7 +89,7 @@ func cmdHomes(ts *testscript.TestScript, args []string) {
 	w := stateOf(ts)
 	for _, name := range args {
 		ts.Check(os.RemoveAll(ts.MkAbs(name)))
-		ts.Check(ts.Exec("cp", "-Rp", filepath.Join(w.templates, name), ts.MkAbs(name))) // with their modes
+		ts.Check(ts.Exec("cp", "-Rp", filepath.Join(w.templates, name), ts.MkAbs(name))) // -p keeps the file modes
 	}
 }
 
@@ -100,15 +100,14 @@ func cmdTruncate(ts *testscript.TestScript, args []string) {
 	ts.Check(os.Truncate(ts.MkAbs(args[0]), size))
 }
 
-// cmdHandler makes a file and a handler that notes in it what it was run for. The
-// file belongs to the user that runs handlers for an agent that is root; other
-// agents run them as themselves.
+// cmdHandler creates a file and a handler script that appends each event to the file. If the test runs as
+// root, the file belongs to the default handler user. Other agents run handlers as their own user.
 func cmdHandler(ts *testscript.TestScript, args []string) {
 	usage(ts, len(args) == 1, "handler FILE")
 	file := ts.MkAbs(args[0])
 	program := "#!/bin/sh\nprintf '%s %s %s\\n' \"$SERF_SELF_NAME\" \"$SERF_USER_EVENT\" \"$(cat)\" >> '" + file + "'\n"
 	ts.Check(os.WriteFile(file+".sh", []byte(program), 0o600))
-	ts.Check(os.Chmod(file+".sh", 0o755)) // whatever the umask
+	ts.Check(os.Chmod(file+".sh", 0o755)) // independent of the umask
 	ts.Check(os.WriteFile(file, nil, 0o600))
 	if os.Geteuid() != 0 {
 		return
@@ -136,7 +135,7 @@ func cmdNoSecrets(ts *testscript.TestScript, args []string) {
 			if err != nil && of == "cmdline" {
 				ts.Fatalf("%v", err)
 			}
-			// An agent's environ is not even ours to read, unless we are root.
+			// Only root can read the environ file of an agent, so it may be empty here.
 			places[of+" of "+name] = string(content)
 		}
 	}
@@ -157,7 +156,7 @@ func cmdNoSecrets(ts *testscript.TestScript, args []string) {
 	}
 }
 
-// secretsOf opens everything that is sealed in a home.
+// secretsOf returns the secrets of a home, decrypted and keyed by a description.
 func secretsOf(ts *testscript.TestScript, dir string) map[string][]byte {
 	secrets := make(map[string][]byte)
 	file := func(name string) string { return filepath.Join(dir, filepath.FromSlash(name)) }
@@ -171,7 +170,7 @@ func secretsOf(ts *testscript.TestScript, dir string) map[string][]byte {
 	for _, name := range []string{"node/signing.key.age", "node/agreement.key.age", "node/issuer.key.age"} {
 		content, err := locker.ReadFile(file(name))
 		ts.Check(err)
-		// The form around a key is the same for all; its end is the key.
+		// All key files share the same encoding prefix. The last 32 bytes are the key.
 		raw := bytes.Clone(content.Bytes())
 		secrets[name] = raw[max(0, len(raw)-32):]
 		content.Destroy()

@@ -23,18 +23,18 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// scriptTimeout is how long a script waits for what must happen. It decides nothing
-// else: a script that works waits for files and processes, not for time.
+// scriptTimeout limits each wait in a script. A passing script never waits this long, because it waits for
+// files and processes.
 const scriptTimeout = 60 * time.Second
 
-// daemon is a command that runs beside the script.
+// daemon is a command that runs in the background of a script.
 type daemon struct {
 	cmd   *exec.Cmd
-	home  string        // the folder it works in, if it names one
-	stdin io.Closer     // open and silent, as a terminal is
-	done  chan struct{} // closed when it has ended
+	home  string        // value of --home, or empty
+	stdin io.Closer     // stays open without input, like an idle terminal
+	done  chan struct{} // closed when the process has exited
 
-	memory int // KiB, when it was noted
+	memory int // resident memory in KiB, recorded by the memory command
 }
 
 func cmdDaemon(ts *testscript.TestScript, args []string) {
@@ -73,13 +73,13 @@ func (d *daemon) hasEnded() bool {
 	}
 }
 
-// end ends what a script left running.
+// end stops the crowds and daemons that a script left running.
 func (w *scriptState) end() {
 	for _, c := range w.crowds {
 		c.end()
 	}
 	for _, d := range w.daemons {
-		_ = d.cmd.Process.Kill() // it may have ended
+		_ = d.cmd.Process.Kill() // the process may have exited already
 		<-d.done
 		d.stdin.Close()
 	}
@@ -100,7 +100,7 @@ func cmdSignal(ts *testscript.TestScript, args []string) {
 	usage(ts, ok, "signal NAME INT|TERM|KILL|HUP|STOP|CONT")
 	d := stateOf(ts).daemon(ts, args[0])
 	if signal == syscall.SIGSTOP || signal == syscall.SIGCONT {
-		// Either process that goes on would notice that the other does not.
+		// Signal both processes, because a running process would notice that the other has stopped.
 		for _, pid := range processesOf(ts, d) {
 			ts.Check(syscall.Kill(pid, signal.(syscall.Signal)))
 		}
@@ -140,7 +140,7 @@ func cmdWaitFor(ts *testscript.TestScript, args []string) {
 	defer tick.Stop()
 	deadline := time.After(scriptTimeout)
 	for {
-		over := d != nil && d.hasEnded() // before the look: nothing is written after
+		over := d != nil && d.hasEnded() // check before reading, so that the last output is not missed
 		content, err := os.ReadFile(ts.MkAbs(args[0]))
 		if err == nil && len(re.FindAllIndex(content, count)) >= count {
 			return
@@ -156,7 +156,7 @@ func cmdWaitFor(ts *testscript.TestScript, args []string) {
 	}
 }
 
-// cmdCapture puts what the group of an expression matches in a file into a variable.
+// cmdCapture matches a regular expression against a file and stores the first group in a variable.
 func cmdCapture(ts *testscript.TestScript, args []string) {
 	usage(ts, len(args) == 3, "capture VARIABLE FILE RE")
 	re, err := regexp.Compile("(?m)" + args[2])
@@ -175,7 +175,8 @@ func cmdExits(ts *testscript.TestScript, args []string) {
 	}
 }
 
-// cmdComesTo is for what the cluster has to find out first.
+// cmdComesTo repeats a command until it has the expected exit code, for changes that the cluster needs time
+// to notice.
 func cmdComesTo(ts *testscript.TestScript, args []string) {
 	usage(ts, len(args) > 1, "comesto CODE ARG...")
 	tick := time.NewTicker(100 * time.Millisecond)
@@ -206,8 +207,8 @@ func runForExitCode(ts *testscript.TestScript, args []string) string {
 	return strconv.Itoa(code)
 }
 
-// cmdRefuses holds a refusal to the rules of all refusals: it says what is wrong
-// on stderr, nothing on stdout, and everything on disk is as before.
+// cmdRefuses checks that a command fails cleanly: it prints an error on stderr, prints nothing on stdout, and
+// changes no file.
 func cmdRefuses(ts *testscript.TestScript, args []string) {
 	usage(ts, len(args) > 1, "refuses CODE ARG...")
 	w := stateOf(ts)
@@ -232,15 +233,15 @@ func cmdRefuses(ts *testscript.TestScript, args []string) {
 	}
 }
 
-// snapshot says of every file of the script what it is. What a running daemon
-// writes to is left out, and what a client notes about agents.
+// snapshot returns the mode and hash of every file of the script. It skips the files of running daemons and
+// the client's records about agents.
 func (w *scriptState) snapshot(ts *testscript.TestScript) map[string]string {
 	files := make(map[string]string)
 	var skip []string
 	for name, d := range w.daemons {
 		if !d.hasEnded() {
 			skip = append(skip, filepath.Join(w.dir, name+".out"), filepath.Join(w.dir, name+".log"), d.home,
-				filepath.Join(w.dir, ".tmp")) // testscript's TMPDIR, where handlers have their folders
+				filepath.Join(w.dir, ".tmp")) // testscript's TMPDIR, which holds the folders of handler runs
 		}
 	}
 	ts.Check(filepath.WalkDir(w.dir, func(path string, entry fs.DirEntry, err error) error {
@@ -260,7 +261,7 @@ func (w *scriptState) snapshot(ts *testscript.TestScript) map[string]string {
 		}
 		mode := info.Mode()
 		if mode.IsDir() && os.Geteuid() == 0 {
-			mode &^= fs.ModeSticky | 0o070 // an agent of root hands folders of its home over
+			mode &^= fs.ModeSticky | 0o070 // an agent that runs as root changes these bits in its home
 		}
 		state := mode.String()
 		if info.Mode().IsRegular() {
@@ -299,8 +300,8 @@ func cmdValue(ts *testscript.TestScript, args []string) {
 	}
 }
 
-// lookUp finds the value at a path such as members.0.name in the JSON on stdout.
-// A lone dot is all of it; what is not there is null.
+// lookUp returns the value at a path such as members.0.name in the JSON on stdout. The path "." selects the
+// whole document. A missing value is nil.
 func lookUp(ts *testscript.TestScript, path string) any {
 	var value any
 	ts.Check(json.Unmarshal([]byte(ts.ReadFile("stdout")), &value))

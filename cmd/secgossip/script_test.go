@@ -20,32 +20,32 @@ import (
 	"github.com/secgossip/secgossip/internal/agent"
 )
 
-// The scripts in testdata/script use what testscript knows, and the commands of
-// this package's script_*_test.go files:
+// The scripts in testdata/script use the commands of testscript, and these commands from the script_*_test.go
+// files:
 //
-//	homes NAME...                 copies of homes that were made once: see templates
-//	exits CODE ARG...             runs secgossip; its exit code must be CODE
-//	comesto CODE ARG...           the same, again and again until it is
-//	refuses CODE ARG...           as exits, and it must say why and change no file
-//	daemon NAME ARG...            starts secgossip; it writes NAME.out and NAME.log
-//	waitfor FILE RE [COUNT]       waits until FILE has COUNT matches, 1 by default
-//	signal NAME INT|TERM|KILL     sends a signal to a daemon
-//	ended NAME CODE               waits for a daemon to end; CODE may be killed
-//	fields PATH NAME...           the JSON object at PATH of stdout has these fields and no other
-//	value PATH RE                 the JSON value at PATH of stdout matches
-//	truncate FILE SIZE            cuts a file off
-//	handler FILE                  makes FILE.sh, which notes in FILE: NODE EVENT PAYLOAD
-//	crowd ADDRESS...              strangers hold thousands of connections to each address
-//	files NAME LIMIT              a daemon may open so many files from now on
-//	memory NAME [MIB]             notes a daemon's memory; or it has grown by less since
-//	nosecrets HOME FILE...        no secret of HOME is in a file, on stdout or in an argv
+//	homes NAME...              copies prepared homes; see templates
+//	exits CODE ARG...          runs secgossip and expects the exit code CODE
+//	comesto CODE ARG...        repeats secgossip until its exit code is CODE
+//	refuses CODE ARG...        like exits, but expects an error and no changed file
+//	daemon NAME ARG...         starts secgossip, with output in NAME.out and NAME.log
+//	waitfor FILE RE [COUNT]    waits until FILE has COUNT matches (default 1)
+//	capture VARIABLE FILE RE   stores the first group of a match in a variable
+//	signal NAME INT|TERM|KILL  sends a signal to a daemon
+//	ended NAME CODE            waits for a daemon to exit; CODE may be "killed"
+//	fields PATH NAME...        expects exactly these fields in the JSON object at PATH
+//	value PATH RE              expects the JSON value at PATH to match RE
+//	truncate FILE SIZE         truncates a file
+//	handler FILE               creates FILE.sh, which appends NODE EVENT PAYLOAD to FILE
+//	crowd ADDRESS...           opens thousands of unauthenticated connections
+//	files NAME LIMIT           sets a daemon's limit of open files
+//	memory NAME [MIB]          records a daemon's memory, or expects less growth than MIB
+//	nosecrets HOME FILE...     expects no secret of HOME in files, output or arguments
 //
-// Every script has a passphrase in ./pass, and the addresses GOSSIP1 to GOSSIP4
-// and RPC1 to RPC4 for itself.
+// Every script has a passphrase in ./pass, and its own addresses GOSSIP1 to GOSSIP4 and RPC1 to RPC4.
 
 func TestMain(m *testing.M) {
 	agent.Become()
-	// The scripts speak of modes, and a handler's user must be able to run us.
+	// Scripts check file modes, and the handler user must be able to run this binary.
 	syscall.Umask(0o022)
 	version = "1.2.3-test"
 	cobra.EnableCommandSorting = false
@@ -55,20 +55,20 @@ func TestMain(m *testing.M) {
 			e := &env{stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, workFactor: cheapWorkFactor}
 			os.Exit(runIn(e, os.Args[1:]))
 		},
-		"secgossip-unabridged": main, // what is shipped
-		"serf":                 main, // by the name of Serf's program
+		"secgossip-unabridged": main, // the real main, with the real cost for passphrases
+		"serf":                 main, // main behaves like Serf under this name
 	})
 }
 
-// cheapWorkFactor is the least that keyring accepts. What is shipped takes a
-// second and 256 MiB for each passphrase.
+// cheapWorkFactor is the lowest work factor that keyring accepts. The default takes a second and 256 MiB for
+// each passphrase.
 const cheapWorkFactor = 15
 
 func TestScripts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts many processes")
 	}
-	// Under a strict umask go test makes a binary that only we may run.
+	// With a strict umask, go test creates a binary that only its owner can run.
 	program, err := exec.LookPath("secgossip")
 	check(t, err)
 	check(t, os.Chmod(program, 0o755))
@@ -91,9 +91,9 @@ func TestScripts(t *testing.T) {
 			if err := os.Chmod(e.WorkDir, 0o755); err != nil {
 				return err
 			}
-			// Without --home, no script may reach this machine's own.
+			// A command without --home must not use the real home of this machine.
 			e.Setenv("SECGOSSIP_HOME", filepath.Join(e.WorkDir, "nowhere"))
-			// The race detector's pause at the end of each process, a second of it.
+			// Disable the race detector's one-second pause at the exit of each process.
 			e.Setenv("GORACE", strings.TrimSpace(os.Getenv("GORACE")+" atexit_sleep_ms=0"))
 			for i := 1; i <= 4; i++ {
 				e.Setenv(fmt.Sprintf("GOSSIP%d", i), freeAddress(t))
@@ -126,7 +126,7 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// hasLoopbackMulticast reports whether one on loopback hears what another says to all.
+// hasLoopbackMulticast reports whether multicast packets are delivered on the loopback interface.
 func hasLoopbackMulticast() bool {
 	lo, err := net.InterfaceByName("lo")
 	if err != nil {
@@ -152,10 +152,10 @@ func hasLoopbackMulticast() bool {
 	return err == nil
 }
 
-// stateKey is where a script keeps its world.
+// stateKey is the key of the scriptState in the values of a script.
 type stateKey struct{}
 
-// scriptState is what the commands of one script have in common.
+// scriptState holds the state that the commands of one script share.
 type scriptState struct {
 	templates string // folder of the homes to copy
 	env       []string
@@ -166,7 +166,7 @@ type scriptState struct {
 
 func stateOf(ts *testscript.TestScript) *scriptState { return ts.Value(stateKey{}).(*scriptState) }
 
-// onlyPositive refuses "! command": each command says itself what it expects.
+// onlyPositive rejects the form "! command", because each command takes its expectation as an argument.
 func onlyPositive(command func(ts *testscript.TestScript, args []string)) func(*testscript.TestScript, bool, []string) {
 	return func(ts *testscript.TestScript, neg bool, args []string) {
 		if neg {
@@ -176,8 +176,8 @@ func onlyPositive(command func(ts *testscript.TestScript, args []string)) func(*
 	}
 }
 
-// newPublicFolder is a folder that a handler's user can pass through, and in which
-// nobody else can write.
+// newPublicFolder returns a temporary folder that the handler user can traverse, but only the owner can write
+// to.
 func newPublicFolder(t *testing.T) string {
 	t.Helper()
 	dir, err := filepath.EvalSymlinks(t.TempDir())
@@ -192,8 +192,8 @@ func newPublicFolder(t *testing.T) string {
 	return dir
 }
 
-// lastPort counts up from a random place below the ports that systems give to
-// outgoing connections, so that nobody takes one between our look and its use.
+// lastPort is the offset of the last port that freeAddress tried. The ports lie below the ephemeral range, so
+// that no outgoing connection takes a port between the check and its use.
 var lastPort atomic.Uint32
 
 func freeAddress(t *testing.T) string {
@@ -218,7 +218,7 @@ func freeAddress(t *testing.T) string {
 	return ""
 }
 
-// usage ends a script that calls a command the wrong way.
+// usage fails the script with a usage message unless ok is true.
 func usage(ts *testscript.TestScript, ok bool, text string) {
 	if !ok {
 		ts.Fatalf("usage: %s", strings.TrimSpace(text))

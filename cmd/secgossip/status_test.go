@@ -12,7 +12,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// A healthy cluster of three, as the agent of a says it.
+// healthyAnswers returns the responses of node a's agent in a healthy cluster of three nodes.
 func healthyAnswers(now time.Time) healthAnswers {
 	section := func(pairs ...string) *secgossipv1.InfoSection {
 		values := make(map[string]string)
@@ -48,7 +48,7 @@ func TestStatusPrintsProblemsAndSetsTheExitCode(t *testing.T) {
 	for name, test := range map[string]struct {
 		problems []*secgossipv1.Problem
 		code     int
-		says     string // at the end
+		says     string // expected end of the output
 	}{
 		"nothing":      {nil, exitDone, "\nAll is well.\n"},
 		"another host": {[]*secgossipv1.Problem{full}, exitFailed, "\nWARNING: b: files cannot be written.\n  next: free disk space\n"},
@@ -76,7 +76,7 @@ func TestStatusPrintsProblemsAndSetsTheExitCode(t *testing.T) {
 	}
 }
 
-// A member that has stopped to answer is no problem yet, and all is not well either.
+// A suspect member is not yet a problem, but status must not print "All is well".
 func TestStatusIsNotAllWellWhileMembersAreSuspect(t *testing.T) {
 	answers := healthyAnswers(time.Now())
 	answers.members.Members[1].Status = "suspect"
@@ -88,8 +88,7 @@ func TestStatusIsNotAllWellWhileMembersAreSuspect(t *testing.T) {
 	}
 }
 
-// Hosts are upgraded one by one: that is no failure, and an agent that is older than its
-// client says nothing about it.
+// A rolling upgrade is not a failure. An older agent omits the section about held-back features.
 func TestStatusListsFeaturesThatWaitForUpgrades(t *testing.T) {
 	const what, next = "not available on b (older version): x", "upgrade secgossip on b"
 	answers := healthyAnswers(time.Now())
@@ -128,7 +127,7 @@ func TestStatusWaitConditionsMatchTheClusterState(t *testing.T) {
 	})
 	newer := view(func(k *secgossipv1.ListKeysResponse, _ *secgossipv1.ListMembersResponse) { k.Epochs[0].Number = 8 })
 	none := view(func(k *secgossipv1.ListKeysResponse, m *secgossipv1.ListMembersResponse) {
-		k.Epochs, k.Nodes, m.Members = nil, k.Nodes[:1], m.Members[:1] // such as with its epochs in memory, just started
+		k.Epochs, k.Nodes, m.Members = nil, k.Nodes[:1], m.Members[:1] // like a newly started agent with its keyring in memory
 		k.Nodes[0].Epoch = 0
 	})
 

@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/enroll"
 )
 
-// newTerminal returns a terminal and the end at which somebody types.
+// newTerminal opens a pseudo-terminal. Bytes written to keyboard arrive as input of terminal.
 func newTerminal(t *testing.T) (terminal, keyboard *os.File) {
 	t.Helper()
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
@@ -29,7 +29,7 @@ func newTerminal(t *testing.T) (terminal, keyboard *os.File) {
 	return terminal, keyboard
 }
 
-// The shell reads what a command leaves at the terminal, and writes it to its history.
+// The shell would read any input that the command leaves unread, and store it in its history.
 func TestNoPartOfASecretStaysAtTheTerminal(t *testing.T) {
 	terminal, keyboard := newTerminal(t)
 	e := &env{stdin: terminal, stderr: io.Discard}
@@ -43,7 +43,7 @@ func TestNoPartOfASecretStaysAtTheTerminal(t *testing.T) {
 		},
 		"passphrase": func() error {
 			_, err := e.askPassphrase(t.Context(), "")
-			e.discardTyped() // as after an error
+			e.discardTyped() // runIn does this after an error
 			return err
 		},
 	} {
@@ -56,7 +56,7 @@ func TestNoPartOfASecretStaysAtTheTerminal(t *testing.T) {
 	}
 }
 
-// With --format, members, info and query write as Serf does, through an output that notes errors.
+// With --format, the commands members, info and query print Serf's output through the output wrapper.
 func TestNoEscapeSequenceOfTheClusterReachesTheTerminal(t *testing.T) {
 	terminal, screen := newTerminal(t)
 	for what, to := range map[string]io.Writer{"serf": terminal, "--format": &output{Writer: terminal}} {

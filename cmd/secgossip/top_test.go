@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/hostiletext"
 )
 
-// topPage is a page about a cluster with so many more members than three.
+// topPage returns a page for a cluster with three members, plus the given number of healthy members.
 func topPage(more int) page {
 	now := time.Now()
 	answers := healthyAnswers(now)
@@ -125,7 +125,7 @@ func TestTopScrollsToTheLastMemberAndNoFurther(t *testing.T) {
 	}
 }
 
-// Whatever comes from the network stays text, and nothing is wider or higher than the terminal.
+// Text from the network is escaped, and the page never exceeds the size of the terminal.
 func TestTopFitsEveryTerminalWithHostileText(t *testing.T) {
 	p := topPage(3)
 	for i, text := range hostiletext.Texts(1, 300, "canary") {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestMapPreservesDistances(t *testing.T) {
-	// Two pairs, 100 ms from each other, in a direction that no axis has.
+	// Create two pairs of members, 100 ms apart along a diagonal.
 	var members []watchedMember
 	for _, x := range []float64{0, 0.1, 0.001, 0.101} {
 		at := coordinate.NewCoordinate(coordinate.DefaultConfig())
@@ -18,7 +18,7 @@ func TestMapPreservesDistances(t *testing.T) {
 		}
 		members = append(members, watchedMember{coordinate: at})
 	}
-	members = slices.Insert(members, 1, watchedMember{}) // who has not answered a probe yet
+	members = slices.Insert(members, 1, watchedMember{}) // a member without a coordinate
 	all := mapMembers(members)
 	if all[1].Place != nil {
 		t.Error("a member without a coordinate is on the map")

@@ -8,7 +8,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// A script would take the empty list for "no member has failed".
+// With a mistyped status, a script would read the empty list as "no member has failed".
 func TestStatusThatNoMemberCanHaveIsRefused(t *testing.T) {
 	for expression, ok := range map[string]bool{
 		"": true, "alive": true, "failed|left": true, "(alive|suspect)": true, "a.*": true, "le(ft|aving)": true,

@@ -8,7 +8,7 @@ import (
 	"connectrpc.com/connect/v2"
 )
 
-// A client is refused while its keeper is revoked and another one has not renewed it yet.
+// After its keeper is revoked, a client is refused until another keeper renews it.
 func TestWatcherReopensAStreamUnlessAGrantIsMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for code, want := range map[connect.Code]int{connect.CodeUnauthenticated: 3, connect.CodeUnavailable: 3, connect.CodePermissionDenied: 1} {
