@@ -21,35 +21,35 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// ErrOtherNode says that another node answers at the address of an agent than the client's home names there.
-// NODE@HOST:PORT as the address names another one.
+// ErrOtherNode is returned if the node that answers is not the node that the client expects at that address.
+// To accept a different node, use an address of the form NODE@HOST:PORT.
 var ErrOtherNode = errors.New("another node than expected")
 
 const (
-	// trustTime bounds how long a call waits for the revocations that an agent shows.
+	// trustTime limits how long a call waits for the agent's revocations.
 	trustTime = 5 * time.Second
-	// trustPause is how long to wait after an agent did not return them.
+	// trustPause is the delay before the next attempt after fetching the revocations failed.
 	trustPause = time.Minute
 )
 
-// agentPin is the node that a client means. Threat K19: any other member could answer in its place, and an evicted
-// one tell what it likes.
+// agentPin records which node the client expects at the agent's address. Threat K19: without the pin, any
+// other member, even an evicted member, could answer in place of that node.
 type agentPin struct {
 	operator *home.Client
 	fetch    func(context.Context, *secgossipv1.FetchTrustRequest) (*secgossipv1.FetchTrustResponse, error)
 
-	fetchMu sync.Mutex // held while revocations are fetched; before mu
+	fetchMu sync.Mutex // held while revocations are fetched; lock before mu
 
 	mu           sync.Mutex
 	expected     files.Agent
-	isOverridden bool      // by the address that the client was given, and the home says otherwise
-	pausedUntil  time.Time // until when nothing is fetched
+	isOverridden bool      // the address names a different node than the home has stored
+	pausedUntil  time.Time // no revocations are fetched before this time
 }
 
 func newAgentPin(operator *home.Client, addr string) *agentPin {
 	agent, err := files.ParseAgent(addr)
 	if err != nil {
-		agent = files.Agent{Addr: addr} // the first call says what is wrong with it
+		agent = files.Agent{Addr: addr} // the first call reports the invalid address
 	}
 	known := files.AgentAt(operator, agent.Addr)
 	if agent.Node == "" || agent.Node == known.Node {
@@ -58,7 +58,7 @@ func newAgentPin(operator *home.Client, addr string) *agentPin {
 	return &agentPin{operator: operator, expected: agent, isOverridden: true}
 }
 
-// check refuses the node with this certificate, which was verified, if the client means another.
+// check returns ErrOtherNode if the verified certificate does not belong to the expected node.
 func (c *agentPin) check(cert *x509.Certificate) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -73,10 +73,10 @@ func (c *agentPin) check(cert *x509.Certificate) error {
 	}
 }
 
-// checkAnsweringNode stores which node has answered, and the revocations and trust lists of this node. It returns an error
-// if these end the node itself.
+// checkAnsweringNode pins the node that has answered, and fetches and stores its revocations and trust lists
+// if they have changed. It returns an error if they revoke that node itself.
 func (c *agentPin) checkAnsweringNode(call *http.Request, answer *http.Response) error {
-	shown := answer.Header.Get(rpc.RevocationsHeader) // agents of earlier releases show nothing
+	shown := answer.Header.Get(rpc.RevocationsHeader) // older agents omit this header
 	if shown == "" || answer.StatusCode != http.StatusOK || answer.TLS == nil ||
 		call.URL.Path == secgossipv1connect.AgentServiceFetchTrustProcedure || !c.needsFetch(shown) {
 		return nil
@@ -97,22 +97,23 @@ func (c *agentPin) checkAnsweringNode(call *http.Request, answer *http.Response)
 	}
 	chain := answer.TLS.PeerCertificates
 	c.operator.Trust.AcceptChain(chain, time.Now())
-	_ = files.StoreRevocations(c.operator, trust.GetIssuers(), trust.GetRevocations()) // in a home that is read-only they hold for this process
+	_ = files.StoreRevocations(c.operator, trust.GetIssuers(), trust.GetRevocations()) // in a read-only home, they apply only to this process
 	if _, err := c.operator.Trust.VerifyChain(chain, time.Now(), pki.KindNode); errors.Is(err, pki.ErrRevoked) || errors.Is(err, pki.ErrNotListed) {
 		return err
 	}
-	known := files.Agent{Addr: c.expected.Addr, Node: c.expected.Node, Revocations: shown} // which is written below alone
+	known := files.Agent{Addr: c.expected.Addr, Node: c.expected.Node, Revocations: shown} // safe without mu, because writers also hold fetchMu
 	if known.Node == "" {
 		known.Node = c.patternFor(ctx, chain[0].Subject.CommonName, trust.GetAddresses())
 	}
-	_ = files.StoreAgent(c.operator, known) // likewise
+	_ = files.StoreAgent(c.operator, known) // the home may be read-only
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.expected, c.isOverridden = known, false
 	return nil
 }
 
-// needsFetch reports whether the agent has something to say that the client does not know.
+// needsFetch reports whether the client should fetch the agent's trust data now. shown is the agent's summary
+// of its revocations.
 func (c *agentPin) needsFetch(shown string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -120,11 +121,12 @@ func (c *agentPin) needsFetch(shown string) bool {
 	return (c.expected.Node == "" || c.isOverridden || !isKnown) && time.Now().After(c.pausedUntil)
 }
 
-// anyNode is the pattern for an address that does not say which node is there.
+// anyNode is the pattern that accepts every node at an address.
 const anyNode = "*"
 
-// patternFor returns which node the client means from now on at its address, where this one has answered: it alone, if
-// the address is its own. A load balancer or a tunnel may lead to another node next time.
+// patternFor returns the node pattern to pin after node has answered. If the dialed address belongs to node,
+// the pattern is its name. Otherwise it is anyNode, because a load balancer or tunnel may lead to another
+// node next time.
 func (c *agentPin) patternFor(ctx context.Context, node string, addresses []string) string {
 	host, _, err := net.SplitHostPort(c.expected.Addr)
 	if err != nil {
@@ -146,7 +148,8 @@ func (c *agentPin) patternFor(ctx context.Context, node string, addresses []stri
 			others = append(others, at.Unmap())
 		}
 	}
-	// A host has an address of each family. A name with more of them may be that of several hosts.
+	// A host name may have one address per family. Further addresses in the same family may belong to other
+	// hosts.
 	isShared := slices.ContainsFunc(others, func(other netip.Addr) bool {
 		return slices.ContainsFunc(own, func(at netip.Addr) bool { return at.Is4() == other.Is4() })
 	})
@@ -156,7 +159,7 @@ func (c *agentPin) patternFor(ctx context.Context, node string, addresses []stri
 	return node
 }
 
-// tlsConfig returns the settings for calls to the node that the client means.
+// tlsConfig returns a TLS configuration that accepts only the expected node.
 func (c *agentPin) tlsConfig(own func() (*tls.Certificate, error)) *tls.Config {
 	config := c.operator.Trust.ClientTLS(own, "", time.Now)
 	verify := config.VerifyConnection

@@ -19,7 +19,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// cluster has three nodes, a keeper among them, and a client that has called none yet.
+// cluster holds the homes of a keeper, two more nodes, and a client that has not yet called any agent.
 type cluster struct {
 	t      *testing.T
 	keeper home.Home
@@ -66,7 +66,7 @@ func (a *fakeAgent) FetchTrust(context.Context, *secgossipv1.FetchTrustRequest) 
 	return &a.trust, nil
 }
 
-// serve has an agent answer at an address, port 0 for any, until stop is called.
+// serve runs a fake agent on addr until stop is called. Port 0 selects a free port.
 func (c *cluster) serve(addr string, a *fakeAgent) (at string, stop func()) {
 	c.t.Helper()
 	node, err := c.home(a.node).LoadNode(home.Unlock{}, time.Now())
@@ -83,7 +83,7 @@ func (c *cluster) serve(addr string, a *fakeAgent) (at string, stop func()) {
 	return listener.Addr().String(), func() { server.Close(); <-ended; node.Destroy() }
 }
 
-// call opens the client anew, as each command does, and returns which node has answered.
+// call opens the client again, as each command does, and returns the name of the node that answered.
 func (c *cluster) call(addr string) (string, error) {
 	c.t.Helper()
 	caller, err := client.Open(c.client, addr)
@@ -105,7 +105,7 @@ func (c *cluster) want(addr, node string, refusal error) {
 	}
 }
 
-// evictByRoot returns the signed eviction of a node, which no agent has yet.
+// evictByRoot returns an eviction of node that the root key has signed. No agent has received it yet.
 func (c *cluster) evictByRoot(node string) [][]byte {
 	c.t.Helper()
 	signed, _, err := c.keeper.RevokeByRoot(home.RevokeOrder{Verb: "evict", Name: node}, func() ([]byte, error) { return []byte(secret), nil }, time.Now())
@@ -123,11 +123,11 @@ func TestClientRefusesAnotherNodeAtAKnownAddress(t *testing.T) {
 	defer stop()
 	c.want(at, "", client.ErrOtherNode)
 	c.want("web-3@"+at, "", client.ErrOtherNode)
-	c.want("web-2@"+at, "web-2", nil) // somebody says that it is meant
+	c.want("web-2@"+at, "web-2", nil) // the user explicitly accepts the new node
 	c.want(at, "web-2", nil)
 }
 
-// A load balancer has an address that is none of its nodes'.
+// The address of a load balancer does not belong to any of its nodes.
 func TestClientAcceptsAnyNodeBehindALoadBalancer(t *testing.T) {
 	c := newCluster(t)
 	at := "127.0.0.1:0"
@@ -143,7 +143,7 @@ func TestClientAcceptsAnyNodeBehindALoadBalancer(t *testing.T) {
 	}
 }
 
-// Threat K19: an evicted agent keeps that to itself. Any other agent has told the client.
+// Threat K19: an evicted agent hides its eviction, but the client learns of it from another agent.
 func TestClientRefusesAnAgentAfterLearningOfItsEviction(t *testing.T) {
 	c := newCluster(t)
 	signed := c.evictByRoot("web-2")
@@ -161,7 +161,7 @@ func TestClientRefusesAnAgentAfterLearningOfItsEviction(t *testing.T) {
 	c.want(other, "web-3", nil)
 }
 
-// An evicted agent that has heard of it shows it, and its answer does not count.
+// An honest agent reports its own eviction, and the client then rejects its answer.
 func TestAnswerOfAnEvictedAgentIsRejected(t *testing.T) {
 	c := newCluster(t)
 	signed := c.evictByRoot("web-2")
@@ -170,7 +170,7 @@ func TestAnswerOfAnEvictedAgentIsRejected(t *testing.T) {
 	c.want(at, "", pki.ErrRevoked)
 }
 
-// The keeper that had enrolled an agent is evicted. A client that knew the agent goes on with it.
+// After a keeper is evicted, the client still trusts the agents from that keeper that it already knew.
 func TestClientStillTrustsKnownAgentsOfAnEvictedKeeper(t *testing.T) {
 	c := newCluster(t)
 	signed := c.evictByRoot("web-1")
@@ -182,7 +182,7 @@ func TestClientStillTrustsKnownAgentsOfAnEvictedKeeper(t *testing.T) {
 	defer stop()
 	c.want(at, "web-2", nil)
 	c.want(at, "web-2", nil)
-	c.want(unknown, "", pki.ErrSignerRevoked) // the thief of the keeper's issuing key could have made it
+	c.want(unknown, "", pki.ErrSignerRevoked) // an attacker with the keeper's key could have issued this certificate
 }
 
 func (c *cluster) issuers(node string) [][]byte {

@@ -16,48 +16,54 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// ErrQuery says that a query cannot be signed as it is: another try fails as well.
+// ErrQuery is returned if a query is invalid or cannot be signed. A retry would fail in the same way.
 var ErrQuery = errors.New("the query cannot be signed")
 
-// Reply is what a node says to a query: its Node, Kind and Payload. The node signed it.
+// Reply is a node's signed reply to a query. Its main fields are Node, Kind and Payload.
 type Reply = reply.Reply
 
-// The kinds of replies: the query has arrived, an answer, or the node has no answer.
+// The kinds of replies. Ack confirms that the query has arrived, Answer carries a payload, and Nothing means
+// that the node has no answer.
 const (
 	Ack     = reply.Ack
 	Answer  = reply.Answer
 	Nothing = reply.Nothing
 )
 
-// Why a node has not answered: see Asking.Unanswered.
+// The reasons why a node did not answer; see Asking.Unanswered.
 const (
 	Running = reply.Running
 	Busy    = reply.Busy
 	Failed  = reply.Failed
 )
 
-// Asking hears what becomes of a query. Its functions are called one after another; each may be nil.
+// Asking holds the callbacks for the progress of a query. Ask calls them sequentially. Each callback may be
+// nil.
 type Asking struct {
 	// Began is called when the agent has accepted the query.
 	Began func(id string, about *secgossipv1.PrepareQueryResponse)
-	// Replied is called for each reply.
+	// Replied is called for each verified reply.
 	Replied func(Reply)
-	// Doubted is called for a reply that its node did not sign.
+	// Doubted is called for each reply that fails verification.
 	Doubted func(node string, err error)
-	// Unanswered is called at the end for each host that has the query and did not answer it. Kind
-	// says why: its handler was still Running, was Busy with events that came before, or Failed, and
-	// then the payload says how. With Ack, nothing more was heard. A host that has no answer says
-	// Nothing, and is not among them.
+	// Unanswered is called at the end for each host that received the query but did not answer. Kind is the
+	// reason:
+	//	- Running: the handler was still running.
+	//	- Busy: the handler was busy with earlier events.
+	//	- Failed: the handler failed, and Payload describes the failure.
+	//	- Ack: the host reported no reason.
+	//
+	// Unanswered is not called for a host that replied with Nothing.
 	Unanswered func(Reply)
 }
 
-// Ask signs a query and hands it to the agent, which sends it to all hosts that it is for.
-// It sets Cluster, Origin and LTime of the request, and the timeout that the agent proposes
-// if there is none. Ask returns when every live host has replied, or after the timeout, with
-// those that have not.
+// Ask signs a query and passes it to the agent, which sends it to all matching hosts. Ask sets Cluster,
+// Origin and LTime of the request. If Timeout is zero, it uses the timeout that the agent proposes. Ask
+// returns when every live target has replied, or after the timeout. missing lists the hosts without a valid
+// reply.
 //
-// Errors: ErrQuery; a *home.Problem if the token is not valid; io.EOF if the agent ends
-// before the query does; and those of the API.
+// The error is ErrQuery for an invalid query, a *home.Problem for an invalid token, io.EOF if the agent stops
+// first, or an API error.
 func (c *Client) Ask(ctx context.Context, req rpcauth.QueryRequest, to Asking) (missing []string, err error) {
 	if err := req.Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrQuery, err)
@@ -78,7 +84,7 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to As
 	}); err != nil {
 		return nil, err
 	}
-	token, err := c.signingToken(ctx, now) // the renewed one, if the agent has asked for that
+	token, err := c.signingToken(ctx, now) // the previous call may have triggered a renewal
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +114,7 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to As
 			to.Began(id.String(), about)
 		}
 		for _, issuer := range batch.GetStart().GetIssuers() {
-			// One that is not of this cluster signs nothing that is believed.
+			// If an issuer is invalid, the replies that depend on it fail verification.
 			_, _ = c.operator.Trust.AddIssuer(issuer, time.Now())
 		}
 		for _, said := range batch.GetReplies() {
@@ -136,15 +142,15 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to As
 	}
 }
 
-// hasStopped reports whether the agent ended in the middle of a call. One that is told to stop cancels
-// its calls.
+// hasStopped reports whether the agent stopped during a call. An agent that shuts down cancels its calls.
 func hasStopped(err error) bool {
 	var answer *connect.Error
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
 		errors.As(err, &answer) && answer.IsRemote() && answer.Code() == connect.CodeCanceled
 }
 
-// readReason returns why a node has not answered. A reason that the node did not sign does not count.
+// readReason returns the reason why a node did not answer. It ignores a reason without a valid signature of
+// that node.
 func (c *Client) readReason(said *secgossipv1.QueryReply, id rpcauth.QueryID, to Asking) Reply {
 	none := Reply{Query: id, Node: said.GetNode(), Kind: Ack}
 	if len(said.GetSigned()) == 0 {
@@ -160,8 +166,8 @@ func (c *Client) readReason(said *secgossipv1.QueryReply, id rpcauth.QueryID, to
 	return none
 }
 
-// checkReply reads a reply to this query that the node itself signed: the agent alone is
-// not believed.
+// checkReply parses a reply and verifies that its node signed it for this query, so that the agent cannot
+// forge replies.
 func (c *Client) checkReply(said *secgossipv1.QueryReply, id rpcauth.QueryID) (Reply, error) {
 	credential, err := c.operator.Trust.VerifyCredential(said.GetCredential(), time.Now())
 	if err != nil {

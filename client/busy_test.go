@@ -18,7 +18,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// An event is fired again while the agent is busy, and only then.
+// Fire retries only if the agent reports that it is busy.
 func TestEventIsFiredAgainWhileTheAgentIsBusy(t *testing.T) {
 	busy := remoteError(connect.CodeResourceExhausted, "too many events at once; try again")
 	taken := remoteError(connect.CodeAlreadyExists, "event was accepted before")
@@ -29,7 +29,7 @@ func TestEventIsFiredAgainWhileTheAgentIsBusy(t *testing.T) {
 	}
 	for what, test := range map[string]struct {
 		answers []error
-		want    error // nil: it was taken
+		want    error // nil if the event is accepted
 		fired   int
 		took    time.Duration
 	}{
@@ -75,7 +75,7 @@ func TestEventIsFiredAgainWhileTheAgentIsBusy(t *testing.T) {
 	})
 }
 
-// failingAgent is an agent that prepares events, and answers an event with err.
+// failingAgent is an agent that answers PrepareEvent, and fails FireEvent with err.
 type failingAgent struct {
 	secgossipv1connect.AgentServiceClient
 	err error
@@ -89,7 +89,7 @@ func (m failingAgent) FireEvent(context.Context, *secgossipv1.FireEventRequest) 
 	return nil, m.err
 }
 
-// Whoever fires an event again that was sent runs it twice.
+// The caller needs the ID, because firing a sent event again would run it twice.
 func TestUnansweredEventHasAnID(t *testing.T) {
 	at := internalhome.Home(filepath.Join(t.TempDir(), "home"))
 	if err := at.Init(t.Context(), internalhome.InitRequest{
@@ -117,7 +117,7 @@ func TestUnansweredEventHasAnID(t *testing.T) {
 	}
 }
 
-// remoteError is an error that an agent sent.
+// remoteError returns an error that the agent sent.
 func remoteError(code connect.Code, message string) error {
 	return connect.NewError(code, message).WithRemote()
 }

@@ -1,25 +1,18 @@
-// Package client calls a running agent: it lists members, fires events and does
-// everything else that the commands of `secgossip` do.
+// Package client calls a running secgossip agent to list members, fire events, send queries and manage the
+// cluster.
 //
-// Invite a client on a keeper, and give the line that it prints to the second command, on the host of
-// the program:
+// A client needs an identity. Run the first command on a keeper (a node that issues certificates). Then paste
+// its output into the second command on the program's host:
 //
 //	secgossip invite --client deployer --grant members:read --grant 'event:deploy'
 //	secgossip --home ./deployer enroll
 //
-// Then open it and call:
+// [Open] loads that folder and returns a [Client], which renews its certificate and token automatically:
 //
 //	agent, err := client.Open("./deployer", "192.0.2.7:7373")
 //	defer agent.Close()
 //	answer, err := agent.ListMembers(ctx, &secgossipv1.ListMembersRequest{})
 //	event, err := agent.Fire(ctx, rpcauth.EventRequest{Name: "deploy", Payload: []byte("v1.2.3")})
-//
-// Fire, Ask and Remove sign events, queries and removals with the client's key, since every
-// host verifies who sent them. All other calls are those of api/secgossip/v1, where each names
-// the grant that it takes.
-//
-// Certificate and token of the client are renewed by themselves while it is in use, also in its
-// directory if that can be written.
 package client
 
 import (
@@ -36,41 +29,49 @@ import (
 	"github.com/secgossip/secgossip/internal/rpc"
 )
 
-// DefaultAddr is where an agent listens for clients unless it is told otherwise.
+// DefaultAddr is the default RPC address of an agent.
 const DefaultAddr = "127.0.0.1:7373"
 
-// DefaultTimeout bounds each request of Fire unless Client.Timeout does.
+// DefaultTimeout is the default for Client.Timeout.
 const DefaultTimeout = 10 * time.Second
 
 // Client calls one agent. It is safe for concurrent use.
+//
+// Fire, Ask and Remove sign their requests with the client's key, because every host verifies the sender. All
+// other calls come from package api/secgossip/v1, which documents the grant (permission) that each call
+// needs.
+//
+// While it is open, a Client renews its certificate and token. It also stores them in its folder if that is
+// writable.
 type Client struct {
-	// The calls of the API. Their errors are *connect.Error of connectrpc.com/connect/v2. Its
-	// IsRemote reports whether the agent sent the error, rather than the connection failing.
+	// AgentServiceClient provides the calls of the API. Their errors are *connect.Error from
+	// connectrpc.com/connect/v2. IsRemote distinguishes an error of the agent from a failed connection.
 	secgossipv1connect.AgentServiceClient
 
-	// Timeout bounds each request that Fire sends; 0 means DefaultTimeout. Set it before the first call.
+	// Timeout limits each request that Fire sends. Zero means DefaultTimeout. Set it before the first call.
 	Timeout time.Duration
 
-	// Busy, unless nil, is told why the agent is busy, and how long Fire pauses before it
-	// sends the same event again. Set it before the first call.
+	// Busy, if not nil, is called before Fire retries an event. It receives the agent's reason and the length
+	// of the pause. Set it before the first call.
 	Busy func(reason string, pause time.Duration)
 
-	operator   *home.Client                // as it was at first: its name and key stay
-	current    atomic.Pointer[home.Client] // with the newest certificate and token
+	operator   *home.Client                // identity as loaded at first; its name and key never change
+	current    atomic.Pointer[home.Client] // identity with the newest certificate and token
 	renewals   renewalState
 	clock      eventClock
 	queue      sendQueue
-	ctx        context.Context // ends with Close; of calls that several callers share
+	ctx        context.Context // context for calls that several callers share; ends with Close
 	cancel     context.CancelFunc
-	sendTasks  taskGroup // they sign, or make calls that several callers share
+	sendTasks  taskGroup // goroutines that sign events or make shared calls
 	connection *rpc.Client
 }
 
-// ErrClosed says that the client was closed.
+// ErrClosed is returned by calls after Close, and by calls that Close interrupts.
 var ErrClosed = rpc.ErrClosed
 
-// Open reads the client in the home dir, and prepares calls to the agent at addr,
-// "HOST:PORT". An empty addr is the one in the home's client/rpc-addr, or DefaultAddr.
+// Open loads the client identity from the home folder dir and returns a Client for the agent at addr. The
+// address has the form "HOST:PORT" or "NODE@HOST:PORT". If addr is empty, Open uses client/rpc-addr in the
+// home, or else DefaultAddr. The Client connects at its first call.
 func Open(dir, addr string) (*Client, error) {
 	operator, err := home.Home(dir).LoadClient()
 	if err != nil {
@@ -84,14 +85,13 @@ func Open(dir, addr string) (*Client, error) {
 	return New(operator, addr), nil
 }
 
-// CheckAddr reports what is wrong with the address of an agent, "HOST:PORT" or "NODE@HOST:PORT".
+// CheckAddr returns an error unless addr has the form "HOST:PORT" or "NODE@HOST:PORT".
 func CheckAddr(addr string) error {
 	_, err := files.ParseAgent(addr)
 	return err
 }
 
-// New is Open for a client that was read before. Close destroys its key. It connects at
-// the first call.
+// New is like Open, but takes an identity that is already loaded. Close destroys the key of that identity.
 func New(operator *home.Client, addr string) *Client {
 	c := &Client{Timeout: DefaultTimeout, operator: operator}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -109,8 +109,8 @@ func New(operator *home.Client, addr string) *Client {
 // isClosed reports whether Close was called.
 func (c *Client) isClosed() bool { return c.ctx != nil && c.ctx.Err() != nil }
 
-// orClosed returns ErrClosed for an error that Close has caused: a call that it cut off, or a signature
-// without the key that it has erased.
+// orClosed replaces err with ErrClosed if Close has probably caused it, by interrupting a call or by erasing
+// the key.
 func (c *Client) orClosed(err error) error {
 	if err != nil && c.isClosed() && !isRefused(err) {
 		return ErrClosed
@@ -118,10 +118,10 @@ func (c *Client) orClosed(err error) error {
 	return err
 }
 
-// OfHost calls the agent of this host through its socket: agent.sock in the agent's home or, if that
-// is set, in its state-dir. It needs no identity: root may use the socket, and the group that the
-// agent's settings name. It can list members and handlers, read statistics, and reload the agent; it
-// cannot sign anything.
+// OfHost returns a Client that calls the local agent through its Unix socket. The socket is agent.sock in the
+// agent's state-dir, or in its home if state-dir is not set. The Client needs no identity, because only root
+// and the agent's local-group can open the socket. It can list members and handlers, read statistics and
+// reload the agent, but it cannot sign anything.
 func OfHost(socket string) *Client {
 	connection := rpc.NewHostClient(socket)
 	c := &Client{AgentServiceClient: connection.AgentServiceClient, Timeout: DefaultTimeout, connection: connection}
@@ -129,12 +129,12 @@ func OfHost(socket string) *Client {
 	return c
 }
 
-// CheckSocket returns why nobody can call an agent through this socket: fs.ErrNotExist if there is
-// none, fs.ErrPermission if this user may not use it, or another error if no agent has it open.
+// CheckSocket returns nil if this user can call an agent through the socket. The error is fs.ErrNotExist if
+// the socket is missing, fs.ErrPermission if access is denied, or another error if no agent listens.
 func CheckSocket(socket string) error { return rpc.CheckHostSocket(context.Background(), socket) }
 
-// Close ends all connections, and the calls that are under way, and erases the client's key from
-// memory. If the client has met a new root of the cluster, it goes into the client's directory.
+// Close closes all connections, interrupts running calls, and erases the client's key from memory. If the
+// client has learned of a new root certificate, Close stores it in the client's folder.
 func (c *Client) Close() {
 	c.renewals.tasks.stopTasks()
 	c.cancel()
@@ -142,7 +142,7 @@ func (c *Client) Close() {
 	c.connection.Close()
 	c.sendTasks.stopTasks()
 	if c.operator != nil {
-		_ = files.StoreBundle(c.operator) // where it cannot be written, the next client meets the root again
+		_ = files.StoreBundle(c.operator) // after an error, the next client learns the root certificate again
 		c.operator.Key.Destroy()
 	}
 }

@@ -27,14 +27,13 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// startAgent runs an agent until the test ends. It returns its home, which has a client
-// that knows where the agent listens.
+// startAgent runs an agent until the test ends. It returns the home, whose client has the agent's address.
 func startAgent(t *testing.T) string {
 	t.Helper()
 	return startAgentCreatedAt(t, time.Now())
 }
 
-// startAgentCreatedAt is startAgent with a home that was made then.
+// startAgentCreatedAt is like startAgent, but creates the home as of the given time.
 func startAgentCreatedAt(t *testing.T, made time.Time) string {
 	t.Helper()
 	free, err := net.Listen("tcp", "127.0.0.1:0")
@@ -85,7 +84,7 @@ func TestTheExampleFiresAnEvent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := stream.Receive(); err != nil { // the members: it has begun
+	if _, err := stream.Receive(); err != nil { // the first response shows that the stream is open
 		t.Fatal(err)
 	}
 	if err := deploy(ctx, dir, "v1.2.3"); err != nil {

@@ -9,27 +9,27 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// clockRefreshInterval is how long the agent's clock of events is believed to go on by itself. Other
-// clients may fire events meanwhile, with a clock that is ahead of ours.
+// clockRefreshInterval is how long the client reuses the agent's Lamport time. It is short, because other
+// clients may advance that time.
 const clockRefreshInterval = 100 * time.Millisecond
 
-// eventClock is the agent's clock of events, as this client knows it.
+// eventClock is the client's copy of the agent's Lamport clock for events.
 type eventClock struct {
 	mu        sync.Mutex
 	fetchedAt time.Time
 	next      uint64
-	canBatch  bool          // one signature may be for several events
-	request   *clockRequest // nil: none is under way
+	canBatch  bool          // the agent accepts one signature for several events
+	request   *clockRequest // request in progress, or nil
 }
 
-// clockRequest asks the agent for its clock, once for all callers that wait.
+// clockRequest is a request for the agent's Lamport time that all waiting callers share.
 type clockRequest struct {
 	done chan struct{} // closed when the agent has answered or err is set
 	err  error
 }
 
-// fetchTime asks the agent for its clock, unless that was a moment ago. It reports whether one
-// signature may be for several events.
+// fetchTime fetches the agent's Lamport time, unless the last result is still fresh. It reports whether the
+// agent accepts one signature for several events.
 func (k *eventClock) fetchTime(ctx context.Context, c *Client) (together bool, err error) {
 	k.mu.Lock()
 	if time.Since(k.fetchedAt) < clockRefreshInterval {
@@ -56,10 +56,11 @@ func (k *eventClock) fetchTime(ctx context.Context, c *Client) (together bool, e
 	return k.canBatch, request.err
 }
 
-// requestTime sends a request. Its context is the client's, because it goes on when one of several callers gives up.
+// requestTime performs a clockRequest. It uses the client's context, so that the request continues if one
+// caller gives up.
 func (k *eventClock) requestTime(request *clockRequest, c *Client) {
 	var answer *secgossipv1.PrepareEventResponse
-	// A problem with the token is reported before the agent is asked.
+	// Report an invalid token before calling the agent.
 	_, err := c.signingToken(c.ctx, time.Now())
 	if err == nil {
 		err = c.callWithinTimeout(c.ctx, func(ctx context.Context) (err error) {
@@ -76,8 +77,8 @@ func (k *eventClock) requestTime(request *clockRequest, c *Client) {
 	close(request.done)
 }
 
-// reserveTimes returns the Lamport time of the first of so many events that are fired now: later than
-// all that the agent has seen, and than all that this client has fired.
+// reserveTimes reserves count consecutive Lamport times and returns the first. They are later than the
+// agent's last known time and than all earlier events of this client.
 func (k *eventClock) reserveTimes(now time.Time, count int) uint64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// silentAgent does not answer.
+// silentAgent is an agent that never answers PrepareEvent.
 type silentAgent struct{ *eventAgent }
 
 func (silentAgent) PrepareEvent(ctx context.Context, _ *secgossipv1.PrepareEventRequest) (*secgossipv1.PrepareEventResponse, error) {
@@ -20,7 +20,7 @@ func (silentAgent) PrepareEvent(ctx context.Context, _ *secgossipv1.PrepareEvent
 	return nil, ctx.Err()
 }
 
-// An agent that does not answer holds up each caller for as long as the caller allows, however many there are.
+// If the agent does not answer, each caller waits only for its own timeout, regardless of other callers.
 func TestFireEndsWithItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, agent := newEventAgent(t, nil)
@@ -45,7 +45,7 @@ func TestFireEndsWithItsContext(t *testing.T) {
 	})
 }
 
-// Programs may make a Client of the calls alone, for tests.
+// For tests, programs may build a Client that has only the API calls and no identity.
 func TestClientWithoutAnIdentityFiresNothing(t *testing.T) {
 	for what, client := range map[string]*Client{"of a host": OfHost("agent.sock"), "made by hand": new(Client)} {
 		if _, err := client.Fire(t.Context(), rpcauth.EventRequest{Name: "deploy"}); err == nil || errors.Is(err, ErrClosed) {
@@ -54,7 +54,7 @@ func TestClientWithoutAnIdentityFiresNothing(t *testing.T) {
 	}
 }
 
-// A renewal that takes long does not hold up a caller who gives up, nor Close.
+// A slow renewal must not block a caller whose context has ended.
 func TestFireEndsWithItsContextDuringARenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, _ := newEventAgent(t, nil)
@@ -70,7 +70,7 @@ func TestFireEndsWithItsContextDuringARenewal(t *testing.T) {
 	})
 }
 
-// Close erases the key, so no event is signed after it.
+// Close erases the key, so queued events can no longer be signed.
 func TestQueuedEventFailsWithErrClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, agent := newEventAgent(t, nil)
@@ -79,7 +79,7 @@ func TestQueuedEventFailsWithErrClosed(t *testing.T) {
 		for i := range errs {
 			firing.Go(func() { _, errs[i] = client.Fire(t.Context(), rpcauth.EventRequest{Name: "deploy"}) })
 		}
-		synctest.Wait() // the agent has the first one, and the others wait for its answer
+		synctest.Wait() // the first event is in flight, and the other two are queued
 		client.Close()
 		firing.Wait()
 		closed := 0

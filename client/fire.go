@@ -14,26 +14,26 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// ErrEvent says that an event cannot be signed as it is: another try fails as well.
+// ErrEvent is returned if an event is invalid or cannot be signed. A retry would fail in the same way.
 var ErrEvent = errors.New("the event cannot be signed")
 
 // Event is an event that an agent has accepted.
 type Event struct {
 	ID     string
-	LTime  uint64 // its Lamport time
-	Signed []byte // for FollowEvent, which tells which hosts have received it
+	LTime  uint64 // Lamport time of the event
+	Signed []byte // signed event; pass it to FollowEvent to learn which hosts received it
 }
 
-// Fire signs an event and hands it to the agent, which sends it to all hosts that the
-// event is for. While the agent is busy, Fire sends the same event again, up to 7 times
-// within 6.3 s; hosts take it once. It sets the Cluster and LTime of the request.
+// Fire signs an event and passes it to the agent, which sends it to all matching hosts. Fire sets Cluster and
+// LTime of the request. While the agent is busy, Fire sends the same event up to 7 times within 6.3 s. Hosts
+// accept the event only once.
 //
-// Many events that are fired at the same time, and that are not coalesced, are taken in ten
-// times as fast as one after another: they share signatures and calls.
+// Concurrent calls without Coalesce share signatures and requests, which is about ten times as fast as
+// sequential calls.
 //
-// Errors: ErrEvent; a *home.Problem if the token is not valid or the agent stays busy; and
-// those of the API. If the agent was sent the event and did not answer, Fire returns the
-// event beside the error: it may have been accepted.
+// The error is ErrEvent for an invalid event, a *home.Problem if the token is invalid or the agent stays
+// busy, or an API error. If the event was sent but the agent did not answer, Fire returns the event with the
+// error, because the agent may have accepted it.
 func (c *Client) Fire(ctx context.Context, req rpcauth.EventRequest) (Event, error) {
 	if len(req.Payloads) > 0 {
 		return Event{}, fmt.Errorf("%w: it has several payloads, which are for FireAll", ErrEvent)
@@ -57,14 +57,14 @@ func (c *Client) fire(ctx context.Context, req rpcauth.EventRequest) (Event, err
 	return c.fireAlone(ctx, req)
 }
 
-// Fired is what became of one event of FireAll: as Fire returns it.
+// Fired is the result for one event of FireAll. Its fields have the same meaning as the results of Fire.
 type Fired struct {
 	Event
 	Err error
 }
 
-// FireAll is Fire for many events that differ in nothing but their payloads, which are those of
-// the request. Hosts get them in this order.
+// FireAll is like Fire, but fires one event for each element of req.Payloads. Hosts receive the events in
+// this order.
 func (c *Client) FireAll(ctx context.Context, req rpcauth.EventRequest) []Fired {
 	reqs, all := make([]rpcauth.EventRequest, len(req.Payloads)), make([]Fired, len(req.Payloads))
 	together, err := c.clock.fetchTime(ctx, c)
@@ -88,7 +88,7 @@ func (c *Client) FireAll(ctx context.Context, req rpcauth.EventRequest) []Fired 
 	return all
 }
 
-// fireAlone fires one event by a call of its own.
+// fireAlone fires one event with its own signature and request.
 func (c *Client) fireAlone(ctx context.Context, req rpcauth.EventRequest) (Event, error) {
 	now := time.Now()
 	token, err := c.signingToken(ctx, now)
@@ -124,8 +124,8 @@ func (c *Client) fireAlone(ctx context.Context, req rpcauth.EventRequest) (Event
 	return event, err
 }
 
-// isRefused reports whether the agent has refused an event. After an internal error, such as a disk that does not answer,
-// the event may have been accepted.
+// isRefused reports whether the agent has definitely refused an event. After an internal error, such as a
+// disk timeout, the event may have been accepted.
 func isRefused(err error) bool {
 	var answer *connect.Error
 	_, busy := errors.AsType[*home.Problem](err)
@@ -142,14 +142,14 @@ func (c *Client) callWithinTimeout(ctx context.Context, request func(context.Con
 }
 
 const (
-	// busyTries is how often an event is sent to an agent that is busy, and busyPause the
-	// first pause between two of them, which doubles: 6.3 s in all.
+	// busyTries is the maximum number of attempts while the agent is busy. busyPause is the first pause
+	// between attempts. The pause doubles each time, for a total of 6.3 s.
 	busyTries = 7
 	busyPause = 100 * time.Millisecond
 )
 
-// retryWhileBusy calls fire again as long as the agent answers that it is busy, up to busyTries
-// times. That is safe: a node takes an event once, however often it is fired.
+// retryWhileBusy calls fire up to busyTries times while the agent answers that it is busy. Retries are safe,
+// because a node accepts each event only once.
 func (c *Client) retryWhileBusy(ctx context.Context, fire func() error) error {
 	begun := time.Now()
 	for try := 1; ; try++ {
@@ -160,7 +160,7 @@ func (c *Client) retryWhileBusy(ctx context.Context, fire func() error) error {
 		}
 		switch code := answer.Code(); {
 		case code == connect.CodeAlreadyExists && try > 1:
-			return nil // it had taken it, and was too slow to say so
+			return nil // an earlier attempt succeeded, although the agent reported busy
 		case code != connect.CodeResourceExhausted:
 			return err
 		case try == busyTries:

@@ -15,10 +15,10 @@ import (
 	"github.com/secgossip/secgossip/internal/issuer"
 )
 
-// keeperAgent counts requests for a renewal.
+// keeperAgent is a fake agent that counts renewal requests.
 type keeperAgent struct {
 	*eventAgent
-	issuer   *issuer.Issuer // nil: it refuses them
+	issuer   *issuer.Issuer // if nil, all renewals are refused
 	requests atomic.Int64
 }
 
@@ -35,7 +35,7 @@ func (k *keeperAgent) RenewClient(_ context.Context, req *secgossipv1.RenewClien
 	return &secgossipv1.RenewClientResponse{Answer: answer}, err
 }
 
-// A program that follows a stream makes no other call until its certificate has expired.
+// A program that follows a stream may make no other call before its certificate expires.
 func TestClientIsRenewedWithoutACall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, agent := newEventAgent(t, nil)
@@ -57,8 +57,8 @@ func TestClientIsRenewedWithoutACall(t *testing.T) {
 	})
 }
 
-// The disk may be full just when a client is renewed. Its program may start again after the end of the
-// former certificate.
+// The disk may be full during a renewal. The client must store the renewal later, because its program may
+// restart after the old certificate has expired.
 func TestRenewedClientIsSavedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		at := home.Home(filepath.Join(t.TempDir(), "home"))

@@ -8,11 +8,11 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// leavePause is how long to wait between two looks whether an agent has left.
+// leavePause is the interval at which LeaveAndStop checks whether the agent has stopped.
 const leavePause = 200 * time.Millisecond
 
-// LeaveAndStop makes the agent leave the cluster for good, and returns when it has stopped.
-// Agents of release 0.1 answer Leave at once, and stop answering when they have left.
+// LeaveAndStop makes the agent leave the cluster permanently, and waits until the agent has stopped. It
+// polls, because agents of release 0.1 answer Leave before they have left.
 func (c *Client) LeaveAndStop(ctx context.Context) error {
 	if _, err := c.Leave(ctx, new(secgossipv1.LeaveRequest)); err != nil {
 		return err

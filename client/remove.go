@@ -11,12 +11,12 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// ErrNoMember says that the agent knows no member of that name.
+// ErrNoMember is returned if the agent knows no member of the given name.
 var ErrNoMember = errors.New("no such member")
 
-// Remove signs that a failed member has left for good, so that nobody looks for it, and
-// hands that to the agent. With prune every node forgets the member. It returns the member's
-// status, which is empty if it was forgotten. A member that is alive refutes it.
+// Remove marks a failed member as left, so that nodes stop trying to reach it. It signs the removal and
+// passes it to the agent. If prune is true, every node also deletes the member from its list. Remove returns
+// the member's status, which is empty if the member was deleted. A live member refutes the removal.
 func (c *Client) Remove(ctx context.Context, node string, prune bool) (status string, err error) {
 	now := time.Now()
 	if _, err := c.signingToken(ctx, now); err != nil {
@@ -26,7 +26,7 @@ func (c *Client) Remove(ctx context.Context, node string, prune bool) (status st
 	if err != nil {
 		return "", err
 	}
-	token, err := c.signingToken(ctx, now) // the renewed one, if the agent has asked for that
+	token, err := c.signingToken(ctx, now) // the previous call may have triggered a renewal
 	if err != nil {
 		return "", err
 	}

@@ -12,36 +12,36 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// A client has its certificate and token renewed for the same key after half of their life: beside the
-// first call then, or by a timer, because a program may follow a stream for months without another call.
-// If that fails, the call does not, and it is tried again later.
+// After half of their lifetime, the client renews its certificate and token for the same key. The next call
+// starts the renewal in the background. A timer also starts it, because a program may follow a stream for
+// months without another call. A failed renewal does not fail the call, and is retried later.
 
 const (
-	// renewTime bounds an attempt, and with it how long Close may wait for one.
+	// renewTime limits one attempt, and therefore how long Close waits for it.
 	renewTime = 3 * time.Second
-	// renewPause is the longest pause between two attempts of one program.
+	// renewPause is the longest pause between two attempts.
 	renewPause = time.Hour
-	// memoryRenewalDelay is how long a program runs before it renews what it cannot write to disk: a
-	// command has no use for that.
+	// memoryRenewalDelay is how long a client must be open before it requests a renewal that it cannot store
+	// on disk. Such a renewal is useless for a short command.
 	memoryRenewalDelay = time.Minute
 )
 
-// renewalState is when a client is renewed.
+// renewalState holds the schedule and the progress of a client's renewal.
 type renewalState struct {
 	openedAt time.Time
 
 	mu          sync.Mutex
-	nextAttempt time.Time     // of the next attempt; zero: never
-	timer       *time.Timer   // looks whether it is time to
-	pausedUntil time.Time     // until when no other is made after one that failed
-	isRequested bool          // the agent has asked for one: see rpcauth.RenewHeader
-	isRenewed   bool          // it was made; see AwaitRenewal
-	isUnsaved   bool          // the files have the former certificate and token, because a write has failed
-	attemptDone chan struct{} // closed when the attempt under way is over; nil: there is none
+	nextAttempt time.Time     // time of the next attempt; zero means never
+	timer       *time.Timer   // checks whether a renewal is due
+	pausedUntil time.Time     // end of the pause after a failed attempt
+	isRequested bool          // the agent has requested a renewal; see rpcauth.RenewHeader
+	isRenewed   bool          // a requested renewal has succeeded; see AwaitRenewal
+	isUnsaved   bool          // writing the renewed certificate and token to disk has failed
+	attemptDone chan struct{} // closed when the running attempt ends; nil if no attempt is running
 	tasks       taskGroup
 }
 
-// token returns the token for a call, and has it renewed beside that call when it is time to.
+// token returns the token for a call. If a renewal is due, token starts it in the background.
 func (c *Client) token() string {
 	r := &c.renewals
 	r.mu.Lock()
@@ -56,8 +56,8 @@ func (c *Client) renewIfDueLocked() {
 	}
 }
 
-// renewByTimer renews the client when it is time to, until Close. It looks at least once in renewPause,
-// because the clock may be set, and stands still while the host sleeps.
+// renewByTimer starts a renewal if it is due, and schedules itself again until Close. It runs at least every
+// renewPause, because the clock may be changed, and timers stop while the host sleeps.
 func (c *Client) renewByTimer() {
 	r := &c.renewals
 	r.mu.Lock()
@@ -65,7 +65,7 @@ func (c *Client) renewByTimer() {
 	if c.isClosed() {
 		return
 	}
-	pause := memoryRenewalDelay // a command is over by then
+	pause := memoryRenewalDelay // first delay; a short command exits before the timer fires
 	if r.timer != nil {
 		c.renewIfDueLocked()
 		pause = renewPause
@@ -84,7 +84,8 @@ func (r *renewalState) stopTimer() {
 	}
 }
 
-// renewAtOnce is called when the agent asks for it. Nodes that have not met this client refuse it.
+// renewAtOnce starts a renewal because the agent has requested it. Until the renewal, nodes that do not know
+// this client refuse it.
 func (c *Client) renewAtOnce() {
 	r := &c.renewals
 	r.mu.Lock()
@@ -95,12 +96,12 @@ func (c *Client) renewAtOnce() {
 	}
 }
 
-// AwaitRenewal waits until the client is renewed, if the agent has asked for that: the keeper that had
-// issued it was revoked. It reports whether it has another certificate and token since it was called last.
-// Then a call that was refused may succeed.
+// AwaitRenewal waits for a renewal that the agent has requested, which happens if the client's keeper was
+// revoked. It reports whether such a renewal has succeeded since the last call of AwaitRenewal. If so, a
+// refused call may succeed when repeated.
 func (c *Client) AwaitRenewal() bool { return c.awaitRenewal(context.Background()) }
 
-// awaitRenewal is AwaitRenewal until ctx ends.
+// awaitRenewal is like AwaitRenewal, but stops waiting when ctx ends.
 func (c *Client) awaitRenewal(ctx context.Context) bool {
 	r := &c.renewals
 	r.mu.Lock()
@@ -109,7 +110,7 @@ func (c *Client) awaitRenewal(ctx context.Context) bool {
 		underWay := r.attemptDone
 		r.mu.Unlock()
 		select {
-		case <-underWay: // within renewTime
+		case <-underWay: // takes at most renewTime
 		case <-ctx.Done():
 		}
 		r.mu.Lock()
@@ -119,7 +120,8 @@ func (c *Client) awaitRenewal(ctx context.Context) bool {
 	return renewed
 }
 
-// signingToken returns the token to sign with: a renewed one, if the agent has asked for that.
+// signingToken returns the token for signing a request. It first waits for a renewal that the agent has
+// requested.
 func (c *Client) signingToken(ctx context.Context, now time.Time) ([]byte, error) {
 	if c.isClosed() {
 		return nil, ErrClosed
@@ -128,7 +130,7 @@ func (c *Client) signingToken(ctx context.Context, now time.Time) ([]byte, error
 	return files.SigningToken(c.current.Load(), now)
 }
 
-// renewLocked begins an attempt.
+// renewLocked starts an attempt, unless an attempt is already running. The caller must hold renewals.mu.
 func (c *Client) renewLocked() {
 	r := &c.renewals
 	if r.attemptDone == nil && r.tasks.runTask(c.renewIdentity) {
@@ -164,15 +166,15 @@ func (c *Client) renewIdentity() {
 	c.connection.Reconnect()
 }
 
-// fetchRenewal returns the client with a new certificate and token, which are in its files if those
-// can be written.
+// fetchRenewal returns the identity with a new certificate and token. It also stores them in the client's
+// files if possible.
 func (c *Client) fetchRenewal(ctx context.Context, own *home.Client, now time.Time) (*home.Client, error) {
 	kept, notKept := files.OpenClientFiles(own)
 	if notKept == nil {
 		defer kept.Close()
 	}
 	if again := files.RereadClient(own, now); again != own {
-		return again, nil // another process has renewed it
+		return again, nil // another process has already renewed the client
 	}
 	c.renewals.mu.Lock()
 	asked, unsaved := c.renewals.isRequested, c.renewals.isUnsaved
@@ -196,13 +198,13 @@ func (c *Client) fetchRenewal(ctx context.Context, own *home.Client, now time.Ti
 	}
 	renewed, err := files.RenewedClient(own, response.GetAnswer(), now)
 	if err == nil && notKept == nil {
-		_ = c.saveRenewed(kept, renewed) // it is in use all the same
+		_ = c.saveRenewed(kept, renewed) // use the renewal even if it cannot be stored
 	}
 	return renewed, err
 }
 
-// saveRenewed writes certificate and token to the client's files. On a full disk the former ones stay: a program
-// that starts again after their end would be shut out, so it is tried again until it succeeds.
+// saveRenewed writes the certificate and token to the client's files. It records a failure, so that the write
+// is retried. Otherwise a program that restarts after the old certificate has expired would be locked out.
 func (c *Client) saveRenewed(to *files.ClientFiles, renewed *home.Client) error {
 	err := to.Write(renewed)
 	c.renewals.mu.Lock()

@@ -12,10 +12,10 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// A client is renewed beside a call. While its files cannot be written nothing happens, and no call
-// fails.
+// A call triggers a renewal in the background. While another process holds the client's files, the renewal is
+// skipped and calls still succeed.
 func TestClientIsRenewedByACall(t *testing.T) {
-	made := time.Now().Add(-pki.MinLife * 4 / 5) // two thirds are over
+	made := time.Now().Add(-pki.MinLife * 4 / 5) // more than two thirds of the lifetime have passed
 	keeper, alice := home.Home(startAgentCreatedAt(t, made)), home.Home(filepath.Join(t.TempDir(), "alice"))
 	operator, err := keeper.LoadClient(time.Now())
 	if err != nil {

@@ -2,14 +2,14 @@ package client
 
 import "sync"
 
-// taskGroup are goroutines that a client has started. Close waits for them.
+// taskGroup tracks the goroutines of a client, so that Close can wait for them.
 type taskGroup struct {
 	mu       sync.Mutex
 	isClosed bool
 	running  sync.WaitGroup
 }
 
-// runTask runs a task in a goroutine of its own. It reports false, and runs nothing, after stopTasks.
+// runTask runs task in a new goroutine. After stopTasks, it runs nothing and returns false.
 func (t *taskGroup) runTask(task func()) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -19,7 +19,7 @@ func (t *taskGroup) runTask(task func()) bool {
 	return !t.isClosed
 }
 
-// stopTasks lets no other task begin, and waits for those that run.
+// stopTasks prevents new tasks and waits for the running tasks.
 func (t *taskGroup) stopTasks() {
 	t.mu.Lock()
 	t.isClosed = true

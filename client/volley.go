@@ -15,30 +15,30 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// A signature, a call and a place on each host's disk cost the same for one event and for
-// many. So the events that are fired while a call is under way go together with the next one,
-// in their order. A single event waits for nobody.
+// A signature, a request and a disk write on each host cost the same for one event as for many. Events that
+// are fired during a request are therefore queued, and the next request sends them together, in order. A
+// single event is sent without delay.
 
-// maxCallSize is how many bytes of signed events one call has, within the 64 KiB that an agent
-// reads.
+// maxCallSize limits the bytes of signed events in one request. An agent reads at most 64 KiB.
 const maxCallSize = 60 << 10
 
-// sendQueue has the events of a client that wait for a call to end.
+// sendQueue holds the events that wait for the current request to finish.
 type sendQueue struct {
 	mu        sync.Mutex
 	pending   []*pendingEvent
-	isSending bool // a call is under way, after which sendNextVolley is called
+	isSending bool // a request is in progress; its sender calls sendPending afterwards
 }
 
-// pendingEvent is an event that goes together with others.
+// pendingEvent is an event in the send queue.
 type pendingEvent struct {
 	ctx    context.Context
 	req    rpcauth.EventRequest
-	result Fired         // guarded by volleys.mu until done; its ID is set once it was signed
-	done   chan struct{} // closed when the agent has answered
+	result Fired         // guarded by sendQueue.mu until done; ID is set after signing
+	done   chan struct{} // closed when result is final
 }
 
-// claimSender reports whether no call is under way. The caller makes one then, and calls sendNextVolley.
+// claimSender makes the caller the sender and returns true, unless a request is in progress. The sender must
+// call sendPending when it has finished.
 func (v *sendQueue) claimSender() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -49,7 +49,7 @@ func (v *sendQueue) claimSender() bool {
 	return true
 }
 
-// fireQueued has events fired in their order, and waits for the answers.
+// fireQueued appends events to the send queue and waits for their results.
 func (c *Client) fireQueued(ctx context.Context, reqs []rpcauth.EventRequest) []Fired {
 	shots := make([]*pendingEvent, len(reqs))
 	for i, req := range reqs {
@@ -70,14 +70,14 @@ func (c *Client) fireQueued(ctx context.Context, reqs []rpcauth.EventRequest) []
 		}
 		c.queue.mu.Lock()
 		if all[i] = s.result; !s.isFinished() {
-			all[i].Err = ctx.Err() // one that was not signed yet never will be
+			all[i].Err = ctx.Err() // if the event is still unsigned, it is never sent
 		}
 		c.queue.mu.Unlock()
 	}
 	return all
 }
 
-// isFinished reports whether nothing more happens to an event.
+// isFinished reports whether the result of the event is final.
 func (s *pendingEvent) isFinished() bool {
 	select {
 	case <-s.done:
@@ -87,7 +87,7 @@ func (s *pendingEvent) isFinished() bool {
 	}
 }
 
-// finishEvents notes what became of events.
+// finishEvents sets the result of events and wakes their callers.
 func (v *sendQueue) finishEvents(shots []*pendingEvent, err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -103,7 +103,8 @@ func finishLocked(shots []*pendingEvent, err error) {
 	}
 }
 
-// sendPending begins a call with all events that wait.
+// sendPending sends all queued events in a new goroutine. If the queue is empty, it releases the role of
+// sender.
 func (c *Client) sendPending() {
 	c.queue.mu.Lock()
 	defer c.queue.mu.Unlock()
@@ -118,15 +119,15 @@ func (c *Client) sendPending() {
 	}
 }
 
-// signedBatch is one signature and the events that it is for.
+// signedBatch is a group of events that share one signature.
 type signedBatch struct {
 	raw    []byte
 	events []*pendingEvent
 }
 
-// signAndSend signs events and hands them to the agent, as many at a time as a call may have.
+// signAndSend signs events and sends them to the agent, in requests of at most maxCallSize bytes.
 func (c *Client) signAndSend(shots []*pendingEvent) {
-	c.awaitRenewal(c.ctx) // for a token that nodes take
+	c.awaitRenewal(c.ctx) // nodes may refuse the old token
 	for salvos := c.signEvents(shots); len(salvos) > 0; {
 		count, size := 0, 0
 		for count < len(salvos) && (count == 0 || size+len(salvos[count].raw) <= maxCallSize) {
@@ -138,7 +139,7 @@ func (c *Client) signAndSend(shots []*pendingEvent) {
 	}
 }
 
-// signEvents signs the events whose callers still wait.
+// signEvents signs consecutive similar events as batches. It skips events whose context has ended.
 func (c *Client) signEvents(shots []*pendingEvent) (salvos []signedBatch) {
 	for len(shots) > 0 {
 		count := 1
@@ -151,7 +152,7 @@ func (c *Client) signEvents(shots []*pendingEvent) (salvos []signedBatch) {
 	return salvos
 }
 
-// canShareSignature reports whether one signature can be for both.
+// canShareSignature reports whether two requests are equal except for their payloads.
 func canShareSignature(a, b rpcauth.EventRequest) bool {
 	a.Payload = b.Payload
 	return reflect.DeepEqual(a, b)
@@ -192,8 +193,8 @@ func (c *Client) signBatches(shots []*pendingEvent) (salvos []signedBatch) {
 	return salvos
 }
 
-// sendBatches hands events to the agent. While that is busy, it sends those again that it did
-// not take.
+// sendBatches sends batches to the agent. While the agent is busy, it resends the batches that were not
+// accepted.
 func (c *Client) sendBatches(salvos []signedBatch) {
 	tries := 0
 	err := c.retryWhileBusy(c.ctx, func() error {
@@ -233,7 +234,8 @@ func (c *Client) sendBatches(salvos []signedBatch) {
 	}
 }
 
-// fireEach fires events each by itself: a member has just joined that knows no others.
+// fireEach fires each event separately. This is the fallback if a member that does not support batches has
+// just joined.
 func (c *Client) fireEach(shots []*pendingEvent) {
 	for _, s := range shots {
 		event, err := c.fireAlone(s.ctx, s.req)
@@ -244,7 +246,8 @@ func (c *Client) fireEach(shots []*pendingEvent) {
 	}
 }
 
-// answerError is the error that FireEvent would have returned, nil for an event that was taken.
+// answerError converts an EventAnswer to the error that FireEvent would return. It returns nil for an
+// accepted event.
 func answerError(a *secgossipv1.EventAnswer) error {
 	if a.GetCode() == "" {
 		return nil

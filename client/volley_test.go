@@ -19,15 +19,15 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// eventAgent is an agent that takes events, and is busy, or refuses them, when it is told to.
+// eventAgent is a fake agent that accepts events, unless its respond function returns a code or an error.
 type eventAgent struct {
 	secgossipv1connect.AgentServiceClient
 	verifier *rpcauth.Verifier
-	respond  func(call, event int) (string, error) // code of an answer, or the error of a call
+	respond  func(call, event int) (string, error) // returns the code for an event, or an error for the request
 
 	mu       sync.Mutex
 	calls    int
-	accepted []string // payloads
+	accepted []string // payloads of the accepted events
 	ids      []string
 }
 
@@ -46,7 +46,7 @@ func (a *eventAgent) accept(raw []byte) {
 }
 
 func (a *eventAgent) FireEvent(_ context.Context, req *secgossipv1.FireEventRequest) (*secgossipv1.FireEventResponse, error) {
-	time.Sleep(10 * time.Millisecond) // others come meanwhile
+	time.Sleep(10 * time.Millisecond) // lets other events queue up
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.accept(req.GetEvent())
@@ -78,13 +78,13 @@ func (a *eventAgent) FireEvents(_ context.Context, req *secgossipv1.FireEventsRe
 	return answer, nil
 }
 
-// newEventAgent returns a client and the agent that it calls.
+// newEventAgent returns a client and the fake agent that it calls.
 func newEventAgent(t *testing.T, say func(call, event int) (string, error)) (*Client, *eventAgent) {
 	t.Helper()
 	return newEventAgentIn(t, internalhome.Home(filepath.Join(t.TempDir(), "home")), say)
 }
 
-// newEventAgentIn is newTaker with the client of a new home.
+// newEventAgentIn is like newEventAgent, but creates the home at the given path.
 func newEventAgentIn(t *testing.T, at internalhome.Home, say func(call, event int) (string, error)) (*Client, *eventAgent) {
 	t.Helper()
 	if err := at.Init(t.Context(), internalhome.InitRequest{
@@ -114,7 +114,7 @@ func payloads(count int) (all [][]byte, texts []string) {
 	return all, texts
 }
 
-// Events that are fired at the same time go together, and each caller gets its own answer.
+// Concurrent events share requests, and each caller gets the ID of its own event.
 func TestEventsFiredAtTheSameTimeShareCalls(t *testing.T) {
 	client, agent := newEventAgent(t, nil)
 	const count = 200
@@ -141,12 +141,12 @@ func TestEventsFiredAtTheSameTimeShareCalls(t *testing.T) {
 	}
 }
 
-// Whatever the agent refuses and how often it is busy, the others arrive once and in order.
+// Even if the agent is busy or refuses some events, the remaining events arrive once and in order.
 func TestAllEventsAreFiredInOrder(t *testing.T) {
 	const busy, refused, older = "resource_exhausted", "permission_denied", "failed_precondition"
 	for what, test := range map[string]struct {
 		say  func(call, event int) (string, error)
-		lost bool // the first ones
+		lost bool // the first events are refused
 	}{
 		"taken at once": {nil, false},
 		"busy":          {func(call, event int) (string, error) { return map[bool]string{true: busy}[event == 1 && call < 4], nil }, false},
@@ -174,8 +174,7 @@ func TestAllEventsAreFiredInOrder(t *testing.T) {
 	}
 }
 
-// Of an event that was sent and not answered its caller learns the id, of others that they
-// were not sent.
+// An event that was sent but not answered has an ID. An event that was never sent has none.
 func TestFireAllReturnsIDsOnlyForSentEvents(t *testing.T) {
 	client, _ := newEventAgent(t, func(int, int) (string, error) { return "", connect.NewError(connect.CodeUnavailable, "gone") })
 	all, _ := payloads(3)
@@ -196,7 +195,7 @@ func TestFireAllReturnsIDsOnlyForSentEvents(t *testing.T) {
 	}
 }
 
-// If the disk of the agent does not answer, the event may run. The caller needs its id to find out.
+// After a disk timeout on the agent, the event may still run. The caller needs the ID to check that.
 func TestEventThatMayHaveBeenAcceptedHasAnID(t *testing.T) {
 	client, _ := newEventAgent(t, func(int, int) (string, error) { return connect.CodeInternal.String(), nil })
 	all, _ := payloads(3)

@@ -14,33 +14,32 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// Bundle is what somebody who helps must know of a host. It is handed on, so it names what it
-// shows: of settings those whose values are no secret, of files their modes, of the log no
-// output of handlers. Encode then takes out what may be secret and has come in all the same,
-// such as a password in the command line of a handler that an error quotes.
+// Bundle is a support bundle: a description of a host that the user can share. It includes the values of only
+// known public settings, the metadata of files, and the log without handler output. Encode also redacts
+// secrets that got in indirectly, such as a password in a handler's command line that an error quotes.
 type Bundle struct {
 	Created  string   `json:"made"`
 	Release  string   `json:"release"`
 	System   string   `json:"system"`
 	Findings any      `json:"found"`
 	Settings []string `json:"settings"` // lines of the settings files
-	Files    []string `json:"files"`    // mode, size, name
+	Files    []string `json:"files"`    // mode, owner, size and path of each file
 	Info     any      `json:"info"`
 	Members  any      `json:"members"`
 	Log      []string `json:"log"`
 
-	secrets []string // words
+	secrets []string // words that Encode redacts
 }
 
-// redactedText stands for what is not shown.
+// redactedText replaces every value that the bundle omits.
 const redactedText = "(left out)"
 
-// publicSettings are the keys whose values are no secret.
+// publicSettings are the settings whose values are never secret.
 var publicSettings = strings.Fields(`bind advertise rpc-addr metrics-addr join retry-join discover mdns-iface retry-interval retry-max
 	profile log-level log-format handler-writable handler-network handler-user agent-user local-group rotate-every handler-timeout handler-sandbox leave-on-terminate
 	skip-leave-on-interrupt rejoin replay signed-reports-only reconnect-timeout tombstone-timeout state-dir keyring`)
 
-// AddHome adds settings and files of a home.
+// AddHome adds the settings and the file list of a home.
 func (b *Bundle) AddHome(at home.Home) {
 	paths := []string{settings.ConfigOf(at)}
 	if more, err := filepath.Glob(filepath.Join(at.ConfigDir(), "*")); err == nil {
@@ -58,10 +57,11 @@ func (b *Bundle) AddHome(at home.Home) {
 	}
 }
 
-// topKey matches a line that begins a setting; those after it belong to it until the next.
+// topKey matches the first line of a top-level setting. The following lines belong to that setting until the
+// next match.
 var topKey = pattern.New(`^["']?([A-Za-z0-9_-]+)["']?\s*:(.*)$`)
 
-// providerArguments are those of a provider, which may be secret.
+// providerArguments matches an exec: provider and its arguments, which may be secret.
 var providerArguments = pattern.New(`(exec:\S+)\s.*`)
 
 func (b *Bundle) addSettings(text string) {
@@ -87,34 +87,34 @@ func (b *Bundle) addSettings(text string) {
 			b.Settings = append(b.Settings, key+": "+redactedText)
 		}
 		if _, command, found := strings.Cut(value, "="); found && key == "event-handler" {
-			value = command // behind the filter
+			value = command // the filter before "=" is not secret
 		}
 		b.Hide(value)
 	}
 }
 
-// minSecretLength is the length from which on a word is taken for a secret: shorter ones are in
-// every text.
+// minSecretLength is the minimum length of a redacted word. Redacting shorter words would damage ordinary
+// text.
 const minSecretLength = 5
 
-// Hide has the words of a command line, or of a value that is not shown, taken out everywhere.
+// Hide marks the words of text as secret. Encode removes them from the whole bundle.
 func (b *Bundle) Hide(text string) {
 	for _, word := range strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" \t\"'`=,;:[]{}()<>|&\\", r) }) {
 		if len(word) < minSecretLength || slices.Contains(b.secrets, word) {
 			continue
 		}
 		if _, err := os.Stat(word); err == nil && filepath.IsAbs(word) {
-			continue // a program, which errors are about
+			continue // keep the paths of existing files, because errors refer to them
 		}
 		b.secrets = append(b.secrets, word)
 	}
 }
 
-// maxFiles bounds the list of files.
+// maxFiles is the maximum number of files that a bundle lists.
 const maxFiles = 500
 
 func (b *Bundle) addFiles(dir string) {
-	_ = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error { // what cannot be read says so
+	_ = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error { // errors become entries of the list
 		if len(b.Files) >= maxFiles {
 			return fs.SkipAll
 		}
@@ -129,17 +129,17 @@ func (b *Bundle) addFiles(dir string) {
 	})
 }
 
-// outputAttributes are what the log shows of the output of handlers.
+// outputAttributes matches the log attributes that contain a handler's output or command line.
 var outputAttributes = pattern.New(` (stdout|stderr|notes|program)=("(\\.|[^"\\])*"|\S*)`)
 
-// AddLog adds lines of an agent's log.
+// AddLog adds the lines of an agent's log, without handler output.
 func (b *Bundle) AddLog(text string) {
 	for line := range strings.Lines(text) {
 		b.Log = append(b.Log, outputAttributes().ReplaceAllString(strings.TrimRight(line, "\n"), " $1="+redactedText))
 	}
 }
 
-// secretForms are texts that are secrets wherever they are.
+// secretForms matches tokens, invitations and private keys, which are redacted wherever they appear.
 var secretForms = pattern.New(`(sgt_|sgi_|AGE-SECRET-KEY-)[A-Za-z0-9_-]+|-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]*(-----END [A-Z ]*-----)?`)
 
 // Encode returns the bundle as JSON, without the secrets.
@@ -152,7 +152,7 @@ func (b *Bundle) Encode() ([]byte, error) {
 	if err := json.Unmarshal(raw, &all); err != nil {
 		return nil, err
 	}
-	// The longest first: one may be a part of another.
+	// Replace longer secrets first, because one secret may contain another.
 	slices.SortFunc(b.secrets, func(a, b string) int { return len(b) - len(a) })
 	var pairs []string
 	for _, secret := range b.secrets {
@@ -164,7 +164,7 @@ func (b *Bundle) Encode() ([]byte, error) {
 	}), "", "  ")
 }
 
-// withoutSecrets cleans every text in a JSON value, keys too.
+// withoutSecrets applies clean to every string in a JSON value, including object keys.
 func withoutSecrets(v any, clean func(string) string) any {
 	switch v := v.(type) {
 	case string:

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Secrets come into a bundle by errors that quote settings, by the log, and by people who write
-// them where they do not belong.
+// Secrets can reach a bundle through errors that quote settings, through the log, and through settings where
+// users misplace them.
 func TestBundleHasNoSecrets(t *testing.T) {
 	b := &Bundle{Findings: map[string]string{
 		`handler "user:x=TOKEN=planted1 /bin/true -p \"planted2 x\""`: "no such file; token sgt_planted3",

@@ -1,6 +1,9 @@
-// Package doctor finds out why a host does not start or does not join. It checks nothing
-// itself that an agent checks: it asks for all of that at once, and says of each problem how
-// it comes about and which command mends it.
+// Package doctor finds out why a host does not start or does not join its cluster.
+//
+// Every result is a Finding: a problem, its cause, and the command that fixes it. Host runs the agent's own
+// startup checks, and adds checks of the certificate, the disk, DNS and the clock. CheckReachability
+// interprets the probes that other members sent to this host. Bundle collects settings, files and logs
+// without secrets, so that the user can share them.
 package doctor
 
 import (
@@ -9,38 +12,38 @@ import (
 	"github.com/secgossip/secgossip/internal/home"
 )
 
-// What a Finding is about.
+// The categories of findings.
 const (
 	Settings    = "settings"    // the settings files
-	Home        = "home"        // the data directory: files missing, damaged or mixed
-	Permissions = "permissions" // who can read or change its files
-	Certificate = "certificate" // expired, revoked
+	Home        = "home"        // missing, damaged or mismatched files in the home
+	Permissions = "permissions" // owners and modes of files
+	Certificate = "certificate" // an expired or revoked certificate
 	Clock       = "clock"
-	Limits      = "limits"    // of locked memory and open files
-	Addresses   = "addresses" // that the agent listens on
-	Names       = "names"     // looked up to join by
+	Limits      = "limits"    // limits of locked memory and open files
+	Addresses   = "addresses" // addresses that the agent listens on or advertises
+	Names       = "names"     // DNS names of the members to join
 	Disk        = "disk"
-	Handlers    = "handlers" // programs, and what confines them
-	Agent       = "agent"    // does it run?
-	Client      = "client"   // who asks
-	Network     = "network"  // what gets through to other hosts, and from them
-	Cluster     = "cluster"  // everything else that an agent reports
+	Handlers    = "handlers" // handler programs and their sandbox
+	Agent       = "agent"    // whether the agent runs and answers
+	Client      = "client"   // the client identity that calls the agent
+	Network     = "network"  // connectivity to and from other hosts
+	Cluster     = "cluster"  // other problems that the agent reports
 )
 
-// Finding is one thing that is wrong.
+// Finding is one problem, with its cause and the next step.
 type Finding struct {
-	Check string `json:"check"` // one of the words above
+	Check string `json:"check"` // category, such as Settings or Disk
 	What  string `json:"what"`
 	Cause string `json:"cause"`
-	Next  string `json:"next"` // as package shell reads it
+	Next  string `json:"next"` // next step, in the format of package shell
 }
 
-// splitErrors returns the errors that were joined in one.
+// splitErrors returns the individual errors that errors.Join has combined in err.
 func splitErrors(err error) (all []error) {
 	if err == nil {
 		return nil
 	}
-	// A hint for all of them says less than what is known of each.
+	// Drop a hint that covers several errors, because each error gets a more specific hint.
 	if problem, ok := err.(*home.Problem); ok {
 		if parts := splitErrors(problem.Err); len(parts) > 1 {
 			return parts
@@ -55,7 +58,7 @@ func splitErrors(err error) (all []error) {
 		texts = append(texts, one.Error())
 		all = append(all, splitErrors(one)...)
 	}
-	if err.Error() != strings.Join(texts, "\n") { // an error that wraps several
+	if err.Error() != strings.Join(texts, "\n") { // created by fmt.Errorf with several %w, so keep it whole
 		return []error{err}
 	}
 	return all

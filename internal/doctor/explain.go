@@ -17,15 +17,15 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// remedy says how an error comes about, and what mends it.
+// remedy holds the cause and the fix for one kind of error.
 type remedy struct {
-	target error  // nil: any
-	check  string // empty: that of the check that found it
+	target error  // error to match with errors.Is; nil matches all errors
+	check  string // category; if empty, that of the failed check
 	cause  string
-	next   func(h *host) string // nil: what the error says itself
+	next   func(h *host) string // returns the hint; if nil, the error's own hint is used
 }
 
-// remedies are for errors of all checks. The first that fits counts.
+// remedies apply to the errors of all checks. The first match wins.
 var remedies = []remedy{
 	{keyring.ErrLockedMemory, Limits, "keys lie in locked memory, and this user may lock too little of it", nil},
 	{syscall.EROFS, Disk, "the file system is read-only: in a container, or since the disk had an error", nil},
@@ -45,7 +45,7 @@ var remedies = []remedy{
 
 const mixedHomesCause = "files of several homes lie in this one"
 
-// remediesByCheck are for all other errors, by who found them.
+// remediesByCheck apply to errors that match no entry of remedies. The key is the check that failed.
 var remediesByCheck = map[string][]remedy{
 	Addresses: {
 		{syscall.EADDRINUSE, "", "another program listens there", nil},
@@ -61,7 +61,7 @@ var remediesByCheck = map[string][]remedy{
 	},
 }
 
-// explainFinding makes a finding of an error that one of the checks has found.
+// explainFinding converts the error of a check to a Finding.
 func (h *host) explainFinding(check string, err error) Finding {
 	what, command := splitCommand(err.Error())
 	f := Finding{Check: check, What: what}
@@ -78,7 +78,7 @@ func (h *host) explainFinding(check string, err error) Finding {
 	if file := h.settings.FileOf(err.Error()); file != "" {
 		f.Next = strings.ReplaceAll(f.Next, h.at.Config(), file)
 	}
-	// What the error says itself is about this very file.
+	// Prefer a command in the error itself, because it refers to the affected file.
 	var own []string
 	for _, text := range []string{command, shell.StepOf(err)} {
 		if text != "" {
@@ -96,7 +96,7 @@ func (h *host) explainFinding(check string, err error) Finding {
 	return f
 }
 
-// splitCommand takes what mends it off the end of an error.
+// splitCommand splits an error text into the problem and the suggested fix at its end.
 func splitCommand(text string) (what, next string) {
 	for sign, step := range map[string]string{
 		"; run: ": "`%s`", "; set ": "set %s", "; run this as that user, or: ": "run this as that user, or `%s`", "; fix: ": "%s",
@@ -116,7 +116,7 @@ func splitCommand(text string) (what, next string) {
 	return text, ""
 }
 
-// fillNodeName puts the name of this host's node into commands that ask for it.
+// fillNodeName replaces the placeholders in a hint with the name of this host's node.
 func (h *host) fillNodeName(next string) string {
 	if h.node == "" {
 		return next
@@ -128,8 +128,8 @@ func setClockHint(*host) string {
 	return "`timedatectl set-ntp true` has it set and kept right. The agent waits for that"
 }
 
-// newIdentityHint says how this host comes by a new identity. A keeper needs the root for that, and keeps
-// everything else.
+// newIdentityHint explains how to get a new identity for this host. A keeper needs the root key, and replaces
+// only its node folder.
 func (h *host) newIdentityHint() string {
 	next := h.enrollAgainHint()
 	if h.isKeeper {
@@ -139,13 +139,14 @@ func (h *host) newIdentityHint() string {
 	return next + ", and start the agent. If the date is wrong, set the clock instead"
 }
 
-// enrollAgainHint says how this host becomes a member again, with its settings.
+// enrollAgainHint explains how to enroll this host again and keep its settings.
 func (h *host) enrollAgainHint() string {
 	return fmt.Sprintf("on a keeper, run `keeper: secgossip invite %s`. Here, run `%s`, which asks for the line that it prints",
 		h.nodeName(), h.replaceHomeHint(fmt.Sprintf("secgossip --home %s enroll", h.dir())))
 }
 
-// replaceHomeHint is how a new home comes in the place of this one, by a command that makes it.
+// replaceHomeHint returns a shell command that moves the home away, runs the command by to create a new home,
+// and restores config.yaml.
 func (h *host) replaceHomeHint(by string) string {
 	steps := fmt.Sprintf("mv %[1]s %[1]s.old && %[2]s", h.dir(), by)
 	if _, err := os.Stat(h.at.Config()); err == nil {
@@ -154,20 +155,20 @@ func (h *host) replaceHomeHint(by string) string {
 	return steps
 }
 
-// missingHomeHint says what to do about a home that is not there, or not whole.
+// missingHomeHint explains how to fix a missing or incomplete home.
 func (h *host) missingHomeHint() string {
 	inner := string(h.at.NestedHome())
 	switch _, err := os.Stat(string(h.at)); {
-	case inner != "": // which is what scp -r makes where the folder is there already
+	case inner != "": // scp -r creates a nested home if the target folder exists
 		return fmt.Sprintf("a home was copied into this folder and not in its place: `mv %s %s.new && rmdir %s && mv %s.new %s`",
 			shell.Quote(inner), h.dir(), h.dir(), h.dir(), h.dir())
 	case err != nil || h.at.IsEmpty():
-		return "" // nothing is there
+		return "" // the error's own hint covers a missing home
 	}
 	return h.newHomeHint()
 }
 
-// newHomeHint says how this host comes by a whole home again.
+// newHomeHint explains how to get a complete home again.
 func (h *host) newHomeHint() string {
 	next := h.enrollAgainHint()
 	if h.isKeeper {
@@ -177,15 +178,16 @@ func (h *host) newHomeHint() string {
 	return "copy one whole home here. Or, " + next
 }
 
-// unknownOwnerHint is newHome where nobody can tell whose the home was.
+// unknownOwnerHint is like newHomeHint, but does not use the node name from the home, because the home mixes
+// files of several nodes.
 func (h *host) unknownOwnerHint() string { return (&host{at: h.at}).newHomeHint() }
 
-// dir is the home as a shell takes it.
+// dir returns the path of the home, quoted for a shell.
 func (h *host) dir() string { return shell.Quote(string(h.at)) }
 
 func (h *host) nodeName() string { return cmp.Or(h.node, "NAME") }
 
-// issueHomeHint makes a keeper's home. The others are made by an invitation.
+// issueHomeHint returns the command that creates a keeper's home. Other nodes use an invitation instead.
 func (h *host) issueHomeHint() string {
 	return fmt.Sprintf("secgossip pki issue node %[1]s --role keeper --out %[1]s", h.nodeName())
 }
@@ -198,11 +200,11 @@ func (h *host) editSettingsHint() string {
 	return fmt.Sprintf("correct it in %s: `secgossip --home %s agent --check` tells when it is right", h.at.Config(), h.dir())
 }
 
-// Explain makes a finding of an error that does not depend on a home.
+// Explain converts an error that does not depend on a home to a Finding.
 func Explain(err error) Finding { return new(host).explainFinding(Limits, err) }
 
-// StoppedFinding says that the agent of a home does not run. busy is that more was found, which may
-// be why.
+// StoppedFinding returns the finding for an agent that is not running. busy reports whether there are other
+// findings, which may be the cause.
 func StoppedFinding(at home.Home, busy bool) Finding {
 	f := Finding{Agent, "the agent of this host does not run", "nobody has started it, or it was stopped", startAgentHint(at)}
 	if busy {
@@ -211,7 +213,8 @@ func StoppedFinding(at home.Home, busy bool) Finding {
 	return f
 }
 
-// NoAnswerFinding says that an agent did not answer, and why if that is known.
+// NoAnswerFinding returns the finding for an agent that did not answer. cause may be empty, and is used only
+// for a home without a node.
 func NoAnswerFinding(at home.Home, cause string, err error) Finding {
 	if at.HasClientAlone() {
 		f := (&host{at: at}).explainFinding(Client, err)
@@ -224,7 +227,7 @@ func NoAnswerFinding(at home.Home, cause string, err error) Finding {
 	}
 }
 
-// startAgentHint is how the agent of a home is started.
+// startAgentHint returns the command that starts the agent of a home.
 func startAgentHint(at home.Home) string {
 	if at == home.InstalledHome {
 		return "`systemctl enable --now secgossip`"
@@ -232,9 +235,9 @@ func startAgentHint(at home.Home) string {
 	return fmt.Sprintf("`secgossip --home %s agent`", shell.Quote(string(at)))
 }
 
-// ClusterFinding makes a finding of what an agent reports.
+// ClusterFinding converts a problem that the agent reports to a Finding.
 func ClusterFinding(what, cause, next string) Finding {
-	if cause == "" { // texts of handlers and the like end with it
+	if cause == "" { // some problems, such as those of handlers, have the cause after a colon
 		var found bool
 		if what, cause, found = strings.Cut(what, ": "); !found {
 			cause = "see the log of the agent"
@@ -243,13 +246,13 @@ func ClusterFinding(what, cause, next string) Finding {
 	return Finding{Cluster, what, cause, next}
 }
 
-// SandboxNotes says which layers of the sandbox handlers run without. layers are those of each handler,
-// as an agent's statistics have them.
+// SandboxNotes returns a note for each sandbox layer that some handler lacks. layers is the "sandbox" section
+// of the agent's statistics.
 func SandboxNotes(layers map[string]string) (notes []Finding) {
 	said := make(map[string]bool)
 	for _, key := range slices.Sorted(maps.Keys(layers)) {
 		detail, missing := strings.CutPrefix(layers[key], "enforced: false (")
-		_, layer, _ := strings.Cut(key, " ") // behind the number of the handler
+		_, layer, _ := strings.Cut(key, " ") // the key is "HANDLER-NUMBER LAYER"
 		if !missing || said[layer] {
 			continue
 		}

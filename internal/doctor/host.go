@@ -17,18 +17,18 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// host is the host that is looked at, and the home of its node.
+// host holds the state of the checks for one host and its home.
 type host struct {
 	at         home.Home
-	node       string // the name of its node; empty if that cannot be read
+	node       string // node name; empty if the credential is unreadable
 	isKeeper   bool
-	credential *pki.Credential // nil likewise
+	credential *pki.Credential // the node's credential; nil if it is unreadable
 	settings   settings.Settings
 	findings   []Finding
 }
 
-// Host looks at the home of a node, and at what this host gives its agent, which may be
-// running. It changes nothing. notes are what may be right or wrong: only people know.
+// Host checks the home of a node and the resources that its agent needs. The agent may be running. Host
+// changes nothing. notes are observations that may be intended, so the user must judge them.
 func Host(ctx context.Context, at home.Home, now time.Time) (found, notes []Finding) {
 	h := &host{at: at}
 	files := settings.NewFiles(at, nil)
@@ -42,7 +42,7 @@ func Host(ctx context.Context, at home.Home, now time.Time) (found, notes []Find
 	h.readIdentity(dir)
 	all := agent.Find(at, chosen, errors.Join(mistakes, files.CheckNames()))
 	if owner, ok := at.OtherOwner(); ok {
-		// Each file says the same.
+		// Report the owner once, instead of an error for each file.
 		h.findings = append(h.findings, Finding{
 			Check: Permissions, What: fmt.Sprintf("%s belongs to user %s, and this is root", at, owner),
 			Cause: "the agent is started as that user; or the files were copied with the owner that they had elsewhere",
@@ -68,8 +68,8 @@ func Host(ctx context.Context, at home.Home, now time.Time) (found, notes []Find
 	return h.findings, slices.Concat(clockNote(), h.addressNote(chosen))
 }
 
-// readIdentity reads who the node of the home is, if that can be read. Nothing is verified:
-// the name is for commands that the operator types.
+// readIdentity reads the node's name and role, if possible. It does not verify them, because they are only
+// used for findings and hints.
 func (h *host) readIdentity(dir home.StateDir) {
 	files, err := h.at.ReadFiles(dir)
 	if err != nil {
@@ -84,8 +84,8 @@ func (h *host) readIdentity(dir home.StateDir) {
 	}
 }
 
-// checkLife says so if the certificate has expired, or should have been renewed by now. The
-// agent starts all the same.
+// checkLife adds a finding if the certificate has expired or its renewal is overdue. Neither prevents the
+// agent from starting.
 func (h *host) checkLife(now time.Time) {
 	if h.credential == nil || !h.credential.Term().Overdue(h.credential.NotAfter, now) {
 		return
@@ -103,10 +103,10 @@ func (h *host) checkLife(now time.Time) {
 	h.findings = append(h.findings, f)
 }
 
-// minFreeSpace is how much an agent may write at once: its journal has up to 14 MiB.
+// minFreeSpace is the free disk space in bytes that an agent needs. Its journal alone can take 14 MiB.
 const minFreeSpace = 16 << 20
 
-// checkSpace says so if the disk is all but full.
+// checkSpace adds a finding if the disk is almost full or has no free inodes.
 func (h *host) checkSpace(dir home.StateDir) {
 	free, files, ok := spaceAt(string(dir))
 	if !ok || free >= minFreeSpace && files > 0 {
@@ -122,11 +122,11 @@ func (h *host) checkSpace(dir home.StateDir) {
 	})
 }
 
-// lookUpTime is how long all names together may take.
+// lookUpTime limits the total time for all DNS lookups.
 const lookUpTime = 5 * time.Second
 
-// resolveJoinNames looks up the names that the agent joins by. It asks no providers: they are
-// programs, whose own check is among those of the agent.
+// resolveJoinNames looks up the host names in join and retry-join. It skips exec: providers, because the
+// agent's own checks cover those programs.
 func (h *host) resolveJoinNames(ctx context.Context, chosen settings.Settings) {
 	ctx, cancel := context.WithTimeout(ctx, lookUpTime)
 	defer cancel()
@@ -163,9 +163,9 @@ func (h *host) nameFinding(place string, err error) Finding {
 	return f
 }
 
-// addressNote says so if the settings tell other hosts an address that this host does not have.
+// addressNote returns a note if the settings advertise an address that no interface of this host has.
 func (h *host) addressNote(chosen settings.Settings) []Finding {
-	plan, _ := chosen.Plan() // what is wrong with it was reported
+	plan, _ := chosen.Plan() // the check of the settings reports this error
 	own, err := net.InterfaceAddrs()
 	if err != nil {
 		return nil

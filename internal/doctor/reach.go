@@ -8,26 +8,26 @@ import (
 	"strings"
 )
 
-// ProbeReport is what one member says about its way to the host, and to others.
+// ProbeReport is one member's report on whether it can reach the examined host and the other members.
 type ProbeReport struct {
 	Node      string            `json:"node"`
-	Problem   string            `json:"problem,omitempty"`   // why it says nothing else
-	SeenFrom  string            `json:"seen_from,omitempty"` // where the host's UDP packets come from
+	Problem   string            `json:"problem,omitempty"`   // reason why the member could not probe
+	SeenFrom  string            `json:"seen_from,omitempty"` // source address of the host's UDP packets, as the member sees it
 	Endpoints []EndpointResult  `json:"endpoints,omitempty"`
-	Ways      map[string]string `json:"ways"` // to others: udp, stream or none
+	Ways      map[string]string `json:"ways"` // route to each other member: udp, stream or none
 }
 
-// EndpointResult is what gets from there to one address of the host.
+// EndpointResult is the result of a member's probes to one address of the host.
 type EndpointResult struct {
 	Endpoint string `json:"endpoint"`
-	Short    bool   `json:"udp"`      // a short packet
-	Full     bool   `json:"udp_full"` // one of full length
-	Stream   string `json:"tcp"`      // yes, refused, silent, stranger, or empty if it was not tried
+	Short    bool   `json:"udp"`      // a short UDP packet arrived
+	Full     bool   `json:"udp_full"` // a UDP packet of maximum size arrived
+	Stream   string `json:"tcp"`      // TCP result: yes, refused, silent, stranger, or empty if not tried
 }
 
-// CheckReachability finds what keeps members from reaching the host at one of its addresses. Of several
-// members one is enough that gets through: what only some lack is between them and the host, and
-// the table shows it.
+// CheckReachability returns a finding for each address of the host that members cannot fully reach. A probe
+// counts as successful if it succeeds from any member. A failure of only some members is a problem of their
+// path, which the reachability table shows.
 func CheckReachability(heard []ProbeReport) (found []Finding) {
 	byEndpoint := make(map[string][]EndpointResult)
 	var order, seen []string
@@ -37,7 +37,7 @@ func CheckReachability(heard []ProbeReport) (found []Finding) {
 		}
 		for _, e := range h.Endpoints {
 			if e.Stream == "" && !e.Short {
-				continue // that member has no way to such an address
+				continue // this member has no route to such an address
 			}
 			if byEndpoint[e.Endpoint] == nil {
 				order = append(order, e.Endpoint)
@@ -62,7 +62,7 @@ func endpointFinding(at string, all []EndpointResult, seen []string) (Finding, b
 	f := Finding{Check: Network}
 	switch {
 	case !stream && isPrivate(at) && observedAddressText(at, seen) != "":
-		return f, false // these members are in other networks, where the address means nothing
+		return f, false // the members are in other networks, where a private address is unreachable
 	case short && !full:
 		f.What = fmt.Sprintf("short UDP packets of other members reach this host at %s, and those of 1,244 bytes do not", at)
 		f.Cause = "a link on the way, such as a tunnel, has a smaller MTU, and the messages of ICMP that say so are dropped"
@@ -94,7 +94,8 @@ func isPrivate(at string) bool {
 	return err == nil && address.Addr().IsPrivate()
 }
 
-// observedAddressText names the address that others see this host at, if that is another.
+// observedAddressText returns a phrase with the address at which other members see this host. It returns ""
+// if that address is the same as at.
 func observedAddressText(at string, seen []string) string {
 	for _, from := range seen {
 		mine, err := netip.ParseAddrPort(at)
@@ -106,13 +107,13 @@ func observedAddressText(at string, seen []string) string {
 	return ""
 }
 
-// firewalls are the programs by which distributions open ports, and how.
+// firewalls lists the firewall tools of common distributions, each with its command to open a port.
 var firewalls = []struct{ program, open string }{
 	{"/usr/sbin/ufw", "ufw allow %s/%s"},
 	{"/usr/bin/firewall-cmd", "firewall-cmd --add-port=%s/%s && firewall-cmd --runtime-to-permanent"},
 }
 
-// openPortHint says how the port of an address is opened on this host.
+// openPortHint explains how to open the port of an address in this host's firewall.
 func openPortHint(at string, protocols ...string) string {
 	_, port, _ := strings.Cut(at[strings.LastIndex(at, "]")+1:], ":")
 	for _, f := range firewalls {

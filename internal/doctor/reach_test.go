@@ -5,14 +5,13 @@ import (
 	"testing"
 )
 
-// What members tried says what is in the way.
 func TestProbeResultsIdentifyTheNetworkFault(t *testing.T) {
 	const at = "203.0.113.2:7946"
 	all := EndpointResult{at, true, true, "yes"}
 	for name, test := range map[string]struct {
-		heard []EndpointResult // of one member each
+		heard []EndpointResult // one result per member
 		seen  string
-		what  string // empty: nothing is found
+		what  string // expected text; empty if no finding is expected
 		next  string
 	}{
 		"nothing":              {[]EndpointResult{all}, at, "", ""},

@@ -10,20 +10,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// spaceAt returns how many bytes and files the file system of a folder still takes from
-// others than root: an agent writes as another user.
+// spaceAt returns the free bytes and inodes of a folder's file system. It excludes the space reserved for
+// root, because the agent writes as another user.
 func spaceAt(folder string) (free, files uint64, ok bool) {
 	var fs unix.Statfs_t
 	if unix.Statfs(folder, &fs) != nil {
 		return 0, 0, false
 	}
-	if files = fs.Ffree; fs.Files == 0 { // it counts none
+	if files = fs.Ffree; fs.Files == 0 { // this file system does not limit inodes
 		files = 1
 	}
 	return fs.Bavail * uint64(fs.Bsize), files, true
 }
 
-// clockNote says so if the kernel knows of nobody who keeps the clock right.
+// clockNote returns a note if the kernel reports that the clock is not synchronized.
 func clockNote() []Finding {
 	var now unix.Timex
 	if state, err := unix.Adjtimex(&now); err != nil || state != unix.TIME_ERROR && now.Status&unix.STA_UNSYNC == 0 {
@@ -39,12 +39,12 @@ func clockNote() []Finding {
 // ownerOf returns the uid of a file's owner.
 func ownerOf(info fs.FileInfo) string { return fmt.Sprint(info.Sys().(*syscall.Stat_t).Uid) }
 
-// System names the kernel and the distribution.
+// System returns the kernel version, the architecture and the distribution.
 func System() string {
 	var name unix.Utsname
-	_ = unix.Uname(&name) // it cannot fail
+	_ = unix.Uname(&name) // cannot fail with a valid pointer
 	text := fmt.Sprintf("Linux %s %s", unix.ByteSliceToString(name.Release[:]), unix.ByteSliceToString(name.Machine[:]))
-	release, _ := os.ReadFile("/etc/os-release") // an image may have none
+	release, _ := os.ReadFile("/etc/os-release") // a container image may lack this file
 	for line := range strings.Lines(string(release)) {
 		if pretty, ok := strings.CutPrefix(line, "PRETTY_NAME="); ok {
 			text += ", " + strings.Trim(strings.TrimSpace(pretty), `"`)

@@ -7,13 +7,13 @@ import (
 	"runtime"
 )
 
-// spaceAt cannot tell on this system.
+// spaceAt is not supported on this platform.
 func spaceAt(string) (free, files uint64, ok bool) { return 0, 0, false }
 
-// clockNote cannot tell on this system.
+// clockNote is not supported on this platform.
 func clockNote() []Finding { return nil }
 
 func ownerOf(fs.FileInfo) string { return "-" }
 
-// System names the system.
+// System returns the operating system and the architecture.
 func System() string { return runtime.GOOS + " " + runtime.GOARCH }

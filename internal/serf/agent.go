@@ -1,5 +1,10 @@
-// Package serf answers what Serf's clients ask by the calls of an agent of ours. Its records
-// are those of Serf's RPC: their fields have the names that they have there.
+// Package serf implements the operations of Serf's RPC protocol on top of a secgossip agent.
+//
+// Agent wraps a client.Client, and converts requests and results to Serf's types. The fields of these types
+// have Serf's names, because they are encoded on the wire. LogLine converts log lines to Serf's format.
+//
+// The subpackages build on this package: command is Serf's command line, and proxy is Serf's RPC server.
+// Package config translates Serf's settings.
 package serf
 
 import (
@@ -15,19 +20,20 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// Agent is an agent as Serf's clients know it.
+// Agent offers Serf's operations on a secgossip agent.
 type Agent struct {
 	client  *client.Client
-	timeout time.Duration // of each call that is no stream
+	timeout time.Duration // limit for each call, except for streams
 }
 
-// New returns the agent that a client calls.
+// New returns an Agent that makes its calls through client.
 func New(client *client.Client) Agent { return Agent{client, callTimeout} }
 
-// WithTimeout returns the same agent with a limit for each call that is no stream. Without it that is a minute.
+// WithTimeout returns a copy of a with a different timeout for calls other than streams. The default is one
+// minute.
 func (a Agent) WithTimeout(limit time.Duration) Agent { return Agent{a.client, limit} }
 
-// callTimeout is that minute. Serf's clients wait for ever.
+// callTimeout is the default timeout of a call. It is long, because Serf's clients have no timeout.
 const callTimeout = time.Minute
 
 // Event fires an event.
@@ -39,8 +45,8 @@ func (a Agent) Event(ctx context.Context, name string, payload []byte, coalesce 
 	return err
 }
 
-// Join joins the cluster by addresses of members, and returns how many of them have
-// answered. It fails if none has.
+// Join joins the cluster through the addresses of members, and returns the number of members that answered.
+// It fails if no member answered.
 func (a Agent) Join(ctx context.Context, addresses []string) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
@@ -62,8 +68,8 @@ func (a Agent) Leave(ctx context.Context) error {
 	return a.client.LeaveAndStop(ctx)
 }
 
-// ForceLeave marks a failed member as left, or forgets it. As in Serf it succeeds if there is
-// no such member, and if it is alive, which refutes it.
+// ForceLeave marks a failed member as left, or deletes it if prune is true. As in Serf, it also succeeds if
+// the member is unknown or alive.
 func (a Agent) ForceLeave(ctx context.Context, node string, prune bool) error {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
@@ -74,7 +80,7 @@ func (a Agent) ForceLeave(ctx context.Context, node string, prune bool) error {
 	return err
 }
 
-// Tags sets and deletes tags of the agent's node. A name that is in both is set.
+// Tags sets and deletes tags of the agent's node. If a name is in both arguments, the tag is set.
 func (a Agent) Tags(ctx context.Context, set map[string]string, deleted []string) error {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
@@ -88,7 +94,7 @@ func (a Agent) Tags(ctx context.Context, set map[string]string, deleted []string
 	return err
 }
 
-// Message is an error without the code that it came with.
+// Message returns the text of err. For an error from the agent, it omits the RPC code.
 func Message(err error) string {
 	var answer *connect.Error
 	if errors.As(err, &answer) && answer.IsRemote() && answer.Message() != "" {

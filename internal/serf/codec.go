@@ -2,5 +2,6 @@ package serf
 
 import "github.com/hashicorp/go-msgpack/v2/codec"
 
-// Codec returns the encoding of Serf's RPC: MessagePack, in which texts and bytes differ.
+// Codec returns the MessagePack settings of Serf's RPC, which encode strings and byte slices as different
+// types.
 func Codec() *codec.MsgpackHandle { return &codec.MsgpackHandle{WriteExt: true} }

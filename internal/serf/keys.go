@@ -7,16 +7,16 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// Keys says on how many nodes each gossip key is.
+// Keys is Serf's response to a key operation.
 type Keys struct {
 	Messages map[string]string
-	Keys     map[string]int // by fingerprint: no call returns a key
+	Keys     map[string]int // number of nodes per key fingerprint; keys are never returned
 	NumNodes int
 	NumErr   int
 	NumResp  int
 }
 
-// ErrNoKeys is the answer to a caller that brings a gossip key.
+// ErrNoKeys is returned if a caller tries to install, use or remove a gossip key.
 var ErrNoKeys = errors.New("gossip keys are made by keepers, and never typed; `secgossip keys rotate` replaces the key")
 
 // Keys lists the gossip keys of the cluster.

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// LogLine writes a line of our agent's log as Serf's agent would. Of what scripts look for,
-// member changes, events and queries, it has Serf's own words. Other text stays as it is.
+// LogLine converts a line of the agent's log to Serf's format. Member changes, events and queries get Serf's
+// exact wording, because scripts search for it. A line that is not a log record is returned unchanged.
 func LogLine(line string) string {
 	var at time.Time
 	var level, message string
@@ -44,7 +44,8 @@ func LogLine(line string) string {
 	return fmt.Sprintf("%s [%s] %s", at.Local().Format("2006/01/02 15:04:05"), level, serfMessage(message, fields, rest))
 }
 
-// cutField cuts the first KEY=VALUE off a line. written is the value with its quotes.
+// cutField splits the first KEY=VALUE pair off a line. written is the value as it appears in the line,
+// including quotes.
 func cutField(line string) (key, value, written, after string, ok bool) {
 	key, line, ok = strings.Cut(line, "=")
 	if !ok || strings.ContainsAny(key, " \"") {
@@ -83,7 +84,7 @@ func serfMessage(message string, fields map[string]string, rest []string) string
 	return strings.Join(append([]string{"agent: " + message}, rest...), " ")
 }
 
-// CopyLog writes what an agent of ours writes to its log, until that ends, as Serf's would.
+// CopyLog copies the agent's log until it ends, and converts each line to Serf's format.
 func CopyLog(to io.Writer, from io.Reader) {
 	lines := bufio.NewReader(from)
 	for {
@@ -93,7 +94,7 @@ func CopyLog(to io.Writer, from io.Reader) {
 		} else if plain := strings.TrimSuffix(line, "\n"); LogLine(plain) != plain {
 			line = "    " + LogLine(plain) + "\n"
 		}
-		_, _ = io.WriteString(to, line) // a log that nobody takes is no reason to stop
+		_, _ = io.WriteString(to, line) // keep reading after a write error, so that the agent does not block
 		if err != nil {
 			return
 		}

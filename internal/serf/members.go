@@ -15,23 +15,23 @@ import (
 // Member is a member of the cluster.
 type Member struct {
 	Name   string
-	Addr   []byte // 4 bytes of IPv4, or 16 of IPv6
+	Addr   []byte // 4 bytes for IPv4, or 16 bytes for IPv6
 	Port   uint16
 	Tags   map[string]string
 	Status string // alive, leaving, left or failed
 
-	// Versions of the protocols below and of Serf itself.
+	// Protocol versions of memberlist (Protocol) and of Serf (Delegate).
 	ProtocolMin, ProtocolMax, ProtocolCur uint8
 	DelegateMin, DelegateMax, DelegateCur uint8
 }
 
-// Filter chooses members by expressions. An empty one of a name or status fits all.
+// Filter selects members with regular expressions. An empty Name or Status matches all members.
 type Filter struct {
 	Tags         map[string]string
 	Status, Name string
 }
 
-// ErrExpression says that an expression of a filter does not compile.
+// ErrExpression is returned if a regular expression in a filter is invalid.
 var ErrExpression = errors.New("Failed to compile regex")
 
 // Members lists the members of the cluster.
@@ -42,7 +42,7 @@ func (a Agent) Members(ctx context.Context) ([]Member, error) {
 	return membersOf(answer.GetMembers()), err
 }
 
-// Choose returns the members that a filter fits.
+// Choose returns the members that match the filter.
 func (f Filter) Choose(members []Member) ([]Member, error) {
 	name, badName := compileWhole(f.Name)
 	status, badStatus := compileWhole(f.Status)
@@ -63,7 +63,7 @@ next:
 			continue
 		}
 		for tag, expression := range tags {
-			if !expression.MatchString(m.Tags[tag]) { // one that is missing is empty
+			if !expression.MatchString(m.Tags[tag]) { // a missing tag counts as empty
 				continue next
 			}
 		}
@@ -72,7 +72,8 @@ next:
 	return chosen, nil
 }
 
-// compileWhole compiles an expression as Serf does: of a|b only a begins a text, and b ends one.
+// compileWhole anchors an expression in the same way as Serf, without a group. "a|b" therefore becomes
+// "^a|b$".
 func compileWhole(expression string) (*regexp.Regexp, error) {
 	compiled, err := regexp.Compile("^" + expression + "$")
 	if err != nil {
@@ -84,7 +85,7 @@ func compileWhole(expression string) (*regexp.Regexp, error) {
 func membersOf(members []*secgossipv1.Member) []Member {
 	all := make([]Member, 0, len(members))
 	for _, m := range members {
-		addr, _ := netip.ParseAddr(m.GetAddr()) // an agent has checked it
+		addr, _ := netip.ParseAddr(m.GetAddr()) // the agent has validated the address
 		tags := m.GetTags()
 		if tags == nil {
 			tags = make(map[string]string)
@@ -97,7 +98,7 @@ func membersOf(members []*secgossipv1.Member) []Member {
 	return all
 }
 
-// statusOf returns the status that a member has in Serf.
+// statusOf converts a member status to the closest status in Serf.
 func statusOf(status string) string {
 	switch status {
 	case "suspect":

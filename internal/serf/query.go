@@ -16,28 +16,29 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// Query is a query to hosts.
+// Query is Serf's request to send a query.
 type Query struct {
 	FilterNodes []string
-	FilterTags  map[string]string // expressions that fit a part of the tag
+	FilterTags  map[string]string // expressions that must match a part of each tag's value
 	RequestAck  bool
 	RelayFactor uint8
-	Timeout     time.Duration // 0: by the size of the cluster
+	Timeout     time.Duration // 0 selects a timeout based on the cluster size
 	Name        string
 	Payload     []byte
 }
 
-// QueryRecord is what one node says to a query, or its end.
+// QueryRecord is one node's reply to a query, or the record that ends the query.
 type QueryRecord struct {
 	Type    string // ack, response or done
 	From    string
 	Payload []byte
 }
 
-// pingQuery is Serf's query that each host acknowledges.
+// pingQuery is the name of Serf's built-in query that every host acknowledges.
 const pingQuery = "_serf_ping"
 
-// Query asks a query. It calls began when the agent has taken it, and said for each reply.
+// Query sends a query. It calls began when the agent has accepted the query, and said for each ack and
+// response.
 func (a Agent) Query(ctx context.Context, q Query, began func(), said func(QueryRecord)) error {
 	if len(q.Payload) > rpcauth.MaxQueryPayload {
 		return fmt.Errorf("query exceeds limit of %d bytes", rpcauth.MaxQueryPayload)
@@ -55,7 +56,7 @@ func (a Agent) Query(ctx context.Context, q Query, began func(), said func(Query
 		if _, err := regexp.Compile(expression); err != nil {
 			return fmt.Errorf("%w: %w", ErrExpression, err)
 		}
-		// Ours must fit the whole tag.
+		// Serf matches a substring, but secgossip matches the whole value.
 		req.Tags = append(req.Tags, rpcauth.TagFilter{Tag: name, Expr: ".*(?:" + expression + ").*"})
 	}
 	_, err := a.client.Ask(ctx, req, client.Asking{
@@ -72,10 +73,10 @@ func (a Agent) Query(ctx context.Context, q Query, began func(), said func(Query
 	return err
 }
 
-// ErrNoQuery says that no such query waits for an answer.
+// ErrNoQuery is returned if no query with the given ID is waiting for a response.
 var ErrNoQuery = errors.New("No pending queries matching ID")
 
-// Respond answers a query in the name of the agent's node.
+// Respond answers a query on behalf of the agent's node.
 func (a Agent) Respond(ctx context.Context, id string, payload []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()

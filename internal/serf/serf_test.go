@@ -74,7 +74,7 @@ func TestEventsUnknownToSerfAreOmitted(t *testing.T) {
 	}
 }
 
-// Scripts wait for these lines.
+// Scripts for Serf wait for these exact lines.
 func TestLogLinesHaveSerfsFormat(t *testing.T) {
 	local := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC).Local().Format("2006/01/02 15:04:05")
 	for line, want := range map[string]string{

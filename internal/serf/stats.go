@@ -10,7 +10,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// serfStats are the statistics that Serf has in its section of that name.
+// serfStats lists the statistics in the "serf" section of Serf's output.
 var serfStats = strings.Fields("members failed left health_score member_time event_time query_time " +
 	"intent_queue event_queue query_queue encrypted coordinate_resets")
 
@@ -31,12 +31,12 @@ func (a Agent) Stats(ctx context.Context) (map[string]map[string]string, error) 
 		"event_handlers": {},
 	}
 	for _, name := range serfStats {
-		if value, ok := ours("gossip")[name]; ok { // agents of release 0.1 lack some
+		if value, ok := ours("gossip")[name]; ok { // agents of release 0.1 lack some statistics
 			stats["serf"][name] = value
 		}
 	}
 	for handler := range ours("event_handlers") {
-		_, spec, _ := strings.Cut(handler, " ") // after its number
+		_, spec, _ := strings.Cut(handler, " ") // skip the handler number
 		filters, program, _ := strings.Cut(spec, "=")
 		for filter := range strings.SplitSeq(filters, ",") {
 			if !strings.Contains(filter, ":") {

@@ -12,32 +12,33 @@ import (
 
 // UserEvent is an event that a client has fired.
 type UserEvent struct {
-	Event    string // user
+	Event    string // always "user"
 	LTime    uint64
 	Name     string
 	Payload  []byte
 	Coalesce bool
 }
 
-// MemberEvent is a change of members.
+// MemberEvent reports a change of one or more members.
 type MemberEvent struct {
-	Event   string // member-join and so on
+	Event   string // event type, such as "member-join"
 	Members []Member
 }
 
 // QueryEvent is a query that waits for an answer.
 type QueryEvent struct {
-	Event   string // query
-	ID      uint64 // for this client to respond
+	Event   string // always "query"
+	ID      uint64 // number that the client passes to the respond command
 	LTime   uint64
 	Name    string
 	Payload []byte
 }
 
-// ErrFilter says that a stream was asked for by a filter that Serf does not have.
+// ErrFilter is returned if a stream filter is not valid in Serf.
 var ErrFilter = errors.New("Invalid event filter")
 
-// filtersOf splits the filters of a stream, which are those of event handlers.
+// filtersOf splits and validates a comma-separated list of stream filters. The syntax is the same as for
+// event handlers.
 func filtersOf(text string) ([]string, error) {
 	if text == "" {
 		return []string{"*"}, nil
@@ -60,16 +61,16 @@ func filtersOf(text string) ([]string, error) {
 	return filters, nil
 }
 
-// Stream calls record with each UserEvent, MemberEvent and QueryEvent that the filters fit,
-// until ctx ends. It calls began once nothing will be missed. remember returns the ID of a
-// query for the client; without it nobody answers, and no query is held up.
+// Stream calls record for each matching UserEvent, MemberEvent and QueryEvent until ctx ends. It calls began
+// as soon as the subscription is active. remember assigns the ID with which the client can respond to a
+// query. If remember is nil, the client cannot respond, and the filter "*" does not make queries wait for it.
 func (a Agent) Stream(ctx context.Context, filter string, began func(), remember func(query string) uint64, record func(any)) error {
 	filters, err := filtersOf(filter)
 	if err != nil {
 		return err
 	}
 	if remember != nil {
-		// An agent waits for the answers of those alone who ask for queries by name.
+		// The agent waits for a response only if the stream has an explicit query filter.
 		for _, one := range filters {
 			if one == "*" {
 				filters = append(filters, "query")
@@ -96,7 +97,7 @@ func (a Agent) Stream(ctx context.Context, filter string, began func(), remember
 	}
 }
 
-// recordOf returns a record as Serf's clients know it, or nil if Serf has nothing like it.
+// recordOf converts a record to Serf's type. It returns nil if Serf has no equivalent.
 func recordOf(one *secgossipv1.EventRecord, remember func(query string) uint64) any {
 	if u := one.GetUser(); u != nil {
 		return &UserEvent{Event: "user", LTime: lamportSeconds(u.GetLtime()), Name: u.GetName(), Payload: u.GetPayload(), Coalesce: u.GetCoalesce()}
@@ -116,15 +117,15 @@ func recordOf(one *secgossipv1.EventRecord, remember func(query string) uint64) 
 	return nil
 }
 
-// lamportSeconds returns a Lamport time in seconds. Ours are milliseconds since 1970, and some
-// clients read no more than 32 bits.
+// lamportSeconds scales a Lamport time from milliseconds since 1970 to seconds, because some Serf clients
+// read only 32 bits.
 func lamportSeconds(ltime uint64) uint64 { return ltime / 1000 }
 
-// ErrLevel says that Serf has no such log level.
+// ErrLevel provides the message for a log level that Serf does not have.
 var ErrLevel = errors.New("Unknown log level")
 
-// Monitor calls line with the newest lines of the agent's log, and then with those that come,
-// until ctx ends. It calls began before the first line.
+// Monitor calls line for the recent lines of the agent's log, and then for each new line until ctx ends. It
+// calls began before the first line.
 func (a Agent) Monitor(ctx context.Context, level string, began func(), line func(string)) error {
 	ours := map[string]string{"TRACE": "debug", "DEBUG": "debug", "INFO": "info", "WARN": "warn", "ERR": "error"}[strings.ToUpper(level)]
 	if ours == "" {

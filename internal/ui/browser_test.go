@@ -17,8 +17,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/hostiletext"
 )
 
-// browser is a Chromium that does what a person would. It takes commands of its DevTools protocol
-// by a pipe.
+// browser controls a headless Chromium through the DevTools protocol on a pipe.
 type browser struct {
 	t       *testing.T
 	to      io.Writer
@@ -46,10 +45,10 @@ func openBrowser(t *testing.T) *browser {
 	args := []string{"--headless", "--remote-debugging-pipe", "--user-data-dir=" + t.TempDir(), "--disable-gpu", "--disable-quic",
 		"--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-dev-shm-usage"}
 	if os.Geteuid() == 0 {
-		args = append(args, "--no-sandbox") // it does not start as root otherwise
+		args = append(args, "--no-sandbox") // Chromium does not start as root without this flag
 	}
 	cmd := exec.Command(program, args...)
-	cmd.ExtraFiles = []*os.File{commands, answers} // 3 and 4
+	cmd.ExtraFiles = []*os.File{commands, answers} // file descriptors 3 and 4
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +58,7 @@ func openBrowser(t *testing.T) *browser {
 	t.Cleanup(func() {
 		b.session = ""
 		b.call("Browser.close", nil)
-		_ = cmd.Wait() // it may end by a signal of its own
+		_ = cmd.Wait() // Chromium may exit with a signal
 		to.Close()
 		from.Close()
 	})
@@ -99,7 +98,7 @@ func (b *browser) call(method string, params map[string]any) map[string]any {
 			b.t.Fatal(err)
 		}
 		if answer.ID != b.number {
-			continue // an event
+			continue // skip DevTools events
 		}
 		if answer.Error != nil {
 			b.t.Fatalf("%s: %v", method, answer.Error)
@@ -140,7 +139,7 @@ func (b *browser) press(key string) {
 	b.call("Input.dispatchKeyEvent", map[string]any{"type": "keyUp", "key": key, "windowsVirtualKeyCode": code})
 }
 
-// tabTo presses Tab until the focus is where it should be.
+// tabTo presses Tab until the JavaScript expression there is true.
 func (b *browser) tabTo(there string) {
 	b.t.Helper()
 	for range 20 {
@@ -156,7 +155,7 @@ func (b *browser) resize(width int) {
 	b.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": false})
 }
 
-// member is as the command gives it to the page.
+// member returns a member in the JSON form that `secgossip ui` sends to the page.
 func member(name string, x float64) map[string]any {
 	return map[string]any{
 		"name": name, "addr": "192.0.2.1", "port": 7946, "status": "alive", "presence": "alive", "epoch": 7, "tags": map[string]string{"role": name}, "until": "2027-01-02T00:00:00Z", "rtt_s": 0.002,
@@ -164,7 +163,7 @@ func member(name string, x float64) map[string]any {
 	}
 }
 
-// open serves a page until the test ends, opens it and returns its address.
+// open serves a page until the test ends, loads it in the browser, and returns its URL.
 func (b *browser) open(t *testing.T, page *Page) (url string) {
 	b.t = t
 	listener, err := Listen("127.0.0.1:0")
@@ -193,7 +192,7 @@ func TestPageWorksInABrowser(t *testing.T) {
 }
 
 func showHostileTexts(t *testing.T, b *browser) {
-	// Who wrote this wants it to be taken for HTML.
+	// These strings try to inject HTML.
 	attacks := []string{`<img src=x onerror="document.title='caught'">`, `"><script>document.title='caught'</script>`, "</script><b>x</b>"}
 	attacks = append(attacks, hostiletext.Texts(7, 100, "canary")...)
 	long := member("a", 0)
@@ -239,7 +238,7 @@ func showHostileTexts(t *testing.T, b *browser) {
 		t.Errorf("the first event is %q", text)
 	}
 
-	// Tags of 4 KiB take no more than three lines, and can be scrolled.
+	// Tags of 4 KiB take at most three lines, and can be scrolled.
 	if high, _ := b.eval("document.querySelector('#members tr').offsetHeight").(float64); high == 0 || high > 100 {
 		t.Errorf("a member with long tags is %v pixels high", high)
 	}
@@ -247,7 +246,7 @@ func showHostileTexts(t *testing.T, b *browser) {
 		t.Error("its tags are not there")
 	}
 
-	// By keyboard alone: a member of the map, and an event.
+	// Use only the keyboard to select a member on the map and to fire an event.
 	b.tabTo("document.activeElement.getAttribute('aria-label') === 'a'")
 	b.press("Enter")
 	b.await("document.getElementById('near').textContent.startsWith('From a: b 52.0 ms')")
@@ -261,7 +260,7 @@ func showHostileTexts(t *testing.T, b *browser) {
 		t.Error("the event was not fired as it was typed")
 	}
 
-	// Light and dark: text stands out from what is behind it.
+	// The text must contrast with the background in both color schemes.
 	for _, scheme := range []string{"light", "dark"} {
 		b.call("Emulation.setEmulatedMedia", map[string]any{"features": []any{map[string]string{"name": "prefers-color-scheme", "value": scheme}}})
 		brightness := func(property string) float64 {
@@ -275,7 +274,8 @@ func showHostileTexts(t *testing.T, b *browser) {
 	}
 }
 
-// Members of a large cluster are found by search, order and keyboard.
+// findMembersByKeyboard checks that a user can search and sort the members of a large cluster with the
+// keyboard.
 func findMembersByKeyboard(t *testing.T, b *browser) {
 	var members []any
 	for i := range 4096 {

@@ -1,5 +1,8 @@
-// Package ui serves a page to a browser on this host. Everybody who knows its address can read it,
-// and do what it allows, so the address has a key in it.
+// Package ui serves the web page of `secgossip ui` to a browser on this host.
+//
+// Listen opens a loopback listener. A Page serves the embedded static files, and calls its View and Do
+// functions for data and actions. The URL contains a random key, because every user of the host can connect
+// to the port. Anyone who has the URL can read the data and perform the actions.
 package ui
 
 import (
@@ -25,30 +28,31 @@ import (
 //go:embed page
 var files embed.FS
 
-// Page is what browsers are shown.
+// Page is the web page, with the callbacks that supply its data and perform its actions.
 type Page struct {
-	// View returns what the page shows now. It becomes JSON.
+	// View returns the current data of the page, which is sent as JSON.
 	View func() any
-	// Do has an action done that somebody at the page asks for, and returns what came of it.
+	// Do performs an action that the user requested, and returns a message for the user.
 	Do func(ctx context.Context, action string, input map[string]string) (result string, err error)
 
 	key string
 }
 
-// ErrAddress says that others than this host could reach the page.
+// ErrAddress is returned if the listen address is not a loopback address with a port.
 var ErrAddress = errors.New("want ADDRESS:PORT of loopback, such as 127.0.0.1:7375")
 
 const (
-	// maxConnections is for some tabs: a browser opens up to six for each.
+	// maxConnections limits concurrent connections. A browser opens up to six connections, so this allows
+	// several browsers.
 	maxConnections = 32
-	// maxInput bounds what a browser sends, in bytes: an event has at most 512 of payload.
+	// maxInput limits the body of an action request in bytes. It is ample for an event that a user types.
 	maxInput = 16 << 10
-	// requestTime is for reading a request, and actionTime for doing what it asks for.
+	// requestTime limits reading a request, and actionTime limits answering it.
 	requestTime = 5 * time.Second
 	actionTime  = 2 * time.Minute
 )
 
-// Listen listens for browsers on this host.
+// Listen listens on a loopback address. It returns ErrAddress for any other address.
 func Listen(address string) (net.Listener, error) {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil || !at.Addr().IsLoopback() {
@@ -61,7 +65,7 @@ func Listen(address string) (net.Listener, error) {
 	return netutil.LimitListener(listener, maxConnections), nil
 }
 
-// URL is where a browser finds the page.
+// URL returns the address of the page, including its key. The first call generates the key.
 func (p *Page) URL(listener net.Listener) string {
 	if p.key == "" {
 		p.key = rand.Text()
@@ -69,7 +73,7 @@ func (p *Page) URL(listener net.Listener) string {
 	return fmt.Sprintf("http://%s/?key=%s", listener.Addr(), p.key)
 }
 
-// Serve answers browsers until ctx ends. Call URL before.
+// Serve serves the page until ctx ends. Call URL first, because it generates the key.
 func (p *Page) Serve(ctx context.Context, listener net.Listener) error {
 	server := &http.Server{
 		Handler: p.handler(listener.Addr().String()), ReadTimeout: requestTime, WriteTimeout: actionTime, IdleTimeout: time.Minute,
@@ -86,20 +90,21 @@ func (p *Page) Serve(ctx context.Context, listener net.Listener) error {
 func (p *Page) handler(host string) http.Handler {
 	page, err := fs.Sub(files, "page")
 	if err != nil {
-		panic("internal error: " + err.Error()) // it is in the program
+		panic("internal error: " + err.Error()) // the folder is embedded in the program
 	}
 	mux := http.NewServeMux()
-	mux.Handle("GET /", http.FileServerFS(page)) // as it is for everybody, without any data
+	mux.Handle("GET /", http.FileServerFS(page)) // static files contain no data and need no key
 	mux.Handle("GET /view", withKey(p.key, p.view))
 	mux.Handle("POST /do/{action}", withKey(p.key, p.do))
 	return withBrowserChecks(host, mux)
 }
 
-// keyHeader has the key of the address in it. The page keeps the key for its tab. A cookie would not do: browsers
-// send it to every port of a host, and so to the programs of other users.
+// keyHeader is the request header that carries the key from the URL. The page stores the key for its tab. A
+// cookie would leak the key, because browsers send cookies to every port of a host, including those of other
+// users.
 const keyHeader = "Secgossip-Key"
 
-// withKey lets only those pass who were given the address: another user of this host finds the port.
+// withKey rejects requests without the key, because other users of this host can find the port.
 func withKey(key string, inner http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !isEqualSecret(r.Header.Get(keyHeader), key) {
@@ -110,7 +115,8 @@ func withKey(key string, inner http.HandlerFunc) http.Handler {
 	})
 }
 
-// withBrowserChecks refuses what a page on the web has a browser send.
+// withBrowserChecks sets security headers, and rejects requests that another website causes the browser to
+// send.
 func withBrowserChecks(host string, inner http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -118,7 +124,7 @@ func withBrowserChecks(host string, inner http.Handler) http.Handler {
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Cache-Control", "no-store")
-		// A name that somebody lets point to this host is not the one in the address.
+		// Check the Host header to prevent DNS rebinding.
 		if r.Host != host {
 			http.Error(w, "open the page by the address that secgossip ui has printed", http.StatusMisdirectedRequest)
 			return
@@ -140,10 +146,10 @@ func (p *Page) view(w http.ResponseWriter, _ *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = out.WriteTo(w) // a browser that went away
+	_, _ = out.WriteTo(w) // an error means that the browser has disconnected
 }
 
-// do answers with {"result"} or {"error"}.
+// do performs an action, and responds with a JSON object that has "result" and, after a failure, "error".
 func (p *Page) do(w http.ResponseWriter, r *http.Request) {
 	var input map[string]string
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxInput)).Decode(&input); err != nil {

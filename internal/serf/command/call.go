@@ -15,12 +15,12 @@ import (
 	"github.com/secgossip/secgossip/internal/serf"
 )
 
-// call is one call of a command.
+// call holds the state of one invocation of a command.
 type call struct {
 	Host
 	command
 	flags *flag.FlagSet
-	args  []string // as they were given; after parseFlags, those that are no flags
+	args  []string // all arguments; after parseFlags, only those after the flags
 
 	rpcAddr     string
 	wantVersion bool
@@ -29,7 +29,7 @@ type call struct {
 func newCall(host Host, what command, args []string) *call {
 	c := &call{Host: host, command: what, flags: flag.NewFlagSet(what.name, flag.ContinueOnError), args: args}
 	c.flags.SetOutput(host.Stderr)
-	c.flags.Usage = func() {} // see exit
+	c.flags.Usage = func() {} // the exit method prints the help
 	c.flags.BoolVar(&c.wantVersion, "v", false, "")
 	c.flags.BoolVar(&c.wantVersion, "version", false, "")
 	if what.name != "agent" {
@@ -39,7 +39,7 @@ func newCall(host Host, what command, args []string) *call {
 	return c
 }
 
-// repeatedFlag is a flag that may be repeated.
+// repeatedFlag defines a string flag that may be repeated, and returns its values.
 func (c *call) repeatedFlag(name, about string) *[]string {
 	all := new([]string)
 	c.flags.Func(name, about, func(text string) error {
@@ -50,17 +50,17 @@ func (c *call) repeatedFlag(name, about string) *[]string {
 }
 
 var (
-	errFlags    = errors.New("wrong flags") // package flag has said which
+	errFlags    = errors.New("wrong flags") // package flag has already printed the details
 	errVersion  = errors.New("the version is wanted")
 	errReported = errors.New("said already")
 )
 
-// usageError is a command line that lacks something, or has too much.
+// usageError is the error for missing or surplus arguments. The help is printed after it.
 type usageError string
 
 func (m usageError) Error() string { return string(m) }
 
-// parseFlags reads the flags, which end at the first argument.
+// parseFlags parses the flags. Parsing stops at the first argument that is not a flag.
 func (c *call) parseFlags() error {
 	err := c.flags.Parse(c.args)
 	c.args = c.flags.Args()
@@ -77,7 +77,7 @@ func (c *call) parseFlags() error {
 
 func (c *call) printSerfLine(format string, args ...any) { fmt.Fprintf(c.Stdout, format+"\n", args...) }
 
-// exit says what came of a call, and returns its exit code.
+// exit prints the error or the help for err, as Serf would, and returns the exit code.
 func (c *call) exit(err error) int {
 	var wrong usageError
 	switch {
@@ -113,7 +113,7 @@ func (c *call) help(w io.Writer) {
 	})
 }
 
-// prefixedError is an error with what Serf says before it.
+// prefixedError is an error with the prefix that Serf prints for the failed operation.
 type prefixedError struct {
 	prefix string
 	err    error
@@ -122,7 +122,8 @@ type prefixedError struct {
 func (f prefixedError) Unwrap() error { return f.err }
 
 func (f prefixedError) Error() string {
-	// Serf connects first, and we with the first call.
+	// Serf connects before its first request, but secgossip connects during the request. Report a dial error
+	// with Serf's connection message.
 	var dial *net.OpError
 	if errors.As(f.err, &dial) && dial.Op == "dial" {
 		return "Error connecting to Serf agent: " + dial.Error()
@@ -142,7 +143,7 @@ func (c *call) connectAsSerf() (serf.Agent, error) {
 	return agent, withPrefix("Error connecting to Serf agent", err)
 }
 
-// open reads the flags and connects, for a command that checks nothing in between.
+// open parses the flags and connects to the agent, for commands that need no checks in between.
 func (c *call) open() (serf.Agent, error) {
 	if err := c.parseFlags(); err != nil {
 		return serf.Agent{}, err
@@ -150,7 +151,7 @@ func (c *call) open() (serf.Agent, error) {
 	return c.connectAsSerf()
 }
 
-// printResultAs writes a result in a format that Serf has.
+// printResultAs prints a result in one of Serf's formats, text or json.
 func (c *call) printResultAs(format string, result any, text func() string) error {
 	switch format {
 	case "text":
@@ -164,7 +165,7 @@ func (c *call) printResultAs(format string, result any, text func() string) erro
 	return fmt.Errorf("Encoding error: Invalid output format \"%s\"", format)
 }
 
-// formatColumns aligns rows as Serf does.
+// formatColumns aligns rows in the same way as Serf.
 func formatColumns(rows [][]string) string {
 	var widths []int
 	for _, row := range rows {
@@ -186,7 +187,7 @@ func formatColumns(rows [][]string) string {
 	return strings.Join(lines, "\n")
 }
 
-// parsePairs reads NAME=VALUE arguments.
+// parsePairs parses NAME=VALUE arguments.
 func parsePairs(texts []string) (map[string]string, error) {
 	all := make(map[string]string)
 	for _, text := range texts {

@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/serf"
 )
 
-// memberView is a member as -format json shows it.
+// memberView is one member in the output of `members -format json`.
 type memberView struct {
 	Name     string            `json:"name"`
 	Addr     string            `json:"addr"`

@@ -1,5 +1,7 @@
-// Package command is the command line of Serf, for an agent of ours. What it writes to
-// stdout, and its exit codes, are Serf's. What Serf does not say goes to stderr.
+// Package command implements Serf's command line on top of a secgossip agent.
+//
+// Run executes one command. The calling program supplies the streams and the connection in a Host. The output
+// on stdout and the exit codes are the same as in Serf. Any additional message goes to stderr.
 package command
 
 import (
@@ -12,24 +14,24 @@ import (
 	"github.com/secgossip/secgossip/internal/serf/config"
 )
 
-// Host is the program that this command line is a part of.
+// Host holds the streams and callbacks that the calling program provides.
 type Host struct {
 	Stdout, Stderr io.Writer
-	Read           context.Context // ends when nobody reads Stdout any more; nil: that is not known
+	Read           context.Context // ends when the reader closes Stdout; may be nil
 
-	// Connect returns the agent at an address, or at that of the home if it is empty.
+	// Connect returns the agent at addr. An empty addr selects the agent of the home.
 	Connect func(addr string) (serf.Agent, error)
-	// Hint returns the next step that goes with an error, or nothing.
+	// Hint returns the next step for an error, or "".
 	Hint func(error) string
-	// RunAgent runs an agent with Serf's settings, of the command line and of files and
-	// folders, and returns its exit code.
+	// RunAgent runs an agent and returns its exit code. flags holds Serf's settings from the command line,
+	// and files lists Serf's settings files and folders.
 	RunAgent func(flags config.Config, files []string) int
 }
 
 // command is one of Serf's commands.
 type command struct {
 	name, summary string
-	arguments     string // of its usage
+	arguments     string // arguments in the usage line
 	run           func(*call) error
 }
 
@@ -57,10 +59,10 @@ func commands() []command {
 const (
 	exitDone           = 0
 	exitFailed         = 1
-	exitUnknownCommand = 127 // there is no such command
+	exitUnknownCommand = 127
 )
 
-// Run runs a command line of Serf's and returns its exit code.
+// Run runs a Serf command line and returns its exit code.
 func Run(host Host, args []string) int {
 	if host.Read == nil {
 		host.Read = context.Background()

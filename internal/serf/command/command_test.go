@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/serf"
 )
 
-// twoMembers is an agent that answers one call.
+// twoMembers is a fake agent that implements only ListMembers.
 type twoMembers struct {
 	secgossipv1connect.AgentServiceClient
 }
@@ -26,14 +26,14 @@ func (twoMembers) ListMembers(context.Context, *secgossipv1.ListMembersRequest) 
 	}}, nil
 }
 
-// run runs a command line whose agent is connected to by connectAsSerf.
+// run runs a Serf command line, and uses connect to reach the agent.
 func run(line string, connect func(string) (serf.Agent, error)) (code int, stdout, stderr string) {
 	var out, errs bytes.Buffer
 	code = Run(Host{Stdout: &out, Stderr: &errs, Connect: connect, Hint: func(error) string { return "start it" }}, strings.Fields(line))
 	return code, out.String(), errs.String()
 }
 
-// Scripts read these texts on stdout. No agent is asked for what cannot be.
+// Scripts read these texts on stdout. An invalid command line must not connect to the agent.
 func TestInvalidCommandLinesGetSerfsErrors(t *testing.T) {
 	for line, want := range map[string]string{
 		"event":                         "An event name must be specified.\n\nUsage: serf event ",
@@ -88,7 +88,7 @@ func TestMembersAreShownAsSerfShowsThem(t *testing.T) {
 		"members": "web-1     192.0.2.1:7946      alive   role=web,zone=b\n" +
 			"database  [2001:db8::1]:7946  failed\n",
 		"members -detailed -status failed":       "database  [2001:db8::1]:7946  failed    Protocol Version: 5  Available Protocol Range: [2, 5]\n",
-		"members -name web -tag zone=b":          "\n", // an expression fits a whole name
+		"members -name web -tag zone=b":          "\n", // an expression must match the whole name
 		"members -format json -name database":    "{\n  \"members\": [\n    {\n      \"name\": \"database\",\n      \"addr\": \"[2001:db8::1]:7946\",\n      \"port\": 7946,\n",
 		"members -format=json -status left":      "{\n  \"members\": null\n}\n",
 		"members -rpc-addr 127.0.0.1:1 -name .*": "web-1 ",

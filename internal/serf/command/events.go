@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/serf"
 )
 
-// nameAndPayload checks the arguments of event and query.
+// nameAndPayload returns the arguments of event and query, or Serf's usage error.
 func (c *call) nameAndPayload() (name string, payload []byte, err error) {
 	switch len(c.args) {
 	case 0:

@@ -31,13 +31,13 @@ func printVersion(c *call) error {
 	return nil
 }
 
-// runKeygenCommand prints a key as scripts expect it, which then hand it to an agent that needs none.
+// runKeygenCommand prints a random key, because scripts for Serf expect a key. The agent ignores that key.
 func runKeygenCommand(c *call) error {
 	if err := c.parseFlags(); err != nil {
 		return err
 	}
 	key := make([]byte, 32)
-	_, _ = rand.Read(key) // it never fails
+	_, _ = rand.Read(key) // crypto/rand.Read never fails
 	c.printSerfLine("%s", base64.StdEncoding.EncodeToString(key))
 	fmt.Fprintln(c.Stderr, "secgossip: this key is not needed: keepers make the gossip keys")
 	return nil
@@ -131,7 +131,7 @@ func runMonitorCommand(c *call) error {
 	}
 }
 
-// eventText shows an event as Serf's client does: field by field, as Go writes them.
+// eventText formats an event in the same way as `serf monitor`, with one field per line in Go syntax.
 func eventText(record any) string {
 	var encoded []byte
 	var fields map[string]any
@@ -153,7 +153,7 @@ func runAgent(c *call) error {
 	var flags config.Config
 	var files []string
 	flags.Flags(c.flags)
-	for _, name := range []string{"config-file", "config-dir"} { // both are read in the order in which they stand
+	for _, name := range []string{"config-file", "config-dir"} { // one list for both flags preserves their order
 		c.flags.Func(name, "settings of Serf's, *.json; repeat for more", func(path string) error {
 			files = append(files, path)
 			return nil

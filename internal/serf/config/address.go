@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// resolveAddress writes an address with numbers alone, with its port if it has one. It looks names
-// up, and says so.
+// resolveAddress converts an address with an optional port to numeric form. looked reports whether it had to
+// look up a host name.
 func resolveAddress(address string) (text string, looked bool, err error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -20,7 +20,7 @@ func resolveAddress(address string) (text string, looked bool, err error) {
 	}
 	ip, err := netip.ParseAddr(host)
 	if err != nil {
-		found, err := net.ResolveIPAddr("ip", host) // an IPv4 address, if there is one
+		found, err := net.ResolveIPAddr("ip", host) // prefers an IPv4 address
 		if err != nil {
 			return "", false, err
 		}
@@ -37,7 +37,7 @@ func resolveAddress(address string) (text string, looked bool, err error) {
 	return netip.AddrPortFrom(ip, uint16(number)).String(), looked, nil
 }
 
-// interfaceAddresses returns the addresses of an interface at which others can reach it.
+// interfaceAddresses returns the addresses of a network interface, except for link-local addresses.
 func interfaceAddresses(name string) ([]netip.Addr, error) {
 	device, err := net.InterfaceByName(name)
 	if err != nil {
@@ -63,7 +63,7 @@ func contains(addresses []netip.Addr, one netip.Addr) bool {
 	return slices.Contains(addresses, one.Unmap())
 }
 
-// discoveryName turns a name of Serf's for multicast DNS into one of ours. It is the same on
+// discoveryName converts Serf's name for multicast DNS to a valid secgossip name. The result is the same on
 // all hosts.
 func discoveryName(name string) string {
 	return strings.Map(func(r rune) rune {

@@ -7,13 +7,15 @@ import (
 	"strings"
 )
 
-// The ports of an agent beside Serf, which has 7946 and 7373. `serf-proxy` and `ui` have those between.
+// These are the agent's ports while Serf runs on the same host and uses 7946 and 7373. `serf-proxy` and `ui`
+// use 7374 and 7375.
 const (
 	alternateGossipPort = "7947"
 	alternateRPCPort    = "7376"
 )
 
-// avoidSerfConflicts leaves to Serf what both agents cannot have.
+// avoidSerfConflicts changes the settings so that the agent can run next to Serf. Serf keeps its ports, join
+// addresses and event handlers.
 func (t *translation) avoidSerfConflicts() {
 	for _, key := range []string{"start_join", "retry_join"} {
 		if hosts := t.settingList(key); len(hosts) > 0 {
@@ -35,17 +37,17 @@ func (t *translation) avoidSerfConflicts() {
 	t.addRemark("rpc_addr", fmt.Sprintf("%s here, because Serf has its port", t.settings["rpc-addr"]))
 }
 
-// warnOfSerfConflicts names the settings with which no agent runs as long as Serf does.
+// warnOfSerfConflicts adds a remark if a setting prevents the agent from running while Serf still runs.
 func (t *translation) warnOfSerfConflicts() {
 	for _, key := range []string{"start_join", "retry_join", "bind", "rpc_addr"} {
 		if _, set := t.values[key]; set {
 			t.addRemark(key, "taken over as it is: stop Serf first, here and on the hosts to join by. While it still runs, import its settings with --beside")
-			return // once for all
+			return // one remark covers all conflicts
 		}
 	}
 }
 
-// withPort returns the host of an address, or another if it has none, with a port.
+// withPort returns address with its port replaced. If address has no host, the result uses host.
 func withPort(address any, host, port string) string {
 	text, _ := address.(string)
 	on, _, err := net.SplitHostPort(text)

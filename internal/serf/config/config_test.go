@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// write makes the files of a folder.
+// write creates a temporary folder with the given files.
 func write(t *testing.T, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -85,7 +85,7 @@ func TestSpecialSettingsAreTranslatedWithRemarks(t *testing.T) {
 	for name, test := range map[string]struct {
 		serf    string
 		ours    map[string]any
-		remarks string // parts of them, in order
+		remarks string // expected substring of each remark, separated by "|"
 	}{
 		"a name of this node": {`{"node_name": "web-1"}`, map[string]any{}, ""},
 		"another name":        {`{"node_name": "web-2"}`, map[string]any{}, "node_name (-node): the name is in the node's certificate"},

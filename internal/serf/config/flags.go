@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Flags adds the flags of `serf agent` to a set. Those that are given are added to c.
+// Flags defines the flags of `serf agent` in flags. Parsing stores their values in c.
 func (c *Config) Flags(flags *flag.FlagSet) {
 	for _, o := range options {
 		if o.flag == "" {
@@ -22,7 +22,7 @@ func (c *Config) Flags(flags *flag.FlagSet) {
 	}
 }
 
-// setFlag adds the value of a flag.
+// setFlag parses the value of a flag and stores it.
 func (c *Config) setFlag(o option, text string) error {
 	switch o.kind {
 	case list:
@@ -48,7 +48,7 @@ func (c *Config) setFlag(o option, text string) error {
 	return o.kind.check(text)
 }
 
-// HasFlag reports whether `serf agent` has a flag, and whether that takes a value.
+// HasFlag reports whether `serf agent` has the named flag, and whether the flag takes a value.
 func HasFlag(name string) (known, takesValue bool) {
 	for _, o := range options {
 		if o.flag == name {

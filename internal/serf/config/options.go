@@ -1,27 +1,31 @@
-// Package config reads the settings of a Serf agent and translates them.
+// Package config reads the settings of a Serf agent and translates them to secgossip settings.
+//
+// Read and Config.Flags fill a Config from files and from the command line. Config.Translate returns the
+// equivalent settings, and a Remark for each setting that it dropped or changed. The table options lists
+// every Serf setting with its replacement.
 package config
 
 import "strings"
 
-// kind is what the value of an option is.
+// kind is the type of an option's value.
 type kind int
 
 const (
 	text     kind = iota
-	number        // a whole one
+	number        // an integer
 	yesNo         // true or false
-	duration      // as Go writes it: 30s
-	list          // texts
-	table         // texts by name
+	duration      // Go syntax, such as 30s
+	list          // a list of strings
+	table         // a map from names to strings
 )
 
-// option is a setting of a Serf agent, and what becomes of it here.
+// option describes a Serf setting and its equivalent in secgossip.
 type option struct {
-	key     string // in Serf's files; inside mdns with a dot
-	flag    string // of `serf agent`; empty if only files have it
+	key     string // key in Serf's files; nested keys use a dot, as in mdns.interface
+	flag    string // flag of `serf agent`; empty if there is no flag
 	kind    kind
-	setting string // our setting for it; empty if there is none
-	hint    string // what takes its place, where a value cannot just be copied
+	setting string // equivalent secgossip setting; empty if there is none
+	hint    string // advice for the user if there is no equivalent setting
 }
 
 const (
@@ -33,7 +37,7 @@ const (
 	familyHint  = "not needed: multicast DNS uses what the host has"
 )
 
-// options are all settings of Serf 0.11.
+// options lists all settings of Serf 0.11.
 var options = []option{
 	{key: "advertise", flag: "advertise", kind: text, setting: "advertise"},
 	{key: "bind", flag: "bind", kind: text, setting: "bind"},
@@ -81,7 +85,7 @@ var options = []option{
 	{key: "validate_node_names", kind: yesNo, hint: namesHint},
 }
 
-// optionOf returns the option with a key, in any case, as Serf reads them.
+// optionOf returns the option with the given key. Like Serf, it ignores case.
 func optionOf(key string) (option, bool) {
 	for _, o := range options {
 		if strings.EqualFold(o.key, key) {
@@ -91,11 +95,11 @@ func optionOf(key string) (option, bool) {
 	return option{}, false
 }
 
-// HintPrefix begins what Instead says.
+// HintPrefix is the prefix of every non-empty result of HintFor.
 const HintPrefix = " of Serf"
 
-// HintFor says what a key of Serf's settings is here, to be written behind the key. It is
-// empty if Serf has no such key.
+// HintFor returns a phrase that names the replacement for a Serf setting. Callers append the phrase to the
+// key. The result is empty if Serf has no such key.
 func HintFor(key string) string {
 	if strings.EqualFold(key, "mdns") {
 		return HintPrefix + ", of which mdns-iface is here"

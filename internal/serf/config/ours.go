@@ -13,27 +13,28 @@ import (
 	"github.com/secgossip/secgossip/internal/pattern"
 )
 
-// Remark is about a setting that has no place here, or not the same value.
+// Remark explains a Serf setting that was dropped or changed in the translation.
 type Remark struct {
-	Setting string // as Serf's files and command line have it
-	Next    string // what takes its place
+	Setting string // name in Serf's files and on Serf's command line
+	Next    string // explanation, or the action that the user should take
 }
 
-// Host is what a translation asks of the host.
+// Host holds the facts about the local host that a translation needs.
 type Host struct {
-	Node string                            // the name in the certificate of its node; empty if it has none
+	Node string                            // node name in the host's certificate; empty if there is no node
 	Open func(path string) ([]byte, error) // reads a file
 
-	// IsForAnotherHost says that the settings may be for another host: what this one lacks is then no
-	// mistake.
+	// IsForAnotherHost reports whether the settings may be meant for another host. If so, a missing network
+	// interface is not an error.
 	IsForAnotherHost bool
 
-	// IsSerfRunning says that Serf goes on running on all hosts: its ports and event handlers stay with it.
+	// IsSerfRunning reports whether Serf continues to run on all hosts. If so, Serf keeps its ports and event
+	// handlers.
 	IsSerfRunning bool
 }
 
-// Translate returns the settings of an agent of ours that stand for c, by the keys of its
-// settings file, and what there is to say about the others.
+// Translate returns the secgossip settings that correspond to c, keyed as in config.yaml. It also returns
+// remarks on the settings that it dropped or changed.
 func (c Config) Translate(host Host) (map[string]any, []Remark, error) {
 	t := translation{Config: c, settings: make(map[string]any)}
 	for _, o := range options {
@@ -67,7 +68,7 @@ func (c Config) Translate(host Host) (map[string]any, []Remark, error) {
 	return t.settings, t.remarks, errors.Join(t.problems...)
 }
 
-// translation is a Config on its way to our settings.
+// translation holds the state of one call of Translate.
 type translation struct {
 	Config
 	settings map[string]any
@@ -85,7 +86,7 @@ func (t *translation) addProblem(key string, err error) {
 	t.problems = append(t.problems, fmt.Errorf("%s: %w", o, err))
 }
 
-// String names the option as files and the command line do.
+// String returns the option's key and, if there is one, its flag.
 func (o option) String() string {
 	if o.flag == "" {
 		return o.key
@@ -93,7 +94,7 @@ func (o option) String() string {
 	return fmt.Sprintf("%s (-%s)", o.key, o.flag)
 }
 
-// addImpliedTags adds what other settings say about tags.
+// addImpliedTags merges the tags from tags_file, tags and role.
 func (t *translation) addImpliedTags(host Host) {
 	tags := make(map[string]string)
 	if path := t.settingText("tags_file"); path != "" {
@@ -121,13 +122,14 @@ func (t *translation) addImpliedTags(host Host) {
 	}
 }
 
-// eventName matches what an event or a query can be called here, if it has maxEventName at most.
-// That as a part of the pattern would take 60 KiB in every process.
+// eventName matches valid names of events and queries. maxEventName is checked separately, because a length
+// limit in the pattern would cost 60 KiB in every process.
 var eventName = pattern.New(`^[A-Za-z0-9][A-Za-z0-9._:@-]*$`)
 
 const maxEventName = 64
 
-// warnOfHandlers names those that would wait for ever.
+// warnOfHandlers adds a remark for each handler filter with an invalid event name, because such a filter
+// never matches.
 func (t *translation) warnOfHandlers() {
 	for _, spec := range t.settingList("event_handlers") {
 		filters, _, found := strings.Cut(spec, "=")
@@ -142,7 +144,7 @@ func (t *translation) warnOfHandlers() {
 	}
 }
 
-// clampDurations brings times into the bounds that we have.
+// clampDurations limits durations to the ranges that secgossip accepts.
 func (t *translation) clampDurations() {
 	for _, bounds := range []struct {
 		key         string
@@ -158,7 +160,7 @@ func (t *translation) clampDurations() {
 			continue
 		}
 		o, _ := optionOf(key)
-		if wanted == 0 { // Serf's default
+		if wanted == 0 { // zero selects the default in Serf
 			delete(t.settings, o.setting)
 			continue
 		}
@@ -169,7 +171,8 @@ func (t *translation) clampDurations() {
 	}
 }
 
-// resolveAddresses writes addresses of the host as numbers: a name may mean another host tomorrow.
+// resolveAddresses replaces host names in the agent's own addresses with IP addresses, because a name may
+// later point to another host.
 func (t *translation) resolveAddresses(host Host) {
 	for _, key := range []string{"bind", "advertise", "rpc_addr"} {
 		text := t.settingText(key)
@@ -195,7 +198,7 @@ func (t *translation) resolveAddresses(host Host) {
 	}
 }
 
-// bindToInterface binds to the address of an interface, as Serf does.
+// bindToInterface sets bind to the address of a network interface, as Serf does.
 func (t *translation) bindToInterface(name string, host Host) {
 	bind, _ := t.settings["bind"].(string)
 	on, port, err := net.SplitHostPort(bind)

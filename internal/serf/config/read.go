@@ -13,13 +13,11 @@ import (
 	"time"
 )
 
-// Config has settings of a Serf agent by their keys: texts, whole numbers, yes or no, lists
-// and tables of texts. Its zero value has none.
+// Config holds the settings of a Serf agent, keyed by name. The zero value is an empty configuration.
 type Config struct{ values map[string]any }
 
-// Read reads files, and folders of files, and merges them in this order. Of a folder it
-// reads each *.json by name, and no folder in it. It reports all mistakes at once. open
-// reads a file.
+// Read reads files and folders with the function open, and merges them in the given order. In a folder, it
+// reads the *.json files in name order and ignores subfolders. It reports all mistakes at once.
 func Read(paths []string, open func(path string) ([]byte, error)) (Config, error) {
 	var all Config
 	var problems []error
@@ -42,13 +40,13 @@ func Read(paths []string, open func(path string) ([]byte, error)) (Config, error
 	return all, errors.Join(problems...)
 }
 
-// filesAt returns the settings files that a path stands for.
+// filesAt returns path if it is a file, or the *.json files in path if it is a folder.
 func filesAt(path string) ([]string, error) {
 	info, err := os.Stat(path)
 	if err != nil || !info.IsDir() {
-		return []string{path}, nil // to open it says what is wrong
+		return []string{path}, nil // opening the file will report the error
 	}
-	entries, err := os.ReadDir(path) // by name
+	entries, err := os.ReadDir(path) // sorted by name
 	var files []string
 	for _, entry := range entries {
 		if !entry.IsDir() && strings.HasSuffix(entry.Name(), ".json") {
@@ -58,7 +56,7 @@ func filesAt(path string) ([]string, error) {
 	return files, err
 }
 
-// parseFirstValue reads the first JSON value of a file, as Serf does.
+// parseFirstValue parses the first JSON value of a file and, like Serf, ignores the rest.
 func parseFirstValue(content []byte) (Config, error) {
 	var fields map[string]json.RawMessage
 	if err := json.NewDecoder(bytes.NewReader(content)).Decode(&fields); err != nil {
@@ -95,7 +93,7 @@ func parseFirstValue(content []byte) (Config, error) {
 	return c, errors.Join(problems...)
 }
 
-// decodeKind reads a value of this kind.
+// decodeKind decodes a JSON value of kind k.
 func (k kind) decodeKind(raw json.RawMessage) (any, error) {
 	var value any
 	var want string
@@ -128,7 +126,7 @@ func (k kind) decodeKind(raw json.RawMessage) (any, error) {
 	return s, k.check(s)
 }
 
-// check reports a text that is no value of this kind.
+// check returns an error if k is duration and s is not a valid duration.
 func (k kind) check(s string) error {
 	if k != duration || s == "" {
 		return nil
@@ -139,8 +137,7 @@ func (k kind) check(s string) error {
 	return nil
 }
 
-// set adds a value. Nothing that was set can be taken back by one that is empty: so it is
-// in Serf.
+// set merges a value into c. As in Serf, a zero value does not override an earlier value.
 func (c *Config) set(o option, value any) {
 	if c.values == nil {
 		c.values = make(map[string]any)
@@ -170,8 +167,8 @@ func (c *Config) set(o option, value any) {
 	}
 }
 
-// Merge returns c with the settings of over on top: values replace, lists are appended, and
-// each tag replaces one of the same name.
+// Merge returns c with the settings of over applied. Single values are replaced, lists are appended, and tags
+// are replaced by name.
 func (c Config) Merge(over Config) Config {
 	merged := Config{values: maps.Clone(c.values)}
 	for key, value := range over.values {

@@ -7,23 +7,23 @@ import (
 )
 
 const (
-	// maxCalls bounds the streams and queries of one connection.
+	// maxCalls limits the concurrent streams and queries of one connection.
 	maxCalls = 64
-	// maxQueries is how many queries a program can answer that it was shown.
+	// maxQueries is the number of recent queries to which a program can still respond.
 	maxQueries = 512
-	// beginTimeout is how long an agent may take to begin a stream or query.
+	// beginTimeout limits how long the agent may take to start a stream or query.
 	beginTimeout = time.Minute
 )
 
-// call is one that goes on after its reply.
+// call is a stream, monitor or query, which continues to send records after its reply.
 type call struct {
 	command string
 	seq     uint64
 	stop    context.CancelFunc
 }
 
-// followCall runs a call that goes on after its reply, until it ends or is stopped. It returns
-// after the reply.
+// followCall runs a call in the background until it ends or is stopped. It returns as soon as the reply was
+// sent.
 func (c *connection) followCall(command string, seq uint64, run func(ctx context.Context, began func()) error) {
 	ctx, stop := context.WithCancel(c.ctx)
 	this := &call{command: command, seq: seq, stop: stop}
@@ -51,8 +51,8 @@ func (c *connection) followCall(command string, seq uint64, run func(ctx context
 			c.reply(seq, err)
 			close(replied)
 		case err != nil && ctx.Err() == nil:
-			// The agent ended. Programs learn that from the end of their connection, but the
-			// one that had it leave waits for the reply.
+			// The agent has stopped. Serf programs detect that by a closed connection. Take answerMu first,
+			// so that a pending leave command still gets its reply.
 			c.answerMu.Lock()
 			c.raw.Close()
 			c.answerMu.Unlock()
@@ -61,7 +61,8 @@ func (c *connection) followCall(command string, seq uint64, run func(ctx context
 	<-replied
 }
 
-// add notes a call. As in Serf, two streams have two numbers, and there is one monitor.
+// add registers a call. As in Serf, streams need distinct sequence numbers, and a connection can have only
+// one monitor.
 func (c *connection) add(this *call) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -81,7 +82,7 @@ func (c *connection) add(this *call) error {
 	return nil
 }
 
-// remove ends calls.
+// remove stops and unregisters the calls for which the function returns true.
 func (c *connection) remove(which func(*call) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -94,7 +95,7 @@ func (c *connection) remove(which func(*call) bool) {
 	})
 }
 
-// numberQuery returns the number by which the program can answer a query.
+// numberQuery assigns the number with which the program can respond to a query.
 func (c *connection) numberQuery(query string) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -104,7 +105,7 @@ func (c *connection) numberQuery(query string) uint64 {
 	return c.lastQueryNumber
 }
 
-// lookUpQuery returns the query that the program was shown by that number.
+// lookUpQuery returns the query ID for a number from numberQuery.
 func (c *connection) lookUpQuery(number uint64) (string, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/internal/serf"
 )
 
-// What programs know as the errors of Serf's agent, and some of our own.
+// The errors of Serf's agent, followed by errors that only the proxy has.
 var (
 	errVersion           = errors.New("Unsupported IPC version")
 	errRepeatedHandshake = errors.New("Handshake already performed")
@@ -33,19 +33,19 @@ func notAllowedError(command string) error {
 	return fmt.Errorf("%s is not allowed: secgossip serf-proxy was started without --allow %s", command, command)
 }
 
-// request is what a program asks for: the body of one of Serf's commands.
+// request is the decoded body of a Serf command.
 type request interface {
-	// answer does it and replies.
+	// answer executes the request and sends the reply.
 	answer(c *connection, seq uint64)
 }
 
-// command is one of Serf's.
+// command describes one command of Serf's RPC protocol.
 type command struct {
 	request    func() request
-	hasNoBody  bool  // it has no body
-	hasPayload bool  // it may be as long as a payload
-	isMutating bool  // the proxy must have been started with that allowed
-	errorBody  []any // body of the reply if there is an error; none if other replies have none
+	hasNoBody  bool  // the request consists of only a header
+	hasPayload bool  // the body may have up to maxPayload bytes
+	isMutating bool  // the command requires Config.Allow
+	errorBody  []any // body of an error reply; nil if replies have no body
 }
 
 var commands = map[string]command{
@@ -71,8 +71,8 @@ var commands = map[string]command{
 	"leave":            {request: func() request { return new(leave) }, hasNoBody: true, isMutating: true},
 }
 
-// unchangedKeys is the body of a reply that no key was changed. Serf never sends nil for the messages, and clients in
-// C++ drop a reply with it.
+// unchangedKeys is the reply body for a refused key change. Messages must not be nil, because Serf never
+// sends nil and C++ clients drop such a reply.
 var unchangedKeys = serf.Keys{Messages: map[string]string{}}
 
 type handshake struct{ Version int32 }
@@ -95,7 +95,8 @@ func (r *handshake) answer(c *connection, seq uint64) {
 
 type auth struct{ AuthKey string }
 
-// A wrong key costs a second and the connection: strangers can try 32 in a second.
+// A wrong key delays the reply by a second and closes the connection. This limits an attacker to about 32
+// guesses per second.
 func (r *auth) answer(c *connection, seq uint64) {
 	if !c.isAuthKey(r.AuthKey) {
 		c.drainInput()
@@ -106,7 +107,7 @@ func (r *auth) answer(c *connection, seq uint64) {
 	c.reply(seq, c.admitProgram())
 }
 
-// members asks for members, all or some.
+// members is the request of the commands members and members-filtered.
 type members struct{ serf.Filter }
 
 type membersReply struct{ Members []serf.Member }
@@ -149,7 +150,7 @@ func (*listKeys) answer(c *connection, seq uint64) {
 	c.reply(seq, err, keys)
 }
 
-// changeKey is for all three commands that bring a gossip key.
+// changeKey is the request of the commands install-key, use-key and remove-key.
 type changeKey struct{ Key string }
 
 func (*changeKey) answer(c *connection, seq uint64) { c.reply(seq, serf.ErrNoKeys, unchangedKeys) }
@@ -175,7 +176,7 @@ func (r *tags) answer(c *connection, seq uint64) {
 
 type join struct {
 	Existing []string
-	Replay   bool // a setting of our agent
+	Replay   bool // ignored, because replay is a setting of the agent
 }
 
 type joinReply struct{ Num int32 }
@@ -199,7 +200,7 @@ type leave struct{}
 func (*leave) answer(c *connection, seq uint64) {
 	err := c.agent.Leave(c.ctx)
 	c.reply(seq, err)
-	c.isFinished = err == nil // as the agent is
+	c.isFinished = err == nil // the agent has stopped, so close the connection
 }
 
 type stream struct{ Type string }
@@ -233,8 +234,8 @@ func (r *stop) answer(c *connection, seq uint64) {
 
 type query struct{ serf.Query }
 
-// queryPause is for Serf's own command, which stops to read answers as soon as it hears that
-// there will be no more of one kind.
+// queryPause delays the "done" record of a query. Serf's own command stops reading responses as soon as its
+// channel for acks is closed.
 const queryPause = 150 * time.Millisecond
 
 func (r *query) answer(c *connection, seq uint64) {
@@ -267,7 +268,7 @@ func (r *respond) answer(c *connection, seq uint64) {
 	c.reply(seq, c.agent.Respond(c.ctx, id, r.Payload))
 }
 
-// wait waits so long, or until ctx ends.
+// wait sleeps for d, or until ctx ends.
 func wait(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -13,39 +13,39 @@ import (
 	"github.com/secgossip/secgossip/internal/serf"
 )
 
-// How long a program may take. Between its requests it may be silent for ever.
+// Timeouts for a program. An authenticated program may be idle between requests without limit.
 const (
-	authTimeout    = 10 * time.Second // until it is let in
-	requestTimeout = 10 * time.Second // for a request that has begun
-	writeTimeout   = time.Minute      // to take what it is told; it may be stopped for a while
-	drainTimeout   = 10 * time.Second // to end what it sends after its last reply
-	drainIdleTime  = time.Second      // that shows that it has
+	authTimeout    = 10 * time.Second // for the handshake and authentication
+	requestTimeout = 10 * time.Second // for the rest of a request after its first byte
+	writeTimeout   = time.Minute      // for reading a reply; the program may be paused
+	drainTimeout   = 10 * time.Second // for discarding input after the last reply
+	drainIdleTime  = time.Second      // idle time that ends the discarding
 )
 
-// connection is one of a program's.
+// connection is the connection of one Serf program.
 type connection struct {
 	*Proxy
 	raw             net.Conn
-	ctx             context.Context // ends with it
+	ctx             context.Context // ends when the connection closes
 	onAuthenticated func()
 
-	// Of the goroutine that reads requests.
-	hasHandshake    bool // the handshake is done
-	isAuthenticated bool // it was let in
-	isFinished      bool // its last reply was written
+	// Only the goroutine that reads requests uses these fields.
+	hasHandshake    bool
+	isAuthenticated bool // the program holds a slot in Proxy.programs
+	isFinished      bool // the last reply was written
 
-	answerMu sync.Mutex // while a request is answered
+	answerMu sync.Mutex // held while a request is being answered
 	writeMu  sync.Mutex
 
 	running         sync.WaitGroup
 	mu              sync.Mutex
-	calls           []*call           // under way
-	lastQueryNumber uint64            // how many queries it was shown
-	queries         map[uint64]string // the latest of them
+	calls           []*call           // running streams, monitors and queries
+	lastQueryNumber uint64            // number of the latest query that was sent to the program
+	queries         map[uint64]string // IDs of recent queries, keyed by their number
 }
 
-// serveProgram serves a program until it goes, or ctx ends. known is called when it has proven to be
-// one.
+// serveProgram serves one connection until the program disconnects or ctx ends. It calls known when the
+// program has authenticated.
 func (p *Proxy) serveProgram(ctx context.Context, raw net.Conn, known func()) {
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
 	calls, cancel := context.WithCancel(ctx)
@@ -64,7 +64,7 @@ func (p *Proxy) serveProgram(ctx context.Context, raw net.Conn, known func()) {
 
 func (c *connection) serveRequests() {
 	requests := newReader(c.raw)
-	_ = c.raw.SetReadDeadline(time.Now().Add(authTimeout)) // a read says what is wrong
+	_ = c.raw.SetReadDeadline(time.Now().Add(authTimeout)) // the next read reports any error
 	for !c.isFinished {
 		if c.isAuthenticated {
 			_ = c.raw.SetReadDeadline(time.Time{})
@@ -103,7 +103,7 @@ func (c *connection) serveRequests() {
 		}
 		switch {
 		case !c.isAuthenticated && head.Command != "handshake" && head.Command != "auth":
-			c.reply(head.Seq, errAuth) // the one error that has never a body
+			c.reply(head.Seq, errAuth) // the only error reply that never has a body
 		case err != nil:
 			c.reply(head.Seq, err, what.errorBody...)
 		case what.isMutating && !c.allowed[head.Command]:
@@ -116,7 +116,8 @@ func (c *connection) serveRequests() {
 	}
 }
 
-// admitProgram gives a program that is no stranger any more the place of one that is known.
+// admitProgram marks the connection as authenticated, and moves it to a slot for authenticated programs. It
+// fails if no slot is free.
 func (c *connection) admitProgram() error {
 	if c.isAuthenticated {
 		return nil
@@ -132,8 +133,8 @@ func (c *connection) admitProgram() error {
 	}
 }
 
-// drainInput reads what the program still sends, until it is silent: many read a reply only then,
-// and with bytes unread the kernel would take it back at the end of the connection.
+// drainInput discards input until the program is idle. Many programs read a reply only after they have sent
+// everything. Closing with unread input would reset the connection, and the reply would be lost.
 func (c *connection) drainInput() {
 	rest := make([]byte, 32<<10)
 	for end := time.Now().Add(drainTimeout); time.Now().Before(end); {
@@ -144,13 +145,13 @@ func (c *connection) drainInput() {
 	}
 }
 
-// responseHeader stands before everything that is said to a program.
+// responseHeader precedes every reply and record that the proxy sends.
 type responseHeader struct {
 	Seq   uint64
 	Error string
 }
 
-// reply answers a request. Programs wait for the body of an error too.
+// reply sends the reply to a request. Programs expect the body even after an error.
 func (c *connection) reply(seq uint64, err error, body ...any) {
 	head := &responseHeader{Seq: seq}
 	if err != nil {
@@ -159,12 +160,12 @@ func (c *connection) reply(seq uint64, err error, body ...any) {
 	c.write(c.ctx, append([]any{head}, body...))
 }
 
-// sendRecord sends one more record of a call.
+// sendRecord sends a record of a stream, monitor or query.
 func (c *connection) sendRecord(ctx context.Context, seq uint64, record any) {
 	c.write(ctx, []any{&responseHeader{Seq: seq}, record})
 }
 
-// write sends objects in one piece, since some programs read them so.
+// write sends objects in a single write, because some programs expect a complete reply from each read.
 func (c *connection) write(ctx context.Context, objects []any) {
 	var all bytes.Buffer
 	encoder := codec.NewEncoder(&all, serf.Codec())
@@ -177,7 +178,7 @@ func (c *connection) write(ctx context.Context, objects []any) {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
 	if ctx.Err() != nil {
-		return // nobody waits for records of a call that was stopped
+		return // the call was stopped, so the program expects no more records
 	}
 	_ = c.raw.SetWriteDeadline(time.Now().Add(writeTimeout))
 	if _, err := c.raw.Write(all.Bytes()); err != nil {

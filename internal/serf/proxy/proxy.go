@@ -1,9 +1,10 @@
-// Package proxy speaks Serf's own RPC protocol, for programs on this host that were written
-// for it. An agent of ours answers them, by way of package serf.
+// Package proxy serves Serf's RPC protocol to programs on this host that were written for Serf.
 //
-// The protocol is one of objects in MessagePack, over TCP and without encryption. So there is
-// no other listener than on loopback, and all who may connect there act as one client of the
-// cluster. Without --allow they cannot change anything.
+// A Proxy accepts connections, decodes each request, and calls a secgossip agent through package serf.
+//
+// The protocol is MessagePack over TCP without encryption, so the proxy listens only on loopback. All
+// connected programs act as the same client of the cluster. They can only read, unless Config.Allow permits
+// more.
 package proxy
 
 import (
@@ -26,14 +27,14 @@ import (
 	"github.com/secgossip/secgossip/internal/slots"
 )
 
-// Limits on connections. A program is a stranger until it has shaken hands and, if there is a
-// key, has named it. One that reads nothing and sends the longest request holds 2 MiB.
+// Limits on connections. A connection is unauthenticated until it has completed the handshake and sent the
+// auth key, if a key is set. A program that sends the longest request and reads nothing occupies 2 MiB.
 const (
 	maxUnauthenticated = 32
 	maxPrograms        = 64
 )
 
-// Agent is who answers: a serf.Agent.
+// Agent is the set of operations that the proxy needs. serf.Agent implements it.
 type Agent interface {
 	Members(ctx context.Context) ([]serf.Member, error)
 	Stats(ctx context.Context) (map[string]map[string]string, error)
@@ -51,21 +52,21 @@ type Agent interface {
 	Leave(ctx context.Context) error
 }
 
-// Config says whom a proxy lets do what.
+// Config holds the agent and the access rules of a Proxy.
 type Config struct {
 	Agent Agent
-	// Explain returns what programs are told of an error. Without it they get its message.
+	// Explain converts an error to the text that programs receive. The default is serf.Message.
 	Explain func(error) string
-	// AuthKey is what programs must name; none if it is empty.
+	// AuthKey is the key that programs must send. If it is empty, no key is required.
 	AuthKey string
-	// Allow are commands of Changing that programs may use, or All.
+	// Allow lists the commands from MutatingCommands that programs may use, or All.
 	Allow []string
 }
 
-// All stands for all commands of Changing.
+// All is the entry of Config.Allow that permits all of MutatingCommands.
 const All = "all"
 
-// Proxy passes calls of programs on to an agent.
+// Proxy forwards the requests of Serf programs to an agent.
 type Proxy struct {
 	agent           Agent
 	explain         func(error) string
@@ -73,16 +74,16 @@ type Proxy struct {
 	isKeyRequired   bool
 	allowed         map[string]bool
 	unauthenticated *slots.Pool
-	programs        chan struct{} // has one for each that was let in
+	programs        chan struct{} // semaphore with one element per authenticated connection
 }
 
-// ErrAllow says that Config.Allow names no command that changes something.
+// ErrAllow is returned if an entry of Config.Allow is not a mutating command.
 var ErrAllow = errors.New("no command that changes something")
 
-// ErrAddress says that an address is not one of loopback.
+// ErrAddress is returned if the listen address is not a loopback address with a port.
 var ErrAddress = errors.New("want an address of loopback with a port, as in 127.0.0.1:7374")
 
-// New returns a proxy.
+// New returns a Proxy, or ErrAllow if config.Allow is invalid.
 func New(config Config) (*Proxy, error) {
 	p := &Proxy{
 		agent:         config.Agent,
@@ -90,7 +91,7 @@ func New(config Config) (*Proxy, error) {
 		key:           sha256.Sum256([]byte(config.AuthKey)),
 		isKeyRequired: config.AuthKey != "",
 		allowed:       make(map[string]bool),
-		// All come from loopback, which is one source.
+		// All connections come from loopback, so the limit per source equals the total limit.
 		unauthenticated: slots.New(slots.Limits{Total: maxUnauthenticated, PerSource: maxUnauthenticated}, func(netip.Prefix) bool { return false }),
 		programs:        make(chan struct{}, maxPrograms),
 	}
@@ -113,15 +114,14 @@ func New(config Config) (*Proxy, error) {
 	return p, nil
 }
 
-// MutatingCommands returns the commands of Serf's RPC that change something, or have a host run or
-// say something.
+// MutatingCommands returns the commands of Serf's RPC that change state, run handlers or respond to queries.
 func MutatingCommands() []string {
 	all := maps.Clone(commands)
 	maps.DeleteFunc(all, func(_ string, c command) bool { return !c.isMutating })
 	return slices.Sorted(maps.Keys(all))
 }
 
-// Listen listens for programs on this host.
+// Listen listens on a loopback address. It returns ErrAddress for any other address.
 func Listen(addr string) (net.Listener, error) {
 	at, err := netip.ParseAddrPort(addr)
 	if err != nil || !at.Addr().IsLoopback() {
@@ -130,7 +130,7 @@ func Listen(addr string) (net.Listener, error) {
 	return net.Listen("tcp", at.String())
 }
 
-// Serve answers programs until ctx ends. It closes the listener.
+// Serve serves programs until ctx ends, and then closes the listener.
 func (p *Proxy) Serve(ctx context.Context, listener net.Listener) {
 	ctx, cancel := context.WithCancel(ctx)
 	var awake sync.WaitGroup
@@ -139,20 +139,20 @@ func (p *Proxy) Serve(ctx context.Context, listener net.Listener) {
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { listener.Close() })()
 	p.unauthenticated.Serve(ctx, listener, func() {}, func(place *slots.Conn) {
-		p.serveProgram(ctx, place.Conn, func() { place.Release() }) // one that had to make room is closed
+		p.serveProgram(ctx, place.Conn, func() { place.Release() }) // a connection that has lost its slot is already closed
 	})
 	listener.Close()
 }
 
-// keepClientRenewed calls the agent once a minute. A client is renewed beside its calls, and a program may
-// watch a stream for months without another.
+// keepClientRenewed calls the agent once a minute, because calls trigger the client's renewal. A program may
+// follow a stream for months without another call.
 func (p *Proxy) keepClientRenewed(ctx context.Context) {
 	for wait(ctx, time.Minute); ctx.Err() == nil; wait(ctx, time.Minute) {
-		_, _ = p.agent.Coordinate(ctx, "") // of no node: the smallest call
+		_, _ = p.agent.Coordinate(ctx, "") // the cheapest call; the result does not matter
 	}
 }
 
-// isAuthKey reports whether a key is the one that programs must name. It takes as long for each.
+// isAuthKey reports whether key is the configured auth key. The comparison takes constant time.
 func (p *Proxy) isAuthKey(key string) bool {
 	digest := sha256.Sum256([]byte(key))
 	return subtle.ConstantTimeCompare(digest[:], p.key[:]) == 1

@@ -19,12 +19,12 @@ import (
 	"github.com/secgossip/secgossip/internal/serf"
 )
 
-// agent answers with little, or with an error. What it is to do it notes.
+// agent is a fake Agent that returns fixed results or err, and records the requested actions.
 type agent struct {
 	Agent
 	err             error
 	actions         []string
-	coordinateCalls int // how often it was asked for a coordinate
+	coordinateCalls int // number of calls of Coordinate
 }
 
 func (a *agent) recordAction(what string) error {
@@ -58,7 +58,7 @@ func (a *agent) Join(context.Context, []string) (int, error)    { return 1, a.re
 func (a *agent) ForceLeave(context.Context, string, bool) error { return a.recordAction("force-leave") }
 func (a *agent) Leave(context.Context) error                    { return a.recordAction("leave") }
 
-// Query has an answer of one host.
+// Query delivers one response from one host.
 func (a *agent) Query(_ context.Context, _ serf.Query, began func(), said func(serf.QueryRecord)) error {
 	if err := a.recordAction("query"); err != nil {
 		return err
@@ -68,7 +68,7 @@ func (a *agent) Query(_ context.Context, _ serf.Query, began func(), said func(s
 	return nil
 }
 
-// Stream shows a query, and another at each second. One for users is silent.
+// Stream delivers a query every second. With the filter "user", it delivers nothing.
 func (a *agent) Stream(ctx context.Context, filter string, began func(), show func(string) uint64, record func(any)) error {
 	if a.err != nil {
 		return a.err
@@ -88,7 +88,7 @@ func (a *agent) Stream(ctx context.Context, filter string, began func(), show fu
 	return ctx.Err()
 }
 
-// Monitor ends when its agent has, after a line.
+// Monitor delivers one line, and then ends as if the agent had stopped.
 func (a *agent) Monitor(_ context.Context, _ string, began func(), line func(string)) error {
 	if a.err != nil {
 		return a.err
@@ -98,7 +98,7 @@ func (a *agent) Monitor(_ context.Context, _ string, began func(), line func(str
 	return io.EOF
 }
 
-// program is a program's end of a connection.
+// program is the client end of a connection to the proxy.
 type program struct {
 	t *testing.T
 	net.Conn
@@ -109,7 +109,7 @@ func newProgram(t *testing.T, conn net.Conn) *program {
 	return &program{t, conn, codec.NewDecoder(conn, serf.Codec())}
 }
 
-// connect returns a program that has said nothing yet, in the bubble of a test.
+// connect returns a program that has not sent anything yet. It uses a pipe, so that it works with synctest.
 func connect(t *testing.T, config Config) *program {
 	t.Helper()
 	p, err := New(config)
@@ -122,7 +122,7 @@ func connect(t *testing.T, config Config) *program {
 	return newProgram(t, theirs)
 }
 
-// greet returns a program that has shaken hands.
+// greet returns a program that has completed the handshake.
 func greet(t *testing.T, config Config) *program {
 	t.Helper()
 	p := connect(t, config)
@@ -151,7 +151,8 @@ func (p *program) read(into any) {
 	}
 }
 
-// expectReply sends a request and holds the reply to an error that begins so, or to none.
+// expectReply sends a request, and checks that the error in the reply begins with want. An empty want means
+// no error.
 func (p *program) expectReply(want, command string, body ...any) {
 	p.t.Helper()
 	p.send(command, 7, body...)
@@ -162,7 +163,7 @@ func (p *program) expectReply(want, command string, body ...any) {
 	}
 }
 
-// expectClosed checks that the proxy has hung up.
+// expectClosed checks that the proxy has closed the connection.
 func (p *program) expectClosed(why string) {
 	p.t.Helper()
 	if n, err := p.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
@@ -212,7 +213,7 @@ func TestRequestsNeedTheAuthKey(t *testing.T) {
 		p = greet(t, config)
 		p.expectReply("", "auth", auth{"a key"})
 		p.expectReply("", "event", event{Name: "deploy"})
-		// A program that was told to bring a key is to hear that there is none.
+		// If the proxy has no key, it refuses a program that sends a key.
 		p = greet(t, Config{Agent: a})
 		p.expectReply("Invalid authentication token", "auth", auth{"a key"})
 	})
@@ -250,8 +251,7 @@ func TestMutatingCommandsNeedAllow(t *testing.T) {
 	}
 }
 
-// A program that waits for a body would wait for ever, and one that does not would take it for
-// the next reply.
+// A missing body would block a program forever, and a surplus body would be read as the next reply.
 func TestRepliesHaveTheirBodyAlsoWithAnError(t *testing.T) {
 	bodies := strings.Fields("members members-filtered stats get-coordinate list-keys install-key use-key remove-key join")
 	synctest.Test(t, func(t *testing.T) {
@@ -265,7 +265,7 @@ func TestRepliesHaveTheirBodyAlsoWithAnError(t *testing.T) {
 		} {
 			for name, command := range commands {
 				if name == "handshake" || name == "leave" || name == "stream" || name == "monitor" || name == "query" {
-					continue // the connection goes on otherwise
+					continue // these commands change the state of the connection
 				}
 				p := greet(t, test.config)
 				if command.hasNoBody {
@@ -291,13 +291,13 @@ func TestRepliesHaveTheirBodyAlsoWithAnError(t *testing.T) {
 				if test.err != "" && command.isMutating && name != "respond" && head.Error != test.err {
 					t.Errorf("%s: %s: got %q", what, name, head.Error)
 				}
-				p.expectReply("", "stop", stop{}) // and nothing is left before this reply
+				p.expectReply("", "stop", stop{}) // fails if any bytes precede this reply
 			}
 		}
 	})
 }
 
-// serf-rpc and others take each piece that comes for whole objects.
+// serf-rpc and other clients expect complete objects from each read.
 func TestReplyComesInOnePiece(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := greet(t, Config{Agent: new(agent)})
@@ -355,7 +355,7 @@ func TestStreamsEndWhenTheyAreStopped(t *testing.T) {
 		p.expectReply("Stream with given sequence exists", "stream", stream{"*"})
 		p.expectReply("", "stop", stop{7})
 		time.Sleep(time.Minute)
-		p.expectReply("", "stop", stop{7}) // nothing came before this reply
+		p.expectReply("", "stop", stop{7}) // fails if a record precedes this reply
 		p.expectReply("", "stream", stream{"*"})
 	})
 }
@@ -372,7 +372,7 @@ func TestEndOfTheAgentEndsTheConnection(t *testing.T) {
 	})
 }
 
-// Serf's command stops to read answers as soon as there are no more acknowledgements.
+// Serf's command stops reading responses as soon as its channel for acks is closed.
 func TestQueryEndsSomeTimeAfterItsLastAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := greet(t, Config{Agent: new(agent), Allow: []string{"query"}})
@@ -438,10 +438,10 @@ func TestStalledProgramsTimeOut(t *testing.T) {
 		}
 
 		p := greet(t, Config{Agent: new(agent)})
-		time.Sleep(24 * time.Hour) // a program that watches
+		time.Sleep(24 * time.Hour) // an authenticated program may stay idle
 		p.expectReply("", "stop", stop{})
 		begun = time.Now()
-		if _, err := p.Write([]byte{0x82}); err != nil { // a map of two, and no more
+		if _, err := p.Write([]byte{0x82}); err != nil { // the start of a map with two entries
 			t.Fatal(err)
 		}
 		p.expectClosed("half a request")
@@ -456,7 +456,7 @@ func TestStalledProgramsTimeOut(t *testing.T) {
 	})
 }
 
-// The client is renewed by its calls.
+// Calls trigger the renewal of the client.
 func TestAgentIsCalledWhileProgramsOnlyWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := new(agent)
@@ -472,7 +472,8 @@ func TestAgentIsCalledWhileProgramsOnlyWatch(t *testing.T) {
 	})
 }
 
-// A browser that a page sends here, and a command of ours that takes this for its agent.
+// The inputs come from a browser that a website directs to this port, and from a secgossip command that
+// expects an agent.
 func TestOtherProtocolsAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, first := range []string{"POST / HTTP/1.1\r\nHost: localhost\r\n\r\n", "\x16\x03\x01\x00\x05hello"} {
@@ -546,13 +547,13 @@ func TestLongRequestIsRefusedWithAReason(t *testing.T) {
 		p.expectReply("", "handshake", handshake{Version: 1})
 		p.expectReply("Request exceeds limit of ", name, body)
 	}
-	// As long as an agent takes them.
+	// A payload of the agent's maximum size is accepted.
 	p := dial(t, addr)
 	p.expectReply("", "handshake", handshake{Version: 1})
 	p.expectReply("", "event", event{Payload: []byte(long[:1<<20])})
 }
 
-// Threat: another user of this host, who holds all connections that it can have.
+// Threat: another user of this host opens as many connections as possible.
 func TestIdleConnectionsDoNotBlockAProgram(t *testing.T) {
 	addr := serve(t, Config{Agent: new(agent), AuthKey: "a key"})
 	for range 3 * maxUnauthenticated {
@@ -567,11 +568,11 @@ func TestIdleConnectionsDoNotBlockAProgram(t *testing.T) {
 	p.expectReply("", "stop", stop{})
 }
 
-// oversizedPrefixes are objects that say that much is to come, and end.
+// oversizedPrefixes are truncated MessagePack objects that announce a huge length.
 var oversizedPrefixes = map[string]string{
 	"text": "\xdb\xff\xff\xff\xff", "bytes": "\xc6\xff\xff\xff\xff", "list": "\xdd\xff\xff\xff\xff", "pairs": "\xdf\xff\xff\xff\xff",
 	"lists in lists":    strings.Repeat("\xdd\x00\x00\x03\xff", 100),
-	"a time":            "\xc9\xff\xff\xff\xff\xff", // package codec would take 4 GiB for it
+	"a time":            "\xc9\xff\xff\xff\xff\xff", // package codec would allocate 4 GiB for this
 	"another extension": "\xc9\xff\xff\xff\xff\x01",
 }
 
@@ -589,7 +590,7 @@ func TestClaimedLengthsTakeNoMemory(t *testing.T) {
 	}
 }
 
-// What is read of a request is what was sent, and no input does more than end a connection.
+// No input makes the reader panic, and every decoded request can be encoded and decoded again.
 func FuzzReader(f *testing.F) {
 	for name, what := range commands {
 		var frame []byte

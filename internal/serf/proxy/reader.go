@@ -15,24 +15,24 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// How many bytes an object may have.
+// Size limits for MessagePack objects, in bytes.
 const (
 	maxHeader = 1 << 10
-	// maxBody is for all bodies but those with payloads. With the shortest texts that a list
-	// can have it takes 256 KiB of memory.
+	// maxBody limits bodies without a payload. In the worst case, a list of minimal strings, decoding takes
+	// 256 KiB of memory.
 	maxBody = 16 << 10
-	// maxPayload is for payloads as long as an agent takes them, and some more: that one is
-	// too long, the answer to its command says best.
+	// maxPayload limits bodies with a payload. It exceeds the agent's limit, so that a slightly oversized
+	// payload gets the command's clearer error.
 	maxPayload = rpcauth.MaxLargePayload + 64<<10
 )
 
-// header stands before each request.
+// header precedes each request.
 type header struct {
 	Command string
-	Seq     uint64 // comes back with what is said to the request
+	Seq     uint64 // sequence number, which replies and records repeat
 }
 
-// reader reads requests: a header, and the body that belongs to its command.
+// reader decodes requests. Each request is a header, followed by a body for most commands.
 type reader struct {
 	in     *bufio.Reader
 	handle *codec.MsgpackHandle
@@ -40,7 +40,7 @@ type reader struct {
 
 func newReader(from io.Reader) *reader {
 	handle := serf.Codec()
-	handle.MaxDepth = 8 // ours have 2
+	handle.MaxDepth = 8 // valid requests have a depth of 2
 	return &reader{in: bufio.NewReader(from), handle: handle}
 }
 
@@ -50,11 +50,11 @@ func (r *reader) awaitRequest() error {
 	return err
 }
 
-// errNoRequest says that something else was sent than a program of Serf's sends.
+// errNoRequest is returned if the input is not a request of Serf's protocol.
 var errNoRequest = errors.New("This is no request of Serf's RPC protocol")
 
-// read reads an object of so many bytes at most. The error is one to tell the program, or
-// errGone.
+// read decodes one object of at most most bytes. The error is either errDisconnected or a message for the
+// program.
 func (r *reader) read(object any, most int) error {
 	raw, err := msgpack.Append(nil, r.in, most)
 	switch {
@@ -71,5 +71,5 @@ func (r *reader) read(object any, most int) error {
 	return nil
 }
 
-// errDisconnected says that a program has gone, or is too slow.
+// errDisconnected is returned if a program has disconnected or timed out.
 var errDisconnected = errors.New("the program has gone")
