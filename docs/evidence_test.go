@@ -126,7 +126,7 @@ var defences = map[string]string{
 	"K15": "TestTokensAreRevokedOneByOne TestRenewedIdentityKeepsItsBegin " +
 		"TestRenewalIsForTheSameNodeAndItsKeyAlone TestExpiredNodeGetsNothingElse " +
 		"TestExpiredNodeReturnsForThirtyDays TestEvictedNodeIsOutForGood TestRevokedNodeIsNotHeardFromThenOn " +
-		"TestEvictionOutlivesAPowerCutOfEverybody TestEpochOfWhoIsRevokedIsNotGoneOnWith " +
+		"TestEvictionSurvivesAPowerCutOfAllHosts TestEpochOfWhoIsRevokedIsNotGoneOnWith " +
 		"TestEvictedNodeComesBackWithANewIdentity TestBanIsOfTheNameAndOfTheKey TestKeeperSaysNothingAboutItself " +
 		"TestWhatAVoidKeeperSaidDisplacesNothing TestEvictionIsNeverEarlierThanTheOneBefore " +
 		"TestRevocationOutlivesARestartWithoutItsKeepersIssuer TestRevocationOutlivesItsKeepersIssuer " +
@@ -271,7 +271,7 @@ var defences = map[string]string{
 	"L03": "TestHardenShutsTheProcess TestLiveSecretHasOneCopyAndARetiredOneHasNone " +
 		"TestFailuresLeaveNoLockedMemory TestDerivationWipesItsState TestDerivedKeysAreWiped " +
 		"TestSecretIsUnderAMaskInsideTLS TestRetiredSecretIsNowhereInAnAgentsMemory " +
-		"TestAgentThatMayLockTooLittleMemorySaysWhatToSet TestAgentThatCrashesLeavesNoCore " +
+		"TestAgentWithALowMemlockLimitNamesTheSetting TestAgentThatCrashesLeavesNoCore " +
 		"TestKeeperKeepsNoCopyOfTheKnockSecret TestRefusedSecretsLeaveNoLockedMemory " +
 		"TestAgreementsThatAreOverAreWiped",
 	"L04": "TestNothingIsInheritedFromTheAgentsEnvironment TestHandlerHasThreeDescriptors",
@@ -313,7 +313,7 @@ var defences = map[string]string{
 		"TestKeeperWithAFullDiskRefusesToRotate TestNothingRunsWhenItsStartCannotBeWritten " +
 		"TestPayloadThatCannotBeWrittenIsNotStored TestPayloadsOutliveARestart TestScratchOfAKilledAgentIsRemoved " +
 		"TestFullDiskKeepsTheOldFile TestWhatTheDiskDoesNotTakeCountsAndIsWrittenLater " +
-		"TestJournalIsTriedAgainUntilTheDiskTakesIt TestAgentThatCanKeepNothingMoreSaysSoAndStays " +
+		"TestJournalIsTriedAgainUntilTheDiskTakesIt TestAgentWithAFullStateDiskReportsItAndStaysAMember " +
 		"TestFileIsOnDiskBeforeItsNameAndThenItsFolder TestWriterHearsThatItsFolderIsNotOnDisk " +
 		"TestFailedFolderSyncIsAnError TestOldestLogFileIsRemovedOnlyAfterItsEventsAreSynced " +
 		"TestEventThatItsLogDidNotTakeMayBeFiredAgain",

@@ -27,7 +27,7 @@ var symptoms = map[string]string{
 	"another agent is running with":                            "TestSymptomsHaveTheCausesOfTheManual TestScripts/agent_address",
 	"address ADDRESS is already in use":                        "TestScripts/agent_address",
 	"is already set at":                                        "TestStatusNamesTheTroublesOfOtherHosts TestScripts/agent_settings",
-	"KiB are allowed and N KiB needed":                         "TestAgentThatMayLockTooLittleMemorySaysWhatToSet",
+	"KiB are allowed and N KiB needed":                         "TestAgentWithALowMemlockLimitNamesTheSetting",
 	"the limit allows it, and this host or container does not": "TestSymptomsHaveTheCausesOfTheManual",
 	// A command fails.
 	"agent unreachable":                                         "TestSymptomsHaveTheCausesOfTheManual TestScripts/usage",
@@ -65,7 +65,7 @@ var symptoms = map[string]string{
 	"too old for trust lists, and may still accept the attacker": "TestAgentWithoutTrustListsStaysAMember",
 	// Other lines of the log.
 	"unauthenticated traffic rejected":                                            "TestSymptomsHaveTheCausesOfTheManual",
-	"keyring cannot be written, state file cannot be written":                     "TestMemberWithAFullDiskStaysAndFollows TestAgentThatCanKeepNothingMoreSaysSoAndStays",
+	"keyring cannot be written, state file cannot be written":                     "TestMemberWithAFullDiskStaysAndFollows TestAgentWithAFullStateDiskReportsItAndStaysAMember",
 	"state file damaged, renamed to .bad":                                         "TestScripts/state",
 	"reading a state file, and the agent ends":                                    "TestScripts/state",
 	"the root of the cluster is being replaced, and the old one is still trusted": "TestScripts/rotate_root",

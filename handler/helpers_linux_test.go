@@ -21,7 +21,7 @@ var (
 	fileExists, isEmpty                       = fixture.Present, fixture.IsEmpty
 	mkdir, symlink                            = fixture.Mkdir, fixture.Symlink
 	needRoot, waitUntil                       = fixture.NeedRoot, fixture.Until
-	countProcesses, skipIfShort               = fixture.Running, fixture.Long
+	countProcesses, skipIfShort               = fixture.CountRunning, fixture.Long
 )
 
 func receive[T any](t testing.TB, from <-chan T) T {

@@ -24,7 +24,7 @@ func TestPreforkedShimRunsOneJobAndEnds(t *testing.T) {
 			t.Errorf("by the pre-forked shim %t, %q, %v, want that it ran", got.wasPreforked, got.Stdout, got.Err)
 		}
 		waitUntil(t, "another shim waits", func() bool { return c.Preforked() != 0 && c.Preforked() != before })
-		fixture.Gone(t, "the first", before)
+		fixture.WaitForExit(t, "the first", before)
 	}
 	if got := r.Stats()[0]; got.BySpare != 3 || got.Runs != 3 {
 		t.Errorf("a shim was waiting for %d of %d runs, want all", got.BySpare, got.Runs)
@@ -47,13 +47,13 @@ func TestReloadAndCloseEndUnusedShims(t *testing.T) {
 	before := pids()
 	altered.Settings.Processes = 7
 	reload(t, r, altered, kept)
-	fixture.Gone(t, "what was for handlers of before", before[:2]...)
+	fixture.WaitForExit(t, "what was for handlers of before", before[:2]...)
 	after := pids()
 	if after[1] != before[2] {
 		t.Error("an unchanged handler has another shim")
 	}
 	closeRunner(t, r)
-	fixture.Gone(t, "every shim", after...)
+	fixture.WaitForExit(t, "every shim", after...)
 	isEmpty(t, root)
 	r.handlers = nil
 }
@@ -87,7 +87,7 @@ func TestPreforkedShimEndsWithItsAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = agent.Wait() // It was killed.
-	fixture.Gone(t, "the shim", shims...)
+	fixture.WaitForExit(t, "the shim", shims...)
 	isEmpty(t, dir)
 }
 

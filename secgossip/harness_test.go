@@ -444,7 +444,7 @@ func (h *host) takes(raw []byte) bool {
 	}
 	before := dropped()
 	h.node.events.Receive(&guard.Peer{Name: "x"}, wire.PacketEvents, [][]byte{raw})
-	time.Sleep(pace.Quick) // the last one was just now
+	time.Sleep(pace.BurstGap) // the last one was just now
 	synctest.Wait()
 	return dropped() == before
 }

@@ -28,7 +28,7 @@ func TestNodeThatNoDatagramReachesHasWhatItMissedWhenItHasJoined(t *testing.T) {
 		want := client.ticks(a, nil, 30, 0)
 		c.settle()
 		b.start().join(d)
-		time.Sleep(4 * pace.Gather) // the loops on its way
+		time.Sleep(4 * pace.BatchWindow) // the loops on its way
 		if got := b.seen.names(); !slices.Equal(got, want) {
 			t.Errorf("b got %d events %q, want %d in order", len(got), got, len(want))
 		}

@@ -23,15 +23,15 @@ func Append(dst []byte, in *bufio.Reader, most int) ([]byte, error) {
 	for objects := 1; objects > 0; objects-- { // those that are still to come
 		first, err := in.ReadByte()
 		if err != nil {
-			return nil, unexpected(err)
+			return nil, toUnexpectedEOF(err)
 		}
 		dst = append(dst, first)
 		most--
-		bytes, more, length := shape(first)
+		bytes, more, length := decodeFormat(first)
 		if length > 0 {
 			var size [8]byte
 			if _, err := io.ReadFull(in, size[8-length:]); err != nil {
-				return nil, unexpected(err)
+				return nil, toUnexpectedEOF(err)
 			}
 			dst = append(dst, size[8-length:]...)
 			most -= length
@@ -48,17 +48,17 @@ func Append(dst []byte, in *bufio.Reader, most int) ([]byte, error) {
 		start := len(dst)
 		dst = append(dst, make([]byte, bytes)...)
 		if _, err := io.ReadFull(in, dst[start:]); err != nil {
-			return nil, unexpected(err)
+			return nil, toUnexpectedEOF(err)
 		}
 		most -= bytes
 	}
 	return dst, nil
 }
 
-// shape says what follows the first byte of an object: so many bytes, and so many objects. With
+// decodeFormat says what follows the first byte of an object: so many bytes, and so many objects. With
 // a length, that many bytes come first and hold a number, by which both are to be multiplied.
 // bytes is negative for what is no object, or an extension.
-func shape(first byte) (bytes, objects, length int) {
+func decodeFormat(first byte) (bytes, objects, length int) {
 	switch b := int(first); {
 	case b < 0x80, b >= 0xe0, b == 0xc0, b == 0xc2, b == 0xc3: // a small number, nil, false or true
 		return 0, 0, 0
@@ -86,7 +86,7 @@ func shape(first byte) (bytes, objects, length int) {
 	return -1, 0, 0
 }
 
-func unexpected(err error) error {
+func toUnexpectedEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
-// encoded writes a value as package codec does.
-func encoded(t testing.TB, value any) []byte {
+// encodeValue writes a value as package codec does.
+func encodeValue(t testing.TB, value any) []byte {
 	t.Helper()
 	var raw []byte
 	if err := codec.NewEncoderBytes(&raw, &codec.MsgpackHandle{WriteExt: true}).Encode(value); err != nil {
@@ -34,7 +34,7 @@ func TestObjectIsReadToItsEndAndNoFurther(t *testing.T) {
 		[]byte{}, []byte("bytes"), make([]byte, 300), make([]byte, 70_000),
 		[]string{}, []string{"a", "b"}, make([]string, 20), make([]string, 70_000), map[string]any{"a": []any{1, map[string]string{"b": "c"}}}, many,
 	} {
-		raw := encoded(t, value)
+		raw := encodeValue(t, value)
 		in := bufio.NewReader(io.MultiReader(iotest.OneByteReader(bytes.NewReader(raw)), iotest.ErrReader(errors.New("read too far"))))
 		got, err := Append([]byte("before"), in, len(raw))
 		if err != nil || !bytes.Equal(got, append([]byte("before"), raw...)) {
@@ -58,7 +58,7 @@ func TestObjectIsReadToItsEndAndNoFurther(t *testing.T) {
 
 // Package codec must find one object, and nothing after it.
 func FuzzWhatIsAppendedIsOneObject(f *testing.F) {
-	f.Add(encoded(f, map[string]any{"a": []any{1, 2.5, nil, "b", []byte("c")}}))
+	f.Add(encodeValue(f, map[string]any{"a": []any{1, 2.5, nil, "b", []byte("c")}}))
 	f.Add([]byte("\xdf\xff\xff\xff\xff"))
 	f.Add([]byte("\xdd\x00\x00\x00\x02\xc0\xc0\xc0"))
 	f.Fuzz(func(t *testing.T, input []byte) {
@@ -78,7 +78,7 @@ func FuzzWhatIsAppendedIsOneObject(f *testing.F) {
 	})
 }
 
-func TestClaimIsRefusedBeforeAnythingIsWaitedFor(t *testing.T) {
+func TestOversizedLengthIsRefusedBeforeReading(t *testing.T) {
 	for what, claim := range map[string]string{"bytes": "\xc6\x00\x00\xff\xff", "a list": "\xdd\x00\x00\xff\xff", "pairs": "\xdf\x00\x00\xff\xff"} {
 		if _, err := Append(nil, bufio.NewReader(strings.NewReader(claim)), 100); !errors.Is(err, ErrTooLong) {
 			t.Errorf("%s: got %v, want %v", what, err, ErrTooLong)

@@ -42,7 +42,7 @@ func CheckAddresses(at home.Home, plan settings.Plan) error {
 		sockets, err := tryAddress(one.addr, one.flag == "bind")
 		open = append(open, sockets...)
 		// Only the metrics port is opened before the agent drops its privileges.
-		if err == nil && os.Geteuid() == 0 && one.flag != metricsAddr && one.addr.Port() > 0 && one.addr.Port() < ports.FirstFree() {
+		if err == nil && os.Geteuid() == 0 && one.flag != metricsAddr && one.addr.Port() > 0 && one.addr.Port() < ports.FirstUnprivileged() {
 			err = syscall.EACCES // the agent drops root's privileges before it listens
 		}
 		switch {

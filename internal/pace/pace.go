@@ -8,23 +8,23 @@ import (
 )
 
 const (
-	// Quick is how soon one thing must follow another for the two to be part of a stream. A
+	// BurstGap is how soon one thing must follow another for the two to be part of a stream. A
 	// client that waits until an event has arrived everywhere before it fires the next one is
 	// slower.
-	Quick = 2 * time.Millisecond
+	BurstGap = 2 * time.Millisecond
 
-	// Gather is how long the parts of a stream are gathered. A single thing never waits.
-	Gather = 10 * time.Millisecond
+	// BatchWindow is how long the parts of a stream are gathered. A single thing never waits.
+	BatchWindow = 10 * time.Millisecond
 
-	// enough is how many things are dealt with at once.
-	enough = 16
+	// batchSize is how many things are dealt with at once.
+	batchSize = 16
 )
 
 // Pace is when a loop last dealt with what comes by a channel. It is for one goroutine.
 type Pace[T any] struct {
-	queue  <-chan T
-	last   time.Time
-	stream bool // more came while it last waited
+	queue   <-chan T
+	last    time.Time
+	isBurst bool // more came while it last waited
 }
 
 // Of returns the pace of a loop that receives from queue.
@@ -35,16 +35,16 @@ func Of[T any](queue <-chan T) *Pace[T] { return &Pace[T]{queue: queue} }
 // with something. If nothing follows then, it waits no longer than Quick.
 func (p *Pace[T]) Wait(ctx context.Context) {
 	switch {
-	case time.Since(p.last) >= Quick:
-		p.stream = false
-	case len(p.queue) >= enough:
-	case p.stream:
-		sleepBriefly(ctx, Gather)
-		p.stream = len(p.queue) > 0
+	case time.Since(p.last) >= BurstGap:
+		p.isBurst = false
+	case len(p.queue) >= batchSize:
+	case p.isBurst:
+		sleepBriefly(ctx, BatchWindow)
+		p.isBurst = len(p.queue) > 0
 	default:
-		sleepBriefly(ctx, Quick)
-		if p.stream = len(p.queue) > 0; p.stream {
-			sleepBriefly(ctx, Gather-Quick)
+		sleepBriefly(ctx, BurstGap)
+		if p.isBurst = len(p.queue) > 0; p.isBurst {
+			sleepBriefly(ctx, BatchWindow-BurstGap)
 		}
 	}
 	p.last = time.Now()

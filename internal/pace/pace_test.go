@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// dealt returns when a loop deals with things that come after these pauses, and with how many
+// recordBatches returns when a loop deals with things that come after these pauses, and with how many
 // each time.
-func dealt(t *testing.T, pauses ...time.Duration) (at []time.Duration, counts []int) {
+func recordBatches(t *testing.T, pauses ...time.Duration) (at []time.Duration, counts []int) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -40,7 +40,7 @@ func dealt(t *testing.T, pauses ...time.Duration) (at []time.Duration, counts []
 	return at, counts
 }
 
-func TestStreamIsGatheredAndASingleThingIsNot(t *testing.T) {
+func TestBurstIsBatchedAndASingleItemIsNot(t *testing.T) {
 	const ms = time.Millisecond
 	const each = 1300 * time.Microsecond
 	for what, test := range map[string]struct {
@@ -48,16 +48,16 @@ func TestStreamIsGatheredAndASingleThingIsNot(t *testing.T) {
 		at     []time.Duration
 		counts []int
 	}{
-		"one after another": {[]time.Duration{0, Quick, Quick}, []time.Duration{0, Quick, 2 * Quick}, []int{1, 1, 1}},
-		"two":               {[]time.Duration{0, ms}, []time.Duration{0, ms + Quick}, []int{1, 1}},
+		"one after another": {[]time.Duration{0, BurstGap, BurstGap}, []time.Duration{0, BurstGap, 2 * BurstGap}, []int{1, 1, 1}},
+		"two":               {[]time.Duration{0, ms}, []time.Duration{0, ms + BurstGap}, []int{1, 1}},
 		"a stream": {
 			slices.Repeat([]time.Duration{each}, 25),
-			[]time.Duration{each, 2*each + Gather, 10*each + Gather, 18*each + Gather}, []int{1, 8, 8, 8},
+			[]time.Duration{each, 2*each + BatchWindow, 10*each + BatchWindow, 18*each + BatchWindow}, []int{1, 8, 8, 8},
 		},
-		"many at once": {make([]time.Duration, 2*enough), []time.Duration{0}, []int{2 * enough}},
+		"many at once": {make([]time.Duration, 2*batchSize), []time.Duration{0}, []int{2 * batchSize}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			if at, counts := dealt(t, test.pauses...); !slices.Equal(at, test.at) || !slices.Equal(counts, test.counts) {
+			if at, counts := recordBatches(t, test.pauses...); !slices.Equal(at, test.at) || !slices.Equal(counts, test.counts) {
 				t.Errorf("%s: dealt with %v at %v, want %v at %v", what, counts, at, test.counts, test.at)
 			}
 		})

@@ -92,9 +92,9 @@ func Parent(pid string) string {
 	return parent
 }
 
-// FirstFree returns the first port that every user may listen on; see ip-sysctl in the
+// FirstUnprivileged returns the first port that every user may listen on; see ip-sysctl in the
 // kernel's documentation.
-func FirstFree() uint16 {
+func FirstUnprivileged() uint16 {
 	text, _ := os.ReadFile("/proc/sys/net/ipv4/ip_unprivileged_port_start")
 	port, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 16)
 	if err != nil {

@@ -51,7 +51,7 @@ func TestProgramThatListensIsNamed(t *testing.T) {
 }
 
 // The same port of another address is in nobody's way.
-func TestListenerHasTheAddressAndNotThePortAlone(t *testing.T) {
+func TestListenerMatchesAddressAndPort(t *testing.T) {
 	for _, bound := range []string{"127.0.0.1:0", "[::1]:0", "0.0.0.0:0", "[::]:0"} {
 		listener, err := net.Listen("tcp", bound)
 		if err != nil {

@@ -15,4 +15,4 @@ func Parent(string) string { return "" }
 func Process(string) string { return "" }
 
 // FirstFree is 0: no agent changes its user on this system.
-func FirstFree() uint16 { return 0 }
+func FirstUnprivileged() uint16 { return 0 }

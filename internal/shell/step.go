@@ -18,19 +18,19 @@ const (
 )
 
 var (
-	quoted = pattern.New("`(?:(" + Keeper + "|" + Root + "|" + Other + "): )?([^`\n]+)`")
+	quotedCommand = pattern.New("`(?:(" + Keeper + "|" + Root + "|" + Other + "): )?([^`\n]+)`")
 
-	// call is a call of this program without flags before its command.
-	call = pattern.New(`\bsecgossip ([a-z][a-z-]*)`)
+	// programCall is a call of this program without flags before its command.
+	programCall = pattern.New(`\bsecgossip ([a-z][a-z-]*)`)
 )
 
 // ReadStep returns a next step as people read it, and its commands of this program by their first word, each with its
 // host. That is empty for the host that shows the step.
 func ReadStep(written string) (text string, commands map[string]string) {
 	commands = make(map[string]string)
-	text = quoted().ReplaceAllStringFunc(written, func(part string) string {
-		found := quoted().FindStringSubmatch(part)
-		for _, called := range call().FindAllStringSubmatch(found[2], -1) {
+	text = quotedCommand().ReplaceAllStringFunc(written, func(part string) string {
+		found := quotedCommand().FindStringSubmatch(part)
+		for _, called := range programCall().FindAllStringSubmatch(found[2], -1) {
 			commands[called[1]] = found[1]
 		}
 		return "`" + found[2] + "`"
@@ -40,8 +40,8 @@ func ReadStep(written string) (text string, commands map[string]string) {
 
 // WriteStep is the reverse of ReadStep. A command without a host in commands is for another host.
 func WriteStep(text string, commands map[string]string) string {
-	return quoted().ReplaceAllStringFunc(text, func(part string) string {
-		called := call().FindStringSubmatch(part)
+	return quotedCommand().ReplaceAllStringFunc(text, func(part string) string {
+		called := programCall().FindStringSubmatch(part)
 		if called == nil {
 			return part
 		}
@@ -59,12 +59,12 @@ func WriteStep(text string, commands map[string]string) string {
 // AddFlags returns a next step as people read it, with flags in the commands for the host that shows it. flagsOf
 // returns those of a command, with a blank at the end.
 func AddFlags(written string, flagsOf func(command string) string) string {
-	return quoted().ReplaceAllStringFunc(written, func(part string) string {
-		found := quoted().FindStringSubmatch(part)
+	return quotedCommand().ReplaceAllStringFunc(written, func(part string) string {
+		found := quotedCommand().FindStringSubmatch(part)
 		if found[1] != "" {
 			return "`" + found[2] + "`"
 		}
-		return call().ReplaceAllStringFunc(part, func(called string) string {
+		return programCall().ReplaceAllStringFunc(part, func(called string) string {
 			command := strings.TrimPrefix(called, "secgossip ")
 			return "secgossip " + flagsOf(command) + command
 		})

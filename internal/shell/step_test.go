@@ -22,17 +22,17 @@ func TestStepsAreReadAndWrittenBack(t *testing.T) {
 	}
 }
 
-type hinted struct{ error }
+type hintError struct{ error }
 
-func (hinted) Hint() string { return "plain" }
+func (hintError) Hint() string { return "plain" }
 
-type stepped struct{ hinted }
+type stepError struct{ hintError }
 
-func (stepped) Step() string { return "written" }
+func (stepError) Step() string { return "written" }
 
 func TestStepOfAnErrorIsTheOutermost(t *testing.T) {
-	inner := stepped{hinted{errors.New("x")}}
-	for want, err := range map[string]error{"written": fmt.Errorf("y: %w", inner), "plain": hinted{inner}, "": errors.New("z")} {
+	inner := stepError{hintError{errors.New("x")}}
+	for want, err := range map[string]error{"written": fmt.Errorf("y: %w", inner), "plain": hintError{inner}, "": errors.New("z")} {
 		if got := StepOf(err); got != want {
 			t.Errorf("%v: got %q, want %q", err, got, want)
 		}

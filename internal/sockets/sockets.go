@@ -49,15 +49,15 @@ func Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	return (&net.Dialer{Control: limitSegments}).DialContext(ctx, network, address)
 }
 
-// dialPatience is how long a TCP connection may take before it is tried in another way.
-const dialPatience = time.Second
+// dialAttemptTimeout is how long a TCP connection may take before it is tried in another way.
+const dialAttemptTimeout = time.Second
 
 // DialFrom opens a TCP connection. If the system's choice of this host's address gets no answer, it tries from another
 // one: a firewall may know the host by that alone, such as a floating address. An unspecified address is none.
 func DialFrom(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, error) {
 	if from.IsValid() && !from.IsUnspecified() && from.Is4() == to.Addr().Unmap().Is4() {
 		for _, local := range []net.Addr{nil, net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))} {
-			dialer := net.Dialer{Control: limitSegments, Timeout: dialPatience, LocalAddr: local}
+			dialer := net.Dialer{Control: limitSegments, Timeout: dialAttemptTimeout, LocalAddr: local}
 			conn, err := dialer.DialContext(ctx, "tcp", to.String())
 			if err == nil || ctx.Err() != nil || local != nil && errors.Is(err, syscall.ECONNREFUSED) {
 				return conn, err

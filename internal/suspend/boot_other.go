@@ -4,4 +4,4 @@ package suspend
 
 import "time"
 
-func sinceBoot() time.Duration { return 0 }
+func suspendedSinceBoot() time.Duration { return 0 }

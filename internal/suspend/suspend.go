@@ -11,7 +11,7 @@ import (
 // Systems other than Linux do not tell, and it is 0 there.
 func Total() time.Duration {
 	// The two clocks are read one after the other. Rounded, their distance is the same each time.
-	return sinceBoot().Round(time.Second)
+	return suspendedSinceBoot().Round(time.Second)
 }
 
 // ClockMoved returns how far the clock of the world, which shows now, has moved ahead of the steady one since start. It
@@ -28,20 +28,20 @@ type Watch struct{ last atomic.Pointer[lastTotal] }
 
 // lastTotal is what the kernel answered.
 type lastTotal struct {
-	apart time.Duration // how far the clock of the world was ahead of the steady one
-	total time.Duration
+	clockOffset time.Duration // how far the clock of the world was ahead of the steady one
+	total       time.Duration
 }
 
-// started is when both clocks were read first.
-var started = time.Now()
+// startTime is when both clocks were read first.
+var startTime = time.Now()
 
 // Total is what the function Total returns.
 func (w *Watch) Total() time.Duration {
-	return w.total(ClockMoved(started, time.Now()), Total)
+	return w.total(ClockMoved(startTime, time.Now()), Total)
 }
 
 func (w *Watch) total(apart time.Duration, ask func() time.Duration) time.Duration {
-	if last := w.last.Load(); last != nil && (apart-last.apart).Abs() < time.Second/2 {
+	if last := w.last.Load(); last != nil && (apart-last.clockOffset).Abs() < time.Second/2 {
 		return last.total
 	}
 	now := &lastTotal{apart, ask()}

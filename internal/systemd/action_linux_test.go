@@ -8,7 +8,7 @@ import (
 
 // Actions install packages, change the network, and restart the agent itself. Nothing of this may fail
 // for what the unit keeps from the agent.
-func TestActionsMayDoWhatRootMay(t *testing.T) {
+func TestActionsRunWithFullRootPrivileges(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}

@@ -5,4 +5,4 @@ package systemd
 import "time"
 
 // monotonic is for systemd, which runs on Linux alone.
-func monotonic() time.Duration { return 0 }
+func monotonicTime() time.Duration { return 0 }

@@ -18,9 +18,9 @@ import (
 type Manager struct {
 	conn net.Conn
 
-	mu      sync.Mutex
-	status  string        // as it was last told
-	waiting chan struct{} // closed when what the service waits for is there; nil: it does not wait
+	mu       sync.Mutex
+	status   string        // as it was last told
+	waitDone chan struct{} // closed when what the service waits for is there; nil: it does not wait
 }
 
 // notifySocket names the socket that systemd listens on.
@@ -44,7 +44,7 @@ func Connect() *Manager {
 // Ready says that the service runs, and how it is doing.
 func (m *Manager) Ready(status string) {
 	m.endWait()
-	m.tellStates(status, true, "READY=1")
+	m.sendStates(status, true, "READY=1")
 }
 
 // aliveEvery is how often a service that waits says that it is alive.
@@ -57,14 +57,14 @@ func (m *Manager) Waiting(status string) {
 	if m == nil {
 		return
 	}
-	m.tellStates(status, true, "READY=1")
+	m.sendStates(status, true, "READY=1")
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.waiting != nil {
+	if m.waitDone != nil {
 		return
 	}
 	over := make(chan struct{})
-	m.waiting = over
+	m.waitDone = over
 	go func() {
 		tick := time.NewTicker(aliveEvery)
 		defer tick.Stop()
@@ -85,19 +85,19 @@ func (m *Manager) endWait() {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.waiting != nil {
-		close(m.waiting)
-		m.waiting = nil
+	if m.waitDone != nil {
+		close(m.waitDone)
+		m.waitDone = nil
 	}
 }
 
 // Status says how the service is doing, in one line. What is said already is not repeated.
-func (m *Manager) Status(status string) { m.tellStates(status, false) }
+func (m *Manager) Status(status string) { m.sendStates(status, false) }
 
 // Reloading says that the service reads its settings again. Reloaded follows.
 func (m *Manager) Reloading() {
 	if m != nil {
-		m.sendNotification("RELOADING=1", fmt.Sprintf("MONOTONIC_USEC=%d", monotonic().Microseconds()))
+		m.sendNotification("RELOADING=1", fmt.Sprintf("MONOTONIC_USEC=%d", monotonicTime().Microseconds()))
 	}
 }
 
@@ -112,7 +112,7 @@ func (m *Manager) Reloaded() {
 // the time that it has to stop.
 func (m *Manager) Stopping(status string) {
 	m.endWait()
-	m.tellStates(status, true, "STOPPING=1")
+	m.sendStates(status, true, "STOPPING=1")
 }
 
 // Extend says that a start or a stop will take so much longer from now on.
@@ -129,8 +129,8 @@ func (m *Manager) Alive() {
 	}
 }
 
-// tellStates sends states and the status, which goes alone only if it is another one.
-func (m *Manager) tellStates(status string, always bool, states ...string) {
+// sendStates sends states and the status, which goes alone only if it is another one.
+func (m *Manager) sendStates(status string, always bool, states ...string) {
 	if m == nil {
 		return
 	}

@@ -27,7 +27,7 @@ func listen(t *testing.T) (said func() string) {
 	}
 }
 
-func TestManagerIsToldEachStateOnce(t *testing.T) {
+func TestEachStateIsSentOnce(t *testing.T) {
 	said := listen(t)
 	m := Connect()
 	if again := Connect(); again != nil {
@@ -50,7 +50,7 @@ func TestManagerIsToldEachStateOnce(t *testing.T) {
 	}
 }
 
-func TestWithoutAManagerNothingIsSaid(t *testing.T) {
+func TestNilManagerDoesNothing(t *testing.T) {
 	t.Setenv(notifySocket, "")
 	m := Connect()
 	if m != nil {

@@ -47,15 +47,15 @@ func TestUnit(t *testing.T) {
 		claim string
 		tell  func(unitTest)
 	}{
-		{"ItsStatusSaysWhetherTheHostIsInTheCluster", unitTest.tellStatus},
-		{"HandlersHaveTheirWholeSandbox", unitTest.tellSandbox},
-		{"RefusedSettingsFailTheReloadAndChangeNothing", unitTest.tellReload},
-		{"LinesOfTheLogHaveTheirLevel", unitTest.tellLevels},
-		{"HandlersFinishWhenItStops", unitTest.tellStop},
-		{"FirstHandlerThatComesByReloadIsConfinedAsAnyOther", unitTest.tellFirstHandler},
-		{"RestartFindsTheClusterThoughTheFirstHostIsDown", unitTest.tellRestart},
-		{"StartWaitsForAnAddressAndSaysSo", unitTest.tellWait},
-		{"RebootFindsTheClusterThoughTheFirstHostIsDown", unitTest.tellReboot},
+		{"ItsStatusSaysWhetherTheHostIsInTheCluster", unitTest.testStatus},
+		{"HandlersHaveTheirWholeSandbox", unitTest.testSandbox},
+		{"RefusedSettingsFailTheReloadAndChangeNothing", unitTest.testReload},
+		{"LinesOfTheLogHaveTheirLevel", unitTest.testLevels},
+		{"HandlersFinishWhenItStops", unitTest.testStop},
+		{"FirstHandlerThatComesByReloadIsConfinedAsAnyOther", unitTest.testFirstHandler},
+		{"RestartFindsTheClusterThoughTheFirstHostIsDown", unitTest.testRestart},
+		{"StartWaitsForAnAddressAndSaysSo", unitTest.testWait},
+		{"RebootFindsTheClusterThoughTheFirstHostIsDown", unitTest.testReboot},
 	} {
 		if !t.Run(story.claim, func(t *testing.T) {
 			m.T = t
@@ -134,7 +134,7 @@ func (m unitTest) wantStatus(want string) {
 	})
 }
 
-func (m unitTest) tellStatus() {
+func (m unitTest) testStatus() {
 	m.wantStatus("member of 'demo', 3 alive, 1 handler")
 	if got := m.Must("systemctl", "status", "--no-pager", "secgossip"); !strings.Contains(got, "Status: \"member of 'demo', 3 alive, 1 handler\"") {
 		m.T.Errorf("systemctl status shows\n%s", got)
@@ -143,14 +143,14 @@ func (m unitTest) tellStatus() {
 
 // Nothing in the unit takes a protection from handlers. Whether a run gets a cgroup depends
 // on the controllers that this host lets the machine have.
-func (m unitTest) tellSandbox() {
+func (m unitTest) testSandbox() {
 	tested := m.Must("journalctl", "--no-pager", "--output=cat", "--unit=secgossip", "--grep=sandbox self-test done")
 	if _, missing, _ := strings.Cut(tested, " missing="); !strings.HasPrefix(missing, `""`) && !strings.HasPrefix(missing, `"cgroup `) {
 		m.T.Errorf("handlers run without %s", missing)
 	}
 }
 
-func (m unitTest) tellReload() {
+func (m unitTest) testReload() {
 	before := m.Must("systemctl", "show", "--value", "--property=MainPID", "secgossip")
 	m.write("etc/secgossip/config.yaml", settings+"log-level: loud\n")
 	if out, err := m.Run("systemctl", "reload", "secgossip"); err == nil {
@@ -170,7 +170,7 @@ func (m unitTest) tellReload() {
 	m.Must("systemctl", "reload", "secgossip")
 }
 
-func (m unitTest) tellLevels() {
+func (m unitTest) testLevels() {
 	for priority, want := range map[string]string{"err": "level=ERROR", "info": "level=INFO"} {
 		lines := m.Must("journalctl", "--no-pager", "--output=cat", "--unit=secgossip", "--priority="+priority+".."+priority, "--grep=^time=")
 		for line := range strings.Lines(lines) {
@@ -181,7 +181,7 @@ func (m unitTest) tellLevels() {
 	}
 }
 
-func (m unitTest) tellStop() {
+func (m unitTest) testStop() {
 	written := func() string {
 		content, err := os.ReadFile(m.Path("srv/done"))
 		if err != nil {
@@ -203,7 +203,7 @@ func (m unitTest) tellStop() {
 }
 
 // The kernel gives runs cgroups with limits only while no process is in the group above them.
-func (m unitTest) tellFirstHandler() {
+func (m unitTest) testFirstHandler() {
 	without, _, _ := strings.Cut(settings, "event-handler:")
 	m.write("etc/secgossip/config.yaml", without)
 	m.Must("systemctl", "restart", "secgossip")
@@ -218,7 +218,7 @@ func (m unitTest) tellFirstHandler() {
 }
 
 // The first host, the only keeper, was stopped in order: it is expected back, and no problem yet.
-func (m unitTest) tellRestart() {
+func (m unitTest) testRestart() {
 	m.Must("systemctl", "disable", "--now", "web-1")
 	begin := time.Now()
 	m.Must("systemctl", "restart", "secgossip")
@@ -226,7 +226,7 @@ func (m unitTest) tellRestart() {
 	m.T.Logf("found after %v", time.Since(begin))
 }
 
-func (m unitTest) tellWait() {
+func (m unitTest) testWait() {
 	const late = "10.9.0.4"
 	m.write("etc/secgossip/config.yaml", strings.Replace(settings, address2, late, 1))
 	m.Must("systemctl", "restart", "secgossip") // it holds nobody up
@@ -236,7 +236,7 @@ func (m unitTest) tellWait() {
 	m.write("etc/secgossip/config.yaml", settings)
 }
 
-func (m unitTest) tellReboot() {
+func (m unitTest) testReboot() {
 	m.Reboot()
 	m.wantStatus("member of 'demo', 2 alive, 1 handler")
 }

@@ -15,15 +15,15 @@ var ErrLong = errors.New("line too long")
 type Lines struct {
 	Number int // of the latest line, from 1
 
-	in       *bufio.Reader
-	most     int
-	unit     binary.ByteOrder // of UTF-16; nil: UTF-8
-	previous rune
+	in        *bufio.Reader
+	maxLength int
+	byteOrder binary.ByteOrder // of UTF-16; nil: UTF-8
+	previous  rune
 }
 
 // NewLines reads lines of at most so many bytes in UTF-8.
 func NewLines(from io.Reader, most int) *Lines {
-	return &Lines{in: bufio.NewReader(from), most: most, previous: '\n'}
+	return &Lines{in: bufio.NewReader(from), maxLength: most, previous: '\n'}
 }
 
 // Next returns the next line without its end. After ErrLong and ErrEncoding the one behind it can be
@@ -34,9 +34,9 @@ func (l *Lines) Next() (line []byte, problem error) {
 		if first, _ := l.in.Peek(1); len(first) > 0 && first[0] >= 0xfe {
 			switch mark, _ := l.in.Peek(2); string(mark) {
 			case "\xff\xfe":
-				l.unit = binary.LittleEndian
+				l.byteOrder = binary.LittleEndian
 			case "\xfe\xff":
-				l.unit = binary.BigEndian
+				l.byteOrder = binary.BigEndian
 			}
 		}
 	}
@@ -45,7 +45,7 @@ func (l *Lines) Next() (line []byte, problem error) {
 		switch {
 		case err != nil && (err != io.EOF || !begun):
 			return nil, err
-		case r == '\n' && l.previous == '\r', r == mark && !begun && err == nil:
+		case r == '\n' && l.previous == '\r', r == byteOrderMark && !begun && err == nil:
 			l.previous = r
 			continue
 		}
@@ -63,7 +63,7 @@ func (l *Lines) Next() (line []byte, problem error) {
 		case problem != nil: // the rest of the line is left out
 		case r <= 0:
 			problem = ErrEncoding
-		case len(line)+utf8.RuneLen(r) > l.most:
+		case len(line)+utf8.RuneLen(r) > l.maxLength:
 			problem = ErrLong
 		default:
 			line = utf8.AppendRune(line, r)
@@ -73,7 +73,7 @@ func (l *Lines) Next() (line []byte, problem error) {
 
 // nextCharacter returns the next character, or -1 for what is none.
 func (l *Lines) nextCharacter() (rune, error) {
-	if l.unit == nil {
+	if l.byteOrder == nil {
 		r, size, err := l.in.ReadRune()
 		if r == utf8.RuneError && size == 1 {
 			r = -1
@@ -82,7 +82,7 @@ func (l *Lines) nextCharacter() (rune, error) {
 	}
 	for size := 2; ; size = 4 {
 		text, err := l.in.Peek(size)
-		if r, used := utf16Rune(l.unit)(text); used > 0 {
+		if r, used := utf16Rune(l.byteOrder)(text); used > 0 {
 			l.in.Discard(used)
 			return r, nil
 		}

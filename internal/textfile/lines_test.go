@@ -40,7 +40,7 @@ func TestLinesAreTheSameHoweverTextWasSaved(t *testing.T) {
 		"joined\n\uFEFFfiles\n":             "joined|files|",
 		strings.Repeat("a", 99) + "\nshort": "!|short|",
 	} {
-		for how, raw := range saved(text) {
+		for how, raw := range encodings(text) {
 			var got string
 			for _, line := range linesOf(t, iotest.OneByteReader(bytes.NewReader(raw)), 50) {
 				got += line + "|"
@@ -66,7 +66,7 @@ func TestLineIsReadAsSoonAsItHasEnded(t *testing.T) {
 }
 
 func FuzzLinesAreThoseOfTheWholeText(f *testing.F) {
-	for _, raw := range saved("deploy v1\r\n\n größe \r🔑") {
+	for _, raw := range encodings("deploy v1\r\n\n größe \r🔑") {
 		f.Add(raw)
 	}
 	f.Add([]byte("o\x00n\x00\n\x00"))

@@ -17,7 +17,7 @@ import (
 // names. The errors that wrap it give the line and quote nothing.
 var ErrEncoding = errors.New("not UTF-8 text; save the file as UTF-8")
 
-const mark = '\uFEFF' // the byte-order mark
+const byteOrderMark = '\uFEFF' // the byte-order mark
 
 // Room is how many bytes Append needs at most for text of this size: a character that
 // has two bytes in UTF-16 may have three in UTF-8.
@@ -47,7 +47,7 @@ func Append(dst, raw []byte) ([]byte, error) {
 		}
 		raw = raw[size:]
 		switch {
-		case r == mark && (previous == '\n' || previous == '\r'):
+		case r == byteOrderMark && (previous == '\n' || previous == '\r'):
 			continue // files that were joined each bring their own
 		case r == '\n' && previous == '\r':
 			previous = r

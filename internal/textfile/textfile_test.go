@@ -10,8 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// saved is text as programs save it.
-func saved(text string) map[string][]byte {
+// encodings is text as programs save it.
+func encodings(text string) map[string][]byte {
 	units := utf16.Encode([]rune("\uFEFF" + text))
 	little, big := new(bytes.Buffer), new(bytes.Buffer)
 	if binary.Write(little, binary.LittleEndian, units) != nil || binary.Write(big, binary.BigEndian, units) != nil {
@@ -39,7 +39,7 @@ func TestTextIsTheSameHoweverItWasSaved(t *testing.T) {
 		"a word\uFEFFjoiner":            "a word\uFEFFjoiner",
 		"\uFFFD is a character too":     "\uFFFD is a character too",
 	} {
-		for how, raw := range saved(text) {
+		for how, raw := range encodings(text) {
 			got, err := Decode(raw)
 			if err != nil || string(got) != want {
 				t.Errorf("%q as %s: got %q, %v, want %q", text, how, got, err, want)
@@ -48,7 +48,7 @@ func TestTextIsTheSameHoweverItWasSaved(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoTextIsRefusedWithItsLine(t *testing.T) {
+func TestInvalidTextIsRefusedWithItsLineNumber(t *testing.T) {
 	for what, raw := range map[string]string{
 		"Latin-1":               "one\ngr\xf6\xdfe\n",
 		"a zero byte":           "one\ntwo\x00\n",
@@ -81,7 +81,7 @@ func TestLinesAreTrimmedInPlace(t *testing.T) {
 // Secrets must not leave the memory that Append was given.
 func FuzzDecodedTextStaysInItsRoom(f *testing.F) {
 	for _, text := range []string{"one\r\ntwo\n", "\u0800\uFFFF🔑", "\uFEFF\r\uFEFF\n"} {
-		for _, raw := range saved(text) {
+		for _, raw := range encodings(text) {
 			f.Add(raw)
 		}
 	}

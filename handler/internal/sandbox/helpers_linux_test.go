@@ -25,8 +25,8 @@ var (
 	present, isEmpty      = fixture.Present, fixture.IsEmpty
 	mkdir, symlink        = fixture.Mkdir, fixture.Symlink
 	needRoot, until       = fixture.NeedRoot, fixture.Until
-	running, killRunning  = fixture.Running, fixture.KillRunning
-	children, gone        = fixture.Children, fixture.Gone
+	running, killRunning  = fixture.CountRunning, fixture.KillRunning
+	children, gone        = fixture.Children, fixture.WaitForExit
 )
 
 func receive[T any](t testing.TB, from <-chan T) T {

@@ -104,13 +104,13 @@ func (u *usage) object(o types.Object, name string) {
 
 func (u *usage) use(as, value string) { fmt.Fprintf(&u.body, "var _ %s = %s\n", as, value) }
 
-// numbered are the names that the compiler gives to parameters without one.
-var numbered = regexp.MustCompile(`#rv\d+ `)
+// syntheticParamName are the names that the compiler gives to parameters without one.
+var syntheticParamName = regexp.MustCompile(`#rv\d+ `)
 
 func (u *usage) text(t types.Type) string {
 	text := types.TypeString(t, func(p *types.Package) string {
 		u.imports[p.Path()] = true
 		return p.Name()
 	})
-	return numbered.ReplaceAllString(text, "")
+	return syntheticParamName.ReplaceAllString(text, "")
 }

@@ -26,7 +26,7 @@ func (t tree) checkImports(rows []row) (problems []string) {
 		for _, file := range pkg.files {
 			for _, spec := range file.syntax.Imports {
 				imported, _ := strconv.Unquote(spec.Path.Value) // the parser has checked it
-				if problem := r.judge(imported, file.test); problem != "" {
+				if problem := r.checkImport(imported, file.test); problem != "" {
 					problems = append(problems, fmt.Sprintf("%s: %s imports %s, %s", file.path, name, imported, problem))
 				}
 			}
@@ -39,7 +39,7 @@ func (t tree) checkImports(rows []row) (problems []string) {
 // sockets. It reads names and no types.
 func (t tree) checkUses(rows []row) (problems []string) {
 	for _, r := range rows {
-		if r.uses == nil || t.packages[r.pkg] == nil {
+		if r.allowedNames == nil || t.packages[r.pkg] == nil {
 			continue
 		}
 		for _, file := range t.packages[r.pkg].product() {
@@ -54,7 +54,7 @@ func (t tree) checkUses(rows []row) (problems []string) {
 					local = spec.Name.Name
 				}
 				for _, name := range namesOf(file.syntax, local) {
-					if !slices.Contains(strings.Fields(r.uses[ours]), name) {
+					if !slices.Contains(strings.Fields(r.allowedNames[ours]), name) {
 						problems = append(problems, fmt.Sprintf("%s uses %s.%s: that package can open sockets, and the layout does not allow this name", file.path, local, name))
 					}
 				}
@@ -75,7 +75,7 @@ func (t tree) reachesNet(name string, seen map[string]bool) bool {
 		for _, spec := range file.syntax.Imports {
 			imported, _ := strconv.Unquote(spec.Path.Value)
 			ours, isOurs := strings.CutPrefix(imported, module+"/")
-			if imported != "net/netip" && under(imported, "net") || isOurs && t.reachesNet(ours, seen) {
+			if imported != "net/netip" && isUnder(imported, "net") || isOurs && t.reachesNet(ours, seen) {
 				return true
 			}
 		}
@@ -101,33 +101,33 @@ func namesOf(file *ast.File, local string) (names []string) {
 	return names
 }
 
-// judge says what is wrong with an import, or nothing. A test may import all of
+// checkImport says what is wrong with an import, or nothing. A test may import all of
 // ours that Go lets it, and the modules for tests.
-func (r row) judge(imported string, test bool) string {
+func (r row) checkImport(imported string, test bool) string {
 	const no = "which the layout does not allow"
-	if reason, bad := anywhere[imported]; bad {
+	if reason, bad := forbiddenEverywhere[imported]; bad {
 		return no + " anywhere: " + reason
 	}
 	ours, isOurs := strings.CutPrefix(imported, module+"/")
 	first, _, _ := strings.Cut(imported, "/")
 	switch {
-	case isOurs && !test && !slices.Contains(strings.Fields(r.ours), ours):
+	case isOurs && !test && !slices.Contains(strings.Fields(r.ownImports), ours):
 		return no
 	case isOurs:
 		return ""
 	case strings.Contains(first, "."):
-		if under(imported, r.theirs) || test && under(imported, testModules) {
+		if isUnder(imported, r.externalImports) || test && isUnder(imported, testModules) {
 			return ""
 		}
 		return no
-	case !test && imported != "net/netip" && under(imported, r.never):
+	case !test && imported != "net/netip" && isUnder(imported, r.forbidden):
 		return no
 	}
 	return ""
 }
 
-// under reports whether a path is one of the given ones or below one.
-func under(name, paths string) bool {
+// isUnder reports whether a path is one of the given ones or below one.
+func isUnder(name, paths string) bool {
 	return slices.ContainsFunc(strings.Fields(paths), func(path string) bool {
 		return name == path || strings.HasPrefix(name, path+"/")
 	})

@@ -19,7 +19,7 @@ var signingCalls = []string{"Node", "Client", "Issuer", "RenewClient", "ReplaceC
 
 // checkSigning finds product code that signs an identity without issue.Issue. It compares names and not types.
 func (t tree) checkSigning() (problems []string) {
-	for file := range t.written() {
+	for file := range t.handwrittenFiles() {
 		if file.test || slices.ContainsFunc(maySign, func(path string) bool { return strings.HasPrefix(file.path, path) }) {
 			continue
 		}

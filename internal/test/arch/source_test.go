@@ -29,7 +29,7 @@ func hasPackageComment(f source) bool {
 
 // checkInit finds what runs by itself. Generated code is not ours to change.
 func (t tree) checkInit() (problems []string) {
-	for file := range t.written() {
+	for file := range t.handwrittenFiles() {
 		for _, declared := range file.syntax.Decls {
 			f, ok := declared.(*ast.FuncDecl)
 			if ok && f.Recv == nil && f.Name.Name == "init" {
@@ -50,7 +50,7 @@ var memberlistNever = []string{"NewKeyring", "NewNetTransport", "NetTransport", 
 // checkMemberlist looks at the product's files that import memberlist. It reads
 // names and no types, which is enough for the names it looks for.
 func (t tree) checkMemberlist() (problems []string) {
-	for file := range t.written() {
+	for file := range t.handwrittenFiles() {
 		if file.test || !slices.ContainsFunc(file.syntax.Imports, isMemberlist) {
 			continue
 		}
@@ -61,10 +61,10 @@ func (t tree) checkMemberlist() (problems []string) {
 					problems = append(problems, fmt.Sprintf("%s uses memberlist.%s: keys and sockets are ours", file.path, node.Sel.Name))
 				}
 			case *ast.KeyValueExpr:
-				problems = append(problems, switchedOn(file.path, nameOf(node.Key), node.Value)...)
+				problems = append(problems, checkSettingIsOff(file.path, nameOf(node.Key), node.Value)...)
 			case *ast.AssignStmt:
 				for i := range min(len(node.Lhs), len(node.Rhs)) {
-					problems = append(problems, switchedOn(file.path, nameOf(node.Lhs[i]), node.Rhs[i])...)
+					problems = append(problems, checkSettingIsOff(file.path, nameOf(node.Lhs[i]), node.Rhs[i])...)
 				}
 			}
 			return true
@@ -73,7 +73,7 @@ func (t tree) checkMemberlist() (problems []string) {
 	return problems
 }
 
-func switchedOn(path, field string, value ast.Expr) []string {
+func checkSettingIsOff(path, field string, value ast.Expr) []string {
 	if !slices.Contains(memberlistOff, field) || isZero(value) {
 		return nil
 	}
@@ -103,8 +103,8 @@ func isMemberlist(spec *ast.ImportSpec) bool {
 	return imported == "github.com/hashicorp/memberlist"
 }
 
-// written iterates over the files that people write, in the order of their paths.
-func (t tree) written() func(yield func(source) bool) {
+// handwrittenFiles iterates over the files that people write, in the order of their paths.
+func (t tree) handwrittenFiles() func(yield func(source) bool) {
 	return func(yield func(source) bool) {
 		for _, name := range slices.Sorted(maps.Keys(t.packages)) {
 			for _, file := range t.packages[name].files {

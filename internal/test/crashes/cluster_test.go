@@ -116,8 +116,8 @@ func (c *cluster) fire(ctx context.Context, at *lab.Node, count int) {
 	}
 }
 
-// finished complains while a handler has something to do, or has not seen all events.
-func (c *cluster) finished(ctx context.Context) error {
+// checkFinished complains while a handler has something to do, or has not seen all events.
+func (c *cluster) checkFinished(ctx context.Context) error {
 	for _, n := range c.nodes {
 		var answer struct {
 			Handlers []struct{ Running, Waiting int }
@@ -130,23 +130,23 @@ func (c *cluster) finished(ctx context.Context) error {
 				return fmt.Errorf("%s: %d runs, %d wait", n.Name, h.Running, h.Waiting)
 			}
 		}
-		if lost, _ := c.ran(n); lost > 0 && time.Since(c.quiet(n)) < 10*time.Second {
+		if lost, _ := c.countRuns(n); lost > 0 && time.Since(c.lastOutputTime(n)) < 10*time.Second {
 			return fmt.Errorf("%s has not run %d events", n.Name, lost)
 		}
 	}
 	return nil
 }
 
-// quiet is since when a node's handler has noted nothing.
-func (c *cluster) quiet(n *lab.Node) time.Time {
+// lastOutputTime is since when a node's handler has noted nothing.
+func (c *cluster) lastOutputTime(n *lab.Node) time.Time {
 	info, err := os.Stat(c.Output(n.Name))
 	c.must(err)
 	return info.ModTime()
 }
 
-// ran counts the accepted events that a node's handler has not seen, and those that it has
+// countRuns counts the accepted events that a node's handler has not seen, and those that it has
 // seen more than once.
-func (c *cluster) ran(n *lab.Node) (never, twice int) {
+func (c *cluster) countRuns(n *lab.Node) (never, twice int) {
 	text, err := os.ReadFile(c.Output(n.Name))
 	c.must(err)
 	times := make(map[string]int)
@@ -180,9 +180,9 @@ func TestEveryEventOfABurstRunsOnce(t *testing.T) {
 		clients.Go(func() { c.fire(t.Context(), c.nodes[i%len(c.nodes)], *burst/atOnce) })
 	}
 	clients.Wait()
-	c.must(lab.AwaitFor(t.Context(), time.Minute+time.Duration(*burst)*time.Second, c.finished))
+	c.must(lab.AwaitFor(t.Context(), time.Minute+time.Duration(*burst)*time.Second, c.checkFinished))
 	for _, n := range c.nodes {
-		never, twice := c.ran(n)
+		never, twice := c.countRuns(n)
 		t.Logf("%s: %d events accepted, %d never ran, %d ran twice", n.Name, len(c.accepted), never, twice)
 		if never+twice > 0 || len(c.accepted) != *burst/atOnce*atOnce {
 			t.Errorf("%s: %d of %d events never ran and %d ran twice", n.Name, never, len(c.accepted), twice)
@@ -214,9 +214,9 @@ func TestEventsRunAfterAPowerCutOfAllHosts(t *testing.T) {
 		}
 		c.must(c.AwaitAlive(t.Context(), c.nodes[0].Name, c.nodes))
 	}
-	c.must(lab.AwaitFor(t.Context(), time.Minute+time.Duration(*cuts**load)*time.Second, c.finished))
+	c.must(lab.AwaitFor(t.Context(), time.Minute+time.Duration(*cuts**load)*time.Second, c.checkFinished))
 	for _, n := range c.nodes {
-		never, twice := c.ran(n)
+		never, twice := c.countRuns(n)
 		t.Logf("%s: %d cuts, %d events accepted, %d never ran, %d ran twice", n.Name, *cuts, len(c.accepted), never, twice)
 		if twice > 0 || never > *cuts {
 			t.Errorf("%s: %d of %d events never ran and %d ran twice", n.Name, never, len(c.accepted), twice)

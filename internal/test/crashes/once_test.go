@@ -32,13 +32,13 @@ var kills = flag.Int("kills", 30, "how often a process of the agent is killed")
 
 const (
 	node = "web-1"
-	// loads is how many clients fire events at the same time.
-	loads = 2
+	// loadClients is how many clients fire events at the same time.
+	loadClients = 2
 	// firePause is between two events of a client: every one that is accepted is run, and
 	// handlers manage some 40 a second.
 	firePause = 20 * time.Millisecond
-	// longestLife is how long an agent may run before it is killed: some runs fit.
-	longestLife = 300 * time.Millisecond
+	// maxRunTime is how long an agent may run before it is killed: some runs fit.
+	maxRunTime  = 300 * time.Millisecond
 	callTimeout = 5 * time.Second
 )
 
@@ -140,7 +140,7 @@ func (a *agent) kill(runner bool) error {
 		return err
 	}
 	return lab.Await(a.Context(), func(context.Context) error {
-		if a.node.Running() || !lab.Gone(network) {
+		if a.node.Running() || !lab.HasEnded(network) {
 			return errors.New("a part of the agent still runs")
 		}
 		return nil
@@ -158,8 +158,8 @@ func (a *agent) replay(since int) {
 	}
 }
 
-// known are the ids of all events that were fired.
-func (a *agent) known() map[string]bool {
+// firedIDs are the ids of all events that were fired.
+func (a *agent) firedIDs() map[string]bool {
 	text, err := os.ReadFile(filepath.Join(a.In(node), "node", "issuer.crt"))
 	a.must(err)
 	issuer, err := pki.ParseCertificates(text)
@@ -176,8 +176,8 @@ func (a *agent) known() map[string]bool {
 	return ids
 }
 
-// times is how often each event was run by a handler.
-func (a *agent) times(handler string) map[string]int {
+// runCounts is how often each event was run by a handler.
+func (a *agent) runCounts(handler string) map[string]int {
 	lines, err := lab.ReadLines(a.Output(handler))
 	a.must(err)
 	count := make(map[string]int)
@@ -203,20 +203,20 @@ func TestKilledAgentsRunNoEventTwice(t *testing.T) {
 		replayed = since
 		ctx, cancel := context.WithCancel(t.Context())
 		var clients sync.WaitGroup
-		for range loads {
+		for range loadClients {
 			clients.Go(func() { a.fire(ctx) })
 		}
-		time.Sleep(time.Duration(random.Int64N(int64(longestLife)))) // the moment is what the test is about
+		time.Sleep(time.Duration(random.Int64N(int64(maxRunTime)))) // the moment is what the test is about
 		a.must(a.kill(round%2 == 0))
 		cancel()
 		clients.Wait()
 	}
 	a.must(a.Start(t.Context(), a.node))
 	a.replay(0)
-	a.must(lab.AwaitFor(t.Context(), 3*time.Minute, a.idle))
+	a.must(lab.AwaitFor(t.Context(), 3*time.Minute, a.checkIdle))
 
-	plain, again := a.times("plain"), a.times("again")
-	known := a.known()
+	plain, again := a.runCounts("plain"), a.runCounts("again")
+	known := a.firedIDs()
 	for _, ran := range []map[string]int{plain, again} {
 		for id := range ran {
 			if !known[id] {
@@ -244,8 +244,8 @@ func TestKilledAgentsRunNoEventTwice(t *testing.T) {
 	}
 }
 
-// idle complains while a handler runs, or has events that wait.
-func (a *agent) idle(ctx context.Context) error {
+// checkIdle complains while a handler runs, or has events that wait.
+func (a *agent) checkIdle(ctx context.Context) error {
 	client := a.client()
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

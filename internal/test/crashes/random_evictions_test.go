@@ -47,11 +47,11 @@ func (w *world) replaceHost(h *host) {
 	}
 	w.logStep("replace %s", h.Name)
 	_ = h.Kill() // an evicted agent may have ended by itself
-	w.repairPlace(h)
+	w.repairHost(h)
 	w.must(os.Rename(h.stateDir(), h.stateDir()+".old"))
 	_ = os.RemoveAll(h.stateDir() + ".old") // only saves memory; the network process may still write
 	w.victim = nil
-	w.addHost(h.place)
+	w.addHost(h.hostSlot)
 }
 
 // hasConfirmed reports whether a host has confirmed the eviction, and cannot have lost it on a full disk.

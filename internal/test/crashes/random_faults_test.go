@@ -36,7 +36,7 @@ func (w *world) stopAgent(h *host) {
 	h.noteSaved()
 	w.must(syscall.Kill(way.pid, way.signal))
 	w.must(lab.Await(w.Context(), func(context.Context) error {
-		if h.Running() || !lab.Gone(network) {
+		if h.Running() || !lab.HasEnded(network) {
 			return fmt.Errorf("the agent of %s still runs", h.Name)
 		}
 		return nil
@@ -77,8 +77,8 @@ func (w *world) freeDisk(h *host) {
 	h.isFull, h.lastFull = false, time.Now()
 }
 
-// repairPlace restores the network and the disk space of a host.
-func (w *world) repairPlace(h *host) {
+// repairHost restores the network and the disk space of a host.
+func (w *world) repairHost(h *host) {
 	if h.isCut {
 		w.restoreNetwork(h)
 	}
@@ -90,7 +90,7 @@ func (w *world) repairPlace(h *host) {
 // repairAll ends all faults.
 func (w *world) repairAll() {
 	for _, h := range w.hosts {
-		w.repairPlace(h)
+		w.repairHost(h)
 		if !h.Running() {
 			w.startAgent(h)
 		}

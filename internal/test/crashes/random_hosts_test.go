@@ -19,7 +19,7 @@ const saveTime = 20 * time.Second
 // host holds an agent and the facts about it.
 type host struct {
 	*lab.Node
-	place
+	hostSlot
 	isCut, isFull bool
 	shouldRun     bool
 
@@ -44,16 +44,16 @@ handlers:
 `
 
 // addHost issues a host with a new name, and starts its agent.
-func (w *world) addHost(p place) {
+func (w *world) addHost(p hostSlot) {
 	name, role := fmt.Sprint("web-", len(w.byName)+1), pick(w, roles...)
 	h := &host{
-		Node: &lab.Node{Name: name, Gossip: p.gossipAddr(), RPC: p.rpcAddr()}, place: p, created: time.Now(),
+		Node: &lab.Node{Name: name, Gossip: p.gossipAddr(), RPC: p.rpcAddr()}, hostSlot: p, created: time.Now(),
 		tags: []tagVersion{{tags: map[string]string{"role": role, "v": "0"}}}, sightings: make(map[*host][]sighting),
 	}
 	if p.space != nil {
 		h.Prefix = p.space.Prefix()
 	}
-	for _, other := range w.places {
+	for _, other := range w.slots {
 		if other != p {
 			h.Flags = append(h.Flags, "--retry-join", other.gossipAddr())
 		}

@@ -14,24 +14,24 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// place holds the address and the disk of a host. The successor of an evicted host gets the same place.
-type place struct {
+// hostSlot holds the address and the disk of a host. The successor of an evicted host gets the same place.
+type hostSlot struct {
 	addr  netip.Addr
 	disk  string         // with root, a file system of its own
 	space *lab.Namespace // nil without root
 }
 
-func (p place) gossipAddr() string { return netip.AddrPortFrom(p.addr, 17946).String() }
-func (p place) rpcAddr() string    { return netip.AddrPortFrom(p.addr, 17373).String() }
+func (p hostSlot) gossipAddr() string { return netip.AddrPortFrom(p.addr, 17946).String() }
+func (p hostSlot) rpcAddr() string    { return netip.AddrPortFrom(p.addr, 17373).String() }
 
 const (
 	clusterSize = 3
 	diskSize    = 512 << 20
 )
 
-// makePlaces creates the places of all hosts. Each has a loopback address of its own, so that no other test takes its
+// makeSlots creates the places of all hosts. Each has a loopback address of its own, so that no other test takes its
 // ports while its agent is down.
-func (w *world) makePlaces() {
+func (w *world) makeSlots() {
 	if runtime.GOOS != "linux" {
 		w.Skip("needs several loopback addresses")
 	}
@@ -46,7 +46,7 @@ func (w *world) makePlaces() {
 	}
 	second, third := byte(1+rand.N(254)), byte(rand.N(256))
 	for i := range byte(clusterSize) {
-		p := place{addr: netip.AddrFrom4([4]byte{127, second, third, i + 1}), disk: w.In(fmt.Sprint("disk-", i+1))}
+		p := hostSlot{addr: netip.AddrFrom4([4]byte{127, second, third, i + 1}), disk: w.In(fmt.Sprint("disk-", i+1))}
 		w.must(errors.Join(os.Mkdir(p.disk, 0o755), os.Chmod(p.disk, 0o755)))
 		if network != nil {
 			var err error
@@ -56,7 +56,7 @@ func (w *world) makePlaces() {
 			w.must(runTool("mount", "-t", "tmpfs", "-o", fmt.Sprint("mode=755,size=", diskSize), "tmpfs", p.disk))
 			w.Cleanup(func() { w.must(runTool("umount", "--lazy", p.disk)) })
 		}
-		w.places = append(w.places, p)
+		w.slots = append(w.slots, p)
 	}
 }
 
@@ -68,7 +68,7 @@ const dropPackets = `table inet cut {
 `
 
 // takeSpace uses up the free space of the disk. It shrinks the disk first, to save memory and time.
-func (p place) takeSpace() error {
+func (p hostSlot) takeSpace() error {
 	var fs syscall.Statfs_t
 	if err := syscall.Statfs(p.disk, &fs); err != nil {
 		return err
@@ -84,13 +84,13 @@ func (p place) takeSpace() error {
 }
 
 // returnSpace undoes takeSpace.
-func (p place) returnSpace() error {
+func (p hostSlot) returnSpace() error {
 	return errors.Join(p.resizeDisk(diskSize), os.Remove(p.fillerPath()))
 }
 
-func (p place) fillerPath() string { return filepath.Join(p.disk, "filler") }
+func (p hostSlot) fillerPath() string { return filepath.Join(p.disk, "filler") }
 
-func (p place) resizeDisk(bytes uint64) error {
+func (p hostSlot) resizeDisk(bytes uint64) error {
 	return runTool("mount", "-o", fmt.Sprint("remount,size=", bytes), p.disk)
 }
 

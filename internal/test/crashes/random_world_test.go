@@ -25,7 +25,7 @@ type world struct {
 	step      int
 	artifacts string // folder for the logs; the flag -artifacts keeps it
 
-	places []place
+	slots  []hostSlot
 	hosts  []*host          // not evicted; the first is the keeper
 	victim *host            // evicted and not yet replaced, or nil
 	byName map[string]*host // all hosts that have ever existed
@@ -46,8 +46,8 @@ func newWorld(t *testing.T, tested *lab.Binary, seed uint64) *world {
 		}
 	})
 	w.must(w.WriteProgram("handler.sh", strings.ReplaceAll(handlerScript, "OUTPUT", w.Output("$SERF_SELF_NAME"))))
-	w.makePlaces()
-	for _, p := range w.places {
+	w.makeSlots()
+	for _, p := range w.slots {
 		w.addHost(p)
 	}
 	return w
@@ -114,7 +114,7 @@ const patientTimeout = "--timeout=1m"
 
 // runCommand runs a command against the agent of a host, and decodes its output into report. Any goroutine may call it.
 func (w *world) runCommand(at *host, report any, args ...string) (end exit) {
-	args = append([]string{"--home", w.In(keeperName), "--rpc-addr", at.Name + "@" + at.place.rpcAddr(), "--json"}, args...)
+	args = append([]string{"--home", w.In(keeperName), "--rpc-addr", at.Name + "@" + at.hostSlot.rpcAddr(), "--json"}, args...)
 	out, err := w.Lab.Run(w.Context(), lab.Command{Args: args, Prefix: at.Prefix})
 	if refusal, ok := errors.AsType[*lab.Refusal](err); ok {
 		end = exit{code: refusal.Code, stderr: refusal.Stderr}

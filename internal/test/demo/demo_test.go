@@ -20,7 +20,7 @@ func TestHandlerIsTheOneThatTheRunnerIsTestedWith(t *testing.T) {
 	}
 }
 
-func TestAFileThatIsThereAlreadyStopsTheDemoAndStays(t *testing.T) {
+func TestExistingFileStopsTheDemoAndIsUnchanged(t *testing.T) {
 	granted := filepath.Join(t.TempDir(), "mem.txt")
 	if err := os.WriteFile(granted, []byte("mine"), 0o640); err != nil {
 		t.Fatal(err)
@@ -37,7 +37,7 @@ func TestAFileThatIsThereAlreadyStopsTheDemoAndStays(t *testing.T) {
 	}
 }
 
-func TestALinkThatIsThereAlreadyIsNotFollowed(t *testing.T) {
+func TestExistingSymlinkIsNotFollowed(t *testing.T) {
 	dir := t.TempDir()
 	granted, elsewhere := filepath.Join(dir, "mem.txt"), filepath.Join(dir, "elsewhere")
 	if err := os.Symlink(elsewhere, granted); err != nil {
@@ -67,7 +67,7 @@ func TestNothingRemainsOfAFolder(t *testing.T) {
 	}
 }
 
-func TestAProgramThatIsNotThereChangesNothing(t *testing.T) {
+func TestMissingProgramChangesNothing(t *testing.T) {
 	var stdout, stderr bytes.Buffer
 	if code := run([]string{"-bin", filepath.Join(t.TempDir(), "secgossip")}, &stdout, &stderr); code != 1 {
 		t.Errorf("got exit code %d, want 1", code)
@@ -80,20 +80,20 @@ func TestAProgramThatIsNotThereChangesNothing(t *testing.T) {
 	}
 }
 
-func TestADemoThatNobodyReadsFails(t *testing.T) {
+func TestDemoFailsIfItsOutputIsClosed(t *testing.T) {
 	ctx, fail := context.WithCancelCause(t.Context())
-	n := &narrator{out: deaf{}, fail: fail}
+	n := &narrator{out: closedWriter{}, fail: fail}
 	n.say("hello")
 	if err := context.Cause(ctx); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("got %v, want %v", err, os.ErrClosed)
 	}
 }
 
-type deaf struct{}
+type closedWriter struct{}
 
-func (deaf) Write([]byte) (int, error) { return 0, os.ErrClosed }
+func (closedWriter) Write([]byte) (int, error) { return 0, os.ErrClosed }
 
-func TestEverythingASecondHandlerRunWritesIsNoticed(t *testing.T) {
+func TestUnexpectedHandlerOutputIsDetected(t *testing.T) {
 	f, err := newFolder("secgossip", filepath.Join(t.TempDir(), "mem.txt"))
 	if err != nil {
 		t.Fatal(err)
@@ -102,10 +102,10 @@ func TestEverythingASecondHandlerRunWritesIsNoticed(t *testing.T) {
 	c := newCluster(f)
 	c.fired = []string{"xcxx"}
 	node := c.nodes[0]
-	line := c.expected(node, "xcxx") + "\n"
+	line := c.expectedLine(node, "xcxx") + "\n"
 	for name, content := range map[string]string{
 		"nothing": "", "half": line[:len(line)-3], "twice": line + line,
-		"another event": line + c.expected(node, "v1") + "\n", "another node": c.expected(c.nodes[1], "xcxx") + "\n",
+		"another event": line + c.expectedLine(node, "v1") + "\n", "another node": c.expectedLine(c.nodes[1], "xcxx") + "\n",
 	} {
 		if err := os.WriteFile(f.Output(node.Name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)

@@ -19,9 +19,9 @@ const grantedFile = "/tmp/mem.txt"
 //go:embed handler.sh
 var handlerScript string
 
-// tellScript is a second handler, which says where it ran. Its line is written
+// reportScript is a second handler, which says where it ran. Its line is written
 // at once, so that nobody sees half of it. %s is the folder of the outputs.
-const tellScript = `#!/bin/sh
+const reportScript = `#!/bin/sh
 payload=$(cat)
 printf '%%s: as uid %%s, read "%%s"\n' "$SERF_SELF_NAME" "$(id -u)" "$payload" >> %s/"$SERF_SELF_NAME".txt
 `
@@ -52,7 +52,7 @@ func newFolder(bin, granted string) (f *folder, err error) {
 	}
 	err = errors.Join(
 		f.WriteProgram("handler.sh", handlerScript),
-		f.WriteProgram("tell.sh", fmt.Sprintf(tellScript, f.In("output"))),
+		f.WriteProgram("tell.sh", fmt.Sprintf(reportScript, f.In("output"))),
 	)
 	if err != nil {
 		return nil, errors.Join(err, f.remove())

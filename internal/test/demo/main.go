@@ -24,9 +24,9 @@ import (
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
-// longest is when a demo has hung: it takes less than ten seconds on an idle
+// demoTimeout is when a demo has hung: it takes less than ten seconds on an idle
 // machine.
-const longest = 3 * time.Minute
+const demoTimeout = 3 * time.Minute
 
 // run runs the demo and returns its exit code: 2 for usage, 1 if anything was
 // not as the demo says.
@@ -44,7 +44,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	// Without this a reader that goes away, such as head(1), would end the demo
 	// before it has tidied up. With it the write fails.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	ctx, cancel := context.WithTimeoutCause(ctx, longest, fmt.Errorf("not done after %s", longest))
+	ctx, cancel := context.WithTimeoutCause(ctx, demoTimeout, fmt.Errorf("not done after %s", demoTimeout))
 	defer cancel()
 
 	if err := show(ctx, *bin, stdout, stderr); err != nil {
@@ -71,7 +71,7 @@ func show(ctx context.Context, bin string, stdout, stderr io.Writer) (err error)
 		return err
 	}
 	c := newCluster(f)
-	err = tell(ctx, n, c)
+	err = runSteps(ctx, n, c)
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx) // and not what came of it
 	} else if err != nil {
@@ -85,11 +85,11 @@ func show(ctx context.Context, bin string, stdout, stderr io.Writer) (err error)
 	return context.Cause(ctx)
 }
 
-// tell is the story. Each step asserts what it says.
-func tell(ctx context.Context, n *narrator, c *cluster) error {
+// runSteps is the story. Each step asserts what it says.
+func runSteps(ctx context.Context, n *narrator, c *cluster) error {
 	n.say("Three agents on this host, with all they have in %s.", c.Path)
 	steps := []func(context.Context, *narrator, *cluster) error{
-		raise, fireFirst, knockFromOutside, callWithoutRights, fireUngranted, rotate, fireAgain,
+		startCluster, fireFirst, sendUnauthenticatedTraffic, callWithoutRights, fireUngranted, rotate, fireAgain,
 	}
 	for _, step := range steps {
 		if err := step(ctx, n, c); err != nil {
@@ -99,8 +99,8 @@ func tell(ctx context.Context, n *narrator, c *cluster) error {
 	return nil
 }
 
-// raise makes the homes and starts the agents.
-func raise(ctx context.Context, n *narrator, c *cluster) error {
+// startCluster makes the homes and starts the agents.
+func startCluster(ctx context.Context, n *narrator, c *cluster) error {
 	if err := c.makeHomes(ctx); err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ func (c *cluster) showOutputs(ctx context.Context, n *narrator) error {
 		if err != nil {
 			return err
 		}
-		n.show("%s", c.expected(node, c.fired[len(c.fired)-1]))
+		n.show("%s", c.expectedLine(node, c.fired[len(c.fired)-1]))
 	}
 	if err := lab.Await(ctx, func(context.Context) error { return c.checkGranted() }); err != nil {
 		return err
@@ -72,8 +72,8 @@ func (c *cluster) showOutputs(ctx context.Context, n *narrator) error {
 	return nil
 }
 
-// expected is the line that the telling handler writes on a node.
-func (c *cluster) expected(node *lab.Node, payload string) string {
+// expectedLine is the line that the telling handler writes on a node.
+func (c *cluster) expectedLine(node *lab.Node, payload string) string {
 	return fmt.Sprintf("%s: as uid %d, read %q", node.Name, c.Handlers.UID, payload)
 }
 
@@ -86,7 +86,7 @@ func (c *cluster) checkOutput(node *lab.Node) error {
 	}
 	var want []string
 	for _, payload := range c.fired {
-		want = append(want, c.expected(node, payload))
+		want = append(want, c.expectedLine(node, payload))
 	}
 	if !slices.Equal(got, want) {
 		return fmt.Errorf("output of %s's handler: got %q, want %q", node.Name, got, want)

@@ -17,9 +17,9 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// knockFromOutside sends one agent what scanners and old tools send. It must
+// sendUnauthenticatedTraffic sends one agent what scanners and old tools send. It must
 // answer nothing, log none of it by itself and count it all.
-func knockFromOutside(ctx context.Context, n *narrator, c *cluster) error {
+func sendUnauthenticatedTraffic(ctx context.Context, n *narrator, c *cluster) error {
 	n.step("Packets from outside, for the gossip port of web-2. They cost counters and nothing else:")
 	target := c.nodes[1]
 	before, err := c.Counters(ctx, memo, target)
@@ -82,7 +82,7 @@ func (c *cluster) sendDatagrams(ctx context.Context, n *narrator, target *lab.No
 		if _, err := conn.Write(datagram); err != nil || (wrongDoor+wrongSize)%atOnce != 0 {
 			return err
 		}
-		now, err = c.awaitCounters(ctx, target, before.and("drop_size", wrongSize).and("drop_door", wrongDoor))
+		now, err = c.awaitCounters(ctx, target, before.plus("drop_size", wrongSize).plus("drop_door", wrongDoor))
 		return err
 	}
 	for i := range randomDatagrams {
@@ -97,7 +97,7 @@ func (c *cluster) sendDatagrams(ctx context.Context, n *narrator, target *lab.No
 	if err := errors.Join(send([]byte(plaintextPing)), send(filledUp)); err != nil {
 		return err
 	}
-	if now, err = c.awaitCounters(ctx, target, before.and("drop_size", wrongSize).and("drop_door", wrongDoor)); err != nil {
+	if now, err = c.awaitCounters(ctx, target, before.plus("drop_size", wrongSize).plus("drop_door", wrongDoor)); err != nil {
 		return err
 	}
 	// All of it has been dealt with: an answer would be here.
@@ -131,7 +131,7 @@ func (c *cluster) sendJunk(ctx context.Context, n *narrator, target *lab.Node, b
 	if err != nil && !errors.Is(err, syscall.ECONNRESET) || len(got) > 0 {
 		return fmt.Errorf("got %d bytes and %v, want the end of the connection", len(got), err)
 	}
-	now, err := c.awaitCounters(ctx, target, before.and("strangers_dropped", 1))
+	now, err := c.awaitCounters(ctx, target, before.plus("strangers_dropped", 1))
 	if err != nil {
 		return err
 	}
@@ -143,8 +143,8 @@ func (c *cluster) sendJunk(ctx context.Context, n *narrator, target *lab.Node, b
 // counters are the figures of an agent's gossip.
 type counters map[string]uint64
 
-// and returns the counters of which one is higher.
-func (c counters) and(name string, more uint64) counters {
+// plus returns the counters of which one is higher.
+func (c counters) plus(name string, more uint64) counters {
 	sum := maps.Clone(c)
 	sum[name] += more
 	return sum

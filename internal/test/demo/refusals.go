@@ -133,7 +133,7 @@ func readToken(home string) (string, error) {
 // fireUngranted shows that a grant for one event is none for another.
 func fireUngranted(ctx context.Context, n *narrator, c *cluster) error {
 	n.step("memo fires an event outside its grants: secgossip event deploy v1")
-	before, err := c.runs(ctx)
+	before, err := c.handlerStats(ctx)
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func fireUngranted(ctx context.Context, n *narrator, c *cluster) error {
 	if !ok || refused.Code != 4 || !strings.Contains(refused.Stderr, `needs the grant "event:deploy"`) {
 		return fmt.Errorf("ungranted event: got %v, want exit code 4 and the grant that is missing", err)
 	}
-	after, err := c.runs(ctx)
+	after, err := c.handlerStats(ctx)
 	if err != nil {
 		return err
 	}
@@ -155,8 +155,8 @@ func fireUngranted(ctx context.Context, n *narrator, c *cluster) error {
 	return nil
 }
 
-// runs is what each agent says of the handler that runs on every user event.
-func (c *cluster) runs(ctx context.Context) (map[string]string, error) {
+// handlerStats is what each agent says of the handler that runs on every user event.
+func (c *cluster) handlerStats(ctx context.Context) (map[string]string, error) {
 	all := make(map[string]string)
 	for _, node := range c.nodes {
 		info, err := c.Info(ctx, memo, node)

@@ -59,11 +59,11 @@ func (f *field) wantWholeFiles(name string) {
 	}
 }
 
-// awaitSaid waits for one line with all of these words in a host's log.
-func (f *field) awaitSaid(h *host, words ...string) {
+// awaitLogLine waits for one line with all of these words in a host's log.
+func (f *field) awaitLogLine(h *host, words ...string) {
 	f.Helper()
 	f.await(lab.Patience, func(context.Context) error {
-		if n := f.logged(h, words...); n != 1 {
+		if n := f.countLogLines(h, words...); n != 1 {
 			return fmt.Errorf("%s has said %q %d times, want once", h.name, words, n)
 		}
 		return nil
@@ -93,13 +93,13 @@ func (f *field) awaitEpoch(h *host, number uint64) {
 // A member whose disk is full goes on with what it has and says so; with space it
 // follows, and what it follows to is on its disk.
 func TestMemberWithAFullDiskStaysAndFollows(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	f := newField(t, "b", "c")
 	fill, empty := f.tinyDisk("b", "node")
 	a, b, c := f.add("a", "203.0.113.1/24"), f.add("b", "203.0.113.2/24"), f.add("c", "203.0.113.3/24")
-	f.start(a, a.at())
-	f.start(b, b.at(), "--join", a.at())
-	f.start(c, c.at(), "--join", a.at())
+	f.start(a, a.gossipAddr())
+	f.start(b, b.gossipAddr(), "--join", a.gossipAddr())
+	f.start(c, c.gossipAddr(), "--join", a.gossipAddr())
 	f.awaitAlive()
 	fill()
 	for _, step := range []string{"install", "use"} { // each waits for b, 20 s
@@ -109,12 +109,12 @@ func TestMemberWithAFullDiskStaysAndFollows(t *testing.T) {
 		}
 	}
 	f.awaitEpoch(b, 1)
-	f.awaitSaid(b, "level=ERROR", "keyring cannot be written: this node keeps its current keys")
-	if n := f.logged(b, "level=ERROR"); n != 1 {
+	f.awaitLogLine(b, "level=ERROR", "keyring cannot be written: this node keeps its current keys")
+	if n := f.countLogLines(b, "level=ERROR"); n != 1 {
 		t.Errorf("b wrote %d errors, want one", n)
 	}
 	f.wantWholeFiles("b")
-	f.everybodyHears("while the disk is full")
+	f.checkEventsArrive("while the disk is full")
 	f.await(lab.Patience, func(ctx context.Context) error {
 		out, err := f.Ask(ctx, operator, a.Node, "status")
 		if want := "WARNING: b: files cannot be written: keyring (no space left on device)"; !strings.Contains(out, want) {
@@ -130,24 +130,24 @@ func TestMemberWithAFullDiskStaysAndFollows(t *testing.T) {
 	for _, h := range f.hosts {
 		f.awaitEpoch(h, 2)
 	}
-	f.awaitSaid(b, "level=INFO", "keyring can be written again")
+	f.awaitLogLine(b, "level=INFO", "keyring can be written again")
 	f.wantWholeFiles("b")
-	f.everybodyHears("with space")
+	f.checkEventsArrive("with space")
 	f.must(b.Kill())
 	f.must(f.Start(t.Context(), b.Node)) // it says so on its banner
 	f.awaitEpoch(b, 2)
-	f.nobodyFailed()
+	f.checkNoMemberFailed()
 }
 
 // A keeper whose disk is full refuses to begin, with the reason, and nobody hears of a
 // new epoch.
 func TestKeeperWithAFullDiskRefusesToRotate(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	f := newField(t, "b")
 	fill, empty := f.tinyDisk("a", "node")
 	a, b := f.add("a", "203.0.113.1/24"), f.add("b", "203.0.113.2/24")
-	f.start(a, a.at())
-	f.start(b, b.at(), "--join", a.at())
+	f.start(a, a.gossipAddr())
+	f.start(b, b.gossipAddr(), "--join", a.gossipAddr())
 	f.awaitAlive()
 	fill()
 	_, err := f.Ask(t.Context(), operator, a.Node, "keys", "rotate")
@@ -164,18 +164,18 @@ func TestKeeperWithAFullDiskRefusesToRotate(t *testing.T) {
 	f.must(err)
 	f.awaitEpoch(a, 2)
 	f.awaitEpoch(b, 2)
-	f.everybodyHears("with space")
+	f.checkEventsArrive("with space")
 }
 
 // An agent that can keep nothing more changes no tags, lets a revocation hold all the
 // same, says what is not on disk, stays a member, and writes it when there is space again.
-func TestAgentThatCanKeepNothingMoreSaysSoAndStays(t *testing.T) {
-	long(t)
+func TestAgentWithAFullStateDiskReportsItAndStaysAMember(t *testing.T) {
+	skipIfShort(t)
 	f := newField(t, "b", "c")
 	fill, empty := f.tinyDisk("b", "state")
 	a, b := f.add("a", "203.0.113.1/24"), f.add("b", "203.0.113.2/24")
-	f.start(a, a.at())
-	f.start(b, b.at(), "--join", a.at())
+	f.start(a, a.gossipAddr())
+	f.start(b, b.gossipAddr(), "--join", a.gossipAddr())
 	f.awaitAlive()
 	fill()
 	_, err := f.Ask(t.Context(), operator, b.Node, "tags", "--set", "role=web")
@@ -196,7 +196,7 @@ func TestAgentThatCanKeepNothingMoreSaysSoAndStays(t *testing.T) {
 		}
 		return nil
 	})
-	f.awaitSaid(b, "level=ERROR", "state file cannot be written", "file=revocations", "no space left on device")
+	f.awaitLogLine(b, "level=ERROR", "state file cannot be written", "file=revocations", "no space left on device")
 	// An event that is not on disk is not accepted. What others take in reaches b later.
 	_, err = f.Ask(t.Context(), operator, b.Node, "event", "--coalesce=false", "story", "nobody hears this")
 	if refusal, ok := errors.AsType[*lab.Refusal](err); !ok || refusal.Code != 1 || !strings.Contains(refusal.Stderr, "no space left on device") {
@@ -204,14 +204,14 @@ func TestAgentThatCanKeepNothingMoreSaysSoAndStays(t *testing.T) {
 	}
 	f.fire(a, "while the disk is full")
 	empty()
-	f.everybodyHears("with space")
+	f.checkEventsArrive("with space")
 	f.await(lab.Patience, func(ctx context.Context) error {
 		_, err := f.Ask(ctx, operator, b.Node, "status")
 		return err
 	})
-	f.awaitSaid(b, "level=INFO", "state file can be written again", "file=revocations")
+	f.awaitLogLine(b, "level=INFO", "state file can be written again", "file=revocations")
 	if _, err := os.Stat(filepath.Join(f.In("b"), "state", "revocations")); err != nil {
 		t.Error(err)
 	}
-	f.nobodyFailed()
+	f.checkNoMemberFailed()
 }

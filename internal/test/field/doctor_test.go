@@ -34,13 +34,13 @@ func (f *field) examine(ctx context.Context, h *host) (found []string, err error
 }
 
 // What keeps others from reaching a host is named as what it is, by what they try.
-func TestDoctorNamesWhatKeepsOthersFromAHost(t *testing.T) {
-	long(t)
+func TestDoctorNamesWhyAHostIsUnreachable(t *testing.T) {
+	skipIfShort(t)
 	f := newField(t, "b", "c")
 	a, b, c := f.add("a", "203.0.113.1/24", "2001:db8::1/64"), f.add("b", "203.0.113.2/24", "2001:db8::2/64"), f.add("c", "203.0.113.3/24")
 	f.start(a, "[::]:7946")
-	f.start(b, "[::]:7946", "--join", a.at())
-	f.start(c, c.at(), "--join", a.at())
+	f.start(b, "[::]:7946", "--join", a.gossipAddr())
+	f.start(c, c.gossipAddr(), "--join", a.gossipAddr())
 	f.awaitAlive()
 	for _, fault := range []struct{ rules, want string }{
 		{"udp dport 7946 ip saddr 203.0.113.0/24 drop", "network: no UDP packet of other members reaches this host at 203.0.113.2:7946"},

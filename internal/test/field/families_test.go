@@ -12,17 +12,17 @@ import (
 // Hosts with one family each, and one with both between them, all by default settings. The two that
 // cannot reach each other are vouched for by the third, and hear what it passes on.
 func TestHostsOfEitherFamilyAreOneCluster(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	f := newField(t, "b", "c")
 	a := f.add("a", "203.0.113.1/24", "2001:db8::1/64")
 	b, c := f.add("b", "203.0.113.2/24"), f.add("c", "2001:db8::3/64")
-	f.set(b, "net/ipv6/conf/all/disable_ipv6", "1")
-	f.set(c, "net/ipv6/bindv6only", "1")
-	f.start(a, everywhere)
-	f.start(b, everywhere, "--join", a.at())
-	f.start(c, everywhere, "--join", "[2001:db8::1]:7946")
+	f.setSysctl(b, "net/ipv6/conf/all/disable_ipv6", "1")
+	f.setSysctl(c, "net/ipv6/bindv6only", "1")
+	f.start(a, allAddresses)
+	f.start(b, allAddresses, "--join", a.gossipAddr())
+	f.start(c, allAddresses, "--join", "[2001:db8::1]:7946")
 	f.awaitAlive()
-	f.everybodyHears("at first")
+	f.checkEventsArrive("at first")
 	for _, want := range []struct {
 		from *host
 		of   string
@@ -46,8 +46,8 @@ func TestHostsOfEitherFamilyAreOneCluster(t *testing.T) {
 	f.awaitPaths(a, map[string]string{"b": udp, "c": udp})
 	f.awaitPaths(b, map[string]string{"a": udp, "c": "forwarded"})
 	f.awaitPaths(c, map[string]string{"a": udp, "b": "forwarded"})
-	f.everybodyHears("later")
-	f.nobodyFailed()
+	f.checkEventsArrive("later")
+	f.checkNoMemberFailed()
 }
 
 // awaitProbes waits until so many more packets have come to a host.

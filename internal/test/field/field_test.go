@@ -25,12 +25,12 @@ import (
 
 // program is the one that all stories start. whyNot is why none of networks is told.
 var (
-	program lab.Binary
-	whyNot  string
+	program    lab.Binary
+	skipReason string
 )
 
 func TestMain(m *testing.M) {
-	if whyNot = lab.WhyNoNetworks(context.Background()); whyNot == "" {
+	if skipReason = lab.WhyNoNetworks(context.Background()); skipReason == "" {
 		// All stories at once, however few the processors: they mostly wait.
 		if err := flag.Set("test.parallel", "16"); err != nil {
 			panic(err)
@@ -75,8 +75,8 @@ type host struct {
 	name string
 }
 
-// long leaves a test to `make full`.
-func long(t *testing.T) {
+// skipIfShort leaves a test to `make full`.
+func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -85,8 +85,8 @@ func long(t *testing.T) {
 
 // newField makes a network and the identities of a cluster, the keeper's first.
 func newField(t *testing.T, others ...string) *field {
-	if whyNot != "" {
-		t.Skip(whyNot)
+	if skipReason != "" {
+		t.Skip(skipReason)
 	}
 	t.Parallel()
 	f := &field{T: t, Lab: program.ForTest(t, "field")}
@@ -94,8 +94,8 @@ func newField(t *testing.T, others ...string) *field {
 	f.net, err = lab.NewNetwork(t.Context())
 	f.must(err)
 	t.Cleanup(func() { f.check(f.net.Remove()) })
-	t.Cleanup(func() { f.check(f.end()) })
-	f.must(f.WriteProgram("tell.sh", fmt.Sprintf(tellScript, f.In("output"))))
+	t.Cleanup(func() { f.check(f.stopAgents()) })
+	f.must(f.WriteProgram("tell.sh", fmt.Sprintf(recordScript, f.In("output"))))
 	f.must(f.Init(t.Context(), "field", keeper))
 	f.must(f.IssueClient(t.Context(), keeper, operator, "admin"))
 	for _, name := range others {
@@ -104,8 +104,8 @@ func newField(t *testing.T, others ...string) *field {
 	return f
 }
 
-// tellScript is a handler that writes what it read to a file of its node.
-const tellScript = `#!/bin/sh
+// recordScript is a handler that writes what it read to a file of its node.
+const recordScript = `#!/bin/sh
 payload=$(cat)
 printf '%%s\n' "$payload" >> %s/"$SERF_SELF_NAME".txt
 `
@@ -124,8 +124,8 @@ func (f *field) check(err error) {
 	}
 }
 
-// end stops every agent.
-func (f *field) end() error {
+// stopAgents stops every agent.
+func (f *field) stopAgents() error {
 	var nodes []*lab.Node
 	for _, h := range f.hosts {
 		nodes = append(nodes, h.Node)
@@ -147,11 +147,11 @@ func (f *field) add(name string, addrs ...string) *host {
 // gossipPort is every agent's.
 const gossipPort = 7946
 
-// everywhere is where an agent listens by default.
-const everywhere = ":7946"
+// allAddresses is where an agent listens by default.
+const allAddresses = ":7946"
 
-// at is where a host is reached from outside, by its first address.
-func (h *host) at() string { return netip.AddrPortFrom(h.Addrs[0].Addr(), gossipPort).String() }
+// gossipAddr is where a host is reached from outside, by its first address.
+func (h *host) gossipAddr() string { return netip.AddrPortFrom(h.Addrs[0].Addr(), gossipPort).String() }
 
 // start starts a host's agent.
 func (f *field) start(h *host, bind string, flags ...string) *host {
@@ -178,8 +178,8 @@ func (f *field) ip(h *host, lines ...string) {
 	}
 }
 
-// set sets a parameter of a host's kernel, by its path in /proc/sys.
-func (f *field) set(h *host, parameter, value string) {
+// setSysctl sets a parameter of a host's kernel, by its path in /proc/sys.
+func (f *field) setSysctl(h *host, parameter, value string) {
 	f.Helper()
 	_, err := h.Namespace.Run(f.Context(), "sh", "-c", "echo "+value+" >/proc/sys/"+parameter)
 	f.must(err)
@@ -200,7 +200,7 @@ func (f *field) await(patience time.Duration, complaint func(ctx context.Context
 	err := lab.AwaitFor(f.Context(), patience, func(ctx context.Context) error {
 		for _, h := range f.hosts {
 			if !h.Running() {
-				return lab.Finally(fmt.Errorf("the agent of %s has ended", h.name))
+				return lab.MarkFinal(fmt.Errorf("the agent of %s has ended", h.name))
 			}
 		}
 		return complaint(ctx)
@@ -274,9 +274,9 @@ func (f *field) awaitPaths(h *host, want map[string]string) {
 	})
 }
 
-// everybodyHears fires an event at every one of these hosts, or at all, and waits
+// checkEventsArrive fires an event at every one of these hosts, or at all, and waits
 // until the handlers of all hosts have run for each, once.
-func (f *field) everybodyHears(when string, at ...*host) {
+func (f *field) checkEventsArrive(when string, at ...*host) {
 	f.Helper()
 	if len(at) == 0 {
 		at = f.hosts
@@ -318,8 +318,8 @@ func (f *field) log(h *host) []string {
 	return lines
 }
 
-// logged counts the lines of a host's log with all of these words.
-func (f *field) logged(h *host, words ...string) (n int) {
+// countLogLines counts the lines of a host's log with all of these words.
+func (f *field) countLogLines(h *host, words ...string) (n int) {
 	for _, line := range f.log(h) {
 		if !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(line, word) }) {
 			n++
@@ -334,7 +334,7 @@ func (f *field) awaitLogged(patience time.Duration, h *host, text string, about 
 	f.await(patience, func(context.Context) error {
 		var missing []error
 		for _, name := range about {
-			if f.logged(h, text, "node="+name) == 0 {
+			if f.countLogLines(h, text, "node="+name) == 0 {
 				missing = append(missing, fmt.Errorf("%s has not logged that %s: node=%s", h.name, text, name))
 			}
 		}
@@ -344,13 +344,13 @@ func (f *field) awaitLogged(patience time.Duration, h *host, text string, about 
 
 // What an agent logs about a path, once each.
 const (
-	isBlocked  = `level=WARN msg="udp to a member is blocked: its packets go by tcp"`
-	worksAgain = `level=INFO msg="udp to a member works again"`
+	blockedMessage   = `level=WARN msg="udp to a member is blocked: its packets go by tcp"`
+	recoveredMessage = `level=INFO msg="udp to a member works again"`
 )
 
-// loggedOnce checks what hosts have logged about paths in all: one line of each
+// checkPathLogs checks what hosts have logged about paths in all: one line of each
 // kind for each of these pairs, from and to, and no other.
-func (f *field) loggedOnce(pairs ...[2]string) {
+func (f *field) checkPathLogs(pairs ...[2]string) {
 	f.Helper()
 	for _, h := range f.hosts {
 		for _, other := range f.hosts {
@@ -358,8 +358,8 @@ func (f *field) loggedOnce(pairs ...[2]string) {
 			if slices.Contains(pairs, [2]string{h.name, other.name}) {
 				want = 1
 			}
-			for _, text := range []string{isBlocked, worksAgain} {
-				if got := f.logged(h, text, "node="+other.name); got != want {
+			for _, text := range []string{blockedMessage, recoveredMessage} {
+				if got := f.countLogLines(h, text, "node="+other.name); got != want {
 					f.Errorf("%s has logged %d times, want %d: %s node=%s", h.name, got, want, text, other.name)
 				}
 			}
@@ -367,11 +367,11 @@ func (f *field) loggedOnce(pairs ...[2]string) {
 	}
 }
 
-// nobodyFailed checks that no host has ever counted another as failed.
-func (f *field) nobodyFailed() {
+// checkNoMemberFailed checks that no host has ever counted another as failed.
+func (f *field) checkNoMemberFailed() {
 	f.Helper()
 	for _, h := range f.hosts {
-		if n := f.logged(h, "event=member-failed"); n != 0 {
+		if n := f.countLogLines(h, "event=member-failed"); n != 0 {
 			f.Errorf("%s has counted members as failed, %d times", h.name, n)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// mapped are the ports of the router that are mapped to the hosts behind it.
-var mapped = []string{"203.0.113.9:17946", "203.0.113.9:17947"}
+// mappedAddresses are the ports of the router that are mapped to the hosts behind it.
+var mappedAddresses = []string{"203.0.113.9:17946", "203.0.113.9:17947"}
 
 // behindRouter makes hosts with private addresses whose only way out is a router. The
 // router maps a port, UDP and TCP, to each of them, and lets whatever leaves seem to come
@@ -21,7 +21,7 @@ var mapped = []string{"203.0.113.9:17946", "203.0.113.9:17947"}
 func (f *field) behindRouter(names ...string) (hosts []*host) {
 	router := f.add("router", "203.0.113.9/24")
 	f.ip(router, "link add inside type bridge", "link set inside up mtu 1400", "addr add 192.168.7.1/24 dev inside")
-	f.set(router, "net/ipv4/ip_forward", "1")
+	f.setSysctl(router, "net/ipv4/ip_forward", "1")
 	rules := `table ip field {
 	chain out { type nat hook postrouting priority srcnat; oifname eth0 masquerade; };
 	chain quiet { type filter hook output priority 0; icmp type destination-unreachable drop; };
@@ -42,16 +42,16 @@ func (f *field) behindRouter(names ...string) (hosts []*host) {
 
 // A host behind the router is one that others join by, and one like the others. So is its neighbour.
 func TestHostsBehindPortMappingAreMembersLikeTheOthers(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	f := newField(t, "b", "c", "d")
 	inside, b, c := f.behindRouter("a", "d"), f.add("b", "203.0.113.2/24"), f.add("c", "198.51.100.3/24")
 	a, d := inside[0], inside[1]
-	f.start(a, everywhere, "--advertise", mapped[0])
-	f.start(b, b.at(), "--join", mapped[0])
-	f.start(c, c.at(), "--join", mapped[0])
-	f.start(d, everywhere, "--advertise", mapped[1], "--join", b.at())
+	f.start(a, allAddresses, "--advertise", mappedAddresses[0])
+	f.start(b, b.gossipAddr(), "--join", mappedAddresses[0])
+	f.start(c, c.gossipAddr(), "--join", mappedAddresses[0])
+	f.start(d, allAddresses, "--advertise", mappedAddresses[1], "--join", b.gossipAddr())
 	f.awaitAlive()
-	f.everybodyHears("mapped")
+	f.checkEventsArrive("mapped")
 	f.awaitPaths(a, map[string]string{"b": udp, "c": udp, "d": udp})
 	if said, err := f.Ask(t.Context(), operator, a.Node, "event", "--wait", "story", "confirmed"); err != nil {
 		t.Errorf("%v\n%s", err, said)
@@ -68,21 +68,21 @@ func TestHostsBehindPortMappingAreMembersLikeTheOthers(t *testing.T) {
 			return nil
 		})
 	}
-	f.loggedOnce()
-	f.nobodyFailed()
+	f.checkPathLogs()
+	f.checkNoMemberFailed()
 }
 
 // The router lets in only what belongs to connections from inside, as one does that nobody has set up. A firewall is
 // between two of the others. What two hosts cannot say to each other goes by way of others, and nothing is left to mend.
-func TestHostsWithoutAWayToEachOtherGoByOthers(t *testing.T) {
-	long(t)
+func TestHostsWithoutADirectPathUseForwarding(t *testing.T) {
+	skipIfShort(t)
 	f := newField(t, "b", "c", "d")
 	a, c, d := f.add("a", "203.0.113.1/24"), f.add("c", "203.0.113.3/24"), f.add("d", "203.0.113.4/24")
 	b := f.behindRouter("b")[0]
 	f.filter(c, "input", "ip saddr 203.0.113.4 drop")
-	f.start(a, everywhere)
+	f.start(a, allAddresses)
 	for _, h := range []*host{b, c, d} {
-		f.start(h, everywhere, "--join", a.at())
+		f.start(h, allAddresses, "--join", a.gossipAddr())
 	}
 	f.awaitAlive()
 	f.awaitPaths(d, map[string]string{"a": udp, "b": udp, "c": "forwarded"})
@@ -101,26 +101,26 @@ func TestHostsWithoutAWayToEachOtherGoByOthers(t *testing.T) {
 		t.Errorf("%v\n%s", err, said)
 	}
 	for _, h := range f.hosts {
-		if n := f.logged(h, "can open a TCP connection"); n > 0 {
+		if n := f.countLogLines(h, "can open a TCP connection"); n > 0 {
 			t.Errorf("%s has warned of its port", h.name)
 		}
 	}
-	f.nobodyFailed()
+	f.checkNoMemberFailed()
 }
 
 // b has an address that can move to another host. The others know it by that alone, and what b sends by itself leaves
 // from its first address.
 func TestHostIsReachedByItsFloatingAddressAlone(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	f := newField(t, "b")
 	a, b := f.add("a", "203.0.113.1/24"), f.add("b", "203.0.113.2/24", "203.0.113.50/24")
 	f.filter(a, "input", "ip saddr 203.0.113.2 drop")
-	f.start(a, everywhere)
-	f.start(b, "203.0.113.50:7946", "--retry-join", a.at(), "--retry-interval", "1s")
+	f.start(a, allAddresses)
+	f.start(b, "203.0.113.50:7946", "--retry-join", a.gossipAddr(), "--retry-interval", "1s")
 	f.awaitAlive()
 	f.awaitPaths(a, map[string]string{"b": udp})
 	f.awaitPaths(b, map[string]string{"a": udp})
-	f.everybodyHears("floating")
+	f.checkEventsArrive("floating")
 }
 
 // A node that was not told of the mapping answers nobody who comes by it, and the
@@ -128,10 +128,10 @@ func TestHostIsReachedByItsFloatingAddressAlone(t *testing.T) {
 func TestHostBehindPortMappingThatDoesNotAdvertiseItIsNotJoined(t *testing.T) {
 	f := newField(t, "b")
 	a, b := f.behindRouter("a")[0], f.add("b", "203.0.113.2/24")
-	f.start(a, everywhere)
-	f.start(b, b.at(), "--retry-join", mapped[0])
+	f.start(a, allAddresses)
+	f.start(b, b.gossipAddr(), "--retry-join", mappedAddresses[0])
 	f.await(lab.Patience, func(context.Context) error {
-		if f.logged(b, "no member answered yet", mapped[0], "this address is missing in its --advertise") == 0 {
+		if f.countLogLines(b, "no member answered yet", mappedAddresses[0], "this address is missing in its --advertise") == 0 {
 			return fmt.Errorf("b has not said why nobody answers")
 		}
 		return nil

@@ -14,8 +14,8 @@ import (
 // Three agents on one host: a node is evicted while it is down, and then every agent is
 // killed as by a power cut. All others remember; the evicted node gets in nowhere and no
 // epoch, and finds out why.
-func TestEvictionOutlivesAPowerCutOfEverybody(t *testing.T) {
-	long(t)
+func TestEvictionSurvivesAPowerCutOfAllHosts(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	ctx := t.Context()
 	must := func(err error) {

@@ -13,47 +13,47 @@ import (
 // b's host is moved to another network while its agent runs. Those who talk to it
 // follow, everybody hears of its new address, and it stays the same member.
 func TestHostThatMovesIsFollowed(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	f := newField(t, "b", "c")
 	a, b, c := f.add("a", "203.0.113.1/24"), f.add("b", "203.0.113.2/24"), f.add("c", "198.51.100.3/24")
-	f.start(a, a.at())
-	f.start(b, "0.0.0.0:7946", "--join", a.at())
-	f.start(c, c.at(), "--join", a.at())
+	f.start(a, a.gossipAddr())
+	f.start(b, "0.0.0.0:7946", "--join", a.gossipAddr())
+	f.start(c, c.gossipAddr(), "--join", a.gossipAddr())
 	f.awaitAlive()
-	f.everybodyHears("at home")
+	f.checkEventsArrive("at home")
 
 	// With the last address of an interface go its routes.
 	f.ip(b, "addr add 192.0.2.2/24 dev eth0", "addr del 203.0.113.2/24 dev eth0")
 	moved := netip.MustParseAddr("192.0.2.2")
 	f.awaitSeenAt(moved, b, a, c) // by its packets
 	f.await(movedWithin, func(context.Context) error {
-		if f.logged(b, "the addresses of this host have changed", moved.String()) != 1 {
+		if f.countLogLines(b, "the addresses of this host have changed", moved.String()) != 1 {
 			return errors.New("b has not said, once, that it has other addresses")
 		}
 		return nil
 	})
 	f.awaitSeenAt(moved, b, a, b, c)
-	f.everybodyHears("on the road")
+	f.checkEventsArrive("on the road")
 	f.awaitPaths(a, map[string]string{"b": udp, "c": udp})
 	f.awaitPaths(b, map[string]string{"a": udp, "c": udp})
 	f.awaitPaths(c, map[string]string{"a": udp, "b": udp})
-	f.nobodyFailed()
+	f.checkNoMemberFailed()
 }
 
 // A host that others join by is replaced, or its provider gives it another address. b is behind a router, where
 // nobody reaches it. Only the name leads to the new address.
 func TestHostWithANewAddressIsFoundByItsName(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	f := newField(t, "b")
 	a, b := f.add("a", "203.0.113.1/24"), f.behindRouter("b")[0]
 	f.must(b.WriteNames("203.0.113.1 hub"))
-	f.start(a, everywhere)
-	f.start(b, everywhere, "--retry-join", "hub", "--retry-interval", "1s")
+	f.start(a, allAddresses)
+	f.start(b, allAddresses, "--retry-join", "hub", "--retry-interval", "1s")
 	f.awaitAlive()
 	f.ip(a, "addr add 192.0.2.1/24 dev eth0", "addr del 203.0.113.1/24 dev eth0")
 	f.must(b.WriteNames("192.0.2.1 hub"))
 	f.awaitSeenAt(netip.MustParseAddr("192.0.2.1"), a, b)
-	f.everybodyHears("found again")
+	f.checkEventsArrive("found again")
 }
 
 // awaitSeenAt waits until a host is alive at an address, as others see it.

@@ -20,7 +20,7 @@ import (
 // An attacker copies the home of a keeper, signs a keeper, a node and a client, and evicts all honest hosts. One host is off
 // all that time. One command on a host without a client then restores control.
 func TestRootKeyRestoresControlAfterATheft(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for name, hasSecondKeeper := range map[string]bool{"two keepers": true, "only keeper": false} {
 		t.Run(name, func(t *testing.T) {
 			f := newField(t, "web-3", "web-4", "web-5")
@@ -33,7 +33,7 @@ func TestRootKeyRestoresControlAfterATheft(t *testing.T) {
 			var all []*host
 			for i, name := range []string{keeper, "web-2", "web-3", "web-4", "web-5"} {
 				all = append(all, f.add(name, fmt.Sprintf("192.0.2.%d/24", i+1)))
-				f.start(all[i], everywhere, "--profile", "local", "--retry-join", all[0].at())
+				f.start(all[i], allAddresses, "--profile", "local", "--retry-join", all[0].gossipAddr())
 			}
 			f.awaitAlive()
 			since, honest, own, off := time.Now(), all[1:], all[2], all[4]
@@ -72,7 +72,7 @@ func (f *field) attack(honest []*host, hasSecondKeeper bool) (attackers []*host)
 	begin := func(name string) *host {
 		h := f.add(name, fmt.Sprintf("192.0.2.%d/24", 100+len(attackers)))
 		attackers = append(attackers, h)
-		return f.start(h, everywhere, "--profile", "local", "--retry-join", honest[0].at())
+		return f.start(h, allAddresses, "--profile", "local", "--retry-join", honest[0].gossipAddr())
 	}
 	f.hosts = slices.Clone(honest)
 	f.must(f.IssueNode(ctx, keeper, "mole"))

@@ -19,10 +19,10 @@ import (
 // guestName is what process 1 calls the process that does the work.
 const guestName = "secgossip-kernels-guest"
 
-// beInit is the main function of process 1: it makes the system complete, has the work
+// runInit is the main function of process 1: it makes the system complete, has the work
 // done, reaps whatever ends meanwhile, and ends the virtual machine.
-func beInit() {
-	if err := raise(); err != nil {
+func runInit() {
+	if err := prepareSystem(); err != nil {
 		fmt.Println("init:", err)
 	} else if err := reapUntilDone(); err != nil {
 		fmt.Println("init:", err)
@@ -48,8 +48,8 @@ func reapUntilDone() error {
 	return err
 }
 
-// raise mounts what systemd mounts, in its way, and brings up loopback.
-func raise() error {
+// prepareSystem mounts what systemd mounts, in its way, and brings up loopback.
+func prepareSystem() error {
 	// Nothing can change the root of the file system that the kernel unpacks. A mount of
 	// it is a root as others are.
 	err := errors.Join(
@@ -73,10 +73,10 @@ func raise() error {
 			err = errors.Join(err, fmt.Errorf("mounting %s: %w", m.at, problem))
 		}
 	}
-	return errors.Join(err, unix.Sethostname([]byte("debian")), raiseLoopback())
+	return errors.Join(err, unix.Sethostname([]byte("debian")), enableLoopback())
 }
 
-func raiseLoopback() error {
+func enableLoopback() error {
 	socket, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)
 	if err != nil {
 		return err
@@ -90,9 +90,9 @@ func raiseLoopback() error {
 	return unix.IoctlIfreq(socket, unix.SIOCSIFFLAGS, request)
 }
 
-// beGuest tries everything and writes the report to the second serial port.
-func beGuest() int {
-	ctx, cancel := context.WithTimeout(context.Background(), bootTime)
+// runGuest tries everything and writes the report to the second serial port.
+func runGuest() int {
+	ctx, cancel := context.WithTimeout(context.Background(), bootTimeout)
 	defer cancel()
 	var name unix.Utsname
 	err := unix.Uname(&name)
@@ -171,12 +171,12 @@ func (r *report) readInfo(ctx context.Context) (err error) {
 // do: those that match the program's argument, if there is one. Of those that pass it
 // shows nothing.
 func tryEscapes(ctx context.Context) outcome {
-	var all tally
+	var all testCounts
 	for program, tests := range map[string]string{sandboxTests: "Escape", networkTests: "TestSettled"} {
 		if len(os.Args) > 1 {
 			tests = os.Args[1]
 		}
-		cmd := exec.CommandContext(ctx, program, "-test.run", tests, "-test.v", "-test.timeout", bootTime.String())
+		cmd := exec.CommandContext(ctx, program, "-test.run", tests, "-test.v", "-test.timeout", bootTimeout.String())
 		cmd.Dir = "/tmp"
 		text, err := cmd.CombinedOutput()
 		fmt.Print(all.count(string(text)))

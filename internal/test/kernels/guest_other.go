@@ -5,5 +5,5 @@ package main
 const guestName = "secgossip-kernels-guest"
 
 // Process 1 of the virtual machine runs Linux.
-func beInit()      {}
-func beGuest() int { return 1 }
+func runInit()      {}
+func runGuest() int { return 1 }

@@ -24,8 +24,8 @@ const (
 	networkTests = "/usr/bin/network.test"
 )
 
-// ours are our programs there, with the words after `go` that build them.
-var ours = []struct{ path, build string }{
+// guestPrograms are our programs there, with the words after `go` that build them.
+var guestPrograms = []struct{ path, build string }{
 	{initPath, "build ./internal/test/kernels"},
 	{binary, "build ./cmd/secgossip"},
 	{demo, "build ./internal/test/demo"},
@@ -40,7 +40,7 @@ const buildTime = 10 * time.Minute
 func build(ctx context.Context, dir string) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, buildTime, fmt.Errorf("not done after %s", buildTime))
 	defer cancel()
-	for _, program := range ours {
+	for _, program := range guestPrograms {
 		words := strings.Fields(program.build)
 		last := len(words) - 1
 		args := append(words[:last:last], "-trimpath", "-ldflags=-s -w", "-o", filepath.Join(dir, path.Base(program.path)), words[last])
@@ -65,7 +65,7 @@ func writeImage(ctx context.Context, file string, debs []string, dir string) err
 	image := &cpio{out: buffer}
 	// One folder for all programs and one for libraries, as a new Debian has them.
 	err = image.add(tar.Header{Typeflag: tar.TypeDir, Name: "usr", Mode: 0o755}, nil)
-	for _, name := range merged {
+	for _, name := range mergedFolders {
 		err = errors.Join(err, image.add(tar.Header{Typeflag: tar.TypeDir, Name: "usr/" + name, Mode: 0o755}, nil))
 		err = errors.Join(err, addText(image, tar.TypeSymlink, name, "usr/"+name))
 	}
@@ -79,14 +79,14 @@ func writeImage(ctx context.Context, file string, debs []string, dir string) err
 	for _, deb := range debs {
 		err = errors.Join(err, eachFile(ctx, deb, func(h *tar.Header, content io.Reader) error { return addPackaged(image, h, content) }))
 	}
-	for _, program := range ours {
+	for _, program := range guestPrograms {
 		err = errors.Join(err, addProgram(image, program.path, filepath.Join(dir, path.Base(program.path))))
 	}
 	return errors.Join(err, image.end(), buffer.Flush(), out.Close())
 }
 
-// merged are the folders that are links into /usr.
-var merged = []string{"bin", "sbin", "lib", "lib64"}
+// mergedFolders are the folders that are links into /usr.
+var mergedFolders = []string{"bin", "sbin", "lib", "lib64"}
 
 // folders are there in every Debian, but not in every package that could have them.
 var folders = map[string]int64{
@@ -102,7 +102,7 @@ var accounts = map[string]string{
 // addPackaged adds a file of a package, if anybody could need it.
 func addPackaged(image *cpio, h *tar.Header, content io.Reader) error {
 	h.Name = strings.Trim(path.Clean(h.Name), "/")
-	for _, name := range merged {
+	for _, name := range mergedFolders {
 		if h.Name == name {
 			return nil
 		}

@@ -39,10 +39,10 @@ func TestImageIsAsTheKernelReadsIt(t *testing.T) {
 	}
 }
 
-func TestOnlyAKernelWhereEverythingHoldsIsGood(t *testing.T) {
+func TestKernelIsGoodOnlyIfAllChecksPass(t *testing.T) {
 	holds := map[string]string{"files": "enforced: true (Landlock)"}
 	good := report{Demo: outcome{Good: true}, UserDemo: outcome{Good: true}, Escapes: outcome{Good: true}, Handlers: holds, Network: holds}
-	if !good.good() {
+	if !good.isGood() {
 		t.Error("one where everything holds is not good")
 	}
 	for name, spoil := range map[string]func(*report){
@@ -53,7 +53,7 @@ func TestOnlyAKernelWhereEverythingHoldsIsGood(t *testing.T) {
 		"network":  func(r *report) { r.Network = map[string]string{"files": "enforced: false (none)"} },
 	} {
 		bad := good
-		if spoil(&bad); bad.good() {
+		if spoil(&bad); bad.isGood() {
 			t.Errorf("%s: one that fails is good", name)
 		}
 	}
@@ -72,7 +72,7 @@ func TestKernelsAreChosenByTheirRelease(t *testing.T) {
 	}
 }
 
-func TestTallyOfTests(t *testing.T) {
+func TestTestResultsAreCounted(t *testing.T) {
 	passed := "=== RUN   TestA\n--- PASS: TestA (0.01s)\n    --- PASS: TestA/part (0.01s)\nPASS\n"
 	part := "--- PASS: TestB (0.01s)\n    --- SKIP: TestB/part (0.01s)\n"
 	for _, test := range []struct {
@@ -85,7 +85,7 @@ func TestTallyOfTests(t *testing.T) {
 		{"--- FAIL: TestD (0.00s)\nFAIL\n", "--- FAIL: TestD (0.00s)\nFAIL\n", "0 pass, 1 fail", false},
 		{"", "", "0 pass", false},
 	} {
-		var all tally
+		var all testCounts
 		if rest := all.count(test.text); rest != test.rest {
 			t.Errorf("%q: shows %q, want %q", test.text, rest, test.rest)
 		}

@@ -26,10 +26,10 @@ import (
 
 func main() {
 	if os.Getpid() == 1 && os.Args[0] == initPath {
-		beInit()
+		runInit()
 	}
 	if os.Args[0] == guestName {
-		os.Exit(beGuest())
+		os.Exit(runGuest())
 	}
 	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
 }
@@ -111,14 +111,14 @@ func tryAll(ctx context.Context, chosen []release, mirror, tests string, stdout 
 	for _, r := range chosen {
 		begun := time.Now()
 		fmt.Fprintf(stdout, "== Debian %s\n", r.number)
-		seen, err := try(ctx, r, mirror, tests, filepath.Join(cache, "secgossip", "kernels", r.name), dir, stdout)
+		seen, err := tryKernel(ctx, r, mirror, tests, filepath.Join(cache, "secgossip", "kernels", r.name), dir, stdout)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		if err != nil {
 			fmt.Fprintf(stdout, "Debian %s: %v\n", r.number, err)
 		}
-		if err != nil || !seen.good() {
+		if err != nil || !seen.isGood() {
 			failed = append(failed, r.number)
 		}
 		rows = append(rows, seen.row(r, err))
@@ -131,8 +131,8 @@ func tryAll(ctx context.Context, chosen []release, mirror, tests string, stdout 
 	return nil
 }
 
-// try boots the kernel of one release and returns what was seen there.
-func try(ctx context.Context, r release, mirror, tests, cache, dir string, console io.Writer) (seen report, err error) {
+// tryKernel boots the kernel of one release and returns what was seen there.
+func tryKernel(ctx context.Context, r release, mirror, tests, cache, dir string, console io.Writer) (seen report, err error) {
 	packages, err := fetch(ctx, r, mirror, cache)
 	if err != nil {
 		return seen, err
@@ -147,9 +147,9 @@ func try(ctx context.Context, r release, mirror, tests, cache, dir string, conso
 	return boot(ctx, kernel, image, tests, filepath.Join(dir, "report"), console)
 }
 
-// needed are the programs of this machine that we cannot do without, with the packages
+// requiredPrograms are the programs of this machine that we cannot do without, with the packages
 // of Debian that have them.
-var needed = []struct{ file, pkg string }{
+var requiredPrograms = []struct{ file, pkg string }{
 	{"apt-get", "apt"},
 	{"dpkg-deb", "dpkg"},
 	{qemu, "qemu-system-x86"},
@@ -159,7 +159,7 @@ var needed = []struct{ file, pkg string }{
 // findPrograms reports what is missing, with the command that installs it.
 func findPrograms() error {
 	var missing []string
-	for _, n := range needed {
+	for _, n := range requiredPrograms {
 		_, err := exec.LookPath(n.file)
 		if filepath.IsAbs(n.file) {
 			_, err = os.Stat(n.file)

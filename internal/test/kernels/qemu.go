@@ -13,8 +13,8 @@ import (
 
 const (
 	qemu = "qemu-system-x86_64"
-	// bootTime is when a virtual machine has hung.
-	bootTime = time.Hour
+	// bootTimeout is when a virtual machine has hung.
+	bootTimeout = time.Hour
 	// kernelOptions silence the kernel but for errors, and have a crash end the virtual
 	// machine. What follows two dashes are arguments of process 1.
 	kernelOptions = "console=ttyS0 loglevel=4 panic=-1"
@@ -25,7 +25,7 @@ const (
 // goes by what it computes and skips what it waits for, so that a busy host makes nothing
 // there late.
 func boot(ctx context.Context, kernel, image, tests, reportFile string, console io.Writer) (seen report, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, bootTime, fmt.Errorf("not done after %s", bootTime))
+	ctx, cancel := context.WithTimeoutCause(ctx, bootTimeout, fmt.Errorf("not done after %s", bootTimeout))
 	defer cancel()
 	if err := os.WriteFile(reportFile, nil, 0o600); err != nil {
 		return seen, err
@@ -37,7 +37,7 @@ func boot(ctx context.Context, kernel, image, tests, reportFile string, console 
 		"-kernel", kernel, "-initrd", image, "-append", kernelOptions+" -- "+tests,
 	)
 	var stderr strings.Builder
-	cmd.Stdout, cmd.Stderr = printable{console}, &stderr
+	cmd.Stdout, cmd.Stderr = printableWriter{console}, &stderr
 	if err := cmd.Run(); err != nil {
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
@@ -54,10 +54,10 @@ func boot(ctx context.Context, kernel, image, tests, reportFile string, console 
 	return seen, nil
 }
 
-// printable writes text without what a terminal would obey.
-type printable struct{ io.Writer }
+// printableWriter writes text without what a terminal would obey.
+type printableWriter struct{ io.Writer }
 
-func (p printable) Write(text []byte) (int, error) {
+func (p printableWriter) Write(text []byte) (int, error) {
 	clean := strings.Map(func(r rune) rune {
 		if r < ' ' && r != '\n' && r != '\t' || r == 0x7f {
 			return -1

@@ -23,8 +23,8 @@ type outcome struct {
 	Text string // one line
 }
 
-// good reports whether everything works that must work on every kernel.
-func (r report) good() bool {
+// isGood reports whether everything works that must work on every kernel.
+func (r report) isGood() bool {
 	_, handlers := mechanism(r.Handlers)
 	_, network := mechanism(r.Network)
 	return r.Demo.Good && r.UserDemo.Good && r.Escapes.Good && handlers && network
@@ -72,11 +72,11 @@ func cause(text string) string {
 	return lines[len(lines)-1]
 }
 
-// tally counts tests by how they ended.
-type tally struct{ passed, skipped, failed int }
+// testCounts counts tests by how they ended.
+type testCounts struct{ passed, skipped, failed int }
 
 // count adds what `go test -v` printed, and returns it without what passed.
-func (t *tally) count(text string) (rest string) {
+func (t *testCounts) count(text string) (rest string) {
 	for line := range strings.Lines(text) {
 		switch word := strings.TrimSpace(line); {
 		case strings.HasPrefix(word, "--- PASS"):
@@ -96,7 +96,7 @@ func (t *tally) count(text string) (rest string) {
 	return rest
 }
 
-func (t *tally) outcome() outcome {
+func (t *testCounts) outcome() outcome {
 	text := fmt.Sprintf("%d pass", t.passed)
 	if t.skipped > 0 {
 		text += fmt.Sprintf(", %d do not apply", t.skipped)

@@ -28,7 +28,7 @@ func AwaitFor(ctx context.Context, patience time.Duration, check func(ctx contex
 	var last error
 	for {
 		err := check(ctx)
-		if _, hopeless := errors.AsType[Final](err); err == nil || hopeless {
+		if _, hopeless := errors.AsType[FinalError](err); err == nil || hopeless {
 			return err
 		}
 		// A check that was cut short has nothing of its own to say.
@@ -43,13 +43,13 @@ func AwaitFor(ctx context.Context, patience time.Duration, check func(ctx contex
 	}
 }
 
-// Final marks a complaint that waiting does not mend.
-type Final struct{ error }
+// FinalError marks a complaint that waiting does not mend.
+type FinalError struct{ error }
 
-// Finally makes a complaint final.
-func Finally(complaint error) error { return Final{complaint} }
+// MarkFinal makes a complaint final.
+func MarkFinal(complaint error) error { return FinalError{complaint} }
 
-func (f Final) Unwrap() error { return f.error }
+func (f FinalError) Unwrap() error { return f.error }
 
 // ReadLines reads a file of lines, such as a log.
 func ReadLines(path string) ([]string, error) {

@@ -39,7 +39,7 @@ func (l *Lab) Run(ctx context.Context, what Command) (string, error) {
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(what.Stdin), &stdout, &stderr
-	cmd.SysProcAttr = apart()
+	cmd.SysProcAttr = processGroupAttr()
 	err := cmd.Run()
 	if _, ended := errors.AsType[*exec.ExitError](err); ended {
 		return stdout.String(), &Refusal{what.Args, cmd.ProcessState.ExitCode(), strings.TrimSpace(stderr.String())}

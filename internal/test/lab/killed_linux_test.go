@@ -92,7 +92,7 @@ func TestKillingEitherProcessEndsBothAndRunsNothingTwice(t *testing.T) {
 				victim := []int{runner, network}[round%2]
 				must(t, syscall.Kill(victim, syscall.SIGKILL))
 				err := Await(t.Context(), func(context.Context) error {
-					if n.Running() || !Gone(network) {
+					if n.Running() || !HasEnded(network) {
 						return errors.New("a part of the agent still runs")
 					}
 					return nil

@@ -23,12 +23,12 @@ func TestNothingRemainsOfALab(t *testing.T) {
 	}
 }
 
-func TestAComplaintThatIsFinalIsNotWaitedFor(t *testing.T) {
+func TestAwaitReturnsAFinalErrorAtOnce(t *testing.T) {
 	complaint := errors.New("gone")
 	asked := 0
 	err := Await(t.Context(), func(context.Context) error {
 		asked++
-		return Finally(complaint)
+		return MarkFinal(complaint)
 	})
 	if !errors.Is(err, complaint) || asked != 1 {
 		t.Errorf("got %v after asking %d times, want %v after one", err, asked, complaint)
@@ -48,7 +48,7 @@ func program(t *testing.T, script string) *Lab {
 	return l
 }
 
-func TestARefusalSaysWhatTheCommandSaid(t *testing.T) {
+func TestRefusalContainsExitCodeAndStderr(t *testing.T) {
 	l := program(t, "echo never >&2; exit 4")
 	_, err := l.Run(t.Context(), Command{Args: []string{"members"}})
 	refused, ok := errors.AsType[*Refusal](err)
@@ -71,7 +71,7 @@ func TestAnAgentThatEndsAtOnceDidNotStart(t *testing.T) {
 	}
 }
 
-func TestAPrefixStartsTheAgentAndWhoeverAsksIt(t *testing.T) {
+func TestPrefixAppliesToTheAgentAndItsCommands(t *testing.T) {
 	l := program(t, `test "$PREFIXED" = yes || exit 1
 case "$*" in *members*) echo asked; exit;; esac
 sleep 60 &

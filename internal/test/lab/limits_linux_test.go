@@ -26,7 +26,7 @@ func newAgent(t *testing.T) (*Lab, *Node) {
 
 // Threat L03: where secrets cannot be locked an agent does not start, and says what
 // to set.
-func TestAgentThatMayLockTooLittleMemorySaysWhatToSet(t *testing.T) {
+func TestAgentWithALowMemlockLimitNamesTheSetting(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
@@ -107,8 +107,8 @@ func newMemoryGroup(t *testing.T, limit int) string {
 	return group
 }
 
-// dumped is how the state of a process says that there is a core.
-const dumped = "core dumped"
+// coreDumpedText is how the state of a process says that there is a core.
+const coreDumpedText = "core dumped"
 
 // Threat L03: an agent that crashes leaves no core, whatever limit it was started
 // with.
@@ -120,7 +120,7 @@ func TestAgentThatCrashesLeavesNoCore(t *testing.T) {
 	// The Go runtime dies by the signal only when it is asked to.
 	n.Prefix = inShell("cd " + t.TempDir() + " && ulimit -c unlimited && export GOTRACEBACK=crash")
 	control := exec.CommandContext(t.Context(), "sh", append(n.Prefix[1:], "sh", "-c", "kill -ABRT $$")...)
-	if err := control.Run(); err == nil || !strings.Contains(err.Error(), dumped) {
+	if err := control.Run(); err == nil || !strings.Contains(err.Error(), coreDumpedText) {
 		t.Skip("no process leaves a core here: ", err)
 	}
 	for _, signal := range []syscall.Signal{syscall.SIGSEGV, syscall.SIGABRT} {
@@ -139,7 +139,7 @@ func TestAgentThatCrashesLeavesNoCore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := n.Stop(); err == nil || !strings.Contains(err.Error(), "signal: ") || strings.Contains(err.Error(), dumped) {
+		if err := n.Stop(); err == nil || !strings.Contains(err.Error(), "signal: ") || strings.Contains(err.Error(), coreDumpedText) {
 			t.Errorf("%s: got %v, want that a signal ended it and no core", signal, err)
 		}
 	}

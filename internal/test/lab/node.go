@@ -68,11 +68,11 @@ func (l *Lab) startAt(ctx context.Context, n *Node, gossip, rpc string) (err err
 		case err != nil:
 			return err
 		case exited && strings.Contains(string(content), "already in use"):
-			return Final{errPortTaken}
+			return FinalError{errPortTaken}
 		case exited:
-			return Final{fmt.Errorf("agent %s ended", n.Name)}
+			return FinalError{fmt.Errorf("agent %s ended", n.Name)}
 		case strings.Contains(string(content), "the address is in use"):
-			return Final{errors.Join(errPortTaken, n.agent.kill())} // it would wait
+			return FinalError{errors.Join(errPortTaken, n.agent.kill())} // it would wait
 		case !strings.Contains(string(content), "agent running!"):
 			return fmt.Errorf("agent %s has not said that it runs", n.Name)
 		}
@@ -123,8 +123,8 @@ func (n *Node) NetworkPID() int {
 	return 0
 }
 
-// Gone reports whether a process has ended. One that nobody has waited for has.
-func Gone(pid int) bool {
+// HasEnded reports whether a process has ended. One that nobody has waited for has.
+func HasEnded(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	_, rest, _ := strings.Cut(string(stat), ") ")
 	return err != nil || strings.HasPrefix(rest, "Z") || strings.HasPrefix(rest, "X")
@@ -169,7 +169,7 @@ func StopAll(nodes []*Node) error {
 func CheckRunning(nodes []*Node) error {
 	for _, node := range nodes {
 		if !node.Running() {
-			return Final{fmt.Errorf("agent %s does not run", node.Name)}
+			return FinalError{fmt.Errorf("agent %s does not run", node.Name)}
 		}
 	}
 	return nil

@@ -27,7 +27,7 @@ func (l *Lab) launch(log string, argv ...string) (*process, error) {
 	// Handlers run in directories below TMPDIR. One of ours goes with the folder
 	// even if an agent must be killed.
 	p.cmd.Env = append(os.Environ(), "TMPDIR="+l.In("scratch"))
-	p.cmd.SysProcAttr = apart()
+	p.cmd.SysProcAttr = processGroupAttr()
 	if err := p.cmd.Start(); err != nil {
 		return nil, err
 	}

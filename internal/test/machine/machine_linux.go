@@ -193,7 +193,7 @@ func (m *Machine) Boot() {
 	}
 	m.Await("systemd", func() (string, bool) {
 		_, err := os.Stat(fmt.Sprintf("/proc/%d/root/run/systemd/private", m.systemd.Process.Pid))
-		if lab.Gone(m.systemd.Process.Pid) {
+		if lab.HasEnded(m.systemd.Process.Pid) {
 			m.CutPower()
 			m.T.Skip("no systemd of its own here: ", m.said.String())
 		}

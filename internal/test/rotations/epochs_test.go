@@ -75,7 +75,7 @@ const joinTime = 2 * time.Minute
 func (c *cluster) aliveEverywhere(ctx context.Context) error {
 	for _, n := range c.nodes {
 		if !n.Running() {
-			return lab.Finally(fmt.Errorf("the agent of %s has ended", n.Name))
+			return lab.MarkFinal(fmt.Errorf("the agent of %s has ended", n.Name))
 		}
 		alive, err := c.alive(ctx, n)
 		if err != nil {

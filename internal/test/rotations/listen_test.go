@@ -82,9 +82,9 @@ func (l *listener) check(fired []string) error {
 	}
 	switch {
 	case l.dropped > 0:
-		return lab.Finally(fmt.Errorf("%d events at %s were not read in time", l.dropped, l.node.Name))
+		return lab.MarkFinal(fmt.Errorf("%d events at %s were not read in time", l.dropped, l.node.Name))
 	case doubled > 0:
-		return lab.Finally(fmt.Errorf("%d of %d events came more than once at %s", doubled, len(fired), l.node.Name))
+		return lab.MarkFinal(fmt.Errorf("%d of %d events came more than once at %s", doubled, len(fired), l.node.Name))
 	case lost > 0:
 		return fmt.Errorf("%d of %d events have not come at %s (stream: %v)", lost, len(fired), l.node.Name, l.ended)
 	}

@@ -145,7 +145,7 @@ func TestRetiredSecretIsNowhereInAnAgentsMemory(t *testing.T) {
 		c.await(5*time.Second, func(context.Context) error {
 			found, err := find(n.NetworkPID(), retired)
 			if err != nil {
-				return lab.Finally(err)
+				return lab.MarkFinal(err)
 			}
 			for i, places := range found {
 				if len(places) > 0 {

@@ -89,7 +89,7 @@ func TestFloodingMemberLeavesQueueRoomForOthers(t *testing.T) {
 		send("other", incomingQueueSize)
 		// eventLoop must process every event that fitted in the queue.
 		b.running.Go(b.eventLoop)
-		time.Sleep(pace.Gather)
+		time.Sleep(pace.BatchWindow)
 		if b.counts.refused.Load() != incomingQueueSize {
 			t.Errorf("%d events were looked at, want the %d for which there was room", b.counts.refused.Load(), incomingQueueSize)
 		}
