@@ -1,5 +1,6 @@
-// Package msgpack reads one object of MessagePack off a stream, as bytes for package codec,
-// which takes memory for some lengths that are only claimed: 4 GiB for a time of 10 bytes.
+// Package msgpack reads the raw bytes of one MessagePack object from a stream and enforces a size limit.
+// Callers pass the result to package codec. Without this check, codec allocates memory for unverified
+// lengths, such as 4 GiB for a timestamp of 10 bytes.
 package msgpack
 
 import (
@@ -10,17 +11,17 @@ import (
 )
 
 var (
-	// ErrTooLong says that an object has, or claims to have, more bytes than it may.
+	// ErrTooLong is returned if the actual or declared size of an object exceeds the limit.
 	ErrTooLong = errors.New("too long")
-	// ErrMalformed says that something is no object of MessagePack, or an extension.
+	// ErrMalformed is returned if the input is invalid MessagePack or contains an extension type.
 	ErrMalformed = errors.New("not an object of MessagePack")
 )
 
-// Append reads one object of at most so many bytes and appends it to dst, byte for byte. It
-// reads no further, and waits for nothing that the object does not need. If the stream ends too
-// early, the error is io.ErrUnexpectedEOF; others of the stream are returned as they are.
+// Append reads one object from in and appends its bytes to dst unchanged. The parameter most limits the size
+// of the object. Append neither consumes nor waits for bytes after the object. It returns io.ErrUnexpectedEOF
+// if the stream ends early, and other read errors unchanged.
 func Append(dst []byte, in *bufio.Reader, most int) ([]byte, error) {
-	for objects := 1; objects > 0; objects-- { // those that are still to come
+	for objects := 1; objects > 0; objects-- { // number of objects left to read
 		first, err := in.ReadByte()
 		if err != nil {
 			return nil, toUnexpectedEOF(err)
@@ -35,14 +36,14 @@ func Append(dst []byte, in *bufio.Reader, most int) ([]byte, error) {
 			}
 			dst = append(dst, size[8-length:]...)
 			most -= length
-			claimed := int(min(binary.BigEndian.Uint64(size[:]), 1<<29)) // twice that fits every int
+			claimed := int(min(binary.BigEndian.Uint64(size[:]), 1<<29)) // capped, so that twice the value fits a 32-bit int
 			bytes, more = bytes*claimed, more*claimed
 		}
 		if bytes < 0 {
 			return nil, ErrMalformed
 		}
 		objects += more
-		if bytes+objects-1 > most { // each object to come has a byte at least
+		if bytes+objects-1 > most { // each remaining object needs at least one byte
 			return nil, ErrTooLong
 		}
 		start := len(dst)
@@ -55,32 +56,32 @@ func Append(dst []byte, in *bufio.Reader, most int) ([]byte, error) {
 	return dst, nil
 }
 
-// decodeFormat says what follows the first byte of an object: so many bytes, and so many objects. With
-// a length, that many bytes come first and hold a number, by which both are to be multiplied.
-// bytes is negative for what is no object, or an extension.
+// decodeFormat returns the number of bytes and of nested objects that follow the first byte of an object. If
+// length is not zero, a length field of that many bytes comes first, and its value multiplies both numbers.
+// bytes is negative for an invalid format or an extension type.
 func decodeFormat(first byte) (bytes, objects, length int) {
 	switch b := int(first); {
-	case b < 0x80, b >= 0xe0, b == 0xc0, b == 0xc2, b == 0xc3: // a small number, nil, false or true
+	case b < 0x80, b >= 0xe0, b == 0xc0, b == 0xc2, b == 0xc3: // fixint, nil, false or true
 		return 0, 0, 0
-	case b < 0x90: // pairs
+	case b < 0x90: // fixmap
 		return 0, 2 * (b & 0x0f), 0
-	case b < 0xa0: // a list
+	case b < 0xa0: // fixarray
 		return 0, b & 0x0f, 0
-	case b < 0xc0: // a text
+	case b < 0xc0: // fixstr
 		return b & 0x1f, 0, 0
-	case b >= 0xc4 && b <= 0xc6: // bytes
+	case b >= 0xc4 && b <= 0xc6: // bin
 		return 1, 0, 1 << (b - 0xc4)
-	case b == 0xca, b == 0xcb: // a floating-point number
+	case b == 0xca, b == 0xcb: // float
 		return 4 << (b - 0xca), 0, 0
-	case b >= 0xcc && b <= 0xcf: // a number without a sign
+	case b >= 0xcc && b <= 0xcf: // uint
 		return 1 << (b - 0xcc), 0, 0
-	case b >= 0xd0 && b <= 0xd3: // and with one
+	case b >= 0xd0 && b <= 0xd3: // int
 		return 1 << (b - 0xd0), 0, 0
-	case b >= 0xd9 && b <= 0xdb: // a text
+	case b >= 0xd9 && b <= 0xdb: // str
 		return 1, 0, 1 << (b - 0xd9)
-	case b == 0xdc, b == 0xdd: // a list
+	case b == 0xdc, b == 0xdd: // array
 		return 0, 1, 2 << (b - 0xdc)
-	case b == 0xde, b == 0xdf: // pairs
+	case b == 0xde, b == 0xdf: // map
 		return 0, 2, 2 << (b - 0xde)
 	}
 	return -1, 0, 0

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
-// encodeValue writes a value as package codec does.
+// encodeValue encodes a value with package codec.
 func encodeValue(t testing.TB, value any) []byte {
 	t.Helper()
 	var raw []byte
@@ -56,7 +56,7 @@ func TestObjectIsReadToItsEndAndNoFurther(t *testing.T) {
 	}
 }
 
-// Package codec must find one object, and nothing after it.
+// Package codec must decode the result of Append as one object without trailing bytes.
 func FuzzWhatIsAppendedIsOneObject(f *testing.F) {
 	f.Add(encodeValue(f, map[string]any{"a": []any{1, 2.5, nil, "b", []byte("c")}}))
 	f.Add([]byte("\xdf\xff\xff\xff\xff"))

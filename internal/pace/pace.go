@@ -1,5 +1,6 @@
-// Package pace lets a loop that is woken for each of many things deal with several at once:
-// each time that a thread or a process wakes costs more than what it is woken for.
+// Package pace lets a loop process several queued items in one batch, because waking a thread or process
+// costs more than processing one item. The loop calls [Pace.Wait] after each receive. Only items in a burst
+// are delayed.
 package pace
 
 import (
@@ -8,31 +9,32 @@ import (
 )
 
 const (
-	// BurstGap is how soon one thing must follow another for the two to be part of a stream. A
-	// client that waits until an event has arrived everywhere before it fires the next one is
-	// slower.
+	// BurstGap is the gap below which two items count as a burst. A client that waits for the delivery of
+	// each event before it fires the next is slower than this.
 	BurstGap = 2 * time.Millisecond
 
-	// BatchWindow is how long the parts of a stream are gathered. A single thing never waits.
+	// BatchWindow is how long the items of a burst are collected. An isolated item is not delayed.
 	BatchWindow = 10 * time.Millisecond
 
-	// batchSize is how many things are dealt with at once.
+	// batchSize is the number of queued items at which Wait returns without a delay.
 	batchSize = 16
 )
 
-// Pace is when a loop last dealt with what comes by a channel. It is for one goroutine.
+// Pace detects bursts on the input channel of a loop. It is not safe for concurrent use.
 type Pace[T any] struct {
 	queue   <-chan T
 	last    time.Time
-	isBurst bool // more came while it last waited
+	isBurst bool // more items arrived during the last wait
 }
 
-// Of returns the pace of a loop that receives from queue.
+// Of returns a Pace for a loop that receives from queue.
 func Of[T any](queue <-chan T) *Pace[T] { return &Pace[T]{queue: queue} }
 
-// Call Wait when something was received. It returns when the loop should deal with that and
-// all that is in the queue then, or when ctx ends: at once, unless the loop has just dealt
-// with something. If nothing follows then, it waits no longer than Quick.
+// Wait delays the loop so that more items can queue up. Call it after receiving an item, then process that
+// item and all queued items.
+//
+// Wait returns at once if the previous call ended at least BurstGap ago or a full batch is queued. Otherwise
+// it waits for BurstGap, or for BatchWindow if more items arrive. It returns early when ctx ends.
 func (p *Pace[T]) Wait(ctx context.Context) {
 	switch {
 	case time.Since(p.last) >= BurstGap:

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// recordBatches returns when a loop deals with things that come after these pauses, and with how many
-// each time.
+// recordBatches sends one item after each pause to a paced loop. It returns the time and the size of each
+// batch.
 func recordBatches(t *testing.T, pauses ...time.Duration) (at []time.Duration, counts []int) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())

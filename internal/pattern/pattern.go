@@ -1,6 +1,5 @@
-// Package pattern compiles regular expressions when they are first used. Each command is a process, an
-// agent has two, and each run of a handler one more: they would all compile every expression of the
-// program at their start, and use none or a few.
+// Package pattern compiles regular expressions on first use. Every command and every handler run starts a new
+// process, and most processes use few of the expressions. Compiling all of them at startup would waste time.
 package pattern
 
 import (

@@ -1,10 +1,10 @@
-// Package ports tells which program has a port of this host, so that an operator who is told
-// that a port is in use need not search for it.
+// Package ports finds the process that occupies a local port, so that an "address in use" error can name that
+// process. It works only on Linux.
 package ports
 
 import "fmt"
 
-// Hint adds to a hint which program is in the way, if that is known.
+// Hint appends the name of the program that occupies a port to hint, unless program is empty.
 func Hint(hint, program string) string {
 	if program == "" {
 		return hint

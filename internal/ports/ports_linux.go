@@ -13,8 +13,8 @@ import (
 	"strings"
 )
 
-// Program returns the name and id of the program that has the port of an address, or
-// nothing if that cannot be seen; see Listener.
+// Program returns the name and ID of the process that listens on address, or "" if it is unknown. See
+// Listener.
 func Program(address string) string {
 	if pid := Listener(address); pid != "" {
 		return Process(pid)
@@ -22,10 +22,9 @@ func Program(address string) string {
 	return ""
 }
 
-// Listener returns the id of the process that has the port of an address, TCP or UDP. It
-// is empty if that cannot be seen: an ordinary user sees only its own processes. The
-// files that it reads are described in proc(5) and in proc_net_tcp of the kernel's
-// documentation.
+// Listener returns the ID of the process that listens on address, by TCP or UDP. It returns "" if the process
+// is not visible, because an unprivileged user sees only its own processes. proc(5) and proc_net_tcp in the
+// kernel documentation describe the files that it reads.
 func Listener(address string) (pid string) {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
@@ -44,7 +43,8 @@ func Listener(address string) (pid string) {
 	return ""
 }
 
-// addSockets adds the sockets that keep others from listening at an address, by their names in /proc/PID/fd.
+// addSockets adds the sockets in /proc/net/TABLE that conflict with the address at. The keys are the link
+// targets in /proc/PID/fd.
 func addSockets(sockets map[string]bool, table string, at netip.AddrPort) {
 	const listening = "0A" // TCP_LISTEN
 	file, err := os.Open("/proc/net/" + table)
@@ -61,15 +61,15 @@ func addSockets(sockets map[string]bool, table string, at netip.AddrPort) {
 	}
 }
 
-// overlaps reports whether two sockets cannot have these addresses at once: the port is the same, and the host too
-// or one of them is all addresses.
+// overlaps reports whether two listen addresses conflict. They conflict if the ports are equal, and the IP
+// addresses are equal or either is unspecified.
 func overlaps(a, b netip.AddrPort) bool {
 	one, other := a.Addr().Unmap(), b.Addr().Unmap()
 	return a.IsValid() && a.Port() == b.Port() && (one == other || one.IsUnspecified() || other.IsUnspecified())
 }
 
-// parseLocal parses an address of /proc/net: words of 32 bits in the byte order of the host, and a port. It returns
-// an invalid one if the text is something else.
+// parseLocal parses an address from /proc/net, which consists of 32-bit words in host byte order and a port.
+// It returns an invalid address if text is malformed.
 func parseLocal(text string) netip.AddrPort {
 	host, port, _ := strings.Cut(text, ":")
 	raw, err := hex.DecodeString(host)
@@ -84,7 +84,7 @@ func parseLocal(text string) netip.AddrPort {
 	return netip.AddrPortFrom(addr, uint16(number))
 }
 
-// Parent returns the id of the parent of a process, or nothing if that process is gone.
+// Parent returns the ID of the parent of a process, or "" if the process does not exist.
 func Parent(pid string) string {
 	status, _ := os.ReadFile("/proc/" + pid + "/status")
 	_, after, _ := strings.Cut(string(status), "\nPPid:\t")
@@ -92,8 +92,8 @@ func Parent(pid string) string {
 	return parent
 }
 
-// FirstUnprivileged returns the first port that every user may listen on; see ip-sysctl in the
-// kernel's documentation.
+// FirstUnprivileged returns the lowest port on which an unprivileged user may listen. See ip-sysctl in the
+// kernel documentation.
 func FirstUnprivileged() uint16 {
 	text, _ := os.ReadFile("/proc/sys/net/ipv4/ip_unprivileged_port_start")
 	port, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 16)
@@ -103,13 +103,13 @@ func FirstUnprivileged() uint16 {
 	return uint16(port)
 }
 
-// Process returns the name and id of a process, as log lines and errors show them.
+// Process returns the name and ID of a process, formatted for logs and errors.
 func Process(pid string) string {
 	name, err := os.ReadFile("/proc/" + pid + "/comm")
 	if err != nil {
-		return "" // of another container, or gone
+		return "" // the process has exited or is in another container
 	}
-	// A program may call itself anything. The log quotes it once more if it has to.
+	// Escape the name, because a process can choose any name.
 	shown := strconv.Quote(strings.TrimSpace(string(name)))
 	return fmt.Sprintf("%s, process %s", shown[1:len(shown)-1], pid)
 }

@@ -34,7 +34,7 @@ func TestProgramThatListensIsNamed(t *testing.T) {
 		t.Errorf("the parent is %q, want %s", got, want)
 	}
 
-	// A connection from a port is in nobody's way who wants to listen there.
+	// The source port of a connection does not count as a listener.
 	client, err := net.Dial("tcp4", tcp.Addr().String())
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func TestProgramThatListensIsNamed(t *testing.T) {
 	}
 }
 
-// The same port of another address is in nobody's way.
+// The same port on another IP address does not conflict.
 func TestListenerMatchesAddressAndPort(t *testing.T) {
 	for _, bound := range []string{"127.0.0.1:0", "[::1]:0", "0.0.0.0:0", "[::]:0"} {
 		listener, err := net.Listen("tcp", bound)
@@ -76,7 +76,7 @@ func TestListenerMatchesAddressAndPort(t *testing.T) {
 	}
 }
 
-// A program may call itself anything, and what it is called is printed.
+// A process can choose any name, so control characters must be escaped before printing.
 func TestNameOfAProgramIsPrintable(t *testing.T) {
 	own := strconv.Itoa(os.Getpid())
 	path := "/proc/" + own + "/comm"

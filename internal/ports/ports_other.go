@@ -2,17 +2,17 @@
 
 package ports
 
-// Program cannot tell on this system.
+// Program returns "" on this system.
 func Program(string) string { return "" }
 
-// Listener cannot tell on this system.
+// Listener returns "" on this system.
 func Listener(string) string { return "" }
 
-// Parent cannot tell on this system.
+// Parent returns "" on this system.
 func Parent(string) string { return "" }
 
-// Process cannot tell on this system.
+// Process returns "" on this system.
 func Process(string) string { return "" }
 
-// FirstFree is 0: no agent changes its user on this system.
+// FirstUnprivileged returns 0, because agents do not drop privileges on this system.
 func FirstUnprivileged() uint16 { return 0 }

@@ -6,20 +6,21 @@ import (
 	"github.com/secgossip/secgossip/internal/pattern"
 )
 
-// RemindEvery is how often a log repeats a problem that lasts.
+// RemindEvery is the interval at which a lasting failure is logged again.
 const RemindEvery = time.Hour
 
-// Reminder decides when an attempt that keeps failing is logged: at its first failure, when the reason
-// changes, and every RemindEvery. The zero value is ready. It is for one goroutine.
+// Reminder rate-limits the log messages of an operation that keeps failing. It allows a message at the first
+// failure, when the error changes, and every RemindEvery. The zero value is ready to use. It is not safe for
+// concurrent use.
 type Reminder struct {
 	reason string
 	at     time.Time
 }
 
-// ownPort matches this end's port in an error of package net. Each connection has another one.
+// ownPort matches the local port in an error of package net, which differs for each connection.
 var ownPort = pattern.New(`:\d+->`)
 
-// IsDue reports whether err is to be logged now. Without an error the problem is over, and the next one is
+// IsDue reports whether err should be logged now. A nil err resets the Reminder, so that the next failure is
 // logged at once.
 func (r *Reminder) IsDue(err error, now time.Time) bool {
 	if err == nil {

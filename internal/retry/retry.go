@@ -1,4 +1,6 @@
-// Package retry waits between attempts.
+// Package retry helps to repeat failed operations. [Timer] provides exponential backoff with jitter for a
+// select loop, [Sleep] is a cancelable pause, and [Reminder] rate-limits the log messages about a lasting
+// failure.
 package retry
 
 import (
@@ -7,31 +9,31 @@ import (
 	"time"
 )
 
-// Timer tells a loop when to repeat an attempt that has failed. What else the loop receives does not
-// start the pause anew. It is for one goroutine.
+// Timer schedules the retries of a select loop with exponential backoff. Other events in the loop do not
+// restart the pause. It is not safe for concurrent use.
 type Timer struct {
-	// C delivers when the pause is over. It is nil, so that a select ignores it, while no attempt is due.
+	// C fires when the pause is over. It is nil while no retry is scheduled, so that a select ignores it.
 	C <-chan time.Time
 
 	first, longest, pause time.Duration
 }
 
-// NewTimer returns a timer whose pauses double from first to longest. Each is shortened or lengthened
-// at random, by a half at most, so that hosts which fail together do not try again together.
+// NewTimer returns a Timer whose pauses double from first to longest. Each pause has a random jitter of up to
+// 50 %, so that hosts that fail together do not retry together.
 func NewTimer(first, longest time.Duration) *Timer {
 	return &Timer{first: first, longest: longest, pause: first}
 }
 
-// Failed begins the pause before the next attempt.
+// Failed schedules the next attempt.
 func (t *Timer) Failed() {
 	t.C = time.After(t.pause/2 + rand.N(t.pause))
 	t.pause = min(2*t.pause, t.longest)
 }
 
-// Succeeded ends the attempts. The next pause is the first again.
+// Succeeded cancels the scheduled attempt and resets the backoff.
 func (t *Timer) Succeeded() { t.C, t.pause = nil, t.first }
 
-// Sleep waits for d. It returns false at once when ctx ends.
+// Sleep waits for d and returns true. If ctx ends first, it returns false.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	if ctx.Err() != nil {
 		return false

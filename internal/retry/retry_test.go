@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A loop that is busy with other things repeats a failed attempt in time all the same.
+// Other events in a select loop do not delay a retry.
 func TestBusyLoopRepeatsAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		busy := time.NewTicker(time.Millisecond)

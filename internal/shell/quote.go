@@ -1,9 +1,11 @@
-// Package shell writes commands that people paste into a shell, and says on which host each is to be run.
+// Package shell formats the commands in hints, which operators paste into a shell. [Quote] quotes an
+// argument. [ReadStep] and [WriteStep] convert between the plain text of a hint and a form that marks the
+// host of each command.
 package shell
 
 import "strings"
 
-// Quote returns a word, such as a path, as a shell takes it: in quotes if it needs them.
+// Quote returns word as one shell argument. It adds single quotes only if they are needed.
 func Quote(word string) string {
 	plain := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/._-+,:@%=", r)

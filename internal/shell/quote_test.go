@@ -15,7 +15,7 @@ func TestShellReadsTheWordBack(t *testing.T) {
 	}
 	words := []string{"", "/etc/secgossip", "/srv/my home", "it's", "-r"}
 	for _, text := range hostiletext.Texts(1, 120, "canary") {
-		if !strings.Contains(text, "\x00") { // which no argument can hold
+		if !strings.Contains(text, "\x00") { // an argument cannot contain NUL
 			words = append(words, text)
 		}
 	}

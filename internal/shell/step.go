@@ -7,25 +7,25 @@ import (
 	"github.com/secgossip/secgossip/internal/pattern"
 )
 
-// A next step tells an operator what to do about an error or a problem. Its commands are in backquotes. A command for
-// another host than the one that shows the step has that host before it: "`keeper: secgossip invite web-2`".
+// A step is a hint that describes how to fix an error or a problem. Its commands are in backquotes. If a
+// command must run on another host, it has a host prefix: "`keeper: secgossip invite web-2`".
 
-// The hosts that a command can be for.
+// Host prefixes of commands.
 const (
 	Keeper = "keeper" // any keeper
-	Root   = "root"   // the host that has the cluster's root
-	Other  = "other"  // the one that the step describes
+	Root   = "root"   // the host that has the root key
+	Other  = "other"  // another host, which the text of the step describes
 )
 
 var (
 	quotedCommand = pattern.New("`(?:(" + Keeper + "|" + Root + "|" + Other + "): )?([^`\n]+)`")
 
-	// programCall is a call of this program without flags before its command.
+	// programCall matches a secgossip command that has no flags before its subcommand.
 	programCall = pattern.New(`\bsecgossip ([a-z][a-z-]*)`)
 )
 
-// ReadStep returns a next step as people read it, and its commands of this program by their first word, each with its
-// host. That is empty for the host that shows the step.
+// ReadStep returns the text of a step without host prefixes, and a map from each secgossip subcommand to its
+// host. The host is "" for the local host.
 func ReadStep(written string) (text string, commands map[string]string) {
 	commands = make(map[string]string)
 	text = quotedCommand().ReplaceAllStringFunc(written, func(part string) string {
@@ -38,7 +38,7 @@ func ReadStep(written string) (text string, commands map[string]string) {
 	return text, commands
 }
 
-// WriteStep is the reverse of ReadStep. A command without a host in commands is for another host.
+// WriteStep is the inverse of ReadStep. A subcommand that is missing from commands gets the prefix Other.
 func WriteStep(text string, commands map[string]string) string {
 	return quotedCommand().ReplaceAllStringFunc(text, func(part string) string {
 		called := programCall().FindStringSubmatch(part)
@@ -56,8 +56,8 @@ func WriteStep(text string, commands map[string]string) string {
 	})
 }
 
-// AddFlags returns a next step as people read it, with flags in the commands for the host that shows it. flagsOf
-// returns those of a command, with a blank at the end.
+// AddFlags returns the text of a step without host prefixes, and inserts flags into the commands for the
+// local host. flagsOf returns the flags for a subcommand, with a trailing space.
 func AddFlags(written string, flagsOf func(command string) string) string {
 	return quotedCommand().ReplaceAllStringFunc(written, func(part string) string {
 		found := quotedCommand().FindStringSubmatch(part)
@@ -71,7 +71,7 @@ func AddFlags(written string, flagsOf func(command string) string) string {
 	})
 }
 
-// StepOf returns the next step that goes with an error, as it was written, or nothing.
+// StepOf returns the step of an error with its host prefixes, or "" if the error has no hint.
 func StepOf(err error) string {
 	var with interface{ Hint() string }
 	if !errors.As(err, &with) {

@@ -2,17 +2,19 @@ package sockets
 
 import "syscall"
 
-// maxSegment is how many bytes of TCP a packet has at most, in both directions of a connection:
-// what the smallest link of IPv6 takes (RFC 8200, section 5), 1,280 bytes with 40 for the header of
-// IPv6 and 20 for that of TCP. A tunnel takes less than the links at both ends, and a router says so
-// by ICMP. Where a firewall drops that message, a full packet is lost each time that it is sent, and the
-// first flight of a TLS handshake with post-quantum keys already has one.
+// maxSegment is the maximum TCP segment size in both directions, in bytes. It is the minimum IPv6 MTU of
+// 1,280 (RFC 8200, section 5) minus 40 for the IPv6 header and 20 for the TCP header.
+//
+// The limit avoids path MTU black holes. If a tunnel has a smaller MTU and a firewall drops ICMP, every
+// full-size packet is lost. The first flight of a TLS handshake with post-quantum keys already contains such
+// a packet.
 const maxSegment = 1220
 
-// limitSegments sets TCP_MAXSEG, see tcp(7). It tells the other end too, so that one end suffices.
+// limitSegments sets TCP_MAXSEG; see tcp(7). The value is advertised to the peer, so it is enough to set it
+// on one end.
 func limitSegments(_, _ string, conn syscall.RawConn) error {
 	return conn.Control(func(fd uintptr) {
-		// Sockets of other networks refuse it, and without it those of TCP work nearly everywhere.
+		// Ignore the error, because non-TCP sockets reject the option and TCP usually works without it.
 		_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, maxSegment)
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// One end that knows the limit is enough: the other may be an older program.
+// It is enough that one end sets the limit, because the other end may run an older version.
 func TestSegmentsFitIntoTunnels(t *testing.T) {
 	ours := func(at netip.AddrPort) (net.Listener, error) { return Listen(at) }
 	plain := func(at netip.AddrPort) (net.Listener, error) { return net.Listen("tcp", at.String()) }

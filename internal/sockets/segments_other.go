@@ -4,5 +4,6 @@ package sockets
 
 import "syscall"
 
-// limitSegments does nothing: agents run on Linux, and limit the segments of both ends.
+// limitSegments does nothing on this system. Agents run on Linux, and their limit applies to both ends of a
+// connection.
 func limitSegments(_, _ string, _ syscall.RawConn) error { return nil }

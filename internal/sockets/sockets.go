@@ -1,5 +1,5 @@
-// Package sockets opens sockets that work on the networks that hosts have: with one family of
-// addresses or both, and across tunnels.
+// Package sockets opens TCP and UDP sockets that work on IPv4-only, IPv6-only and dual-stack hosts. It limits
+// the TCP segment size, so that connections also work through tunnels with a small MTU.
 package sockets
 
 import (
@@ -11,17 +11,17 @@ import (
 	"time"
 )
 
-// Listen opens a TCP socket. 0.0.0.0 means IPv4 alone; [::] means both families, or IPv4 if the
-// kernel has no IPv6.
+// Listen opens a TCP listener. The address 0.0.0.0 means IPv4 only. The address [::] means both families, or
+// IPv4 if the kernel has no IPv6.
 func Listen(at netip.AddrPort) (net.Listener, error) {
 	config := net.ListenConfig{Control: limitSegments}
-	config.SetMultipathTCP(false) // older kernels refuse the limit on such sockets
+	config.SetMultipathTCP(false) // older kernels reject TCP_MAXSEG on multipath sockets
 	return open(at, func(family, address string) (net.Listener, error) {
 		return config.Listen(context.Background(), "tcp"+family, address)
 	})
 }
 
-// ListenPacket opens a UDP socket, with the same meaning of 0.0.0.0 and [::].
+// ListenPacket opens a UDP socket. 0.0.0.0 and [::] have the same meaning as for Listen.
 func ListenPacket(at netip.AddrPort) (*net.UDPConn, error) {
 	return open(at, func(family, address string) (*net.UDPConn, error) {
 		conn, err := new(net.ListenConfig).ListenPacket(context.Background(), "udp"+family, address)
@@ -32,9 +32,10 @@ func ListenPacket(at netip.AddrPort) (*net.UDPConn, error) {
 	})
 }
 
-// open calls listen with a family, "4" or "" for the one of the address or both.
+// open calls listen with the suffix for the network name: "4" for IPv4, or "" to let the address decide. If
+// the kernel has no IPv6, it falls back from [::] to 0.0.0.0.
 func open[Socket any](at netip.AddrPort, listen func(family, address string) (Socket, error)) (Socket, error) {
-	if at.Addr().Is4() { // without the 4, Go would also open IPv6 for 0.0.0.0
+	if at.Addr().Is4() { // without "4", Go would also listen on IPv6 for 0.0.0.0
 		return listen("4", at.String())
 	}
 	socket, err := listen("", at.String())
@@ -44,16 +45,17 @@ func open[Socket any](at netip.AddrPort, listen func(family, address string) (So
 	return socket, err
 }
 
-// Dial opens a connection, as net.Dialer does.
+// Dial is like net.Dialer.DialContext, but limits the TCP segment size.
 func Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	return (&net.Dialer{Control: limitSegments}).DialContext(ctx, network, address)
 }
 
-// dialAttemptTimeout is how long a TCP connection may take before it is tried in another way.
+// dialAttemptTimeout limits each of the first two attempts of DialFrom.
 const dialAttemptTimeout = time.Second
 
-// DialFrom opens a TCP connection. If the system's choice of this host's address gets no answer, it tries from another
-// one: a firewall may know the host by that alone, such as a floating address. An unspecified address is none.
+// DialFrom opens a TCP connection. If the default source address fails, it retries from the address from,
+// because a firewall may allow only that address, such as a floating IP. It ignores from if it is unspecified
+// or belongs to the other address family.
 func DialFrom(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, error) {
 	if from.IsValid() && !from.IsUnspecified() && from.Is4() == to.Addr().Unmap().Is4() {
 		for _, local := range []net.Addr{nil, net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))} {

@@ -13,7 +13,7 @@ func TestKernelWithoutIPv6ListensByIPv4(t *testing.T) {
 	for at, want := range map[string][]string{
 		"[::]:7946":          {" [::]:7946", "4 0.0.0.0:7946"},
 		"0.0.0.0:7946":       {"4 0.0.0.0:7946"},
-		"[2001:db8::1]:7946": {" [2001:db8::1]:7946"}, // nothing else was asked for
+		"[2001:db8::1]:7946": {" [2001:db8::1]:7946"}, // no fallback for a specific address
 	} {
 		var tried []string
 		_, err := open(netip.MustParseAddrPort(at), func(family, address string) (int, error) {
@@ -45,7 +45,7 @@ func TestAnyIPv4AddressIsNoIPv6Address(t *testing.T) {
 			t.Errorf("%s: listens at %s", at.Network(), got)
 		}
 	}
-	// An IPv6 socket on the same port would be in the way of one for both families.
+	// Check that the listener really occupies the port.
 	if _, err := Listen(netip.MustParseAddrPort(listener.Addr().String())); !errors.Is(err, syscall.EADDRINUSE) {
 		t.Errorf("the port is not taken: %v", err)
 	}

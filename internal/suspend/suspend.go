@@ -1,5 +1,5 @@
-// Package suspend tells how long this host has been suspended. The clock by which Go measures
-// what time has passed stands still meanwhile, and that of the world does not.
+// Package suspend measures how long the host has been suspended. Go's monotonic clock stops during a
+// suspension, but the wall clock does not. [Total] asks the kernel, and [Watch] caches the result.
 package suspend
 
 import (
@@ -7,35 +7,35 @@ import (
 	"time"
 )
 
-// Total returns how long this host has been suspended since it was booted, to the second.
-// Systems other than Linux do not tell, and it is 0 there.
+// Total returns how long the host has been suspended since it booted, rounded to seconds. It returns 0 on
+// systems other than Linux.
 func Total() time.Duration {
-	// The two clocks are read one after the other. Rounded, their distance is the same each time.
+	// Round, so that the delay between reading the two clocks does not change the result.
 	return suspendedSinceBoot().Round(time.Second)
 }
 
-// ClockMoved returns how far the clock of the world, which shows now, has moved ahead of the steady one since start. It
-// does when somebody sets it, and when the host was suspended.
+// ClockMoved returns how much further the wall clock has advanced since start than the monotonic clock. now
+// is the current wall-clock time. The result changes when the clock is set or the host is suspended.
 func ClockMoved(start, now time.Time) time.Duration {
-	return now.Round(0).Sub(start.Round(0)) - time.Since(start) // Round(0) leaves the clock of the world
+	return now.Round(0).Sub(start.Round(0)) - time.Since(start) // Round(0) strips the monotonic reading
 }
 
-// Watch is Total for callers that ask many times a second. Its zero value is ready.
+// Watch caches Total for callers that need it many times per second. The zero value is ready to use.
 //
-// To ask the kernel takes two system calls. A suspension also moves the clock of the world against the steady one, and Go
-// reads both without a call. So the kernel is asked again only when the two have moved apart.
+// Total needs two system calls. A suspension also shifts the wall clock against the monotonic clock, and Go
+// reads both without a system call. Watch therefore calls Total only after such a shift.
 type Watch struct{ last atomic.Pointer[lastTotal] }
 
-// lastTotal is what the kernel answered.
+// lastTotal is a cached result of Total.
 type lastTotal struct {
-	clockOffset time.Duration // how far the clock of the world was ahead of the steady one
+	clockOffset time.Duration // result of ClockMoved when total was read
 	total       time.Duration
 }
 
-// startTime is when both clocks were read first.
+// startTime is the reference point that Watch passes to ClockMoved.
 var startTime = time.Now()
 
-// Total is what the function Total returns.
+// Total returns the same value as the function Total, usually without a system call.
 func (w *Watch) Total() time.Duration {
 	return w.total(ClockMoved(startTime, time.Now()), Total)
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Actions install packages, change the network, and restart the agent itself. Nothing of this may fail
-// for what the unit keeps from the agent.
+// Actions install packages, change the network and restart the agent. The restrictions of the agent's unit
+// must not apply to them.
 func TestActionsRunWithFullRootPrivileges(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")

@@ -6,9 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// monotonicTime is the time by the clock that systemd goes by.
+// monotonicTime returns CLOCK_MONOTONIC, the clock that systemd uses.
 func monotonicTime() time.Duration {
 	var now unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // every Linux has it
+	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // every kernel has this clock
 	return time.Duration(now.Nano())
 }

@@ -4,5 +4,5 @@ package systemd
 
 import "time"
 
-// monotonic is for systemd, which runs on Linux alone.
+// monotonicTime returns 0, because systemd runs only on Linux.
 func monotonicTime() time.Duration { return 0 }

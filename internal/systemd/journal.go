@@ -5,7 +5,7 @@ import (
 	"io"
 )
 
-// The priorities of syslog(3) that lines of an agent have.
+// The syslog(3) priorities that an agent uses.
 const (
 	priorityError   = '3'
 	priorityWarning = '4'
@@ -13,15 +13,15 @@ const (
 	priorityDebug   = '7'
 )
 
-// journal writes each line with its priority in front, as sd-daemon(3) says.
+// journal is a writer that prefixes each line with its priority, as described in sd-daemon(3).
 type journal struct{ to io.Writer }
 
-// Write takes whole lines.
+// Write writes b, which must consist of whole lines.
 func (j journal) Write(b []byte) (int, error) {
 	var out []byte
 	priority := byte(priorityInfo)
 	for line := range bytes.Lines(b) {
-		// What belongs to the line before it, such as the rest of an error, is as urgent.
+		// A continuation line, such as the rest of an error, inherits the priority of the previous line.
 		if found := priorityOf(line); found != 0 {
 			priority = found
 		}
@@ -34,8 +34,8 @@ func (j journal) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// priorityOf reads the priority off a line of log/slog, as text or as JSON, or of a command that ends with an
-// error. It is 0 for any other.
+// priorityOf returns the priority of a log/slog line in text or JSON format, a banner line or a command's
+// error line. It returns 0 for other lines.
 func priorityOf(line []byte) byte {
 	if bytes.HasPrefix(line, []byte("secgossip: error: ")) {
 		return priorityError

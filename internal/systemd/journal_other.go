@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// Log returns where to write the log.
+// Log returns file, because the journal exists only on Linux.
 func Log(file *os.File) io.Writer { return file }
 
 // IsJournal reports whether file is the stream to the journal, which exists only on Linux.

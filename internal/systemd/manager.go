@@ -1,7 +1,6 @@
-// Package systemd is what an agent tells systemd about itself: whether it is ready and how
-// it is doing (sd_notify(3)), and how urgent each line of its log is (sd-daemon(3)).
-// Without systemd it does nothing. Its tests run the unit of packaging/ under a systemd of
-// their own.
+// Package systemd integrates the agent with systemd. A [Manager] reports readiness and status (sd_notify(3)),
+// and [Log] adds a priority to each log line for the journal (sd-daemon(3)). Without systemd, both do
+// nothing. The tests run the unit file of packaging/ under a private systemd instance.
 package systemd
 
 import (
@@ -14,45 +13,46 @@ import (
 	"unicode"
 )
 
-// Manager is the service manager that started this process. The nil Manager is none.
+// Manager is a connection to the service manager that started this process. The methods of a nil Manager do
+// nothing.
 type Manager struct {
 	conn net.Conn
 
 	mu       sync.Mutex
-	status   string        // as it was last told
-	waitDone chan struct{} // closed when what the service waits for is there; nil: it does not wait
+	status   string        // last status sent
+	waitDone chan struct{} // closed to stop the watchdog pings of Waiting; nil if not waiting
 }
 
-// notifySocket names the socket that systemd listens on.
+// notifySocket is the environment variable that holds the address of systemd's notification socket.
 const notifySocket = "NOTIFY_SOCKET"
 
-// Connect returns the service manager, nil if there is none. It takes the socket out of the
-// environment: no program that this process starts is to speak for it.
+// Connect connects to the service manager, and returns nil if there is none. It removes the socket from the
+// environment, so that child processes do not send notifications.
 func Connect() *Manager {
 	address := os.Getenv(notifySocket)
 	if address == "" {
 		return nil
 	}
-	_ = os.Unsetenv(notifySocket) // fails for an invalid name only
+	_ = os.Unsetenv(notifySocket) // fails only for an invalid name
 	conn, err := net.Dial("unixgram", address)
 	if err != nil {
-		return nil // systemd ends the start after a while, and says why
+		return nil // systemd reports a startup timeout later
 	}
 	return &Manager{conn: conn}
 }
 
-// Ready says that the service runs, and how it is doing.
+// Ready reports that the service has started, and sets its status line.
 func (m *Manager) Ready(status string) {
 	m.endWait()
 	m.sendStates(status, true, "READY=1")
 }
 
-// aliveEvery is how often a service that waits says that it is alive.
+// aliveEvery is the interval between watchdog pings while the service waits.
 const aliveEvery = 10 * time.Second
 
-// Waiting says that the service waits for something, as long as it takes, until Ready. To
-// systemd it is ready: a start that took so long would hold up the boot, perhaps with what is
-// waited for, and would be ended after TimeoutStartSec=.
+// Waiting reports that the service waits for a precondition, and pings the watchdog until Ready or Stopping
+// is called. It already sends READY=1, because a long startup would block the boot and fail after
+// TimeoutStartSec=. The blocked boot might even delay the precondition.
 func (m *Manager) Waiting(status string) {
 	if m == nil {
 		return
@@ -91,45 +91,45 @@ func (m *Manager) endWait() {
 	}
 }
 
-// Status says how the service is doing, in one line. What is said already is not repeated.
+// Status sets the status line of the service. It sends nothing if the status is unchanged.
 func (m *Manager) Status(status string) { m.sendStates(status, false) }
 
-// Reloading says that the service reads its settings again. Reloaded follows.
+// Reloading reports that the service is reloading its settings. Call Reloaded afterwards.
 func (m *Manager) Reloading() {
 	if m != nil {
 		m.sendNotification("RELOADING=1", fmt.Sprintf("MONOTONIC_USEC=%d", monotonicTime().Microseconds()))
 	}
 }
 
-// Reloaded says that a reload is over, however it went.
+// Reloaded reports that a reload has ended, whether or not it succeeded.
 func (m *Manager) Reloaded() {
 	if m != nil {
 		m.sendNotification("READY=1")
 	}
 }
 
-// Stopping says that the service is about to end by itself: from now on systemd gives it
-// the time that it has to stop.
+// Stopping reports that the service is shutting down. This starts systemd's stop timeout.
 func (m *Manager) Stopping(status string) {
 	m.endWait()
 	m.sendStates(status, true, "STOPPING=1")
 }
 
-// Extend says that a start or a stop will take so much longer from now on.
+// Extend extends the current start or stop timeout to the given duration from now.
 func (m *Manager) Extend(by time.Duration) {
 	if m != nil {
 		m.sendNotification(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", by.Microseconds()))
 	}
 }
 
-// Alive says that the service is not stuck (WatchdogSec=).
+// Alive pings the watchdog (WatchdogSec=).
 func (m *Manager) Alive() {
 	if m != nil {
 		m.sendNotification("WATCHDOG=1")
 	}
 }
 
-// sendStates sends states and the status, which goes alone only if it is another one.
+// sendStates sends states and the status line. Unless always is true, it sends nothing if the status is
+// unchanged.
 func (m *Manager) sendStates(status string, always bool, states ...string) {
 	if m == nil {
 		return
@@ -140,7 +140,7 @@ func (m *Manager) sendStates(status string, always bool, states ...string) {
 		if unicode.IsPrint(r) {
 			return r
 		}
-		return ' ' // it would end the line, or be a command to a terminal
+		return ' ' // prevents injected lines and terminal escapes
 	}, status)
 	if !always && status == m.status {
 		return
@@ -149,7 +149,7 @@ func (m *Manager) sendStates(status string, always bool, states ...string) {
 	m.sendNotification(append(states, "STATUS="+status)...)
 }
 
-// sendNotification sends one datagram. An error is ignored, because systemd may not read.
+// sendNotification sends one datagram. It ignores errors, because systemd may not be reading the socket.
 func (m *Manager) sendNotification(states ...string) {
 	_, _ = m.conn.Write([]byte(strings.Join(states, "\n")))
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// listen is a service manager's end of the socket.
+// listen creates a notification socket and returns a function that reads the next datagram.
 func listen(t *testing.T) (said func() string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "notify")
@@ -35,7 +35,7 @@ func TestEachStateIsSentOnce(t *testing.T) {
 	}
 	m.Waiting("waiting for an address")
 	m.Ready("alone")
-	m.Status("alone") // is not said again
+	m.Status("alone") // unchanged, so not sent
 	m.Status("member\nREADY=0\x1b[2J")
 	m.Reloading()
 	m.Reloaded()

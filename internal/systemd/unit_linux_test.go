@@ -19,13 +19,13 @@ func TestMain(m *testing.M) {
 	os.Exit(program.Run(m))
 }
 
-// unitTest is a machine with the unit, and two more agents beside it.
+// unitTest is a machine that runs the shipped unit and two further agents.
 type unitTest struct{ *machine.Machine }
 
-// The hosts of the cluster: the machine's own one is the second. All are in one network.
+// Addresses of the three agents, all in one network. The unit under test uses address2.
 const address1, address2, address3 = "10.9.0.1", "10.9.0.2", "10.9.0.3"
 
-// settings of the second host: they name the first one alone.
+// settings is the configuration of the unit under test. It joins only through the first agent.
 const settings = `
 bind: ` + address2 + `
 retry-join: [` + address1 + `]
@@ -36,7 +36,7 @@ handler-writable:
 - /srv/done
 `
 
-// The unit as it is shipped, under a real systemd, on a host whose cluster has two others.
+// TestUnit runs the shipped unit under a real systemd, in a cluster of three agents.
 func TestUnit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -67,7 +67,7 @@ func TestUnit(t *testing.T) {
 	}
 }
 
-// newUnitTest makes the machine, the three homes and their services.
+// newUnitTest creates the machine, the three homes and their services.
 func newUnitTest(t *testing.T) unitTest {
 	t.Helper()
 	must := func(err error) {
@@ -113,7 +113,7 @@ func (m unitTest) write(path, content string) {
 	m.Write(path, content, 0o644)
 }
 
-// enable has a service started at each boot.
+// enable enables a service, so that it starts at boot.
 func (m unitTest) enable(name string) {
 	m.T.Helper()
 	wants := m.Path("etc/systemd/system/multi-user.target.wants")
@@ -125,7 +125,7 @@ func (m unitTest) enable(name string) {
 	}
 }
 
-// wantStatus waits for the line that systemctl shows.
+// wantStatus waits until systemctl shows the given status line.
 func (m unitTest) wantStatus(want string) {
 	m.T.Helper()
 	m.Await("status", func() (string, bool) {
@@ -141,8 +141,8 @@ func (m unitTest) testStatus() {
 	}
 }
 
-// Nothing in the unit takes a protection from handlers. Whether a run gets a cgroup depends
-// on the controllers that this host lets the machine have.
+// The unit must not disable any part of the handler sandbox. Only cgroups may be missing, because they depend
+// on the controllers of the test host.
 func (m unitTest) testSandbox() {
 	tested := m.Must("journalctl", "--no-pager", "--output=cat", "--unit=secgossip", "--grep=sandbox self-test done")
 	if _, missing, _ := strings.Cut(tested, " missing="); !strings.HasPrefix(missing, `""`) && !strings.HasPrefix(missing, `"cgroup `) {
@@ -202,7 +202,7 @@ func (m unitTest) testStop() {
 	m.wantStatus("member of 'demo', 3 alive, 1 handler")
 }
 
-// The kernel gives runs cgroups with limits only while no process is in the group above them.
+// The kernel allows child cgroups with limits only if their parent contains no process.
 func (m unitTest) testFirstHandler() {
 	without, _, _ := strings.Cut(settings, "event-handler:")
 	m.write("etc/secgossip/config.yaml", without)
@@ -217,7 +217,8 @@ func (m unitTest) testFirstHandler() {
 	m.wantStatus("member of 'demo', 3 alive, 1 handler")
 }
 
-// The first host, the only keeper, was stopped in order: it is expected back, and no problem yet.
+// The first agent, the only keeper, stops cleanly. It is expected to return, so the status shows no problem
+// yet.
 func (m unitTest) testRestart() {
 	m.Must("systemctl", "disable", "--now", "web-1")
 	begin := time.Now()
@@ -229,7 +230,7 @@ func (m unitTest) testRestart() {
 func (m unitTest) testWait() {
 	const late = "10.9.0.4"
 	m.write("etc/secgossip/config.yaml", strings.Replace(settings, address2, late, 1))
-	m.Must("systemctl", "restart", "secgossip") // it holds nobody up
+	m.Must("systemctl", "restart", "secgossip") // returns although the address is missing
 	m.wantStatus("not in 'demo' yet: waiting for the address " + late + ":7946 (bind)")
 	m.Must("ip", "address", "add", late+"/32", "dev", "lo")
 	m.wantStatus("member of 'demo', 2 alive, 1 handler")

@@ -8,29 +8,31 @@ import (
 	"unicode/utf8"
 )
 
-// ErrLong says that a line is longer than it may be.
+// ErrLong is returned if a line exceeds the length limit.
 var ErrLong = errors.New("line too long")
 
-// Lines reads text line by line as it comes, and each as Decode would.
+// Lines reads a stream line by line, and decodes each line like Decode.
 type Lines struct {
-	Number int // of the latest line, from 1
+	Number int // number of the last line read, starting at 1
 
 	in        *bufio.Reader
 	maxLength int
-	byteOrder binary.ByteOrder // of UTF-16; nil: UTF-8
+	byteOrder binary.ByteOrder // byte order of UTF-16 input; nil for UTF-8
 	previous  rune
 }
 
-// NewLines reads lines of at most so many bytes in UTF-8.
+// NewLines returns a Lines that reads from the given reader. most is the maximum length of a line in UTF-8
+// bytes.
 func NewLines(from io.Reader, most int) *Lines {
 	return &Lines{in: bufio.NewReader(from), maxLength: most, previous: '\n'}
 }
 
-// Next returns the next line without its end. After ErrLong and ErrEncoding the one behind it can be
-// read; any other error, such as io.EOF, is the last.
+// Next returns the next line without its line ending. After ErrLong or ErrEncoding, the caller can continue
+// with the following line. All other errors, such as io.EOF, are final.
 func (l *Lines) Next() (line []byte, problem error) {
 	if l.Number == 0 {
-		// The first line may have one byte, and another comes late. An error of Peek comes again when the line is read.
+		// Peek at one byte first, because waiting for a second byte could block after an empty line. ReadRune
+		// or Peek returns any error again below.
 		if first, _ := l.in.Peek(1); len(first) > 0 && first[0] >= 0xfe {
 			switch mark, _ := l.in.Peek(2); string(mark) {
 			case "\xff\xfe":
@@ -60,7 +62,7 @@ func (l *Lines) Next() (line []byte, problem error) {
 				return nil, problem
 			}
 			return line, nil
-		case problem != nil: // the rest of the line is left out
+		case problem != nil: // skip the rest of the line
 		case r <= 0:
 			problem = ErrEncoding
 		case len(line)+utf8.RuneLen(r) > l.maxLength:
@@ -71,7 +73,7 @@ func (l *Lines) Next() (line []byte, problem error) {
 	}
 }
 
-// nextCharacter returns the next character, or -1 for what is none.
+// nextCharacter returns the next character, or -1 for invalid input.
 func (l *Lines) nextCharacter() (rune, error) {
 	if l.byteOrder == nil {
 		r, size, err := l.in.ReadRune()
@@ -89,7 +91,7 @@ func (l *Lines) nextCharacter() (rune, error) {
 		if len(text) == 0 {
 			return 0, err
 		}
-		if err != nil || size == 4 { // half a character, or half a pair
+		if err != nil || size == 4 { // truncated code unit or unpaired surrogate
 			l.in.Discard(min(2, len(text)))
 			return -1, nil
 		}

@@ -9,7 +9,7 @@ import (
 	"testing/iotest"
 )
 
-// linesOf reads all lines, with ! for one that is none.
+// linesOf reads all lines, and returns "!" for each invalid or overlong line.
 func linesOf(t testing.TB, from io.Reader, most int) (all []string) {
 	lines := NewLines(from, most)
 	for {
@@ -52,7 +52,7 @@ func TestLinesAreTheSameHoweverTextWasSaved(t *testing.T) {
 	}
 }
 
-// A program that writes a line waits for what comes of it before it writes another.
+// Next must not wait for more input after a line, because the writer may be waiting for the result.
 func TestLineIsReadAsSoonAsItHasEnded(t *testing.T) {
 	in, out := io.Pipe()
 	defer out.Close()

@@ -1,7 +1,8 @@
-// Package textfile reads text as editors, shells and other programs save it: with or
-// without a byte-order mark, in UTF-8 or UTF-16, with the line ends of any system.
-// Every file that a person may have written goes through it, so that it means the
-// same however it was saved.
+// Package textfile normalizes text that editors and shells have saved in different ways. It accepts UTF-8
+// with or without a byte-order mark, UTF-16 with a mark, and LF, CRLF or CR line endings.
+//
+// Every file that a user may have edited is read through this package. [Decode] converts a whole file, and
+// [Lines] converts a stream.
 package textfile
 
 import (
@@ -13,24 +14,24 @@ import (
 	"unicode/utf8"
 )
 
-// ErrEncoding says that a file is no text, or text in an encoding that nothing in it
-// names. The errors that wrap it give the line and quote nothing.
+// ErrEncoding is returned if the input is binary or has an unsupported encoding. Errors that wrap it contain
+// the line number, but never the content.
 var ErrEncoding = errors.New("not UTF-8 text; save the file as UTF-8")
 
-const byteOrderMark = '\uFEFF' // the byte-order mark
+const byteOrderMark = '\uFEFF'
 
-// Room is how many bytes Append needs at most for text of this size: a character that
-// has two bytes in UTF-16 may have three in UTF-8.
+// Room returns the maximum number of bytes that Append writes for an input of the given size. A character
+// with two bytes in UTF-16 can need three bytes in UTF-8.
 func Room(size int) int { return size + size/2 }
 
-// Decode returns text as UTF-8 without a byte-order mark, in which every line end is \n.
-// UTF-16 needs its mark to be recognised. The error is ErrEncoding.
+// Decode converts text to UTF-8 without a byte-order mark and with \n line endings. It recognizes UTF-16 only
+// by its mark. Errors wrap ErrEncoding.
 func Decode(raw []byte) ([]byte, error) {
 	return Append(make([]byte, 0, Room(len(raw))), raw)
 }
 
-// Append is Decode for secrets: it appends to dst and makes no other copy if dst has
-// Room.
+// Append is like Decode, but appends to dst. If dst has Room(len(raw)) spare capacity, Append makes no other
+// copy, so it is suitable for secrets.
 func Append(dst, raw []byte) ([]byte, error) {
 	next := utf8Rune
 	switch {
@@ -42,13 +43,13 @@ func Append(dst, raw []byte) ([]byte, error) {
 	line, previous := 1, '\n'
 	for len(raw) > 0 {
 		r, size := next(raw)
-		if size == 0 || r == 0 { // a zero byte: a program, or UTF-16 without its mark
+		if size == 0 || r == 0 { // NUL indicates a binary file or UTF-16 without a mark
 			return nil, fmt.Errorf("line %d: %w", line, ErrEncoding)
 		}
 		raw = raw[size:]
 		switch {
 		case r == byteOrderMark && (previous == '\n' || previous == '\r'):
-			continue // files that were joined each bring their own
+			continue // concatenated files each have a byte-order mark
 		case r == '\n' && previous == '\r':
 			previous = r
 			continue
@@ -63,7 +64,7 @@ func Append(dst, raw []byte) ([]byte, error) {
 	return dst, nil
 }
 
-// utf8Rune returns the first character of text and its size, which is 0 if it is none.
+// utf8Rune returns the first character of text and its size. The size is 0 for invalid input.
 func utf8Rune(text []byte) (rune, int) {
 	r, size := utf8.DecodeRune(text)
 	if r == utf8.RuneError && size == 1 {
@@ -72,7 +73,7 @@ func utf8Rune(text []byte) (rune, int) {
 	return r, size
 }
 
-// utf16Rune is utf8Rune for UTF-16.
+// utf16Rune returns the equivalent of utf8Rune for UTF-16 in the given byte order.
 func utf16Rune(order binary.ByteOrder) func(text []byte) (rune, int) {
 	return func(text []byte) (rune, int) {
 		if len(text) < 2 {
@@ -92,8 +93,8 @@ func utf16Rune(order binary.ByteOrder) func(text []byte) (rune, int) {
 	}
 }
 
-// TrimLines removes the blanks around every line of text, in place: what was copied
-// out of a page or another file may be indented.
+// TrimLines removes the leading and trailing white space of every line, in place. Pasted text is often
+// indented.
 func TrimLines(text []byte) []byte {
 	out := text[:0]
 	for line := range bytes.Lines(text) {

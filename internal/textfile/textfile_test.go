@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 )
 
-// encodings is text as programs save it.
+// encodings returns text in each supported encoding, by name.
 func encodings(text string) map[string][]byte {
 	units := utf16.Encode([]rune("\uFEFF" + text))
 	little, big := new(bytes.Buffer), new(bytes.Buffer)
@@ -78,7 +78,7 @@ func TestLinesAreTrimmedInPlace(t *testing.T) {
 	}
 }
 
-// Secrets must not leave the memory that Append was given.
+// Append must not reallocate, because that would copy secrets out of their buffer.
 func FuzzDecodedTextStaysInItsRoom(f *testing.F) {
 	for _, text := range []string{"one\r\ntwo\n", "\u0800\uFFFF🔑", "\uFEFF\r\uFEFF\n"} {
 		for _, raw := range encodings(text) {

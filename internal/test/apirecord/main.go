@@ -1,7 +1,6 @@
-// Exported prints a test file that compiles only while a package exports everything that
-// it exports now, with the same types. `make api` writes one for each public package
-// when a release is made; from then on `go vet` fails on a change that would break a
-// program that uses the package.
+// Command apirecord prints a test file that uses every exported name of a package with its current type.
+// `make api` writes such a file for each public package at a release. After that, `go vet` fails on any
+// incompatible change to the package.
 package main
 
 import (
@@ -43,7 +42,7 @@ func run(path string, out io.Writer) error {
 	return err
 }
 
-// openExport opens what the compiler writes about a package for those that import it.
+// openExport opens the compiler's export data of a package.
 func openExport(path string) (io.ReadCloser, error) {
 	file, err := exec.Command("go", "list", "-export", "-f", "{{.Export}}", path).Output()
 	if err != nil {
@@ -52,7 +51,7 @@ func openExport(path string) (io.ReadCloser, error) {
 	return os.Open(strings.TrimSpace(string(file)))
 }
 
-// usage is the code that uses a package, and the packages that this code needs.
+// usage collects the generated statements and the imports that they need.
 type usage struct {
 	imports map[string]bool
 	body    strings.Builder
@@ -74,17 +73,17 @@ func testFile(pkg *types.Package) []byte {
 	return []byte(b.String())
 }
 
-// object uses an exported name in every way that its type allows.
+// object generates statements that use an exported name and its fields and methods.
 func (u *usage) object(o types.Object, name string) {
 	if _, isType := o.(*types.TypeName); !isType {
 		if s, ok := o.Type().(*types.Signature); ok && s.TypeParams().Len() > 0 {
-			return // it has no type of its own: its callers in the tests hold it
+			return // a generic function has no single type; other tests cover it
 		}
 		u.use(u.text(types.Default(o.Type())), name)
 		return
 	}
 	switch t := o.Type().Underlying().(type) {
-	case *types.Interface: // Both ways: a new method breaks other implementations.
+	case *types.Interface: // both directions, because a new method breaks implementations
 		u.use(u.text(t), name+"(nil)")
 		u.use(name, "("+u.text(t)+")(nil)")
 		return
@@ -104,7 +103,7 @@ func (u *usage) object(o types.Object, name string) {
 
 func (u *usage) use(as, value string) { fmt.Fprintf(&u.body, "var _ %s = %s\n", as, value) }
 
-// syntheticParamName are the names that the compiler gives to parameters without one.
+// syntheticParamName matches the names that the compiler gives to unnamed results.
 var syntheticParamName = regexp.MustCompile(`#rv\d+ `)
 
 func (u *usage) text(t types.Type) string {

@@ -1,8 +1,8 @@
-// Package arch holds the tests of the source tree itself: which package may
-// import which, what lies at the top level, and what no file may contain.
+// Package arch tests the source tree itself. It checks which packages may import each other, which names may
+// be at the top level, and which content is forbidden.
 //
-// The rules are data, in layout_test.go. To add a package, add its row; to add
-// an arrow, argue for it in the commit that adds the word.
+// The rules are in a table in layout_test.go. Add a row for each new package. If you allow a new import, give
+// the reason in the commit message.
 package arch
 
 import (
@@ -12,10 +12,10 @@ import (
 	"testing"
 )
 
-// module is the path before every package of ours.
+// module is the path of this Go module.
 const module = "github.com/secgossip/secgossip"
 
-// checks are the rules, by the claim each stands for.
+// checks maps the description of each rule to the function that returns its violations.
 var checks = map[string]func(tree) []string{
 	"imports follow the layout":         func(t tree) []string { return t.checkImports(layout) },
 	"the runner opens no socket":        func(t tree) []string { return t.checkUses(layout) },
@@ -45,11 +45,11 @@ func TestTreeKeepsTheRules(t *testing.T) {
 	}
 }
 
-// tree is what the checks look at.
+// tree is the parsed source tree.
 type tree struct {
 	files    fs.FS
-	names    []string           // all files, by path, without what .gitignore names
-	ignored  []string           // patterns of .gitignore
+	names    []string           // paths of all files that .gitignore does not exclude
+	ignored  []string           // patterns from .gitignore
 	packages map[string]*folder // by path
 }
 

@@ -6,9 +6,9 @@ import (
 	"testing/fstest"
 )
 
-// A rule that cannot fail is no rule: each of these trees breaks exactly one.
+// These tests show that each rule can fail. Each test tree breaks exactly one rule.
 
-// soundTree breaks none.
+// soundTree is a source tree that breaks no rule.
 var soundTree = map[string]string{
 	".gitignore":                        "# left behind\n/bin/\n*.out\n",
 	"go.mod":                            "module " + module,
@@ -35,9 +35,9 @@ var soundTree = map[string]string{
 func TestBrokenTreesAreFound(t *testing.T) {
 	tests := []struct {
 		name string
-		file string // replaces one of the sound tree, or comes on top
+		file string // file to add to soundTree, or to replace in it
 		text string
-		want string // part of the one problem; none when empty
+		want string // substring of the only expected problem; empty if none is expected
 	}{
 		{"sound", "docs/b.md", "fine", ""},
 		{"own package not in the row", "handler/b.go", "package handler\nimport _ \"" + module + "/pki\"",

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// checkTopLevel finds what does not belong at the top of the tree.
+// checkTopLevel reports top-level names that are not in topLevel.
 func (t tree) checkTopLevel() (problems []string) {
 	var seen []string
 	for _, name := range t.names {
@@ -22,12 +22,11 @@ func (t tree) checkTopLevel() (problems []string) {
 	return problems
 }
 
-// machinePath is an absolute path that is true on one machine only. Before it
-// stands nothing that could belong to a path: in ./home/x or ${dir}/root/x it is
-// relative.
+// machinePath matches an absolute path that exists only on one machine. It does not match inside a relative
+// path, such as ./home/x or ${dir}/root/x.
 var machinePath = regexp.MustCompile(`(?m)(?:^|[^\w.~/)}$-])(/(?:work|root|home|Users)/[\w.][^\s"'` + "`" + `]*)`)
 
-// checkPaths looks into every file that is text.
+// checkPaths reports machine-specific paths in all text files.
 func (t tree) checkPaths() (problems []string) {
 	for _, name := range t.names {
 		text, err := fs.ReadFile(t.files, name)
@@ -36,7 +35,7 @@ func (t tree) checkPaths() (problems []string) {
 			continue
 		}
 		if bytes.IndexByte(text, 0) >= 0 {
-			continue // not text
+			continue // binary file
 		}
 		for _, match := range machinePath.FindAllSubmatch(text, -1) {
 			problems = append(problems, fmt.Sprintf("%s contains %s, a path of one machine", name, match[1]))

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// checkImports holds every package to its row.
+// checkImports reports imports that the row of a package does not allow, and packages without a row.
 func (t tree) checkImports(rows []row) (problems []string) {
 	table := make(map[string]row)
 	for _, r := range rows {
@@ -25,7 +25,7 @@ func (t tree) checkImports(rows []row) (problems []string) {
 		}
 		for _, file := range pkg.files {
 			for _, spec := range file.syntax.Imports {
-				imported, _ := strconv.Unquote(spec.Path.Value) // the parser has checked it
+				imported, _ := strconv.Unquote(spec.Path.Value) // the parser has validated the literal
 				if problem := r.checkImport(imported, file.test); problem != "" {
 					problems = append(problems, fmt.Sprintf("%s: %s imports %s, %s", file.path, name, imported, problem))
 				}
@@ -35,8 +35,8 @@ func (t tree) checkImports(rows []row) (problems []string) {
 	return problems
 }
 
-// checkUses holds packages to the names that their rows allow of packages that can open
-// sockets. It reads names and no types.
+// checkUses reports uses of names that row.allowedNames does not allow. It applies only to imported packages
+// that can open sockets. It compares names and not types.
 func (t tree) checkUses(rows []row) (problems []string) {
 	for _, r := range rows {
 		if r.allowedNames == nil || t.packages[r.pkg] == nil {
@@ -64,7 +64,7 @@ func (t tree) checkUses(rows []row) (problems []string) {
 	return problems
 }
 
-// reachesNet reports whether a package of ours, or one that it imports, imports net.
+// reachesNet reports whether a package of this module imports net, directly or indirectly.
 func (t tree) reachesNet(name string, seen map[string]bool) bool {
 	pkg := t.packages[name]
 	if pkg == nil || seen[name] {
@@ -83,15 +83,15 @@ func (t tree) reachesNet(name string, seen map[string]bool) bool {
 	return false
 }
 
-// namesOf are the names that a file uses of the package that it calls local. Those of one
-// that it imports with a dot cannot be told: that counts as the name of a dot.
+// namesOf returns the names that a file uses from the package imported as local. For a dot import it returns
+// ".", because the names cannot be determined.
 func namesOf(file *ast.File, local string) (names []string) {
 	if local == "." {
 		return []string{local}
 	}
 	ast.Inspect(file, func(node ast.Node) bool {
 		if selected, ok := node.(*ast.SelectorExpr); ok {
-			// A variable of the same name hides the package.
+			// x.Obj is set if a variable shadows the package.
 			if x, ok := selected.X.(*ast.Ident); ok && x.Name == local && x.Obj == nil {
 				names = append(names, selected.Sel.Name)
 			}
@@ -101,8 +101,8 @@ func namesOf(file *ast.File, local string) (names []string) {
 	return names
 }
 
-// checkImport says what is wrong with an import, or nothing. A test may import all of
-// ours that Go lets it, and the modules for tests.
+// checkImport returns why an import is not allowed, or "". A test may import every package of this module,
+// and testModules.
 func (r row) checkImport(imported string, test bool) string {
 	const no = "which the layout does not allow"
 	if reason, bad := forbiddenEverywhere[imported]; bad {
@@ -126,14 +126,14 @@ func (r row) checkImport(imported string, test bool) string {
 	return ""
 }
 
-// isUnder reports whether a path is one of the given ones or below one.
+// isUnder reports whether name equals one of the space-separated paths or is below one of them.
 func isUnder(name, paths string) bool {
 	return slices.ContainsFunc(strings.Fields(paths), func(path string) bool {
 		return name == path || strings.HasPrefix(name, path+"/")
 	})
 }
 
-// checkRows finds rows whose package is gone, or misspelt.
+// checkRows reports rows whose package does not exist.
 func (t tree) checkRows(rows []row) (problems []string) {
 	for _, r := range rows {
 		if t.packages[r.pkg] == nil {

@@ -9,9 +9,8 @@ import (
 	"strings"
 )
 
-// readTree parses every Go file of the module, whatever its build constraints.
-// Folders with a go.mod of their own are other modules: their files count, their
-// packages do not.
+// readTree parses every Go file of the module, regardless of build constraints. For nested modules it records
+// the file names, but not the packages.
 func readTree(files fs.FS) (tree, error) {
 	t := tree{files: files, packages: make(map[string]*folder)}
 	if list, err := fs.ReadFile(files, ".gitignore"); err == nil {

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// checkComments wants the first page of the manual in every package.
+// checkComments reports packages without a package comment.
 func (t tree) checkComments() (problems []string) {
 	for _, name := range slices.Sorted(maps.Keys(t.packages)) {
 		files := t.packages[name].files
@@ -27,7 +27,7 @@ func hasPackageComment(f source) bool {
 	return strings.HasPrefix(text, "Package "+name+" ") || name == "main" && text != ""
 }
 
-// checkInit finds what runs by itself. Generated code is not ours to change.
+// checkInit reports init functions, except in generated code.
 func (t tree) checkInit() (problems []string) {
 	for file := range t.handwrittenFiles() {
 		for _, declared := range file.syntax.Decls {
@@ -40,15 +40,15 @@ func (t tree) checkInit() (problems []string) {
 	return problems
 }
 
-// memberlistOff are the settings of memberlist that take a part of the security
-// from us, or lay its own framing around ours: they stay at their zero value.
+// memberlistOff lists the memberlist settings that must stay zero, because they enable memberlist's own
+// encryption or framing.
 var memberlistOff = []string{"SecretKey", "EnableCompression", "Label", "SkipInboundLabelCheck"}
 
-// memberlistNever are the parts of memberlist that encrypt or open sockets.
+// memberlistNever lists the names in memberlist that encrypt or open sockets.
 var memberlistNever = []string{"NewKeyring", "NewNetTransport", "NetTransport", "NetTransportConfig"}
 
-// checkMemberlist looks at the product's files that import memberlist. It reads
-// names and no types, which is enough for the names it looks for.
+// checkMemberlist reports uses of memberlistOff and memberlistNever in product files that import memberlist.
+// It compares names and not types.
 func (t tree) checkMemberlist() (problems []string) {
 	for file := range t.handwrittenFiles() {
 		if file.test || !slices.ContainsFunc(file.syntax.Imports, isMemberlist) {
@@ -87,7 +87,7 @@ func isZero(value ast.Expr) bool {
 	return nameOf(value) == "nil" || nameOf(value) == "false"
 }
 
-// nameOf returns the last word of a name, with or without dots before it.
+// nameOf returns the name of an identifier or the last part of a selector expression.
 func nameOf(expression ast.Expr) string {
 	switch e := expression.(type) {
 	case *ast.Ident:
@@ -99,11 +99,11 @@ func nameOf(expression ast.Expr) string {
 }
 
 func isMemberlist(spec *ast.ImportSpec) bool {
-	imported, _ := strconv.Unquote(spec.Path.Value) // the parser has checked it
+	imported, _ := strconv.Unquote(spec.Path.Value) // the parser has validated the literal
 	return imported == "github.com/hashicorp/memberlist"
 }
 
-// handwrittenFiles iterates over the files that people write, in the order of their paths.
+// handwrittenFiles iterates over the files that are not generated, sorted by package.
 func (t tree) handwrittenFiles() func(yield func(source) bool) {
 	return func(yield func(source) bool) {
 		for _, name := range slices.Sorted(maps.Keys(t.packages)) {

@@ -26,7 +26,7 @@ var (
 	runTime = flag.Duration("runtime", 5*time.Millisecond, "how long a handler works on each of them")
 )
 
-// cluster is agents with a handler each, which notes the id of every event.
+// cluster is a set of agents, each with a handler that records the ID of every event.
 type cluster struct {
 	*testing.T
 	*lab.Lab
@@ -34,7 +34,7 @@ type cluster struct {
 	operator *home.Client
 
 	mu       sync.Mutex
-	accepted []string // ids, in the order of the answers
+	accepted []string // IDs of the accepted events, in the order of the responses
 }
 
 func newCluster(t *testing.T, size int) *cluster {
@@ -82,7 +82,7 @@ func (c *cluster) must(err error) {
 	}
 }
 
-// fire fires so many events at a node, one after another, until it is not there any more.
+// fire fires count events at a node, one at a time. It stops at the first error.
 func (c *cluster) fire(ctx context.Context, at *lab.Node, count int) {
 	own := func() (*tls.Certificate, error) { return c.operator.Certificate, nil }
 	client := rpc.NewClient(c.operator.Trust.ClientTLS(own, "", time.Now), at.RPC, func() string { return c.operator.Token })
@@ -116,7 +116,7 @@ func (c *cluster) fire(ctx context.Context, at *lab.Node, count int) {
 	}
 }
 
-// checkFinished complains while a handler has something to do, or has not seen all events.
+// checkFinished returns an error while a handler is busy or may still receive missing events.
 func (c *cluster) checkFinished(ctx context.Context) error {
 	for _, n := range c.nodes {
 		var answer struct {
@@ -137,15 +137,15 @@ func (c *cluster) checkFinished(ctx context.Context) error {
 	return nil
 }
 
-// lastOutputTime is since when a node's handler has noted nothing.
+// lastOutputTime returns when the handler of a node last wrote to its output file.
 func (c *cluster) lastOutputTime(n *lab.Node) time.Time {
 	info, err := os.Stat(c.Output(n.Name))
 	c.must(err)
 	return info.ModTime()
 }
 
-// countRuns counts the accepted events that a node's handler has not seen, and those that it has
-// seen more than once.
+// countRuns returns the number of accepted events that a node's handler has never run, and the number that it
+// has run more than once.
 func (c *cluster) countRuns(n *lab.Node) (never, twice int) {
 	text, err := os.ReadFile(c.Output(n.Name))
 	c.must(err)
@@ -190,8 +190,8 @@ func TestEveryEventOfABurstRunsOnce(t *testing.T) {
 	}
 }
 
-// The power of all hosts is cut while events are fired and run. What a client was told
-// is accepted runs after that, but for what had just begun.
+// All agents are killed while events are fired and run. Every accepted event must run after the restart,
+// except a run that had just begun.
 func TestEventsRunAfterAPowerCutOfAllHosts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts many processes")
@@ -203,7 +203,7 @@ func TestEventsRunAfterAPowerCutOfAllHosts(t *testing.T) {
 		for i := range 6 {
 			clients.Go(func() { c.fire(ctx, c.nodes[i%len(c.nodes)], *load/6) })
 		}
-		time.Sleep(time.Second) // for some load; the moment is no matter
+		time.Sleep(time.Second) // builds up load; the exact moment does not matter
 		for _, n := range c.nodes {
 			c.must(n.Kill())
 		}

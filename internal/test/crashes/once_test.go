@@ -32,22 +32,22 @@ var kills = flag.Int("kills", 30, "how often a process of the agent is killed")
 
 const (
 	node = "web-1"
-	// loadClients is how many clients fire events at the same time.
+	// loadClients is the number of clients that fire events concurrently.
 	loadClients = 2
-	// firePause is between two events of a client: every one that is accepted is run, and
-	// handlers manage some 40 a second.
+	// firePause is the pause between two events of a client. It limits the backlog, because handlers run
+	// about 40 events per second.
 	firePause = 20 * time.Millisecond
-	// maxRunTime is how long an agent may run before it is killed: some runs fit.
+	// maxRunTime is the longest time before an agent is killed. It allows for a few handler runs.
 	maxRunTime  = 300 * time.Millisecond
 	callTimeout = 5 * time.Second
 )
 
-// program is the one that is killed.
+// program is the binary under test.
 var program lab.Binary
 
 func TestMain(m *testing.M) { os.Exit(program.Run(m)) }
 
-// agent is the agent that is killed again and again.
+// agent is an agent that the test kills repeatedly.
 type agent struct {
 	*testing.T
 	*lab.Lab
@@ -55,7 +55,7 @@ type agent struct {
 	operator *home.Client
 
 	mu    sync.Mutex
-	fired [][]byte // every event so far, accepted or not
+	fired [][]byte // all fired events, accepted or not
 }
 
 func newAgent(t *testing.T) *agent {
@@ -92,7 +92,7 @@ func (a *agent) client() *rpc.Client {
 	return rpc.NewClient(a.operator.Trust.ClientTLS(own, "", time.Now), a.node.RPC, func() string { return a.operator.Token })
 }
 
-// fire fires new events, one after another, until the agent is not there any more.
+// fire fires new events, one at a time, until a call fails or ctx ends.
 func (a *agent) fire(ctx context.Context) {
 	client := a.client()
 	defer client.Close()
@@ -117,7 +117,7 @@ func (a *agent) fire(ctx context.Context) {
 		_, err = client.FireEvent(call, &secgossipv1.FireEventRequest{Event: raw})
 		cancel()
 		if err != nil {
-			return // it was killed
+			return // the agent was killed
 		}
 		select {
 		case <-ctx.Done():
@@ -126,10 +126,10 @@ func (a *agent) fire(ctx context.Context) {
 	}
 }
 
-// kill kills one of the agent's two processes, and waits for the end of both.
+// kill kills one of the agent's two processes and waits until both have exited.
 func (a *agent) kill(runner bool) error {
 	network := a.node.NetworkPID()
-	if network == 0 { // on systems where it is one process
+	if network == 0 { // on some systems the agent is a single process
 		return a.node.Kill()
 	}
 	victim := network
@@ -147,18 +147,18 @@ func (a *agent) kill(runner bool) error {
 	})
 }
 
-// replay fires everything of before again.
+// replay fires the earlier events again, starting at index since.
 func (a *agent) replay(since int) {
 	client := a.client()
 	defer client.Close()
 	for _, raw := range a.fired[since:] {
 		ctx, cancel := context.WithTimeout(a.Context(), callTimeout)
-		_, _ = client.FireEvent(ctx, &secgossipv1.FireEventRequest{Event: raw}) // most are refused
+		_, _ = client.FireEvent(ctx, &secgossipv1.FireEventRequest{Event: raw}) // most are refused as duplicates
 		cancel()
 	}
 }
 
-// firedIDs are the ids of all events that were fired.
+// firedIDs returns the IDs of all fired events.
 func (a *agent) firedIDs() map[string]bool {
 	text, err := os.ReadFile(filepath.Join(a.In(node), "node", "issuer.crt"))
 	a.must(err)
@@ -176,7 +176,7 @@ func (a *agent) firedIDs() map[string]bool {
 	return ids
 }
 
-// runCounts is how often each event was run by a handler.
+// runCounts returns how often a handler has run each event, by ID.
 func (a *agent) runCounts(handler string) map[string]int {
 	lines, err := lab.ReadLines(a.Output(handler))
 	a.must(err)
@@ -206,7 +206,7 @@ func TestKilledAgentsRunNoEventTwice(t *testing.T) {
 		for range loadClients {
 			clients.Go(func() { a.fire(ctx) })
 		}
-		time.Sleep(time.Duration(random.Int64N(int64(maxRunTime)))) // the moment is what the test is about
+		time.Sleep(time.Duration(random.Int64N(int64(maxRunTime)))) // kill at a random moment
 		a.must(a.kill(round%2 == 0))
 		cancel()
 		clients.Wait()
@@ -244,7 +244,7 @@ func TestKilledAgentsRunNoEventTwice(t *testing.T) {
 	}
 }
 
-// checkIdle complains while a handler runs, or has events that wait.
+// checkIdle returns an error while a handler is running or has queued events.
 func (a *agent) checkIdle(ctx context.Context) error {
 	client := a.client()
 	defer client.Close()

@@ -10,7 +10,7 @@ import (
 // eviction holds the reports of `evict` about a host.
 type eviction struct {
 	isBegun   bool      // the command has run; if it failed, the host may or may not be evicted
-	begun     time.Time // of the command that has succeeded; zero before
+	begun     time.Time // start of the successful command; zero until then
 	ended     time.Time
 	confirmed []string
 }

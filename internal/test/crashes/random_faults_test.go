@@ -119,7 +119,8 @@ func (w *world) addReachable(r reach, at *host) reach {
 	return r
 }
 
-// runWithFault runs a command. In one of three cases it takes a random fault step at a random moment meanwhile.
+// runWithFault runs a command. In one of three cases, it also injects a random fault at a random moment
+// during the command.
 func (w *world) runWithFault(at *host, report any, args ...string) (exit, reach) {
 	reachable := w.addReachable(reach{}, at)
 	ended := make(chan exit, 1)

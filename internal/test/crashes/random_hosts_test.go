@@ -24,13 +24,13 @@ type host struct {
 	shouldRun     bool
 
 	created   time.Time
-	lastStop  time.Time // for any reason
+	lastStop  time.Time // time of the latest stop, for any reason
 	lastLeave time.Time
 	lastFull  time.Time // end of the latest time without disk space
 	lastLoss  time.Time // latest stop at which the disk may have lacked facts, because it had been full
 
 	tags      []tagVersion
-	sightings map[*host][]sighting // of other hosts by this agent, the oldest first
+	sightings map[*host][]sighting // when this agent listed each other host as alive, oldest first
 	eviction  eviction
 }
 

@@ -11,7 +11,7 @@ import (
 // sighting records that an agent has listed a host as alive, with its current tags.
 type sighting struct {
 	at      time.Time
-	version int // of the tags
+	version int // index of the listed tags in host.tags
 	isSaved bool
 }
 
@@ -104,7 +104,7 @@ func (w *world) checkMember(at, h *host, m member) {
 		w.failf("members on %s lists %s with tags %v, want v=%d to v=%d", at.Name, h.Name, m.Tags, seen.version, len(h.tags)-1)
 		return
 	}
-	// Many tags arrive after the shortest ones.
+	// If a host has many tags, the shortest arrive first, so only the role is certain.
 	if want := h.tags[version].tags; m.Tags["role"] != want["role"] || h == at && !maps.Equal(m.Tags, want) {
 		w.failf("members on %s lists %s with tags %v, want %v", at.Name, h.Name, m.Tags, want)
 	}

@@ -14,11 +14,11 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// hostSlot holds the address and the disk of a host. The successor of an evicted host gets the same place.
+// hostSlot holds the address and the disk of a host. The successor of an evicted host gets the same slot.
 type hostSlot struct {
 	addr  netip.Addr
-	disk  string         // with root, a file system of its own
-	space *lab.Namespace // nil without root
+	disk  string         // folder for state; a separate file system if the test runs as root
+	space *lab.Namespace // nil unless the test runs as root
 }
 
 func (p hostSlot) gossipAddr() string { return netip.AddrPortFrom(p.addr, 17946).String() }
@@ -29,8 +29,8 @@ const (
 	diskSize    = 512 << 20
 )
 
-// makeSlots creates the places of all hosts. Each has a loopback address of its own, so that no other test takes its
-// ports while its agent is down.
+// makeSlots creates the slots of all hosts. Each slot has its own loopback address, so that no other test
+// takes its ports while its agent is down.
 func (w *world) makeSlots() {
 	if runtime.GOOS != "linux" {
 		w.Skip("needs several loopback addresses")

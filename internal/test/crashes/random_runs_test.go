@@ -34,8 +34,8 @@ const (
 
 // task is the payload of an event or a query.
 type task struct {
-	key           string // unique
-	failing, slow string // names of hosts, or "-"
+	key           string // unique ID of the task
+	failing, slow string // hosts on which the handler fails or is slow; "-" for none
 }
 
 func (t task) String() string { return fmt.Sprint(t.key, " ", t.failing, " ", t.slow) }
@@ -47,7 +47,7 @@ func (w *world) pickTask(kind string) task {
 
 // runs holds the facts about the handlers of one host.
 type runs struct {
-	states    map[string]string // by key of the task
+	states    map[string]string // latest state of each run, by task key
 	lastEvent string            // key of the event that began last
 }
 

@@ -52,7 +52,7 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 	w.settle()
 }
 
-// step is an action with the hosts that it is possible for.
+// step is a weighted test action and the hosts to which it can apply.
 type step struct {
 	weight int
 	hosts  []*host

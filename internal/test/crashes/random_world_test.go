@@ -26,7 +26,7 @@ type world struct {
 	artifacts string // folder for the logs; the flag -artifacts keeps it
 
 	slots  []hostSlot
-	hosts  []*host          // not evicted; the first is the keeper
+	hosts  []*host          // hosts that are not evicted; the first is the keeper
 	victim *host            // evicted and not yet replaced, or nil
 	byName map[string]*host // all hosts that have ever existed
 	events []*event
@@ -94,7 +94,7 @@ func (w *world) hostsWhere(isWanted func(*host) bool) []*host {
 	return slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !isWanted(h) })
 }
 
-// exit is the end of a command.
+// exit holds the result of a command.
 type exit struct {
 	code      int
 	stderr    string
@@ -137,7 +137,7 @@ func (w *world) checkExitCode(command string, end exit, want int, report any) {
 	}
 }
 
-// silentIf returns the exit code of a command that lacks the answers of so many hosts.
+// silentIf returns the expected exit code of a command for which the given number of hosts did not answer.
 func silentIf(missing int) int {
 	if missing > 0 {
 		return exitSilent

@@ -8,15 +8,14 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// cluster is three nodes and two clients: memo, and the keeper's operator.
+// cluster is the demo cluster. It has three nodes and two clients: memo, and the keeper's operator.
 type cluster struct {
 	*folder
 	nodes []*lab.Node
-	fired []string // payloads that handlers must have seen, in order
+	fired []string // payloads of the fired events, in order
 }
 
-// The homes that have a client in them: the one that init makes, with the
-// operator, and the one of the client.
+// Names of the homes that contain a client. The keeper's home contains the operator.
 const (
 	keeper = "web-1"
 	memo   = "memo"
@@ -26,7 +25,7 @@ func newCluster(f *folder) *cluster {
 	return &cluster{folder: f, nodes: []*lab.Node{{Name: keeper}, {Name: "web-2"}, {Name: "web-3"}}}
 }
 
-// makeHomes makes the cluster's identities.
+// makeHomes creates the homes of the nodes and of the client memo.
 func (c *cluster) makeHomes(ctx context.Context) error {
 	if err := c.Init(ctx, "demo", keeper); err != nil {
 		return err
@@ -39,7 +38,7 @@ func (c *cluster) makeHomes(ctx context.Context) error {
 	return c.IssueClient(ctx, keeper, memo, "event:memresponse", "members:read")
 }
 
-// start starts the agents, the others joining the first.
+// start starts the agents. The second and third agent join the first.
 func (c *cluster) start(ctx context.Context) error {
 	for i, node := range c.nodes {
 		if err := c.Handlers.Create(c.Output(node.Name)); err != nil {
@@ -61,7 +60,7 @@ func (c *cluster) start(ctx context.Context) error {
 	return nil
 }
 
-// awaitEpoch waits until the keeper holds one epoch and it is want.
+// awaitEpoch waits until want is the keeper's only epoch.
 func (c *cluster) awaitEpoch(ctx context.Context, want epoch) error {
 	return lab.Await(ctx, func(ctx context.Context) error {
 		var got epochs

@@ -10,8 +10,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// grantedFile is where handler.sh writes. It is the one thing of a demo that
-// does not lie in its folder.
+// grantedFile is the file that handler.sh writes. It is the only file of the demo outside its folder.
 const grantedFile = "/tmp/mem.txt"
 
 // handlerScript is written for Serf and runs here unchanged.
@@ -19,22 +18,20 @@ const grantedFile = "/tmp/mem.txt"
 //go:embed handler.sh
 var handlerScript string
 
-// reportScript is a second handler, which says where it ran. Its line is written
-// at once, so that nobody sees half of it. %s is the folder of the outputs.
+// reportScript is a second handler, which records its node, its user and the payload. It writes its line in
+// one call, so that a reader never sees a partial line. %s is the output folder.
 const reportScript = `#!/bin/sh
 payload=$(cat)
 printf '%%s: as uid %%s, read "%%s"\n' "$SERF_SELF_NAME" "$(id -u)" "$payload" >> %s/"$SERF_SELF_NAME".txt
 `
 
-// folder is what a demo keeps on the disk: a lab, and the file that handler.sh
-// writes to.
+// folder holds the files of a demo: a lab, and the file that handler.sh writes.
 type folder struct {
 	*lab.Lab
 	granted string
 }
 
-// newFolder makes the file that handler.sh writes to, which must not exist, and
-// the folder. It leaves nothing when it fails.
+// newFolder creates the lab and the file granted, which must not exist. If it fails, it removes both.
 func newFolder(bin, granted string) (f *folder, err error) {
 	handlers, err := lab.HandlerAccount()
 	if err != nil {
@@ -60,5 +57,5 @@ func newFolder(bin, granted string) (f *folder, err error) {
 	return f, nil
 }
 
-// remove takes everything away.
+// remove removes all files of the demo.
 func (f *folder) remove() error { return errors.Join(f.Remove(), os.Remove(f.granted)) }

@@ -1,10 +1,8 @@
-// Command demo shows on one host what secgossip does: three agents in one
-// cluster, a client's event that runs a handler on each of them, everybody who
-// is refused, and a rotation of the gossip key.
+// Command demo demonstrates secgossip on one host. It starts a cluster of three agents, fires an event that
+// runs a handler on each, shows rejected traffic and calls, and rotates the gossip key.
 //
-// It uses the secgossip program from the outside, as an operator would, and
-// checks whatever it says: if anything is otherwise it exits with 1. It takes
-// away all it made, also when it fails or is stopped.
+// It drives the secgossip program as an operator would and verifies each result. It exits with 1 if a result
+// is wrong. It removes all its files, even after a failure or an interrupt.
 package main
 
 import (
@@ -24,12 +22,10 @@ import (
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
-// demoTimeout is when a demo has hung: it takes less than ten seconds on an idle
-// machine.
+// demoTimeout limits the whole demo, which takes less than ten seconds on an idle machine.
 const demoTimeout = 3 * time.Minute
 
-// run runs the demo and returns its exit code: 2 for usage, 1 if anything was
-// not as the demo says.
+// run runs the demo and returns the exit code: 0 for success, 1 for a failure, or 2 for a usage error.
 func run(args []string, stdout, stderr io.Writer) int {
 	flags := flag.NewFlagSet("demo", flag.ContinueOnError)
 	flags.SetOutput(stderr)
@@ -41,8 +37,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	// Without this a reader that goes away, such as head(1), would end the demo
-	// before it has tidied up. With it the write fails.
+	// Catch SIGPIPE, so that a closed pipe, as with head(1), causes a write error and the demo can clean up.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	ctx, cancel := context.WithTimeoutCause(ctx, demoTimeout, fmt.Errorf("not done after %s", demoTimeout))
 	defer cancel()
@@ -54,7 +49,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// show makes the place, tells the story in it and tidies up.
+// show creates the demo's files, runs the steps and cleans up.
 func show(ctx context.Context, bin string, stdout, stderr io.Writer) (err error) {
 	begun := time.Now()
 	if bin, err = filepath.Abs(bin); err != nil {
@@ -73,7 +68,7 @@ func show(ctx context.Context, bin string, stdout, stderr io.Writer) (err error)
 	c := newCluster(f)
 	err = runSteps(ctx, n, c)
 	if err != nil && ctx.Err() != nil {
-		err = context.Cause(ctx) // and not what came of it
+		err = context.Cause(ctx) // report the cause, not the resulting error
 	} else if err != nil {
 		c.showLogs(stderr)
 	}
@@ -85,7 +80,7 @@ func show(ctx context.Context, bin string, stdout, stderr io.Writer) (err error)
 	return context.Cause(ctx)
 }
 
-// runSteps is the story. Each step asserts what it says.
+// runSteps runs the steps of the demo. Each step verifies the claims that it prints.
 func runSteps(ctx context.Context, n *narrator, c *cluster) error {
 	n.say("Three agents on this host, with all they have in %s.", c.Path)
 	steps := []func(context.Context, *narrator, *cluster) error{
@@ -99,7 +94,7 @@ func runSteps(ctx context.Context, n *narrator, c *cluster) error {
 	return nil
 }
 
-// startCluster makes the homes and starts the agents.
+// startCluster creates the homes and starts the agents.
 func startCluster(ctx context.Context, n *narrator, c *cluster) error {
 	if err := c.makeHomes(ctx); err != nil {
 		return err
@@ -134,7 +129,7 @@ func fireAgain(ctx context.Context, n *narrator, c *cluster) error {
 	return c.showOutputs(ctx, n)
 }
 
-// epochs is what keys list says.
+// epochs is the output of `keys list`.
 type epochs struct {
 	Epochs []epoch `json:"epochs"`
 }
@@ -145,7 +140,7 @@ type epoch struct {
 	HeldBy  int    `json:"held_by"`
 }
 
-// rotate replaces epoch 1 by epoch 2.
+// rotate replaces epoch 1 with epoch 2.
 func rotate(ctx context.Context, n *narrator, c *cluster) error {
 	if err := c.awaitEpoch(ctx, epoch{Number: 1, Primary: true, HeldBy: len(c.nodes)}); err != nil {
 		return err

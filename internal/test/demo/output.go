@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// narrator writes the story. When it cannot be heard any more the demo fails.
+// narrator prints the text of the demo. A write error fails the demo.
 type narrator struct {
 	out   io.Writer
 	fail  context.CancelCauseFunc
@@ -24,7 +24,7 @@ func (n *narrator) step(format string, args ...any) {
 	n.line(fmt.Sprintf("%d. ", n.steps), format, args)
 }
 
-// say goes on with a step, or stands alone.
+// say prints a line of explanation, indented if a step has begun.
 func (n *narrator) say(format string, args ...any) {
 	indent := "   "
 	if n.steps == 0 {
@@ -33,7 +33,7 @@ func (n *narrator) say(format string, args ...any) {
 	n.line(indent, format, args)
 }
 
-// show quotes what was observed.
+// show prints an observed result.
 func (n *narrator) show(format string, args ...any) { n.line("     ", format, args) }
 
 func (n *narrator) line(indent, format string, args []any) {
@@ -42,7 +42,7 @@ func (n *narrator) line(indent, format string, args []any) {
 	}
 }
 
-// fire makes memo fire an event that the handlers of all nodes will see.
+// fire fires an event as the client memo and records its payload.
 func (c *cluster) fire(ctx context.Context, name, payload string) error {
 	if _, err := c.Ask(ctx, memo, c.nodes[0], "event", "--coalesce=false", name, payload); err != nil {
 		return err
@@ -51,8 +51,7 @@ func (c *cluster) fire(ctx context.Context, name, payload string) error {
 	return nil
 }
 
-// showOutputs waits until every handler has written what it must, and shows what
-// the last event added.
+// showOutputs waits until all handlers have written their output, and prints the output for the last event.
 func (c *cluster) showOutputs(ctx context.Context, n *narrator) error {
 	for _, node := range c.nodes {
 		err := lab.Await(ctx, func(context.Context) error { return errors.Join(lab.CheckRunning(c.nodes), c.checkOutput(node)) })
@@ -72,13 +71,12 @@ func (c *cluster) showOutputs(ctx context.Context, n *narrator) error {
 	return nil
 }
 
-// expectedLine is the line that the telling handler writes on a node.
+// expectedLine returns the line that reportScript writes on a node.
 func (c *cluster) expectedLine(node *lab.Node, payload string) string {
 	return fmt.Sprintf("%s: as uid %d, read %q", node.Name, c.Handlers.UID, payload)
 }
 
-// checkOutput compares a node's output with all that was fired: nothing may be
-// missing, and nothing else may have run a handler.
+// checkOutput returns an error unless a node's handler has run for exactly the fired events, in order.
 func (c *cluster) checkOutput(node *lab.Node) error {
 	got, err := lab.ReadLines(c.Output(node.Name))
 	if err != nil {
@@ -94,9 +92,8 @@ func (c *cluster) checkOutput(node *lab.Node) error {
 	return nil
 }
 
-// checkGranted compares the file that handler.sh of three nodes writes to, in
-// any order: each adds the payload and then a line of its own, which is \n as
-// bash's echo prints it.
+// checkGranted verifies the lines that handler.sh has written on the three nodes, in any order. Each run
+// writes the payload and a line with a literal \n, because bash's echo does not expand it.
 func (c *cluster) checkGranted() error {
 	got, err := lab.ReadLines(c.granted)
 	if err != nil {
@@ -116,15 +113,15 @@ func (c *cluster) checkGranted() error {
 	return nil
 }
 
-// lastLines is how much of each agent's log is shown when the demo fails.
+// lastLines is the number of log lines per agent that are shown when the demo fails.
 const lastLines = 15
 
-// showLogs shows how each agent's log ends.
+// showLogs prints the end of each agent's log.
 func (c *cluster) showLogs(out io.Writer) {
 	for _, node := range c.nodes {
 		lines, err := lab.ReadLines(c.Log(node.Name))
 		if err != nil {
-			continue // it was never started
+			continue // the agent was never started
 		}
 		fmt.Fprintf(out, "the log of %s ends:\n", node.Name)
 		for _, line := range lines[max(0, len(lines)-lastLines):] {

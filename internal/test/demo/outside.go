@@ -17,8 +17,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// sendUnauthenticatedTraffic sends one agent what scanners and old tools send. It must
-// answer nothing, log none of it by itself and count it all.
+// sendUnauthenticatedTraffic sends one agent the kind of traffic that scanners and old tools send. The agent
+// must count all of it, but must not answer it or log single packets.
 func sendUnauthenticatedTraffic(ctx context.Context, n *narrator, c *cluster) error {
 	n.step("Packets from outside, for the gossip port of web-2. They cost counters and nothing else:")
 	target := c.nodes[1]
@@ -41,9 +41,8 @@ func sendUnauthenticatedTraffic(ctx context.Context, n *narrator, c *cluster) er
 		return err
 	}
 	for _, line := range now[len(logged):] {
-		// On a busy machine a probe can take too long. Such lines name a
-		// member; nothing that was sent from outside does. The line of a minute
-		// that ends just now counts all of it together.
+		// Allow two kinds of lines. Slow probes on a busy machine cause lines that name a member. The agent
+		// also logs a summary of rejected traffic once a minute.
 		if !strings.Contains(line, "web-1") && !strings.Contains(line, "web-3") && !strings.Contains(line, "unauthenticated traffic rejected") {
 			return fmt.Errorf("packets from outside made web-2 log %q", line)
 		}
@@ -52,19 +51,19 @@ func sendUnauthenticatedTraffic(ctx context.Context, n *narrator, c *cluster) er
 	return nil
 }
 
-// The datagrams of the burst. They are sent some at a time, which the agent's
-// socket holds even when it cannot read at once.
+// The burst has randomDatagrams packets. They are sent in groups of atOnce, so that the agent's socket buffer
+// does not overflow.
 const (
 	randomDatagrams = 200
 	atOnce          = 25
 )
 
-// plaintextPing is what memberlist without encryption answers: a ping, in its encoding. It
-// names no node, so it is meant for every receiver.
+// plaintextPing is a memberlist ping, which an unencrypted memberlist would answer. It names no node, so
+// every receiver would accept it.
 const plaintextPing = "\x00\x82\xa5SeqNo\x01\xa4Node\xa0"
 
-// sendDatagrams sends a burst in which every other datagram has a length that
-// datagrams of a cluster have, so that it gets as far as the door.
+// sendDatagrams sends a burst of random packets. Every other packet has a valid length, so that it reaches
+// the check of the encrypted header.
 func (c *cluster) sendDatagrams(ctx context.Context, n *narrator, target *lab.Node, before counters) error {
 	conn, err := net.Dial("udp", target.Gossip)
 	if err != nil {
@@ -100,7 +99,7 @@ func (c *cluster) sendDatagrams(ctx context.Context, n *narrator, target *lab.No
 	if now, err = c.awaitCounters(ctx, target, before.plus("drop_size", wrongSize).plus("drop_door", wrongDoor)); err != nil {
 		return err
 	}
-	// All of it has been dealt with: an answer would be here.
+	// The agent has processed all packets, so any answer would have arrived by now.
 	if err := conn.SetReadDeadline(time.Now().Add(100 * time.Millisecond)); err != nil {
 		return err
 	}
@@ -112,7 +111,7 @@ func (c *cluster) sendDatagrams(ctx context.Context, n *narrator, target *lab.No
 	return nil
 }
 
-// sendJunk connects by TCP and says something that is no knock.
+// sendJunk opens a TCP connection and sends bytes that are not a valid preamble.
 func (c *cluster) sendJunk(ctx context.Context, n *narrator, target *lab.Node, before counters) error {
 	conn, err := net.Dial("tcp", target.Gossip)
 	if err != nil {
@@ -126,7 +125,7 @@ func (c *cluster) sendJunk(ctx context.Context, n *narrator, target *lab.Node, b
 	if _, err := conn.Write(junk); err != nil {
 		return err
 	}
-	// A reset is the end of a connection whose other side read no further.
+	// The agent closes without reading everything, which may cause a reset.
 	got, err := io.ReadAll(conn)
 	if err != nil && !errors.Is(err, syscall.ECONNRESET) || len(got) > 0 {
 		return fmt.Errorf("got %d bytes and %v, want the end of the connection", len(got), err)
@@ -140,18 +139,18 @@ func (c *cluster) sendJunk(ctx context.Context, n *narrator, target *lab.Node, b
 	return nil
 }
 
-// counters are the figures of an agent's gossip.
+// counters holds the gossip counters of an agent, by name.
 type counters map[string]uint64
 
-// plus returns the counters of which one is higher.
+// plus returns a copy of c in which one counter is increased.
 func (c counters) plus(name string, more uint64) counters {
 	sum := maps.Clone(c)
 	sum[name] += more
 	return sum
 }
 
-// awaitCounters waits until what strangers move has reached want, and returns
-// the figures then.
+// awaitCounters waits until the counters of unauthenticated traffic have reached want, and returns all
+// counters.
 func (c *cluster) awaitCounters(ctx context.Context, at *lab.Node, want counters) (now counters, err error) {
 	err = lab.Await(ctx, func(ctx context.Context) error {
 		if now, err = c.Counters(ctx, memo, at); err != nil {

@@ -18,13 +18,13 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// caller makes raw calls to one agent's RPC, with whatever it is told to show.
+// caller makes raw RPC calls to one agent, with arbitrary certificates and tokens.
 type caller struct {
 	trust *pki.Trust
 	addr  string
 }
 
-// newCaller knows the cluster's root and nothing else.
+// newCaller returns a caller that trusts the cluster's root CA and has no identity.
 func (c *cluster) newCaller(at *lab.Node) (*caller, error) {
 	bundle, err := os.ReadFile(filepath.Join(c.In(memo), "bundle.pem"))
 	if err != nil {
@@ -34,15 +34,13 @@ func (c *cluster) newCaller(at *lab.Node) (*caller, error) {
 	return &caller{trust, at.RPC}, err
 }
 
-// tls is the client's side of a connection; the agent has to be one of the
-// cluster in every case.
+// tls returns a client configuration that presents own. It always verifies the agent's certificate.
 func (c *caller) tls(own *tls.Certificate) *tls.Config {
 	return c.trust.ClientTLS(func() (*tls.Certificate, error) { return own, nil }, "web-1", time.Now)
 }
 
-// shakeHands connects with a certificate and returns what the agent makes of it.
-// A client of TLS 1.3 is done before the agent has looked, so the verdict is the
-// first thing there is to read.
+// shakeHands connects with a certificate and returns the error of the first read. In TLS 1.3 the client
+// finishes the handshake before the server checks the certificate, so a rejection appears only in that read.
 func (c *caller) shakeHands(ctx context.Context, own *tls.Certificate) error {
 	ctx, cancel := context.WithTimeout(ctx, lab.Patience)
 	defer cancel()
@@ -52,7 +50,7 @@ func (c *caller) shakeHands(ctx context.Context, own *tls.Certificate) error {
 		return err
 	}
 	defer conn.Close()
-	// Agents wait for the first request, so silence is acceptance.
+	// An agent that accepts the certificate sends nothing, so the read times out.
 	if err := conn.SetReadDeadline(time.Now().Add(lab.Patience)); err != nil {
 		return err
 	}
@@ -60,8 +58,8 @@ func (c *caller) shakeHands(ctx context.Context, own *tls.Certificate) error {
 	return err
 }
 
-// listMembers calls a procedure with a certificate and a token, none if it is
-// empty, and returns the answer.
+// listMembers calls ListMembers with a certificate and a token, and returns the response. If token is empty,
+// it sends no token.
 func (c *caller) listMembers(ctx context.Context, own *tls.Certificate, token string) (status int, body string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, lab.Patience)
 	defer cancel()
@@ -84,7 +82,7 @@ func (c *caller) listMembers(ctx context.Context, own *tls.Certificate, token st
 	return response.StatusCode, string(content), err
 }
 
-// callWithoutRights shows who is not listened to.
+// callWithoutRights shows that calls without a certificate or without the right token are rejected.
 func callWithoutRights(ctx context.Context, n *narrator, c *cluster) error {
 	n.step("Calls to the RPC of web-1 that lack something:")
 	call, err := c.newCaller(c.nodes[0])
@@ -107,7 +105,7 @@ func callWithoutRights(ctx context.Context, n *narrator, c *cluster) error {
 	}
 	n.show("no client certificate: no HTTP at all, the handshake ends with %q", err)
 
-	// Nothing but the token differs between a call that is answered and these.
+	// First make a valid call, to show that only the token causes the rejections below.
 	status, body, err := call.listMembers(ctx, &own, memoToken)
 	if err != nil || status != http.StatusOK {
 		return fmt.Errorf("memo's certificate and token: got %d %q, %v, want 200", status, body, err)
@@ -130,7 +128,7 @@ func readToken(home string) (string, error) {
 	return strings.TrimSpace(string(token)), err
 }
 
-// fireUngranted shows that a grant for one event is none for another.
+// fireUngranted shows that a grant for one event does not permit another event.
 func fireUngranted(ctx context.Context, n *narrator, c *cluster) error {
 	n.step("memo fires an event outside its grants: secgossip event deploy v1")
 	before, err := c.handlerStats(ctx)
@@ -155,7 +153,7 @@ func fireUngranted(ctx context.Context, n *narrator, c *cluster) error {
 	return nil
 }
 
-// handlerStats is what each agent says of the handler that runs on every user event.
+// handlerStats returns each agent's statistics for the handler that runs on every user event.
 func (c *cluster) handlerStats(ctx context.Context) (map[string]string, error) {
 	all := make(map[string]string)
 	for _, node := range c.nodes {

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// WithoutReading calls f as a user who may change the folder but not open it, so that to sync it is
-// an error.
+// WithoutReading calls f as a user that can write to folder but cannot open it, so that syncing the folder
+// fails.
 func WithoutReading(t *testing.T, folder string, f func() error) (err error) {
 	t.Helper()
 	const user = 65534
@@ -25,7 +25,7 @@ func WithoutReading(t *testing.T, folder string, f func() error) (err error) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		runtime.LockOSThread() // for good: the thread ends with this function
+		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
 		if os.Geteuid() == 0 {
 			if err = syscall.Setfsuid(user); err != nil {
 				return

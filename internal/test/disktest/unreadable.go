@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// MakeUnreadable puts a symbolic link to itself in a file's place, so that opening the file fails, until restore is
-// called. Root can read a file whatever its mode.
+// MakeUnreadable replaces a file with a symlink loop, so that opening it fails until restore is called.
+// Changing the mode would not work, because root can read any file.
 func MakeUnreadable(t testing.TB, path string) (restore func()) {
 	t.Helper()
 	elsewhere := filepath.Join(t.TempDir(), "file")

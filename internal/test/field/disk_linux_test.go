@@ -13,9 +13,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// tinyDisk puts a folder of a node's home, its keys and keyring or what it keeps, on a
-// file system of 64 KiB, before its start. What it returns fills that up to the last byte,
-// or makes room again.
+// tinyDisk moves a folder of a node's home to a file system of 64 KiB. Call it before the agent starts. fill
+// uses up all free space, and empty frees it again.
 func (f *field) tinyDisk(name, folder string) (fill, empty func()) {
 	f.Helper()
 	node := filepath.Join(f.In(name), folder)
@@ -29,7 +28,7 @@ func (f *field) tinyDisk(name, folder string) (fill, empty func()) {
 	f.must(os.CopyFS(node, os.DirFS(node+".full")))
 	entries, err := os.ReadDir(node)
 	f.must(err)
-	for _, entry := range entries { // CopyFS adds what others may do
+	for _, entry := range entries { // CopyFS makes the files readable for other users
 		f.must(os.Chmod(filepath.Join(node, entry.Name()), 0o600))
 	}
 	filler := filepath.Join(node, "filler")
@@ -40,7 +39,7 @@ func (f *field) tinyDisk(name, folder string) (fill, empty func()) {
 			if err := os.WriteFile(filler, content, 0o600); !errors.Is(err, syscall.ENOSPC) {
 				return fmt.Errorf("filling the disk of %s: got %w, want it full", name, err)
 			}
-			// A file that the agent was writing gives its space back.
+			// Retry while the agent has a temporary file, because removing that file frees space.
 			if left, err := filepath.Glob(filepath.Join(node, "*.new")); err != nil || len(left) > 0 {
 				return fmt.Errorf("%s writes %q (%v)", name, left, err)
 			}
@@ -50,7 +49,7 @@ func (f *field) tinyDisk(name, folder string) (fill, empty func()) {
 	return fill, func() { f.must(os.Remove(filler)) }
 }
 
-// wantWholeFiles checks that nothing half-written lies beside the keyring.
+// wantWholeFiles checks that no temporary files are left in the folder of the keyring.
 func (f *field) wantWholeFiles(name string) {
 	f.Helper()
 	left, err := filepath.Glob(filepath.Join(f.In(name), "node", "*.tmp-*"))
@@ -59,7 +58,7 @@ func (f *field) wantWholeFiles(name string) {
 	}
 }
 
-// awaitLogLine waits for one line with all of these words in a host's log.
+// awaitLogLine waits until exactly one line in a host's log contains all the words.
 func (f *field) awaitLogLine(h *host, words ...string) {
 	f.Helper()
 	f.await(lab.Patience, func(context.Context) error {
@@ -70,7 +69,7 @@ func (f *field) awaitLogLine(h *host, words ...string) {
 	})
 }
 
-// awaitEpoch waits until a host seals with an epoch and holds no other.
+// awaitEpoch waits until the given epoch is a host's primary and only epoch.
 func (f *field) awaitEpoch(h *host, number uint64) {
 	f.Helper()
 	f.await(2*lab.Patience, func(ctx context.Context) error {
@@ -90,8 +89,8 @@ func (f *field) awaitEpoch(h *host, number uint64) {
 	})
 }
 
-// A member whose disk is full goes on with what it has and says so; with space it
-// follows, and what it follows to is on its disk.
+// A member with a full disk keeps its current keys and logs the problem. When space is free again, it
+// installs the new epoch and stores it on disk.
 func TestMemberWithAFullDiskStaysAndFollows(t *testing.T) {
 	skipIfShort(t)
 	f := newField(t, "b", "c")
@@ -102,7 +101,7 @@ func TestMemberWithAFullDiskStaysAndFollows(t *testing.T) {
 	f.start(c, c.gossipAddr(), "--join", a.gossipAddr())
 	f.awaitAlive()
 	fill()
-	for _, step := range []string{"install", "use"} { // each waits for b, 20 s
+	for _, step := range []string{"install", "use"} { // each step waits 20 s for b
 		_, err := f.Ask(t.Context(), operator, a.Node, "keys", step)
 		if refusal, ok := errors.AsType[*lab.Refusal](err); !ok || refusal.Code != 5 || !strings.Contains(refusal.Stderr, "not reached: b") {
 			t.Errorf("keys %s, which b cannot follow, ended with %v, want exit code 5 and its name", step, err)
@@ -123,7 +122,7 @@ func TestMemberWithAFullDiskStaysAndFollows(t *testing.T) {
 		return nil
 	})
 	empty()
-	f.await(lab.Patience, func(ctx context.Context) error { // it is refused while b needs it
+	f.await(lab.Patience, func(ctx context.Context) error { // refused while b still needs epoch 1
 		_, err := f.Ask(ctx, operator, a.Node, "keys", "remove", "1")
 		return err
 	})
@@ -134,13 +133,12 @@ func TestMemberWithAFullDiskStaysAndFollows(t *testing.T) {
 	f.wantWholeFiles("b")
 	f.checkEventsArrive("with space")
 	f.must(b.Kill())
-	f.must(f.Start(t.Context(), b.Node)) // it says so on its banner
+	f.must(f.Start(t.Context(), b.Node)) // the new epoch must survive the restart
 	f.awaitEpoch(b, 2)
 	f.checkNoMemberFailed()
 }
 
-// A keeper whose disk is full refuses to begin, with the reason, and nobody hears of a
-// new epoch.
+// A keeper with a full disk refuses to rotate and gives the reason. No member receives a new epoch.
 func TestKeeperWithAFullDiskRefusesToRotate(t *testing.T) {
 	skipIfShort(t)
 	f := newField(t, "b")
@@ -167,8 +165,8 @@ func TestKeeperWithAFullDiskRefusesToRotate(t *testing.T) {
 	f.checkEventsArrive("with space")
 }
 
-// An agent that can keep nothing more changes no tags, lets a revocation hold all the
-// same, says what is not on disk, stays a member, and writes it when there is space again.
+// An agent with a full state disk refuses tag changes, but still applies revocations and stays a member. It
+// reports the unwritten files, and writes them when space is free again.
 func TestAgentWithAFullStateDiskReportsItAndStaysAMember(t *testing.T) {
 	skipIfShort(t)
 	f := newField(t, "b", "c")
@@ -197,7 +195,7 @@ func TestAgentWithAFullStateDiskReportsItAndStaysAMember(t *testing.T) {
 		return nil
 	})
 	f.awaitLogLine(b, "level=ERROR", "state file cannot be written", "file=revocations", "no space left on device")
-	// An event that is not on disk is not accepted. What others take in reaches b later.
+	// b refuses events that it cannot store. Events that other members accept reach b later.
 	_, err = f.Ask(t.Context(), operator, b.Node, "event", "--coalesce=false", "story", "nobody hears this")
 	if refusal, ok := errors.AsType[*lab.Refusal](err); !ok || refusal.Code != 1 || !strings.Contains(refusal.Stderr, "no space left on device") {
 		t.Errorf("event: got %v, want exit code 1 and the reason", err)

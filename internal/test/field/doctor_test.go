@@ -12,10 +12,10 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// examine runs doctor on a host, and returns what it finds there: check and what is wrong.
+// examine runs `doctor` on a host and returns each finding as "CHECK: PROBLEM -> NEXT STEP".
 func (f *field) examine(ctx context.Context, h *host) (found []string, err error) {
 	out, err := f.Lab.Run(ctx, lab.Command{Args: []string{"--home", f.In(h.name), "--json", "doctor"}, Prefix: h.Namespace.Prefix()})
-	if refusal, ok := errors.AsType[*lab.Refusal](err); ok && refusal.Code == 1 { // it has found something
+	if refusal, ok := errors.AsType[*lab.Refusal](err); ok && refusal.Code == 1 { // exit code 1 means that there are findings
 		err = nil
 	}
 	if err != nil {
@@ -33,7 +33,7 @@ func (f *field) examine(ctx context.Context, h *host) (found []string, err error
 	return found, nil
 }
 
-// What keeps others from reaching a host is named as what it is, by what they try.
+// doctor asks other members to contact the host, and names the kind of traffic that is blocked.
 func TestDoctorNamesWhyAHostIsUnreachable(t *testing.T) {
 	skipIfShort(t)
 	f := newField(t, "b", "c")
@@ -66,7 +66,7 @@ func TestDoctorNamesWhyAHostIsUnreachable(t *testing.T) {
 		return err
 	})
 
-	// The settings of c on another host: who is told to reach b finds c.
+	// b advertises the address of c, as with copied settings, so members that dial b reach c.
 	f.must(b.Stop())
 	f.must(os.WriteFile(f.In("b")+"/config.yaml", []byte("advertise: ["+c.Addrs[0].Addr().String()+"]\n"), 0o600))
 	f.must(f.Start(t.Context(), b.Node))

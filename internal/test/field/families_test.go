@@ -9,8 +9,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// Hosts with one family each, and one with both between them, all by default settings. The two that
-// cannot reach each other are vouched for by the third, and hear what it passes on.
+// An IPv4-only host, an IPv6-only host and a dual-stack host use the default settings. The dual-stack host
+// vouches for the other two and forwards their packets.
 func TestHostsOfEitherFamilyAreOneCluster(t *testing.T) {
 	skipIfShort(t)
 	f := newField(t, "b", "c")
@@ -39,7 +39,7 @@ func TestHostsOfEitherFamilyAreOneCluster(t *testing.T) {
 			return nil
 		})
 	}
-	// Long enough for several probes each way, which all fail directly.
+	// Wait for several probes in each direction. All direct probes fail.
 	f.awaitProbes(b, 10)
 	f.awaitProbes(c, 10)
 	f.awaitAlive()
@@ -50,7 +50,7 @@ func TestHostsOfEitherFamilyAreOneCluster(t *testing.T) {
 	f.checkNoMemberFailed()
 }
 
-// awaitProbes waits until so many more packets have come to a host.
+// awaitProbes waits until a host has received the given number of additional packets.
 func (f *field) awaitProbes(h *host, more uint64) {
 	f.Helper()
 	before, err := f.Counters(f.Context(), operator, h.Node)

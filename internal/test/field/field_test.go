@@ -1,10 +1,8 @@
-// Package field holds tests of real agents on real networks: the program that an
-// operator runs, in network namespaces with a packet filter or a router between
-// them. Each test is the story of one network that is not as one would like it.
+// Package field tests real agents in network namespaces, with packet filters or routers between them. Each
+// test covers one kind of difficult network.
 //
-// They need root, ip(8) and nft(8), and skip with the reason where networks
-// cannot be made. All of them run at once, each in a network of its own: most of
-// their time is the agents' own, such as that until a path is checked again.
+// The tests need root, ip(8) and nft(8), and are skipped if namespaces cannot be created. They run in
+// parallel, each in its own network, because they mostly wait for timers of the agents.
 package field
 
 import (
@@ -23,7 +21,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// program is the one that all stories start. whyNot is why none of networks is told.
+// program is the binary under test. skipReason is set if network namespaces are not available.
 var (
 	program    lab.Binary
 	skipReason string
@@ -31,7 +29,7 @@ var (
 
 func TestMain(m *testing.M) {
 	if skipReason = lab.WhyNoNetworks(context.Background()); skipReason == "" {
-		// All stories at once, however few the processors: they mostly wait.
+		// Run all tests at once regardless of the CPU count, because they mostly wait.
 		if err := flag.Set("test.parallel", "16"); err != nil {
 			panic(err)
 		}
@@ -39,43 +37,42 @@ func TestMain(m *testing.M) {
 	os.Exit(program.Run(m))
 }
 
-// Times within which an agent must notice something by itself; they allow for a
-// busy machine.
+// Timeouts for an agent to detect a change in the network. They allow for a busy machine.
 const (
-	// A path is checked when it is new, after a probe that was not answered and
-	// every 30 s, by six challenges of a second.
+	// An agent checks a path when it is new, after an unanswered probe, and every 30 s. A check sends six
+	// challenges, one per second.
 	blockedWithin = 80 * time.Second
-	// A blocked one is tried every 5 s.
+	// An agent retries a blocked path every 5 s.
 	openWithin = 30 * time.Second
-	// A host looks at its addresses every 30 s.
+	// An agent checks its own addresses every 30 s.
 	movedWithin = 60 * time.Second
 )
 
 const (
-	// keeper is the host that makes the cluster.
+	// keeper is the name of the host that creates the cluster.
 	keeper = "a"
-	// operator is the client that asks every agent. It has a home of its own: one beside a node takes the
-	// address 127.0.0.1 for that of this node, and here each host has it.
+	// operator is the client that calls all agents. It has its own home, because a client in a node's home
+	// expects that node at 127.0.0.1, and here every host uses that address.
 	operator = "operator"
 )
 
-// field is a cluster on a network.
+// field is a test cluster in its own network.
 type field struct {
 	*testing.T
 	*lab.Lab
 	net   *lab.Network
 	hosts []*host
-	fired []string // payloads that every host's handlers must have seen
+	fired []string // payloads that the handlers of all hosts must receive
 }
 
-// host is one agent and the namespace it is in.
+// host is an agent and its network namespace.
 type host struct {
 	*lab.Node
 	*lab.Namespace
 	name string
 }
 
-// skipIfShort leaves a test to `make full`.
+// skipIfShort skips the test in short mode. `make full` runs it.
 func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
@@ -83,7 +80,7 @@ func skipIfShort(t *testing.T) {
 	}
 }
 
-// newField makes a network and the identities of a cluster, the keeper's first.
+// newField creates a network and the identities of the keeper, the operator and the other nodes.
 func newField(t *testing.T, others ...string) *field {
 	if skipReason != "" {
 		t.Skip(skipReason)
@@ -104,7 +101,7 @@ func newField(t *testing.T, others ...string) *field {
 	return f
 }
 
-// recordScript is a handler that writes what it read to a file of its node.
+// recordScript is a handler that appends the payload to the output file of its node.
 const recordScript = `#!/bin/sh
 payload=$(cat)
 printf '%%s\n' "$payload" >> %s/"$SERF_SELF_NAME".txt
@@ -124,7 +121,7 @@ func (f *field) check(err error) {
 	}
 }
 
-// stopAgents stops every agent.
+// stopAgents stops all agents.
 func (f *field) stopAgents() error {
 	var nodes []*lab.Node
 	for _, h := range f.hosts {
@@ -133,7 +130,7 @@ func (f *field) stopAgents() error {
 	return lab.StopAll(nodes)
 }
 
-// add makes a host of the network with these addresses. Its agent is not started.
+// add adds a host with the given addresses to the network. It does not start an agent.
 func (f *field) add(name string, addrs ...string) *host {
 	var prefixes []netip.Prefix
 	for _, addr := range addrs {
@@ -144,13 +141,13 @@ func (f *field) add(name string, addrs ...string) *host {
 	return &host{Namespace: space, name: name}
 }
 
-// gossipPort is every agent's.
+// gossipPort is the gossip port of all agents.
 const gossipPort = 7946
 
-// allAddresses is where an agent listens by default.
+// allAddresses is the default bind address of an agent.
 const allAddresses = ":7946"
 
-// gossipAddr is where a host is reached from outside, by its first address.
+// gossipAddr returns the host's first address with gossipPort.
 func (h *host) gossipAddr() string { return netip.AddrPortFrom(h.Addrs[0].Addr(), gossipPort).String() }
 
 // start starts a host's agent.
@@ -158,7 +155,7 @@ func (f *field) start(h *host, bind string, flags ...string) *host {
 	f.Helper()
 	f.must(f.Handlers.Create(f.Output(h.name)))
 	h.Node = &lab.Node{
-		// RPC is on the loopback of the host's own namespace.
+		// RPC listens on the loopback interface of the host's namespace.
 		Name: h.name, Gossip: bind, RPC: "127.0.0.1:7373", Prefix: h.Namespace.Prefix(),
 		Flags: append([]string{
 			"--event-handler", "user=" + f.Program("tell.sh"), "--handler-writable", f.Output(h.name),
@@ -169,7 +166,7 @@ func (f *field) start(h *host, bind string, flags ...string) *host {
 	return h
 }
 
-// ip runs lines of ip(8) on a host.
+// ip runs ip(8) on a host, once for each line of arguments.
 func (f *field) ip(h *host, lines ...string) {
 	f.Helper()
 	for _, line := range lines {
@@ -178,22 +175,21 @@ func (f *field) ip(h *host, lines ...string) {
 	}
 }
 
-// setSysctl sets a parameter of a host's kernel, by its path in /proc/sys.
+// setSysctl sets a kernel parameter of a host, given as a path below /proc/sys.
 func (f *field) setSysctl(h *host, parameter, value string) {
 	f.Helper()
 	_, err := h.Namespace.Run(f.Context(), "sh", "-c", "echo "+value+" >/proc/sys/"+parameter)
 	f.must(err)
 }
 
-// filter adds a chain to a host's packet filter: hook is input or output, rules
-// are nft's.
+// filter adds a chain with nft rules to a host's packet filter. hook is "input" or "output".
 func (f *field) filter(h *host, hook string, rules string) {
 	f.Helper()
 	f.must(h.Filter(f.Context(), fmt.Sprintf(
 		"table inet field { chain %s { type filter hook %s priority 0; %s; }; }\n", hook, hook, rules)))
 }
 
-// await polls until complaint has nothing to say.
+// await polls until complaint returns nil. It fails the test after a timeout or if an agent exits.
 func (f *field) await(patience time.Duration, complaint func(ctx context.Context) error) {
 	f.Helper()
 	begun := time.Now()
@@ -210,15 +206,15 @@ func (f *field) await(patience time.Duration, complaint func(ctx context.Context
 	}
 }
 
-// member is what `members --json` says of one.
+// member is an entry in the output of `members --json`.
 type member struct {
 	Name, Status, Path string
 	Addr               netip.Addr
 	Port               uint16
 }
 
-// members asks a host's agent for its members. No agent that tells an address
-// tells one that leads the others to themselves, or nowhere.
+// members returns the member list of a host's agent. It fails the test if a member has a loopback,
+// unspecified or invalid address.
 func (f *field) members(ctx context.Context, h *host) (map[string]member, error) {
 	var list struct{ Members []member }
 	if err := f.AskJSON(ctx, &list, operator, h.Node, "members"); err != nil {
@@ -234,7 +230,7 @@ func (f *field) members(ctx context.Context, h *host) (map[string]member, error)
 	return all, nil
 }
 
-// awaitAlive waits until everybody sees everybody alive.
+// awaitAlive waits until every host lists all hosts as alive.
 func (f *field) awaitAlive() {
 	f.Helper()
 	f.await(lab.Patience, func(ctx context.Context) error {
@@ -253,7 +249,7 @@ func (f *field) awaitAlive() {
 	})
 }
 
-// awaitPaths waits until a host's packets go to the others as wanted.
+// awaitPaths waits until a host reports the wanted path to each other member.
 func (f *field) awaitPaths(h *host, want map[string]string) {
 	f.Helper()
 	f.await(lab.Patience, func(ctx context.Context) error {
@@ -274,8 +270,8 @@ func (f *field) awaitPaths(h *host, want map[string]string) {
 	})
 }
 
-// checkEventsArrive fires an event at every one of these hosts, or at all, and waits
-// until the handlers of all hosts have run for each, once.
+// checkEventsArrive fires an event at each given host, or at all hosts if none is given. It waits until the
+// handlers of all hosts have run exactly once for each event.
 func (f *field) checkEventsArrive(when string, at ...*host) {
 	f.Helper()
 	if len(at) == 0 {
@@ -311,14 +307,14 @@ func (f *field) awaitHandlers() {
 	})
 }
 
-// log is what a host's agent has logged.
+// log returns the log lines of a host's agent.
 func (f *field) log(h *host) []string {
 	lines, err := lab.ReadLines(f.Log(h.name))
 	f.check(err)
 	return lines
 }
 
-// countLogLines counts the lines of a host's log with all of these words.
+// countLogLines returns the number of lines in a host's log that contain all the words.
 func (f *field) countLogLines(h *host, words ...string) (n int) {
 	for _, line := range f.log(h) {
 		if !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(line, word) }) {
@@ -328,7 +324,7 @@ func (f *field) countLogLines(h *host, words ...string) (n int) {
 	return n
 }
 
-// awaitLogged waits until a host has logged a line about each of the others.
+// awaitLogged waits until a host has logged text for each node in about.
 func (f *field) awaitLogged(patience time.Duration, h *host, text string, about ...string) {
 	f.Helper()
 	f.await(patience, func(context.Context) error {
@@ -342,14 +338,14 @@ func (f *field) awaitLogged(patience time.Duration, h *host, text string, about 
 	})
 }
 
-// What an agent logs about a path, once each.
+// Log messages about the state of a path.
 const (
 	blockedMessage   = `level=WARN msg="udp to a member is blocked: its packets go by tcp"`
 	recoveredMessage = `level=INFO msg="udp to a member works again"`
 )
 
-// checkPathLogs checks what hosts have logged about paths in all: one line of each
-// kind for each of these pairs, from and to, and no other.
+// checkPathLogs checks that blockedMessage and recoveredMessage were logged once for each pair of source and
+// destination, and never for other pairs.
 func (f *field) checkPathLogs(pairs ...[2]string) {
 	f.Helper()
 	for _, h := range f.hosts {
@@ -367,7 +363,7 @@ func (f *field) checkPathLogs(pairs ...[2]string) {
 	}
 }
 
-// checkNoMemberFailed checks that no host has ever counted another as failed.
+// checkNoMemberFailed checks that no host has ever marked a member as failed.
 func (f *field) checkNoMemberFailed() {
 	f.Helper()
 	for _, h := range f.hosts {

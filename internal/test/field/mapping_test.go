@@ -10,14 +10,12 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// mappedAddresses are the ports of the router that are mapped to the hosts behind it.
+// mappedAddresses holds the router's addresses that are forwarded to the hosts in its private network.
 var mappedAddresses = []string{"203.0.113.9:17946", "203.0.113.9:17947"}
 
-// behindRouter makes hosts with private addresses whose only way out is a router. The
-// router maps a port, UDP and TCP, to each of them, and lets whatever leaves seem to come
-// from itself. It does not lead them back to each other. Between it and them is a tunnel
-// that takes packets of 1,400 bytes. Nobody hears of those that it drops, because a firewall
-// drops ICMP.
+// behindRouter creates hosts with private addresses in the network of a NAT router. The router forwards one
+// UDP and TCP port to each host, and does not support hairpinning. The inner link has an MTU of 1,400 bytes,
+// and a firewall drops the ICMP errors about larger packets.
 func (f *field) behindRouter(names ...string) (hosts []*host) {
 	router := f.add("router", "203.0.113.9/24")
 	f.ip(router, "link add inside type bridge", "link set inside up mtu 1400", "addr add 192.168.7.1/24 dev inside")
@@ -40,7 +38,7 @@ func (f *field) behindRouter(names ...string) (hosts []*host) {
 	return hosts
 }
 
-// A host behind the router is one that others join by, and one like the others. So is its neighbour.
+// Two hosts behind one NAT router are full members, and other hosts can join through them.
 func TestHostsBehindPortMappingAreMembersLikeTheOthers(t *testing.T) {
 	skipIfShort(t)
 	f := newField(t, "b", "c", "d")
@@ -72,8 +70,8 @@ func TestHostsBehindPortMappingAreMembersLikeTheOthers(t *testing.T) {
 	f.checkNoMemberFailed()
 }
 
-// The router lets in only what belongs to connections from inside, as one does that nobody has set up. A firewall is
-// between two of the others. What two hosts cannot say to each other goes by way of others, and nothing is left to mend.
+// b is behind NAT and advertises no port mapping, and a firewall separates c and d. Other members forward the
+// traffic, and no host warns about its port.
 func TestHostsWithoutADirectPathUseForwarding(t *testing.T) {
 	skipIfShort(t)
 	f := newField(t, "b", "c", "d")
@@ -108,8 +106,7 @@ func TestHostsWithoutADirectPathUseForwarding(t *testing.T) {
 	f.checkNoMemberFailed()
 }
 
-// b has an address that can move to another host. The others know it by that alone, and what b sends by itself leaves
-// from its first address.
+// b has a floating address, and a's firewall drops packets from b's default source address.
 func TestHostIsReachedByItsFloatingAddressAlone(t *testing.T) {
 	skipIfShort(t)
 	f := newField(t, "b")
@@ -123,8 +120,8 @@ func TestHostIsReachedByItsFloatingAddressAlone(t *testing.T) {
 	f.checkEventsArrive("floating")
 }
 
-// A node that was not told of the mapping answers nobody who comes by it, and the
-// one that joins is told what may be the reason.
+// A node ignores connections to a mapped address that it does not advertise. The joining node logs this as a
+// possible cause.
 func TestHostBehindPortMappingThatDoesNotAdvertiseItIsNotJoined(t *testing.T) {
 	f := newField(t, "b")
 	a, b := f.behindRouter("a")[0], f.add("b", "203.0.113.2/24")

@@ -2,7 +2,7 @@ package field
 
 import "testing"
 
-// At boot a wireless interface comes later than the agent.
+// At boot, a wireless interface may appear after the agent has started.
 func TestNeighboursMeetOnAnInterfaceThatComesLater(t *testing.T) {
 	skipIfShort(t)
 	f := newField(t, "b")

@@ -10,7 +10,7 @@ import (
 // machine that moves to another host. The other members must not treat the rejections as a crash.
 func TestHostWhoseFirewallRejectsConnectionsSurvivesAPause(t *testing.T) {
 	skipIfShort(t)
-	// Members give up a crashed agent within 3 s, and a silent host after more than 5 s.
+	// Members mark a crashed agent as failed within 3 s, and a silent host after more than 5 s.
 	const pause = 4500 * time.Millisecond
 	f := newField(t, "b", "c")
 	a, b, c := f.add("a", "203.0.113.1/24"), f.add("b", "203.0.113.2/24"), f.add("c", "203.0.113.3/24")

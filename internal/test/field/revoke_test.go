@@ -11,9 +11,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// Three agents on one host: a node is evicted while it is down, and then every agent is
-// killed as by a power cut. All others remember; the evicted node gets in nowhere and no
-// epoch, and finds out why.
+// A node is evicted while it is down, and then all agents are killed. After the restart, the members still
+// reject the evicted node. It gets no new epoch and reports why.
 func TestEvictionSurvivesAPowerCutOfAllHosts(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -36,7 +35,7 @@ func TestEvictionSurvivesAPowerCutOfAllHosts(t *testing.T) {
 	}
 	must(l.AwaitAlive(ctx, keeper, nodes))
 
-	// One that hears of its eviction does not start again.
+	// Kill the node first, because an agent that has stored its own eviction does not start again.
 	must(nodes[2].Kill())
 	var done struct {
 		Confirmed []string
@@ -49,7 +48,7 @@ func TestEvictionSurvivesAPowerCutOfAllHosts(t *testing.T) {
 	for _, node := range nodes[:2] {
 		must(node.Kill())
 	}
-	for _, node := range []*lab.Node{nodes[1], nodes[0], nodes[2]} { // the keeper is not the first
+	for _, node := range []*lab.Node{nodes[1], nodes[0], nodes[2]} { // the keeper does not start first
 		must(l.Start(ctx, node))
 	}
 	must(l.AwaitAlive(ctx, keeper, nodes[:2]))
@@ -60,7 +59,7 @@ func TestEvictionSurvivesAPowerCutOfAllHosts(t *testing.T) {
 		}
 		return err
 	}))
-	// It has tried, or there is nothing to see.
+	// Wait until the evicted node has tried to join.
 	must(lab.Await(ctx, func(ctx context.Context) error {
 		counters, err := l.Counters(ctx, keeper, nodes[0])
 		if err == nil && counters["streams_refused"] == 0 {
@@ -68,7 +67,7 @@ func TestEvictionSurvivesAPowerCutOfAllHosts(t *testing.T) {
 		}
 		return err
 	}))
-	// No client believes what it answers. Its own host asks it by its socket.
+	// Clients reject the evicted agent's certificate, so use its local socket.
 	ask := func(args ...string) (string, error) {
 		return l.Run(ctx, lab.Command{Args: append([]string{"--home", l.In("x")}, args...)})
 	}

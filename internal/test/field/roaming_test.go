@@ -10,8 +10,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// b's host is moved to another network while its agent runs. Those who talk to it
-// follow, everybody hears of its new address, and it stays the same member.
+// Host b moves to another network while its agent runs. All members switch to the new address, and b stays
+// the same member.
 func TestHostThatMovesIsFollowed(t *testing.T) {
 	skipIfShort(t)
 	f := newField(t, "b", "c")
@@ -22,10 +22,10 @@ func TestHostThatMovesIsFollowed(t *testing.T) {
 	f.awaitAlive()
 	f.checkEventsArrive("at home")
 
-	// With the last address of an interface go its routes.
+	// Add the new address first, because removing the last address also removes the routes.
 	f.ip(b, "addr add 192.0.2.2/24 dev eth0", "addr del 203.0.113.2/24 dev eth0")
 	moved := netip.MustParseAddr("192.0.2.2")
-	f.awaitSeenAt(moved, b, a, c) // by its packets
+	f.awaitSeenAt(moved, b, a, c) // learned from the source address of b's packets
 	f.await(movedWithin, func(context.Context) error {
 		if f.countLogLines(b, "the addresses of this host have changed", moved.String()) != 1 {
 			return errors.New("b has not said, once, that it has other addresses")
@@ -40,8 +40,8 @@ func TestHostThatMovesIsFollowed(t *testing.T) {
 	f.checkNoMemberFailed()
 }
 
-// A host that others join by is replaced, or its provider gives it another address. b is behind a router, where
-// nobody reaches it. Only the name leads to the new address.
+// The host that b joins through gets a new address. b is behind NAT and cannot be reached, so it must resolve
+// the name again.
 func TestHostWithANewAddressIsFoundByItsName(t *testing.T) {
 	skipIfShort(t)
 	f := newField(t, "b")
@@ -56,7 +56,7 @@ func TestHostWithANewAddressIsFoundByItsName(t *testing.T) {
 	f.checkEventsArrive("found again")
 }
 
-// awaitSeenAt waits until a host is alive at an address, as others see it.
+// awaitSeenAt waits until all hosts in by list a host as alive at addr.
 func (f *field) awaitSeenAt(addr netip.Addr, of *host, by ...*host) {
 	f.Helper()
 	f.await(lab.Patience, func(ctx context.Context) error {

@@ -66,7 +66,8 @@ func TestRootKeyRestoresControlAfterATheft(t *testing.T) {
 	}
 }
 
-// attack lets the attacker use the home of the stolen keeper on another host. It returns the attacker's hosts.
+// attack uses the home of the stolen keeper on another host, as an attacker would. It returns the attacker's
+// hosts.
 func (f *field) attack(honest []*host, hasSecondKeeper bool) (attackers []*host) {
 	ctx := f.Context()
 	begin := func(name string) *host {
@@ -81,7 +82,7 @@ func (f *field) attack(honest []*host, hasSecondKeeper bool) (attackers []*host)
 	f.backdate("mole")
 	f.backdate("fake", pki.RoleKeeper)
 	mole, fake := begin("mole"), begin("fake")
-	if hasSecondKeeper { // it renews the attacker's identities, and invites a host for a copied client
+	if hasSecondKeeper { // the second keeper renews the attacker's identities and invites a host for a copied client
 		f.awaitLogged(lab.Patience, mole, "certificate renewed")
 		f.awaitLogged(lab.Patience, fake, "certificate renewed")
 		line, err := f.Ask(ctx, operator, honest[0].Node, "invite", "guest")
@@ -108,7 +109,7 @@ func (f *field) attack(honest []*host, hasSecondKeeper bool) (attackers []*host)
 // backdate signs the node of a home and the client mallory again with the stolen issuing key, so that a renewal is due.
 func (f *field) backdate(name string, roles ...pki.Role) {
 	const life = 6 * time.Minute
-	then := time.Now().Add(-270 * time.Second) // the issuing key began five minutes ago
+	then := time.Now().Add(-270 * time.Second) // the issuing key is valid since five minutes ago
 	stolen := home.Home(f.In(keeper))
 	public, err := stolen.LoadPublic("", time.Now())
 	f.must(err)
@@ -134,7 +135,8 @@ func (f *field) backdate(name string, roles ...pki.Role) {
 	f.must(os.WriteFile(f.In("mallory/client/token"), []byte(token), 0o600))
 }
 
-// wantControl checks that the honest hosts accept each other and nothing of the attacker. The home of own has the new client.
+// wantControl checks that the honest hosts accept each other and reject all identities of the attacker. The
+// home of own has the new client.
 func (f *field) wantControl(honest []*host, own *host) {
 	ctx := f.Context()
 	var nodes []*lab.Node
@@ -144,7 +146,7 @@ func (f *field) wantControl(honest []*host, own *host) {
 	f.must(f.AwaitAlive(ctx, own.name, nodes))
 	for _, h := range honest {
 		for _, client := range []string{"mallory", operator, keeper} {
-			f.must(os.RemoveAll(f.In(client + "/client/state"))) // it has the attacker's evictions of these agents
+			f.must(os.RemoveAll(f.In(client + "/client/state"))) // the client has cached the attacker's evictions of these agents
 			if said, err := f.Ask(ctx, client, h.Node, "event", "story", "too late"); err == nil || !strings.Contains(err.Error(), "trust list") {
 				f.Errorf("client %s at %s: got %q (%v), want a refusal by the trust list", client, h.name, said, err)
 			}

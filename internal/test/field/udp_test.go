@@ -10,8 +10,8 @@ const (
 	stream = "stream"
 )
 
-// Nothing comes to b by UDP, from the start. Later nothing goes out either, on
-// paths that have worked; and then everything is as it should be.
+// First, incoming UDP is blocked at b. Then its outgoing UDP is blocked too, on paths that worked before.
+// Finally all filters are removed.
 func TestEventsGetThroughWhileUDPIsBlockedOneWayAndBothWays(t *testing.T) {
 	skipIfShort(t)
 	f := newField(t, "b", "c")
@@ -31,7 +31,7 @@ func TestEventsGetThroughWhileUDPIsBlockedOneWayAndBothWays(t *testing.T) {
 	for _, h := range []*host{a, c} {
 		f.filter(h, "input", "ip saddr 203.0.113.2 udp dport 7946 drop")
 	}
-	// What is said at b until b notices may be lost.
+	// Fire only at a and c, because events from b may be lost until b detects the block.
 	f.checkEventsArrive("not noticed yet", a, c)
 	f.awaitLogged(blockedWithin, b, blockedMessage, "a", "c")
 	f.awaitPaths(a, map[string]string{"b": stream, "c": udp})
@@ -53,8 +53,8 @@ func TestEventsGetThroughWhileUDPIsBlockedOneWayAndBothWays(t *testing.T) {
 	f.checkNoMemberFailed()
 }
 
-// Long datagrams get lost without a word on their way to a host and from it, as
-// where a tunnel begins that nobody speaks of. Short ones get through.
+// Large packets to and from a host are dropped silently, as in a path MTU black hole. Small packets get
+// through.
 func TestEventsGetThroughWhereThePathIsTooNarrow(t *testing.T) {
 	skipIfShort(t)
 	f := newField(t, "b", "c")

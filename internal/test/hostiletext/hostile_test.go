@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The tests that use these texts are worth what is in them.
+// Other tests rely on the texts covering every fragment.
 func TestTextsHoldEveryPartAndLongOnes(t *testing.T) {
 	const count = 200
 	texts := Texts(1, count, "/canary")

@@ -6,18 +6,18 @@ import (
 	"io"
 )
 
-// cpio writes an archive in the form that the kernel unpacks as its first file system: in
-// the kernel's documentation, driver-api/early-userspace/buffer-format, "newc".
+// cpio writes an initramfs archive in the "newc" format. See driver-api/early-userspace/buffer-format in the
+// kernel documentation.
 type cpio struct {
 	out io.Writer
-	err error // the first one; nothing is written after it
+	err error // first write error; later writes are skipped
 }
 
-// fileTypes are the bits of a mode, as in inode(7).
+// fileTypes maps tar types to the file type bits of a mode; see inode(7).
 var fileTypes = map[byte]int64{tar.TypeReg: 0o100000, tar.TypeDir: 0o040000, tar.TypeSymlink: 0o120000}
 
-// add writes one file: its name, type, mode and owner are the header's, and so is the
-// size of its content. A symbolic link's content is where it leads.
+// add writes one file with the name, type, mode, owner and size in h. The content of a symbolic link is its
+// target.
 func (c *cpio) add(h tar.Header, content io.Reader) error {
 	kind, known := fileTypes[h.Typeflag]
 	if !known {
@@ -31,15 +31,15 @@ func (c *cpio) add(h tar.Header, content io.Reader) error {
 	return c.err
 }
 
-// end writes what must be last.
+// end writes the trailer of the archive.
 func (c *cpio) end() error {
 	c.header("TRAILER!!!", 0, 0, 0, 0)
 	return c.err
 }
 
 func (c *cpio) header(name string, mode, uid, gid, size int64) {
-	// Magic, inode, mode, uid, gid, links, time, size, device, its own device, length of
-	// the name, checksum. Inodes count only where a file has several links.
+	// The fields are magic, inode, mode, uid, gid, links, mtime, size, device, rdev, name length and
+	// checksum. The inode matters only for hard links.
 	n, _ := c.print("070701%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%s\x00",
 		0, mode, uid, gid, 1, 0, size, 0, 0, 0, 0, len(name)+1, 0, name)
 	c.pad(int64(n))
@@ -51,5 +51,5 @@ func (c *cpio) print(format string, args ...any) (n int, err error) {
 	return n, c.err
 }
 
-// pad fills up to a multiple of four bytes after n.
+// pad writes the padding that aligns n bytes to a multiple of four.
 func (c *cpio) pad(n int64) { c.print("%s", "\x00\x00\x00"[:-n&3]) }

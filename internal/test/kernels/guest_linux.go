@@ -16,11 +16,11 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// guestName is what process 1 calls the process that does the work.
+// guestName is argv[0] of the process that runs the tests in the virtual machine.
 const guestName = "secgossip-kernels-guest"
 
-// runInit is the main function of process 1: it makes the system complete, has the work
-// done, reaps whatever ends meanwhile, and ends the virtual machine.
+// runInit is the main function of process 1. It prepares the system, starts the test process, reaps orphans
+// until that process exits, and shuts down the virtual machine.
 func runInit() {
 	if err := prepareSystem(); err != nil {
 		fmt.Println("init:", err)
@@ -28,7 +28,7 @@ func runInit() {
 		fmt.Println("init:", err)
 	}
 	unix.Sync()
-	fmt.Println("init:", unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART)) // QEMU ends instead
+	fmt.Println("init:", unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART)) // QEMU exits instead of rebooting
 }
 
 func reapUntilDone() error {
@@ -48,10 +48,9 @@ func reapUntilDone() error {
 	return err
 }
 
-// prepareSystem mounts what systemd mounts, in its way, and brings up loopback.
+// prepareSystem creates the same mounts as systemd and brings up the loopback interface.
 func prepareSystem() error {
-	// Nothing can change the root of the file system that the kernel unpacks. A mount of
-	// it is a root as others are.
+	// pivot_root does not work on the initramfs itself, so switch to a bind mount of it.
 	err := errors.Join(
 		unix.Mount("/", "/mnt", "", unix.MS_BIND, ""),
 		unix.Chdir("/mnt"), unix.Mount(".", "/", "", unix.MS_MOVE, ""), unix.Chroot("."),
@@ -90,7 +89,7 @@ func enableLoopback() error {
 	return unix.IoctlIfreq(socket, unix.SIOCSIFFLAGS, request)
 }
 
-// runGuest tries everything and writes the report to the second serial port.
+// runGuest runs all tests and writes the report to the second serial port.
 func runGuest() int {
 	ctx, cancel := context.WithTimeout(context.Background(), bootTimeout)
 	defer cancel()
@@ -101,7 +100,7 @@ func runGuest() int {
 		seen.Landlock = int(abi)
 	}
 	fmt.Printf("Linux %s, Landlock ABI %d\n", seen.Kernel, seen.Landlock)
-	// A login may lock at least this much memory. The kernel alone gave 64 KiB before 5.16.
+	// Use the memlock limit of a login session. Before Linux 5.16, the kernel's default was only 64 KiB.
 	locked := unix.Rlimit{Cur: 8 << 20, Max: 8 << 20}
 	err = errors.Join(err, unix.Setrlimit(unix.RLIMIT_MEMLOCK, &locked))
 	seen.Demo = tryDemo(ctx, 0)
@@ -118,10 +117,10 @@ func runGuest() int {
 	return 0
 }
 
-// ordinaryUser is who the first user of a Debian is.
+// ordinaryUser is the ID of the first regular user on Debian.
 const ordinaryUser = 1000
 
-// tryDemo runs what `make demo` runs, as a user.
+// tryDemo runs the program of `make demo` as the given user.
 func tryDemo(ctx context.Context, user uint32) outcome {
 	fmt.Printf("make demo, as user %d\n", user)
 	cmd := exec.CommandContext(ctx, demo, "-bin", binary)
@@ -136,8 +135,8 @@ func tryDemo(ctx context.Context, user uint32) outcome {
 	return outcome{true, fmt.Sprintf("works, %.0f s", time.Since(begun).Seconds())}
 }
 
-// readInfo starts an agent with a handler and takes from `secgossip info` what confines
-// the two.
+// readInfo starts an agent with a handler, and records the confinement of the handler and the network process
+// from `secgossip info`.
 func (r *report) readInfo(ctx context.Context) (err error) {
 	l, err := lab.New(binary, "info")
 	if err != nil {
@@ -156,7 +155,7 @@ func (r *report) readInfo(ctx context.Context) (err error) {
 	}
 	r.Handlers, r.Network = make(map[string]string), info["confinement"]
 	for name, text := range info["sandbox"] {
-		_, layer, _ := strings.Cut(name, " ") // after the number of the handler
+		_, layer, _ := strings.Cut(name, " ") // skip the number of the handler
 		r.Handlers[layer] = text
 	}
 	for of, layers := range map[string]map[string]string{"handler": r.Handlers, "network process": r.Network} {
@@ -167,9 +166,8 @@ func (r *report) readInfo(ctx context.Context) (err error) {
 	return nil
 }
 
-// tryEscapes runs the tests of what handlers and the network process must not be able to
-// do: those that match the program's argument, if there is one. Of those that pass it
-// shows nothing.
+// tryEscapes runs the escape tests of the handler sandbox and the network process. If the program has an
+// argument, it runs the tests that match it instead. It prints only the output of tests that do not pass.
 func tryEscapes(ctx context.Context) outcome {
 	var all testCounts
 	for program, tests := range map[string]string{sandboxTests: "Escape", networkTests: "TestSettled"} {
@@ -182,7 +180,7 @@ func tryEscapes(ctx context.Context) outcome {
 		fmt.Print(all.count(string(text)))
 		if err != nil {
 			fmt.Println(program, err)
-			all.failed = max(all.failed, 1) // such as a panic, of which no test says that it failed
+			all.failed = max(all.failed, 1) // a panic prints no FAIL line for a test
 		}
 	}
 	return all.outcome()

@@ -4,6 +4,6 @@ package main
 
 const guestName = "secgossip-kernels-guest"
 
-// Process 1 of the virtual machine runs Linux.
+// The guest functions are stubs, because the virtual machine always runs Linux.
 func runInit()      {}
 func runGuest() int { return 1 }

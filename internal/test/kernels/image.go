@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// Where the virtual machine has our programs. The kernel starts the first one.
+// Paths of the project's programs in the virtual machine. The kernel starts initPath.
 const (
 	initPath     = "/init"
 	binary       = "/usr/bin/secgossip"
@@ -24,7 +24,7 @@ const (
 	networkTests = "/usr/bin/network.test"
 )
 
-// guestPrograms are our programs there, with the words after `go` that build them.
+// guestPrograms lists the programs for the virtual machine, with the arguments of `go` that build them.
 var guestPrograms = []struct{ path, build string }{
 	{initPath, "build ./internal/test/kernels"},
 	{binary, "build ./cmd/secgossip"},
@@ -35,8 +35,7 @@ var guestPrograms = []struct{ path, build string }{
 
 const buildTime = 10 * time.Minute
 
-// build builds our programs for the virtual machine, each into dir and under the name
-// that it has there.
+// build builds guestPrograms into dir.
 func build(ctx context.Context, dir string) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, buildTime, fmt.Errorf("not done after %s", buildTime))
 	defer cancel()
@@ -53,8 +52,8 @@ func build(ctx context.Context, dir string) error {
 	return nil
 }
 
-// writeImage writes the file system that the virtual machine starts with: a Debian of a
-// few packages, and our programs from dir.
+// writeImage writes the initramfs of the virtual machine. It contains the given Debian packages and the
+// programs in dir.
 func writeImage(ctx context.Context, file string, debs []string, dir string) error {
 	out, err := os.Create(file)
 	if err != nil {
@@ -63,7 +62,7 @@ func writeImage(ctx context.Context, file string, debs []string, dir string) err
 	defer out.Close()
 	buffer := bufio.NewWriter(out)
 	image := &cpio{out: buffer}
-	// One folder for all programs and one for libraries, as a new Debian has them.
+	// Use the merged /usr layout of current Debian releases.
 	err = image.add(tar.Header{Typeflag: tar.TypeDir, Name: "usr", Mode: 0o755}, nil)
 	for _, name := range mergedFolders {
 		err = errors.Join(err, image.add(tar.Header{Typeflag: tar.TypeDir, Name: "usr/" + name, Mode: 0o755}, nil))
@@ -85,21 +84,21 @@ func writeImage(ctx context.Context, file string, debs []string, dir string) err
 	return errors.Join(err, image.end(), buffer.Flush(), out.Close())
 }
 
-// mergedFolders are the folders that are links into /usr.
+// mergedFolders lists the top-level folders that are symbolic links into /usr.
 var mergedFolders = []string{"bin", "sbin", "lib", "lib64"}
 
-// folders are there in every Debian, but not in every package that could have them.
+// folders holds the standard directories, with their modes, that the packages may not create.
 var folders = map[string]int64{
 	"dev": 0o755, "etc": 0o755, "mnt": 0o755, "proc": 0o755, "root": 0o700, "run": 0o755, "sys": 0o755, "tmp": 0o1777, "var": 0o755,
 }
 
-// accounts are files that base-passwd copies when it is installed.
+// accounts maps the account files of base-passwd to the paths at which its installation would create them.
 var accounts = map[string]string{
 	"usr/share/base-passwd/passwd.master": "etc/passwd",
 	"usr/share/base-passwd/group.master":  "etc/group",
 }
 
-// addPackaged adds a file of a package, if anybody could need it.
+// addPackaged adds a file of a package to the image. It skips documentation and translations.
 func addPackaged(image *cpio, h *tar.Header, content io.Reader) error {
 	h.Name = strings.Trim(path.Clean(h.Name), "/")
 	for _, name := range mergedFolders {
@@ -119,7 +118,7 @@ func addPackaged(image *cpio, h *tar.Header, content io.Reader) error {
 		h.Name = name
 	}
 	switch h.Typeflag {
-	case tar.TypeLink: // of the same package
+	case tar.TypeLink: // a hard link within the package
 		return addText(image, tar.TypeSymlink, h.Name, "/"+strings.TrimPrefix(path.Clean(h.Linkname), "/"))
 	case tar.TypeSymlink:
 		return addText(image, tar.TypeSymlink, h.Name, h.Linkname)
@@ -161,7 +160,7 @@ func extractKernel(ctx context.Context, file, deb string) error {
 
 // eachFile calls use for every file of a package.
 func eachFile(ctx context.Context, deb string, use func(*tar.Header, io.Reader) error) (err error) {
-	ctx, cancel := context.WithCancel(ctx) // ends dpkg-deb if its output is not read to the end
+	ctx, cancel := context.WithCancel(ctx) // stops dpkg-deb if its output is not read to the end
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "dpkg-deb", "--fsys-tarfile", deb)
 	out, err := cmd.StdoutPipe()

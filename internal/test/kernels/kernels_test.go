@@ -29,7 +29,7 @@ func TestImageIsAsTheKernelReadsIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	const none = "00000000"
-	// Each name and each content ends at a multiple of four bytes.
+	// Each name and each content is padded to a multiple of four bytes.
 	want := "070701" + none + "000089ed" + "00000001" + "0000000a" + "00000001" + none + "00000005" + none + none + none + none + "0000000b" + none + "usr/bin/id\x00\x00\x00\x00" + "12345\x00\x00\x00" +
 		"070701" + none + "0000a1a4" + none + none + "00000001" + none + "00000001" + none + none + none + none + "0000000a" + none + "usr/lib/x\x00" + "y\x00\x00\x00" +
 		"070701" + none + "000081a4" + none + none + "00000001" + none + "00000004" + none + none + none + none + "0000000b" + none + "etc/passwd\x00\x00\x00\x00" + "root" +

@@ -1,11 +1,10 @@
-// Command kernels shows that secgossip works on the kernels of Debian's releases. It
-// boots each in QEMU, without help from the processor, runs there what `make demo` and
-// the escape tests of the handler sandbox run here, and prints one table.
+// Command kernels tests secgossip on the kernels of Debian's releases. It boots each kernel in QEMU without
+// hardware acceleration, runs `make demo` and the sandbox escape tests there, and prints a table.
 //
-// Kernels and programs come from Debian's archive through apt. Nothing is installed: the
-// packages stay in the user's cache folder.
+// It downloads the kernels and programs from Debian's archive with apt. It installs nothing, and keeps the
+// packages in the user's cache folder.
 //
-// It is one program for both sides: in the virtual machine it is process 1.
+// The same program also runs as process 1 in the virtual machine.
 package main
 
 import (
@@ -39,7 +38,7 @@ type release struct{ number, name string }
 
 var releases = []release{{"11", "bullseye"}, {"12", "bookworm"}, {"13", "trixie"}}
 
-// run returns the exit code: 2 for usage, 1 if anything did not work on any kernel.
+// run returns the exit code: 0 for success, 1 if a test failed on any kernel, or 2 for a usage error.
 func run(args []string, stdout, stderr io.Writer) int {
 	flags := flag.NewFlagSet("kernels", flag.ContinueOnError)
 	flags.SetOutput(stderr)
@@ -72,7 +71,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// choose finds releases by their numbers. None means all.
+// choose returns the releases with the given numbers, or all releases if numbers is empty.
 func choose(numbers []string) ([]release, error) {
 	if len(numbers) == 0 {
 		return releases, nil
@@ -88,8 +87,7 @@ func choose(numbers []string) ([]release, error) {
 	return chosen, nil
 }
 
-// tryAll boots one kernel after another and prints the table. One that fails does not
-// keep the others from being tried.
+// tryAll tests each kernel in turn and prints the table. It continues after a kernel has failed.
 func tryAll(ctx context.Context, chosen []release, mirror, tests string, stdout io.Writer) (err error) {
 	if err := findPrograms(); err != nil {
 		return err
@@ -131,7 +129,7 @@ func tryAll(ctx context.Context, chosen []release, mirror, tests string, stdout 
 	return nil
 }
 
-// tryKernel boots the kernel of one release and returns what was seen there.
+// tryKernel boots the kernel of one release and returns the report of the tests.
 func tryKernel(ctx context.Context, r release, mirror, tests, cache, dir string, console io.Writer) (seen report, err error) {
 	packages, err := fetch(ctx, r, mirror, cache)
 	if err != nil {
@@ -147,8 +145,8 @@ func tryKernel(ctx context.Context, r release, mirror, tests, cache, dir string,
 	return boot(ctx, kernel, image, tests, filepath.Join(dir, "report"), console)
 }
 
-// requiredPrograms are the programs of this machine that we cannot do without, with the packages
-// of Debian that have them.
+// requiredPrograms lists the programs and files that the host needs, with the Debian packages that provide
+// them.
 var requiredPrograms = []struct{ file, pkg string }{
 	{"apt-get", "apt"},
 	{"dpkg-deb", "dpkg"},
@@ -156,7 +154,7 @@ var requiredPrograms = []struct{ file, pkg string }{
 	{archiveKeys, "debian-archive-keyring"},
 }
 
-// findPrograms reports what is missing, with the command that installs it.
+// findPrograms returns an error with an install command if any of requiredPrograms is missing.
 func findPrograms() error {
 	var missing []string
 	for _, n := range requiredPrograms {
@@ -174,7 +172,7 @@ func findPrograms() error {
 	return nil
 }
 
-// output runs a program that ends by itself. Its error holds what the program said.
+// output runs cmd and returns its standard output. If cmd fails, the error contains all its output.
 func output(ctx context.Context, cmd *exec.Cmd) (string, error) {
 	var stdout, stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr

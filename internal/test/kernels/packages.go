@@ -11,25 +11,25 @@ import (
 	"time"
 )
 
-// packages are paths of .deb files.
+// packages holds the paths of the downloaded .deb files.
 type packages struct {
 	kernel   string
 	programs []string
 }
 
 const (
-	// kernelPackage depends on the newest kernel. Its flavour leaves out drivers for
-	// hardware; all else is as in Debian's standard kernel.
+	// kernelPackage depends on the newest cloud kernel, which differs from Debian's standard kernel only in
+	// hardware drivers.
 	kernelPackage = "linux-image-cloud-amd64"
-	// programPackages are what handlers and tests need. What they depend on comes too.
+	// programPackages lists the packages that handlers and tests need. apt adds their dependencies.
 	programPackages = "base-files base-passwd bash coreutils dash util-linux"
 
 	archiveKeys = "/usr/share/keyrings/debian-archive-keyring.gpg"
 	fetchTime   = 10 * time.Minute
 )
 
-// aptConfig gives apt a state of its own in %[1]s. Proxies and the like stay as they are
-// configured on this machine; hooks do not run.
+// aptConfig makes apt use private state in the folder %[1]s. It keeps the host's proxy settings and disables
+// hooks.
 const aptConfig = `Dir::State "%[1]s";
 Dir::State::status "%[1]s/status";
 Dir::State::lists "%[1]s/lists";
@@ -47,8 +47,8 @@ APT::Architectures "amd64";
 APT::Sandbox::User "root";
 `
 
-// aptStatus says that one package is installed. It stands for what kernels depend on only
-// to be installed.
+// aptStatus is a dpkg status file with one dummy package. The dummy provides the packages that a kernel needs
+// only for its installation.
 const aptStatus = `Package: no-installation
 Status: install ok installed
 Architecture: all
@@ -58,7 +58,7 @@ Description: stands for others
 Provides: kmod, linux-base (= 99), initramfs-tools (= 99)
 `
 
-// fetch brings the packages of a release to dir, as far as they are not there yet.
+// fetch downloads the packages of a release to dir, unless they are already there.
 func fetch(ctx context.Context, r release, mirror, dir string) (p packages, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, fetchTime, fmt.Errorf("not done after %s", fetchTime))
 	defer cancel()
@@ -81,7 +81,7 @@ func fetch(ctx context.Context, r release, mirror, dir string) (p packages, err 
 	}
 	apt("apt-get", "update")
 	apt("apt-get", "install --download-only --no-install-recommends --yes "+kernelPackage+" "+programPackages)
-	apt("apt-get", "autoclean") // removes what the archive has replaced
+	apt("apt-get", "autoclean") // removes outdated packages
 	_, kernel, _ := strings.Cut(apt("apt-cache", "depends --important "+kernelPackage), "Depends: ")
 	if err != nil {
 		return p, err

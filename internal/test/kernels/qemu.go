@@ -13,17 +13,16 @@ import (
 
 const (
 	qemu = "qemu-system-x86_64"
-	// bootTimeout is when a virtual machine has hung.
+	// bootTimeout limits the whole run of a virtual machine.
 	bootTimeout = time.Hour
-	// kernelOptions silence the kernel but for errors, and have a crash end the virtual
-	// machine. What follows two dashes are arguments of process 1.
+	// kernelOptions limits kernel messages to errors, and makes a panic end the virtual machine. boot appends
+	// "--" and the arguments of process 1.
 	kernelOptions = "console=ttyS0 loglevel=4 panic=-1"
 )
 
-// boot starts a kernel, shows what it writes to its console, and returns what [beGuest]
-// reported when it has ended. The virtual machine has no network and no disk. Its clock
-// goes by what it computes and skips what it waits for, so that a busy host makes nothing
-// there late.
+// boot runs a kernel in QEMU, copies its console output to console, and returns the report of [runGuest]. The
+// virtual machine has no network and no disk. Its clock counts instructions and skips idle time, so that a
+// busy host causes no timeouts.
 func boot(ctx context.Context, kernel, image, tests, reportFile string, console io.Writer) (seen report, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, bootTimeout, fmt.Errorf("not done after %s", bootTimeout))
 	defer cancel()
@@ -54,7 +53,7 @@ func boot(ctx context.Context, kernel, image, tests, reportFile string, console 
 	return seen, nil
 }
 
-// printableWriter writes text without what a terminal would obey.
+// printableWriter removes control characters from the text that it writes.
 type printableWriter struct{ io.Writer }
 
 func (p printableWriter) Write(text []byte) (int, error) {

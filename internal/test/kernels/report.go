@@ -5,32 +5,32 @@ import (
 	"strings"
 )
 
-// report is what was seen on one kernel.
+// report holds the test results for one kernel.
 type report struct {
-	Kernel   string  // as uname -r prints it
-	Landlock int     // version of its interface, 0 if there is none
-	Demo     outcome // as root
-	UserDemo outcome // as an ordinary user
+	Kernel   string  // output of uname -r
+	Landlock int     // Landlock ABI version; 0 if unsupported
+	Demo     outcome // result of the demo as root
+	UserDemo outcome // result of the demo as an unprivileged user
 	Escapes  outcome
-	// Handlers and Network are the layers that confine handlers under `strict`, and the
-	// network process, each with what `secgossip info` says of it.
+	// Handlers and Network hold the text from `secgossip info` for each confinement layer of `strict`
+	// handlers and of the network process.
 	Handlers, Network map[string]string
 }
 
-// outcome is how a program ended.
+// outcome is the result of a test program.
 type outcome struct {
 	Good bool
-	Text string // one line
+	Text string // one-line summary
 }
 
-// isGood reports whether everything works that must work on every kernel.
+// isGood reports whether all checks passed that must pass on every kernel.
 func (r report) isGood() bool {
 	_, handlers := mechanism(r.Handlers)
 	_, network := mechanism(r.Network)
 	return r.Demo.Good && r.UserDemo.Good && r.Escapes.Good && handlers && network
 }
 
-// mechanism is what keeps a process from files, and whether it does.
+// mechanism returns the mechanism that restricts the file access of a process, and whether it is enforced.
 func mechanism(layers map[string]string) (text string, enforced bool) {
 	text = layers["files"]
 	if detail, ok := strings.CutPrefix(text, "enforced: true ("); ok {
@@ -46,7 +46,7 @@ const tableHead = `| Debian | Linux | Landlock | ` + "`make demo`" + ` as root |
 | --- | --- | --- | --- | --- | --- | --- | --- |
 `
 
-// row is a line of the table. err is why there is no report.
+// row returns the table row for a release. If err is not nil, the row shows the error instead of the report.
 func (r report) row(of release, err error) string {
 	if err != nil {
 		return fmt.Sprintf("| %s | | | %s | | | | |\n", of.number, cause(err.Error()))
@@ -61,7 +61,7 @@ func (r report) row(of release, err error) string {
 		of.number, r.Kernel, abi, r.Demo.Text, r.UserDemo.Text, r.Escapes.Text, handlers, network)
 }
 
-// cause is the one line of what a program said that is most likely to say what is wrong.
+// cause returns the line of a program's output that most likely describes the failure.
 func cause(text string) string {
 	lines := strings.Split(strings.TrimSpace(text), "\n")
 	for _, line := range lines {
@@ -72,10 +72,11 @@ func cause(text string) string {
 	return lines[len(lines)-1]
 }
 
-// testCounts counts tests by how they ended.
+// testCounts counts tests by result.
 type testCounts struct{ passed, skipped, failed int }
 
-// count adds what `go test -v` printed, and returns it without what passed.
+// count adds the results in the output of `go test -v`, and returns the output without the lines of passed
+// tests.
 func (t *testCounts) count(text string) (rest string) {
 	for line := range strings.Lines(text) {
 		switch word := strings.TrimSpace(line); {
@@ -85,8 +86,8 @@ func (t *testCounts) count(text string) (rest string) {
 		case strings.HasPrefix(word, "=== "), word == "PASS":
 			continue
 		case strings.HasPrefix(line, "--- SKIP"), strings.HasPrefix(word, "--- FAIL"):
-			// A part of a test may be about what this kernel does not have, a whole one
-			// may not.
+			// A subtest may be skipped because the kernel lacks a feature. A skipped top-level test counts as
+			// a failure.
 			t.failed++
 		case strings.HasPrefix(word, "--- SKIP"):
 			t.skipped++

@@ -7,11 +7,11 @@ import (
 	"strconv"
 )
 
-// Account is who runs the handlers.
+// Account holds the user and group that handlers run as.
 type Account struct{ UID, GID int }
 
-// HandlerAccount is whom an agent of ours runs handlers as: itself, or nobody if
-// it is root.
+// HandlerAccount returns the account that agents use for handlers. This is `nobody` if the process runs as
+// root, and the current user otherwise.
 func HandlerAccount() (Account, error) {
 	if os.Geteuid() != 0 {
 		return Account{os.Geteuid(), os.Getegid()}, nil
@@ -25,8 +25,7 @@ func HandlerAccount() (Account, error) {
 	return Account{uid, gid}, errors.Join(uidErr, gidErr)
 }
 
-// Create makes an empty file, 0600, that belongs to the account. It must not be
-// there yet.
+// Create creates an empty file with mode 0600 that the account owns. The file must not exist.
 func (a Account) Create(path string) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

@@ -26,7 +26,7 @@ func TestAgentsInNamespacesFindEachOther(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// The same port everywhere, and RPC on each host's own loopback.
+		// All agents use the same ports, and RPC listens on the loopback interface of each namespace.
 		gossip := netip.AddrPortFrom(host.Addrs[0].Addr(), 7946).String()
 		nodes = append(nodes, &Node{Name: fmt.Sprintf("web-%d", i+1), Gossip: gossip, RPC: fmt.Sprintf("127.0.0.%d:7373", i+1), Prefix: host.Prefix()})
 	}

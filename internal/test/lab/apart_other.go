@@ -4,6 +4,5 @@ package lab
 
 import "syscall"
 
-// apart has nothing to say where handlers cannot be confined: the agents will
-// not start there.
+// processGroupAttr returns nil, because agents with handlers do not start on this system.
 func processGroupAttr() *syscall.SysProcAttr { return nil }

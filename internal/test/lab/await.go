@@ -9,18 +9,17 @@ import (
 	"time"
 )
 
-// Patience is how long a step may take that takes a fraction of a second on an
-// idle machine. On one that does ten times what it can it took 40 s.
+// Patience is the timeout for a step that takes less than a second on an idle machine. Under tenfold overload
+// such a step has taken 40 s.
 const Patience = 2 * time.Minute
 
-// Await asks check again and again until it has nothing to complain of. It gives
-// up after [Patience], with the last complaint, or at once with one that is
-// [Final].
+// Await polls check until it returns nil. After [Patience] it returns the last error. It returns a
+// [FinalError] at once.
 func Await(ctx context.Context, check func(ctx context.Context) error) error {
 	return AwaitFor(ctx, Patience, check)
 }
 
-// AwaitFor is Await with another patience.
+// AwaitFor is like Await, but with the given timeout.
 func AwaitFor(ctx context.Context, patience time.Duration, check func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -31,27 +30,27 @@ func AwaitFor(ctx context.Context, patience time.Duration, check func(ctx contex
 		if _, hopeless := errors.AsType[FinalError](err); err == nil || hopeless {
 			return err
 		}
-		// A check that was cut short has nothing of its own to say.
+		// Keep the previous error if the timeout interrupted this check.
 		if ctx.Err() == nil || last == nil {
 			last = err
 		}
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("still so after %s: %w", patience, last)
-		case <-time.After(min(max(time.Since(begun)/10, 5*time.Millisecond), 250*time.Millisecond)): // a check may start a program
+		case <-time.After(min(max(time.Since(begun)/10, 5*time.Millisecond), 250*time.Millisecond)): // back off, because a check may start a process
 		}
 	}
 }
 
-// FinalError marks a complaint that waiting does not mend.
+// FinalError wraps an error that waiting cannot fix.
 type FinalError struct{ error }
 
-// MarkFinal makes a complaint final.
+// MarkFinal wraps an error in a FinalError.
 func MarkFinal(complaint error) error { return FinalError{complaint} }
 
 func (f FinalError) Unwrap() error { return f.error }
 
-// ReadLines reads a file of lines, such as a log.
+// ReadLines returns the lines of a file.
 func ReadLines(path string) ([]string, error) {
 	content, err := os.ReadFile(path)
 	if err != nil || len(content) == 0 {

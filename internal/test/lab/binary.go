@@ -12,12 +12,10 @@ import (
 	"time"
 )
 
-// Binary is the program as the tests of a package share it: built at its first use, gone
-// when they have run. Its zero value is ready. The working directory must lie in this
-// module.
+// Binary is a secgossip program that the tests of a package share. It is built on first use, and Run removes
+// it. The zero value is ready to use. The working directory must be inside this module.
 type Binary struct {
-	// Commit has the program built as it was then, from the history of the repository.
-	// Empty: as it is.
+	// Commit is the commit from which the program is built. If it is empty, the working tree is built.
 	Commit string
 	// File is the path of a program that is already built. If it is set, nothing is built.
 	File string
@@ -28,11 +26,10 @@ type Binary struct {
 	err    error
 }
 
-// buildTime is enough to build everything anew on a busy machine.
+// buildTime is the build timeout. It allows for a full rebuild on a busy machine.
 const buildTime = 5 * time.Minute
 
-// ErrNoHistory says that an earlier program cannot be built, because its commit is not here:
-// as in a source archive, or in a clone of the latest commits only.
+// ErrNoHistory is returned if Binary.Commit is not available, as in a source archive or a shallow clone.
 var ErrNoHistory = errors.New("the history of the repository is not here")
 
 // Path returns the absolute path of the program. The first call builds the program.
@@ -52,7 +49,7 @@ func (b *Binary) build(ctx context.Context) (err error) {
 	if b.folder, err = os.MkdirTemp("", "secgossip-program-"); err != nil {
 		return err
 	}
-	if err := os.Chmod(b.folder, 0o755); err != nil { // agents of any user start it again
+	if err := os.Chmod(b.folder, 0o755); err != nil { // agents of any user re-execute the program
 		return err
 	}
 	b.path = filepath.Join(b.folder, "secgossip")
@@ -65,11 +62,11 @@ func (b *Binary) build(ctx context.Context) (err error) {
 		build = exec.CommandContext(ctx, "make", "build", "BIN="+b.folder)
 		build.Dir = filepath.Dir(string(module))
 	} else {
-		// With -trimpath, what was compiled in another folder is used again.
+		// -trimpath lets the build cache reuse packages that were compiled in another folder.
 		build = exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-trimpath", "-ldflags=-s -w", "-o", b.path, "./cmd/secgossip")
 		build.Env = append(os.Environ(), "CGO_ENABLED=0")
 		build.Dir = filepath.Join(b.folder, "source")
-		defer os.RemoveAll(build.Dir) // Run removes what is left
+		defer os.RemoveAll(build.Dir) // Run removes any remains
 		if err := checkOut(ctx, b.Commit, build.Dir); err != nil {
 			return err
 		}
@@ -80,7 +77,7 @@ func (b *Binary) build(ctx context.Context) (err error) {
 	return nil
 }
 
-// Run is for TestMain: it runs the tests, removes the program and returns the exit code.
+// Run runs the tests, removes the program and returns the exit code. Call it from TestMain.
 func (b *Binary) Run(tests interface{ Run() int }) int {
 	code := tests.Run()
 	if b.folder != "" {
@@ -99,7 +96,7 @@ func checkOut(ctx context.Context, commit, folder string) error {
 	}
 	archive := folder + ".tar"
 	pack := exec.CommandContext(ctx, "git", "archive", "--output", archive, commit)
-	pack.Dir = strings.TrimSpace(string(top)) // below it, only a part would be packed
+	pack.Dir = strings.TrimSpace(string(top)) // in a subdirectory, git would archive only that directory
 	if said, err := pack.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %w: %s", ErrNoHistory, err, said)
 	}

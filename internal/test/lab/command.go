@@ -11,27 +11,26 @@ import (
 	"strings"
 )
 
-// Command is one run of secgossip that ends by itself.
+// Command describes a secgossip command that exits by itself.
 type Command struct {
 	Args  []string
 	Stdin string
-	// Prefix is what starts the program: nothing, or such as [Namespace.Prefix].
+	// Prefix is an optional wrapper command, such as [Namespace.Prefix].
 	Prefix []string
 }
 
-// Refusal is a command that did not exit with 0.
+// Refusal is the error of a command whose exit code is not 0.
 type Refusal struct {
 	Args   []string
-	Code   int    // -1 if it was killed
-	Stderr string // without the last newline
+	Code   int    // exit code; -1 if the command was killed
+	Stderr string // without surrounding white space
 }
 
 func (r *Refusal) Error() string {
 	return fmt.Sprintf("secgossip %s: exit code %d: %s", strings.Join(r.Args, " "), r.Code, r.Stderr)
 }
 
-// Run runs a command and returns its standard output. The error of one that
-// ended otherwise than with 0 is a *[Refusal].
+// Run runs a command and returns its standard output. If the exit code is not 0, the error is a *[Refusal].
 func (l *Lab) Run(ctx context.Context, what Command) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
@@ -47,13 +46,14 @@ func (l *Lab) Run(ctx context.Context, what Command) (string, error) {
 	return stdout.String(), err
 }
 
-// Ask calls a node's agent with the client of a home and returns what is printed.
+// Ask runs a command against a node's agent, as the client in the given home, and returns its standard
+// output.
 func (l *Lab) Ask(ctx context.Context, home string, at *Node, args ...string) (string, error) {
 	args = append([]string{"--home", l.In(home), "--rpc-addr", at.RPC}, args...)
 	return l.Run(ctx, Command{Args: args, Prefix: at.Prefix})
 }
 
-// AskJSON is Ask for commands with --json.
+// AskJSON is like Ask, but adds --json and decodes the output.
 func (l *Lab) AskJSON(ctx context.Context, into any, home string, at *Node, args ...string) error {
 	out, err := l.Ask(ctx, home, at, append(args, "--json")...)
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// inContainer runs a program as a container of an image does that holds it alone: the root
-// is empty but for the program and two volumes, and read-only, as is the volume with the
-// home; there are no accounts, and root has what container engines leave to it.
+// inContainer is a script that runs a program as a container from a scratch image would. The read-only root
+// file system holds only the program, a read-only home volume and a state volume. There are no accounts, and
+// root has the default capabilities of container engines.
 const inContainer = `set -e
 root=$1 user=$2 home=$3 state=$4 program=$5
 shift 4
@@ -26,7 +26,7 @@ mount -o remount,ro "$root"
 usual=-all,+chown,+dac_override,+fowner,+fsetid,+kill,+net_bind_service,+setfcap,+setgid,+setpcap,+setuid,+sys_chroot
 exec setpriv --bounding-set "$usual" chroot --userspec="$user" --groups= "$root" "$@"`
 
-// An agent runs, rotates and answers in a container, with secrets that others may read there.
+// An agent runs, rotates keys and answers commands in a container whose secret files are world-readable.
 func TestAgentInAContainerOfItsProgramAlone(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -61,7 +61,7 @@ func TestAgentInAContainerOfItsProgramAlone(t *testing.T) {
 				t.Errorf("got %v and %v", info["confinement"], info["keys"])
 			}
 			must(t, n.Stop())
-			must(t, l.Start(t.Context(), n)) // with what it has left there
+			must(t, l.Start(t.Context(), n)) // restart with the existing state
 			must(t, n.Stop())
 		})
 	}

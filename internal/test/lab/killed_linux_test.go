@@ -19,14 +19,14 @@ import (
 
 var kills = flag.Int("kills", 15, "how often TestKillingEitherProcess... kills, as each user")
 
-// users are whom an agent can be started as here: a prefix that becomes them, and how
-// the lab is given to them.
+// users returns the users that an agent can be started as. Each function sets up the lab's files and the
+// node's prefix for that user.
 func users(t *testing.T) map[string]func(l *Lab, n *Node) {
 	all := map[string]func(*Lab, *Node){"as it is": func(*Lab, *Node) {}}
 	if os.Geteuid() != 0 {
 		return all
 	}
-	// A number of nobody's: it must be able to own a home, and no more.
+	// An ID without an account is enough, because the user only has to own a home.
 	const ordinary = 61000
 	all["an ordinary user"] = func(l *Lab, n *Node) {
 		l.Handlers = Account{ordinary, ordinary}
@@ -48,7 +48,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// withHandler is an agent whose handler writes the payload of each event into a file.
+// withHandler returns an agent whose handler appends the payload of each event to a file.
 func withHandler(t *testing.T, give func(*Lab, *Node)) (*Lab, *Node) {
 	l, n := newAgent(t)
 	give(l, n)
@@ -59,8 +59,8 @@ func withHandler(t *testing.T, give func(*Lab, *Node)) (*Lab, *Node) {
 	return l, n
 }
 
-// Threats L11 and L12: whichever of the two processes is killed, at whatever moment, the
-// other ends as well, the agent starts again, and no event runs a handler twice.
+// Threats L11 and L12: if either process is killed at any moment, the other process exits too. The agent can
+// start again, and no handler runs twice for an event.
 func TestKillingEitherProcessEndsBothAndRunsNothingTwice(t *testing.T) {
 	if testing.Short() {
 		t.Skip("kills many agents")
@@ -83,11 +83,11 @@ func TestKillingEitherProcessEndsBothAndRunsNothingTwice(t *testing.T) {
 				go func() {
 					defer close(firing)
 					for ctx.Err() == nil {
-						// It fails when the agent is killed meanwhile.
+						// The command fails if the agent is killed meanwhile.
 						_, _ = l.Ask(ctx, n.Name, n, "--timeout", "5s", "event", "--coalesce=false", "note", fmt.Sprintf("%d\n", fired.Add(1)))
 					}
 				}()
-				// Not a wait for anything: chance is what is tested.
+				// Kill at a random moment.
 				time.Sleep(time.Duration(chance.IntN(300)) * time.Millisecond)
 				victim := []int{runner, network}[round%2]
 				must(t, syscall.Kill(victim, syscall.SIGKILL))
@@ -104,7 +104,7 @@ func TestKillingEitherProcessEndsBothAndRunsNothingTwice(t *testing.T) {
 					t.Error("an agent that was killed ended well")
 				}
 			}
-			must(t, l.Start(t.Context(), n)) // the files it left are whole
+			must(t, l.Start(t.Context(), n)) // the state files must be intact
 			must(t, n.Stop())
 
 			content, err := os.ReadFile(l.Output(n.Name))
@@ -127,7 +127,7 @@ func TestKillingEitherProcessEndsBothAndRunsNothingTwice(t *testing.T) {
 	}
 }
 
-// statusOf is a process's status by its fields.
+// statusOf returns the fields of /proc/PID/status.
 func statusOf(t *testing.T, pid int) map[string]string {
 	t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
@@ -140,7 +140,7 @@ func statusOf(t *testing.T, pid int) map[string]string {
 	return fields
 }
 
-// socketsOf are the sockets that a process has open.
+// socketsOf returns the open sockets of a process.
 func socketsOf(t *testing.T, pid int) (sockets []string) {
 	t.Helper()
 	folder := fmt.Sprintf("/proc/%d/fd", pid)
@@ -157,7 +157,7 @@ func socketsOf(t *testing.T, pid int) (sockets []string) {
 	return sockets
 }
 
-// Threat L12: what hears the network is nobody, and what runs handlers hears nobody.
+// Threat L12: the network process has no privileges, and the runner has no network socket.
 func TestProcessesOfAnAgentHaveOnlyWhatTheyNeed(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -170,10 +170,10 @@ func TestProcessesOfAnAgentHaveOnlyWhatTheyNeed(t *testing.T) {
 			const none = "0000000000000000"
 			want := map[string]string{
 				"CapInh": none, "CapPrm": none, "CapEff": none, "CapAmb": none, "NoNewPrivs": "1", "Seccomp": "2", "Groups": "",
-				"Name": "secgossip-net", // for ps, top and ss
+				"Name": "secgossip-net", // shown by ps, top and ss
 			}
 			if os.Geteuid() != 0 {
-				delete(want, "Groups") // nobody but root can give them up
+				delete(want, "Groups") // only root can drop supplementary groups
 			}
 			if os.Geteuid() == 0 && n.Prefix == nil {
 				want["CapBnd"] = none
@@ -213,7 +213,7 @@ func TestProcessesOfAnAgentHaveOnlyWhatTheyNeed(t *testing.T) {
 	}
 }
 
-// Both hear the terminal's signal, and one of them what it means.
+// Both processes receive the terminal's SIGINT, but only one of them handles it.
 func TestInterruptOfTheWholeGroupIsOneLeave(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -221,7 +221,7 @@ func TestInterruptOfTheWholeGroupIsOneLeave(t *testing.T) {
 	l, n := newAgent(t)
 	t.Cleanup(func() { n.Kill() })
 	must(t, l.Start(t.Context(), n))
-	must(t, syscall.Kill(-n.PID(), syscall.SIGINT)) // the lab gives each agent a group
+	must(t, syscall.Kill(-n.PID(), syscall.SIGINT)) // each agent has its own process group
 	must(t, Await(t.Context(), func(context.Context) error {
 		if n.Running() {
 			return errors.New("it still runs")

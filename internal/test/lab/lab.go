@@ -1,13 +1,10 @@
 // Package lab runs agents as processes, for the demo, tests and benchmarks.
 //
-// It uses the secgossip program from the outside, as an operator would: homes
-// come from `init` and `pki issue`, answers from commands with --json. A [Lab] is
-// one folder with all of that in it, and a [Node] one agent. A [Network] gives
-// agents addresses of their own on one host, where a packet filter can stand
-// between them.
+// It drives the secgossip program as an operator would. It creates homes with `init` and `pki issue`, and
+// reads the output of commands with --json. A [Lab] is the folder that holds all files, and a [Node] is one
+// agent. A [Network] gives each agent its own network namespace and packet filter.
 //
-// Nothing here waits without a deadline, and nothing is left once a lab and its
-// networks are removed.
+// Every wait has a deadline. Removing a lab and its networks leaves nothing on the host.
 package lab
 
 import (
@@ -17,33 +14,31 @@ import (
 	"path/filepath"
 )
 
-// Lab is a program and the folder that everything lies in.
+// Lab holds the path of a secgossip program and a temporary folder with this layout:
 //
-//	web-1 web-2 memo ...     homes, 0700
-//	handlers/                the handlers' programs
-//	output/                  what they write, a file for each node
-//	scratch/                 the agents' TMPDIR, where handlers run
-//	logs/                    a log for each node
+//	web-1 web-2 memo ...  homes, 0700
+//	handlers/             handler programs
+//	output/               handler output, one file per node
+//	scratch/              TMPDIR of the agents, in which handlers run
+//	logs/                 one log per node
 //
-// All but the homes and logs is open to the user that handlers run as.
+// The handler user can access everything except the homes and the logs.
 type Lab struct {
-	Bin      string // the program, as an absolute path
-	Path     string // the folder
+	Bin      string // absolute path of the program
+	Path     string // path of the folder
 	Handlers Account
 
-	passphrase string  // of the root, once there is one; it goes with the folder
-	started    []*Node // each once
+	passphrase string  // passphrase of the root key; set by Init
+	started    []*Node // all nodes that were ever started, without duplicates
 }
 
-// New makes the folder of a lab, named after what it is for. It leaves nothing
-// when it fails.
+// New creates the folder of a lab, with purpose in its name. If it fails, it removes the folder.
 func New(bin, purpose string) (l *Lab, err error) {
 	l = &Lab{Bin: bin}
 	if l.Handlers, err = HandlerAccount(); err != nil {
 		return nil, err
 	}
-	// In /tmp whatever TMPDIR says: the user that handlers run as must be able
-	// to get there.
+	// Use /tmp regardless of TMPDIR, because the handler user must be able to reach the folder.
 	if l.Path, err = os.MkdirTemp("/tmp", "secgossip-"+purpose+"-"); err != nil {
 		return nil, err
 	}
@@ -57,28 +52,27 @@ func New(bin, purpose string) (l *Lab, err error) {
 	return l, nil
 }
 
-// Remove takes the folder away. Stop the agents first.
+// Remove removes the folder. Stop the agents first.
 func (l *Lab) Remove() error { return os.RemoveAll(l.Path) }
 
-// In is the path of a name in the folder: of a home, by the name of its node or
-// client.
+// In returns the path of name in the lab's folder. For the name of a node or client, this is its home.
 func (l *Lab) In(name string) string { return filepath.Join(l.Path, name) }
 
-// Program is the path of a handler's program.
+// Program returns the path of a handler program.
 func (l *Lab) Program(name string) string { return l.In(filepath.Join("handlers", name)) }
 
-// Output is the file that handlers of a node may write to.
+// Output returns the path of the file that the handlers of a node may write.
 func (l *Lab) Output(node string) string { return l.In(filepath.Join("output", node+".txt")) }
 
-// Log is the file that a node's agent writes to.
+// Log returns the path of a node's log.
 func (l *Lab) Log(node string) string { return l.In(filepath.Join("logs", node+".log")) }
 
-// WriteProgram makes a handler's program.
+// WriteProgram writes an executable handler program.
 func (l *Lab) WriteProgram(name, script string) error {
 	return errors.Join(os.WriteFile(l.Program(name), []byte(script), 0o755), os.Chmod(l.Program(name), 0o755))
 }
 
 func (l *Lab) mkdir(name string, mode fs.FileMode) error {
-	// Chmod, because a umask may have taken bits away.
+	// Chmod overrides the umask.
 	return errors.Join(os.Mkdir(l.In(name), mode), os.Chmod(l.In(name), mode))
 }

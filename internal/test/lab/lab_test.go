@@ -35,7 +35,7 @@ func TestAwaitReturnsAFinalErrorAtOnce(t *testing.T) {
 	}
 }
 
-// program makes a lab whose program is a script.
+// program returns a lab whose program is a shell script.
 func program(t *testing.T, script string) *Lab {
 	l, err := New(filepath.Join(t.TempDir(), "program"), "test")
 	if err != nil {

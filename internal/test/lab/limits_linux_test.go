@@ -12,10 +12,10 @@ import (
 	"testing"
 )
 
-// inShell is a prefix that becomes a program after a line of sh(1).
+// inShell returns a prefix that runs a line of sh(1) and then executes the program.
 func inShell(line string) []string { return []string{"sh", "-c", line + ` && exec "$@"`, "sh"} }
 
-// newAgent makes a cluster of one node, whose agent is not started.
+// newAgent creates a cluster with one node and does not start its agent.
 func newAgent(t *testing.T) (*Lab, *Node) {
 	l, n := secgossip.ForTest(t, "test"), &Node{Name: "web-1"}
 	if err := l.Init(t.Context(), "lab", n.Name); err != nil {
@@ -24,20 +24,19 @@ func newAgent(t *testing.T) (*Lab, *Node) {
 	return l, n
 }
 
-// Threat L03: where secrets cannot be locked an agent does not start, and says what
-// to set.
+// Threat L03: if an agent cannot lock its secrets in memory, it does not start and names the limit to raise.
 func TestAgentWithALowMemlockLimitNamesTheSetting(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
 	l, n := newAgent(t)
 	prefix := inShell("ulimit -l 16")
-	if os.Geteuid() == 0 { // root has no limit, so somebody else must be it
+	if os.Geteuid() == 0 { // the limit does not apply to root, so switch users
 		const nobody = "65534"
 		if _, err := exec.LookPath("setpriv"); err != nil {
 			t.Skip("to become somebody else root needs setpriv, which is not installed")
 		}
-		// Somebody else must get to the program and owns the home.
+		// The other user must be able to run the program and must own the home.
 		program, err := os.ReadFile(l.Bin)
 		if err == nil {
 			l.Bin = l.In("secgossip")
@@ -58,10 +57,11 @@ func TestAgentWithALowMemlockLimitNamesTheSetting(t *testing.T) {
 	}
 }
 
-// leastMemory is what containers.md says that an agent with one handler needs, in bytes.
+// leastMemory is the memory that an agent with one handler needs according to containers.md, in bytes.
 const leastMemory = 64 << 20
 
-// The kernel kills an agent that takes more. Its program counts too, as in a new container.
+// The kernel kills an agent that exceeds the limit. The program is copied inside the cgroup, so that its
+// pages count too, as in a new container.
 func TestAgentWithAHandlerFitsIntoASmallContainer(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -73,14 +73,14 @@ func TestAgentWithAHandlerFitsIntoASmallContainer(t *testing.T) {
 	n.Bin = program
 	n.Flags = []string{"--event-handler", "user:go=id"}
 	must(t, l.Start(t.Context(), n))
-	n.Prefix = nil // commands run outside
+	n.Prefix = nil // client commands run outside the cgroup
 	if _, err := l.Ask(t.Context(), n.Name, n, "event", "--wait=done", "--coalesce=false", "go"); err != nil {
 		t.Error(err)
 	}
 	must(t, n.Stop())
 }
 
-// newMemoryGroup makes a cgroup with a limit for memory, of either version.
+// newMemoryGroup creates a cgroup with a memory limit. It supports cgroup v1 and v2.
 func newMemoryGroup(t *testing.T, limit int) string {
 	t.Helper()
 	own, err := os.ReadFile("/proc/self/cgroup")
@@ -96,7 +96,7 @@ func newMemoryGroup(t *testing.T, limit int) string {
 		t.Skip("no cgroups can be made here: ", err)
 	}
 	t.Cleanup(func() {
-		err := Await(context.Background(), func(context.Context) error { return os.Remove(group) }) // the kernel may not be done with who was there
+		err := Await(context.Background(), func(context.Context) error { return os.Remove(group) }) // the kernel may still be releasing the processes
 		if err != nil {
 			t.Error(err)
 		}
@@ -107,17 +107,16 @@ func newMemoryGroup(t *testing.T, limit int) string {
 	return group
 }
 
-// coreDumpedText is how the state of a process says that there is a core.
+// coreDumpedText appears in the exit status of a process that has dumped core.
 const coreDumpedText = "core dumped"
 
-// Threat L03: an agent that crashes leaves no core, whatever limit it was started
-// with.
+// Threat L03: an agent that crashes writes no core dump, regardless of its core size limit.
 func TestAgentThatCrashesLeavesNoCore(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
 	l, n := newAgent(t)
-	// The Go runtime dies by the signal only when it is asked to.
+	// The Go runtime re-raises the signal only with GOTRACEBACK=crash.
 	n.Prefix = inShell("cd " + t.TempDir() + " && ulimit -c unlimited && export GOTRACEBACK=crash")
 	control := exec.CommandContext(t.Context(), "sh", append(n.Prefix[1:], "sh", "-c", "kill -ABRT $$")...)
 	if err := control.Run(); err == nil || !strings.Contains(err.Error(), coreDumpedText) {

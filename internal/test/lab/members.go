@@ -7,17 +7,17 @@ import (
 	"strconv"
 )
 
-// Member is a member as an agent lists it.
+// Member is an entry in the output of `members`.
 type Member struct{ Name, Status string }
 
-// Members asks a node's agent for its members, with the client of a home.
+// Members returns the member list of a node's agent, using the client in the given home.
 func (l *Lab) Members(ctx context.Context, home string, at *Node) ([]Member, error) {
 	var list struct{ Members []Member }
 	err := l.AskJSON(ctx, &list, home, at, "members")
 	return list.Members, err
 }
 
-// AwaitAlive waits until every one of the nodes sees exactly them alive.
+// AwaitAlive waits until each of the nodes lists exactly these nodes as alive.
 func (l *Lab) AwaitAlive(ctx context.Context, home string, nodes []*Node) error {
 	var want []string
 	for _, node := range nodes {
@@ -48,13 +48,13 @@ func (l *Lab) AwaitAlive(ctx context.Context, home string, nodes []*Node) error 
 	})
 }
 
-// Info returns an agent's figures by section.
+// Info returns the output of `info`, by section and name.
 func (l *Lab) Info(ctx context.Context, home string, at *Node) (info map[string]map[string]string, err error) {
 	err = l.AskJSON(ctx, &info, home, at, "info")
 	return info, err
 }
 
-// Counters returns those figures of an agent's gossip that are numbers.
+// Counters returns the numeric values in the gossip section of `info`.
 func (l *Lab) Counters(ctx context.Context, home string, at *Node) (map[string]uint64, error) {
 	info, err := l.Info(ctx, home, at)
 	if err != nil {

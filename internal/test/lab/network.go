@@ -13,21 +13,21 @@ import (
 	"strings"
 )
 
-// Network is network namespaces joined by a bridge. The bridge lies in one more
-// namespace, so that the host's own network does not change.
+// Network is a set of network namespaces that a bridge connects. The bridge has its own namespace, so that
+// the host's network stays unchanged.
 type Network struct {
 	hub        *Namespace
 	namespaces []*Namespace
 }
 
-// Namespace is one host of a network. Its only way out is eth0, on the bridge.
+// Namespace is one host of a Network. Its interface eth0 is connected to the bridge.
 type Namespace struct {
-	Name  string // as ip(8) knows it
+	Name  string // name of the namespace for ip(8)
 	Addrs []netip.Prefix
 }
 
-// WhyNoNetworks says why networks cannot be made here. It is empty if they can;
-// otherwise it is what a test skips with.
+// WhyNoNetworks returns the reason why a Network cannot be created on this machine, for t.Skip. It returns ""
+// if it can.
 func WhyNoNetworks(ctx context.Context) string {
 	if runtime.GOOS != "linux" {
 		return "network namespaces are a thing of Linux"
@@ -40,7 +40,7 @@ func WhyNoNetworks(ctx context.Context) string {
 			return fmt.Sprintf("network namespaces need %s, which is not installed", program)
 		}
 	}
-	// In a container root may lack the right, and a kernel the parts.
+	// Try it, because root in a container may lack the capability, or the kernel may lack support.
 	n, err := NewNetwork(ctx)
 	if err != nil {
 		return fmt.Sprintf("network namespaces cannot be made: %v", err)
@@ -52,10 +52,9 @@ func WhyNoNetworks(ctx context.Context) string {
 	return ""
 }
 
-// NewNetwork makes a network without hosts. It leaves nothing when it fails.
+// NewNetwork creates a network without hosts. If it fails, it cleans up.
 func NewNetwork(ctx context.Context) (*Network, error) {
-	// The process id says whose it is, and chance sets apart networks of one
-	// process: two of them never have a name in common.
+	// The process ID identifies the owner, and the random part makes the name unique within the process.
 	n := &Network{hub: &Namespace{Name: fmt.Sprintf("secgossip-%d-%s", os.Getpid(), strings.ToLower(rand.Text()[:8]))}}
 	if err := add(ctx, n.hub); err != nil {
 		return nil, err
@@ -66,15 +65,15 @@ func NewNetwork(ctx context.Context) (*Network, error) {
 	return n, nil
 }
 
-// Add makes a host with chosen addresses, of either family and in any networks:
-// all addresses on the bridge are reached directly.
+// Add adds a host with the given IPv4 or IPv6 addresses. All addresses on the bridge can reach each other
+// directly, even across subnets.
 func (n *Network) Add(ctx context.Context, addrs ...netip.Prefix) (*Namespace, error) {
 	number := len(n.namespaces) + 1
 	space := &Namespace{Name: fmt.Sprintf("%s-%d", n.hub.Name, number), Addrs: addrs}
 	if err := add(ctx, space); err != nil {
 		return nil, err
 	}
-	n.namespaces = append(n.namespaces, space) // from here on Remove finds it
+	n.namespaces = append(n.namespaces, space) // append now, so that Remove cleans up after an error
 	err := n.hub.ip(ctx,
 		fmt.Sprintf("link add port%d type veth peer name eth0 netns %s", number, space.Name),
 		fmt.Sprintf("link set port%d master bridge up", number),
@@ -89,8 +88,7 @@ func (n *Network) Add(ctx context.Context, addrs ...netip.Prefix) (*Namespace, e
 			lines = append(lines, fmt.Sprintf("addr add %s dev eth0", addr))
 			families["-4"] = true
 		} else {
-			// Nobody else has it, and an agent that starts now must be able to
-			// listen there.
+			// Skip duplicate address detection, so that an agent can bind the address at once.
 			lines = append(lines, fmt.Sprintf("addr add %s dev eth0 nodad", addr))
 			families["-6"] = true
 		}
@@ -101,9 +99,9 @@ func (n *Network) Add(ctx context.Context, addrs ...netip.Prefix) (*Namespace, e
 	return space, space.ip(ctx, lines...)
 }
 
-// Remove takes the network away. Stop what runs in it first.
+// Remove removes the network. Stop its processes first.
 func (n *Network) Remove() error {
-	// Also after a signal to stop there must be time to tidy up.
+	// Use a new context, so that the cleanup also runs after an interrupt.
 	ctx, cancel := context.WithTimeout(context.Background(), Patience)
 	defer cancel()
 	var problems []error
@@ -119,7 +117,7 @@ func add(ctx context.Context, space *Namespace) error {
 	return err
 }
 
-// Prefix is what starts a program in this namespace and becomes it.
+// Prefix returns the wrapper command that executes a program in this namespace.
 func (s *Namespace) Prefix() []string { return []string{"ip", "netns", "exec", s.Name} }
 
 // Run runs a program in this namespace and returns its standard output.
@@ -127,8 +125,8 @@ func (s *Namespace) Run(ctx context.Context, argv ...string) (string, error) {
 	return output(ctx, "", append(s.Prefix(), argv...)...)
 }
 
-// WriteNames has names lead to other addresses for what runs in this namespace, by lines of hosts(5). Call it
-// before anything runs there that is to see them, and then as often as they change.
+// WriteNames sets the lines of /etc/hosts for this namespace. The first call must precede the start of the
+// processes that need the names. Later calls update the names for running processes.
 func (s *Namespace) WriteNames(lines ...string) error {
 	if err := os.MkdirAll(s.etc(), 0o755); err != nil {
 		return err
@@ -136,19 +134,19 @@ func (s *Namespace) WriteNames(lines ...string) error {
 	return os.WriteFile(filepath.Join(s.etc(), "hosts"), []byte("127.0.0.1 localhost\n"+strings.Join(lines, "\n")+"\n"), 0o644)
 }
 
-// etc is the folder whose files `ip netns exec` puts in the place of those in /etc.
+// etc returns the folder whose files `ip netns exec` mounts over the files in /etc.
 func (s *Namespace) etc() string { return filepath.Join("/etc/netns", s.Name) }
 
-// Filter adds to this namespace's packet filter, in the language of nft(8).
+// Filter adds nft(8) rules to the packet filter of this namespace.
 func (s *Namespace) Filter(ctx context.Context, rules string) error {
 	_, err := output(ctx, rules, append(s.Prefix(), "nft", "-f", "-")...)
 	return err
 }
 
-// Unfilter takes the whole packet filter of this namespace away.
+// Unfilter removes all packet filter rules of this namespace.
 func (s *Namespace) Unfilter(ctx context.Context) error { return s.Filter(ctx, "flush ruleset\n") }
 
-// ip runs lines of ip(8) in this namespace.
+// ip runs ip(8) in this namespace, once for each line of arguments.
 func (s *Namespace) ip(ctx context.Context, lines ...string) error {
 	for _, line := range lines {
 		if _, err := output(ctx, "", append([]string{"ip", "-n", s.Name}, strings.Fields(line)...)...); err != nil {
@@ -158,7 +156,8 @@ func (s *Namespace) ip(ctx context.Context, lines ...string) error {
 	return nil
 }
 
-// output runs a program that ends by itself. Its error says what the program said.
+// output runs a program and returns its standard output. If the program fails, the error contains its
+// standard error.
 func output(ctx context.Context, stdin string, argv ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()

@@ -12,23 +12,22 @@ import (
 	"strings"
 )
 
-// Node is one agent, started or not.
+// Node is one agent, which may or may not be running.
 type Node struct {
-	Name string // of the node and of its home
-	// Gossip and RPC are where it listens, HOST:PORT. Start chooses free ports of
-	// loopback if they are empty.
+	Name string // name of the node and of its home
+	// Gossip and RPC are the listen addresses, as HOST:PORT. If either is empty, Start chooses free loopback
+	// ports for both.
 	Gossip, RPC string
-	Flags       []string // of the command agent, beside those for its addresses
-	Bin         string   // the program of its agent; empty: that of the lab
-	// Prefix starts the program, for the agent and for commands that ask it: nothing, or
-	// such as [Namespace.Prefix]. It must become the program, as `ip netns exec` does, and
-	// not wait for it.
+	Flags       []string // additional flags of the command `agent`
+	Bin         string   // path of the agent's program; default: Lab.Bin
+	// Prefix is an optional wrapper command for the agent and its client commands, such as
+	// [Namespace.Prefix]. The wrapper must exec the program, as `ip netns exec` does, and not fork it.
 	Prefix []string
 
 	agent *process
 }
 
-// Start starts a node's agent and waits until it runs. Its log is a new one.
+// Start starts a node's agent and waits until it runs. It truncates the node's log.
 func (l *Lab) Start(ctx context.Context, n *Node) error {
 	if n.Running() {
 		return fmt.Errorf("agent %s runs already", n.Name)
@@ -39,7 +38,7 @@ func (l *Lab) Start(ctx context.Context, n *Node) error {
 	if n.Gossip != "" && n.RPC != "" {
 		return l.startAt(ctx, n, n.Gossip, n.RPC)
 	}
-	// Between choosing ports and listening there somebody else may take one.
+	// Another process may take a chosen port before the agent binds it.
 	const attempts = 5
 	for attempt := 1; ; attempt++ {
 		gossip, rpc, err := freePorts()
@@ -72,7 +71,7 @@ func (l *Lab) startAt(ctx context.Context, n *Node, gossip, rpc string) (err err
 		case exited:
 			return FinalError{fmt.Errorf("agent %s ended", n.Name)}
 		case strings.Contains(string(content), "the address is in use"):
-			return FinalError{errors.Join(errPortTaken, n.agent.kill())} // it would wait
+			return FinalError{errors.Join(errPortTaken, n.agent.kill())} // the agent would wait for the port forever
 		case !strings.Contains(string(content), "agent running!"):
 			return fmt.Errorf("agent %s has not said that it runs", n.Name)
 		}
@@ -86,7 +85,7 @@ func (l *Lab) startAt(ctx context.Context, n *Node, gossip, rpc string) (err err
 
 var errPortTaken = errors.New("somebody else took the port")
 
-// freePorts finds two addresses on loopback that nobody listens on.
+// freePorts returns two loopback addresses with unused TCP ports.
 func freePorts() (gossip, rpc string, err error) {
 	first, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -98,17 +97,17 @@ func freePorts() (gossip, rpc string, err error) {
 		return "", "", err
 	}
 	defer second.Close()
-	// If one is taken for UDP, the agent will not start and says so.
+	// If a port is in use for UDP, the agent reports that and Start retries.
 	return first.Addr().String(), second.Addr().String(), nil
 }
 
-// Running is whether the agent was started and has not ended.
+// Running reports whether the agent was started and has not exited.
 func (n *Node) Running() bool { return n.agent != nil && !n.agent.exited() }
 
-// PID is the process id of the agent's runner; the agent must have been started.
+// PID returns the process ID of the agent's runner. The agent must have been started.
 func (n *Node) PID() int { return n.agent.cmd.Process.Pid }
 
-// NetworkPID is the process id of the agent's network process, 0 if it has none.
+// NetworkPID returns the process ID of the agent's network process, or 0 if there is none.
 func (n *Node) NetworkPID() int {
 	tasks, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", n.PID()))
 	for _, task := range tasks {
@@ -123,16 +122,16 @@ func (n *Node) NetworkPID() int {
 	return 0
 }
 
-// HasEnded reports whether a process has ended. One that nobody has waited for has.
+// HasEnded reports whether a process has exited. A zombie counts as exited.
 func HasEnded(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	_, rest, _ := strings.Cut(string(stat), ") ")
 	return err != nil || strings.HasPrefix(rest, "Z") || strings.HasPrefix(rest, "X")
 }
 
-// Stop makes the agent leave the cluster, waits for its end and kills it if that
-// does not come. An agent that was never started, or was killed here, is stopped;
-// one that ended by itself is an error.
+// Stop makes the agent leave the cluster and waits for its exit. It kills the agent after a timeout. It
+// returns nil if the agent was never started or Kill was called, and an error if the agent has exited by
+// itself.
 func (n *Node) Stop() error {
 	if n.agent == nil {
 		return nil
@@ -145,7 +144,7 @@ func (n *Node) Stop() error {
 	return nil
 }
 
-// Kill ends the agent at once, as a power cut would, and waits for its end.
+// Kill kills the agent, like a power cut, and waits for its exit.
 func (n *Node) Kill() error {
 	if n.agent == nil {
 		return nil
@@ -155,8 +154,8 @@ func (n *Node) Kill() error {
 	return p.kill()
 }
 
-// StopAll stops nodes one after another from the last, so that there is somebody
-// to take leave of. It reports those that did not end well.
+// StopAll stops the nodes one at a time in reverse order, so that a remaining member receives each leave
+// message. It returns the errors of all nodes.
 func StopAll(nodes []*Node) error {
 	var problems []error
 	for _, node := range slices.Backward(nodes) {
@@ -165,7 +164,7 @@ func StopAll(nodes []*Node) error {
 	return errors.Join(problems...)
 }
 
-// CheckRunning reports agents that have ended by themselves.
+// CheckRunning returns a FinalError if any of the agents is not running.
 func CheckRunning(nodes []*Node) error {
 	for _, node := range nodes {
 		if !node.Running() {

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// process is an agent that was started here.
+// process is an agent process that the lab has started.
 type process struct {
 	cmd  *exec.Cmd
-	done chan struct{} // closed when it has ended and err is set
+	done chan struct{} // closed after the process has exited and err is set
 	err  error
 }
 
@@ -21,11 +21,11 @@ func (l *Lab) launch(log string, argv ...string) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer file.Close() // the agent has its own
+	defer file.Close() // the agent has its own descriptor
 	p := &process{cmd: exec.Command(argv[0], argv[1:]...), done: make(chan struct{})}
 	p.cmd.Stdout, p.cmd.Stderr = file, file
-	// Handlers run in directories below TMPDIR. One of ours goes with the folder
-	// even if an agent must be killed.
+	// Handlers run in directories below TMPDIR. Keep these inside the lab, so that they are removed even if
+	// an agent is killed.
 	p.cmd.Env = append(os.Environ(), "TMPDIR="+l.In("scratch"))
 	p.cmd.SysProcAttr = processGroupAttr()
 	if err := p.cmd.Start(); err != nil {
@@ -47,10 +47,10 @@ func (p *process) exited() bool {
 	}
 }
 
-// leaveTime is how long an agent may take to leave. It is killed after that.
+// leaveTime is how long an agent may take to leave before it is killed.
 const leaveTime = 10 * time.Second
 
-// stop interrupts the agent, waits for its end and kills it if that does not come.
+// stop interrupts the agent and waits for its exit. It kills the agent after leaveTime.
 func (p *process) stop() error {
 	if p.exited() {
 		return fmt.Errorf("ended by itself: %s", p.cmd.ProcessState)

@@ -6,12 +6,11 @@ import (
 	"testing"
 )
 
-// lastLines is how much of each agent's log is shown when a test fails.
+// lastLines is the number of log lines per agent that are shown when a test fails.
 const lastLines = 40
 
-// ForTest makes the lab of a test or benchmark. At its end the agents that were started
-// there are killed, if they still run, and the folder is removed; if it has failed, it
-// shows how their logs end.
+// ForTest creates a lab for a test or benchmark. When the test ends, it kills the remaining agents and
+// removes the folder. If the test has failed, it first logs the end of each agent's log.
 func (b *Binary) ForTest(t testing.TB, purpose string) *Lab {
 	t.Helper()
 	bin, err := b.Path()
@@ -27,11 +26,11 @@ func (b *Binary) ForTest(t testing.TB, purpose string) *Lab {
 	}
 	t.Cleanup(func() {
 		for _, n := range l.started {
-			_ = n.Kill() // it may have ended by itself
+			_ = n.Kill() // the agent may have exited already
 			if !t.Failed() {
 				continue
 			}
-			lines, _ := ReadLines(l.Log(n.Name)) // none if there is no log
+			lines, _ := ReadLines(l.Log(n.Name)) // the log may not exist
 			t.Logf("the log of %s ends:\n%s", n.Name, strings.Join(lines[max(0, len(lines)-lastLines):], "\n"))
 		}
 		if err := l.Remove(); err != nil {
