@@ -38,7 +38,7 @@ var defences = map[string]string{
 		"TestServeWaitsForEvictedHandler TestCarriersLeaveRoomForOtherStreams TestCarrierWithoutPacketsEnds " +
 		"TestCarriersThatWeOpenAreBounded",
 	"N09": "TestHandshakeThatWaitsHasNoTurn TestHandshakesOfAThiefDelayNoMember TestClientConnectsDuringConnectionFlood",
-	"N10": "TestEitherAloneIsRefusedAndAllRefusalsLookAlike TestRefusedPeersAllSeeTheSameAlert " +
+	"N10": "TestBadCertificateOrTokenGetsIdenticalRefusal TestRefusedPeersAllSeeTheSameAlert " +
 		"TestRefusalArrivesInEveryProtocol TestStrangerWithoutAKnockGetsNoByte TestKnockWithAFlippedBitOpensNothing " +
 		"TestReplayedKnockOpensNothing TestKnockRecordedAtOneNodeOpensNoOther TestKnockForAnEndpointOpensNoOther " +
 		"TestKnocksAreRememberedWhileTheyAreValid TestEnrollmentPreambleIsAcceptedOnce",
@@ -67,7 +67,7 @@ var defences = map[string]string{
 		"TestEventsGetThroughWhileUDPIsBlockedOneWayAndBothWays TestEventsGetThroughWhereThePathIsTooNarrow " +
 		"TestHostThatMovesIsFollowed TestHostsOfEitherFamilyAreOneCluster TestCheckTakesSixSecondsWhateverTheTickerDoes " +
 		"TestEventThatNoDatagramBroughtIsRepaired TestEventsAtARateReachEverybodyOnceInOrder",
-	"N16": "TestCertificateLivesFromBeginToEndGiveOrTakeTolerance TestEventIsGoodInItsTime TestKnockFarFromNowIsRefused " +
+	"N16": "TestCertificateValidityToleratesClockSkew TestEventIsValidFromIssueToExpiry TestKnockFarFromNowIsRefused " +
 		"TestNodeWithItsClockSetBackIsHeard TestSyncTellsBothWhatWasSealedAndTheTime TestAnsweredChallengeTellsTheTime " +
 		"TestClockIsNotReadFromALateAnswer TestHostWithAWrongClockIsReachedByWhoeverReadIt " +
 		"TestClockThatWasSetSinceItWasReadCostsOneKnock TestRefusedForTheTimeAloneIsSaidOnceInAWhile " +
@@ -88,13 +88,13 @@ var defences = map[string]string{
 		"TestWhoFollowedAKeeperThatWasEvictedElsewhereComesBack",
 	"N18": "TestOneInvitationMakesAtMostOneIdentity TestInvitationWorksForOneHostAndForTenMinutes " +
 		"TestInvitationCannotBeRepeated TestNewInvitationReplacesTheUnusedOneOfItsName " +
-		"TestInvitationsThatNobodyMaySignAreRefused TestInvitationsAreBounded TestFullDiskIssuesNothing " +
+		"TestUnauthorizedOrInvalidInvitationsAreRefused TestInvitationsAreBounded TestFullDiskIssuesNothing " +
 		"TestNameOfALiveMemberIsNotIssued TestClientCannotSubmitInvitationOfAnotherClient",
-	"N19": "TestGuestTellsNothingToWhoDoesNotProveTheInvitation TestRequestIsForOneConnection " +
+	"N19": "TestEnrolleeSendsNoRequestToUnverifiedKeeper TestRequestIsForOneConnection " +
 		"TestRequestNeedsInvitationAndKey",
 	"N20": "TestProbesAreBounded",
-	"N21": "TestInvitationForSeveralHostsCountsThemExactly TestInvitationForSeveralHostsReplacesNobody " +
-		"TestInvitationForSeveralHostsEnds TestOnlyNodesShareAnInvitation",
+	"N21": "TestInvitationForSeveralHostsCountsThemExactly TestSharedInvitationReplacesNoHost " +
+		"TestSharedInvitationEndsByEvictionRevocationOrExpiry TestOnlyNodesShareAnInvitation",
 	"K01": "TestEpochSecretAloneSealsNothing TestMemberOfAnotherClusterIsNobody " +
 		"TestBadCertificatesEndHandshakesInBothDirections TestKnockAloneAdmitsNobody " +
 		"TestHandshakesOfAThiefDelayNoMember TestHandshakeThatWaitsHasNoTurn TestDocumentIsEnoughToOpenTheVectors",
@@ -104,25 +104,25 @@ var defences = map[string]string{
 		"TestEventOutsideTheGrantIsRefusedByName TestEventWithAnExpiredTokenIsRefused " +
 		"TestEventOutsideTheGrantIsRefusedByTheFirstNode TestMemberCannotMakeOthersAnswer " +
 		"TestQuerySignedByAnyOtherKeyIsRefused TestAQueryIsNoEventAndAnEventIsNoQuery TestNobodyCanReplyForAnother",
-	"K04": "TestSecretThatWasNotCommittedToIsNotInstalled TestCommitmentSaysWhichSecret TestOldEpochOpensNothingOfTheNext",
-	"K05": "TestRemovedEpochIsWipedUnderItsHolders TestRetiredEpochLeavesBothVersions " +
+	"K04": "TestSecretThatWasNotCommittedToIsNotInstalled TestCommitmentIdentifiesSecret TestOldEpochOpensNothingOfTheNext",
+	"K05": "TestRemoveWipesSecretOfExistingCopies TestRetiredEpochLeavesBothVersions " +
 		"TestRetiredEpochLeavesThePreviousVersionFirst TestRemovedEpochOpensNothing TestRotationReachesEveryNode " +
 		"TestEpochsAreRotatedByAge TestKeyringInMemoryLeavesNothingOnDisk " +
 		"TestKeyringInMemoryRemovesEpochsOfEitherVersion TestNodeInMemoryLeavesNoEpochOnDisk " +
 		"TestNodeInMemoryFetchesItsEpochAtBoot TestKeeperKeepsItsEpochsOnDisk " +
 		"TestTrafficOlderThanTwoEpochsOpensWithNothingThatIsLeft TestSecretOfAnEpochFollowsFromNothingBefore",
-	"K07": "TestEitherAloneIsRefusedAndAllRefusalsLookAlike TestWithoutATokenOrACertificateNothingAnswers " +
-		"TestEveryRefusalOfATokenCostsOneSignatureCheck TestBothEndWithTime TestTokenOfAnotherSignerIsRefused " +
+	"K07": "TestBadCertificateOrTokenGetsIdenticalRefusal TestWithoutATokenOrACertificateNothingAnswers " +
+		"TestEveryRefusalOfATokenCostsOneSignatureCheck TestExpiredCertificateOrTokenIsRefused TestTokenOfAnotherSignerIsRefused " +
 		"TestGateOverTLS TestUnfinishedHandshakeProvesNothing",
-	"K08": "TestASourceThatFailsIsHeardOnceASecond TestAllSourcesTogetherAreHeard1200TimesAMinute " +
-		"TestWhoSucceedsIsNotSlowedByThoseWhoFail TestCallersWithoutStandingAreCheckedOneAtATime " +
+	"K08": "TestFailingSourceIsCheckedOnceASecond TestAllSourcesTogetherGet1200FailuresAMinute " +
+		"TestSuccessfulCallerIsExemptFromRateLimit TestCallersWithoutExemptionAreCheckedSerially " +
 		"TestTheTableOfSourcesIsBounded",
 	"K11": "TestBadCertificatesAreRefused TestBadCertificatesEndHandshakesInBothDirections " +
 		"TestEveryFlippedBitOfACertificateIsRefused TestWeakSigningKeysVerifyForgeriesAndAreRefused " +
 		"TestWeakAgreementKeysAreRefused TestNodeWhoseCredentialEndsIsHeardAgainOnceRenewed " +
 		"TestCertificatesAndRootsAreAskedForAtEveryHandshake TestReloadOfForeignIdentityChangesNothing",
 	"K12": "TestOnlyTheRootMakesIssuers TestOnlyIssuersOfTheRootAreLearned TestIssuersAreBoundedAndExpiredOnesMakeRoom " +
-		"TestProfileIsWhatTheStandardLibraryWrites",
+		"TestProfileMatchesOutputOfStandardLibrary",
 	"K15": "TestTokensAreRevokedOneByOne TestRenewedIdentityKeepsItsBegin " +
 		"TestRenewalIsForTheSameNodeAndItsKeyAlone TestExpiredNodeGetsNothingElse " +
 		"TestExpiredNodeReturnsForThirtyDays TestEvictedNodeIsOutForGood TestRevokedNodeIsNotHeardFromThenOn " +
@@ -144,17 +144,17 @@ var defences = map[string]string{
 		"TestEventOfARevokedClientIsNotDeliveredAfterARestart",
 	"K16": "TestOneIssuingKeyCannotFillTheListOfAcceptedIdentities " +
 		"TestIssuerOfAnEvictedKeeperIsVoid TestWhomAnEvictedKeeperHasIssuedIsRenewedAtOnce " +
-		"TestTokenOfARevokedKeeperIsRenewedAndNothingElse " +
-		"TestAfterItsKeeperWasRevokedAnIssuerVouchesForWhoWasKnown TestTokenOfARevokedKeeperIsNotSignedAnew " +
-		"TestProofEndsWithAKeeperThatWasNotNoted TestKeptCredentialEndsWithItsKeeper",
+		"TestUnknownTokenOfRevokedKeeperAllowsOnlyRenewal " +
+		"TestOnlyAcceptedIdentitiesOfRevokedKeeperStayValid TestRevokedKeeperCannotAlterAcceptedToken " +
+		"TestCachedCallerWithoutAcceptedEntryEndsWithItsKeeper TestStoredCredentialEndsWithItsKeeper",
 	"K17": "TestRootHasTheLastWordOnAStolenKeeper TestRootRevocationSurvivesALaterKeeperRevocation",
-	"K18": "TestOnlyRootsReplaceRoots TestIssuerIsReissuedForItsKeeper TestReplacedRootSignsNothingThatIsBelieved " +
-		"TestRootIsReplacedWhileAHostIsAway TestRootThatHasEndedIsNoSuccessor TestRootThatWasReplacedDoesNotComeBack",
+	"K18": "TestOnlyRootsReplaceRoots TestIssuerIsReissuedForItsKeeper TestNewSignaturesOfReplacedRootAreRefused " +
+		"TestRootIsReplacedWhileAHostIsAway TestExpiredSuccessorIsRefused TestRootThatWasReplacedDoesNotComeBack",
 	"K19": "TestClientRefusesAnotherNodeAtAKnownAddress TestClientRefusesAnAgentAfterLearningOfItsEviction TestAnswerOfAnEvictedAgentIsRejected " +
 		"TestClientStillTrustsKnownAgentsOfAnEvictedKeeper",
-	"K20": "TestWhatAClientHasLetInIsFoundToTheLast TestInviterIsOnRecord TestInviteesAreRevokedWithTheirClient TestClientIsRevokedWithItsKey " +
-		"TestInvitationOfARevokedClientIsOver TestAllKeepersComeToKnowTheSame",
-	"K21": "TestNameOfAClientIsItsOwn TestNameOfAClientThatACommandHasIssuedIsItsOwn TestInvitedHostCannotTakeANameInUse " +
+	"K20": "TestInvitedByFindsIndirectInvitations TestInviterIsRecorded TestInviteesAreRevokedWithTheirClient TestClientIsRevokedWithItsKey " +
+		"TestInvitationOfRevokedClientIsRefused TestMergeDoesNotDependOnOrder",
+	"K21": "TestClientNameIsNotIssuedTwice TestNameOfCommandIssuedClientIsNotIssuedAgain TestInvitedHostCannotTakeANameInUse " +
 		"TestNameIsFreeWhenItsNodeIsGoneForGood",
 	"C01": "TestNobodyChangesTheTagsOfAnother TestDeadMemberStaysDead TestClaimHoldsForItsSignerAndClusterOnly " +
 		"TestEveryFlippedBitOfARecordIsRefused TestMalformedRecordIsRefusedThoughItVerifies " +
@@ -177,8 +177,8 @@ var defences = map[string]string{
 		"TestUnsignedSuspicionsAreLimited TestWitnessedTimeIsCappedAtTheClockTolerance",
 	"C04": "TestMemberCannotMakeOthersRunAnything TestEveryFlippedBitOfAnEventIsRefused " +
 		"TestEveryTruncationAndExtensionOfAnEventIsRefused TestSignedBodiesOutsideTheProfileAreRefused " +
-		"TestSignedQueriesOutsideTheProfileAreRefused TestAReplyIsTheNodesWordAndNobodyElses " +
-		"TestNoClientCanTakeTheIDOfAnothersQuery TestMarkThatItsOriginDidNotSignIsRefused " +
+		"TestSignedQueriesOutsideTheProfileAreRefused TestReplyVerifiesOnlyWithNodeKeyAndCluster " +
+		"TestQueryIDsOfTwoClientsNeverCollide TestMarkThatItsOriginDidNotSignIsRefused " +
 		"TestMarkHoldsForItsEventOriginAndClusterOnly TestPayloadThatItsClientDidNotSignIsNotDelivered " +
 		"TestAnotherPayloadThanTheAnnouncedIsRefused TestEventNamesALongPayloadByItsDigest " +
 		"TestPayloadMustBeTheOneThatTheEventAnnounces",
@@ -187,10 +187,10 @@ var defences = map[string]string{
 		"TestClientCannotHandInWhatAnotherSigned TestKillAtAnyStepRunsNothingTwice " +
 		"TestIdempotentRunThatAStopCutShortIsRepeatedOnce TestKilledAgentsRunNoEventTwice " +
 		"TestGenuineQueryIsAnsweredOnceForEver TestAWithheldQueryIsWorthNothingAfterItsTime " +
-		"TestQueryIsTakenUntilItsTimeoutGiveOrTakeTheClocks " +
+		"TestQueryIsValidUntilTimeoutPlusClockTolerance " +
 		"TestEventsMissedWhileDownAreDeliveredOnceAndToNoNewcomer TestEventsInABatchAreAcceptedOnceEach " +
 		"TestLargePayloadMissedWhileDownComesOnceFromWhoeverKeptIt TestEventIsForThoseThatItsFiltersFit " +
-		"TestEventIsForNodesThatItsFiltersFit TestEmptiedJournalCountsAsLost TestStoredEventIsRemovedBeforeItsRun " +
+		"TestEventTargetsOnlyNodesThatMatchItsFilters TestEmptiedJournalCountsAsLost TestStoredEventIsRemovedBeforeItsRun " +
 		"TestNoJournalBeginsInTheFuture TestEventThatTheJournalLostIsNotAcceptedAgain",
 	"C06": "TestWithheldEventIsNamedAndHoldsUpTheOthersBriefly TestEventThatNoDatagramBroughtIsRepaired " +
 		"TestPayloadThatDoesNotComeHoldsUpTheOthersBriefly TestPayloadThatNobodyGaveIsNamedWhenItsEventExpires " +
@@ -246,12 +246,12 @@ var defences = map[string]string{
 	"C15": "TestSilentCopyOfAHomeIsReportedEverywhere " +
 		"TestCopiedHostIsNamedEverywhere TestRecordOfAnOverlappingRunIsReported " +
 		"TestBootNonceThatComesBackGetsNoKeys TestOneStartOfAPeerHasOneSenderForGood",
-	"C16": "TestWitnessesTellWhatWasRewritten TestWhatWasDoneToRecordsIsFound TestCheckpointsAreSigned " +
-		"TestRecordsThatAreNotOnDiskGoOnWaiting TestWitnessIsRateLimitedPerNode",
+	"C16": "TestWitnessesRevealRewrittenRecords TestTamperingIsDetectedWithRecordNumber TestCheckpointsAreSigned " +
+		"TestUnwrittenRecordsStayQueued TestWitnessIsRateLimitedPerNode",
 	"C18": "TestOneFalseCoordinateDistortsEstimatesLittle TestOneAckMovesTheCoordinateByAtMostHalfItsRoundTrip TestInvalidCoordinatesAreRejected",
 	"C19": "TestRemovalNeedsItsClientAndAMember TestLiveMemberRefutesItsRemoval " +
 		"TestRemovalSaysNothingAboutALaterLife TestPrunedMemberIsForgottenEverywhereAndComesBack " +
-		"TestRemovalIsGoodInItsTime TestRemovalOfAnEarlierRecordIsIgnored TestRemovalThatNobodySignedIsRefused",
+		"TestRemovalIsValidForRemovalLife TestRemovalOfAnEarlierRecordIsIgnored TestRemovalThatNobodySignedIsRefused",
 	"C20": "TestConflictingClaimsAreReported TestMemberThatIsCaughtIsNotBelievedAboutOthers " +
 		"TestOnlyInvalidPacketsProveMisconduct TestFilterSelectsMessagesForMemberlist " +
 		"TestQuarantineDropsEntriesAboutThirdMembers TestStreamFromQuarantineIsOfItsMemberAlone " +
@@ -262,13 +262,13 @@ var defences = map[string]string{
 		"TestRevokedNodeIsToldWhyAndNothingElse TestRevokedNodeCannotHoldAPlace " +
 		"TestOnlyTheLocalNodeAdmitsItsRevokedRecord",
 	"C23": "TestNobodyElseLowersTheVersionOfAPeer TestBootNonceWithoutTheMarkIsOfVersion10",
-	"L01": "TestWithoutTLSNobodyIsLetIn TestGateOverTLS TestPrincipalIsOnlyBehindTheGate " +
+	"L01": "TestCallWithoutTLSIsRefused TestGateOverTLS TestContextWithoutGateHasNoPrincipal " +
 		"TestHostSocketAllowsOnlyLocalProcedures TestHostSocketRejectsEscapedPaths",
-	"L02": "TestSecretFileIsOursAlone TestEveryReaderRefusesUnsafeFiles TestNothingPrintsASecret " +
-		"TestKeysAreNotPrinted TestRootMayLetAGroupRead TestBadUnlockFilesAreRefusedWithoutAWordOfThem " +
+	"L02": "TestSecretFileMustBePrivateToItsOwner TestEveryReaderRefusesUnsafeFiles TestNothingPrintsASecret " +
+		"TestKeysAreNotPrinted TestRootMayLetAGroupRead TestBadUnlockFilesAreRefusedWithoutQuotingThem " +
 		"TestPrivateFileCannotBeReadAndItsNeighboursCan TestPrivateFileCannotBeMadeReadable " +
-		"TestTokensAreForTheirHostAlone TestBackupIsForItsOwnerAlone",
-	"L03": "TestHardenShutsTheProcess TestLiveSecretHasOneCopyAndARetiredOneHasNone " +
+		"TestTokenFilesAreReadableOnlyByOwner TestBackupIsForItsOwnerAlone",
+	"L03": "TestHardenDisablesDumpsAndRaisesLockLimit TestLiveSecretHasOneCopyAndARetiredOneHasNone " +
 		"TestFailuresLeaveNoLockedMemory TestDerivationWipesItsState TestDerivedKeysAreWiped " +
 		"TestSecretIsUnderAMaskInsideTLS TestRetiredSecretIsNowhereInAnAgentsMemory " +
 		"TestAgentWithALowMemlockLimitNamesTheSetting TestAgentThatCrashesLeavesNoCore " +
@@ -301,8 +301,8 @@ var defences = map[string]string{
 		"TestPreforkedShimFromBeforeAChangeIsNotUsed TestProviderIsConfinedAsAHandlerIs " +
 		"TestProviderThatNeverEndsIsKilledInTime TestScratchHoldsSoManyFiles",
 	"L09": "TestNodeUnlocksOnlyWithItsOwnSecret TestKilledResealLeavesANodeThatOpens " +
-		"TestResealReencryptsAllSecretFiles TestSealOnlyKeepsWhatSealingTakes TestForeignUnlockKeysAreRefused " +
-		"TestEveryFlippedByteOfASealedFileIsRefused TestEveryTruncationOfASealedFileIsRefused TestPassphrasesHaveAFloor " +
+		"TestResealReencryptsAllSecretFiles TestSealOnlyLockerCanStillEncrypt TestForeignUnlockKeysAreRefused " +
+		"TestEveryFlippedByteOfASealedFileIsRefused TestEveryTruncationOfASealedFileIsRefused TestShortPassphrasesAndBadWorkFactorsAreRefused " +
 		"TestKeyringOfAnotherClusterIsRefusedThoughItOpens TestEveryKeptFileOfAnotherClusterIsRefusedByName",
 	"L10": "TestMetricsContainNoNames TestMetricsAddressMustBeSpecific TestOnlyMetricsAndHealthAreServed " +
 		"TestConnectionsAreBounded TestOnlyStaleSocketIsReplaced",
@@ -314,7 +314,7 @@ var defences = map[string]string{
 		"TestPayloadThatCannotBeWrittenIsNotStored TestPayloadsOutliveARestart TestScratchOfAKilledAgentIsRemoved " +
 		"TestFullDiskKeepsTheOldFile TestWhatTheDiskDoesNotTakeCountsAndIsWrittenLater " +
 		"TestJournalIsTriedAgainUntilTheDiskTakesIt TestAgentWithAFullStateDiskReportsItAndStaysAMember " +
-		"TestFileIsOnDiskBeforeItsNameAndThenItsFolder TestWriterHearsThatItsFolderIsNotOnDisk " +
+		"TestFileIsOnDiskBeforeItsNameAndThenItsFolder TestFailedDirectorySyncIsReported " +
 		"TestFailedFolderSyncIsAnError TestOldestLogFileIsRemovedOnlyAfterItsEventsAreSynced " +
 		"TestEventThatItsLogDidNotTakeMayBeFiredAgain",
 	"L12": "TestOnlyARenewalOfThisNodeIsKept TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned " +
@@ -334,7 +334,7 @@ var defences = map[string]string{
 		"TestAgentUserCanAccessOnlyKeyringAndState TestRootAcceptsOnlyKeyringFromAgentUser " +
 		"TestHandingOverFollowsNoLinks TestRunnerChecksPayloadsAndTagsItself " +
 		"TestNetworkProcessCanAskProvidersOfTheSettingsAndNothingElse TestProvidersComeOnlyFromTheSettings " +
-		"TestProviderRunsOnlyIfFinderAllowsIt TestRootReadsKeyringsOfTheUserItLetIn " +
+		"TestProviderRunsOnlyIfFinderAllowsIt TestRootReadsKeyringOfDelegatedUser " +
 		"TestRunnerChecksUnsignedFields TestEventsOfTwoClientsWithOneIDStayDistinct " +
 		"TestRunnerRemembersAnEventAfterItExpires TestIssuerWithAFullQueueRefusesRequests",
 	"L13": "TestMutatingCommandsNeedAllow TestRequestsNeedTheAuthKey TestListenAcceptsOnlyLoopback " +
@@ -381,7 +381,7 @@ var claimsOfSerf = map[string]string{
 		"TestLamportTimesOutOfBoundsAreNotSigned",
 	"user events: old ones, same tick, size": "TestGenuineEventRunsOnceForEver TestEventsInQuickSuccessionAllArrive " +
 		"TestEventsAtARateReachEverybodyOnceInOrder TestTheLargestEventFits " +
-		"TestAnEventOutsideItsLimitsIsNamedBeforeItIsSigned",
+		"TestEventCheckNamesTheViolatedLimit",
 	"no replay without being asked": "TestEventsMissedWhileDownAreDeliveredOnceAndToNoNewcomer TestNewcomerThatAsksForOldEventsGetsEachOnce " +
 		"TestRunnerAcceptsOldEventsOnlyWithReplay",
 	"statuses": "TestMemberIsSuspectBeforeItFails TestSuspectMemberThatIsThereIsAliveAgain " +

@@ -9,8 +9,8 @@ import (
 // AgreementKey is an X25519 private key held in locked memory. It is safe for
 // concurrent use. It prints as the fingerprint of its public key.
 type AgreementKey struct {
-	nameplate
-	memory locked
+	redactor
+	memory lockedBuffer
 	public [32]byte
 }
 
@@ -32,7 +32,7 @@ func newAgreementKey(fill func(raw []byte) error) (*AgreementKey, error) {
 		if err := fill(raw); err != nil {
 			return err
 		}
-		erasing(func() {
+		withErasure(func() {
 			var private *ecdh.PrivateKey
 			if private, err = ecdh.X25519().NewPrivateKey(raw); err == nil {
 				k.public = [32]byte(private.PublicKey().Bytes())
@@ -56,7 +56,7 @@ func (k *AgreementKey) Public() [32]byte { return k.public }
 func (k *AgreementKey) Agree(peer [32]byte) ([]byte, error) {
 	shared := make([]byte, 32)
 	err := k.memory.useLockedBytes(func(raw []byte) (err error) {
-		erasing(func() { err = agree(shared, raw, peer) })
+		withErasure(func() { err = agree(shared, raw, peer) })
 		return err
 	})
 	if err != nil {
@@ -94,7 +94,7 @@ func (k *AgreementKey) Destroy() {
 }
 
 // pem returns the key as PKCS #8 in PEM, in locked memory.
-func (k *AgreementKey) pem() (locked, error) { return encodePEM(k.memory, agreementPrefix) }
+func (k *AgreementKey) pem() (lockedBuffer, error) { return encodePEM(k.memory, agreementPrefix) }
 
 // parseAgreementKey parses the output of AgreementKey.pem.
 func parseAgreementKey(text []byte) (*AgreementKey, error) {

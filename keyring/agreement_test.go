@@ -55,7 +55,7 @@ func TestAgreementRefusesKeysOfLowOrder(t *testing.T) {
 	}
 }
 
-func TestTwoKeysAreTwoKeys(t *testing.T) {
+func TestGeneratedKeysDiffer(t *testing.T) {
 	a, b := must(NewAgreementKey())(t), must(NewAgreementKey())(t)
 	x, y := must(NewSigningKey())(t), must(NewSigningKey())(t)
 	defer func() { a.Destroy(); b.Destroy(); x.Destroy(); y.Destroy() }()

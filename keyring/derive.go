@@ -21,7 +21,7 @@ type kdf struct {
 // wipe the result.
 func deriveBytes(salt, info []byte, size int, secret ...[]byte) []byte {
 	out := make([]byte, 0, size)
-	erasing(func() {
+	withErasure(func() {
 		k := &kdf{inner: sha256.New(), outer: sha256.New()}
 		defer k.wipeHashes()
 
@@ -41,18 +41,18 @@ func deriveBytes(salt, info []byte, size int, secret ...[]byte) []byte {
 // computeMAC sets k.sum to the HMAC (RFC 2104) of the parts. An empty key equals a key of zeros, as both HMAC
 // and HKDF specify.
 func (k *kdf) computeMAC(key []byte, parts ...[]byte) {
-	k.keyed(k.inner, 0x36, key)
+	k.resetWithKey(k.inner, 0x36, key)
 	for _, part := range parts {
 		k.inner.Write(part)
 	}
 	k.inner.Sum(k.sum[:0])
 
-	k.keyed(k.outer, 0x5c, key)
+	k.resetWithKey(k.outer, 0x5c, key)
 	k.outer.Write(k.sum[:])
 	k.outer.Sum(k.sum[:0])
 }
 
-func (k *kdf) keyed(h hash.Hash, pad byte, key []byte) {
+func (k *kdf) resetWithKey(h hash.Hash, pad byte, key []byte) {
 	clear(k.pad[:])
 	copy(k.pad[:], key)
 	for i := range k.pad {

@@ -38,20 +38,20 @@ func CheckSecretFile(path string) error {
 
 // fileCheck is a function that returns an error if the mode or the owner of a secret file is unsafe. self is
 // the user id of this process.
-type rule func(path string, mode fs.FileMode, owner, self int) error
+type fileCheck func(path string, mode fs.FileMode, owner, self int) error
 
 // checkKeyring is the fileCheck for a keyring, which the agent writes after it has dropped privileges. Root
 // reads the keyring to issue homes. So root accepts a file of the agent's user in a directory that root has
 // opened to that user. The content is then only as trustworthy as that user.
 func checkKeyring(path string, mode fs.FileMode, owner, self int) error {
-	if self == 0 && owner > 0 && handedOver(path, owner) {
+	if self == 0 && owner > 0 && isDelegatedTo(path, owner) {
 		owner = self
 	}
 	return checkSecret(path, mode, owner, self)
 }
 
 // openSecret opens path for reading and applies check to the opened file.
-func openSecret(path string, check rule) (_ *os.File, size int64, err error) {
+func openSecret(path string, check fileCheck) (_ *os.File, size int64, err error) {
 	file, err := openNoFollow(path)
 	if err != nil {
 		return nil, 0, withPath(path, err)
@@ -106,7 +106,7 @@ func checkSecret(path string, mode fs.FileMode, owner, self int) error {
 // readSealedFile checks the permissions of an encrypted file and returns its ciphertext.
 func readSealedFile(path string) ([]byte, error) { return readSealed(path, checkSecret) }
 
-func readSealed(path string, check rule) ([]byte, error) {
+func readSealed(path string, check fileCheck) ([]byte, error) {
 	file, _, err := openSecret(path, check)
 	if err != nil {
 		return nil, err
@@ -123,25 +123,25 @@ func readSealed(path string, check rule) ([]byte, error) {
 }
 
 // readLocked reads an unencrypted secret file directly into locked memory.
-func readLocked(path string, check rule) (locked, error) {
+func readLocked(path string, check fileCheck) (lockedBuffer, error) {
 	file, size, err := openSecret(path, check)
 	if err != nil {
-		return locked{}, err
+		return lockedBuffer{}, err
 	}
 	defer file.Close()
 	switch {
 	case size == 0:
-		return locked{}, fmt.Errorf("%q: %w: it is empty", path, ErrDamaged)
+		return lockedBuffer{}, fmt.Errorf("%q: %w: it is empty", path, ErrDamaged)
 	case size > maxPlaintext:
-		return locked{}, fmt.Errorf("%q: %w: %d bytes, and %d are allowed", path, ErrTooLarge, size, maxPlaintext)
+		return lockedBuffer{}, fmt.Errorf("%q: %w: %d bytes, and %d are allowed", path, ErrTooLarge, size, maxPlaintext)
 	}
 	memory, err := newLocked(int(size))
 	if err != nil {
-		return locked{}, err
+		return lockedBuffer{}, err
 	}
 	if _, err := io.ReadFull(file, memory.buffer.Bytes()); err != nil {
 		memory.wipeAndFree()
-		return locked{}, withPath(path, err)
+		return lockedBuffer{}, withPath(path, err)
 	}
 	return memory, nil
 }

@@ -52,17 +52,17 @@ func TestFullDiskKeepsTheWholeOldVersion(t *testing.T) {
 			break
 		}
 		refused++
-		if !errors.Is(err, syscall.ENOSPC) || numbers(f.Keyring()) != "1 2*" || reopened(t, path, l) != "1 2*" {
-			t.Errorf("with %d bytes taken: got %v, %q in memory and %q on disk", left, err, numbers(f.Keyring()), reopened(t, path, l))
+		if !errors.Is(err, syscall.ENOSPC) || formatEpochs(f.Keyring()) != "1 2*" || reopenEpochs(t, path, l) != "1 2*" {
+			t.Errorf("with %d bytes taken: got %v, %q in memory and %q on disk", left, err, formatEpochs(f.Keyring()), reopenEpochs(t, path, l))
 		}
 		if !bytes.Equal(must(os.ReadFile(path))(t), before) {
 			t.Error("the file has changed")
 		}
 		wantFiles(t, path, "filler", "keyring.age", "keyring.age.prev")
 	}
-	if refused == 0 || left <= 0 || numbers(f.Keyring()) != "1 2* 3" || reopened(t, path, l) != "1 2* 3" {
+	if refused == 0 || left <= 0 || formatEpochs(f.Keyring()) != "1 2* 3" || reopenEpochs(t, path, l) != "1 2* 3" {
 		t.Errorf("refused %d times, then %q in memory and %q on disk, want some, and then epoch 3 in both",
-			refused, numbers(f.Keyring()), reopened(t, path, l))
+			refused, formatEpochs(f.Keyring()), reopenEpochs(t, path, l))
 	}
 }
 
@@ -120,7 +120,7 @@ func TestSecretsOnVolumes(t *testing.T) {
 }
 
 // Everybody reads /nix/store, which is a read-only mount.
-func TestFolderOfManyIsNoVolumeForSecrets(t *testing.T) {
+func TestSharedReadOnlyStoreIsNotASecretVolume(t *testing.T) {
 	store := t.TempDir()
 	path := filepath.Join(store, "home", "key")
 	if err := errors.Join(os.Chmod(store, 0o775|os.ModeSticky), os.Mkdir(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o444)); err != nil {
@@ -170,7 +170,7 @@ func TestLinksOfOthersAreNotFollowed(t *testing.T) {
 }
 
 // Root reads the keyring of another user only if it has let that very user into the folder.
-func TestRootReadsKeyringsOfTheUserItLetIn(t *testing.T) {
+func TestRootReadsKeyringOfDelegatedUser(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root makes files of others")
 	}
@@ -196,7 +196,7 @@ func TestRootReadsKeyringsOfTheUserItLetIn(t *testing.T) {
 }
 
 // A name that a power cut could take back is promised to nobody.
-func TestWriterHearsThatItsFolderIsNotOnDisk(t *testing.T) {
+func TestFailedDirectorySyncIsReported(t *testing.T) {
 	path, l, f := newTestFile(t, 1)
 	if err := disktest.WithoutReading(t, filepath.Dir(path), func() error { return l.WriteFile(path+".new", []byte("secret")) }); !errors.Is(err, fs.ErrPermission) {
 		t.Errorf("a new file: got %v, want %v", err, fs.ErrPermission)

@@ -24,4 +24,4 @@ func openNoFollow(path string) (*os.File, error) {
 func ownerOf(fs.FileInfo) int { return -1 }
 
 // isDelegatedTo returns false, because this system has no Unix users.
-func handedOver(string, int) bool { return false }
+func isDelegatedTo(string, int) bool { return false }

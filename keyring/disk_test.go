@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-func TestSecretFileIsOursAlone(t *testing.T) {
+func TestSecretFileMustBePrivateToItsOwner(t *testing.T) {
 	const root, us, other = 0, 1000, 1001
 	for _, test := range []struct {
 		name        string
@@ -237,8 +237,8 @@ func TestShortWriteLeavesNothingBehind(t *testing.T) {
 	if err := l.WriteFile(path+".new", []byte("secret")); !errors.Is(err, syscall.EFBIG) {
 		t.Errorf("WriteFile: got %v, want EFBIG", err)
 	}
-	if got := reopened(t, path, l); got != "1*" || numbers(f.Keyring()) != "1*" {
-		t.Errorf("got %q on disk and %q in memory, want them unchanged", got, numbers(f.Keyring()))
+	if got := reopenEpochs(t, path, l); got != "1*" || formatEpochs(f.Keyring()) != "1*" {
+		t.Errorf("got %q on disk and %q in memory, want them unchanged", got, formatEpochs(f.Keyring()))
 	}
 	wantFiles(t, path, "keyring.age")
 }
@@ -272,7 +272,7 @@ func TestOnlyTemporaryFilesOfTheKeyringAreRemoved(t *testing.T) {
 }
 
 // A process that was killed leaves the file that it was writing.
-func TestLeftTemporaryFileHoldsUpNoSave(t *testing.T) {
+func TestLeftoverTemporaryFileDoesNotBlockSave(t *testing.T) {
 	path, l, f := newTestFile(t, 1)
 	for _, left := range []string{path, path + previousSuffix} {
 		must(stageSealed(left, []byte("half")))(t)
@@ -280,7 +280,7 @@ func TestLeftTemporaryFileHoldsUpNoSave(t *testing.T) {
 	if err := f.Update(install(2, t)); err != nil {
 		t.Error(err)
 	}
-	if got, want := reopened(t, path, l), "1* 2"; got != want {
+	if got, want := reopenEpochs(t, path, l), "1* 2"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

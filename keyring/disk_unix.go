@@ -19,7 +19,7 @@ func openNoFollow(path string) (*os.File, error) {
 	// The error for a symbolic link differs between systems (ELOOP, EMLINK, EFTYPE), so check with Lstat.
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		if info, statErr := os.Lstat(path); statErr == nil && info.Mode()&fs.ModeSymlink != 0 {
-			if real, ok := behindLink(path, info); ok {
+			if real, ok := resolveVolumeLink(path, info); ok {
 				return os.OpenFile(real, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
 			}
 			return nil, fmt.Errorf("%w: it is a symbolic link; name the file itself", ErrPermissions)
@@ -30,7 +30,7 @@ func openNoFollow(path string) (*os.File, error) {
 
 // resolveVolumeLink returns the target of a link in a Kubernetes volume. The link must belong to root, point
 // into ..data, and be in a directory of root where no other user can replace it.
-func behindLink(path string, link fs.FileInfo) (real string, ok bool) {
+func resolveVolumeLink(path string, link fs.FileInfo) (real string, ok bool) {
 	target, err := os.Readlink(path)
 	folder, folderErr := os.Stat(filepath.Dir(path))
 	if err != nil || folderErr != nil || !strings.HasPrefix(target, "..data/") || ownerOf(link) != 0 || ownerOf(folder) != 0 ||
@@ -52,7 +52,7 @@ func ownerOf(info fs.FileInfo) int {
 // isDelegatedTo reports whether root has given owner write access to the directory of path. The directory
 // must belong to root and have mode 1770, and the file must belong to owner and to the directory's group.
 // Because of the sticky bit, a user can replace only its own files there.
-func handedOver(path string, owner int) bool {
+func isDelegatedTo(path string, owner int) bool {
 	folder, err := os.Lstat(filepath.Dir(path))
 	if err != nil || !folder.IsDir() || ownerOf(folder) != 0 ||
 		folder.Mode()&fs.ModeSticky == 0 || folder.Mode().Perm() != 0o770 {

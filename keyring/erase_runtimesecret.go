@@ -6,4 +6,4 @@ import "runtime/secret"
 
 // withErasure calls f and then erases its stack and registers. The heap allocations of f are erased when they
 // are garbage collected.
-func erasing(f func()) { secret.Do(f) }
+func withErasure(f func()) { secret.Do(f) }

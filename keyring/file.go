@@ -26,12 +26,12 @@ const previousSuffix = ".prev"
 // If a new version omits a secret, PATH.prev gets the new version, too, so that a retired secret leaves both
 // files at once. Freed file system blocks may still hold the ciphertext of older versions.
 type File struct {
-	nameplate
-	path      string
-	locker    *Locker
-	ring      *Keyring
-	recovered bool
-	memory    atomic.Bool // epochs are not written to disk; set while ring.change is locked
+	redactor
+	path         string
+	locker       *Locker
+	ring         *Keyring
+	isRecovered  bool
+	isMemoryOnly atomic.Bool // epochs are not written to disk; set while ring.change is locked
 
 	// sealed and saved are the ciphertext and the content of the latest good version on disk. ring.change
 	// guards them.
@@ -77,7 +77,7 @@ func OpenFile(path string, l *Locker) (*File, error) {
 	f, previousErr := loadFrom(path, path+previousSuffix, l)
 	switch {
 	case previousErr == nil:
-		f.recovered = true
+		f.isRecovered = true
 		return f, nil
 	case errors.Is(previousErr, fs.ErrNotExist):
 		return nil, fmt.Errorf("reading keyring %w (and there is no previous version)", err)
@@ -123,14 +123,14 @@ func loadFrom(path, from string, l *Locker) (*File, error) {
 }
 
 func newFile(path string, l *Locker, k *Keyring) *File {
-	return &File{nameplate: nameplate{"keyring file"}, path: path, locker: l, ring: k}
+	return &File{redactor: redactor{"keyring file"}, path: path, locker: l, ring: k}
 }
 
 // Keyring returns the keyring, which is the same value for the lifetime of the File.
 func (f *File) Keyring() *Keyring { return f.ring }
 
 // Recovered reports whether OpenFile had to use the previous version. The next Save repairs the main file.
-func (f *File) Recovered() bool { return f.recovered }
+func (f *File) Recovered() bool { return f.isRecovered }
 
 // MemoryOnly removes all epochs from the file and its previous version, and stops writing epochs to disk. The
 // files keep the knock secret, because members ignore a node without it. The epochs in memory stay usable
@@ -144,17 +144,17 @@ func (f *File) MemoryOnly() error {
 			return err
 		}
 	}
-	f.memory.Store(true)
+	f.isMemoryOnly.Store(true)
 	return nil
 }
 
 // InMemory reports whether epochs are kept in memory only.
-func (f *File) InMemory() bool { return f.memory.Load() }
+func (f *File) InMemory() bool { return f.isMemoryOnly.Load() }
 
 // holdsNoEpoch reports whether neither version on disk holds an epoch. It reads the previous version from
 // disk, because a power failure may have lost the last rename of that file.
 func (f *File) holdsNoEpoch() bool {
-	if f.recovered || len(f.saved.epochs) > 0 {
+	if f.isRecovered || len(f.saved.epochs) > 0 {
 		return false
 	}
 	previous, err := loadFrom(f.path, f.path+previousSuffix, f.locker)
@@ -197,14 +197,14 @@ func (f *File) Update(change func(draft *Keyring) error) error {
 	k := f.ring
 	k.change.Lock()
 	defer k.change.Unlock()
-	draft := &Keyring{nameplate: k.nameplate, knock: k.knock, state: k.state}
-	draft.draft = true
+	draft := &Keyring{redactor: k.redactor, knock: k.knock, state: k.state}
+	draft.isDraft = true
 	defer draft.close()
 	if err := change(draft); err != nil {
 		return err
 	}
 	next := draft.close()
-	if next.closed { // the keyring was destroyed before, or change destroyed the draft
+	if next.isClosed { // the keyring was destroyed before, or change destroyed the draft
 		return fmt.Errorf("saving keyring %q: %w", f.path, ErrDestroyed)
 	}
 	if err := f.saveState(next); err != nil {
@@ -225,14 +225,14 @@ func (k *Keyring) close() state {
 	k.change.Lock()
 	defer k.change.Unlock()
 	last := k.state
-	last.draft = false
-	k.set(state{closed: true})
+	last.isDraft = false
+	k.set(state{isClosed: true})
 	return last
 }
 
 // saveState writes s to disk, unless epochs are kept in memory only. The caller must hold ring.change.
 func (f *File) saveState(s state) error {
-	if f.memory.Load() {
+	if f.isMemoryOnly.Load() {
 		return nil
 	}
 	sealed, err := f.seal(s)
@@ -280,7 +280,7 @@ func replaceBoth(path string, content, previous []byte) error {
 // seal encodes and encrypts s. The plaintext exists only in locked memory.
 func (f *File) seal(s state) ([]byte, error) {
 	i := s.image(f.ring.knock)
-	plaintext, err := newLocked(i.boundOfImage())
+	plaintext, err := newLocked(i.maxEncodedSize())
 	if err != nil {
 		return nil, err
 	}

@@ -18,8 +18,8 @@ func newTestFile(t testing.TB, n byte) (path string, l *Locker, f *File) {
 	return path, l, must(CreateFile(path, l, newTestKeyring(t, n)))(t)
 }
 
-// reopened reads the file as a new process would, and says which epochs it holds.
-func reopened(t testing.TB, path string, l *Locker) string {
+// reopenEpochs reads the file as a new process would, and says which epochs it holds.
+func reopenEpochs(t testing.TB, path string, l *Locker) string {
 	t.Helper()
 	f, err := OpenFile(path, l)
 	if err != nil {
@@ -27,9 +27,9 @@ func reopened(t testing.TB, path string, l *Locker) string {
 	}
 	defer f.Keyring().Destroy()
 	if f.Recovered() {
-		return "recovered " + numbers(f.Keyring())
+		return "recovered " + formatEpochs(f.Keyring())
 	}
-	return numbers(f.Keyring())
+	return formatEpochs(f.Keyring())
 }
 
 func install(n byte, t testing.TB) func(*Keyring) error {
@@ -44,8 +44,8 @@ func TestKeyringComesBackFromItsFile(t *testing.T) {
 	again := must(OpenFile(path, l))(t)
 	k := again.Keyring()
 	defer k.Destroy()
-	if again.Recovered() || numbers(k) != "1 2 3*" {
-		t.Errorf("got %q, recovered %v", numbers(k), again.Recovered())
+	if again.Recovered() || formatEpochs(k) != "1 2 3*" {
+		t.Errorf("got %q, recovered %v", formatEpochs(k), again.Recovered())
 	}
 	if k.Knock().Commitment() != f.Keyring().Knock().Commitment() {
 		t.Error("another knock secret came back")
@@ -64,13 +64,13 @@ func TestKeyringComesBackFromItsFile(t *testing.T) {
 	if err := k.Use(4); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := reopened(t, path, l), "1 2 3* 4"; got != want {
+	if got, want := reopenEpochs(t, path, l), "1 2 3* 4"; got != want {
 		t.Errorf("before Save: got %q, want %q", got, want)
 	}
 	if err := again.Save(); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := reopened(t, path, l), "1 2 3 4*"; got != want {
+	if got, want := reopenEpochs(t, path, l), "1 2 3 4*"; got != want {
 		t.Errorf("after Save: got %q, want %q", got, want)
 	}
 	wantFiles(t, path, "keyring.age", "keyring.age.prev")
@@ -83,7 +83,7 @@ func TestKeyringComesBackFromItsFile(t *testing.T) {
 
 func TestEmptyKeyringComesBack(t *testing.T) {
 	path, l, _ := newTestFile(t, 0)
-	if got := reopened(t, path, l); got != "" {
+	if got := reopenEpochs(t, path, l); got != "" {
 		t.Errorf("got %q, want no epoch", got)
 	}
 }
@@ -103,12 +103,12 @@ func TestDamagedFileFallsBackToItsPreviousVersion(t *testing.T) {
 		"garbage":               []byte("garbage"),
 		"zeros":                 make([]byte, len(good)),
 		"appended to":           append(bytes.Clone(good), 0),
-		"for another machine":   sealed(t, stranger, []byte("x")),
-		"for a passphrase":      sealed(t, newTestPassphrase(t, "correct horse"), []byte("x")),
-		"not a keyring":         sealed(t, l, []byte("not a keyring")),
-		"a truncated keyring":   sealed(t, l, encoded(t, testImage())[:100]),
-		"a plaintext keyring":   encoded(t, testImage()),
-		"a keyring of nonsense": sealed(t, l, encoded(t, image{knock: plainOf(1), primary: 9})),
+		"for another machine":   mustSeal(t, stranger, []byte("x")),
+		"for a passphrase":      mustSeal(t, newTestPassphrase(t, "correct horse"), []byte("x")),
+		"not a keyring":         mustSeal(t, l, []byte("not a keyring")),
+		"a truncated keyring":   mustSeal(t, l, mustEncode(t, testImage())[:100]),
+		"a plaintext keyring":   mustEncode(t, testImage()),
+		"a keyring of nonsense": mustSeal(t, l, mustEncode(t, image{knock: plainOf(1), primary: 9})),
 	}
 	for n := 0; n < len(good); n += 64 {
 		damages["truncated to "+string(rune('0'+n/64))] = good[:n]
@@ -121,7 +121,7 @@ func TestDamagedFileFallsBackToItsPreviousVersion(t *testing.T) {
 	for name, damaged := range damages {
 		write(t, path, damaged)
 		write(t, path+".prev", previous)
-		if got, want := reopened(t, path, l), "recovered 1*"; got != want {
+		if got, want := reopenEpochs(t, path, l), "recovered 1*"; got != want {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 		if !bytes.Equal(must(os.ReadFile(path))(t), damaged) {
@@ -149,7 +149,7 @@ func TestDamagedFileFallsBackToItsPreviousVersion(t *testing.T) {
 		t.Errorf("nothing there: got %v, want fs.ErrNotExist and the path", err)
 	}
 	write(t, path+".prev", previous)
-	if got, want := reopened(t, path, l), "recovered 1*"; got != want {
+	if got, want := reopenEpochs(t, path, l), "recovered 1*"; got != want {
 		t.Errorf("file missing: got %q, want %q", got, want)
 	}
 }
@@ -173,8 +173,8 @@ func TestUnsafeOrNewerFileDoesNotFallBack(t *testing.T) {
 	if got, err := OpenFile(path, l); !errors.Is(err, ErrPermissions) || !strings.Contains(err.Error(), "chmod 600") {
 		t.Errorf("readable by others: got %v, %v, want ErrPermissions and the fix", got, err)
 	}
-	newer := bytes.Replace(encoded(t, testImage()), []byte("keyring\x01"), []byte("keyring\x02"), 1)
-	write(t, path, sealed(t, l, newer))
+	newer := bytes.Replace(mustEncode(t, testImage()), []byte("keyring\x01"), []byte("keyring\x02"), 1)
+	write(t, path, mustSeal(t, l, newer))
 	if got, err := OpenFile(path, l); !errors.Is(err, ErrNewer) || !strings.Contains(err.Error(), path) {
 		t.Errorf("newer: got %v, %v, want ErrNewer and the path", got, err)
 	}
@@ -201,7 +201,7 @@ func TestUnsafeOrNewerFileDoesNotFallBack(t *testing.T) {
 	}
 }
 
-func TestRecoveredFileIsPutRightBySave(t *testing.T) {
+func TestSaveRepairsRecoveredFile(t *testing.T) {
 	path, l, f := newTestFile(t, 1)
 	if err := f.Update(install(2, t)); err != nil {
 		t.Fatal(err)
@@ -212,25 +212,25 @@ func TestRecoveredFileIsPutRightBySave(t *testing.T) {
 	if err := f.Update(install(3, t)); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := reopened(t, path, l), "1* 3"; got != want {
+	if got, want := reopenEpochs(t, path, l), "1* 3"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	// The garbage must not have become the previous version.
 	os.Remove(path)
-	if got, want := reopened(t, path, l), "recovered 1*"; got != want {
+	if got, want := reopenEpochs(t, path, l), "recovered 1*"; got != want {
 		t.Errorf("previous version: got %q, want %q", got, want)
 	}
 }
 
 // Also when the file decayed while the agent was running.
-func TestPreviousVersionIsAlwaysOneThatReads(t *testing.T) {
+func TestPreviousVersionIsAlwaysReadable(t *testing.T) {
 	path, l, f := newTestFile(t, 1)
 	write(t, path, []byte("decayed"))
 	if err := f.Update(install(2, t)); err != nil {
 		t.Fatal(err)
 	}
 	write(t, path, []byte("decayed again"))
-	if got, want := reopened(t, path, l), "recovered 1*"; got != want {
+	if got, want := reopenEpochs(t, path, l), "recovered 1*"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -258,12 +258,12 @@ func TestFileReadsAfterAKillAtAnyStep(t *testing.T) {
 		write(t, path+".prev", previousBefore)
 		wantRead := func(step, want string) {
 			t.Helper()
-			if got := reopened(t, path, l); got != want {
+			if got := reopenEpochs(t, path, l); got != want {
 				t.Errorf("%s, killed after %s: got %q, want %q", change.name, step, got, want)
 			}
 			file := must(os.ReadFile(path))(t)
 			os.Remove(path)
-			if got := reopened(t, path, l); !strings.HasPrefix(got, "recovered ") {
+			if got := reopenEpochs(t, path, l); !strings.HasPrefix(got, "recovered ") {
 				t.Errorf("%s, killed after %s, and the file lost: got %q", change.name, step, got)
 			}
 			write(t, path, file)
@@ -300,11 +300,11 @@ func TestRetiredEpochLeavesBothVersions(t *testing.T) {
 		if _, err := held.Secret.Derive(nil, nil, 1); !errors.Is(err, ErrDestroyed) {
 			t.Errorf("%s: in memory: got %v, want ErrDestroyed", name, err)
 		}
-		if got := reopened(t, path, l); got != "2*" {
+		if got := reopenEpochs(t, path, l); got != "2*" {
 			t.Errorf("%s: file: got %q, want %q", name, got, "2*")
 		}
 		os.Remove(path)
-		if got := reopened(t, path, l); got != "recovered 2*" {
+		if got := reopenEpochs(t, path, l); got != "recovered 2*" {
 			t.Errorf("%s: previous version: got %q, want %q", name, got, "recovered 2*")
 		}
 	}
@@ -347,7 +347,7 @@ func TestRetiredEpochLeavesThePreviousVersionFirst(t *testing.T) {
 	if err := os.RemoveAll(path); err != nil {
 		t.Fatal(err)
 	}
-	if got := reopened(t, path, l); got != "recovered 2*" {
+	if got := reopenEpochs(t, path, l); got != "recovered 2*" {
 		t.Errorf("got %q, want %q", got, "recovered 2*")
 	}
 }
@@ -360,7 +360,7 @@ func TestPreviousVersionIsTheOneBefore(t *testing.T) {
 		}
 		content := must(os.ReadFile(path))(t)
 		os.Remove(path)
-		if got := reopened(t, path, l); got != want {
+		if got := reopenEpochs(t, path, l); got != want {
 			t.Errorf("after epoch %d: got %q, want %q", n+2, got, want)
 		}
 		write(t, path, content)
@@ -393,7 +393,7 @@ func TestFailedSaveChangesNothing(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), path) || strings.Contains(err.Error(), ".tmp-") {
 			t.Errorf("%s: got %v, want an error with the path", name, err)
 		}
-		if got, want := numbers(f.Keyring()), "1 2*"; got != want {
+		if got, want := formatEpochs(f.Keyring()), "1 2*"; got != want {
 			t.Errorf("%s: the keyring became %q, want %q", name, got, want)
 		}
 		for what, s := range map[string]*Secret{"installed": third, "removed": first.Secret} {
@@ -429,11 +429,11 @@ func TestRefusedUpdateChangesNothing(t *testing.T) {
 		if err := f.Update(test.change); !errors.Is(err, test.want) {
 			t.Errorf("%s: got %v, want %v", name, err, test.want)
 		}
-		if got := numbers(f.Keyring()); got != "1 2*" {
+		if got := formatEpochs(f.Keyring()); got != "1 2*" {
 			t.Errorf("%s: the keyring became %q", name, got)
 		}
 	}
-	if !bytes.Equal(must(os.ReadFile(path))(t), before) || reopened(t, path, l) != "1 2*" {
+	if !bytes.Equal(must(os.ReadFile(path))(t), before) || reopenEpochs(t, path, l) != "1 2*" {
 		t.Error("the file changed")
 	}
 	wantFiles(t, path, "keyring.age")
@@ -457,7 +457,7 @@ func TestDestroyedKeyringIsNotSaved(t *testing.T) {
 	if err := f.Update(func(*Keyring) error { return nil }); !errors.Is(err, ErrDestroyed) {
 		t.Errorf("Update: got %v, want ErrDestroyed", err)
 	}
-	if got := reopened(t, path, l); got != "1 2*" {
+	if got := reopenEpochs(t, path, l); got != "1 2*" {
 		t.Errorf("the file: got %q, want it unchanged", got)
 	}
 }
@@ -475,7 +475,7 @@ func TestPreviousVersionAloneIsNotOverwritten(t *testing.T) {
 
 // Saves, updates and direct changes at once: every one of them counts, and the
 // last version on disk is what is in memory.
-func TestChangesAtOnceAreAllSaved(t *testing.T) {
+func TestConcurrentChangesAreAllSaved(t *testing.T) {
 	path, l, f := newTestFile(t, 1)
 	var group sync.WaitGroup
 	for n := byte(2); n <= MaxEpochs; n++ {
@@ -494,8 +494,8 @@ func TestChangesAtOnceAreAllSaved(t *testing.T) {
 		}
 	})
 	group.Wait()
-	if got, want := reopened(t, path, l), "1* 2 3 4"; got != want || numbers(f.Keyring()) != want {
-		t.Errorf("got %q on disk and %q in memory, want %q", got, numbers(f.Keyring()), want)
+	if got, want := reopenEpochs(t, path, l), "1* 2 3 4"; got != want || formatEpochs(f.Keyring()) != want {
+		t.Errorf("got %q on disk and %q in memory, want %q", got, formatEpochs(f.Keyring()), want)
 	}
 	wantFiles(t, path, "keyring.age", "keyring.age.prev")
 }
@@ -510,8 +510,8 @@ func TestKeyringInMemoryLeavesNothingOnDisk(t *testing.T) {
 		t.Helper()
 		for _, name := range []string{path, path + ".prev"} {
 			got := must(loadFrom(path, name, l))(t)
-			if numbers(got.ring) != "" || got.ring.Knock().Commitment() != f.Keyring().Knock().Commitment() {
-				t.Errorf("%s: %s holds epochs %q, want the knock secret alone", what, filepath.Base(name), numbers(got.ring))
+			if formatEpochs(got.ring) != "" || got.ring.Knock().Commitment() != f.Keyring().Knock().Commitment() {
+				t.Errorf("%s: %s holds epochs %q, want the knock secret alone", what, filepath.Base(name), formatEpochs(got.ring))
 			}
 			got.ring.Destroy()
 		}
@@ -531,7 +531,7 @@ func TestKeyringInMemoryLeavesNothingOnDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantEmpty("after changes")
-	if got, want := numbers(f.Keyring()), "2 3*"; got != want {
+	if got, want := formatEpochs(f.Keyring()), "2 3*"; got != want {
 		t.Errorf("in memory: got %q, want %q", got, want)
 	}
 }
@@ -558,8 +558,8 @@ func TestKeyringInMemoryRemovesEpochsOfEitherVersion(t *testing.T) {
 		again.Keyring().Destroy()
 		for _, version := range []string{path, path + ".prev"} {
 			got := must(loadFrom(path, version, l))(t)
-			if numbers(got.ring) != "" {
-				t.Errorf("%s: %s holds %q", name, filepath.Base(version), numbers(got.ring))
+			if formatEpochs(got.ring) != "" {
+				t.Errorf("%s: %s holds %q", name, filepath.Base(version), formatEpochs(got.ring))
 			}
 			got.ring.Destroy()
 		}
@@ -567,7 +567,7 @@ func TestKeyringInMemoryRemovesEpochsOfEitherVersion(t *testing.T) {
 }
 
 // Epochs that cannot be removed are an error; where there are none, a full disk is none.
-func TestKeyringInMemoryThatCannotBeWritten(t *testing.T) {
+func TestMemoryOnlyWritesOnlyIfEpochsAreOnDisk(t *testing.T) {
 	path, _, f := newTestFile(t, 2)
 	away := filepath.Dir(path) + ".away"
 	if err := os.Rename(filepath.Dir(path), away); err != nil {
@@ -588,7 +588,7 @@ func TestKeyringInMemoryThatCannotBeWritten(t *testing.T) {
 func TestFileUnderAPassphrase(t *testing.T) {
 	path, l := filepath.Join(t.TempDir(), "keyring.age"), newTestPassphrase(t, "correct horse")
 	must(CreateFile(path, l, newTestKeyring(t, 1)))(t)
-	if got := reopened(t, path, l); got != "1*" {
+	if got := reopenEpochs(t, path, l); got != "1*" {
 		t.Errorf("got %q", got)
 	}
 	if _, err := OpenFile(path, newTestPassphrase(t, "wrong horse")); !errors.Is(err, ErrWrongKey) || !strings.Contains(err.Error(), path) {

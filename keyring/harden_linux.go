@@ -50,7 +50,7 @@ func Harden(buffers int) error {
 // lockedNeed returns the maximum number of bytes that must be locked. That is one page for each secret, two
 // plaintexts while a file is encrypted or decrypted, and sparePages. Guard pages are not locked.
 func lockedNeed(buffers int) int {
-	return (buffers+sparePages)*os.Getpagesize() + 2*pages(maxPlaintext)
+	return (buffers+sparePages)*os.Getpagesize() + 2*roundToPages(maxPlaintext)
 }
 
 // memlockError returns an ErrLockedMemory with the cause and the fix. If the limit is high enough, the cause

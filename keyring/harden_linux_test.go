@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestHardenShutsTheProcess(t *testing.T) {
+func TestHardenDisablesDumpsAndRaisesLockLimit(t *testing.T) {
 	if !inChild(t) {
 		return
 	}
@@ -101,7 +101,7 @@ func dropLockCapability(t *testing.T) {
 	}
 }
 
-func TestMemlockErrorSaysWhatToSet(t *testing.T) {
+func TestMemlockErrorNamesTheSetting(t *testing.T) {
 	err := memlockError(unix.ENOMEM, 64<<10, 200<<10+1)
 	for _, want := range []string{"64 KiB are allowed", "201 KiB needed", "LimitMEMLOCK=201K", "ulimit -l 201"} {
 		if !errors.Is(err, ErrLockedMemory) || !strings.Contains(err.Error(), want) {
@@ -112,7 +112,7 @@ func TestMemlockErrorSaysWhatToSet(t *testing.T) {
 	if got, want := lockedNeed(10)-lockedNeed(0), 10*page; got != want {
 		t.Errorf("ten buffers need %d bytes, want %d", got, want)
 	}
-	if got := pages(1) + pages(page) + pages(page+1); got != 4*page {
+	if got := roundToPages(1) + roundToPages(page) + roundToPages(page+1); got != 4*page {
 		t.Errorf("pages: got %d bytes, want %d", got, 4*page)
 	}
 }

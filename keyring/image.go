@@ -43,18 +43,18 @@ const (
 
 // secretSource provides the bytes of a secret in an image. It is a *Secret for encoding, and a plainSecret
 // after parsing.
-type source interface {
+type secretSource interface {
 	appendTo(dst []byte) ([]byte, error)
 }
 
 // plainSecret is the part of a decrypted file, in locked memory, that holds a secret.
-type plain []byte
+type plainSecret []byte
 
-func (p plain) appendTo(dst []byte) ([]byte, error) { return append(dst, p...), nil }
+func (p plainSecret) appendTo(dst []byte) ([]byte, error) { return append(dst, p...), nil }
 
 // image is the content of a keyring file.
 type image struct {
-	knock   source
+	knock   secretSource
 	primary uint64
 	epochs  []imageEpoch
 }
@@ -62,11 +62,11 @@ type image struct {
 type imageEpoch struct {
 	number, created uint64
 	statement       []byte
-	secret          source
+	secret          secretSource
 }
 
 // maxEncodedSize returns the maximum number of bytes that appendImage appends.
-func (i image) boundOfImage() int {
+func (i image) maxEncodedSize() int {
 	n := imageOverhead
 	for _, e := range i.epochs {
 		n += epochOverhead + len(e.statement)
@@ -103,45 +103,45 @@ func parseImage(raw []byte) (image, error) {
 	r := &reader{rest: raw}
 	parts := r.readHead(cborArray)
 	kind := r.readBytes(cborText, uint64(len(imageKind)))
-	if r.bad || string(kind) != imageKind {
+	if r.hasFailed || string(kind) != imageKind {
 		return image{}, fmt.Errorf("%w: it is not a keyring", ErrForeign)
 	}
 	switch version := r.readHead(cborUint); {
-	case r.bad || version == 0:
-		return image{}, malformed("version")
+	case r.hasFailed || version == 0:
+		return image{}, malformedError("version")
 	case version > imageVersion:
 		return image{}, fmt.Errorf("%w: format %d, and this version reads %d", ErrNewer, version, imageVersion)
 	case parts != 5:
-		return image{}, malformed("shape")
+		return image{}, malformedError("shape")
 	}
 	i := image{knock: r.secret(), primary: r.readHead(cborUint)}
 	count := r.readHead(cborArray)
-	if r.bad || count > MaxEpochs {
-		return image{}, malformed("list of epochs")
+	if r.hasFailed || count > MaxEpochs {
+		return image{}, malformedError("list of epochs")
 	}
 	primaryHeld := i.primary == 0
 	var last uint64
 	for range count {
 		if r.readHead(cborArray) != 4 {
-			return image{}, malformed("epoch")
+			return image{}, malformedError("epoch")
 		}
 		e := imageEpoch{number: r.readHead(cborUint), created: r.readHead(cborUint)}
 		e.statement = r.readBytes(cborBytes, MaxStatement)
 		e.secret = r.secret()
-		if r.bad || e.number <= last || e.created > maxCreated {
-			return image{}, malformed("epoch")
+		if r.hasFailed || e.number <= last || e.created > maxCreated {
+			return image{}, malformedError("epoch")
 		}
 		last = e.number
 		primaryHeld = primaryHeld || e.number == i.primary
 		i.epochs = append(i.epochs, e)
 	}
 	if !primaryHeld || len(r.rest) != 0 {
-		return image{}, malformed("end")
+		return image{}, malformedError("end")
 	}
 	return i, nil
 }
 
-func malformed(part string) error {
+func malformedError(part string) error {
 	return fmt.Errorf("%w: its %s does not read", ErrDamaged, part)
 }
 
@@ -171,15 +171,15 @@ func appendHead(dst []byte, major byte, argument uint64) []byte {
 // reader decodes the CBOR items of an image. After the first unexpected item, hasFailed is true and all reads
 // return zero values.
 type reader struct {
-	rest []byte
-	bad  bool
+	rest      []byte
+	hasFailed bool
 }
 
 // readHead returns the argument of the next data item, which must be of this major
 // type and in the shortest form.
 func (r *reader) readHead(major byte) uint64 {
-	if r.bad || len(r.rest) == 0 || r.rest[0]>>5 != major {
-		r.bad = true
+	if r.hasFailed || len(r.rest) == 0 || r.rest[0]>>5 != major {
+		r.hasFailed = true
 		return 0
 	}
 	info := r.rest[0] & 31
@@ -189,7 +189,7 @@ func (r *reader) readHead(major byte) uint64 {
 	}
 	size := 1 << (info - 24) // 24 to 27 mean 1, 2, 4 or 8 bytes; higher values are rejected
 	if info > 27 || len(r.rest) < 1+size {
-		r.bad = true
+		r.hasFailed = true
 		return 0
 	}
 	var argument uint64
@@ -199,7 +199,7 @@ func (r *reader) readHead(major byte) uint64 {
 	r.rest = r.rest[1+size:]
 	// Reject an argument that would fit a shorter form. The 1-byte form begins at 24.
 	if size == 1 && argument < 24 || size > 1 && argument>>(size*4) == 0 {
-		r.bad = true
+		r.hasFailed = true
 		return 0
 	}
 	return argument
@@ -208,8 +208,8 @@ func (r *reader) readHead(major byte) uint64 {
 // readBytes returns the content of the next byte or text string, which must have at most limit bytes.
 func (r *reader) readBytes(major byte, limit uint64) []byte {
 	size := r.readHead(major)
-	if r.bad || size > limit || size > uint64(len(r.rest)) {
-		r.bad = true
+	if r.hasFailed || size > limit || size > uint64(len(r.rest)) {
+		r.hasFailed = true
 		return nil
 	}
 	content := r.rest[:size:size]
@@ -217,10 +217,10 @@ func (r *reader) readBytes(major byte, limit uint64) []byte {
 	return content
 }
 
-func (r *reader) secret() plain {
+func (r *reader) secret() plainSecret {
 	content := r.readBytes(cborBytes, SecretSize)
 	if len(content) != SecretSize {
-		r.bad = true
+		r.hasFailed = true
 	}
 	return content
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-func plainOf(fill byte) plain { return bytes.Repeat([]byte{fill}, SecretSize) }
+func plainOf(fill byte) plainSecret { return bytes.Repeat([]byte{fill}, SecretSize) }
 
 func testImage() image {
 	return image{knock: plainOf(0xf0), primary: 7, epochs: []imageEpoch{
@@ -21,7 +21,7 @@ func testImage() image {
 	}}
 }
 
-func encoded(t testing.TB, i image) []byte {
+func mustEncode(t testing.TB, i image) []byte {
 	t.Helper()
 	return must(i.appendImage(nil))(t)
 }
@@ -33,11 +33,11 @@ func TestImageHasOneEncoding(t *testing.T) {
 		"82" +
 		"84" + "06" + "1a6ab13b80" + "46" + hex.EncodeToString([]byte("signed")) + "5820" + strings.Repeat("06", 32) +
 		"84" + "07" + "00" + "40" + "5820" + strings.Repeat("07", 32)
-	raw := encoded(t, testImage())
+	raw := mustEncode(t, testImage())
 	if got := hex.EncodeToString(raw); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	if again := encoded(t, must(parseImage(raw))(t)); !bytes.Equal(again, raw) {
+	if again := mustEncode(t, must(parseImage(raw))(t)); !bytes.Equal(again, raw) {
 		t.Errorf("read and written again: got %x, want %x", again, raw)
 	}
 }
@@ -47,7 +47,7 @@ func TestImageHasOneEncoding(t *testing.T) {
 func TestImageIsDeterministicCBOR(t *testing.T) {
 	encoder := must(cbor.CoreDetEncOptions().EncMode())(t)
 	for name, i := range map[string]image{"two epochs": testImage(), "none": {knock: plainOf(1)}, "full": fullImage()} {
-		raw := encoded(t, i)
+		raw := mustEncode(t, i)
 		var value any
 		if err := cbor.Unmarshal(raw, &value); err != nil {
 			t.Fatalf("%s: %v", name, err)
@@ -72,17 +72,17 @@ func fullImage() image {
 // Were the bound too low, append would move the secrets out of locked memory.
 func TestImageFitsItsBound(t *testing.T) {
 	for name, i := range map[string]image{"two epochs": testImage(), "none": {knock: plainOf(1)}, "full": fullImage()} {
-		if got, bound := len(encoded(t, i)), i.boundOfImage(); got > bound {
+		if got, bound := len(mustEncode(t, i)), i.maxEncodedSize(); got > bound {
 			t.Errorf("%s: %d bytes, bound %d", name, got, bound)
 		}
 	}
-	if bound := fullImage().boundOfImage(); bound != maxImage || bound > maxPlaintext {
+	if bound := fullImage().maxEncodedSize(); bound != maxImage || bound > maxPlaintext {
 		t.Errorf("full: bound %d, want %d and at most %d", bound, maxImage, maxPlaintext)
 	}
 }
 
 func TestEveryTruncationAndExtensionOfAnImageIsRefused(t *testing.T) {
-	raw := encoded(t, testImage())
+	raw := mustEncode(t, testImage())
 	for n := range raw {
 		if _, err := parseImage(raw[:n]); !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrForeign) {
 			t.Errorf("%d of %d bytes: got %v", n, len(raw), err)
@@ -97,9 +97,9 @@ func TestMalformedImagesAreRefused(t *testing.T) {
 	edit := func(f func(i *image)) []byte {
 		i := testImage()
 		f(&i)
-		return encoded(t, i)
+		return mustEncode(t, i)
 	}
-	good := encoded(t, testImage())
+	good := mustEncode(t, testImage())
 	replace := func(old, new string) []byte {
 		if bytes.Count(good, []byte(old)) != 1 {
 			t.Fatalf("%x is in the image %d times", old, bytes.Count(good, []byte(old)))
@@ -168,13 +168,13 @@ func TestHeadsAreShortest(t *testing.T) {
 			t.Errorf("%d: got %x, want %x", n, raw, want)
 		}
 		r := &reader{rest: raw}
-		if got := r.readHead(cborUint); got != n || r.bad || len(r.rest) != 0 {
-			t.Errorf("%d: read back as %d, bad %v, %d bytes left", n, got, r.bad, len(r.rest))
+		if got := r.readHead(cborUint); got != n || r.hasFailed || len(r.rest) != 0 {
+			t.Errorf("%d: read back as %d, bad %v, %d bytes left", n, got, r.hasFailed, len(r.rest))
 		}
 	}
 	for _, raw := range []string{"1800", "1817", "190000", "1900ff", "1a0000ffff", "1b00000000ffffffff", "1c", "1d", "1e", "1f", "18", "19ff", "1affffff", "1bffffffffffffff", "20", "40", "f4", ""} {
 		r := &reader{rest: must(hex.DecodeString(raw))(t)}
-		if got := r.readHead(cborUint); !r.bad || got != 0 {
+		if got := r.readHead(cborUint); !r.hasFailed || got != 0 {
 			t.Errorf("%s: read as %d", raw, got)
 		}
 	}
@@ -191,17 +191,17 @@ func TestTimesSurviveAnImage(t *testing.T) {
 
 // What parseImage accepts, append gives back byte for byte.
 func FuzzImageReadsAsWritten(f *testing.F) {
-	raw := encoded(f, testImage())
+	raw := mustEncode(f, testImage())
 	f.Add(raw)
 	f.Add(raw[:len(raw)-1])
-	f.Add(encoded(f, image{knock: plainOf(1)}))
-	f.Add(encoded(f, fullImage()))
+	f.Add(mustEncode(f, image{knock: plainOf(1)}))
+	f.Add(mustEncode(f, fullImage()))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		i, err := parseImage(raw)
 		if err != nil {
 			return
 		}
-		if again := encoded(t, i); !bytes.Equal(raw, again) || len(again) > i.boundOfImage() {
+		if again := mustEncode(t, i); !bytes.Equal(raw, again) || len(again) > i.maxEncodedSize() {
 			t.Errorf("second encoding accepted: %x, written as %x", raw, again)
 		}
 	})

@@ -36,7 +36,7 @@ type EpochInfo struct {
 // connection preambles. The primary epoch encrypts, and all epochs decrypt. A Keyring is safe for concurrent
 // use. It exists only in memory; use a File to store it.
 type Keyring struct {
-	nameplate
+	redactor
 	knock *Secret
 
 	// change serializes modifications, which may include writing a file. mu guards state and is held only
@@ -49,15 +49,15 @@ type Keyring struct {
 // state is the mutable part of a keyring. epochs is sorted by number and is never modified in place, so a
 // copy of a state is a snapshot.
 type state struct {
-	epochs  []Epoch
-	primary uint64 // number of the primary epoch; 0 if there is none yet
-	draft   bool   // a draft never destroys secrets; see File.Update
-	closed  bool
+	epochs   []Epoch
+	primary  uint64 // number of the primary epoch; 0 if there is none yet
+	isDraft  bool   // a draft never destroys secrets; see File.Update
+	isClosed bool
 }
 
 // New returns a keyring without epochs. The keyring takes ownership of knock, the cluster's knock secret.
 func New(knock *Secret) *Keyring {
-	return &Keyring{nameplate: nameplate{"keyring"}, knock: knock}
+	return &Keyring{redactor: redactor{"keyring"}, knock: knock}
 }
 
 // Install adds an epoch and takes ownership of its secret. On an error the caller still owns the secret. The
@@ -68,7 +68,7 @@ func (k *Keyring) Install(e Epoch) error {
 	if err := k.checkNew(e); err != nil {
 		return err
 	}
-	if held, ok := k.ownEpoch(e.Number); ok {
+	if held, ok := k.copyEpoch(e.Number); ok {
 		if held.Secret.Commitment() == e.Secret.Commitment() {
 			return fmt.Errorf("epoch %d: %w", e.Number, ErrKnown)
 		}
@@ -91,7 +91,7 @@ func (k *Keyring) Replace(e Epoch) error {
 	if err := k.checkNew(e); err != nil {
 		return err
 	}
-	held, ok := k.ownEpoch(e.Number)
+	held, ok := k.copyEpoch(e.Number)
 	switch {
 	case !ok:
 		return fmt.Errorf("epoch %d: %w", e.Number, ErrUnknownEpoch)
@@ -99,7 +99,7 @@ func (k *Keyring) Replace(e Epoch) error {
 		return fmt.Errorf("epoch %d: %w", e.Number, ErrKnown)
 	}
 	k.add(e, slices.DeleteFunc(slices.Clone(k.epochs), func(e Epoch) bool { return e.Number == held.Number }))
-	if !k.draft {
+	if !k.isDraft {
 		held.Secret.Destroy()
 	}
 	return nil
@@ -107,7 +107,7 @@ func (k *Keyring) Replace(e Epoch) error {
 
 // checkNew returns an error if e is not a valid epoch for this keyring.
 func (k *Keyring) checkNew(e Epoch) error {
-	if k.closed {
+	if k.isClosed {
 		return ErrDestroyed
 	}
 	if e.Number == 0 || e.Secret == nil || !e.Created.IsZero() && (e.Created.Unix() < 1 || e.Created.Unix() > maxCreated) {
@@ -142,10 +142,10 @@ func (k *Keyring) add(e Epoch, others []Epoch) {
 func (k *Keyring) Use(n uint64) error {
 	k.change.Lock()
 	defer k.change.Unlock()
-	if k.closed {
+	if k.isClosed {
 		return ErrDestroyed
 	}
-	if _, ok := k.ownEpoch(n); !ok {
+	if _, ok := k.copyEpoch(n); !ok {
 		return fmt.Errorf("epoch %d: %w", n, ErrUnknownEpoch)
 	}
 	next := k.state
@@ -160,10 +160,10 @@ func (k *Keyring) Use(n uint64) error {
 func (k *Keyring) Remove(n uint64) error {
 	k.change.Lock()
 	defer k.change.Unlock()
-	if k.closed {
+	if k.isClosed {
 		return ErrDestroyed
 	}
-	removed, ok := k.ownEpoch(n)
+	removed, ok := k.copyEpoch(n)
 	if !ok {
 		return fmt.Errorf("epoch %d: %w", n, ErrUnknownEpoch)
 	}
@@ -173,7 +173,7 @@ func (k *Keyring) Remove(n uint64) error {
 	next := k.state
 	next.epochs = slices.DeleteFunc(slices.Clone(k.epochs), func(e Epoch) bool { return e.Number == n })
 	k.set(next)
-	if !k.draft {
+	if !k.isDraft {
 		removed.Secret.Destroy()
 	}
 	return nil
@@ -183,12 +183,12 @@ func (k *Keyring) Remove(n uint64) error {
 // returns ErrDestroyed from Derive.
 func (k *Keyring) Primary() Epoch {
 	s := k.snapshotState()
-	e, _ := s.ownEpoch(s.primary)
+	e, _ := s.copyEpoch(s.primary)
 	return e
 }
 
 // Get returns epoch n and reports whether the keyring has it.
-func (k *Keyring) Get(n uint64) (Epoch, bool) { return k.snapshotState().ownEpoch(n) }
+func (k *Keyring) Get(n uint64) (Epoch, bool) { return k.snapshotState().copyEpoch(n) }
 
 // List returns the public information about all epochs, sorted by number.
 func (k *Keyring) List() []EpochInfo {
@@ -213,8 +213,8 @@ func (k *Keyring) Knock() *Secret { return k.knock }
 func (k *Keyring) Destroy() {
 	k.change.Lock()
 	defer k.change.Unlock()
-	epochs, draft := k.epochs, k.draft
-	k.set(state{closed: true})
+	epochs, draft := k.epochs, k.isDraft
+	k.set(state{isClosed: true})
 	if draft {
 		return
 	}
@@ -238,7 +238,7 @@ func (k *Keyring) set(next state) {
 }
 
 // copyEpoch returns epoch n with a copy of its statement, which the caller may modify.
-func (s state) ownEpoch(n uint64) (Epoch, bool) {
+func (s state) copyEpoch(n uint64) (Epoch, bool) {
 	for _, e := range s.epochs {
 		if e.Number == n {
 			e.Statement = bytes.Clone(e.Statement)
@@ -280,7 +280,7 @@ func fromImage(i image) (_ *Keyring, err error) {
 }
 
 // secretOf copies a secret from a parsed image into a new Secret.
-func secretOf(s source) (*Secret, error) { return copySecret(s.(plain)) }
+func secretOf(s secretSource) (*Secret, error) { return copySecret(s.(plainSecret)) }
 
 // statementOf returns a copy of raw, or nil if raw is empty.
 func statementOf(raw []byte) []byte {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestEpochsLiveByInstallUseRemove(t *testing.T) {
+func TestInstallUseAndRemoveChangeEpochs(t *testing.T) {
 	k := New(newTestSecret(t, 0xf0))
 	if e := k.Primary(); e.Number != 0 || e.Secret != nil {
 		t.Errorf("primary of an empty keyring: got %v, want none", e)
@@ -33,7 +33,7 @@ func TestEpochsLiveByInstallUseRemove(t *testing.T) {
 		if err := step.do(); err != nil {
 			t.Fatalf("%s: %v", step.name, err)
 		}
-		if got := numbers(k); got != step.want {
+		if got := formatEpochs(k); got != step.want {
 			t.Errorf("%s: got %q, want %q", step.name, got, step.want)
 		}
 	}
@@ -81,7 +81,7 @@ func TestRefusedChangesChangeNothing(t *testing.T) {
 		if err := test.do(); !errors.Is(err, test.want) {
 			t.Errorf("%s: got %v, want %v", test.name, err, test.want)
 		}
-		if got := numbers(k); got != before {
+		if got := formatEpochs(k); got != before {
 			t.Fatalf("%s: the keyring became %q, want %q", test.name, got, before)
 		}
 	}
@@ -109,15 +109,15 @@ func TestReplacedEpochIsWipedAndStaysThePrimary(t *testing.T) {
 	if err := k.Replace(Epoch{Number: 2, Secret: other}); err != nil {
 		t.Fatal(err)
 	}
-	if got := k.Primary(); numbers(k) != "1 2*" || got.Secret != other {
-		t.Errorf("the keyring became %q with %v, want %q with the other secret", numbers(k), got.Secret, "1 2*")
+	if got := k.Primary(); formatEpochs(k) != "1 2*" || got.Secret != other {
+		t.Errorf("the keyring became %q with %v, want %q with the other secret", formatEpochs(k), got.Secret, "1 2*")
 	}
 	if _, err := held.Secret.Derive(nil, nil, 32); !errors.Is(err, ErrDestroyed) {
 		t.Errorf("the secret that was held: got %v, want ErrDestroyed", err)
 	}
 }
 
-func TestRemovedEpochIsWipedUnderItsHolders(t *testing.T) {
+func TestRemoveWipesSecretOfExistingCopies(t *testing.T) {
 	k := newTestKeyring(t, 2)
 	held, ok := k.Get(1)
 	if !ok {
@@ -134,12 +134,12 @@ func TestRemovedEpochIsWipedUnderItsHolders(t *testing.T) {
 	}
 }
 
-func TestDestroyedKeyringHoldsAndTakesNothing(t *testing.T) {
+func TestDestroyedKeyringIsEmptyAndRefusesChanges(t *testing.T) {
 	k := newTestKeyring(t, 2)
 	primary := k.Primary()
 	k.Destroy()
 	k.Destroy()
-	if got := numbers(k); got != "" {
+	if got := formatEpochs(k); got != "" {
 		t.Errorf("got %q, want nothing", got)
 	}
 	for name, s := range map[string]*Secret{"primary": primary.Secret, "knock": k.Knock()} {
@@ -156,7 +156,7 @@ func TestDestroyedKeyringHoldsAndTakesNothing(t *testing.T) {
 	}
 }
 
-func TestStatementsAndTimesAreTheKeyringsOwn(t *testing.T) {
+func TestKeyringCopiesStatementsAndTruncatesTimes(t *testing.T) {
 	k := New(newTestSecret(t, 0xf0))
 	statement := []byte("signed")
 	if err := k.Install(Epoch{Number: 1, Created: testTime, Statement: statement, Secret: newTestSecret(t, 1)}); err != nil {
@@ -190,7 +190,7 @@ func TestSnapshotStaysAsItIs(t *testing.T) {
 	if s.epochs[0].Number != 4 || s.epochs[1].Number != 6 || s.epochs[2].Number != 8 {
 		t.Errorf("got %v, want 4, 6 and 8", s.epochs)
 	}
-	if got := numbers(k); got != "5 6 8" {
+	if got := formatEpochs(k); got != "5 6 8" {
 		t.Errorf("got %q, want %q", got, "5 6 8")
 	}
 }

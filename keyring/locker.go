@@ -34,18 +34,18 @@ const (
 // the disk. If that is a risk, use a passphrase or store the key elsewhere, such as in a TPM or a service
 // manager credential (see [OpenCredentialLocker]).
 type Locker struct {
-	nameplate
-	memory     locked        // the passphrase, or the text of the age identity
+	redactor
+	memory     lockedBuffer  // the passphrase, or the text of the age identity
 	public     age.Recipient // public key of the age identity; nil for a passphrase
 	workFactor int           // scrypt work factor; 0 for an age identity
-	others     []*spelling   // alternative spellings of the passphrase
+	spellings  []*spelling   // alternative spellings of the passphrase
 }
 
 // spelling is an alternative encoding of a passphrase, from an earlier release or another keyboard (see
 // PassphraseTextLocker). After a spelling has decrypted a file, the Locker also encrypts with it, so that all
 // files of a home keep the same passphrase.
 type spelling struct {
-	locked
+	lockedBuffer
 	seals atomic.Bool
 }
 
@@ -70,7 +70,7 @@ func PassphraseLocker(passphrase []byte, workFactor int) (*Locker, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Locker{nameplate: nameplate{"passphrase"}, memory: memory, workFactor: workFactor}, nil
+	return &Locker{redactor: redactor{"passphrase"}, memory: memory, workFactor: workFactor}, nil
 }
 
 func checkLength(passphrase []byte) error {
@@ -138,7 +138,7 @@ func (l *Locker) ReadFile(path string) (*memguard.LockedBuffer, error) {
 func (l *Locker) Destroy() {
 	if l != nil {
 		l.memory.wipeAndFree()
-		for _, other := range l.others {
+		for _, other := range l.spellings {
 			other.wipeAndFree()
 		}
 	}
@@ -153,7 +153,7 @@ func (l *Locker) SealOnly() {
 }
 
 func (l *Locker) seal(plaintext []byte) (sealed []byte, err error) {
-	erasing(func() {
+	withErasure(func() {
 		var recipient age.Recipient
 		if recipient, err = l.recipient(); err == nil {
 			sealed, err = sealAge(recipient, plaintext)
@@ -164,13 +164,13 @@ func (l *Locker) seal(plaintext []byte) (sealed []byte, err error) {
 	return bytes.Clone(sealed), err
 }
 
-func (l *Locker) open(sealed []byte) (locked, error) { return openWith(l, openAge, sealed) }
+func (l *Locker) open(sealed []byte) (lockedBuffer, error) { return openWith(l, openAge, sealed) }
 
 // openWith decrypts sealed with the function open. After ErrWrongKey it tries the alternative spellings of
 // the passphrase.
 func openWith[T any](l *Locker, open func(age.Identity, []byte) (T, error), sealed []byte) (plaintext T, err error) {
-	try := func(secret locked) {
-		erasing(func() {
+	try := func(secret lockedBuffer) {
+		withErasure(func() {
 			var identity age.Identity
 			if identity, err = l.identity(secret); err == nil {
 				plaintext, err = open(identity, sealed)
@@ -178,11 +178,11 @@ func openWith[T any](l *Locker, open func(age.Identity, []byte) (T, error), seal
 		})
 	}
 	try(l.memory)
-	for _, other := range l.others {
+	for _, other := range l.spellings {
 		if !errors.Is(err, ErrWrongKey) {
 			break
 		}
-		if try(other.locked); err == nil {
+		if try(other.lockedBuffer); err == nil {
 			other.seals.Store(true)
 		}
 	}
@@ -197,8 +197,8 @@ func (l *Locker) recipient() (age.Recipient, error) {
 		return l.public, nil
 	}
 	passphrase := l.memory
-	if i := slices.IndexFunc(l.others, func(other *spelling) bool { return other.seals.Load() }); i >= 0 {
-		passphrase = l.others[i].locked
+	if i := slices.IndexFunc(l.spellings, func(other *spelling) bool { return other.seals.Load() }); i >= 0 {
+		passphrase = l.spellings[i].lockedBuffer
 	}
 	var recipient *age.ScryptRecipient
 	err := passphrase.useLockedBytes(func(raw []byte) (err error) {
@@ -212,7 +212,7 @@ func (l *Locker) recipient() (age.Recipient, error) {
 
 // identity returns the age identity for secret. It parses the secret at each use, so that age's copy in the
 // heap is short-lived.
-func (l *Locker) identity(secret locked) (identity age.Identity, err error) {
+func (l *Locker) identity(secret lockedBuffer) (identity age.Identity, err error) {
 	err = secret.useLockedBytes(func(raw []byte) error {
 		if l.workFactor == 0 {
 			identity, _, err = parseIdentity(string(raw))

@@ -13,7 +13,7 @@ import (
 	"filippo.io/age"
 )
 
-func sealed(t testing.TB, l *Locker, plaintext []byte) []byte {
+func mustSeal(t testing.TB, l *Locker, plaintext []byte) []byte {
 	t.Helper()
 	var out bytes.Buffer
 	if err := l.Seal(&out, plaintext); err != nil {
@@ -22,27 +22,27 @@ func sealed(t testing.TB, l *Locker, plaintext []byte) []byte {
 	return out.Bytes()
 }
 
-func opened(t testing.TB, l *Locker, raw []byte) []byte {
+func mustOpen(t testing.TB, l *Locker, raw []byte) []byte {
 	t.Helper()
 	buffer := must(l.Open(bytes.NewReader(raw)))(t)
 	defer buffer.Destroy()
 	return bytes.Clone(buffer.Bytes())
 }
 
-func TestLockersOpenWhatTheySeal(t *testing.T) {
+func TestLockersDecryptTheirOwnFiles(t *testing.T) {
 	for name, l := range map[string]*Locker{
 		"machine": newTestMachine(t), "passphrase": newTestPassphrase(t, "correct horse"), "classic": newTestClassic(t),
 	} {
 		for _, size := range []int{1, 2, 31, 32, 4096, maxPlaintext - 1, maxPlaintext} {
 			plaintext := bytes.Repeat([]byte{'x'}, size)
-			raw := sealed(t, l, plaintext)
+			raw := mustSeal(t, l, plaintext)
 			if size > 16 && bytes.Contains(raw, plaintext[:16]) {
 				t.Errorf("%s: plaintext of %d bytes is in the file", name, size)
 			}
-			if got := opened(t, l, raw); !bytes.Equal(got, plaintext) {
+			if got := mustOpen(t, l, raw); !bytes.Equal(got, plaintext) {
 				t.Errorf("%s: %d bytes came back as %d others", name, size, len(got))
 			}
-			if bytes.Equal(raw, sealed(t, l, plaintext)) {
+			if bytes.Equal(raw, mustSeal(t, l, plaintext)) {
 				t.Errorf("%s: sealed twice to the same bytes", name)
 			}
 		}
@@ -63,7 +63,7 @@ func TestSealingNothingOrTooMuchIsRefused(t *testing.T) {
 	}
 	wantFiles(t, path)
 	broken := errors.New("broken")
-	if err := l.Seal(failing{broken}, []byte("x")); !errors.Is(err, broken) {
+	if err := l.Seal(failingWriter{broken}, []byte("x")); !errors.Is(err, broken) {
 		t.Errorf("broken writer: got %v", err)
 	}
 	if _, err := l.Open(io.MultiReader(strings.NewReader(ageIntro), failingReader{broken})); !errors.Is(err, broken) {
@@ -102,28 +102,28 @@ func TestFilesAreOrdinaryAgeFiles(t *testing.T) {
 	} {
 		for _, size := range []int{1, 1000, maxPlaintext} {
 			plaintext := bytes.Repeat([]byte{'y'}, size)
-			reader, err := age.Decrypt(bytes.NewReader(sealed(t, test.locker, plaintext)), test.identity)
+			reader, err := age.Decrypt(bytes.NewReader(mustSeal(t, test.locker, plaintext)), test.identity)
 			if err != nil {
 				t.Fatalf("%s: age refuses our file: %v", test.name, err)
 			}
 			if got := must(io.ReadAll(reader))(t); !bytes.Equal(got, plaintext) {
 				t.Errorf("%s: age reads %d other bytes, want %d", test.name, len(got), size)
 			}
-			if got := opened(t, test.locker, agesOwn(t, plaintext, test.recipient)); !bytes.Equal(got, plaintext) {
+			if got := mustOpen(t, test.locker, encryptWithAge(t, plaintext, test.recipient)); !bytes.Equal(got, plaintext) {
 				t.Errorf("%s: we read %d other bytes of age's, want %d", test.name, len(got), size)
 			}
 		}
 	}
 	// Sealed again for a second machine, by hand: still opens.
 	second := must(age.GenerateHybridIdentity())(t)
-	raw := agesOwn(t, []byte("z"), second.Recipient(), identities[0].(*age.HybridIdentity).Recipient())
-	if got := opened(t, machine, raw); string(got) != "z" {
+	raw := encryptWithAge(t, []byte("z"), second.Recipient(), identities[0].(*age.HybridIdentity).Recipient())
+	if got := mustOpen(t, machine, raw); string(got) != "z" {
 		t.Errorf("a file for two machines: got %q", got)
 	}
 }
 
-// agesOwn is a file made by age.
-func agesOwn(t testing.TB, plaintext []byte, recipients ...age.Recipient) []byte {
+// encryptWithAge is a file made by age.
+func encryptWithAge(t testing.TB, plaintext []byte, recipients ...age.Recipient) []byte {
 	t.Helper()
 	var out bytes.Buffer
 	w := must(age.Encrypt(&out, recipients...))(t)
@@ -137,9 +137,9 @@ func agesOwn(t testing.TB, plaintext []byte, recipients ...age.Recipient) []byte
 func TestForeignUnlockKeysAreRefused(t *testing.T) {
 	machine, other := newTestMachine(t), newTestMachine(t)
 	right, wrong := newTestPassphrase(t, "correct horse"), newTestPassphrase(t, "correct horsf")
-	forMachine, forPassphrase := sealed(t, machine, []byte("secret")), sealed(t, right, []byte("secret"))
+	forMachine, forPassphrase := mustSeal(t, machine, []byte("secret")), mustSeal(t, right, []byte("secret"))
 	classic := must(age.GenerateX25519Identity())(t)
-	forClassic := agesOwn(t, []byte("secret"), classic.Recipient())
+	forClassic := encryptWithAge(t, []byte("secret"), classic.Recipient())
 	for _, test := range []struct {
 		name string
 		l    *Locker
@@ -163,7 +163,7 @@ func TestForeignUnlockKeysAreRefused(t *testing.T) {
 
 func TestEveryTruncationOfASealedFileIsRefused(t *testing.T) {
 	l := newTestMachine(t)
-	raw := sealed(t, l, bytes.Repeat([]byte("secret"), 50))
+	raw := mustSeal(t, l, bytes.Repeat([]byte("secret"), 50))
 	step := 1
 	if raceEnabled {
 		step = 16
@@ -183,7 +183,7 @@ func TestEveryTruncationOfASealedFileIsRefused(t *testing.T) {
 
 func TestEveryFlippedByteOfASealedFileIsRefused(t *testing.T) {
 	l := newTestMachine(t)
-	raw := sealed(t, l, []byte("secret"))
+	raw := mustSeal(t, l, []byte("secret"))
 	for i := range raw {
 		if raceEnabled && i%16 != 0 && i > 30 && i < len(raw)-60 {
 			continue // the insides of the wrapped key, all alike
@@ -200,7 +200,7 @@ func TestEveryFlippedByteOfASealedFileIsRefused(t *testing.T) {
 	}
 }
 
-func TestOtherFilesAreRefusedWithoutAWordOfThem(t *testing.T) {
+func TestForeignFilesAreRefusedWithoutQuotingThem(t *testing.T) {
 	l := newTestMachine(t)
 	identity := must(age.GenerateHybridIdentity())(t)
 	for name, test := range map[string]struct {
@@ -218,8 +218,8 @@ func TestOtherFilesAreRefusedWithoutAWordOfThem(t *testing.T) {
 		"age, MAC secret":     {ageIntro + "-> x y\n\n--- hunter2\n", ErrDamaged},
 		"age, no recipient":   {ageIntro + "--- " + strings.Repeat("A", 43) + "\n" + strings.Repeat("x", 100), ErrDamaged},
 		"zeros":               {string(make([]byte, 5000)), ErrForeign},
-		"more than one chunk": {string(agesOwn(t, make([]byte, maxPlaintext+1), l.public)), ErrTooLarge},
-		"empty plaintext":     {string(agesOwn(t, nil, l.public)), ErrDamaged},
+		"more than one chunk": {string(encryptWithAge(t, make([]byte, maxPlaintext+1), l.public)), ErrTooLarge},
+		"empty plaintext":     {string(encryptWithAge(t, nil, l.public)), ErrDamaged},
 		"endless":             {ageIntro + strings.Repeat("x", maxFileSize), ErrTooLarge},
 	} {
 		buffer, err := l.Open(strings.NewReader(test.raw))
@@ -235,7 +235,7 @@ func TestOtherFilesAreRefusedWithoutAWordOfThem(t *testing.T) {
 	}
 }
 
-func TestPassphrasesHaveAFloor(t *testing.T) {
+func TestShortPassphrasesAndBadWorkFactorsAreRefused(t *testing.T) {
 	for _, test := range []struct {
 		passphrase string
 		workFactor int
@@ -259,14 +259,14 @@ func TestPassphrasesHaveAFloor(t *testing.T) {
 }
 
 // The one test at a real cost.
-func TestPassphraseAtItsFloorSealsAndOpens(t *testing.T) {
+func TestPassphraseWorksAtMinimumWorkFactor(t *testing.T) {
 	l := must(PassphraseLocker([]byte("correct horse"), minWorkFactor))(t)
 	defer l.Destroy()
-	raw := sealed(t, l, []byte("secret"))
+	raw := mustSeal(t, l, []byte("secret"))
 	if !bytes.Contains(raw, []byte(" 15\n")) {
 		t.Error("the file does not ask for a work factor of 15")
 	}
-	if got := opened(t, l, raw); string(got) != "secret" {
+	if got := mustOpen(t, l, raw); string(got) != "secret" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -274,7 +274,7 @@ func TestPassphraseAtItsFloorSealsAndOpens(t *testing.T) {
 // Whoever can write the file must not be able to make opening it take for ever.
 func TestCostlyWorkFactorsAreRefused(t *testing.T) {
 	l := newTestPassphrase(t, "correct horse")
-	raw := sealed(t, l, []byte("secret"))
+	raw := mustSeal(t, l, []byte("secret"))
 	for _, factor := range []string{"21", "22", "30", "63", "99", "100000"} {
 		costly := bytes.Replace(raw, []byte(" 2\n"), []byte(" "+factor+"\n"), 1)
 		if _, err := l.Open(bytes.NewReader(costly)); !errors.Is(err, ErrDamaged) {
@@ -289,8 +289,8 @@ func TestMachineLockerIsReadAgain(t *testing.T) {
 	l := must(NewMachineLocker(path))(t)
 	defer l.Destroy()
 	again := must(OpenMachineLocker(path))(t)
-	raw := sealed(t, l, []byte("secret"))
-	if got := opened(t, again, raw); string(got) != "secret" {
+	raw := mustSeal(t, l, []byte("secret"))
+	if got := mustOpen(t, again, raw); string(got) != "secret" {
 		t.Errorf("got %q", got)
 	}
 	if l.String() != again.String() || !strings.HasPrefix(l.String(), "machine key ") {
@@ -304,7 +304,7 @@ func TestMachineLockerIsReadAgain(t *testing.T) {
 	if _, err := again.Open(bytes.NewReader(raw)); !errors.Is(err, ErrDestroyed) {
 		t.Errorf("destroyed: got %v, want ErrDestroyed", err)
 	}
-	if got := opened(t, l, sealed(t, again, []byte("more"))); string(got) != "more" {
+	if got := mustOpen(t, l, mustSeal(t, again, []byte("more"))); string(got) != "more" {
 		t.Errorf("got %q", got)
 	}
 	passphrase := newTestPassphrase(t, "correct horse")
@@ -315,7 +315,7 @@ func TestMachineLockerIsReadAgain(t *testing.T) {
 	(*Locker)(nil).Destroy()
 }
 
-func TestBadMachineKeysAreRefusedWithoutAWordOfThem(t *testing.T) {
+func TestBadMachineKeysAreRefusedWithoutQuotingThem(t *testing.T) {
 	identity := must(age.GenerateHybridIdentity())(t).String()
 	classic := must(age.GenerateX25519Identity())(t).String()
 	flipped := []byte(identity)
@@ -364,7 +364,7 @@ func FuzzOpenAgreesWithAge(f *testing.F) {
 	recipient.SetWorkFactor(1)
 	identity := must(age.NewScryptIdentity("correct horse"))(f)
 	identity.SetMaxWorkFactor(3)
-	raw := agesOwn(f, []byte("secret"), recipient)
+	raw := encryptWithAge(f, []byte("secret"), recipient)
 	f.Add(raw)
 	f.Add(raw[:len(raw)-1])
 	f.Add([]byte(ageIntro))

@@ -7,7 +7,7 @@ import "crypto/sha256"
 func (s *Secret) MAC(data []byte) ([sha256.Size]byte, error) {
 	var sum [sha256.Size]byte
 	err := s.useBytes(func(raw []byte) error {
-		erasing(func() {
+		withErasure(func() {
 			k := &kdf{inner: sha256.New(), outer: sha256.New()}
 			defer k.wipeHashes()
 			k.computeMAC(raw, data)

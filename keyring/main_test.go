@@ -113,8 +113,8 @@ func newTestKeyring(t testing.TB, n byte) *Keyring {
 	return k
 }
 
-// numbers says which epochs a keyring holds, the primary with a star.
-func numbers(k *Keyring) string {
+// formatEpochs says which epochs a keyring holds, the primary with a star.
+func formatEpochs(k *Keyring) string {
 	var out []string
 	for _, info := range k.List() {
 		star := ""

@@ -24,21 +24,21 @@ import (
 //
 // With GOEXPERIMENT=runtimesecret, the Go runtime erases the stacks and registers of these steps, and their
 // heap memory when it is collected. Package seal does the same for the keys that it derives.
-type locked struct{ buffer *memguard.LockedBuffer }
+type lockedBuffer struct{ buffer *memguard.LockedBuffer }
 
 // newLocked returns size bytes of locked, writable memory.
 //
 // If locking fails, memguard destroys all buffers of the process and panics. So newLocked first tests with a
 // few extra pages whether locking works, and returns an error if not. Harden checks at startup that the limit
 // is high enough.
-func newLocked(size int) (locked, error) {
+func newLocked(size int) (lockedBuffer, error) {
 	if size < 1 {
-		return locked{}, fmt.Errorf("locking %d bytes: %w", size, ErrSize)
+		return lockedBuffer{}, fmt.Errorf("locking %d bytes: %w", size, ErrSize)
 	}
-	if err := tryLock(pages(size) + sparePages*os.Getpagesize()); err != nil {
-		return locked{}, fmt.Errorf("locking %d bytes: %w", size, ErrLockedMemory)
+	if err := tryLock(roundToPages(size) + sparePages*os.Getpagesize()); err != nil {
+		return lockedBuffer{}, fmt.Errorf("locking %d bytes: %w", size, ErrLockedMemory)
 	}
-	return locked{memguard.NewBuffer(size)}, nil
+	return lockedBuffer{memguard.NewBuffer(size)}, nil
 }
 
 // sparePages is the number of pages that other goroutines may lock between tryLock and the allocation without
@@ -46,7 +46,7 @@ func newLocked(size int) (locked, error) {
 const sparePages = 4
 
 // roundToPages rounds size up to a multiple of the page size, the unit of locking.
-func pages(size int) int {
+func roundToPages(size int) int {
 	page := os.Getpagesize()
 	return (size + page - 1) / page * page
 }
@@ -56,7 +56,7 @@ func pages(size int) int {
 //
 // f must not keep the bytes. It must not block, lock memory or call useLockedBytes, because that could
 // deadlock with a waiting wipeAndFree.
-func (m locked) useLockedBytes(f func(raw []byte) error) error {
+func (m lockedBuffer) useLockedBytes(f func(raw []byte) error) error {
 	if m.buffer == nil {
 		return ErrDestroyed
 	}
@@ -71,7 +71,7 @@ func (m locked) useLockedBytes(f func(raw []byte) error) error {
 }
 
 // fill calls f to initialize the bytes, and then makes them read-only. On an error it frees the memory.
-func (m locked) fill(f func(raw []byte) error) error {
+func (m lockedBuffer) fill(f func(raw []byte) error) error {
 	if err := m.useLockedBytes(f); err != nil {
 		m.wipeAndFree()
 		return err
@@ -81,7 +81,7 @@ func (m locked) fill(f func(raw []byte) error) error {
 }
 
 // wipeAndFree wipes the bytes and frees the memory. It is safe to call twice.
-func (m locked) wipeAndFree() {
+func (m lockedBuffer) wipeAndFree() {
 	if m.buffer != nil {
 		m.buffer.Destroy()
 	}

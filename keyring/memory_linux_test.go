@@ -60,7 +60,7 @@ func TestLiveSecretHasOneCopyAndARetiredOneHasNone(t *testing.T) {
 				t.Error(err)
 				return
 			}
-			keys = append(keys, disguised(key))
+			keys = append(keys, maskNeedle(key))
 			wipeBytes(a)
 			wipeBytes(b)
 			wipeBytes(key)
@@ -99,12 +99,12 @@ func (*discard) Write(p []byte) (int, error) { return len(p), nil }
 // needle is a secret in disguise, so that the search does not find itself.
 type needle [SecretSize / 8]uint64
 
-const disguise = 0x5aa5_96c3_7811_e42d
+const needleMask = 0x5aa5_96c3_7811_e42d
 
 func needleOf(t *testing.T, s *Secret) (n needle) {
 	t.Helper()
 	if err := s.useBytes(func(raw []byte) error {
-		n = disguised(raw)
+		n = maskNeedle(raw)
 		return nil
 	}); err != nil {
 		t.Fatal(err)
@@ -112,9 +112,9 @@ func needleOf(t *testing.T, s *Secret) (n needle) {
 	return n
 }
 
-func disguised(raw []byte) (n needle) {
+func maskNeedle(raw []byte) (n needle) {
 	for i := range n {
-		n[i] = binary.LittleEndian.Uint64(raw[8*i:]) ^ disguise
+		n[i] = binary.LittleEndian.Uint64(raw[8*i:]) ^ needleMask
 	}
 	return n
 }
@@ -129,7 +129,7 @@ func wantCopies(t *testing.T, when string, needles []needle, want ...int) {
 	var candidate [1 << 16]bool
 	for _, n := range needles {
 		for _, word := range n {
-			candidate[uint16(word^disguise)] = true
+			candidate[uint16(word^needleMask)] = true
 		}
 	}
 	scanMemory(t, func(region string, memory []byte) {
@@ -137,7 +137,7 @@ func wantCopies(t *testing.T, when string, needles []needle, want ...int) {
 			if !candidate[binary.LittleEndian.Uint16(memory[i:])] {
 				continue
 			}
-			word := binary.LittleEndian.Uint64(memory[i:]) ^ disguise
+			word := binary.LittleEndian.Uint64(memory[i:]) ^ needleMask
 			for j := range needles {
 				if n := &needles[j]; word == n[0] || word == n[1] || word == n[2] || word == n[3] {
 					got[j]++
@@ -204,7 +204,7 @@ func TestFailuresLeaveNoLockedMemory(t *testing.T) {
 	half := filepath.Join(dir, "half of a machine key")
 	write(t, half, text[:len(text)-9])
 	halfKeyring := filepath.Join(dir, "half")
-	if err := locker.WriteFile(halfKeyring, encoded(t, testImage())[:100]); err != nil {
+	if err := locker.WriteFile(halfKeyring, mustEncode(t, testImage())[:100]); err != nil {
 		t.Fatal(err)
 	}
 	key, agreement, destroyed := must(NewSigningKey())(t), must(NewAgreementKey())(t), must(NewSigningKey())(t)
@@ -217,15 +217,15 @@ func TestFailuresLeaveNoLockedMemory(t *testing.T) {
 	before := lockedMemory(t)
 	for range 3 {
 		for i, err := range []error{
-			second(NewMachineLocker(taken)), second(OpenMachineLocker(taken)), second(OpenMachineLocker(two)), second(OpenMachineLocker(half)),
-			second(ReadClientKeyFile(taken)), WriteClientKeyFile(taken, key), WriteClientKeyFile(taken, destroyed),
+			errorOf(NewMachineLocker(taken)), errorOf(OpenMachineLocker(taken)), errorOf(OpenMachineLocker(two)), errorOf(OpenMachineLocker(half)),
+			errorOf(ReadClientKeyFile(taken)), WriteClientKeyFile(taken, key), WriteClientKeyFile(taken, destroyed),
 			StoreSigningKey(taken, locker, key), StoreAgreementKey(taken, locker, agreement), StoreSigningKey(taken, locker, destroyed),
-			second(LoadSigningKey(wrong, locker)), second(LoadAgreementKey(wrong, locker)),
-			second(LoadSigningKey(sealedElsewhere, locker)), second(OpenFile(wrong, locker)), second(OpenFile(halfKeyring, locker)),
-			second(CreateFile(taken, locker, ring)), second(SecretFrom([]byte("short"))),
+			errorOf(LoadSigningKey(wrong, locker)), errorOf(LoadAgreementKey(wrong, locker)),
+			errorOf(LoadSigningKey(sealedElsewhere, locker)), errorOf(OpenFile(wrong, locker)), errorOf(OpenFile(halfKeyring, locker)),
+			errorOf(CreateFile(taken, locker, ring)), errorOf(SecretFrom([]byte("short"))),
 			file.Update(func(draft *Keyring) error { return draft.Use(9) }),
-			second(PassphraseLocker([]byte("short"), 0)), second(OpenPassphraseLocker(taken)), second(OpenPassphraseLocker(two)),
-			second(OpenIdentityLocker(half)), second(OpenIdentityLocker(two)), second(OpenCredentialLocker(half)), second(OpenCredentialLocker(taken)),
+			errorOf(PassphraseLocker([]byte("short"), 0)), errorOf(OpenPassphraseLocker(taken)), errorOf(OpenPassphraseLocker(two)),
+			errorOf(OpenIdentityLocker(half)), errorOf(OpenIdentityLocker(two)), errorOf(OpenCredentialLocker(half)), errorOf(OpenCredentialLocker(taken)),
 		} {
 			if err == nil {
 				t.Fatalf("failure %d did not fail", i)
@@ -237,7 +237,7 @@ func TestFailuresLeaveNoLockedMemory(t *testing.T) {
 	}
 }
 
-func second[T any](_ T, err error) error { return err }
+func errorOf[T any](_ T, err error) error { return err }
 
 func machinePath(t *testing.T) string {
 	t.Helper()

@@ -28,7 +28,7 @@ import (
 func PassphraseTextLocker(text []byte, workFactor int) (*Locker, error) {
 	before := formerPassphrase(text)
 	var l *Locker
-	err := notText(ErrPassphrase, withText(text, func(text []byte) (err error) {
+	err := wrapEncodingError(ErrPassphrase, withText(text, func(text []byte) (err error) {
 		line, _ := firstLine(text)
 		l, err = typedLocker(line, workFactor)
 		return err
@@ -49,7 +49,7 @@ func PassphraseTextLocker(text []byte, workFactor int) (*Locker, error) {
 // typedLocker returns a Locker that encrypts with the NFC form of line. It also decrypts with the NFD form
 // and with line itself.
 func typedLocker(line []byte, workFactor int) (*Locker, error) {
-	memory, err := newLocked(max(1, 2*growth*len(line)))
+	memory, err := newLocked(max(1, 2*maxNormGrowth*len(line)))
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func typedLocker(line []byte, workFactor int) (*Locker, error) {
 
 // maxNormGrowth is the maximum factor by which normalization lengthens UTF-8 text (Unicode Standard Annex 15,
 // section 9).
-const growth = 3
+const maxNormGrowth = 3
 
 // acceptSpelling adds an alternative spelling of the passphrase for decryption. It ignores duplicates.
 func (l *Locker) acceptSpelling(passphrase []byte) error {
@@ -80,7 +80,7 @@ func (l *Locker) acceptSpelling(passphrase []byte) error {
 		return nil
 	}
 	err := l.memory.useLockedBytes(compare)
-	for _, other := range l.others {
+	for _, other := range l.spellings {
 		err = errors.Join(err, other.useLockedBytes(compare))
 	}
 	if known || err != nil {
@@ -88,7 +88,7 @@ func (l *Locker) acceptSpelling(passphrase []byte) error {
 	}
 	memory, err := lockedCopy(passphrase)
 	if err == nil {
-		l.others = append(l.others, &spelling{locked: memory})
+		l.spellings = append(l.spellings, &spelling{lockedBuffer: memory})
 	}
 	return err
 }
@@ -96,7 +96,7 @@ func (l *Locker) acceptSpelling(passphrase []byte) error {
 // CheckNewPassphrase returns ErrPassphrase unless the first non-blank line of text has an allowed length and
 // no control characters other than tabs.
 func CheckNewPassphrase(text []byte) error {
-	return notText(ErrPassphrase, withText(text, func(text []byte) error {
+	return wrapEncodingError(ErrPassphrase, withText(text, func(text []byte) error {
 		line, _ := firstLine(text)
 		return errors.Join(checkPassphrase(line), checkLength(line))
 	}))
@@ -154,7 +154,7 @@ func withText(raw []byte, f func(text []byte) error) error {
 }
 
 // wrapEncodingError wraps err in kind if err is textfile.ErrEncoding. It returns other errors unchanged.
-func notText(kind, err error) error {
+func wrapEncodingError(kind, err error) error {
 	if errors.Is(err, textfile.ErrEncoding) {
 		return fmt.Errorf("%w: %w", kind, err)
 	}

@@ -35,17 +35,17 @@ const (
 var payloadNonce = [chacha20poly1305.NonceSize]byte{chacha20poly1305.NonceSize - 1: 1}
 
 // keyCapture is an age recipient that forwards to another recipient and records the file key.
-type tap struct {
+type keyCapture struct {
 	recipient age.Recipient
 	fileKey   []byte
 }
 
-func (t *tap) Wrap(fileKey []byte) ([]*age.Stanza, error) {
+func (t *keyCapture) Wrap(fileKey []byte) ([]*age.Stanza, error) {
 	stanzas, _, err := t.WrapWithLabels(fileKey)
 	return stanzas, err
 }
 
-func (t *tap) WrapWithLabels(fileKey []byte) ([]*age.Stanza, []string, error) {
+func (t *keyCapture) WrapWithLabels(fileKey []byte) ([]*age.Stanza, []string, error) {
 	t.fileKey = fileKey // not a copy, so that wiping it also wipes age's key
 	if labelled, ok := t.recipient.(age.RecipientWithLabels); ok {
 		return labelled.WrapWithLabels(fileKey)
@@ -59,7 +59,7 @@ func sealAge(recipient age.Recipient, plaintext []byte) ([]byte, error) {
 	if len(plaintext) < 1 || len(plaintext) > maxPlaintext {
 		return nil, fmt.Errorf("sealing %d bytes: %w", len(plaintext), ErrSize)
 	}
-	t := &tap{recipient: recipient}
+	t := &keyCapture{recipient: recipient}
 	defer func() { wipeBytes(t.fileKey) }()
 	var head bytes.Buffer
 	if _, err := age.Encrypt(&head, t); err != nil { // writes the header and the nonce; the returned writer is not used
@@ -76,35 +76,35 @@ func sealAge(recipient age.Recipient, plaintext []byte) ([]byte, error) {
 // openAge decrypts an age file of one chunk into locked memory. The errors are ErrForeign, ErrNewer,
 // ErrWrongKey, ErrDamaged, ErrTooLarge and ErrLockedMemory. Errors of age are never returned, because they
 // quote unparsed input, which may be a secret in the wrong file.
-func openAge(identity age.Identity, raw []byte) (locked, error) {
+func openAge(identity age.Identity, raw []byte) (lockedBuffer, error) {
 	header, err := headerOf(raw)
 	if err != nil {
-		return locked{}, err
+		return lockedBuffer{}, err
 	}
 	payload := raw[len(header):]
 	switch {
 	case len(payload) <= headerNonce+chacha20poly1305.Overhead:
-		return locked{}, fmt.Errorf("%w: it is truncated", ErrDamaged)
+		return lockedBuffer{}, fmt.Errorf("%w: it is truncated", ErrDamaged)
 	case len(payload) > headerNonce+maxPlaintext+chacha20poly1305.Overhead:
-		return locked{}, fmt.Errorf("%w: more than %d bytes are sealed in it", ErrTooLarge, maxPlaintext)
+		return lockedBuffer{}, fmt.Errorf("%w: more than %d bytes are sealed in it", ErrTooLarge, maxPlaintext)
 	}
 	fileKey, err := openHeader(header, identity)
 	if err != nil {
-		return locked{}, err
+		return lockedBuffer{}, err
 	}
 	defer wipeBytes(fileKey)
 	aead, err := payloadCipher(fileKey, payload[:headerNonce])
 	if err != nil {
-		return locked{}, err
+		return lockedBuffer{}, err
 	}
 	payload = payload[headerNonce:]
 	plaintext, err := newLocked(len(payload) - chacha20poly1305.Overhead)
 	if err != nil {
-		return locked{}, err
+		return lockedBuffer{}, err
 	}
 	if _, err := aead.Open(plaintext.buffer.Bytes()[:0], payloadNonce[:], payload, nil); err != nil {
 		plaintext.wipeAndFree()
-		return locked{}, fmt.Errorf("%w: it was truncated or altered after it was sealed", ErrDamaged)
+		return lockedBuffer{}, fmt.Errorf("%w: it was truncated or altered after it was sealed", ErrDamaged)
 	}
 	return plaintext, nil
 }
@@ -112,7 +112,7 @@ func openAge(identity age.Identity, raw []byte) (locked, error) {
 // headerOf returns the header of an age file.
 func headerOf(raw []byte) ([]byte, error) {
 	if !bytes.HasPrefix(raw, []byte(ageIntro)) {
-		return nil, notAge(raw)
+		return nil, notAgeError(raw)
 	}
 	header, err := age.ExtractHeader(bytes.NewReader(raw))
 	if errors.Is(err, io.EOF) {
@@ -144,7 +144,7 @@ func payloadCipher(fileKey, nonce []byte) (cipher.AEAD, error) {
 }
 
 // notAgeError returns the error for data that does not begin with an age v1 header.
-func notAge(raw []byte) error {
+func notAgeError(raw []byte) error {
 	switch {
 	case len(raw) == 0:
 		return fmt.Errorf("%w: it is empty", ErrDamaged)

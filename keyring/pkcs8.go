@@ -26,15 +26,15 @@ const (
 )
 
 // encodePEM returns the PEM text, in locked memory, of the key in the first 32 bytes of private.
-func encodePEM(private locked, prefix string) (locked, error) {
+func encodePEM(private lockedBuffer, prefix string) (lockedBuffer, error) {
 	der, err := newLocked(derSize)
 	if err != nil {
-		return locked{}, err
+		return lockedBuffer{}, err
 	}
 	defer der.wipeAndFree()
 	text, err := newLocked(pemSize)
 	if err != nil {
-		return locked{}, err
+		return lockedBuffer{}, err
 	}
 	copy(der.buffer.Bytes(), prefix)
 	if err := private.useLockedBytes(func(raw []byte) error {
@@ -42,7 +42,7 @@ func encodePEM(private locked, prefix string) (locked, error) {
 		return nil
 	}); err != nil {
 		text.wipeAndFree()
-		return locked{}, err
+		return lockedBuffer{}, err
 	}
 	out := text.buffer.Bytes()
 	copy(out, pemHeader)
@@ -80,7 +80,7 @@ func kindOfKey(prefix string) string {
 	return "an X25519 key"
 }
 
-func storePEM(path string, l *Locker, encode func() (locked, error)) error {
+func storePEM(path string, l *Locker, encode func() (lockedBuffer, error)) error {
 	text, err := encode()
 	if err != nil {
 		return err
@@ -127,7 +127,7 @@ func ReadClientKeyFile(path string) (*SigningKey, error) {
 		return err
 	})
 	if err != nil {
-		return nil, withPath(path, notText(ErrForeign, err))
+		return nil, withPath(path, wrapEncodingError(ErrForeign, err))
 	}
 	return key, nil
 }

@@ -44,7 +44,7 @@ func TestClientKeyFileIsOrdinaryPEM(t *testing.T) {
 	}
 }
 
-func TestPEMIsWhatTheStandardLibraryReads(t *testing.T) {
+func TestStandardLibraryReadsPEMKeys(t *testing.T) {
 	signing, agreement := must(NewSigningKey())(t), must(NewAgreementKey())(t)
 	defer signing.Destroy()
 	defer agreement.Destroy()
@@ -90,7 +90,7 @@ func TestClientKeysReadHoweverTheyWereSaved(t *testing.T) {
 	}
 }
 
-func TestWrongKeyFilesAreRefusedWithoutAWordOfThem(t *testing.T) {
+func TestWrongKeyFilesAreRefusedWithoutQuotingThem(t *testing.T) {
 	der := func(key any) []byte { return must(x509.MarshalPKCS8PrivateKey(key))(t) }
 	encode := func(kind string, der []byte) string {
 		return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))

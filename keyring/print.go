@@ -8,10 +8,10 @@ import (
 
 // redactor prints a harmless text, such as a fingerprint, instead of a secret. It covers all fmt verbs, JSON
 // and text encoders, and slog. It is embedded by value, so that a copy of a handle is redacted, too.
-type nameplate struct{ text string }
+type redactor struct{ text string }
 
 // String returns the fingerprint.
-func (n nameplate) String() string {
+func (n redactor) String() string {
 	if n.text == "" {
 		return "none"
 	}
@@ -19,12 +19,12 @@ func (n nameplate) String() string {
 }
 
 // Format writes the fingerprint for every verb and flag.
-func (n nameplate) Format(state fmt.State, _ rune) {
+func (n redactor) Format(state fmt.State, _ rune) {
 	io.WriteString(state, n.String()) // fmt reports write errors itself
 }
 
 // MarshalText returns the fingerprint; encoding/json uses it too.
-func (n nameplate) MarshalText() ([]byte, error) { return []byte(n.String()), nil }
+func (n redactor) MarshalText() ([]byte, error) { return []byte(n.String()), nil }
 
 // LogValue returns the fingerprint.
-func (n nameplate) LogValue() slog.Value { return slog.StringValue(n.String()) }
+func (n redactor) LogValue() slog.Value { return slog.StringValue(n.String()) }

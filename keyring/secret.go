@@ -20,8 +20,8 @@ const (
 // Secret is SecretSize random bytes, held in locked memory, from which keys are
 // derived. It is safe for concurrent use. It prints as its fingerprint.
 type Secret struct {
-	nameplate
-	memory     locked
+	redactor
+	memory     lockedBuffer
 	commitment [32]byte
 }
 
@@ -123,7 +123,7 @@ func (s *Secret) appendTo(dst []byte) ([]byte, error) {
 // Destroy, and returns "none" for a nil secret.
 func (s *Secret) Fingerprint() string {
 	if s == nil {
-		return nameplate{}.String()
+		return redactor{}.String()
 	}
 	return s.String()
 }

@@ -79,7 +79,7 @@ func TestDeriveRefusesImpossibleSizes(t *testing.T) {
 	}
 }
 
-func TestSecretFromTakesOver(t *testing.T) {
+func TestSecretFromWipesItsInput(t *testing.T) {
 	raw := bytes.Repeat([]byte{7}, SecretSize)
 	s := must(SecretFrom(raw))(t)
 	defer s.Destroy()
@@ -97,7 +97,7 @@ func TestSecretFromTakesOver(t *testing.T) {
 	}
 }
 
-func TestCommitmentSaysWhichSecret(t *testing.T) {
+func TestCommitmentIdentifiesSecret(t *testing.T) {
 	a, again, b := newTestSecret(t, 1), newTestSecret(t, 1), newTestSecret(t, 2)
 	if a.Commitment() != again.Commitment() || a.Fingerprint() != again.Fingerprint() {
 		t.Error("one secret, two commitments or fingerprints")
@@ -132,24 +132,24 @@ func TestWriteToWritesTheSecretOnce(t *testing.T) {
 	if n != SecretSize || err != nil || !bytes.Equal(out.Bytes(), bytes.Repeat([]byte{3}, SecretSize)) {
 		t.Errorf("got %d bytes written, %v, %x", n, err, out.Bytes())
 	}
-	var kept keeper
+	var kept retainingWriter
 	must(s.WriteTo(&kept))(t)
 	if !bytes.Equal(kept.last, make([]byte, SecretSize)) {
 		t.Error("a writer that keeps what it was given still has the secret")
 	}
 	broken := errors.New("broken")
-	if n, err := s.WriteTo(failing{broken}); !errors.Is(err, broken) || n != 5 {
+	if n, err := s.WriteTo(failingWriter{broken}); !errors.Is(err, broken) || n != 5 {
 		t.Errorf("broken writer: got %d, %v", n, err)
 	}
 }
 
-type keeper struct{ last []byte }
+type retainingWriter struct{ last []byte }
 
-func (k *keeper) Write(p []byte) (int, error) { k.last = p; return len(p), nil }
+func (k *retainingWriter) Write(p []byte) (int, error) { k.last = p; return len(p), nil }
 
-type failing struct{ err error }
+type failingWriter struct{ err error }
 
-func (f failing) Write([]byte) (int, error) { return 5, f.err }
+func (f failingWriter) Write([]byte) (int, error) { return 5, f.err }
 
 func TestDestroyedSecretDerivesNothing(t *testing.T) {
 	destroyed := newTestSecret(t, 4)
@@ -197,7 +197,7 @@ func TestDestroyWhileOthersDeriveNeverFaults(t *testing.T) {
 func TestDestroyDoesNotWaitForABlockedWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := must(NewSecret())(t)
-		writer := blocked{make(chan struct{}), make(chan struct{})}
+		writer := blockingWriter{make(chan struct{}), make(chan struct{})}
 		go s.WriteTo(writer)
 		<-writer.entered
 		s.Destroy()
@@ -205,9 +205,9 @@ func TestDestroyDoesNotWaitForABlockedWriter(t *testing.T) {
 	})
 }
 
-type blocked struct{ entered, released chan struct{} }
+type blockingWriter struct{ entered, released chan struct{} }
 
-func (b blocked) Write(p []byte) (int, error) {
+func (b blockingWriter) Write(p []byte) (int, error) {
 	close(b.entered)
 	<-b.released
 	return len(p), nil

@@ -14,8 +14,8 @@ import (
 // crypto.Signer, so certificates, TLS and COSE sign with it without seeing it.
 // It is safe for concurrent use. It prints as the fingerprint of its public key.
 type SigningKey struct {
-	nameplate
-	memory locked // seed || public key, the format of crypto/ed25519
+	redactor
+	memory lockedBuffer // seed || public key, the format of crypto/ed25519
 	public ed25519.PublicKey
 }
 
@@ -37,7 +37,7 @@ func newSigningKey(fill func(seed []byte) error) (*SigningKey, error) {
 		if err := fill(raw[:ed25519.SeedSize]); err != nil {
 			return err
 		}
-		erasing(func() {
+		withErasure(func() {
 			expanded := ed25519.NewKeyFromSeed(raw[:ed25519.SeedSize])
 			copy(raw[ed25519.SeedSize:], expanded[ed25519.SeedSize:])
 			wipeBytes(expanded)
@@ -64,7 +64,7 @@ func (k *SigningKey) Sign(_ io.Reader, message []byte, opts crypto.SignerOpts) (
 	}
 	signature := make([]byte, ed25519.SignatureSize)
 	err := k.memory.useLockedBytes(func(raw []byte) error {
-		erasing(func() {
+		withErasure(func() {
 			// crypto/ed25519 caches the expanded key under a weak pointer to the key. The runtime aborts for
 			// a weak pointer outside the Go heap, so sign with a temporary heap copy. See lockedBuffer for
 			// the copies that remain.
@@ -91,7 +91,7 @@ func (k *SigningKey) Destroy() {
 }
 
 // pem returns the key as PKCS #8 in PEM, in locked memory.
-func (k *SigningKey) pem() (locked, error) { return encodePEM(k.memory, signingPrefix) }
+func (k *SigningKey) pem() (lockedBuffer, error) { return encodePEM(k.memory, signingPrefix) }
 
 // parseSigningKey parses the output of SigningKey.pem.
 func parseSigningKey(text []byte) (*SigningKey, error) {

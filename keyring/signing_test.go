@@ -88,7 +88,7 @@ func TestDestroyedKeysDoNothing(t *testing.T) {
 }
 
 // The caller may do with a public key what it likes.
-func TestPublicKeyIsTheCallersOwn(t *testing.T) {
+func TestPublicReturnsACopy(t *testing.T) {
 	k := testSigningKey(t, make([]byte, 32))
 	clear(k.Public().(ed25519.PublicKey))
 	if bytes.Equal(k.Public().(ed25519.PublicKey), make([]byte, 32)) {

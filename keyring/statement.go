@@ -12,7 +12,7 @@ import (
 func (k *Keyring) SetStatement(n uint64, statement []byte) error {
 	k.change.Lock()
 	defer k.change.Unlock()
-	if k.closed {
+	if k.isClosed {
 		return ErrDestroyed
 	}
 	if len(statement) > MaxStatement {

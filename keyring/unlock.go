@@ -30,7 +30,7 @@ const (
 func NewMachineLocker(path string) (*Locker, error) {
 	var text []byte
 	var err error
-	erasing(func() {
+	withErasure(func() {
 		var identity *age.HybridIdentity
 		if identity, err = age.GenerateHybridIdentity(); err == nil {
 			text = fmt.Appendf(nil, "%s\n# public key: %s\n%s\n", machineComment, identity.Recipient(), identity)
@@ -88,7 +88,7 @@ func OpenCredentialLocker(path string) (*Locker, error) {
 }
 
 // openUnlock reads the file at path into locked memory, and calls make to create a Locker from the bytes.
-func openUnlock(path string, check rule, make func(raw []byte) (*Locker, error)) (*Locker, error) {
+func openUnlock(path string, check fileCheck, make func(raw []byte) (*Locker, error)) (*Locker, error) {
 	raw, err := readLocked(path, check)
 	if err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func passphraseFileLocker(raw []byte) (*Locker, error) {
 		return checkPassphrase(line)
 	})
 	if err != nil {
-		return nil, notText(ErrPassphrase, err)
+		return nil, wrapEncodingError(ErrPassphrase, err)
 	}
 	return PassphraseTextLocker(raw, fileWorkFactor)
 }
@@ -160,7 +160,7 @@ func onlyIdentity(raw []byte, make func(line []byte) (*Locker, error)) (l *Locke
 		}
 		return err
 	})
-	return l, notText(ErrForeign, err)
+	return l, wrapEncodingError(ErrForeign, err)
 }
 
 // onlyLine returns the only line of text that is neither blank nor a comment, or nil. Several such lines are
@@ -187,7 +187,7 @@ func lockerOf(line []byte, kind string) (*Locker, error) {
 	}
 	l := &Locker{memory: memory}
 	var public fmt.Stringer
-	erasing(func() {
+	withErasure(func() {
 		err = memory.useLockedBytes(func(raw []byte) error {
 			_, recipient, err := parseIdentity(string(raw))
 			l.public, public = recipient, recipient
@@ -219,10 +219,10 @@ func parseIdentity(line string) (age.Identity, recipient, error) {
 	return nil, nil, fmt.Errorf("%w: its key does not read", ErrDamaged)
 }
 
-func lockedCopy(raw []byte) (locked, error) {
+func lockedCopy(raw []byte) (lockedBuffer, error) {
 	memory, err := newLocked(len(raw))
 	if err != nil {
-		return locked{}, err
+		return lockedBuffer{}, err
 	}
 	return memory, memory.fill(func(dst []byte) error {
 		copy(dst, raw)

@@ -12,7 +12,7 @@ import (
 )
 
 // What a service manager hands over has no kind of its own: it is what it holds.
-func TestCredentialIsTakenForWhatItHolds(t *testing.T) {
+func TestCredentialTypeIsDetectedFromContent(t *testing.T) {
 	hybrid, classic := must(age.GenerateHybridIdentity())(t).String(), must(age.GenerateX25519Identity())(t).String()
 	for name, test := range map[string]struct {
 		text, want string
@@ -30,14 +30,14 @@ func TestCredentialIsTakenForWhatItHolds(t *testing.T) {
 		}
 		same := newTestUnlock(t, test.same, test.text)
 		same.workFactor = min(same.workFactor, 2) // of a passphrase
-		if got := opened(t, l, sealed(t, same, []byte("secret"))); string(got) != "secret" || l.String() != same.String() {
+		if got := mustOpen(t, l, mustSeal(t, same, []byte("secret"))); string(got) != "secret" || l.String() != same.String() {
 			t.Errorf("%s: got %q by the %s, want what was sealed with the %s", name, got, l, same)
 		}
 	}
 }
 
 // A passphrase is what a person would type, however its file was saved.
-func TestPassphraseOfAFileIsWhatAPersonTypes(t *testing.T) {
+func TestPassphraseFileMatchesTypedPassphrase(t *testing.T) {
 	typed := must(PassphraseLocker([]byte("größe battery staple"), minWorkFactor))(t)
 	defer typed.Destroy()
 	for how, text := range map[string]string{
@@ -54,7 +54,7 @@ func TestPassphraseOfAFileIsWhatAPersonTypes(t *testing.T) {
 				t.Errorf("%s: the work factor is %d: an agent would need 256 MiB for each file", name, l.workFactor)
 			}
 			l.workFactor = 2
-			if got := opened(t, typed, sealed(t, l, []byte("secret"))); string(got) != "secret" {
+			if got := mustOpen(t, typed, mustSeal(t, l, []byte("secret"))); string(got) != "secret" {
 				t.Errorf("%s, %s: got %q", how, name, got)
 			}
 		}
@@ -78,10 +78,10 @@ func TestFilesOfTheFirstReleaseOpenWithOddPassphrases(t *testing.T) {
 		l := must(PassphraseTextLocker([]byte(text), minWorkFactor))(t)
 		defer l.Destroy()
 		l.workFactor = 2
-		if got := opened(t, l, sealed(t, first, []byte("secret"))); string(got) != "secret" {
+		if got := mustOpen(t, l, mustSeal(t, first, []byte("secret"))); string(got) != "secret" {
 			t.Errorf("%s: got %q", how, got)
 		}
-		if got := opened(t, first, sealed(t, l, []byte("secret"))); string(got) != "secret" {
+		if got := mustOpen(t, first, mustSeal(t, l, []byte("secret"))); string(got) != "secret" {
 			t.Errorf("%s: what is sealed afterwards opens as %q", how, got)
 		}
 	}
@@ -94,11 +94,11 @@ func TestPassphraseOpensHoweverItsAccentsAreTyped(t *testing.T) {
 		l := must(PassphraseTextLocker([]byte(typed+"\n"), minWorkFactor))(t)
 		defer l.Destroy()
 		l.workFactor = 2
-		if got := opened(t, newTestPassphrase(t, composed), sealed(t, l, []byte("secret"))); string(got) != "secret" {
+		if got := mustOpen(t, newTestPassphrase(t, composed), mustSeal(t, l, []byte("secret"))); string(got) != "secret" {
 			t.Errorf("%q: what is sealed opens with the normal form as %q", typed, got)
 		}
 		for _, before := range []string{composed, parts} {
-			if got := opened(t, l, sealed(t, newTestPassphrase(t, before), []byte("secret"))); string(got) != "secret" {
+			if got := mustOpen(t, l, mustSeal(t, newTestPassphrase(t, before), []byte("secret"))); string(got) != "secret" {
 				t.Errorf("%q: what an earlier release sealed with %q opens as %q", typed, before, got)
 			}
 		}
@@ -136,7 +136,7 @@ func TestIdentitiesReadHoweverTheyWereSaved(t *testing.T) {
 	}
 }
 
-func TestBadUnlockFilesAreRefusedWithoutAWordOfThem(t *testing.T) {
+func TestBadUnlockFilesAreRefusedWithoutQuotingThem(t *testing.T) {
 	hybrid, classic := must(age.GenerateHybridIdentity())(t).String(), must(age.GenerateX25519Identity())(t).String()
 	for name, test := range map[string]struct {
 		open func(path string) (*Locker, error)
@@ -182,9 +182,9 @@ func TestBadUnlockFilesAreRefusedWithoutAWordOfThem(t *testing.T) {
 
 // A keyring is sealed as long as its agent runs. With an identity that takes no
 // secret, and none is kept for it.
-func TestSealOnlyKeepsWhatSealingTakes(t *testing.T) {
+func TestSealOnlyLockerCanStillEncrypt(t *testing.T) {
 	for name, l := range map[string]*Locker{"machine": newTestMachine(t), "classic": newTestClassic(t)} {
-		raw := sealed(t, l, []byte("secret"))
+		raw := mustSeal(t, l, []byte("secret"))
 		l.SealOnly()
 		if _, err := l.Open(strings.NewReader(string(raw))); !errors.Is(err, ErrDestroyed) {
 			t.Errorf("%s: got %v, want ErrDestroyed", name, err)
@@ -195,7 +195,7 @@ func TestSealOnlyKeepsWhatSealingTakes(t *testing.T) {
 	}
 	passphrase := newTestPassphrase(t, "correct horse")
 	passphrase.SealOnly()
-	if got := opened(t, passphrase, sealed(t, passphrase, []byte("secret"))); string(got) != "secret" {
+	if got := mustOpen(t, passphrase, mustSeal(t, passphrase, []byte("secret"))); string(got) != "secret" {
 		t.Errorf("passphrase: got %q", got)
 	}
 }

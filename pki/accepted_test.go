@@ -18,7 +18,7 @@ func revokeKeeper(c *cluster, name Name, now time.Time) {
 }
 
 // Threat K16.
-func TestAfterItsKeeperWasRevokedAnIssuerVouchesForWhoWasKnown(t *testing.T) {
+func TestOnlyAcceptedIdentitiesOfRevokedKeeperStayValid(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	if _, err := c.trust.AddIssuer(c.issuerDER, testNow); err != nil {
 		t.Fatal(err)
@@ -87,7 +87,7 @@ func TestAfterItsKeeperWasRevokedAnIssuerVouchesForWhoWasKnown(t *testing.T) {
 }
 
 // A credential that this host has on disk was not accepted by that.
-func TestKeptCredentialEndsWithItsKeeper(t *testing.T) {
+func TestStoredCredentialEndsWithItsKeeper(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	if _, err := c.trust.AddIssuer(c.issuerDER, testNow); err != nil {
 		t.Fatal(err)
@@ -102,7 +102,7 @@ func TestKeptCredentialEndsWithItsKeeper(t *testing.T) {
 	}
 }
 
-func TestWhatIsAcceptedIsBounded(t *testing.T) {
+func TestAcceptedSetIsBounded(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	full := make([]byte, MaxAccepted)
 	for i := 0; i < len(full); i += AcceptedSize {
@@ -125,9 +125,9 @@ func TestWhatIsAcceptedIsBounded(t *testing.T) {
 
 // A renewed identity takes no more room than the former one.
 func TestRenewedIdentityIsAcceptedWhenThereIsNoRoomForOthers(t *testing.T) {
-	var a accepted
+	var a acceptedSet
 	key := func(i int) (k acceptedKey) {
-		binary.BigEndian.PutUint32(k.what[:], uint32(i))
+		binary.BigEndian.PutUint32(k.digest[:], uint32(i))
 		return k
 	}
 	end := testNow.Add(day).Unix()
@@ -147,15 +147,15 @@ func TestRenewedIdentityIsAcceptedWhenThereIsNoRoomForOthers(t *testing.T) {
 }
 
 // Each event of a client for which there is no room asks again.
-func TestFullMemoryIsNotSearchedBeforeAnythingHasEnded(t *testing.T) {
-	var a accepted
+func TestFullAcceptedSetIsNotScannedBeforeAnEntryExpires(t *testing.T) {
+	var a acceptedSet
 	end := testNow.Add(day).Unix()
 	for i := range maxAccepted + 1 {
-		a.add(acceptedKey{what: [16]byte{byte(i), byte(i >> 8)}}, end, testNow)
+		a.add(acceptedKey{digest: [16]byte{byte(i), byte(i >> 8)}}, end, testNow)
 	}
-	a.all[acceptedKey{}] = 0 // a search would find it
-	a.add(acceptedKey{what: [16]byte{15: 1}}, end, testNow)
-	if _, ok := a.all[acceptedKey{}]; !ok {
+	a.expiries[acceptedKey{}] = 0 // a search would find it
+	a.add(acceptedKey{digest: [16]byte{15: 1}}, end, testNow)
+	if _, ok := a.expiries[acceptedKey{}]; !ok {
 		t.Error("it was searched again")
 	}
 }

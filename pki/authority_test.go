@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-func TestIssuedChainsVerifyWhoeverSigned(t *testing.T) {
+func TestChainsOfRootAndIssuerVerify(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	for _, test := range []struct {
 		name string
@@ -83,7 +83,7 @@ func TestDottedNamesAreIssued(t *testing.T) {
 	}
 }
 
-func TestCertificateLivesFromBeginToEndGiveOrTakeTolerance(t *testing.T) {
+func TestCertificateValidityToleratesClockSkew(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	chain := mustParseAll(t, mustNode(t, c.issuer).Chain)
 	late := testNow.Add(IssuerLife - day)
@@ -109,7 +109,7 @@ func TestCertificateLivesFromBeginToEndGiveOrTakeTolerance(t *testing.T) {
 	}
 }
 
-func TestLivesAreCutToTheSignersAndNeverTooShort(t *testing.T) {
+func TestLifetimeIsCutToSignerAndHasMinimum(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	end := c.issuer.certs[0].NotAfter
 	for _, test := range []struct {
@@ -153,7 +153,7 @@ func TestLivesAreCutToTheSignersAndNeverTooShort(t *testing.T) {
 	}
 }
 
-func TestExpiredAuthoritySaysSo(t *testing.T) {
+func TestExpiredAuthorityRefusesToSign(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	if _, err := c.issuer.Node(nodeRequest(), testNow.Add(2*IssuerLife)); !errors.Is(err, ErrExpired) {
 		t.Errorf("issuer: got %v, want ErrExpired", err)
@@ -258,7 +258,7 @@ func TestAuthorityNeedsItsOwnKeyAndCluster(t *testing.T) {
 		{"root of another cluster", other.rootDER, testKey(seedOther), c.trust, ErrForeign},
 		{"issuer of another cluster", other.issuerDER, testKey(seedIssuer), c.trust, ErrForeign},
 		{"a node", mustNode(t, c.root).Chain[0], testKey(seedNode), c.trust, ErrProfile},
-		{"a spoilt issuer", spoilSignature(c.issuerDER), testKey(seedIssuer), c.trust, ErrForeign},
+		{"a spoilt issuer", corruptSignature(c.issuerDER), testKey(seedIssuer), c.trust, ErrForeign},
 	} {
 		if _, err := NewAuthority(mustParse(t, test.cert), test.key, test.trust); !errors.Is(err, test.want) {
 			t.Errorf("%s: got %v, want %v", test.name, err, test.want)
@@ -269,7 +269,7 @@ func TestAuthorityNeedsItsOwnKeyAndCluster(t *testing.T) {
 	}
 }
 
-func TestAuthorityGivesWhatTokensNeed(t *testing.T) {
+func TestAuthorityExposesKeyIDSignerAndTrust(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	if !c.root.IsRoot() || c.issuer.IsRoot() {
 		t.Error("IsRoot is the wrong way round")
@@ -284,27 +284,27 @@ func TestAuthorityGivesWhatTokensNeed(t *testing.T) {
 	}
 }
 
-// failing is a key that cannot be used after so many signatures, as one in a
+// failingKey is a key that cannot be used after so many signatures, as one in a
 // token that was pulled out.
-type failing struct {
+type failingKey struct {
 	ed25519.PrivateKey
-	left int
+	signaturesLeft int
 }
 
 var errPulled = errors.New("no token")
 
-func (f *failing) Sign(rand io.Reader, message []byte, opts crypto.SignerOpts) ([]byte, error) {
-	if f.left == 0 {
+func (f *failingKey) Sign(rand io.Reader, message []byte, opts crypto.SignerOpts) ([]byte, error) {
+	if f.signaturesLeft == 0 {
 		return nil, errPulled
 	}
-	f.left--
+	f.signaturesLeft--
 	return f.PrivateKey.Sign(rand, message, opts)
 }
 
-func TestAKeyThatFailsGivesNoHalfIdentity(t *testing.T) {
+func TestFailingKeyYieldsNoPartialIdentity(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	for left := range 2 {
-		key := &failing{testKey(seedIssuer), left}
+		key := &failingKey{testKey(seedIssuer), left}
 		a, err := NewAuthority(mustParse(t, c.issuerDER), key, c.trust)
 		if err != nil {
 			t.Fatal(err)
@@ -315,7 +315,7 @@ func TestAKeyThatFailsGivesNoHalfIdentity(t *testing.T) {
 	}
 }
 
-func TestRootsHaveSoundNamesAndKeys(t *testing.T) {
+func TestNewRootValidatesNameAndKey(t *testing.T) {
 	key := testKey(seedRoot)
 	for _, name := range []Name{"", "Prod", "prod.", "a..b", "192.0.2.1", "prod/x"} {
 		if _, err := NewRoot(name, key, testNow); err == nil {
@@ -351,7 +351,7 @@ func TestEveryFlippedBitOfACertificateIsRefused(t *testing.T) {
 	}
 }
 
-func TestIdentityOfWantsALeafOfTheCluster(t *testing.T) {
+func TestIdentityOfRequiresLeafOfTheCluster(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	leaf := mustParse(t, mustNode(t, c.issuer).Chain[0])
 	if id, err := IdentityOf(leaf, "prod"); err != nil || id.String() != "spiffe://prod/node/web-1" {

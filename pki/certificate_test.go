@@ -21,17 +21,17 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// recipe is a certificate about to be made by crypto/x509, from its own fields:
+// certificateTemplate is a certificate about to be made by crypto/x509, from its own fields:
 // nothing of the code under test is in the baking.
-type recipe struct {
+type certificateTemplate struct {
 	x509.Certificate
-	key    crypto.Signer // the subject's
-	public any           // the subject's, if not key's
-	signer *x509.Certificate
-	by     crypto.Signer
+	key       crypto.Signer // the subject's
+	public    any           // the subject's, if not key's
+	signer    *x509.Certificate
+	signerKey crypto.Signer
 }
 
-func (r *recipe) bake(t testing.TB) []byte {
+func (r *certificateTemplate) sign(t testing.TB) []byte {
 	t.Helper()
 	if r.public == nil {
 		r.public = r.key.Public()
@@ -40,7 +40,7 @@ func (r *recipe) bake(t testing.TB) []byte {
 	if signer == nil {
 		signer = &r.Certificate
 	}
-	raw, err := x509.CreateCertificate(rand.Reader, &r.Certificate, signer, r.public, r.by)
+	raw, err := x509.CreateCertificate(rand.Reader, &r.Certificate, signer, r.public, r.signerKey)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,15 +56,15 @@ func spiffe(t testing.TB, id string) []*url.URL {
 	return []*url.URL{u}
 }
 
-func distinguished(class, name string) pkix.Name {
+func testSubject(class, name string) pkix.Name {
 	return pkix.Name{Organization: []string{"prod"}, OrganizationalUnit: []string{class}, CommonName: name}
 }
 
-func leafRecipe(t testing.TB, signer *x509.Certificate, by crypto.Signer) *recipe {
-	return &recipe{
+func leafTemplate(t testing.TB, signer *x509.Certificate, by crypto.Signer) *certificateTemplate {
+	return &certificateTemplate{
 		Certificate: x509.Certificate{
 			SerialNumber:          big.NewInt(77),
-			Subject:               distinguished("node", "web-1"),
+			Subject:               testSubject("node", "web-1"),
 			NotBefore:             testNow.Add(-time.Minute),
 			NotAfter:              testNow.Add(day),
 			KeyUsage:              x509.KeyUsageDigitalSignature,
@@ -73,16 +73,16 @@ func leafRecipe(t testing.TB, signer *x509.Certificate, by crypto.Signer) *recip
 			DNSNames:              []string{"web-1"},
 			URIs:                  spiffe(t, "spiffe://prod/node/web-1"),
 		},
-		key: testKey(seedNode), signer: signer, by: by,
+		key: testKey(seedNode), signer: signer, signerKey: by,
 	}
 }
 
-func caRecipe(t testing.TB, class, name, id string, key, by ed25519.PrivateKey, signer *x509.Certificate) *recipe {
+func caTemplate(t testing.TB, class, name, id string, key, by ed25519.PrivateKey, signer *x509.Certificate) *certificateTemplate {
 	keyID := cose.KeyIDOf(publicOf(key))
-	return &recipe{
+	return &certificateTemplate{
 		Certificate: x509.Certificate{
 			SerialNumber:                big.NewInt(7),
-			Subject:                     distinguished(class, name),
+			Subject:                     testSubject(class, name),
 			NotBefore:                   testNow.Add(-5 * time.Minute),
 			NotAfter:                    testNow.Add(2 * day),
 			KeyUsage:                    x509.KeyUsageCertSign,
@@ -94,50 +94,50 @@ func caRecipe(t testing.TB, class, name, id string, key, by ed25519.PrivateKey, 
 			PermittedURIDomains:         []string{"prod"},
 			PermittedDNSDomainsCritical: true, // crypto/x509's name for "constraints are critical"
 		},
-		key: key, signer: signer, by: by,
+		key: key, signer: signer, signerKey: by,
 	}
 }
 
-func issuerRecipe(t testing.TB, root *x509.Certificate) *recipe {
-	return caRecipe(t, "issuer", "keeper-1", "spiffe://prod/issuer/keeper-1", testKey(seedIssuer), testKey(seedRoot), root)
+func issuerTemplate(t testing.TB, root *x509.Certificate) *certificateTemplate {
+	return caTemplate(t, "issuer", "keeper-1", "spiffe://prod/issuer/keeper-1", testKey(seedIssuer), testKey(seedRoot), root)
 }
 
-func rootRecipe(t testing.TB) *recipe {
-	r := caRecipe(t, "root", "prod", "spiffe://prod", testKey(seedRoot), testKey(seedRoot), nil)
+func rootTemplate(t testing.TB) *certificateTemplate {
+	r := caTemplate(t, "root", "prod", "spiffe://prod", testKey(seedRoot), testKey(seedRoot), nil)
 	r.MaxPathLen = 1
 	return r
 }
 
 // What crypto/x509 makes from its own fields is the profile, to the byte.
-func TestProfileIsWhatTheStandardLibraryWrites(t *testing.T) {
+func TestProfileMatchesOutputOfStandardLibrary(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	root := mustParse(t, c.rootDER)
-	if _, err := ParseBundle(EncodeCertificates([][]byte{rootRecipe(t).bake(t)})); err != nil {
+	if _, err := ParseBundle(EncodeCertificates([][]byte{rootTemplate(t).sign(t)})); err != nil {
 		t.Errorf("root: %v", err)
 	}
-	issuer := issuerRecipe(t, root).bake(t)
+	issuer := issuerTemplate(t, root).sign(t)
 	if _, err := c.trust.AddIssuer(issuer, testNow); err != nil {
 		t.Errorf("issuer: %v", err)
 	}
-	leaf := leafRecipe(t, mustParse(t, issuer), testKey(seedIssuer)).bake(t)
+	leaf := leafTemplate(t, mustParse(t, issuer), testKey(seedIssuer)).sign(t)
 	if _, err := c.trust.VerifyChain(mustParseAll(t, [][]byte{leaf, issuer}), testNow, KindNode); err != nil {
 		t.Errorf("node: %v", err)
 	}
-	client := leafRecipe(t, root, testKey(seedRoot))
+	client := leafTemplate(t, root, testKey(seedRoot))
 	client.asClient(t)
-	if _, err := c.trust.VerifyChain(mustParseAll(t, [][]byte{client.bake(t)}), testNow, KindClient); err != nil {
+	if _, err := c.trust.VerifyChain(mustParseAll(t, [][]byte{client.sign(t)}), testNow, KindClient); err != nil {
 		t.Errorf("client: %v", err)
 	}
 }
 
-func (r *recipe) asClient(t testing.TB) {
+func (r *certificateTemplate) asClient(t testing.TB) {
 	r.URIs = spiffe(t, "spiffe://prod/client/web-1")
-	r.Subject = distinguished("client", "web-1")
+	r.Subject = testSubject("client", "web-1")
 	r.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 }
 
-// extra puts an extension into r, in place of crypto/x509's own if it has one.
-func (r *recipe) extra(t testing.TB, critical bool, value any, id ...int) {
+// setExtension puts an extension into r, in place of crypto/x509's own if it has one.
+func (r *certificateTemplate) setExtension(t testing.TB, critical bool, value any, id ...int) {
 	t.Helper()
 	raw, err := asn1.Marshal(value)
 	if err != nil {
@@ -147,24 +147,26 @@ func (r *recipe) extra(t testing.TB, critical bool, value any, id ...int) {
 }
 
 type badCertificate struct {
-	name string
-	want error
-	bad  func(t testing.TB, r *recipe)
+	name    string
+	want    error
+	corrupt func(t testing.TB, r *certificateTemplate)
 }
 
 // Every row is a node's certificate by a genuine issuer that differs from the
 // profile, or from a valid one, in one way.
 func badLeaves() []badCertificate {
-	uri := func(id string) func(testing.TB, *recipe) {
-		return func(t testing.TB, r *recipe) { r.URIs = spiffe(t, id) }
+	uri := func(id string) func(testing.TB, *certificateTemplate) {
+		return func(t testing.TB, r *certificateTemplate) { r.URIs = spiffe(t, id) }
 	}
 	return []badCertificate{
-		{"no URI", ErrProfile, func(_ testing.TB, r *recipe) { r.URIs = nil }},
-		{"two URIs", ErrProfile, func(t testing.TB, r *recipe) { r.URIs = append(r.URIs, spiffe(t, "spiffe://prod/node/web-2")...) }},
-		{"its URI twice", ErrProfile, func(_ testing.TB, r *recipe) { r.URIs = append(r.URIs, r.URIs[0]) }},
+		{"no URI", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.URIs = nil }},
+		{"two URIs", ErrProfile, func(t testing.TB, r *certificateTemplate) {
+			r.URIs = append(r.URIs, spiffe(t, "spiffe://prod/node/web-2")...)
+		}},
+		{"its URI twice", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.URIs = append(r.URIs, r.URIs[0]) }},
 		{"URI of another name", ErrProfile, uri("spiffe://prod/node/web-2")},
 		{"URI of another cluster", ErrForeign, uri("spiffe://test/node/web-1")},
-		{"URI below the cluster", ErrForeign, func(t testing.TB, r *recipe) {
+		{"URI below the cluster", ErrForeign, func(t testing.TB, r *certificateTemplate) {
 			// crypto/x509 lets a constraint pass subdomains of its host.
 			r.URIs = spiffe(t, "spiffe://eu.prod/node/web-1")
 			r.Subject.Organization = []string{"eu.prod"}
@@ -177,8 +179,8 @@ func badLeaves() []badCertificate {
 		{"URI with a last slash", ErrProfile, uri("spiffe://prod/node/web-1/")},
 		{"URI with an escape", ErrProfile, uri("spiffe://prod/node/web%2D1")},
 		{"URI in capitals", ErrProfile, uri("spiffe://PROD/node/web-1")},
-		{"URI with a scheme in capitals", ErrProfile, func(t testing.TB, r *recipe) {
-			r.extra(t, false, []asn1.RawValue{
+		{"URI with a scheme in capitals", ErrProfile, func(t testing.TB, r *certificateTemplate) {
+			r.setExtension(t, false, []asn1.RawValue{
 				{Class: 2, Tag: 2, Bytes: []byte("web-1")},
 				{Class: 2, Tag: 6, Bytes: []byte("SPIFFE://prod/node/web-1")},
 			}, 2, 5, 29, 17)
@@ -188,105 +190,105 @@ func badLeaves() []badCertificate {
 		{"URI of an unknown class", ErrProfile, uri("spiffe://prod/keeper/web-1")},
 		{"URI of an issuer", ErrProfile, uri("spiffe://prod/issuer/web-1")},
 		{"URI of the root", ErrProfile, uri("spiffe://prod")},
-		{"no DNS name", ErrProfile, func(_ testing.TB, r *recipe) { r.DNSNames = nil }},
-		{"another DNS name", ErrProfile, func(_ testing.TB, r *recipe) { r.DNSNames = []string{"web-2"} }},
-		{"a second DNS name", ErrProfile, func(_ testing.TB, r *recipe) { r.DNSNames = append(r.DNSNames, "bank.example") }},
-		{"a wildcard DNS name", ErrProfile, func(_ testing.TB, r *recipe) { r.DNSNames = append(r.DNSNames, "*") }},
-		{"an IP address", ErrProfile, func(_ testing.TB, r *recipe) { r.IPAddresses = []net.IP{net.IPv4(192, 0, 2, 1)} }},
-		{"an e-mail address", ErrProfile, func(_ testing.TB, r *recipe) { r.EmailAddresses = []string{"root@prod"} }},
-		{"a name of a kind nobody reads", ErrProfile, func(t testing.TB, r *recipe) {
-			r.extra(t, false, []asn1.RawValue{
+		{"no DNS name", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.DNSNames = nil }},
+		{"another DNS name", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.DNSNames = []string{"web-2"} }},
+		{"a second DNS name", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.DNSNames = append(r.DNSNames, "bank.example") }},
+		{"a wildcard DNS name", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.DNSNames = append(r.DNSNames, "*") }},
+		{"an IP address", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.IPAddresses = []net.IP{net.IPv4(192, 0, 2, 1)} }},
+		{"an e-mail address", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.EmailAddresses = []string{"root@prod"} }},
+		{"a name of a kind nobody reads", ErrProfile, func(t testing.TB, r *certificateTemplate) {
+			r.setExtension(t, false, []asn1.RawValue{
 				{Class: 2, Tag: 2, Bytes: []byte("web-1")},
 				{Class: 2, Tag: 6, Bytes: []byte("spiffe://prod/node/web-1")},
 				{Class: 2, Tag: 8, Bytes: []byte{42, 3}}, // registeredID
 			}, 2, 5, 29, 17)
 		}},
-		{"names in another order", ErrProfile, func(t testing.TB, r *recipe) {
-			r.extra(t, false, []asn1.RawValue{
+		{"names in another order", ErrProfile, func(t testing.TB, r *certificateTemplate) {
+			r.setExtension(t, false, []asn1.RawValue{
 				{Class: 2, Tag: 6, Bytes: []byte("spiffe://prod/node/web-1")},
 				{Class: 2, Tag: 2, Bytes: []byte("web-1")},
 			}, 2, 5, 29, 17)
 		}},
-		{"names marked critical", ErrProfile, func(t testing.TB, r *recipe) {
-			r.extra(t, true, []asn1.RawValue{
+		{"names marked critical", ErrProfile, func(t testing.TB, r *certificateTemplate) {
+			r.setExtension(t, true, []asn1.RawValue{
 				{Class: 2, Tag: 2, Bytes: []byte("web-1")},
 				{Class: 2, Tag: 6, Bytes: []byte("spiffe://prod/node/web-1")},
 			}, 2, 5, 29, 17)
 		}},
-		{"CA: TRUE", ErrProfile, func(_ testing.TB, r *recipe) { r.IsCA = true }},
-		{"CA: TRUE and certSign", ErrProfile, func(_ testing.TB, r *recipe) {
+		{"CA: TRUE", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.IsCA = true }},
+		{"CA: TRUE and certSign", ErrProfile, func(_ testing.TB, r *certificateTemplate) {
 			r.IsCA, r.KeyUsage = true, x509.KeyUsageDigitalSignature|x509.KeyUsageCertSign
 		}},
-		{"no basic constraints", ErrProfile, func(_ testing.TB, r *recipe) { r.BasicConstraintsValid = false }},
-		{"no key usage", ErrProfile, func(_ testing.TB, r *recipe) { r.KeyUsage = 0 }},
-		{"key usage certSign too", ErrProfile, func(_ testing.TB, r *recipe) { r.KeyUsage |= x509.KeyUsageCertSign }},
-		{"key usage keyEncipherment too", ErrProfile, func(_ testing.TB, r *recipe) { r.KeyUsage |= x509.KeyUsageKeyEncipherment }},
-		{"key usage not critical", ErrProfile, func(t testing.TB, r *recipe) {
-			r.extra(t, false, asn1.BitString{Bytes: []byte{0x80}, BitLength: 1}, 2, 5, 29, 15)
+		{"no basic constraints", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.BasicConstraintsValid = false }},
+		{"no key usage", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.KeyUsage = 0 }},
+		{"key usage certSign too", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.KeyUsage |= x509.KeyUsageCertSign }},
+		{"key usage keyEncipherment too", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.KeyUsage |= x509.KeyUsageKeyEncipherment }},
+		{"key usage not critical", ErrProfile, func(t testing.TB, r *certificateTemplate) {
+			r.setExtension(t, false, asn1.BitString{Bytes: []byte{0x80}, BitLength: 1}, 2, 5, 29, 15)
 		}},
-		{"no extended usage", ErrProfile, func(_ testing.TB, r *recipe) { r.ExtKeyUsage = nil }},
-		{"no client auth", ErrProfile, func(_ testing.TB, r *recipe) { r.ExtKeyUsage = r.ExtKeyUsage[:1] }},
-		{"no server auth", ErrProfile, func(_ testing.TB, r *recipe) { r.ExtKeyUsage = r.ExtKeyUsage[1:] }},
-		{"any extended usage", ErrProfile, func(_ testing.TB, r *recipe) { r.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageAny} }},
-		{"code signing too", ErrProfile, func(_ testing.TB, r *recipe) {
+		{"no extended usage", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.ExtKeyUsage = nil }},
+		{"no client auth", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.ExtKeyUsage = r.ExtKeyUsage[:1] }},
+		{"no server auth", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.ExtKeyUsage = r.ExtKeyUsage[1:] }},
+		{"any extended usage", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageAny} }},
+		{"code signing too", ErrProfile, func(_ testing.TB, r *certificateTemplate) {
 			r.ExtKeyUsage = append(r.ExtKeyUsage, x509.ExtKeyUsageCodeSigning)
 		}},
-		{"a usage of its own too", ErrProfile, func(_ testing.TB, r *recipe) {
+		{"a usage of its own too", ErrProfile, func(_ testing.TB, r *certificateTemplate) {
 			r.UnknownExtKeyUsage = []asn1.ObjectIdentifier{{1, 2, 3}}
 		}},
-		{"client that may serve", ErrProfile, func(t testing.TB, r *recipe) {
+		{"client that may serve", ErrProfile, func(t testing.TB, r *certificateTemplate) {
 			usages := r.ExtKeyUsage
 			r.asClient(t)
 			r.ExtKeyUsage = usages
 		}},
-		{"a client where a node is wanted", ErrMismatch, func(t testing.TB, r *recipe) { r.asClient(t) }},
-		{"unknown critical extension", ErrProfile, func(t testing.TB, r *recipe) { r.extra(t, true, "x", 1, 2, 3, 4) }},
-		{"unknown extension", ErrProfile, func(t testing.TB, r *recipe) { r.extra(t, false, "x", 1, 2, 3, 4) }},
-		{"a subject key id", ErrProfile, func(_ testing.TB, r *recipe) { r.SubjectKeyId = make([]byte, 16) }},
-		{"a place to fetch the issuer", ErrProfile, func(_ testing.TB, r *recipe) { r.IssuingCertificateURL = []string{"http://192.0.2.1/"} }},
-		{"a policy", ErrProfile, func(t testing.TB, r *recipe) {
+		{"a client where a node is wanted", ErrMismatch, func(t testing.TB, r *certificateTemplate) { r.asClient(t) }},
+		{"unknown critical extension", ErrProfile, func(t testing.TB, r *certificateTemplate) { r.setExtension(t, true, "x", 1, 2, 3, 4) }},
+		{"unknown extension", ErrProfile, func(t testing.TB, r *certificateTemplate) { r.setExtension(t, false, "x", 1, 2, 3, 4) }},
+		{"a subject key id", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.SubjectKeyId = make([]byte, 16) }},
+		{"a place to fetch the issuer", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.IssuingCertificateURL = []string{"http://192.0.2.1/"} }},
+		{"a policy", ErrProfile, func(t testing.TB, r *certificateTemplate) {
 			policy, err := x509.OIDFromInts([]uint64{1, 2, 3})
 			if err != nil {
 				t.Fatal(err)
 			}
 			r.Policies = []x509.OID{policy}
 		}},
-		{"name constraints", ErrProfile, func(_ testing.TB, r *recipe) { r.PermittedURIDomains = []string{"prod"} }},
-		{"another common name", ErrProfile, func(_ testing.TB, r *recipe) { r.Subject = distinguished("node", "web-2") }},
-		{"another class in the subject", ErrProfile, func(_ testing.TB, r *recipe) { r.Subject = distinguished("issuer", "web-1") }},
-		{"an empty subject", ErrProfile, func(_ testing.TB, r *recipe) { r.Subject = pkix.Name{} }},
-		{"a country in the subject", ErrProfile, func(_ testing.TB, r *recipe) { r.Subject.Country = []string{"AQ"} }},
-		{"serial number 0", ErrProfile, func(_ testing.TB, r *recipe) { r.SerialNumber = new(big.Int) }},
-		{"no authority key id", ErrProfile, func(t testing.TB, r *recipe) {
+		{"name constraints", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.PermittedURIDomains = []string{"prod"} }},
+		{"another common name", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.Subject = testSubject("node", "web-2") }},
+		{"another class in the subject", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.Subject = testSubject("issuer", "web-1") }},
+		{"an empty subject", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.Subject = pkix.Name{} }},
+		{"a country in the subject", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.Subject.Country = []string{"AQ"} }},
+		{"serial number 0", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.SerialNumber = new(big.Int) }},
+		{"no authority key id", ErrProfile, func(t testing.TB, r *certificateTemplate) {
 			signer := *r.signer
 			signer.SubjectKeyId = nil
 			r.signer = &signer
 		}},
-		{"authority key id of another", ErrProfile, func(t testing.TB, r *recipe) {
+		{"authority key id of another", ErrProfile, func(t testing.TB, r *certificateTemplate) {
 			signer := *r.signer
 			signer.SubjectKeyId = make([]byte, 16)
 			r.signer = &signer
 		}},
-		{"expired", ErrExpired, func(_ testing.TB, r *recipe) {
+		{"expired", ErrExpired, func(_ testing.TB, r *certificateTemplate) {
 			r.NotBefore, r.NotAfter = testNow.Add(-4*time.Minute), testNow.Add(-Tolerance-time.Second)
 		}},
-		{"not yet valid", ErrNotYetValid, func(_ testing.TB, r *recipe) { r.NotBefore = testNow.Add(Tolerance + time.Second) }},
-		{"ends before it begins", ErrProfile, func(_ testing.TB, r *recipe) { r.NotBefore = r.NotAfter.Add(time.Second) }},
-		{"lives longer than its issuer", ErrProfile, func(_ testing.TB, r *recipe) { r.NotAfter = r.signer.NotAfter.Add(time.Second) }},
-		{"RSA key", ErrProfile, func(_ testing.TB, r *recipe) {
+		{"not yet valid", ErrNotYetValid, func(_ testing.TB, r *certificateTemplate) { r.NotBefore = testNow.Add(Tolerance + time.Second) }},
+		{"ends before it begins", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.NotBefore = r.NotAfter.Add(time.Second) }},
+		{"lives longer than its issuer", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.NotAfter = r.signer.NotAfter.Add(time.Second) }},
+		{"RSA key", ErrProfile, func(_ testing.TB, r *certificateTemplate) {
 			r.public = &rsa.PublicKey{N: new(big.Int).SetBit(big.NewInt(1), 2047, 1), E: 65537}
 		}},
-		{"ECDSA key", ErrProfile, func(t testing.TB, r *recipe) { r.key = ecdsaKey(t) }},
-		{"weak Ed25519 key", ErrProfile, func(t testing.TB, r *recipe) {
+		{"ECDSA key", ErrProfile, func(t testing.TB, r *certificateTemplate) { r.key = ecdsaKey(t) }},
+		{"weak Ed25519 key", ErrProfile, func(t testing.TB, r *certificateTemplate) {
 			r.public = ed25519.PublicKey(unhex(t, weakSigningKeys[0]))
 		}},
-		{"signed by a key that is not the issuer's", ErrForeign, func(_ testing.TB, r *recipe) {
-			r.by = testKey(seedSpare)
+		{"signed by a key that is not the issuer's", ErrForeign, func(_ testing.TB, r *certificateTemplate) {
+			r.signerKey = testKey(seedSpare)
 			signer := *r.signer
 			signer.PublicKey = publicOf(testKey(seedSpare))
 			r.signer = &signer
 		}},
-		{"signed by itself", ErrForeign, func(_ testing.TB, r *recipe) { r.signer, r.by = nil, testKey(seedNode) }},
+		{"signed by itself", ErrForeign, func(_ testing.TB, r *certificateTemplate) { r.signer, r.signerKey = nil, testKey(seedNode) }},
 	}
 }
 
@@ -303,36 +305,38 @@ func ecdsaKey(t testing.TB) *ecdsa.PrivateKey {
 // the root, and has signed a perfect leaf.
 func badIssuers() []badCertificate {
 	return []badCertificate{
-		{"CA: FALSE", ErrForeign, func(_ testing.TB, r *recipe) { r.IsCA, r.MaxPathLenZero = false, false }},
-		{"no basic constraints", ErrForeign, func(_ testing.TB, r *recipe) { r.BasicConstraintsValid, r.MaxPathLenZero = false, false }},
-		{"no certSign", ErrForeign, func(_ testing.TB, r *recipe) { r.KeyUsage = x509.KeyUsageDigitalSignature }},
-		{"no key usage", ErrProfile, func(_ testing.TB, r *recipe) { r.KeyUsage = 0 }},
-		{"digital signatures too", ErrProfile, func(_ testing.TB, r *recipe) { r.KeyUsage |= x509.KeyUsageDigitalSignature }},
-		{"path length 1", ErrProfile, func(_ testing.TB, r *recipe) { r.MaxPathLen, r.MaxPathLenZero = 1, false }},
-		{"no path length", ErrProfile, func(_ testing.TB, r *recipe) { r.MaxPathLen, r.MaxPathLenZero = -1, false }},
-		{"no name constraints", ErrProfile, func(_ testing.TB, r *recipe) { r.PermittedURIDomains = nil }},
-		{"constraints not critical", ErrProfile, func(_ testing.TB, r *recipe) { r.PermittedDNSDomainsCritical = false }},
-		{"constraints of another cluster", ErrForeign, func(_ testing.TB, r *recipe) { r.PermittedURIDomains = []string{"test"} }},
-		{"constraints of two clusters", ErrProfile, func(_ testing.TB, r *recipe) { r.PermittedURIDomains = []string{"prod", "test"} }},
-		{"id of another cluster", ErrForeign, func(t testing.TB, r *recipe) { r.URIs = spiffe(t, "spiffe://test/issuer/keeper-1") }},
-		{"id of a node", ErrProfile, func(t testing.TB, r *recipe) { r.URIs = spiffe(t, "spiffe://prod/node/keeper-1") }},
-		{"id of the root", ErrProfile, func(t testing.TB, r *recipe) { r.URIs = spiffe(t, "spiffe://prod") }},
-		{"no id", ErrProfile, func(t testing.TB, r *recipe) { r.URIs = nil }},
-		{"a DNS name", ErrProfile, func(_ testing.TB, r *recipe) { r.DNSNames = []string{"keeper-1"} }},
-		{"extended usage", ErrProfile, func(_ testing.TB, r *recipe) { r.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} }},
-		{"unknown critical extension", ErrProfile, func(t testing.TB, r *recipe) { r.extra(t, true, "x", 1, 2, 3, 4) }},
-		{"unknown extension", ErrProfile, func(t testing.TB, r *recipe) { r.extra(t, false, "x", 1, 2, 3, 4) }},
-		{"another subject", ErrProfile, func(_ testing.TB, r *recipe) { r.Subject = distinguished("issuer", "keeper-2") }},
-		{"another key id", ErrProfile, func(_ testing.TB, r *recipe) { r.SubjectKeyId = make([]byte, 16) }},
-		{"expired", ErrProfile, func(_ testing.TB, r *recipe) { r.NotAfter = testNow.Add(-3 * time.Minute) }},
-		{"not yet valid", ErrNotYetValid, func(_ testing.TB, r *recipe) { r.NotBefore = testNow.Add(3 * time.Minute) }},
-		{"ECDSA key", ErrProfile, func(t testing.TB, r *recipe) { r.key = ecdsaKey(t) }},
-		{"signed by an issuer", ErrForeign, func(t testing.TB, r *recipe) {
-			r.signer, r.by = mustParse(t, issuerRecipe(t, r.signer).bake(t)), testKey(seedIssuer)
+		{"CA: FALSE", ErrForeign, func(_ testing.TB, r *certificateTemplate) { r.IsCA, r.MaxPathLenZero = false, false }},
+		{"no basic constraints", ErrForeign, func(_ testing.TB, r *certificateTemplate) { r.BasicConstraintsValid, r.MaxPathLenZero = false, false }},
+		{"no certSign", ErrForeign, func(_ testing.TB, r *certificateTemplate) { r.KeyUsage = x509.KeyUsageDigitalSignature }},
+		{"no key usage", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.KeyUsage = 0 }},
+		{"digital signatures too", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.KeyUsage |= x509.KeyUsageDigitalSignature }},
+		{"path length 1", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.MaxPathLen, r.MaxPathLenZero = 1, false }},
+		{"no path length", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.MaxPathLen, r.MaxPathLenZero = -1, false }},
+		{"no name constraints", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.PermittedURIDomains = nil }},
+		{"constraints not critical", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.PermittedDNSDomainsCritical = false }},
+		{"constraints of another cluster", ErrForeign, func(_ testing.TB, r *certificateTemplate) { r.PermittedURIDomains = []string{"test"} }},
+		{"constraints of two clusters", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.PermittedURIDomains = []string{"prod", "test"} }},
+		{"id of another cluster", ErrForeign, func(t testing.TB, r *certificateTemplate) { r.URIs = spiffe(t, "spiffe://test/issuer/keeper-1") }},
+		{"id of a node", ErrProfile, func(t testing.TB, r *certificateTemplate) { r.URIs = spiffe(t, "spiffe://prod/node/keeper-1") }},
+		{"id of the root", ErrProfile, func(t testing.TB, r *certificateTemplate) { r.URIs = spiffe(t, "spiffe://prod") }},
+		{"no id", ErrProfile, func(t testing.TB, r *certificateTemplate) { r.URIs = nil }},
+		{"a DNS name", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.DNSNames = []string{"keeper-1"} }},
+		{"extended usage", ErrProfile, func(_ testing.TB, r *certificateTemplate) {
+			r.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+		}},
+		{"unknown critical extension", ErrProfile, func(t testing.TB, r *certificateTemplate) { r.setExtension(t, true, "x", 1, 2, 3, 4) }},
+		{"unknown extension", ErrProfile, func(t testing.TB, r *certificateTemplate) { r.setExtension(t, false, "x", 1, 2, 3, 4) }},
+		{"another subject", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.Subject = testSubject("issuer", "keeper-2") }},
+		{"another key id", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.SubjectKeyId = make([]byte, 16) }},
+		{"expired", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.NotAfter = testNow.Add(-3 * time.Minute) }},
+		{"not yet valid", ErrNotYetValid, func(_ testing.TB, r *certificateTemplate) { r.NotBefore = testNow.Add(3 * time.Minute) }},
+		{"ECDSA key", ErrProfile, func(t testing.TB, r *certificateTemplate) { r.key = ecdsaKey(t) }},
+		{"signed by an issuer", ErrForeign, func(t testing.TB, r *certificateTemplate) {
+			r.signer, r.signerKey = mustParse(t, issuerTemplate(t, r.signer).sign(t)), testKey(seedIssuer)
 			keyID := cose.KeyIDOf(publicOf(testKey(seedSpare)))
 			r.key, r.SubjectKeyId = testKey(seedSpare), keyID[:]
 		}},
-		{"signed by itself", ErrForeign, func(_ testing.TB, r *recipe) { r.signer, r.by = nil, r.key }},
+		{"signed by itself", ErrForeign, func(_ testing.TB, r *certificateTemplate) { r.signer, r.signerKey = nil, r.key }},
 	}
 }
 
@@ -347,42 +351,42 @@ type badChain struct {
 func badChains(t testing.TB, c *cluster) (chains []badChain) {
 	t.Helper()
 	root := mustParse(t, c.rootDER)
-	issuer := issuerRecipe(t, root).bake(t)
+	issuer := issuerTemplate(t, root).sign(t)
 	for _, row := range badLeaves() {
-		leaf := leafRecipe(t, mustParse(t, issuer), testKey(seedIssuer))
-		row.bad(t, leaf)
+		leaf := leafTemplate(t, mustParse(t, issuer), testKey(seedIssuer))
+		row.corrupt(t, leaf)
 		key := leaf.key
 		if leaf.public != nil {
 			key = nil
 		}
-		chains = append(chains, badChain{"leaf: " + row.name, row.want, [][]byte{leaf.bake(t), issuer}, key})
+		chains = append(chains, badChain{"leaf: " + row.name, row.want, [][]byte{leaf.sign(t), issuer}, key})
 	}
 	for _, row := range badIssuers() {
-		signer := issuerRecipe(t, root)
-		row.bad(t, signer)
-		raw := signer.bake(t)
-		leaf := leafRecipe(t, mustParse(t, raw), signer.key)
-		chains = append(chains, badChain{"issuer: " + row.name, row.want, [][]byte{leaf.bake(t), raw}, leaf.key})
+		signer := issuerTemplate(t, root)
+		row.corrupt(t, signer)
+		raw := signer.sign(t)
+		leaf := leafTemplate(t, mustParse(t, raw), signer.key)
+		chains = append(chains, badChain{"issuer: " + row.name, row.want, [][]byte{leaf.sign(t), raw}, leaf.key})
 	}
 
-	good := leafRecipe(t, mustParse(t, issuer), testKey(seedIssuer)).bake(t)
-	byRoot := leafRecipe(t, root, testKey(seedRoot)).bake(t)
+	good := leafTemplate(t, mustParse(t, issuer), testKey(seedIssuer)).sign(t)
+	byRoot := leafTemplate(t, root, testKey(seedRoot)).sign(t)
 	other := newCluster(t, "prod", seedOther)
 	key := testKey(seedNode)
-	byNode := leafRecipe(t, mustParse(t, mustNode(t, c.root).Chain[0]), testKey(seedNode))
+	byNode := leafTemplate(t, mustParse(t, mustNode(t, c.root).Chain[0]), testKey(seedNode))
 	byNode.key = testKey(seedSpare)
 	// Nothing here but its keys is wrong enough to be refused unseen.
-	slow := caRecipe(t, "issuer", "keeper-1", "spiffe://prod/issuer/keeper-1", testKey(seedIssuer), nil, nil)
+	slow := caTemplate(t, "issuer", "keeper-1", "spiffe://prod/issuer/keeper-1", testKey(seedIssuer), nil, nil)
 	slowKey := ecdsaKey(t)
-	slow.key, slow.by = slowKey, slowKey
-	slowDER := slow.bake(t)
-	bySlow := leafRecipe(t, mustParse(t, slowDER), slowKey)
-	slowKeyed := leafRecipe(t, nil, testKey(seedOther))
+	slow.key, slow.signerKey = slowKey, slowKey
+	slowDER := slow.sign(t)
+	bySlow := leafTemplate(t, mustParse(t, slowDER), slowKey)
+	slowKeyed := leafTemplate(t, nil, testKey(seedOther))
 	slowKeyed.signer, slowKeyed.key = mustParse(t, newCluster(t, "prod", seedOther).rootDER), slowKey
 	return append(chains,
-		badChain{"of keys that are not tried", ErrProfile, [][]byte{bySlow.bake(t), slowDER}, key},
-		badChain{"of a signature that is not tried", ErrProfile, [][]byte{bySlow.bake(t)}, key},
-		badChain{"of a key that is not tried", ErrProfile, [][]byte{slowKeyed.bake(t)}, slowKey},
+		badChain{"of keys that are not tried", ErrProfile, [][]byte{bySlow.sign(t), slowDER}, key},
+		badChain{"of a signature that is not tried", ErrProfile, [][]byte{bySlow.sign(t)}, key},
+		badChain{"of a key that is not tried", ErrProfile, [][]byte{slowKeyed.sign(t)}, slowKey},
 		badChain{"without its issuer", ErrForeign, [][]byte{good}, key},
 		badChain{"with another issuer", ErrForeign, [][]byte{good, other.issuerDER}, key},
 		badChain{"with the root in place of its issuer", ErrForeign, [][]byte{good, c.rootDER}, key},
@@ -391,7 +395,7 @@ func badChains(t testing.TB, c *cluster) (chains []badChain) {
 		badChain{"with its issuer twice", ErrProfile, [][]byte{good, issuer, issuer}, key},
 		badChain{"with a foreign root behind it", ErrProfile, [][]byte{byRoot, other.rootDER}, key},
 		badChain{"with three foreign certificates, unread", ErrProfile, append(mustNode(t, other.issuer).Chain, other.rootDER), key},
-		badChain{"by a node", ErrForeign, [][]byte{byNode.bake(t), mustNode(t, c.root).Chain[0]}, byNode.key},
+		badChain{"by a node", ErrForeign, [][]byte{byNode.sign(t), mustNode(t, c.root).Chain[0]}, byNode.key},
 		badChain{"of a cluster with our name", ErrForeign, mustNode(t, other.root).Chain, key},
 		badChain{"of an issuer of a cluster with our name", ErrForeign, mustNode(t, other.issuer).Chain, key},
 		badChain{"the issuer itself", ErrProfile, [][]byte{issuer}, testKey(seedIssuer)},
@@ -413,7 +417,7 @@ func TestBadCertificatesAreRefused(t *testing.T) {
 }
 
 // OpenSSL, and curl with it, sends the root it was told to trust as well.
-func TestChainWithOurRootBehindItIsAccepted(t *testing.T) {
+func TestChainWithTrailingRootIsAccepted(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	for name, chain := range map[string][][]byte{
 		"leaf and root":         append(mustNode(t, c.root).Chain, c.rootDER),
@@ -429,7 +433,7 @@ func TestChainWithOurRootBehindItIsAccepted(t *testing.T) {
 // listener wants a node's certificate and nothing else is part of the table.
 func TestBadCertificatesEndHandshakesInBothDirections(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
-	good := own(mustNode(t, c.issuer), testKey(seedNode))
+	good := certificateFunc(mustNode(t, c.issuer), testKey(seedNode))
 	for _, row := range badChains(t, c) {
 		if row.key == nil {
 			continue // nobody holds the key
@@ -449,26 +453,28 @@ func TestBadCertificatesEndHandshakesInBothDirections(t *testing.T) {
 }
 
 func TestBadRootsAreRefused(t *testing.T) {
-	for name, bad := range map[string]func(*recipe){
-		"CA: FALSE":               func(r *recipe) { r.IsCA, r.MaxPathLen = false, 0 },
-		"path length 0":           func(r *recipe) { r.MaxPathLen, r.MaxPathLenZero = 0, true },
-		"path length 2":           func(r *recipe) { r.MaxPathLen = 2 },
-		"no name constraints":     func(r *recipe) { r.PermittedURIDomains = nil },
-		"constraints of another":  func(r *recipe) { r.PermittedURIDomains = []string{"test"} },
-		"CRL signing too":         func(r *recipe) { r.KeyUsage |= x509.KeyUsageCRLSign },
-		"another subject":         func(r *recipe) { r.Subject = distinguished("root", "test") },
-		"another key id":          func(r *recipe) { r.SubjectKeyId = make([]byte, 16) },
-		"an authority key id":     func(r *recipe) { r.AuthorityKeyId = r.SubjectKeyId },
-		"an issuer's id":          func(r *recipe) { r.URIs = spiffe(t, "spiffe://prod/issuer/prod") },
-		"id with a path":          func(r *recipe) { r.URIs = spiffe(t, "spiffe://prod/") },
-		"unknown extension":       func(r *recipe) { r.extra(t, false, "x", 1, 2, 3, 4) },
-		"a DNS name":              func(r *recipe) { r.DNSNames = []string{"prod"} },
-		"ECDSA":                   func(r *recipe) { key := ecdsaKey(t); r.key, r.by = key, key },
-		"signed by somebody else": func(r *recipe) { r.signer, r.by = &x509.Certificate{Subject: r.Subject}, testKey(seedSpare) },
+	for name, bad := range map[string]func(*certificateTemplate){
+		"CA: FALSE":              func(r *certificateTemplate) { r.IsCA, r.MaxPathLen = false, 0 },
+		"path length 0":          func(r *certificateTemplate) { r.MaxPathLen, r.MaxPathLenZero = 0, true },
+		"path length 2":          func(r *certificateTemplate) { r.MaxPathLen = 2 },
+		"no name constraints":    func(r *certificateTemplate) { r.PermittedURIDomains = nil },
+		"constraints of another": func(r *certificateTemplate) { r.PermittedURIDomains = []string{"test"} },
+		"CRL signing too":        func(r *certificateTemplate) { r.KeyUsage |= x509.KeyUsageCRLSign },
+		"another subject":        func(r *certificateTemplate) { r.Subject = testSubject("root", "test") },
+		"another key id":         func(r *certificateTemplate) { r.SubjectKeyId = make([]byte, 16) },
+		"an authority key id":    func(r *certificateTemplate) { r.AuthorityKeyId = r.SubjectKeyId },
+		"an issuer's id":         func(r *certificateTemplate) { r.URIs = spiffe(t, "spiffe://prod/issuer/prod") },
+		"id with a path":         func(r *certificateTemplate) { r.URIs = spiffe(t, "spiffe://prod/") },
+		"unknown extension":      func(r *certificateTemplate) { r.setExtension(t, false, "x", 1, 2, 3, 4) },
+		"a DNS name":             func(r *certificateTemplate) { r.DNSNames = []string{"prod"} },
+		"ECDSA":                  func(r *certificateTemplate) { key := ecdsaKey(t); r.key, r.signerKey = key, key },
+		"signed by somebody else": func(r *certificateTemplate) {
+			r.signer, r.signerKey = &x509.Certificate{Subject: r.Subject}, testKey(seedSpare)
+		},
 	} {
-		r := rootRecipe(t)
+		r := rootTemplate(t)
 		bad(r)
-		if _, err := ParseBundle(EncodeCertificates([][]byte{r.bake(t)})); !errors.Is(err, ErrProfile) {
+		if _, err := ParseBundle(EncodeCertificates([][]byte{r.sign(t)})); !errors.Is(err, ErrProfile) {
 			t.Errorf("%s: got %v, want ErrProfile", name, err)
 		}
 	}

@@ -108,7 +108,7 @@ func isRoot(cert *x509.Certificate) bool {
 func (t *Trust) pathOf(certs []*x509.Certificate) (path []*x509.Certificate, replaced bool, err error) {
 	known := t.rootsNow()
 	path, err = known.verifyPath(certs)
-	if err == nil || !known.replaced() {
+	if err == nil || !known.hasReplaced() {
 		return path, false, err
 	}
 	if len(certs) == 2 {
@@ -141,12 +141,12 @@ func (r roots) verifyPath(certs []*x509.Certificate) ([]*x509.Certificate, error
 // of the replacement.
 func (r roots) verifyFormer(certs []*x509.Certificate) ([]*x509.Certificate, error) {
 	i := r.findRoot(certs[len(certs)-1].AuthorityKeyId)
-	if i < 0 || r.all[i].retired == nil || len(certs) > maxPresented {
+	if i < 0 || r.all[i].retirement == nil || len(certs) > maxPresented {
 		return nil, ErrForeign
 	}
 	pool := x509.NewCertPool()
-	pool.AddCert(r.all[i].retired)
-	return verifyUnder(pool, certs, r.all[i].retired.NotAfter)
+	pool.AddCert(r.all[i].retirement)
+	return verifyUnder(pool, certs, r.all[i].retirement.NotAfter)
 }
 
 func verifyUnder(pool *x509.CertPool, certs []*x509.Certificate, at time.Time) ([]*x509.Certificate, error) {

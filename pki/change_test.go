@@ -174,7 +174,7 @@ func TestReplacedRootsCountAtTheNextVerification(t *testing.T) {
 }
 
 // Whoever learns an issuer while its root goes must not have it afterwards.
-func TestIssuerOfARootThatGoesIsNotLearned(t *testing.T) {
+func TestIssuerOfConcurrentlyRemovedRootIsNotAdded(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	next, err := NewRoot("prod", testKey(seedSpare), testNow)
 	if err != nil {

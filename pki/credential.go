@@ -122,7 +122,7 @@ func (t *Trust) VerifyFormer(raw []byte, then time.Time) (*Credential, error) {
 	if err := message.Verify(key, cose.Context(credentialLabel, t.cluster)); err != nil {
 		return nil, fmt.Errorf("credential: %w", err)
 	}
-	c, err := t.read(message)
+	c, err := t.readClaims(message)
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func (t *Trust) ReadVerified(raw []byte) (*Credential, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.read(message)
+	return t.readClaims(message)
 }
 
 // InspectCredential parses a credential without verifying it. Use the result only for display, never for
@@ -173,7 +173,7 @@ func parseCredential(raw []byte) (cose.Message, error) {
 }
 
 // readClaims parses the claims of a message whose signature was verified, and checks the cluster name.
-func (t *Trust) read(message cose.Message) (*Credential, error) {
+func (t *Trust) readClaims(message cose.Message) (*Credential, error) {
 	c, err := parseClaims(message.Payload)
 	if err != nil {
 		return nil, fmt.Errorf("credential %w: %w", ErrProfile, err)

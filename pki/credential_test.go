@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-func TestCredentialSaysWhatWasIssued(t *testing.T) {
+func TestCredentialHoldsRequestedValues(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	got, err := c.trust.VerifyCredential(mustNode(t, c.root).Credential, testNow)
 	if err != nil {
@@ -137,7 +137,7 @@ func TestCredentialOfAnUnknownIssuerVerifiesOnceItIsLearned(t *testing.T) {
 	}
 }
 
-func TestCredentialLivesFromBeginToEndGiveOrTakeTolerance(t *testing.T) {
+func TestCredentialValidityToleratesClockSkew(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	if _, err := c.trust.AddIssuer(c.issuerDER, testNow); err != nil {
 		t.Fatal(err)

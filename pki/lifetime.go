@@ -33,10 +33,10 @@ const (
 // as the certificate.
 func CheckTime(notBefore, notAfter, now time.Time) error {
 	if now.Add(Tolerance).Before(notBefore) {
-		return fmt.Errorf("%w: begins %s, here it is %s", ErrNotYetValid, stamp(notBefore), stamp(now))
+		return fmt.Errorf("%w: begins %s, here it is %s", ErrNotYetValid, formatTime(notBefore), formatTime(now))
 	}
 	if now.Add(-Tolerance).After(notAfter) {
-		return fmt.Errorf("%w: ended %s, here it is %s", ErrExpired, stamp(notAfter), stamp(now))
+		return fmt.Errorf("%w: ended %s, here it is %s", ErrExpired, formatTime(notAfter), formatTime(now))
 	}
 	return nil
 }
@@ -45,7 +45,7 @@ func checkCertificateTime(cert *x509.Certificate, now time.Time) error {
 	return CheckTime(cert.NotBefore, cert.NotAfter, now)
 }
 
-func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // validity returns the validity period for a lifetime that starts at now, cut to the period of the signer.
 // The times are whole seconds, the precision of X.509 and CWT.
@@ -57,7 +57,7 @@ func validity(signer *x509.Certificate, now time.Time, life time.Duration) (notB
 		return time.Time{}, time.Time{}, fmt.Errorf("a life of %s is below the shortest, %s", life, MinLife)
 	}
 	if now.Add(MinLife).After(signer.NotAfter) {
-		return time.Time{}, time.Time{}, fmt.Errorf("the signing certificate is about to be %w: it ends %s", ErrExpired, stamp(signer.NotAfter))
+		return time.Time{}, time.Time{}, fmt.Errorf("the signing certificate is about to be %w: it ends %s", ErrExpired, formatTime(signer.NotAfter))
 	}
 	notBefore = now.UTC().Add(-Backdate).Truncate(time.Second)
 	if notBefore.Before(signer.NotBefore) {

@@ -62,8 +62,8 @@ func TestDamagedPEMIsRefused(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	good := EncodeCertificates([][]byte{c.rootDER, c.issuerDER})
 	block := func(b pem.Block) []byte { return pem.EncodeToMemory(&b) }
-	huge := rootRecipe(t)
-	huge.extra(t, false, make([]byte, maxPEM*3/4), 1, 2, 3, 4)
+	huge := rootTemplate(t)
+	huge.setExtension(t, false, make([]byte, maxPEM*3/4), 1, 2, 3, 4)
 	var tooMany [][]byte
 	for range maxCertificates + 1 {
 		tooMany = append(tooMany, c.rootDER)
@@ -83,7 +83,7 @@ func TestDamagedPEMIsRefused(t *testing.T) {
 		"empty block":         block(pem.Block{Type: pemCertificate}),
 		"DER with a tail":     block(pem.Block{Type: pemCertificate, Bytes: append(bytes.Clone(c.rootDER), 0)}),
 		"too many":            EncodeCertificates(tooMany),
-		"too long":            EncodeCertificates([][]byte{huge.bake(t)}),
+		"too long":            EncodeCertificates([][]byte{huge.sign(t)}),
 	} {
 		if certs, err := ParseCertificates(text); err == nil {
 			t.Errorf("%s: got %d certificates, want an error", name, len(certs))
@@ -101,7 +101,7 @@ func TestDamagedPEMIsRefused(t *testing.T) {
 }
 
 // What is read of a file is all that a plain reader finds in it.
-func FuzzParsedCertificatesAreAllThereAre(f *testing.F) {
+func FuzzParseCertificatesSkipsNoBlock(f *testing.F) {
 	c := newCluster(f, "prod", seedRoot)
 	f.Add(EncodeCertificates([][]byte{c.rootDER}))
 	f.Add(EncodeCertificates([][]byte{c.rootDER, c.issuerDER}))

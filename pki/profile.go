@@ -57,7 +57,7 @@ func (s subject) distinguishedName() []byte {
 
 // extension is a required X.509 extension, with its name for error messages.
 type extension struct {
-	what string
+	name string
 	pkix.Extension
 }
 
@@ -201,7 +201,7 @@ func checkExtensions(got []pkix.Extension, want []extension) error {
 			}
 		}
 		if !found {
-			return fmt.Errorf("%s missing or not as it must be", w.what)
+			return fmt.Errorf("%s missing or not as it must be", w.name)
 		}
 	}
 	if len(got) != len(want) {

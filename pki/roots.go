@@ -30,14 +30,14 @@ const maxLine = 3 * maxRoots
 
 // root holds the certificates of one current or former root key of the cluster.
 type root struct {
-	self    *x509.Certificate // self-signed; nil if unknown or if the root was replaced
-	link    *x509.Certificate // signed by the previous root key; nil for the first root
-	retired *x509.Certificate // signed by the next root key to end the trust; nil while trusted
+	selfSigned *x509.Certificate // self-signed; nil if unknown or if the root was replaced
+	link       *x509.Certificate // signed by the previous root key; nil for the first root
+	retirement *x509.Certificate // signed by the next root key to end the trust; nil while trusted
 }
 
 // cert returns one of the certificates of the root. All have the same key.
 func (r root) cert() *x509.Certificate {
-	for _, cert := range []*x509.Certificate{r.retired, r.self, r.link} {
+	for _, cert := range []*x509.Certificate{r.retirement, r.selfSigned, r.link} {
 		if cert != nil {
 			return cert
 		}
@@ -58,7 +58,7 @@ type roots struct {
 func newRoots(all []root) roots {
 	r := roots{all: all, pool: x509.NewCertPool()}
 	for _, one := range all {
-		if one.retired == nil {
+		if one.retirement == nil {
 			r.certs = append(r.certs, one.cert())
 			r.pool.AddCert(one.cert())
 		}
@@ -74,7 +74,7 @@ func (r roots) findRoot(id []byte) int {
 // isRootKeyReplaced reports whether the root with this key id was replaced.
 func (r roots) isRootKeyReplaced(id []byte) bool {
 	i := r.findRoot(id)
-	return i >= 0 && r.all[i].retired != nil
+	return i >= 0 && r.all[i].retirement != nil
 }
 
 // has reports whether cert is a known root certificate, or the self-signed certificate of a replaced root.
@@ -83,7 +83,7 @@ func (r roots) has(cert *x509.Certificate) bool {
 		return true
 	}
 	return slices.ContainsFunc(r.all, func(one root) bool {
-		return one.self != nil && cert.Equal(one.self) || one.link != nil && cert.Equal(one.link) || one.retired != nil && cert.Equal(one.retired)
+		return one.selfSigned != nil && cert.Equal(one.selfSigned) || one.link != nil && cert.Equal(one.link) || one.retirement != nil && cert.Equal(one.retirement)
 	})
 }
 
@@ -92,10 +92,10 @@ func (r roots) newest() root { return r.all[len(r.all)-1] }
 
 // isReplacing reports whether a replacement is in progress, so that the old and the new root key are both
 // trusted.
-func (r roots) replacing() bool { return len(r.certs) > 1 && r.newest().link != nil }
+func (r roots) isReplacing() bool { return len(r.certs) > 1 && r.newest().link != nil }
 
 // hasReplaced reports whether the first root key was replaced.
-func (r roots) replaced() bool { return r.all[0].retired != nil }
+func (r roots) hasReplaced() bool { return r.all[0].retirement != nil }
 
 // withCertificate returns the roots after adding cert, which must have the profile of a root. The boolean is
 // false if cert adds nothing. Hosts that have added the same certificates have the same roots, regardless of
@@ -108,25 +108,25 @@ func (r roots) withCertificate(cert *x509.Certificate) (roots, bool, error) {
 	of, all, overtaken := r.findRoot(cert.SubjectKeyId), slices.Clone(r.all), false
 	switch {
 	case of == by:
-		if all[of].self != nil || all[of].retired != nil {
+		if all[of].selfSigned != nil || all[of].retirement != nil {
 			return r, false, nil
 		}
-		all[of].self = cert
+		all[of].selfSigned = cert
 	case of == by+1:
 		if all[of].link != nil {
 			return r, false, nil
 		}
 		all[of].link = cert
 	case of >= 0 && of == by-1 && all[by].link != nil:
-		if all[of].retired != nil {
+		if all[of].retirement != nil {
 			return r, false, nil
 		}
-		all[of].self, all[of].retired = nil, cert
+		all[of].selfSigned, all[of].retirement = nil, cert
 	case of >= 0:
 		return r, false, fmt.Errorf("certificate of a root %w: a root speaks of the next one and the one before", ErrProfile)
-	case all[by].retired != nil:
+	case all[by].retirement != nil:
 		return r, false, fmt.Errorf("certificate of a root: %w", ErrRootReplaced)
-	case by > 0 && all[by-1].retired == nil:
+	case by > 0 && all[by-1].retirement == nil:
 		return r, false, fmt.Errorf("certificate of a root %w: its signer has not taken the place of the one before yet", ErrProfile)
 	case by+1 < len(all) && !signedLater(cert, all[by+1].link):
 		overtaken = true
@@ -174,11 +174,11 @@ func (r roots) chainOfRoots() (all []*x509.Certificate) {
 			break // the operator added this root to the bundle by hand
 		}
 		all = append(all, one.link)
-		if one.self != nil {
-			all = append(all, one.self)
+		if one.selfSigned != nil {
+			all = append(all, one.selfSigned)
 		}
-		if former.retired != nil {
-			all = append(all, former.retired)
+		if former.retirement != nil {
+			all = append(all, former.retirement)
 		}
 	}
 	return all
@@ -214,7 +214,7 @@ func parseRoots(certs []*x509.Certificate) (roots, error) {
 			return roots{}, fmt.Errorf("roots of two clusters, %q and %q", cluster, who.cluster)
 		}
 	}
-	r, left := newRoots([]root{{self: certs[0]}}), slices.Clone(certs[1:])
+	r, left := newRoots([]root{{selfSigned: certs[0]}}), slices.Clone(certs[1:])
 	if len(certs[0].AuthorityKeyId) > 0 {
 		left = append(left, certs[0]) // the first root was replaced, and a later root signed this certificate
 	}
@@ -229,12 +229,12 @@ func parseRoots(certs []*x509.Certificate) (roots, error) {
 		})
 	}
 	switch {
-	case len(left) == 0 && (r.all[0].retired != nil || len(certs[0].AuthorityKeyId) == 0):
+	case len(left) == 0 && (r.all[0].retirement != nil || len(certs[0].AuthorityKeyId) == 0):
 		return r, nil
 	case len(left) == 1 && len(r.all) == 1 && r.findRoot(left[0].SubjectKeyId) >= 0:
 		return roots{}, errors.New("two certificates of one root")
 	case len(left) == 1 && len(r.all) == 1 && len(left[0].AuthorityKeyId) == 0:
-		return newRoots([]root{r.all[0], {self: left[0]}}), nil // the operator trusts two unrelated roots
+		return newRoots([]root{r.all[0], {selfSigned: left[0]}}), nil // the operator trusts two unrelated roots
 	}
 	return roots{}, fmt.Errorf("%d certificates of %d do not belong there: want one root, or what leads from it to its successors", len(left), len(certs))
 }
@@ -277,7 +277,7 @@ func (t *Trust) setRootsLocked(next roots) {
 // this host has accepted an identity from it, because the old root key could create any number of issuers.
 func (t *Trust) checkVouched(by roots, issuer *x509.Certificate) error {
 	_, err := by.verifyPath([]*x509.Certificate{issuer})
-	if err == nil || !by.replaced() || !t.accepted.hasSigner(cose.KeyID(issuer.SubjectKeyId)) {
+	if err == nil || !by.hasReplaced() || !t.accepted.hasSigner(cose.KeyID(issuer.SubjectKeyId)) {
 		return err
 	}
 	if _, former := by.verifyFormer([]*x509.Certificate{issuer}); former != nil {
@@ -331,11 +331,11 @@ func (t *Trust) HasRoot(text []byte) bool {
 }
 
 // IsRootReplaced reports whether the cluster's first root was replaced.
-func (t *Trust) IsRootReplaced() bool { return t.rootsNow().replaced() }
+func (t *Trust) IsRootReplaced() bool { return t.rootsNow().hasReplaced() }
 
 // IsRootChanging reports whether a root key is being replaced. During that time, the old and the new key are
 // both trusted.
-func (t *Trust) IsRootChanging() bool { return t.rootsNow().replacing() }
+func (t *Trust) IsRootChanging() bool { return t.rootsNow().isReplacing() }
 
 // Bundle returns the content of bundle.pem for the current roots.
 func (t *Trust) Bundle() []byte { return EncodeCertificates(t.rootsNow().encodeBundle()) }
@@ -349,7 +349,7 @@ func (t *Trust) NewestRoot() (id cose.KeyID, end time.Time) {
 
 // isOutgoing reports whether the identities of a signer must be signed again for a root key replacement. That
 // is the case if the newest root key has certified at least one issuer, but not this signer.
-func (t *Trust) outgoing(signer cose.KeyID) bool {
+func (t *Trust) isOutgoing(signer cose.KeyID) bool {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	newest := t.roots.newest()

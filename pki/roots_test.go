@@ -16,10 +16,10 @@ import (
 // succession is a cluster whose root is replaced: what the two roots and an issuer have signed.
 type succession struct {
 	*cluster
-	next       *Authority // the new root
-	link, self []byte
-	reissued   []byte // the issuer's certificate by the new root
-	retired    []byte
+	next             *Authority // the new root
+	link, selfSigned []byte
+	reissuedIssuer   []byte // the issuer's certificate by the new root
+	retirement       []byte
 }
 
 // newSuccession replaces the root of a cluster as its own trust sees it, without the last step.
@@ -37,18 +37,18 @@ func newSuccession(t testing.TB) *succession {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.link, s.self = certs[0], certs[1]
-	s.learn(t, s.trust, s.issuerDER, s.link, s.self)
+	s.link, s.selfSigned = certs[0], certs[1]
+	s.addCertificates(t, s.trust, s.issuerDER, s.link, s.selfSigned)
 	if s.next, err = NewRootAuthority(testKey(seedOther), s.trust); err != nil {
 		t.Fatal(err)
 	}
-	s.reissued = must(s.next.Reissue(mustParse(t, s.issuerDER), testNow))
-	s.learn(t, s.trust, s.reissued)
-	s.retired = must(s.next.Retire(testNow.Add(time.Hour)))
+	s.reissuedIssuer = must(s.next.Reissue(mustParse(t, s.issuerDER), testNow))
+	s.addCertificates(t, s.trust, s.reissuedIssuer)
+	s.retirement = must(s.next.Retire(testNow.Add(time.Hour)))
 	return s
 }
 
-func (s *succession) learn(t testing.TB, trust *Trust, certs ...[]byte) {
+func (s *succession) addCertificates(t testing.TB, trust *Trust, certs ...[]byte) {
 	t.Helper()
 	for i, raw := range certs {
 		if added, err := trust.AddIssuer(raw, testNow); err != nil || !added {
@@ -57,8 +57,8 @@ func (s *succession) learn(t testing.TB, trust *Trust, certs ...[]byte) {
 	}
 }
 
-// fresh is what a host trusts that has been away all the time.
-func (s *succession) fresh(t testing.TB) *Trust {
+// newOutdatedTrust is what a host trusts that has been away all the time.
+func (s *succession) newOutdatedTrust(t testing.TB) *Trust {
 	t.Helper()
 	trust, err := ParseBundle(EncodeCertificates([][]byte{s.rootDER}))
 	if err != nil {
@@ -75,8 +75,8 @@ func TestIssuerIsReissuedForItsKeeper(t *testing.T) {
 	if s.trust.IssuerToReissue(keeper, id) != nil {
 		t.Error("an issuer that the new root has signed is to be signed again")
 	}
-	trust := s.fresh(t)
-	s.learn(t, trust, s.issuerDER, s.link, s.self)
+	trust := s.newOutdatedTrust(t)
+	s.addCertificates(t, trust, s.issuerDER, s.link, s.selfSigned)
 	if trust.IssuerToReissue(keeper, id) == nil {
 		t.Error("the issuer of a keeper is not to be signed")
 	}
@@ -85,7 +85,7 @@ func TestIssuerIsReissuedForItsKeeper(t *testing.T) {
 	}
 }
 
-func TestReplacedRootSignsNothingThatIsBelieved(t *testing.T) {
+func TestNewSignaturesOfReplacedRootAreRefused(t *testing.T) {
 	s := newSuccession(t)
 	later := testNow.Add(2 * time.Hour)
 	known, stranger := mustNode(t, s.root), nodeRequest()
@@ -108,7 +108,7 @@ func TestReplacedRootSignsNothingThatIsBelieved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.learn(t, s.trust, s.retired)
+	s.addCertificates(t, s.trust, s.retirement)
 	check("known before", known, nil)
 	check("not known before", thief, ErrRootReplaced)
 	check("not known before, as others see it", thief, ErrSignerRevoked)
@@ -162,8 +162,8 @@ func TestOnlyRootsReplaceRoots(t *testing.T) {
 		"a successor of the successor":             sign(s.next, seedSpare),
 		"one in a cluster of another name":         mustSuccessor(t, newCluster(t, "other", seedRoot), seedSpare)[0],
 	} {
-		trust := s.fresh(t)
-		s.learn(t, trust, s.link, s.self)
+		trust := s.newOutdatedTrust(t)
+		s.addCertificates(t, trust, s.link, s.selfSigned)
 		before := trust.Bundle()
 		if added, err := trust.AddIssuer(raw, testNow); added || err == nil || !bytes.Equal(trust.Bundle(), before) {
 			t.Errorf("%s: got %v, %v", name, added, err)
@@ -184,8 +184,8 @@ func mustSuccessor(t testing.TB, c *cluster, key byte) [][]byte {
 // get the cluster back from whoever has the last one's for a moment.
 func TestRootThatWasReplacedDoesNotComeBack(t *testing.T) {
 	s := newSuccession(t)
-	s.learn(t, s.trust, s.retired)
-	s.learn(t, s.trust, mustSuccessor(t, &cluster{root: s.next}, seedSpare)...)
+	s.addCertificates(t, s.trust, s.retirement)
+	s.addCertificates(t, s.trust, mustSuccessor(t, &cluster{root: s.next}, seedSpare)...)
 	last, err := NewRootAuthority(testKey(seedSpare), s.trust)
 	if err != nil {
 		t.Fatal(err)
@@ -194,9 +194,9 @@ func TestRootThatWasReplacedDoesNotComeBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.learn(t, s.trust, retired)
+	s.addCertificates(t, s.trust, retired)
 	before := s.trust.Bundle()
-	again, err := last.signCertificate(last.who, publicOf(testKey(seedRoot)), testNow.Add(-Backdate), testNow.Add(day), nil)
+	again, err := last.signCertificate(last.subject, publicOf(testKey(seedRoot)), testNow.Add(-Backdate), testNow.Add(day), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -207,17 +207,17 @@ func TestRootThatWasReplacedDoesNotComeBack(t *testing.T) {
 
 // Two that begin at once: all hosts come to the same successor, whatever they hear first, and once it has
 // taken the root's place nobody with the old key can name another.
-func TestOfTwoSuccessorsTheLaterCounts(t *testing.T) {
+func TestLaterOfTwoSuccessorsWins(t *testing.T) {
 	s := newSuccession(t)
 	other, err := s.root.Successor(testKey(seedSpare), testNow.Add(time.Second))
 	if err != nil {
 		t.Fatal(err)
 	}
-	one, two := s.fresh(t), s.fresh(t)
-	for _, raw := range [][]byte{s.link, s.self, other[0], other[1]} {
+	one, two := s.newOutdatedTrust(t), s.newOutdatedTrust(t)
+	for _, raw := range [][]byte{s.link, s.selfSigned, other[0], other[1]} {
 		_, _ = one.AddIssuer(raw, testNow)
 	}
-	for _, raw := range [][]byte{other[0], other[1], s.link, s.self} {
+	for _, raw := range [][]byte{other[0], other[1], s.link, s.selfSigned} {
 		_, _ = two.AddIssuer(raw, testNow)
 	}
 	want := cose.KeyIDOf(publicOf(testKey(seedSpare)))
@@ -226,7 +226,7 @@ func TestOfTwoSuccessorsTheLaterCounts(t *testing.T) {
 			t.Errorf("host %d takes %s, want %s", i+1, got, want)
 		}
 	}
-	s.learn(t, s.trust, s.retired)
+	s.addCertificates(t, s.trust, s.retirement)
 	if added, err := s.trust.AddIssuer(other[0], testNow); added || !errors.Is(err, ErrRootReplaced) {
 		t.Errorf("afterwards: got %v, %v", added, err)
 	}
@@ -254,31 +254,31 @@ func TestSuccessorOfAWrongClockIsReplaced(t *testing.T) {
 }
 
 // A host that knows the first root alone follows to that of today, from what a member presents.
-func TestAwayHostFollowsTheRoots(t *testing.T) {
+func TestOutdatedHostFollowsRootReplacements(t *testing.T) {
 	s := newSuccession(t)
-	s.learn(t, s.trust, s.retired)
-	s.learn(t, s.trust, mustSuccessor(t, &cluster{root: s.next}, seedSpare)...)
+	s.addCertificates(t, s.trust, s.retirement)
+	s.addCertificates(t, s.trust, mustSuccessor(t, &cluster{root: s.next}, seedSpare)...)
 	last, err := NewRootAuthority(testKey(seedSpare), s.trust)
 	if err != nil {
 		t.Fatal(err)
 	}
-	again, err := last.Reissue(mustParse(t, s.reissued), testNow)
+	again, err := last.Reissue(mustParse(t, s.reissuedIssuer), testNow)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.learn(t, s.trust, again)
+	s.addCertificates(t, s.trust, again)
 	retired, err := last.Retire(testNow)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.learn(t, s.trust, retired)
+	s.addCertificates(t, s.trust, retired)
 
-	away, own := s.fresh(t), mustNode(t, s.issuer)
-	s.learn(t, away, s.issuerDER) // it knows the issuer as the first root has signed it
+	away, own := s.newOutdatedTrust(t), mustNode(t, s.issuer)
+	s.addCertificates(t, away, s.issuerDER) // it knows the issuer as the first root has signed it
 	if _, err := away.VerifyCredential(own.Credential, testNow); err != nil {
 		t.Fatal(err)
 	}
-	shown := present(t, s.trust, own)
+	shown := presentedChain(t, s.trust, own)
 	if id, err := away.VerifyChain(shown, testNow, KindNode); err != nil || id.Name != "web-1" {
 		t.Fatalf("what a member shows: got %+v, %v", id, err)
 	}
@@ -317,8 +317,8 @@ func rawOf(certs []*x509.Certificate) (all [][]byte) {
 	return all
 }
 
-// present returns what a host shows of its certificate.
-func present(t testing.TB, trust *Trust, own *Issued) []*x509.Certificate {
+// presentedChain returns what a host shows of its certificate.
+func presentedChain(t testing.TB, trust *Trust, own *Issued) []*x509.Certificate {
 	t.Helper()
 	shown, err := trust.Presented(func() (*tls.Certificate, error) { return &tls.Certificate{Certificate: own.Chain}, nil })()
 	if err != nil {
@@ -328,21 +328,21 @@ func present(t testing.TB, trust *Trust, own *Issued) []*x509.Certificate {
 }
 
 // While both roots count, everybody is shown what the old one has signed, and needs no other.
-func TestNothingIsShownOfTheNewRootBeforeItTakesItsPlace(t *testing.T) {
+func TestOldChainIsPresentedUntilRootIsReplaced(t *testing.T) {
 	s := newSuccession(t)
 	own := mustNode(t, s.issuer)
 	own.Chain = s.trust.Rechained(own.Chain)
-	if !bytes.Equal(own.Chain[1], s.reissued) || !s.trust.ReadyToReplace(mustParseAll(t, own.Chain), testNow) {
+	if !bytes.Equal(own.Chain[1], s.reissuedIssuer) || !s.trust.ReadyToReplace(mustParseAll(t, own.Chain), testNow) {
 		t.Fatal("a host that has both roots is not ready")
 	}
 	if s.trust.ReadyToReplace(mustParseAll(t, mustNode(t, s.root).Chain), testNow) {
 		t.Error("one that the old root has signed is ready")
 	}
-	shown := present(t, s.trust, own)
+	shown := presentedChain(t, s.trust, own)
 	if len(shown) != 2 || !bytes.Equal(shown[1].Raw, s.issuerDER) {
 		t.Errorf("%d certificates are shown, or another issuer", len(shown))
 	}
-	if _, err := s.fresh(t).VerifyChain(shown, testNow, KindNode); err != nil {
+	if _, err := s.newOutdatedTrust(t).VerifyChain(shown, testNow, KindNode); err != nil {
 		t.Errorf("who knows the old root alone: %v", err)
 	}
 }
@@ -393,7 +393,7 @@ func TestRootsAreBounded(t *testing.T) {
 	}
 }
 
-func TestRootThatHasEndedIsNoSuccessor(t *testing.T) {
+func TestExpiredSuccessorIsRefused(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	ended, err := c.root.signCertificate(subject{"prod", classRoot, "prod"}, publicOf(testKey(seedOther)), testNow.Add(-2*day), testNow.Add(-day), nil)
 	if err != nil {

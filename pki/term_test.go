@@ -105,7 +105,7 @@ func TestIdentityThatWasCutIsRenewedBeforeItsEnd(t *testing.T) {
 	}
 }
 
-func TestOverdueIsWhoHasLessThanAThirdLeft(t *testing.T) {
+func TestIdentityIsOverdueInLastThirdOfItsLife(t *testing.T) {
 	for _, life := range []time.Duration{MinLife, 30 * day, IssuerLife} {
 		term := Term{testNow, life}
 		end := testNow.Add(life)

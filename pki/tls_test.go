@@ -16,7 +16,7 @@ import (
 
 func clock() time.Time { return testNow }
 
-func own(issued *Issued, key crypto.Signer) func() (*tls.Certificate, error) {
+func certificateFunc(issued *Issued, key crypto.Signer) func() (*tls.Certificate, error) {
 	return func() (*tls.Certificate, error) {
 		return &tls.Certificate{Certificate: issued.Chain, PrivateKey: key}, nil
 	}
@@ -72,23 +72,23 @@ func (s *socket) Close() error                { s.out.end(); return nil }
 
 // stream is one direction: what was written before the end can still be read.
 type stream struct {
-	mu    sync.Mutex
-	news  *sync.Cond
-	bytes bytes.Buffer
-	ended bool
+	mu       sync.Mutex
+	changed  *sync.Cond
+	bytes    bytes.Buffer
+	isClosed bool
 }
 
 func newStream() *stream {
 	s := &stream{}
-	s.news = sync.NewCond(&s.mu)
+	s.changed = sync.NewCond(&s.mu)
 	return s
 }
 
 func (s *stream) read(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.bytes.Len() == 0 && !s.ended {
-		s.news.Wait()
+	for s.bytes.Len() == 0 && !s.isClosed {
+		s.changed.Wait()
 	}
 	return s.bytes.Read(p) // io.EOF when nothing is left
 }
@@ -96,20 +96,20 @@ func (s *stream) read(p []byte) (int, error) {
 func (s *stream) write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.news.Broadcast()
+	s.changed.Broadcast()
 	return s.bytes.Write(p)
 }
 
 func (s *stream) end() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ended = true
-	s.news.Broadcast()
+	s.isClosed = true
+	s.changed.Broadcast()
 }
 
-func TestNodesAndClientsAreLetIn(t *testing.T) {
+func TestNodesAndClientsCompleteHandshake(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
-	node, client := own(mustNode(t, c.issuer), testKey(seedNode)), own(mustClient(t, c.issuer), testKey(seedClient))
+	node, client := certificateFunc(mustNode(t, c.issuer), testKey(seedNode)), certificateFunc(mustClient(t, c.issuer), testKey(seedClient))
 	listener, dialler, serverErr, clientErr := connect(t,
 		c.trust.ServerTLS(node, []Kind{KindNode, KindClient}, clock), c.trust.ClientTLS(client, "web-1", clock))
 	if serverErr != nil || clientErr != nil {
@@ -150,7 +150,7 @@ func TestNodesAndClientsAreLetIn(t *testing.T) {
 // The good certificates here belong to the wrong peers.
 func TestHandshakeWithTheWrongPeerFails(t *testing.T) {
 	c, twin, far := newCluster(t, "prod", seedRoot), newCluster(t, "prod", seedOther), newCluster(t, "test", seedOther)
-	node, client := own(mustNode(t, c.issuer), testKey(seedNode)), own(mustClient(t, c.issuer), testKey(seedClient))
+	node, client := certificateFunc(mustNode(t, c.issuer), testKey(seedNode)), certificateFunc(mustClient(t, c.issuer), testKey(seedClient))
 	nodes, clients, both := []Kind{KindNode}, []Kind{KindClient}, []Kind{KindNode, KindClient}
 	none := func() (*tls.Certificate, error) { return &tls.Certificate{}, nil }
 	noFile := errors.New("no certificate file")
@@ -163,9 +163,9 @@ func TestHandshakeWithTheWrongPeerFails(t *testing.T) {
 		wantServer     error // nil: any error
 		wantClient     error
 	}{
-		{"client of a cluster with our name", c.trust.ServerTLS(node, both, clock), c.trust.ClientTLS(own(mustClient(t, twin.issuer), testKey(seedClient)), "", clock), ErrForeign, nil},
-		{"node of another cluster dials", c.trust.ServerTLS(node, both, clock), c.trust.ClientTLS(own(mustNode(t, far.issuer), testKey(seedNode)), "", clock), ErrForeign, nil},
-		{"node of a cluster with our name listens", twin.trust.ServerTLS(own(mustNode(t, twin.issuer), testKey(seedNode)), both, clock), c.trust.ClientTLS(client, "", clock), nil, ErrForeign},
+		{"client of a cluster with our name", c.trust.ServerTLS(node, both, clock), c.trust.ClientTLS(certificateFunc(mustClient(t, twin.issuer), testKey(seedClient)), "", clock), ErrForeign, nil},
+		{"node of another cluster dials", c.trust.ServerTLS(node, both, clock), c.trust.ClientTLS(certificateFunc(mustNode(t, far.issuer), testKey(seedNode)), "", clock), ErrForeign, nil},
+		{"node of a cluster with our name listens", twin.trust.ServerTLS(certificateFunc(mustNode(t, twin.issuer), testKey(seedNode)), both, clock), c.trust.ClientTLS(client, "", clock), nil, ErrForeign},
 		{"another node answers", c.trust.ServerTLS(node, both, clock), c.trust.ClientTLS(client, "web-2", clock), nil, ErrMismatch},
 		{"a client answers", c.trust.ServerTLS(client, both, clock), c.trust.ClientTLS(node, "", clock), nil, ErrMismatch},
 		{"a client with the node's name answers", c.trust.ServerTLS(client, both, clock), c.trust.ClientTLS(node, "alice", clock), nil, ErrMismatch},
@@ -175,8 +175,8 @@ func TestHandshakeWithTheWrongPeerFails(t *testing.T) {
 		{"no certificate", c.trust.ServerTLS(node, both, clock), c.trust.ClientTLS(none, "", clock), nil, nil},
 		{"no certificate file, dialling", c.trust.ServerTLS(node, both, clock), c.trust.ClientTLS(broken, "", clock), nil, noFile},
 		{"no certificate file, listening", c.trust.ServerTLS(broken, both, clock), c.trust.ClientTLS(node, "", clock), noFile, nil},
-		{"certificate without its key", c.trust.ServerTLS(node, both, clock), c.trust.ClientTLS(own(mustNode(t, c.issuer), testKey(seedSpare)), "", clock), nil, nil},
-		{"key of the certificate copied off the wire", c.trust.ServerTLS(own(mustNode(t, c.issuer), testKey(seedSpare)), both, clock), c.trust.ClientTLS(node, "", clock), nil, nil},
+		{"certificate without its key", c.trust.ServerTLS(node, both, clock), c.trust.ClientTLS(certificateFunc(mustNode(t, c.issuer), testKey(seedSpare)), "", clock), nil, nil},
+		{"key of the certificate copied off the wire", c.trust.ServerTLS(certificateFunc(mustNode(t, c.issuer), testKey(seedSpare)), both, clock), c.trust.ClientTLS(node, "", clock), nil, nil},
 		{"dialler expired by the listener's clock", c.trust.ServerTLS(node, both, in(NodeLife+3*time.Minute)), c.trust.ClientTLS(node, "", clock), ErrExpired, nil},
 		{"listener expired by the dialler's clock", c.trust.ServerTLS(node, both, clock), c.trust.ClientTLS(client, "", in(NodeLife+3*time.Minute)), nil, ErrExpired},
 		{"listener's clock behind", c.trust.ServerTLS(node, both, in(-8*time.Minute)), c.trust.ClientTLS(node, "", clock), ErrNotYetValid, nil},
@@ -208,12 +208,12 @@ func onlyP256(config *tls.Config) *tls.Config {
 // The peer is told that it was refused, and nothing that helps it.
 func TestRefusedPeersAllSeeTheSameAlert(t *testing.T) {
 	c, other := newCluster(t, "prod", seedRoot), newCluster(t, "prod", seedOther)
-	node := own(mustNode(t, c.issuer), testKey(seedNode))
+	node := certificateFunc(mustNode(t, c.issuer), testKey(seedNode))
 	texts := map[string]bool{}
 	for _, certificate := range []func() (*tls.Certificate, error){
-		own(mustNode(t, other.issuer), testKey(seedNode)),
-		own(mustClient(t, c.issuer), testKey(seedClient)),
-		own(&Issued{Chain: mustNode(t, c.issuer).Chain[:1]}, testKey(seedNode)),
+		certificateFunc(mustNode(t, other.issuer), testKey(seedNode)),
+		certificateFunc(mustClient(t, c.issuer), testKey(seedClient)),
+		certificateFunc(&Issued{Chain: mustNode(t, c.issuer).Chain[:1]}, testKey(seedNode)),
 	} {
 		_, err := handshake(t, c.trust.ServerTLS(node, []Kind{KindNode}, clock), c.trust.ClientTLS(certificate, "", clock))
 		texts[err.Error()] = true
@@ -226,7 +226,7 @@ func TestRefusedPeersAllSeeTheSameAlert(t *testing.T) {
 func TestRenewedCertificateIsUsedWithoutARestart(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	current := mustNode(t, c.issuer)
-	changing := func() (*tls.Certificate, error) { return own(current, testKey(seedNode))() }
+	changing := func() (*tls.Certificate, error) { return certificateFunc(current, testKey(seedNode))() }
 	now := testNow
 	server := c.trust.ServerTLS(changing, []Kind{KindNode}, func() time.Time { return now })
 	client := c.trust.ClientTLS(changing, "web-1", func() time.Time { return now })
@@ -243,7 +243,7 @@ func TestRenewedCertificateIsUsedWithoutARestart(t *testing.T) {
 
 func TestNothingIsLearnedFromAHandshake(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
-	node := own(mustNode(t, c.issuer), testKey(seedNode))
+	node := certificateFunc(mustNode(t, c.issuer), testKey(seedNode))
 	if serverErr, clientErr := handshake(t, c.trust.ServerTLS(node, []Kind{KindNode}, clock), c.trust.ClientTLS(node, "", clock)); serverErr != nil || clientErr != nil {
 		t.Fatalf("server %v, client %v", serverErr, clientErr)
 	}
@@ -254,7 +254,7 @@ func TestNothingIsLearnedFromAHandshake(t *testing.T) {
 
 func TestNoSessionIsResumed(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
-	node := own(mustNode(t, c.issuer), testKey(seedNode))
+	node := certificateFunc(mustNode(t, c.issuer), testKey(seedNode))
 	server, client := c.trust.ServerTLS(node, []Kind{KindNode}, clock), c.trust.ClientTLS(node, "", clock)
 	server.Time, client.Time = clock, clock // or the certificates are too old for it
 	client.SessionTicketsDisabled = false   // a dialler that tries
@@ -276,7 +276,7 @@ func TestIdentitiesWorkInVirtualTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClusterAt(t, "prod", seedRoot, time.Now())
 		issued, err := c.issuer.Node(nodeRequest(), time.Now())
-		node := own(mustIssue(t, issued, err), testKey(seedNode))
+		node := certificateFunc(mustIssue(t, issued, err), testKey(seedNode))
 		server, client := c.trust.ServerTLS(node, []Kind{KindNode}, time.Now), c.trust.ClientTLS(node, "web-1", time.Now)
 		if serverErr, clientErr := handshake(t, server, client); serverErr != nil || clientErr != nil {
 			t.Errorf("at first: server %v, client %v", serverErr, clientErr)

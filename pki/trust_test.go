@@ -46,8 +46,8 @@ func TestBundleHoldsRootsOfOneClusterAndNothingElse(t *testing.T) {
 	c, other := newCluster(t, "prod", seedRoot), newCluster(t, "test", seedOther)
 	again := newClusterAt(t, "prod", seedRoot, testNow.Add(day))
 	third := newCluster(t, "prod", seedSpare)
-	alone := issuerRecipe(t, nil)
-	alone.by, alone.AuthorityKeyId = alone.key, alone.SubjectKeyId
+	alone := issuerTemplate(t, nil)
+	alone.signerKey, alone.AuthorityKeyId = alone.key, alone.SubjectKeyId
 	for name, certs := range map[string][][]byte{
 		"an issuer":             {c.issuerDER},
 		"a root and an issuer":  {c.rootDER, c.issuerDER},
@@ -56,8 +56,8 @@ func TestBundleHoldsRootsOfOneClusterAndNothingElse(t *testing.T) {
 		"one root twice":        {c.rootDER, c.rootDER},
 		"one key twice":         {c.rootDER, again.rootDER},
 		"three roots":           {c.rootDER, newCluster(t, "prod", seedOther).rootDER, third.rootDER},
-		"a root signed by none": {spoilSignature(c.rootDER)},
-		"an issuer of itself":   {alone.bake(t)},
+		"a root signed by none": {corruptSignature(c.rootDER)},
+		"an issuer of itself":   {alone.sign(t)},
 		"nothing":               nil,
 		"no certificate":        {[]byte("junk")},
 	} {
@@ -67,7 +67,7 @@ func TestBundleHoldsRootsOfOneClusterAndNothingElse(t *testing.T) {
 	}
 }
 
-func spoilSignature(der []byte) []byte {
+func corruptSignature(der []byte) []byte {
 	bad := bytes.Clone(der)
 	bad[len(bad)-1] ^= 1
 	return bad
@@ -112,7 +112,7 @@ func TestRenewedIssuerReplacesTheOldOneAndNeverBack(t *testing.T) {
 
 func TestOnlyIssuersOfTheRootAreLearned(t *testing.T) {
 	c, other := newCluster(t, "prod", seedRoot), newCluster(t, "prod", seedOther)
-	below := caRecipe(t, "issuer", "keeper-1", "spiffe://eu.prod/issuer/keeper-1", testKey(seedIssuer), testKey(seedRoot), mustParse(t, c.rootDER))
+	below := caTemplate(t, "issuer", "keeper-1", "spiffe://eu.prod/issuer/keeper-1", testKey(seedIssuer), testKey(seedRoot), mustParse(t, c.rootDER))
 	below.Subject.Organization, below.PermittedURIDomains = []string{"eu.prod"}, []string{"eu.prod"}
 	for _, test := range []struct {
 		name string
@@ -120,13 +120,13 @@ func TestOnlyIssuersOfTheRootAreLearned(t *testing.T) {
 		now  time.Time
 		want error
 	}{
-		{"for a subdomain of the cluster", below.bake(t), testNow, ErrForeign},
+		{"for a subdomain of the cluster", below.sign(t), testNow, ErrForeign},
 		{"nothing", nil, testNow, ErrProfile},
 		{"no certificate", []byte("junk"), testNow, ErrProfile},
 		{"too long", make([]byte, maxCertificate+1), testNow, ErrProfile},
 		{"a tail", append(bytes.Clone(c.issuerDER), 0), testNow, ErrProfile},
 		{"of a root with our name", other.issuerDER, testNow, ErrForeign},
-		{"spoilt signature", spoilSignature(c.issuerDER), testNow, ErrForeign},
+		{"spoilt signature", corruptSignature(c.issuerDER), testNow, ErrForeign},
 		{"the root itself", c.rootDER, testNow, ErrProfile},
 		{"another root", other.rootDER, testNow, ErrForeign},
 		{"a node", mustNode(t, c.root).Chain[0], testNow, ErrProfile},
@@ -226,7 +226,7 @@ func TestTrustIsSafeForConcurrentUse(t *testing.T) {
 	done.Wait()
 }
 
-func TestNoMoreIssuersArePassedOnThanAreTaken(t *testing.T) {
+func TestIssuersReturnsAtMostMaxIssuers(t *testing.T) {
 	s := newSuccession(t) // so that certificates of roots come first
 	for i := range maxIssuers {
 		raw, err := s.next.Issuer(Name(fmt.Sprintf("keeper-%d", 100+i)), publicOf(testKey(byte(100+i))), testNow)

@@ -24,11 +24,11 @@ type listSet struct {
 	all    []*signedList // sorted by id
 	digest [32]byte
 
-	nodes  []ListEntry // nodes that are on all lists
-	ended  []ListEntry // keys that any list has ended
-	salts  []ListEntry
-	mark   ListMark
-	marked time.Time
+	nodes     []ListEntry // nodes that are on all lists
+	endedKeys []ListEntry // keys that any list has ended
+	salts     []ListEntry
+	mark      ListMark
+	markedAt  time.Time
 }
 
 // combineLists returns the set of lists that no other list replaces. Lists of a later root key replace all
@@ -37,7 +37,7 @@ func combineLists(all []*signedList, known roots) (set listSet) {
 	rootOf := func(list *signedList) int { return known.findRoot(list.message.KeyID[:]) }
 	for _, list := range all {
 		isReplaced := slices.ContainsFunc(all, func(other *signedList) bool {
-			return rootOf(other) > rootOf(list) || rootOf(other) == rootOf(list) && hasEntry(other.replaces, list.id)
+			return rootOf(other) > rootOf(list) || rootOf(other) == rootOf(list) && hasEntry(other.replacedIDs, list.id)
 		})
 		if !isReplaced {
 			set.all = append(set.all, list)
@@ -52,9 +52,9 @@ func combineLists(all []*signedList, known roots) (set listSet) {
 	for _, list := range set.all {
 		digest.Write(list.raw)
 		set.nodes = slices.DeleteFunc(set.nodes, func(node ListEntry) bool { return !hasEntry(list.Nodes, node) })
-		set.ended, set.salts = sortEntries(slices.Concat(set.ended, list.Ended)), sortEntries(slices.Concat(set.salts, list.salts))
-		if list.marked.After(set.marked) {
-			set.marked = list.marked
+		set.endedKeys, set.salts = sortEntries(slices.Concat(set.endedKeys, list.Ended)), sortEntries(slices.Concat(set.salts, list.salts))
+		if list.markedAt.After(set.markedAt) {
+			set.markedAt = list.markedAt
 		}
 	}
 	salts := sha256.Sum256(encodeEntries(set.salts))
@@ -86,7 +86,7 @@ func (t *Trust) addTrustList(raw []byte, isStored bool) (added bool, err error) 
 	switch by := t.roots.findRoot(list.message.KeyID[:]); {
 	case by < 0:
 		err = ErrUnknownSigner
-	case t.roots.all[by].retired != nil && !isStored:
+	case t.roots.all[by].retirement != nil && !isStored:
 		err = ErrRootReplaced
 	default:
 		err = list.message.Verify(t.roots.all[by].cert().PublicKey.(ed25519.PublicKey), cose.Context(trustListLabel, t.cluster))
@@ -99,7 +99,7 @@ func (t *Trust) addTrustList(raw []byte, isStored bool) (added bool, err error) 
 	return t.lists.digest != before, nil
 }
 
-func (t *Trust) heldLists() listSet {
+func (t *Trust) storedLists() listSet {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.lists
@@ -107,18 +107,18 @@ func (t *Trust) heldLists() listSet {
 
 // TrustLists returns the current signed trust lists, to send to other hosts. The caller must not modify them.
 func (t *Trust) TrustLists() (all [][]byte) {
-	for _, list := range t.heldLists().all {
+	for _, list := range t.storedLists().all {
 		all = append(all, list.raw)
 	}
 	return all
 }
 
 // TrustListDigest returns the SHA-256 of TrustLists, or zeros if there is no list.
-func (t *Trust) TrustListDigest() [32]byte { return t.heldLists().digest }
+func (t *Trust) TrustListDigest() [32]byte { return t.storedLists().digest }
 
 // TrustListIDs returns the ids of the current trust lists.
 func (t *Trust) TrustListIDs() (ids []ListEntry) {
-	for _, list := range t.heldLists().all {
+	for _, list := range t.storedLists().all {
 		ids = append(ids, list.id)
 	}
 	return ids
@@ -126,17 +126,17 @@ func (t *Trust) TrustListIDs() (ids []ListEntry) {
 
 // HoldsTrustList reports whether raw is one of the current trust lists of this host.
 func (t *Trust) HoldsTrustList(raw []byte) bool {
-	return slices.ContainsFunc(t.heldLists().all, func(list *signedList) bool { return bytes.Equal(list.raw, raw) })
+	return slices.ContainsFunc(t.storedLists().all, func(list *signedList) bool { return bytes.Equal(list.raw, raw) })
 }
 
 // HasTrustList reports whether the host holds a trust list, or another list that replaces it.
 func (t *Trust) HasTrustList(id ListEntry) bool {
-	return slices.ContainsFunc(t.heldLists().all, func(list *signedList) bool { return list.id == id || hasEntry(list.replaces, id) })
+	return slices.ContainsFunc(t.storedLists().all, func(list *signedList) bool { return list.id == id || hasEntry(list.replacedIDs, id) })
 }
 
 // ListMark returns the mark for new identities, or zeros if there is no trust list.
-func (t *Trust) ListMark() ListMark { return t.heldLists().mark }
+func (t *Trust) ListMark() ListMark { return t.storedLists().mark }
 
 // MarkedSince returns the first full second after the root key signed a list with the present mark. It is the zero time
 // without a list.
-func (t *Trust) MarkedSince() time.Time { return t.heldLists().marked }
+func (t *Trust) MarkedSince() time.Time { return t.storedLists().markedAt }

@@ -17,15 +17,15 @@ var ErrNotListed = fmt.Errorf("ended by the trust list of the cluster%.0w", ErrS
 // name the identity. If isListed is false and err is nil, the caller must check the signer, as without a
 // trust list.
 func (t *Trust) CheckList(kind Kind, name Name, key ed25519.PublicKey, signer cose.KeyID, mark ListMark) (isListed bool, err error) {
-	held := t.heldLists()
+	held := t.storedLists()
 	switch {
 	case len(held.all) == 0:
 		return false, nil
-	case hasEntry(held.ended, KeyEntry(key)):
+	case hasEntry(held.endedKeys, KeyEntry(key)):
 		return false, ErrNotListed
 	case kind == KindNode && hasEntry(held.nodes, NodeEntry(name, key)):
 		return true, nil
-	case mark != held.mark, hasEntry(held.ended, ListEntry(signer)):
+	case mark != held.mark, hasEntry(held.endedKeys, ListEntry(signer)):
 		return false, ErrNotListed
 	}
 	return false, nil
@@ -50,7 +50,9 @@ func (t *Trust) CheckMember(leaf *x509.Certificate) error {
 // HasEnded reports whether a trust list has ended an issuing key or the key of a node.
 func (t *Trust) HasEnded(key ed25519.PublicKey) bool { return t.isEnded(cose.KeyIDOf(key)) }
 
-func (t *Trust) isEnded(key cose.KeyID) bool { return hasEntry(t.heldLists().ended, ListEntry(key)) }
+func (t *Trust) isEnded(key cose.KeyID) bool {
+	return hasEntry(t.storedLists().endedKeys, ListEntry(key))
+}
 
 // IsMarked reports whether the signer of a credential knew the present trust list. It is true if there is no list.
 func (t *Trust) IsMarked(c *Credential) bool {
@@ -67,7 +69,7 @@ func (t *Trust) unendedIssuers(keeper Name) []*x509.Certificate {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return slices.DeleteFunc(slices.Clone(t.issuers), func(issuer *x509.Certificate) bool {
-		return issuer.Subject.CommonName != string(keeper) || hasEntry(t.lists.ended, ListEntry(issuer.SubjectKeyId))
+		return issuer.Subject.CommonName != string(keeper) || hasEntry(t.lists.endedKeys, ListEntry(issuer.SubjectKeyId))
 	})
 }
 

@@ -34,7 +34,7 @@ func TestEventsUnderOneSignatureAreEachAnEvent(t *testing.T) {
 	}
 }
 
-func TestBatchThatLeavesAnythingOpenIsRefused(t *testing.T) {
+func TestMalformedBatchIsRefused(t *testing.T) {
 	c := newCluster(t, "prod")
 	token := c.token(t, "ops", "event:deploy")
 	two := [][]byte{{}, {}}
@@ -61,7 +61,7 @@ func TestBatchThatLeavesAnythingOpenIsRefused(t *testing.T) {
 }
 
 // Without a Lamport time the events have that of now, whichever signature they are under.
-func TestLamportTimesGoOnFromOneSignatureToTheNext(t *testing.T) {
+func TestLamportTimesAreConsecutiveAcrossBatches(t *testing.T) {
 	c := newCluster(t, "prod")
 	request := EventRequest{Cluster: c.trust.Cluster(), Name: "deploy", Payloads: make([][]byte, 2*MaxBatch+1)}
 	v, next := NewVerifier(c.trust), LamportTime(start, 0)

@@ -44,8 +44,8 @@ func (g *Gate) authenticate(r *http.Request, now time.Time) (*Principal, pki.Nam
 	raw, headerErr := bearerToken(r.Header)
 	var key [sha256.Size]byte
 	if r.TLS != nil && r.TLS.HandshakeComplete && len(r.TLS.PeerCertificates) > 0 && headerErr == nil {
-		key = digestOfShown(r.TLS.PeerCertificates, raw)
-		if known := g.proofs.get(key, now); known != nil && known.stillGood(g.config.Verifier.trust, r.TLS.PeerCertificates[0], now) {
+		key = digestOfCaller(r.TLS.PeerCertificates, raw)
+		if known := g.callers.get(key, now); known != nil && known.isStillValid(g.config.Verifier.trust, r.TLS.PeerCertificates[0], now) {
 			return known, known.Name, nil
 		}
 	}
@@ -73,7 +73,7 @@ func (g *Gate) authenticate(r *http.Request, now time.Time) (*Principal, pki.Nam
 	}
 	principal := &Principal{Name: caller.Name, Key: caller.Key, Token: token}
 	if tokenErr == nil {
-		g.proofs.rememberProof(key, principal, now)
+		g.callers.put(key, principal, now)
 	}
 	return principal, caller.Name, tokenErr
 }

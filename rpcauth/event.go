@@ -104,7 +104,7 @@ type eventBody struct {
 }
 
 // checkSpecific validates the tag filters, the batch, and the digest and size of a separate payload.
-func (b *eventBody) checkOwn() error {
+func (b *eventBody) checkSpecific() error {
 	if err := errors.Join(checkTagFilters(b.Tags), b.checkBatch()); err != nil {
 		return err
 	}
@@ -125,15 +125,15 @@ func (b *eventBody) checkOwn() error {
 
 // eventKind holds the limits and checks for events.
 var eventKind = requestKind{
-	word:       "event",
-	one:        "an event",
-	label:      eventLabel,
-	maxSize:    MaxEventSize,
-	maxPayload: MaxEventPayload,
-	maxNodes:   MaxEventNodes,
-	maxLife:    MaxEventLife,
-	checkName:  CheckEventName,
-	checkGrant: func(token *Token, name string) error { return token.Require(EventGrant(name)) },
+	noun:            "event",
+	nounWithArticle: "an event",
+	label:           eventLabel,
+	maxSize:         MaxEventSize,
+	maxPayload:      MaxEventPayload,
+	maxNodes:        MaxEventNodes,
+	maxLife:         MaxEventLife,
+	checkName:       CheckEventName,
+	checkGrant:      func(token *Token, name string) error { return token.Require(EventGrant(name)) },
 }
 
 // EventRequest holds the content of an event to sign.

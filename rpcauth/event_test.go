@@ -68,7 +68,7 @@ func TestEventNamesALongPayloadByItsDigest(t *testing.T) {
 	}
 }
 
-func TestEventIsForNodesThatItsFiltersFit(t *testing.T) {
+func TestEventTargetsOnlyNodesThatMatchItsFilters(t *testing.T) {
 	c := newCluster(t, "prod")
 	raw := must(SignEvent(testKey("ops"), c.token(t, "ops", "event:deploy"), EventRequest{
 		Cluster: c.trust.Cluster(), Name: "deploy", Nodes: []string{"web-1"},
@@ -189,7 +189,7 @@ func TestEventOutsideTheGrantIsRefusedByName(t *testing.T) {
 	wantError(t, "a glob beside it and a query", err, ErrGrant)
 }
 
-func TestEventIsGoodInItsTime(t *testing.T) {
+func TestEventIsValidFromIssueToExpiry(t *testing.T) {
 	c := newCluster(t, "prod")
 	v := NewVerifier(c.trust)
 	issued := start.Add(time.Hour)
@@ -240,7 +240,7 @@ func TestEventWithAnExpiredTokenIsRefused(t *testing.T) {
 	}
 }
 
-func TestSignEventRefusesWhatNodesWould(t *testing.T) {
+func TestSignEventRefusesMalformedEvents(t *testing.T) {
 	c := newCluster(t, "prod")
 	token := c.token(t, "ops", "admin")
 	var nodes []string
@@ -367,7 +367,7 @@ func TestLamportTimeIsAboveTheAgentsAndWithinItsLimits(t *testing.T) {
 }
 
 // Nobody need be asked for what no node would take, nor signs it.
-func TestAnEventOutsideItsLimitsIsNamedBeforeItIsSigned(t *testing.T) {
+func TestEventCheckNamesTheViolatedLimit(t *testing.T) {
 	good := EventRequest{Name: "deploy", Payload: make([]byte, MaxLargePayload), Nodes: []string{"web-2", "web-1"}, Life: MaxEventLife}
 	if err := good.Check(); err != nil {
 		t.Errorf("the largest: got %v", err)
@@ -449,7 +449,7 @@ func TestABurstOfEventsCostsOneSignatureCheckEach(t *testing.T) {
 	}
 }
 
-func TestARememberedTokenIsStillJudgedAnew(t *testing.T) {
+func TestCachedTokenIsCheckedForExpiryAndSigner(t *testing.T) {
 	c := newCluster(t, "prod")
 	issuer := c.issuer(t, "keeper-1")
 	v := NewVerifier(c.trust)

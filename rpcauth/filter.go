@@ -83,13 +83,13 @@ func (f TagFilter) check() error {
 		return fmt.Errorf("filter of a tag whose name has %d bytes: 1 to %d are allowed", len(f.Tag), MaxTagFilter)
 	case len(f.Expr) > MaxTagExpr:
 		return fmt.Errorf("filter of tag %q: an expression of %d bytes, %d is the most", f.Tag, len(f.Expr), MaxTagExpr)
-	case !plainText(f.Tag) || !plainText(f.Expr):
+	case !isPlainText(f.Tag) || !isPlainText(f.Expr):
 		return fmt.Errorf("filter of tag %q: text without control characters is allowed", f.Tag)
 	}
 	return nil
 }
 
-func plainText(s string) bool {
+func isPlainText(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
@@ -115,7 +115,7 @@ func compileTagFilters(filters []TagFilter) (tagMatcher, error) {
 }
 
 func (f TagFilter) compile() (*regexp.Regexp, error) {
-	compiled, err := anchored(f.Expr)
+	compiled, err := compileAnchored(f.Expr)
 	if err != nil {
 		return nil, fmt.Errorf("filter of tag %q: expression %q: %w", f.Tag, f.Expr, err)
 	}
@@ -124,7 +124,7 @@ func (f TagFilter) compile() (*regexp.Regexp, error) {
 
 // compileAnchored compiles an expression that must match a whole string. It first parses the expression
 // alone, so that a stray parenthesis or an open \Q cannot affect the anchors.
-func anchored(expression string) (*regexp.Regexp, error) {
+func compileAnchored(expression string) (*regexp.Regexp, error) {
 	parsed, err := syntax.Parse(expression, syntax.Perl)
 	if err != nil {
 		return nil, err
@@ -166,7 +166,7 @@ func WholeMatch(what, expression string) (*regexp.Regexp, error) {
 	if len(expression) > maxExpression {
 		return nil, fmt.Errorf("%s: an expression of %d bytes: at most %d", what, len(expression), maxExpression)
 	}
-	compiled, err := anchored(expression)
+	compiled, err := compileAnchored(expression)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}

@@ -91,7 +91,7 @@ func TestAnExpressionThatWouldRunLongIsRefused(t *testing.T) {
 }
 
 // Whatever is taken compiles again and matches without an end that is too far.
-func FuzzATakenFilterCanBeAsked(f *testing.F) {
+func FuzzAcceptedFilterCompiles(f *testing.F) {
 	for _, seed := range []string{"role=web|db", `a=\Q`, "a=(?i)x{3}", "a=a)|(b", "a=[^a]*", "a=^x$", "a="} {
 		f.Add(seed, "web")
 	}

@@ -37,7 +37,7 @@ const RenewHeader = "Secgossip-Renew"
 type Gate struct {
 	config  GateConfig
 	limiter *limiter
-	proofs  *proofs
+	callers *callerCache
 }
 
 // GateConfig configures a Gate. Only Refuse is optional.
@@ -76,14 +76,14 @@ func NewGate(config GateConfig) (*Gate, error) {
 	if config.Refuse == nil {
 		config.Refuse = refuseUnary
 	}
-	return &Gate{config: config, limiter: newLimiter(), proofs: newProofs()}, nil
+	return &Gate{config: config, limiter: newLimiter(), callers: newCallerCache()}, nil
 }
 
 // Wrap returns a handler that passes authorized requests to next, with the Principal in the request context.
 func (g *Gate) Wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		d := g.decide(r)
-		if d.onRecord {
+		if d.mustAudit {
 			g.config.Audit(d.record)
 		}
 		if d.principal != nil && d.principal.Token.SignerRevoked(g.config.Verifier.trust) {
@@ -101,12 +101,12 @@ type decision struct {
 	principal *Principal
 	message   string // error text for a refused caller
 	record    AuditRecord
-	onRecord  bool
+	mustAudit bool
 }
 
 func (g *Gate) decide(r *http.Request) decision {
 	now := g.config.Now()
-	d := decision{record: AuditRecord{Time: now, Source: r.RemoteAddr}, onRecord: true}
+	d := decision{record: AuditRecord{Time: now, Source: r.RemoteAddr}, mustAudit: true}
 	refuse := func(verdict Verdict, message string, reason error) {
 		d.record.Verdict, d.message, d.record.Reason = verdict, message, reason.Error()
 	}
@@ -119,20 +119,20 @@ func (g *Gate) decide(r *http.Request) decision {
 	}
 
 	var err error
-	heard := g.limiter.attemptCheck(now, sourceOf(r.RemoteAddr), presentedKey(r), func() checked {
+	heard := g.limiter.attemptCheck(now, sourceOf(r.RemoteAddr), presentedKey(r), func() checkResult {
 		d.principal, d.record.Who, err = g.authenticate(r, now)
 		switch {
 		case err == nil:
-			return passed
+			return checkPassed
 		case errors.Is(err, pki.ErrSignerRevoked):
-			return outdated
+			return checkSignerRevoked
 		}
-		return failed
+		return checkFailed
 	})
 	switch {
 	case !heard:
 		refuse(ResourceExhausted, "too many failed attempts from this address; wait a little", errTooMany)
-		d.record.Skipped, d.onRecord = g.limiter.noteUnread(now)
+		d.record.Skipped, d.mustAudit = g.limiter.shouldAuditThrottled(now)
 		return d
 	case errors.Is(err, pki.ErrNotListed) && !(exists && rule.Anyone):
 		// The caller has proven its certificate and token, so it may learn the reason.
@@ -147,11 +147,11 @@ func (g *Gate) decide(r *http.Request) decision {
 	switch {
 	case !exists:
 		refuse(Unimplemented, "no such procedure", errNoProcedure)
-	case !rule.Anyone && !slices.ContainsFunc(rule.AnyOf, func(v Verb) bool { return allowedVerb(token.Grants, v) }):
-		err := &GrantError{Subject: token.Subject, Need: needed(rule.AnyOf), Have: token.Grants}
+	case !rule.Anyone && !slices.ContainsFunc(rule.AnyOf, func(v Verb) bool { return hasVerb(token.Grants, v) }):
+		err := &GrantError{Subject: token.Subject, Need: grantsOfVerbs(rule.AnyOf), Have: token.Grants}
 		refuse(PermissionDenied, err.Error(), err)
 	default:
-		d.record.Verdict, d.onRecord = Allowed, rule.Mutates
+		d.record.Verdict, d.mustAudit = Allowed, rule.Mutates
 	}
 	return d
 }
@@ -163,7 +163,7 @@ var (
 
 // grantsOfVerbs converts verbs to grants for an error message. A verb that takes a glob gets the placeholder
 // GLOB.
-func needed(verbs []Verb) []Grant {
+func grantsOfVerbs(verbs []Verb) []Grant {
 	var out []Grant
 	for _, verb := range verbs {
 		if slices.Contains(globVerbs, verb) {

@@ -33,11 +33,11 @@ func oneRuleEach() map[string]Rule {
 // gateUnderTest counts what comes through and keeps what is put on record.
 type gateUnderTest struct {
 	*Gate
-	verifier *Verifier
-	now      time.Time
-	records  []AuditRecord
-	passed   int
-	handler  http.Handler
+	verifier    *Verifier
+	now         time.Time
+	records     []AuditRecord
+	passedCalls int
+	handler     http.Handler
 }
 
 func newGate(t testing.TB, c *testCluster) *gateUnderTest {
@@ -50,7 +50,7 @@ func newGate(t testing.TB, c *testCluster) *gateUnderTest {
 		Audit:    func(r AuditRecord) { g.records = append(g.records, r) },
 	}))
 	g.handler = g.Wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		g.passed++
+		g.passedCalls++
 		principal, ok := PrincipalFrom(r.Context())
 		if !ok {
 			t.Error("no principal behind the gate")
@@ -61,10 +61,10 @@ func newGate(t testing.TB, c *testCluster) *gateUnderTest {
 	return g
 }
 
-// unread is a body that nobody may touch.
-type unread struct{ t testing.TB }
+// untouchableBody is a body that nobody may touch.
+type untouchableBody struct{ t testing.TB }
 
-func (u unread) Read([]byte) (int, error) {
+func (u untouchableBody) Read([]byte) (int, error) {
 	u.t.Error("the body was read before the caller was let in")
 	return 0, io.EOF
 }
@@ -73,7 +73,7 @@ func (u unread) Read([]byte) (int, error) {
 // of cert's key has proved itself; nil for a caller without a certificate.
 func (g *gateUnderTest) call(t testing.TB, cert *tls.Certificate, procedure, authorization string) *httptest.ResponseRecorder {
 	t.Helper()
-	r := httptest.NewRequest(http.MethodPost, procedure, unread{t})
+	r := httptest.NewRequest(http.MethodPost, procedure, untouchableBody{t})
 	r.TLS = &tls.ConnectionState{HandshakeComplete: true}
 	if cert != nil {
 		for _, der := range cert.Certificate {
@@ -92,11 +92,11 @@ const readMembers = "/test.Service/members:read"
 
 func bearer(raw []byte) string { return "Bearer " + TokenText(raw) }
 
-func TestCertificateAndTokenTogetherAreLetIn(t *testing.T) {
+func TestCertificateWithMatchingTokenIsAccepted(t *testing.T) {
 	c := newCluster(t, "prod")
 	g := newGate(t, c)
 	w := g.call(t, c.clientCert(t, "ops"), readMembers, bearer(c.token(t, "ops", "members:read")))
-	if w.Code != http.StatusOK || w.Body.String() != "ops" || g.passed != 1 {
+	if w.Code != http.StatusOK || w.Body.String() != "ops" || g.passedCalls != 1 {
 		t.Errorf("got %d %q", w.Code, w.Body)
 	}
 	if len(g.records) != 0 {
@@ -106,7 +106,7 @@ func TestCertificateAndTokenTogetherAreLetIn(t *testing.T) {
 
 // Threat K07: one without the other, in every way, is refused, and all refusals
 // look alike.
-func TestEitherAloneIsRefusedAndAllRefusalsLookAlike(t *testing.T) {
+func TestBadCertificateOrTokenGetsIdenticalRefusal(t *testing.T) {
 	c, other := newCluster(t, "prod"), newCluster(t, "staging")
 	cert, good := c.clientCert(t, "ops"), c.token(t, "ops", "admin")
 	flipped := bytes.Clone(good)
@@ -144,7 +144,7 @@ func TestEitherAloneIsRefusedAndAllRefusalsLookAlike(t *testing.T) {
 		{"another cluster's certificate", other.clientCert(t, "ops"), bearer(good)},
 		{"another cluster's both", other.clientCert(t, "ops"), bearer(other.token(t, "ops", "admin"))},
 		{"a node with a token", c.nodeCert(t, "ops"), bearer(good)},
-		{"a self-signed certificate over the right key", selfSigned(t, "prod", "ops"), bearer(good)},
+		{"a self-signed certificate over the right key", newSelfSignedCert(t, "prod", "ops"), bearer(good)},
 		{"an event for a token", cert, bearer(c.event(t, "ops", good, "deploy"))},
 	}
 	var first *httptest.ResponseRecorder
@@ -156,8 +156,8 @@ func TestEitherAloneIsRefusedAndAllRefusalsLookAlike(t *testing.T) {
 			if first == nil {
 				first = w
 			}
-			if w.Code != http.StatusUnauthorized || g.passed != 0 {
-				t.Errorf("%s, %s: got %d %q, %d passed", row.name, procedure, w.Code, w.Body, g.passed)
+			if w.Code != http.StatusUnauthorized || g.passedCalls != 0 {
+				t.Errorf("%s, %s: got %d %q, %d passed", row.name, procedure, w.Code, w.Body, g.passedCalls)
 			}
 			if w.Body.String() != first.Body.String() || !equalHeaders(w.Header(), first.Header()) {
 				t.Errorf("%s, %s: got %v %q, others get %v %q", row.name, procedure, w.Header(), w.Body, first.Header(), first.Body)
@@ -182,8 +182,8 @@ func equalHeaders(a, b http.Header) bool {
 	return left.String() == right.String()
 }
 
-// selfSigned looks like a client's certificate and is signed by its own key.
-func selfSigned(t *testing.T, cluster, name string) *tls.Certificate {
+// newSelfSignedCert looks like a client's certificate and is signed by its own key.
+func newSelfSignedCert(t *testing.T, cluster, name string) *tls.Certificate {
 	t.Helper()
 	key := testKey(name)
 	template := &x509.Certificate{
@@ -198,17 +198,17 @@ func selfSigned(t *testing.T, cluster, name string) *tls.Certificate {
 func TestTwoAuthorizationHeadersAreRefused(t *testing.T) {
 	c := newCluster(t, "prod")
 	g := newGate(t, c)
-	r := httptest.NewRequest(http.MethodPost, readMembers, unread{t})
+	r := httptest.NewRequest(http.MethodPost, readMembers, untouchableBody{t})
 	r.TLS = &tls.ConnectionState{HandshakeComplete: true, PeerCertificates: []*x509.Certificate{must(x509.ParseCertificate(c.clientCert(t, "ops").Certificate[0]))}}
 	r.Header["Authorization"] = []string{bearer(c.token(t, "ops", "admin")), "Basic x"}
 	w := httptest.NewRecorder()
 	g.handler.ServeHTTP(w, r)
-	if w.Code != http.StatusUnauthorized || g.passed != 0 {
+	if w.Code != http.StatusUnauthorized || g.passedCalls != 0 {
 		t.Errorf("got %d", w.Code)
 	}
 }
 
-func TestWithoutTLSNobodyIsLetIn(t *testing.T) {
+func TestCallWithoutTLSIsRefused(t *testing.T) {
 	c := newCluster(t, "prod")
 	g := newGate(t, c)
 	cert := must(x509.ParseCertificate(c.clientCert(t, "ops").Certificate[0]))
@@ -216,12 +216,12 @@ func TestWithoutTLSNobodyIsLetIn(t *testing.T) {
 		"plain":                   nil,
 		"an unfinished handshake": {PeerCertificates: []*x509.Certificate{cert}},
 	} {
-		r := httptest.NewRequest(http.MethodPost, readMembers, unread{t})
+		r := httptest.NewRequest(http.MethodPost, readMembers, untouchableBody{t})
 		r.TLS = state
 		r.Header.Set("Authorization", bearer(c.token(t, "ops", "admin")))
 		w := httptest.NewRecorder()
 		g.handler.ServeHTTP(w, r)
-		if w.Code != http.StatusUnauthorized || g.passed != 0 {
+		if w.Code != http.StatusUnauthorized || g.passedCalls != 0 {
 			t.Errorf("%s: got %d", name, w.Code)
 		}
 	}
@@ -239,14 +239,14 @@ func TestEachGrantOpensItsProceduresAndNoOthers(t *testing.T) {
 			if grant == "admin" || grant.Verb() == rule.AnyOf[0] {
 				want = http.StatusOK
 			}
-			if w.Code != want || (g.passed == 1) != (want == http.StatusOK) {
+			if w.Code != want || (g.passedCalls == 1) != (want == http.StatusOK) {
 				t.Errorf("%q at %s: got %d, want %d", grant, procedure, w.Code, want)
 			}
 		}
 	}
 }
 
-func TestWhoLacksAGrantIsToldWhichAndIsOnRecord(t *testing.T) {
+func TestMissingGrantIsNamedAndAudited(t *testing.T) {
 	c := newCluster(t, "prod")
 	g := newGate(t, c)
 	token := c.token(t, "ops", "event:deploy")
@@ -276,8 +276,8 @@ func TestAnUnknownProcedureIsRefusedToAnAdmin(t *testing.T) {
 	} {
 		g := newGate(t, c)
 		w := g.call(t, c.clientCert(t, "ops"), path, authorization)
-		if w.Code != http.StatusNotImplemented || g.passed != 0 {
-			t.Errorf("%s: got %d, %d passed", path, w.Code, g.passed)
+		if w.Code != http.StatusNotImplemented || g.passedCalls != 0 {
+			t.Errorf("%s: got %d, %d passed", path, w.Code, g.passedCalls)
 		}
 		if len(g.records) != 1 || g.records[0].What != "" || g.records[0].Verdict != Unimplemented {
 			t.Errorf("%s: on record are %+v", path, g.records)
@@ -285,7 +285,7 @@ func TestAnUnknownProcedureIsRefusedToAnAdmin(t *testing.T) {
 	}
 }
 
-func TestEachCallThatChangesSomethingIsOnRecordOnce(t *testing.T) {
+func TestEachMutatingCallIsAuditedOnce(t *testing.T) {
 	c := newCluster(t, "prod")
 	g := newGate(t, c)
 	token := c.token(t, "ops", "admin")
@@ -293,8 +293,8 @@ func TestEachCallThatChangesSomethingIsOnRecordOnce(t *testing.T) {
 		g.call(t, c.clientCert(t, "ops"), "/test.Service/event:", bearer(token))
 		g.call(t, c.clientCert(t, "ops"), readMembers, bearer(token))
 	}
-	if len(g.records) != 3 || g.passed != 6 {
-		t.Fatalf("%d records and %d calls, want 3 and 6", len(g.records), g.passed)
+	if len(g.records) != 3 || g.passedCalls != 6 {
+		t.Fatalf("%d records and %d calls, want 3 and 6", len(g.records), g.passedCalls)
 	}
 	want := AuditRecord{Time: start, Who: "ops", Token: must(InspectToken(token)).IDText(), What: "/test.Service/event:", Verdict: Allowed, Source: "192.0.2.1:1234"}
 	if g.records[0] != want {
@@ -302,7 +302,7 @@ func TestEachCallThatChangesSomethingIsOnRecordOnce(t *testing.T) {
 	}
 }
 
-func TestBothEndWithTime(t *testing.T) {
+func TestExpiredCertificateOrTokenIsRefused(t *testing.T) {
 	c := newCluster(t, "prod")
 	cert := c.clientCert(t, "ops")
 	mint := func(now time.Time) string {
@@ -334,7 +334,7 @@ func TestBothEndWithTime(t *testing.T) {
 }
 
 // Threat K08.
-func TestGuessesAreTurnedAwayUnreadAndOneRecordTellsOfThem(t *testing.T) {
+func TestGuessesAreRateLimitedAndCountedInOneAuditRecord(t *testing.T) {
 	c := newCluster(t, "prod")
 	g := newGate(t, c)
 	cert, dev := c.clientCert(t, "ops"), c.clientCert(t, "dev")
@@ -368,7 +368,7 @@ func TestGuessesAreTurnedAwayUnreadAndOneRecordTellsOfThem(t *testing.T) {
 	}
 }
 
-func TestAGateMissingSomethingIsNotBuilt(t *testing.T) {
+func TestNewGateReportsAllConfigProblems(t *testing.T) {
 	_, err := NewGate(GateConfig{Rules: map[string]Rule{"/a/b": {}}})
 	if err == nil {
 		t.Fatal("built")
@@ -380,7 +380,7 @@ func TestAGateMissingSomethingIsNotBuilt(t *testing.T) {
 	}
 }
 
-func TestPrincipalIsOnlyBehindTheGate(t *testing.T) {
+func TestContextWithoutGateHasNoPrincipal(t *testing.T) {
 	if principal, ok := PrincipalFrom(context.Background()); ok || principal != nil {
 		t.Errorf("got %v", principal)
 	}
@@ -437,7 +437,7 @@ func TestGateOverTLS(t *testing.T) {
 			t.Errorf("%s: got %d %q %v, want %d", test.name, code, body, err, test.want)
 		}
 	}
-	if g.passed != 1 {
-		t.Errorf("%d calls came through, want 1", g.passed)
+	if g.passedCalls != 1 {
+		t.Errorf("%d calls came through, want 1", g.passedCalls)
 	}
 }

@@ -152,16 +152,16 @@ func (g Grant) Allows(need Grant) bool {
 // Narrower reports whether each grant in child is covered by a single grant in parent. A grant that only two
 // parent grants cover together does not pass, which keeps the rule simple enough to review.
 func Narrower(child, parent []Grant) bool {
-	return !slices.ContainsFunc(child, func(c Grant) bool { return !allowed(parent, c) })
+	return !slices.ContainsFunc(child, func(c Grant) bool { return !anyAllows(parent, c) })
 }
 
 // anyAllows reports whether any of grants covers need.
-func allowed(grants []Grant, need Grant) bool {
+func anyAllows(grants []Grant, need Grant) bool {
 	return slices.ContainsFunc(grants, func(g Grant) bool { return g.Allows(need) })
 }
 
 // hasVerb reports whether grants contains Admin or a grant with this verb, regardless of the glob.
-func allowedVerb(grants []Grant, verb Verb) bool {
+func hasVerb(grants []Grant, verb Verb) bool {
 	return slices.ContainsFunc(grants, func(g Grant) bool { return g == Grant(Admin) || g.Verb() == verb })
 }
 

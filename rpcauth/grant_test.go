@@ -36,7 +36,7 @@ func TestEveryOtherGrantIsRefused(t *testing.T) {
 	}
 }
 
-func TestAnErrorNamesTheGrantsThereAre(t *testing.T) {
+func TestUnknownGrantErrorListsValidGrants(t *testing.T) {
 	_, err := ParseGrant("member:read")
 	if err == nil || !strings.Contains(err.Error(), `"member:read"`) || !strings.Contains(err.Error(), "members:read") || !strings.Contains(err.Error(), "event:GLOB") {
 		t.Errorf("got %v, want the wrong grant and the right ones", err)
@@ -71,7 +71,7 @@ var everyNeed = []Grant{
 }
 
 // What each grant allows of everyNeed, and nothing else.
-func TestEachGrantAllowsItsOwnAndNothingElse(t *testing.T) {
+func TestEachGrantAllowsOnlyItsOwnAction(t *testing.T) {
 	for _, test := range []struct {
 		grant Grant
 		wants []Grant
@@ -106,7 +106,7 @@ func TestEachGrantAllowsItsOwnAndNothingElse(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoGrantAllowsNothingAndIsAllowedByNothing(t *testing.T) {
+func TestInvalidGrantNeitherAllowsNorIsAllowed(t *testing.T) {
 	for _, bad := range []Grant{"", "*", "root", "events:x"} {
 		for _, need := range everyNeed {
 			if bad.Allows(need) {
@@ -153,7 +153,7 @@ func words(alphabet string, size int) []string {
 
 // Exhaustive for small ones: if a glob is said to cover another, it fits all
 // names that the other fits.
-func TestACoveredGlobFitsNoNameThatItsCoverDoesNot(t *testing.T) {
+func TestCoveringGlobMatchesAllNamesOfCoveredGlob(t *testing.T) {
 	globs, names := words("ab*?", 4), words("ab", 5)
 	fits := make(map[string][]bool)
 	for _, glob := range globs {
@@ -226,7 +226,7 @@ func split(text string) []Grant {
 	return out
 }
 
-func TestAGrantErrorNamesWhoWhatAndWhatThereIs(t *testing.T) {
+func TestGrantErrorNamesClientAndGrants(t *testing.T) {
 	token := &Token{Subject: pki.Name("ops"), Grants: []Grant{"event:deploy", "monitor"}}
 	err := token.Require(EventGrant("restart"))
 	wantError(t, "Require", err, ErrGrant)

@@ -122,7 +122,7 @@ func (v *Verifier) VerifyInvitation(raw []byte, now time.Time) (*Invitation, err
 		return nil, fmt.Errorf("invitation of %q: valid until %s: %w", body.Name, ends.Format(time.RFC3339), ErrExpired)
 	}
 	invites := Grant(EnrollMint)
-	if pki.Kind(body.Kind) == pki.KindClient && allowed(token.Grants, Grant(TokenMint)) {
+	if pki.Kind(body.Kind) == pki.KindClient && anyAllows(token.Grants, Grant(TokenMint)) {
 		invites = Grant(TokenMint)
 	}
 	for _, need := range append([]Grant{invites}, body.Grants...) {

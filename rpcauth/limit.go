@@ -25,7 +25,7 @@ const (
 	// revoked. All clients of that keeper renew at the same time, possibly from one address. The allowance
 	// refills at totalRate. Further calls count as failures, because an attacker who has the keeper's key can
 	// create any number of such clients.
-	outdatedBurst = 1000
+	signerRevokedBurst = 1000
 
 	// maxSources is the maximum number of tracked sources, of 150 bytes each. A source can be removed when
 	// its bucket is full again, at most 10 seconds after its last failure. At 20 failures per second, about
@@ -34,7 +34,7 @@ const (
 
 	// maxExempt is the number of exempt callers in each of the two generations of the cache. Further clients
 	// share the rate limit of unauthenticated callers.
-	maxStanding = 1024
+	maxExempt = 1024
 )
 
 // callerKey is the raw Ed25519 key in the certificate of a caller. TLS has proven that the caller has the
@@ -42,12 +42,12 @@ const (
 type callerKey [32]byte
 
 // checkResult is the result of authenticating a caller.
-type checked int
+type checkResult int
 
 const (
-	failed   checked = iota
-	outdated         // valid, except that the issuing keeper was revoked
-	passed
+	checkFailed        checkResult = iota
+	checkSignerRevoked             // valid, except that the issuing keeper was revoked
+	checkPassed
 )
 
 // limiter rate-limits callers that fail authentication.
@@ -58,34 +58,34 @@ const (
 type limiter struct {
 	// checkMu serializes the checks of callers that are not exempt. Otherwise many concurrent callers could
 	// all use the last remaining attempt.
-	strangers sync.Mutex
+	checkMu sync.Mutex
 
-	mu       sync.Mutex // guards the fields below
-	total    *rate.Limiter
-	outdated *rate.Limiter
-	sources  map[netip.Prefix]*rate.Limiter
-	swept    time.Time // last removal of sources with a full bucket
-	standing slots.Memory[callerKey, struct{}]
-	notes    *rate.Limiter // limits audit records about rate-limited calls
-	skipped  uint64        // rate-limited calls since the last audit record
+	mu            sync.Mutex // guards the fields below
+	total         *rate.Limiter
+	signerRevoked *rate.Limiter
+	sources       map[netip.Prefix]*rate.Limiter
+	lastSweep     time.Time // last removal of sources with a full bucket
+	exemptKeys    slots.Memory[callerKey, struct{}]
+	auditRate     *rate.Limiter // limits audit records about rate-limited calls
+	skippedCalls  uint64        // rate-limited calls since the last audit record
 }
 
 func newLimiter() *limiter {
 	return &limiter{
-		total:    rate.NewLimiter(totalRate, totalBurst),
-		outdated: rate.NewLimiter(totalRate, outdatedBurst),
-		sources:  make(map[netip.Prefix]*rate.Limiter),
-		standing: slots.Memory[callerKey, struct{}]{Limit: maxStanding},
-		notes:    rate.NewLimiter(1, 1),
+		total:         rate.NewLimiter(totalRate, totalBurst),
+		signerRevoked: rate.NewLimiter(totalRate, signerRevokedBurst),
+		sources:       make(map[netip.Prefix]*rate.Limiter),
+		exemptKeys:    slots.Memory[callerKey, struct{}]{Limit: maxExempt},
+		auditRate:     rate.NewLimiter(1, 1),
 	}
 }
 
 // attemptCheck runs check if the rate limit allows it, and reports whether check ran. If not, the call must
 // be refused.
-func (l *limiter) attemptCheck(now time.Time, source netip.Prefix, caller callerKey, check func() checked) bool {
-	if !l.hasStanding(caller) {
-		l.strangers.Lock()
-		defer l.strangers.Unlock()
+func (l *limiter) attemptCheck(now time.Time, source netip.Prefix, caller callerKey, check func() checkResult) bool {
+	if !l.isExempt(caller) {
+		l.checkMu.Lock()
+		defer l.checkMu.Unlock()
 		if !l.mayTry(now, source) {
 			return false
 		}
@@ -94,10 +94,10 @@ func (l *limiter) attemptCheck(now time.Time, source netip.Prefix, caller caller
 	return true
 }
 
-func (l *limiter) hasStanding(caller callerKey) bool {
+func (l *limiter) isExempt(caller callerKey) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, ok := l.standing.Get(caller)
+	_, ok := l.exemptKeys.Get(caller)
 	return ok
 }
 
@@ -111,17 +111,17 @@ func (l *limiter) mayTry(now time.Time, source netip.Prefix) bool {
 }
 
 // countResult exempts a caller that passed the check, and charges a failure to its source and to the total.
-func (l *limiter) countResult(now time.Time, source netip.Prefix, caller callerKey, result checked) {
+func (l *limiter) countResult(now time.Time, source netip.Prefix, caller callerKey, result checkResult) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case result == passed:
-		l.standing.Put(caller, struct{}{})
+	case result == checkPassed:
+		l.exemptKeys.Put(caller, struct{}{})
 		return
-	case result == outdated && l.outdated.AllowN(now, 1):
+	case result == checkSignerRevoked && l.signerRevoked.AllowN(now, 1):
 		return
 	}
-	l.standing.Remove(caller)
+	l.exemptKeys.Remove(caller)
 	l.total.AllowN(now, 1)
 	if s := l.sourceLocked(now, source); s != nil {
 		s.AllowN(now, 1)
@@ -134,8 +134,8 @@ func (l *limiter) sourceLocked(now time.Time, source netip.Prefix) *rate.Limiter
 	if s := l.sources[source]; s != nil {
 		return s
 	}
-	if len(l.sources) >= maxSources && now.Sub(l.swept) >= time.Second {
-		l.swept = now
+	if len(l.sources) >= maxSources && now.Sub(l.lastSweep) >= time.Second {
+		l.lastSweep = now
 		for prefix, s := range l.sources {
 			if s.TokensAt(now) >= sourceBurst {
 				delete(l.sources, prefix)
@@ -152,14 +152,14 @@ func (l *limiter) sourceLocked(now time.Time, source netip.Prefix) *rate.Limiter
 
 // shouldAuditThrottled reports whether to write an audit record for a rate-limited call, which is true once
 // per second. It also returns the number of calls skipped since the last record.
-func (l *limiter) noteUnread(now time.Time) (skipped uint64, record bool) {
+func (l *limiter) shouldAuditThrottled(now time.Time) (skipped uint64, record bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.notes.AllowN(now, 1) {
-		l.skipped++
+	if !l.auditRate.AllowN(now, 1) {
+		l.skippedCalls++
 		return 0, false
 	}
-	skipped, l.skipped = l.skipped, 0
+	skipped, l.skippedCalls = l.skippedCalls, 0
 	return skipped, true
 }
 

@@ -12,10 +12,10 @@ import (
 
 func prefix(text string) netip.Prefix { return netip.MustParsePrefix(text) }
 
-func pass() checked { return passed }
-func fail() checked { return failed }
+func pass() checkResult { return checkPassed }
+func fail() checkResult { return checkFailed }
 
-func TestASourceThatFailsIsHeardOnceASecond(t *testing.T) {
+func TestFailingSourceIsCheckedOnceASecond(t *testing.T) {
 	l := newLimiter()
 	here, elsewhere := prefix("192.0.2.1/32"), prefix("192.0.2.2/32")
 	heard := 0
@@ -47,7 +47,7 @@ func TestASourceThatFailsIsHeardOnceASecond(t *testing.T) {
 }
 
 // K08: 100,000 tries from 1,000 sources within a minute.
-func TestAllSourcesTogetherAreHeard1200TimesAMinute(t *testing.T) {
+func TestAllSourcesTogetherGet1200FailuresAMinute(t *testing.T) {
 	l := newLimiter()
 	heard := 0
 	for try := range 100_000 {
@@ -65,7 +65,7 @@ func TestAllSourcesTogetherAreHeard1200TimesAMinute(t *testing.T) {
 	}
 }
 
-func TestWhoSucceedsIsNotSlowedByThoseWhoFail(t *testing.T) {
+func TestSuccessfulCallerIsExemptFromRateLimit(t *testing.T) {
 	l := newLimiter()
 	here := prefix("192.0.2.1/32")
 	good := callerKey{1}
@@ -98,15 +98,15 @@ func TestSuccessesCostNoAttempts(t *testing.T) {
 }
 
 // Threat K16: a thief of the key of a revoked keeper can make any number of clients.
-func TestClientsOfARevokedKeeperHaveNotFailedUnlessTheyAreVeryMany(t *testing.T) {
+func TestClientsOfRevokedKeeperHaveSeparateRateLimit(t *testing.T) {
 	l := newLimiter()
 	here, heard := prefix("192.0.2.1/32"), 0
-	for i := range 10 * outdatedBurst {
-		if l.attemptCheck(start, here, callerKey{byte(i), byte(i >> 8)}, func() checked { return outdated }) {
+	for i := range 10 * signerRevokedBurst {
+		if l.attemptCheck(start, here, callerKey{byte(i), byte(i >> 8)}, func() checkResult { return checkSignerRevoked }) {
 			heard++
 		}
 	}
-	if want := outdatedBurst + sourceBurst; heard != want {
+	if want := signerRevokedBurst + sourceBurst; heard != want {
 		t.Errorf("%d are heard, want %d", heard, want)
 	}
 	if l.attemptCheck(start, here, callerKey{}, pass) {
@@ -115,10 +115,10 @@ func TestClientsOfARevokedKeeperHaveNotFailedUnlessTheyAreVeryMany(t *testing.T)
 }
 
 // Else many at once would all be heard on the last attempt left.
-func TestCallersWithoutStandingAreCheckedOneAtATime(t *testing.T) {
+func TestCallersWithoutExemptionAreCheckedSerially(t *testing.T) {
 	l := newLimiter()
 	var heard, inside atomic.Int64
-	check := func() checked {
+	check := func() checkResult {
 		if inside.Add(1) > 1 {
 			t.Error("two are checked at once")
 		}
@@ -126,7 +126,7 @@ func TestCallersWithoutStandingAreCheckedOneAtATime(t *testing.T) {
 			runtime.Gosched()
 		}
 		inside.Add(-1)
-		return failed
+		return checkFailed
 	}
 	var group sync.WaitGroup
 	for range 16 {
@@ -158,22 +158,22 @@ func TestTheTableOfSourcesIsBounded(t *testing.T) {
 	}
 }
 
-func TestCallersTurnedAwayAreNotedOnceASecond(t *testing.T) {
+func TestRateLimitedCallsAreAuditedOnceASecond(t *testing.T) {
 	l := newLimiter()
-	if skipped, record := l.noteUnread(start); !record || skipped != 0 {
+	if skipped, record := l.shouldAuditThrottled(start); !record || skipped != 0 {
 		t.Errorf("the first: skipped %d, record %v", skipped, record)
 	}
 	for range 500 {
-		if _, record := l.noteUnread(start.Add(time.Millisecond)); record {
+		if _, record := l.shouldAuditThrottled(start.Add(time.Millisecond)); record {
 			t.Fatal("a second record in the same second")
 		}
 	}
-	if skipped, record := l.noteUnread(start.Add(2 * time.Second)); !record || skipped != 500 {
+	if skipped, record := l.shouldAuditThrottled(start.Add(2 * time.Second)); !record || skipped != 500 {
 		t.Errorf("two seconds later: skipped %d, record %v, want 500", skipped, record)
 	}
 }
 
-func TestSourceIsWhatOneCallerIsSureToShare(t *testing.T) {
+func TestSourceIsIPv4AddressOrIPv6Prefix(t *testing.T) {
 	for _, test := range []struct{ remote, want string }{
 		{"192.0.2.1:4711", "192.0.2.1/32"},
 		{"[::ffff:192.0.2.1]:4711", "192.0.2.1/32"},

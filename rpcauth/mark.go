@@ -11,7 +11,7 @@ var ErrUnknownList = errors.New("this host has not received the latest trust lis
 
 // markOffset is the position of the trust list mark in a token id. The complement of the mark follows, so
 // that a host without the trust list can distinguish a mark from random bytes. Protocol 3.13.
-const markAt = 4
+const markOffset = 4
 
 // setMark writes the mark of a trust list into the id of a new token. Without a list the id stays random.
 func setMark(id *[16]byte, mark pki.ListMark) {
@@ -19,13 +19,13 @@ func setMark(id *[16]byte, mark pki.ListMark) {
 		return
 	}
 	for i, b := range mark {
-		id[markAt+i], id[markAt+len(mark)+i] = b, ^b
+		id[markOffset+i], id[markOffset+len(mark)+i] = b, ^b
 	}
 }
 
 // TokenMark returns the mark of the trust list under which a token was issued. It is zero if the issuer knew no list.
 func TokenMark(id [16]byte) pki.ListMark {
-	mark, marked := pki.ListMark(id[markAt:]), id
+	mark, marked := pki.ListMark(id[markOffset:]), id
 	if setMark(&marked, mark); marked != id {
 		return pki.ListMark{}
 	}

@@ -71,11 +71,11 @@ const (
 	RunsQuery = "_runs"
 )
 
-var ownQueries = []string{PingQuery, OutcomeQuery, WitnessQuery, RootQuery, RunsQuery}
+var builtinQueries = []string{PingQuery, OutcomeQuery, WitnessQuery, RootQuery, RunsQuery}
 
 // CheckQueryName is like CheckEventName, but also accepts the names of built-in queries.
 func CheckQueryName(name string) error {
-	if slices.Contains(ownQueries, name) {
+	if slices.Contains(builtinQueries, name) {
 		return nil
 	}
 	return checkEventName("query", name)

@@ -12,32 +12,32 @@ import (
 
 // callerCacheLife is how long the gate reuses the verification of a certificate and token. It saves three
 // signature checks per call for programs that fire thousands of events per second.
-const proofLife = time.Second
+const callerCacheLife = time.Second
 
 // maxCachedCallers is the number of callers in one generation of the cache. An entry has about 1 KiB.
-const maxProofs = 128
+const maxCachedCallers = 128
 
 // callerCache stores recently authenticated callers, keyed by the digest of their certificates and token.
 //
 // An entry helps only a caller that has just proven its key in TLS. It replaces only the signature checks;
 // Principal.isStillValid repeats the other checks. The replacement of a root key takes effect up to
 // callerCacheLife late.
-type proofs struct {
-	mu    sync.Mutex
-	known slots.Memory[[sha256.Size]byte, proof]
+type callerCache struct {
+	mu      sync.Mutex
+	entries slots.Memory[[sha256.Size]byte, cachedCaller]
 }
 
-type proof struct {
-	principal *Principal
-	at        time.Time
+type cachedCaller struct {
+	principal  *Principal
+	verifiedAt time.Time
 }
 
-func newProofs() *proofs {
-	return &proofs{known: slots.Memory[[sha256.Size]byte, proof]{Limit: maxProofs}}
+func newCallerCache() *callerCache {
+	return &callerCache{entries: slots.Memory[[sha256.Size]byte, cachedCaller]{Limit: maxCachedCallers}}
 }
 
 // digestOfCaller returns the SHA-256 of the certificate chain and the token of a caller.
-func digestOfShown(certificates []*x509.Certificate, token []byte) [sha256.Size]byte {
+func digestOfCaller(certificates []*x509.Certificate, token []byte) [sha256.Size]byte {
 	h := sha256.New()
 	for _, certificate := range certificates {
 		h.Write(certificate.Raw) // DER encodes its length, so no separator is needed
@@ -47,25 +47,25 @@ func digestOfShown(certificates []*x509.Certificate, token []byte) [sha256.Size]
 }
 
 // get returns the caller that was verified with this digest within callerCacheLife, or nil.
-func (p *proofs) get(shown [sha256.Size]byte, now time.Time) *Principal {
+func (p *callerCache) get(shown [sha256.Size]byte, now time.Time) *Principal {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	known, ok := p.known.Get(shown)
-	if age := now.Sub(known.at); !ok || age < 0 || age >= proofLife {
+	known, ok := p.entries.Get(shown)
+	if age := now.Sub(known.verifiedAt); !ok || age < 0 || age >= callerCacheLife {
 		return nil
 	}
 	return known.principal
 }
 
-func (p *proofs) rememberProof(shown [sha256.Size]byte, principal *Principal, now time.Time) {
+func (p *callerCache) put(shown [sha256.Size]byte, principal *Principal, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.known.Put(shown, proof{principal, now})
+	p.entries.Put(shown, cachedCaller{principal, now})
 }
 
 // isStillValid repeats the expiry and revocation checks for a cached caller. The signer's expiry needs no
 // check, because a certificate never outlives its signer.
-func (p *Principal) stillGood(trust *pki.Trust, certificate *x509.Certificate, now time.Time) bool {
+func (p *Principal) isStillValid(trust *pki.Trust, certificate *x509.Certificate, now time.Time) bool {
 	return pki.CheckTime(certificate.NotBefore, certificate.NotAfter, now) == nil &&
 		p.Token.checkTimes(now) == nil &&
 		trust.CheckRevoked(pki.KindClient, p.Name, p.Key, certificate.NotBefore) == nil &&

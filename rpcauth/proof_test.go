@@ -13,14 +13,14 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-func TestCallsOfOneSecondCostOneLookAtTheirSignatures(t *testing.T) {
+func TestSignaturesOfCallerAreVerifiedOnceASecond(t *testing.T) {
 	c := newCluster(t, "prod")
 	g := newGate(t, c)
 	cert, token := c.clientCert(t, "ops"), bearer(c.token(t, "ops", "members:read"))
 	for _, test := range []struct {
 		after time.Duration
 		want  uint64 // checks of a token so far
-	}{{0, 1}, {0, 1}, {proofLife - 1, 1}, {1, 2}, {-time.Second, 3}} {
+	}{{0, 1}, {0, 1}, {callerCacheLife - 1, 1}, {1, 2}, {-time.Second, 3}} {
 		g.now = g.now.Add(test.after)
 		if w := g.call(t, cert, readMembers, token); w.Code != http.StatusOK {
 			t.Errorf("%v later: got %d", test.after, w.Code)
@@ -32,7 +32,7 @@ func TestCallsOfOneSecondCostOneLookAtTheirSignatures(t *testing.T) {
 }
 
 // Whoever was let in a moment ago is refused as soon as anything has ended.
-func TestProofEndsWithWhatItProved(t *testing.T) {
+func TestCachedCallerIsRefusedAfterExpiryOrRevocation(t *testing.T) {
 	end := start.Add(pki.ClientLife).Add(pki.Tolerance)
 	revoke := func(what pki.Name, with bool) func(*testing.T, *testCluster, *gateUnderTest) {
 		return func(_ *testing.T, c *testCluster, _ *gateUnderTest) {
@@ -87,7 +87,7 @@ func TestProofEndsWithWhatItProved(t *testing.T) {
 }
 
 // A proof is worth nothing to whoever knows the token and holds another key.
-func TestProofServesNoOtherConnection(t *testing.T) {
+func TestCachedTokenDoesNotAdmitAnotherCertificate(t *testing.T) {
 	c := newCluster(t, "prod")
 	g := newGate(t, c)
 	token := bearer(c.token(t, "ops", "members:read"))
@@ -102,7 +102,7 @@ func TestProofServesNoOtherConnection(t *testing.T) {
 
 // Of a revoked keeper counts what was noted before. There is a limit to that, and behind it a proof is
 // no note.
-func TestProofEndsWithAKeeperThatWasNotNoted(t *testing.T) {
+func TestCachedCallerWithoutAcceptedEntryEndsWithItsKeeper(t *testing.T) {
 	c := newCluster(t, "prod")
 	issuer, g := c.issuer(t, "k"), newGate(t, c)
 	full := make([]byte, pki.MaxAccepted)
@@ -135,12 +135,12 @@ func TestUnfinishedHandshakeProvesNothing(t *testing.T) {
 	if w := g.call(t, cert, readMembers, token); w.Code != http.StatusOK {
 		t.Fatalf("the client itself: got %d", w.Code)
 	}
-	r := httptest.NewRequest(http.MethodPost, readMembers, unread{t})
+	r := httptest.NewRequest(http.MethodPost, readMembers, untouchableBody{t})
 	r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{must(x509.ParseCertificate(cert.Certificate[0]))}}
 	r.Header.Set("Authorization", token)
 	w := httptest.NewRecorder()
 	g.handler.ServeHTTP(w, r)
-	if w.Code != http.StatusUnauthorized || g.passed != 1 {
+	if w.Code != http.StatusUnauthorized || g.passedCalls != 1 {
 		t.Errorf("who shows the same: got %d, want %d", w.Code, http.StatusUnauthorized)
 	}
 	if presentedKey(r) != (callerKey{}) {

@@ -48,7 +48,7 @@ func TestSignedQueryVerifies(t *testing.T) {
 }
 
 // Threat K03: the id that a client chose is not the id of the query.
-func TestNoClientCanTakeTheIDOfAnothersQuery(t *testing.T) {
+func TestQueryIDsOfTwoClientsNeverCollide(t *testing.T) {
 	chosen := make([]byte, 16)
 	ops, dev := testKey("ops").Public().(ed25519.PublicKey), testKey("dev").Public().(ed25519.PublicKey)
 	if queryIDOf(ops, chosen) == queryIDOf(dev, chosen) {
@@ -132,7 +132,7 @@ func TestQueryOutsideTheGrantIsRefused(t *testing.T) {
 }
 
 // Clocks may be apart by pki.Tolerance, and after that nobody takes it.
-func TestQueryIsTakenUntilItsTimeoutGiveOrTakeTheClocks(t *testing.T) {
+func TestQueryIsValidUntilTimeoutPlusClockTolerance(t *testing.T) {
 	c := newCluster(t, "prod")
 	v := NewVerifier(c.trust)
 	raw := c.query(t, "ops", c.token(t, "ops", "admin"), nil)

@@ -7,7 +7,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-func TestRemovalIsGoodInItsTime(t *testing.T) {
+func TestRemovalIsValidForRemovalLife(t *testing.T) {
 	c := newCluster(t, "prod")
 	raw, err := SignRemoval(testKey("ops"), c.token(t, "ops", "node:leave"), RemovalRequest{Cluster: c.trust.Cluster(), Node: "web-1", Sequence: 1}, start)
 	if err != nil {

@@ -30,15 +30,15 @@ func LamportTime(now time.Time, seen uint64) uint64 {
 // requestKind holds the limits and checks for one kind of signed request: events or queries. Each kind has
 // its own signature label, so that one kind is never accepted as the other.
 type requestKind struct {
-	word       string // prefix of error messages, such as "event"
-	one        string // for error messages, such as "an event"
-	label      string // domain separation label of the signature
-	maxSize    int
-	maxPayload int
-	maxNodes   int
-	maxLife    time.Duration
-	checkName  func(string) error
-	checkGrant func(token *Token, name string) error // returns a *GrantError if the grant is missing
+	noun            string // prefix of error messages, such as "event"
+	nounWithArticle string // for error messages, such as "an event"
+	label           string // domain separation label of the signature
+	maxSize         int
+	maxPayload      int
+	maxNodes        int
+	maxLife         time.Duration
+	checkName       func(string) error
+	checkGrant      func(token *Token, name string) error // returns a *GrantError if the grant is missing
 }
 
 // requestBody holds the encoded fields that events and queries have in common.
@@ -57,7 +57,7 @@ type requestBody struct {
 type signedBody interface {
 	common() *requestBody
 	// checkSpecific validates the fields that are not in requestBody.
-	checkOwn() error
+	checkSpecific() error
 }
 
 func (b *requestBody) common() *requestBody { return b }
@@ -90,7 +90,7 @@ func (k *requestKind) signRequest(key crypto.Signer, cluster pki.ClusterID, body
 	}
 	if len(raw) > k.maxSize {
 		return nil, fmt.Errorf("%s of %d bytes with token and signature: %d is the most; name fewer nodes, "+
-			"shorten the payload, or use a token with fewer grants", k.word, len(raw), k.maxSize)
+			"shorten the payload, or use a token with fewer grants", k.noun, len(raw), k.maxSize)
 	}
 	return raw, nil
 }
@@ -105,7 +105,7 @@ func (v *Verifier) verifySigned(k *requestKind, context, raw []byte, body signed
 	common := body.common()
 	token, err := v.signerOf(m, context, common.Token, now)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", k.word, err)
+		return nil, fmt.Errorf("%s: %w", k.noun, err)
 	}
 	if err := k.checkTimes(common, now); err != nil {
 		return nil, err
@@ -119,14 +119,14 @@ func (v *Verifier) verifySigned(k *requestKind, context, raw []byte, body signed
 // parseRequest parses and validates a request. It does not verify the signature.
 func (k *requestKind) parseRequest(raw []byte, body signedBody) (cose.Message, error) {
 	if len(raw) > k.maxSize {
-		return cose.Message{}, fmt.Errorf("%s of %d bytes: %w", k.word, len(raw), ErrMalformed)
+		return cose.Message{}, fmt.Errorf("%s of %d bytes: %w", k.noun, len(raw), ErrMalformed)
 	}
 	m, err := cose.ParseBody(raw, body)
 	if err == nil {
 		err = k.check(body)
 	}
 	if err != nil {
-		return cose.Message{}, fmt.Errorf("%s: %w: %w", k.word, ErrMalformed, err)
+		return cose.Message{}, fmt.Errorf("%s: %w: %w", k.noun, ErrMalformed, err)
 	}
 	return m, nil
 }
@@ -155,25 +155,25 @@ func (k *requestKind) check(body signedBody) error {
 		}
 	}
 	if b.Expires > maxMillis || b.Issued >= b.Expires {
-		return fmt.Errorf("%s must expire after it was issued", k.one)
+		return fmt.Errorf("%s must expire after it was issued", k.nounWithArticle)
 	}
 	if most := b.Issued + MaxLamportAhead; b.LTime < 1 || b.LTime > most {
 		return fmt.Errorf("lamport time %d: 1 to %d, which is %v after it was issued", b.LTime, most, pki.Tolerance)
 	}
 	if life := b.Expires - b.Issued; life > uint64(k.maxLife.Milliseconds()) {
-		return fmt.Errorf("%s that lives for %v: %v is the most", k.one, time.Duration(life)*time.Millisecond, k.maxLife)
+		return fmt.Errorf("%s that lives for %v: %v is the most", k.nounWithArticle, time.Duration(life)*time.Millisecond, k.maxLife)
 	}
-	return body.checkOwn()
+	return body.checkSpecific()
 }
 
 // checkTimes returns an error unless the request is valid at now. It tolerates a client clock that is ahead.
 // A slow client clock shortens the lifetime, because running an event late is worse than not running it.
 func (k *requestKind) checkTimes(b *requestBody, now time.Time) error {
 	if issued := fromMillis(b.Issued); issued.After(now.Add(pki.Tolerance)) {
-		return fmt.Errorf("%s %q: issued at %s: %w", k.word, b.Name, issued.Format(time.RFC3339Nano), ErrNotYetValid)
+		return fmt.Errorf("%s %q: issued at %s: %w", k.noun, b.Name, issued.Format(time.RFC3339Nano), ErrNotYetValid)
 	}
 	if expires := fromMillis(b.Expires); !now.Before(expires) {
-		return fmt.Errorf("%s %q: ended at %s: %w", k.word, b.Name, expires.Format(time.RFC3339Nano), ErrExpired)
+		return fmt.Errorf("%s %q: ended at %s: %w", k.noun, b.Name, expires.Format(time.RFC3339Nano), ErrExpired)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 
 // Threat K16: the keeper of an issuer is revoked. A client that was here before goes on, and is told to have
 // its token renewed. Another may ask for that, and for nothing else: a keeper knows whether to do so.
-func TestTokenOfARevokedKeeperIsRenewedAndNothingElse(t *testing.T) {
+func TestUnknownTokenOfRevokedKeeperAllowsOnlyRenewal(t *testing.T) {
 	c := newCluster(t, "prod")
 	issuer, g := c.issuer(t, "k"), newGate(t, c)
 	g.config.Rules["/test.Service/Renew"] = Rule{Anyone: true}
@@ -61,7 +61,7 @@ func TestTokenOfARevokedKeeperIsRenewedAndNothingElse(t *testing.T) {
 }
 
 // Threat K16: who has the key of a revoked keeper can sign a token again that nodes know, with its id.
-func TestTokenOfARevokedKeeperIsNotSignedAnew(t *testing.T) {
+func TestRevokedKeeperCannotAlterAcceptedToken(t *testing.T) {
 	c := newCluster(t, "prod")
 	issuer, v := c.issuer(t, "k"), NewVerifier(c.trust)
 	_, raw, err := Mint(issuer, TokenRequest{Subject: "alice", Key: public(testKey("alice")), Grants: []Grant{"members:read"}}, start)

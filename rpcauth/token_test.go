@@ -65,7 +65,7 @@ func TestTokenLivesAsLongAsAClientButNotLongerThanItsSigner(t *testing.T) {
 	wantError(t, "minting with an expired issuer", err, ErrExpired)
 }
 
-func TestMintRefuses(t *testing.T) {
+func TestMintRefusesInvalidRequests(t *testing.T) {
 	c := newCluster(t, "prod")
 	var many, long []Grant
 	for _, a := range "abcdefghij" {
@@ -127,7 +127,7 @@ func TestTokenOfAnotherSignerIsRefused(t *testing.T) {
 	}
 }
 
-func TestTokenOfAnIssuerNobodyToldUsAboutIsRefused(t *testing.T) {
+func TestTokenOfUnknownIssuerIsRefused(t *testing.T) {
 	there, here := newCluster(t, "prod"), newCluster(t, "prod") // one root, two hosts
 	_, raw, err := Mint(there.issuer(t, "keeper-1"), TokenRequest{Subject: "ops", Key: public(testKey("ops")), Grants: []Grant{"admin"}}, start)
 	if err != nil {
@@ -144,7 +144,7 @@ func TestTokenOfAnIssuerNobodyToldUsAboutIsRefused(t *testing.T) {
 	wantError(t, "after the issuer's end", err, ErrUnknownSigner)
 }
 
-func TestTokenIsGoodInItsTimeGiveOrTakeTwoMinutes(t *testing.T) {
+func TestTokenValidityToleratesTwoMinutesOfClockSkew(t *testing.T) {
 	c := newCluster(t, "prod")
 	v := NewVerifier(c.trust)
 	_, raw, err := Mint(c.root, TokenRequest{Subject: "ops", Key: public(testKey("ops")), Grants: []Grant{"admin"}, Life: time.Hour}, start.Add(24*time.Hour))

@@ -14,7 +14,7 @@ import (
 
 // The events in docs/protocol.md are what this code writes for what stands above them,
 // and a receiver takes them.
-func TestEventsOfTheDocumentAreThoseOfTheCode(t *testing.T) {
+func TestEventVectorsInProtocolDocumentMatchCode(t *testing.T) {
 	c := newCluster(t, "prod")
 	key := testKey("ops")
 	id := bytes.Repeat([]byte{0x1d}, 16)

@@ -27,14 +27,14 @@ type Verifier struct {
 	decoy    cose.Message
 	decoyKey ed25519.PublicKey
 
-	mu    sync.Mutex
-	known slots.Memory[[sha256.Size]byte, knownToken]
+	mu         sync.Mutex
+	tokenCache slots.Memory[[sha256.Size]byte, cachedToken]
 
 	checks atomic.Uint64 // number of signature checks so far
 }
 
 // cachedToken is a token with a verified signature, together with the key that signed it.
-type knownToken struct {
+type cachedToken struct {
 	token  *Token
 	signer cose.KeyID
 	key    ed25519.PublicKey
@@ -43,7 +43,7 @@ type knownToken struct {
 // maxCachedTokens is the number of tokens in each of the two generations of the cache. A token has at most
 // 1.5 kB, so the cache needs less than a megabyte. Fewer clients than this usually fire events at the same
 // time.
-const knownTokens = 256
+const maxCachedTokens = 256
 
 // NewVerifier returns a verifier for the cluster of trust.
 func NewVerifier(trust *pki.Trust) *Verifier {
@@ -52,7 +52,7 @@ func NewVerifier(trust *pki.Trust) *Verifier {
 		tokenContext: cose.Context(tokenLabel, trust.Cluster()),
 		eventContext: cose.Context(eventLabel, trust.Cluster()),
 		queryContext: cose.Context(queryLabel, trust.Cluster()),
-		known:        slots.Memory[[sha256.Size]byte, knownToken]{Limit: knownTokens},
+		tokenCache:   slots.Memory[[sha256.Size]byte, cachedToken]{Limit: maxCachedTokens},
 	}
 	// The decoy key need not be secret, because the result of its check is ignored.
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
@@ -105,7 +105,7 @@ func (v *Verifier) checkToken(t *Token, now time.Time) error {
 
 // signerOf verifies rawToken, and verifies that the client of the token signed m. It returns the token.
 func (v *Verifier) signerOf(m cose.Message, context, rawToken []byte, now time.Time) (*Token, error) {
-	known, err := v.knownTokenOrVerify(rawToken, now)
+	known, err := v.cachedTokenOrVerify(rawToken, now)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func (v *Verifier) signerOf(m cose.Message, context, rawToken []byte, now time.T
 //
 // Threat K07: it checks exactly one signature for any input. So the response time does not distinguish random
 // bytes, a token of another cluster and a wrong signature.
-func (v *Verifier) verifyTokenSignature(raw []byte, now time.Time) (knownToken, error) {
+func (v *Verifier) verifyTokenSignature(raw []byte, now time.Time) (cachedToken, error) {
 	m, token, err := parseToken(raw)
 	var key ed25519.PublicKey
 	if err == nil {
@@ -138,18 +138,18 @@ func (v *Verifier) verifyTokenSignature(raw []byte, now time.Time) (knownToken, 
 		err = fmt.Errorf("token: %w", wrong)
 	}
 	if err != nil {
-		return knownToken{}, err
+		return cachedToken{}, err
 	}
-	return knownToken{token, m.KeyID, key}, nil
+	return cachedToken{token, m.KeyID, key}, nil
 }
 
 // cachedTokenOrVerify is verifyTokenSignature with a cache, so that a burst of events costs one signature
 // check per event instead of two. It checks each time that the signer is still trusted. The gate must not use
 // it, because a faster response would reveal that the token was used on this host.
-func (v *Verifier) knownTokenOrVerify(raw []byte, now time.Time) (knownToken, error) {
+func (v *Verifier) cachedTokenOrVerify(raw []byte, now time.Time) (cachedToken, error) {
 	digest := sha256.Sum256(raw)
 	v.mu.Lock()
-	known, ok := v.known.Get(digest)
+	known, ok := v.tokenCache.Get(digest)
 	v.mu.Unlock()
 	if ok {
 		if key, trusted := v.trust.SignerKey(known.signer, now); trusted && key.Equal(known.key) {
@@ -158,10 +158,10 @@ func (v *Verifier) knownTokenOrVerify(raw []byte, now time.Time) (knownToken, er
 	}
 	known, err := v.verifyTokenSignature(raw, now)
 	if err != nil {
-		return knownToken{}, err
+		return cachedToken{}, err
 	}
 	v.mu.Lock()
-	v.known.Put(digest, known)
+	v.tokenCache.Put(digest, known)
 	v.mu.Unlock()
 	return known, nil
 }

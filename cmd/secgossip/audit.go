@@ -50,10 +50,10 @@ refusal. Run it as root or as the agent's user. The agent need not run.`,
 			}
 			named, first := by == "", make(map[string]string) // first token of each client name
 			_, _, err := e.readAudit(func(r audit.Record, _ audit.Hash) error {
-				isBy := r.By == by || r.Token == by
+				isBy := r.Actor == by || r.Token == by
 				named = named || isBy
-				if first[r.By] == "" {
-					first[r.By] = r.Token
+				if first[r.Actor] == "" {
+					first[r.Actor] = r.Token
 				}
 				fits, _ := path.Match(name, r.Name)
 				if r.Time.Before(begin) || by != "" && !isBy || name != "" && !fits || refused && r.Result == "" {
@@ -62,7 +62,7 @@ refusal. Run it as root or as the agent's user. The agent need not run.`,
 				if e.json {
 					return json.NewEncoder(e.stdout).Encode(r)
 				}
-				_, err := fmt.Fprintln(e.stdout, auditLine(r, r.Token != first[r.By] && r.Token != ""))
+				_, err := fmt.Fprintln(e.stdout, auditLine(r, r.Token != first[r.Actor] && r.Token != ""))
 				return err
 			})
 			if err == nil && !named {
@@ -82,12 +82,12 @@ refusal. Run it as root or as the agent's user. The agent need not run.`,
 // auditLine formats a record as one line. If another is true, the line includes the token. The caller sets
 // another if the client name first appeared with a different token, because it may be a different client.
 func auditLine(r audit.Record, another bool) string {
-	parts := []string{r.Time.Format(time.RFC3339), safeText(r.What)}
+	parts := []string{r.Time.Format(time.RFC3339), safeText(r.Action)}
 	if r.Name != "" {
 		parts = append(parts, safeText(r.Name))
 	}
-	if r.By != "" {
-		parts = append(parts, "by "+safeText(r.By))
+	if r.Actor != "" {
+		parts = append(parts, "by "+safeText(r.Actor))
 	}
 	if another {
 		parts = append(parts, "with token "+safeText(r.Token))
@@ -120,7 +120,7 @@ func (e *env) readAudit(each func(audit.Record, audit.Hash) error) (node string,
 		return "", head, err
 	}
 	head, err = audit.Read(dir.State(), by.Key, by.Cluster, each)
-	if broken, ok := errors.AsType[*audit.Broken](err); ok {
+	if broken, ok := errors.AsType[*audit.ChainError](err); ok {
 		err = brokenAudit(broken)
 	} else if errors.Is(err, fs.ErrPermission) {
 		err = &home.Problem{Err: err, Next: "run this as root, or as the agent's user"}
@@ -130,7 +130,7 @@ func (e *env) readAudit(each func(audit.Record, audit.Hash) error) (node string,
 	return by.Name, head, err
 }
 
-func brokenAudit(broken *audit.Broken) error {
+func brokenAudit(broken *audit.ChainError) error {
 	return &home.Problem{
 		Err:  fmt.Errorf("the audit log is not as it was written: %w", broken),
 		Next: "this host was restored from a backup, a disk has failed, or somebody who was root changed it: look at this host, and at the logs of the others for that time",
@@ -207,14 +207,14 @@ func (e *env) askWitnesses(ctx context.Context, node string) (witnessed map[stri
 		return nil, nil, err
 	}
 	defer s.Close()
-	if err := s.checkMemberVersions(ctx, outcome.Since); err != nil {
+	if err := s.checkMemberVersions(ctx, outcome.MinVersion); err != nil {
 		return nil, nil, s.explainCallError(err)
 	}
 	witnessed = make(map[string][]audit.Head)
 	missing, err = s.Ask(ctx, rpcauth.QueryRequest{Name: rpcauth.WitnessQuery, Payload: []byte(node), Timeout: min(s.timeout, outcomeTimeout)}, client.Asking{
 		Began: func(string, *secgossipv1.PrepareQueryResponse) {},
 		Replied: func(r client.Reply) {
-			if heads, err := audit.ReadTestimony(r.Payload); r.Kind == client.Answer && err == nil && r.Node != node {
+			if heads, err := audit.DecodeHeads(r.Payload); r.Kind == client.Answer && err == nil && r.Node != node {
 				witnessed[r.Node] = heads
 			}
 		},

@@ -93,7 +93,7 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Setti
 	if err == nil {
 		err = at.CheckCluster(invitation)
 	}
-	if err == nil && invitation.Several {
+	if err == nil && invitation.IsShared {
 		err = at.CheckVacant() // a shared invitation can only create a node, in an empty home
 	}
 	if err != nil {
@@ -103,25 +103,25 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Setti
 	if err != nil {
 		return who, err
 	}
-	guest := &enroll.Guest{
+	guest := &enroll.Enrollee{
 		Invitation: invitation,
 		Now:        time.Now,
 		Dial: func(ctx context.Context, at netip.AddrPort) (net.Conn, error) {
 			return sockets.Dial(ctx, "tcp", at.String())
 		},
-		Waiting: func(err error) { e.warn(fmt.Sprintf("asking the keeper again: %v", err)) },
+		OnRetry: func(err error) { e.warn(fmt.Sprintf("asking the keeper again: %v", err)) },
 	}
 	err = at.Enroll(ctx, func(keys home.NewKeys) (*home.IssuedIdentity, error) {
-		want := enroll.Wanted{Signing: keys.Signing, Name: name}
+		want := enroll.KeyRequest{Signing: keys.Signing, Name: name}
 		if keys.Agreement != nil {
 			want.Agreement = keys.Agreement.Public()
 		}
-		got, err := guest.Ask(ctx, want)
+		got, err := guest.Enroll(ctx, want)
 		if err != nil {
 			return nil, err
 		}
 		who = got.Identity
-		admitted := &home.IssuedIdentity{Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential, Knock: got.Knock, Token: got.Token}
+		admitted := &home.IssuedIdentity{Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential, Knock: got.KnockSecret, Token: got.Token}
 		if who.Kind == pki.KindClient {
 			admitted.RPCAddr = cmp.Or(e.rpcAddr, defaultRPC)
 			if clientAlone {
@@ -144,7 +144,7 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Setti
 
 // nameFor returns the node name that this host requests. The name is empty if the invitation contains a name.
 func nameFor(invitation enroll.Invitation, node string) (pki.Name, error) {
-	if !invitation.Several {
+	if !invitation.IsShared {
 		if node != "" {
 			return "", fmt.Errorf("%w: --node: the line is for one host, and has its name", errUsage)
 		}

@@ -208,10 +208,10 @@ func (s *session) inviteOne(ctx context.Context, order rpcauth.Invitation, name 
 	}
 	cluster := s.operator.Trust.Cluster()
 	invitation := enroll.New(cluster, now.Add(valid))
-	invitation.Several = order.Hosts > 0
+	invitation.IsShared = order.Hosts > 0
 	keys := invitation.Keys()
 	order.Name, order.Ends = name, invitation.Ends
-	order.Knock, order.Keeper, order.Host = keys.Knock, keys.Keeper, keys.Host
+	order.Knock, order.Keeper, order.Host = keys.PreambleKey, keys.KeeperKey, keys.HostKey
 	signed, err := rpcauth.SignInvitation(s.operator.Key, token, cluster, order)
 	if err != nil {
 		return view, err
@@ -225,7 +225,7 @@ func (s *session) inviteOne(ctx context.Context, order rpcauth.Invitation, name 
 	}
 	return invitationView{
 		Name: cmp.Or(string(name), order.Names), Invitation: invitation.Text(), Expires: invitation.Ends,
-		ID: string(rpcauth.InvitationName(keys.Host)), Hosts: max(1, order.Hosts), addresses: invitation.Addresses,
+		ID: string(rpcauth.InvitationName(keys.HostKey)), Hosts: max(1, order.Hosts), addresses: invitation.Addresses,
 	}, nil
 }
 

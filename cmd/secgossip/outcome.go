@@ -87,7 +87,7 @@ func parseEventID(text string) (id outcome.ID, err error) {
 // awaitOutcome queries all hosts for the outcome of an event. If wait is true, it repeats the query until all
 // handlers have finished or the timeout has passed.
 func (s *session) awaitOutcome(ctx context.Context, id outcome.ID, wait bool) (hosts []hostOutcome, missing []string, err error) {
-	if err := s.checkMemberVersions(ctx, outcome.Since); err != nil {
+	if err := s.checkMemberVersions(ctx, outcome.MinVersion); err != nil {
 		return nil, nil, err
 	}
 	for deadline := time.Now().Add(s.timeout); ; retry.Sleep(ctx, pollEvery) {

@@ -262,7 +262,7 @@ func (r *rootRotation) countedMembers(ctx context.Context, s *session) (members 
 			members = append(members, rootMember{Node: name, Status: "away", State: rootNotReached})
 		}
 	}
-	if older := membersOlderThan(succession.Since, listed); len(older) > 0 {
+	if older := membersOlderThan(succession.MinVersion, listed); len(older) > 0 {
 		return nil, &home.Problem{
 			Err:  fmt.Errorf("some hosts have an older version, which cannot follow another root: %s", strings.Join(older, ", ")),
 			Next: "upgrade secgossip there; or, if they are gone for good, `secgossip evict` them. Nothing was changed",

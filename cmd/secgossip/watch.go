@@ -200,7 +200,7 @@ func (w *watcher) askOutcomes(ctx context.Context) {
 				ids = append(ids, id)
 			}
 		}
-		if len(ids) == 0 || checkVersions(outcome.Since, before.memberViews()) != nil {
+		if len(ids) == 0 || checkVersions(outcome.MinVersion, before.memberViews()) != nil {
 			continue
 		}
 		all, _, err := w.session.outcomes(ctx, ids)

@@ -25,20 +25,20 @@ var (
 
 func open(t *testing.T, dir string) *Log {
 	t.Helper()
-	l, err := Open(Config{Dir: dir, Signing: key, Cluster: cluster, Now: time.Now, Noted: func(error) {}})
+	l, err := Open(Config{Dir: dir, Signing: key, Cluster: cluster, Now: time.Now, OnWrite: func(error) {}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return l
 }
 
-// written returns a folder with so many records, checkpoints not counted.
-func written(t *testing.T, records int) string {
+// writeRecords returns a folder with so many records, checkpoints not counted.
+func writeRecords(t *testing.T, records int) string {
 	t.Helper()
 	dir := t.TempDir()
 	l := open(t, dir)
 	for i := range records {
-		l.Add(Record{What: "event", By: "ops", Name: fmt.Sprint("deploy-", i)})
+		l.Add(Record{Action: "event", Actor: "ops", Name: fmt.Sprint("deploy-", i)})
 		if i%1000 == 999 {
 			if err := l.write(); err != nil {
 				t.Fatal(err)
@@ -59,13 +59,13 @@ func read(dir string) (all []Record, head Head, err error) {
 	return all, head, err
 }
 
-func TestWhatIsWrittenIsReadAgain(t *testing.T) {
+func TestRecordsSurviveWriteAndRead(t *testing.T) {
 	dir := t.TempDir()
 	texts := hostiletext.Texts(3, 200, "canary")
 	for part := range slices.Chunk(texts, 50) { // each by a start of its own
 		l := open(t, dir)
 		for _, text := range part {
-			l.Add(Record{What: "event", By: text, Name: text, Detail: text})
+			l.Add(Record{Action: "event", Actor: text, Name: text, Detail: text})
 		}
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
@@ -83,12 +83,12 @@ func TestWhatIsWrittenIsReadAgain(t *testing.T) {
 }
 
 // Whatever somebody does to 100,000 records is found, by its number.
-func TestWhatWasDoneToRecordsIsFound(t *testing.T) {
+func TestTamperingIsDetectedWithRecordNumber(t *testing.T) {
 	count := 100_000
 	if testing.Short() {
 		count = 5000
 	}
-	dir := written(t, count)
+	dir := writeRecords(t, count)
 	names, err := listLogFiles(dir)
 	if err != nil || len(names) < 2 && count > 10_000 {
 		t.Fatalf("%d files, %v", len(names), err)
@@ -123,7 +123,7 @@ func TestWhatWasDoneToRecordsIsFound(t *testing.T) {
 		if err := os.WriteFile(path, bytes.Join(spoil(lines, i), nil), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		var broken *Broken
+		var broken *ChainError
 		if _, _, err := read(dir); !errors.As(err, &broken) || broken.Number != r.Number {
 			t.Errorf("%s: record %d: got %v", what, r.Number, err)
 		}
@@ -136,9 +136,9 @@ func TestWhatWasDoneToRecordsIsFound(t *testing.T) {
 // Whoever has no key of the node cannot begin a chain anew. A node that gets other keys can, and its
 // former chain stays.
 func TestCheckpointsAreSigned(t *testing.T) {
-	dir := written(t, 10)
+	dir := writeRecords(t, 10)
 	other := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{1}, ed25519.SeedSize))
-	var broken *Broken
+	var broken *ChainError
 	if _, err := Read(dir, other.Public().(ed25519.PublicKey), cluster, func(Record, Hash) error { return nil }); !errors.As(err, &broken) || broken.Number != 1 {
 		t.Errorf("by another key: %v", err)
 	}
@@ -149,11 +149,11 @@ func TestCheckpointsAreSigned(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.Add(Record{What: "event"})
+	l.Add(Record{Action: "event"})
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if kept, err := filepath.Glob(filepath.Join(dir, former+pattern)); err != nil || len(kept) != 1 {
+	if kept, err := filepath.Glob(filepath.Join(dir, formerPrefix+filePattern)); err != nil || len(kept) != 1 {
 		t.Errorf("of the former key there are %v, %v", kept, err)
 	}
 	if _, err := Read(dir, other.Public().(ed25519.PublicKey), cluster, func(Record, Hash) error { return nil }); err != nil {
@@ -161,8 +161,8 @@ func TestCheckpointsAreSigned(t *testing.T) {
 	}
 }
 
-func TestCrashLeavesAChain(t *testing.T) {
-	dir := written(t, 10)
+func TestChainStaysValidAfterCrash(t *testing.T) {
+	dir := writeRecords(t, 10)
 	names, err := listLogFiles(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -178,7 +178,7 @@ func TestCrashLeavesAChain(t *testing.T) {
 			t.Fatal(err)
 		}
 		l := open(t, dir)
-		l.Add(Record{What: "event"})
+		l.Add(Record{Action: "event"})
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -193,8 +193,8 @@ func TestCrashLeavesAChain(t *testing.T) {
 }
 
 // Damage stays to be seen, and does not keep the agent from writing on.
-func TestDamageStaysToBeSeen(t *testing.T) {
-	dir := written(t, 10)
+func TestDamagedFileIsPreserved(t *testing.T) {
+	dir := writeRecords(t, 10)
 	names, _ := listLogFiles(dir)
 	path := filepath.Join(dir, names[0])
 	content, err := os.ReadFile(path)
@@ -211,7 +211,7 @@ func TestDamageStaysToBeSeen(t *testing.T) {
 	if names, err = listLogFiles(dir); err != nil || len(names) != 2 {
 		t.Errorf("files %v, %v", names, err)
 	}
-	var broken *Broken
+	var broken *ChainError
 	if _, _, err := read(dir); !errors.As(err, &broken) || broken.Number != 6 {
 		t.Errorf("got %v", err)
 	}
@@ -220,18 +220,18 @@ func TestDamageStaysToBeSeen(t *testing.T) {
 func TestLogIsBounded(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
-	for range maxWaiting + 100 { // the disk takes nothing
-		l.Add(Record{What: "event"})
+	for range maxQueued + 100 { // the disk takes nothing
+		l.Add(Record{Action: "event"})
 	}
-	if len(l.waiting) != maxWaiting || l.lost != 100 {
-		t.Errorf("%d wait, and %d are lost", len(l.waiting), l.lost)
+	if len(l.queue) != maxQueued || l.lostRecords != 100 {
+		t.Errorf("%d wait, and %d are lost", len(l.queue), l.lostRecords)
 	}
 	for range maxFiles + 5 {
 		if err := l.write(); err != nil {
 			t.Fatal(err)
 		}
 		l.size = maxFile
-		l.Add(Record{What: "event"})
+		l.Add(Record{Action: "event"})
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
@@ -244,13 +244,13 @@ func TestLogIsBounded(t *testing.T) {
 	if err != nil || all[0].Number == 1 {
 		t.Errorf("the chain begins with %+v, %v", all[0], err)
 	}
-	if !slices.ContainsFunc(all, func(r Record) bool { return r.What == "checkpoint" }) {
+	if !slices.ContainsFunc(all, func(r Record) bool { return r.Action == "checkpoint" }) {
 		t.Error("there is no checkpoint")
 	}
 }
 
 // Threat C16. Whoever has the key of a node can write all of its records anew. Others have seen the old ones.
-func TestWitnessesTellWhatWasRewritten(t *testing.T) {
+func TestWitnessesRevealRewrittenRecords(t *testing.T) {
 	hashes := func(dir string) (map[uint64]Hash, uint64) {
 		all := make(map[uint64]Hash)
 		head, err := Read(dir, public, cluster, func(r Record, hash Hash) error {
@@ -262,12 +262,12 @@ func TestWitnessesTellWhatWasRewritten(t *testing.T) {
 		}
 		return all, head.Number
 	}
-	original, last := hashes(written(t, 100))
+	original, last := hashes(writeRecords(t, 100))
 	witness := t.TempDir()
 	l := open(t, witness)
 	for _, number := range []uint64{20, 60, last} {
-		l.Add(Witnessed("web-1", Head{number, original[number]}))
-		l.Add(Witnessed("web-10", Head{number, Hash{}}))
+		l.Add(WitnessRecord("web-1", Head{number, original[number]}))
+		l.Add(WitnessRecord("web-10", Head{number, Hash{}}))
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
@@ -276,22 +276,22 @@ func TestWitnessesTellWhatWasRewritten(t *testing.T) {
 	if err != nil || len(heads) != 3 {
 		t.Fatalf("got %v, %v", heads, err)
 	}
-	text, err := Testimony(heads)
+	text, err := EncodeHeads(heads)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if heads, err = ReadTestimony(text); err != nil {
+	if heads, err = DecodeHeads(text); err != nil {
 		t.Fatal(err)
 	}
 	seen := map[string][]Head{"web-2": heads}
 	if broken := Check(original, last, seen); broken != nil {
 		t.Errorf("untouched: %v", broken)
 	}
-	anew, _ := hashes(written(t, 100)) // at other times
+	anew, _ := hashes(writeRecords(t, 100)) // at other times
 	for number := range uint64(41) {
 		anew[number] = original[number]
 	}
-	if broken := Check(anew, last, seen); broken == nil || broken.Number != 21 || !strings.Contains(broken.Why, "up to record 60") {
+	if broken := Check(anew, last, seen); broken == nil || broken.Number != 21 || !strings.Contains(broken.Reason, "up to record 60") {
 		t.Errorf("rewritten from record 41 on: got %v", broken)
 	}
 	if broken := Check(original, 70, seen); broken == nil || broken.Number != 71 {
@@ -300,10 +300,10 @@ func TestWitnessesTellWhatWasRewritten(t *testing.T) {
 }
 
 // Others are told of a record once a power cut cannot take it back.
-func TestRecordsThatAreNotOnDiskGoOnWaiting(t *testing.T) {
+func TestUnwrittenRecordsStayQueued(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
-	l.Add(Record{What: "event"})
+	l.Add(Record{Action: "event"})
 	if err := l.write(); err != nil {
 		t.Fatal(err)
 	}
@@ -315,9 +315,9 @@ func TestRecordsThatAreNotOnDiskGoOnWaiting(t *testing.T) {
 	defer out.Close()
 	defer in.Close()
 	l.file = in
-	l.Add(Record{What: "event"})
-	if err := l.write(); err == nil || l.Head() != before || len(l.waiting) != 1 {
-		t.Errorf("got %v, head %+v and %d that wait, want an error, %+v and 1", err, l.Head(), len(l.waiting), before)
+	l.Add(Record{Action: "event"})
+	if err := l.write(); err == nil || l.Head() != before || len(l.queue) != 1 {
+		t.Errorf("got %v, head %+v and %d that wait, want an error, %+v and 1", err, l.Head(), len(l.queue), before)
 	}
 	l.file = file
 	if err := l.Close(); err != nil {
@@ -328,8 +328,8 @@ func TestRecordsThatAreNotOnDiskGoOnWaiting(t *testing.T) {
 	}
 }
 
-func TestRecordsAreForTheAgentAlone(t *testing.T) {
-	dir := written(t, 1)
+func TestLogFilesAreReadableOnlyByOwner(t *testing.T) {
+	dir := writeRecords(t, 1)
 	names, err := listLogFiles(dir)
 	if err != nil || len(names) != 1 {
 		t.Fatalf("got %v, %v, want one file", names, err)
@@ -339,25 +339,25 @@ func TestRecordsAreForTheAgentAlone(t *testing.T) {
 	}
 }
 
-func TestOneWitnessTellsOfSoManyHeads(t *testing.T) {
-	text, err := Testimony(make([]Head, maxHeads+1))
+func TestHeadsFromOneWitnessAreLimited(t *testing.T) {
+	text, err := EncodeHeads(make([]Head, maxHeads+1))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if heads, err := ReadTestimony(text); err != nil || len(heads) != maxHeads {
+	if heads, err := DecodeHeads(text); err != nil || len(heads) != maxHeads {
 		t.Errorf("got %d heads, %v, want %d", len(heads), err, maxHeads)
 	}
 }
 
 // A file that an earlier release began before it was killed holds nothing, and ends no chain.
-func TestChainGoesOnAfterAFileThatHoldsNothing(t *testing.T) {
+func TestChainContinuesAfterEmptyFile(t *testing.T) {
 	for _, content := range []string{"", `{"n":3,"time":"2026-`} {
-		dir := written(t, 1)
+		dir := writeRecords(t, 1)
 		if err := os.WriteFile(filepath.Join(dir, fileName(3)), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		l := open(t, dir)
-		l.Add(Record{What: "start"})
+		l.Add(Record{Action: "start"})
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -368,18 +368,18 @@ func TestChainGoesOnAfterAFileThatHoldsNothing(t *testing.T) {
 }
 
 // What cannot be read at the start, because of the disk or its permissions, is continued as soon as it can.
-func TestChainThatCannotBeReadAtTheStartGoesOnLater(t *testing.T) {
-	dir := written(t, 3)
+func TestChainUnreadableAtStartupContinuesLater(t *testing.T) {
+	dir := writeRecords(t, 3)
 	names, err := listLogFiles(dir)
 	if err != nil || len(names) != 1 {
 		t.Fatalf("got %q, %v", names, err)
 	}
 	restore := disktest.MakeUnreadable(t, filepath.Join(dir, names[0]))
-	l, err := Open(Config{Dir: dir, Signing: key, Cluster: cluster, Now: time.Now, Noted: func(error) {}})
+	l, err := Open(Config{Dir: dir, Signing: key, Cluster: cluster, Now: time.Now, OnWrite: func(error) {}})
 	if err == nil {
 		t.Error("a file that cannot be read is continued")
 	}
-	l.Add(Record{What: "start"})
+	l.Add(Record{Action: "start"})
 	if err := l.write(); err == nil {
 		t.Error("a record was written though the chain is not known")
 	}
@@ -388,7 +388,7 @@ func TestChainThatCannotBeReadAtTheStartGoesOnLater(t *testing.T) {
 		t.Fatal(err)
 	}
 	all, head, err := read(dir)
-	if err != nil || all[len(all)-1].What != "start" || int(head.Number) != len(all) {
+	if err != nil || all[len(all)-1].Action != "start" || int(head.Number) != len(all) {
 		t.Errorf("got %d records, the last is %+v, and %v", len(all), all[len(all)-1], err)
 	}
 }

@@ -31,7 +31,7 @@ func fill(t *testing.T, dir string) (free func()) {
 }
 
 // A disk that is full when a file of the log begins, the first or a later one, costs no record.
-func TestFileThatAFullDiskRefusedIsBegunAgain(t *testing.T) {
+func TestNewFileIsRetriedAfterFullDisk(t *testing.T) {
 	for name, before := range map[string]int{"first": 0, "later": maxFile} {
 		dir := t.TempDir()
 		if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=3m"); err != nil {
@@ -41,7 +41,7 @@ func TestFileThatAFullDiskRefusedIsBegunAgain(t *testing.T) {
 		l, count := open(t, dir), 0
 		add := func(records int) {
 			for range records {
-				l.Add(Record{What: "event", Name: "deploy", By: "operator"})
+				l.Add(Record{Action: "event", Name: "deploy", Actor: "operator"})
 			}
 			count += records
 		}
@@ -73,14 +73,14 @@ func TestFileThatAFullDiskRefusedIsBegunAgain(t *testing.T) {
 		all, _, err := read(dir)
 		events := 0
 		for _, r := range all {
-			if r.What == "event" {
+			if r.Action == "event" {
 				events++
 			}
 		}
 		if err != nil || events != count {
 			t.Errorf("%s: got %d events and %v, want %d", name, events, err, count)
 		}
-		if away, _ := filepath.Glob(filepath.Join(dir, former+"*")); len(away) > 0 {
+		if away, _ := filepath.Glob(filepath.Join(dir, formerPrefix+"*")); len(away) > 0 {
 			t.Errorf("%s: the node's own records count as those of former keys: %q", name, away)
 		}
 	}

@@ -21,11 +21,11 @@ const (
 	maxFile  = 1 << 20
 	maxFiles = 64
 
-	// maxWaiting is how many records wait for the disk: seconds of the most that a host decides.
-	maxWaiting = 16384
+	// maxQueued is how many records wait for the disk: seconds of the most that a host decides.
+	maxQueued = 16384
 
-	// writeEvery is how often they are written and synced. A crash loses what is younger.
-	writeEvery = time.Second
+	// writeInterval is how often they are written and synced. A crash loses what is younger.
+	writeInterval = time.Second
 )
 
 // Config is what a Log needs.
@@ -34,20 +34,20 @@ type Config struct {
 	Signing crypto.Signer // the key of the node, for checkpoints
 	Cluster [32]byte
 	Now     func() time.Time
-	Noted   func(error) // told whether the latest records were written
+	OnWrite func(error) // told whether the latest records were written
 }
 
-// former is before the names of the files that the node has written with its former keys.
-const former = "former-"
+// formerPrefix is before the names of the files that the node has written with its former keys.
+const formerPrefix = "former-"
 
-// putAway makes files those of the former keys, in place of those that were.
-func putAway(dir string, names []string) error {
-	older, err := filepath.Glob(filepath.Join(dir, former+pattern))
+// archiveFiles makes files those of the former keys, in place of those that were.
+func archiveFiles(dir string, names []string) error {
+	older, err := filepath.Glob(filepath.Join(dir, formerPrefix+filePattern))
 	for _, path := range older {
 		err = errors.Join(err, os.Remove(path))
 	}
 	for _, name := range names {
-		err = errors.Join(err, os.Rename(filepath.Join(dir, name), filepath.Join(dir, former+name)))
+		err = errors.Join(err, os.Rename(filepath.Join(dir, name), filepath.Join(dir, formerPrefix+name)))
 	}
 	return err
 }
@@ -56,14 +56,14 @@ func putAway(dir string, names []string) error {
 type Log struct {
 	config Config
 
-	added   chan struct{} // holds a token when records wait
-	mu      sync.Mutex
-	waiting []Record
-	lost    int // records for which there was no room
-	head    Head
+	wake        chan struct{} // holds a token when records wait
+	mu          sync.Mutex
+	queue       []Record
+	lostRecords int // records for which there was no room
+	head        Head
 
 	// Only for the writer.
-	opened bool     // the chain that is in the folder was found
+	isOpen bool     // the chain that is in the folder was found
 	file   *os.File // nil: the next record begins one
 	size   int64
 }
@@ -77,7 +77,7 @@ type Head struct {
 // Open continues the chain in a folder. An incomplete record, left by a crash, is cut off. The error says why that
 // cannot be done now: records wait, and it is tried again with each attempt to write them.
 func Open(config Config) (*Log, error) {
-	l := &Log{config: config, added: make(chan struct{}, 1)}
+	l := &Log{config: config, wake: make(chan struct{}, 1)}
 	return l, l.open()
 }
 
@@ -86,13 +86,13 @@ func (l *Log) open() error {
 	if err != nil {
 		return err
 	}
-	var end end
+	var end fileEnd
 	for ; len(names) > 0; names = names[:len(names)-1] {
 		path := filepath.Join(l.config.Dir, names[len(names)-1])
-		if end, err = lastOf(path); err != nil {
+		if end, err = scanFileEnd(path); err != nil {
 			return err
 		}
-		if end.whole > 0 {
+		if end.size > 0 {
 			break
 		}
 		// An earlier release was killed, or met a full disk, as it began the file.
@@ -101,33 +101,33 @@ func (l *Log) open() error {
 		}
 	}
 	if len(names) == 0 {
-		l.opened = true
+		l.isOpen = true
 		return nil
 	}
 	path := filepath.Join(l.config.Dir, names[len(names)-1])
-	if !ours(path, l.config) {
+	if !isOwnFile(path, l.config) {
 		// The node has other keys now, which do not vouch for what was before.
-		err := putAway(l.config.Dir, names)
-		l.opened = err == nil
+		err := archiveFiles(l.config.Dir, names)
+		l.isOpen = err == nil
 		return err
 	}
 	var file *os.File
-	if !end.damaged {
+	if !end.isDamaged {
 		if file, err = os.OpenFile(path, os.O_WRONLY, 0); err != nil {
 			return err
 		}
-		if err := file.Truncate(end.whole); err != nil {
+		if err := file.Truncate(end.size); err != nil {
 			return errors.Join(err, file.Close())
 		}
 	}
-	l.opened, l.file, l.size = true, file, end.whole
+	l.isOpen, l.file, l.size = true, file, end.size
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.head = end.head
-	if end.damaged {
+	if end.isDamaged {
 		// What is there stays, for Read to name. The chain goes on in another file.
-		l.waiting = slices.Insert(l.waiting, 0, Record{
-			Time: l.recordTime(), What: "audit", Result: "damaged", Detail: "records before this one were not as they were written",
+		l.queue = slices.Insert(l.queue, 0, Record{
+			Time: l.recordTime(), Action: "audit", Result: "damaged", Detail: "records before this one were not as they were written",
 		})
 	}
 	return nil
@@ -141,17 +141,17 @@ func (l *Log) Add(r Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r.Time = l.recordTime()
-	if len(l.waiting) >= maxWaiting {
-		l.lost++
+	if len(l.queue) >= maxQueued {
+		l.lostRecords++
 		return
 	}
-	if l.lost > 0 {
-		l.waiting = append(l.waiting, Record{Time: r.Time, What: "audit", Result: "lost", Detail: fmt.Sprintf("%d records that the disk did not take", l.lost)})
-		l.lost = 0
+	if l.lostRecords > 0 {
+		l.queue = append(l.queue, Record{Time: r.Time, Action: "audit", Result: "lost", Detail: fmt.Sprintf("%d records that the disk did not take", l.lostRecords)})
+		l.lostRecords = 0
 	}
-	l.waiting = append(l.waiting, r)
+	l.queue = append(l.queue, r)
 	select {
-	case l.added <- struct{}{}:
+	case l.wake <- struct{}{}:
 	default: // one token is enough
 	}
 }
@@ -170,16 +170,16 @@ func (l *Log) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-l.added:
+		case <-l.wake:
 			if tick == nil {
-				tick = time.After(writeEvery)
+				tick = time.After(writeInterval)
 			}
 		case <-tick:
 			tick = nil
 			err := l.write()
-			l.config.Noted(err)
+			l.config.OnWrite(err)
 			if err != nil {
-				tick = time.After(writeEvery) // what the disk did not take still waits
+				tick = time.After(writeInterval) // what the disk did not take still waits
 			}
 		}
 	}
@@ -196,13 +196,13 @@ func (l *Log) Close() error {
 
 // write writes and syncs what waits. What the disk does not take goes on waiting.
 func (l *Log) write() error {
-	if !l.opened {
+	if !l.isOpen {
 		if err := l.open(); err != nil {
 			return err
 		}
 	}
 	l.mu.Lock()
-	waiting, head := l.waiting, l.head
+	waiting, head := l.queue, l.head
 	l.mu.Unlock()
 	if len(waiting) == 0 {
 		return nil
@@ -220,16 +220,16 @@ func (l *Log) write() error {
 	if err != nil {
 		return errors.Join(err, l.file.Truncate(l.size)) // all of it is written again
 	}
-	l.written(len(waiting), len(text), head)
+	l.markWritten(len(waiting), len(text), head)
 	return nil
 }
 
-// written notes that the first records that waited are on disk, up to head.
-func (l *Log) written(records, size int, head Head) {
+// markWritten notes that the first records that waited are on disk, up to head.
+func (l *Log) markWritten(records, size int, head Head) {
 	l.size += int64(size)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.waiting, l.head = l.waiting[records:], head
+	l.queue, l.head = l.queue[records:], head
 }
 
 func appendRecords(text []byte, records []Record, head Head) ([]byte, Head, error) {
@@ -249,7 +249,7 @@ func (l *Log) beginFile(waiting []Record, before Head) error {
 	if err != nil {
 		return err
 	}
-	first := Record{Time: l.recordTime(), What: "checkpoint", Checkpoint: signed, Before: &before.Hash}
+	first := Record{Time: l.recordTime(), Action: "checkpoint", Checkpoint: signed, PreviousHash: &before.Hash}
 	text, head, err := appendRecords(nil, append([]Record{first}, waiting...), before)
 	if err != nil {
 		return err
@@ -262,7 +262,7 @@ func (l *Log) beginFile(waiting []Record, before Head) error {
 		_ = l.file.Close() // what is in it was synced
 	}
 	l.file, l.size = file, 0
-	l.written(len(waiting), len(text), head)
+	l.markWritten(len(waiting), len(text), head)
 	return errors.Join(err, l.removeOld())
 }
 

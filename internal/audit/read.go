@@ -19,13 +19,13 @@ func checkpoint(before Head) []byte {
 	return append(binary.BigEndian.AppendUint64(nil, before.Number), before.Hash[:]...)
 }
 
-// Broken says which record is the first that is not as it was written.
-type Broken struct {
+// ChainError says which record is the first that is not as it was written.
+type ChainError struct {
 	Number uint64
-	Why    string
+	Reason string
 }
 
-func (b *Broken) Error() string { return fmt.Sprintf("record %d: %s", b.Number, b.Why) }
+func (b *ChainError) Error() string { return fmt.Sprintf("record %d: %s", b.Number, b.Reason) }
 
 // Read reads the chain in a folder, which the node with this key has written, from the oldest record
 // that is kept. It calls each for every record that is in order, and returns the latest. The error is
@@ -53,19 +53,19 @@ func readLogFile(path string, head Head, first bool, key ed25519.PublicKey, clus
 	for line := range bytes.Lines(content) {
 		r, body, hash, err := parseRecord(line)
 		if err != nil {
-			return head, &Broken{head.Number + 1, err.Error()}
+			return head, &ChainError{head.Number + 1, err.Error()}
 		}
-		if begins && first && r.Before != nil && r.Number > 0 {
-			head = Head{r.Number - 1, *r.Before}
+		if begins && first && r.PreviousHash != nil && r.Number > 0 {
+			head = Head{r.Number - 1, *r.PreviousHash}
 		}
 		if r.Number > head.Number+1 {
-			return head, &Broken{head.Number + 1, fmt.Sprintf("it is missing: record %d comes next", r.Number)}
+			return head, &ChainError{head.Number + 1, fmt.Sprintf("it is missing: record %d comes next", r.Number)}
 		}
 		if r.Number != head.Number+1 || head.Hash.hashAfter(body) != hash {
-			return head, &Broken{head.Number + 1, errRecord.Error()}
+			return head, &ChainError{head.Number + 1, errRecord.Error()}
 		}
 		if begins && !isSigned(r.Checkpoint, head, key, cluster) {
-			return head, &Broken{r.Number, "this node has not signed it"}
+			return head, &ChainError{r.Number, "this node has not signed it"}
 		}
 		begins, head = false, Head{r.Number, hash}
 		if err := each(r, hash); err != nil {
@@ -81,37 +81,37 @@ func isSigned(raw []byte, head Head, key ed25519.PublicKey, cluster [32]byte) bo
 	return err == nil && signed.Verify(key, cose.Context(label, cluster)) == nil && bytes.Equal(signed.Payload, checkpoint(head))
 }
 
-// ours reports whether the node's own key has begun a file, or nobody has.
-func ours(path string, config Config) bool {
+// isOwnFile reports whether the node's own key has begun a file, or nobody has.
+func isOwnFile(path string, config Config) bool {
 	content, err := os.ReadFile(path)
 	line, _, _ := bytes.Cut(content, []byte("\n"))
 	r, _, _, parsed := parseRecord(append(line, '\n'))
 	key, ok := config.Signing.Public().(ed25519.PublicKey)
-	return err != nil || parsed != nil || r.Before == nil || ok && isSigned(r.Checkpoint, Head{r.Number - 1, *r.Before}, key, config.Cluster)
+	return err != nil || parsed != nil || r.PreviousHash == nil || ok && isSigned(r.Checkpoint, Head{r.Number - 1, *r.PreviousHash}, key, config.Cluster)
 }
 
-// end is how a file ends.
-type end struct {
-	head    Head  // the latest record
-	whole   int64 // bytes up to its end
-	damaged bool  // something in it is not as it was written, beside what a crash leaves
+// fileEnd is how a file ends.
+type fileEnd struct {
+	head      Head  // the latest record
+	size      int64 // bytes up to its end
+	isDamaged bool  // something in it is not as it was written, beside what a crash leaves
 }
 
-// lastOf finds the end of the latest file, to write on there.
-func lastOf(path string) (end end, err error) {
+// scanFileEnd finds the end of the latest file, to write on there.
+func scanFileEnd(path string) (end fileEnd, err error) {
 	content, err := os.ReadFile(path)
 	for line := range bytes.Lines(content) {
 		if !bytes.HasSuffix(line, []byte("\n")) {
 			break // a crash has cut it off
 		}
 		r, body, hash, err := parseRecord(line)
-		if end.whole == 0 && r.Before != nil {
-			end.head.Hash = *r.Before
+		if end.size == 0 && r.PreviousHash != nil {
+			end.head.Hash = *r.PreviousHash
 		}
 		if err != nil || end.head.Hash.hashAfter(body) != hash {
-			end.damaged = true
+			end.isDamaged = true
 		}
-		end.whole += int64(len(line))
+		end.size += int64(len(line))
 		end.head = Head{max(r.Number, end.head.Number+1), hash}
 	}
 	return end, err
@@ -120,11 +120,11 @@ func lastOf(path string) (end end, err error) {
 // fileName is that of the file which begins with this record: names are in the order of records.
 func fileName(first uint64) string { return fmt.Sprintf("audit-%012d.log", first) }
 
-const pattern = "audit-*.log"
+const filePattern = "audit-*.log"
 
 // listLogFiles returns the names of the files of a chain, in order.
 func listLogFiles(dir string) (names []string, err error) {
-	all, err := filepath.Glob(filepath.Join(dir, pattern))
+	all, err := filepath.Glob(filepath.Join(dir, filePattern))
 	for _, path := range all {
 		names = append(names, filepath.Base(path))
 	}

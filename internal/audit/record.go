@@ -20,8 +20,8 @@ import (
 type Record struct {
 	Number uint64    `json:"n"` // from 1, without gaps
 	Time   time.Time `json:"time"`
-	What   string    `json:"what"`             // event, query, epoch, a call of the RPC and so on
-	By     string    `json:"by,omitempty"`     // the client, or the member
+	Action string    `json:"what"`             // event, query, epoch, a call of the RPC and so on
+	Actor  string    `json:"by,omitempty"`     // the client, or the member
 	Token  string    `json:"token,omitempty"`  // id of the client's token: its name may be issued again
 	Name   string    `json:"name,omitempty"`   // of the event, or of whom it was about
 	Result string    `json:"result,omitempty"` // a refusal; empty: it was done
@@ -32,8 +32,8 @@ type Record struct {
 	Witness *Head `json:"witness,omitempty"`
 
 	// Of the first record in each file: what signs the chain so far, and its hash.
-	Checkpoint []byte `json:"checkpoint,omitempty"`
-	Before     *Hash  `json:"before,omitempty"`
+	Checkpoint   []byte `json:"checkpoint,omitempty"`
+	PreviousHash *Hash  `json:"before,omitempty"`
 }
 
 // Hash is that of a record and all before it.

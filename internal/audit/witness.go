@@ -9,12 +9,12 @@ import (
 	"slices"
 )
 
-// Witnessed is the record by which a node keeps how far the log of another is.
-func Witnessed(node string, head Head) Record {
-	return Record{What: witness, By: node, Witness: &head}
+// WitnessRecord is the record by which a node keeps how far the log of another is.
+func WitnessRecord(node string, head Head) Record {
+	return Record{Action: witnessAction, Actor: node, Witness: &head}
 }
 
-const witness = "witness"
+const witnessAction = "witness"
 
 // maxHeads is how many heads one witness tells about one node: the latest.
 const maxHeads = 256
@@ -26,7 +26,7 @@ func HeadsOf(dir, node string) ([]Head, error) {
 	if err != nil {
 		return nil, err
 	}
-	about := fmt.Appendf(nil, `"what":%q,"by":%q,`, witness, node)
+	about := fmt.Appendf(nil, `"what":%q,"by":%q,`, witnessAction, node)
 	var heads []Head
 	for _, name := range slices.Backward(names) {
 		content, err := os.ReadFile(filepath.Join(dir, name))
@@ -38,7 +38,7 @@ func HeadsOf(dir, node string) ([]Head, error) {
 			if !bytes.Contains(line, about) {
 				continue
 			}
-			if r, _, _, err := parseRecord(line); err == nil && r.Witness != nil && r.By == node {
+			if r, _, _, err := parseRecord(line); err == nil && r.Witness != nil && r.Actor == node {
 				here = append(here, *r.Witness)
 			}
 		}
@@ -49,11 +49,11 @@ func HeadsOf(dir, node string) ([]Head, error) {
 	return heads, nil
 }
 
-// Testimony is what a witness says about one node, as it travels.
-func Testimony(heads []Head) ([]byte, error) { return json.Marshal(heads) }
+// EncodeHeads is what a witness says about one node, as it travels.
+func EncodeHeads(heads []Head) ([]byte, error) { return json.Marshal(heads) }
 
-// ReadTestimony reads it.
-func ReadTestimony(text []byte) (heads []Head, err error) {
+// DecodeHeads reads it.
+func DecodeHeads(text []byte) (heads []Head, err error) {
 	err = json.Unmarshal(text, &heads)
 	if len(heads) > maxHeads {
 		heads = heads[:maxHeads]
@@ -64,17 +64,17 @@ func ReadTestimony(text []byte) (heads []Head, err error) {
 // Check compares the records of a node with what others have witnessed, by their names. hashes has
 // the hash of each record that is kept. It returns the first record that is not the one that was
 // there, and who says so; nil if there is none.
-func Check(hashes map[uint64]Hash, last uint64, witnessed map[string][]Head) *Broken {
-	var first *Broken
+func Check(hashes map[uint64]Hash, last uint64, witnessed map[string][]Head) *ChainError {
+	var first *ChainError
 	for who, heads := range witnessed {
 		good := uint64(0)
 		for _, head := range heads {
 			hash, kept := hashes[head.Number]
 			switch {
 			case head.Number > last:
-				first = earlierHead(first, &Broken{last + 1, fmt.Sprintf("it is missing: %s has seen up to record %d", who, head.Number)})
+				first = earlierError(first, &ChainError{last + 1, fmt.Sprintf("it is missing: %s has seen up to record %d", who, head.Number)})
 			case kept && hash != head.Hash:
-				first = earlierHead(first, &Broken{good + 1, fmt.Sprintf("it, or one up to record %d, is not the one that %s has seen", head.Number, who)})
+				first = earlierError(first, &ChainError{good + 1, fmt.Sprintf("it, or one up to record %d, is not the one that %s has seen", head.Number, who)})
 			case kept:
 				good = max(good, head.Number)
 			}
@@ -83,7 +83,7 @@ func Check(hashes map[uint64]Hash, last uint64, witnessed map[string][]Head) *Br
 	return first
 }
 
-func earlierHead(a, b *Broken) *Broken {
+func earlierError(a, b *ChainError) *ChainError {
 	if a == nil || b.Number < a.Number {
 		return b
 	}

@@ -19,7 +19,7 @@ func testKey(seed byte) ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(bytes.Repeat([]byte{seed}, ed25519.SeedSize))
 }
 
-func signed(t testing.TB) (raw, context, payload []byte) {
+func signTestMessage(t testing.TB) (raw, context, payload []byte) {
 	t.Helper()
 	payload, err := Marshal(claims{Name: "web-1", When: 1_700_000_000, List: []string{"a", "b"}})
 	if err != nil {
@@ -36,7 +36,7 @@ func signed(t testing.TB) (raw, context, payload []byte) {
 func public(key ed25519.PrivateKey) ed25519.PublicKey { return key.Public().(ed25519.PublicKey) }
 
 func TestSignedMessageVerifies(t *testing.T) {
-	raw, context, payload := signed(t)
+	raw, context, payload := signTestMessage(t)
 	m, err := Parse(raw)
 	if err != nil {
 		t.Fatal(err)
@@ -50,8 +50,8 @@ func TestSignedMessageVerifies(t *testing.T) {
 }
 
 // Another implementation must read what we write, or "COSE_Sign1" is only a name.
-func TestAnotherImplementationVerifiesOurMessage(t *testing.T) {
-	raw, context, payload := signed(t)
+func TestGoCoseVerifiesSignedMessage(t *testing.T) {
+	raw, context, payload := signTestMessage(t)
 	var m gocose.Sign1Message
 	if err := m.UnmarshalCBOR(raw); err != nil {
 		t.Fatal(err)
@@ -69,7 +69,7 @@ func TestAnotherImplementationVerifiesOurMessage(t *testing.T) {
 }
 
 func TestSignatureIsBoundToKeyPurposeAndCluster(t *testing.T) {
-	raw, context, _ := signed(t)
+	raw, context, _ := signTestMessage(t)
 	m, err := Parse(raw)
 	if err != nil {
 		t.Fatal(err)
@@ -92,7 +92,7 @@ func TestSignatureIsBoundToKeyPurposeAndCluster(t *testing.T) {
 }
 
 func TestEveryFlippedBitIsRefused(t *testing.T) {
-	raw, context, _ := signed(t)
+	raw, context, _ := signTestMessage(t)
 	for i := range len(raw) * 8 {
 		bad := bytes.Clone(raw)
 		bad[i/8] ^= 1 << (i % 8)
@@ -104,7 +104,7 @@ func TestEveryFlippedBitIsRefused(t *testing.T) {
 }
 
 func TestEveryTruncationAndExtensionIsRefused(t *testing.T) {
-	raw, _, _ := signed(t)
+	raw, _, _ := signTestMessage(t)
 	for n := range raw {
 		if _, err := Parse(raw[:n]); err == nil {
 			t.Errorf("%d of %d bytes: accepted", n, len(raw))
@@ -145,7 +145,7 @@ func TestUnmarshalRefusesASecondEncoding(t *testing.T) {
 
 // What Parse accepts has one encoding: rebuilding it gives the same bytes.
 func FuzzParseHasOneEncoding(f *testing.F) {
-	raw, _, _ := signed(f)
+	raw, _, _ := signTestMessage(f)
 	f.Add(raw)
 	f.Add(raw[:len(raw)-1])
 	f.Add([]byte{tagSign1, 0x84})
@@ -163,7 +163,7 @@ func FuzzParseHasOneEncoding(f *testing.F) {
 
 // Otherwise one signer could write one statement in many ways.
 func TestMessageThatNamesAnotherKeyIsRefused(t *testing.T) {
-	_, context, payload := signed(t)
+	_, context, payload := signTestMessage(t)
 	protected := protectedHeader(KeyIDOf(public(testKey(2))))
 	raw, err := appendSign1(protected, payload, ed25519.Sign(testKey(1), toBeSigned(protected, context, payload)))
 	if err != nil {
@@ -180,7 +180,7 @@ func TestMessageThatNamesAnotherKeyIsRefused(t *testing.T) {
 	}
 }
 
-func TestInsidesOfASignedObjectAreBounded(t *testing.T) {
+func TestNestingAndLengthsAreLimited(t *testing.T) {
 	nested := func(levels int) []byte { return append(bytes.Repeat([]byte{0x81}, levels), 1) }
 	list := func(length int) []byte { return marshal(t, make([]uint64, length)) }
 	pairs := func(count int) []byte {

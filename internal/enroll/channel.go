@@ -30,11 +30,11 @@ func channelOf(conn Conn) ([32]byte, error) {
 	return [32]byte(out), nil
 }
 
-// maskKnock puts a mask on the knock secret, or takes it off. TLS keeps what it received in
+// maskKnockSecret puts a mask on the knock secret, or takes it off. TLS keeps what it received in
 // buffers that nobody can wipe; under the mask they do not hold the secret.
-func maskKnock(conn Conn, secret []byte) error {
+func maskKnockSecret(conn Conn, secret []byte) error {
 	state := conn.ConnectionState()
-	pad, err := state.ExportKeyingMaterial(maskLabel, nil, knockSecret)
+	pad, err := state.ExportKeyingMaterial(maskLabel, nil, knockSecretSize)
 	if err != nil {
 		return fmt.Errorf("exporting from TLS: %w", err)
 	}

@@ -27,16 +27,16 @@ import (
 
 // keeper is the keeper of a cluster, at the other end of every connection.
 type keeper struct {
-	by    *pki.Authority
-	own   tls.Certificate
-	v     Verifier
-	now   func() time.Time
-	issue func(*Request) (*Answer, error)
-	heard atomic.Int64 // requests
-	drop  int64        // so many answers are lost
-	knock []byte       // the secret that was handed over last
+	by              *pki.Authority
+	certificate     tls.Certificate
+	v               Verifier
+	now             func() time.Time
+	issue           func(*Request) (*Answer, error)
+	requests        atomic.Int64 // requests
+	answersToDrop   int64        // so many answers are lost
+	lastKnockSecret []byte       // the secret that was handed over last
 
-	serving sync.WaitGroup
+	handlers sync.WaitGroup
 }
 
 func newKey(t testing.TB) ed25519.PrivateKey {
@@ -72,7 +72,7 @@ func newKeeper(t testing.TB, cluster pki.Name) *keeper {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.own = tls.Certificate{Certificate: issued.Chain, PrivateKey: own}
+	k.certificate = tls.Certificate{Certificate: issued.Chain, PrivateKey: own}
 	k.issue = func(r *Request) (*Answer, error) {
 		if err := r.Verify(k.v, trust.Cluster()); err != nil {
 			return nil, err
@@ -94,11 +94,11 @@ func (k *keeper) invite() Invitation {
 	return i
 }
 
-var secretOfAll = strings.Repeat("k", knockSecret)
+var testKnockSecret = strings.Repeat("k", knockSecretSize)
 
 // dial connects a guest to the keeper, which serves it as an agent does.
 func (k *keeper) dial(t testing.TB) func(context.Context, netip.AddrPort) (net.Conn, error) {
-	t.Cleanup(k.serving.Wait)
+	t.Cleanup(k.handlers.Wait)
 	return func(context.Context, netip.AddrPort) (net.Conn, error) {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -113,25 +113,25 @@ func (k *keeper) dial(t testing.TB) func(context.Context, netip.AddrPort) (net.C
 		if err != nil {
 			return nil, err
 		}
-		k.serving.Go(func() {
+		k.handlers.Go(func() {
 			defer ours.Close()
-			var knock [KnockSize]byte
-			if _, err := io.ReadFull(ours, knock[:]); err != nil || !k.v.IsKnock(knock) {
+			var knock [PreambleSize]byte
+			if _, err := io.ReadFull(ours, knock[:]); err != nil || !k.v.IsPreamble(knock) {
 				return
 			}
-			conn := tls.Server(ours, pki.GuestTLS(func() (*tls.Certificate, error) { return &k.own, nil }))
+			conn := tls.Server(ours, pki.GuestTLS(func() (*tls.Certificate, error) { return &k.certificate, nil }))
 			if conn.Handshake() != nil {
 				return
 			}
 			err := Serve(conn, k.v, k.by.Trust().Root(), k.now(), func(r *Request) (*Answer, error) {
 				answer, err := k.issue(r)
-				if k.heard.Add(1) <= k.drop {
+				if k.requests.Add(1) <= k.answersToDrop {
 					return nil, errors.New("killed")
 				}
 				return answer, err
 			}, func() ([]byte, error) {
-				k.knock = []byte(secretOfAll)
-				return k.knock, nil
+				k.lastKnockSecret = []byte(testKnockSecret)
+				return k.lastKnockSecret, nil
 			})
 			if err != nil {
 				t.Logf("the keeper: %v", err)
@@ -142,12 +142,12 @@ func (k *keeper) dial(t testing.TB) func(context.Context, netip.AddrPort) (net.C
 	}
 }
 
-func (k *keeper) guest(t testing.TB, i Invitation) *Guest {
-	return &Guest{Invitation: i, Dial: k.dial(t), Now: time.Now}
+func (k *keeper) enrollee(t testing.TB, i Invitation) *Enrollee {
+	return &Enrollee{Invitation: i, Dial: k.dial(t), Now: time.Now}
 }
 
-func wanted(t testing.TB) Wanted {
-	return Wanted{Signing: newKey(t), Agreement: [32]byte{9, 9}}
+func newKeyRequest(t testing.TB) KeyRequest {
+	return KeyRequest{Signing: newKey(t), Agreement: [32]byte{9, 9}}
 }
 
 // hintOf is the next step that goes with an error, if it has one.
@@ -160,29 +160,29 @@ func hintOf(err error) string {
 }
 
 func TestInvitedHostGetsItsCertificate(t *testing.T) {
-	k, want := newKeeper(t, "demo"), wanted(t)
-	got, err := k.guest(t, k.invite()).Ask(t.Context(), want)
+	k, want := newKeeper(t, "demo"), newKeyRequest(t)
+	got, err := k.enrollee(t, k.invite()).Enroll(t.Context(), want)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got.Keeper != "web-1" || got.Identity.Name != "web-2" || !got.Identity.Key.Equal(want.Signing.Public()) || string(got.Knock) != secretOfAll || got.Join[0] != "10.0.0.1:7946" {
+	if got.Keeper != "web-1" || got.Identity.Name != "web-2" || !got.Identity.Key.Equal(want.Signing.Public()) || string(got.KnockSecret) != testKnockSecret || got.Join[0] != "10.0.0.1:7946" {
 		t.Errorf("got %+v", got)
 	}
 }
 
 // A host that asked, and heard nothing, asks again with the same keys.
-func TestLostAnswerIsAskedForAgain(t *testing.T) {
+func TestRequestIsRepeatedAfterLostAnswer(t *testing.T) {
 	k := newKeeper(t, "demo")
-	k.drop = 2
+	k.answersToDrop = 2
 	var keys [][32]byte
 	issue := k.issue
 	k.issue = func(r *Request) (*Answer, error) {
 		keys = append(keys, r.Signing)
 		return issue(r)
 	}
-	guest, waited := k.guest(t, k.invite()), 0
-	guest.Waiting = func(error) { waited++ }
-	if _, err := guest.Ask(t.Context(), wanted(t)); err != nil {
+	guest, waited := k.enrollee(t, k.invite()), 0
+	guest.OnRetry = func(error) { waited++ }
+	if _, err := guest.Enroll(t.Context(), newKeyRequest(t)); err != nil {
 		t.Fatal(err)
 	}
 	if waited != 2 || len(keys) != 3 || keys[0] != keys[2] {
@@ -191,29 +191,29 @@ func TestLostAnswerIsAskedForAgain(t *testing.T) {
 }
 
 // Threat N19.
-func TestGuestTellsNothingToWhoDoesNotProveTheInvitation(t *testing.T) {
+func TestEnrolleeSendsNoRequestToUnverifiedKeeper(t *testing.T) {
 	k := newKeeper(t, "demo")
 	invitation := k.invite()
 	other := newKeeper(t, "demo")
 	for name, change := range map[string]func(*keeper){
-		"a member that is not the keeper": func(k *keeper) { k.v.Keeper[0] ^= 1 },
-		"another cluster of that name":    func(k *keeper) { k.by, k.own = other.by, other.own },
-		"a certificate of another root":   func(k *keeper) { k.own = other.own },
+		"a member that is not the keeper": func(k *keeper) { k.v.KeeperKey[0] ^= 1 },
+		"another cluster of that name":    func(k *keeper) { k.by, k.certificate = other.by, other.certificate },
+		"a certificate of another root":   func(k *keeper) { k.certificate = other.certificate },
 	} {
-		impostor := &keeper{by: k.by, own: k.own, v: k.v, now: time.Now}
+		impostor := &keeper{by: k.by, certificate: k.certificate, v: k.v, now: time.Now}
 		change(impostor)
 		impostor.issue = func(*Request) (*Answer, error) {
 			t.Errorf("%s: the host has sent a request", name)
 			return nil, errors.New("no")
 		}
-		_, err := impostor.guest(t, invitation).Ask(t.Context(), wanted(t))
+		_, err := impostor.enrollee(t, invitation).Enroll(t.Context(), newKeyRequest(t))
 		if !errors.Is(err, ErrUnreachable) {
 			t.Errorf("%s: got %v, want %v", name, err, ErrUnreachable)
 		}
 	}
 }
 
-func TestGuestIsToldWhatIsWrong(t *testing.T) {
+func TestEnrollmentErrorsNameCauseAndNextStep(t *testing.T) {
 	k := newKeeper(t, "demo")
 	invitation := k.invite()
 	issue := k.issue
@@ -238,14 +238,14 @@ func TestGuestIsToldWhatIsWrong(t *testing.T) {
 		{"inviter revoked", invitation, refusal(Ended, "bob: revoked"), ErrRefused, `is over: "bob: revoked"`, "secgossip invite"},
 		{"name taken", invitation, refusal(Taken, "web-2 is alive"), ErrRefused, "web-2 is alive", "another name"},
 		{"disk full", invitation, refusal(NotNow, "disk full\n"), ErrRefused, `disk full\n`, "log"},
-		{"expired", late, func() { k.v.Knock[0]++ }, ErrRefused, "has expired, at", "secgossip invite"},
+		{"expired", late, func() { k.v.PreambleKey[0]++ }, ErrRefused, "has expired, at", "secgossip invite"},
 		{"unknown", stranger, func() {}, ErrUnreachable, "no invitation like this one", "secgossip invite"},
 		{"clock", invitation, func() { k.now = func() time.Time { return time.Now().Add(time.Hour) } }, ErrClock, "1h0m0s behind", "set the clock"},
 	} {
-		k.serving.Wait()
+		k.handlers.Wait()
 		k.issue, k.now, k.v = issue, time.Now, invitation.Keys().Verifier
 		test.change()
-		_, err := k.guest(t, test.invitation).Ask(t.Context(), wanted(t))
+		_, err := k.enrollee(t, test.invitation).Enroll(t.Context(), newKeyRequest(t))
 		if !errors.Is(err, test.want) || !strings.Contains(err.Error(), test.says) || !strings.Contains(hintOf(err), test.hint) {
 			t.Errorf("%s: got %v (%s), want %v: ...%s..., and to read %s", test.name, err, hintOf(err), test.want, test.says, test.hint)
 		}
@@ -253,7 +253,7 @@ func TestGuestIsToldWhatIsWrong(t *testing.T) {
 }
 
 // A host that gets no answer closes the connection itself, which says nothing about the invitation.
-func TestKeeperThatDoesNotAnswerIsNotTakenForOneWithoutTheInvitation(t *testing.T) {
+func TestTimeoutIsNotReportedAsUnknownInvitation(t *testing.T) {
 	k := newKeeper(t, "demo")
 	invitation, ended := k.invite(), make(chan struct{})
 	k.now = func() time.Time { <-ended; return time.Now() }
@@ -267,9 +267,9 @@ func TestKeeperThatDoesNotAnswerIsNotTakenForOneWithoutTheInvitation(t *testing.
 		"before the handshake": func(context.Context, netip.AddrPort) (net.Conn, error) { return net.Dial("tcp", deaf.Addr().String()) },
 		"after the handshake":  k.dial(t),
 	} {
-		guest := &Guest{Invitation: invitation, Dial: dial, Now: time.Now}
+		guest := &Enrollee{Invitation: invitation, Dial: dial, Now: time.Now}
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-		_, _, err := guest.askAt(ctx, invitation.Addresses[0], invitation.Keys(), wanted(t))
+		_, _, err := guest.enrollAt(ctx, invitation.Addresses[0], invitation.Keys(), newKeyRequest(t))
 		cancel()
 		if !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "no answer from") || !strings.Contains(hintOf(err), "port") {
 			t.Errorf("%s: got %v (%s), want that there is no answer, and to look at the port", name, err, hintOf(err))
@@ -287,27 +287,27 @@ func TestRequestIsForOneConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer raw.Close()
-	knock := keys.NewKnock()
+	knock := keys.NewPreamble()
 	if _, err := raw.Write(knock[:]); err != nil {
 		t.Fatal(err)
 	}
 	conn := tls.Client(raw, pki.FirstContactTLS())
-	if _, err := read(conn); err != nil {
+	if _, err := readMessage(conn); err != nil {
 		t.Fatal(err)
 	}
-	request, err := keys.Sign(wanted(t), [32]byte{1}, k.by.Trust().Cluster())
+	request, err := keys.Sign(newKeyRequest(t), [32]byte{1}, k.by.Trust().Cluster())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if answer, err := exchangeMessages(conn, request); err == nil || k.heard.Load() > 0 {
+	if answer, err := exchangeMessages(conn, request); err == nil || k.requests.Load() > 0 {
 		t.Errorf("got %+v for a request that was made for another connection", answer)
 	}
 }
 
 // Only who has the invitation and the signing key can have that key certified.
 func TestRequestNeedsInvitationAndKey(t *testing.T) {
-	mine, other := sample("10.0.0.1:1").Keys(), sample("10.0.0.1:1").Keys()
-	want := wanted(t)
+	mine, other := sampleInvitation("10.0.0.1:1").Keys(), sampleInvitation("10.0.0.1:1").Keys()
+	want := newKeyRequest(t)
 	raw, err := mine.Sign(want, [32]byte{1}, cluster)
 	if err != nil {
 		t.Fatal(err)
@@ -323,7 +323,7 @@ func TestRequestNeedsInvitationAndKey(t *testing.T) {
 		t.Error("the request counts for another invitation or another cluster")
 	}
 	// Somebody with an invitation asks for a certificate for the key of another node.
-	stolen, err := mine.Sign(Wanted{Signing: claimed{newKey(t), want.Signing.Public()}, Agreement: want.Agreement}, [32]byte{1}, cluster)
+	stolen, err := mine.Sign(KeyRequest{Signing: mismatchedSigner{newKey(t), want.Signing.Public()}, Agreement: want.Agreement}, [32]byte{1}, cluster)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -332,17 +332,17 @@ func TestRequestNeedsInvitationAndKey(t *testing.T) {
 	}
 }
 
-// claimed signs with one key and names another.
-type claimed struct {
+// mismatchedSigner signs with one key and names another.
+type mismatchedSigner struct {
 	crypto.Signer
 	public crypto.PublicKey
 }
 
-func (c claimed) Public() crypto.PublicKey { return c.public }
+func (c mismatchedSigner) Public() crypto.PublicKey { return c.public }
 
 func FuzzRequestHasOneEncoding(f *testing.F) {
-	keys := sample("10.0.0.1:1").Keys()
-	raw, err := keys.Sign(wanted(f), [32]byte{1}, cluster)
+	keys := sampleInvitation("10.0.0.1:1").Keys()
+	raw, err := keys.Sign(newKeyRequest(f), [32]byte{1}, cluster)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -397,12 +397,12 @@ func FuzzWelcomeHasOneEncoding(f *testing.F) {
 
 func TestKeeperKeepsNoCopyOfTheKnockSecret(t *testing.T) {
 	k := newKeeper(t, "demo")
-	if _, err := k.guest(t, k.invite()).Ask(t.Context(), wanted(t)); err != nil {
+	if _, err := k.enrollee(t, k.invite()).Enroll(t.Context(), newKeyRequest(t)); err != nil {
 		t.Fatal(err)
 	}
-	k.serving.Wait()
-	if !bytes.Equal(k.knock, make([]byte, knockSecret)) {
-		t.Errorf("afterwards it has %x in memory, want zeros", k.knock)
+	k.handlers.Wait()
+	if !bytes.Equal(k.lastKnockSecret, make([]byte, knockSecretSize)) {
+		t.Errorf("afterwards it has %x in memory, want zeros", k.lastKnockSecret)
 	}
 }
 
@@ -416,36 +416,36 @@ func TestMessagesOutsideTheirLimitsAreRefused(t *testing.T) {
 		return raw
 	}
 	for name, message := range map[string]welcome{
-		"a long root": {Root: make([]byte, maxSigned+1)}, "a time after all": {Millis: year9999 + 1},
+		"a long root": {Root: make([]byte, maxSignedSize+1)}, "a time after all": {Millis: year9999 + 1},
 	} {
 		if _, err := parseWelcome(marshal(message)); err == nil {
 			t.Errorf("a welcome with %s is accepted", name)
 		}
 	}
 	for name, message := range map[string]*Answer{
-		"an unknown refusal": {Refusal: refusals}, "a long detail": {Detail: strings.Repeat("x", MaxDetail+1)}, "a long chain": {Chain: make([][]byte, maxChain+1)},
-		"a long certificate": {Chain: [][]byte{make([]byte, maxSigned+1)}}, "half a secret": {Knock: make([]byte, knockSecret/2)},
+		"an unknown refusal": {Refusal: refusalCount}, "a long detail": {Detail: strings.Repeat("x", MaxDetail+1)}, "a long chain": {Chain: make([][]byte, maxChain+1)},
+		"a long certificate": {Chain: [][]byte{make([]byte, maxSignedSize+1)}}, "half a secret": {KnockSecret: make([]byte, knockSecretSize/2)},
 	} {
 		if _, err := ParseAnswer(marshal(message)); err == nil {
 			t.Errorf("an answer with %s is accepted", name)
 		}
 	}
-	if _, err := read(bytes.NewReader(append(binary.BigEndian.AppendUint16(nil, maxMessage+1), make([]byte, maxMessage+1)...))); err == nil {
+	if _, err := readMessage(bytes.NewReader(append(binary.BigEndian.AppendUint16(nil, maxMessage+1), make([]byte, maxMessage+1)...))); err == nil {
 		t.Error("a longer message is read")
 	}
 }
 
-func TestHostTakesOnlyWhatWasIssuedForItsKeys(t *testing.T) {
-	k, own, other := newKeeper(t, "demo"), wanted(t), wanted(t)
+func TestHostAcceptsOnlyIdentityForItsOwnKeys(t *testing.T) {
+	k, own, other := newKeeper(t, "demo"), newKeyRequest(t), newKeyRequest(t)
 	other.Agreement = [32]byte{9, 8}
-	node := func(signing, agreement Wanted) *pki.Issued {
+	node := func(signing, agreement KeyRequest) *pki.Issued {
 		issued, err := k.by.Node(pki.NodeRequest{Name: "web-2", SigningKey: signing.Signing.Public().(ed25519.PublicKey), AgreementKey: agreement.Agreement}, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
 		return issued
 	}
-	client := func(certificate, token Wanted, name pki.Name) *Answer {
+	client := func(certificate, token KeyRequest, name pki.Name) *Answer {
 		issued, err := k.by.Client(pki.ClientRequest{Name: "alice", SigningKey: certificate.Signing.Public().(ed25519.PublicKey)}, time.Now())
 		if err != nil {
 			t.Fatal(err)

@@ -40,7 +40,7 @@ func Find(text []byte) (Invitation, error) {
 		if next := bytes.IndexByte(rest[len(prefix):], '_'); next >= 0 {
 			end = min(end, len(prefix)+next)
 		}
-		one, size, wrong := longestOf(rest[:end])
+		one, size, wrong := parseLeading(rest[:end])
 		switch {
 		case wrong != nil:
 			if found == nil && (errors.Is(err, ErrNone) || !errors.Is(wrong, ErrPart)) {
@@ -55,8 +55,8 @@ func Find(text []byte) (Invitation, error) {
 	return invitation, err
 }
 
-// longestOf returns the invitation that a text begins with, and its length.
-func longestOf(text []byte) (Invitation, int, error) {
+// parseLeading returns the invitation that a text begins with, and its length.
+func parseLeading(text []byte) (Invitation, int, error) {
 	for size := minText; size <= len(text); size++ {
 		raw, err := decodeLine(string(text[:size]))
 		if err != nil {

@@ -10,7 +10,7 @@ import (
 
 // Programs change a line on its way from one terminal to another.
 func TestInvitationIsFoundInAnyText(t *testing.T) {
-	want := sample("203.0.113.7:7946", "[2001:db8::7]:7946")
+	want := sampleInvitation("203.0.113.7:7946", "[2001:db8::7]:7946")
 	line := want.Text()
 	half := len(line) / 2
 	var wide strings.Builder
@@ -29,7 +29,7 @@ func TestInvitationIsFoundInAnyText(t *testing.T) {
 	}
 	for text, want := range map[string]error{
 		"": ErrNone, "hello": ErrNone, line[4:]: ErrNone, line[:half]: ErrPart, strings.Replace(line, line[20:22], "00", 1): ErrPart, "sgi_": ErrPart,
-		line + " " + sample("203.0.113.8:7946").Text(): ErrInvitation,
+		line + " " + sampleInvitation("203.0.113.8:7946").Text(): ErrInvitation,
 	} {
 		if _, err := Find([]byte(text)); !errors.Is(err, want) || strings.Contains(err.Error(), line[10:20]) {
 			t.Errorf("%q: got %v, want %v", text, err, want)
@@ -42,7 +42,7 @@ func FuzzInvitationAmongAnyText(f *testing.F) {
 	for _, seed := range []string{"", "> ", "sgi_", "sgi_sgi_0", "\xff\xfe", "0"} {
 		f.Add(seed, seed)
 	}
-	want := sample("203.0.113.7:7946")
+	want := sampleInvitation("203.0.113.7:7946")
 	f.Fuzz(func(t *testing.T, before, behind string) {
 		if got, err := Find([]byte(before + " " + want.Text() + " " + behind)); err == nil && !reflect.DeepEqual(got, want) {
 			t.Errorf("%q, %q: got %+v", before, behind, got)

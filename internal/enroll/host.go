@@ -27,27 +27,27 @@ var (
 	ErrRefused = errors.New("refused by the keeper")
 )
 
-// failure is an error with the next step to take.
-type failure struct {
+// hintedError is an error with the next step to take.
+type hintedError struct {
 	error
 	next string
 }
 
-func (f *failure) Unwrap() error { return f.error }
-func (f *failure) Step() string  { return f.next } // as package shell reads it
-func (f *failure) Hint() string {
+func (f *hintedError) Unwrap() error { return f.error }
+func (f *hintedError) Step() string  { return f.next } // as package shell reads it
+func (f *hintedError) Hint() string {
 	text, _ := shell.ReadStep(f.next)
 	return text
 }
 
-const inviteAgain = "on the keeper, make another invitation: `keeper: secgossip invite NAME`"
+const inviteAgainHint = "on the keeper, make another invitation: `keeper: secgossip invite NAME`"
 
-// Guest is a host that has an invitation and no identity yet.
-type Guest struct {
+// Enrollee is a host that has an invitation and no identity yet.
+type Enrollee struct {
 	Invitation Invitation
 	Dial       func(ctx context.Context, at netip.AddrPort) (net.Conn, error)
 	Now        func() time.Time
-	Waiting    func(error) // told why the keeper is asked again; may be nil
+	OnRetry    func(error) // told why the keeper is asked again; may be nil
 }
 
 // Admission is what the keeper has granted.
@@ -66,22 +66,22 @@ const (
 	// next address may lead to the keeper from here.
 	connectTime = 4 * time.Second
 
-	// againTime is how long a keeper is asked again that has heard the request: it may have
+	// retryTime is how long a keeper is asked again that has heard the request: it may have
 	// signed, and was restarted before its answer was here.
-	againTime  = time.Minute
-	againPause = time.Second
+	retryTime  = time.Minute
+	retryPause = time.Second
 )
 
-// Ask connects to the keeper and returns what it grants for the keys that are wanted. When
+// Enroll connects to the keeper and returns what it grants for the keys that are wanted. When
 // an answer is lost it asks again, for the same keys, which gives the same certificate.
-func (g *Guest) Ask(ctx context.Context, want Wanted) (*Admission, error) {
+func (g *Enrollee) Enroll(ctx context.Context, want KeyRequest) (*Admission, error) {
 	keys := g.Invitation.Keys()
 	var asked time.Time // when a keeper first heard the request
 	for {
 		var problems []error
 		for _, at := range g.Invitation.Addresses {
 			attempt, cancel := context.WithTimeout(ctx, attemptTime)
-			admission, heard, err := g.askAt(attempt, at, keys, want)
+			admission, heard, err := g.enrollAt(attempt, at, keys, want)
 			cancel()
 			if err == nil {
 				return admission, nil
@@ -98,22 +98,22 @@ func (g *Guest) Ask(ctx context.Context, want Wanted) (*Admission, error) {
 			problems = append(problems, err)
 		}
 		err := errors.Join(problems...)
-		if asked.IsZero() || time.Since(asked) > againTime {
+		if asked.IsZero() || time.Since(asked) > retryTime {
 			return nil, err
 		}
-		if g.Waiting != nil {
-			g.Waiting(err)
+		if g.OnRetry != nil {
+			g.OnRetry(err)
 		}
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
-		case <-time.After(againPause):
+		case <-time.After(retryPause):
 		}
 	}
 }
 
-// askAt asks at one address. heard says that the request may have arrived.
-func (g *Guest) askAt(ctx context.Context, at netip.AddrPort, keys Keys, want Wanted) (_ *Admission, heard bool, err error) {
+// enrollAt asks at one address. heard says that the request may have arrived.
+func (g *Enrollee) enrollAt(ctx context.Context, at netip.AddrPort, keys Keys, want KeyRequest) (_ *Admission, heard bool, err error) {
 	connecting, cancel := context.WithTimeout(ctx, connectTime)
 	defer cancel()
 	raw, err := g.Dial(connecting, at)
@@ -122,7 +122,7 @@ func (g *Guest) askAt(ctx context.Context, at netip.AddrPort, keys Keys, want Wa
 	}
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
-	knock := keys.NewKnock()
+	knock := keys.NewPreamble()
 	if _, err := raw.Write(knock[:]); err != nil {
 		return nil, false, g.explainSilence(ctx, at, err)
 	}
@@ -130,7 +130,7 @@ func (g *Guest) askAt(ctx context.Context, at netip.AddrPort, keys Keys, want Wa
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, false, g.explainSilence(ctx, at, err)
 	}
-	trust, err := g.meet(ctx, conn, at, keys)
+	trust, err := g.verifyKeeper(ctx, conn, at, keys)
 	if err != nil {
 		return nil, false, err
 	}
@@ -148,25 +148,25 @@ func (g *Guest) askAt(ctx context.Context, at netip.AddrPort, keys Keys, want Wa
 	}
 	if answer.Refusal != Granted {
 		if answer.Refusal == NotNow && want.Agreement == [32]byte{} {
-			return nil, true, refusedClient(answer)
+			return nil, true, clientRefusalError(answer)
 		}
-		return nil, true, refusalError(answer, g.Invitation.Several)
+		return nil, true, refusalError(answer, g.Invitation.IsShared)
 	}
-	if len(answer.Knock) > 0 {
-		if err := maskKnock(conn, answer.Knock); err != nil {
+	if len(answer.KnockSecret) > 0 {
+		if err := maskKnockSecret(conn, answer.KnockSecret); err != nil {
 			return nil, true, err
 		}
 	}
 	identity, err := verifyIssued(trust, answer, want, g.Now())
 	if err != nil {
-		return nil, true, foreign(at, err)
+		return nil, true, notKeeperError(at, err)
 	}
 	keeper := conn.ConnectionState().PeerCertificates[0].Subject.CommonName // which was verified
 	return &Admission{Answer: *answer, Identity: identity, Keeper: keeper, Bundle: trust.Bundle()}, true, nil
 }
 
 // verifyIssued checks that the keeper has issued what this host can use.
-func verifyIssued(trust *pki.Trust, answer *Answer, want Wanted, now time.Time) (pki.Identity, error) {
+func verifyIssued(trust *pki.Trust, answer *Answer, want KeyRequest, now time.Time) (pki.Identity, error) {
 	certs, err := pki.ParseCertificates(pki.EncodeCertificates(answer.Chain))
 	if err != nil {
 		return pki.Identity{}, err
@@ -210,20 +210,20 @@ func verifyIssued(trust *pki.Trust, answer *Answer, want Wanted, now time.Time) 
 var errOtherKeys = errors.New("it has issued something for other keys")
 
 func exchangeMessages(conn Conn, request []byte) (*Answer, error) {
-	if err := write(conn, request); err != nil {
+	if err := writeMessage(conn, request); err != nil {
 		return nil, err
 	}
-	reply, err := read(conn)
+	reply, err := readMessage(conn)
 	if err != nil {
 		return nil, err
 	}
 	return ParseAnswer(reply)
 }
 
-// meet reads the keeper's welcome. The host says nothing of itself before the other end has
+// verifyKeeper reads the keeper's welcome. The host says nothing of itself before the other end has
 // shown that it knows the invitation, and is a node under the root that the invitation names.
-func (g *Guest) meet(ctx context.Context, conn Conn, at netip.AddrPort, keys Keys) (*pki.Trust, error) {
-	raw, err := read(conn)
+func (g *Enrollee) verifyKeeper(ctx context.Context, conn Conn, at netip.AddrPort, keys Keys) (*pki.Trust, error) {
+	raw, err := readMessage(conn)
 	if err != nil {
 		return nil, g.explainSilence(ctx, at, err)
 	}
@@ -235,8 +235,8 @@ func (g *Guest) meet(ctx context.Context, conn Conn, at netip.AddrPort, keys Key
 	if err != nil {
 		return nil, err
 	}
-	if !hmac.Equal(hello.Proof[:], computeProof(keys.Keeper, channel[:])) {
-		return nil, foreign(at, errors.New("it does not know this invitation"))
+	if !hmac.Equal(hello.Proof[:], computeProof(keys.KeeperKey, channel[:])) {
+		return nil, notKeeperError(at, errors.New("it does not know this invitation"))
 	}
 	now := g.Now()
 	ahead := now.Sub(time.UnixMilli(int64(hello.Millis))).Round(time.Second)
@@ -245,7 +245,7 @@ func (g *Guest) meet(ctx context.Context, conn Conn, at netip.AddrPort, keys Key
 		if ahead < 0 {
 			side = "behind"
 		}
-		return nil, &failure{
+		return nil, &hintedError{
 			fmt.Errorf("%w: the clock of this host is %s %s that of the keeper at %s", ErrClock, ahead.Abs(), side, at),
 			"set the clock that is wrong, then paste the same line again: it was not used",
 		}
@@ -253,22 +253,22 @@ func (g *Guest) meet(ctx context.Context, conn Conn, at netip.AddrPort, keys Key
 	presented := conn.ConnectionState().PeerCertificates
 	trust, err := pki.FirstContact(hello.Root, presented)
 	if err != nil {
-		return nil, foreign(at, err)
+		return nil, notKeeperError(at, err)
 	}
-	if !g.Invitation.IsTo(trust.Cluster()) {
-		return nil, foreign(at, fmt.Errorf("it belongs to cluster %q with id %s", trust.ClusterName(), trust.Cluster()))
+	if !g.Invitation.IsForCluster(trust.Cluster()) {
+		return nil, notKeeperError(at, fmt.Errorf("it belongs to cluster %q with id %s", trust.ClusterName(), trust.Cluster()))
 	}
 	if _, err := trust.VerifyChain(presented, now, pki.KindNode); err != nil {
-		return nil, foreign(at, err)
+		return nil, notKeeperError(at, err)
 	}
 	return trust, nil
 }
 
-// foreign says that who answers is not the keeper.
-func foreign(at netip.AddrPort, err error) error {
-	return &failure{
+// notKeeperError says that who answers is not the keeper.
+func notKeeperError(at netip.AddrPort, err error) error {
+	return &hintedError{
 		fmt.Errorf("%w: another program answers at %s: %w", ErrUnreachable, at, err),
-		"has the keeper another address now? " + inviteAgain,
+		"has the keeper another address now? " + inviteAgainHint,
 	}
 }
 
@@ -277,28 +277,28 @@ func noConnectionError(at netip.AddrPort, err error) error {
 	var late net.Error
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return &failure{
+		return &hintedError{
 			fmt.Errorf("%w: %s refuses the connection", ErrUnreachable, at),
-			elsewhere(at, "is the keeper's agent running? If the keeper has another address now, correct `advertise` in its config.yaml, restart it and invite again"),
+			withPrivateAddressHint(at, "is the keeper's agent running? If the keeper has another address now, correct `advertise` in its config.yaml, restart it and invite again"),
 		}
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &late) && late.Timeout():
-		return &failure{
+		return &hintedError{
 			fmt.Errorf("%w: no answer from %s", ErrUnreachable, at),
-			elsewhere(at, fmt.Sprintf("is port %d of the keeper open, TCP and UDP?", at.Port())),
+			withPrivateAddressHint(at, fmt.Sprintf("is port %d of the keeper open, TCP and UDP?", at.Port())),
 		}
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH), errors.Is(err, syscall.EADDRNOTAVAIL):
 		next := "is this host connected to the network?"
 		if at.Addr().Is6() {
 			next = "has this host an IPv6 address? Without one it needs an IPv4 address of the keeper: add that to `advertise` in its config.yaml, restart it and invite again"
 		}
-		return &failure{fmt.Errorf("%w: no route to %s", ErrUnreachable, at), elsewhere(at, next)}
+		return &hintedError{fmt.Errorf("%w: no route to %s", ErrUnreachable, at), withPrivateAddressHint(at, next)}
 	}
 	return fmt.Errorf("%w: %s: %w", ErrUnreachable, at, err)
 }
 
-// elsewhere returns the next step when the keeper was not reached at an address: a private one leads nowhere from
+// withPrivateAddressHint returns the next step when the keeper was not reached at an address: a private one leads nowhere from
 // other networks.
-func elsewhere(at netip.AddrPort, next string) string {
+func withPrivateAddressHint(at netip.AddrPort, next string) string {
 	if !at.Addr().IsPrivate() {
 		return next
 	}
@@ -307,26 +307,26 @@ func elsewhere(at netip.AddrPort, next string) string {
 
 // explainSilence says why a keeper may have closed the connection without a word: it answers nobody
 // who does not show an invitation that is alive.
-func (g *Guest) explainSilence(ctx context.Context, at netip.AddrPort, err error) error {
+func (g *Enrollee) explainSilence(ctx context.Context, at netip.AddrPort, err error) error {
 	if late := ctx.Err(); late != nil { // this host has closed the connection, not the keeper
 		return noConnectionError(at, late)
 	}
-	if !closed(err) {
+	if !isConnectionClosed(err) {
 		return fmt.Errorf("%w: %s: %w", ErrUnreachable, at, err)
 	}
 	if ends := g.Invitation.Ends; g.Now().After(ends) {
-		return &failure{
+		return &hintedError{
 			fmt.Errorf("%w: the invitation has expired, at %s", ErrRefused, ends.Local().Format("15:04:05 on 2006-01-02")),
-			inviteAgain,
+			inviteAgainHint,
 		}
 	}
-	return &failure{
+	return &hintedError{
 		fmt.Errorf("%w: %s closed the connection without an answer, so no invitation like this one is alive there", ErrUnreachable, at),
-		"was another line made for that name later, or by another keeper? then use that one. Otherwise, " + inviteAgain,
+		"was another line made for that name later, or by another keeper? then use that one. Otherwise, " + inviteAgainHint,
 	}
 }
 
-func closed(err error) bool {
+func isConnectionClosed(err error) bool {
 	for _, end := range []error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE, net.ErrClosed} {
 		if errors.Is(err, end) {
 			return true
@@ -335,9 +335,9 @@ func closed(err error) bool {
 	return false
 }
 
-// refusedClient says why a keeper does not sign for a host that is a node already and asks for a client.
-func refusedClient(a *Answer) error {
-	return &failure{
+// clientRefusalError says why a keeper does not sign for a host that is a node already and asks for a client.
+func clientRefusalError(a *Answer) error {
+	return &hintedError{
 		fmt.Errorf("%w: this host is already set up as a node, and can only get a client: %q", ErrRefused, a.Detail),
 		"the line was not used. For a client, make one by `keeper: secgossip invite --client NAME --grant GRANT` on a keeper. To enroll this node again, move its home away first",
 	}
@@ -347,32 +347,32 @@ func refusedClient(a *Answer) error {
 func refusalError(a *Answer, isShared bool) error {
 	switch a.Refusal {
 	case Unfit:
-		return &failure{
+		return &hintedError{
 			fmt.Errorf("%w: the invitation is not for a host of this name: %q", ErrRefused, a.Detail),
 			"name this host by --node, or invite it by its name",
 		}
 	case Full:
-		return &failure{
+		return &hintedError{
 			fmt.Errorf("%w: the invitation has served all hosts that it was for: %q", ErrRefused, a.Detail),
 			"are all of them yours? `secgossip members` lists them. Then make another invitation on the keeper",
 		}
 	case Used:
-		return &failure{
+		return &hintedError{
 			fmt.Errorf("%w: the invitation was used already: %q", ErrRefused, a.Detail),
 			"if that was not you, somebody else has read the line: on the keeper, `keeper: secgossip evict` that name. Then make another invitation",
 		}
 	case Ended:
 		if a.Detail != "" {
-			return &failure{fmt.Errorf("%w: the invitation is over: %q", ErrRefused, a.Detail), inviteAgain}
+			return &hintedError{fmt.Errorf("%w: the invitation is over: %q", ErrRefused, a.Detail), inviteAgainHint}
 		}
-		return &failure{fmt.Errorf("%w: the invitation has expired", ErrRefused), inviteAgain}
+		return &hintedError{fmt.Errorf("%w: the invitation has expired", ErrRefused), inviteAgainHint}
 	case Taken:
 		next := "invite this host by another name, or stop and evict the host that has it"
 		if isShared {
 			// An eviction of a host would also close the invitation that the host has used.
 			next = "run `secgossip enroll --node NAME` with another name and the same line"
 		}
-		return &failure{fmt.Errorf("%w: the name is taken: %q", ErrRefused, a.Detail), next}
+		return &hintedError{fmt.Errorf("%w: the name is taken: %q", ErrRefused, a.Detail), next}
 	}
-	return &failure{fmt.Errorf("%w: it cannot sign now: %q", ErrRefused, a.Detail), "the log of the keeper's agent says more"}
+	return &hintedError{fmt.Errorf("%w: it cannot sign now: %q", ErrRefused, a.Detail), "the log of the keeper's agent says more"}
 }

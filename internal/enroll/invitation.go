@@ -42,15 +42,15 @@ const (
 	// MaxAddresses is how many addresses of the keeper a line holds. Each makes it longer.
 	MaxAddresses = 4
 
-	prefix       = "sgi_"
-	version      = 1
-	forSeveral   = 2 // in place of the version: the host says its name
-	checksumSize = 4
-	fixedSize    = 1 + cose.KeyIDSize + SecretSize + 4 + checksumSize
-	maxSize      = fixedSize + MaxAddresses*(1+16+2)
+	prefix        = "sgi_"
+	version       = 1
+	sharedVersion = 2 // in place of the version: the host says its name
+	checksumSize  = 4
+	fixedSize     = 1 + cose.KeyIDSize + SecretSize + 4 + checksumSize
+	maxSize       = fixedSize + MaxAddresses*(1+16+2)
 
-	// digits is the base of the text: 0-9, a-z and A-Z, which a double click selects as a whole.
-	digits = 62
+	// textBase is the base of the text: 0-9, a-z and A-Z, which a double click selects as a whole.
+	textBase = 62
 
 	// MaxText bounds the length of a line: a digit holds more than 5 bits.
 	MaxText = len(prefix) + maxSize*8/5
@@ -66,7 +66,7 @@ type Invitation struct {
 	Secret    [SecretSize]byte
 	Ends      time.Time        // in whole seconds
 	Addresses []netip.AddrPort // of the keeper, the preferred one first
-	Several   bool             // it is for several hosts, and each says its name
+	IsShared  bool             // it is for several hosts, and each says its name
 }
 
 // New makes an invitation to a cluster with a fresh secret. It has no addresses yet.
@@ -76,16 +76,16 @@ func New(cluster [32]byte, ends time.Time) Invitation {
 	return i
 }
 
-// IsTo reports whether the invitation is to the cluster with this id.
-func (i Invitation) IsTo(cluster [32]byte) bool {
+// IsForCluster reports whether the invitation is to the cluster with this id.
+func (i Invitation) IsForCluster(cluster [32]byte) bool {
 	return i.Root == cose.KeyID(cluster[:cose.KeyIDSize])
 }
 
 // Text returns the line to paste, with the first MaxAddresses of the addresses.
 func (i Invitation) Text() string {
 	raw := append([]byte{version}, i.Root[:]...)
-	if i.Several {
-		raw[0] = forSeveral
+	if i.IsShared {
+		raw[0] = sharedVersion
 	}
 	raw = append(raw, i.Secret[:]...)
 	raw = binary.BigEndian.AppendUint32(raw, uint32(i.Ends.Unix()))
@@ -95,7 +95,7 @@ func (i Invitation) Text() string {
 		raw = binary.BigEndian.AppendUint16(raw, at.Port())
 	}
 	raw = append(raw, checksum(raw)...)
-	return prefix + new(big.Int).SetBytes(raw).Text(digits)
+	return prefix + new(big.Int).SetBytes(raw).Text(textBase)
 }
 
 // checksum finds mistakes in copying. It proves nothing.
@@ -122,8 +122,8 @@ func decodeLine(text string) ([]byte, error) {
 	if len(text) > MaxText {
 		return nil, fmt.Errorf("%w: it has at most %d characters, and this has %d", ErrInvitation, MaxText, len(text))
 	}
-	number, ok := new(big.Int).SetString(body, digits)
-	if !ok || number.Text(digits) != body { // SetString also takes a sign and leading zeros
+	number, ok := new(big.Int).SetString(body, textBase)
+	if !ok || number.Text(textBase) != body { // SetString also takes a sign and leading zeros
 		return nil, fmt.Errorf("%w: it holds letters and digits only", ErrInvitation)
 	}
 	raw := number.Bytes()
@@ -135,11 +135,11 @@ func decodeLine(text string) ([]byte, error) {
 
 // parseInvitation reads what decodeLine has returned.
 func parseInvitation(raw []byte) (Invitation, error) {
-	if raw[0] != version && raw[0] != forSeveral {
+	if raw[0] != version && raw[0] != sharedVersion {
 		return Invitation{}, fmt.Errorf("%w: it was made by a later version of secgossip: upgrade this one", ErrInvitation)
 	}
 	i, err := parseBody(raw[1 : len(raw)-checksumSize])
-	i.Several = raw[0] == forSeveral
+	i.IsShared = raw[0] == sharedVersion
 	return i, err
 }
 
@@ -180,9 +180,9 @@ type Keys struct {
 // Verifier is the part of Keys that the keeper has. It recognises who has the secret, and
 // cannot be used in its place.
 type Verifier struct {
-	Knock  [32]byte          // HMAC key of the first bytes that the host sends
-	Keeper [32]byte          // HMAC key by which the keeper proves itself
-	Host   ed25519.PublicKey // of the key by which the host does
+	PreambleKey [32]byte          // HMAC key of the first bytes that the host sends
+	KeeperKey   [32]byte          // HMAC key by which the keeper proves itself
+	HostKey     ed25519.PublicKey // of the key by which the host does
 }
 
 // Keys derives the keys of an invitation.
@@ -195,22 +195,22 @@ func (i Invitation) Keys() Keys {
 	return Keys{Verifier{[32]byte(out[:32]), [32]byte(out[32:64]), host.Public().(ed25519.PublicKey)}, host}
 }
 
-// KnockSize is the size of a knock, as a member's.
-const KnockSize = 32
+// PreambleSize is the size of a knock, as a member's.
+const PreambleSize = 32
 
-// NewKnock makes the first bytes that the host sends: 16 random ones and their MAC. They
+// NewPreamble makes the first bytes that the host sends: 16 random ones and their MAC. They
 // hold no time, since a clock that is wrong is something that the host must be told.
-func (v Verifier) NewKnock() [KnockSize]byte {
-	var knock [KnockSize]byte
+func (v Verifier) NewPreamble() [PreambleSize]byte {
+	var knock [PreambleSize]byte
 	rand.Read(knock[:16])
-	copy(knock[16:], computeProof(v.Knock, knock[:16]))
+	copy(knock[16:], computeProof(v.PreambleKey, knock[:16]))
 	return knock
 }
 
-// IsKnock reports whether these bytes were made with the invitation. That they have not
+// IsPreamble reports whether these bytes were made with the invitation. That they have not
 // come before is the keeper's to remember.
-func (v Verifier) IsKnock(knock [KnockSize]byte) bool {
-	return hmac.Equal(knock[16:], computeProof(v.Knock, knock[:16])[:16])
+func (v Verifier) IsPreamble(knock [PreambleSize]byte) bool {
+	return hmac.Equal(knock[16:], computeProof(v.PreambleKey, knock[:16])[:16])
 }
 
 func computeProof(key [32]byte, data []byte) []byte {

@@ -15,7 +15,7 @@ var (
 	noon    = time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
 )
 
-func sample(addresses ...string) Invitation {
+func sampleInvitation(addresses ...string) Invitation {
 	i := New(cluster, noon.Add(Life))
 	for _, at := range addresses {
 		i.Addresses = append(i.Addresses, netip.MustParseAddrPort(at))
@@ -27,7 +27,7 @@ func TestInvitationReadsAsItWasWritten(t *testing.T) {
 	for _, addresses := range [][]string{
 		{"203.0.113.7:7946"}, {"[2001:db8::7]:7946", "10.0.0.7:1"}, {"10.0.0.1:1", "10.0.0.2:2", "10.0.0.3:3", "10.0.0.4:65535"},
 	} {
-		want := sample(addresses...)
+		want := sampleInvitation(addresses...)
 		got, err := Parse(want.Text())
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v (%v), want %+v", want.Text(), got, err, want)
@@ -38,7 +38,7 @@ func TestInvitationReadsAsItWasWritten(t *testing.T) {
 // It is pasted into terminals of 80 columns, and selected there by a double click.
 func TestInvitationIsOneShortWord(t *testing.T) {
 	for range 100 {
-		text := sample("203.0.113.7:7946").Text()
+		text := sampleInvitation("203.0.113.7:7946").Text()
 		if len(text) > 72 || strings.Trim(text, "_0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ") != "" {
 			t.Fatalf("%q has %d characters", text, len(text))
 		}
@@ -46,7 +46,7 @@ func TestInvitationIsOneShortWord(t *testing.T) {
 }
 
 func TestInvitationWithTooManyAddressesKeepsTheFirst(t *testing.T) {
-	long := sample("[2001:db8::1]:1", "[2001:db8::2]:2", "[2001:db8::3]:3", "[2001:db8::4]:4", "[2001:db8::5]:5")
+	long := sampleInvitation("[2001:db8::1]:1", "[2001:db8::2]:2", "[2001:db8::3]:3", "[2001:db8::4]:4", "[2001:db8::5]:5")
 	got, err := Parse(long.Text())
 	if err != nil || !reflect.DeepEqual(got.Addresses, long.Addresses[:MaxAddresses]) {
 		t.Errorf("got %v (%v), want %v", got.Addresses, err, long.Addresses[:MaxAddresses])
@@ -57,8 +57,8 @@ func TestInvitationWithTooManyAddressesKeepsTheFirst(t *testing.T) {
 }
 
 // What was copied badly is refused, and the error does not repeat the secret.
-func TestMistakesInCopyingAreFound(t *testing.T) {
-	text := sample("203.0.113.7:7946").Text()
+func TestCopyingMistakesAreDetected(t *testing.T) {
+	text := sampleInvitation("203.0.113.7:7946").Text()
 	refused := func(wrong string) {
 		t.Helper()
 		_, err := Parse(wrong)
@@ -86,8 +86,8 @@ func TestMistakesInCopyingAreFound(t *testing.T) {
 }
 
 func FuzzInvitationHasOneText(f *testing.F) {
-	f.Add(sample("203.0.113.7:7946").Text())
-	f.Add(sample("[2001:db8::7]:7946", "10.0.0.7:1").Text())
+	f.Add(sampleInvitation("203.0.113.7:7946").Text())
+	f.Add(sampleInvitation("[2001:db8::7]:7946", "10.0.0.7:1").Text())
 	f.Fuzz(func(t *testing.T, text string) {
 		if i, err := Parse(text); err == nil && i.Text() != text {
 			t.Errorf("%q is read, and written as %q", text, i.Text())
@@ -96,8 +96,8 @@ func FuzzInvitationHasOneText(f *testing.F) {
 }
 
 // The keeper keeps what recognises a host, and what a host proves itself with stays with it.
-func TestKeysOfAnInvitationAreItsOwn(t *testing.T) {
-	one, same, other := sample("10.0.0.1:1"), sample("10.0.0.1:1"), sample("10.0.0.1:1")
+func TestEachInvitationHasDistinctKeys(t *testing.T) {
+	one, same, other := sampleInvitation("10.0.0.1:1"), sampleInvitation("10.0.0.1:1"), sampleInvitation("10.0.0.1:1")
 	same.Secret = one.Secret
 	elsewhere := one
 	elsewhere.Root[0]++
@@ -106,21 +106,21 @@ func TestKeysOfAnInvitationAreItsOwn(t *testing.T) {
 		t.Error("one secret gives two sets of keys")
 	}
 	for _, foreign := range []Keys{other.Keys(), elsewhere.Keys()} {
-		if foreign.Knock == keys.Knock || foreign.Keeper == keys.Keeper || bytes.Equal(foreign.Host, keys.Host) {
+		if foreign.PreambleKey == keys.PreambleKey || foreign.KeeperKey == keys.KeeperKey || bytes.Equal(foreign.HostKey, keys.HostKey) {
 			t.Error("two invitations share a key")
 		}
-		if knock := foreign.NewKnock(); keys.IsKnock(knock) {
+		if knock := foreign.NewPreamble(); keys.IsPreamble(knock) {
 			t.Error("a knock with another invitation is taken for one with this")
 		}
 	}
-	knock := keys.NewKnock()
-	if !keys.IsKnock(knock) || knock == keys.NewKnock() {
+	knock := keys.NewPreamble()
+	if !keys.IsPreamble(knock) || knock == keys.NewPreamble() {
 		t.Error("a knock is not recognised, or two are the same")
 	}
 	for i := range knock {
 		damaged := knock
 		damaged[i] ^= 1
-		if keys.IsKnock(damaged) {
+		if keys.IsPreamble(damaged) {
 			t.Errorf("a knock is recognised with byte %d changed", i)
 		}
 	}

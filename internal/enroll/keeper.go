@@ -20,14 +20,14 @@ func Serve(conn Conn, v Verifier, root []byte, now time.Time, issue func(*Reques
 	if err != nil {
 		return err
 	}
-	hello, err := cose.Marshal(welcome{Proof: [32]byte(computeProof(v.Keeper, channel[:])), Root: root, Millis: uint64(now.UnixMilli())})
+	hello, err := cose.Marshal(welcome{Proof: [32]byte(computeProof(v.KeeperKey, channel[:])), Root: root, Millis: uint64(now.UnixMilli())})
 	if err != nil {
 		return err
 	}
-	if err := write(conn, hello); err != nil {
+	if err := writeMessage(conn, hello); err != nil {
 		return err
 	}
-	raw, err := read(conn)
+	raw, err := readMessage(conn)
 	if err != nil {
 		return fmt.Errorf("reading a request: %w", err)
 	}
@@ -43,11 +43,11 @@ func Serve(conn Conn, v Verifier, root []byte, now time.Time, issue func(*Reques
 		return err
 	}
 	if answer.Refusal == Granted && len(answer.Credential) > 0 {
-		if answer.Knock, err = knock(); err != nil {
+		if answer.KnockSecret, err = knock(); err != nil {
 			return err
 		}
-		defer clear(answer.Knock)
-		if err := maskKnock(conn, answer.Knock); err != nil {
+		defer clear(answer.KnockSecret)
+		if err := maskKnockSecret(conn, answer.KnockSecret); err != nil {
 			return err
 		}
 	}
@@ -55,5 +55,5 @@ func Serve(conn Conn, v Verifier, root []byte, now time.Time, issue func(*Reques
 	if err != nil {
 		return err
 	}
-	return write(conn, reply)
+	return writeMessage(conn, reply)
 }

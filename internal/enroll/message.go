@@ -50,15 +50,15 @@ type requestBody struct {
 	Name      pki.Name `cbor:"4,keyasint,omitempty"`
 }
 
-// Wanted are the keys that a host wants a certificate for.
-type Wanted struct {
+// KeyRequest are the keys that a host wants a certificate for.
+type KeyRequest struct {
 	Signing   crypto.Signer // an Ed25519 key
 	Agreement [32]byte      // the public X25519 key; zero: a client alone is wanted
 	Name      pki.Name      // empty: the invitation has one
 }
 
 // Sign writes a request for one connection.
-func (k Keys) Sign(w Wanted, channel, cluster [32]byte) ([]byte, error) {
+func (k Keys) Sign(w KeyRequest, channel, cluster [32]byte) ([]byte, error) {
 	public, ok := w.Signing.Public().(ed25519.PublicKey)
 	if !ok {
 		return nil, fmt.Errorf("a host has an Ed25519 key, not %T", w.Signing.Public())
@@ -94,7 +94,7 @@ func ParseRequest(raw []byte) (*Request, error) {
 // signing key.
 func (r *Request) Verify(v Verifier, cluster [32]byte) error {
 	context := cose.Context(requestLabel, cluster)
-	if err := r.inner.Verify(v.Host, context); err != nil {
+	if err := r.inner.Verify(v.HostKey, context); err != nil {
 		return fmt.Errorf("request: not made with this invitation: %w", err)
 	}
 	if err := r.outer.Verify(r.Signing[:], context); err != nil {
@@ -108,14 +108,14 @@ type Refusal uint8
 
 // The refusals.
 const (
-	Granted  Refusal = iota
-	Used             // another host has used the invitation
-	Ended            // its time is over, or the client was revoked that made it
-	Taken            // its name is in use, or banned
-	NotNow           // the keeper cannot sign; Detail says why
-	Unfit            // the invitation is for several hosts, and not for one of this name
-	Full             // it has served as many hosts as it is for
-	refusals         // how many there are
+	Granted      Refusal = iota
+	Used                 // another host has used the invitation
+	Ended                // its time is over, or the client was revoked that made it
+	Taken                // its name is in use, or banned
+	NotNow               // the keeper cannot sign; Detail says why
+	Unfit                // the invitation is for several hosts, and not for one of this name
+	Full                 // it has served as many hosts as it is for
+	refusalCount         // how many there are
 )
 
 // Answer is what the keeper answers to a request.
@@ -128,21 +128,21 @@ type Answer struct {
 	Token      []byte   `cbor:"5,keyasint,omitempty"` // of a client
 
 	// What a node needs beside that. The issuer leaves it to the agent.
-	Knock   []byte   `cbor:"6,keyasint,omitempty"` // the knock secret, masked
-	Join    []string `cbor:"7,keyasint,omitempty"` // addresses to join by
-	Profile string   `cbor:"8,keyasint,omitempty"`
+	KnockSecret []byte   `cbor:"6,keyasint,omitempty"` // the knock secret, masked
+	Join        []string `cbor:"7,keyasint,omitempty"` // addresses to join by
+	Profile     string   `cbor:"8,keyasint,omitempty"`
 }
 
 // Limits of an answer.
 const (
-	MaxDetail   = 256
-	MaxJoin     = 8
-	maxAddress  = 64 // of the text of one
-	maxProfile  = 16
-	maxChain    = 2
-	maxSigned   = 2048 // bytes of a certificate, credential or token
-	maxMessage  = 8192
-	knockSecret = 32
+	MaxDetail       = 256
+	MaxJoin         = 8
+	maxAddress      = 64 // of the text of one
+	maxProfile      = 16
+	maxChain        = 2
+	maxSignedSize   = 2048 // bytes of a certificate, credential or token
+	maxMessage      = 8192
+	knockSecretSize = 32
 )
 
 // Detail returns as much of the text of an error as an answer holds.
@@ -155,11 +155,11 @@ func Detail(err error) string {
 }
 
 func (a *Answer) check() error {
-	ok := a.Refusal < refusals && len(a.Detail) <= MaxDetail && utf8.ValidString(a.Detail) &&
-		len(a.Chain) <= maxChain && len(a.Credential) <= maxSigned && len(a.Token) <= maxSigned &&
-		len(a.Join) <= MaxJoin && len(a.Profile) <= maxProfile && (len(a.Knock) == 0 || len(a.Knock) == knockSecret)
+	ok := a.Refusal < refusalCount && len(a.Detail) <= MaxDetail && utf8.ValidString(a.Detail) &&
+		len(a.Chain) <= maxChain && len(a.Credential) <= maxSignedSize && len(a.Token) <= maxSignedSize &&
+		len(a.Join) <= MaxJoin && len(a.Profile) <= maxProfile && (len(a.KnockSecret) == 0 || len(a.KnockSecret) == knockSecretSize)
 	for _, raw := range a.Chain {
-		ok = ok && len(raw) <= maxSigned
+		ok = ok && len(raw) <= maxSignedSize
 	}
 	for _, at := range a.Join {
 		ok = ok && len(at) <= maxAddress
@@ -196,14 +196,14 @@ func parseWelcome(raw []byte) (welcome, error) {
 	if err := cose.Unmarshal(raw, &w); err != nil {
 		return welcome{}, fmt.Errorf("welcome: %w", err)
 	}
-	if len(w.Root) > maxSigned || w.Millis > year9999 {
+	if len(w.Root) > maxSignedSize || w.Millis > year9999 {
 		return welcome{}, errors.New("welcome: outside its limits")
 	}
 	return w, nil
 }
 
-// write sends one message: its length in 2 bytes, and then the message.
-func write(to io.Writer, message []byte) error {
+// writeMessage sends one message: its length in 2 bytes, and then the message.
+func writeMessage(to io.Writer, message []byte) error {
 	if len(message) > maxMessage {
 		return fmt.Errorf("a message of %d bytes: %d is the most", len(message), maxMessage)
 	}
@@ -211,8 +211,8 @@ func write(to io.Writer, message []byte) error {
 	return err
 }
 
-// read receives one message.
-func read(from io.Reader) ([]byte, error) {
+// readMessage receives one message.
+func readMessage(from io.Reader) ([]byte, error) {
 	var size [2]byte
 	if _, err := io.ReadFull(from, size[:]); err != nil {
 		return nil, err

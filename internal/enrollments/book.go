@@ -19,11 +19,11 @@ type Book struct {
 	path    string
 	cluster pki.ClusterID
 
-	mu    sync.Mutex
-	all   List
-	dirty bool // there is something in it that is not on disk
+	mu      sync.Mutex
+	list    List
+	isDirty bool // there is something in it that is not on disk
 
-	writing sync.Mutex // who waits for it shares the next write
+	writeMu sync.Mutex // who waits for it shares the next write
 }
 
 type bookBody struct {
@@ -49,7 +49,7 @@ func Open(path string, cluster pki.ClusterID) (*Book, error) {
 		err = errors.New("of another cluster or a later version")
 	}
 	if err == nil {
-		b.all, err = Parse(body.All)
+		b.list, err = Parse(body.All)
 	}
 	if err != nil {
 		return b, fmt.Errorf("%s: %w", path, err)
@@ -61,7 +61,7 @@ func Open(path string, cluster pki.ClusterID) (*Book, error) {
 func (b *Book) All() List {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.all
+	return b.list
 }
 
 // Add takes in more enrollments, and forgets those that are no longer of use. It sorts the whole list, so add many
@@ -69,9 +69,9 @@ func (b *Book) All() List {
 func (b *Book) Add(now time.Time, more ...Enrollment) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	next := b.all.And(more...).Current(now)
-	b.dirty = b.dirty || !slices.EqualFunc(next, b.all, isSame)
-	b.all = next
+	next := b.list.Merge(more...).WithoutExpired(now)
+	b.isDirty = b.isDirty || !slices.EqualFunc(next, b.list, isSame)
+	b.list = next
 }
 
 // Remove removes an enrollment that Add has added, because the host got no certificate. An earlier enrollment with the
@@ -79,19 +79,19 @@ func (b *Book) Add(now time.Time, more ...Enrollment) {
 func (b *Book) Remove(who Enrollment) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	isWho := func(one Enrollment) bool { return compareIdentity(one, who) == 0 && one.Since == who.Since }
-	if slices.ContainsFunc(b.all, isWho) {
-		b.all, b.dirty = slices.DeleteFunc(slices.Clone(b.all), isWho), true
+	isWho := func(one Enrollment) bool { return compareIdentity(one, who) == 0 && one.FirstBegin == who.FirstBegin }
+	if slices.ContainsFunc(b.list, isWho) {
+		b.list, b.isDirty = slices.DeleteFunc(slices.Clone(b.list), isWho), true
 	}
 }
 
 // Save returns when all that was added so far is on disk.
 func (b *Book) Save() error {
-	b.writing.Lock()
-	defer b.writing.Unlock()
+	b.writeMu.Lock()
+	defer b.writeMu.Unlock()
 	b.mu.Lock()
-	all, dirty := b.all, b.dirty
-	b.dirty = false
+	all, dirty := b.list, b.isDirty
+	b.isDirty = false
 	b.mu.Unlock()
 	if !dirty {
 		return nil
@@ -100,7 +100,7 @@ func (b *Book) Save() error {
 	if err != nil {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.dirty = true
+		b.isDirty = true
 	}
 	return err
 }

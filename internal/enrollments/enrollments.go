@@ -31,18 +31,20 @@ type Enrollment struct {
 
 	// The client that invited it first, and when its certificate began then. Without a name it is not known who did:
 	// an earlier version has issued it, or a command on the host of a keeper.
-	By    pki.Name `cbor:"7,keyasint,omitempty"`
-	ByKey []byte   `cbor:"8,keyasint,omitempty"`
-	Since int64    `cbor:"9,keyasint"`
+	Inviter    pki.Name `cbor:"7,keyasint,omitempty"`
+	InviterKey []byte   `cbor:"8,keyasint,omitempty"`
+	FirstBegin int64    `cbor:"9,keyasint"`
 
 	ByCommand bool `cbor:"10,keyasint,omitempty"` // on the host of a keeper, and so by nobody's invitation
 }
 
-// LetIn is when it was let in.
-func (e *Enrollment) LetIn() time.Time { return time.Unix(e.Since, 0).UTC().Add(pki.Backdate) }
+// EnrolledAt is when it was let in.
+func (e *Enrollment) EnrolledAt() time.Time {
+	return time.Unix(e.FirstBegin, 0).UTC().Add(pki.Backdate)
+}
 
-// Before is the time before which all that was issued for it was issued.
-func (e *Enrollment) Before() time.Time {
+// IssuedBefore is the time before which all that was issued for it was issued.
+func (e *Enrollment) IssuedBefore() time.Time {
 	return time.Unix(e.Begin, 0).UTC().Add(pki.Backdate + time.Second)
 }
 
@@ -55,11 +57,11 @@ func (e *Enrollment) HasEnded(now time.Time) bool {
 	return now.After(end.Add(pki.Tolerance))
 }
 
-// OfToken is the client of a token.
-func OfToken(t *rpcauth.Token) Enrollment {
+// FromToken is the client of a token.
+func FromToken(t *rpcauth.Token) Enrollment {
 	return Enrollment{
 		Kind: pki.KindClient, Name: t.Subject, Key: [32]byte(t.Key), Grants: t.Grants,
-		Begin: t.NotBefore.Unix(), End: t.NotAfter.Unix(), Since: t.NotBefore.Unix(),
+		Begin: t.NotBefore.Unix(), End: t.NotAfter.Unix(), FirstBegin: t.NotBefore.Unix(),
 	}
 }
 
@@ -73,37 +75,37 @@ func compareIdentity(a, b Enrollment) int {
 // isSame reports whether nothing more is known of one than of the other.
 func isSame(a, b Enrollment) bool {
 	return compareIdentity(a, b) == 0 && a.Begin == b.Begin && a.End == b.End && slices.Equal(a.Grants, b.Grants) &&
-		a.By == b.By && bytes.Equal(a.ByKey, b.ByKey) && a.Since == b.Since && a.ByCommand == b.ByCommand
+		a.Inviter == b.Inviter && bytes.Equal(a.InviterKey, b.InviterKey) && a.FirstBegin == b.FirstBegin && a.ByCommand == b.ByCommand
 }
 
 // mergeWith returns what two keepers know together of one identity. In whatever order keepers tell each other, all come to
 // know the same. The first inviter stays on record when the same key is invited again.
 func (e Enrollment) mergeWith(other Enrollment) Enrollment {
 	first, latest := e, e
-	if cmp.Or(compareKnown(other, e), cmp.Compare(other.Since, e.Since), cmp.Compare(other.By, e.By), bytes.Compare(other.ByKey, e.ByKey)) < 0 {
+	if cmp.Or(compareInviterKnown(other, e), cmp.Compare(other.FirstBegin, e.FirstBegin), cmp.Compare(other.Inviter, e.Inviter), bytes.Compare(other.InviterKey, e.InviterKey)) < 0 {
 		first = other
 	}
 	if cmp.Or(cmp.Compare(other.Begin, e.Begin), slices.Compare(other.Grants, e.Grants)) > 0 {
 		latest = other
 	}
-	latest.By, latest.ByKey, latest.Since = first.By, first.ByKey, first.Since
+	latest.Inviter, latest.InviterKey, latest.FirstBegin = first.Inviter, first.InviterKey, first.FirstBegin
 	latest.End, latest.ByCommand = max(e.End, other.End), e.ByCommand || other.ByCommand
 	return latest
 }
 
-// compareKnown puts the one first of which it is known who invited it.
-func compareKnown(a, b Enrollment) int {
+// compareInviterKnown puts the one first of which it is known who invited it.
+func compareInviterKnown(a, b Enrollment) int {
 	switch {
-	case a.By != "" && b.By == "":
+	case a.Inviter != "" && b.Inviter == "":
 		return -1
-	case a.By == "" && b.By != "":
+	case a.Inviter == "" && b.Inviter != "":
 		return 1
 	}
 	return 0
 }
 
-// And returns the list with more in it.
-func (l List) And(more ...Enrollment) List {
+// Merge returns the list with more in it.
+func (l List) Merge(more ...Enrollment) List {
 	all := slices.Concat(l, more)
 	slices.SortStableFunc(all, compareIdentity)
 	var merged List
@@ -117,43 +119,43 @@ func (l List) And(more ...Enrollment) List {
 	return merged
 }
 
-// Current returns the list without what has ended, but with whoever invited somebody who has not: that is what leads
+// WithoutExpired returns the list without what has ended, but with whoever invited somebody who has not: that is what leads
 // from a client to all that it has let in.
-func (l List) Current(now time.Time) List {
+func (l List) WithoutExpired(now time.Time) List {
 	needed := make(map[string]bool)
 	for _, one := range l {
 		if !one.HasEnded(now) {
-			needed[string(one.ByKey)] = true
+			needed[string(one.InviterKey)] = true
 		}
 	}
 	for more := true; more; {
 		more = false
 		for _, one := range l {
-			if needed[string(one.Key[:])] && !needed[string(one.ByKey)] {
-				needed[string(one.ByKey)], more = true, true
+			if needed[string(one.Key[:])] && !needed[string(one.InviterKey)] {
+				needed[string(one.InviterKey)], more = true, true
 			}
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(l), func(one Enrollment) bool { return one.HasEnded(now) && !needed[string(one.Key[:])] })
 }
 
-// Of returns what is known of a name.
-func (l List) Of(kind pki.Kind, name pki.Name) List {
+// FindByName returns what is known of a name.
+func (l List) FindByName(kind pki.Kind, name pki.Name) List {
 	return slices.DeleteFunc(slices.Clone(l), func(one Enrollment) bool { return one.Kind != kind || one.Name != name })
 }
 
 // Holder returns the client that has a name: its certificate has not ended, and was not revoked.
 func (l List) Holder(name pki.Name, trust *pki.Trust, now time.Time) *Enrollment {
-	for _, one := range l.Of(pki.KindClient, name) {
-		if one.Stands(trust, now) {
+	for _, one := range l.FindByName(pki.KindClient, name) {
+		if one.IsUsable(trust, now) {
 			return &one
 		}
 	}
 	return nil
 }
 
-// Stands reports whether the identity can still be used. A node that was away can return with an expired certificate.
-func (e *Enrollment) Stands(trust *pki.Trust, now time.Time) bool {
+// IsUsable reports whether the identity can still be used. A node that was away can return with an expired certificate.
+func (e *Enrollment) IsUsable(trust *pki.Trust, now time.Time) bool {
 	return !e.HasEnded(now) && trust.CheckRevoked(e.Kind, e.Name, e.Key[:], time.Unix(e.Begin, 0)) == nil && !e.isUnlisted(trust)
 }
 
@@ -161,25 +163,25 @@ func (e *Enrollment) Stands(trust *pki.Trust, now time.Time) bool {
 // because older keepers could not read it then.
 func (e *Enrollment) isUnlisted(trust *pki.Trust) bool {
 	var mark pki.ListMark
-	if e.Before().After(trust.MarkedSince()) {
+	if e.IssuedBefore().After(trust.MarkedSince()) {
 		mark = trust.ListMark()
 	}
 	_, err := trust.CheckList(e.Kind, e.Name, e.Key[:], cose.KeyID{}, mark)
 	return err != nil
 }
 
-// Exists says of a client that has a name why no other one gets it.
-func (e *Enrollment) Exists() string {
-	return fmt.Sprintf("a client called %s exists since %s", e.Name, e.LetIn().Format("2006-01-02 15:04 UTC"))
+// NameTakenReason says of a client that has a name why no other one gets it.
+func (e *Enrollment) NameTakenReason() string {
+	return fmt.Sprintf("a client called %s exists since %s", e.Name, e.EnrolledAt().Format("2006-01-02 15:04 UTC"))
 }
 
-// LetInBy returns whom a client has invited, and whom these have, and so on. The client counts by its name and by all
+// InvitedBy returns whom a client has invited, and whom these have, and so on. The client counts by its name and by all
 // keys that it had, the others count by their keys alone, because other identities may have their names by now. The
 // holder of the key trusted, and the identities that it has invited, are left out.
-func (l List) LetInBy(client pki.Name, trusted []byte) (all List) {
+func (l List) InvitedBy(client pki.Name, trusted []byte) (all List) {
 	by := make(map[string]bool)
 	var keys [][32]byte
-	for _, one := range l.Of(pki.KindClient, client) {
+	for _, one := range l.FindByName(pki.KindClient, client) {
 		keys = append(keys, one.Key)
 		by[string(one.Key[:])] = true
 	}
@@ -187,7 +189,7 @@ func (l List) LetInBy(client pki.Name, trusted []byte) (all List) {
 	for more := true; more; {
 		more = false
 		for i, one := range l {
-			if found[i] || !by[string(one.ByKey)] && one.By != client || bytes.Equal(one.Key[:], trusted) {
+			if found[i] || !by[string(one.InviterKey)] && one.Inviter != client || bytes.Equal(one.Key[:], trusted) {
 				continue
 			}
 			found[i], by[string(one.Key[:])], more = true, true, true
@@ -198,7 +200,9 @@ func (l List) LetInBy(client pki.Name, trusted []byte) (all List) {
 			all = append(all, one)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b Enrollment) int { return cmp.Or(cmp.Compare(a.Since, b.Since), cmp.Compare(b.Kind, a.Kind)) })
+	slices.SortStableFunc(all, func(a, b Enrollment) int {
+		return cmp.Or(cmp.Compare(a.FirstBegin, b.FirstBegin), cmp.Compare(b.Kind, a.Kind))
+	})
 	return all
 }
 
@@ -264,8 +268,8 @@ const maxEnd = 253402300799
 // check refuses what no keeper writes.
 func (e *Enrollment) check() error {
 	_, err := pki.ParseName(string(e.Name))
-	if err == nil && e.By != "" {
-		_, err = pki.ParseName(string(e.By))
+	if err == nil && e.Inviter != "" {
+		_, err = pki.ParseName(string(e.Inviter))
 	}
 	if err == nil && len(e.Grants) > 0 {
 		_, err = rpcauth.ParseGrants(e.Grants)
@@ -275,9 +279,9 @@ func (e *Enrollment) check() error {
 		return err
 	case e.Kind != pki.KindNode && e.Kind != pki.KindClient:
 		return fmt.Errorf("unknown %s", e.Kind)
-	case e.Since <= 0 || e.Begin < e.Since || e.End <= e.Begin || e.End > maxEnd:
+	case e.FirstBegin <= 0 || e.Begin < e.FirstBegin || e.End <= e.Begin || e.End > maxEnd:
 		return errors.New("impossible times")
-	case e.By == "" && len(e.ByKey) > 0 || e.By != "" && len(e.ByKey) != len(e.Key):
+	case e.Inviter == "" && len(e.InviterKey) > 0 || e.Inviter != "" && len(e.InviterKey) != len(e.Key):
 		return errors.New("a key without its client, or the other way round")
 	}
 	return nil

@@ -18,12 +18,12 @@ var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 // client is one that lives for a month. Its key is made of its name, unless that has another one behind a colon.
 func client(name, by string, after time.Duration) Enrollment {
 	e := Enrollment{Kind: pki.KindClient, Begin: start.Add(after).Unix(), End: start.Add(after + 30*24*time.Hour).Unix(), Grants: []rpcauth.Grant{"monitor"}}
-	e.Since = e.Begin
+	e.FirstBegin = e.Begin
 	e.Name, e.Key = identity(name)
 	if by != "" {
 		var key [32]byte
-		e.By, key = identity(by)
-		e.ByKey = key[:]
+		e.Inviter, key = identity(by)
+		e.InviterKey = key[:]
 	}
 	return e
 }
@@ -53,8 +53,8 @@ func keyOf(text string) [32]byte {
 	return key
 }
 
-func TestWhatAClientHasLetInIsFoundToTheLast(t *testing.T) {
-	all := List{}.And(
+func TestInvitedByFindsIndirectInvitations(t *testing.T) {
+	all := List{}.Merge(
 		client("alice", "operator", 0), client("bob", "operator", time.Hour),
 		client("backdoor", "alice", 2*time.Hour), node("web-9", "backdoor", 3*time.Hour), client("deeper", "backdoor", 4*time.Hour),
 		node("web-2", "bob", 5*time.Hour), client("ci", "", 6*time.Hour),
@@ -67,37 +67,37 @@ func TestWhatAClientHasLetInIsFoundToTheLast(t *testing.T) {
 		{"operator", "bob", "alice bob backdoor web-9 deeper"},
 	} {
 		trusted := keyOf(test.trusted)
-		if got := all.LetInBy(pki.Name(test.client), trusted[:]).names(); got != test.want {
+		if got := all.InvitedBy(pki.Name(test.client), trusted[:]).names(); got != test.want {
 			t.Errorf("%s, by %s: got %q, want %q", test.client, test.trusted, got, test.want)
 		}
 	}
 }
 
 // It does not matter which keeper hears what first.
-func TestAllKeepersComeToKnowTheSame(t *testing.T) {
+func TestMergeDoesNotDependOnOrder(t *testing.T) {
 	renewed := client("alice", "", 0) // by a keeper that does not know who invited her
 	renewed.End += 1000
 	again := client("alice", "alice", time.Hour) // by herself
 	narrowed := client("alice", "", 2*time.Hour)
 	narrowed.Grants = []rpcauth.Grant{"members:read"}
 	all := []Enrollment{client("alice", "operator", 0), renewed, again, narrowed, node("alice", "operator", 0)}
-	want := List{}.And(all...)
-	if len(want) != 2 || want[0].Kind != pki.KindNode || want[1].By != "operator" || want[1].Since != all[0].Since || want[1].Begin != narrowed.Begin || want[1].End != narrowed.End || want[1].Grants[0] != "members:read" {
+	want := List{}.Merge(all...)
+	if len(want) != 2 || want[0].Kind != pki.KindNode || want[1].Inviter != "operator" || want[1].FirstBegin != all[0].FirstBegin || want[1].Begin != narrowed.Begin || want[1].End != narrowed.End || want[1].Grants[0] != "members:read" {
 		t.Errorf("got %+v", want)
 	}
 	for range 20 {
 		all = append(all[1:], all[0])
-		if got := (List{}).And(all[:2]...).And(all[2:]...).And(want...); !slices.EqualFunc(got, want, func(a, b Enrollment) bool { return cmp.Equal(a, b) }) {
+		if got := (List{}).Merge(all[:2]...).Merge(all[2:]...).Merge(want...); !slices.EqualFunc(got, want, func(a, b Enrollment) bool { return cmp.Equal(a, b) }) {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}
 }
 
 // Whoever has ended stays known for as long as somebody is there that he has let in.
-func TestInviterIsKnownAsLongAsItsGuests(t *testing.T) {
+func TestExpiredInviterIsKeptWhileItsInviteesAreValid(t *testing.T) {
 	guest := client("guest", "alice", 0)
 	guest.End += 60 * 24 * 3600 // it was renewed
-	all := List{}.And(client("operator", "", 0), client("alice", "operator", 0), guest, client("gone", "operator", 0), node("web-2", "gone", 0))
+	all := List{}.Merge(client("operator", "", 0), client("alice", "operator", 0), guest, client("gone", "operator", 0), node("web-2", "gone", 0))
 	for _, test := range []struct {
 		after time.Duration
 		want  string
@@ -105,7 +105,7 @@ func TestInviterIsKnownAsLongAsItsGuests(t *testing.T) {
 		{29 * 24 * time.Hour, "web-2 alice gone guest operator"}, {31 * 24 * time.Hour, "web-2 alice gone guest operator"},
 		{61 * 24 * time.Hour, "alice guest operator"}, {91 * 24 * time.Hour, ""},
 	} {
-		if got := all.Current(start.Add(test.after)).names(); got != test.want {
+		if got := all.WithoutExpired(start.Add(test.after)).names(); got != test.want {
 			t.Errorf("after %v: got %q, want %q", test.after, got, test.want)
 		}
 	}
@@ -129,14 +129,14 @@ func TestBookIsTheSameAfterARestart(t *testing.T) {
 	}
 }
 
-func TestLongListKeepsThoseThatLastLongest(t *testing.T) {
+func TestOversizedListKeepsLatestExpiries(t *testing.T) {
 	var all []Enrollment
 	for i := range 20_000 {
 		one := client("a"+strings.Repeat("b", 50), "operator", time.Duration(i)*time.Minute)
 		one.Key = [32]byte{byte(i), byte(i >> 8)}
 		all = append(all, one)
 	}
-	raw, err := List{}.And(all...).Encode()
+	raw, err := List{}.Merge(all...).Encode()
 	if err != nil || len(raw) > MaxSize || len(raw) < MaxSize-300 {
 		t.Fatalf("%d bytes (%v)", len(raw), err)
 	}
@@ -152,7 +152,7 @@ func TestLongListKeepsThoseThatLastLongest(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	seed, err := List{}.And(client("alice", "operator", 0), node("web-2", "alice", 0)).Encode()
+	seed, err := List{}.Merge(client("alice", "operator", 0), node("web-2", "alice", 0)).Encode()
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -53,7 +53,7 @@ func (h Home) CheckCluster(invitation enroll.Invitation) error {
 	if err != nil {
 		return err
 	}
-	if !invitation.IsTo(trust.Cluster()) {
+	if !invitation.IsForCluster(trust.Cluster()) {
 		return &Problem{
 			Err:  fmt.Errorf("the invitation is %w: the node in %s belongs to %q", pki.ErrForeign, h, trust.ClusterName()),
 			Next: "it was not used: name the folder for a client of that other cluster by --home",

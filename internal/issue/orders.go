@@ -11,8 +11,8 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// errFinal is returned for the renewal of a client that was issued for a limited time.
-var errFinal = errors.New("the token ends before the certificate: it was made for a shorter time, and is not renewed")
+// errNotRenewable is returned for the renewal of a client that was issued for a limited time.
+var errNotRenewable = errors.New("the token ends before the certificate: it was made for a shorter time, and is not renewed")
 
 // Node orders the certificate and credential of a node.
 type Node struct {
@@ -71,7 +71,7 @@ func (o ClientRenewal) sign(by *pki.Authority, now time.Time) (Identity, error) 
 	renew, life := by.RenewClient, pki.TermOf(o.Certificate).Life
 	if o.Token.NotAfter.Before(o.Certificate.NotAfter) {
 		if !o.Token.SignerRevoked(by.Trust()) {
-			return Identity{}, errFinal
+			return Identity{}, errNotRenewable
 		}
 		// The client keeps its end, but needs a signer that all hosts accept.
 		renew, life = by.ReplaceClient, o.Token.NotAfter.Sub(now)

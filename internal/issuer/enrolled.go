@@ -12,28 +12,28 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// errTaken says that another client has the name of an invitation.
-var errTaken = errors.New("the name is taken")
+// errNameTaken says that another client has the name of an invitation.
+var errNameTaken = errors.New("the name is taken")
 
-// noteEnrolled adds the holder of a new certificate to the list of enrollments, and returns the entry. by is the client
+// recordEnrollment adds the holder of a new certificate to the list of enrollments, and returns the entry. by is the client
 // that invites, or nil if it is unknown.
-func (i *Issuer) noteEnrolled(who enrollments.Enrollment, chain [][]byte, by *rpcauth.Token, now time.Time) enrollments.Enrollment {
+func (i *Issuer) recordEnrollment(who enrollments.Enrollment, chain [][]byte, by *rpcauth.Token, now time.Time) enrollments.Enrollment {
 	cert, err := x509.ParseCertificate(chain[0])
 	if err != nil {
 		return who // this issuer has just signed it
 	}
-	who.Begin, who.End, who.Since = cert.NotBefore.Unix(), cert.NotAfter.Unix(), cert.NotBefore.Unix()
+	who.Begin, who.End, who.FirstBegin = cert.NotBefore.Unix(), cert.NotAfter.Unix(), cert.NotBefore.Unix()
 	if by != nil {
-		who.By, who.ByKey = by.Subject, by.Key
+		who.Inviter, who.InviterKey = by.Subject, by.Key
 	}
-	i.enrolled.Add(now, who)
+	i.enrollmentBook.Add(now, who)
 	return who
 }
 
 // pendingUse is the use of an invitation by a host that has no answer yet.
 type pendingUse struct {
-	former invitation // before the use
-	who    enrollments.Enrollment
+	previousState invitation // before the use
+	enrollment    enrollments.Enrollment
 }
 
 // useLocked records that a host has used the invitation at a position, which changes to one. After an error nothing has
@@ -44,10 +44,10 @@ func (i *Issuer) useLocked(at int, one invitation, who enrollments.Enrollment) e
 	next.open = slices.Clone(next.open)
 	next.open[at] = one
 	if err := i.saveLocked(next); err != nil {
-		i.enrolled.Remove(who)
+		i.enrollmentBook.Remove(who)
 		return err
 	}
-	i.pending[who.Key] = pendingUse{former, who}
+	i.pendingUses[who.Key] = pendingUse{former, who}
 	return nil
 }
 
@@ -55,31 +55,31 @@ func (i *Issuer) useLocked(at int, one invitation, who enrollments.Enrollment) e
 // again, because the next try of the host has other keys.
 func (i *Issuer) endUse(key [32]byte, failure error) {
 	i.mu.Lock()
-	made, isPending := i.pending[key]
-	delete(i.pending, key)
+	made, isPending := i.pendingUses[key]
+	delete(i.pendingUses, key)
 	if isPending && failure != nil {
-		i.enrolled.Remove(made.who)
-		if err := i.saveLocked(i.book.without(made)); err != nil {
+		i.enrollmentBook.Remove(made.enrollment)
+		if err := i.saveLocked(i.book.withoutUse(made)); err != nil {
 			// The disk is still full. The state in memory counts until the next start.
-			i.book, i.onDisk = i.book.without(made), i.onDisk.without(made)
+			i.book, i.onDisk = i.book.withoutUse(made), i.onDisk.withoutUse(made)
 		}
 	}
 	i.mu.Unlock()
 	if failure != nil {
-		_ = i.enrolled.Save() // the next successful call also writes the removal
+		_ = i.enrollmentBook.Save() // the next successful call also writes the removal
 	}
 }
 
-// without returns the book as if a host had not used its invitation.
-func (b book) without(made pendingUse) book {
+// withoutUse returns the book as if a host had not used its invitation.
+func (b invitationBook) withoutUse(made pendingUse) invitationBook {
 	b.open = slices.Clone(b.open)
 	for at, one := range b.open {
 		switch {
-		case !slices.Equal(one.Host, made.former.Host):
+		case !slices.Equal(one.Host, made.previousState.Host):
 		case one.Hosts > 0:
-			b.open[at].Uses = slices.DeleteFunc(slices.Clone(one.Uses), func(by use) bool { return by.Key == made.who.Key })
+			b.open[at].Uses = slices.DeleteFunc(slices.Clone(one.Uses), func(by invitationUse) bool { return by.Key == made.enrollment.Key })
 		default:
-			b.open[at] = made.former
+			b.open[at] = made.previousState
 		}
 	}
 	return b
@@ -87,8 +87,8 @@ func (b book) without(made pendingUse) book {
 
 // checkClientName refuses a name for a client that another one has: log and handlers of all hosts know clients by name.
 func (i *Issuer) checkClientName(name pki.Name, key []byte, now time.Time) error {
-	if holder := i.enrolled.All().Holder(name, i.by.Trust(), now); holder != nil && holder.Key != [32]byte(key) {
-		return fmt.Errorf("%w: %s", errTaken, holder.Exists())
+	if holder := i.enrollmentBook.All().Holder(name, i.authority.Trust(), now); holder != nil && holder.Key != [32]byte(key) {
+		return fmt.Errorf("%w: %s", errNameTaken, holder.NameTakenReason())
 	}
 	return nil
 }
@@ -101,13 +101,13 @@ func (i *Issuer) Exchange(theirs []byte, byCommands []*rpcauth.Token) ([]byte, e
 		return nil, err
 	}
 	for _, token := range byCommands {
-		one := enrollments.OfToken(token)
+		one := enrollments.FromToken(token)
 		one.ByCommand = true
 		more = append(more, one)
 	}
-	i.enrolled.Add(i.now(), more...)
-	if err := i.enrolled.Save(); err != nil {
+	i.enrollmentBook.Add(i.now(), more...)
+	if err := i.enrollmentBook.Save(); err != nil {
 		return nil, err
 	}
-	return i.enrolled.All().Encode()
+	return i.enrollmentBook.All().Encode()
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// known returns whom a keeper has let in, and who has invited them: "alice by operator".
-func (l *lab) known(i *Issuer) string {
+// describeEnrollments returns whom a keeper has let in, and who has invited them: "alice by operator".
+func (l *lab) describeEnrollments(i *Issuer) string {
 	l.t.Helper()
 	raw, err := i.Exchange(nil, nil)
 	if err != nil {
@@ -27,7 +27,7 @@ func (l *lab) known(i *Issuer) string {
 	}
 	var names []string
 	for _, one := range all {
-		names = append(names, strings.TrimSpace(string(one.Name)+" by "+string(one.By)))
+		names = append(names, strings.TrimSpace(string(one.Name)+" by "+string(one.Inviter)))
 	}
 	return strings.Join(names, ", ")
 }
@@ -37,18 +37,18 @@ func clientOf(name pki.Name) rpcauth.Invitation {
 }
 
 // Each keeper knows who has invited whom, also when it was restarted, and when another one has renewed them.
-func TestInviterIsOnRecord(t *testing.T) {
+func TestInviterIsRecorded(t *testing.T) {
 	l := newLab(t, "admin")
 	i, key := l.start(), newKey(t)
 	if _, err := i.Enroll(l.request(l.invite(i, node)), ""); err != nil {
 		t.Fatal(err)
 	}
-	alice, err := i.Enroll(l.signWanted(l.invite(i, clientOf("alice")), enroll.Wanted{Signing: key}), "")
+	alice, err := i.Enroll(l.signKeyRequest(l.invite(i, clientOf("alice")), enroll.KeyRequest{Signing: key}), "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	i = l.start()
-	if got, want := l.known(i), "web-2 by operator, alice by operator"; got != want {
+	if got, want := l.describeEnrollments(i), "web-2 by operator, alice by operator"; got != want {
 		t.Errorf("after a restart: got %q, want %q", got, want)
 	}
 	other := l.startOtherKeeper()
@@ -56,20 +56,20 @@ func TestInviterIsOnRecord(t *testing.T) {
 	if answer, err := other.Renew(l.clientRenewal(key, alice.Chain[0], alice.Token)); err != nil || answer.Refusal != enroll.Granted {
 		t.Fatalf("got %+v (%v)", answer, err)
 	}
-	if got, want := l.known(other), "alice by"; got != want {
+	if got, want := l.describeEnrollments(other), "alice by"; got != want {
 		t.Errorf("another keeper: got %q, want %q", got, want)
 	}
 	list, err := i.Exchange(nil, nil)
 	if err == nil {
 		_, err = other.Exchange(list, nil)
 	}
-	if got, want := l.known(other), "web-2 by operator, alice by operator"; err != nil || got != want {
+	if got, want := l.describeEnrollments(other), "web-2 by operator, alice by operator"; err != nil || got != want {
 		t.Errorf("when it has heard of the first: got %q (%v), want %q", got, err, want)
 	}
 }
 
 // Log, audit log and handlers know clients by name: nobody gets that of another.
-func TestNameOfAClientIsItsOwn(t *testing.T) {
+func TestClientNameIsNotIssuedTwice(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
 	if _, err := i.Enroll(l.request(l.invite(i, clientOf("alice"))), ""); err != nil {
@@ -89,7 +89,7 @@ func TestNameOfAClientIsItsOwn(t *testing.T) {
 		}
 	}
 	evicted := l.now
-	l.by.Trust().SetRevoked(func(kind pki.Kind, name pki.Name, _ ed25519.PublicKey, issued time.Time) bool {
+	l.authority.Trust().SetRevoked(func(kind pki.Kind, name pki.Name, _ ed25519.PublicKey, issued time.Time) bool {
 		return kind == pki.KindClient && name == "alice" && !issued.After(evicted)
 	})
 	l.now = l.now.Add(2 * time.Second)
@@ -104,7 +104,7 @@ func TestNameOfAClientIsItsOwn(t *testing.T) {
 }
 
 // Clients that commands have issued count too, such as the operator of the first host.
-func TestNameOfAClientThatACommandHasIssuedIsItsOwn(t *testing.T) {
+func TestNameOfCommandIssuedClientIsNotIssuedAgain(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
 	operator, err := rpcauth.InspectToken(l.token)
@@ -120,10 +120,10 @@ func TestNameOfAClientThatACommandHasIssuedIsItsOwn(t *testing.T) {
 }
 
 // A client that is made to end does not get around it by inviting another.
-func TestClientThatEndsInvitesNoneThatLastsLonger(t *testing.T) {
+func TestFinalClientCannotInviteLongerLivedClient(t *testing.T) {
 	l := newLab(t, "admin")
 	var err error
-	_, l.token, err = rpcauth.Mint(l.by, rpcauth.TokenRequest{
+	_, l.token, err = rpcauth.Mint(l.authority, rpcauth.TokenRequest{
 		Subject: "contractor", Key: l.key.Public().(ed25519.PublicKey), Grants: []rpcauth.Grant{"admin"}, Life: 8 * time.Hour, Final: true,
 	}, l.now)
 	if err != nil {
@@ -151,7 +151,7 @@ func TestClientThatEndsInvitesNoneThatLastsLonger(t *testing.T) {
 	}
 }
 
-func TestListThatNoKeeperWritesIsRefused(t *testing.T) {
+func TestMalformedEnrollmentListIsRefused(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
 	list, err := i.Exchange(nil, nil)
@@ -163,7 +163,7 @@ func TestListThatNoKeeperWritesIsRefused(t *testing.T) {
 			t.Errorf("%d bytes were accepted", len(wrong))
 		}
 	}
-	if _, err := i.Exchange(nil, nil); errors.Is(err, errTaken) || l.known(i) != "" {
-		t.Errorf("known are %q (%v)", l.known(i), err)
+	if _, err := i.Exchange(nil, nil); errors.Is(err, errNameTaken) || l.describeEnrollments(i) != "" {
+		t.Errorf("known are %q (%v)", l.describeEnrollments(i), err)
 	}
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// file holds the invitations over a restart.
-type file struct {
-	path    string
-	cluster pki.ClusterID
-	put     func(path string, content []byte) error // disk.Write; a test has a disk that fails
+// invitationFile holds the invitations over a restart.
+type invitationFile struct {
+	path      string
+	cluster   pki.ClusterID
+	writeFile func(path string, content []byte) error // disk.Write; a test has a disk that fails
 }
 
 type fileBody struct {
@@ -38,40 +38,40 @@ const (
 
 // read returns what was written last. After an error there is nothing: then no invitation of
 // an earlier run can be used, which is safe.
-func (f file) read() (book, error) {
+func (f invitationFile) read() (invitationBook, error) {
 	opened, err := os.Open(f.path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return book{}, nil
+		return invitationBook{}, nil
 	}
 	if err != nil {
-		return book{}, err
+		return invitationBook{}, err
 	}
 	defer opened.Close()
 	raw, err := io.ReadAll(io.LimitReader(opened, maxFile+1))
 	if err != nil {
-		return book{}, err
+		return invitationBook{}, err
 	}
 	return f.parseInvitationsFile(raw)
 }
 
-func (f file) parseInvitationsFile(raw []byte) (book, error) {
+func (f invitationFile) parseInvitationsFile(raw []byte) (invitationBook, error) {
 	var body fileBody
 	if len(raw) > maxFile {
-		return book{}, fmt.Errorf("%s: larger than %d bytes", f.path, maxFile)
+		return invitationBook{}, fmt.Errorf("%s: larger than %d bytes", f.path, maxFile)
 	}
 	if err := cose.Unmarshal(raw, &body); err != nil {
-		return book{}, fmt.Errorf("%s: %w", f.path, err)
+		return invitationBook{}, fmt.Errorf("%s: %w", f.path, err)
 	}
 	if body.Format != fileFormat || body.Cluster != f.cluster {
-		return book{}, fmt.Errorf("%s: of another cluster or a later version", f.path)
+		return invitationBook{}, fmt.Errorf("%s: of another cluster or a later version", f.path)
 	}
-	return book{body.Invitations, body.Used}, nil
+	return invitationBook{body.Invitations, body.Used}, nil
 }
 
-func (f file) write(all book) error {
+func (f invitationFile) write(all invitationBook) error {
 	raw, err := cose.Marshal(fileBody{fileFormat, f.cluster, all.open, all.used})
 	if err != nil {
 		return err
 	}
-	return f.put(f.path, raw)
+	return f.writeFile(f.path, raw)
 }

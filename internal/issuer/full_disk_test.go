@@ -17,13 +17,13 @@ import (
 func TestHostOfASharedInvitationEnrollsWhenTheDiskOfTheKeeperHasSpaceAgain(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
-	keys := l.invite(i, l.several(9))
+	keys := l.invite(i, l.sharedInvitation(9))
 	full := errors.New("no space left on device")
-	i.file.put = func(string, []byte) error { return full }
+	i.file.writeFile = func(string, []byte) error { return full }
 	if answer, err := i.Enroll(l.requestAs(keys, "web-1"), ""); !errors.Is(err, full) || answer.Refusal != enroll.NotNow {
 		t.Fatalf("without space: got %+v (%v), want a refusal for now", answer, err)
 	}
-	i.file.put = disk.Write
+	i.file.writeFile = disk.Write
 	if got := l.enroll(i, l.requestAs(keys, "web-1"), ""); got.Refusal != enroll.Granted {
 		t.Errorf("with space: got refusal %d (%s), want a certificate, because no other host has enrolled", got.Refusal, got.Detail)
 	}

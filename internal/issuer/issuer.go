@@ -46,24 +46,24 @@ var (
 
 // Issuer is the issuer of a keeper. It is safe for concurrent use.
 type Issuer struct {
-	by       *pki.Authority
-	verifier *rpcauth.Verifier
-	file     file
-	issued   tokenlist.Folder // tokens
-	enrolled *enrollments.Book
-	now      func() time.Time
+	authority      *pki.Authority
+	verifier       *rpcauth.Verifier
+	file           invitationFile
+	issuedTokens   tokenlist.Folder // tokens
+	enrollmentBook *enrollments.Book
+	now            func() time.Time
 
-	mu     sync.Mutex // not held while the disk is at work
-	book   book       // with changes that are not on disk yet
-	onDisk book
+	mu     sync.Mutex     // not held while the disk is at work
+	book   invitationBook // with changes that are not on disk yet
+	onDisk invitationBook
 	writer writer
 
-	pending map[[32]byte]pendingUse // by the signing keys of hosts
-	lost    error                   // why invitations of an earlier run were not read
+	pendingUses map[[32]byte]pendingUse // by the signing keys of hosts
+	loadErr     error                   // why invitations of an earlier run were not read
 }
 
-// book is what the issuer remembers.
-type book struct {
+// invitationBook is what the issuer remembers.
+type invitationBook struct {
 	open []invitation // hosts can come with them
 	used []usedInvitation
 }
@@ -91,12 +91,12 @@ type invitation struct {
 	Order      []byte `cbor:"13,keyasint,omitempty"`
 	MayReplace bool   `cbor:"14,keyasint,omitempty"` // the client may evict the host that has the name
 
-	By pki.Name `cbor:"15,keyasint,omitempty"` // the client
+	Inviter pki.Name `cbor:"15,keyasint,omitempty"` // the client
 
 	// Of an invitation for several hosts: see shared.go. Name is empty.
-	Hosts int    `cbor:"16,keyasint,omitempty"`
-	Names string `cbor:"17,keyasint,omitempty"`
-	Uses  []use  `cbor:"18,keyasint,omitempty"`
+	Hosts int             `cbor:"16,keyasint,omitempty"`
+	Names string          `cbor:"17,keyasint,omitempty"`
+	Uses  []invitationUse `cbor:"18,keyasint,omitempty"`
 
 	Mark []byte `cbor:"19,keyasint,omitempty"` // see listMark
 
@@ -111,34 +111,34 @@ type invitation struct {
 // issued in a folder beside it. by signs, and its trust must know who was revoked.
 func New(by *pki.Authority, path string, now func() time.Time) *Issuer {
 	i := &Issuer{
-		by: by, verifier: rpcauth.NewVerifier(by.Trust()), file: file{path, by.Trust().Cluster(), disk.Write},
-		issued: tokenlist.Folder(filepath.Join(filepath.Dir(path), "issued")), now: now, pending: make(map[[32]byte]pendingUse),
+		authority: by, verifier: rpcauth.NewVerifier(by.Trust()), file: invitationFile{path, by.Trust().Cluster(), disk.Write},
+		issuedTokens: tokenlist.Folder(filepath.Join(filepath.Dir(path), "issued")), now: now, pendingUses: make(map[[32]byte]pendingUse),
 	}
 	i.writer = newWriter(&i.mu)
-	i.book, i.lost = i.file.read()
+	i.book, i.loadErr = i.file.read()
 	i.book.closeUsed() // earlier versions have them among the others
 	i.onDisk = i.book
 	var lost error
-	i.enrolled, lost = enrollments.Open(filepath.Join(filepath.Dir(path), "enrollments"), by.Trust().Cluster())
-	i.lost = errors.Join(i.lost, lost)
-	issued, _ := i.issued.List(now()) // an earlier version did not record the clients of these tokens
+	i.enrollmentBook, lost = enrollments.Open(filepath.Join(filepath.Dir(path), "enrollments"), by.Trust().Cluster())
+	i.loadErr = errors.Join(i.loadErr, lost)
+	issued, _ := i.issuedTokens.List(now()) // an earlier version did not record the clients of these tokens
 	var clients []enrollments.Enrollment
 	for _, token := range issued {
-		clients = append(clients, enrollments.OfToken(token))
+		clients = append(clients, enrollments.FromToken(token))
 	}
-	i.enrolled.Add(now(), clients...)
+	i.enrollmentBook.Add(now(), clients...)
 	return i
 }
 
 // Destroy wipes the issuer's key. Signing is an error afterwards.
 func (i *Issuer) Destroy() {
-	if key, ok := i.by.Signer().(interface{ Destroy() }); ok {
+	if key, ok := i.authority.Signer().(interface{ Destroy() }); ok {
 		key.Destroy()
 	}
 }
 
-// Lost returns why the invitations of an earlier run cannot be used; nil if they can.
-func (i *Issuer) Lost() error { return i.lost }
+// LoadError returns why the invitations of an earlier run cannot be used; nil if they can.
+func (i *Issuer) LoadError() error { return i.loadErr }
 
 // Invite verifies and stores an invitation that a client has signed. It replaces an unused invitation for the same name.
 func (i *Issuer) Invite(raw []byte) error {
@@ -151,13 +151,13 @@ func (i *Issuer) Invite(raw []byte) error {
 		return err
 	}
 	if order.Hosts == 0 {
-		if err := i.checkBan(order.Kind, order.Name, order.Host, now); err != nil {
+		if err := i.checkNotBanned(order.Kind, order.Name, order.Host, now); err != nil {
 			return err
 		}
 	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	next := book{
+	next := invitationBook{
 		slices.DeleteFunc(slices.Clone(i.book.open), func(old invitation) bool {
 			return old.isInvitationExpired(now) || order.Hosts == 0 && old.UsedAt == 0 && old.Kind == order.Kind && old.Name == order.Name
 		}),
@@ -171,7 +171,7 @@ func (i *Issuer) Invite(raw []byte) error {
 	next.open = append(next.open, invitation{
 		Kind: order.Kind, Name: order.Name, Grants: order.Grants, Life: order.Life, Ends: order.Ends.Unix(),
 		Knock: order.Knock, Keeper: order.Keeper, Host: order.Host,
-		Order: raw, MayReplace: order.MayReplace(now), Hosts: order.Hosts, Names: order.Names, By: order.Token.Subject, Mark: mark,
+		Order: raw, MayReplace: order.MayReplace(now), Hosts: order.Hosts, Names: order.Names, Inviter: order.Token.Subject, Mark: mark,
 	})
 	if next.closeUsed(); len(next.open) > MaxInvitations || len(next.used) > maxUsed {
 		return fmt.Errorf("%w: %d are alive", ErrFull, len(next.open)-1)
@@ -181,7 +181,7 @@ func (i *Issuer) Invite(raw []byte) error {
 
 // listMark returns the mark of the trust lists, or nil if there is no list. An invitation ends if the mark changes.
 func (i *Issuer) listMark() []byte {
-	if mark := i.by.Trust().ListMark(); mark != (pki.ListMark{}) {
+	if mark := i.authority.Trust().ListMark(); mark != (pki.ListMark{}) {
 		return mark[:]
 	}
 	return nil
@@ -204,14 +204,14 @@ func checkEnd(order *rpcauth.Invitation, now time.Time) error {
 }
 
 // has reports whether an invitation is known by its key.
-func (b *book) has(host []byte) bool {
+func (b *invitationBook) has(host []byte) bool {
 	return slices.ContainsFunc(b.open, func(old invitation) bool { return slices.Equal(old.Host, host) }) ||
 		slices.ContainsFunc(b.used, func(old usedInvitation) bool { return slices.Equal(old.Host, host) })
 }
 
 // closeUsed closes the oldest of the invitations that were used, until no more than MaxInvitations are open.
 // Before that, a host that has used one and did not receive the answer gets it again.
-func (b *book) closeUsed() {
+func (b *invitationBook) closeUsed() {
 	tooMany := len(b.open) - MaxInvitations
 	b.open = slices.DeleteFunc(b.open, func(one invitation) bool {
 		if !one.isUsed() || tooMany <= 0 && (len(one.Answer) > 0 || one.Hosts > 0) {
@@ -223,8 +223,8 @@ func (b *book) closeUsed() {
 	})
 }
 
-func (i *Issuer) checkBan(kind pki.Kind, name pki.Name, key []byte, now time.Time) error {
-	if err := i.by.Trust().CheckRevoked(kind, name, key, now.Add(-pki.Backdate)); err != nil {
+func (i *Issuer) checkNotBanned(kind pki.Kind, name pki.Name, key []byte, now time.Time) error {
+	if err := i.authority.Trust().CheckRevoked(kind, name, key, now.Add(-pki.Backdate)); err != nil {
 		return fmt.Errorf("%s %q is %w: no member would let it in", kind, name, ErrBanned)
 	}
 	return nil
@@ -237,11 +237,11 @@ func (v *invitation) isUsed() bool { return v.UsedAt != 0 || v.Hosts > 0 && len(
 func (v *invitation) isInvitationExpired(now time.Time) bool { return now.Unix() >= v.Ends }
 
 func (v *invitation) verifier() enroll.Verifier {
-	return enroll.Verifier{Knock: v.Knock, Keeper: v.Keeper, Host: v.Host}
+	return enroll.Verifier{PreambleKey: v.Knock, KeeperKey: v.Keeper, HostKey: v.Host}
 }
 
-// Guest is what the network process must know of an invitation.
-type Guest struct {
+// OpenInvitation is what the network process must know of an invitation.
+type OpenInvitation struct {
 	enroll.Verifier
 	Kind pki.Kind
 	Name string
@@ -249,32 +249,32 @@ type Guest struct {
 
 	MayReplace bool // the client that invites may evict the host that has the name
 
-	Hosts int    // how many it is for, if for several; Name is the glob that their names fit
-	Used  int    // how many hosts have used it
-	By    string // the client that invites; empty if an earlier version has taken it in
+	Hosts    int    // how many it is for, if for several; Name is the glob that their names fit
+	UseCount int    // how many hosts have used it
+	Inviter  string // the client that invites; empty if an earlier version has taken it in
 
 	Mark pki.ListMark // of the trust list under which it was made
 }
 
 // IsClient reports whether the invitation is for a client and not for a node.
-func (g *Guest) IsClient() bool { return g.Kind == pki.KindClient }
+func (g *OpenInvitation) IsClient() bool { return g.Kind == pki.KindClient }
 
-// Guests returns the invitations that are alive, MaxInvitations at most.
-func (i *Issuer) Guests() (all []Guest) {
+// OpenInvitations returns the invitations that are alive, MaxInvitations at most.
+func (i *Issuer) OpenInvitations() (all []OpenInvitation) {
 	now := i.now()
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	for _, one := range i.onDisk.open {
 		if !one.isInvitationExpired(now) {
-			guest := Guest{
+			guest := OpenInvitation{
 				Verifier: one.verifier(), Kind: one.Kind, Name: string(one.Name), Ends: time.Unix(one.Ends, 0).UTC(),
-				MayReplace: one.MayReplace, Hosts: one.Hosts, Used: len(one.Uses), By: string(one.By),
+				MayReplace: one.MayReplace, Hosts: one.Hosts, UseCount: len(one.Uses), Inviter: string(one.Inviter),
 			}
 			copy(guest.Mark[:], one.Mark)
 			if one.Hosts > 0 {
 				guest.Name = one.Names
 			} else if one.UsedAt != 0 {
-				guest.Used = 1
+				guest.UseCount = 1
 			}
 			all = append(all, guest)
 		}
@@ -294,13 +294,13 @@ func (i *Issuer) Enroll(raw []byte, inUse string) (*enroll.Answer, error) {
 	}
 	answer, name, err := i.answerRequest(request, inUse, i.now())
 	if err == nil {
-		err = i.enrolled.Save()
+		err = i.enrollmentBook.Save()
 	}
 	if err == nil && len(answer.Token) > 0 {
-		err = i.issued.Add(answer.Token)
+		err = i.issuedTokens.Add(answer.Token)
 	}
 	i.endUse(request.Signing, err)
-	if errors.Is(err, errUnknown) {
+	if errors.Is(err, errUnknownInvitation) {
 		return nil, err
 	}
 	if err != nil {
@@ -316,9 +316,9 @@ func (i *Issuer) Enroll(raw []byte, inUse string) (*enroll.Answer, error) {
 func (i *Issuer) answerRequest(request *enroll.Request, inUse string, now time.Time) (*enroll.Answer, pki.Name, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	at := slices.IndexFunc(i.book.open, func(one invitation) bool { return request.Verify(one.verifier(), i.by.Trust().Cluster()) == nil })
+	at := slices.IndexFunc(i.book.open, func(one invitation) bool { return request.Verify(one.verifier(), i.authority.Trust().Cluster()) == nil })
 	if at < 0 {
-		return nil, "", errUnknown
+		return nil, "", errUnknownInvitation
 	}
 	if one := i.book.open[at]; !slices.Equal(one.Mark, i.listMark()) {
 		return nil, cmp.Or(one.Name, request.Name), fmt.Errorf("it was made before a theft, and was %w", pki.ErrNotListed)
@@ -350,8 +350,8 @@ func (i *Issuer) answerLocked(at int, request *enroll.Request, inUse string, now
 	if err != nil {
 		return nil, err
 	}
-	answer, err := i.signPromised(one, by, request, now)
-	if errors.Is(err, ErrBanned) || errors.Is(err, errTaken) {
+	answer, err := i.issueForInvitation(one, by, request, now)
+	if errors.Is(err, ErrBanned) || errors.Is(err, errNameTaken) {
 		return &enroll.Answer{Refusal: enroll.Taken, Detail: enroll.Detail(err)}, nil
 	}
 	if err != nil {
@@ -361,7 +361,7 @@ func (i *Issuer) answerLocked(at int, request *enroll.Request, inUse string, now
 		return nil, err
 	}
 	one.UsedAt, one.Signing, one.Agreement, one.Order = now.Unix(), request.Signing, request.Agreement, nil
-	who := i.noteEnrolled(enrollments.Enrollment{Kind: one.Kind, Name: one.Name, Key: request.Signing, Grants: one.Grants}, answer.Chain, by, now)
+	who := i.recordEnrollment(enrollments.Enrollment{Kind: one.Kind, Name: one.Name, Key: request.Signing, Grants: one.Grants}, answer.Chain, by, now)
 	return answer, i.useLocked(at, one, who)
 }
 
@@ -384,22 +384,22 @@ func (i *Issuer) verifyOrder(one invitation, now time.Time) (*rpcauth.Invitation
 	if err != nil {
 		return nil, err
 	}
-	if err := i.by.Trust().CheckRevoked(pki.KindClient, rpcauth.InvitationName(one.Host), nil, time.Unix(0, 0)); err != nil {
+	if err := i.authority.Trust().CheckRevoked(pki.KindClient, rpcauth.InvitationName(one.Host), nil, time.Unix(0, 0)); err != nil {
 		return nil, fmt.Errorf("the invitation itself is %w", err)
 	}
 	return order, nil
 }
 
 var (
-	errUnknown  = errors.New("request: made with no invitation that is known here")
-	errNodeOnly = errors.New("the invitation is for a node, and this host asks for a client")
+	errUnknownInvitation = errors.New("request: made with no invitation that is known here")
+	errNodeOnly          = errors.New("the invitation is for a node, and this host asks for a client")
 )
 
-// signPromised issues the identity that an invitation promises, for the keys of a request. by is the client that
+// issueForInvitation issues the identity that an invitation promises, for the keys of a request. by is the client that
 // invites, or nil if it is unknown.
-func (i *Issuer) signPromised(one invitation, by *rpcauth.Token, request *enroll.Request, now time.Time) (*enroll.Answer, error) {
+func (i *Issuer) issueForInvitation(one invitation, by *rpcauth.Token, request *enroll.Request, now time.Time) (*enroll.Answer, error) {
 	key := request.Signing[:]
-	if err := i.checkBan(one.Kind, one.Name, key, now); err != nil {
+	if err := i.checkNotBanned(one.Kind, one.Name, key, now); err != nil {
 		return nil, err
 	}
 	if one.Kind == pki.KindClient {
@@ -422,6 +422,6 @@ func (i *Issuer) signPromised(one invitation, by *rpcauth.Token, request *enroll
 
 // answerOrder issues an identity and returns it as the answer to a host.
 func (i *Issuer) answerOrder(order issue.Order, now time.Time) (*enroll.Answer, error) {
-	identity, err := issue.Issue(i.by, order, now)
+	identity, err := issue.Issue(i.authority, order, now)
 	return &enroll.Answer{Chain: identity.Chain, Credential: identity.Credential, Token: identity.Token}, err
 }

@@ -24,12 +24,12 @@ import (
 
 // lab is a keeper's issuer, and a client that may invite.
 type lab struct {
-	t     testing.TB
-	by    *pki.Authority
-	path  string
-	now   time.Time
-	key   ed25519.PrivateKey
-	token []byte
+	t         testing.TB
+	authority *pki.Authority
+	path      string
+	now       time.Time
+	key       ed25519.PrivateKey
+	token     []byte
 }
 
 func newKey(t testing.TB) ed25519.PrivateKey {
@@ -57,7 +57,7 @@ func newLab(t testing.TB, grants ...rpcauth.Grant) *lab {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if l.by, err = pki.NewAuthority(cert, root, trust); err != nil {
+	if l.authority, err = pki.NewAuthority(cert, root, trust); err != nil {
 		t.Fatal(err)
 	}
 	l.token = l.mint(grants...)
@@ -66,7 +66,7 @@ func newLab(t testing.TB, grants ...rpcauth.Grant) *lab {
 
 func (l *lab) mint(grants ...rpcauth.Grant) []byte {
 	l.t.Helper()
-	_, token, err := rpcauth.Mint(l.by, rpcauth.TokenRequest{Subject: "operator", Key: l.key.Public().(ed25519.PublicKey), Grants: grants}, l.now)
+	_, token, err := rpcauth.Mint(l.authority, rpcauth.TokenRequest{Subject: "operator", Key: l.key.Public().(ed25519.PublicKey), Grants: grants}, l.now)
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -74,23 +74,23 @@ func (l *lab) mint(grants ...rpcauth.Grant) []byte {
 }
 
 // start is the issuer as an agent has it after a start.
-func (l *lab) start() *Issuer { return New(l.by, l.path, func() time.Time { return l.now }) }
+func (l *lab) start() *Issuer { return New(l.authority, l.path, func() time.Time { return l.now }) }
 
 // startOtherKeeper returns the issuer of another keeper, which has no file yet.
 func (l *lab) startOtherKeeper() *Issuer {
-	return New(l.by, filepath.Join(l.t.TempDir(), "invitations"), func() time.Time { return l.now })
+	return New(l.authority, filepath.Join(l.t.TempDir(), "invitations"), func() time.Time { return l.now })
 }
 
 // sign makes an invitation as `secgossip invite` does.
 func (l *lab) sign(order rpcauth.Invitation) (enroll.Keys, []byte) {
 	l.t.Helper()
-	invitation := enroll.New(l.by.Trust().Cluster(), l.now.Add(enroll.Life))
+	invitation := enroll.New(l.authority.Trust().Cluster(), l.now.Add(enroll.Life))
 	keys := invitation.Keys()
 	if order.Ends.IsZero() {
 		order.Ends = invitation.Ends
 	}
-	order.Knock, order.Keeper, order.Host = keys.Knock, keys.Keeper, keys.Host
-	raw, err := rpcauth.SignInvitation(l.key, l.token, l.by.Trust().Cluster(), order)
+	order.Knock, order.Keeper, order.Host = keys.PreambleKey, keys.KeeperKey, keys.HostKey
+	raw, err := rpcauth.SignInvitation(l.key, l.token, l.authority.Trust().Cluster(), order)
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -109,13 +109,13 @@ func (l *lab) invite(i *Issuer, order rpcauth.Invitation) enroll.Keys {
 // request is what a host with fresh keys asks for.
 func (l *lab) request(keys enroll.Keys) []byte {
 	l.t.Helper()
-	return l.signWanted(keys, enroll.Wanted{Signing: newKey(l.t), Agreement: [32]byte{9}})
+	return l.signKeyRequest(keys, enroll.KeyRequest{Signing: newKey(l.t), Agreement: [32]byte{9}})
 }
 
-// signWanted returns the request of a host or a client with given keys.
-func (l *lab) signWanted(keys enroll.Keys, wanted enroll.Wanted) []byte {
+// signKeyRequest returns the request of a host or a client with given keys.
+func (l *lab) signKeyRequest(keys enroll.Keys, wanted enroll.KeyRequest) []byte {
 	l.t.Helper()
-	raw, err := keys.Sign(wanted, [32]byte{}, l.by.Trust().Cluster())
+	raw, err := keys.Sign(wanted, [32]byte{}, l.authority.Trust().Cluster())
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -126,7 +126,7 @@ var node = rpcauth.Invitation{Kind: pki.KindNode, Name: "web-2"}
 
 func (l *lab) credentialOf(a *enroll.Answer) *pki.Credential {
 	l.t.Helper()
-	c, err := l.by.Trust().VerifyCredential(a.Credential, l.now)
+	c, err := l.authority.Trust().VerifyCredential(a.Credential, l.now)
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -162,7 +162,7 @@ func TestInvitedClientGetsItsGrants(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		token, err := rpcauth.NewVerifier(l.by.Trust()).VerifyToken(answer.Token, l.now)
+		token, err := rpcauth.NewVerifier(l.authority.Trust()).VerifyToken(answer.Token, l.now)
 		if err != nil || token.Subject != "alice" || !slices.Equal(token.Grants, grants) || len(answer.Credential) > 0 {
 			t.Errorf("by %s: got %+v (%v)", mint, token, err)
 		}
@@ -170,7 +170,7 @@ func TestInvitedClientGetsItsGrants(t *testing.T) {
 }
 
 // Nobody can invite who may not, or give more than it has.
-func TestInvitationsThatNobodyMaySignAreRefused(t *testing.T) {
+func TestUnauthorizedOrInvalidInvitationsAreRefused(t *testing.T) {
 	l := newLab(t, "enroll:mint", "event:deploy")
 	i := l.start()
 	client := rpcauth.Invitation{Kind: pki.KindClient, Name: "alice", Grants: []rpcauth.Grant{"admin"}}
@@ -202,7 +202,7 @@ func TestInvitationsThatNobodyMaySignAreRefused(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", name, err, test.want)
 		}
 	}
-	if all := i.Guests(); len(all) > 0 {
+	if all := i.OpenInvitations(); len(all) > 0 {
 		t.Errorf("%d invitations are alive", len(all))
 	}
 	if err := i.Invite(good); err != nil {
@@ -231,8 +231,8 @@ func TestInvitationWorksForOneHostAndForTenMinutes(t *testing.T) {
 	}
 	late := l.request(l.invite(i, rpcauth.Invitation{Kind: pki.KindNode, Name: "web-3"}))
 	l.now = l.now.Add(enroll.Life)
-	if refused, err := i.Enroll(late, ""); err != nil || refused.Refusal != enroll.Ended || len(i.Guests()) > 0 {
-		t.Errorf("after its time: got %+v (%v), %d alive", refused, err, len(i.Guests()))
+	if refused, err := i.Enroll(late, ""); err != nil || refused.Refusal != enroll.Ended || len(i.OpenInvitations()) > 0 {
+		t.Errorf("after its time: got %+v (%v), %d alive", refused, err, len(i.OpenInvitations()))
 	}
 }
 
@@ -276,7 +276,7 @@ func TestInvitationsAreBounded(t *testing.T) {
 		l.invite(i, rpcauth.Invitation{Kind: pki.KindNode, Name: pki.Name("web-" + strings.Repeat("1", n/8+1) + string(rune('0'+n%8)))})
 	}
 	if _, raw := l.sign(node); !errors.Is(i.Invite(raw), ErrFull) {
-		t.Errorf("there are %d invitations", len(i.Guests()))
+		t.Errorf("there are %d invitations", len(i.OpenInvitations()))
 	}
 	if content, err := os.ReadFile(l.path); err != nil || len(content) > maxFile/4 {
 		t.Errorf("the file has %d bytes (%v)", len(content), err)
@@ -286,7 +286,7 @@ func TestInvitationsAreBounded(t *testing.T) {
 }
 
 // A rollout invites and enrolls one host after another.
-func TestUsedInvitationsKeepNoHostOut(t *testing.T) {
+func TestUsedInvitationsDoNotBlockNewInvitations(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
 	var first []byte
@@ -304,7 +304,7 @@ func TestUsedInvitationsKeepNoHostOut(t *testing.T) {
 		}
 	}
 	for _, i := range []*Issuer{i, l.start()} {
-		if got := len(i.Guests()); got != MaxInvitations {
+		if got := len(i.OpenInvitations()); got != MaxInvitations {
 			t.Errorf("hosts can come with %d invitations, want %d", got, MaxInvitations)
 		}
 		if err := i.Invite(first); !errors.Is(err, rpcauth.ErrExpired) {
@@ -324,13 +324,13 @@ func TestRememberedInvitationsFitTheirFile(t *testing.T) {
 		Name: pki.Name(strings.Repeat("n", 63)), Ends: l.now.Add(enroll.Life).Unix(), Host: make([]byte, 32),
 		UsedAt: l.now.Unix(), Answer: make([]byte, 5<<10),
 	}
-	all := book{open: slices.Repeat([]invitation{full}, MaxInvitations+maxUsed)}
+	all := invitationBook{open: slices.Repeat([]invitation{full}, MaxInvitations+maxUsed)}
 	all.closeUsed()
 	i.mu.Lock()
 	err := i.saveLocked(all)
 	i.mu.Unlock()
-	if again := l.start(); err != nil || again.Lost() != nil || len(again.book.used) != maxUsed || len(again.Guests()) != MaxInvitations {
-		t.Errorf("%d are used and %d open (%v, %v), want %d and %d", len(again.book.used), len(again.Guests()), err, again.Lost(), maxUsed, MaxInvitations)
+	if again := l.start(); err != nil || again.LoadError() != nil || len(again.book.used) != maxUsed || len(again.OpenInvitations()) != MaxInvitations {
+		t.Errorf("%d are used and %d open (%v, %v), want %d and %d", len(again.book.used), len(again.OpenInvitations()), err, again.LoadError(), maxUsed, MaxInvitations)
 	}
 }
 
@@ -338,7 +338,7 @@ func TestRememberedInvitationsFitTheirFile(t *testing.T) {
 func TestHostsOfARolloutAreAllInvited(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
-	i.file.put = func(string, []byte) error { return nil } // which would take most of the time
+	i.file.writeFile = func(string, []byte) error { return nil } // which would take most of the time
 	for n := range 1000 {
 		order := node
 		order.Name = pki.Name(fmt.Sprintf("web-%d", n))
@@ -354,7 +354,7 @@ func TestInvitationsShareWrites(t *testing.T) {
 		l := newLab(t, "admin")
 		i := l.start()
 		full, writes := errors.New("no space left on device"), 0
-		i.file.put = func(string, []byte) error {
+		i.file.writeFile = func(string, []byte) error {
 			time.Sleep(time.Second)
 			if writes++; writes == 3 {
 				return full
@@ -378,11 +378,11 @@ func TestInvitationsShareWrites(t *testing.T) {
 			all.Go(invite(fmt.Sprintf("web-%d", n+1), nil))
 		}
 		synctest.Wait()
-		if got := len(i.Guests()); got != 0 {
+		if got := len(i.OpenInvitations()); got != 0 {
 			t.Errorf("%d that are not on disk are alive", got)
 		}
 		all.Wait()
-		if got := len(i.Guests()); got != 21 || writes != 2 {
+		if got := len(i.OpenInvitations()); got != 21 || writes != 2 {
 			t.Errorf("%d are alive after %d writes, want 21 after 2", got, writes)
 		}
 		// What builds on a change that is lost is lost with it.
@@ -391,17 +391,17 @@ func TestInvitationsShareWrites(t *testing.T) {
 		all.Go(invite("db-1", full))
 		all.Wait()
 		invite("db-2", nil)()
-		if got := len(l.start().Guests()) + len(i.Guests()); got != 22 || writes != 4 {
+		if got := len(l.start().OpenInvitations()) + len(i.OpenInvitations()); got != 22 || writes != 4 {
 			t.Errorf("%d are alive after %d writes, want 22 after 4", got, writes)
 		}
 	})
 }
 
-func TestNobodyBannedIsInvitedOrEnrolled(t *testing.T) {
+func TestBannedNameIsNeitherInvitedNorEnrolled(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
 	keys := l.invite(i, node)
-	l.by.Trust().SetRevoked(func(kind pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool {
+	l.authority.Trust().SetRevoked(func(kind pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool {
 		return kind == pki.KindNode && name == "web-2"
 	})
 	if answer, err := i.Enroll(l.request(keys), ""); err != nil || answer.Refusal != enroll.Taken {
@@ -418,20 +418,20 @@ func TestFullDiskIssuesNothing(t *testing.T) {
 	i := l.start()
 	request := l.request(l.invite(i, node))
 	full := errors.New("no space left on device")
-	i.file.put = func(string, []byte) error { return full }
+	i.file.writeFile = func(string, []byte) error { return full }
 	if _, raw := l.sign(rpcauth.Invitation{Kind: pki.KindNode, Name: "web-3"}); !errors.Is(i.Invite(raw), full) {
 		t.Error("an invitation that is not on disk is alive")
 	}
 	if answer, err := i.Enroll(request, ""); !errors.Is(err, full) || answer.Refusal != enroll.NotNow || len(answer.Credential) > 0 {
 		t.Errorf("got %+v (%v)", answer, err)
 	}
-	i.file.put = disk.Write
+	i.file.writeFile = disk.Write
 	if answer, err := i.Enroll(request, ""); err != nil || answer.Refusal != enroll.Granted {
 		t.Errorf("with space: got %+v (%v)", answer, err)
 	}
 }
 
-func TestDamagedFileOfInvitationsHoldsNone(t *testing.T) {
+func TestDamagedInvitationFileYieldsNoInvitations(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
 	request := l.request(l.invite(i, node))
@@ -441,7 +441,7 @@ func TestDamagedFileOfInvitationsHoldsNone(t *testing.T) {
 	}
 	foreign := newLab(t, "admin")
 	foreign.path = l.path
-	if foreign.start().Lost() == nil {
+	if foreign.start().LoadError() == nil {
 		t.Error("the invitations of another cluster are taken")
 	}
 	for _, cut := range []int{0, 1, len(good) / 2, len(good) - 1} {
@@ -449,59 +449,59 @@ func TestDamagedFileOfInvitationsHoldsNone(t *testing.T) {
 			t.Fatal(err)
 		}
 		i := l.start()
-		if answer, err := i.Enroll(request, ""); i.Lost() == nil || err == nil {
+		if answer, err := i.Enroll(request, ""); i.LoadError() == nil || err == nil {
 			t.Errorf("cut at %d: got %+v", cut, answer)
 		}
 	}
 }
 
-// keeper is an issuer that is killed now and then: at some step of its writes to disk. What it
+// crashingKeeper is an issuer that is killed now and then: at some step of its writes to disk. What it
 // would have answered then is lost.
-type keeper struct {
+type crashingKeeper struct {
 	lab *lab
 
-	mu     sync.RWMutex // held for writing while it is started again
-	issuer *Issuer
-	killed atomic.Bool
-	kills  int
+	mu       sync.RWMutex // held for writing while it is started again
+	issuer   *Issuer
+	isKilled atomic.Bool
+	kills    int
 }
 
 var errKilled = errors.New("killed")
 
-func (k *keeper) put(path string, content []byte) error {
-	if k.killed.Load() {
+func (k *crashingKeeper) put(path string, content []byte) error {
+	if k.isKilled.Load() {
 		return errKilled
 	}
 	switch rand.N(4) {
 	case 0: // before the write
-		k.killed.Store(true)
+		k.isKilled.Store(true)
 		return errKilled
 	case 1: // after it
 		if err := disk.Write(path, content); err != nil {
 			return err
 		}
-		k.killed.Store(true)
+		k.isKilled.Store(true)
 		return errKilled
 	}
 	return disk.Write(path, content)
 }
 
-func (k *keeper) start() {
+func (k *crashingKeeper) start() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.issuer == nil || k.killed.Load() {
+	if k.issuer == nil || k.isKilled.Load() {
 		k.issuer = k.lab.start()
-		k.killed.Store(false)
-		k.issuer.file.put = k.put
+		k.isKilled.Store(false)
+		k.issuer.file.writeFile = k.put
 		k.kills++
 	}
 }
 
-func (k *keeper) enroll(request []byte) *enroll.Answer {
+func (k *crashingKeeper) enroll(request []byte) *enroll.Answer {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
 	answer, err := k.issuer.Enroll(request, "")
-	if err != nil || k.killed.Load() {
+	if err != nil || k.isKilled.Load() {
 		return nil
 	}
 	return answer
@@ -517,10 +517,10 @@ func TestOneInvitationMakesAtMostOneIdentity(t *testing.T) {
 	}
 	l := newLab(t, "admin")
 	for range rounds {
-		k := &keeper{lab: l}
+		k := &crashingKeeper{lab: l}
 		k.start()
 		keys, raw := l.sign(node)
-		for k.issuer.Invite(raw) != nil || k.killed.Load() { // it is tried until it is alive
+		for k.issuer.Invite(raw) != nil || k.isKilled.Load() { // it is tried until it is alive
 			k.start()
 			keys, raw = l.sign(node)
 		}
@@ -576,7 +576,7 @@ func FuzzFileOfInvitationsHasOneEncoding(f *testing.F) {
 			return
 		}
 		again := i.file
-		again.put = func(_ string, content []byte) error {
+		again.writeFile = func(_ string, content []byte) error {
 			if string(content) != string(raw) {
 				t.Errorf("%x is written as %x", raw, content)
 			}
@@ -611,7 +611,7 @@ func TestInvitationIsForBothKeysOfAHost(t *testing.T) {
 	i, key := l.start(), newKey(t)
 	keys := l.invite(i, node)
 	for agreement, want := range []enroll.Refusal{enroll.Granted, enroll.Used} {
-		request := l.signWanted(keys, enroll.Wanted{Signing: key, Agreement: [32]byte{9, byte(agreement)}})
+		request := l.signKeyRequest(keys, enroll.KeyRequest{Signing: key, Agreement: [32]byte{9, byte(agreement)}})
 		if answer, err := i.Enroll(request, ""); err != nil || answer.Refusal != want {
 			t.Errorf("agreement key %d: got %+v (%v), want %d", agreement, answer, err, want)
 		}
@@ -625,7 +625,7 @@ func TestTokenOfAnInvitedClientIsListed(t *testing.T) {
 	if _, err := i.Enroll(l.request(l.invite(i, rpcauth.Invitation{Kind: pki.KindClient, Name: "alice", Grants: []rpcauth.Grant{"monitor"}})), ""); err != nil {
 		t.Fatal(err)
 	}
-	if all, err := i.issued.List(l.now); err != nil || len(all) != 1 || all[0].Subject != "alice" {
+	if all, err := i.issuedTokens.List(l.now); err != nil || len(all) != 1 || all[0].Subject != "alice" {
 		t.Errorf("got %+v (%v), want the token of alice", all, err)
 	}
 }
@@ -635,14 +635,14 @@ func TestLifeOfAnInvitationHasLimits(t *testing.T) {
 	for _, life := range []time.Duration{time.Second, pki.MinLife - time.Second, pki.RootLife + time.Second} {
 		order := node
 		order.Life, order.Ends, order.Host = life, l.now.Add(time.Minute), make([]byte, 32)
-		if _, err := rpcauth.SignInvitation(l.key, l.token, l.by.Trust().Cluster(), order); err == nil {
+		if _, err := rpcauth.SignInvitation(l.key, l.token, l.authority.Trust().Cluster(), order); err == nil {
 			t.Errorf("one for %s is signed", life)
 		}
 	}
 }
 
 // Threat K15: with a client that is revoked, the invitations end that it has made and that nobody has used.
-func TestInvitationOfARevokedClientIsOver(t *testing.T) {
+func TestInvitationOfRevokedClientIsRefused(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
 	used, unused := l.request(l.invite(i, node)), l.request(l.invite(i, rpcauth.Invitation{Kind: pki.KindClient, Name: "mallory", Grants: []rpcauth.Grant{"admin"}}))
@@ -650,7 +650,7 @@ func TestInvitationOfARevokedClientIsOver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.by.Trust().SetRevoked(func(kind pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool {
+	l.authority.Trust().SetRevoked(func(kind pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool {
 		return kind == pki.KindClient && name == "operator"
 	})
 	for _, i := range []*Issuer{i, l.start()} {

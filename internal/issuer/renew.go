@@ -14,11 +14,11 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Renewed is what a node or a client gets that wants its certificate renewed.
-type Renewed struct {
+// RenewalResult is what a node or a client gets that wants its certificate renewed.
+type RenewalResult struct {
 	enroll.Answer
-	Name  pki.Name
-	Ended time.Time // when the certificate of a node had expired; zero: it had not
+	Name      pki.Name
+	ExpiredAt time.Time // when the certificate of a node had expired; zero: it had not
 }
 
 // Renew answers such a node or client. It gets a certificate for the same name, key and roles, or
@@ -28,27 +28,27 @@ type Renewed struct {
 //
 // An error says that the request proves nothing. A caller that has proven to hold the key is
 // told why it gets no certificate.
-func (i *Issuer) Renew(raw []byte) (*Renewed, error) {
+func (i *Issuer) Renew(raw []byte) (*RenewalResult, error) {
 	request, err := enroll.ParseRenewal(raw)
 	if err != nil {
 		return nil, err
 	}
-	former, now := i.former, i.now()
+	former, now := i.verifyNodeRenewal, i.now()
 	if len(request.Token) > 0 {
-		former = i.formerClient
+		former = i.verifyClientRenewal
 	}
 	who, err := former(request, now)
 	if err != nil {
 		return nil, fmt.Errorf("renewal: %w", err)
 	}
-	if err := request.Verify(who.key, i.by.Trust().Cluster()); err != nil {
+	if err := request.Verify(who.key, i.authority.Trust().Cluster()); err != nil {
 		return nil, err
 	}
 	// An old request, which others have seen, renews nothing.
 	if now.Sub(request.Issued).Abs() > pki.Tolerance {
 		return nil, fmt.Errorf("renewal of %q: signed at %s", who.name, request.Issued.UTC())
 	}
-	renewed := &Renewed{Name: who.name, Ended: who.ended}
+	renewed := &RenewalResult{Name: who.name, ExpiredAt: who.expiredAt}
 	answer, err := who.renew()
 	if err != nil {
 		answer = &enroll.Answer{Refusal: enroll.NotNow, Detail: enroll.Detail(err)}
@@ -57,18 +57,18 @@ func (i *Issuer) Renew(raw []byte) (*Renewed, error) {
 	return renewed, nil
 }
 
-// holder owns the certificate to renew, if it holds the key.
-type holder struct {
-	name  pki.Name
-	key   ed25519.PublicKey
-	ended time.Time
-	renew func() (*enroll.Answer, error)
+// renewalApplicant owns the certificate to renew, if it holds the key.
+type renewalApplicant struct {
+	name      pki.Name
+	key       ed25519.PublicKey
+	expiredAt time.Time
+	renew     func() (*enroll.Answer, error)
 }
 
-// former verifies the credential of a node. One that has expired is judged by its last moment: its
+// verifyNodeRenewal verifies the credential of a node. One that has expired is judged by its last moment: its
 // issuer may have ended with it.
-func (i *Issuer) former(request *enroll.Renewal, now time.Time) (*holder, error) {
-	trust := i.by.Trust()
+func (i *Issuer) verifyNodeRenewal(request *enroll.Renewal, now time.Time) (*renewalApplicant, error) {
+	trust := i.authority.Trust()
 	claimed, err := trust.ReadVerified(request.Credential) // only its end is used before it is verified
 	if err != nil {
 		return nil, err
@@ -82,7 +82,7 @@ func (i *Issuer) former(request *enroll.Renewal, now time.Time) (*holder, error)
 	}
 	own, err := trust.VerifyFormer(request.Credential, then)
 	if errors.Is(err, pki.ErrNotListed) {
-		err = i.by.CheckRenewal(own)
+		err = i.authority.CheckRenewal(own)
 	}
 	if err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func (i *Issuer) former(request *enroll.Renewal, now time.Time) (*holder, error)
 	if own.Kind != pki.KindNode {
 		return nil, fmt.Errorf("%w: not the credential of a node", pki.ErrMismatch)
 	}
-	return &holder{own.Name, own.SigningKey, ended, func() (*enroll.Answer, error) { return i.renewNode(own, now) }}, nil
+	return &renewalApplicant{own.Name, own.SigningKey, ended, func() (*enroll.Answer, error) { return i.renewNode(own, now) }}, nil
 }
 
 func (i *Issuer) renewNode(former *pki.Credential, now time.Time) (*enroll.Answer, error) {
@@ -100,30 +100,30 @@ func (i *Issuer) renewNode(former *pki.Credential, now time.Time) (*enroll.Answe
 	}
 	answer, err := i.answerOrder(issue.NodeRenewal{Former: former}, now)
 	if err == nil {
-		i.noteEnrolled(enrollments.Enrollment{Kind: former.Kind, Name: former.Name, Key: [32]byte(former.SigningKey)}, answer.Chain, nil, now)
+		i.recordEnrollment(enrollments.Enrollment{Kind: former.Kind, Name: former.Name, Key: [32]byte(former.SigningKey)}, answer.Chain, nil, now)
 	}
 	return answer, err
 }
 
-// formerClient verifies the certificate and the token of a client, which must be valid now.
-func (i *Issuer) formerClient(request *enroll.Renewal, now time.Time) (*holder, error) {
+// verifyClientRenewal verifies the certificate and the token of a client, which must be valid now.
+func (i *Issuer) verifyClientRenewal(request *enroll.Renewal, now time.Time) (*renewalApplicant, error) {
 	chain, err := x509.ParseCertificates(slices.Concat(request.Certificate, request.Issuer))
 	if err != nil {
 		return nil, err
 	}
-	order, err := issue.VerifyClient(i.by.Trust(), chain, request.Token, now)
+	order, err := issue.VerifyClient(i.authority.Trust(), chain, request.Token, now)
 	if err != nil {
 		return nil, err
 	}
-	return &holder{order.Token.Subject, order.Token.Key, time.Time{}, func() (*enroll.Answer, error) { return i.renewClient(order, now) }}, nil
+	return &renewalApplicant{order.Token.Subject, order.Token.Key, time.Time{}, func() (*enroll.Answer, error) { return i.renewClient(order, now) }}, nil
 }
 
 func (i *Issuer) renewClient(order issue.ClientRenewal, now time.Time) (*enroll.Answer, error) {
 	answer, err := i.answerOrder(order, now)
 	if err == nil {
 		token := order.Token
-		_ = i.issued.Add(answer.Token) // a full disk must not lock the client out
-		i.noteEnrolled(enrollments.Enrollment{Kind: pki.KindClient, Name: token.Subject, Key: [32]byte(token.Key), Grants: token.Grants}, answer.Chain, nil, now)
+		_ = i.issuedTokens.Add(answer.Token) // a full disk must not lock the client out
+		i.recordEnrollment(enrollments.Enrollment{Kind: pki.KindClient, Name: token.Subject, Key: [32]byte(token.Key), Grants: token.Grants}, answer.Chain, nil, now)
 	}
 	return answer, err
 }

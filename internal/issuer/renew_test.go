@@ -18,7 +18,7 @@ import (
 // renewal is what a node with this key and credential asks for.
 func (l *lab) renewal(key ed25519.PrivateKey, credential []byte, at time.Time) []byte {
 	l.t.Helper()
-	raw, err := enroll.Renewal{Credential: credential, Issued: at}.Sign(key, l.by.Trust().Cluster())
+	raw, err := enroll.Renewal{Credential: credential, Issued: at}.Sign(key, l.authority.Trust().Cluster())
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -27,7 +27,7 @@ func (l *lab) renewal(key ed25519.PrivateKey, credential []byte, at time.Time) [
 
 func (l *lab) node(key ed25519.PrivateKey) []byte {
 	l.t.Helper()
-	issued, err := l.by.Node(pki.NodeRequest{Name: "web-2", SigningKey: key.Public().(ed25519.PublicKey), AgreementKey: [32]byte{9}, Life: time.Hour}, l.now)
+	issued, err := l.authority.Node(pki.NodeRequest{Name: "web-2", SigningKey: key.Public().(ed25519.PublicKey), AgreementKey: [32]byte{9}, Life: time.Hour}, l.now)
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func TestRenewalIsForTheSameNodeAndItsKeyAlone(t *testing.T) {
 	if after.Name != "web-2" || !after.SigningKey.Equal(before.SigningKey) || !after.NotBefore.Equal(before.NotBefore) || !after.NotAfter.After(before.NotAfter) {
 		t.Errorf("got %+v, want %+v for longer", after, before)
 	}
-	client, err := l.by.Client(pki.ClientRequest{Name: "alice", SigningKey: key.Public().(ed25519.PublicKey)}, l.now)
+	client, err := l.authority.Client(pki.ClientRequest{Name: "alice", SigningKey: key.Public().(ed25519.PublicKey)}, l.now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,14 +70,14 @@ func TestRenewalIsForTheSameNodeAndItsKeyAlone(t *testing.T) {
 			t.Errorf("%s: got %+v (%v), want %v", name, answer, err, test.want)
 		}
 	}
-	l.by.Trust().SetRevoked(func(pki.Kind, pki.Name, ed25519.PublicKey, time.Time) bool { return true })
+	l.authority.Trust().SetRevoked(func(pki.Kind, pki.Name, ed25519.PublicKey, time.Time) bool { return true })
 	if answer, err := i.Renew(l.renewal(key, first, l.now)); err != nil || !isRefused(answer, "revoked") {
 		t.Errorf("a revoked node: got %+v (%v)", answer, err)
 	}
 }
 
 // isRefused reports whether a node got nothing but the reason.
-func isRefused(r *Renewed, reason string) bool {
+func isRefused(r *RenewalResult, reason string) bool {
 	return r.Refusal == enroll.NotNow && strings.Contains(r.Detail, reason) && r.Chain == nil && r.Credential == nil
 }
 
@@ -89,7 +89,7 @@ func TestExpiredNodeReturnsForThirtyDays(t *testing.T) {
 	ended := l.credentialOf(&enroll.Answer{Credential: former}).NotAfter
 	l.now = ended.Add(pki.ReturnTime)
 	answer, err := i.Renew(l.renewal(key, former, l.now))
-	if err != nil || !answer.Ended.Equal(ended) || answer.Name != "web-2" {
+	if err != nil || !answer.ExpiredAt.Equal(ended) || answer.Name != "web-2" {
 		t.Fatalf("got %+v (%v)", answer, err)
 	}
 	if got := l.credentialOf(&answer.Answer); got.NotAfter.Sub(l.now).Round(time.Minute) != time.Hour || !got.NotBefore.Before(ended) {
@@ -98,11 +98,11 @@ func TestExpiredNodeReturnsForThirtyDays(t *testing.T) {
 	if answer, err := i.Renew(l.renewal(newKey(t), former, l.now)); !errors.Is(err, cose.ErrSignature) {
 		t.Errorf("with another key: got %+v (%v)", answer, err)
 	}
-	l.by.Trust().SetRevoked(func(pki.Kind, pki.Name, ed25519.PublicKey, time.Time) bool { return true })
+	l.authority.Trust().SetRevoked(func(pki.Kind, pki.Name, ed25519.PublicKey, time.Time) bool { return true })
 	if answer, err := i.Renew(l.renewal(key, former, l.now)); err != nil || !isRefused(answer, "revoked") {
 		t.Errorf("revoked meanwhile: got %+v (%v)", answer, err)
 	}
-	l.by.Trust().SetRevoked(nil)
+	l.authority.Trust().SetRevoked(nil)
 	l.now = l.now.Add(time.Second)
 	if answer, err := i.Renew(l.renewal(key, former, l.now)); err != nil || !isRefused(answer, "30 days") {
 		t.Errorf("a second later: got %+v (%v)", answer, err)
@@ -113,7 +113,7 @@ func TestExpiredNodeReturnsForThirtyDays(t *testing.T) {
 func (l *lab) issuer(keeper pki.Name) *pki.Authority {
 	l.t.Helper()
 	key := newKey(l.t)
-	der, err := l.by.Issuer(keeper, key.Public().(ed25519.PublicKey), l.now)
+	der, err := l.authority.Issuer(keeper, key.Public().(ed25519.PublicKey), l.now)
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -121,10 +121,10 @@ func (l *lab) issuer(keeper pki.Name) *pki.Authority {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	if _, err := l.by.Trust().AddIssuer(der, l.now); err != nil {
+	if _, err := l.authority.Trust().AddIssuer(der, l.now); err != nil {
 		l.t.Fatal(err)
 	}
-	by, err := pki.NewAuthority(cert, key, l.by.Trust())
+	by, err := pki.NewAuthority(cert, key, l.authority.Trust())
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -135,7 +135,7 @@ func (l *lab) issuer(keeper pki.Name) *pki.Authority {
 // of its issuer.
 func (l *lab) clientRenewal(key ed25519.PrivateKey, certificate, token []byte, issuer ...[]byte) []byte {
 	l.t.Helper()
-	raw, err := enroll.Renewal{Certificate: certificate, Token: token, Issued: l.now, Issuer: slices.Concat(issuer...)}.Sign(key, l.by.Trust().Cluster())
+	raw, err := enroll.Renewal{Certificate: certificate, Token: token, Issued: l.now, Issuer: slices.Concat(issuer...)}.Sign(key, l.authority.Trust().Cluster())
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -146,11 +146,11 @@ func (l *lab) clientRenewal(key ed25519.PrivateKey, certificate, token []byte, i
 func (l *lab) client(key ed25519.PrivateKey, name pki.Name, life, tokenLife time.Duration) (certificate, token []byte) {
 	l.t.Helper()
 	public := key.Public().(ed25519.PublicKey)
-	issued, err := l.by.Client(pki.ClientRequest{Name: name, SigningKey: public, Life: life}, l.now)
+	issued, err := l.authority.Client(pki.ClientRequest{Name: name, SigningKey: public, Life: life}, l.now)
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	_, token, err = rpcauth.Mint(l.by, rpcauth.TokenRequest{Subject: name, Key: public, Grants: []rpcauth.Grant{"event:deploy"}, Life: tokenLife}, l.now)
+	_, token, err = rpcauth.Mint(l.authority, rpcauth.TokenRequest{Subject: name, Key: public, Grants: []rpcauth.Grant{"event:deploy"}, Life: tokenLife}, l.now)
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -158,7 +158,7 @@ func (l *lab) client(key ed25519.PrivateKey, name pki.Name, life, tokenLife time
 }
 
 // Threat K15: a renewed client has no more rights than before, nor another time of issue.
-func TestRenewedClientIsTheSameForLonger(t *testing.T) {
+func TestClientRenewalChangesOnlyTheExpiry(t *testing.T) {
 	l := newLab(t, "admin")
 	i, key := l.start(), newKey(t)
 	certificate, token := l.client(key, "alice", time.Hour, time.Hour)
@@ -182,7 +182,7 @@ func TestRenewedClientIsTheSameForLonger(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	who, err := l.by.Trust().VerifyChain([]*x509.Certificate{cert}, l.now, pki.KindClient)
+	who, err := l.authority.Trust().VerifyChain([]*x509.Certificate{cert}, l.now, pki.KindClient)
 	if err != nil || who.Name != "alice" || !cert.NotBefore.Equal(before.NotBefore) || cert.NotAfter.Sub(l.now).Round(time.Minute) != time.Hour || !cert.NotAfter.Equal(after.NotAfter) {
 		t.Errorf("the certificate is for %+v, from %s to %s (%v)", who, cert.NotBefore, cert.NotAfter, err)
 	}
@@ -211,11 +211,11 @@ func TestClientIsRenewedWithItsOwnKeyAndTokenAlone(t *testing.T) {
 	if answer, err := i.Renew(l.clientRenewal(key, certificate, short)); err != nil || !isRefused(answer, "shorter time") {
 		t.Errorf("a token for 10 minutes: got %+v (%v)", answer, err)
 	}
-	l.by.Trust().SetRevoked(func(kind pki.Kind, _ pki.Name, _ ed25519.PublicKey, _ time.Time) bool { return kind == pki.KindClient })
+	l.authority.Trust().SetRevoked(func(kind pki.Kind, _ pki.Name, _ ed25519.PublicKey, _ time.Time) bool { return kind == pki.KindClient })
 	if answer, err := i.Renew(l.clientRenewal(key, certificate, token)); !errors.Is(err, pki.ErrRevoked) {
 		t.Errorf("a revoked client: got %+v (%v)", answer, err)
 	}
-	l.by.Trust().SetRevoked(nil)
+	l.authority.Trust().SetRevoked(nil)
 	l.now = l.now.Add(2 * time.Hour)
 	if answer, err := i.Renew(l.clientRenewal(key, certificate, token)); !errors.Is(err, pki.ErrExpired) {
 		t.Errorf("an expired client: got %+v (%v)", answer, err)
@@ -223,12 +223,12 @@ func TestClientIsRenewedWithItsOwnKeyAndTokenAlone(t *testing.T) {
 }
 
 // A life that somebody has typed is an end, at each keeper and after a restart. The default life goes on.
-func TestLifeThatWasTypedIsNotRenewed(t *testing.T) {
+func TestClientWithExplicitLifetimeIsNotRenewed(t *testing.T) {
 	for _, life := range []time.Duration{8 * time.Hour, 0} {
 		l := newLab(t, "admin")
 		key := newKey(t)
 		keys := l.invite(l.start(), rpcauth.Invitation{Kind: pki.KindClient, Name: "alice", Grants: []rpcauth.Grant{"event:deploy"}, Life: life})
-		got, err := l.start().Enroll(l.signWanted(keys, enroll.Wanted{Signing: key}), "")
+		got, err := l.start().Enroll(l.signKeyRequest(keys, enroll.KeyRequest{Signing: key}), "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -252,7 +252,7 @@ func TestLifeThatWasTypedIsNotRenewed(t *testing.T) {
 }
 
 // After the eviction of the keeper that has issued it, a client that is made to end is signed by another, to the same end.
-func TestClientThatIsMadeToEndKeepsItsEndWithAnotherKeeper(t *testing.T) {
+func TestFinalClientKeepsItsExpiryWhenAnotherKeeperSignsIt(t *testing.T) {
 	l := newLab(t, "admin")
 	key := newKey(t)
 	stolen, keeper := l.issuer("web-1"), l.issuer("web-2")
@@ -265,7 +265,7 @@ func TestClientThatIsMadeToEndKeepsItsEndWithAnotherKeeper(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.by = keeper
+	l.authority = keeper
 	i := l.start()
 	if _, err := i.verifier.VerifyToken(former, l.now); err != nil { // from now on it is accepted
 		t.Fatal(err)
@@ -273,7 +273,7 @@ func TestClientThatIsMadeToEndKeepsItsEndWithAnotherKeeper(t *testing.T) {
 	if answer, err := i.Renew(l.clientRenewal(key, issued.Chain[0], former, issued.Chain[1])); err != nil || !isRefused(answer, "shorter time") {
 		t.Errorf("before the eviction: got %+v (%v)", answer, err)
 	}
-	l.by.Trust().SetRevoked(func(kind pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool {
+	l.authority.Trust().SetRevoked(func(kind pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool {
 		return kind == pki.KindNode && name == "web-1"
 	})
 	l.now = l.now.Add(6 * time.Hour)
@@ -286,7 +286,7 @@ func TestClientThatIsMadeToEndKeepsItsEndWithAnotherKeeper(t *testing.T) {
 		t.Fatal(err)
 	}
 	after, err := i.verifier.VerifyToken(answer.Token, l.now)
-	if err != nil || !after.NotAfter.Equal(before.NotAfter) || after.SignerRevoked(l.by.Trust()) {
+	if err != nil || !after.NotAfter.Equal(before.NotAfter) || after.SignerRevoked(l.authority.Trust()) {
 		t.Errorf("the token ended at %s and ends at %v (%v)", before.NotAfter, after, err)
 	}
 	if again, err := i.Renew(l.clientRenewal(key, answer.Chain[0], answer.Token, answer.Chain[1])); err != nil || !isRefused(again, "shorter time") {

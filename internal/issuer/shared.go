@@ -11,17 +11,17 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// use is that of an invitation for several hosts by one of them.
-type use struct {
+// invitationUse is that of an invitation for several hosts by one of them.
+type invitationUse struct {
 	_    struct{} `cbor:",toarray"`
 	Name pki.Name
 	Key  [32]byte // its signing key
 	At   int64    // seconds since 1970
 }
 
-// unseenTime is how long the name of a host that has enrolled is taken before any member has seen that host. It
+// nameReservationTime is how long the name of a host that has enrolled is taken before any member has seen that host. It
 // enrolls and starts its agent by one command, as a rule.
-const unseenTime = time.Hour
+const nameReservationTime = time.Hour
 
 // answerSharedLocked answers a request made with an invitation for several hosts. The same host gets a new certificate
 // when it asks again, and counts once.
@@ -36,11 +36,11 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 	}
 	// Threat N21: a host that was evicted still has the line, and would return by another name.
 	for _, by := range one.Uses {
-		if i.by.Trust().CheckRevoked(pki.KindNode, by.Name, by.Key[:], time.Unix(by.At, 0).Add(-pki.Backdate)) != nil {
+		if i.authority.Trust().CheckRevoked(pki.KindNode, by.Name, by.Key[:], time.Unix(by.At, 0).Add(-pki.Backdate)) != nil {
 			return &enroll.Answer{Refusal: enroll.Ended, Detail: fmt.Sprintf("%s, which came by it, was evicted", by.Name)}, nil
 		}
 	}
-	isRetry := slices.ContainsFunc(one.Uses, func(by use) bool { return by.Key == request.Signing && by.Name == request.Name })
+	isRetry := slices.ContainsFunc(one.Uses, func(by invitationUse) bool { return by.Key == request.Signing && by.Name == request.Name })
 	switch {
 	case isRetry:
 	case request.Name == "" || !order.Fits(request.Name):
@@ -50,11 +50,11 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 	case one.isUsed():
 		return &enroll.Answer{Refusal: enroll.Full, Detail: fmt.Sprintf("%d", one.Hosts)}, nil
 	}
-	if other := i.unseen(request, now); other != nil {
-		return &enroll.Answer{Refusal: enroll.Taken, Detail: fmt.Sprintf("another host called %s has enrolled at %s", other.Name, other.LetIn().Format("15:04:05 UTC"))}, nil
+	if other := i.findRecentEnrollment(request, now); other != nil {
+		return &enroll.Answer{Refusal: enroll.Taken, Detail: fmt.Sprintf("another host called %s has enrolled at %s", other.Name, other.EnrolledAt().Format("15:04:05 UTC"))}, nil
 	}
 	one.Name = request.Name
-	answer, err := i.signPromised(one, order.Token, request, now)
+	answer, err := i.issueForInvitation(one, order.Token, request, now)
 	if errors.Is(err, ErrBanned) {
 		return &enroll.Answer{Refusal: enroll.Taken, Detail: enroll.Detail(err)}, nil
 	}
@@ -63,9 +63,9 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 	}
 	if !isRetry {
 		one.Name = ""
-		one.Uses = append(slices.Clone(one.Uses), use{Name: request.Name, Key: request.Signing, At: now.Unix()})
+		one.Uses = append(slices.Clone(one.Uses), invitationUse{Name: request.Name, Key: request.Signing, At: now.Unix()})
 		// Another host may ask for this name while the file is written.
-		who := i.noteEnrolled(enrollments.Enrollment{Kind: pki.KindNode, Name: request.Name, Key: request.Signing}, answer.Chain, order.Token, now)
+		who := i.recordEnrollment(enrollments.Enrollment{Kind: pki.KindNode, Name: request.Name, Key: request.Signing}, answer.Chain, order.Token, now)
 		err = i.useLocked(at, one, who)
 	} else {
 		err = i.awaitDiskLocked()
@@ -73,10 +73,10 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 	return answer, err
 }
 
-// unseen returns another host that has enrolled with the name of a request so recently that members may not know it.
-func (i *Issuer) unseen(request *enroll.Request, now time.Time) *enrollments.Enrollment {
-	for _, one := range i.enrolled.All().Of(pki.KindNode, request.Name) {
-		if one.Key != request.Signing && one.Stands(i.by.Trust(), now) && now.Sub(one.LetIn()) < unseenTime {
+// findRecentEnrollment returns another host that has enrolled with the name of a request so recently that members may not know it.
+func (i *Issuer) findRecentEnrollment(request *enroll.Request, now time.Time) *enrollments.Enrollment {
+	for _, one := range i.enrollmentBook.All().FindByName(pki.KindNode, request.Name) {
+		if one.Key != request.Signing && one.IsUsable(i.authority.Trust(), now) && now.Sub(one.EnrolledAt()) < nameReservationTime {
 			return &one
 		}
 	}

@@ -13,15 +13,15 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// several is an invitation for hosts of a week.
-func (l *lab) several(hosts int) rpcauth.Invitation {
+// sharedInvitation is an invitation for hosts of a week.
+func (l *lab) sharedInvitation(hosts int) rpcauth.Invitation {
 	return rpcauth.Invitation{Kind: pki.KindNode, Hosts: hosts, Names: "web-*", Ends: l.now.Add(7 * 24 * time.Hour)}
 }
 
 // requestAs is what a host with fresh keys and a name asks for.
 func (l *lab) requestAs(keys enroll.Keys, name pki.Name) []byte {
 	l.t.Helper()
-	return l.signWanted(keys, enroll.Wanted{Signing: newKey(l.t), Agreement: [32]byte{9}, Name: name})
+	return l.signKeyRequest(keys, enroll.KeyRequest{Signing: newKey(l.t), Agreement: [32]byte{9}, Name: name})
 }
 
 func (l *lab) enroll(i *Issuer, request []byte, inUse string) *enroll.Answer {
@@ -37,7 +37,7 @@ func TestInvitationForSeveralHostsCountsThemExactly(t *testing.T) {
 	const hosts = 5
 	l := newLab(t, "enroll:mint")
 	i := l.start()
-	keys := l.invite(i, l.several(hosts))
+	keys := l.invite(i, l.sharedInvitation(hosts))
 	var requests [][]byte
 	for n := range 3 * hosts {
 		requests = append(requests, l.requestAs(keys, pki.Name(fmt.Sprintf("web-%d", n))))
@@ -69,16 +69,16 @@ func TestInvitationForSeveralHostsCountsThemExactly(t *testing.T) {
 	if granted.Load() != hosts {
 		t.Errorf("after a restart the same %d hosts are served again, and it were %d", hosts, granted.Load())
 	}
-	if guests := i.Guests(); len(guests) != 1 || guests[0].Used != hosts || guests[0].Hosts != hosts || guests[0].Name != "web-*" || guests[0].By != "operator" {
+	if guests := i.OpenInvitations(); len(guests) != 1 || guests[0].UseCount != hosts || guests[0].Hosts != hosts || guests[0].Name != "web-*" || guests[0].Inviter != "operator" {
 		t.Errorf("listed as %+v", guests)
 	}
 }
 
-func TestInvitationForSeveralHostsReplacesNobody(t *testing.T) {
+func TestSharedInvitationReplacesNoHost(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
-	keys := l.invite(i, l.several(9))
-	if guests := i.Guests(); guests[0].MayReplace {
+	keys := l.invite(i, l.sharedInvitation(9))
+	if guests := i.OpenInvitations(); guests[0].MayReplace {
 		t.Error("its hosts may replace one that is away")
 	}
 	first := l.enroll(i, l.requestAs(keys, "web-1"), "")
@@ -101,7 +101,7 @@ func TestInvitationForSeveralHostsReplacesNobody(t *testing.T) {
 	// An invitation that lasts longer replaces no host either.
 	lasting := rpcauth.Invitation{Kind: pki.KindNode, Name: "web-4", Ends: l.now.Add(time.Hour)}
 	l.invite(i, lasting)
-	for _, guest := range i.Guests() {
+	for _, guest := range i.OpenInvitations() {
 		if guest.Name == "web-4" && guest.MayReplace {
 			t.Error("a host with an invitation for an hour may replace one that is away")
 		}
@@ -109,19 +109,19 @@ func TestInvitationForSeveralHostsReplacesNobody(t *testing.T) {
 }
 
 // A host that was evicted still has the line.
-func TestInvitationForSeveralHostsEnds(t *testing.T) {
+func TestSharedInvitationEndsByEvictionRevocationOrExpiry(t *testing.T) {
 	revoke := func(l *lab, revoked pki.Name) {
-		l.by.Trust().SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool { return name == revoked })
+		l.authority.Trust().SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool { return name == revoked })
 	}
 	for what, end := range map[string]func(*lab, enroll.Keys){
 		"a host of it was evicted": func(l *lab, _ enroll.Keys) { revoke(l, "web-1") },
-		"it was closed":            func(l *lab, keys enroll.Keys) { revoke(l, rpcauth.InvitationName(keys.Host)) },
+		"it was closed":            func(l *lab, keys enroll.Keys) { revoke(l, rpcauth.InvitationName(keys.HostKey)) },
 		"its client was evicted":   func(l *lab, _ enroll.Keys) { revoke(l, "operator") },
 		"its time is over":         func(l *lab, _ enroll.Keys) { l.now = l.now.Add(7 * 24 * time.Hour) },
 	} {
 		l := newLab(t, "enroll:mint")
 		i := l.start()
-		keys := l.invite(i, l.several(9))
+		keys := l.invite(i, l.sharedInvitation(9))
 		first, second := l.requestAs(keys, "web-1"), l.requestAs(keys, "web-2")
 		if got := l.enroll(i, first, ""); got.Refusal != enroll.Granted {
 			t.Fatalf("got %+v", got)
@@ -144,9 +144,9 @@ func TestOnlyNodesShareAnInvitation(t *testing.T) {
 		"a name too":     {Kind: pki.KindNode, Hosts: 2, Names: "*", Name: "web-1"},
 	} {
 		order.Ends = l.now.Add(time.Minute)
-		keys := enroll.New(l.by.Trust().Cluster(), order.Ends).Keys()
-		order.Knock, order.Keeper, order.Host = keys.Knock, keys.Keeper, keys.Host
-		if _, err := rpcauth.SignInvitation(l.key, l.token, l.by.Trust().Cluster(), order); err == nil {
+		keys := enroll.New(l.authority.Trust().Cluster(), order.Ends).Keys()
+		order.Knock, order.Keeper, order.Host = keys.PreambleKey, keys.KeeperKey, keys.HostKey
+		if _, err := rpcauth.SignInvitation(l.key, l.token, l.authority.Trust().Cluster(), order); err == nil {
 			t.Errorf("%s: signed", what)
 		}
 	}

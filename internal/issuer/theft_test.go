@@ -17,7 +17,7 @@ import (
 // signList signs a trust list with the root key of the lab.
 func (l *lab) signList(list pki.TrustList) []byte {
 	l.t.Helper()
-	raw, err := l.by.SignTrustList(list, l.now)
+	raw, err := l.authority.SignTrustList(list, l.now)
 	l.now = l.now.Add(time.Second) // the command waits for the next second
 	if err != nil {
 		l.t.Fatal(err)
@@ -27,32 +27,32 @@ func (l *lab) signList(list pki.TrustList) []byte {
 
 func (l *lab) addList(raw []byte) {
 	l.t.Helper()
-	if _, err := l.by.Trust().AddTrustList(raw); err != nil {
+	if _, err := l.authority.Trust().AddTrustList(raw); err != nil {
 		l.t.Fatal(err)
 	}
 }
 
-func wantEnded(t *testing.T, name string, answer *enroll.Answer) {
+func wantEndedByTrustList(t *testing.T, name string, answer *enroll.Answer) {
 	t.Helper()
 	if answer.Refusal != enroll.Ended || len(answer.Chain) > 0 || !strings.Contains(answer.Detail, "trust list") {
 		t.Errorf("%s: got refusal %d with %q, want an end by the trust list", name, answer.Refusal, answer.Detail)
 	}
 }
 
-func TestInvitationsFromBeforeATrustListEnrollNobody(t *testing.T) {
+func TestInvitationsFromBeforeATrustListAreRefused(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
 	requests := map[string][]byte{
 		"without an order": l.request(l.invite(i, rpcauth.Invitation{Kind: pki.KindNode, Name: "web-1"})),
 		"node":             l.request(l.invite(i, node)),
 		"used":             l.request(l.invite(i, rpcauth.Invitation{Kind: pki.KindNode, Name: "web-3"})),
-		"several":          l.requestAs(l.invite(i, l.several(2)), "web-4"),
+		"several":          l.requestAs(l.invite(i, l.sharedInvitation(2)), "web-4"),
 	}
 	l.enroll(i, requests["used"], "")
 	i.book.open[0].Order = nil // as the first release stored it
 	l.addList(l.signList(pki.TrustList{}))
 	for name, request := range requests {
-		wantEnded(t, name, l.enroll(i, request, ""))
+		wantEndedByTrustList(t, name, l.enroll(i, request, ""))
 	}
 
 	l.token = l.mint("admin")
@@ -77,13 +77,13 @@ func TestNameOfAnEndedClientIsFree(t *testing.T) {
 	enrollAlice(enroll.Taken)
 }
 
-func TestEndedIssuingKeyEnrollsNobody(t *testing.T) {
+func TestEndedIssuingKeyRefusesEnrollments(t *testing.T) {
 	l := newLab(t, "admin")
 	stolen := l.issuer("web-1")
 	l.addList(l.signList(pki.TrustList{Ended: []pki.ListEntry{pki.ListEntry(stolen.KeyID())}}))
-	l.token, l.by = l.mint("admin"), stolen
+	l.token, l.authority = l.mint("admin"), stolen
 	i := l.start()
-	wantEnded(t, "node", l.enroll(i, l.request(l.invite(i, node)), ""))
+	wantEndedByTrustList(t, "node", l.enroll(i, l.request(l.invite(i, node)), ""))
 }
 
 // interruptedKey is a key that calls a function before each signature.
@@ -101,15 +101,15 @@ func (k interruptedKey) Sign(random io.Reader, message []byte, options crypto.Si
 func TestListThatArrivesDuringAnEnrollmentEndsTheInvitation(t *testing.T) {
 	l := newLab(t, "admin")
 	list, interrupt := l.signList(pki.TrustList{}), func() {}
-	by, err := pki.NewIssuer([]*x509.Certificate{l.by.Certificate(l.now)}, interruptedKey{l.by.Signer(), &interrupt}, l.by.Trust())
+	by, err := pki.NewIssuer([]*x509.Certificate{l.authority.Certificate(l.now)}, interruptedKey{l.authority.Signer(), &interrupt}, l.authority.Trust())
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.by = by
+	l.authority = by
 	i := l.start()
 	request := l.request(l.invite(i, rpcauth.Invitation{Kind: pki.KindClient, Name: "mallory", Grants: []rpcauth.Grant{"admin"}}))
 	interrupt = func() { l.addList(list) }
-	wantEnded(t, "client", l.enroll(i, request, ""))
+	wantEndedByTrustList(t, "client", l.enroll(i, request, ""))
 }
 
 // The first list names a node of the attacker by mistake. The attacker then signs the mark with the stolen key.
@@ -128,7 +128,7 @@ func TestMarkOfAnEndedKeyDoesNotSurviveARenewal(t *testing.T) {
 	}
 	credential := l.credentialOf(&renewed.Answer)
 	l.addList(l.signList(pki.TrustList{}))
-	if err := l.by.Trust().CheckListed(credential); err == nil {
+	if err := l.authority.Trust().CheckListed(credential); err == nil {
 		t.Errorf("the node counts under the corrected list, want %v", pki.ErrNotListed)
 	}
 }

@@ -4,25 +4,25 @@ import "sync"
 
 // writer has changes that are made at the same time share one write to the disk.
 type writer struct {
-	busy   bool       // a write is under way
-	next   *write     // of the changes since that began
-	latest *write     // of the latest change
-	ended  *sync.Cond // signalled after each write
+	isWriting bool        // a write is under way
+	next      *batchWrite // of the changes since that began
+	latest    *batchWrite // of the latest change
+	writeDone *sync.Cond  // signalled after each write
 }
 
-// write is one write of the file.
-type write struct {
-	over bool
-	err  error
+// batchWrite is one write of the file.
+type batchWrite struct {
+	isDone bool
+	err    error
 }
 
 func newWriter(mu *sync.Mutex) writer {
-	return writer{next: new(write), latest: &write{over: true}, ended: sync.NewCond(mu)}
+	return writer{next: new(batchWrite), latest: &batchWrite{isDone: true}, writeDone: sync.NewCond(mu)}
 }
 
 // saveLocked changes what the issuer remembers, and returns when that is on disk. After an error nothing has changed.
 // The lock is given up meanwhile.
-func (i *Issuer) saveLocked(next book) error {
+func (i *Issuer) saveLocked(next invitationBook) error {
 	i.book, i.writer.latest = next, i.writer.next
 	return i.awaitDiskLocked()
 }
@@ -31,28 +31,28 @@ func (i *Issuer) saveLocked(next book) error {
 func (i *Issuer) awaitDiskLocked() error {
 	w := &i.writer
 	mine := w.latest
-	if mine.over {
+	if mine.isDone {
 		return nil
 	}
-	for !mine.over {
-		if w.busy {
-			w.ended.Wait()
+	for !mine.isDone {
+		if w.isWriting {
+			w.writeDone.Wait()
 			continue
 		}
-		w.busy, w.next = true, new(write) // mine is the former one: no other is open while none is under way
+		w.isWriting, w.next = true, new(batchWrite) // mine is the former one: no other is open while none is under way
 		writing := i.book
 		i.mu.Unlock()
 		err := i.file.write(writing)
 		i.mu.Lock()
-		w.busy, mine.over, mine.err = false, true, err
+		w.isWriting, mine.isDone, mine.err = false, true, err
 		if err == nil {
 			i.onDisk = writing
 		} else {
 			// Changes that were made meanwhile build on those that are lost.
-			w.next.over, w.next.err = true, err
-			i.book, w.next = i.onDisk, new(write)
+			w.next.isDone, w.next.err = true, err
+			i.book, w.next = i.onDisk, new(batchWrite)
 		}
-		w.ended.Broadcast()
+		w.writeDone.Broadcast()
 	}
 	return mine.err
 }

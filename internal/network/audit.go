@@ -62,10 +62,10 @@ func (a *agent) openAudit() {
 		}
 		a.problems.Clear("audit")
 	}
-	log, err := audit.Open(audit.Config{Dir: a.audits.dir, Signing: signing, Cluster: a.identity.Trust.Cluster(), Now: time.Now, Noted: noted})
+	log, err := audit.Open(audit.Config{Dir: a.audits.dir, Signing: signing, Cluster: a.identity.Trust.Cluster(), Now: time.Now, OnWrite: noted})
 	noted(err)
 	a.audits.log = log
-	a.audits.add(audit.Record{What: "start", By: string(a.identity.Identity.Name)})
+	a.audits.add(audit.Record{Action: "start", Actor: string(a.identity.Identity.Name)})
 	a.goroutines.Go(func() { log.Run(a.ctx) })
 }
 
@@ -74,7 +74,7 @@ func (a *auditor) close() error {
 		return nil
 	}
 	a.flushCounts()
-	a.add(audit.Record{What: "stop"})
+	a.add(audit.Record{Action: "stop"})
 	return a.log.Close()
 }
 
@@ -96,7 +96,7 @@ var unauditedPrefixes = []string{"List", "Get", "Stream", "Prepare", "Estimate",
 // or empty if that is unknown.
 func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, about string) {
 	what := r.What[strings.LastIndexByte(r.What, '/')+1:]
-	record := audit.Record{What: what, By: string(r.Who), Token: r.Token, Name: about, Detail: "from " + r.Source}
+	record := audit.Record{Action: what, Actor: string(r.Who), Token: r.Token, Name: about, Detail: "from " + r.Source}
 	if r.Verdict != rpcauth.Allowed {
 		if record.Result = string(r.Verdict) + ": " + r.Reason; r.Skipped > 0 {
 			record.Result += fmt.Sprintf(", and %d more", r.Skipped)
@@ -134,7 +134,7 @@ func (a *auditor) auditSigned(what string, client caller, name string, id [16]by
 	if full {
 		return
 	}
-	record := audit.Record{What: what, By: client.name, Token: client.token, Name: name, Detail: hex.EncodeToString(id[:])}
+	record := audit.Record{Action: what, Actor: client.name, Token: client.token, Name: name, Detail: hex.EncodeToString(id[:])}
 	if count > 1 {
 		record.Count = count
 		record.Detail += fmt.Sprintf(" and %d more", count-1)
@@ -152,7 +152,7 @@ func (a *auditor) flushCounts() {
 	a.mu.Unlock()
 	for client, its := range ended {
 		if its.unrecorded > 0 {
-			a.add(audit.Record{What: "event", By: client.name, Token: client.token, Detail: fmt.Sprintf("%d more within a second", its.unrecorded), Count: its.unrecorded})
+			a.add(audit.Record{Action: "event", Actor: client.name, Token: client.token, Detail: fmt.Sprintf("%d more within a second", its.unrecorded), Count: its.unrecorded})
 		}
 	}
 }
@@ -168,7 +168,7 @@ func (a *auditor) witness(node string, record uint64, hash [32]byte) {
 	}
 	maps.DeleteFunc(a.lastWitnessed, func(_ string, last time.Time) bool { return now.Sub(last) >= minWitnessInterval })
 	a.lastWitnessed[node] = now
-	a.log.Add(audit.Witnessed(node, audit.Head{Number: record, Hash: hash})) // not a.add, so that it triggers no announcement
+	a.log.Add(audit.WitnessRecord(node, audit.Head{Number: record, Hash: hash})) // not a.add, so that it triggers no announcement
 }
 
 // announceHeadLoop periodically sends the head of the audit log to other members, until ctx is cancelled.
@@ -207,5 +207,5 @@ func (a *auditor) witnessedHeads(node []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return audit.Testimony(heads)
+	return audit.EncodeHeads(heads)
 }

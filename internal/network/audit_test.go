@@ -23,7 +23,7 @@ func TestAuditLogCountsAllEvents(t *testing.T) {
 	dir := t.TempDir()
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	synctest.Test(t, func(t *testing.T) {
-		log, err := audit.Open(audit.Config{Dir: dir, Signing: key, Now: time.Now, Noted: func(error) {}})
+		log, err := audit.Open(audit.Config{Dir: dir, Signing: key, Now: time.Now, OnWrite: func(error) {}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -40,7 +40,7 @@ func TestAuditLogCountsAllEvents(t *testing.T) {
 	var own, all int
 	var details []string
 	_, err := audit.Read(dir, key.Public().(ed25519.PublicKey), [32]byte{}, func(r audit.Record, _ audit.Hash) error {
-		if r.What == "event" {
+		if r.Action == "event" {
 			own++
 			all += max(r.Count, 1)
 			details = append(details, r.Detail)
@@ -63,7 +63,7 @@ func TestWitnessIsRateLimitedPerNode(t *testing.T) {
 	dir := t.TempDir()
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	synctest.Test(t, func(t *testing.T) {
-		log, err := audit.Open(audit.Config{Dir: dir, Signing: key, Now: time.Now, Noted: func(error) {}})
+		log, err := audit.Open(audit.Config{Dir: dir, Signing: key, Now: time.Now, OnWrite: func(error) {}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -32,14 +32,14 @@ type enrollServer struct {
 // matchPreamble returns the function that serves a connection with this preamble. It returns nil if the
 // preamble is a replay or belongs to no unexpired invitation. Unauthenticated peers can trigger any number of
 // calls.
-func (g *enrollServer) matchPreamble(knock [enroll.KnockSize]byte) secgossip.Guest {
+func (g *enrollServer) matchPreamble(knock [enroll.PreambleSize]byte) secgossip.Guest {
 	if !g.isReady.Load() {
 		return nil
 	}
 	now := time.Now().Unix()
 	for _, one := range g.agent.runner.Invitations() {
-		v := enroll.Verifier{Knock: one.PreambleKey, Keeper: one.Keeper, Host: one.Host}
-		if now < one.Ends && v.IsKnock(knock) && g.recordPreamble(knock) {
+		v := enroll.Verifier{PreambleKey: one.PreambleKey, KeeperKey: one.Keeper, HostKey: one.Host}
+		if now < one.Ends && v.IsPreamble(knock) && g.recordPreamble(knock) {
 			return func(conn *tls.Conn) error { return g.serveEnrollee(conn, one, v) }
 		}
 	}
@@ -47,7 +47,7 @@ func (g *enrollServer) matchPreamble(knock [enroll.KnockSize]byte) secgossip.Gue
 }
 
 // recordPreamble stores a preamble in the replay cache and reports whether it is new.
-func (g *enrollServer) recordPreamble(knock [enroll.KnockSize]byte) bool {
+func (g *enrollServer) recordPreamble(knock [enroll.PreambleSize]byte) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.seenPreambles.Has(knock[:]) {
@@ -98,7 +98,7 @@ func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitat
 	if err != nil {
 		return nil, err
 	}
-	record := audit.Record{What: "enroll", Name: guest.Name, Detail: "from " + source.String()}
+	record := audit.Record{Action: "enroll", Name: guest.Name, Detail: "from " + source.String()}
 	defer func() { a.audits.add(record) }()
 	switch answer.Refusal {
 	case enroll.Granted:

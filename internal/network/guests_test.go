@@ -58,9 +58,9 @@ func TestEnrollmentPreambleIsAcceptedOnce(t *testing.T) {
 	g := &enrollServer{agent: &agent{runner: runner}}
 	g.isReady.Store(true)
 	keys := enroll.New([32]byte{1}, time.Now().Add(enroll.Life)).Keys()
-	guest := link.Invitation{PreambleKey: keys.Knock, Keeper: keys.Keeper, Host: keys.Host, Ends: time.Now().Add(time.Hour).Unix()}
+	guest := link.Invitation{PreambleKey: keys.PreambleKey, Keeper: keys.KeeperKey, Host: keys.HostKey, Ends: time.Now().Add(time.Hour).Unix()}
 	runner.HandleMessage(&link.Invitations{All: []link.Invitation{guest}})
-	knock := keys.NewKnock()
+	knock := keys.NewPreamble()
 	for i, want := range []bool{true, false} {
 		if got := g.matchPreamble(knock) != nil; got != want {
 			t.Errorf("time %d: let in: %t, want %t", i+1, got, want)
@@ -68,7 +68,7 @@ func TestEnrollmentPreambleIsAcceptedOnce(t *testing.T) {
 	}
 	guest.Ends = time.Now().Add(-time.Hour).Unix()
 	runner.HandleMessage(&link.Invitations{All: []link.Invitation{guest}})
-	if g.matchPreamble(keys.NewKnock()) != nil {
+	if g.matchPreamble(keys.NewPreamble()) != nil {
 		t.Error("a host is let in after its time")
 	}
 }

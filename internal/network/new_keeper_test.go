@@ -94,20 +94,20 @@ func (a *agent) inviteNode(t *testing.T, at home.Home, name pki.Name) home.Home 
 	invitation.Addresses = a.node.Endpoints()
 	keys := invitation.Keys()
 	order, err := rpcauth.SignInvitation(client.Key, token, client.Trust.Cluster(), rpcauth.Invitation{
-		Kind: pki.KindNode, Name: name, Ends: invitation.Ends, Knock: keys.Knock, Keeper: keys.Keeper, Host: keys.Host,
+		Kind: pki.KindNode, Name: name, Ends: invitation.Ends, Knock: keys.PreambleKey, Keeper: keys.KeeperKey, Host: keys.HostKey,
 	})
 	check(t, err)
 	check(t, a.runner.Invite(t.Context(), order))
-	guest := enroll.Guest{Invitation: invitation, Now: time.Now, Dial: func(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+	guest := enroll.Enrollee{Invitation: invitation, Now: time.Now, Dial: func(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", to.String())
 	}}
 	invited := home.Home(filepath.Join(t.TempDir(), "home"))
 	check(t, invited.Enroll(t.Context(), func(own home.NewKeys) (*home.IssuedIdentity, error) {
-		got, err := guest.Ask(t.Context(), enroll.Wanted{Signing: own.Signing, Agreement: own.Agreement.Public()})
+		got, err := guest.Enroll(t.Context(), enroll.KeyRequest{Signing: own.Signing, Agreement: own.Agreement.Public()})
 		if err != nil {
 			return nil, err
 		}
-		return &home.IssuedIdentity{Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential, Knock: got.Knock}, nil
+		return &home.IssuedIdentity{Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential, Knock: got.KnockSecret}, nil
 	}))
 	return invited
 }

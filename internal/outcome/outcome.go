@@ -28,8 +28,8 @@ type Outcome struct {
 }
 
 const (
-	// maxOver is how many events are remembered after their handlers have ended.
-	maxOver = 4096
+	// maxFinished is how many events are remembered after their handlers have ended.
+	maxFinished = 4096
 	// maxWaiting is how many more may wait for handlers. A node takes no more than 100,000 events
 	// that handlers have not begun with.
 	maxWaiting = 131_072
@@ -38,18 +38,18 @@ const (
 // Book has the outcomes of events: all that handlers have yet to do with, and the latest of the others. The zero
 // value is ready.
 type Book struct {
-	mu   sync.Mutex
-	of   map[ID]entry
-	over []ID // a ring of those that no handler has to do with any more
-	next int  // where the oldest is, once it is full
+	mu           sync.Mutex
+	entries      map[ID]entry
+	finishedRing []ID // a ring of those that no handler has to do with any more
+	oldestIndex  int  // where the oldest is, once it is full
 
-	early  map[[16]byte]ID // events that no handler was looked for yet, by their keys
-	counts map[ID]int      // how many of these have an id: two clients may choose the same
+	pendingEvents map[[16]byte]ID // events that no handler was looked for yet, by their keys
+	pendingCounts map[ID]int      // how many of these have an id: two clients may choose the same
 }
 
 type entry struct {
 	Outcome
-	over bool // it is in the ring
+	isInRing bool // it is in the ring
 }
 
 // Of returns the outcome of an event: nothing, if no handler of this host was for it or if it was
@@ -57,23 +57,23 @@ type entry struct {
 func (b *Book) Of(id ID) Outcome {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	now := b.of[id].Outcome
-	if now == (Outcome{}) && b.counts[id] > 0 {
+	now := b.entries[id].Outcome
+	if now == (Outcome{}) && b.pendingCounts[id] > 0 {
 		now.Waiting = 1 // perhaps: it is not known yet
 	}
 	return now
 }
 
-// Hear notes an event that handlers may be for. Acknowledge ends that.
-func (b *Book) Hear(key [16]byte, id ID) {
+// MarkPending notes an event that handlers may be for. Acknowledge ends that.
+func (b *Book) MarkPending(key [16]byte, id ID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.early == nil {
-		b.early, b.counts = make(map[[16]byte]ID), make(map[ID]int)
+	if b.pendingEvents == nil {
+		b.pendingEvents, b.pendingCounts = make(map[[16]byte]ID), make(map[ID]int)
 	}
-	if _, again := b.early[key]; !again {
-		b.early[key] = id
-		b.counts[id]++
+	if _, again := b.pendingEvents[key]; !again {
+		b.pendingEvents[key] = id
+		b.pendingCounts[id]++
 	}
 }
 
@@ -82,13 +82,13 @@ func (b *Book) Acknowledge(keys ...[16]byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, key := range keys {
-		id, ok := b.early[key]
+		id, ok := b.pendingEvents[key]
 		if !ok {
 			continue
 		}
-		delete(b.early, key)
-		if b.counts[id]--; b.counts[id] == 0 {
-			delete(b.counts, id)
+		delete(b.pendingEvents, key)
+		if b.pendingCounts[id]--; b.pendingCounts[id] == 0 {
+			delete(b.pendingCounts, id)
 		}
 	}
 }
@@ -97,41 +97,41 @@ func (b *Book) Acknowledge(keys ...[16]byte) {
 func (b *Book) Change(id ID, f func(*Outcome)) Outcome {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	now, known := b.of[id]
+	now, known := b.entries[id]
 	f(&now.Outcome)
-	if !known && len(b.of) >= maxOver+maxWaiting {
+	if !known && len(b.entries) >= maxFinished+maxWaiting {
 		return now.Outcome
 	}
-	if b.of == nil {
-		b.of = make(map[ID]entry)
+	if b.entries == nil {
+		b.entries = make(map[ID]entry)
 	}
-	if now.Waiting == 0 && !now.over {
-		now.over = true
-		b.endLocked(id)
+	if now.Waiting == 0 && !now.isInRing {
+		now.isInRing = true
+		b.finishLocked(id)
 	}
-	b.of[id] = now
+	b.entries[id] = now
 	return now.Outcome
 }
 
-// endLocked puts an event into the ring, and forgets the oldest there.
-func (b *Book) endLocked(id ID) {
-	if len(b.over) < maxOver {
-		b.over = append(b.over, id)
+// finishLocked puts an event into the ring, and forgets the oldest there.
+func (b *Book) finishLocked(id ID) {
+	if len(b.finishedRing) < maxFinished {
+		b.finishedRing = append(b.finishedRing, id)
 		return
 	}
-	oldest := b.over[b.next]
-	if entry := b.of[oldest]; entry.Waiting > 0 { // a handler has to do with it again
-		entry.over = false
-		b.of[oldest] = entry
+	oldest := b.finishedRing[b.oldestIndex]
+	if entry := b.entries[oldest]; entry.Waiting > 0 { // a handler has to do with it again
+		entry.isInRing = false
+		b.entries[oldest] = entry
 	} else {
-		delete(b.of, oldest)
+		delete(b.entries, oldest)
 	}
-	b.over[b.next] = id
-	b.next = (b.next + 1) % maxOver
+	b.finishedRing[b.oldestIndex] = id
+	b.oldestIndex = (b.oldestIndex + 1) % maxFinished
 }
 
-// Since is the minor version of the gossip protocol from which on nodes pass such a query on.
-const Since = 2
+// MinVersion is the minor version of the gossip protocol from which on nodes pass such a query on.
+const MinVersion = 2
 
 // MaxEvents is how many events one question is about: as many as fit its payload, with two ids for
 // each.
@@ -143,22 +143,22 @@ const maxIDs = 32
 // for two ids of an event: for its own with what has run, and for its opposite with what will never
 // run. A host that does not know of the latter answers 0.
 
-// opposite returns an id with all bits inverted.
-func opposite(id ID) ID {
+// invertID returns an id with all bits inverted.
+func invertID(id ID) ID {
 	for i := range id {
 		id[i] ^= 0xff
 	}
 	return id
 }
 
-// numbers are the answer for one id.
-type numbers [3]uint32
+// answerEntry are the answer for one id.
+type answerEntry [3]uint32
 
 // Question is the payload of a query about events.
 func Question(events []ID) []byte {
 	var payload []byte
 	for _, id := range events {
-		other := opposite(id)
+		other := invertID(id)
 		payload = append(append(payload, id[:]...), other[:]...)
 	}
 	return payload
@@ -170,14 +170,14 @@ func (b *Book) Answer(question []byte) ([]byte, error) {
 	if len(question) == 0 || len(question)%size != 0 || len(question) > maxIDs*size {
 		return nil, fmt.Errorf("question of %d bytes: want 1 to %d ids of %d", len(question), maxIDs, size)
 	}
-	var all []numbers
+	var all []answerEntry
 	for ; len(question) > 0; question = question[size:] {
 		id := ID(question[:size])
-		now, never := b.Of(id), b.Of(opposite(id))
+		now, never := b.Of(id), b.Of(invertID(id))
 		if now == (Outcome{}) {
-			all = append(all, numbers{never.Dropped, never.Removed, never.Missed})
+			all = append(all, answerEntry{never.Dropped, never.Removed, never.Missed})
 		} else {
-			all = append(all, numbers{now.Waiting, now.Runs, now.Failures})
+			all = append(all, answerEntry{now.Waiting, now.Runs, now.Failures})
 		}
 	}
 	return cose.Marshal(all)
@@ -185,7 +185,7 @@ func (b *Book) Answer(question []byte) ([]byte, error) {
 
 // Read returns what a host says about so many events, in the order in which it was asked.
 func Read(answer []byte, events int) ([]Outcome, error) {
-	var all []numbers
+	var all []answerEntry
 	if err := cose.Unmarshal(answer, &all); err != nil {
 		return nil, err
 	}

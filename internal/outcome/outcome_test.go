@@ -13,23 +13,23 @@ func number(n int) (id ID) {
 }
 
 // An event may wait for a slow handler while others come and go.
-func TestBookForgetsTheOldestThatAreOver(t *testing.T) {
-	const waits = 10 * maxOver
+func TestBookEvictsOldestFinishedEvents(t *testing.T) {
+	const waits = 10 * maxFinished
 	var b Book
 	b.Change(number(waits), func(o *Outcome) { o.Waiting = 1 })
-	for i := range 3 * maxOver {
+	for i := range 3 * maxFinished {
 		b.Change(number(i), func(o *Outcome) { o.Waiting = 1 })
 		b.Change(number(i), func(o *Outcome) { o.Waiting--; o.Runs++ })
 		if i == 0 {
 			b.Change(number(0), func(o *Outcome) { o.Waiting++ }) // its run is repeated
 		}
 	}
-	if len(b.of) != maxOver+2 || len(b.over) != maxOver {
-		t.Errorf("%d events are remembered, %d of them over, want %d and %d", len(b.of), len(b.over), maxOver+2, maxOver)
+	if len(b.entries) != maxFinished+2 || len(b.finishedRing) != maxFinished {
+		t.Errorf("%d events are remembered, %d of them over, want %d and %d", len(b.entries), len(b.finishedRing), maxFinished+2, maxFinished)
 	}
-	for i := range 3 * maxOver {
+	for i := range 3 * maxFinished {
 		want := Outcome{}
-		if i >= 2*maxOver {
+		if i >= 2*maxFinished {
 			want.Runs = 1
 		}
 		if got := b.Of(number(i)); i > 0 && got != want {
@@ -41,30 +41,30 @@ func TestBookForgetsTheOldestThatAreOver(t *testing.T) {
 			t.Errorf("event %d has waited: got %+v, then %+v", i, got, b.Of(number(i)))
 		}
 	}
-	if len(b.of) != maxOver {
-		t.Errorf("%d events are remembered, want %d", len(b.of), maxOver)
+	if len(b.entries) != maxFinished {
+		t.Errorf("%d events are remembered, want %d", len(b.entries), maxFinished)
 	}
 	for i := range 2 * maxWaiting {
 		b.Change(number(i), func(o *Outcome) { o.Waiting = 1 })
 	}
-	if len(b.of) != maxOver+maxWaiting {
-		t.Errorf("%d events are remembered, want %d", len(b.of), maxOver+maxWaiting)
+	if len(b.entries) != maxFinished+maxWaiting {
+		t.Errorf("%d events are remembered, want %d", len(b.entries), maxFinished+maxWaiting)
 	}
 }
 
 // Between an event's arrival and the word of its handlers nobody may take it for done.
-func TestWhatIsNotSettledCountsAsWaiting(t *testing.T) {
+func TestUnacknowledgedEventCountsAsWaiting(t *testing.T) {
 	var b Book
-	b.Hear(number(1), number(7))
-	b.Hear(number(1), number(7)) // delivered again
-	b.Hear(number(2), number(7)) // another client's, of the same id
+	b.MarkPending(number(1), number(7))
+	b.MarkPending(number(1), number(7)) // delivered again
+	b.MarkPending(number(2), number(7)) // another client's, of the same id
 	b.Acknowledge(number(1), number(3))
 	if got := b.Of(number(7)); got.Waiting == 0 {
 		t.Errorf("got %+v while one is not acknowledged", got)
 	}
 	b.Acknowledge(number(2))
-	if got := b.Of(number(7)); got != (Outcome{}) || len(b.counts)+len(b.early) > 0 {
-		t.Errorf("got %+v, and %d are kept", got, len(b.counts)+len(b.early))
+	if got := b.Of(number(7)); got != (Outcome{}) || len(b.pendingCounts)+len(b.pendingEvents) > 0 {
+		t.Errorf("got %+v, and %d are kept", got, len(b.pendingCounts)+len(b.pendingEvents))
 	}
 }
 

@@ -12,17 +12,17 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// lasting is a credential with that life, signed now, that ends after left.
-func lasting(life, left time.Duration, now time.Time) *pki.Credential {
+// credentialWithLife is a credential with that life, signed now, that ends after left.
+func credentialWithLife(life, left time.Duration, now time.Time) *pki.Credential {
 	return &pki.Credential{NotBefore: now.Add(left - life - pki.Backdate), NotAfter: now.Add(left)}
 }
 
 // Whatever the life, tries begin soon, get rarer, and are many in the third that is left.
 func TestRenewalIsTriedOftenEnough(t *testing.T) {
 	for _, life := range []time.Duration{pki.MinLife, 10 * time.Minute, 30 * 24 * time.Hour, 365 * 24 * time.Hour} {
-		var tries retries
+		var tries retryState
 		now, warned, count := time.Now(), 0, 0
-		former := lasting(life, life/3, now)
+		former := credentialWithLife(life, life/3, now)
 		for ; now.Before(former.NotAfter); count++ {
 			pause, say := tries.planRetry(former, now)
 			if pause <= 0 || pause > 2*time.Hour || count == 0 && pause > 2*time.Second {
@@ -41,9 +41,9 @@ func TestRenewalIsTriedOftenEnough(t *testing.T) {
 
 // A node that is shut out tries every minute, and says at once and then every hour why.
 func TestExpiredNodeTriesEveryMinute(t *testing.T) {
-	var tries retries
+	var tries retryState
 	start := time.Now()
-	now, former, said := start, lasting(30*24*time.Hour, -time.Hour, start), 0
+	now, former, said := start, credentialWithLife(30*24*time.Hour, -time.Hour, start), 0
 	for count := 0; now.Before(start.Add(24 * time.Hour)); count++ {
 		pause, say := tries.planRetry(former, now)
 		if pause > 2*expiredPause || count == 0 && !say {

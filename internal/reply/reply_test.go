@@ -11,12 +11,12 @@ import (
 )
 
 var (
-	key     = ed25519.NewKeyFromSeed(bytes.Repeat([]byte{1}, 32))
-	cluster = [32]byte{1}
-	good    = Reply{Query: [16]byte{7}, Node: "web-1", Kind: Answer, Payload: []byte("0.7")}
+	key        = ed25519.NewKeyFromSeed(bytes.Repeat([]byte{1}, 32))
+	cluster    = [32]byte{1}
+	validReply = Reply{Query: [16]byte{7}, Node: "web-1", Kind: Answer, Payload: []byte("0.7")}
 )
 
-func signed(t testing.TB, r Reply) []byte {
+func signReply(t testing.TB, r Reply) []byte {
 	t.Helper()
 	raw, err := Sign(key, cluster, r)
 	if err != nil {
@@ -25,9 +25,9 @@ func signed(t testing.TB, r Reply) []byte {
 	return raw
 }
 
-func TestAReplyIsTheNodesWordAndNobodyElses(t *testing.T) {
-	s, err := Parse(signed(t, good))
-	if err != nil || s.Node != "web-1" || s.Kind != Answer || string(s.Payload) != "0.7" || s.Query != good.Query {
+func TestReplyVerifiesOnlyWithNodeKeyAndCluster(t *testing.T) {
+	s, err := Parse(signReply(t, validReply))
+	if err != nil || s.Node != "web-1" || s.Kind != Answer || string(s.Payload) != "0.7" || s.Query != validReply.Query {
 		t.Fatalf("got %+v, %v", s.Reply, err)
 	}
 	public := key.Public().(ed25519.PublicKey)
@@ -45,7 +45,7 @@ func TestAReplyIsTheNodesWordAndNobodyElses(t *testing.T) {
 
 func TestALargestReplyFits(t *testing.T) {
 	r := Reply{Node: strings.Repeat("n", 63), Kind: Answer, Payload: make([]byte, MaxPayload)}
-	raw := signed(t, r)
+	raw := signReply(t, r)
 	if _, err := Parse(raw); err != nil {
 		t.Errorf("%d bytes: %v", len(raw), err)
 	}
@@ -78,7 +78,7 @@ func TestRepliesOutsideTheProfileAreRefused(t *testing.T) {
 			t.Errorf("%s: accepted as %+v", name, got.Reply)
 		}
 	}
-	raw := signed(t, good)
+	raw := signReply(t, validReply)
 	for i := range raw {
 		if _, err := Parse(raw[:i]); err == nil {
 			t.Errorf("accepted when cut off at %d", i)
@@ -92,8 +92,8 @@ func TestRepliesOutsideTheProfileAreRefused(t *testing.T) {
 }
 
 func FuzzReplyHasOneEncoding(f *testing.F) {
-	f.Add(signed(f, good))
-	f.Add(signed(f, Reply{Node: "n", Kind: Ack}))
+	f.Add(signReply(f, validReply))
+	f.Add(signReply(f, Reply{Node: "n", Kind: Ack}))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		s, err := Parse(raw)
 		if err != nil {

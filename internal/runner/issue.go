@@ -66,7 +66,7 @@ func (i *issuerService) openIssuer() {
 		return
 	}
 	opened := issuer.New(by, i.invitations, time.Now)
-	if err := opened.Lost(); err != nil {
+	if err := opened.LoadError(); err != nil {
 		i.logger.Warn("invitations from before this start cannot be used: make them again", "error", err)
 	}
 	i.issuer.Store(opened)
@@ -161,8 +161,8 @@ func (i *issuerService) renewRequester(m *link.Renew) *link.IssuerReply {
 	if err != nil {
 		return refusedMessage(m.RequestID, err)
 	}
-	if !renewed.Ended.IsZero() {
-		i.logExpiredRenewal(string(renewed.Name), renewed.Ended, renewed.Detail)
+	if !renewed.ExpiredAt.IsZero() {
+		i.logExpiredRenewal(string(renewed.Name), renewed.ExpiredAt, renewed.Detail)
 	}
 	return issuedMessage(m.RequestID, &renewed.Answer)
 }
@@ -220,10 +220,10 @@ func (i *issuerService) sendInvitations(l *link.Link) {
 	i.sendMu.Lock()
 	defer i.sendMu.Unlock()
 	m := new(link.Invitations)
-	for _, guest := range i.issuer.Load().Guests() {
+	for _, guest := range i.issuer.Load().OpenInvitations() {
 		m.All = append(m.All, link.Invitation{
-			PreambleKey: guest.Knock, Keeper: guest.Keeper, Host: guest.Host, Client: guest.IsClient(), Name: guest.Name, Ends: guest.Ends.Unix(),
-			MayReplace: guest.MayReplace, Hosts: guest.Hosts, Used: guest.Used, By: guest.By, Mark: guest.Mark,
+			PreambleKey: guest.PreambleKey, Keeper: guest.KeeperKey, Host: guest.HostKey, Client: guest.IsClient(), Name: guest.Name, Ends: guest.Ends.Unix(),
+			MayReplace: guest.MayReplace, Hosts: guest.Hosts, Used: guest.UseCount, By: guest.Inviter, Mark: guest.Mark,
 		})
 	}
 	if len(m.All) == 0 {

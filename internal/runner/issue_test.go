@@ -46,7 +46,7 @@ func TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned(t *testing.T) {
 	invitation := enroll.New(cluster, time.Now().Add(enroll.Life))
 	keys := invitation.Keys()
 	order := rpcauth.Invitation{
-		Kind: pki.KindNode, Name: "web-2", Ends: invitation.Ends, Knock: keys.Knock, Keeper: keys.Keeper, Host: keys.Host,
+		Kind: pki.KindNode, Name: "web-2", Ends: invitation.Ends, Knock: keys.PreambleKey, Keeper: keys.KeeperKey, Host: keys.HostKey,
 	}
 	raw, err := rpcauth.SignInvitation(operator.Key, token, cluster, order)
 	check(t, err)
@@ -66,7 +66,7 @@ func TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned(t *testing.T) {
 	// What the runner has told of the invitation does not make a request.
 	told := guests[0]
 	stolen := enroll.Invitation{Root: invitation.Root, Secret: [16]byte(told.PreambleKey[:16])}.Keys()
-	want := enroll.Wanted{Signing: own, Agreement: [32]byte{9}}
+	want := enroll.KeyRequest{Signing: own, Agreement: [32]byte{9}}
 	request, err := stolen.Sign(want, [32]byte{}, cluster)
 	check(t, err)
 	if answer := h.ask(t, &link.Enroll{RequestID: 3, Raw: request}, &guests); answer.Problem == "" || len(answer.Answer) > 0 {

@@ -123,7 +123,7 @@ func (s *service) askKeepersForEnrollments(r *revocation) {
 	if err != nil { // revocation must work even if the issuing key cannot be unlocked
 		all, silent = r.enrollments, []string{s.Node.Name()}
 	}
-	r.enrollments, r.unreachableKeepers = all.And(unlistedHosts(all, s.Node.Members())...), silent
+	r.enrollments, r.unreachableKeepers = all.Merge(unlistedHosts(all, s.Node.Members())...), silent
 }
 
 // unlistedHosts returns enrollments for the members that are in no keeper's list. Such hosts were enrolled by
@@ -133,7 +133,7 @@ func unlistedHosts(all enrollments.List, members []secgossip.Member) (hosts enro
 		isListed := slices.ContainsFunc(all, func(one enrollments.Enrollment) bool { return one.Key == m.Key })
 		if !m.Keeper && !isListed && m.Status != secgossip.StatusEvicted { // only the root key issues keeper certificates
 			begin := m.Signed.Add(-pki.Backdate).Unix()
-			hosts = append(hosts, enrollments.Enrollment{Kind: pki.KindNode, Name: pki.Name(m.Name), Key: m.Key, Since: begin, Begin: begin, End: m.Until.Unix()})
+			hosts = append(hosts, enrollments.Enrollment{Kind: pki.KindNode, Name: pki.Name(m.Name), Key: m.Key, FirstBegin: begin, Begin: begin, End: m.Until.Unix()})
 		}
 	}
 	return hosts
@@ -158,11 +158,11 @@ func (r *revocation) chooseIdentity(kind pki.Kind, isNode, wasNode bool, revoked
 	name := pki.Name(r.name)
 	isClient, wasClient := strings.HasPrefix(r.name, string(rpcauth.TokenName(""))) || rpcauth.IsInvitation(r.name), false
 	for _, one := range r.enrollments {
-		stands := one.Stands(r.trust, r.now)
+		stands := one.IsUsable(r.trust, r.now)
 		if one.Name == name && one.Kind == pki.KindNode {
 			isNode, wasNode = isNode || stands, true
 		}
-		if one.Name == name && one.Kind == pki.KindClient || one.By == name {
+		if one.Name == name && one.Kind == pki.KindClient || one.Inviter == name {
 			isClient, wasClient = isClient || stands, true
 		}
 	}
@@ -205,8 +205,8 @@ func (r *revocation) ordersFor(kind pki.Kind) []secgossip.Order {
 	isNode := kind == pki.KindNode
 	byName := secgossip.Order{Verb: r.verb, Client: !isNode, Name: r.name, Reason: r.reason}
 	var byKey []secgossip.Order
-	for _, one := range r.enrollments.Of(kind, pki.Name(r.name)) {
-		if one.Stands(r.trust, r.now) && (!isNode || one.Key != r.nodeKey) && !r.isCaller(one) && r.verb != secgossip.VerbUnban {
+	for _, one := range r.enrollments.FindByName(kind, pki.Name(r.name)) {
+		if one.IsUsable(r.trust, r.now) && (!isNode || one.Key != r.nodeKey) && !r.isCaller(one) && r.verb != secgossip.VerbUnban {
 			order := byName
 			order.Key = one.Key
 			byKey = append(byKey, order)
@@ -225,11 +225,11 @@ func (r *revocation) isCaller(one enrollments.Enrollment) bool {
 
 // invitees returns the valid enrollments that the client has invited, directly or indirectly.
 func (r *revocation) invitees() enrollments.List {
-	return r.filterValid(r.enrollments.LetInBy(pki.Name(r.name), r.caller.Key))
+	return r.filterValid(r.enrollments.InvitedBy(pki.Name(r.name), r.caller.Key))
 }
 
 func (r *revocation) filterValid(all enrollments.List) enrollments.List {
-	return slices.DeleteFunc(slices.Clone(all), func(one enrollments.Enrollment) bool { return !one.Stands(r.trust, r.now) })
+	return slices.DeleteFunc(slices.Clone(all), func(one enrollments.Enrollment) bool { return !one.IsUsable(r.trust, r.now) })
 }
 
 // ordersForInvited returns eviction orders for the client's invitees. The orders do not affect identities
@@ -240,7 +240,7 @@ func (r *revocation) ordersForInvited() (orders []secgossip.Order) {
 	}
 	for _, one := range r.invitees() {
 		orders = append(orders, secgossip.Order{
-			Verb: secgossip.VerbEvict, Client: one.Kind == pki.KindClient, Name: string(one.Name), Key: one.Key, Before: one.Before(), Reason: r.reason,
+			Verb: secgossip.VerbEvict, Client: one.Kind == pki.KindClient, Name: string(one.Name), Key: one.Key, Before: one.IssuedBefore(), Reason: r.reason,
 		})
 	}
 	return orders
@@ -249,7 +249,7 @@ func (r *revocation) ordersForInvited() (orders []secgossip.Order) {
 // mayInvite reports whether the client has a grant that allows invitations. It returns true if the client's
 // grants are unknown.
 func (r *revocation) mayInvite() bool {
-	own := r.enrollments.Of(pki.KindClient, pki.Name(r.name))
+	own := r.enrollments.FindByName(pki.KindClient, pki.Name(r.name))
 	return len(own) == 0 || slices.ContainsFunc(own, func(one enrollments.Enrollment) bool {
 		return slices.ContainsFunc(one.Grants, func(g rpcauth.Grant) bool {
 			return slices.Contains([]rpcauth.Verb{rpcauth.Admin, rpcauth.EnrollMint, rpcauth.TokenMint}, rpcauth.Verb(g))
@@ -260,19 +260,19 @@ func (r *revocation) mayInvite() bool {
 // possibleInvitees returns the valid enrollments that the client may have invited. They are not older than
 // the client and have no recorded inviter.
 func (r *revocation) possibleInvitees() enrollments.List {
-	own := r.enrollments.Of(pki.KindClient, pki.Name(r.name))
+	own := r.enrollments.FindByName(pki.KindClient, pki.Name(r.name))
 	if len(own) == 0 || !r.mayInvite() {
 		return nil
 	}
-	since := slices.MinFunc(own, func(a, b enrollments.Enrollment) int { return cmp.Compare(a.Since, b.Since) }).Since
+	since := slices.MinFunc(own, func(a, b enrollments.Enrollment) int { return cmp.Compare(a.FirstBegin, b.FirstBegin) }).FirstBegin
 	return slices.DeleteFunc(r.filterValid(r.enrollments), func(one enrollments.Enrollment) bool {
-		return one.By != "" || one.ByCommand || one.Since < since || r.isCaller(one) || string(one.Name) == r.name
+		return one.Inviter != "" || one.ByCommand || one.FirstBegin < since || r.isCaller(one) || string(one.Name) == r.name
 	})
 }
 
 func enrollmentMessage(e enrollments.Enrollment) *secgossipv1.Enrollment {
 	m := &secgossipv1.Enrollment{
-		Client: e.Kind == pki.KindClient, Name: string(e.Name), PrincipalKey: keyDigest(e.Key), Since: timestamppb.New(e.LetIn()), By: string(e.By),
+		Client: e.Kind == pki.KindClient, Name: string(e.Name), PrincipalKey: keyDigest(e.Key), Since: timestamppb.New(e.EnrolledAt()), By: string(e.Inviter),
 	}
 	for _, grant := range e.Grants {
 		m.Grants = append(m.Grants, string(grant))

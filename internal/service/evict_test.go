@@ -32,7 +32,7 @@ func (b *testEnrollments) enroll(what, name, by string) {
 	b.now = b.now.Add(time.Hour)
 	one := enrollments.Enrollment{
 		Kind: pki.KindClient, Name: pki.Name(strings.TrimSuffix(name, "'")), Key: keyOf(name),
-		Since: b.now.Unix(), Begin: b.now.Unix(), End: b.now.Add(pki.ClientLife).Unix(),
+		FirstBegin: b.now.Unix(), Begin: b.now.Unix(), End: b.now.Add(pki.ClientLife).Unix(),
 	}
 	if what == "node" {
 		one.Kind = pki.KindNode
@@ -41,9 +41,9 @@ func (b *testEnrollments) enroll(what, name, by string) {
 	}
 	if by != "" {
 		key := keyOf(by)
-		one.By, one.ByKey = pki.Name(strings.TrimSuffix(by, "'")), key[:]
+		one.Inviter, one.InviterKey = pki.Name(strings.TrimSuffix(by, "'")), key[:]
 	}
-	b.all = b.all.And(one)
+	b.all = b.all.Merge(one)
 }
 
 // newRevocation returns a revocation request from the client "operator".
@@ -79,7 +79,7 @@ func TestRevokedNameResolvesToNodesAndClients(t *testing.T) {
 	b.enroll("members:read", "web-2", "alice")
 	b.enroll("node", "never-started", "alice")
 	b.enroll("monitor", "ended", "alice")
-	b.all = b.all.And(enrollments.Enrollment{Kind: pki.KindNode, Name: "ended", Key: keyOf("host"), Since: 1, Begin: 1, End: 2})
+	b.all = b.all.Merge(enrollments.Enrollment{Kind: pki.KindNode, Name: "ended", Key: keyOf("host"), FirstBegin: 1, Begin: 1, End: 2})
 	revoked := []secgossip.Revocation{
 		{Verb: secgossip.VerbBan, Name: "old"}, {Verb: secgossip.VerbBan, Client: true, Name: "alice"}, {Verb: secgossip.VerbEvict, Client: true, Name: "former"},
 	}
@@ -137,12 +137,12 @@ func TestInviteesAreRevokedWithTheirClient(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	for _, one := range b.all {
-		if one.Key == keyOf("web-2'") && !one.Before().After(orders[1].Before) {
+		if one.Key == keyOf("web-2'") && !one.IssuedBefore().After(orders[1].Before) {
 			t.Errorf("the web-2 of today was issued before %s", orders[1].Before)
 		}
 	}
 	signed := b.now.Add(pki.Backdate)
-	r.enrollments = r.enrollments.And(unlistedHosts(r.enrollments, []secgossip.Member{
+	r.enrollments = r.enrollments.Merge(unlistedHosts(r.enrollments, []secgossip.Member{
 		{Name: "web-1", Key: keyOf("web-1"), Signed: signed, Until: signed.Add(time.Hour)}, {Name: "keeper", Key: keyOf("k"), Keeper: true, Signed: signed},
 		{Name: "older", Key: keyOf("older"), Signed: signed, Until: signed.Add(time.Hour)}, {Name: "evicted", Key: keyOf("e"), Status: secgossip.StatusEvicted},
 	})...)

@@ -43,7 +43,7 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 		}
 	} else if all, _, err := s.Enrolled(ctx); err == nil { // after an error, Runner.Invite reports the cause
 		if holder := all.Holder(invitation.Name, s.Trust, time.Now()); holder != nil {
-			return nil, connect.NewError(connect.CodeAlreadyExists, holder.Exists())
+			return nil, connect.NewError(connect.CodeAlreadyExists, holder.NameTakenReason())
 		}
 	}
 	if err := s.Runner.Invite(ctx, req.GetInvitation()); err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// Since is the minor version of the gossip protocol from which on a host can follow another root.
-const Since = 6
+// MinVersion is the minor version of the gossip protocol from which on a host can follow another root.
+const MinVersion = 6
 
 // State is how far a host is. It answers the query rpcauth.RootQuery, and the host signs it as any answer.
 type State struct {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestProblemIsCutWhole(t *testing.T) {
+func TestProblemIsTruncatedAtCharacterBoundary(t *testing.T) {
 	raw, err := State{Root: [16]byte{1}, Problem: strings.Repeat("é", 200)}.Answer()
 	if err != nil {
 		t.Fatal(err)

@@ -74,14 +74,14 @@ func (f Folder) List(now time.Time) ([]*rpcauth.Token, error) {
 		if isTokenExpired(name, now) {
 			continue
 		}
-		if token := read(filepath.Join(string(f), name)); token != nil {
+		if token := readToken(filepath.Join(string(f), name)); token != nil {
 			all = append(all, token)
 		}
 	}
 	return all, nil
 }
 
-func read(path string) *rpcauth.Token {
+func readToken(path string) *rpcauth.Token {
 	info, err := os.Lstat(path)
 	if err != nil || !info.Mode().IsRegular() || info.Size() > maxToken {
 		return nil
@@ -109,18 +109,18 @@ func (f Folder) listNames() ([]string, error) {
 	}
 	var names []string
 	for _, entry := range entries {
-		if endOf(entry.Name()) > 0 {
+		if expiryOf(entry.Name()) > 0 {
 			names = append(names, entry.Name())
 		}
 	}
-	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(endOf(a), endOf(b)) })
+	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(expiryOf(a), expiryOf(b)) })
 	return names, nil
 }
 
-func isTokenExpired(name string, now time.Time) bool { return endOf(name) < now.Unix() }
+func isTokenExpired(name string, now time.Time) bool { return expiryOf(name) < now.Unix() }
 
-// endOf returns the end of a token by the name of its file; 0 if it is no such file.
-func endOf(name string) int64 {
+// expiryOf returns the end of a token by the name of its file; 0 if it is no such file.
+func expiryOf(name string) int64 {
 	end, _, _ := strings.Cut(name, "-")
 	seconds, err := strconv.ParseInt(end, 10, 64)
 	if err != nil {

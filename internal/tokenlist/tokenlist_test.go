@@ -89,7 +89,7 @@ func TestTokensAreListedUntilTheyEnd(t *testing.T) {
 }
 
 // A client that cannot save its token has it renewed again and again.
-func TestRenewedTokenLeavesRoomToOthers(t *testing.T) {
+func TestOnlyTwoVersionsOfRenewedTokenAreKept(t *testing.T) {
 	now := time.Now()
 	by, f := newAuthority(t, now), Folder(filepath.Join(t.TempDir(), "issued"))
 	key, _, _ := ed25519.GenerateKey(nil)
@@ -116,7 +116,7 @@ func TestRenewedTokenLeavesRoomToOthers(t *testing.T) {
 }
 
 // Whoever has the text of a token has half of what lets a client in.
-func TestTokensAreForTheirHostAlone(t *testing.T) {
+func TestTokenFilesAreReadableOnlyByOwner(t *testing.T) {
 	now := time.Now()
 	by, f := newAuthority(t, now), Folder(filepath.Join(t.TempDir(), "issued"))
 	key, _, _ := ed25519.GenerateKey(nil)
