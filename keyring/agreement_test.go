@@ -35,7 +35,7 @@ func TestAgreementKeyIsX25519(t *testing.T) {
 	}
 }
 
-// With one of these, everybody would know the agreement.
+// With these keys, anyone could compute the shared secret.
 func TestAgreementRefusesKeysOfLowOrder(t *testing.T) {
 	k := must(NewAgreementKey())(t)
 	defer k.Destroy()

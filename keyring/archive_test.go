@@ -9,7 +9,7 @@ import (
 	"filippo.io/age"
 )
 
-// An archive is what age makes and reads.
+// An archive is an ordinary age file.
 func TestArchivesOpenWithAge(t *testing.T) {
 	l := newTestPassphrase(t, "correct horse")
 	identity, err := age.NewScryptIdentity("correct horse")

@@ -16,8 +16,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/disktest"
 )
 
-// A file system of 64 KiB that is filled up to its last byte: the keyring stays as it
-// was, on disk too, with every page less until it fits. Nothing is ever half written.
+// The test fills a file system of 64 KiB and frees one page at a time. Until the update fits, the keyring
+// stays unchanged in memory and on disk.
 func TestFullDiskKeepsTheWholeOldVersion(t *testing.T) {
 	folder := t.TempDir()
 	if err := syscall.Mount("none", folder, "tmpfs", 0, "size=64k,mode=0700"); err != nil {
@@ -66,12 +66,12 @@ func TestFullDiskKeepsTheWholeOldVersion(t *testing.T) {
 	}
 }
 
-// Containers are given secrets on volumes, whose modes are not theirs to choose.
+// A container cannot choose the modes of secrets on volumes.
 func TestSecretsOnVolumes(t *testing.T) {
 	const readOnly = syscall.MS_REMOUNT | syscall.MS_BIND | syscall.MS_RDONLY
 	for _, test := range []struct {
 		name     string
-		disk     bool // a part of the disk, not of memory
+		disk     bool // a bind mount instead of a tmpfs
 		readOnly bool
 		folder   os.FileMode
 		mode     os.FileMode
@@ -98,7 +98,7 @@ func TestSecretsOnVolumes(t *testing.T) {
 					t.Error(err)
 				}
 			})
-			// As Kubernetes lays them out.
+			// Create the directory layout of Kubernetes.
 			inner := filepath.Join(volume, "..2026", "client")
 			path, flat := filepath.Join(volume, "client", "key"), filepath.Join(volume, "key")
 			err := errors.Join(os.Chmod(volume, test.folder), os.MkdirAll(inner, 0o755), os.WriteFile(filepath.Join(inner, "key"), []byte("content"), 0o600),
@@ -119,7 +119,7 @@ func TestSecretsOnVolumes(t *testing.T) {
 	}
 }
 
-// Everybody reads /nix/store, which is a read-only mount.
+// /nix/store is a read-only mount that all users can read.
 func TestSharedReadOnlyStoreIsNotASecretVolume(t *testing.T) {
 	store := t.TempDir()
 	path := filepath.Join(store, "home", "key")
@@ -142,7 +142,7 @@ func TestSharedReadOnlyStoreIsNotASecretVolume(t *testing.T) {
 	}
 }
 
-// A link is followed only where nobody but root can have made it.
+// A link is followed only if root alone can have created it.
 func TestLinksOfOthersAreNotFollowed(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root makes files of others")
@@ -169,7 +169,7 @@ func TestLinksOfOthersAreNotFollowed(t *testing.T) {
 	}
 }
 
-// Root reads the keyring of another user only if it has let that very user into the folder.
+// Root reads the keyring of another user only if root has opened the directory to that user.
 func TestRootReadsKeyringOfDelegatedUser(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root makes files of others")
@@ -178,7 +178,7 @@ func TestRootReadsKeyringOfDelegatedUser(t *testing.T) {
 	write(t, path, nil)
 	for _, test := range []struct {
 		what               string
-		user, group, owner int // of the file, of both, and of what was opened
+		user, group, owner int // file's user; group of file and directory; user of the opened file
 		want               error
 	}{
 		{"the user's", 1000, 1000, 1000, nil},
@@ -195,7 +195,7 @@ func TestRootReadsKeyringOfDelegatedUser(t *testing.T) {
 	}
 }
 
-// A name that a power cut could take back is promised to nobody.
+// A write must not succeed if a power failure could still remove the new name.
 func TestFailedDirectorySyncIsReported(t *testing.T) {
 	path, l, f := newTestFile(t, 1)
 	if err := disktest.WithoutReading(t, filepath.Dir(path), func() error { return l.WriteFile(path+".new", []byte("secret")) }); !errors.Is(err, fs.ErrPermission) {
@@ -208,15 +208,15 @@ func TestFailedDirectorySyncIsReported(t *testing.T) {
 	wantFiles(t, path, "keyring.age", "keyring.age.prev")
 }
 
-// A disk that does not answer, or too many open files, are no reason to go on with an earlier version: a retired
-// secret would be back, and the latest one gone with the next change.
+// An I/O error must not cause a fallback to the previous version. That would restore a retired secret, and
+// the next change would lose the latest secret.
 func TestFileThatCannotBeReadNowIsNotReplaced(t *testing.T) {
 	path, l, f := newTestFile(t, 1)
 	if err := f.Save(); err != nil { // so that there is a previous version
 		t.Fatal(err)
 	}
 	for _, busy := range []string{path, path + previousSuffix} {
-		// Who opens a file that is leased is told to try again.
+		// Opening a leased file fails with EAGAIN.
 		leased := must(os.OpenFile(busy, os.O_RDWR, 0))(t)
 		defer leased.Close()
 		if _, err := unix.FcntlInt(leased.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
@@ -232,7 +232,7 @@ func TestFileThatCannotBeReadNowIsNotReplaced(t *testing.T) {
 	}
 }
 
-// The size that a file claims to have is no limit: it may grow, and some of the kernel's have none.
+// The size from Stat is not reliable, because a file may grow, and files in /proc report size 0.
 func TestFileOfNoSizeIsReadUpToTheLimit(t *testing.T) {
 	for i := range 10 {
 		t.Setenv(fmt.Sprint("KEYRING_TEST_FILLER_", i), strings.Repeat("x", 120_000))

@@ -20,7 +20,7 @@ func TestSecretFileMustBePrivateToItsOwner(t *testing.T) {
 		name        string
 		mode        fs.FileMode
 		owner, self int
-		want        string // "" is accepted
+		want        string // part of the error; empty if accepted
 	}{
 		{"ours", 0o600, us, us, ""},
 		{"ours, read-only", 0o400, us, us, ""},
@@ -56,8 +56,8 @@ func TestSecretFileMustBePrivateToItsOwner(t *testing.T) {
 	}
 }
 
-// What systemd hands to a service of an ordinary user is root's, and shows that the group
-// may read; so are files on volumes in containers. Nothing else is let through by that.
+// systemd credentials and files on container volumes belong to root and are group-readable. This exception
+// allows nothing else.
 func TestRootMayLetAGroupRead(t *testing.T) {
 	for _, test := range []struct {
 		mode        fs.FileMode
@@ -75,8 +75,7 @@ func TestRootMayLetAGroupRead(t *testing.T) {
 	}
 }
 
-// The same on real files, for every reader of the package. It holds for root and
-// for an ordinary user; only the foreign owner takes root to make.
+// Every reader of the package applies the check to real files. Only the case of a foreign owner needs root.
 func TestEveryReaderRefusesUnsafeFiles(t *testing.T) {
 	dir := t.TempDir()
 	locker := newTestMachine(t)
@@ -112,7 +111,7 @@ func TestEveryReaderRefusesUnsafeFiles(t *testing.T) {
 		"pipe without a writer":  func(path string) error { return syscall.Mkfifo(path, 0o600) },
 		"foreign owner": func(path string) error {
 			if os.Geteuid() != 0 {
-				return os.Symlink(good, path) // cannot be made; the rule has its own test
+				return os.Symlink(good, path) // substitute, because only root can change the owner
 			}
 			return errors.Join(os.WriteFile(path, []byte("content"), 0o600), os.Chown(path, 65534, 65534))
 		},
@@ -142,7 +141,7 @@ func TestEveryReaderHasASizeLimit(t *testing.T) {
 		t.Fatal(err)
 	}
 	locker := newTestMachine(t)
-	for _, size := range []int64{maxPlaintext + 1, maxFileSize + 1, 1 << 40} { // sparse: it takes no space
+	for _, size := range []int64{maxPlaintext + 1, maxFileSize + 1, 1 << 40} { // sparse files, which take no space
 		if err := os.Truncate(path, size); err != nil {
 			t.Fatal(err)
 		}
@@ -165,8 +164,7 @@ func TestEveryReaderHasASizeLimit(t *testing.T) {
 	}
 }
 
-// Every writer of a new file: 0600 whatever the umask says, nothing overwritten,
-// nothing left behind.
+// Every writer of a new file uses mode 0600, overwrites no file and leaves no temporary file.
 func TestEveryWriterRefusesToOverwrite(t *testing.T) {
 	locker, key, agreement := newTestMachine(t), must(NewSigningKey())(t), must(NewAgreementKey())(t)
 	defer key.Destroy()
@@ -221,7 +219,7 @@ func TestEveryWriterRefusesToOverwrite(t *testing.T) {
 	}
 }
 
-// A full disk, played by a limit on the size of files.
+// A limit on the file size simulates a full disk.
 func TestShortWriteLeavesNothingBehind(t *testing.T) {
 	path, l, f := newTestFile(t, 1)
 	if !inChild(t) {
@@ -271,7 +269,7 @@ func TestOnlyTemporaryFilesOfTheKeyringAreRemoved(t *testing.T) {
 	}
 }
 
-// A process that was killed leaves the file that it was writing.
+// A killed process leaves its temporary file.
 func TestLeftoverTemporaryFileDoesNotBlockSave(t *testing.T) {
 	path, l, f := newTestFile(t, 1)
 	for _, left := range []string{path, path + previousSuffix} {

@@ -11,14 +11,14 @@ import (
 	"testing"
 )
 
-// newTestFile is a saved keyring with epochs 1 to n.
+// newTestFile creates a keyring file with epochs 1 to n.
 func newTestFile(t testing.TB, n byte) (path string, l *Locker, f *File) {
 	t.Helper()
 	path, l = filepath.Join(t.TempDir(), "keyring.age"), newTestMachine(t)
 	return path, l, must(CreateFile(path, l, newTestKeyring(t, n)))(t)
 }
 
-// reopenEpochs reads the file as a new process would, and says which epochs it holds.
+// reopenEpochs reads the file like a new process, and returns its epochs as text.
 func reopenEpochs(t testing.TB, path string, l *Locker) string {
 	t.Helper()
 	f, err := OpenFile(path, l)
@@ -88,8 +88,7 @@ func TestEmptyKeyringComesBack(t *testing.T) {
 	}
 }
 
-// Everything that can have happened to a file, with and without a good previous
-// version beside it.
+// The test tries each kind of damage, with and without an intact previous version.
 func TestDamagedFileFallsBackToItsPreviousVersion(t *testing.T) {
 	path, l, f := newTestFile(t, 1)
 	if err := f.Update(install(2, t)); err != nil {
@@ -161,7 +160,7 @@ func write(t testing.TB, path string, content []byte) {
 	}
 }
 
-// A file that was made unsafe or by a newer version calls for a person.
+// An unsafe file or a file of a newer version needs an operator.
 func TestUnsafeOrNewerFileDoesNotFallBack(t *testing.T) {
 	path, l, f := newTestFile(t, 1)
 	if err := f.Save(); err != nil {
@@ -222,7 +221,7 @@ func TestSaveRepairsRecoveredFile(t *testing.T) {
 	}
 }
 
-// Also when the file decayed while the agent was running.
+// The previous version is readable even if the file was corrupted while the agent was running.
 func TestPreviousVersionIsAlwaysReadable(t *testing.T) {
 	path, l, f := newTestFile(t, 1)
 	write(t, path, []byte("decayed"))
@@ -253,7 +252,7 @@ func TestFileReadsAfterAKillAtAnyStep(t *testing.T) {
 		}
 		content, previous := must(os.ReadFile(path))(t), must(os.ReadFile(path+".prev"))(t)
 
-		// Back to before, and through the steps of replaceBoth one by one.
+		// Restore the old files, and run the steps of replaceBoth one at a time.
 		write(t, path, contentBefore)
 		write(t, path+".prev", previousBefore)
 		wantRead := func(step, want string) {
@@ -286,7 +285,7 @@ func TestFileReadsAfterAKillAtAnyStep(t *testing.T) {
 	}
 }
 
-// Threat L09: a retired secret is not kept one more round.
+// Threat L09: a retired secret does not stay in the previous version.
 func TestRetiredEpochLeavesBothVersions(t *testing.T) {
 	for name, retire := range map[string]func(f *File) error{
 		"by Update": func(f *File) error { return f.Update(func(draft *Keyring) error { return draft.Remove(1) }) },
@@ -310,7 +309,7 @@ func TestRetiredEpochLeavesBothVersions(t *testing.T) {
 	}
 }
 
-// The same when another secret of its number takes its place.
+// A replaced secret does not stay in the previous version.
 func TestReplacedEpochLeavesBothVersions(t *testing.T) {
 	path, l, f := newTestFile(t, 2)
 	held := f.Keyring().Primary()
@@ -334,8 +333,8 @@ func TestReplacedEpochLeavesBothVersions(t *testing.T) {
 	}
 }
 
-// Were the file renamed first, a kill in between would leave the retired secret
-// in the previous version. Here the second rename fails.
+// If the main file were renamed first, a crash would leave the retired secret in the previous version. In
+// this test the second rename fails.
 func TestRetiredEpochLeavesThePreviousVersionFirst(t *testing.T) {
 	path, l, f := newTestFile(t, 2)
 	if err := errors.Join(f.Save(), os.Remove(path), os.MkdirAll(path+"/full", 0o700)); err != nil {
@@ -367,7 +366,7 @@ func TestPreviousVersionIsTheOneBefore(t *testing.T) {
 	}
 }
 
-// In each case something on disk stands in the way.
+// In each case, the state of the directory makes the save fail.
 func TestFailedSaveChangesNothing(t *testing.T) {
 	for name, obstruct := range map[string]func(path string) error{
 		"previous version is a directory": func(path string) error {
@@ -473,8 +472,8 @@ func TestPreviousVersionAloneIsNotOverwritten(t *testing.T) {
 	wantFiles(t, path, "keyring.age.prev")
 }
 
-// Saves, updates and direct changes at once: every one of them counts, and the
-// last version on disk is what is in memory.
+// Saves and updates run concurrently. All take effect, and the last version on disk equals the keyring in
+// memory.
 func TestConcurrentChangesAreAllSaved(t *testing.T) {
 	path, l, f := newTestFile(t, 1)
 	var group sync.WaitGroup
@@ -500,7 +499,7 @@ func TestConcurrentChangesAreAllSaved(t *testing.T) {
 	wantFiles(t, path, "keyring.age", "keyring.age.prev")
 }
 
-// Both versions hold the knock secret and nothing else from then on, whatever changes.
+// After MemoryOnly, both versions hold only the knock secret, even after further changes.
 func TestKeyringInMemoryLeavesNothingOnDisk(t *testing.T) {
 	path, l, f := newTestFile(t, 2)
 	if err := f.Save(); err != nil {
@@ -536,7 +535,7 @@ func TestKeyringInMemoryLeavesNothingOnDisk(t *testing.T) {
 	}
 }
 
-// A power cut may have kept the newer file and the older previous version.
+// A power failure may leave the new file together with an old previous version.
 func TestKeyringInMemoryRemovesEpochsOfEitherVersion(t *testing.T) {
 	for name, prepare := range map[string]func(path string, full, empty []byte){
 		"only in the previous version": func(path string, full, empty []byte) { write(t, path, empty); write(t, path+".prev", full) },
@@ -566,7 +565,7 @@ func TestKeyringInMemoryRemovesEpochsOfEitherVersion(t *testing.T) {
 	}
 }
 
-// Epochs that cannot be removed are an error; where there are none, a full disk is none.
+// MemoryOnly fails if it cannot remove epochs from disk. If the files have no epochs, it writes nothing.
 func TestMemoryOnlyWritesOnlyIfEpochsAreOnDisk(t *testing.T) {
 	path, _, f := newTestFile(t, 2)
 	away := filepath.Dir(path) + ".away"

@@ -43,7 +43,7 @@ func TestHardenDisablesDumpsAndRaisesLockLimit(t *testing.T) {
 	}
 }
 
-// At the limit memguard would panic, after destroying every other secret.
+// At the limit, memguard would destroy all secrets and panic.
 func TestLimitOfLockedMemoryIsAnErrorNotAPanic(t *testing.T) {
 	if !inChild(t) {
 		return
@@ -85,7 +85,7 @@ func TestLimitOfLockedMemoryIsAnErrorNotAPanic(t *testing.T) {
 	}
 }
 
-// dropLockCapability makes root obey the limit like everybody else.
+// dropLockCapability drops CAP_IPC_LOCK, so that the limit also applies to root.
 func dropLockCapability(t *testing.T) {
 	t.Helper()
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
@@ -117,7 +117,7 @@ func TestMemlockErrorNamesTheSetting(t *testing.T) {
 	}
 }
 
-// Some containers forbid locking whatever the limit is.
+// Some containers forbid locking regardless of the limit.
 func TestForbiddenLockingIsNotBlamedOnTheLimit(t *testing.T) {
 	err := memlockError(unix.EPERM, unix.RLIM_INFINITY, 1<<20)
 	if !errors.Is(err, ErrLockedMemory) || !errors.Is(err, unix.EPERM) || strings.Contains(err.Error(), "LimitMEMLOCK") {

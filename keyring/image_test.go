@@ -26,7 +26,7 @@ func mustEncode(t testing.TB, i image) []byte {
 	return must(i.appendImage(nil))(t)
 }
 
-// The format is a promise to the files that exist: these bytes never change.
+// Existing files use this encoding, so these bytes must never change.
 func TestImageHasOneEncoding(t *testing.T) {
 	want := "85" + "71" + hex.EncodeToString([]byte("secgossip keyring")) + "01" +
 		"5820" + strings.Repeat("f0", 32) + "07" +
@@ -42,8 +42,7 @@ func TestImageHasOneEncoding(t *testing.T) {
 	}
 }
 
-// A general CBOR library must read what we write, or "deterministic CBOR" is
-// only a name.
+// A general CBOR library must decode the image, and encode it to the same bytes.
 func TestImageIsDeterministicCBOR(t *testing.T) {
 	encoder := must(cbor.CoreDetEncOptions().EncMode())(t)
 	for name, i := range map[string]image{"two epochs": testImage(), "none": {knock: plainOf(1)}, "full": fullImage()} {
@@ -58,7 +57,7 @@ func TestImageIsDeterministicCBOR(t *testing.T) {
 	}
 }
 
-// The largest of everything.
+// fullImage returns an image with the maximum size in every field.
 func fullImage() image {
 	i := image{knock: plainOf(1), primary: math.MaxUint64}
 	for n := range uint64(MaxEpochs) {
@@ -69,7 +68,7 @@ func fullImage() image {
 	return i
 }
 
-// Were the bound too low, append would move the secrets out of locked memory.
+// If the bound were too low, append would move the secrets out of locked memory.
 func TestImageFitsItsBound(t *testing.T) {
 	for name, i := range map[string]image{"two epochs": testImage(), "none": {knock: plainOf(1)}, "full": fullImage()} {
 		if got, bound := len(mustEncode(t, i)), i.maxEncodedSize(); got > bound {
@@ -189,7 +188,7 @@ func TestTimesSurviveAnImage(t *testing.T) {
 	}
 }
 
-// What parseImage accepts, append gives back byte for byte.
+// appendImage reproduces each input that parseImage accepts.
 func FuzzImageReadsAsWritten(f *testing.F) {
 	raw := mustEncode(f, testImage())
 	f.Add(raw)

@@ -100,8 +100,7 @@ func TestRefusedChangesChangeNothing(t *testing.T) {
 	}
 }
 
-// Of two epochs of one number the other takes the place: the number stays what it
-// was, the secret that was held is gone.
+// Replace keeps the epoch number and the primary status, and wipes the old secret.
 func TestReplacedEpochIsWipedAndStaysThePrimary(t *testing.T) {
 	k := newTestKeyring(t, 2)
 	held := k.Primary()
@@ -169,13 +168,13 @@ func TestKeyringCopiesStatementsAndTruncatesTimes(t *testing.T) {
 	if !bytes.Equal(e.Statement, []byte("signed")) {
 		t.Errorf("statement: got %q, want it unchanged", e.Statement)
 	}
-	// As it will be read from a file: whole seconds, UTC.
+	// The time has the precision of the file: whole seconds in UTC.
 	if want := time.Date(2026, 11, 23, 14, 4, 5, 0, time.UTC); e.Created != want {
 		t.Errorf("created: got %v, want %v", e.Created, want)
 	}
 }
 
-// A reader goes on with what it got, whatever happens to the keyring.
+// Later changes of the keyring do not affect a snapshot.
 func TestSnapshotStaysAsItIs(t *testing.T) {
 	k := New(newTestSecret(t, 0xf0))
 	for _, n := range []byte{4, 6, 8} {
@@ -195,7 +194,7 @@ func TestSnapshotStaysAsItIs(t *testing.T) {
 	}
 }
 
-// Rotations on one goroutine, uses on others, with the race detector watching.
+// One goroutine rotates epochs while other goroutines use them. Run it with the race detector.
 func TestKeyringIsSafeForConcurrentUse(t *testing.T) {
 	k := newTestKeyring(t, 1)
 	stop := make(chan struct{})

@@ -75,8 +75,8 @@ type failingReader struct{ err error }
 
 func (f failingReader) Read([]byte) (int, error) { return 0, f.err }
 
-// The payload is sealed and opened without age's own code: age must agree, both
-// ways, or "an ordinary age file" is only a claim.
+// This package encrypts the payload without the age library. So each must be able to decrypt the files of the
+// other.
 func TestFilesAreOrdinaryAgeFiles(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "machine.key")
 	machine := must(NewMachineLocker(path))(t)
@@ -114,7 +114,7 @@ func TestFilesAreOrdinaryAgeFiles(t *testing.T) {
 			}
 		}
 	}
-	// Sealed again for a second machine, by hand: still opens.
+	// A file that an operator has encrypted for two machines still decrypts.
 	second := must(age.GenerateHybridIdentity())(t)
 	raw := encryptWithAge(t, []byte("z"), second.Recipient(), identities[0].(*age.HybridIdentity).Recipient())
 	if got := mustOpen(t, machine, raw); string(got) != "z" {
@@ -122,7 +122,7 @@ func TestFilesAreOrdinaryAgeFiles(t *testing.T) {
 	}
 }
 
-// encryptWithAge is a file made by age.
+// encryptWithAge encrypts plaintext with the age library.
 func encryptWithAge(t testing.TB, plaintext []byte, recipients ...age.Recipient) []byte {
 	t.Helper()
 	var out bytes.Buffer
@@ -186,7 +186,7 @@ func TestEveryFlippedByteOfASealedFileIsRefused(t *testing.T) {
 	raw := mustSeal(t, l, []byte("secret"))
 	for i := range raw {
 		if raceEnabled && i%16 != 0 && i > 30 && i < len(raw)-60 {
-			continue // the insides of the wrapped key, all alike
+			continue // skip most of the wrapped key, whose bytes all behave alike
 		}
 		bad := bytes.Clone(raw)
 		bad[i] ^= 1 << (i % 8)
@@ -258,7 +258,7 @@ func TestShortPassphrasesAndBadWorkFactorsAreRefused(t *testing.T) {
 	}
 }
 
-// The one test at a real cost.
+// This test uses a real work factor.
 func TestPassphraseWorksAtMinimumWorkFactor(t *testing.T) {
 	l := must(PassphraseLocker([]byte("correct horse"), minWorkFactor))(t)
 	defer l.Destroy()
@@ -271,7 +271,7 @@ func TestPassphraseWorksAtMinimumWorkFactor(t *testing.T) {
 	}
 }
 
-// Whoever can write the file must not be able to make opening it take for ever.
+// An attacker who can write the file must not be able to make its decryption take very long.
 func TestCostlyWorkFactorsAreRefused(t *testing.T) {
 	l := newTestPassphrase(t, "correct horse")
 	raw := mustSeal(t, l, []byte("secret"))
@@ -297,8 +297,8 @@ func TestMachineLockerIsReadAgain(t *testing.T) {
 		t.Errorf("one machine, two names: %q and %q", l, again)
 	}
 
-	// Without its secret a machine's locker can still seal: that takes the public
-	// part. A passphrase's cannot.
+	// A destroyed machine Locker can still encrypt, because that needs only the public key. A passphrase
+	// Locker cannot.
 	again.Destroy()
 	again.Destroy()
 	if _, err := again.Open(bytes.NewReader(raw)); !errors.Is(err, ErrDestroyed) {
@@ -319,7 +319,7 @@ func TestBadMachineKeysAreRefusedWithoutQuotingThem(t *testing.T) {
 	identity := must(age.GenerateHybridIdentity())(t).String()
 	classic := must(age.GenerateX25519Identity())(t).String()
 	flipped := []byte(identity)
-	flipped[30] ^= 3 // another letter, upper case still
+	flipped[30] ^= 3 // another upper-case letter
 	for name, test := range map[string]struct {
 		text string
 		want error
@@ -357,9 +357,9 @@ func TestBadMachineKeysAreRefusedWithoutQuotingThem(t *testing.T) {
 	must(OpenMachineLocker(path))(t).Destroy()
 }
 
-// What we open, age opens to the same bytes.
+// The age library decrypts each file that openAge accepts to the same plaintext.
 func FuzzOpenAgreesWithAge(f *testing.F) {
-	// A work factor of 1, and age's own code to compare with.
+	// Use the lowest work factor, so that the fuzzer is fast.
 	recipient := must(age.NewScryptRecipient("correct horse"))(f)
 	recipient.SetWorkFactor(1)
 	identity := must(age.NewScryptIdentity("correct horse"))(f)

@@ -14,15 +14,13 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// memguard sets itself up on first use; do that before any test runs in a
-	// bubble of virtual time.
+	// memguard initializes itself at the first use. That must happen outside a synctest bubble.
 	memguard.NewBuffer(1).Destroy()
 	os.Exit(m.Run())
 }
 
-// inChild runs the calling test once more in a process of its own, reports what
-// comes of it, and returns whether this is that process. It is for tests that
-// change or examine the whole process.
+// inChild runs the calling test again in a child process, and reports the result to t. It returns true in the
+// child. Use it for tests that change or examine the whole process.
 func inChild(t *testing.T) bool {
 	t.Helper()
 	const variable = "KEYRING_TEST_CHILD"
@@ -67,7 +65,7 @@ func newTestMachine(t testing.TB) *Locker {
 	return l
 }
 
-// newTestUnlock opens a file with this text.
+// newTestUnlock writes text to a file and opens it as a Locker.
 func newTestUnlock(t testing.TB, open func(path string) (*Locker, error), text string) *Locker {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "unlock")
@@ -82,7 +80,7 @@ func newTestClassic(t testing.TB) *Locker {
 	return newTestUnlock(t, OpenIdentityLocker, must(age.GenerateX25519Identity())(t).String())
 }
 
-// newTestPassphrase is below the floor: 32 MiB a file are for one test only.
+// newTestPassphrase returns a passphrase Locker with a work factor below the minimum, so that tests are fast.
 func newTestPassphrase(t testing.TB, passphrase string) *Locker {
 	t.Helper()
 	l := must(PassphraseLocker([]byte(passphrase), minWorkFactor))(t)
@@ -91,10 +89,10 @@ func newTestPassphrase(t testing.TB, passphrase string) *Locker {
 	return l
 }
 
-// testTime has a fraction and a zone, which a file keeps neither of.
+// testTime has a fraction of a second and a time zone, which a keyring file does not store.
 var testTime = time.Date(2026, 11, 23, 15, 4, 5, 6, time.FixedZone("east", 3600))
 
-// newTestKeyring holds epochs 1 to n, and n is the primary.
+// newTestKeyring returns a keyring with epochs 1 to n and the primary n.
 func newTestKeyring(t testing.TB, n byte) *Keyring {
 	t.Helper()
 	k := New(newTestSecret(t, 0xf0))
@@ -113,7 +111,7 @@ func newTestKeyring(t testing.TB, n byte) *Keyring {
 	return k
 }
 
-// formatEpochs says which epochs a keyring holds, the primary with a star.
+// formatEpochs returns the epoch numbers of a keyring, with a star after the primary.
 func formatEpochs(k *Keyring) string {
 	var out []string
 	for _, info := range k.List() {

@@ -13,9 +13,8 @@ import (
 	"unsafe"
 )
 
-// Threat L03: whoever reads this process's memory finds each secret once while it
-// lives, in its locked page, and never after. With crypto/hkdf in place of
-// derive, or with age.Decrypt in place of openAge, this test finds the copies.
+// Threat L03: the process memory holds one copy of a live secret, in its locked page, and no copy of a
+// retired secret. The test fails with crypto/hkdf instead of deriveBytes, or age.Decrypt instead of openAge.
 func TestLiveSecretHasOneCopyAndARetiredOneHasNone(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector's shadow memory takes too long to read")
@@ -49,7 +48,7 @@ func TestLiveSecretHasOneCopyAndARetiredOneHasNone(t *testing.T) {
 
 	var keys []needle
 	derived, scanned := make(chan bool), make(chan bool)
-	go func() { // and stays, so that nothing else uses its stack
+	go func() { // stays alive during the scan, so that its stack is not reused
 		defer close(derived)
 		for _, info := range ring.List() {
 			e, _ := ring.Get(info.Number)
@@ -96,7 +95,7 @@ type discard struct{}
 
 func (*discard) Write(p []byte) (int, error) { return len(p), nil }
 
-// needle is a secret in disguise, so that the search does not find itself.
+// needle is a secret XORed with a mask, so that the search does not find its own copy.
 type needle [SecretSize / 8]uint64
 
 const needleMask = 0x5aa5_96c3_7811_e42d
@@ -119,13 +118,13 @@ func maskNeedle(raw []byte) (n needle) {
 	return n
 }
 
-// wantCopies counts, for each needle, how often any of its four words is in this
-// process's memory: so half a copy counts as well.
+// wantCopies checks the number of copies of each needle in the process memory. It counts each of the four
+// words separately, so that it also finds partial copies.
 func wantCopies(t *testing.T, when string, needles []needle, want ...int) {
 	t.Helper()
 	got := make([]int, len(needles))
 	places := make([]string, len(needles))
-	// Nearly all of memory is dismissed by two bytes.
+	// A table of two-byte prefixes rules out most positions quickly.
 	var candidate [1 << 16]bool
 	for _, n := range needles {
 		for _, word := range n {
@@ -153,7 +152,8 @@ func wantCopies(t *testing.T, when string, needles []needle, want ...int) {
 	}
 }
 
-// scanMemory calls f with all readable memory of this process but that of files.
+// scanMemory calls f with the readable memory of this process, except the kernel's special mappings such as
+// [vdso].
 func scanMemory(t *testing.T, f func(region string, memory []byte)) {
 	t.Helper()
 	memory, err := os.Open("/proc/self/mem")
@@ -178,10 +178,10 @@ func scanMemory(t *testing.T, f func(region string, memory []byte)) {
 		for at := from; at < to; at += chunk - overlap {
 			n, err := memory.ReadAt(buffer[:min(chunk, to-at)], int64(at))
 			if n == 0 && err != nil {
-				break // unmapped meanwhile
+				break // unmapped since the maps were read
 			}
 			if own < at+uint64(n) && at < own+chunk {
-				// It has read itself, what is before it and what is after it.
+				// The buffer contains a copy of itself. Clear that part, and keep the memory around it.
 				clear(buffer[max(own, at)-at : min(own+chunk, at+uint64(n))-at])
 			}
 			f(lines.Text(), buffer[:n])
@@ -189,7 +189,7 @@ func scanMemory(t *testing.T, f func(region string, memory []byte)) {
 	}
 }
 
-// Whatever fails gives back what it locked; the limit is small.
+// Each failing call must free its locked memory, because the limit is small.
 func TestFailuresLeaveNoLockedMemory(t *testing.T) {
 	dir := t.TempDir()
 	locker, other := newTestMachine(t), newTestMachine(t)

@@ -17,7 +17,7 @@ import (
 	"testing"
 )
 
-// RFC 8410, section 10.3: the same bytes as openssl writes.
+// rfc8410Key is the example of RFC 8410, section 10.3, in the format that openssl writes.
 const rfc8410Key = `-----BEGIN PRIVATE KEY-----
 MC4CAQAwBQYDK2VwBCIEINTuctv5E1hK1bbY8fdp+K06/nwoy/HU++CXqI9EdVhC
 -----END PRIVATE KEY-----
@@ -188,7 +188,7 @@ func TestStoredKeysComeBack(t *testing.T) {
 	}
 }
 
-// What the parser accepts, writing it gives back.
+// Each key that decodePEM accepts survives encoding and decoding again.
 func FuzzKeyReadsAsWritten(f *testing.F) {
 	f.Add([]byte(rfc8410Key))
 	f.Add([]byte(rfc8410Key[:60]))

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// Everything that prints is walked through every way of printing it, and what
-// comes out is searched for the secret's bytes in any form they may take.
+// The test prints each type in every possible way, and searches the output for the secret in several
+// encodings.
 func TestNothingPrintsASecret(t *testing.T) {
 	raw := []byte("GhIjKlMnOpQrStUv\xff\xfe\"\\ZYXWVUTSRQPO")
 	secret := must(SecretFrom(bytes.Clone(raw)))(t)
@@ -45,7 +45,7 @@ func TestNothingPrintsASecret(t *testing.T) {
 		}
 		var log bytes.Buffer
 		options := &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
-			if a.Key == slog.TimeKey { // digits that could be anything
+			if a.Key == slog.TimeKey { // its digits could match the secret by chance
 				return slog.Attr{}
 			}
 			return a
@@ -62,7 +62,7 @@ func TestNothingPrintsASecret(t *testing.T) {
 	}
 }
 
-// containsSecret looks for 4 bytes from the beginning, the middle or the end.
+// containsSecret searches output for 4-byte pieces of raw, and returns the name of the encoding that matches.
 func containsSecret(output string, raw []byte) (form string) {
 	for _, from := range []int{0, 8, 12, len(raw) - 4} {
 		piece := raw[from : from+4]
@@ -91,7 +91,7 @@ func TestASecretPrintsAsItsFingerprint(t *testing.T) {
 	}
 	for _, format := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x", "%X", "%d", "%p"} {
 		if format == "%p" {
-			continue // fmt prints the address of the handle, and asks nobody
+			continue // fmt prints the address without calling Format
 		}
 		if got := fmt.Sprintf(format, s); got != want {
 			t.Errorf("%s: got %q, want %q", format, got, want)

@@ -14,8 +14,7 @@ import (
 	"testing/synctest"
 )
 
-// RFC 5869, appendix A.1 and A.3, and the 82 bytes of A.2's lengths against the
-// standard library below.
+// The test uses the vectors of RFC 5869, appendix A.1 and A.3, and compares random inputs with crypto/hkdf.
 func TestDeriveIsHKDF(t *testing.T) {
 	for _, test := range []struct{ name, input, salt, info, want string }{
 		{"RFC 5869 A.1", strings.Repeat("0b", 22), "000102030405060708090a0b0c", "f0f1f2f3f4f5f6f7f8f9",
@@ -105,7 +104,7 @@ func TestCommitmentIdentifiesSecret(t *testing.T) {
 	if a.Commitment() == b.Commitment() || a.Fingerprint() == b.Fingerprint() {
 		t.Error("two secrets, one commitment or fingerprint")
 	}
-	// Others compute it from the secret they were sent: it must never change.
+	// Other nodes compute the same commitment from the secret, so it must never change.
 	commitment := a.Commitment()
 	const want = "e8a6d9cc2af148afcda2f62289a452e4c47627b7027295e8926e20fc519fb25c"
 	if got := hex.EncodeToString(commitment[:]); got != want {
@@ -171,7 +170,7 @@ func TestDestroyedSecretDerivesNothing(t *testing.T) {
 	}
 }
 
-// Touching destroyed memory would end this process, not fail this test.
+// An access to destroyed memory would crash the test process.
 func TestDestroyWhileOthersDeriveNeverFaults(t *testing.T) {
 	for range 50 {
 		s := must(NewSecret())(t)
@@ -193,7 +192,7 @@ func TestDestroyWhileOthersDeriveNeverFaults(t *testing.T) {
 	}
 }
 
-// A stream that hangs must not hold up the retirement of the epoch it carries.
+// A blocked stream must not delay the retirement of the epoch that it sends.
 func TestDestroyDoesNotWaitForABlockedWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := must(NewSecret())(t)

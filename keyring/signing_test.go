@@ -87,7 +87,7 @@ func TestDestroyedKeysDoNothing(t *testing.T) {
 	(*AgreementKey)(nil).Destroy()
 }
 
-// The caller may do with a public key what it likes.
+// The caller may modify the returned public key.
 func TestPublicReturnsACopy(t *testing.T) {
 	k := testSigningKey(t, make([]byte, 32))
 	clear(k.Public().(ed25519.PublicKey))
@@ -96,8 +96,7 @@ func TestPublicReturnsACopy(t *testing.T) {
 	}
 }
 
-// crypto/ed25519 keeps a table of keys by address. Signing on many goroutines
-// with collections in between is what would upset it.
+// crypto/ed25519 caches keys by address. Concurrent signing with garbage collections stresses that cache.
 func TestSigningIsSafeForConcurrentUse(t *testing.T) {
 	k := must(NewSigningKey())(t)
 	var group sync.WaitGroup
@@ -122,7 +121,7 @@ func TestSigningIsSafeForConcurrentUse(t *testing.T) {
 	group.Wait()
 }
 
-// The two callers that matter: certificates and TLS 1.3.
+// The main users of a SigningKey are crypto/x509 and TLS 1.3.
 func TestSigningKeyServesCertificatesAndTLS(t *testing.T) {
 	k := must(NewSigningKey())(t)
 	defer k.Destroy()

@@ -11,7 +11,7 @@ import (
 	"filippo.io/age"
 )
 
-// What a service manager hands over has no kind of its own: it is what it holds.
+// A service manager credential has no declared type, so its content decides.
 func TestCredentialTypeIsDetectedFromContent(t *testing.T) {
 	hybrid, classic := must(age.GenerateHybridIdentity())(t).String(), must(age.GenerateX25519Identity())(t).String()
 	for name, test := range map[string]struct {
@@ -29,14 +29,14 @@ func TestCredentialTypeIsDetectedFromContent(t *testing.T) {
 			t.Errorf("%s: got a locker of the %s, want %s", name, l, test.want)
 		}
 		same := newTestUnlock(t, test.same, test.text)
-		same.workFactor = min(same.workFactor, 2) // of a passphrase
+		same.workFactor = min(same.workFactor, 2) // makes a passphrase fast
 		if got := mustOpen(t, l, mustSeal(t, same, []byte("secret"))); string(got) != "secret" || l.String() != same.String() {
 			t.Errorf("%s: got %q by the %s, want what was sealed with the %s", name, got, l, same)
 		}
 	}
 }
 
-// A passphrase is what a person would type, however its file was saved.
+// A passphrase file equals the typed passphrase in any text encoding.
 func TestPassphraseFileMatchesTypedPassphrase(t *testing.T) {
 	typed := must(PassphraseLocker([]byte("größe battery staple"), minWorkFactor))(t)
 	defer typed.Destroy()
@@ -61,8 +61,8 @@ func TestPassphraseFileMatchesTypedPassphrase(t *testing.T) {
 	}
 }
 
-// The first release took the bytes of a file as they were. What it sealed opens, and
-// then stays sealed with the same, so that it can be put back.
+// The first release used the raw bytes of the line. Its files still decrypt, and are encrypted again with the
+// same bytes, so that a downgrade works.
 func TestFilesOfTheFirstReleaseOpenWithOddPassphrases(t *testing.T) {
 	for how, text := range map[string]string{
 		"blanks around":    " correct horse \n",
@@ -87,7 +87,7 @@ func TestFilesOfTheFirstReleaseOpenWithOddPassphrases(t *testing.T) {
 	}
 }
 
-// Keyboards and editors write é in two ways. Neither can be seen.
+// Keyboards and editors encode é in two ways that look the same.
 func TestPassphraseOpensHoweverItsAccentsAreTyped(t *testing.T) {
 	const composed, parts = "caf\u00e9 battery 한", "cafe\u0301 battery \u1112\u1161\u11ab"
 	for _, typed := range []string{composed, parts} {
@@ -180,8 +180,8 @@ func TestBadUnlockFilesAreRefusedWithoutQuotingThem(t *testing.T) {
 	}
 }
 
-// A keyring is sealed as long as its agent runs. With an identity that takes no
-// secret, and none is kept for it.
+// An agent encrypts its keyring as long as it runs. With an age identity that needs no private key, so
+// SealOnly wipes the key.
 func TestSealOnlyLockerCanStillEncrypt(t *testing.T) {
 	for name, l := range map[string]*Locker{"machine": newTestMachine(t), "classic": newTestClassic(t)} {
 		raw := mustSeal(t, l, []byte("secret"))
@@ -200,7 +200,7 @@ func TestSealOnlyLockerCanStillEncrypt(t *testing.T) {
 	}
 }
 
-// A machine's own key is post-quantum; a classic one is somebody's choice.
+// A generated machine key is post-quantum. Only an operator can choose an X25519 identity.
 func TestMachineKeyIsPostQuantum(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "machine.key")
 	must(NewMachineLocker(path))(t).Destroy()

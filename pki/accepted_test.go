@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// revokeKeeper has everything count as revoked that the keeper of the name had by now.
+// revokeKeeper revokes all identities of the named keeper that were issued before now.
 func revokeKeeper(c *cluster, name Name, now time.Time) {
 	c.trust.SetRevoked(func(kind Kind, who Name, _ ed25519.PublicKey, issued time.Time) bool {
 		return kind == KindNode && who == name && issued.Before(now)
@@ -69,14 +69,14 @@ func TestOnlyAcceptedIdentitiesOfRevokedKeeperStayValid(t *testing.T) {
 				t.Errorf("credential, %s: got %v, want %v", test.what, err, test.want)
 			}
 			if test.what == "with a role" {
-				continue // a certificate has none
+				continue // certificates have no roles
 			}
 			if _, err := trust.VerifyChain(mustParseAll(t, test.issued.Chain), later, KindNode); !errors.Is(err, test.want) {
 				t.Errorf("certificate, %s: got %v, want %v", test.what, err, test.want)
 			}
 		}
 	}
-	// A keeper of the name that was made later has another issuer.
+	// A revocation does not affect the issuer of a later keeper with the same name.
 	revokeKeeper(c, "keeper-1", testNow.Add(-day))
 	if _, err := c.trust.VerifyCredential(longer.Credential, later); err != nil {
 		t.Errorf("of a keeper that was revoked before it was issued: %v", err)
@@ -86,7 +86,7 @@ func TestOnlyAcceptedIdentitiesOfRevokedKeeperStayValid(t *testing.T) {
 	}
 }
 
-// A credential that this host has on disk was not accepted by that.
+// Reading a stored credential does not add it to the accepted set.
 func TestStoredCredentialEndsWithItsKeeper(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	if _, err := c.trust.AddIssuer(c.issuerDER, testNow); err != nil {
@@ -123,7 +123,7 @@ func TestAcceptedSetIsBounded(t *testing.T) {
 	}
 }
 
-// A renewed identity takes no more room than the former one.
+// A renewed identity reuses the entry of the former identity.
 func TestRenewedIdentityIsAcceptedWhenThereIsNoRoomForOthers(t *testing.T) {
 	var a acceptedSet
 	key := func(i int) (k acceptedKey) {
@@ -146,21 +146,22 @@ func TestRenewedIdentityIsAcceptedWhenThereIsNoRoomForOthers(t *testing.T) {
 	}
 }
 
-// Each event of a client for which there is no room asks again.
+// Each event of a client without an entry calls add again, so add must be cheap.
 func TestFullAcceptedSetIsNotScannedBeforeAnEntryExpires(t *testing.T) {
 	var a acceptedSet
 	end := testNow.Add(day).Unix()
 	for i := range maxAccepted + 1 {
 		a.add(acceptedKey{digest: [16]byte{byte(i), byte(i >> 8)}}, end, testNow)
 	}
-	a.expiries[acceptedKey{}] = 0 // a search would find it
+	a.expiries[acceptedKey{}] = 0 // a scan would remove this entry
 	a.add(acceptedKey{digest: [16]byte{15: 1}}, end, testNow)
 	if _, ok := a.expiries[acceptedKey{}]; !ok {
 		t.Error("it was searched again")
 	}
 }
 
-// An attacker fills the list by a stolen issuing key, and the host restarts. Then another keeper issues as many identities.
+// An attacker fills the set with a stolen issuing key, and the host restarts. Then another keeper issues as
+// many identities.
 func TestOneIssuingKeyCannotFillTheListOfAcceptedIdentities(t *testing.T) {
 	const stolen, honest = 1, 2
 	end := testNow.Add(day).Unix()

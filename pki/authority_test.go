@@ -87,7 +87,7 @@ func TestCertificateValidityToleratesClockSkew(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	chain := mustParseAll(t, mustNode(t, c.issuer).Chain)
 	late := testNow.Add(IssuerLife - day)
-	cut, err := c.issuer.Node(nodeRequest(), late) // ends with its issuer
+	cut, err := c.issuer.Node(nodeRequest(), late) // expires with its issuer
 	cutChain := mustParseAll(t, mustIssue(t, cut, err).Chain)
 	for _, test := range []struct {
 		name  string
@@ -116,7 +116,7 @@ func TestLifetimeIsCutToSignerAndHasMinimum(t *testing.T) {
 		name string
 		now  time.Time
 		life time.Duration
-		want time.Time // zero: refused
+		want time.Time // expiry; zero if the request is refused
 	}{
 		{"default", testNow, 0, testNow.Add(NodeLife)},
 		{"asked for", testNow, time.Hour, testNow.Add(time.Hour)},
@@ -169,8 +169,8 @@ func TestExpiredAuthorityRefusesToSign(t *testing.T) {
 	}
 }
 
-// A host whose clock is behind the root's must not sign what begins before its
-// signer did.
+// If the clock of a host is slow, its certificates must still not begin before the certificate of their
+// signer.
 func TestBackdatingStopsAtTheSignersBegin(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	issued, err := c.issuer.Node(nodeRequest(), testNow.Add(-3*time.Minute))
@@ -180,7 +180,7 @@ func TestBackdatingStopsAtTheSignersBegin(t *testing.T) {
 	}
 }
 
-// Threat K13 in its simplest form: there is no request that gets more.
+// Threat K13: no request can obtain more than the profile allows.
 func TestBadRequestsAreRefused(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	for name, change := range map[string]func(*NodeRequest){
@@ -284,8 +284,7 @@ func TestAuthorityExposesKeyIDSignerAndTrust(t *testing.T) {
 	}
 }
 
-// failingKey is a key that cannot be used after so many signatures, as one in a
-// token that was pulled out.
+// failingKey is a key that fails after a number of signatures, like a hardware token that was unplugged.
 type failingKey struct {
 	ed25519.PrivateKey
 	signaturesLeft int

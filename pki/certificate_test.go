@@ -21,12 +21,12 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// certificateTemplate is a certificate about to be made by crypto/x509, from its own fields:
-// nothing of the code under test is in the baking.
+// certificateTemplate describes a certificate that crypto/x509 creates from its own fields, without the code
+// under test.
 type certificateTemplate struct {
 	x509.Certificate
-	key       crypto.Signer // the subject's
-	public    any           // the subject's, if not key's
+	key       crypto.Signer // key of the subject
+	public    any           // overrides the public key of the subject
 	signer    *x509.Certificate
 	signerKey crypto.Signer
 }
@@ -92,7 +92,7 @@ func caTemplate(t testing.TB, class, name, id string, key, by ed25519.PrivateKey
 			SubjectKeyId:                keyID[:],
 			URIs:                        spiffe(t, id),
 			PermittedURIDomains:         []string{"prod"},
-			PermittedDNSDomainsCritical: true, // crypto/x509's name for "constraints are critical"
+			PermittedDNSDomainsCritical: true, // marks all name constraints as critical
 		},
 		key: key, signer: signer, signerKey: by,
 	}
@@ -108,7 +108,7 @@ func rootTemplate(t testing.TB) *certificateTemplate {
 	return r
 }
 
-// What crypto/x509 makes from its own fields is the profile, to the byte.
+// Certificates that crypto/x509 creates from its own fields match the profile exactly.
 func TestProfileMatchesOutputOfStandardLibrary(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	root := mustParse(t, c.rootDER)
@@ -136,7 +136,8 @@ func (r *certificateTemplate) asClient(t testing.TB) {
 	r.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 }
 
-// setExtension puts an extension into r, in place of crypto/x509's own if it has one.
+// setExtension adds an extension to r. It replaces the extension with the same id that crypto/x509 would
+// write.
 func (r *certificateTemplate) setExtension(t testing.TB, critical bool, value any, id ...int) {
 	t.Helper()
 	raw, err := asn1.Marshal(value)
@@ -152,8 +153,7 @@ type badCertificate struct {
 	corrupt func(t testing.TB, r *certificateTemplate)
 }
 
-// Every row is a node's certificate by a genuine issuer that differs from the
-// profile, or from a valid one, in one way.
+// badLeaves returns node certificates from a genuine issuer that each have one fault.
 func badLeaves() []badCertificate {
 	uri := func(id string) func(testing.TB, *certificateTemplate) {
 		return func(t testing.TB, r *certificateTemplate) { r.URIs = spiffe(t, id) }
@@ -167,7 +167,7 @@ func badLeaves() []badCertificate {
 		{"URI of another name", ErrProfile, uri("spiffe://prod/node/web-2")},
 		{"URI of another cluster", ErrForeign, uri("spiffe://test/node/web-1")},
 		{"URI below the cluster", ErrForeign, func(t testing.TB, r *certificateTemplate) {
-			// crypto/x509 lets a constraint pass subdomains of its host.
+			// In crypto/x509, a name constraint also allows subdomains.
 			r.URIs = spiffe(t, "spiffe://eu.prod/node/web-1")
 			r.Subject.Organization = []string{"eu.prod"}
 		}},
@@ -301,8 +301,7 @@ func ecdsaKey(t testing.TB) *ecdsa.PrivateKey {
 	return key
 }
 
-// Rows for the issuer: each differs in one way from a genuine one, is signed by
-// the root, and has signed a perfect leaf.
+// badIssuers returns issuer certificates that each have one fault. badChains combines each with a valid leaf.
 func badIssuers() []badCertificate {
 	return []badCertificate{
 		{"CA: FALSE", ErrForeign, func(_ testing.TB, r *certificateTemplate) { r.IsCA, r.MaxPathLenZero = false, false }},
@@ -340,7 +339,7 @@ func badIssuers() []badCertificate {
 	}
 }
 
-// badChain is a chain that must be refused, and the leaf's key if there is one.
+// badChain is a chain that must be refused, with the private key of the leaf if it exists.
 type badChain struct {
 	name  string
 	want  error
@@ -375,7 +374,7 @@ func badChains(t testing.TB, c *cluster) (chains []badChain) {
 	key := testKey(seedNode)
 	byNode := leafTemplate(t, mustParse(t, mustNode(t, c.root).Chain[0]), testKey(seedNode))
 	byNode.key = testKey(seedSpare)
-	// Nothing here but its keys is wrong enough to be refused unseen.
+	// In these chains, only the key type can cause a rejection before the signature check.
 	slow := caTemplate(t, "issuer", "keeper-1", "spiffe://prod/issuer/keeper-1", testKey(seedIssuer), nil, nil)
 	slowKey := ecdsaKey(t)
 	slow.key, slow.signerKey = slowKey, slowKey
@@ -416,7 +415,7 @@ func TestBadCertificatesAreRefused(t *testing.T) {
 	}
 }
 
-// OpenSSL, and curl with it, sends the root it was told to trust as well.
+// OpenSSL and curl also send the root certificate that they trust.
 func TestChainWithTrailingRootIsAccepted(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	for name, chain := range map[string][][]byte{
@@ -429,14 +428,14 @@ func TestChainWithTrailingRootIsAccepted(t *testing.T) {
 	}
 }
 
-// Threats K11 and K12, where it counts: on a listener and on a dialler. That the
-// listener wants a node's certificate and nothing else is part of the table.
+// Threats K11 and K12 in real handshakes, on the server and on the client. The table includes a client
+// certificate where a node is required.
 func TestBadCertificatesEndHandshakesInBothDirections(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	good := certificateFunc(mustNode(t, c.issuer), testKey(seedNode))
 	for _, row := range badChains(t, c) {
 		if row.key == nil {
-			continue // nobody holds the key
+			continue // no private key exists for this leaf
 		}
 		bad := func() (*tls.Certificate, error) {
 			return &tls.Certificate{Certificate: row.chain, PrivateKey: row.key}, nil

@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// What is believed may change while everything runs: no verification goes by what
-// was true before.
+// Revocations may change at any time, and no verification uses an earlier state.
 
 func TestRevocationCountsAtTheNextVerification(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
@@ -57,7 +56,7 @@ func TestRevocationCountsAtTheNextVerification(t *testing.T) {
 	}
 }
 
-// What was verified once can be read again by a host that knows its signer no longer.
+// A host can read a credential that it verified earlier, even if it no longer knows the signer.
 func TestVerifiedCredentialIsReadWithoutItsSigner(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	issued := mustNode(t, c.issuer)
@@ -89,7 +88,7 @@ func TestVerifiedCredentialIsReadWithoutItsSigner(t *testing.T) {
 	}
 }
 
-// What a node signed before it was revoked can still be read.
+// A statement that a node signed before its revocation can still be verified.
 func TestFormerCredentialIsReadThoughRevoked(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	issued := mustNode(t, c.root)
@@ -133,7 +132,7 @@ func TestRecheckFollowsTimeAndSigner(t *testing.T) {
 	}
 }
 
-// A second root comes and goes. The first one stays: its key is the cluster's id.
+// A second root is added and removed. The first root stays, because its key defines the cluster id.
 func TestReplacedRootsCountAtTheNextVerification(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	next, err := NewRoot("prod", testKey(seedSpare), testNow)
@@ -173,7 +172,7 @@ func TestReplacedRootsCountAtTheNextVerification(t *testing.T) {
 	}
 }
 
-// Whoever learns an issuer while its root goes must not have it afterwards.
+// An issuer that is added while its root is removed must not remain.
 func TestIssuerOfConcurrentlyRemovedRootIsNotAdded(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	next, err := NewRoot("prod", testKey(seedSpare), testNow)

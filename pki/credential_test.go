@@ -63,8 +63,8 @@ func TestCredentialsHaveTheirOwnIDs(t *testing.T) {
 	}
 }
 
-// The bytes of a credential, for whoever writes another reader. Signing is
-// deterministic; only the id is drawn, and here it is given.
+// This is a test vector for other implementations. Only the id of a credential is random, and the test fixes
+// it.
 func TestCredentialBytes(t *testing.T) {
 	c := Credential{
 		Cluster: "prod", Name: "web-1", Kind: KindNode, Roles: []Role{RoleKeeper},
@@ -111,7 +111,7 @@ func TestLongestCredentialFits(t *testing.T) {
 		t.Errorf("it has %d bytes, documented are 429", len(raw))
 	}
 	if _, err := trust.VerifyCredential(raw, c.NotBefore); !errors.Is(err, ErrExpired) {
-		// The root has expired by then; what matters is that nothing else is wrong.
+		// The root has expired by then. The test only requires that there is no other error.
 		t.Errorf("got %v, want ErrExpired", err)
 	}
 	payload, err := c.appendClaims(nil)
@@ -142,7 +142,7 @@ func TestCredentialValidityToleratesClockSkew(t *testing.T) {
 	if _, err := c.trust.AddIssuer(c.issuerDER, testNow); err != nil {
 		t.Fatal(err)
 	}
-	// A year later the issuer's own end cuts the life short.
+	// Near the expiry of the issuer, the lifetime of a credential is cut short.
 	late := testNow.Add(IssuerLife - day)
 	atEnd, err := c.issuer.Node(nodeRequest(), late)
 	if err != nil {
@@ -280,8 +280,7 @@ func TestClaimsThatNoAuthorityWritesAreRefused(t *testing.T) {
 	}
 }
 
-// Package cose has the tests of what counts as a second encoding; this one sees
-// that it is asked.
+// Package cose tests the canonical encoding in detail. This test checks that parseClaims uses it.
 func TestClaimsInAnotherEncodingAreRefused(t *testing.T) {
 	c := Credential{
 		Cluster: "prod", Name: "alice", Kind: KindClient, SigningKey: publicOf(testKey(seedClient)),
@@ -291,7 +290,7 @@ func TestClaimsInAnotherEncodingAreRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	longer := append([]byte{0xb8, good[0] & 0x1f}, good[1:]...)              // the map's length in a byte of its own
+	longer := append([]byte{0xb8, good[0] & 0x1f}, good[1:]...)              // overlong encoding of the map length
 	unknown := append(bytes.Clone(good), 0x3a, 0x00, 0x01, 0x00, 0x02, 0x01) // -65539: 1
 	unknown[0]++
 	for name, bad := range map[string][]byte{

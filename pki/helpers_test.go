@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// The tests' clock. It is as far back as virtual time begins, so that nothing
-// comes to depend on the date of the machine.
+// testNow is the time of the tests. It equals the start of virtual time, so that no test depends on the date
+// of the machine.
 var testNow = time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC)
 
 const day = 24 * time.Hour
@@ -26,13 +26,13 @@ const (
 	seedIssuer
 	seedNode
 	seedClient
-	seedOther // another cluster's root
+	seedOther // root key of another cluster
 	seedSpare
 )
 
-var testAgreementKey = [32]byte{9} // the base point: a sound key
+var testAgreementKey = [32]byte{9} // the base point, which is a valid key
 
-// cluster is a root and an issuer under it.
+// cluster holds a root CA and one issuer.
 type cluster struct {
 	rootDER   []byte
 	trust     *Trust

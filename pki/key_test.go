@@ -19,7 +19,7 @@ func unhex(t testing.TB, s string) []byte {
 	return raw
 }
 
-// The points whose order divides 8, in their proper encodings.
+// weakSigningKeys are the canonical encodings of the points whose order divides 8.
 var weakSigningKeys = []string{
 	"0100000000000000000000000000000000000000000000000000000000000000",
 	"ecffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff7f",
@@ -31,8 +31,8 @@ var weakSigningKeys = []string{
 	"c7176a703d4dd84fba3c0b760d10670f2a2053fa2c39ccc64ec7fd7792ac03fa",
 }
 
-// This is why: the signature below was made without any key, and crypto/ed25519
-// accepts it for at least one message in eight or so.
+// The signature below was made without any key. With a weak key, crypto/ed25519 accepts it for at least about
+// one message in eight.
 func TestWeakSigningKeysVerifyForgeriesAndAreRefused(t *testing.T) {
 	forgery := make([]byte, ed25519.SignatureSize)
 	forgery[0] = 1 // R is the neutral point, S is 0
@@ -101,7 +101,7 @@ func TestWeakAgreementKeysAreRefused(t *testing.T) {
 		"edffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff7f",
 		"eeffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff7f",
 	} {
-		// crypto/ecdh says that the agreement's result is zero for all of them.
+		// crypto/ecdh confirms that the shared secret is zero for each of these keys.
 		peer, err := ecdh.X25519().NewPublicKey(unhex(t, text))
 		if err != nil {
 			t.Fatal(err)

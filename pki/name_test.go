@@ -55,7 +55,7 @@ func TestClusterIDPrintsShortAndWhole(t *testing.T) {
 	}
 }
 
-// The pattern of the documents, and two dots in a row.
+// ParseName accepts exactly the names that match the documented pattern and have no two dots in a row.
 func FuzzParseNameMatchesDocumentedPattern(f *testing.F) {
 	pattern := regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
 	for _, seed := range []string{"", "a", "web-1", "a..b", "-a", "A", "a\n", strings.Repeat("x", 64)} {

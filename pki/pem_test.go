@@ -21,7 +21,7 @@ func TestCertificatesSurvivePEM(t *testing.T) {
 	}
 }
 
-// People copy certificates through editors, mails and stores of secrets.
+// People copy certificates through editors, email and secret stores.
 func TestCertificatesReadHoweverTheyWereSaved(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	good := string(EncodeCertificates([][]byte{c.rootDER, c.issuerDER}))
@@ -47,7 +47,7 @@ func TestCertificatesReadHoweverTheyWereSaved(t *testing.T) {
 	}
 }
 
-// utf16Text is plain ASCII as Windows programs save it.
+// utf16Text encodes ASCII text as UTF-16, as some Windows programs save it.
 func utf16Text(text string) string {
 	var out strings.Builder
 	out.WriteString("\xff\xfe")
@@ -57,7 +57,7 @@ func utf16Text(text string) string {
 	return out.String()
 }
 
-// No certificate of a file is passed over, and nothing else is in it.
+// No damaged block is skipped, and no other type of block is allowed.
 func TestDamagedPEMIsRefused(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	good := EncodeCertificates([][]byte{c.rootDER, c.issuerDER})
@@ -90,7 +90,7 @@ func TestDamagedPEMIsRefused(t *testing.T) {
 		}
 	}
 	for n := range len(good) - 1 { // the last newline may be missing
-		// Cut between the two certificates there is one whole file left.
+		// A cut between the two certificates leaves a valid file.
 		if first := len(EncodeCertificates([][]byte{c.rootDER})); n == first || n == first-1 {
 			continue
 		}
@@ -100,7 +100,7 @@ func TestDamagedPEMIsRefused(t *testing.T) {
 	}
 }
 
-// What is read of a file is all that a plain reader finds in it.
+// ParseCertificates returns at least as many certificates as encoding/pem finds.
 func FuzzParseCertificatesSkipsNoBlock(f *testing.F) {
 	c := newCluster(f, "prod", seedRoot)
 	f.Add(EncodeCertificates([][]byte{c.rootDER}))

@@ -13,16 +13,17 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// succession is a cluster whose root is replaced: what the two roots and an issuer have signed.
+// succession is a cluster during a root key replacement, with the certificates of each step.
 type succession struct {
 	*cluster
-	next             *Authority // the new root
+	next             *Authority // new root CA
 	link, selfSigned []byte
-	reissuedIssuer   []byte // the issuer's certificate by the new root
+	reissuedIssuer   []byte // issuer certificate from the new root key
 	retirement       []byte
 }
 
-// newSuccession replaces the root of a cluster as its own trust sees it, without the last step.
+// newSuccession returns a cluster whose trust store has all steps of a root key replacement except the
+// retirement.
 func newSuccession(t testing.TB) *succession {
 	t.Helper()
 	s := &succession{cluster: newCluster(t, "prod", seedRoot)}
@@ -57,7 +58,7 @@ func (s *succession) addCertificates(t testing.TB, trust *Trust, certs ...[]byte
 	}
 }
 
-// newOutdatedTrust is what a host trusts that has been away all the time.
+// newOutdatedTrust returns the trust store of a host that missed the whole replacement.
 func (s *succession) newOutdatedTrust(t testing.TB) *Trust {
 	t.Helper()
 	trust, err := ParseBundle(EncodeCertificates([][]byte{s.rootDER}))
@@ -67,7 +68,7 @@ func (s *succession) newOutdatedTrust(t testing.TB) *Trust {
 	return trust
 }
 
-// Threat K18: a keeper has its own issuer signed by the new root, and nobody else's.
+// Threat K18: a keeper can get only its own issuer signed by the new root key.
 func TestIssuerIsReissuedForItsKeeper(t *testing.T) {
 	s := newSuccession(t)
 	issuer := mustParse(t, s.issuerDER)
@@ -90,7 +91,7 @@ func TestNewSignaturesOfReplacedRootAreRefused(t *testing.T) {
 	later := testNow.Add(2 * time.Hour)
 	known, stranger := mustNode(t, s.root), nodeRequest()
 	stranger.Name, stranger.SigningKey = "web-9", publicOf(testKey(seedSpare))
-	forged, err := s.root.Node(stranger, testNow) // dated back, for who has its key
+	forged, err := s.root.Node(stranger, testNow) // backdated, as an attacker with the key would do
 	thief := mustIssue(t, forged, err)
 	if _, err := s.trust.VerifyCredential(known.Credential, testNow); err != nil {
 		t.Fatal(err)
@@ -124,7 +125,7 @@ func TestNewSignaturesOfReplacedRootAreRefused(t *testing.T) {
 	}
 }
 
-// Threat K18: nobody but the root in force names its successor, and nobody but that takes its place.
+// Threat K18: only the current root key can name a successor, and only that successor can retire it.
 func TestOnlyRootsReplaceRoots(t *testing.T) {
 	s := newSuccession(t)
 	root := subject{"prod", classRoot, "prod"}
@@ -136,7 +137,7 @@ func TestOnlyRootsReplaceRoots(t *testing.T) {
 		}
 		return raw
 	}
-	// An issuer, or who claims the root's id for a signature of his own.
+	// forged returns a root certificate that names signer as its authority, but is signed with key.
 	forged := func(key byte, signer, subjectKey byte) []byte {
 		t.Helper()
 		id := cose.KeyIDOf(publicOf(testKey(signer)))
@@ -180,8 +181,8 @@ func mustSuccessor(t testing.TB, c *cluster, key byte) [][]byte {
 	return certs
 }
 
-// Threat K18: a root speaks of the next one and of the one before. Else who has the key of the first root would
-// get the cluster back from whoever has the last one's for a moment.
+// Threat K18: a root key may sign only its successor and its predecessor. Otherwise brief access to the
+// newest root key could make the first root key trusted again.
 func TestRootThatWasReplacedDoesNotComeBack(t *testing.T) {
 	s := newSuccession(t)
 	s.addCertificates(t, s.trust, s.retirement)
@@ -205,8 +206,8 @@ func TestRootThatWasReplacedDoesNotComeBack(t *testing.T) {
 	}
 }
 
-// Two that begin at once: all hosts come to the same successor, whatever they hear first, and once it has
-// taken the root's place nobody with the old key can name another.
+// If two replacements start at once, all hosts choose the same successor in any order of arrival. After the
+// retirement, the old key cannot name another successor.
 func TestLaterOfTwoSuccessorsWins(t *testing.T) {
 	s := newSuccession(t)
 	other, err := s.root.Successor(testKey(seedSpare), testNow.Add(time.Second))
@@ -232,7 +233,7 @@ func TestLaterOfTwoSuccessorsWins(t *testing.T) {
 	}
 }
 
-// A root that has named a successor while its clock was ahead can name another one today.
+// A root key that named a successor while its clock was ahead can name another successor now.
 func TestSuccessorOfAWrongClockIsReplaced(t *testing.T) {
 	for _, ahead := range []time.Duration{0, 365 * 24 * time.Hour} {
 		c := newCluster(t, "prod", seedRoot)
@@ -253,7 +254,7 @@ func TestSuccessorOfAWrongClockIsReplaced(t *testing.T) {
 	}
 }
 
-// A host that knows the first root alone follows to that of today, from what a member presents.
+// A host that knows only the first root reaches the current root from the chain that a member presents.
 func TestOutdatedHostFollowsRootReplacements(t *testing.T) {
 	s := newSuccession(t)
 	s.addCertificates(t, s.trust, s.retirement)
@@ -274,7 +275,7 @@ func TestOutdatedHostFollowsRootReplacements(t *testing.T) {
 	s.addCertificates(t, s.trust, retired)
 
 	away, own := s.newOutdatedTrust(t), mustNode(t, s.issuer)
-	s.addCertificates(t, away, s.issuerDER) // it knows the issuer as the first root has signed it
+	s.addCertificates(t, away, s.issuerDER) // the issuer certificate from the first root key
 	if _, err := away.VerifyCredential(own.Credential, testNow); err != nil {
 		t.Fatal(err)
 	}
@@ -285,11 +286,11 @@ func TestOutdatedHostFollowsRootReplacements(t *testing.T) {
 	if !bytes.Equal(away.Bundle(), s.trust.Bundle()) || away.Cluster() != s.trust.Cluster() {
 		t.Error("the two trust others")
 	}
-	// Its own certificate is one from before, with its issuer's as the first root has signed it.
+	// The outdated host presents the issuer certificate from the first root key.
 	if _, err := s.trust.VerifyChain(mustParseAll(t, [][]byte{own.Chain[0], s.issuerDER}), testNow, KindNode); err != nil {
 		t.Errorf("what it shows: %v", err)
 	}
-	// The bundle says all of it again, also to who has another order.
+	// The bundle restores the same roots, even if its certificates are in another order.
 	certs := mustParseCertificates(t, s.trust.Bundle())
 	for range 20 {
 		tail := certs[1:]
@@ -317,7 +318,7 @@ func rawOf(certs []*x509.Certificate) (all [][]byte) {
 	return all
 }
 
-// presentedChain returns what a host shows of its certificate.
+// presentedChain returns the chain that a host presents in TLS.
 func presentedChain(t testing.TB, trust *Trust, own *Issued) []*x509.Certificate {
 	t.Helper()
 	shown, err := trust.Presented(func() (*tls.Certificate, error) { return &tls.Certificate{Certificate: own.Chain}, nil })()
@@ -327,7 +328,7 @@ func presentedChain(t testing.TB, trust *Trust, own *Issued) []*x509.Certificate
 	return mustParseAll(t, shown.Certificate)
 }
 
-// While both roots count, everybody is shown what the old one has signed, and needs no other.
+// While both root keys are trusted, hosts present the chain of the old root key, which all peers can verify.
 func TestOldChainIsPresentedUntilRootIsReplaced(t *testing.T) {
 	s := newSuccession(t)
 	own := mustNode(t, s.issuer)
@@ -347,7 +348,8 @@ func TestOldChainIsPresentedUntilRootIsReplaced(t *testing.T) {
 	}
 }
 
-// Who has the key of the root names successors without end. Everybody keeps so many, and looks at no more.
+// An attacker with the root key can name any number of successors. Hosts limit the roots that they store and
+// examine.
 func TestRootsAreBounded(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	last, err := c.root, error(nil)
@@ -380,7 +382,7 @@ func TestRootsAreBounded(t *testing.T) {
 		want  error
 	}{{maxLine, nil}, {maxLine + 1, ErrProfile}} {
 		shown := mustParseAll(t, own.Chain)
-		for i := range test.roots { // all of the first one, which was replaced
+		for i := range test.roots { // certificates of the first root, which was replaced
 			again, err := NewRoot("prod", testKey(seedRoot), testNow.Add(time.Duration(i)*time.Second))
 			if err != nil {
 				t.Fatal(err)

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A renewed identity is what it was, for as long again. It begins when the first one did, so
-// what revokes that revokes it too; also when a keeper renews it that is younger.
+// A renewal keeps the name, keys, lifetime and NotBefore, so that a revocation also applies to the renewal.
+// This also holds if the renewing keeper is newer than the identity.
 func TestRenewedIdentityKeepsItsBegin(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	request := nodeRequest()
@@ -81,8 +81,8 @@ func TestRenewalIsDueBetweenHalfAndTwoThirdsOfTheLife(t *testing.T) {
 	}
 }
 
-// In the last weeks of an issuer, what it signs ends with it. That is still renewed in time: by then
-// there may be another issuer.
+// In the last weeks of an issuer, its identities expire with it. They are still renewed in time, because
+// another issuer may exist by then.
 func TestIdentityThatWasCutIsRenewedBeforeItsEnd(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	raw, err := c.root.Issuer("keeper-2", publicOf(testKey(seedSpare)), testNow)
@@ -115,8 +115,8 @@ func TestIdentityIsOverdueInLastThirdOfItsLife(t *testing.T) {
 	}
 }
 
-// A keeper gets the certificates for all years of the root at once, because nobody has that at hand
-// every year. Whatever it has signed stays good, and what it signs is seldom cut.
+// A keeper gets its certificates for all years at once, because the root key is offline. Its earlier
+// identities stay valid, and new identities are rarely cut short.
 func TestIssuerSignsForAsLongAsTheRootLives(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	issued, err := c.issuer.Client(ClientRequest{Name: "alice", SigningKey: publicOf(testKey(seedClient))}, testNow)
@@ -149,7 +149,7 @@ func TestIssuerSignsForAsLongAsTheRootLives(t *testing.T) {
 			}
 			issued, err := by.RenewClient(mustParseAll(t, first.Chain)[0], now)
 			chain := mustParseAll(t, mustIssue(t, issued, err).Chain)
-			// A node of the first release, which hears of it for the first time.
+			// Simulate a node of the first release that receives the issuer certificate for the first time.
 			if _, err := c.trust.AddIssuer(chain[1].Raw, now); err != nil {
 				t.Fatal(err)
 			}

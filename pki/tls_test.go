@@ -22,9 +22,8 @@ func certificateFunc(issued *Issued, key crypto.Signer) func() (*tls.Certificate
 	}
 }
 
-// handshake joins two ends and returns what each of them thinks. As the protocol
-// does, the listener sends one byte when it is content and the dialler waits for
-// it: under TLS 1.3 only that tells the dialler.
+// handshake connects a server and a client, and returns the error of each side. As in the protocol, the
+// server sends one byte on success, because a TLS 1.3 client cannot detect its rejection earlier.
 func handshake(t testing.TB, server, client *tls.Config) (serverErr, clientErr error) {
 	t.Helper()
 	_, _, serverErr, clientErr = connect(t, server, client)
@@ -52,11 +51,10 @@ func connect(t testing.TB, server, client *tls.Config) (listener, dialler *tls.C
 	return listener, dialler, <-done, clientErr
 }
 
-// socketPair is net.Pipe with the buffers that sockets have. Without them a
-// listener that sends its alert while the dialler still sends its flight would
-// wait for the dialler, and the dialler for the listener.
+// socketPair is like net.Pipe, but buffered like a socket. Without buffers, a server that sends an alert
+// while the client still writes would deadlock.
 func socketPair() (a, b net.Conn) {
-	one, two := net.Pipe() // for the methods that do not matter
+	one, two := net.Pipe() // provides the unused methods of net.Conn
 	ab, ba := newStream(), newStream()
 	return &socket{one, ba, ab}, &socket{two, ab, ba}
 }
@@ -70,7 +68,7 @@ func (s *socket) Read(p []byte) (int, error)  { return s.in.read(p) }
 func (s *socket) Write(p []byte) (int, error) { return s.out.write(p) }
 func (s *socket) Close() error                { s.out.end(); return nil }
 
-// stream is one direction: what was written before the end can still be read.
+// stream is one direction of a socket pair. Buffered data stays readable after the close.
 type stream struct {
 	mu       sync.Mutex
 	changed  *sync.Cond
@@ -147,7 +145,7 @@ func TestNodesAndClientsCompleteHandshake(t *testing.T) {
 	}
 }
 
-// The good certificates here belong to the wrong peers.
+// In these cases the certificate is valid in itself, but the peer, the time or the TLS settings are wrong.
 func TestHandshakeWithTheWrongPeerFails(t *testing.T) {
 	c, twin, far := newCluster(t, "prod", seedRoot), newCluster(t, "prod", seedOther), newCluster(t, "test", seedOther)
 	node, client := certificateFunc(mustNode(t, c.issuer), testKey(seedNode)), certificateFunc(mustClient(t, c.issuer), testKey(seedClient))
@@ -160,7 +158,7 @@ func TestHandshakeWithTheWrongPeerFails(t *testing.T) {
 	for _, test := range []struct {
 		name           string
 		server, client *tls.Config
-		wantServer     error // nil: any error
+		wantServer     error // nil accepts any error
 		wantClient     error
 	}{
 		{"client of a cluster with our name", c.trust.ServerTLS(node, both, clock), c.trust.ClientTLS(certificateFunc(mustClient(t, twin.issuer), testKey(seedClient)), "", clock), ErrForeign, nil},
@@ -205,7 +203,7 @@ func onlyP256(config *tls.Config) *tls.Config {
 	return config
 }
 
-// The peer is told that it was refused, and nothing that helps it.
+// The alert does not reveal the reason of the refusal.
 func TestRefusedPeersAllSeeTheSameAlert(t *testing.T) {
 	c, other := newCluster(t, "prod", seedRoot), newCluster(t, "prod", seedOther)
 	node := certificateFunc(mustNode(t, c.issuer), testKey(seedNode))
@@ -256,9 +254,9 @@ func TestNoSessionIsResumed(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	node := certificateFunc(mustNode(t, c.issuer), testKey(seedNode))
 	server, client := c.trust.ServerTLS(node, []Kind{KindNode}, clock), c.trust.ClientTLS(node, "", clock)
-	server.Time, client.Time = clock, clock // or the certificates are too old for it
-	client.SessionTicketsDisabled = false   // a dialler that tries
-	client.ServerName = "web-1"             // the key of the cache
+	server.Time, client.Time = clock, clock // otherwise crypto/tls would not resume with expired certificates
+	client.SessionTicketsDisabled = false   // the client tries to resume
+	client.ServerName = "web-1"             // key of the session cache
 	client.ClientSessionCache = tls.NewLRUClientSessionCache(4)
 	for i := range 2 {
 		_, dialler, serverErr, clientErr := connect(t, server, client)
@@ -282,7 +280,7 @@ func TestIdentitiesWorkInVirtualTime(t *testing.T) {
 			t.Errorf("at first: server %v, client %v", serverErr, clientErr)
 		}
 		time.Sleep(NodeLife + time.Hour)
-		// The dialler is the first to see a certificate.
+		// The client is the first to verify a certificate.
 		if serverErr, clientErr := handshake(t, server, client); !errors.Is(clientErr, ErrExpired) {
 			t.Errorf("a week later: server %v, client %v, want ErrExpired", serverErr, clientErr)
 		}

@@ -84,7 +84,7 @@ func TestIssuerIsLearnedOnceAndPassedOn(t *testing.T) {
 	if len(got) != 1 || !bytes.Equal(got[0], c.issuerDER) {
 		t.Fatalf("got %d issuers, want the one added", len(got))
 	}
-	got[0][0] ^= 1 // the caller's copy
+	got[0][0] ^= 1 // modify the returned copy
 	if !bytes.Equal(c.trust.Issuers()[0], c.issuerDER) {
 		t.Error("a caller can change what is passed on")
 	}
@@ -199,7 +199,7 @@ func TestSignerKeyIsFoundWhileItsCertificateIsValid(t *testing.T) {
 		}
 	}
 	key, _ := c.trust.SignerKey(cose.KeyIDOf(root), testNow)
-	key[0] ^= 1 // the caller's copy
+	key[0] ^= 1 // modify the returned copy
 	if again, _ := c.trust.SignerKey(cose.KeyIDOf(root), testNow); !again.Equal(root) {
 		t.Error("a caller can change the root's key")
 	}
@@ -227,13 +227,13 @@ func TestTrustIsSafeForConcurrentUse(t *testing.T) {
 }
 
 func TestIssuersReturnsAtMostMaxIssuers(t *testing.T) {
-	s := newSuccession(t) // so that certificates of roots come first
+	s := newSuccession(t) // so that Issuers also returns root certificates
 	for i := range maxIssuers {
 		raw, err := s.next.Issuer(Name(fmt.Sprintf("keeper-%d", 100+i)), publicOf(testKey(byte(100+i))), testNow)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, _ = s.trust.AddIssuer(raw, testNow) // until it is full
+		_, _ = s.trust.AddIssuer(raw, testNow) // fails when the list is full
 	}
 	if got := len(s.trust.Issuers()); got != maxIssuers {
 		t.Errorf("got %d certificates, want %d", got, maxIssuers)

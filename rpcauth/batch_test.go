@@ -60,7 +60,7 @@ func TestMalformedBatchIsRefused(t *testing.T) {
 	}
 }
 
-// Without a Lamport time the events have that of now, whichever signature they are under.
+// Without an explicit Lamport time, the events get consecutive times from now, across all batches.
 func TestLamportTimesAreConsecutiveAcrossBatches(t *testing.T) {
 	c := newCluster(t, "prod")
 	request := EventRequest{Cluster: c.trust.Cluster(), Name: "deploy", Payloads: make([][]byte, 2*MaxBatch+1)}
@@ -75,7 +75,7 @@ func TestLamportTimesAreConsecutiveAcrossBatches(t *testing.T) {
 	}
 }
 
-// No signature is for more than nodes take, and none for so little that another would do.
+// Each batch stays within the size limit, and the number of batches is small.
 func TestManyEventsTakeFewSignatures(t *testing.T) {
 	c := newCluster(t, "prod")
 	token := c.token(t, "ops", "event:deploy")
@@ -105,8 +105,8 @@ func TestManyEventsTakeFewSignatures(t *testing.T) {
 	}
 }
 
-// The clock of this client is 30 s behind. The clock of another client that has just fired is 100 s ahead. Both are within
-// the tolerance.
+// The clock of this client is 30 s slow. The clock of another client that has just fired is 100 s ahead. Both
+// are within the tolerance.
 func TestManyEventsAreSignedAfterAnEventOfAClientThatIsAhead(t *testing.T) {
 	c := newCluster(t, "prod")
 	seen, own := LamportTime(start.Add(100*time.Second), 0)+1, start.Add(-30*time.Second)

@@ -12,10 +12,10 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// start is when most tests happen: the year in which synctest's clock begins.
+// start is the time of most tests. It is the time at which the clock of synctest begins.
 var start = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// testKey is the same key for the same name.
+// testKey returns a key that is derived from name.
 func testKey(name string) ed25519.PrivateKey {
 	seed := sha256.Sum256([]byte(name))
 	return ed25519.NewKeyFromSeed(seed[:])
@@ -23,7 +23,7 @@ func testKey(name string) ed25519.PrivateKey {
 
 func public(key ed25519.PrivateKey) ed25519.PublicKey { return key.Public().(ed25519.PublicKey) }
 
-// testCluster is a root and what a node trusts.
+// testCluster holds a root CA and the trust store of a node.
 type testCluster struct {
 	name  string
 	root  *pki.Authority
@@ -39,7 +39,7 @@ func newCluster(t testing.TB, name string) *testCluster {
 	return &testCluster{name, root, trust}
 }
 
-// issuer is an authority that the root made and c's nodes know.
+// issuer returns a new issuer that the root key has signed and c.trust knows.
 func (c *testCluster) issuer(t testing.TB, name string) *pki.Authority {
 	t.Helper()
 	key := testKey("issuer " + name)
@@ -48,7 +48,7 @@ func (c *testCluster) issuer(t testing.TB, name string) *pki.Authority {
 	return must(pki.NewAuthority(must(x509.ParseCertificate(der)), key, c.trust))
 }
 
-// token mints for a client whose key is testKey(name).
+// token issues a token for the client with the key testKey(name).
 func (c *testCluster) token(t testing.TB, name string, grants ...Grant) []byte {
 	t.Helper()
 	_, raw, err := Mint(c.root, TokenRequest{Subject: pki.Name(name), Key: public(testKey(name)), Grants: grants}, start)
@@ -58,7 +58,7 @@ func (c *testCluster) token(t testing.TB, name string, grants ...Grant) []byte {
 	return raw
 }
 
-// event signs as the client name with its token.
+// event returns an event that the named client has signed with its token.
 func (c *testCluster) event(t testing.TB, name string, token []byte, event string) []byte {
 	t.Helper()
 	raw, err := SignEvent(testKey(name), token, EventRequest{Cluster: c.trust.Cluster(), Name: event, Payload: []byte("xcxx")}, start)
@@ -68,7 +68,7 @@ func (c *testCluster) event(t testing.TB, name string, token []byte, event strin
 	return raw
 }
 
-// clientCert and nodeCert are certificates whose key is testKey(name).
+// clientCert returns a client certificate for the key testKey(name).
 func (c *testCluster) clientCert(t testing.TB, name string) *tls.Certificate {
 	t.Helper()
 	return certificate(name, must(c.root.Client(pki.ClientRequest{Name: pki.Name(name), SigningKey: public(testKey(name))}, start)))
@@ -83,7 +83,7 @@ func certificate(name string, issued *pki.Issued) *tls.Certificate {
 	return &tls.Certificate{Certificate: issued.Chain, PrivateKey: testKey(name)}
 }
 
-// must is for what cannot fail unless the test itself is wrong.
+// must panics on an error. Use it for steps that fail only if the test itself is wrong.
 func must[T any](value T, err error) T {
 	if err != nil {
 		panic(err)

@@ -42,7 +42,7 @@ func TestSignedEventVerifies(t *testing.T) {
 	}
 }
 
-// What is longer than an event travels beside it, and the event says what it is.
+// A payload that is too long for an event is sent separately, and the event holds its digest and size.
 func TestEventNamesALongPayloadByItsDigest(t *testing.T) {
 	c := newCluster(t, "prod")
 	token := c.token(t, "ops", "event:deploy")
@@ -279,7 +279,7 @@ func TestSignEventRefusesMalformedEvents(t *testing.T) {
 	}
 }
 
-// Bodies that the client really signed but SignEvent would never write.
+// These bodies have a valid signature, but SignEvent would never write them.
 func TestSignedBodiesOutsideTheProfileAreRefused(t *testing.T) {
 	c := newCluster(t, "prod")
 	v := NewVerifier(c.trust)
@@ -344,7 +344,7 @@ func TestSignedBodiesOutsideTheProfileAreRefused(t *testing.T) {
 	wantError(t, "an empty payload that should be absent", verify(must(cose.Marshal(map[int]any{1: make([]byte, 16), 2: "a", 3: []byte{}, 5: ms, 6: ms, 7: ms + 1000, 9: token}))), ErrMalformed)
 }
 
-// The refusal names the field and its limits, before anything is signed.
+// The error names the field and its limits.
 func TestLamportTimesOutOfBoundsAreNotSigned(t *testing.T) {
 	c := newCluster(t, "prod")
 	ms := uint64(start.UnixMilli())
@@ -366,7 +366,7 @@ func TestLamportTimeIsAboveTheAgentsAndWithinItsLimits(t *testing.T) {
 	}
 }
 
-// Nobody need be asked for what no node would take, nor signs it.
+// Check finds these errors without a token, a signature or an agent.
 func TestEventCheckNamesTheViolatedLimit(t *testing.T) {
 	good := EventRequest{Name: "deploy", Payload: make([]byte, MaxLargePayload), Nodes: []string{"web-2", "web-1"}, Life: MaxEventLife}
 	if err := good.Check(); err != nil {
@@ -479,7 +479,7 @@ func TestCachedTokenIsCheckedForExpiryAndSigner(t *testing.T) {
 	wantError(t, "after its own end", fire(start.Add(pki.ClientLife+time.Hour)), ErrExpired)
 }
 
-// What is read as an event has one encoding.
+// Each event that parses has exactly one encoding.
 func FuzzEventHasOneEncoding(f *testing.F) {
 	c := newCluster(f, "prod")
 	token := c.token(f, "ops", "admin")

@@ -15,7 +15,7 @@ func TestAFilterMatchesTheWholeValueOrNothing(t *testing.T) {
 		{"role=web", map[string]string{"role": "web2"}, false},
 		{"role=web", map[string]string{"role": "my web"}, false},
 		{"role=web|db", map[string]string{"role": "db"}, true},
-		{"role=web|db", map[string]string{"role": "web1"}, false}, // Serf's members anchors ^web or db$
+		{"role=web|db", map[string]string{"role": "web1"}, false}, // `serf members` would anchor this as ^web or db$
 		{"role=web|db", map[string]string{"role": "1db"}, false},
 		{"role=(?m)web", map[string]string{"role": "web\ndb"}, false},
 		{`role=\Qa.b`, map[string]string{"role": "a.b"}, true},
@@ -52,7 +52,7 @@ func TestAllFiltersMustMatch(t *testing.T) {
 	}
 }
 
-// Each refusal names the field and the limit or the fault.
+// Each error names the field and the limit or the fault.
 func TestAFilterOutsideItsLimitsIsRefused(t *testing.T) {
 	for _, test := range []struct{ filter, want string }{
 		{"role", "TAG=EXPRESSION"},
@@ -73,8 +73,8 @@ func TestAFilterOutsideItsLimitsIsRefused(t *testing.T) {
 	}
 }
 
-// Bytes alone would not bound what an expression for members costs: this one has 250 of
-// them and, without the limit, 240,000 steps for each byte of a tag's value.
+// A length limit alone does not bound the cost. This expression has 250 bytes, but would take 240,000 steps
+// for each byte of a tag value.
 func TestAnExpressionThatWouldRunLongIsRefused(t *testing.T) {
 	long := "(" + strings.Repeat(".?", 120) + "){1000}"
 	for expression, want := range map[string]string{
@@ -90,7 +90,7 @@ func TestAnExpressionThatWouldRunLongIsRefused(t *testing.T) {
 	}
 }
 
-// Whatever is taken compiles again and matches without an end that is too far.
+// Each filter that ParseTagFilter accepts also compiles, runs and passes checkTagFilters.
 func FuzzAcceptedFilterCompiles(f *testing.F) {
 	for _, seed := range []string{"role=web|db", `a=\Q`, "a=(?i)x{3}", "a=a)|(b", "a=[^a]*", "a=^x$", "a="} {
 		f.Add(seed, "web")

@@ -21,7 +21,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// oneRuleEach has a procedure for every verb, the verb its name.
+// oneRuleEach returns one procedure for each verb, named after the verb.
 func oneRuleEach() map[string]Rule {
 	rules := make(map[string]Rule)
 	for _, verb := range append(slices.Clone(plainVerbs), globVerbs...) {
@@ -30,7 +30,7 @@ func oneRuleEach() map[string]Rule {
 	return rules
 }
 
-// gateUnderTest counts what comes through and keeps what is put on record.
+// gateUnderTest is a gate that counts the allowed calls and collects the audit records.
 type gateUnderTest struct {
 	*Gate
 	verifier    *Verifier
@@ -61,7 +61,7 @@ func newGate(t testing.TB, c *testCluster) *gateUnderTest {
 	return g
 }
 
-// untouchableBody is a body that nobody may touch.
+// untouchableBody is a request body that fails the test if it is read.
 type untouchableBody struct{ t testing.TB }
 
 func (u untouchableBody) Read([]byte) (int, error) {
@@ -69,8 +69,8 @@ func (u untouchableBody) Read([]byte) (int, error) {
 	return 0, io.EOF
 }
 
-// call makes a request as it would arrive over a connection on which the owner
-// of cert's key has proved itself; nil for a caller without a certificate.
+// call sends a request through the gate as if the TLS handshake with cert had succeeded. cert is nil for a
+// caller without a certificate.
 func (g *gateUnderTest) call(t testing.TB, cert *tls.Certificate, procedure, authorization string) *httptest.ResponseRecorder {
 	t.Helper()
 	r := httptest.NewRequest(http.MethodPost, procedure, untouchableBody{t})
@@ -104,8 +104,8 @@ func TestCertificateWithMatchingTokenIsAccepted(t *testing.T) {
 	}
 }
 
-// Threat K07: one without the other, in every way, is refused, and all refusals
-// look alike.
+// Threat K07: each combination with a missing or wrong certificate or token is refused, and all refusals are
+// identical.
 func TestBadCertificateOrTokenGetsIdenticalRefusal(t *testing.T) {
 	c, other := newCluster(t, "prod"), newCluster(t, "staging")
 	cert, good := c.clientCert(t, "ops"), c.token(t, "ops", "admin")
@@ -182,7 +182,7 @@ func equalHeaders(a, b http.Header) bool {
 	return left.String() == right.String()
 }
 
-// newSelfSignedCert looks like a client's certificate and is signed by its own key.
+// newSelfSignedCert returns a self-signed certificate that looks like a client certificate.
 func newSelfSignedCert(t *testing.T, cluster, name string) *tls.Certificate {
 	t.Helper()
 	key := testKey(name)
@@ -386,7 +386,7 @@ func TestContextWithoutGateHasNoPrincipal(t *testing.T) {
 	}
 }
 
-// The same over real connections, where TLS has its say first.
+// The gate also works over real connections, where TLS rejects bad certificates first.
 func TestGateOverTLS(t *testing.T) {
 	c, other := newCluster(t, "prod"), newCluster(t, "staging")
 	now := func() time.Time { return start }
@@ -421,7 +421,7 @@ func TestGateOverTLS(t *testing.T) {
 		name          string
 		cert          *tls.Certificate
 		authorization string
-		want          int // 0: no connection
+		want          int // HTTP status; 0 if the connection fails
 	}{
 		{"both", c.clientCert(t, "ops"), good, http.StatusOK},
 		{"no token", c.clientCert(t, "ops"), "", http.StatusUnauthorized},

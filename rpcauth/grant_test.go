@@ -64,13 +64,13 @@ func TestAListOfGrantsHasOneOrder(t *testing.T) {
 	}
 }
 
-// everyNeed is one need for each verb.
+// everyNeed holds one required grant for each verb.
 var everyNeed = []Grant{
 	"members:read", "monitor", "event:deploy", "query:deploy", "answer:deploy", "keys:read", "keys:rotate", "node:tags", "node:join",
 	"node:leave", "node:evict", "token:mint", "enroll:mint", "admin",
 }
 
-// What each grant allows of everyNeed, and nothing else.
+// The table lists the elements of everyNeed that each grant allows.
 func TestEachGrantAllowsOnlyItsOwnAction(t *testing.T) {
 	for _, test := range []struct {
 		grant Grant
@@ -136,7 +136,7 @@ func TestGlobs(t *testing.T) {
 	}
 }
 
-// words returns every word over alphabet of up to size letters.
+// words returns all words over alphabet with at most size letters.
 func words(alphabet string, size int) []string {
 	all := []string{""}
 	for from := 0; size > 0; size-- {
@@ -151,8 +151,7 @@ func words(alphabet string, size int) []string {
 	return all
 }
 
-// Exhaustive for small ones: if a glob is said to cover another, it fits all
-// names that the other fits.
+// For all short globs: if a glob covers another glob, it matches all names that the other glob matches.
 func TestCoveringGlobMatchesAllNamesOfCoveredGlob(t *testing.T) {
 	globs, names := words("ab*?", 4), words("ab", 5)
 	fits := make(map[string][]bool)
@@ -201,7 +200,7 @@ func TestAChildTokenIsNarrower(t *testing.T) {
 		{"event:deploy*", "event:deploy-*", false},
 		{"event:*", "event:?", false},
 		{"event:a*b", "event:a?b", false},
-		{"event:?*", "event:*?", false}, // the same names, but not provably
+		{"event:?*", "event:*?", false}, // matches the same names, but globCovers is not complete
 		{"event:deploy", "query:*", false},
 		{"query:*", "event:*", false},
 		{"admin", "event:* query:* keys:read keys:rotate members:read monitor node:tags", false},
@@ -239,8 +238,7 @@ func TestGrantErrorNamesClientAndGrants(t *testing.T) {
 	}
 }
 
-// What ParseGrant accepts is spelled as it will be signed, and is allowed by
-// itself and by admin.
+// A grant that ParseGrant accepts keeps its spelling, and is allowed by itself and by admin.
 func FuzzParsedGrantIsItsText(f *testing.F) {
 	for _, seed := range []string{"admin", "event:deploy-*", "query:?", "event:", "event:**", "members:read", "x"} {
 		f.Add(seed)

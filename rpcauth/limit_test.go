@@ -46,7 +46,7 @@ func TestFailingSourceIsCheckedOnceASecond(t *testing.T) {
 	}
 }
 
-// K08: 100,000 tries from 1,000 sources within a minute.
+// K08: 100,000 attempts from 1,000 sources within a minute.
 func TestAllSourcesTogetherGet1200FailuresAMinute(t *testing.T) {
 	l := newLimiter()
 	heard := 0
@@ -73,8 +73,8 @@ func TestSuccessfulCallerIsExemptFromRateLimit(t *testing.T) {
 		t.Fatal("the first call was not heard")
 	}
 	for range 1000 {
-		l.attemptCheck(start, here, callerKey{}, fail)                    // the same source has no attempts left
-		l.attemptCheck(start, prefix("192.0.2.2/32"), callerKey{2}, fail) // nor have all together
+		l.attemptCheck(start, here, callerKey{}, fail)                    // uses up the attempts of the same source
+		l.attemptCheck(start, prefix("192.0.2.2/32"), callerKey{2}, fail) // uses up the total attempts
 		if !l.attemptCheck(start, here, good, pass) {
 			t.Fatal("a caller with standing was turned away")
 		}
@@ -97,7 +97,7 @@ func TestSuccessesCostNoAttempts(t *testing.T) {
 	}
 }
 
-// Threat K16: a thief of the key of a revoked keeper can make any number of clients.
+// Threat K16: an attacker who has the key of a revoked keeper can create any number of clients.
 func TestClientsOfRevokedKeeperHaveSeparateRateLimit(t *testing.T) {
 	l := newLimiter()
 	here, heard := prefix("192.0.2.1/32"), 0
@@ -114,7 +114,7 @@ func TestClientsOfRevokedKeeperHaveSeparateRateLimit(t *testing.T) {
 	}
 }
 
-// Else many at once would all be heard on the last attempt left.
+// Otherwise many concurrent callers could all use the last remaining attempt.
 func TestCallersWithoutExemptionAreCheckedSerially(t *testing.T) {
 	l := newLimiter()
 	var heard, inside atomic.Int64
@@ -144,7 +144,7 @@ func TestCallersWithoutExemptionAreCheckedSerially(t *testing.T) {
 	}
 }
 
-// An insider who regains standing between failures is not bound by the total.
+// The total limit does not bound an insider who regains the exemption between failures.
 func TestTheTableOfSourcesIsBounded(t *testing.T) {
 	l := newLimiter()
 	for i := range 5 * maxSources {

@@ -19,7 +19,7 @@ func TestSignaturesOfCallerAreVerifiedOnceASecond(t *testing.T) {
 	cert, token := c.clientCert(t, "ops"), bearer(c.token(t, "ops", "members:read"))
 	for _, test := range []struct {
 		after time.Duration
-		want  uint64 // checks of a token so far
+		want  uint64 // token verifications so far
 	}{{0, 1}, {0, 1}, {callerCacheLife - 1, 1}, {1, 2}, {-time.Second, 3}} {
 		g.now = g.now.Add(test.after)
 		if w := g.call(t, cert, readMembers, token); w.Code != http.StatusOK {
@@ -31,7 +31,7 @@ func TestSignaturesOfCallerAreVerifiedOnceASecond(t *testing.T) {
 	}
 }
 
-// Whoever was let in a moment ago is refused as soon as anything has ended.
+// A cached caller is refused as soon as its certificate or token expires or is revoked.
 func TestCachedCallerIsRefusedAfterExpiryOrRevocation(t *testing.T) {
 	end := start.Add(pki.ClientLife).Add(pki.Tolerance)
 	revoke := func(what pki.Name, with bool) func(*testing.T, *testCluster, *gateUnderTest) {
@@ -86,7 +86,7 @@ func TestCachedCallerIsRefusedAfterExpiryOrRevocation(t *testing.T) {
 	}
 }
 
-// A proof is worth nothing to whoever knows the token and holds another key.
+// A cache entry does not help a caller that has the token, but another key.
 func TestCachedTokenDoesNotAdmitAnotherCertificate(t *testing.T) {
 	c := newCluster(t, "prod")
 	g := newGate(t, c)
@@ -100,8 +100,8 @@ func TestCachedTokenDoesNotAdmitAnotherCertificate(t *testing.T) {
 	}
 }
 
-// Of a revoked keeper counts what was noted before. There is a limit to that, and behind it a proof is
-// no note.
+// After a keeper is revoked, only identities in the accepted set stay valid. If that set was full, the caller
+// cache must not replace it.
 func TestCachedCallerWithoutAcceptedEntryEndsWithItsKeeper(t *testing.T) {
 	c := newCluster(t, "prod")
 	issuer, g := c.issuer(t, "k"), newGate(t, c)
@@ -127,7 +127,7 @@ func TestCachedCallerWithoutAcceptedEntryEndsWithItsKeeper(t *testing.T) {
 	}
 }
 
-// Anybody can show the certificate of a client. That it holds the key is seen at the end of a handshake.
+// Anyone can present the certificate of a client. Only the end of the handshake proves the private key.
 func TestUnfinishedHandshakeProvesNothing(t *testing.T) {
 	c := newCluster(t, "prod")
 	g := newGate(t, c)

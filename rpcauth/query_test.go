@@ -47,7 +47,7 @@ func TestSignedQueryVerifies(t *testing.T) {
 	}
 }
 
-// Threat K03: the id that a client chose is not the id of the query.
+// Threat K03: the id of a query also depends on the key of the client.
 func TestQueryIDsOfTwoClientsNeverCollide(t *testing.T) {
 	chosen := make([]byte, 16)
 	ops, dev := testKey("ops").Public().(ed25519.PublicKey), testKey("dev").Public().(ed25519.PublicKey)
@@ -66,7 +66,7 @@ func TestQueryIDsOfTwoClientsNeverCollide(t *testing.T) {
 	}
 }
 
-// Threats K03 and C04: neither kind passes for the other, whoever signs it.
+// Threats K03 and C04: a query is never accepted as an event or vice versa, even with a valid signature.
 func TestAQueryIsNoEventAndAnEventIsNoQuery(t *testing.T) {
 	c := newCluster(t, "prod")
 	v := NewVerifier(c.trust)
@@ -79,7 +79,7 @@ func TestAQueryIsNoEventAndAnEventIsNoQuery(t *testing.T) {
 	if _, err := v.VerifyQuery(event, start); err == nil {
 		t.Error("an event was taken as a query")
 	}
-	// The same body under the other label.
+	// Sign the same body with the label of events.
 	body := must(cose.Parse(query)).Payload
 	_, err := v.VerifyQuery(must(cose.Sign(testKey("ops"), cose.Context(eventLabel, id), body)), start)
 	wantError(t, "a query signed as an event", err, ErrSignature)
@@ -131,7 +131,7 @@ func TestQueryOutsideTheGrantIsRefused(t *testing.T) {
 	}
 }
 
-// Clocks may be apart by pki.Tolerance, and after that nobody takes it.
+// Clocks may differ by pki.Tolerance. Outside that window, nodes reject the query.
 func TestQueryIsValidUntilTimeoutPlusClockTolerance(t *testing.T) {
 	c := newCluster(t, "prod")
 	v := NewVerifier(c.trust)
@@ -152,7 +152,7 @@ func TestQueryIsValidUntilTimeoutPlusClockTolerance(t *testing.T) {
 	}
 }
 
-// Each refusal names the field and its limit, before anything is sent.
+// Each error names the field and its limit.
 func TestAQueryOutsideItsLimitsIsNotSigned(t *testing.T) {
 	c := newCluster(t, "prod")
 	token := c.token(t, "ops", "admin")
@@ -199,7 +199,7 @@ func fill(tags []TagFilter) {
 	}
 }
 
-// Bodies that a client really signed but SignQuery would never write.
+// These bodies have a valid signature, but SignQuery would never write them.
 func TestSignedQueriesOutsideTheProfileAreRefused(t *testing.T) {
 	c := newCluster(t, "prod")
 	v := NewVerifier(c.trust)
@@ -241,7 +241,7 @@ func TestSignedQueriesOutsideTheProfileAreRefused(t *testing.T) {
 	}
 }
 
-// What is read as a query has one encoding.
+// Each query that parses has exactly one encoding.
 func FuzzQueryHasOneEncoding(f *testing.F) {
 	c := newCluster(f, "prod")
 	token := c.token(f, "ops", "admin")

@@ -10,8 +10,9 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Threat K16: the keeper of an issuer is revoked. A client that was here before goes on, and is told to have
-// its token renewed. Another may ask for that, and for nothing else: a keeper knows whether to do so.
+// Threat K16: the keeper of an issuer is revoked. A client that this host has accepted keeps working, and is
+// asked to renew its token. Any other client of the keeper may only call the renewal, which a keeper then
+// decides.
 func TestUnknownTokenOfRevokedKeeperAllowsOnlyRenewal(t *testing.T) {
 	c := newCluster(t, "prod")
 	issuer, g := c.issuer(t, "k"), newGate(t, c)
@@ -50,7 +51,7 @@ func TestUnknownTokenOfRevokedKeeperAllowsOnlyRenewal(t *testing.T) {
 			t.Errorf("%s: got %d, told to renew: %t; want %d and true", test.what, code, renew, test.code)
 		}
 	}
-	for range 2 * sourceBurst { // other clients of the keeper, behind the same address
+	for range 2 * sourceBurst { // like many clients of the keeper at one address
 		if code, _ := call("mallory", "/test.Service/Renew", mallory); code != http.StatusOK {
 			t.Fatalf("one of many that want to be renewed: got %d", code)
 		}
@@ -60,7 +61,8 @@ func TestUnknownTokenOfRevokedKeeperAllowsOnlyRenewal(t *testing.T) {
 	}
 }
 
-// Threat K16: who has the key of a revoked keeper can sign a token again that nodes know, with its id.
+// Threat K16: an attacker who has the key of a revoked keeper can sign a changed copy of an accepted token,
+// with the same id.
 func TestRevokedKeeperCannotAlterAcceptedToken(t *testing.T) {
 	c := newCluster(t, "prod")
 	issuer, v := c.issuer(t, "k"), NewVerifier(c.trust)

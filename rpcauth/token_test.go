@@ -170,7 +170,7 @@ func TestTokenValidityToleratesTwoMinutesOfClockSkew(t *testing.T) {
 	}
 }
 
-// Claims that the root really signed but Mint would never write.
+// These claims have a valid signature of the root key, but Mint would never write them.
 func TestSignedClaimsOutsideTheProfileAreRefused(t *testing.T) {
 	c := newCluster(t, "prod")
 	v := NewVerifier(c.trust)
@@ -301,8 +301,8 @@ func TestTokenTextHasOneForm(t *testing.T) {
 	}
 }
 
-// Threat K07: the time of a refusal must not tell why. What costs time is the
-// signature check, so there is one on every path.
+// Threat K07: the response time must not reveal the reason of a refusal. The signature check dominates the
+// time, so every path has exactly one.
 func TestEveryRefusalOfATokenCostsOneSignatureCheck(t *testing.T) {
 	c, other := newCluster(t, "prod"), newCluster(t, "staging")
 	good := c.token(t, "ops", "admin")
@@ -321,8 +321,7 @@ func TestEveryRefusalOfATokenCostsOneSignatureCheck(t *testing.T) {
 	}
 }
 
-// What parseToken accepts has one encoding: writing it again gives the same
-// bytes, and so does its text form.
+// Each token that parses has exactly one encoding, both in bytes and as text.
 func FuzzTokenHasOneEncoding(f *testing.F) {
 	c := newCluster(f, "prod")
 	raw := c.token(f, "ops", "event:deploy-*", "monitor")
@@ -363,8 +362,8 @@ func FuzzTokenTextHasOneForm(f *testing.F) {
 	})
 }
 
-// Threat K15: a client that is revoked cannot use the token it has, nor fire with it,
-// also with a new certificate. One minted later is good.
+// Threat K15: a revoked client can use its token neither for calls nor for events. A token that is issued
+// later is valid.
 func TestTokenOfARevokedClientIsRefused(t *testing.T) {
 	c := newCluster(t, "prod")
 	v := NewVerifier(c.trust)
@@ -395,7 +394,7 @@ func TestTokenOfARevokedClientIsRefused(t *testing.T) {
 	}
 }
 
-// One token is revoked by its id, also after it was renewed, and the others of its client stay.
+// A revocation by token id also applies to renewals of the token, but not to other tokens of the client.
 func TestTokensAreRevokedOneByOne(t *testing.T) {
 	c := newCluster(t, "prod")
 	v := NewVerifier(c.trust)

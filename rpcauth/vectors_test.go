@@ -12,8 +12,8 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// The events in docs/protocol.md are what this code writes for what stands above them,
-// and a receiver takes them.
+// The example events in docs/protocol.md equal the output of this package for the documented inputs, and they
+// verify.
 func TestEventVectorsInProtocolDocumentMatchCode(t *testing.T) {
 	c := newCluster(t, "prod")
 	key := testKey("ops")

@@ -32,7 +32,7 @@ func open(t *testing.T, dir string) *Log {
 	return l
 }
 
-// writeRecords returns a folder with so many records, checkpoints not counted.
+// writeRecords returns a directory with a log of this many records, not counting checkpoints.
 func writeRecords(t *testing.T, records int) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -62,7 +62,7 @@ func read(dir string) (all []Record, head Head, err error) {
 func TestRecordsSurviveWriteAndRead(t *testing.T) {
 	dir := t.TempDir()
 	texts := hostiletext.Texts(3, 200, "canary")
-	for part := range slices.Chunk(texts, 50) { // each by a start of its own
+	for part := range slices.Chunk(texts, 50) { // a separate run for each chunk
 		l := open(t, dir)
 		for _, text := range part {
 			l.Add(Record{Action: "event", Actor: text, Name: text, Detail: text})
@@ -82,7 +82,8 @@ func TestRecordsSurviveWriteAndRead(t *testing.T) {
 	}
 }
 
-// Whatever somebody does to 100,000 records is found, by its number.
+// In a log of 100,000 records, Read reports the number of a record that was changed, removed, moved or
+// truncated.
 func TestTamperingIsDetectedWithRecordNumber(t *testing.T) {
 	count := 100_000
 	if testing.Short() {
@@ -133,8 +134,8 @@ func TestTamperingIsDetectedWithRecordNumber(t *testing.T) {
 	}
 }
 
-// Whoever has no key of the node cannot begin a chain anew. A node that gets other keys can, and its
-// former chain stays.
+// Only the key of the node can start a new chain. A node with a new key starts a new chain and keeps the
+// former chain.
 func TestCheckpointsAreSigned(t *testing.T) {
 	dir := writeRecords(t, 10)
 	other := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{1}, ed25519.SeedSize))
@@ -182,7 +183,7 @@ func TestChainStaysValidAfterCrash(t *testing.T) {
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
-		want := 11 // one is lost
+		want := 11 // the last record is lost
 		if cut == 0 {
 			want = 12
 		}
@@ -192,7 +193,7 @@ func TestChainStaysValidAfterCrash(t *testing.T) {
 	}
 }
 
-// Damage stays to be seen, and does not keep the agent from writing on.
+// A damaged file is kept as evidence, and the agent continues in a new file.
 func TestDamagedFileIsPreserved(t *testing.T) {
 	dir := writeRecords(t, 10)
 	names, _ := listLogFiles(dir)
@@ -220,7 +221,7 @@ func TestDamagedFileIsPreserved(t *testing.T) {
 func TestLogIsBounded(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
-	for range maxQueued + 100 { // the disk takes nothing
+	for range maxQueued + 100 { // without any write to disk
 		l.Add(Record{Action: "event"})
 	}
 	if len(l.queue) != maxQueued || l.lostRecords != 100 {
@@ -249,7 +250,8 @@ func TestLogIsBounded(t *testing.T) {
 	}
 }
 
-// Threat C16. Whoever has the key of a node can write all of its records anew. Others have seen the old ones.
+// Threat C16: an attacker who has the key of a node can rewrite all its records, but witnesses have the old
+// heads.
 func TestWitnessesRevealRewrittenRecords(t *testing.T) {
 	hashes := func(dir string) (map[uint64]Hash, uint64) {
 		all := make(map[uint64]Hash)
@@ -287,7 +289,7 @@ func TestWitnessesRevealRewrittenRecords(t *testing.T) {
 	if broken := Check(original, last, seen); broken != nil {
 		t.Errorf("untouched: %v", broken)
 	}
-	anew, _ := hashes(writeRecords(t, 100)) // at other times
+	anew, _ := hashes(writeRecords(t, 100)) // the records have other times
 	for number := range uint64(41) {
 		anew[number] = original[number]
 	}
@@ -299,7 +301,7 @@ func TestWitnessesRevealRewrittenRecords(t *testing.T) {
 	}
 }
 
-// Others are told of a record once a power cut cannot take it back.
+// The head, which witnesses receive, advances only after the record is synced.
 func TestUnwrittenRecordsStayQueued(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
@@ -308,7 +310,7 @@ func TestUnwrittenRecordsStayQueued(t *testing.T) {
 		t.Fatal(err)
 	}
 	before, file := l.Head(), l.file
-	out, in, err := os.Pipe() // which takes everything, and cannot be synced
+	out, in, err := os.Pipe() // a pipe makes the write fail
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -349,7 +351,7 @@ func TestHeadsFromOneWitnessAreLimited(t *testing.T) {
 	}
 }
 
-// A file that an earlier release began before it was killed holds nothing, and ends no chain.
+// An earlier release may have left a file without a complete record. That file does not break the chain.
 func TestChainContinuesAfterEmptyFile(t *testing.T) {
 	for _, content := range []string{"", `{"n":3,"time":"2026-`} {
 		dir := writeRecords(t, 1)
@@ -367,7 +369,7 @@ func TestChainContinuesAfterEmptyFile(t *testing.T) {
 	}
 }
 
-// What cannot be read at the start, because of the disk or its permissions, is continued as soon as it can.
+// If the chain is unreadable at startup, the log continues it as soon as it becomes readable.
 func TestChainUnreadableAtStartupContinuesLater(t *testing.T) {
 	dir := writeRecords(t, 3)
 	names, err := listLogFiles(dir)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// fill fills the disk of a folder, until free is called.
+// fill fills the file system of dir until free is called.
 func fill(t *testing.T, dir string) (free func()) {
 	t.Helper()
 	path := filepath.Join(dir, "filler")
@@ -30,7 +30,7 @@ func fill(t *testing.T, dir string) (free func()) {
 	}
 }
 
-// A disk that is full when a file of the log begins, the first or a later one, costs no record.
+// No record is lost if the disk is full when the log starts its first or a later file.
 func TestNewFileIsRetriedAfterFullDisk(t *testing.T) {
 	for name, before := range map[string]int{"first": 0, "later": maxFile} {
 		dir := t.TempDir()

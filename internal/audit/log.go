@@ -16,31 +16,33 @@ import (
 )
 
 const (
-	// maxFile is how large a file becomes before the next one begins, in bytes, and maxFiles
-	// how many are kept: 64 MiB hold some 200,000 records.
+	// maxFile is the size in bytes after which the log starts a new file. maxFiles is the number of files
+	// that are kept. 64 MiB hold about 200,000 records.
 	maxFile  = 1 << 20
 	maxFiles = 64
 
-	// maxQueued is how many records wait for the disk: seconds of the most that a host decides.
+	// maxQueued is the maximum number of records that wait for the disk. It covers several seconds at the
+	// highest rate of a host.
 	maxQueued = 16384
 
-	// writeInterval is how often they are written and synced. A crash loses what is younger.
+	// writeInterval is how often queued records are written and synced. A crash loses the queued records.
 	writeInterval = time.Second
 )
 
-// Config is what a Log needs.
+// Config configures a Log.
 type Config struct {
-	Dir     string        // it may have other files too
-	Signing crypto.Signer // the key of the node, for checkpoints
+	Dir     string        // directory of the log files; may contain other files
+	Signing crypto.Signer // key of the node, which signs checkpoints
 	Cluster [32]byte
 	Now     func() time.Time
-	OnWrite func(error) // told whether the latest records were written
+	OnWrite func(error) // called by Run with the result of each write
 }
 
-// formerPrefix is before the names of the files that the node has written with its former keys.
+// formerPrefix is the name prefix of the log files that the node wrote with its former key.
 const formerPrefix = "former-"
 
-// archiveFiles makes files those of the former keys, in place of those that were.
+// archiveFiles renames the named files with formerPrefix. It first removes the files that already have the
+// prefix.
 func archiveFiles(dir string, names []string) error {
 	older, err := filepath.Glob(filepath.Join(dir, formerPrefix+filePattern))
 	for _, path := range older {
@@ -52,30 +54,31 @@ func archiveFiles(dir string, names []string) error {
 	return err
 }
 
-// Log writes records. Add never waits for the disk.
+// Log appends records to the hash chain in a directory. Add never waits for the disk.
 type Log struct {
 	config Config
 
-	wake        chan struct{} // holds a token when records wait
+	wake        chan struct{} // signals Run that records are queued
 	mu          sync.Mutex
 	queue       []Record
-	lostRecords int // records for which there was no room
+	lostRecords int // records dropped because the queue was full
 	head        Head
 
-	// Only for the writer.
-	isOpen bool     // the chain that is in the folder was found
-	file   *os.File // nil: the next record begins one
+	// Only the writing goroutine uses the fields below.
+	isOpen bool     // the end of the existing chain was found
+	file   *os.File // nil if the next write starts a new file
 	size   int64
 }
 
-// Head is the latest record of a chain.
+// Head identifies the latest record of a chain by its number and hash.
 type Head struct {
 	Number uint64 `json:"number"`
 	Hash   Hash   `json:"hash"`
 }
 
-// Open continues the chain in a folder. An incomplete record, left by a crash, is cut off. The error says why that
-// cannot be done now: records wait, and it is tried again with each attempt to write them.
+// Open returns a Log that continues the chain in config.Dir. It removes an incomplete record that a crash has
+// left. The Log is usable even with an error: it queues records and tries to open the chain again before each
+// write.
 func Open(config Config) (*Log, error) {
 	l := &Log{config: config, wake: make(chan struct{}, 1)}
 	return l, l.open()
@@ -95,7 +98,7 @@ func (l *Log) open() error {
 		if end.size > 0 {
 			break
 		}
-		// An earlier release was killed, or met a full disk, as it began the file.
+		// Remove an empty file, which an earlier release left after a crash or a full disk.
 		if err := os.Remove(path); err != nil {
 			return err
 		}
@@ -106,7 +109,7 @@ func (l *Log) open() error {
 	}
 	path := filepath.Join(l.config.Dir, names[len(names)-1])
 	if !isOwnFile(path, l.config) {
-		// The node has other keys now, which do not vouch for what was before.
+		// The node has a new key, which cannot verify the checkpoints of the old chain.
 		err := archiveFiles(l.config.Dir, names)
 		l.isOpen = err == nil
 		return err
@@ -125,7 +128,7 @@ func (l *Log) open() error {
 	defer l.mu.Unlock()
 	l.head = end.head
 	if end.isDamaged {
-		// What is there stays, for Read to name. The chain goes on in another file.
+		// Keep the damaged file, so that Read can report it. The chain continues in a new file.
 		l.queue = slices.Insert(l.queue, 0, Record{
 			Time: l.recordTime(), Action: "audit", Result: "damaged", Detail: "records before this one were not as they were written",
 		})
@@ -133,10 +136,11 @@ func (l *Log) open() error {
 	return nil
 }
 
-// recordTime is the time for a record.
+// recordTime returns the current time in UTC, in whole milliseconds.
 func (l *Log) recordTime() time.Time { return l.config.Now().UTC().Truncate(time.Millisecond) }
 
-// Add appends a record. It sets Number and Time.
+// Add queues a record. The log sets Number and Time. If the queue is full, Add drops the record and later
+// logs the number of dropped records.
 func (l *Log) Add(r Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -152,7 +156,7 @@ func (l *Log) Add(r Record) {
 	l.queue = append(l.queue, r)
 	select {
 	case l.wake <- struct{}{}:
-	default: // one token is enough
+	default: // a signal is already pending
 	}
 }
 
@@ -163,9 +167,9 @@ func (l *Log) Head() Head {
 	return l.head
 }
 
-// Run writes records until ctx ends. Then Close writes the rest.
+// Run writes queued records until ctx ends. Call Close afterwards to write the remaining records.
 func (l *Log) Run(ctx context.Context) {
-	var tick <-chan time.Time // nil: nothing waits
+	var tick <-chan time.Time // nil while no write is scheduled
 	for {
 		select {
 		case <-ctx.Done():
@@ -179,13 +183,13 @@ func (l *Log) Run(ctx context.Context) {
 			err := l.write()
 			l.config.OnWrite(err)
 			if err != nil {
-				tick = time.After(writeInterval) // what the disk did not take still waits
+				tick = time.After(writeInterval) // the records are still queued, so retry
 			}
 		}
 	}
 }
 
-// Close writes what waits. Run must have ended.
+// Close writes the queued records and closes the file. Run must have returned.
 func (l *Log) Close() error {
 	err := l.write()
 	if l.file != nil {
@@ -194,7 +198,7 @@ func (l *Log) Close() error {
 	return err
 }
 
-// write writes and syncs what waits. What the disk does not take goes on waiting.
+// write writes and syncs the queued records. On an error they stay queued.
 func (l *Log) write() error {
 	if !l.isOpen {
 		if err := l.open(); err != nil {
@@ -218,13 +222,13 @@ func (l *Log) write() error {
 		err = l.file.Sync()
 	}
 	if err != nil {
-		return errors.Join(err, l.file.Truncate(l.size)) // all of it is written again
+		return errors.Join(err, l.file.Truncate(l.size)) // the next attempt writes the whole batch again
 	}
 	l.markWritten(len(waiting), len(text), head)
 	return nil
 }
 
-// markWritten notes that the first records that waited are on disk, up to head.
+// markWritten removes the first records from the queue after they were written, and advances the head.
 func (l *Log) markWritten(records, size int, head Head) {
 	l.size += int64(size)
 	l.mu.Lock()
@@ -242,8 +246,8 @@ func appendRecords(text []byte, records []Record, head Head) ([]byte, Head, erro
 	return text, head, nil
 }
 
-// beginFile writes the next file, whole or not at all. Its first record signs the chain so far: older files may be
-// gone when somebody reads it.
+// beginFile atomically creates the next log file. Its first record is a signed checkpoint of the chain so
+// far, so that the file can be verified after older files were removed.
 func (l *Log) beginFile(waiting []Record, before Head) error {
 	signed, err := cose.Sign(l.config.Signing, cose.Context(label, l.config.Cluster), checkpoint(before))
 	if err != nil {
@@ -259,7 +263,7 @@ func (l *Log) beginFile(waiting []Record, before Head) error {
 		return err
 	}
 	if l.file != nil {
-		_ = l.file.Close() // what is in it was synced
+		_ = l.file.Close() // the content was already synced
 	}
 	l.file, l.size = file, 0
 	l.markWritten(len(waiting), len(text), head)

@@ -12,14 +12,14 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// label is what the signature of a checkpoint is for.
+// label is the domain separation label of checkpoint signatures.
 const label = "secgossip/1 audit checkpoint"
 
 func checkpoint(before Head) []byte {
 	return append(binary.BigEndian.AppendUint64(nil, before.Number), before.Hash[:]...)
 }
 
-// ChainError says which record is the first that is not as it was written.
+// ChainError identifies the first record that is missing or was altered.
 type ChainError struct {
 	Number uint64
 	Reason string
@@ -27,9 +27,9 @@ type ChainError struct {
 
 func (b *ChainError) Error() string { return fmt.Sprintf("record %d: %s", b.Number, b.Reason) }
 
-// Read reads the chain in a folder, which the node with this key has written, from the oldest record
-// that is kept. It calls each for every record that is in order, and returns the latest. The error is
-// a *Broken if the chain is.
+// Read verifies the chain that the node with this key wrote in dir, starting at the oldest stored record. It
+// calls each for every valid record, and returns the head of the valid records. If the chain is broken, the
+// error is a *ChainError.
 func Read(dir string, key ed25519.PublicKey, cluster [32]byte, each func(Record, Hash) error) (head Head, err error) {
 	names, err := listLogFiles(dir)
 	if err != nil {
@@ -43,7 +43,8 @@ func Read(dir string, key ed25519.PublicKey, cluster [32]byte, each func(Record,
 	return head, nil
 }
 
-// readLogFile reads one file. The first one that is there begins where it says itself.
+// readLogFile verifies one file that continues from head. The oldest file takes its starting point from its
+// own checkpoint.
 func readLogFile(path string, head Head, first bool, key ed25519.PublicKey, cluster [32]byte, each func(Record, Hash) error) (Head, error) {
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -75,13 +76,14 @@ func readLogFile(path string, head Head, first bool, key ed25519.PublicKey, clus
 	return head, nil
 }
 
-// isSigned reports whether a checkpoint is for this head.
+// isSigned reports whether raw is a checkpoint for head that key signed.
 func isSigned(raw []byte, head Head, key ed25519.PublicKey, cluster [32]byte) bool {
 	signed, err := cose.Parse(raw)
 	return err == nil && signed.Verify(key, cose.Context(label, cluster)) == nil && bytes.Equal(signed.Payload, checkpoint(head))
 }
 
-// isOwnFile reports whether the node's own key has begun a file, or nobody has.
+// isOwnFile reports whether the node's current key signed the first checkpoint of a file. It also returns
+// true if the file has no readable checkpoint.
 func isOwnFile(path string, config Config) bool {
 	content, err := os.ReadFile(path)
 	line, _, _ := bytes.Cut(content, []byte("\n"))
@@ -90,19 +92,19 @@ func isOwnFile(path string, config Config) bool {
 	return err != nil || parsed != nil || r.PreviousHash == nil || ok && isSigned(r.Checkpoint, Head{r.Number - 1, *r.PreviousHash}, key, config.Cluster)
 }
 
-// fileEnd is how a file ends.
+// fileEnd describes the end of a log file.
 type fileEnd struct {
-	head      Head  // the latest record
-	size      int64 // bytes up to its end
-	isDamaged bool  // something in it is not as it was written, beside what a crash leaves
+	head      Head  // last complete record
+	size      int64 // bytes up to the end of the last complete record
+	isDamaged bool  // a complete line is malformed or has a wrong hash
 }
 
-// scanFileEnd finds the end of the latest file, to write on there.
+// scanFileEnd finds the end of the last complete record in a file, where writing can continue.
 func scanFileEnd(path string) (end fileEnd, err error) {
 	content, err := os.ReadFile(path)
 	for line := range bytes.Lines(content) {
 		if !bytes.HasSuffix(line, []byte("\n")) {
-			break // a crash has cut it off
+			break // truncated by a crash
 		}
 		r, body, hash, err := parseRecord(line)
 		if end.size == 0 && r.PreviousHash != nil {
@@ -117,7 +119,8 @@ func scanFileEnd(path string) (end fileEnd, err error) {
 	return end, err
 }
 
-// fileName is that of the file which begins with this record: names are in the order of records.
+// fileName returns the name of the file that begins with this record number. The names sort in the order of
+// the records.
 func fileName(first uint64) string { return fmt.Sprintf("audit-%012d.log", first) }
 
 const filePattern = "audit-*.log"

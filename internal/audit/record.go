@@ -1,9 +1,11 @@
-// Package audit keeps what an agent decided: each change that somebody made, and each refusal. The
-// records are a chain, in which each has a hash over all before it, so that none can be changed,
-// moved or taken out unseen.
+// Package audit stores a tamper-evident log of the changes and refusals of an agent.
 //
-// With write access to the files, a new chain can be made. So other members are told its head
-// from time to time, and keep that among their own records.
+// Each [Record] has a hash over all earlier records, so [Read] detects a record that was changed, moved or
+// removed. A [Log] appends records and signs a checkpoint at the start of each file.
+//
+// An attacker with write access to the files can still truncate the chain or write a new chain. So the agent
+// regularly sends its [Head] to other members. These witnesses store the head in their own logs, and [Check]
+// compares their heads with the chain.
 package audit
 
 import (
@@ -16,30 +18,31 @@ import (
 	"time"
 )
 
-// Record is one decision. What came from the network is as it came: escape it.
+// Record is one entry of the audit log. Text from the network is stored unchanged, so escape it for display.
 type Record struct {
-	Number uint64    `json:"n"` // from 1, without gaps
+	Number uint64    `json:"n"` // consecutive, starting at 1
 	Time   time.Time `json:"time"`
-	Action string    `json:"what"`             // event, query, epoch, a call of the RPC and so on
-	Actor  string    `json:"by,omitempty"`     // the client, or the member
-	Token  string    `json:"token,omitempty"`  // id of the client's token: its name may be issued again
-	Name   string    `json:"name,omitempty"`   // of the event, or of whom it was about
-	Result string    `json:"result,omitempty"` // a refusal; empty: it was done
+	Action string    `json:"what"`             // such as event, query, epoch or an RPC call
+	Actor  string    `json:"by,omitempty"`     // name of the client or member that acted
+	Token  string    `json:"token,omitempty"`  // id of the client's token, because a name can be reused
+	Name   string    `json:"name,omitempty"`   // name of the event, or of the affected member or client
+	Result string    `json:"result,omitempty"` // kind of refusal; empty on success
 	Detail string    `json:"detail,omitempty"`
-	Count  int       `json:"count,omitempty"` // events that it stands for; 0: one
+	Count  int       `json:"count,omitempty"` // number of events in this record; 0 means one
 
-	// Of a witness: how far the log of By was.
+	// Witness is the head of the log of Actor. It is set only in a witness record.
 	Witness *Head `json:"witness,omitempty"`
 
-	// Of the first record in each file: what signs the chain so far, and its hash.
+	// Checkpoint and PreviousHash are set in the first record of each file. They hold the signed head and the
+	// hash of the chain before the file.
 	Checkpoint   []byte `json:"checkpoint,omitempty"`
 	PreviousHash *Hash  `json:"before,omitempty"`
 }
 
-// Hash is that of a record and all before it.
+// Hash is the SHA-256 over a record and the hash of the previous record.
 type Hash [sha256.Size]byte
 
-// String has the first 16 digits: enough to tell two apart.
+// String returns the first 16 hexadecimal digits, which are enough for a visual comparison.
 func (h Hash) String() string { return hex.EncodeToString(h[:8]) }
 
 // MarshalText implements encoding.TextMarshaler.
@@ -55,11 +58,11 @@ func (h *Hash) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// hashAfter returns the hash of a record that comes after one with the hash h.
+// hashAfter returns the hash of a record whose predecessor has the hash h.
 func (h Hash) hashAfter(body []byte) Hash { return sha256.Sum256(append(h[:], body...)) }
 
-// appendRecord appends the line of the record that comes after head: its hash, a space, and the record
-// as JSON.
+// appendRecord appends the line for the record that follows head, and returns the new head. A line is the
+// hash, a space and the record as JSON.
 func appendRecord(to []byte, r Record, head Head) ([]byte, Head, error) {
 	r.Number = head.Number + 1
 	body, err := json.Marshal(r)
@@ -73,7 +76,7 @@ func appendRecord(to []byte, r Record, head Head) ([]byte, Head, error) {
 
 var errRecord = errors.New("it is not as it was written")
 
-// parseRecord reads a line. To check its hash takes the record before.
+// parseRecord parses a line. It does not verify the hash, which depends on the previous record.
 func parseRecord(line []byte) (r Record, body []byte, hash Hash, err error) {
 	line, whole := bytes.CutSuffix(line, []byte("\n"))
 	text, body, ok := bytes.Cut(line, []byte(" "))

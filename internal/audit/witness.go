@@ -9,18 +9,19 @@ import (
 	"slices"
 )
 
-// WitnessRecord is the record by which a node keeps how far the log of another is.
+// WitnessRecord returns the record with which a node stores the head of another node's log.
 func WitnessRecord(node string, head Head) Record {
 	return Record{Action: witnessAction, Actor: node, Witness: &head}
 }
 
 const witnessAction = "witness"
 
-// maxHeads is how many heads one witness tells about one node: the latest.
+// maxHeads is the maximum number of heads that one witness reports about one node. The witness reports the
+// latest heads.
 const maxHeads = 256
 
-// HeadsOf returns what the records in a folder say about how far the log of another node was. They
-// are not verified: this node speaks for itself.
+// HeadsOf returns the latest heads of node that the witness records in dir contain, oldest first. It does not
+// verify the local chain.
 func HeadsOf(dir, node string) ([]Head, error) {
 	names, err := listLogFiles(dir)
 	if err != nil {
@@ -49,10 +50,10 @@ func HeadsOf(dir, node string) ([]Head, error) {
 	return heads, nil
 }
 
-// EncodeHeads is what a witness says about one node, as it travels.
+// EncodeHeads encodes the heads that a witness reports about one node.
 func EncodeHeads(heads []Head) ([]byte, error) { return json.Marshal(heads) }
 
-// DecodeHeads reads it.
+// DecodeHeads decodes the output of EncodeHeads, and returns at most maxHeads heads.
 func DecodeHeads(text []byte) (heads []Head, err error) {
 	err = json.Unmarshal(text, &heads)
 	if len(heads) > maxHeads {
@@ -61,9 +62,9 @@ func DecodeHeads(text []byte) (heads []Head, err error) {
 	return heads, err
 }
 
-// Check compares the records of a node with what others have witnessed, by their names. hashes has
-// the hash of each record that is kept. It returns the first record that is not the one that was
-// there, and who says so; nil if there is none.
+// Check compares the chain of a node with the heads from witnesses, which are keyed by witness name. hashes
+// holds the hash of each stored record, and last is the highest record number. Check returns the first record
+// that may be missing or altered, or nil if all heads match.
 func Check(hashes map[uint64]Hash, last uint64, witnessed map[string][]Head) *ChainError {
 	var first *ChainError
 	for who, heads := range witnessed {

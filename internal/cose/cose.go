@@ -1,23 +1,18 @@
-// Package cose signs and reads the signed objects of secgossip.
+// Package cose signs, parses and verifies the signed objects of secgossip.
 //
-// Three small objects carry a signature without an envelope (see SignBare). Every
-// other object, such as a credential, token, event or node record, is a COSE_Sign1
-// (RFC 9052, section 4.2) in one fixed shape, so that it has exactly one encoding:
+// Credentials, tokens, events, node records and most other objects are a COSE_Sign1 [Message] (RFC 9052,
+// section 4.2). Three small objects use [SignBare] instead. A message has this fixed structure:
 //
-//	18([                     tag COSE_Sign1
-//	    h'A2 01 27 04 50 …', protected: {1: -8 (EdDSA), 4: key id, 16 bytes}
-//	    {},                  nothing unprotected
-//	    h'…',                payload: deterministic CBOR, see Marshal
-//	    h'…',                Ed25519 signature, 64 bytes
+//	18([                        tag COSE_Sign1
+//	    h'A2 01 27 04 50 …',    protected: {1: -8 (EdDSA), 4: key id, 16 bytes}
+//	    {},                     no unprotected headers
+//	    h'…',                   payload: deterministic CBOR, see Marshal
+//	    h'…',                   Ed25519 signature, 64 bytes
 //	])
 //
-// What the signature is for goes into the external data (RFC 9052, section
-// 4.3): a label of ours and the cluster id. A credential can therefore never
-// pass as an event, and nothing signed in one cluster means anything in another.
-//
-// A message whose bytes differ in any way from what Sign would have written is
-// refused by Parse. Two encodings of one statement would let a revoked or
-// already seen object come back under another hash.
+// The external data of the signature are a label and the cluster id ([Context]), so a signature is valid for
+// only one purpose in one cluster. [Parse] accepts only the canonical encoding, because a second encoding
+// would give a revoked or replayed object a new hash.
 package cose
 
 import (
@@ -34,12 +29,11 @@ import (
 // KeyIDSize is the length of a key id in bytes.
 const KeyIDSize = 16
 
-// ErrSignature says that a message was not signed by the expected key, or not
-// for the expected purpose.
+// ErrSignature is returned if a message was not signed by the expected key or not for the expected purpose.
 var ErrSignature = errors.New("signature does not verify")
 
-// KeyID names an Ed25519 key inside a message: the first 16 bytes of the
-// SHA-256 of its 32 bytes. It finds a key; it proves nothing.
+// KeyID identifies an Ed25519 public key by the first 16 bytes of its SHA-256. It is only used to look up the
+// key, and does not authenticate a message.
 type KeyID [KeyIDSize]byte
 
 // KeyIDOf returns the id of key.
@@ -48,17 +42,17 @@ func KeyIDOf(key ed25519.PublicKey) KeyID {
 	return KeyID(sum[:KeyIDSize])
 }
 
-// Message is a parsed COSE_Sign1. Nothing in it may be believed before Verify.
+// Message is a parsed COSE_Sign1. Its content must not be trusted before Verify succeeds.
 type Message struct {
 	KeyID     KeyID
 	Payload   []byte
 	Signature [ed25519.SignatureSize]byte
 }
 
-// The prefix of the protected header: a map of two, 1: -8, 4: bstr(16).
+// protectedPrefix is the protected header up to the key id: a map of two pairs, 1: -8 and 4: bstr(16).
 var protectedPrefix = []byte{0xa2, 0x01, 0x27, 0x04, 0x50}
 
-// sign1 is the array inside the tag.
+// sign1 is the CBOR array of a COSE_Sign1, without the tag.
 type sign1 struct {
 	_           struct{} `cbor:",toarray"`
 	Protected   []byte
@@ -70,8 +64,7 @@ type sign1 struct {
 // tagSign1 is the encoding of CBOR tag 18.
 const tagSign1 = 0xd2
 
-// Sign signs payload for the given purpose and returns the whole message.
-// context is the external data: see Context.
+// Sign signs payload and returns the encoded message. context is the external data from Context.
 func Sign(key crypto.Signer, context, payload []byte) ([]byte, error) {
 	public, ok := key.Public().(ed25519.PublicKey)
 	if !ok {
@@ -85,7 +78,7 @@ func Sign(key crypto.Signer, context, payload []byte) ([]byte, error) {
 	return appendSign1(protected, payload, signature)
 }
 
-// SignBody is Sign with a payload that holds body, as Marshal writes it.
+// SignBody encodes body with Marshal and signs it like Sign.
 func SignBody(key crypto.Signer, context []byte, body any) ([]byte, error) {
 	payload, err := Marshal(body)
 	if err != nil {
@@ -94,7 +87,7 @@ func SignBody(key crypto.Signer, context []byte, body any) ([]byte, error) {
 	return Sign(key, context, payload)
 }
 
-// Parse reads a message. It accepts exactly what Sign writes and nothing else.
+// Parse parses a message without verifying it. It accepts only the encoding that Sign writes.
 func Parse(raw []byte) (Message, error) {
 	if len(raw) == 0 || raw[0] != tagSign1 {
 		return Message{}, errors.New("not a COSE_Sign1 message")
@@ -128,7 +121,7 @@ func Trailer(raw []byte) []byte {
 	return rest
 }
 
-// ParseBody is Parse, and reads the payload into body, a pointer, as Unmarshal does.
+// ParseBody is like Parse, and also decodes the payload with Unmarshal into body, which must be a pointer.
 func ParseBody(raw []byte, body any) (Message, error) {
 	m, err := Parse(raw)
 	if err != nil {
@@ -137,8 +130,7 @@ func ParseBody(raw []byte, body any) (Message, error) {
 	return m, Unmarshal(m.Payload, body)
 }
 
-// Verify reports whether key signed the message for this purpose. The error is
-// ErrSignature, without a reason: there is only one.
+// Verify returns ErrSignature unless key signed the message with this context.
 func (m Message) Verify(key ed25519.PublicKey, context []byte) error {
 	if len(key) != ed25519.PublicKeySize || KeyIDOf(key) != m.KeyID {
 		return ErrSignature
@@ -149,8 +141,8 @@ func (m Message) Verify(key ed25519.PublicKey, context []byte) error {
 	return nil
 }
 
-// Context builds the external data of a signature: what it is for and in which
-// cluster. label is one of the constants of the package that owns the object.
+// Context returns the external data of a signature, which binds it to one purpose and one cluster. label is a
+// constant of the package that defines the signed object.
 func Context(label string, cluster [32]byte) []byte {
 	return append([]byte(label+"\x00"), cluster[:]...)
 }
@@ -159,7 +151,7 @@ func protectedHeader(id KeyID) []byte {
 	return append(bytes.Clone(protectedPrefix), id[:]...)
 }
 
-// toBeSigned is the Sig_structure of RFC 9052, section 4.4.
+// toBeSigned returns the Sig_structure of RFC 9052, section 4.4.
 func toBeSigned(protected, context, payload []byte) []byte {
 	structure := struct {
 		_           struct{} `cbor:",toarray"`
@@ -183,7 +175,7 @@ func appendSign1(protected, payload, signature []byte) ([]byte, error) {
 	return append([]byte{tagSign1}, body...), nil
 }
 
-// The CBOR modes. They are built once and never change.
+// The CBOR encoder and decoder are created once and never modified.
 var (
 	encoder = mustEncMode()
 	decoder = mustDecMode()
@@ -199,7 +191,7 @@ func mustEncMode() cbor.EncMode {
 	return mode
 }
 
-// Limits of decoded CBOR. The largest list is that of the members of a cluster.
+// Limits for decoding CBOR. The largest list holds the members of a cluster.
 const (
 	maxNesting  = 8
 	maxElements = 4096
@@ -225,13 +217,13 @@ func mustDecMode() cbor.DecMode {
 	return mode
 }
 
-// Marshal writes v in core deterministic CBOR (RFC 8949, section 4.2.1). Give
-// fields integer keys: `cbor:"1,keyasint"`.
+// Marshal encodes v in core deterministic CBOR (RFC 8949, section 4.2.1). Struct fields should have integer
+// keys, such as `cbor:"1,keyasint"`.
 func Marshal(v any) ([]byte, error) { return encoder.Marshal(v) }
 
-// Unmarshal reads deterministic CBOR into v, a pointer, and refuses anything
-// that Marshal would have written differently: unknown or repeated keys, longer
-// integers, other key orders, trailing bytes, tags, indefinite lengths.
+// Unmarshal decodes CBOR into v, which must be a pointer. It rejects any input that Marshal would encode
+// differently: unknown or duplicate keys, overlong integers, another key order, trailing bytes, tags and
+// indefinite lengths.
 func Unmarshal(raw []byte, v any) error {
 	if err := decoder.Unmarshal(raw, v); err != nil {
 		return fmt.Errorf("decoding: %w", err)

@@ -49,7 +49,7 @@ func TestSignedMessageVerifies(t *testing.T) {
 	}
 }
 
-// Another implementation must read what we write, or "COSE_Sign1" is only a name.
+// An independent COSE implementation must be able to verify the messages.
 func TestGoCoseVerifiesSignedMessage(t *testing.T) {
 	raw, context, payload := signTestMessage(t)
 	var m gocose.Sign1Message
@@ -143,7 +143,7 @@ func TestUnmarshalRefusesASecondEncoding(t *testing.T) {
 	}
 }
 
-// What Parse accepts has one encoding: rebuilding it gives the same bytes.
+// Each message that Parse accepts has exactly one encoding.
 func FuzzParseHasOneEncoding(f *testing.F) {
 	raw, _, _ := signTestMessage(f)
 	f.Add(raw)
@@ -161,7 +161,7 @@ func FuzzParseHasOneEncoding(f *testing.F) {
 	})
 }
 
-// Otherwise one signer could write one statement in many ways.
+// Otherwise a signer could encode one statement in many ways.
 func TestMessageThatNamesAnotherKeyIsRefused(t *testing.T) {
 	_, context, payload := signTestMessage(t)
 	protected := protectedHeader(KeyIDOf(public(testKey(2))))

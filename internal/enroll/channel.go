@@ -13,14 +13,15 @@ type Conn interface {
 	ConnectionState() tls.ConnectionState
 }
 
-// What both ends of a connection export from TLS (RFC 8446, section 7.5). Nobody else has
-// these bytes, and another connection has others.
+// Labels for the TLS exporter (RFC 8446, section 7.5). The exported bytes are unique to a connection and
+// known only to its two ends.
 const (
 	channelLabel = "secgossip/1 channel"
 	maskLabel    = "secgossip/1 knock mask"
 )
 
-// channelOf names a connection, so that what is signed for it counts on no other.
+// channelOf returns the TLS channel binding of a connection. A signature that covers it is valid only on that
+// connection.
 func channelOf(conn Conn) ([32]byte, error) {
 	state := conn.ConnectionState()
 	out, err := state.ExportKeyingMaterial(channelLabel, nil, 32)
@@ -30,8 +31,8 @@ func channelOf(conn Conn) ([32]byte, error) {
 	return [32]byte(out), nil
 }
 
-// maskKnockSecret puts a mask on the knock secret, or takes it off. TLS keeps what it received in
-// buffers that nobody can wipe; under the mask they do not hold the secret.
+// maskKnockSecret masks or unmasks the cluster's knock secret in place, by XOR with bytes from the TLS
+// exporter. This keeps the plain secret out of the buffers of crypto/tls, which cannot be wiped.
 func maskKnockSecret(conn Conn, secret []byte) error {
 	state := conn.ConnectionState()
 	pad, err := state.ExportKeyingMaterial(maskLabel, nil, knockSecretSize)

@@ -25,16 +25,16 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// keeper is the keeper of a cluster, at the other end of every connection.
+// keeper is a test keeper that serves every connection of an enrollee.
 type keeper struct {
 	by              *pki.Authority
 	certificate     tls.Certificate
 	v               Verifier
 	now             func() time.Time
 	issue           func(*Request) (*Answer, error)
-	requests        atomic.Int64 // requests
-	answersToDrop   int64        // so many answers are lost
-	lastKnockSecret []byte       // the secret that was handed over last
+	requests        atomic.Int64 // number of received requests
+	answersToDrop   int64        // number of initial answers that are lost
+	lastKnockSecret []byte       // buffer that was last passed to Serve
 
 	handlers sync.WaitGroup
 }
@@ -86,7 +86,7 @@ func newKeeper(t testing.TB, cluster pki.Name) *keeper {
 	return k
 }
 
-// invite makes an invitation that the keeper knows.
+// invite creates an invitation that the keeper knows.
 func (k *keeper) invite() Invitation {
 	i := New(k.by.Trust().Cluster(), time.Now().Add(Life))
 	i.Addresses = []netip.AddrPort{netip.MustParseAddrPort("10.0.0.1:7946")}
@@ -96,7 +96,8 @@ func (k *keeper) invite() Invitation {
 
 var testKnockSecret = strings.Repeat("k", knockSecretSize)
 
-// dial connects a guest to the keeper, which serves it as an agent does.
+// dial returns a dial function that connects to the keeper over loopback. The keeper serves the connection
+// like an agent.
 func (k *keeper) dial(t testing.TB) func(context.Context, netip.AddrPort) (net.Conn, error) {
 	t.Cleanup(k.handlers.Wait)
 	return func(context.Context, netip.AddrPort) (net.Conn, error) {
@@ -150,7 +151,7 @@ func newKeyRequest(t testing.TB) KeyRequest {
 	return KeyRequest{Signing: newKey(t), Agreement: [32]byte{9, 9}}
 }
 
-// hintOf is the next step that goes with an error, if it has one.
+// hintOf returns the hint of an error, or "".
 func hintOf(err error) string {
 	var with interface{ Hint() string }
 	if !errors.As(err, &with) {
@@ -170,7 +171,7 @@ func TestInvitedHostGetsItsCertificate(t *testing.T) {
 	}
 }
 
-// A host that asked, and heard nothing, asks again with the same keys.
+// A host that receives no answer repeats its request with the same keys.
 func TestRequestIsRepeatedAfterLostAnswer(t *testing.T) {
 	k := newKeeper(t, "demo")
 	k.answersToDrop = 2
@@ -252,7 +253,7 @@ func TestEnrollmentErrorsNameCauseAndNextStep(t *testing.T) {
 	}
 }
 
-// A host that gets no answer closes the connection itself, which says nothing about the invitation.
+// After a timeout the host closes the connection itself, which does not mean that the invitation is unknown.
 func TestTimeoutIsNotReportedAsUnknownInvitation(t *testing.T) {
 	k := newKeeper(t, "demo")
 	invitation, ended := k.invite(), make(chan struct{})
@@ -277,8 +278,8 @@ func TestTimeoutIsNotReportedAsUnknownInvitation(t *testing.T) {
 	}
 }
 
-// A member in the middle, who has a certificate of the cluster, can pass nothing on: what the
-// host signs is for its own connection.
+// A member that acts as a man in the middle cannot forward a request, because the request is bound to its TLS
+// connection.
 func TestRequestIsForOneConnection(t *testing.T) {
 	k := newKeeper(t, "demo")
 	keys := k.invite().Keys()
@@ -304,7 +305,7 @@ func TestRequestIsForOneConnection(t *testing.T) {
 	}
 }
 
-// Only who has the invitation and the signing key can have that key certified.
+// A certificate requires both the invitation and the private signing key.
 func TestRequestNeedsInvitationAndKey(t *testing.T) {
 	mine, other := sampleInvitation("10.0.0.1:1").Keys(), sampleInvitation("10.0.0.1:1").Keys()
 	want := newKeyRequest(t)
@@ -322,7 +323,7 @@ func TestRequestNeedsInvitationAndKey(t *testing.T) {
 	if r.Verify(other.Verifier, cluster) == nil || r.Verify(mine.Verifier, [32]byte{1}) == nil {
 		t.Error("the request counts for another invitation or another cluster")
 	}
-	// Somebody with an invitation asks for a certificate for the key of another node.
+	// A host with an invitation requests a certificate for the key of another node.
 	stolen, err := mine.Sign(KeyRequest{Signing: mismatchedSigner{newKey(t), want.Signing.Public()}, Agreement: want.Agreement}, [32]byte{1}, cluster)
 	if err != nil {
 		t.Fatal(err)
@@ -332,7 +333,7 @@ func TestRequestNeedsInvitationAndKey(t *testing.T) {
 	}
 }
 
-// mismatchedSigner signs with one key and names another.
+// mismatchedSigner signs with one key, but returns another public key.
 type mismatchedSigner struct {
 	crypto.Signer
 	public crypto.PublicKey
@@ -406,7 +407,7 @@ func TestKeeperKeepsNoCopyOfTheKnockSecret(t *testing.T) {
 	}
 }
 
-// What a stranger sends is bounded before it is kept.
+// The size of each message from an unauthenticated peer is limited.
 func TestMessagesOutsideTheirLimitsAreRefused(t *testing.T) {
 	marshal := func(v any) []byte {
 		raw, err := cose.Marshal(v)
@@ -474,7 +475,7 @@ func TestHostAcceptsOnlyIdentityForItsOwnKeys(t *testing.T) {
 	}
 }
 
-// A keeper in a cloud knows its private address alone, and hosts elsewhere get no further.
+// A keeper in a cloud may know only its private address, which hosts in other networks cannot reach.
 func TestPrivateAddressOfTheKeeperIsNamedAsTheReason(t *testing.T) {
 	const private, public = "10.0.0.5:7946", "203.0.113.7:7946"
 	for _, err := range []error{syscall.EHOSTUNREACH, syscall.ENETUNREACH, syscall.ECONNREFUSED, context.DeadlineExceeded} {

@@ -7,18 +7,18 @@ import (
 )
 
 var (
-	// ErrNone says that a text has no invitation, nor the beginning of one.
+	// ErrNone is returned if a text does not contain the prefix of an invitation.
 	ErrNone = fmt.Errorf("%w: nothing was read that begins with %s", ErrInvitation, prefix)
-	// ErrPart says that a text has the beginning of an invitation, and not all of it.
+	// ErrPart is returned if a text contains only a truncated or altered invitation.
 	ErrPart = fmt.Errorf("%w: a part is missing or was changed", ErrInvitation)
 )
 
-// minText is the length of the shortest invitation: a digit holds less than 6 bits.
+// minText is a lower bound for the length of an invitation, because a digit holds less than 6 bits.
 const minText = len(prefix) + fixedSize*8/6
 
-// Find returns the invitation in a text, which programs may have broken into lines, quoted or put
-// into another encoding. It looks at letters, digits and underscores only; the checksum says where the
-// invitation ends. The error never repeats any of the text.
+// Find returns the invitation in a text that other programs may have wrapped, quoted or re-encoded. It
+// ignores all bytes except letters, digits and underscores, and uses the checksum to find the end of the
+// invitation. The error never quotes the text.
 func Find(text []byte) (Invitation, error) {
 	plain := make([]byte, 0, len(text))
 	for _, c := range text {
@@ -55,7 +55,7 @@ func Find(text []byte) (Invitation, error) {
 	return invitation, err
 }
 
-// parseLeading returns the invitation that a text begins with, and its length.
+// parseLeading returns the invitation at the start of text, and its length.
 func parseLeading(text []byte) (Invitation, int, error) {
 	for size := minText; size <= len(text); size++ {
 		raw, err := decodeLine(string(text[:size]))

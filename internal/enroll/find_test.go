@@ -8,7 +8,7 @@ import (
 	"unicode/utf16"
 )
 
-// Programs change a line on its way from one terminal to another.
+// Mail and chat programs change a line on its way from one terminal to another.
 func TestInvitationIsFoundInAnyText(t *testing.T) {
 	want := sampleInvitation("203.0.113.7:7946", "[2001:db8::7]:7946")
 	line := want.Text()
@@ -37,7 +37,7 @@ func TestInvitationIsFoundInAnyText(t *testing.T) {
 	}
 }
 
-// Whatever is around an invitation, Find returns it or an error, and never another.
+// With any surrounding text, Find returns the original invitation or an error.
 func FuzzInvitationAmongAnyText(f *testing.F) {
 	for _, seed := range []string{"", "> ", "sgi_", "sgi_sgi_0", "\xff\xfe", "0"} {
 		f.Add(seed, seed)

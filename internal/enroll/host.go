@@ -17,24 +17,24 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// Why a host did not get what it asked for.
+// Errors of Enrollee.Enroll.
 var (
-	// ErrUnreachable: no address of the invitation led to the keeper.
+	// ErrUnreachable is returned if the keeper was not reached at any address in the invitation.
 	ErrUnreachable = errors.New("keeper not reached")
-	// ErrClock: this host's clock and the keeper's are too far apart.
+	// ErrClock is returned if the clocks of this host and the keeper differ too much.
 	ErrClock = errors.New("clocks differ")
-	// ErrRefused: the keeper answered, and signs nothing.
+	// ErrRefused is returned if the keeper refuses to issue an identity, or the invitation has expired.
 	ErrRefused = errors.New("refused by the keeper")
 )
 
-// hintedError is an error with the next step to take.
+// hintedError is an error with a hint about the next step.
 type hintedError struct {
 	error
 	next string
 }
 
 func (f *hintedError) Unwrap() error { return f.error }
-func (f *hintedError) Step() string  { return f.next } // as package shell reads it
+func (f *hintedError) Step() string  { return f.next } // in the format of package shell
 func (f *hintedError) Hint() string {
 	text, _ := shell.ReadStep(f.next)
 	return text
@@ -42,41 +42,41 @@ func (f *hintedError) Hint() string {
 
 const inviteAgainHint = "on the keeper, make another invitation: `keeper: secgossip invite NAME`"
 
-// Enrollee is a host that has an invitation and no identity yet.
+// Enrollee is the client side of an enrollment: a host that has an invitation, but no identity yet.
 type Enrollee struct {
 	Invitation Invitation
 	Dial       func(ctx context.Context, at netip.AddrPort) (net.Conn, error)
 	Now        func() time.Time
-	OnRetry    func(error) // told why the keeper is asked again; may be nil
+	OnRetry    func(error) // called with the error before each retry; may be nil
 }
 
-// Admission is what the keeper has granted.
+// Admission is the verified result of a successful enrollment.
 type Admission struct {
 	Answer
-	Identity pki.Identity // who this host is now
-	Keeper   string       // the name of the node that has answered
-	Bundle   []byte       // the roots, in PEM
+	Identity pki.Identity // new identity of this host
+	Keeper   string       // name of the keeper that answered
+	Bundle   []byte       // root certificates, in PEM
 }
 
 const (
-	// attemptTime is how long one address may take: the handshake of a keeper is over after 4 s.
+	// attemptTime limits one attempt at one address. A keeper ends an unfinished handshake after 4 s.
 	attemptTime = 10 * time.Second
 
-	// connectTime is how long it may take to accept a connection: time for three attempts of the kernel's. The
-	// next address may lead to the keeper from here.
+	// connectTime limits the TCP connect to three SYN attempts of the kernel. It is short, because the next
+	// address may be reachable.
 	connectTime = 4 * time.Second
 
-	// retryTime is how long a keeper is asked again that has heard the request: it may have
-	// signed, and was restarted before its answer was here.
+	// retryTime is how long Enroll retries after a keeper may have received the request. The keeper may have
+	// signed and then restarted before it answered.
 	retryTime  = time.Minute
 	retryPause = time.Second
 )
 
-// Enroll connects to the keeper and returns what it grants for the keys that are wanted. When
-// an answer is lost it asks again, for the same keys, which gives the same certificate.
+// Enroll connects to the keeper and returns the identity that it issues for the keys in want. If an answer is
+// lost, Enroll repeats the request with the same keys, which the keeper does not count as a second use.
 func (g *Enrollee) Enroll(ctx context.Context, want KeyRequest) (*Admission, error) {
 	keys := g.Invitation.Keys()
-	var asked time.Time // when a keeper first heard the request
+	var asked time.Time // first time that a keeper may have received the request
 	for {
 		var problems []error
 		for _, at := range g.Invitation.Addresses {
@@ -112,7 +112,7 @@ func (g *Enrollee) Enroll(ctx context.Context, want KeyRequest) (*Admission, err
 	}
 }
 
-// enrollAt asks at one address. heard says that the request may have arrived.
+// enrollAt makes one attempt at one address. The boolean is true if the keeper may have received the request.
 func (g *Enrollee) enrollAt(ctx context.Context, at netip.AddrPort, keys Keys, want KeyRequest) (_ *Admission, heard bool, err error) {
 	connecting, cancel := context.WithTimeout(ctx, connectTime)
 	defer cancel()
@@ -161,11 +161,11 @@ func (g *Enrollee) enrollAt(ctx context.Context, at netip.AddrPort, keys Keys, w
 	if err != nil {
 		return nil, true, notKeeperError(at, err)
 	}
-	keeper := conn.ConnectionState().PeerCertificates[0].Subject.CommonName // which was verified
+	keeper := conn.ConnectionState().PeerCertificates[0].Subject.CommonName // verified by verifyKeeper
 	return &Admission{Answer: *answer, Identity: identity, Keeper: keeper, Bundle: trust.Bundle()}, true, nil
 }
 
-// verifyIssued checks that the keeper has issued what this host can use.
+// verifyIssued verifies the identity in the answer, and checks that it has the requested keys and name.
 func verifyIssued(trust *pki.Trust, answer *Answer, want KeyRequest, now time.Time) (pki.Identity, error) {
 	certs, err := pki.ParseCertificates(pki.EncodeCertificates(answer.Chain))
 	if err != nil {
@@ -220,8 +220,9 @@ func exchangeMessages(conn Conn, request []byte) (*Answer, error) {
 	return ParseAnswer(reply)
 }
 
-// verifyKeeper reads the keeper's welcome. The host says nothing of itself before the other end has
-// shown that it knows the invitation, and is a node under the root that the invitation names.
+// verifyKeeper reads the keeper's welcome and returns the trust store of the cluster. It checks that the peer
+// knows the invitation and is a node under the invitation's root key. The host sends its request only after
+// this check.
 func (g *Enrollee) verifyKeeper(ctx context.Context, conn Conn, at netip.AddrPort, keys Keys) (*pki.Trust, error) {
 	raw, err := readMessage(conn)
 	if err != nil {
@@ -264,7 +265,7 @@ func (g *Enrollee) verifyKeeper(ctx context.Context, conn Conn, at netip.AddrPor
 	return trust, nil
 }
 
-// notKeeperError says that who answers is not the keeper.
+// notKeeperError returns the error for a peer that failed the verification as the keeper.
 func notKeeperError(at netip.AddrPort, err error) error {
 	return &hintedError{
 		fmt.Errorf("%w: another program answers at %s: %w", ErrUnreachable, at, err),
@@ -272,7 +273,7 @@ func notKeeperError(at netip.AddrPort, err error) error {
 	}
 }
 
-// noConnectionError says why no connection was made.
+// noConnectionError returns the error and the hint for a failed connection.
 func noConnectionError(at netip.AddrPort, err error) error {
 	var late net.Error
 	switch {
@@ -296,8 +297,8 @@ func noConnectionError(at netip.AddrPort, err error) error {
 	return fmt.Errorf("%w: %s: %w", ErrUnreachable, at, err)
 }
 
-// withPrivateAddressHint returns the next step when the keeper was not reached at an address: a private one leads nowhere from
-// other networks.
+// withPrivateAddressHint returns the hint next. If the keeper's address is private, it first explains that
+// other networks cannot reach the address.
 func withPrivateAddressHint(at netip.AddrPort, next string) string {
 	if !at.Addr().IsPrivate() {
 		return next
@@ -305,10 +306,10 @@ func withPrivateAddressHint(at netip.AddrPort, next string) string {
 	return fmt.Sprintf("%s is a private address of the keeper. If this host is in another network, set `advertise` in the keeper's config.yaml to its public address, restart its agent and invite again. Otherwise: %s", at.Addr(), next)
 }
 
-// explainSilence says why a keeper may have closed the connection without a word: it answers nobody
-// who does not show an invitation that is alive.
+// explainSilence returns the error and the hint for a connection that ended without a message. A keeper
+// closes the connection silently if the preamble matches no valid invitation.
 func (g *Enrollee) explainSilence(ctx context.Context, at netip.AddrPort, err error) error {
-	if late := ctx.Err(); late != nil { // this host has closed the connection, not the keeper
+	if late := ctx.Err(); late != nil { // this host closed the connection, not the keeper
 		return noConnectionError(at, late)
 	}
 	if !isConnectionClosed(err) {
@@ -335,7 +336,8 @@ func isConnectionClosed(err error) bool {
 	return false
 }
 
-// clientRefusalError says why a keeper does not sign for a host that is a node already and asks for a client.
+// clientRefusalError returns the error and the hint for a refusal to a host that is already a node and asked
+// only for a client identity.
 func clientRefusalError(a *Answer) error {
 	return &hintedError{
 		fmt.Errorf("%w: this host is already set up as a node, and can only get a client: %q", ErrRefused, a.Detail),
@@ -369,7 +371,7 @@ func refusalError(a *Answer, isShared bool) error {
 	case Taken:
 		next := "invite this host by another name, or stop and evict the host that has it"
 		if isShared {
-			// An eviction of a host would also close the invitation that the host has used.
+			// Evicting the other host would also close the shared invitation, if that host has used it.
 			next = "run `secgossip enroll --node NAME` with another name and the same line"
 		}
 		return &hintedError{fmt.Errorf("%w: the name is taken: %q", ErrRefused, a.Detail), next}

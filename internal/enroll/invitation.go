@@ -1,11 +1,13 @@
-// Package enroll is how a host that has no keys of a cluster gets them.
+// Package enroll implements the protocol by which a new host or client gets its identity in a cluster.
 //
-// A keeper's agent makes an invitation: one line of text, for one name, that works once
-// and for ten minutes unless the operator says otherwise. On the new host `secgossip enroll` reads it, makes the keys there,
-// and connects to the keeper's gossip port. Protocol 12 has every byte.
+// An [Invitation] is one line of text with a secret and the addresses of a keeper, a node that issues
+// certificates. By default it works once, for one name, and for ten minutes. On the new host, `secgossip
+// enroll` generates keys, and an [Enrollee] connects to the keeper's gossip port. Both sides prove that they
+// know the invitation. The host then sends a [Request], and the keeper ([Serve]) returns an [Answer]. A
+// [Renewal] extends an existing identity. Protocol 12 specifies the messages.
 //
-// The package has the formats and both ends of that conversation. It opens no socket and
-// signs no certificate: a host dials itself, and package issuer signs.
+// The package opens no sockets and signs no certificates. The caller provides the dial function, and package
+// issuer signs.
 package enroll
 
 import (
@@ -28,60 +30,62 @@ import (
 )
 
 const (
-	// Life is how long an invitation can be used: enough to change to another terminal and
-	// paste a line, too little to find it in a log the next day.
+	// Life is the default time until an invitation expires. It is enough to paste the line into another
+	// terminal, but a line that is found in a log later is useless.
 	Life = rpcauth.InvitationLife
 
-	// MaxLife is the most that an operator can choose. The client that invites must be valid for as long, and a
-	// client that is renewed always has a month left.
+	// MaxLife is the longest lifetime that an operator can choose for an invitation. The inviting client must
+	// stay valid for as long, and a regularly renewed client always has a month left.
 	MaxLife = 30 * 24 * time.Hour
 
-	// SecretSize is the size of the secret, in bytes. Nobody can guess 128 bits.
+	// SecretSize is the size of the secret of an invitation in bytes.
 	SecretSize = 16
 
-	// MaxAddresses is how many addresses of the keeper a line holds. Each makes it longer.
+	// MaxAddresses is the maximum number of keeper addresses in an invitation. Each address makes the line
+	// longer.
 	MaxAddresses = 4
 
 	prefix        = "sgi_"
 	version       = 1
-	sharedVersion = 2 // in place of the version: the host says its name
+	sharedVersion = 2 // version byte of an invitation for several hosts
 	checksumSize  = 4
 	fixedSize     = 1 + cose.KeyIDSize + SecretSize + 4 + checksumSize
 	maxSize       = fixedSize + MaxAddresses*(1+16+2)
 
-	// textBase is the base of the text: 0-9, a-z and A-Z, which a double click selects as a whole.
+	// textBase is the base of the text encoding. It uses only 0-9, a-z and A-Z, so that a double click
+	// selects the whole line.
 	textBase = 62
 
-	// MaxText bounds the length of a line: a digit holds more than 5 bits.
+	// MaxText is an upper bound for the length of an invitation, because a digit holds more than 5 bits.
 	MaxText = len(prefix) + maxSize*8/5
 )
 
-// ErrInvitation says that a text is no invitation, or not the whole of one.
+// ErrInvitation is returned if a text is not a complete and valid invitation.
 var ErrInvitation = errors.New("not a valid invitation")
 
-// Invitation is what the line says. It can be used by anybody who has it, so it is a secret
-// until then.
+// Invitation is the content of an invitation line. Anyone who has the line can use it, so it must be kept
+// secret.
 type Invitation struct {
 	Root      cose.KeyID // id of the cluster's root key
 	Secret    [SecretSize]byte
-	Ends      time.Time        // in whole seconds
-	Addresses []netip.AddrPort // of the keeper, the preferred one first
-	IsShared  bool             // it is for several hosts, and each says its name
+	Ends      time.Time        // expiry, in whole seconds
+	Addresses []netip.AddrPort // addresses of the keeper, in order of preference
+	IsShared  bool             // for several hosts, which choose their own names
 }
 
-// New makes an invitation to a cluster with a fresh secret. It has no addresses yet.
+// New returns an invitation to a cluster with a random secret and no addresses.
 func New(cluster [32]byte, ends time.Time) Invitation {
 	i := Invitation{Root: cose.KeyID(cluster[:cose.KeyIDSize]), Ends: ends.Truncate(time.Second).UTC()}
 	rand.Read(i.Secret[:])
 	return i
 }
 
-// IsForCluster reports whether the invitation is to the cluster with this id.
+// IsForCluster reports whether the invitation is for the cluster with this id.
 func (i Invitation) IsForCluster(cluster [32]byte) bool {
 	return i.Root == cose.KeyID(cluster[:cose.KeyIDSize])
 }
 
-// Text returns the line to paste, with the first MaxAddresses of the addresses.
+// Text returns the line to paste. It includes at most MaxAddresses addresses.
 func (i Invitation) Text() string {
 	raw := append([]byte{version}, i.Root[:]...)
 	if i.IsShared {
@@ -98,13 +102,13 @@ func (i Invitation) Text() string {
 	return prefix + new(big.Int).SetBytes(raw).Text(textBase)
 }
 
-// checksum finds mistakes in copying. It proves nothing.
+// checksum returns the checksum that detects copying mistakes. It does not authenticate the invitation.
 func checksum(raw []byte) []byte {
 	sum := sha256.Sum256(raw)
 	return sum[:checksumSize]
 }
 
-// Parse reads a line. The error never repeats it.
+// Parse parses an invitation line. The error never quotes the line.
 func Parse(text string) (Invitation, error) {
 	raw, err := decodeLine(text)
 	if err != nil {
@@ -113,7 +117,7 @@ func Parse(text string) (Invitation, error) {
 	return parseInvitation(raw)
 }
 
-// decodeLine returns the bytes of a line, whose checksum is right.
+// decodeLine decodes an invitation line and verifies its checksum.
 func decodeLine(text string) ([]byte, error) {
 	body, ok := strings.CutPrefix(text, prefix)
 	if !ok {
@@ -123,7 +127,7 @@ func decodeLine(text string) ([]byte, error) {
 		return nil, fmt.Errorf("%w: it has at most %d characters, and this has %d", ErrInvitation, MaxText, len(text))
 	}
 	number, ok := new(big.Int).SetString(body, textBase)
-	if !ok || number.Text(textBase) != body { // SetString also takes a sign and leading zeros
+	if !ok || number.Text(textBase) != body { // SetString also accepts a sign and leading zeros
 		return nil, fmt.Errorf("%w: it holds letters and digits only", ErrInvitation)
 	}
 	raw := number.Bytes()
@@ -133,7 +137,7 @@ func decodeLine(text string) ([]byte, error) {
 	return raw, nil
 }
 
-// parseInvitation reads what decodeLine has returned.
+// parseInvitation parses the result of decodeLine.
 func parseInvitation(raw []byte) (Invitation, error) {
 	if raw[0] != version && raw[0] != sharedVersion {
 		return Invitation{}, fmt.Errorf("%w: it was made by a later version of secgossip: upgrade this one", ErrInvitation)
@@ -143,7 +147,7 @@ func parseInvitation(raw []byte) (Invitation, error) {
 	return i, err
 }
 
-// parseBody reads what is between version and checksum.
+// parseBody parses the bytes between the version and the checksum.
 func parseBody(raw []byte) (Invitation, error) {
 	var i Invitation
 	raw = raw[copy(i.Root[:], raw):]
@@ -168,38 +172,38 @@ func parseBody(raw []byte) (Invitation, error) {
 	return i, nil
 }
 
-// keysLabel is what the secret of an invitation is expanded for.
+// keysLabel is the prefix of the HKDF info for the keys of an invitation.
 const keysLabel = "secgossip/1 invitation"
 
-// Keys are made of the secret. Each has one use.
+// Keys holds all keys that are derived from the secret of an invitation. Each key has one purpose.
 type Keys struct {
 	Verifier
-	host ed25519.PrivateKey // signs what the host asks for
+	host ed25519.PrivateKey // signs the request of the host
 }
 
-// Verifier is the part of Keys that the keeper has. It recognises who has the secret, and
-// cannot be used in its place.
+// Verifier is the part of Keys that the keeper has. It can verify that a host has the secret, but cannot sign
+// a request.
 type Verifier struct {
-	PreambleKey [32]byte          // HMAC key of the first bytes that the host sends
-	KeeperKey   [32]byte          // HMAC key by which the keeper proves itself
-	HostKey     ed25519.PublicKey // of the key by which the host does
+	PreambleKey [32]byte          // HMAC key for the host's connection preamble
+	KeeperKey   [32]byte          // HMAC key with which the keeper authenticates itself
+	HostKey     ed25519.PublicKey // verifies the signature on the host's request
 }
 
 // Keys derives the keys of an invitation.
 func (i Invitation) Keys() Keys {
 	out, err := hkdf.Key(sha256.New, i.Secret[:], nil, keysLabel+string(i.Root[:]), 96)
 	if err != nil {
-		panic("internal error: deriving the keys of an invitation: " + err.Error()) // 96 bytes are never too many
+		panic("internal error: deriving the keys of an invitation: " + err.Error()) // 96 bytes are within the limit of HKDF
 	}
 	host := ed25519.NewKeyFromSeed(out[64:])
 	return Keys{Verifier{[32]byte(out[:32]), [32]byte(out[32:64]), host.Public().(ed25519.PublicKey)}, host}
 }
 
-// PreambleSize is the size of a knock, as a member's.
+// PreambleSize is the size in bytes of the connection preamble, the same as for a member.
 const PreambleSize = 32
 
-// NewPreamble makes the first bytes that the host sends: 16 random ones and their MAC. They
-// hold no time, since a clock that is wrong is something that the host must be told.
+// NewPreamble returns the first bytes that the host sends: 16 random bytes and their MAC. It has no
+// timestamp, so that a host with a wrong clock can connect and learn about the clock error.
 func (v Verifier) NewPreamble() [PreambleSize]byte {
 	var knock [PreambleSize]byte
 	rand.Read(knock[:16])
@@ -207,8 +211,7 @@ func (v Verifier) NewPreamble() [PreambleSize]byte {
 	return knock
 }
 
-// IsPreamble reports whether these bytes were made with the invitation. That they have not
-// come before is the keeper's to remember.
+// IsPreamble reports whether the bytes are a preamble for this invitation. The caller must detect replays.
 func (v Verifier) IsPreamble(knock [PreambleSize]byte) bool {
 	return hmac.Equal(knock[16:], computeProof(v.PreambleKey, knock[:16])[:16])
 }

@@ -35,7 +35,7 @@ func TestInvitationReadsAsItWasWritten(t *testing.T) {
 	}
 }
 
-// It is pasted into terminals of 80 columns, and selected there by a double click.
+// An invitation must fit a terminal of 80 columns, and a double click must select all of it.
 func TestInvitationIsOneShortWord(t *testing.T) {
 	for range 100 {
 		text := sampleInvitation("203.0.113.7:7946").Text()
@@ -56,7 +56,7 @@ func TestInvitationWithTooManyAddressesKeepsTheFirst(t *testing.T) {
 	}
 }
 
-// What was copied badly is refused, and the error does not repeat the secret.
+// Each copying mistake causes an error, and the error does not quote the secret.
 func TestCopyingMistakesAreDetected(t *testing.T) {
 	text := sampleInvitation("203.0.113.7:7946").Text()
 	refused := func(wrong string) {
@@ -95,7 +95,7 @@ func FuzzInvitationHasOneText(f *testing.F) {
 	})
 }
 
-// The keeper keeps what recognises a host, and what a host proves itself with stays with it.
+// The keys and preambles of an invitation depend on its secret and its root key.
 func TestEachInvitationHasDistinctKeys(t *testing.T) {
 	one, same, other := sampleInvitation("10.0.0.1:1"), sampleInvitation("10.0.0.1:1"), sampleInvitation("10.0.0.1:1")
 	same.Secret = one.Secret

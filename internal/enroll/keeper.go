@@ -8,13 +8,13 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// errChannel says that a request was made for another connection.
+// errChannel is returned if a request was signed for another connection.
 var errChannel = errors.New("request: made for another connection")
 
-// Serve is the keeper's end of a connection whose knock was made with the invitation of v.
-// root is the root's certificate in DER. issue answers a request, whose signatures it has to
-// check. A node that is granted a certificate also gets the cluster's knock secret, which
-// knock returns.
+// Serve runs the keeper's side of an enrollment on a connection whose preamble matched v. root is the root
+// certificate in DER. issue must verify the signatures of the request and return the answer. knock returns
+// the cluster's knock secret, the key of connection preambles, which Serve sends to an enrolled node and then
+// wipes.
 func Serve(conn Conn, v Verifier, root []byte, now time.Time, issue func(*Request) (*Answer, error), knock func() ([]byte, error)) error {
 	channel, err := channelOf(conn)
 	if err != nil {

@@ -16,25 +16,24 @@ import (
 
 // welcome is the first message of the keeper.
 type welcome struct {
-	Proof  [32]byte `cbor:"1,keyasint"` // MAC of the channel under Verifier.Keeper
-	Root   []byte   `cbor:"2,keyasint"` // the root's certificate, in DER
-	Millis uint64   `cbor:"3,keyasint"` // the keeper's clock: milliseconds since 1970
+	Proof  [32]byte `cbor:"1,keyasint"` // MAC of the channel binding with Verifier.KeeperKey
+	Root   []byte   `cbor:"2,keyasint"` // root certificate in DER
+	Millis uint64   `cbor:"3,keyasint"` // keeper's clock in milliseconds since 1970
 }
 
-// requestLabel is what both signatures of a request are for.
+// requestLabel is the domain separation label of both signatures of a request.
 const requestLabel = "secgossip/1 enrollment"
 
-// Request is what a host wants to have signed. An issuer takes its keys and nothing else:
-// name, role and grants are those of the invitation. Only if that is for several hosts, each
-// asks for a name that fits it.
+// Request is the certificate request of an enrolling host. It provides only the keys; the name and the grants
+// come from the invitation. Only with an invitation for several hosts does the request also choose the name.
 //
-// It is signed twice: by the key of the invitation, and then as a whole by the signing key
-// in it, so that nobody gets a certificate for somebody else's key.
+// The key of the invitation signs the request, and the signing key in the request signs the result. So a host
+// cannot get a certificate for a key that it does not have.
 type Request struct {
-	Channel   [32]byte // the TLS connection that it is for
-	Signing   [32]byte // Ed25519
-	Agreement [32]byte // X25519; a client has no use for it. Zero: the host wants a client alone
-	Name      pki.Name // that the host wants, if the invitation is for several
+	Channel   [32]byte // binding of the TLS connection for which the request is valid
+	Signing   [32]byte // Ed25519 public key
+	Agreement [32]byte // X25519 public key; zero if the host accepts only a client identity
+	Name      pki.Name // requested name, if the invitation is for several hosts
 
 	inner, outer cose.Message
 	raw          []byte
@@ -50,14 +49,14 @@ type requestBody struct {
 	Name      pki.Name `cbor:"4,keyasint,omitempty"`
 }
 
-// KeyRequest are the keys that a host wants a certificate for.
+// KeyRequest holds the keys for which a host requests a certificate.
 type KeyRequest struct {
-	Signing   crypto.Signer // an Ed25519 key
-	Agreement [32]byte      // the public X25519 key; zero: a client alone is wanted
-	Name      pki.Name      // empty: the invitation has one
+	Signing   crypto.Signer // Ed25519 key
+	Agreement [32]byte      // X25519 public key; zero requests only a client identity
+	Name      pki.Name      // empty if the invitation fixes the name
 }
 
-// Sign writes a request for one connection.
+// Sign returns a signed request that is valid only on the connection with this channel binding.
 func (k Keys) Sign(w KeyRequest, channel, cluster [32]byte) ([]byte, error) {
 	public, ok := w.Signing.Public().(ed25519.PublicKey)
 	if !ok {
@@ -71,7 +70,7 @@ func (k Keys) Sign(w KeyRequest, channel, cluster [32]byte) ([]byte, error) {
 	return cose.Sign(w.Signing, context, inner)
 }
 
-// ParseRequest reads a request. Nothing in it may be believed before Verify.
+// ParseRequest parses a request. Its content must not be trusted before Verify succeeds.
 func ParseRequest(raw []byte) (*Request, error) {
 	outer, err := cose.Parse(raw)
 	if err != nil {
@@ -90,8 +89,8 @@ func ParseRequest(raw []byte) (*Request, error) {
 	return &Request{body.Channel, body.Signing, body.Agreement, body.Name, inner, outer, raw}, nil
 }
 
-// Verify reports whether the request was made with the invitation, by the holder of the
-// signing key.
+// Verify returns an error unless both the key of the invitation and the requested signing key signed the
+// request.
 func (r *Request) Verify(v Verifier, cluster [32]byte) error {
 	context := cose.Context(requestLabel, cluster)
 	if err := r.inner.Verify(v.HostKey, context); err != nil {
@@ -103,33 +102,34 @@ func (r *Request) Verify(v Verifier, cluster [32]byte) error {
 	return nil
 }
 
-// Refusal says why a host gets nothing. Only who has proven an invitation hears one.
+// Refusal is the reason why a keeper issues no identity. Only a host that has proven its invitation receives
+// a refusal.
 type Refusal uint8
 
-// The refusals.
+// Values of Refusal. Granted means that the keeper has issued the identity.
 const (
 	Granted      Refusal = iota
 	Used                 // another host has used the invitation
-	Ended                // its time is over, or the client was revoked that made it
-	Taken                // its name is in use, or banned
-	NotNow               // the keeper cannot sign; Detail says why
-	Unfit                // the invitation is for several hosts, and not for one of this name
-	Full                 // it has served as many hosts as it is for
-	refusalCount         // how many there are
+	Ended                // the invitation has expired, or it or its inviter was revoked
+	Taken                // the name is in use or banned
+	NotNow               // the keeper cannot sign; Detail has the reason
+	Unfit                // the name does not match the glob of a shared invitation
+	Full                 // a shared invitation has reached its number of hosts
+	refusalCount         // number of values
 )
 
-// Answer is what the keeper answers to a request.
+// Answer is the keeper's response to a request.
 type Answer struct {
 	Refusal Refusal `cbor:"1,keyasint,omitempty"`
-	Detail  string  `cbor:"2,keyasint,omitempty"` // of a refusal, for people
+	Detail  string  `cbor:"2,keyasint,omitempty"` // explanation of a refusal, for display
 
-	Chain      [][]byte `cbor:"3,keyasint,omitempty"` // DER: the certificate, and then its issuer's
-	Credential []byte   `cbor:"4,keyasint,omitempty"` // of a node
-	Token      []byte   `cbor:"5,keyasint,omitempty"` // of a client
+	Chain      [][]byte `cbor:"3,keyasint,omitempty"` // DER: the certificate, then its issuer
+	Credential []byte   `cbor:"4,keyasint,omitempty"` // only for a node
+	Token      []byte   `cbor:"5,keyasint,omitempty"` // only for a client
 
-	// What a node needs beside that. The issuer leaves it to the agent.
-	KnockSecret []byte   `cbor:"6,keyasint,omitempty"` // the knock secret, masked
-	Join        []string `cbor:"7,keyasint,omitempty"` // addresses to join by
+	// The remaining fields are further settings for a node. The agent fills them in, not the issuer.
+	KnockSecret []byte   `cbor:"6,keyasint,omitempty"` // key of connection preambles, masked in transit
+	Join        []string `cbor:"7,keyasint,omitempty"` // addresses of members to join
 	Profile     string   `cbor:"8,keyasint,omitempty"`
 }
 
@@ -137,7 +137,7 @@ type Answer struct {
 const (
 	MaxDetail       = 256
 	MaxJoin         = 8
-	maxAddress      = 64 // of the text of one
+	maxAddress      = 64 // bytes of one address in Join
 	maxProfile      = 16
 	maxChain        = 2
 	maxSignedSize   = 2048 // bytes of a certificate, credential or token
@@ -145,11 +145,11 @@ const (
 	knockSecretSize = 32
 )
 
-// Detail returns as much of the text of an error as an answer holds.
+// Detail returns the text of err as valid UTF-8, truncated to MaxDetail bytes.
 func Detail(err error) string {
 	text := strings.ToValidUTF8(err.Error(), "?")
 	if len(text) > MaxDetail {
-		text = strings.ToValidUTF8(text[:MaxDetail], "") // without half a character at the end
+		text = strings.ToValidUTF8(text[:MaxDetail], "") // drop a partial character at the end
 	}
 	return text
 }
@@ -179,7 +179,7 @@ func (a *Answer) Append(to []byte) ([]byte, error) {
 	return append(to, raw...), err
 }
 
-// ParseAnswer reads what Append writes.
+// ParseAnswer parses the output of Answer.Append.
 func ParseAnswer(raw []byte) (*Answer, error) {
 	var a Answer
 	if err := cose.Unmarshal(raw, &a); err != nil {
@@ -188,7 +188,7 @@ func ParseAnswer(raw []byte) (*Answer, error) {
 	return &a, a.check()
 }
 
-// year9999 is the last time that everything prints, in milliseconds since 1970.
+// year9999 is the end of the year 9999 in milliseconds since 1970. Later times cannot be formatted.
 const year9999 = 253402300799000
 
 func parseWelcome(raw []byte) (welcome, error) {
@@ -202,7 +202,7 @@ func parseWelcome(raw []byte) (welcome, error) {
 	return w, nil
 }
 
-// writeMessage sends one message: its length in 2 bytes, and then the message.
+// writeMessage sends a message with a 2-byte length prefix.
 func writeMessage(to io.Writer, message []byte) error {
 	if len(message) > maxMessage {
 		return fmt.Errorf("a message of %d bytes: %d is the most", len(message), maxMessage)
@@ -211,7 +211,7 @@ func writeMessage(to io.Writer, message []byte) error {
 	return err
 }
 
-// readMessage receives one message.
+// readMessage receives a message with a 2-byte length prefix.
 func readMessage(from io.Reader) ([]byte, error) {
 	var size [2]byte
 	if _, err := io.ReadFull(from, size[:]); err != nil {

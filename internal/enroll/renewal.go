@@ -9,18 +9,18 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// renewalLabel is what the signature of a renewal is for.
+// renewalLabel is the domain separation label of renewal signatures.
 const renewalLabel = "secgossip/1 renewal"
 
-// Renewal is what a node or a client sends to a keeper to have its certificate renewed. It is
-// signed by the sender's own key, for which alone a certificate comes back.
+// Renewal is the request of a node or a client to a keeper to renew its certificate. The sender signs it with
+// its own key, and the new certificate is for that same key.
 type Renewal struct {
-	Credential []byte    // of a node: the one in force
-	Issuer     []byte    // the certificate, in DER, of the issuer that signed it; none if the root did
-	Issued     time.Time // in whole milliseconds
+	Credential []byte    // current credential; only for a node
+	Issuer     []byte    // DER certificate of the issuer; empty if the root key signed
+	Issued     time.Time // time of the request, in whole milliseconds
 
-	Certificate []byte // of a client, in DER
-	Token       []byte // of a client
+	Certificate []byte // current DER certificate; only for a client
+	Token       []byte // current token; only for a client
 
 	message cose.Message
 }
@@ -33,12 +33,12 @@ type renewalBody struct {
 	Token       []byte `cbor:"5,keyasint,omitempty"`
 }
 
-// Sign writes a renewal.
+// Sign returns the signed renewal request.
 func (r Renewal) Sign(key crypto.Signer, cluster [32]byte) ([]byte, error) {
 	return cose.SignBody(key, cose.Context(renewalLabel, cluster), renewalBody{r.Credential, r.Issuer, uint64(r.Issued.UnixMilli()), r.Certificate, r.Token})
 }
 
-// ParseRenewal reads a renewal. Nothing in it may be believed before Verify.
+// ParseRenewal parses a renewal request. Its content must not be trusted before Verify succeeds.
 func ParseRenewal(raw []byte) (*Renewal, error) {
 	var body renewalBody
 	message, err := cose.ParseBody(raw, &body)
@@ -54,7 +54,7 @@ func ParseRenewal(raw []byte) (*Renewal, error) {
 	return &Renewal{body.Credential, body.Issuer, time.UnixMilli(int64(body.Issued)), body.Certificate, body.Token, message}, nil
 }
 
-// Verify reports whether the holder of key signed it.
+// Verify returns an error unless key signed the request.
 func (r *Renewal) Verify(key []byte, cluster [32]byte) error {
 	if err := r.message.Verify(key, cose.Context(renewalLabel, cluster)); err != nil {
 		return fmt.Errorf("renewal: %w", err)

@@ -14,27 +14,28 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Book is what a keeper knows, in memory and on its disk. It is safe for concurrent use.
+// Book holds the enrollment list of a keeper in memory and on disk. It is safe for concurrent use.
 type Book struct {
 	path    string
 	cluster pki.ClusterID
 
 	mu      sync.Mutex
 	list    List
-	isDirty bool // there is something in it that is not on disk
+	isDirty bool // the list has changes that are not on disk
 
-	writeMu sync.Mutex // who waits for it shares the next write
+	writeMu sync.Mutex // serializes Save; waiting callers share the next write
 }
 
 type bookBody struct {
 	Format  uint     `cbor:"1,keyasint"`
 	Cluster [32]byte `cbor:"2,keyasint"`
-	All     []byte   `cbor:"3,keyasint"` // a List
+	All     []byte   `cbor:"3,keyasint"` // encoded List
 }
 
 const bookFormat = 1
 
-// Open reads the book at path. After an error it is empty, and the other keepers fill it again.
+// Open reads the book at path. On an error it also returns an empty book, which the lists of other keepers
+// fill again.
 func Open(path string, cluster pki.ClusterID) (*Book, error) {
 	b := &Book{path: path, cluster: cluster}
 	raw, err := os.ReadFile(path)
@@ -57,15 +58,15 @@ func Open(path string, cluster pki.ClusterID) (*Book, error) {
 	return b, nil
 }
 
-// All returns the list. Do not change it.
+// All returns the list. The caller must not modify it.
 func (b *Book) All() List {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.list
 }
 
-// Add takes in more enrollments, and forgets those that are no longer of use. It sorts the whole list, so add many
-// enrollments by one call. They are on disk after the next Save.
+// Add merges enrollments into the list and removes expired entries. It sorts the whole list, so add many
+// enrollments in one call. The next Save writes them to disk.
 func (b *Book) Add(now time.Time, more ...Enrollment) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -85,7 +86,7 @@ func (b *Book) Remove(who Enrollment) {
 	}
 }
 
-// Save returns when all that was added so far is on disk.
+// Save returns after all changes so far are on disk.
 func (b *Book) Save() error {
 	b.writeMu.Lock()
 	defer b.writeMu.Unlock()

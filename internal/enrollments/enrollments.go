@@ -1,7 +1,9 @@
-// Package enrollments knows whom the keepers of a cluster have let in, and which client asked for it.
+// Package enrollments records which nodes and clients the keepers of a cluster have enrolled, and which
+// client invited each.
 //
-// Each keeper notes whom it has issued a certificate, and takes in what the other keepers have noted. So all of it is
-// known while one of them is away, or lost. Certificates and tokens say nothing of it.
+// Certificates and tokens do not name the inviter. So each keeper (a node that issues certificates) adds an
+// [Enrollment] to its [Book] for each identity, and merges the [List] of every other keeper. The information
+// then survives the absence or loss of a keeper.
 package enrollments
 
 import (
@@ -20,35 +22,37 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// Enrollment is a client or a node that a keeper has issued.
+// Enrollment describes a client or a node that a keeper has issued.
 type Enrollment struct {
 	Kind   pki.Kind        `cbor:"1,keyasint"`
 	Name   pki.Name        `cbor:"2,keyasint"`
-	Key    [32]byte        `cbor:"3,keyasint"` // its signing key
-	Begin  int64           `cbor:"4,keyasint"` // of its certificates and tokens the latest begin, in seconds since 1970
-	End    int64           `cbor:"5,keyasint"` // and the latest end
+	Key    [32]byte        `cbor:"3,keyasint"` // signing key
+	Begin  int64           `cbor:"4,keyasint"` // latest NotBefore of its certificates and tokens, in seconds since 1970
+	End    int64           `cbor:"5,keyasint"` // latest expiry, in seconds since 1970
 	Grants []rpcauth.Grant `cbor:"6,keyasint,omitempty"`
 
-	// The client that invited it first, and when its certificate began then. Without a name it is not known who did:
-	// an earlier version has issued it, or a command on the host of a keeper.
+	// Inviter and InviterKey identify the client that first invited the identity. FirstBegin is the NotBefore
+	// of the certificate from that invitation. Inviter is empty if an earlier version or a command on a
+	// keeper issued the identity.
 	Inviter    pki.Name `cbor:"7,keyasint,omitempty"`
 	InviterKey []byte   `cbor:"8,keyasint,omitempty"`
 	FirstBegin int64    `cbor:"9,keyasint"`
 
-	ByCommand bool `cbor:"10,keyasint,omitempty"` // on the host of a keeper, and so by nobody's invitation
+	ByCommand bool `cbor:"10,keyasint,omitempty"` // issued by a command on a keeper, without an invitation
 }
 
-// EnrolledAt is when it was let in.
+// EnrolledAt returns the time of the enrollment.
 func (e *Enrollment) EnrolledAt() time.Time {
 	return time.Unix(e.FirstBegin, 0).UTC().Add(pki.Backdate)
 }
 
-// IssuedBefore is the time before which all that was issued for it was issued.
+// IssuedBefore returns the first second after the latest issue time of the identity's certificates and
+// tokens.
 func (e *Enrollment) IssuedBefore() time.Time {
 	return time.Unix(e.Begin, 0).UTC().Add(pki.Backdate + time.Second)
 }
 
-// HasEnded reports whether nothing that was issued for it is of any use, and no keeper renews it.
+// HasEnded reports whether the identity has expired and can no longer be renewed.
 func (e *Enrollment) HasEnded(now time.Time) bool {
 	end := time.Unix(e.End, 0)
 	if e.Kind == pki.KindNode {
@@ -57,7 +61,7 @@ func (e *Enrollment) HasEnded(now time.Time) bool {
 	return now.After(end.Add(pki.Tolerance))
 }
 
-// FromToken is the client of a token.
+// FromToken returns the enrollment of the client of a token, without an inviter.
 func FromToken(t *rpcauth.Token) Enrollment {
 	return Enrollment{
 		Kind: pki.KindClient, Name: t.Subject, Key: [32]byte(t.Key), Grants: t.Grants,
@@ -65,21 +69,21 @@ func FromToken(t *rpcauth.Token) Enrollment {
 	}
 }
 
-// List is what is known, in the order of sort. Each identity is there once: a renewed one begins when the first did.
+// List holds enrollments, sorted by kind, name and key. Each identity occurs once, even after renewals.
 type List []Enrollment
 
 func compareIdentity(a, b Enrollment) int {
 	return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name), bytes.Compare(a.Key[:], b.Key[:]))
 }
 
-// isSame reports whether nothing more is known of one than of the other.
+// isSame reports whether all fields of a and b are equal.
 func isSame(a, b Enrollment) bool {
 	return compareIdentity(a, b) == 0 && a.Begin == b.Begin && a.End == b.End && slices.Equal(a.Grants, b.Grants) &&
 		a.Inviter == b.Inviter && bytes.Equal(a.InviterKey, b.InviterKey) && a.FirstBegin == b.FirstBegin && a.ByCommand == b.ByCommand
 }
 
-// mergeWith returns what two keepers know together of one identity. In whatever order keepers tell each other, all come to
-// know the same. The first inviter stays on record when the same key is invited again.
+// mergeWith combines two entries for the same identity. The result does not depend on the order, so all
+// keepers converge. If the same key is invited again, the first inviter stays.
 func (e Enrollment) mergeWith(other Enrollment) Enrollment {
 	first, latest := e, e
 	if cmp.Or(compareInviterKnown(other, e), cmp.Compare(other.FirstBegin, e.FirstBegin), cmp.Compare(other.Inviter, e.Inviter), bytes.Compare(other.InviterKey, e.InviterKey)) < 0 {
@@ -93,7 +97,7 @@ func (e Enrollment) mergeWith(other Enrollment) Enrollment {
 	return latest
 }
 
-// compareInviterKnown puts the one first of which it is known who invited it.
+// compareInviterKnown sorts an entry with a known inviter before an entry without.
 func compareInviterKnown(a, b Enrollment) int {
 	switch {
 	case a.Inviter != "" && b.Inviter == "":
@@ -104,7 +108,7 @@ func compareInviterKnown(a, b Enrollment) int {
 	return 0
 }
 
-// Merge returns the list with more in it.
+// Merge returns a new list that combines l and more.
 func (l List) Merge(more ...Enrollment) List {
 	all := slices.Concat(l, more)
 	slices.SortStableFunc(all, compareIdentity)
@@ -119,8 +123,8 @@ func (l List) Merge(more ...Enrollment) List {
 	return merged
 }
 
-// WithoutExpired returns the list without what has ended, but with whoever invited somebody who has not: that is what leads
-// from a client to all that it has let in.
+// WithoutExpired returns the list without the identities that have ended. It keeps the direct and indirect
+// inviters of valid identities, so that InvitedBy can still follow the chain.
 func (l List) WithoutExpired(now time.Time) List {
 	needed := make(map[string]bool)
 	for _, one := range l {
@@ -139,12 +143,12 @@ func (l List) WithoutExpired(now time.Time) List {
 	return slices.DeleteFunc(slices.Clone(l), func(one Enrollment) bool { return one.HasEnded(now) && !needed[string(one.Key[:])] })
 }
 
-// FindByName returns what is known of a name.
+// FindByName returns the enrollments with this kind and name.
 func (l List) FindByName(kind pki.Kind, name pki.Name) List {
 	return slices.DeleteFunc(slices.Clone(l), func(one Enrollment) bool { return one.Kind != kind || one.Name != name })
 }
 
-// Holder returns the client that has a name: its certificate has not ended, and was not revoked.
+// Holder returns the usable client that has this name, or nil.
 func (l List) Holder(name pki.Name, trust *pki.Trust, now time.Time) *Enrollment {
 	for _, one := range l.FindByName(pki.KindClient, name) {
 		if one.IsUsable(trust, now) {
@@ -154,13 +158,14 @@ func (l List) Holder(name pki.Name, trust *pki.Trust, now time.Time) *Enrollment
 	return nil
 }
 
-// IsUsable reports whether the identity can still be used. A node that was away can return with an expired certificate.
+// IsUsable reports whether the identity is neither expired, revoked nor ended by a trust list. An expired
+// node is usable as long as it can still renew.
 func (e *Enrollment) IsUsable(trust *pki.Trust, now time.Time) bool {
 	return !e.HasEnded(now) && trust.CheckRevoked(e.Kind, e.Name, e.Key[:], time.Unix(e.Begin, 0)) == nil && !e.isUnlisted(trust)
 }
 
-// isUnlisted reports whether a trust list has ended the identity. The time of issue decides. An enrollment has no mark,
-// because older keepers could not read it then.
+// isUnlisted reports whether a trust list has ended the identity. It infers the trust list mark from the time
+// of issue. An enrollment does not store the mark, because older keepers would reject the extra field.
 func (e *Enrollment) isUnlisted(trust *pki.Trust) bool {
 	var mark pki.ListMark
 	if e.IssuedBefore().After(trust.MarkedSince()) {
@@ -170,14 +175,14 @@ func (e *Enrollment) isUnlisted(trust *pki.Trust) bool {
 	return err != nil
 }
 
-// NameTakenReason says of a client that has a name why no other one gets it.
+// NameTakenReason returns the message that explains why another client cannot get this name.
 func (e *Enrollment) NameTakenReason() string {
 	return fmt.Sprintf("a client called %s exists since %s", e.Name, e.EnrolledAt().Format("2006-01-02 15:04 UTC"))
 }
 
-// InvitedBy returns whom a client has invited, and whom these have, and so on. The client counts by its name and by all
-// keys that it had, the others count by their keys alone, because other identities may have their names by now. The
-// holder of the key trusted, and the identities that it has invited, are left out.
+// InvitedBy returns the identities that a client has invited, directly or indirectly. It matches the client
+// by its name and all its keys. It matches the other inviters only by key, because their names may have been
+// reused. It omits the identity with the key trusted, and does not follow the invitations of that identity.
 func (l List) InvitedBy(client pki.Name, trusted []byte) (all List) {
 	by := make(map[string]bool)
 	var keys [][32]byte
@@ -206,11 +211,12 @@ func (l List) InvitedBy(client pki.Name, trusted []byte) (all List) {
 	return all
 }
 
-// MaxSize is how long an encoded list can be, in bytes: 8,000 identities with the usual names.
+// MaxSize is the maximum size of an encoded list in bytes. It holds about 8,000 identities with typical
+// names.
 const MaxSize = 1 << 20
 
-// Encode writes each enrollment behind its length in 2 bytes. If they do not fit into MaxSize, the enrollments that end
-// first are left out.
+// Encode returns the enrollments in CBOR, each with a 2-byte length prefix. If they exceed MaxSize, it omits
+// the enrollments that expire first.
 func (l List) Encode() (raw []byte, err error) {
 	all := make(map[int][]byte, len(l))
 	size := 0
@@ -234,7 +240,7 @@ func (l List) Encode() (raw []byte, err error) {
 
 const lengthSize = 2
 
-// Parse reads what Encode has written, here or at another keeper.
+// Parse parses and validates the output of Encode, which may come from another keeper.
 func Parse(raw []byte) (l List, err error) {
 	if len(raw) > MaxSize {
 		return nil, fmt.Errorf("enrollments: %d bytes, at most %d", len(raw), MaxSize)
@@ -265,7 +271,7 @@ func Parse(raw []byte) (l List, err error) {
 // maxEnd is the end of the year 9999, in seconds since 1970.
 const maxEnd = 253402300799
 
-// check refuses what no keeper writes.
+// check returns an error if the enrollment is malformed.
 func (e *Enrollment) check() error {
 	_, err := pki.ParseName(string(e.Name))
 	if err == nil && e.Inviter != "" {

@@ -15,7 +15,8 @@ import (
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// client is one that lives for a month. Its key is made of its name, unless that has another one behind a colon.
+// client returns a client that is valid for a month. Its key is derived from name. A suffix after a colon
+// gives the same name another key.
 func client(name, by string, after time.Duration) Enrollment {
 	e := Enrollment{Kind: pki.KindClient, Begin: start.Add(after).Unix(), End: start.Add(after + 30*24*time.Hour).Unix(), Grants: []rpcauth.Grant{"monitor"}}
 	e.FirstBegin = e.Begin
@@ -58,8 +59,8 @@ func TestInvitedByFindsIndirectInvitations(t *testing.T) {
 		client("alice", "operator", 0), client("bob", "operator", time.Hour),
 		client("backdoor", "alice", 2*time.Hour), node("web-9", "backdoor", 3*time.Hour), client("deeper", "backdoor", 4*time.Hour),
 		node("web-2", "bob", 5*time.Hour), client("ci", "", 6*time.Hour),
-		client("early", "alice:former", time.Hour), // with a key that alice had before
-		client("bob:former", "alice", 0),           // evicted since; the bob of today is another
+		client("early", "alice:former", time.Hour), // invited with a former key of alice
+		client("bob:former", "alice", 0),           // evicted; the current bob has another key
 	)
 	for _, test := range []struct{ client, trusted, want string }{
 		{"alice", "operator", "bob early backdoor web-9 deeper"}, {"alice", "backdoor", "bob early"},
@@ -73,11 +74,11 @@ func TestInvitedByFindsIndirectInvitations(t *testing.T) {
 	}
 }
 
-// It does not matter which keeper hears what first.
+// The order in which keepers receive enrollments does not matter.
 func TestMergeDoesNotDependOnOrder(t *testing.T) {
-	renewed := client("alice", "", 0) // by a keeper that does not know who invited her
+	renewed := client("alice", "", 0) // renewed by a keeper that does not know the inviter
 	renewed.End += 1000
-	again := client("alice", "alice", time.Hour) // by herself
+	again := client("alice", "alice", time.Hour) // alice invites her own key again
 	narrowed := client("alice", "", 2*time.Hour)
 	narrowed.Grants = []rpcauth.Grant{"members:read"}
 	all := []Enrollment{client("alice", "operator", 0), renewed, again, narrowed, node("alice", "operator", 0)}
@@ -93,10 +94,10 @@ func TestMergeDoesNotDependOnOrder(t *testing.T) {
 	}
 }
 
-// Whoever has ended stays known for as long as somebody is there that he has let in.
+// An expired identity stays in the list as long as an identity that it has invited is valid.
 func TestExpiredInviterIsKeptWhileItsInviteesAreValid(t *testing.T) {
 	guest := client("guest", "alice", 0)
-	guest.End += 60 * 24 * 3600 // it was renewed
+	guest.End += 60 * 24 * 3600 // renewed
 	all := List{}.Merge(client("operator", "", 0), client("alice", "operator", 0), guest, client("gone", "operator", 0), node("web-2", "gone", 0))
 	for _, test := range []struct {
 		after time.Duration

@@ -9,7 +9,8 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// VerifyClient verifies the certificate chain and token of a client at a time, and returns the order that renews both.
+// VerifyClient verifies the certificate chain and the token of a client at the given time, and returns the
+// order that renews both.
 func VerifyClient(trust *pki.Trust, chain []*x509.Certificate, rawToken []byte, at time.Time) (ClientRenewal, error) {
 	if len(chain) == 0 {
 		return ClientRenewal{}, fmt.Errorf("certificate chain %w: it is empty", pki.ErrProfile)
@@ -19,7 +20,7 @@ func VerifyClient(trust *pki.Trust, chain []*x509.Certificate, rawToken []byte, 
 		return ClientRenewal{}, err
 	}
 	for _, issuer := range chain[1:] {
-		_, _ = trust.AddIssuer(issuer.Raw, at) // after an error the token does not verify
+		_, _ = trust.AddIssuer(issuer.Raw, at) // if this fails, VerifyToken fails below
 	}
 	token, err := rpcauth.NewVerifier(trust).VerifyToken(rawToken, at)
 	if err == nil && (token.Subject != who.Name || !token.Key.Equal(who.Key)) {

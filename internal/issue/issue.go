@@ -1,7 +1,8 @@
 // Package issue signs all identities of a cluster: nodes, clients and the issuing keys of keepers.
 //
-// Commands and agents call Issue, so the rules of trust lists hold on every path. A trust list is the statement of the
-// root key about the members that stay after a theft. The caller verifies who may place an order, and stores the result.
+// Commands and agents pass an [Order] to [Issue], so the rules of trust lists apply on every path. A trust
+// list is the root key's statement of the members that stay after a theft. The caller authorizes the order
+// and stores the result.
 package issue
 
 import (
@@ -23,15 +24,17 @@ type Identity struct {
 type Order interface {
 	sign(by *pki.Authority, now time.Time) (Identity, error)
 
-	// checkBasis returns an error if the identity that justifies the order does not count any more.
+	// checkBasis returns an error if the identity that justifies the order was revoked or ended.
 	checkBasis(trust *pki.Trust) error
 }
 
-// Issue signs an order. The trust of by must hold the trust lists and revocations of this host. If the signer, the
-// inviter or the former identity does not count, the error wraps pki.ErrNotListed or pki.ErrRevoked.
+// Issue signs an order. The Trust of by must hold the trust lists and revocations of this host. If the
+// signer, the inviter or the former identity was ended or revoked, the error wraps pki.ErrNotListed or
+// pki.ErrRevoked.
 func Issue(by *pki.Authority, order Order, now time.Time) (Identity, error) {
 	identity, err := order.sign(by, now)
-	// The checks follow the signature. Otherwise a list that arrives in between would give its mark to an ended identity.
+	// The checks must run after signing. Otherwise a list that arrives in between would give its mark to an
+	// ended identity.
 	if refusal := by.CheckListed(); refusal != nil {
 		return Identity{}, refusal
 	}

@@ -29,7 +29,7 @@ func (o Node) checkBasis(trust *pki.Trust) error {
 	return errors.Join(checkToken(trust, o.Inviter), checkNode(trust, o.Former))
 }
 
-// NodeRenewal orders a later end for a verified node. Name, keys, roles and begin stay.
+// NodeRenewal orders a later expiry for a verified node. The name, keys, roles and NotBefore stay the same.
 type NodeRenewal struct{ Former *pki.Credential }
 
 func (o NodeRenewal) sign(by *pki.Authority, now time.Time) (Identity, error) {
@@ -61,7 +61,8 @@ func (o Client) sign(by *pki.Authority, now time.Time) (Identity, error) {
 
 func (o Client) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.Inviter) }
 
-// ClientRenewal orders a later end for a verified client. Name, key, grants and begin stay.
+// ClientRenewal orders a later expiry for a verified client. The name, key, grants and NotBefore stay the
+// same.
 type ClientRenewal struct {
 	Certificate *x509.Certificate
 	Token       *rpcauth.Token
@@ -73,7 +74,7 @@ func (o ClientRenewal) sign(by *pki.Authority, now time.Time) (Identity, error) 
 		if !o.Token.SignerRevoked(by.Trust()) {
 			return Identity{}, errNotRenewable
 		}
-		// The client keeps its end, but needs a signer that all hosts accept.
+		// The client keeps its expiry, but needs a signer that all hosts accept.
 		renew, life = by.ReplaceClient, o.Token.NotAfter.Sub(now)
 	}
 	issued, err := renew(o.Certificate, now)
@@ -86,8 +87,9 @@ func (o ClientRenewal) sign(by *pki.Authority, now time.Time) (Identity, error) 
 
 func (o ClientRenewal) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.Token) }
 
-// Narrowing orders a token with fewer grants for the client of a former token. A final token keeps its end. Other
-// tokens get the life of the former token, because a token that ends before its certificate is never renewed.
+// Narrowing orders a token with fewer grants for the client of a former token. A final (not renewable) token
+// keeps its expiry. Other tokens get the full lifetime of the former token, because a token that expires
+// before its certificate is never renewed.
 type Narrowing struct {
 	Former *rpcauth.Token
 	Grants []rpcauth.Grant

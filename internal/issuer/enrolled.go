@@ -12,15 +12,15 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// errNameTaken says that another client has the name of an invitation.
+// errNameTaken is returned if another client already has the name in an invitation.
 var errNameTaken = errors.New("the name is taken")
 
-// recordEnrollment adds the holder of a new certificate to the list of enrollments, and returns the entry. by is the client
-// that invites, or nil if it is unknown.
+// recordEnrollment adds the holder of a new certificate to the list of enrollments, and returns the entry. by
+// is the inviting client, or nil if it is unknown.
 func (i *Issuer) recordEnrollment(who enrollments.Enrollment, chain [][]byte, by *rpcauth.Token, now time.Time) enrollments.Enrollment {
 	cert, err := x509.ParseCertificate(chain[0])
 	if err != nil {
-		return who // this issuer has just signed it
+		return who // cannot happen: this issuer has just signed the certificate
 	}
 	who.Begin, who.End, who.FirstBegin = cert.NotBefore.Unix(), cert.NotAfter.Unix(), cert.NotBefore.Unix()
 	if by != nil {
@@ -30,14 +30,14 @@ func (i *Issuer) recordEnrollment(who enrollments.Enrollment, chain [][]byte, by
 	return who
 }
 
-// pendingUse is the use of an invitation by a host that has no answer yet.
+// pendingUse is the use of an invitation by a host that has not received its answer yet.
 type pendingUse struct {
-	previousState invitation // before the use
+	previousState invitation // the invitation before the use
 	enrollment    enrollments.Enrollment
 }
 
-// useLocked records that a host has used the invitation at a position, which changes to one. After an error nothing has
-// changed. After success Enroll ends the pending use.
+// useLocked replaces the open invitation at index at with its used state, and saves the change. On an error
+// nothing changes. After success, Enroll must call endUse.
 func (i *Issuer) useLocked(at int, one invitation, who enrollments.Enrollment) error {
 	former := i.book.open[at]
 	next := i.book
@@ -51,8 +51,8 @@ func (i *Issuer) useLocked(at int, one invitation, who enrollments.Enrollment) e
 	return nil
 }
 
-// endUse ends the pending use of an invitation. If the host gets no certificate, the invitation and the name are free
-// again, because the next try of the host has other keys.
+// endUse completes a pending use. After a failure it frees the invitation and the name, because the host's
+// next attempt has other keys.
 func (i *Issuer) endUse(key [32]byte, failure error) {
 	i.mu.Lock()
 	made, isPending := i.pendingUses[key]
@@ -60,17 +60,17 @@ func (i *Issuer) endUse(key [32]byte, failure error) {
 	if isPending && failure != nil {
 		i.enrollmentBook.Remove(made.enrollment)
 		if err := i.saveLocked(i.book.withoutUse(made)); err != nil {
-			// The disk is still full. The state in memory counts until the next start.
+			// The write failed again. Undo the use in memory, which lasts until the next restart.
 			i.book, i.onDisk = i.book.withoutUse(made), i.onDisk.withoutUse(made)
 		}
 	}
 	i.mu.Unlock()
 	if failure != nil {
-		_ = i.enrollmentBook.Save() // the next successful call also writes the removal
+		_ = i.enrollmentBook.Save() // the next successful Save also writes the removal
 	}
 }
 
-// withoutUse returns the book as if a host had not used its invitation.
+// withoutUse returns a copy of the book in which the pending use is undone.
 func (b invitationBook) withoutUse(made pendingUse) invitationBook {
 	b.open = slices.Clone(b.open)
 	for at, one := range b.open {
@@ -85,7 +85,8 @@ func (b invitationBook) withoutUse(made pendingUse) invitationBook {
 	return b
 }
 
-// checkClientName refuses a name for a client that another one has: log and handlers of all hosts know clients by name.
+// checkClientName returns errNameTaken if a valid client with another key has the name. Logs and handlers
+// identify clients by name, so names must be unique.
 func (i *Issuer) checkClientName(name pki.Name, key []byte, now time.Time) error {
 	if holder := i.enrollmentBook.All().Holder(name, i.authority.Trust(), now); holder != nil && holder.Key != [32]byte(key) {
 		return fmt.Errorf("%w: %s", errNameTaken, holder.NameTakenReason())
@@ -93,8 +94,8 @@ func (i *Issuer) checkClientName(name pki.Name, key []byte, now time.Time) error
 	return nil
 }
 
-// Exchange takes in the list of another keeper, and clients that commands have issued on this host. It returns the list
-// of this keeper.
+// Exchange merges the enrollment list of another keeper and the clients that commands have issued on this
+// host. It returns the encoded list of this keeper.
 func (i *Issuer) Exchange(theirs []byte, byCommands []*rpcauth.Token) ([]byte, error) {
 	more, err := enrollments.Parse(theirs)
 	if err != nil {

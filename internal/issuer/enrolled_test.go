@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// describeEnrollments returns whom a keeper has let in, and who has invited them: "alice by operator".
+// describeEnrollments returns the enrollments of a keeper as text, such as "alice by operator".
 func (l *lab) describeEnrollments(i *Issuer) string {
 	l.t.Helper()
 	raw, err := i.Exchange(nil, nil)
@@ -36,7 +36,7 @@ func clientOf(name pki.Name) rpcauth.Invitation {
 	return rpcauth.Invitation{Kind: pki.KindClient, Name: name, Grants: []rpcauth.Grant{"monitor"}}
 }
 
-// Each keeper knows who has invited whom, also when it was restarted, and when another one has renewed them.
+// Each keeper knows the inviter of each identity, also after a restart and after a renewal by another keeper.
 func TestInviterIsRecorded(t *testing.T) {
 	l := newLab(t, "admin")
 	i, key := l.start(), newKey(t)
@@ -68,7 +68,7 @@ func TestInviterIsRecorded(t *testing.T) {
 	}
 }
 
-// Log, audit log and handlers know clients by name: nobody gets that of another.
+// Logs, the audit log and handlers identify clients by name, so a name must not be issued twice.
 func TestClientNameIsNotIssuedTwice(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
@@ -103,7 +103,7 @@ func TestClientNameIsNotIssuedTwice(t *testing.T) {
 	}
 }
 
-// Clients that commands have issued count too, such as the operator of the first host.
+// The names of clients that commands have issued are also taken, such as the operator of the first host.
 func TestNameOfCommandIssuedClientIsNotIssuedAgain(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
@@ -119,7 +119,7 @@ func TestNameOfCommandIssuedClientIsNotIssuedAgain(t *testing.T) {
 	}
 }
 
-// A client that is made to end does not get around it by inviting another.
+// A client with a fixed expiry cannot extend its access by inviting another client.
 func TestFinalClientCannotInviteLongerLivedClient(t *testing.T) {
 	l := newLab(t, "admin")
 	var err error

@@ -12,11 +12,11 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// invitationFile holds the invitations over a restart.
+// invitationFile stores the invitations across restarts.
 type invitationFile struct {
 	path      string
 	cluster   pki.ClusterID
-	writeFile func(path string, content []byte) error // disk.Write; a test has a disk that fails
+	writeFile func(path string, content []byte) error // disk.Write, except in tests
 }
 
 type fileBody struct {
@@ -24,20 +24,21 @@ type fileBody struct {
 	Cluster     [32]byte     `cbor:"2,keyasint"`
 	Invitations []invitation `cbor:"3,keyasint"`
 
-	// Used are those that no host can come with. Earlier versions have them among the others, without answers.
+	// Used holds the invitations that were used and closed. Earlier versions stored them in Invitations,
+	// without answers.
 	Used []usedInvitation `cbor:"4,keyasint,omitempty"`
 }
 
 const (
 	fileFormat = 1
 
-	// maxFile bounds what is read: an invitation with its answer has less than 8 KiB, and one that was used
-	// and closed 44 bytes. One for several hosts has less than 128 bytes for each.
+	// maxFile is the maximum size of the file in bytes. An open invitation with its answer takes less than 8
+	// KiB, plus less than 128 bytes per host if it is shared. A closed invitation takes 44 bytes.
 	maxFile = MaxInvitations*(8<<10+rpcauth.MaxHosts*128) + maxUsed*44
 )
 
-// read returns what was written last. After an error there is nothing: then no invitation of
-// an earlier run can be used, which is safe.
+// read returns the stored invitations. On an error the book is empty, which is safe, because earlier
+// invitations are then unusable.
 func (f invitationFile) read() (invitationBook, error) {
 	opened, err := os.Open(f.path)
 	if errors.Is(err, fs.ErrNotExist) {

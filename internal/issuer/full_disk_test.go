@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// Each call of `enroll` makes new keys, so the second try of a host differs from the first.
+// Each run of `secgossip enroll` generates new keys, so the second attempt of a host differs from the first.
 
 func TestHostOfASharedInvitationEnrollsWhenTheDiskOfTheKeeperHasSpaceAgain(t *testing.T) {
 	l := newLab(t, "admin")
@@ -29,7 +29,7 @@ func TestHostOfASharedInvitationEnrollsWhenTheDiskOfTheKeeperHasSpaceAgain(t *te
 	}
 }
 
-// The file with the invitations is written, and another file is not.
+// The invitation file is written successfully, but the write of another file fails.
 func TestInvitationIsNotUsedUpByAFailedWrite(t *testing.T) {
 	client := rpcauth.Invitation{Kind: pki.KindClient, Name: "alice", Grants: []rpcauth.Grant{"event:deploy"}}
 	for name, test := range map[string]struct {
@@ -58,7 +58,7 @@ func TestInvitationIsNotUsedUpByAFailedWrite(t *testing.T) {
 	}
 }
 
-// block makes a path unusable, both for a file and for a folder, until the result is called.
+// block makes writes to a path fail, for a file or a folder, until unblock is called.
 func block(t *testing.T, path string) (unblock func()) {
 	t.Helper()
 	if err := errors.Join(os.RemoveAll(path), os.MkdirAll(filepath.Join(path, "folder"), 0o700)); err != nil {

@@ -1,9 +1,10 @@
-// Package issuer signs certificates on a keeper for hosts that ask its agent for them.
+// Package issuer issues and renews identities on a keeper, a node that has an issuing key.
 //
-// It runs in the process of the agent that hears no network, and has the issuer's key
-// there. It does not trust the process that passes requests on: a client has signed each
-// invitation, and a host signs with the key of its invitation what it wants. So who breaks
-// into the network process of a keeper cannot issue itself a certificate.
+// An [Issuer] stores invitations ([Issuer.Invite]), answers enrolling hosts ([Issuer.Enroll]) and renews
+// identities ([Issuer.Renew]). It runs in the runner, the agent process without network access, and does not
+// trust the network process that forwards the requests. A client signs each invitation, and the host signs
+// its request with the key of the invitation. So an attacker in the network process of a keeper cannot get a
+// certificate.
 package issuer
 
 import (
@@ -24,91 +25,92 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// NodeLife is how long the certificate of an invited node lives, unless the invitation says
-// otherwise.
+// NodeLife is the lifetime of the certificate of an invited node, unless the invitation sets another
+// lifetime.
 const NodeLife = 30 * 24 * time.Hour
 
 const (
-	// MaxInvitations is how many invitations a host can come with at once. For each of them, the keeper
-	// computes one more MAC when a stranger connects.
+	// MaxInvitations is the maximum number of open invitations. Each costs the keeper one MAC for every
+	// connection of an unauthenticated peer.
 	MaxInvitations = 64
-	// maxUsed is how many more are remembered that were used, until their time is over: they must not be taken in
-	// again. So a whole cluster can enroll within ten minutes.
+	// maxUsed is the maximum number of closed invitations, which are stored until they expire to prevent a
+	// replay. The limit allows a whole cluster to enroll within ten minutes.
 	maxUsed = 4096
 )
 
 var (
-	// ErrBanned says that no member would accept what was to be issued.
+	// ErrBanned is returned if the name or key to issue is banned, so that no member would accept the
+	// identity.
 	ErrBanned = errors.New("banned")
-	// ErrFull says that too many invitations are alive.
+	// ErrFull is returned if there are too many unexpired invitations.
 	ErrFull = errors.New("too many invitations at once")
 )
 
-// Issuer is the issuer of a keeper. It is safe for concurrent use.
+// Issuer issues identities with the issuing key of a keeper. It is safe for concurrent use.
 type Issuer struct {
 	authority      *pki.Authority
 	verifier       *rpcauth.Verifier
 	file           invitationFile
-	issuedTokens   tokenlist.Folder // tokens
+	issuedTokens   tokenlist.Folder // tokens issued on this host
 	enrollmentBook *enrollments.Book
 	now            func() time.Time
 
-	mu     sync.Mutex     // not held while the disk is at work
-	book   invitationBook // with changes that are not on disk yet
+	mu     sync.Mutex     // released while the invitation file is written
+	book   invitationBook // includes changes that are not on disk yet
 	onDisk invitationBook
 	writer writer
 
-	pendingUses map[[32]byte]pendingUse // by the signing keys of hosts
-	loadErr     error                   // why invitations of an earlier run were not read
+	pendingUses map[[32]byte]pendingUse // keyed by the signing key of the host
+	loadErr     error                   // error from reading the files of an earlier run
 }
 
-// invitationBook is what the issuer remembers.
+// invitationBook holds all invitations that the issuer knows.
 type invitationBook struct {
-	open []invitation // hosts can come with them
+	open []invitation // invitations whose preambles the keeper accepts
 	used []usedInvitation
 }
 
-// usedInvitation is one that no host can come with any more.
+// usedInvitation is the remainder of a closed invitation, stored to prevent a replay.
 type usedInvitation struct {
 	_    struct{} `cbor:",toarray"`
 	Host []byte
-	Ends int64 // seconds since 1970
+	Ends int64 // expiry in seconds since 1970
 }
 
-// invitation is one that is alive, as it is on disk.
+// invitation is the stored form of an open invitation.
 type invitation struct {
 	Kind   pki.Kind        `cbor:"1,keyasint"`
 	Name   pki.Name        `cbor:"2,keyasint"`
 	Grants []rpcauth.Grant `cbor:"3,keyasint,omitempty"`
 	Life   time.Duration   `cbor:"4,keyasint,omitempty"`
-	Ends   int64           `cbor:"5,keyasint"` // seconds since 1970
+	Ends   int64           `cbor:"5,keyasint"` // expiry in seconds since 1970
 	Knock  [32]byte        `cbor:"6,keyasint"`
 	Keeper [32]byte        `cbor:"7,keyasint"`
 	Host   []byte          `cbor:"8,keyasint"`
 
-	// Order is what the client has signed, until the invitation is used. An invitation from an earlier version has no
-	// order.
+	// Order is the invitation as the client signed it. It is empty after the use, and in invitations from an
+	// earlier version.
 	Order      []byte `cbor:"13,keyasint,omitempty"`
-	MayReplace bool   `cbor:"14,keyasint,omitempty"` // the client may evict the host that has the name
+	MayReplace bool   `cbor:"14,keyasint,omitempty"` // the host may replace an absent member of the same name
 
-	Inviter pki.Name `cbor:"15,keyasint,omitempty"` // the client
+	Inviter pki.Name `cbor:"15,keyasint,omitempty"` // name of the inviting client
 
-	// Of an invitation for several hosts: see shared.go. Name is empty.
+	// Hosts, Names and Uses describe an invitation for several hosts, whose Name is empty. See shared.go.
 	Hosts int             `cbor:"16,keyasint,omitempty"`
 	Names string          `cbor:"17,keyasint,omitempty"`
 	Uses  []invitationUse `cbor:"18,keyasint,omitempty"`
 
-	Mark []byte `cbor:"19,keyasint,omitempty"` // see listMark
+	Mark []byte `cbor:"19,keyasint,omitempty"` // trust list mark at creation; see listMark
 
-	// Of the host that has used it.
-	UsedAt    int64    `cbor:"9,keyasint,omitempty"` // seconds since 1970; 0: nobody has
+	// The remaining fields describe the host that has used the invitation.
+	UsedAt    int64    `cbor:"9,keyasint,omitempty"` // seconds since 1970; 0 if unused
 	Signing   [32]byte `cbor:"10,keyasint"`
 	Agreement [32]byte `cbor:"11,keyasint"`
-	Answer    []byte   `cbor:"12,keyasint,omitempty"` // an enroll.Answer
+	Answer    []byte   `cbor:"12,keyasint,omitempty"` // encoded enroll.Answer, for a repeated request
 }
 
-// New returns an issuer that keeps its invitations in the file at path, and the tokens that it has
-// issued in a folder beside it. by signs, and its trust must know who was revoked.
+// New returns an issuer that signs with by and stores its invitations at path. It stores issued tokens and
+// enrollments in the same directory. The Trust of by must know the revocations.
 func New(by *pki.Authority, path string, now func() time.Time) *Issuer {
 	i := &Issuer{
 		authority: by, verifier: rpcauth.NewVerifier(by.Trust()), file: invitationFile{path, by.Trust().Cluster(), disk.Write},
@@ -116,7 +118,7 @@ func New(by *pki.Authority, path string, now func() time.Time) *Issuer {
 	}
 	i.writer = newWriter(&i.mu)
 	i.book, i.loadErr = i.file.read()
-	i.book.closeUsed() // earlier versions have them among the others
+	i.book.closeUsed() // earlier versions stored closed invitations with the open ones
 	i.onDisk = i.book
 	var lost error
 	i.enrollmentBook, lost = enrollments.Open(filepath.Join(filepath.Dir(path), "enrollments"), by.Trust().Cluster())
@@ -130,14 +132,14 @@ func New(by *pki.Authority, path string, now func() time.Time) *Issuer {
 	return i
 }
 
-// Destroy wipes the issuer's key. Signing is an error afterwards.
+// Destroy wipes the issuing key. Signing fails afterwards.
 func (i *Issuer) Destroy() {
 	if key, ok := i.authority.Signer().(interface{ Destroy() }); ok {
 		key.Destroy()
 	}
 }
 
-// LoadError returns why the invitations of an earlier run cannot be used; nil if they can.
+// LoadError returns the error from reading the invitations and enrollments of an earlier run, or nil.
 func (i *Issuer) LoadError() error { return i.loadErr }
 
 // Invite verifies and stores an invitation that a client has signed. It replaces an unused invitation for the same name.
@@ -162,7 +164,7 @@ func (i *Issuer) Invite(raw []byte) error {
 			return old.isInvitationExpired(now) || order.Hosts == 0 && old.UsedAt == 0 && old.Kind == order.Kind && old.Name == order.Name
 		}),
 		slices.DeleteFunc(slices.Clone(i.book.used), func(old usedInvitation) bool {
-			return old.Ends <= now.Add(-pki.Tolerance).Unix() // the clock may be set back
+			return old.Ends <= now.Add(-pki.Tolerance).Unix() // keep it a little longer, in case the clock is set back
 		}),
 	}
 	if next.has(order.Host) {
@@ -187,7 +189,8 @@ func (i *Issuer) listMark() []byte {
 	return nil
 }
 
-// checkEnd refuses an invitation that lasts too long. One for a client always has the usual life.
+// checkEnd returns an error if an invitation lasts too long. An invitation for a client may last only
+// enroll.Life.
 func checkEnd(order *rpcauth.Invitation, now time.Time) error {
 	most := enroll.MaxLife
 	if order.Kind == pki.KindClient {
@@ -197,20 +200,20 @@ func checkEnd(order *rpcauth.Invitation, now time.Time) error {
 	case order.Ends.After(now.Add(most + pki.Tolerance)):
 		return fmt.Errorf("invitation of %q: %w: it is valid until %s, and %s is the most", order.Name, rpcauth.ErrNotYetValid,
 			order.Ends.Format(time.RFC3339), most)
-	case order.Ends.After(order.Token.NotAfter.Add(enroll.Life)): // the usual ones may end with their client
+	case order.Ends.After(order.Token.NotAfter.Add(enroll.Life)): // a default invitation may outlast its inviter
 		return fmt.Errorf("client %q, which invites, ends before the invitation, at %s", order.Token.Subject, order.Token.NotAfter.Format(time.RFC3339))
 	}
 	return nil
 }
 
-// has reports whether an invitation is known by its key.
+// has reports whether the book has an open or closed invitation with this host key.
 func (b *invitationBook) has(host []byte) bool {
 	return slices.ContainsFunc(b.open, func(old invitation) bool { return slices.Equal(old.Host, host) }) ||
 		slices.ContainsFunc(b.used, func(old usedInvitation) bool { return slices.Equal(old.Host, host) })
 }
 
-// closeUsed closes the oldest of the invitations that were used, until no more than MaxInvitations are open.
-// Before that, a host that has used one and did not receive the answer gets it again.
+// closeUsed closes the oldest used invitations until at most MaxInvitations are open. A used invitation stays
+// open as long as possible, so that its host can fetch a lost answer again.
 func (b *invitationBook) closeUsed() {
 	tooMany := len(b.open) - MaxInvitations
 	b.open = slices.DeleteFunc(b.open, func(one invitation) bool {
@@ -230,36 +233,36 @@ func (i *Issuer) checkNotBanned(kind pki.Kind, name pki.Name, key []byte, now ti
 	return nil
 }
 
-// isUsed reports whether no further host can come with an invitation.
+// isUsed reports whether the invitation admits no further host.
 func (v *invitation) isUsed() bool { return v.UsedAt != 0 || v.Hosts > 0 && len(v.Uses) >= v.Hosts }
 
-// isInvitationExpired reports whether the time of an invitation is over.
+// isInvitationExpired reports whether the invitation has expired at now.
 func (v *invitation) isInvitationExpired(now time.Time) bool { return now.Unix() >= v.Ends }
 
 func (v *invitation) verifier() enroll.Verifier {
 	return enroll.Verifier{PreambleKey: v.Knock, KeeperKey: v.Keeper, HostKey: v.Host}
 }
 
-// OpenInvitation is what the network process must know of an invitation.
+// OpenInvitation holds the data about an invitation that the network process needs.
 type OpenInvitation struct {
 	enroll.Verifier
 	Kind pki.Kind
 	Name string
 	Ends time.Time
 
-	MayReplace bool // the client that invites may evict the host that has the name
+	MayReplace bool // the host may replace an absent member of the same name
 
-	Hosts    int    // how many it is for, if for several; Name is the glob that their names fit
-	UseCount int    // how many hosts have used it
-	Inviter  string // the client that invites; empty if an earlier version has taken it in
+	Hosts    int    // maximum hosts of a shared invitation, whose Name is a glob; otherwise 0
+	UseCount int    // number of hosts that have used the invitation
+	Inviter  string // inviting client; empty if an earlier version stored the invitation
 
-	Mark pki.ListMark // of the trust list under which it was made
+	Mark pki.ListMark // trust list mark at the creation of the invitation
 }
 
 // IsClient reports whether the invitation is for a client and not for a node.
 func (g *OpenInvitation) IsClient() bool { return g.Kind == pki.KindClient }
 
-// OpenInvitations returns the invitations that are alive, MaxInvitations at most.
+// OpenInvitations returns the open, unexpired invitations that are on disk, at most MaxInvitations.
 func (i *Issuer) OpenInvitations() (all []OpenInvitation) {
 	now := i.now()
 	i.mu.Lock()
@@ -282,11 +285,11 @@ func (i *Issuer) OpenInvitations() (all []OpenInvitation) {
 	return all
 }
 
-// Enroll answers the request of a host with an invitation. That the host has used it is on
-// disk before the answer is returned. The same keys get the same answer again. An error
-// with an answer is for the log, one without an answer says that the request is invalid.
-// inUse says who has the name of the invitation now, if another member has: then nobody gets
-// a certificate for it.
+// Enroll answers the request of an enrolling host. The use of the invitation is on disk before Enroll
+// returns. A repeated request with the same keys succeeds again.
+//
+// If another member has the requested name, inUse describes that member, and Enroll refuses a new host. An
+// error with an answer is only for the log. An error without an answer means that the request is invalid.
 func (i *Issuer) Enroll(raw []byte, inUse string) (*enroll.Answer, error) {
 	request, err := enroll.ParseRequest(raw)
 	if err != nil {
@@ -365,8 +368,8 @@ func (i *Issuer) answerLocked(at int, request *enroll.Request, inUse string, now
 	return answer, i.useLocked(at, one, who)
 }
 
-// inviter returns the token of the client that invites; nil for an invitation from an earlier version. Threat K15: the
-// client may have been revoked since.
+// inviter returns the token of the inviting client, or nil for an invitation from an earlier version. Threat
+// K15: it verifies the invitation again, because the client may have been revoked.
 func (i *Issuer) inviter(one invitation, now time.Time) (*rpcauth.Token, error) {
 	if len(one.Order) == 0 {
 		return nil, nil
@@ -378,7 +381,8 @@ func (i *Issuer) inviter(one invitation, now time.Time) (*rpcauth.Token, error) 
 	return order.Token, nil
 }
 
-// verifyOrder returns what the client has signed, unless the client or the invitation was revoked since.
+// verifyOrder verifies the client's signed invitation again. It fails if the client or the invitation was
+// revoked.
 func (i *Issuer) verifyOrder(one invitation, now time.Time) (*rpcauth.Invitation, error) {
 	order, err := i.verifier.VerifyInvitation(one.Order, now)
 	if err != nil {
@@ -395,8 +399,8 @@ var (
 	errNodeOnly          = errors.New("the invitation is for a node, and this host asks for a client")
 )
 
-// issueForInvitation issues the identity that an invitation promises, for the keys of a request. by is the client that
-// invites, or nil if it is unknown.
+// issueForInvitation issues the identity that an invitation describes, for the keys in a request. by is the
+// inviting client, or nil if it is unknown.
 func (i *Issuer) issueForInvitation(one invitation, by *rpcauth.Token, request *enroll.Request, now time.Time) (*enroll.Answer, error) {
 	key := request.Signing[:]
 	if err := i.checkNotBanned(one.Kind, one.Name, key, now); err != nil {
@@ -406,7 +410,7 @@ func (i *Issuer) issueForInvitation(one invitation, by *rpcauth.Token, request *
 		if err := i.checkClientName(one.Name, key, now); err != nil {
 			return nil, err
 		}
-		// A client with an explicit life is not renewed, and invites no client that lasts longer.
+		// A client with an explicit lifetime is not renewed, and cannot invite a client that lasts longer.
 		client := rpcauth.TokenRequest{Subject: one.Name, Key: key, Grants: one.Grants, Life: one.Life, Final: one.Life != 0}
 		if by != nil && by.IsFinal() {
 			client.Life, client.Final = min(cmp.Or(one.Life, pki.ClientLife), by.NotAfter.Sub(now)), true

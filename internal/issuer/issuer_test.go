@@ -22,7 +22,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// lab is a keeper's issuer, and a client that may invite.
+// lab holds the authority and the files of a keeper, and a client that may invite.
 type lab struct {
 	t         testing.TB
 	authority *pki.Authority
@@ -73,7 +73,7 @@ func (l *lab) mint(grants ...rpcauth.Grant) []byte {
 	return token
 }
 
-// start is the issuer as an agent has it after a start.
+// start returns a new Issuer on the lab's files, as after a restart of the agent.
 func (l *lab) start() *Issuer { return New(l.authority, l.path, func() time.Time { return l.now }) }
 
 // startOtherKeeper returns the issuer of another keeper, which has no file yet.
@@ -81,7 +81,7 @@ func (l *lab) startOtherKeeper() *Issuer {
 	return New(l.authority, filepath.Join(l.t.TempDir(), "invitations"), func() time.Time { return l.now })
 }
 
-// sign makes an invitation as `secgossip invite` does.
+// sign creates and signs an invitation like `secgossip invite`.
 func (l *lab) sign(order rpcauth.Invitation) (enroll.Keys, []byte) {
 	l.t.Helper()
 	invitation := enroll.New(l.authority.Trust().Cluster(), l.now.Add(enroll.Life))
@@ -106,13 +106,13 @@ func (l *lab) invite(i *Issuer, order rpcauth.Invitation) enroll.Keys {
 	return keys
 }
 
-// request is what a host with fresh keys asks for.
+// request returns the enrollment request of a host with new keys.
 func (l *lab) request(keys enroll.Keys) []byte {
 	l.t.Helper()
 	return l.signKeyRequest(keys, enroll.KeyRequest{Signing: newKey(l.t), Agreement: [32]byte{9}})
 }
 
-// signKeyRequest returns the request of a host or a client with given keys.
+// signKeyRequest returns the enrollment request of a host or a client with the given keys.
 func (l *lab) signKeyRequest(keys enroll.Keys, wanted enroll.KeyRequest) []byte {
 	l.t.Helper()
 	raw, err := keys.Sign(wanted, [32]byte{}, l.authority.Trust().Cluster())
@@ -169,7 +169,7 @@ func TestInvitedClientGetsItsGrants(t *testing.T) {
 	}
 }
 
-// Nobody can invite who may not, or give more than it has.
+// A client cannot invite without the grant for it, and cannot give grants that it lacks.
 func TestUnauthorizedOrInvalidInvitationsAreRefused(t *testing.T) {
 	l := newLab(t, "enroll:mint", "event:deploy")
 	i := l.start()
@@ -219,7 +219,7 @@ func TestInvitationWorksForOneHostAndForTenMinutes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The answer was lost; and the keeper was restarted.
+	// Repeat the request as after a lost answer, with and without a restart of the keeper.
 	for _, i := range []*Issuer{i, l.start()} {
 		again, err := i.Enroll(mine, "")
 		if err != nil || string(again.Credential) != string(first.Credential) {
@@ -236,7 +236,7 @@ func TestInvitationWorksForOneHostAndForTenMinutes(t *testing.T) {
 	}
 }
 
-// Who has read the request of the client cannot invite a second host with it.
+// A replay of the client's signed invitation cannot enroll a second host.
 func TestInvitationCannotBeRepeated(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
@@ -255,7 +255,7 @@ func TestInvitationCannotBeRepeated(t *testing.T) {
 	}
 }
 
-// A line that was lost must not stay open beside the one that replaces it.
+// A lost invitation must stop working when the operator creates a replacement.
 func TestNewInvitationReplacesTheUnusedOneOfItsName(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
@@ -316,7 +316,7 @@ func TestUsedInvitationsDoNotBlockNewInvitations(t *testing.T) {
 	}
 }
 
-// However many are used, the file can be read after a restart.
+// Even with the maximum number of invitations, the file can be read after a restart.
 func TestRememberedInvitationsFitTheirFile(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
@@ -338,7 +338,7 @@ func TestRememberedInvitationsFitTheirFile(t *testing.T) {
 func TestHostsOfARolloutAreAllInvited(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
-	i.file.writeFile = func(string, []byte) error { return nil } // which would take most of the time
+	i.file.writeFile = func(string, []byte) error { return nil } // skip the disk, which would take most of the time
 	for n := range 1000 {
 		order := node
 		order.Name = pki.Name(fmt.Sprintf("web-%d", n))
@@ -348,7 +348,7 @@ func TestHostsOfARolloutAreAllInvited(t *testing.T) {
 	}
 }
 
-// A disk can take seconds to write. Those who wait for it share the next write.
+// A disk write can take seconds. Callers that wait during a write share the next write.
 func TestInvitationsShareWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "admin")
@@ -372,7 +372,7 @@ func TestInvitationsShareWrites(t *testing.T) {
 			}
 		}
 		var all sync.WaitGroup
-		all.Go(invite("web-0", nil)) // this one writes at once
+		all.Go(invite("web-0", nil)) // starts the first write
 		synctest.Wait()
 		for n := range 20 {
 			all.Go(invite(fmt.Sprintf("web-%d", n+1), nil))
@@ -385,7 +385,7 @@ func TestInvitationsShareWrites(t *testing.T) {
 		if got := len(i.OpenInvitations()); got != 21 || writes != 2 {
 			t.Errorf("%d are alive after %d writes, want 21 after 2", got, writes)
 		}
-		// What builds on a change that is lost is lost with it.
+		// A change that depends on a failed change fails, too.
 		all.Go(invite("db-0", full))
 		synctest.Wait()
 		all.Go(invite("db-1", full))
@@ -412,7 +412,7 @@ func TestBannedNameIsNeitherInvitedNorEnrolled(t *testing.T) {
 	}
 }
 
-// Whatever the disk does, what is not on it was not promised to anybody.
+// The issuer returns no invitation or identity that is not on disk.
 func TestFullDiskIssuesNothing(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
@@ -455,12 +455,12 @@ func TestDamagedInvitationFileYieldsNoInvitations(t *testing.T) {
 	}
 }
 
-// crashingKeeper is an issuer that is killed now and then: at some step of its writes to disk. What it
-// would have answered then is lost.
+// crashingKeeper is an issuer that is killed at random steps of its disk writes. Its pending answers are then
+// lost.
 type crashingKeeper struct {
 	lab *lab
 
-	mu       sync.RWMutex // held for writing while it is started again
+	mu       sync.RWMutex // write-locked during a restart
 	issuer   *Issuer
 	isKilled atomic.Bool
 	kills    int
@@ -476,7 +476,7 @@ func (k *crashingKeeper) put(path string, content []byte) error {
 	case 0: // before the write
 		k.isKilled.Store(true)
 		return errKilled
-	case 1: // after it
+	case 1: // after the write
 		if err := disk.Write(path, content); err != nil {
 			return err
 		}
@@ -507,8 +507,8 @@ func (k *crashingKeeper) enroll(request []byte) *enroll.Answer {
 	return answer
 }
 
-// Of 1,000 hosts that use one invitation at once, while the keeper is killed at every step, at
-// most one gets a certificate.
+// 1,000 hosts use one invitation concurrently while the keeper crashes at random steps. At most one host gets
+// a certificate.
 func TestOneInvitationMakesAtMostOneIdentity(t *testing.T) {
 	const hosts = 1000
 	rounds := 20
@@ -520,7 +520,7 @@ func TestOneInvitationMakesAtMostOneIdentity(t *testing.T) {
 		k := &crashingKeeper{lab: l}
 		k.start()
 		keys, raw := l.sign(node)
-		for k.issuer.Invite(raw) != nil || k.isKilled.Load() { // it is tried until it is alive
+		for k.issuer.Invite(raw) != nil || k.isKilled.Load() { // retry until an invitation is stored
 			k.start()
 			keys, raw = l.sign(node)
 		}
@@ -532,7 +532,7 @@ func TestOneInvitationMakesAtMostOneIdentity(t *testing.T) {
 		var all sync.WaitGroup
 		for n, request := range requests {
 			all.Go(func() {
-				for range 5 { // answers that are lost are asked for again
+				for range 5 { // retry after lost answers
 					if answer := k.enroll(request); answer != nil {
 						if answer.Refusal == enroll.Granted {
 							granted[n] = answer
@@ -588,8 +588,8 @@ func FuzzFileOfInvitationsHasOneEncoding(f *testing.F) {
 	})
 }
 
-// Two hosts of one name would take turns in being it. The host that has the certificate is asked for
-// again as long as it has the invitation.
+// Two hosts with the same name would keep replacing each other. The host that has used the invitation can
+// still fetch its answer again.
 func TestNameOfALiveMemberIsNotIssued(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
@@ -618,7 +618,7 @@ func TestInvitationIsForBothKeysOfAHost(t *testing.T) {
 	}
 }
 
-// What is on no list cannot be revoked by itself.
+// An operator needs the list to find the id of a token to revoke.
 func TestTokenOfAnInvitedClientIsListed(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
@@ -641,7 +641,7 @@ func TestLifeOfAnInvitationHasLimits(t *testing.T) {
 	}
 }
 
-// Threat K15: with a client that is revoked, the invitations end that it has made and that nobody has used.
+// Threat K15: the revocation of a client also ends its unused invitations.
 func TestInvitationOfRevokedClientIsRefused(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()

@@ -14,20 +14,19 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// RenewalResult is what a node or a client gets that wants its certificate renewed.
+// RenewalResult is the result of Renew.
 type RenewalResult struct {
 	enroll.Answer
 	Name      pki.Name
-	ExpiredAt time.Time // when the certificate of a node had expired; zero: it had not
+	ExpiredAt time.Time // expiry of the node's former certificate; zero if it had not expired
 }
 
-// Renew answers such a node or client. It gets a certificate for the same name, key and roles, or
-// grants, which begins when the first one did: who was revoked stays revoked, also where this
-// keeper has not heard of it. The certificate of a node is renewed for pki.ReturnTime after it has
-// expired.
+// Renew answers the renewal request of a node or a client. The new identity has the same name, key, roles or
+// grants, and NotBefore. So a revocation also applies to the renewal, even if this keeper has not received
+// it. A node can renew for pki.ReturnTime after its certificate has expired.
 //
-// An error says that the request proves nothing. A caller that has proven to hold the key is
-// told why it gets no certificate.
+// An error means that the request is not authentic. An authentic request that is refused gets a result with
+// the reason.
 func (i *Issuer) Renew(raw []byte) (*RenewalResult, error) {
 	request, err := enroll.ParseRenewal(raw)
 	if err != nil {
@@ -44,7 +43,7 @@ func (i *Issuer) Renew(raw []byte) (*RenewalResult, error) {
 	if err := request.Verify(who.key, i.authority.Trust().Cluster()); err != nil {
 		return nil, err
 	}
-	// An old request, which others have seen, renews nothing.
+	// Reject old requests, which may be replays.
 	if now.Sub(request.Issued).Abs() > pki.Tolerance {
 		return nil, fmt.Errorf("renewal of %q: signed at %s", who.name, request.Issued.UTC())
 	}
@@ -57,7 +56,7 @@ func (i *Issuer) Renew(raw []byte) (*RenewalResult, error) {
 	return renewed, nil
 }
 
-// renewalApplicant owns the certificate to renew, if it holds the key.
+// renewalApplicant is the verified identity in a renewal request. The request must be signed with its key.
 type renewalApplicant struct {
 	name      pki.Name
 	key       ed25519.PublicKey
@@ -65,11 +64,11 @@ type renewalApplicant struct {
 	renew     func() (*enroll.Answer, error)
 }
 
-// verifyNodeRenewal verifies the credential of a node. One that has expired is judged by its last moment: its
-// issuer may have ended with it.
+// verifyNodeRenewal verifies the credential of a node. It verifies an expired credential at its expiry time,
+// because the issuer may have expired, too.
 func (i *Issuer) verifyNodeRenewal(request *enroll.Renewal, now time.Time) (*renewalApplicant, error) {
 	trust := i.authority.Trust()
-	claimed, err := trust.ReadVerified(request.Credential) // only its end is used before it is verified
+	claimed, err := trust.ReadVerified(request.Credential) // unverified; only the expiry is used
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +77,7 @@ func (i *Issuer) verifyNodeRenewal(request *enroll.Renewal, now time.Time) (*ren
 		then, ended = claimed.NotAfter, claimed.NotAfter
 	}
 	if len(request.Issuer) > 0 {
-		_, _ = trust.AddIssuer(request.Issuer, then) // if it does not verify, the credential does not either
+		_, _ = trust.AddIssuer(request.Issuer, then) // if this fails, VerifyFormer fails below
 	}
 	own, err := trust.VerifyFormer(request.Credential, then)
 	if errors.Is(err, pki.ErrNotListed) {

@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// renewal is what a node with this key and credential asks for.
+// renewal returns the renewal request of a node with this key and credential.
 func (l *lab) renewal(key ed25519.PrivateKey, credential []byte, at time.Time) []byte {
 	l.t.Helper()
 	raw, err := enroll.Renewal{Credential: credential, Issued: at}.Sign(key, l.authority.Trust().Cluster())
@@ -34,8 +34,8 @@ func (l *lab) node(key ed25519.PrivateKey) []byte {
 	return issued.Credential
 }
 
-// Threat K15: a renewal makes no new identity, so a keeper that has not heard of a revocation
-// helps nobody out of it.
+// Threat K15: a renewal creates no new identity, so a node cannot escape its revocation at a keeper that has
+// not received it.
 func TestRenewalIsForTheSameNodeAndItsKeyAlone(t *testing.T) {
 	l := newLab(t, "admin")
 	i, key, thief := l.start(), newKey(t), newKey(t)
@@ -76,12 +76,12 @@ func TestRenewalIsForTheSameNodeAndItsKeyAlone(t *testing.T) {
 	}
 }
 
-// isRefused reports whether a node got nothing but the reason.
+// isRefused reports whether the result is a refusal with this reason and without an identity.
 func isRefused(r *RenewalResult, reason string) bool {
 	return r.Refusal == enroll.NotNow && strings.Contains(r.Detail, reason) && r.Chain == nil && r.Credential == nil
 }
 
-// A host that was off may return for 30 days, with its own key and unless it was revoked.
+// A host that was offline may renew for 30 days after its expiry, if it has its key and was not revoked.
 func TestExpiredNodeReturnsForThirtyDays(t *testing.T) {
 	l := newLab(t, "admin")
 	i, key := l.start(), newKey(t)
@@ -109,7 +109,7 @@ func TestExpiredNodeReturnsForThirtyDays(t *testing.T) {
 	}
 }
 
-// issuer returns the issuing CA of a keeper, which the root of the lab has made.
+// issuer returns a new issuing CA of a keeper, signed by the root key of the lab.
 func (l *lab) issuer(keeper pki.Name) *pki.Authority {
 	l.t.Helper()
 	key := newKey(l.t)
@@ -131,8 +131,8 @@ func (l *lab) issuer(keeper pki.Name) *pki.Authority {
 	return by
 }
 
-// clientRenewal is what a client with this key, certificate and token asks for. Behind the certificate may be that
-// of its issuer.
+// clientRenewal returns the renewal request of a client with this key, certificate and token. The issuer
+// certificate is optional.
 func (l *lab) clientRenewal(key ed25519.PrivateKey, certificate, token []byte, issuer ...[]byte) []byte {
 	l.t.Helper()
 	raw, err := enroll.Renewal{Certificate: certificate, Token: token, Issued: l.now, Issuer: slices.Concat(issuer...)}.Sign(key, l.authority.Trust().Cluster())
@@ -142,7 +142,7 @@ func (l *lab) clientRenewal(key ed25519.PrivateKey, certificate, token []byte, i
 	return raw
 }
 
-// client returns the certificate and the token of a client, each for its time.
+// client returns the certificate and the token of a new client, each with its own lifetime.
 func (l *lab) client(key ed25519.PrivateKey, name pki.Name, life, tokenLife time.Duration) (certificate, token []byte) {
 	l.t.Helper()
 	public := key.Public().(ed25519.PublicKey)
@@ -157,7 +157,7 @@ func (l *lab) client(key ed25519.PrivateKey, name pki.Name, life, tokenLife time
 	return issued.Chain[0], token
 }
 
-// Threat K15: a renewed client has no more rights than before, nor another time of issue.
+// Threat K15: a renewed client keeps its grants and its time of issue.
 func TestClientRenewalChangesOnlyTheExpiry(t *testing.T) {
 	l := newLab(t, "admin")
 	i, key := l.start(), newKey(t)
@@ -186,7 +186,7 @@ func TestClientRenewalChangesOnlyTheExpiry(t *testing.T) {
 	if err != nil || who.Name != "alice" || !cert.NotBefore.Equal(before.NotBefore) || cert.NotAfter.Sub(l.now).Round(time.Minute) != time.Hour || !cert.NotAfter.Equal(after.NotAfter) {
 		t.Errorf("the certificate is for %+v, from %s to %s (%v)", who, cert.NotBefore, cert.NotAfter, err)
 	}
-	// It can be renewed again, and has the same life then.
+	// The renewed client can be renewed again.
 	l.now = l.now.Add(40 * time.Minute)
 	if again, err := i.Renew(l.clientRenewal(key, answer.Chain[0], answer.Token)); err != nil || again.Refusal != enroll.Granted {
 		t.Errorf("a second time: got %+v (%v)", again, err)
@@ -222,7 +222,8 @@ func TestClientIsRenewedWithItsOwnKeyAndTokenAlone(t *testing.T) {
 	}
 }
 
-// A life that somebody has typed is an end, at each keeper and after a restart. The default life goes on.
+// A client with an explicit lifetime is not renewed by any keeper. A client with the default lifetime is
+// renewed.
 func TestClientWithExplicitLifetimeIsNotRenewed(t *testing.T) {
 	for _, life := range []time.Duration{8 * time.Hour, 0} {
 		l := newLab(t, "admin")
@@ -245,13 +246,13 @@ func TestClientWithExplicitLifetimeIsNotRenewed(t *testing.T) {
 			t.Errorf("a life of %v: got %+v (%v)", life, answer, err)
 		}
 		cert, err := x509.ParseCertificate(got.Chain[0])
-		if err != nil || token.NotAfter.Before(cert.NotAfter) != (life != 0) { // by which earlier keepers know
+		if err != nil || token.NotAfter.Before(cert.NotAfter) != (life != 0) { // older keepers recognize a final token by its earlier expiry
 			t.Errorf("a life of %v: the token ends at %s, the certificate at %s (%v)", life, token.NotAfter, cert.NotAfter, err)
 		}
 	}
 }
 
-// After the eviction of the keeper that has issued it, a client that is made to end is signed by another, to the same end.
+// If the issuing keeper is evicted, another keeper signs a final client again with the same expiry.
 func TestFinalClientKeepsItsExpiryWhenAnotherKeeperSignsIt(t *testing.T) {
 	l := newLab(t, "admin")
 	key := newKey(t)
@@ -267,7 +268,7 @@ func TestFinalClientKeepsItsExpiryWhenAnotherKeeperSignsIt(t *testing.T) {
 	}
 	l.authority = keeper
 	i := l.start()
-	if _, err := i.verifier.VerifyToken(former, l.now); err != nil { // from now on it is accepted
+	if _, err := i.verifier.VerifyToken(former, l.now); err != nil { // adds the token to the accepted set
 		t.Fatal(err)
 	}
 	if answer, err := i.Renew(l.clientRenewal(key, issued.Chain[0], former, issued.Chain[1])); err != nil || !isRefused(answer, "shorter time") {

@@ -11,16 +11,16 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// invitationUse is that of an invitation for several hosts by one of them.
+// invitationUse records that one host has used an invitation for several hosts.
 type invitationUse struct {
 	_    struct{} `cbor:",toarray"`
 	Name pki.Name
-	Key  [32]byte // its signing key
+	Key  [32]byte // signing key of the host
 	At   int64    // seconds since 1970
 }
 
-// nameReservationTime is how long the name of a host that has enrolled is taken before any member has seen that host. It
-// enrolls and starts its agent by one command, as a rule.
+// nameReservationTime is how long the name of a newly enrolled host stays reserved, even if no member has
+// seen the host. Usually one command enrolls the host and starts its agent.
 const nameReservationTime = time.Hour
 
 // answerSharedLocked answers a request made with an invitation for several hosts. The same host gets a new certificate
@@ -34,7 +34,7 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 	if err != nil {
 		return nil, err
 	}
-	// Threat N21: a host that was evicted still has the line, and would return by another name.
+	// Threat N21: an evicted host still has the invitation, and could return under another name.
 	for _, by := range one.Uses {
 		if i.authority.Trust().CheckRevoked(pki.KindNode, by.Name, by.Key[:], time.Unix(by.At, 0).Add(-pki.Backdate)) != nil {
 			return &enroll.Answer{Refusal: enroll.Ended, Detail: fmt.Sprintf("%s, which came by it, was evicted", by.Name)}, nil
@@ -64,7 +64,7 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 	if !isRetry {
 		one.Name = ""
 		one.Uses = append(slices.Clone(one.Uses), invitationUse{Name: request.Name, Key: request.Signing, At: now.Unix()})
-		// Another host may ask for this name while the file is written.
+		// Record the name first, because another host may request it while the file is written.
 		who := i.recordEnrollment(enrollments.Enrollment{Kind: pki.KindNode, Name: request.Name, Key: request.Signing}, answer.Chain, order.Token, now)
 		err = i.useLocked(at, one, who)
 	} else {
@@ -73,7 +73,8 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 	return answer, err
 }
 
-// findRecentEnrollment returns another host that has enrolled with the name of a request so recently that members may not know it.
+// findRecentEnrollment returns another host that enrolled with the requested name within nameReservationTime,
+// or nil. Members may not know that host yet.
 func (i *Issuer) findRecentEnrollment(request *enroll.Request, now time.Time) *enrollments.Enrollment {
 	for _, one := range i.enrollmentBook.All().FindByName(pki.KindNode, request.Name) {
 		if one.Key != request.Signing && one.IsUsable(i.authority.Trust(), now) && now.Sub(one.EnrolledAt()) < nameReservationTime {

@@ -13,12 +13,12 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// sharedInvitation is an invitation for hosts of a week.
+// sharedInvitation returns an invitation for several hosts that lasts a week.
 func (l *lab) sharedInvitation(hosts int) rpcauth.Invitation {
 	return rpcauth.Invitation{Kind: pki.KindNode, Hosts: hosts, Names: "web-*", Ends: l.now.Add(7 * 24 * time.Hour)}
 }
 
-// requestAs is what a host with fresh keys and a name asks for.
+// requestAs returns the enrollment request of a host with new keys and this name.
 func (l *lab) requestAs(keys enroll.Keys, name pki.Name) []byte {
 	l.t.Helper()
 	return l.signKeyRequest(keys, enroll.KeyRequest{Signing: newKey(l.t), Agreement: [32]byte{9}, Name: name})
@@ -58,7 +58,7 @@ func TestInvitationForSeveralHostsCountsThemExactly(t *testing.T) {
 	if granted.Load() != hosts || full.Load() != 2*hosts {
 		t.Errorf("%d hosts were served and %d refused, want %d and %d", granted.Load(), full.Load(), hosts, 2*hosts)
 	}
-	// A restart forgets none of them, and a host whose answer was lost gets it again.
+	// The count survives a restart, and a host whose answer was lost can ask again.
 	i = l.start()
 	granted.Store(0)
 	for _, request := range requests {
@@ -93,12 +93,12 @@ func TestSharedInvitationReplacesNoHost(t *testing.T) {
 	if got := l.enroll(i, l.requestAs(keys, "web-2"), "web-2 is a keeper"); got.Refusal != enroll.Taken {
 		t.Errorf("a known host was replaced: %+v", got)
 	}
-	// The first host of a name may have come by another invitation, and not have started yet.
+	// The first host with a name may have used another invitation, and may not have started yet.
 	l.enroll(i, l.request(l.invite(i, rpcauth.Invitation{Kind: pki.KindNode, Name: "web-3"})), "")
 	if got := l.enroll(i, l.requestAs(keys, "web-3"), ""); got.Refusal != enroll.Taken {
 		t.Errorf("a host that has not started was replaced: %+v", got)
 	}
-	// An invitation that lasts longer replaces no host either.
+	// A long-lived invitation does not replace a host either.
 	lasting := rpcauth.Invitation{Kind: pki.KindNode, Name: "web-4", Ends: l.now.Add(time.Hour)}
 	l.invite(i, lasting)
 	for _, guest := range i.OpenInvitations() {
@@ -108,7 +108,7 @@ func TestSharedInvitationReplacesNoHost(t *testing.T) {
 	}
 }
 
-// A host that was evicted still has the line.
+// An evicted host still has the invitation.
 func TestSharedInvitationEndsByEvictionRevocationOrExpiry(t *testing.T) {
 	revoke := func(l *lab, revoked pki.Name) {
 		l.authority.Trust().SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool { return name == revoked })

@@ -57,7 +57,7 @@ func TestInvitationsFromBeforeATrustListAreRefused(t *testing.T) {
 
 	l.token = l.mint("admin")
 	keys := l.invite(i, node)
-	l.credentialOf(l.enroll(l.start(), l.request(keys), "")) // counts, also after a restart
+	l.credentialOf(l.enroll(l.start(), l.request(keys), "")) // a new invitation works, also after a restart
 }
 
 func TestNameOfAnEndedClientIsFree(t *testing.T) {

@@ -2,15 +2,15 @@ package issuer
 
 import "sync"
 
-// writer has changes that are made at the same time share one write to the disk.
+// writer combines concurrent changes into one write of the invitation file (group commit).
 type writer struct {
-	isWriting bool        // a write is under way
-	next      *batchWrite // of the changes since that began
-	latest    *batchWrite // of the latest change
-	writeDone *sync.Cond  // signalled after each write
+	isWriting bool        // a write is in progress
+	next      *batchWrite // write that will include new changes
+	latest    *batchWrite // write that includes the latest change
+	writeDone *sync.Cond  // broadcast after each write
 }
 
-// batchWrite is one write of the file.
+// batchWrite holds the result of one write of the invitation file.
 type batchWrite struct {
 	isDone bool
 	err    error
@@ -20,14 +20,15 @@ func newWriter(mu *sync.Mutex) writer {
 	return writer{next: new(batchWrite), latest: &batchWrite{isDone: true}, writeDone: sync.NewCond(mu)}
 }
 
-// saveLocked changes what the issuer remembers, and returns when that is on disk. After an error nothing has changed.
-// The lock is given up meanwhile.
+// saveLocked replaces the book and waits until the change is on disk. On an error the change is undone. It
+// releases i.mu while it waits.
 func (i *Issuer) saveLocked(next invitationBook) error {
 	i.book, i.writer.latest = next, i.writer.next
 	return i.awaitDiskLocked()
 }
 
-// awaitDiskLocked returns when all changes so far are on disk, or the error by which they were lost.
+// awaitDiskLocked waits until all changes so far are on disk. It returns the error if the write failed and
+// the changes were undone.
 func (i *Issuer) awaitDiskLocked() error {
 	w := &i.writer
 	mine := w.latest
@@ -39,7 +40,7 @@ func (i *Issuer) awaitDiskLocked() error {
 			w.writeDone.Wait()
 			continue
 		}
-		w.isWriting, w.next = true, new(batchWrite) // mine is the former one: no other is open while none is under way
+		w.isWriting, w.next = true, new(batchWrite) // mine was w.next, the only unfinished write
 		writing := i.book
 		i.mu.Unlock()
 		err := i.file.write(writing)
@@ -48,7 +49,7 @@ func (i *Issuer) awaitDiskLocked() error {
 		if err == nil {
 			i.onDisk = writing
 		} else {
-			// Changes that were made meanwhile build on those that are lost.
+			// Later changes depend on the failed changes, so they fail, too.
 			w.next.isDone, w.next.err = true, err
 			i.book, w.next = i.onDisk, new(batchWrite)
 		}

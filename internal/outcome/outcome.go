@@ -1,4 +1,7 @@
-// Package outcome counts what handlers did for events, and answers queries about it.
+// Package outcome counts the handler runs for each event on one host, and answers queries about the counts.
+//
+// A [Book] holds the [Outcome] of recent events. A client encodes event ids with [Question], each host calls
+// [Book.Answer], and the client decodes the answers with [Read].
 package outcome
 
 import (
@@ -9,62 +12,63 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// ID is that of an event.
+// ID is the id of an event.
 type ID = [16]byte
 
-// Outcome is what became of an event on one host.
+// Outcome holds the handler counts for one event on one host.
 type Outcome struct {
 	_ struct{} `cbor:",toarray"`
 
-	Waiting  uint32 // handlers whose runs for it have yet to end
-	Runs     uint32 // that have ended
-	Failures uint32 // of these
+	Waiting  uint32 // handlers whose runs for the event have not finished
+	Runs     uint32 // finished runs
+	Failures uint32 // finished runs that failed
 
-	// Handlers that will never run for it.
-	Dropped uint32 // their queues were full
-	Removed uint32 // a reload has removed them
+	// The remaining fields count the cases in which a handler will never run for the event.
+	Dropped uint32 // handlers whose queue was full
+	Removed uint32 // handlers that a reload has removed
 
-	Missed uint32 // 1: the event expired before this host received it
+	Missed uint32 // 1 if the event expired before this host received it
 }
 
 const (
-	// maxFinished is how many events are remembered after their handlers have ended.
+	// maxFinished is the number of events that are stored after their handlers have finished.
 	maxFinished = 4096
-	// maxWaiting is how many more may wait for handlers. A node takes no more than 100,000 events
-	// that handlers have not begun with.
+	// maxWaiting is the number of additional events that may wait for handlers. A node accepts at most
+	// 100,000 events that handlers have not started.
 	maxWaiting = 131_072
 )
 
-// Book has the outcomes of events: all that handlers have yet to do with, and the latest of the others. The zero
-// value is ready.
+// Book holds the outcomes of all events that wait for handlers, and of the most recently finished events. The
+// zero value is ready to use.
 type Book struct {
 	mu           sync.Mutex
 	entries      map[ID]entry
-	finishedRing []ID // a ring of those that no handler has to do with any more
-	oldestIndex  int  // where the oldest is, once it is full
+	finishedRing []ID // ring buffer of the events whose handlers have finished
+	oldestIndex  int  // position of the oldest event in the full ring
 
-	pendingEvents map[[16]byte]ID // events that no handler was looked for yet, by their keys
-	pendingCounts map[ID]int      // how many of these have an id: two clients may choose the same
+	pendingEvents map[[16]byte]ID // events not yet matched against handlers, by event key
+	pendingCounts map[ID]int      // pending events per id; two clients may choose the same id
 }
 
 type entry struct {
 	Outcome
-	isInRing bool // it is in the ring
+	isInRing bool // the event is in finishedRing
 }
 
-// Of returns the outcome of an event: nothing, if no handler of this host was for it or if it was
-// long ago.
+// Of returns the outcome of an event. The outcome is zero if no handler of this host matched the event, or if
+// the event is too old.
 func (b *Book) Of(id ID) Outcome {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := b.entries[id].Outcome
 	if now == (Outcome{}) && b.pendingCounts[id] > 0 {
-		now.Waiting = 1 // perhaps: it is not known yet
+		now.Waiting = 1 // a handler may still match
 	}
 	return now
 }
 
-// MarkPending notes an event that handlers may be for. Acknowledge ends that.
+// MarkPending records that an event has arrived, but was not yet matched against the handlers. The event
+// counts as waiting until Acknowledge.
 func (b *Book) MarkPending(key [16]byte, id ID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -77,7 +81,8 @@ func (b *Book) MarkPending(key [16]byte, id ID) {
 	}
 }
 
-// Acknowledge says that the outcome of these events is known as far as there is any.
+// Acknowledge ends the pending state of the events with these keys. Call it after their handlers, if any,
+// were counted.
 func (b *Book) Acknowledge(keys ...[16]byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -93,7 +98,7 @@ func (b *Book) Acknowledge(keys ...[16]byte) {
 	}
 }
 
-// Change has f change the outcome of an event, and returns what that is now.
+// Change calls f to update the outcome of an event, and returns the new outcome.
 func (b *Book) Change(id ID, f func(*Outcome)) Outcome {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -113,14 +118,15 @@ func (b *Book) Change(id ID, f func(*Outcome)) Outcome {
 	return now.Outcome
 }
 
-// finishLocked puts an event into the ring, and forgets the oldest there.
+// finishLocked adds an event to the ring of finished events. If the ring is full, it removes the oldest
+// event.
 func (b *Book) finishLocked(id ID) {
 	if len(b.finishedRing) < maxFinished {
 		b.finishedRing = append(b.finishedRing, id)
 		return
 	}
 	oldest := b.finishedRing[b.oldestIndex]
-	if entry := b.entries[oldest]; entry.Waiting > 0 { // a handler has to do with it again
+	if entry := b.entries[oldest]; entry.Waiting > 0 { // a handler is waiting again, so keep the entry
 		entry.isInRing = false
 		b.entries[oldest] = entry
 	} else {
@@ -130,20 +136,19 @@ func (b *Book) finishLocked(id ID) {
 	b.oldestIndex = (b.oldestIndex + 1) % maxFinished
 }
 
-// MinVersion is the minor version of the gossip protocol from which on nodes pass such a query on.
+// MinVersion is the first minor version of the gossip protocol whose nodes forward outcome queries.
 const MinVersion = 2
 
-// MaxEvents is how many events one question is about: as many as fit its payload, with two ids for
-// each.
+// MaxEvents is the maximum number of events in one query. Each event takes two ids in the payload.
 const MaxEvents = maxIDs / 2
 
 const maxIDs = 32
 
-// An answer has three numbers for each id, and the first release refuses any other. So a host answers
-// for two ids of an event: for its own with what has run, and for its opposite with what will never
-// run. A host that does not know of the latter answers 0.
+// An answer has three numbers for each id, and the first release rejects any other format. So a query has two
+// ids for each event. The event's own id gets the counts of waiting, finished and failed runs. The inverted
+// id gets the counts of runs that will never happen, for which older hosts answer 0.
 
-// invertID returns an id with all bits inverted.
+// invertID returns id with all bits inverted.
 func invertID(id ID) ID {
 	for i := range id {
 		id[i] ^= 0xff
@@ -151,10 +156,10 @@ func invertID(id ID) ID {
 	return id
 }
 
-// answerEntry are the answer for one id.
+// answerEntry holds the three numbers that answer one id.
 type answerEntry [3]uint32
 
-// Question is the payload of a query about events.
+// Question returns the payload of a query for the outcomes of events.
 func Question(events []ID) []byte {
 	var payload []byte
 	for _, id := range events {
@@ -164,7 +169,7 @@ func Question(events []ID) []byte {
 	return payload
 }
 
-// Answer returns what this host says to a question.
+// Answer returns the encoded outcomes for the payload of a query.
 func (b *Book) Answer(question []byte) ([]byte, error) {
 	const size = len(ID{})
 	if len(question) == 0 || len(question)%size != 0 || len(question) > maxIDs*size {
@@ -183,7 +188,8 @@ func (b *Book) Answer(question []byte) ([]byte, error) {
 	return cose.Marshal(all)
 }
 
-// Read returns what a host says about so many events, in the order in which it was asked.
+// Read decodes the answer of a host to a question about the given number of events. The outcomes are in the
+// order of the question.
 func Read(answer []byte, events int) ([]Outcome, error) {
 	var all []answerEntry
 	if err := cose.Unmarshal(answer, &all); err != nil {

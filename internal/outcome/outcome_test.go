@@ -12,7 +12,7 @@ func number(n int) (id ID) {
 	return id
 }
 
-// An event may wait for a slow handler while others come and go.
+// An event may wait for a slow handler while many other events finish.
 func TestBookEvictsOldestFinishedEvents(t *testing.T) {
 	const waits = 10 * maxFinished
 	var b Book
@@ -21,7 +21,7 @@ func TestBookEvictsOldestFinishedEvents(t *testing.T) {
 		b.Change(number(i), func(o *Outcome) { o.Waiting = 1 })
 		b.Change(number(i), func(o *Outcome) { o.Waiting--; o.Runs++ })
 		if i == 0 {
-			b.Change(number(0), func(o *Outcome) { o.Waiting++ }) // its run is repeated
+			b.Change(number(0), func(o *Outcome) { o.Waiting++ }) // the handler runs again
 		}
 	}
 	if len(b.entries) != maxFinished+2 || len(b.finishedRing) != maxFinished {
@@ -52,12 +52,12 @@ func TestBookEvictsOldestFinishedEvents(t *testing.T) {
 	}
 }
 
-// Between an event's arrival and the word of its handlers nobody may take it for done.
+// An event must not appear finished between its arrival and the count of its handlers.
 func TestUnacknowledgedEventCountsAsWaiting(t *testing.T) {
 	var b Book
 	b.MarkPending(number(1), number(7))
 	b.MarkPending(number(1), number(7)) // delivered again
-	b.MarkPending(number(2), number(7)) // another client's, of the same id
+	b.MarkPending(number(2), number(7)) // event of another client with the same id
 	b.Acknowledge(number(1), number(3))
 	if got := b.Of(number(7)); got.Waiting == 0 {
 		t.Errorf("got %+v while one is not acknowledged", got)
@@ -90,7 +90,7 @@ func TestAnswerIsInTheOrderOfTheQuestion(t *testing.T) {
 	}
 }
 
-// Released hosts and commands know three numbers for each id, and no opposite ids.
+// Released hosts and commands expect three numbers for each id, and do not know inverted ids.
 func TestOutcomeIsUnderstoodByEarlierReleases(t *testing.T) {
 	var b Book
 	b.Change(number(1), func(o *Outcome) { *o = Outcome{Runs: 2, Failures: 1, Dropped: 3} })

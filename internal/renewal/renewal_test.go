@@ -12,12 +12,12 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// credentialWithLife is a credential with that life, signed now, that ends after left.
+// credentialWithLife returns a credential with the lifetime life that expires at now + left.
 func credentialWithLife(life, left time.Duration, now time.Time) *pki.Credential {
 	return &pki.Credential{NotBefore: now.Add(left - life - pki.Backdate), NotAfter: now.Add(left)}
 }
 
-// Whatever the life, tries begin soon, get rarer, and are many in the third that is left.
+// For any lifetime, the first retry is soon, and many attempts fit into the last third.
 func TestRenewalIsTriedOftenEnough(t *testing.T) {
 	for _, life := range []time.Duration{pki.MinLife, 10 * time.Minute, 30 * 24 * time.Hour, 365 * 24 * time.Hour} {
 		var tries retryState
@@ -39,7 +39,7 @@ func TestRenewalIsTriedOftenEnough(t *testing.T) {
 	}
 }
 
-// A node that is shut out tries every minute, and says at once and then every hour why.
+// A node with an expired certificate tries every minute. It logs the error at once and then every hour.
 func TestExpiredNodeTriesEveryMinute(t *testing.T) {
 	var tries retryState
 	start := time.Now()
@@ -59,7 +59,8 @@ func TestExpiredNodeTriesEveryMinute(t *testing.T) {
 	}
 }
 
-// A reload may bring a certificate that ends sooner than the one before. It is renewed in its own time.
+// A reload may install a certificate that expires sooner than the previous certificate. Its own lifetime then
+// sets the time of the renewal.
 func TestCertificateThatAReloadBringsIsRenewedInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rootKey, key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), ed25519.NewKeyFromSeed([]byte("the seed of the key of this node"))

@@ -1,8 +1,8 @@
-// Package reply is what a node says to a query, signed with the node's key.
+// Package reply signs and verifies the replies of nodes to queries.
 //
-// A reply goes to the node that collects for the client, perhaps through others,
-// and from there to the client. None of them can make or alter one: the client
-// itself checks who signed it.
+// A [Reply] travels to the node that collects replies for the client, possibly through relays, and from there
+// to the client. These nodes cannot forge or alter a reply, because the client itself verifies the signature
+// ([Signed.Verify]).
 package reply
 
 import (
@@ -14,34 +14,35 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// label is what a reply's signature is for.
+// label is the domain separation label of reply signatures.
 const label = "secgossip/1 reply"
 
-// MaxReason is how many bytes say why a handler failed.
+// MaxReason is the maximum size in bytes of the payload of a Failed reply.
 const MaxReason = 128
 
-// Limits of replies. Around its payload a reply has 100 bytes of COSE, 1 map, 18
-// query, 66 node, 2 kind and 6 in front of the payload: 193.
+// Limits of replies, in bytes. A signed reply adds at most 193 bytes to its payload: 100 for COSE, 1 for the
+// map, 18 for the query, 66 for the node, 2 for the kind and 6 for the payload header.
 const (
 	MaxPayload = 1 << 20
 	MaxSize    = MaxPayload + 256
 	maxNode    = 63
 )
 
-// Kind is what a reply says.
+// Kind is the type of a reply.
 type Kind uint8
 
-// The kinds. A node says each at most once to a query, and of those that are final only one.
+// The kinds of replies. For one query, a node sends each kind at most once, and only one final kind.
 const (
 	Ack     Kind = 1 // the query has arrived
-	Answer  Kind = 2 // the payload; final
-	Nothing Kind = 3 // no answer will come from this node: nobody there has one; final
-	Running Kind = 4 // a handler still runs; an answer may come
-	Busy    Kind = 5 // the handlers have events to run for first; an answer may come
-	Failed  Kind = 6 // no answer will come: a handler failed, and the payload says how; final
+	Answer  Kind = 2 // the payload is the answer; final
+	Nothing Kind = 3 // the node has no answer; final
+	Running Kind = 4 // a handler is still running; an answer may follow
+	Busy    Kind = 5 // the handlers must process events first; an answer may follow
+	Failed  Kind = 6 // a handler failed, and the payload has the reason; final
 )
 
-// Explains reports whether it says why there is no answer. Protocol 5.7.
+// Explains reports whether the kind gives a reason for a missing answer: Running, Busy or Failed. Protocol
+// 5.7.
 func (k Kind) Explains() bool { return k >= Running }
 
 func (k Kind) String() string {
@@ -62,12 +63,12 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind %d", uint8(k))
 }
 
-// Reply is what a node says to a query.
+// Reply is the response of a node to a query.
 type Reply struct {
-	Query   [16]byte // its id
-	Node    string   // the name of the node that signs
+	Query   [16]byte // id of the query
+	Node    string   // name of the node that signs the reply
 	Kind    Kind
-	Payload []byte // of an answer, or how a handler failed; nil when empty
+	Payload []byte // the answer, or the reason of a failure; nil if empty
 }
 
 // body is the signed CBOR map.
@@ -78,13 +79,13 @@ type body struct {
 	Payload []byte   `cbor:"4,keyasint,omitempty"`
 }
 
-// Signed is a reply as it travels. It proves nothing before Verify.
+// Signed is a parsed reply with its signature. Its content must not be trusted before Verify succeeds.
 type Signed struct {
 	Reply
 	message cose.Message
 }
 
-// ErrTooLarge says that an answer is longer than MaxPayload.
+// ErrTooLarge is returned if an answer is longer than MaxPayload.
 var ErrTooLarge = errors.New("answer is too large")
 
 // Sign signs r with the node's key, for one cluster.
@@ -95,7 +96,7 @@ func Sign(key crypto.Signer, cluster [32]byte, r Reply) ([]byte, error) {
 	return cose.SignBody(key, cose.Context(label, cluster), body{Query: r.Query, Node: r.Node, Kind: uint8(r.Kind), Payload: r.Payload})
 }
 
-// Parse reads a signed reply. It does not verify it.
+// Parse parses a signed reply without verifying it.
 func Parse(raw []byte) (Signed, error) {
 	if len(raw) > MaxSize {
 		return Signed{}, fmt.Errorf("reply of %d bytes: %w", len(raw), ErrTooLarge)
@@ -112,7 +113,7 @@ func Parse(raw []byte) (Signed, error) {
 	return s, nil
 }
 
-// Verify reports whether key, which must be that of the node s.Node, signed it.
+// Verify returns an error unless key signed the reply. The caller must pass the key of the node s.Node.
 func (s Signed) Verify(key ed25519.PublicKey, cluster [32]byte) error {
 	return s.message.Verify(key, cose.Context(label, cluster))
 }

@@ -1,4 +1,5 @@
-// Package succession is what hosts say about the root of their cluster, while one takes the place of another.
+// Package succession encodes the [State] that each host reports during the replacement of the cluster's root
+// key.
 package succession
 
 import (
@@ -9,28 +10,29 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// MinVersion is the minor version of the gossip protocol from which on a host can follow another root.
+// MinVersion is the first minor version of the gossip protocol that supports the replacement of a root key.
 const MinVersion = 6
 
-// State is how far a host is. It answers the query rpcauth.RootQuery, and the host signs it as any answer.
+// State is the progress of a host in the replacement of a root key. It is the answer to the query
+// rpcauth.RootQuery, and is signed like any other answer.
 type State struct {
-	Root     [16]byte `cbor:"1,keyasint"`           // id of the newest root's key that the host trusts
-	Ready    bool     `cbor:"2,keyasint,omitempty"` // its certificates need no earlier root, and that is on its disk
-	Replaced bool     `cbor:"3,keyasint,omitempty"` // it believes no earlier root any more
-	Issuer   [16]byte `cbor:"4,keyasint"`           // of a keeper, the id of its issuer's key; else zeros
-	Problem  string   `cbor:"5,keyasint,omitempty"` // why it cannot follow
+	Root     [16]byte `cbor:"1,keyasint"`           // id of the newest root key that the host trusts
+	Ready    bool     `cbor:"2,keyasint,omitempty"` // the host's certificates on disk need no earlier root key
+	Replaced bool     `cbor:"3,keyasint,omitempty"` // the host no longer trusts any earlier root key
+	Issuer   [16]byte `cbor:"4,keyasint"`           // id of a keeper's issuing key; otherwise zero
+	Problem  string   `cbor:"5,keyasint,omitempty"` // reason why the host cannot switch to the new root key
 }
 
-// maxProblem is how long a problem can be, in bytes.
+// maxProblem is the maximum length of State.Problem in bytes.
 const maxProblem = 256
 
 // Answer encodes the state.
 func (s State) Answer() ([]byte, error) {
-	s.Problem = strings.ToValidUTF8(s.Problem[:min(len(s.Problem), maxProblem)], "") // without half a character at the end
+	s.Problem = strings.ToValidUTF8(s.Problem[:min(len(s.Problem), maxProblem)], "") // drop a partial character at the end
 	return cose.Marshal(s)
 }
 
-// Read reads what Answer writes. It comes from a host that may lie about itself.
+// Read parses the output of State.Answer. The content is only the claim of the answering host.
 func Read(answer []byte) (State, error) {
 	var s State
 	if err := cose.Unmarshal(answer, &s); err != nil {

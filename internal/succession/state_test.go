@@ -17,7 +17,7 @@ func TestProblemIsTruncatedAtCharacterBoundary(t *testing.T) {
 	}
 }
 
-// FuzzReadThenAnswerIsTheSame holds that each state has one encoding.
+// Each state that parses has exactly one encoding.
 func FuzzReadThenAnswerIsTheSame(f *testing.F) {
 	for _, s := range []State{{}, {Root: [16]byte{1}, Ready: true, Replaced: true, Issuer: [16]byte{2}, Problem: "disk full"}} {
 		raw, err := s.Answer()

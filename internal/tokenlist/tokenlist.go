@@ -1,5 +1,5 @@
-// Package tokenlist remembers the tokens that a host has issued to clients, so that an operator can
-// list them.
+// Package tokenlist stores the tokens that a host has issued to clients in a [Folder], so that an operator
+// can list them.
 package tokenlist
 
 import (
@@ -18,19 +18,19 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// Folder holds a file for each token, with its text. A file's name is the end of the token, in
-// seconds since 1970, and its id: so several processes can write at once, and those that have ended
-// are found without reading them.
+// Folder is the path of a directory with one text file for each token. The file name is the expiry in seconds
+// since 1970 and the token id. So several processes can write at once, and expired tokens can be found
+// without reading them.
 type Folder string
 
-// Max is how many tokens a folder holds. Those that end first go.
+// Max is the maximum number of tokens in a folder. Add removes the tokens that expire first.
 const Max = 10_000
 
-// maxToken is more than the text of any token, in bytes.
+// maxToken is the maximum size of a token file in bytes.
 const maxToken = 4 << 10
 
-// Add remembers a token. Of one that is renewed again and again it keeps the latest two, so that others keep their
-// room. Expired tokens stay until their room is needed, because the clock may be ahead.
+// Add stores a token. It keeps only the latest two versions of a renewed token, so that renewals do not
+// displace other tokens. Expired tokens stay until their room is needed, because the clock may be ahead.
 func (f Folder) Add(raw []byte) error {
 	token, err := rpcauth.InspectToken(raw)
 	if err != nil {
@@ -43,11 +43,11 @@ func (f Folder) Add(raw []byte) error {
 	if err != nil {
 		return err
 	}
-	former := false // the latest file of the same token, which is renewed, was found
+	former := false // the latest earlier version of this token was found
 	for i, name := range slices.Backward(names) {
 		same := strings.HasSuffix(name, "-"+token.IDText())
 		if i <= len(names)-Max || same && former {
-			_ = os.Remove(filepath.Join(string(f), name)) // the next one tries again
+			_ = os.Remove(filepath.Join(string(f), name)) // the next Add tries again
 		}
 		former = former || same
 	}
@@ -59,8 +59,9 @@ func (f Folder) Add(raw []byte) error {
 	return disk.SyncFolder(string(f))
 }
 
-// List returns the tokens that have not ended, those that end first before the others. One that was
-// renewed follows the former one, with the same id. Without the folder there are none. A file that does not read is left out: a power cut may leave one.
+// List returns the unexpired tokens, sorted by expiry. A renewed token appears after its former version, with
+// the same id. A missing folder is an empty list. List skips unreadable files, which a power failure may
+// leave.
 func (f Folder) List(now time.Time) ([]*rpcauth.Token, error) {
 	names, err := f.listNames()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -101,7 +102,7 @@ func readToken(path string) *rpcauth.Token {
 	return token
 }
 
-// listNames returns the names of the files, those that end first before the others.
+// listNames returns the names of the token files, sorted by expiry.
 func (f Folder) listNames() ([]string, error) {
 	entries, err := os.ReadDir(string(f))
 	if err != nil {
@@ -119,7 +120,7 @@ func (f Folder) listNames() ([]string, error) {
 
 func isTokenExpired(name string, now time.Time) bool { return expiryOf(name) < now.Unix() }
 
-// expiryOf returns the end of a token by the name of its file; 0 if it is no such file.
+// expiryOf returns the expiry in the name of a token file, or 0 for another name.
 func expiryOf(name string) int64 {
 	end, _, _ := strings.Cut(name, "-")
 	seconds, err := strconv.ParseInt(end, 10, 64)

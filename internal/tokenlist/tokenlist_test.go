@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// newAuthority makes a root that signs tokens.
+// newAuthority returns a root CA that signs tokens.
 func newAuthority(t *testing.T, now time.Time) *pki.Authority {
 	t.Helper()
 	_, key, _ := ed25519.GenerateKey(nil)
@@ -70,7 +70,7 @@ func TestTokensAreListedUntilTheyEnd(t *testing.T) {
 	if got := names(now); got != "short long" {
 		t.Errorf("got %q", got)
 	}
-	// What a power cut or a person has left there is none.
+	// List skips files that a power failure or a person has left.
 	for name, text := range map[string]string{
 		"9999999999-00000000000000000000000000000000": "sgt_half", "9999999999-11": "", "README": "x", "9999999999-22": strings.Repeat("x", maxToken+1),
 	} {
@@ -81,14 +81,14 @@ func TestTokensAreListedUntilTheyEnd(t *testing.T) {
 	if got := names(now.Add(2 * time.Hour)); got != "long" {
 		t.Errorf("two hours later: got %q", got)
 	}
-	// While this one is added, the clock is ahead.
+	// Add a token while the clock is ahead.
 	add("next", time.Hour, now.Add(24*time.Hour))
 	if got := names(now); got != "short long next" {
 		t.Errorf("when the clock is right again: got %q", got)
 	}
 }
 
-// A client that cannot save its token has it renewed again and again.
+// A client that cannot save its token renews it repeatedly.
 func TestOnlyTwoVersionsOfRenewedTokenAreKept(t *testing.T) {
 	now := time.Now()
 	by, f := newAuthority(t, now), Folder(filepath.Join(t.TempDir(), "issued"))
@@ -115,7 +115,7 @@ func TestOnlyTwoVersionsOfRenewedTokenAreKept(t *testing.T) {
 	}
 }
 
-// Whoever has the text of a token has half of what lets a client in.
+// A token is one of the two things that a client needs to authenticate.
 func TestTokenFilesAreReadableOnlyByOwner(t *testing.T) {
 	now := time.Now()
 	by, f := newAuthority(t, now), Folder(filepath.Join(t.TempDir(), "issued"))
