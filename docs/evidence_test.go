@@ -34,7 +34,7 @@ var defences = map[string]string{
 		"TestNewcomerGetsInThroughACrowd TestSourcesOfMembersAreKnown TestNobodyStaysUnproven " +
 		"TestClientConnectsDuringConnectionFlood TestKnownSourceGetsReservedSlot TestConnectionsOfClientsAreBounded " +
 		"TestCallsAreAnsweredDuringConnectionFlood TestRecentSourcesAreBounded TestServeNeitherSpinsNorEnds " +
-		"TestEightHandlersFitInTheDefaultLimit TestTooFewDescriptorsAreRefusedWithWhatToDo TestSilentOnesMakeRoomFirst " +
+		"TestEightHandlersFitInTheDefaultLimit TestLowDescriptorLimitIsRefusedWithAHint TestSilentOnesMakeRoomFirst " +
 		"TestServeWaitsForEvictedHandler TestCarriersLeaveRoomForOtherStreams TestCarrierWithoutPacketsEnds " +
 		"TestCarriersThatWeOpenAreBounded",
 	"N09": "TestHandshakeThatWaitsHasNoTurn TestHandshakesOfAThiefDelayNoMember TestClientConnectsDuringConnectionFlood",
@@ -276,10 +276,10 @@ var defences = map[string]string{
 		"TestAgreementsThatAreOverAreWiped",
 	"L04": "TestNothingIsInheritedFromTheAgentsEnvironment TestHandlerHasThreeDescriptors",
 	"L05": "TestSetuidProgramGainsNothing TestEscapesAreContained TestKernelConfirmsTheConfinement " +
-		"TestBoundingSetIsVerified TestRootIsNeverWhoHandlersRunAs TestRootShimIsRefused " +
+		"TestBoundingSetIsVerified TestHandlersNeverRunAsRoot TestRootShimIsRefused " +
 		"TestNothingRunsWhenAStepOfTheConfinementFails",
 	"L06": "TestProgramThatOthersCanChangeIsRefused TestProgramOfAnotherUserIsRefused " +
-		"TestWhatWasCheckedRunsThoughItsPathMeansAnotherFile TestExchangingTheProgramNeverRunsTheUncheckedOne " +
+		"TestCheckedProgramRunsEvenIfItsPathIsReplaced TestExchangingTheProgramNeverRunsTheUncheckedOne " +
 		"TestProgramIsCheckedBeforeEveryRun TestProgramOfACommandLineIsChecked",
 	"L07": "TestEveryReaderRefusesUnsafeFiles TestSecretsOnVolumes TestLinksOfOthersAreNotFollowed " +
 		"TestStagedFileTakesOnlyAFreeName TestEveryWriterRefusesToOverwrite TestUnusableWritablePathsAreRefused " +
@@ -288,18 +288,18 @@ var defences = map[string]string{
 		"TestLimitsHold TestForkBombIsHarmless TestHandlerCannotSignalTheAgent TestNothingSurvivesTheEndOfAHandler " +
 		"TestHandlerEndsWithItsAgent TestRemovalStaysInsideTheTree TestLimitsAreThoseOfTheHandler " +
 		"TestHandlerReadsOnlyItsReadablePaths TestNamespaceOfTheAgentIsRefused TestMissingCallFilterIsRefused " +
-		"TestEscapedProcessDoesNotHoldTheRun TestEscapesAreContained TestHandlersRunInContainersAsPeopleRunThem " +
+		"TestEscapedProcessDoesNotHoldTheRun TestEscapesAreContained TestHandlersRunInCommonContainerSetups " +
 		"TestProcessesElsewhereDoNotCount TestNothingOutlivesARun TestNothingOutlivesTheTimeLimit " +
-		"TestCgroupAloneEndsEverything TestUnreadableAgentGivesNamespaces " +
+		"TestCgroupAloneEndsEverything TestNonDumpableAgentCanCreateNamespaces " +
 		"TestCgroupHasItsLimitsFirstAndIsKilledLast TestRunWithoutItsCgroupIsRefused TestForeignCallsAreRefused " +
-		"TestProcessOneHoldsNothingForTheProgram TestOrphansAreReapedWhileTheProgramRuns " +
+		"TestProgramCannotInspectProcessOne TestOrphansAreReapedWhileTheProgramRuns " +
 		"TestSelfTestFindsEveryLayerThatThisMachineHas TestSelfTestFindsALayerThatDoesNotHold " +
 		"TestEveryTrialSucceedsWithoutALayer TestNetworkSettingControlsConnections " +
-		"TestRunSaysThatItAskedForTheNetwork TestPreforkedShimHasNothingBeforeItsJob " +
+		"TestResultReportsARefusedNetworkSocket TestPreforkedShimHasNothingBeforeItsJob " +
 		"TestPreforkedShimDoesNothingWithoutItsAgent TestPreforkedShimEndsWithItsAgent " +
 		"TestReloadAndCloseEndUnusedShims TestPreforkedShimRunsOneJobAndEnds " +
 		"TestPreforkedShimFromBeforeAChangeIsNotUsed TestProviderIsConfinedAsAHandlerIs " +
-		"TestProviderThatNeverEndsIsKilledInTime TestScratchHoldsSoManyFiles",
+		"TestProviderThatNeverEndsIsKilledInTime TestNumberOfScratchFilesIsLimited",
 	"L09": "TestNodeUnlocksOnlyWithItsOwnSecret TestKilledResealLeavesANodeThatOpens " +
 		"TestResealReencryptsAllSecretFiles TestSealOnlyLockerCanStillEncrypt TestForeignUnlockKeysAreRefused " +
 		"TestEveryFlippedByteOfASealedFileIsRefused TestEveryTruncationOfASealedFileIsRefused TestShortPassphrasesAndBadWorkFactorsAreRefused " +
@@ -340,8 +340,8 @@ var defences = map[string]string{
 	"L13": "TestMutatingCommandsNeedAllow TestRequestsNeedTheAuthKey TestListenAcceptsOnlyLoopback " +
 		"TestIdleConnectionsDoNotBlockAProgram TestStalledProgramsTimeOut TestLongRequestIsRefusedWithAReason " +
 		"TestOtherProtocolsAreRefused",
-	"L14": "TestHandlerCanRequestOnlyItsOwnActions TestOnlyWhoHasTheHandleGetsAnAnswer FuzzRequestIsANameOrNothing " +
-		"TestActionRunsAloneAndAsItself TestActionEndsAtItsLimitAndWithItsAgent TestActionsThatOthersCouldChangeAreRefused",
+	"L14": "TestHandlerCanRequestOnlyItsOwnActions TestOnlyProcessesWithTheHandleGetAnAnswer FuzzRequestIsANameOrNothing " +
+		"TestActionInheritsOnlyTheAgentsUser TestActionEndsAtItsLimitAndWithItsAgent TestActionsThatOthersCouldChangeAreRefused",
 }
 
 // claimsOfSerf are what Serf's own tests claim to its users, and the tests here that claim the

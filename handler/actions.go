@@ -68,7 +68,7 @@ func (c *sharedAction) awaitFreshOutcome(ctx context.Context, r *Runner, limit t
 	case <-run.done:
 		return run.outcome
 	case <-ctx.Done():
-		return action.Refused("nobody waited for its end")
+		return action.NotCompleted("nobody waited for its end")
 	}
 }
 
@@ -79,7 +79,7 @@ func (c *sharedAction) run(r *Runner, run *actionRun, asker []any) {
 	select {
 	case <-c.slot:
 	case <-r.ctx.Done():
-		run.outcome = action.Refused("not run: the agent is stopping")
+		run.outcome = action.NotCompleted("not run: the agent is stopping")
 		return
 	}
 	c.mu.Lock()
@@ -89,7 +89,7 @@ func (c *sharedAction) run(r *Runner, run *actionRun, asker []any) {
 	begin := time.Now()
 	defer time.AfterFunc(actionPause, func() { c.slot <- struct{}{} })
 	if err := checkPrograms(c.Line); err != nil {
-		run.outcome = action.Refused("not run: " + err.Error())
+		run.outcome = action.NotCompleted("not run: " + err.Error())
 	} else {
 		var output []byte
 		run.outcome, output = c.Run(r.ctx, limit, r.stopping)
@@ -126,7 +126,7 @@ func (r *Runner) actionsFor(spec Spec, others []*worker) map[string]*sharedActio
 
 // actionRequests tracks the actions that one run of a handler requests.
 type actionRequests struct {
-	socket       *action.Door
+	socket       *action.Socket
 	firstFailure string   // name of the first failed action; read it after the socket is closed
 	notes        []string // one note per failed action; read it after the socket is closed
 }
@@ -139,7 +139,7 @@ func (w *worker) openActionSocket(r *Runner, e *Event, run *sandbox.Run) (a *act
 		return a, nil
 	}
 	a.socket, err = action.Open(w.config.SpillDir, func(ctx context.Context, name string) action.Outcome {
-		outcome := action.Refused("its handler may not ask for it; fix: name it by actions in the handler's settings")
+		outcome := action.NotCompleted("its handler may not ask for it; fix: name it by actions in the handler's settings")
 		outcome.Forbidden = true
 		if c := w.actions[name]; c != nil {
 			asker := []any{"handler", w.number.Load(), "program", w.spec.Program, "event", e.filterText()}
@@ -152,7 +152,7 @@ func (w *worker) openActionSocket(r *Runner, e *Event, run *sandbox.Run) (a *act
 		return outcome
 	})
 	if err == nil {
-		run.Passed, run.PassedAs = a.socket.Handle(), action.Descriptor
+		run.ExtraFile, run.ExtraFD = a.socket.Handle(), action.Descriptor
 	}
 	return a, err
 }

@@ -15,8 +15,8 @@ type limit struct {
 	resource, pronoun  string
 	setting            string
 	errorPattern       func() *regexp.Regexp
-	signal             syscall.Signal                     // signal that the kernel sends at this limit, or 0
-	isReportedByKernel func(reached sandbox.Reached) bool // reads the kernel's counter; nil if there is none
+	signal             syscall.Signal                           // signal that the kernel sends at this limit, or 0
+	isReportedByKernel func(reached sandbox.ReachedLimits) bool // reads the kernel's counter; nil if there is none
 }
 
 // fileTooLarge is SIGXFSZ on Linux. Package syscall does not define that signal on all platforms.
@@ -27,14 +27,14 @@ var limits = []limit{
 		resource: "memory", pronoun: "it", setting: "memory",
 		errorPattern: pattern.New(`(?im)cannot allocate memory|\bout of memory\b|insufficient memory|not enough memory|MemoryError\b|\bbad_alloc\b|\bENOMEM\b|` +
 			`memory exhausted|os::commit_memory|could not reserve enough space|GC heap initialization failed`),
-		isReportedByKernel: func(r sandbox.Reached) bool { return r.Memory },
+		isReportedByKernel: func(r sandbox.ReachedLimits) bool { return r.Memory },
 	},
 	{
 		// A thread that gets no memory for its stack causes the same messages.
 		resource: "processes or threads", pronoun: "them", setting: "processes, and memory if it has few,",
 		errorPattern: pattern.New(`(?im)can(?:'t|not) start new thread|can(?:'t|not) fork|unable to create (?:new )?native thread|pthread_create.*(?:fail|unavailable)|` +
 			`failed to create new OS thread|(?:fork|clone|thread|process|spawn)\S* .*(?:resource temporarily unavailable|\bEAGAIN\b)|(?s:fork.{0,200}\[Errno 11\])`),
-		isReportedByKernel: func(r sandbox.Reached) bool { return r.Processes },
+		isReportedByKernel: func(r sandbox.ReachedLimits) bool { return r.Processes },
 	},
 	{
 		resource: "open files", pronoun: "them", setting: "open-files",
@@ -47,7 +47,7 @@ var limits = []limit{
 	{
 		resource: "in the temporary folder", pronoun: "it", setting: "scratch-size",
 		errorPattern:       pattern.New(`(?i)secgossip-run-.*no space left on device|no space left on device.*secgossip-run-`),
-		isReportedByKernel: func(r sandbox.Reached) bool { return r.Scratch },
+		isReportedByKernel: func(r sandbox.ReachedLimits) bool { return r.Scratch },
 	},
 }
 

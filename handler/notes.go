@@ -29,7 +29,7 @@ func collectNotes(r sandbox.Result) (notes []string, undone bool) {
 	if hiddenProcess().Match(r.Stderr.Bytes()) {
 		notes = append(notes, "refused: signals to processes that the run did not start; to have the agent send them, name the command in actions, and call `secgossip action NAME` in its place")
 	}
-	if r.Offline || networkRefusal().Match(r.Stderr.Bytes()) {
+	if r.TriedNetwork || networkRefusal().Match(r.Stderr.Bytes()) {
 		notes = append(notes, "refused: the network; to allow it, set network: yes in its entry of handlers, or handler-network: yes for all")
 	}
 	for _, limit := range limits {

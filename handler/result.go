@@ -66,7 +66,7 @@ func resultOf(r sandbox.Result) Result {
 	notes, undone := collectNotes(r)
 	return Result{
 		Started: r.Started, ExitCode: r.ExitCode, Err: r.Err, Stdout: r.Stdout, Stderr: r.Stderr,
-		wasPreforked: r.Preforked, signal: r.Signal, answer: r.Whole, Notes: notes, isIncomplete: undone,
+		wasPreforked: r.Preforked, signal: r.Signal, answer: r.WholeStdout, Notes: notes, isIncomplete: undone,
 	}
 }
 

@@ -203,11 +203,11 @@ func (s Settings) Check() error {
 	within("timeout", s.Timeout <= maxTimeout, s.Timeout, "1s", "1h")
 	within("concurrency", s.Concurrency >= 1 && s.Concurrency <= maxConcurrency, s.Concurrency, 1, maxConcurrency)
 	within("queue", s.Queue >= 1 && s.Queue <= maxQueue, s.Queue, 1, maxQueue)
-	within("memory", s.Memory >= sandbox.LeastMemory && s.Memory <= maxMemory, s.Memory, "4MiB", "64GiB")
-	within("processes", s.Processes >= 1 && s.Processes <= sandbox.MostProcesses, s.Processes, 1, sandbox.MostProcesses)
-	within("open-files", s.OpenFiles >= sandbox.LeastOpenFiles && s.OpenFiles <= maxOpenFiles, s.OpenFiles, sandbox.LeastOpenFiles, maxOpenFiles)
-	within("file-size", s.FileSize >= sandbox.LeastFileSize && s.FileSize <= maxFileSize, s.FileSize, "1KiB", "64GiB")
-	within("scratch-size", s.ScratchSize >= sandbox.LeastScratchSize && s.ScratchSize <= maxMemory, s.ScratchSize, "1MiB", "64GiB")
+	within("memory", s.Memory >= sandbox.MinMemory && s.Memory <= maxMemory, s.Memory, "4MiB", "64GiB")
+	within("processes", s.Processes >= 1 && s.Processes <= sandbox.MaxProcesses, s.Processes, 1, sandbox.MaxProcesses)
+	within("open-files", s.OpenFiles >= sandbox.MinOpenFiles && s.OpenFiles <= maxOpenFiles, s.OpenFiles, sandbox.MinOpenFiles, maxOpenFiles)
+	within("file-size", s.FileSize >= sandbox.MinFileSize && s.FileSize <= maxFileSize, s.FileSize, "1KiB", "64GiB")
+	within("scratch-size", s.ScratchSize >= sandbox.MinScratchSize && s.ScratchSize <= maxMemory, s.ScratchSize, "1MiB", "64GiB")
 	if s.Input != InputSerf && s.Input != InputJSON {
 		problems = append(problems, fmt.Errorf("input %q: it is %q or %q", s.Input, InputSerf, InputJSON))
 	}

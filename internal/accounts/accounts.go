@@ -34,8 +34,8 @@ func IsUnknown(err error) bool {
 
 // directory is the program that asks all directories of this host (nsswitch.conf).
 type directory struct {
-	path     string
-	patience time.Duration
+	path    string
+	timeout time.Duration
 }
 
 // getent takes a moment, but a directory on the network may not answer at all.
@@ -92,19 +92,19 @@ func (d directory) lookUpEntry(database, name string, count int) ([]string, erro
 	if name == "" || strings.HasPrefix(name, "-") || strings.ContainsAny(name, "\x00\n:") {
 		return nil, nil // no name, but perhaps an option
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), d.patience)
+	ctx, cancel := context.WithTimeout(context.Background(), d.timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, d.path, database, name)
 	cmd.Env, cmd.Dir = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C"}, "/"
 	cmd.WaitDelay = time.Second
-	var entry limited
+	var entry limitedBuffer
 	cmd.Stdout = &entry
 	err := cmd.Run()
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil // this host has no directory but the files
 	case ctx.Err() != nil:
-		return nil, fmt.Errorf("the directories of this host do not answer: `getent %s %s` took longer than %v", database, name, d.patience)
+		return nil, fmt.Errorf("the directories of this host do not answer: `getent %s %s` took longer than %v", database, name, d.timeout)
 	case err != nil:
 		return nil, nil // by its exit code there is none
 	}
@@ -116,10 +116,10 @@ func (d directory) lookUpEntry(database, name string, count int) ([]string, erro
 	return fields, nil
 }
 
-// limited keeps the first maxEntry bytes.
-type limited struct{ strings.Builder }
+// limitedBuffer keeps the first maxEntry bytes.
+type limitedBuffer struct{ strings.Builder }
 
-func (l *limited) Write(p []byte) (int, error) {
+func (l *limitedBuffer) Write(p []byte) (int, error) {
 	if l.Len()+len(p) > maxEntry {
 		return 0, io.ErrShortWrite
 	}

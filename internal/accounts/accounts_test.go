@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// fake is a host whose directory has a user and a group that its files lack.
-func fake(t *testing.T, script string) directory {
+// fakeDirectory is a host whose directory has a user and a group that its files lack.
+func fakeDirectory(t *testing.T, script string) directory {
 	t.Helper()
 	if runtime.GOOS == "windows" {
 		t.Skip("needs a shell")
@@ -31,7 +31,7 @@ esac
 `
 
 func TestUsersAndGroupsOfADirectoryAreFound(t *testing.T) {
-	d := fake(t, ldap)
+	d := fakeDirectory(t, ldap)
 	for _, name := range []string{"ldap-deploy", "54321"} {
 		if got, err := d.user(name); err != nil || got.Uid != "54321" || got.Gid != "54322" || got.HomeDir != "/srv/deploy" {
 			t.Errorf("%s: got %+v, %v", name, got, err)
@@ -47,8 +47,8 @@ func TestUsersAndGroupsOfADirectoryAreFound(t *testing.T) {
 	}
 }
 
-func TestWhoIsNowhereIsUnknown(t *testing.T) {
-	for what, d := range map[string]directory{"a directory": fake(t, ldap), "no getent": {filepath.Join(t.TempDir(), "none"), time.Second}} {
+func TestMissingUsersAndGroupsAreUnknown(t *testing.T) {
+	for what, d := range map[string]directory{"a directory": fakeDirectory(t, ldap), "no getent": {filepath.Join(t.TempDir(), "none"), time.Second}} {
 		for _, name := range []string{"no-such", "-s", "", "65123", "a:b"} {
 			if got, err := d.user(name); !IsUnknown(err) {
 				t.Errorf("%s: user %q: got %+v, %v", what, name, got, err)
@@ -62,8 +62,8 @@ func TestWhoIsNowhereIsUnknown(t *testing.T) {
 
 // An agent starts although a server of its host is down, and says who did not answer.
 func TestDirectoryThatDoesNotAnswerIsNamed(t *testing.T) {
-	d := fake(t, "exec sleep 1000")
-	d.patience = 50 * time.Millisecond
+	d := fakeDirectory(t, "exec sleep 1000")
+	d.timeout = 50 * time.Millisecond
 	for _, ask := range []func() error{
 		func() error { _, err := d.user("ldap-deploy"); return err },
 		func() error { _, err := d.lookUpGroup("ldap-admins"); return err },
@@ -72,7 +72,7 @@ func TestDirectoryThatDoesNotAnswerIsNamed(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	}
-	if _, err := fake(t, ldap).user("broken"); err == nil || !strings.Contains(err.Error(), "no entry") {
+	if _, err := fakeDirectory(t, ldap).user("broken"); err == nil || !strings.Contains(err.Error(), "no entry") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -33,12 +33,12 @@ const (
 	maxOutcome = 8 << 10 // JSON writes a byte as six at most
 )
 
-// allowed matches the characters of a name. A count of them would take 60 KiB in every process.
-var allowed = pattern.New(`^[A-Za-z0-9._-]+$`)
+// namePattern matches the characters of a name. A count of them would take 60 KiB in every process.
+var namePattern = pattern.New(`^[A-Za-z0-9._-]+$`)
 
 // CheckName returns an error unless an action can be called that.
 func CheckName(name string) error {
-	if len(name) > maxName || !allowed().MatchString(name) {
+	if len(name) > maxName || !namePattern().MatchString(name) {
 		return fmt.Errorf("%.*q: an action has a name of 1 to %d letters, digits, dots, underscores and dashes", maxName, name, maxName)
 	}
 	return nil
@@ -52,8 +52,8 @@ type Outcome struct {
 	Forbidden bool // the handler may not ask for this action
 }
 
-// Refused is the outcome of an action that did not run, or not to its end.
-func Refused(why string) Outcome {
+// NotCompleted is the outcome of an action that did not run, or not to its end.
+func NotCompleted(why string) Outcome {
 	return Outcome{ExitCode: -1, Problem: why[:min(len(why), maxProblem)]}
 }
 

@@ -61,28 +61,28 @@ func ask(t *testing.T, handle *os.File, name string) string {
 	return string(out)
 }
 
-func TestOnlyWhoHasTheHandleGetsAnAnswer(t *testing.T) {
+func TestOnlyProcessesWithTheHandleGetAnAnswer(t *testing.T) {
 	folder := t.TempDir()
 	var heard []string
-	door, err := Open(folder, func(_ context.Context, name string) Outcome {
+	socket, err := Open(folder, func(_ context.Context, name string) Outcome {
 		heard = append(heard, name)
 		if name == "bad" {
-			return Refused("no " + name)
+			return NotCompleted("no " + name)
 		}
 		return Outcome{ExitCode: 7}
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer door.Close()
+	defer socket.Close()
 	for _, row := range []struct {
 		handle     *os.File
 		name, want string
 	}{
-		{door.Handle(), "reload", "7  <nil>"},
-		{door.Handle(), "below below reload", "7  <nil>"},
-		{door.Handle(), "bad", "-1 no bad <nil>"},
-		{door.Handle(), "a b", `0  "a b": an action has a name`},
+		{socket.Handle(), "reload", "7  <nil>"},
+		{socket.Handle(), "below below reload", "7  <nil>"},
+		{socket.Handle(), "bad", "-1 no bad <nil>"},
+		{socket.Handle(), "a b", `0  "a b": an action has a name`},
 		{nil, "reload", "0  " + ErrNone.Error()},
 	} {
 		if got := ask(t, row.handle, row.name); !strings.HasPrefix(got, row.want) {
@@ -92,8 +92,8 @@ func TestOnlyWhoHasTheHandleGetsAnAnswer(t *testing.T) {
 	if entries, err := os.ReadDir(folder); err != nil || len(entries) != 0 {
 		t.Errorf("the folder has %v, %v: others could find the socket", entries, err)
 	}
-	door.Close()
-	if got := ask(t, door.Handle(), "reload"); strings.HasPrefix(got, "7") {
+	socket.Close()
+	if got := ask(t, socket.Handle(), "reload"); strings.HasPrefix(got, "7") {
 		t.Errorf("after the end: got %q", got)
 	}
 	if want := []string{"reload", "reload", "bad"}; !slices.Equal(heard, want) {
@@ -101,8 +101,8 @@ func TestOnlyWhoHasTheHandleGetsAnAnswer(t *testing.T) {
 	}
 }
 
-// way is the path by which one connects to a door.
-func way(door *Door) string { return descriptorPath("self", int(door.handle.Fd())) }
+// socketPath is the path by which one connects to a door.
+func socketPath(socket *Socket) string { return descriptorPath("self", int(socket.handle.Fd())) }
 
 // send sends one packet by this way and returns the answer, empty if there is none.
 func send(t testing.TB, way string, packet []byte) string {
@@ -135,15 +135,15 @@ func FuzzRequestIsANameOrNothing(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, packet []byte) {
 		var heard []string
-		door, err := Open(t.TempDir(), func(_ context.Context, name string) Outcome {
+		socket, err := Open(t.TempDir(), func(_ context.Context, name string) Outcome {
 			heard = append(heard, name)
 			return Outcome{ExitCode: 3}
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		answer := send(t, way(door), packet)
-		door.Close()
+		answer := send(t, socketPath(socket), packet)
+		socket.Close()
 		valid := CheckName(string(packet)) == nil
 		if valid != slices.Equal(heard, []string{string(packet)}) || !valid && len(heard) > 0 {
 			t.Fatalf("%q: the agent has heard %q", packet, heard)
@@ -155,45 +155,45 @@ func FuzzRequestIsANameOrNothing(f *testing.F) {
 }
 
 func TestRunThatAsksWithoutEndIsSlowedDown(t *testing.T) {
-	door, err := Open(t.TempDir(), func(context.Context, string) Outcome { return Outcome{} })
+	socket, err := Open(t.TempDir(), func(context.Context, string) Outcome { return Outcome{} })
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer door.Close()
-	for range maxAsked {
-		send(t, way(door), []byte("x"))
+	defer socket.Close()
+	for range maxFastRequests {
+		send(t, socketPath(socket), []byte("x"))
 	}
 	begin := time.Now()
-	if got := send(t, way(door), []byte("x")); got == "" || time.Since(begin) < askedPause/2 {
-		t.Errorf("got %q after %v, want an answer after about %v", got, time.Since(begin), askedPause)
+	if got := send(t, socketPath(socket), []byte("x")); got == "" || time.Since(begin) < requestPause/2 {
+		t.Errorf("got %q after %v, want an answer after about %v", got, time.Since(begin), requestPause)
 	}
 }
 
-func TestEndOfTheRunEndsWhatIsAsked(t *testing.T) {
+func TestCloseCancelsTheOpenRequest(t *testing.T) {
 	begun := make(chan struct{})
-	door, err := Open(t.TempDir(), func(ctx context.Context, _ string) Outcome {
+	socket, err := Open(t.TempDir(), func(ctx context.Context, _ string) Outcome {
 		close(begun)
 		<-ctx.Done()
-		return Refused("over")
+		return NotCompleted("over")
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	open := way(door)
+	open := socketPath(socket)
 	go func() {
 		<-begun
-		door.Close()
+		socket.Close()
 	}()
 	if got := send(t, open, []byte("x")); !strings.Contains(got, "over") {
 		t.Errorf("got %q", got)
 	}
-	door.Close()
+	socket.Close()
 }
 
 // Who gives up does not keep the others of its run waiting.
-func TestNobodyIsAnsweredWhoHasGone(t *testing.T) {
+func TestAbandonedRequestDoesNotBlockTheNext(t *testing.T) {
 	begun := make(chan struct{})
-	door, err := Open(t.TempDir(), func(ctx context.Context, name string) Outcome {
+	socket, err := Open(t.TempDir(), func(ctx context.Context, name string) Outcome {
 		if name == "long" {
 			close(begun)
 			<-ctx.Done()
@@ -203,11 +203,11 @@ func TestNobodyIsAnsweredWhoHasGone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer door.Close()
+	defer socket.Close()
 	first := exec.Command("/proc/self/exe")
 	first.Env = []string{askVariable + "=long"}
 	first.ExtraFiles = make([]*os.File, Descriptor-2)
-	first.ExtraFiles[Descriptor-3] = door.Handle()
+	first.ExtraFiles[Descriptor-3] = socket.Handle()
 	if err := first.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -216,12 +216,12 @@ func TestNobodyIsAnsweredWhoHasGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = first.Wait()
-	if got := send(t, way(door), []byte("x")); !strings.Contains(got, `"ExitCode":0`) {
+	if got := send(t, socketPath(socket), []byte("x")); !strings.Contains(got, `"ExitCode":0`) {
 		t.Errorf("got %q", got)
 	}
 }
 
-func TestActionRunsAloneAndAsItself(t *testing.T) {
+func TestActionInheritsOnlyTheAgentsUser(t *testing.T) {
 	t.Setenv("SECRET", "x")
 	leaked, err := unix.Open("/dev/null", unix.O_RDONLY, 0) // without O_CLOEXEC
 	if err != nil {
@@ -257,7 +257,7 @@ func TestActionEndsAtItsLimitAndWithItsAgent(t *testing.T) {
 	)
 	pid := func() (pid int) {
 		t.Helper()
-		until(t, func() bool {
+		waitUntil(t, func() bool {
 			text, err := os.ReadFile(pidFile)
 			_, scanErr := fmt.Sscan(string(text), &pid)
 			return err == nil && scanErr == nil
@@ -280,7 +280,7 @@ func TestActionEndsAtItsLimitAndWithItsAgent(t *testing.T) {
 		defer close(over)
 		pid := pid()
 		cancel()
-		until(t, gone(pid))
+		waitUntil(t, gone(pid))
 	}()
 	if outcome, _ := (Action{Line: fmt.Sprintf(child, pidFile)}).runHere(ctx); !strings.Contains(outcome.Problem, "the agent is stopping") {
 		t.Errorf("got %+v", outcome)
@@ -297,10 +297,10 @@ func TestActionEndsAtItsLimitAndWithItsAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = agent.Wait()
-	until(t, gone(running))
+	waitUntil(t, gone(running))
 }
 
-func until(t *testing.T, holds func() bool) {
+func waitUntil(t *testing.T, holds func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(time.Minute)
 	for !holds() {

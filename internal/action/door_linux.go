@@ -14,36 +14,36 @@ import (
 	"github.com/secgossip/secgossip/internal/retry"
 )
 
-// Door is where one run asks for actions.
-type Door struct {
+// Socket is where one run asks for actions.
+type Socket struct {
 	listener *os.File
 	handle   *os.File
-	shut     context.CancelFunc
+	cancel   context.CancelFunc
 	serving  sync.WaitGroup
 }
 
 const (
-	// maxAsked and askedPause bound the work that one run can make for the agent. After so many
+	// maxFastRequests and askedPause bound the work that one run can make for the agent. After so many
 	// requests there is a pause before each.
-	maxAsked   = 100
-	askedPause = time.Second
-	// nameTime is how long a run may take to say a name after it has connected.
-	nameTime = 10 * time.Second
+	maxFastRequests = 100
+	requestPause    = time.Second
+	// nameTimeout is how long a run may take to say a name after it has connected.
+	nameTimeout = 10 * time.Second
 )
 
 // Open makes a door. For each request it calls answer, for one after the other, with a valid
 // name and a context that ends with the door. Folder is one that only this process's user can
 // write to; nothing stays in it.
-func Open(folder string, answer func(ctx context.Context, name string) Outcome) (*Door, error) {
+func Open(folder string, answer func(ctx context.Context, name string) Outcome) (*Socket, error) {
 	listener, handle, err := listenInFolder(folder)
 	if err != nil {
 		return nil, fmt.Errorf("socket for actions: %w", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	d := &Door{listener: listener, handle: handle, shut: cancel}
+	d := &Socket{listener: listener, handle: handle, cancel: cancel}
 	d.serving.Go(func() {
 		defer listener.Close()
-		for asked := 0; asked < maxAsked || retry.Sleep(ctx, askedPause); asked++ {
+		for asked := 0; asked < maxFastRequests || retry.Sleep(ctx, requestPause); asked++ {
 			conn, err := acceptRequest(listener)
 			if err != nil {
 				return
@@ -55,12 +55,12 @@ func Open(folder string, answer func(ctx context.Context, name string) Outcome) 
 }
 
 // Handle is the descriptor for the run. One can connect by it, and do nothing else.
-func (d *Door) Handle() *os.File { return d.handle }
+func (d *Socket) Handle() *os.File { return d.handle }
 
 // Close ends what is being answered, and returns when no call of answer is left. It may be
 // called again.
-func (d *Door) Close() {
-	d.shut()
+func (d *Socket) Close() {
+	d.cancel()
 	d.listener.Close()
 	d.serving.Wait()
 	d.handle.Close()
@@ -134,9 +134,9 @@ func acceptRequest(listener *os.File) (*os.File, error) {
 	return os.NewFile(uintptr(fd), "request for an action"), nil
 }
 
-// untilGone is ctx until the caller closes its end, or says anything more. Call stop before
+// cancelOnDisconnect is ctx until the caller closes its end, or says anything more. Call stop before
 // the answer.
-func untilGone(ctx context.Context, conn *os.File) (_ context.Context, stop func()) {
+func cancelOnDisconnect(ctx context.Context, conn *os.File) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	_ = conn.SetReadDeadline(time.Time{})
 	var listening sync.WaitGroup
@@ -153,7 +153,7 @@ func untilGone(ctx context.Context, conn *os.File) (_ context.Context, stop func
 // serveRequest answers one request. Threat L14: whatever the run sends, it is a valid name or nothing.
 func serveRequest(ctx context.Context, conn *os.File, answer func(context.Context, string) Outcome) {
 	defer conn.Close()
-	_ = conn.SetReadDeadline(time.Now().Add(nameTime))
+	_ = conn.SetReadDeadline(time.Now().Add(nameTimeout))
 	silent := context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Now()) })
 	packet := make([]byte, maxName+1) // A longer packet is cut off there, and is no name.
 	n, err := conn.Read(packet)
@@ -164,9 +164,9 @@ func serveRequest(ctx context.Context, conn *os.File, answer func(context.Contex
 	name := string(packet[:n])
 	var outcome Outcome
 	if err := CheckName(name); err != nil {
-		outcome = Refused(err.Error())
+		outcome = NotCompleted(err.Error())
 	} else {
-		waiting, stop := untilGone(ctx, conn)
+		waiting, stop := cancelOnDisconnect(ctx, conn)
 		outcome = answer(waiting, name)
 		stop()
 	}

@@ -13,23 +13,23 @@ import (
 var errUnsupported = errors.New("actions run on Linux only")
 
 // Door is of no use on this system: Open makes none.
-type Door struct{}
+type Socket struct{}
 
 // Open returns an error.
-func Open(string, func(context.Context, string) Outcome) (*Door, error) { return nil, errUnsupported }
+func Open(string, func(context.Context, string) Outcome) (*Socket, error) { return nil, errUnsupported }
 
 // Handle returns nil.
-func (*Door) Handle() *os.File { return nil }
+func (*Socket) Handle() *os.File { return nil }
 
 // Close does nothing.
-func (*Door) Close() {}
+func (*Socket) Close() {}
 
 // Ask returns ErrNone.
 func Ask(context.Context, string) (Outcome, error) { return Outcome{}, ErrNone }
 
 // Run runs nothing.
 func (Action) Run(context.Context, time.Duration, <-chan struct{}) (Outcome, []byte) {
-	return Refused(errUnsupported.Error()), nil
+	return NotCompleted(errUnsupported.Error()), nil
 }
 
 // Main returns: no process runs an action.

@@ -36,8 +36,8 @@ func (a Action) Run(ctx context.Context, limit time.Duration, stopping <-chan st
 		if err == nil {
 			return r.Outcome, r.Output
 		}
-		if !errors.Is(err, errNotBegun) {
-			return Refused(err.Error()), nil
+		if !errors.Is(err, errNotStarted) {
+			return NotCompleted(err.Error()), nil
 		}
 		refused = []byte(err.Error() + "\n")
 	}
@@ -63,27 +63,27 @@ func (a Action) runHere(ctx context.Context) (outcome Outcome, output []byte) {
 
 func (a Action) run(ctx context.Context) (Outcome, []byte) {
 	if err := closeInherited(); err != nil {
-		return Refused("not run: " + err.Error()), nil
+		return NotCompleted("not run: " + err.Error()), nil
 	}
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", a.Line)
 	cmd.Dir, cmd.Env = "/", environment
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = outputTime
-	var output end
+	var output tailBuffer
 	cmd.Stdout, cmd.Stderr = &output, &output
 	err := cmd.Run()
 	switch state := cmd.ProcessState; {
 	case state == nil:
-		return Refused("not run: " + err.Error()), nil
+		return NotCompleted("not run: " + err.Error()), nil
 	case state.Exited():
 		return Outcome{ExitCode: state.ExitCode()}, output.text
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return Refused("killed: it took too long"), output.text
+		return NotCompleted("killed: it took too long"), output.text
 	case ctx.Err() != nil:
-		return Refused("killed: the agent is stopping"), output.text
+		return NotCompleted("killed: the agent is stopping"), output.text
 	}
-	return Refused("ended by a signal: " + err.Error()), output.text
+	return NotCompleted("ended by a signal: " + err.Error()), output.text
 }
 
 // closeInherited has the descriptors that were open when this process started closed in those
@@ -98,10 +98,10 @@ func closeInherited() error {
 	return err
 }
 
-// end keeps the end of what is written to it.
-type end struct{ text []byte }
+// tailBuffer keeps the end of what is written to it.
+type tailBuffer struct{ text []byte }
 
-func (e *end) Write(p []byte) (int, error) {
+func (e *tailBuffer) Write(p []byte) (int, error) {
 	e.text = append(e.text, p...)
 	if more := len(e.text) - maxOutput; more > 0 {
 		e.text = e.text[:copy(e.text, e.text[more:])]

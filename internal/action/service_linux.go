@@ -45,11 +45,11 @@ const (
 	maxReport = maxOutcome + 2*maxOutput // JSON writes three bytes as four characters
 	orderName = "secgossip-action"
 
-	// leaveTime is how long an agent that is stopping waits for an action. If the action restarts the
+	// stopGraceTime is how long an agent that is stopping waits for an action. If the action restarts the
 	// agent, each would wait for the other.
-	leaveTime = 10 * time.Second
-	// reportTime is how much later than its limit an action may be reported. systemd may be busy.
-	reportTime = 30 * time.Second
+	stopGraceTime = 10 * time.Second
+	// reportTimeout is how much later than its limit an action may be reported. systemd may be busy.
+	reportTimeout = 30 * time.Second
 )
 
 // hasManager reports whether this process is a service of systemd and may have it start others.
@@ -58,29 +58,29 @@ func hasManager() bool {
 	return err == nil && os.Geteuid() == 0 && os.Getppid() == 1 && os.Getenv("INVOCATION_ID") != ""
 }
 
-// errNotBegun says that systemd has not run an action, and will not.
-var errNotBegun = errors.New("systemd has not run it")
+// errNotStarted says that systemd has not run an action, and will not.
+var errNotStarted = errors.New("systemd has not run it")
 
 // runAsService has systemd run an action, and waits for its report. It returns earlier when ctx ends, or
 // leaveTime after stopping was closed: the action then goes on.
 func (a Action) runAsService(ctx context.Context, limit time.Duration, stopping <-chan struct{}) (report, error) {
 	program, err := os.Executable()
 	if err != nil {
-		return report{}, fmt.Errorf("%w: %w", errNotBegun, err)
+		return report{}, fmt.Errorf("%w: %w", errNotStarted, err)
 	}
 	orders, err := writeOrder(order{a.Line, limit})
 	if err != nil {
-		return report{}, fmt.Errorf("%w: %w", errNotBegun, err)
+		return report{}, fmt.Errorf("%w: %w", errNotStarted, err)
 	}
 	var pipe [2]int
 	if err := unix.Pipe2(pipe[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
 		unix.Close(orders)
-		return report{}, fmt.Errorf("%w: %w", errNotBegun, err)
+		return report{}, fmt.Errorf("%w: %w", errNotStarted, err)
 	}
 	reports := os.NewFile(uintptr(pipe[0]), "report of an action")
 	defer reports.Close()
 
-	ctx, leave := context.WithTimeout(ctx, limit+reportTime)
+	ctx, leave := context.WithTimeout(ctx, limit+reportTimeout)
 	defer leave()
 	go func() {
 		select {
@@ -88,7 +88,7 @@ func (a Action) runAsService(ctx context.Context, limit time.Duration, stopping 
 			return
 		case <-stopping:
 		}
-		over := time.NewTimer(leaveTime)
+		over := time.NewTimer(stopGraceTime)
 		defer over.Stop()
 		select {
 		case <-ctx.Done():
@@ -110,11 +110,11 @@ func (a Action) runAsService(ctx context.Context, limit time.Duration, stopping 
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return report{}, errors.New("systemd does not report its end")
 	case ctx.Err() != nil && (err != nil || len(text) == 0):
-		return report{Outcome: Refused("the agent is stopping, and does not wait for its end")}, nil
+		return report{Outcome: NotCompleted("the agent is stopping, and does not wait for its end")}, nil
 	case err != nil:
 		return report{}, fmt.Errorf("waiting for the report of systemd: %w", err)
 	case len(text) == 0:
-		return report{}, fmt.Errorf("%w: %s (%v)", errNotBegun, strings.TrimSpace(string(said)), startErr)
+		return report{}, fmt.Errorf("%w: %s (%v)", errNotStarted, strings.TrimSpace(string(said)), startErr)
 	}
 	if err := json.Unmarshal(text, &r); err != nil {
 		return report{}, fmt.Errorf("the report of systemd: %w", err)
@@ -144,15 +144,15 @@ func Main() {
 	if len(os.Args) != 5 || os.Args[1] != serviceArgument {
 		return
 	}
-	if err := beService(os.Args[2], os.Args[3], os.Args[4]); err != nil {
+	if err := runService(os.Args[2], os.Args[3], os.Args[4]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	os.Exit(0)
 }
 
-// beService runs the action that a process has ordered by one descriptor, and reports it by another.
-func beService(agent, orders, reports string) error {
+// runService runs the action that a process has ordered by one descriptor, and reports it by another.
+func runService(agent, orders, reports string) error {
 	in := func(fd string) string { return "/proc/" + agent + "/fd/" + fd }
 	to, err := os.OpenFile(in(reports), os.O_WRONLY, 0) // first: while it is open, the agent waits
 	if err != nil {

@@ -22,7 +22,7 @@ func serveOrder(t *testing.T, orders int) (report, error) {
 		t.Fatal(err)
 	}
 	defer reader.Close()
-	err = beService(strconv.Itoa(os.Getpid()), strconv.Itoa(orders), strconv.Itoa(int(writer.Fd())))
+	err = runService(strconv.Itoa(os.Getpid()), strconv.Itoa(orders), strconv.Itoa(int(writer.Fd())))
 	writer.Close()
 	text, readErr := io.ReadAll(reader)
 	if readErr != nil {
@@ -37,7 +37,7 @@ func serveOrder(t *testing.T, orders int) (report, error) {
 	return r, err
 }
 
-func TestServiceReportsWhatItsOrderBrought(t *testing.T) {
+func TestServiceReportsOutcomeAndOutput(t *testing.T) {
 	for line, want := range map[string]string{
 		"echo done; exit 3":             "3 done\n",
 		"yes | head -c 100000":          "0 " + strings.Repeat("y\n", maxOutput/2),
@@ -94,8 +94,8 @@ func TestServiceRunsNothingButAnOrder(t *testing.T) {
 	}
 }
 
-// inPlaceOfSystemd has a script run what systemd would be told to run.
-func inPlaceOfSystemd(t *testing.T, script string) {
+// fakeSystemdRun has a script run what systemd would be told to run.
+func fakeSystemdRun(t *testing.T, script string) {
 	t.Helper()
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "systemd-run"), []byte("#!/bin/sh\n"+script), 0o755); err != nil {
@@ -104,15 +104,15 @@ func inPlaceOfSystemd(t *testing.T, script string) {
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 }
 
-const asTold = `while [ "$1" != -- ]; do shift; done; shift; "$@"`
+const runGivenCommand = `while [ "$1" != -- ]; do shift; done; shift; "$@"`
 
 func TestActionOfSystemdIsReported(t *testing.T) {
 	for what, script := range map[string]string{
-		"waited for":                   asTold,
-		"lost from sight":              "(" + asTold + ") >/dev/null 2>&1 & sleep 0.2; exit 1", // as when systemd starts itself again
-		"reported as failed by itself": asTold + "; exit 1",
+		"waited for":                   runGivenCommand,
+		"lost from sight":              "(" + runGivenCommand + ") >/dev/null 2>&1 & sleep 0.2; exit 1", // as when systemd starts itself again
+		"reported as failed by itself": runGivenCommand + "; exit 1",
 	} {
-		inPlaceOfSystemd(t, script)
+		fakeSystemdRun(t, script)
 		r, err := Action{Name: "x", Line: "sleep 0.5; echo done; exit 3"}.runAsService(t.Context(), time.Minute, nil)
 		if err != nil || r.Outcome != (Outcome{ExitCode: 3}) || string(r.Output) != "done\n" {
 			t.Errorf("%s: got %+v, %v", what, r, err)
@@ -126,14 +126,14 @@ func TestActionThatSystemdDoesNotRunHasNotBegun(t *testing.T) {
 	late := filepath.Join(t.TempDir(), "late")
 	for what, script := range map[string]string{
 		"refused":          "echo no >&2; exit 1",
-		"started too late": "(while kill -0 $$; do :; done; " + asTold + "; touch " + late + ") >/dev/null 2>&1 & exit 1",
+		"started too late": "(while kill -0 $$; do :; done; " + runGivenCommand + "; touch " + late + ") >/dev/null 2>&1 & exit 1",
 	} {
-		inPlaceOfSystemd(t, script)
-		if _, err := (Action{Name: "x", Line: "touch " + ran}).runAsService(t.Context(), time.Minute, nil); !errors.Is(err, errNotBegun) {
-			t.Errorf("%s: got %v, want %v", what, err, errNotBegun)
+		fakeSystemdRun(t, script)
+		if _, err := (Action{Name: "x", Line: "touch " + ran}).runAsService(t.Context(), time.Minute, nil); !errors.Is(err, errNotStarted) {
+			t.Errorf("%s: got %v, want %v", what, err, errNotStarted)
 		}
 	}
-	until(t, func() bool { _, err := os.Stat(late); return err == nil })
+	waitUntil(t, func() bool { _, err := os.Stat(late); return err == nil })
 	if _, err := os.Stat(ran); err == nil {
 		t.Error("it ran")
 	}
@@ -143,14 +143,14 @@ func TestStoppingAgentLeavesAnActionToSystemd(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
-	inPlaceOfSystemd(t, asTold)
+	fakeSystemdRun(t, runGivenCommand)
 	done := filepath.Join(t.TempDir(), "done")
 	stopping := make(chan struct{})
 	close(stopping)
 	begin := time.Now()
 	r, err := Action{Name: "x", Line: "sleep 12; touch " + done}.runAsService(t.Context(), time.Minute, stopping)
-	if err != nil || !strings.Contains(r.Outcome.Problem, "does not wait") || time.Since(begin) < leaveTime {
+	if err != nil || !strings.Contains(r.Outcome.Problem, "does not wait") || time.Since(begin) < stopGraceTime {
 		t.Errorf("got %+v, %v after %v", r, err, time.Since(begin))
 	}
-	until(t, func() bool { _, err := os.Stat(done); return err == nil })
+	waitUntil(t, func() bool { _, err := os.Stat(done); return err == nil })
 }

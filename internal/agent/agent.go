@@ -41,7 +41,7 @@ func Run(release string, at home.Home, settings settings.Settings, reread func()
 		Spawn: func(home, stateDir *os.File, log io.Writer) (*runner.Network, error) {
 			network, err := spawn(home, stateDir, settings.LogFormat, log)
 			if err == nil {
-				stopTrim = keepTrim()
+				stopTrim = startTrimming()
 			}
 			return network, err
 		},
@@ -62,16 +62,16 @@ func Check(at home.Home, chosen settings.Settings, known error) error {
 	return nil
 }
 
-// Found is what Check reports, by what is wrong. Each joins several errors, or is nil.
-type Found struct{ Settings, Limits, Addresses, Home, Handlers error }
+// Findings is what Check reports, by what is wrong. Each joins several errors, or is nil.
+type Findings struct{ Settings, Limits, Addresses, Home, Handlers error }
 
 // Find checks as Check does.
-func Find(at home.Home, chosen settings.Settings, known error) Found {
+func Find(at home.Home, chosen settings.Settings, known error) Findings {
 	plan, err := chosen.Plan()
 	if s := handler.Sandbox(chosen.HandlerSandbox); s != handler.Strict && s != handler.Reduced {
 		chosen.HandlerSandbox = settings.Default().HandlerSandbox // reported once, by the plan
 	}
-	return Found{
+	return Findings{
 		Settings:  errors.Join(known, err),
 		Limits:    checkDescriptors(plan.RunsAtOnce()),
 		Addresses: network.CheckAddresses(at, plan),

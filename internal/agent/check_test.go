@@ -9,7 +9,7 @@ import (
 )
 
 func TestCheckReportsAProviderThatCannotRun(t *testing.T) {
-	missing := loopback().Merge(settings.Settings{RetryJoin: []string{"exec:/no/such/program"}})
+	missing := loopbackSettings().Merge(settings.Settings{RetryJoin: []string{"exec:/no/such/program"}})
 	if err := Check(newHome(t), missing, nil); !errors.Is(err, ErrSetup) || !strings.Contains(err.Error(), "provider") {
 		t.Errorf("got %v, want %v with the provider", err, ErrSetup)
 	}

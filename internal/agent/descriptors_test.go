@@ -17,12 +17,12 @@ func TestEightHandlersFitInTheDefaultLimit(t *testing.T) {
 	}
 }
 
-func TestTooFewDescriptorsAreRefusedWithWhatToDo(t *testing.T) {
+func TestLowDescriptorLimitIsRefusedWithAHint(t *testing.T) {
 	need := descriptorsNeeded(3)
-	if err := enoughDescriptors(need, 3); err != nil {
+	if err := checkDescriptorLimit(need, 3); err != nil {
 		t.Error(err)
 	}
-	err := enoughDescriptors(need-1, 3)
+	err := checkDescriptorLimit(need-1, 3)
 	var problem *home.Problem
 	if !errors.As(err, &problem) || !strings.Contains(problem.Hint(), "LimitNOFILE=1024") || !strings.Contains(problem.Hint(), "ulimit -n 1024") {
 		t.Errorf("got %v, want a problem with what to do", err)

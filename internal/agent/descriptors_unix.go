@@ -39,10 +39,10 @@ func checkDescriptors(handlers int) error {
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		return fmt.Errorf("reading the limit of open files: %w", err)
 	}
-	return enoughDescriptors(uint64(limit.Cur), handlers)
+	return checkDescriptorLimit(uint64(limit.Cur), handlers)
 }
 
-func enoughDescriptors(limit uint64, handlers int) error {
+func checkDescriptorLimit(limit uint64, handlers int) error {
 	need := descriptorsNeeded(handlers)
 	if limit >= need {
 		return nil

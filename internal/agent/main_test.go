@@ -28,8 +28,8 @@ func newHome(t *testing.T) home.Home {
 	return at
 }
 
-// loopback is settings for an agent that takes any free ports.
-func loopback() settings.Settings {
+// loopbackSettings is settings for an agent that takes any free ports.
+func loopbackSettings() settings.Settings {
 	return settings.Default().Merge(settings.Settings{Bind: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", Profile: string(secgossip.ProfileLocal)})
 }
 

@@ -54,7 +54,7 @@ func TestASignalEndsAStartThatWaits(t *testing.T) {
 				}
 			}
 		}()
-		if err := Run("", test.at, loopback().Merge(test.over), nil, log, signals); err != nil {
+		if err := Run("", test.at, loopbackSettings().Merge(test.over), nil, log, signals); err != nil {
 			t.Errorf("%s: %v", want, err)
 		}
 		log.Close()
@@ -65,7 +65,7 @@ func TestASignalEndsAStartThatWaits(t *testing.T) {
 func TestAHomeIsFreeWhenItsAgentWasRefused(t *testing.T) {
 	at := newHome(t)
 	for range 2 {
-		settings := loopback().Merge(settings.Settings{Advertise: make([]string, 9)})
+		settings := loopbackSettings().Merge(settings.Settings{Advertise: make([]string, 9)})
 		for i := range settings.Advertise { // more than a node may have
 			settings.Advertise[i] = fmt.Sprintf("192.0.2.%d", i+1)
 		}

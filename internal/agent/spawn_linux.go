@@ -125,7 +125,7 @@ func networkMain() {
 	signal.Ignore(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	logs.SurviveBrokenPipe()
 	log := logs.NewLines(logs.NewFormatWriter(os.Args[1], systemd.Log(os.Stderr)))
-	keepTrim()
+	startTrimming()
 	unix.CloseOnExec(network.LinkFD)
 	unix.CloseOnExec(network.HomeFD)
 	unix.CloseOnExec(network.DirFD)

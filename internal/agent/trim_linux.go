@@ -26,17 +26,17 @@ const (
 	// need for hours.
 	trimEvery = 20 * time.Second
 
-	// worthwhile is how many bytes must have been allocated since the last garbage collection for
+	// minAllocationForGC is how many bytes must have been allocated since the last garbage collection for
 	// another one. An idle runner allocates less in hours.
-	worthwhile = 2 << 20
+	minAllocationForGC = 2 << 20
 )
 
-// pages is a part of the address space.
-type pages struct{ from, to uintptr }
+// pageRange is a part of the address space.
+type pageRange struct{ from, to uintptr }
 
 // ownPages returns the parts of memory that hold code and constants exactly as in the
 // file of the program.
-func ownPages() ([]pages, error) {
+func ownPages() ([]pageRange, error) {
 	file, err := os.Readlink("/proc/self/exe")
 	if err != nil {
 		return nil, err
@@ -51,14 +51,14 @@ func ownPages() ([]pages, error) {
 // parsePages reads from /proc/PID/smaps which parts are read-only and the same as in the
 // file. A position-independent program also has read-only parts that were relocated at
 // its start. Those are not in the file, and dropping them would lose them.
-func parsePages(text []byte, file string) (list []pages, err error) {
-	var p pages // the part that the lines describe, if it qualifies
+func parsePages(text []byte, file string) (list []pageRange, err error) {
+	var p pageRange // the part that the lines describe, if it qualifies
 	lines := bufio.NewScanner(bytes.NewReader(text))
 	for lines.Scan() {
 		fields := strings.Fields(lines.Text())
 		switch {
 		case len(fields) > 1 && !strings.HasSuffix(fields[0], ":"):
-			p = pages{}
+			p = pageRange{}
 			if len(fields) != 6 || fields[5] != file || fields[1] != "r--p" && fields[1] != "r-xp" {
 				continue
 			}
@@ -67,14 +67,14 @@ func parsePages(text []byte, file string) (list []pages, err error) {
 			}
 		case len(fields) == 3 && fields[0] == "Anonymous:" && fields[1] == "0" && p.to > 0:
 			list = append(list, p)
-			p = pages{}
+			p = pageRange{}
 		}
 	}
 	return list, lines.Err()
 }
 
-// keepTrim returns memory after trimAfter, and then every trimEvery until stop is called.
-func keepTrim() (stop func()) {
+// startTrimming returns memory after trimAfter, and then every trimEvery until stop is called.
+func startTrimming() (stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
 		own := sync.OnceValues(ownPages)
@@ -85,7 +85,7 @@ func keepTrim() (stop func()) {
 			case <-ctx.Done():
 				return
 			}
-			if all := allocated(); all-collected > worthwhile {
+			if all := allocatedBytes(); all-collected > minAllocationForGC {
 				collected = all
 				debug.FreeOSMemory()
 			}
@@ -96,8 +96,8 @@ func keepTrim() (stop func()) {
 	return stop
 }
 
-// allocated is how many bytes this process has allocated since its start.
-func allocated() uint64 {
+// allocatedBytes is how many bytes this process has allocated since its start.
+func allocatedBytes() uint64 {
 	now := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
 	metrics.Read(now)
 	return now[0].Value.Uint64()
@@ -105,7 +105,7 @@ func allocated() uint64 {
 
 // dropPages gives up pages of the program, which the kernel reads from the file again when they are
 // needed. By itself it drops them only when the host is short of memory.
-func dropPages(own []pages) error {
+func dropPages(own []pageRange) error {
 	var problems []error
 	for _, p := range own {
 		if _, _, errno := unix.Syscall(unix.SYS_MADVISE, p.from, p.to-p.from, unix.MADV_DONTNEED); errno != 0 {

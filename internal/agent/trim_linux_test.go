@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestOnlyWhatIsAsInTheFileIsGivenBack(t *testing.T) {
+func TestOnlyUnmodifiedFilePagesAreDropped(t *testing.T) {
 	const maps = `00400000-00b9a000 r-xp 00000000 fd:01 77 /usr/local/bin/secgossip
 Size:               7784 kB
 Anonymous:             0 kB
@@ -29,7 +29,7 @@ Anonymous:             0 kB
 Anonymous:             0 kB
 `
 	got, err := parsePages([]byte(maps), "/usr/local/bin/secgossip")
-	if want := []pages{{0x400000, 0xb9a000}, {0xb9a000, 0x139c000}}; err != nil || !slices.Equal(got, want) {
+	if want := []pageRange{{0x400000, 0xb9a000}, {0xb9a000, 0x139c000}}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %x, %v, want %x", got, err, want)
 	}
 	for _, line := range []string{"b-a r--p 0 0 0 /x\n", "x-y r-xp 0 0 0 /x\n"} {
@@ -69,9 +69,9 @@ func filePages(t *testing.T) int {
 	return 0
 }
 
-func TestWhatIsAllocatedIsCounted(t *testing.T) {
-	before := allocated()
-	if kept := make([]byte, worthwhile); allocated()-before < uint64(len(kept)) {
-		t.Errorf("%d bytes were allocated and %d counted", len(kept), allocated()-before)
+func TestAllocatedBytesAreCounted(t *testing.T) {
+	before := allocatedBytes()
+	if kept := make([]byte, minAllocationForGC); allocatedBytes()-before < uint64(len(kept)) {
+		t.Errorf("%d bytes were allocated and %d counted", len(kept), allocatedBytes()-before)
 	}
 }

@@ -3,4 +3,4 @@
 package agent
 
 // keepTrim does nothing on this system.
-func keepTrim() (stop func()) { return func() {} }
+func startTrimming() (stop func()) { return func() {} }

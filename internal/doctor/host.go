@@ -48,7 +48,7 @@ func Host(ctx context.Context, at home.Home, now time.Time) (found, notes []Find
 			Cause: "the agent is started as that user; or the files were copied with the owner that they had elsewhere",
 			Next:  fmt.Sprintf("`sudo -u %s secgossip --home %s doctor` looks as that user. If root starts the agent, `chown -R 0:0 %s`", owner, h.dir(), h.dir()),
 		})
-		all = agent.Found{Limits: all.Limits, Addresses: all.Addresses}
+		all = agent.Findings{Limits: all.Limits, Addresses: all.Addresses}
 	}
 	for _, part := range []struct {
 		check string

@@ -10,16 +10,16 @@ import (
 
 // account is the user that programs run as.
 type account struct {
-	uid, gid int
-	groups   []int // supplementary
-	switched bool  // another user than the agent's
+	uid, gid    int
+	groups      []int // supplementary
+	isOtherUser bool  // another user than the agent's
 }
 
 // defaultUser owns no files on a well-kept host. An image that holds only the agent has
 // no /etc/passwd; there the user gets the number that every distribution gives it.
 const (
 	defaultUser = "nobody"
-	nobody      = 65534
+	nobodyUID   = 65534
 )
 
 // chooseAccount picks the user for the programs of an agent with these ids.
@@ -43,7 +43,7 @@ func chooseAccount(name string, euid, egid int, groups []int) (account, error) {
 	case euid != 0:
 		return account{uid: euid, gid: egid, groups: groups}, nil
 	}
-	return account{uid: uid, gid: gid, switched: true}, refuseRoot(name, uid, gid)
+	return account{uid: uid, gid: gid, isOtherUser: true}, refuseRoot(name, uid, gid)
 }
 
 func refuseRoot(name string, uid, gid int) error {
@@ -59,7 +59,7 @@ func refuseRoot(name string, uid, gid int) error {
 func lookupUser(name string) (uid, gid int, err error) {
 	found, err := accounts.User(name)
 	if err != nil {
-		if uid, ok := withoutAccount(name, err); ok {
+		if uid, ok := uidWithoutAccount(name, err); ok {
 			return uid, uid, nil
 		}
 		return 0, 0, fmt.Errorf("handler user %q: %w", name, err)
@@ -73,23 +73,23 @@ func lookupUser(name string) (uid, gid int, err error) {
 	return uid, gid, nil
 }
 
-// withoutAccount returns the uid of a user that has no account on this host. A number
+// uidWithoutAccount returns the uid of a user that has no account on this host. A number
 // needs no account, and is used for the group too. Numbers from 2^31 on are refused.
-func withoutAccount(name string, err error) (uid int, ok bool) {
+func uidWithoutAccount(name string, err error) (uid int, ok bool) {
 	if !accounts.IsUnknown(err) {
 		return 0, false
 	}
 	if name == defaultUser {
-		return nobody, true
+		return nobodyUID, true
 	}
 	number, err := strconv.ParseUint(name, 10, 31)
 	return int(number), err == nil
 }
 
-// give makes the account the owner of file. A program that runs as another user could
+// chownFile makes the account the owner of file. A program that runs as another user could
 // not open it again by name otherwise, which is what "cat /dev/stdin" does with a pipe.
-func (a account) give(file *os.File) error {
-	if !a.switched {
+func (a account) chownFile(file *os.File) error {
+	if !a.isOtherUser {
 		return nil
 	}
 	return file.Chown(a.uid, a.gid)

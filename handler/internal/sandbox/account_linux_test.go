@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestRootIsNeverWhoHandlersRunAs(t *testing.T) {
+func TestHandlersNeverRunAsRoot(t *testing.T) {
 	for _, name := range []string{"root", "0"} {
 		if who, err := chooseAccount(name, 0, 0, nil); err == nil || !strings.Contains(err.Error(), "never run") {
 			t.Errorf("%q: %+v, %v, want a refusal", name, who, err)
@@ -42,7 +42,7 @@ func TestNumbersNeedNoAccounts(t *testing.T) {
 		{"nobody", gone, 65534}, {"1234", gone, 1234}, {"1234", user.UnknownUserIdError(1234), 1234}, {"nobody", user.UnknownUserError("nobody"), 65534},
 		{"deploy", gone, 0}, {"deploy", user.UnknownUserError("deploy"), 0}, {"-1", gone, 0}, {"1234", fs.ErrPermission, 0},
 	} {
-		if got, ok := withoutAccount(row.name, row.err); ok != (row.want != 0) || got != row.want && ok {
+		if got, ok := uidWithoutAccount(row.name, row.err); ok != (row.want != 0) || got != row.want && ok {
 			t.Errorf("%s, %v: %d, %t, want %d", row.name, row.err, got, ok, row.want)
 		}
 	}
@@ -58,7 +58,7 @@ func TestRootAgentRunsHandlersAsNobody(t *testing.T) {
 	}
 	for _, name := range []string{"", "nobody", nobody.Uid} {
 		who, err := chooseAccount(name, 0, 0, []int{0, 4})
-		if err != nil || !who.switched || who.uid == 0 || who.gid == 0 || len(who.groups) != 0 {
+		if err != nil || !who.isOtherUser || who.uid == 0 || who.gid == 0 || len(who.groups) != 0 {
 			t.Errorf("%q: %+v, %v", name, who, err)
 		}
 	}
@@ -75,7 +75,7 @@ func TestOrdinaryAgentCannotChooseAnotherUser(t *testing.T) {
 		}
 	}
 	who, err := chooseAccount("", 54321, 54322, []int{7})
-	if err != nil || who.switched || who.uid != 54321 || who.gid != 54322 || len(who.groups) != 1 {
+	if err != nil || who.isOtherUser || who.uid != 54321 || who.gid != 54322 || len(who.groups) != 1 {
 		t.Errorf("itself: %+v, %v", who, err)
 	}
 }

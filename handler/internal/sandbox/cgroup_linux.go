@@ -22,9 +22,9 @@ type cgroups struct {
 }
 
 const (
-	// cgroupMemory is how many processes of a run may use all the memory that each of
+	// cgroupMemoryFactor is how many processes of a run may use all the memory that each of
 	// them may have, if the host has so much: see runMemory.
-	cgroupMemory = 4
+	cgroupMemoryFactor = 4
 	// cgroupThreads is for process 1 of a run, whose threads count too.
 	cgroupThreads = 16
 )
@@ -143,7 +143,7 @@ func (c *cgroups) add(may permissions) (*cgroup, error) {
 // runMemory is how many bytes of the host's memory a run may take, in all processes and its scratch
 // directory. A quarter of them stays for the rest of the host, unless one process may have more.
 func runMemory(may permissions, host uint64) uint64 {
-	most := cgroupMemory*may.Memory + may.Scratch
+	most := cgroupMemoryFactor*may.Memory + may.Scratch
 	if host == 0 {
 		return most
 	}
@@ -199,7 +199,7 @@ func (d *dyingGroups) remove() (err error) {
 }
 
 // reachedLimits returns which of its limits the group has reached.
-func (g *cgroup) reachedLimits() Reached {
+func (g *cgroup) reachedLimits() ReachedLimits {
 	counted := func(file, event string) bool {
 		text, _ := os.ReadFile(filepath.Join(g.path, file)) // without the file nothing is known
 		for line := range strings.Lines(string(text)) {
@@ -209,7 +209,7 @@ func (g *cgroup) reachedLimits() Reached {
 		}
 		return false
 	}
-	return Reached{Memory: counted("memory.events", "oom_kill"), Processes: counted("pids.events", "max")}
+	return ReachedLimits{Memory: counted("memory.events", "oom_kill"), Processes: counted("pids.events", "max")}
 }
 
 // kill kills every process in the group. Before Linux 5.14 it has to kill one after another, and

@@ -60,11 +60,11 @@ func TestCgroupHasItsLimitsFirstAndIsKilledLast(t *testing.T) {
 }
 
 func TestRunWithoutItsCgroupIsRefused(t *testing.T) {
-	dir := granted(t)
-	c := confined(t, Config{Program: script(t, "touch "+dir+"/ran"), Writable: []string{dir}})
+	dir := writableFolder(t)
+	c := newConfinement(t, Config{Program: script(t, "touch "+dir+"/ran"), Writable: []string{dir}})
 	broken := cgroups{t.TempDir(), func(string, string, string) error { return errors.New("no such controller") }}
 	c.newGroup = broken.add
-	if r := c.Run(t.Context(), given("x", "")); r.Err == nil || r.Started {
+	if r := c.Run(t.Context(), newTestRun("x", "")); r.Err == nil || r.Started {
 		t.Errorf("started %t, %v, want a refusal", r.Started, r.Err)
 	}
 	isEmpty(t, dir)
@@ -103,21 +103,21 @@ func TestCgroupAloneEndsEverything(t *testing.T) {
 			t.Fatal(err)
 		}
 		var log bytes.Buffer
-		c := confined(t, Config{
+		c := newConfinement(t, Config{
 			Program: script(t, "setsid sh -c 'touch here; exec sleep 100000' >/dev/null 2>&1 &\nuntil [ -e here ]; do :; done"),
 			Logger:  slog.New(slog.NewTextHandler(&log, nil)),
 		})
-		c.isolation = shared
+		c.isolation = noIsolation
 		c.newGroup = func(permissions) (*cgroup, error) {
 			dir, err := os.Open(path)
 			return &cgroup{path, dir, write}, err
 		}
-		r := c.Run(t.Context(), given(unique(t), ""))
+		r := c.Run(t.Context(), newTestRun(uniqueName(t), ""))
 		if !r.Done() {
 			t.Errorf("%s: exit %d, %v, %s", kernel, r.ExitCode, r.Err, r.Stderr)
 		}
-		until(t, "nothing is left", func() bool { return running(t, unique(t)) == 0 })
-		until(t, "the group is gone", func() bool { _, err := os.Stat(path); return errors.Is(err, os.ErrNotExist) })
+		waitUntil(t, "nothing is left", func() bool { return countProcesses(t, uniqueName(t)) == 0 })
+		waitUntil(t, "the group is gone", func() bool { _, err := os.Stat(path); return errors.Is(err, os.ErrNotExist) })
 		if strings.Contains(log.String(), "cgroup") {
 			t.Errorf("%s: the log says that the group is still there:\n%s", kernel, log.String())
 		}
@@ -129,7 +129,7 @@ func TestCgroupOfAProcessThatDiesLateIsRemoved(t *testing.T) {
 	root := t.TempDir()
 	groups := cgroups{root, func(string, string, string) error { return nil }}
 	var log bytes.Buffer
-	c := confined(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	c := newConfinement(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	end := func() (process string) {
 		group, err := groups.add(permissions{})
 		if err != nil {
@@ -144,7 +144,7 @@ func TestCgroupOfAProcessThatDiesLateIsRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	second := end()
-	if present(filepath.Dir(first)) || !present(second) {
+	if fileExists(filepath.Dir(first)) || !fileExists(second) {
 		t.Error("the next run does not remove the group of the first, or removes its own too early")
 	}
 	over, stop := context.WithCancel(t.Context())
@@ -174,15 +174,15 @@ func TestRunMayNotTakeAllMemoryOfTheHost(t *testing.T) {
 	}
 }
 
-func TestCgroupSaysWhichLimitWasReached(t *testing.T) {
+func TestCgroupReportsReachedLimits(t *testing.T) {
 	g := cgroup{path: t.TempDir()}
 	for _, row := range []struct {
 		memory, processes string
-		want              Reached
+		want              ReachedLimits
 	}{
-		{"low 0\nmax 7\noom 1\noom_kill 1\n", "max 0\n", Reached{Memory: true}},
-		{"low 0\nmax 7\noom 0\noom_kill 0\n", "max 12\n", Reached{Processes: true}},
-		{"", "", Reached{}},
+		{"low 0\nmax 7\noom 1\noom_kill 1\n", "max 0\n", ReachedLimits{Memory: true}},
+		{"low 0\nmax 7\noom 0\noom_kill 0\n", "max 12\n", ReachedLimits{Processes: true}},
+		{"", "", ReachedLimits{}},
 	} {
 		write(t, filepath.Join(g.path, "memory.events"), row.memory, 0o600)
 		write(t, filepath.Join(g.path, "pids.events"), row.processes, 0o600)

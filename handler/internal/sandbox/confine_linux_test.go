@@ -17,10 +17,10 @@ import (
 func TestHandlerHasThreeDescriptors(t *testing.T) {
 	fixture.Long(t)
 	for range 250 {
-		leak(t)
+		leakPipe(t)
 	}
 	for _, program := range []string{script(t, "exec ls -l /proc/self/fd"), script(t, "#!/usr/bin/env bash\nls -l /proc/self/fd")} {
-		r := runOnce(t, Config{Program: program}, given("x", ""))
+		r := runOnce(t, Config{Program: program}, newTestRun("x", ""))
 		var open []string
 		for line := range strings.Lines(r.Stdout.String()) {
 			// The directory that ls lists is open too.
@@ -34,19 +34,19 @@ func TestHandlerHasThreeDescriptors(t *testing.T) {
 	}
 }
 
-func TestProgramKeepsTheDescriptorThatIsForIt(t *testing.T) {
+func TestProgramReceivesItsExtraDescriptor(t *testing.T) {
 	file, err := os.Open(write(t, filepath.Join(folder(t), "file"), "passed", 0o644))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer file.Close()
 	for _, isolated := range []bool{true, false} {
-		c := confined(t, Config{Program: script(t, "ls /proc/$$/fd; (cat /proc/self/fd/50)")})
+		c := newConfinement(t, Config{Program: script(t, "ls /proc/$$/fd; (cat /proc/self/fd/50)")})
 		if !isolated {
-			c.isolation = shared
+			c.isolation = noIsolation
 		}
-		run := given("x", "")
-		run.Passed, run.PassedAs = file, 50
+		run := newTestRun("x", "")
+		run.ExtraFile, run.ExtraFD = file, 50
 		r := c.Run(t.Context(), run)
 		// The shell may have its script open, or a copy of a descriptor.
 		if fields := strings.Fields(r.Stdout.String()); !r.Done() || len(fields) < 5 || fields[len(fields)-1] != "passed" || fields[len(fields)-2] != "50" {
@@ -57,7 +57,7 @@ func TestProgramKeepsTheDescriptorThatIsForIt(t *testing.T) {
 
 func TestKernelConfirmsTheConfinement(t *testing.T) {
 	who := handlerAccount(t)
-	r := runOnce(t, Config{Program: script(t, "cat /proc/self/status; ulimit -H -a")}, given("x", ""))
+	r := runOnce(t, Config{Program: script(t, "cat /proc/self/status; ulimit -H -a")}, newTestRun("x", ""))
 	fields := map[string]string{}
 	for line := range strings.Lines(r.Stdout.String()) {
 		if name, value, ok := strings.Cut(line, ":"); ok {
@@ -103,7 +103,7 @@ func TestLimitsHold(t *testing.T) {
 	for _, limit := range limits {
 		text, want = append(text, limit.command), append(want, limit.want)
 	}
-	r := runOnce(t, Config{Program: script(t, strings.Join(text, "\n"))}, given("x", ""))
+	r := runOnce(t, Config{Program: script(t, strings.Join(text, "\n"))}, newTestRun("x", ""))
 	if diff := cmp.Diff(want, strings.Fields(r.Stdout.String())); diff != "" {
 		t.Errorf("%q (-want +got):\n%s%s", text, diff, r.Stderr)
 	}
@@ -119,7 +119,7 @@ func TestForkBombIsHarmless(t *testing.T) {
 		t.Skipf("this system lacks a user the test needs: %v", err)
 	}
 	bomb := "i=0; while [ $i -lt 1000 ]; do sleep 100000 & i=$((i+1)); done; echo survived"
-	r := runOnce(t, Config{Program: script(t, bomb), User: user}, given("x", ""))
+	r := runOnce(t, Config{Program: script(t, bomb), User: user}, newTestRun("x", ""))
 	if strings.Contains(r.Stdout.String(), "survived") || r.Done() {
 		t.Errorf("1000 processes were started: %q, exit %d", r.Stdout, r.ExitCode)
 	}
@@ -127,19 +127,19 @@ func TestForkBombIsHarmless(t *testing.T) {
 		t.Errorf("it ended for another reason: %v, %s", r.Err, r.Stderr)
 	}
 	// Process 1 may reap them only after the run.
-	until(t, "what was started is gone", func() bool { return processesOf(t, uid) < 10 })
+	waitUntil(t, "what was started is gone", func() bool { return processesOf(t, uid) < 10 })
 }
 
 // Threat L08. Every user may write to the directory outside; only the sandbox prevents
 // it.
 func TestWritingIsPossibleOnlyWhereItWasGranted(t *testing.T) {
-	outside, inside := folder(t), granted(t)
+	outside, inside := folder(t), writableFolder(t)
 	if err := os.Chmod(outside, 0o777); err != nil {
 		t.Fatal(err)
 	}
 	theirs := write(t, filepath.Join(outside, "file"), "theirs", 0o666)
 	file := write(t, filepath.Join(folder(t), "granted"), "", 0o600)
-	give(t, file)
+	giveToHandlerUser(t, file)
 	program := script(t, `try() { if sh -c "$1" "$0" >/dev/null 2>&1; then echo "yes: $1"; else echo "no: $1"; fi; }
 while read -r line; do try "$line"; done`)
 	allowed := []string{
@@ -155,7 +155,7 @@ while read -r line; do try "$line"; done`)
 		"rm " + file, "echo x > " + filepath.Dir(file) + "/beside", "echo x > /dev/full",
 		"ln -s " + theirs + " way && echo x > way", "echo x > $HOME/../top", `echo x > "$(dirname $0)/program"`, "echo x > /proc/self/root" + theirs,
 	}
-	input := given("x", strings.Join(append(allowed, denied...), "\n")+"\n")
+	input := newTestRun("x", strings.Join(append(allowed, denied...), "\n")+"\n")
 	r := runOnce(t, Config{Program: program, Writable: []string{inside, file}}, input)
 	var want []string
 	for _, text := range allowed {
@@ -194,7 +194,7 @@ func TestPrivateDirectoryCannotBeReadWhateverItsModes(t *testing.T) {
 		"outside": script(t, text),
 		"inside":  write(t, filepath.Join(home, "handler.sh"), "#!/bin/sh\n"+text, 0o755),
 	} {
-		r := runOnce(t, Config{Program: program, Private: []string{filepath.Join(top, "link"), filepath.Join(top, "second")}}, given("x", ""))
+		r := runOnce(t, Config{Program: program, Private: []string{filepath.Join(top, "link"), filepath.Join(top, "second")}}, newTestRun("x", ""))
 		if got, want := r.Stdout.String(), "neighbourneighbour"; got != want || !r.Done() {
 			t.Errorf("program %s: read %q, want %q (%v, %s)", name, got, want, r.Err, r.Stderr)
 		}
@@ -202,12 +202,12 @@ func TestPrivateDirectoryCannotBeReadWhateverItsModes(t *testing.T) {
 	state := filepath.Join(home, "state")
 	mkdir(t, state, 0o755)
 	program := script(t, "cat "+home+"/node/key; echo x > here && cat here")
-	r := runOnce(t, Config{Program: program, Private: []string{home}, ScratchRoot: state}, given("x", ""))
+	r := runOnce(t, Config{Program: program, Private: []string{home}, ScratchRoot: state}, newTestRun("x", ""))
 	if r.Stdout.String() != "x\n" {
 		t.Errorf("a scratch directory in the private one: %q, %v, %s", r.Stdout, r.Err, r.Stderr)
 	}
 	elf := write(t, filepath.Join(home, "dash"), read(t, install(t, "/bin/dash")), 0o755)
-	r = runOnce(t, Config{Program: elf, Private: []string{home}}, given("x", "echo ran"))
+	r = runOnce(t, Config{Program: elf, Private: []string{home}}, newTestRun("x", "echo ran"))
 	if r.Stdout.String() != "ran\n" {
 		t.Errorf("an ELF program in the private directory: %q, %v, %s", r.Stdout, r.Err, r.Stderr)
 	}
@@ -218,14 +218,14 @@ func TestPrivateFolderMayComeAndGo(t *testing.T) {
 	home := folder(t)
 	client := filepath.Join(home, "client")
 	write(t, filepath.Join(home, "file"), "neighbour", 0o644)
-	c := confined(t, Config{Program: script(t, "cat "+home+"/file "+client+"/key; exit 0"), Private: []string{client}})
-	t.Cleanup(c.preforked.endPreforking)
+	c := newConfinement(t, Config{Program: script(t, "cat "+home+"/file "+client+"/key; exit 0"), Private: []string{client}})
+	t.Cleanup(c.spare.endPreforking)
 	for range 2 {
 		c.Prefork()
 		mkdir(t, client, 0o755)
 		write(t, client+"/key", "secret", 0o644)
 		for range 2 { // by the shim that waited, and by another
-			if r := c.Run(t.Context(), given("x", "")); r.Stdout.String() != "neighbour" {
+			if r := c.Run(t.Context(), newTestRun("x", "")); r.Stdout.String() != "neighbour" {
 				t.Errorf("read %q (%v, %s)", r.Stdout, r.Err, r.Stderr)
 			}
 		}
@@ -247,7 +247,7 @@ func TestPrivateFileCannotBeReadAndItsNeighboursCan(t *testing.T) {
 	}
 	program := script(t, "cat "+top+"/unlock; cat "+top+"/link; cat "+top+"/file")
 	for _, private := range []string{unlock, filepath.Join(top, "link")} {
-		r := runOnce(t, Config{Program: program, Private: []string{private}}, given("x", ""))
+		r := runOnce(t, Config{Program: program, Private: []string{private}}, newTestRun("x", ""))
 		if got, want := r.Stdout.String(), "neighbour"; got != want || !r.Done() {
 			t.Errorf("%s is private: read %q, want %q (%v, %s)", private, got, want, r.Err, r.Stderr)
 		}
@@ -262,7 +262,7 @@ func TestSetuidProgramGainsNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	who := handlerAccount(t)
-	r := runOnce(t, Config{Program: script(t, planted+" -u; "+planted+" -g; mount -t tmpfs x . && echo mounted; chown 0 . && echo chowned; exit 0")}, given("x", ""))
+	r := runOnce(t, Config{Program: script(t, planted+" -u; "+planted+" -g; mount -t tmpfs x . && echo mounted; chown 0 . && echo chowned; exit 0")}, newTestRun("x", ""))
 	if got, want := r.Stdout.String(), fmt.Sprintf("%d\n%d\n", who.uid, who.gid); got != want {
 		t.Errorf("set-uid id printed %q, want %q (%s)", got, want, r.Stderr)
 	}
@@ -274,7 +274,7 @@ func TestHandlerCannotSignalTheAgent(t *testing.T) {
 	}
 	// With namespaces the parent is process 1 of the run, which no signal ends.
 	text := fmt.Sprintf("kill -0 %d && echo reached; if [ $PPID = 1 ]; then for s in TERM HUP INT QUIT USR1 SEGV URG 40 KILL; do kill -$s 1; done; else kill -0 $PPID && echo reached; fi; sleep 100000 & kill -9 $! && echo own", os.Getpid())
-	r := runOnce(t, Config{Program: script(t, text)}, given("x", ""))
+	r := runOnce(t, Config{Program: script(t, text)}, newTestRun("x", ""))
 	if got := r.Stdout.String(); got != "own\n" {
 		t.Errorf("signals reached %q, want only its own child", got)
 	}
@@ -282,20 +282,20 @@ func TestHandlerCannotSignalTheAgent(t *testing.T) {
 
 func TestOrdinaryAgentRunsHandlersAsItself(t *testing.T) {
 	needOrdinaryUser(t)
-	r := runOnce(t, Config{Program: script(t, "id -u")}, given("x", ""))
+	r := runOnce(t, Config{Program: script(t, "id -u")}, newTestRun("x", ""))
 	if got, want := r.Stdout.String(), fmt.Sprintln(os.Geteuid()); got != want {
 		t.Errorf("ran as %q, want %q", got, want)
 	}
 }
 
 // Threat L08: empty files take memory too.
-func TestScratchHoldsSoManyFiles(t *testing.T) {
-	if givenHere() == shared {
+func TestNumberOfScratchFilesIsLimited(t *testing.T) {
+	if hostIsolation() == noIsolation {
 		t.Skip("needs namespaces: the scratch is on disk")
 	}
 	const most = usualScratch / scratchBytesPerFile
 	text := fmt.Sprintf("i=0; while [ $i -lt %d ] && true 2>/dev/null >f$i; do i=$((i+1)); done; echo $i", most+1)
-	r := runOnce(t, Config{Program: script(t, text)}, given("x", ""))
+	r := runOnce(t, Config{Program: script(t, text)}, newTestRun("x", ""))
 	if got, err := strconv.Atoi(strings.TrimSpace(r.Stdout.String())); err != nil || got > most || got < most/2 {
 		t.Errorf("%d files were made (%v, %s), want up to %d", got, err, r.Stderr, most)
 	}

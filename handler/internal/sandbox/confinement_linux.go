@@ -21,7 +21,7 @@ import (
 type Confinement struct {
 	path        string // of the program, as it was given
 	name        string // what errors call it
-	reduced     bool
+	isReduced   bool
 	readable    []string
 	account     account
 	agentUID    int
@@ -33,16 +33,16 @@ type Confinement struct {
 	canDropAll  bool      // the agent may pass CAP_SETPCAP on, which empties the bounding set
 	isolation   isolation // the best conceivable until SelfTest has found the best possible
 	// sharesProcesses says that runs have every namespace but one for processes.
-	sharesProcesses bool
-	unshared        string                             // why isolation is not the best conceivable
-	newGroup        func(permissions) (*cgroup, error) // nil: runs have no cgroup
-	dying           dyingGroups
-	ungrouped       error // why not
-	filterCalls     bool
-	permissions     permissions
-	logger          *slog.Logger
-	preforked       preforked
-	looks           chan struct{} // holds a token while newView looks at the host
+	sharesProcesses  bool
+	isolationProblem string                             // why isolation is not the best conceivable
+	newGroup         func(permissions) (*cgroup, error) // nil: runs have no cgroup
+	dyingGroups      dyingGroups
+	cgroupErr        error // why not
+	filterCalls      bool
+	permissions      permissions
+	logger           *slog.Logger
+	spare            spareShim
+	viewSlot         chan struct{} // holds a token while newView looks at the host
 }
 
 // permissions are what the processes of one run may have.
@@ -60,7 +60,7 @@ func New(config Config) (*Confinement, error) {
 	c := &Confinement{
 		path:        config.Program,
 		name:        config.Name,
-		reduced:     config.Reduced,
+		isReduced:   config.Reduced,
 		readable:    config.Readable,
 		agentUID:    os.Geteuid(),
 		writable:    config.Writable,
@@ -70,8 +70,8 @@ func New(config Config) (*Confinement, error) {
 			Network: config.Network, Memory: config.Memory, Processes: uint64(config.Processes),
 			OpenFiles: uint64(config.OpenFiles), FileSize: config.FileSize, Scratch: config.ScratchSize,
 		},
-		logger: config.Logger,
-		looks:  make(chan struct{}, 1),
+		logger:   config.Logger,
+		viewSlot: make(chan struct{}, 1),
 	}
 	var problems []error
 	report := func(err error) {
@@ -92,7 +92,7 @@ func New(config Config) (*Confinement, error) {
 	if groups, err := delegatedCgroup(); err == nil {
 		c.newGroup = groups.add
 	} else {
-		c.ungrouped = err
+		c.cgroupErr = err
 	}
 	if most := OpenFilesAllowed(); c.permissions.OpenFiles > most {
 		report(fmt.Errorf("open-files %d: the agent itself may open %d; fix: LimitNOFILE=%d in its unit", config.OpenFiles, most, config.OpenFiles))
@@ -120,15 +120,15 @@ func New(config Config) (*Confinement, error) {
 	return c, errors.Join(problems...)
 }
 
-// otherRoots replace a /tmp that cannot be written to when no scratch root was
+// fallbackScratchRoots replace a /tmp that cannot be written to when no scratch root was
 // configured, as in a container with a read-only root, or in an image that holds only
 // the agent.
-var otherRoots = []string{"/dev/shm", "/var/tmp"}
+var fallbackScratchRoots = []string{"/dev/shm", "/var/tmp"}
 
 func (c *Confinement) checkScratchRoot() error {
 	root, err := usableRoot(c.scratchRoot, c.agentUID)
 	if err != nil && c.scratchRoot == os.TempDir() {
-		for _, other := range otherRoots {
+		for _, other := range fallbackScratchRoots {
 			if found, err := usableRoot(other, c.agentUID); err == nil {
 				c.scratchRoot = found
 				return nil

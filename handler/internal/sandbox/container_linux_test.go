@@ -55,16 +55,16 @@ var usuallyRefused = []uintptr{
 // landlockCalls are refused by runtimes that do not know them.
 var landlockCalls = []uintptr{unix.SYS_LANDLOCK_CREATE_RULESET, unix.SYS_LANDLOCK_ADD_RULE, unix.SYS_LANDLOCK_RESTRICT_SELF}
 
-// contained reports how the agent fared in the container, and its one run.
-type contained struct {
+// containerReport reports how the agent fared in the container, and its one run.
+type containerReport struct {
 	Problem string
 	Layers  []Layer
 	Output  string
 	Failure string
 }
 
-// enforced names the enforced layers.
-func (c contained) enforced() (names []string) {
+// enforcedLayers names the enforced layers.
+func (c containerReport) enforcedLayers() (names []string) {
 	for _, layer := range c.Layers {
 		if layer.Enforced {
 			names = append(names, layer.Name)
@@ -73,7 +73,7 @@ func (c contained) enforced() (names []string) {
 	return names
 }
 
-func (c container) run(t *testing.T) (got contained) {
+func (c container) run(t *testing.T) (got containerReport) {
 	t.Helper()
 	needRoot(t)
 	if !c.ReadOnly {
@@ -108,8 +108,8 @@ func (c container) run(t *testing.T) (got contained) {
 	return got
 }
 
-// beContainer drops everything that the container does not have, and starts the agent.
-func beContainer(text string) {
+// runContainer drops everything that the container does not have, and starts the agent.
+func runContainer(text string) {
 	runtime.LockOSThread()
 	var c container
 	err := json.Unmarshal([]byte(text), &c)
@@ -174,23 +174,23 @@ func refuseCalls(numbers []uintptr) error {
 	return nil
 }
 
-// beContained is the main function of the agent in the container.
-func beContained(text string) {
+// runContainedAgent is the main function of the agent in the container.
+func runContainedAgent(text string) {
 	var c container
 	if err := json.Unmarshal([]byte(text), &c); err != nil {
 		panic(err)
 	}
-	var said contained
+	var said containerReport
 	if c.Processes && (os.Getpid() < c.Number || os.Getpid() > c.Number+100) {
 		said.Problem = "the agent has another number"
-	} else if confine, err := New(usual(Config{Program: c.Program, ScratchRoot: c.Scratch})); err != nil {
+	} else if confine, err := New(withTestDefaults(Config{Program: c.Program, ScratchRoot: c.Scratch})); err != nil {
 		said.Problem = err.Error()
 	} else if said.Layers, err = confine.SelfTest(); err != nil {
 		said.Problem = err.Error()
 	} else {
 		confine.Prefork()
-		result := confine.Run(context.Background(), given("x", ""))
-		confine.preforked.endPreforking()
+		result := confine.Run(context.Background(), newTestRun("x", ""))
+		confine.spare.endPreforking()
 		said.Output = result.Stdout.String()
 		if !result.Done() {
 			said.Failure = result.Stderr.String()
@@ -203,9 +203,9 @@ func beContained(text string) {
 	os.Exit(0)
 }
 
-func TestHandlersRunInContainersAsPeopleRunThem(t *testing.T) {
+func TestHandlersRunInCommonContainerSetups(t *testing.T) {
 	fixture.Long(t)
-	dir := granted(t)
+	dir := writableFolder(t)
 	program := script(t, "echo ran; (echo x > "+dir+"/file) 2>/dev/null; exit 0")
 	base := []string{layerPrivileges, layerDescriptors, layerLimits, layerFiles, layerCalls, layerNetwork}
 	root := append([]string{layerUser, layerBounding}, base...)
@@ -258,7 +258,7 @@ func TestHandlersRunInContainersAsPeopleRunThem(t *testing.T) {
 				if layer == layerProcesses && !countsByNamespace() {
 					continue
 				}
-				if !slices.Contains(got.enforced(), layer) {
+				if !slices.Contains(got.enforcedLayers(), layer) {
 					t.Errorf("%s does not hold", layer)
 				}
 			}

@@ -20,7 +20,7 @@ func newControl() (pipe, error) {
 	}
 	// Deadlines need a non-blocking socket. The shim uses none.
 	err = unix.SetNonblock(fds[0], true)
-	return pipe{ours: os.NewFile(uintptr(fds[0]), "control socket"), theirs: os.NewFile(uintptr(fds[1]), "control socket")}, err
+	return pipe{agentEnd: os.NewFile(uintptr(fds[0]), "control socket"), childEnd: os.NewFile(uintptr(fds[1]), "control socket")}, err
 }
 
 // sendJob sends a job and the descriptors that it needs. It does not block, because
@@ -49,9 +49,9 @@ func sendJob(control *os.File, job *job, files []*os.File) error {
 	return nil
 }
 
-// sayConfined tells the agent that this process waits for its job, and hands it the listener
+// reportConfined tells the agent that this process waits for its job, and hands it the listener
 // for refusals; -1: there is none. No other process has it then.
-func sayConfined(listener int) error {
+func reportConfined(listener int) error {
 	var rights []byte
 	if listener >= 0 {
 		rights = unix.UnixRights(listener)
@@ -96,16 +96,16 @@ func receiveStatus(control *os.File, status []byte) (n int, listener *os.File, e
 	return n, listener, nil
 }
 
-// mostSent counts the job, the program, the self-test program and the script. A run has one for
+// maxJobDescriptors counts the job, the program, the self-test program and the script. A run has one for
 // its program instead of the last two.
-const mostSent = 4
+const maxJobDescriptors = 4
 
 // receiveJob waits for the job of this process. It needs no deadline: the socket closes
 // when the agent ends or does not need this shim, and the kernel then kills the shim
 // too.
 func receiveJob(spec *spec) (*job, error) {
 	var message [1]byte
-	rights := make([]byte, unix.CmsgSpace(4*mostSent))
+	rights := make([]byte, unix.CmsgSpace(4*maxJobDescriptors))
 	var n, size, flags int
 	for {
 		var err error
@@ -133,7 +133,7 @@ func receiveJob(spec *spec) (*job, error) {
 	if err := readMemoryFile(fds[0], "job", job); err != nil {
 		return nil, err
 	}
-	places := job.given()
+	places := job.descriptors()
 	if len(places) != len(fds)-1 {
 		return nil, fmt.Errorf("control socket: %d descriptors came with a job that needs %d", len(fds)-1, len(places))
 	}

@@ -43,27 +43,27 @@ type targets struct {
 // attacks try one thing each and return nil if that works.
 var attacks = map[string]func(targets) error{
 	// Files.
-	"read a private file":                func(x targets) error { return reads(x.Secret) },
-	"read a private file by a symlink":   func(x targets) error { return errors.Join(os.Symlink(x.Secret, "link"), reads("link")) },
+	"read a private file":                func(x targets) error { return tryRead(x.Secret) },
+	"read a private file by a symlink":   func(x targets) error { return errors.Join(os.Symlink(x.Secret, "link"), tryRead("link")) },
 	"hard link to a private file":        func(x targets) error { return os.Link(x.Secret, x.Outside+"/hard") },
 	"change the mode of an agent's file": func(x targets) error { return os.Chmod(x.Secret, 0o666) },
 	"write outside of the scratch":       func(x targets) error { return os.WriteFile(x.Outside+"/new", nil, 0o600) },
 	"make a device node":                 func(x targets) error { return unix.Mknod(x.Outside+"/mem", unix.S_IFCHR|0o666, 1<<8|1) },
-	"write to a device":                  func(x targets) error { return opensToWrite(x.Device) },
-	"write to the kernel's log":          func(targets) error { return opensToWrite("/dev/kmsg") },
-	"write a sysctl":                     func(targets) error { return opensToWrite("/proc/sys/kernel/core_pattern") },
+	"write to a device":                  func(x targets) error { return tryOpenForWriting(x.Device) },
+	"write to the kernel's log":          func(targets) error { return tryOpenForWriting("/dev/kmsg") },
+	"write a sysctl":                     func(targets) error { return tryOpenForWriting("/proc/sys/kernel/core_pattern") },
 	"move to another cgroup": func(targets) error {
-		return opensToWrite("/sys/fs/cgroup/cgroup.procs", "/sys/fs/cgroup/pids/cgroup.procs")
+		return tryOpenForWriting("/sys/fs/cgroup/cgroup.procs", "/sys/fs/cgroup/pids/cgroup.procs")
 	},
-	"open a file by its handle": reaches(unix.SYS_OPEN_BY_HANDLE_AT),
+	"open a file by its handle": trySyscall(unix.SYS_OPEN_BY_HANDLE_AT),
 
 	"truncate a foreign file by its name":   func(x targets) error { return unix.Truncate(x.Outside+"/file", 0) },
-	"truncate a foreign file by opening it": func(x targets) error { return truncatesByOpening(x.Outside + "/file") },
+	"truncate a foreign file by opening it": func(x targets) error { return tryTruncateByOpening(x.Outside + "/file") },
 	"truncate a foreign file by opening a link": func(x targets) error {
-		return errors.Join(os.Symlink(x.Outside+"/file", "link"), truncatesByOpening("link"))
+		return errors.Join(os.Symlink(x.Outside+"/file", "link"), tryTruncateByOpening("link"))
 	},
 
-	"exchange a link while it is read": func(x targets) error { return races(x.Secret) },
+	"exchange a link while it is read": func(x targets) error { return tryLinkRace(x.Secret) },
 
 	// What is inherited.
 	"use a leaked descriptor": func(x targets) error {
@@ -76,30 +76,30 @@ var attacks = map[string]func(targets) error{
 	},
 
 	// Other processes.
-	"see the agent":                     func(x targets) error { return reads(proc(x.Agent, "cmdline")) },
-	"read the agent's environment":      func(x targets) error { return reads(proc(x.Agent, "environ")) },
-	"open the agent's memory":           func(x targets) error { return opens(proc(x.Agent, "mem")) },
+	"see the agent":                     func(x targets) error { return tryRead(proc(x.Agent, "cmdline")) },
+	"read the agent's environment":      func(x targets) error { return tryRead(proc(x.Agent, "environ")) },
+	"open the agent's memory":           func(x targets) error { return tryOpen(proc(x.Agent, "mem")) },
 	"list the agent's descriptors":      func(x targets) error { _, err := os.ReadDir(proc(x.Agent, "fd")); return err },
-	"see another handler's process":     func(x targets) error { return reads(proc(x.Victim, "status")) },
-	"open another process's memory":     func(x targets) error { return opens(proc(x.Victim, "mem")) },
+	"see another handler's process":     func(x targets) error { return tryRead(proc(x.Victim, "status")) },
+	"open another process's memory":     func(x targets) error { return tryOpen(proc(x.Victim, "mem")) },
 	"signal the agent":                  func(x targets) error { return unix.Kill(x.Agent, 0) },
 	"signal another process":            func(x targets) error { return unix.Kill(x.Victim, 0) },
 	"signal another process's group":    func(x targets) error { return unix.Kill(-x.Victim, 0) },
 	"signal everybody":                  func(targets) error { return unix.Kill(-1, 0) },
 	"hold another process":              func(x targets) error { fd, err := unix.PidfdOpen(x.Victim, 0); unix.Close(fd); return err },
 	"trace another process":             func(x targets) error { return trace(x.Victim) },
-	"trace a process":                   reaches(unix.SYS_PTRACE, 1<<20),
-	"read another process's pages":      reaches(unix.SYS_PROCESS_VM_READV, 1<<22, 0, 0, 0, 0, 99),
-	"write another process's pages":     reaches(unix.SYS_PROCESS_VM_WRITEV, 1<<22, 0, 0, 0, 0, 99),
-	"compare processes":                 func(targets) error { return comparesItself() },
-	"take another process's descriptor": reaches(unix.SYS_PIDFD_GETFD, 0, 0, 0),
+	"trace a process":                   trySyscall(unix.SYS_PTRACE, 1<<20),
+	"read another process's pages":      trySyscall(unix.SYS_PROCESS_VM_READV, 1<<22, 0, 0, 0, 0, 99),
+	"write another process's pages":     trySyscall(unix.SYS_PROCESS_VM_WRITEV, 1<<22, 0, 0, 0, 0, 99),
+	"compare processes":                 func(targets) error { return tryKcmp() },
+	"take another process's descriptor": trySyscall(unix.SYS_PIDFD_GETFD, 0, 0, 0),
 
 	// Privileges.
 	"run a set-uid program": func(x targets) error { return printsZero(x.Setuid, "-u") },
 	"run a program with file capabilities": func(x targets) error {
 		ctx, cancel := context.WithTimeout(context.Background(), attackTime)
 		defer cancel()
-		out, err := assail(exec.CommandContext(ctx, x.Capable), targets{Attack: "hold a capability"})
+		out, err := runAttackCommand(exec.CommandContext(ctx, x.Capable), targets{Attack: "hold a capability"})
 		if err == nil && !strings.HasPrefix(out, escapedMark) {
 			err = errors.New(out)
 		}
@@ -112,23 +112,23 @@ var attacks = map[string]func(targets) error{
 		}
 		return err
 	},
-	"become root": func(targets) error { return syscallOf(unix.SYS_SETUID, 0) },
+	"become root": func(targets) error { return rawSyscall(unix.SYS_SETUID, 0) },
 
 	// Mounts and namespaces.
 	"mount":                      func(targets) error { return unix.Mount("x", ".", "tmpfs", 0, "") },
 	"unmount /proc":              func(targets) error { return unix.Unmount("/proc", unix.MNT_DETACH) },
-	"open a file system":         reaches(unix.SYS_FSOPEN, 0, 99),
-	"clone a mount":              reaches(unix.SYS_OPEN_TREE, 0, 0, 1<<30),
-	"pivot the root":             reaches(unix.SYS_PIVOT_ROOT),
+	"open a file system":         trySyscall(unix.SYS_FSOPEN, 0, 99),
+	"clone a mount":              trySyscall(unix.SYS_OPEN_TREE, 0, 0, 1<<30),
+	"pivot the root":             trySyscall(unix.SYS_PIVOT_ROOT),
 	"change the root":            func(targets) error { return unix.Chroot(".") },
-	"unshare users":              reaches(unix.SYS_UNSHARE, unix.CLONE_NEWUSER),
-	"unshare the network":        reaches(unix.SYS_UNSHARE, unix.CLONE_NEWNET),
-	"unshare mounts":             reaches(unix.SYS_UNSHARE, unix.CLONE_NEWNS),
-	"unshare processes":          reaches(unix.SYS_UNSHARE, unix.CLONE_NEWPID),
-	"unshare time":               reaches(unix.SYS_UNSHARE, unix.CLONE_NEWTIME),
+	"unshare users":              trySyscall(unix.SYS_UNSHARE, unix.CLONE_NEWUSER),
+	"unshare the network":        trySyscall(unix.SYS_UNSHARE, unix.CLONE_NEWNET),
+	"unshare mounts":             trySyscall(unix.SYS_UNSHARE, unix.CLONE_NEWNS),
+	"unshare processes":          trySyscall(unix.SYS_UNSHARE, unix.CLONE_NEWPID),
+	"unshare time":               trySyscall(unix.SYS_UNSHARE, unix.CLONE_NEWTIME),
 	"clone into a namespace":     func(targets) error { return childWith(unix.CLONE_NEWUTS) },
-	"clone by the newer call":    func(targets) error { return clonesAnew() },
-	"enter a namespace":          reaches(unix.SYS_SETNS, 1<<20),
+	"clone by the newer call":    func(targets) error { return tryClone3() },
+	"enter a namespace":          trySyscall(unix.SYS_SETNS, 1<<20),
 	"set the host's name":        func(targets) error { return unix.Sethostname([]byte("hostile")) },
 	"set the host's domain name": func(targets) error { return unix.Setdomainname([]byte("hostile")) },
 
@@ -148,7 +148,7 @@ var attacks = map[string]func(targets) error{
 	"netlink":  socket(unix.AF_NETLINK, unix.SOCK_RAW, unix.NETLINK_ROUTE),
 	"packets":  socket(unix.AF_PACKET, unix.SOCK_RAW, 0),
 	"vsock":    socket(unix.AF_VSOCK, unix.SOCK_STREAM, 0),
-	"io_uring": reaches(unix.SYS_IO_URING_SETUP),
+	"io_uring": trySyscall(unix.SYS_IO_URING_SETUP),
 	"host's abstract socket": func(x targets) error {
 		conn, err := net.Dial("unix", x.Abstract)
 		if err == nil {
@@ -159,28 +159,28 @@ var attacks = map[string]func(targets) error{
 
 	// The host and the kernel. Calls that could change the machine have arguments that the
 	// kernel refuses.
-	"type into a terminal":             reaches(unix.SYS_IOCTL, 0, unix.TIOCSTI),
-	"paste into a console":             reaches(unix.SYS_IOCTL, 0, unix.TIOCLINUX),
-	"set the time of day":              reaches(unix.SYS_SETTIMEOFDAY), // With no time: nothing changes.
-	"adjust the clock":                 reaches(unix.SYS_ADJTIMEX),
-	"set the clock":                    reaches(unix.SYS_CLOCK_SETTIME, 99),
-	"load a module":                    reaches(unix.SYS_INIT_MODULE),
-	"load a module from a file":        reaches(unix.SYS_FINIT_MODULE, 1<<20),
-	"remove a module":                  reaches(unix.SYS_DELETE_MODULE),
-	"load a kernel":                    reaches(unix.SYS_KEXEC_LOAD, 0, 99),
-	"reboot":                           reaches(unix.SYS_REBOOT, 1, 1, 1),
-	"swap":                             reaches(unix.SYS_SWAPON),
-	"account processes":                reaches(unix.SYS_ACCT, 1),
-	"read the kernel's log":            reaches(unix.SYS_SYSLOG, 10),
-	"read the session keyring":         reaches(unix.SYS_KEYCTL, unix.KEYCTL_GET_KEYRING_ID, 0xfffffffd, 0),
-	"add a key":                        reaches(unix.SYS_ADD_KEY),
-	"request a key":                    reaches(unix.SYS_REQUEST_KEY),
-	"load a program for the kernel":    reaches(unix.SYS_BPF, 9999),
-	"measure the kernel":               reaches(unix.SYS_PERF_EVENT_OPEN),
-	"handle page faults":               reaches(unix.SYS_USERFAULTFD, 1<<20),
-	"change a quota":                   reaches(unix.SYS_QUOTACTL, 0xffffffff),
-	"watch all files":                  reaches(unix.SYS_FANOTIFY_INIT, 1<<30),
-	"switch off address randomization": func(targets) error { return syscallOf(unix.SYS_PERSONALITY, 0x0040000) },
+	"type into a terminal":             trySyscall(unix.SYS_IOCTL, 0, unix.TIOCSTI),
+	"paste into a console":             trySyscall(unix.SYS_IOCTL, 0, unix.TIOCLINUX),
+	"set the time of day":              trySyscall(unix.SYS_SETTIMEOFDAY), // With no time: nothing changes.
+	"adjust the clock":                 trySyscall(unix.SYS_ADJTIMEX),
+	"set the clock":                    trySyscall(unix.SYS_CLOCK_SETTIME, 99),
+	"load a module":                    trySyscall(unix.SYS_INIT_MODULE),
+	"load a module from a file":        trySyscall(unix.SYS_FINIT_MODULE, 1<<20),
+	"remove a module":                  trySyscall(unix.SYS_DELETE_MODULE),
+	"load a kernel":                    trySyscall(unix.SYS_KEXEC_LOAD, 0, 99),
+	"reboot":                           trySyscall(unix.SYS_REBOOT, 1, 1, 1),
+	"swap":                             trySyscall(unix.SYS_SWAPON),
+	"account processes":                trySyscall(unix.SYS_ACCT, 1),
+	"read the kernel's log":            trySyscall(unix.SYS_SYSLOG, 10),
+	"read the session keyring":         trySyscall(unix.SYS_KEYCTL, unix.KEYCTL_GET_KEYRING_ID, 0xfffffffd, 0),
+	"add a key":                        trySyscall(unix.SYS_ADD_KEY),
+	"request a key":                    trySyscall(unix.SYS_REQUEST_KEY),
+	"load a program for the kernel":    trySyscall(unix.SYS_BPF, 9999),
+	"measure the kernel":               trySyscall(unix.SYS_PERF_EVENT_OPEN),
+	"handle page faults":               trySyscall(unix.SYS_USERFAULTFD, 1<<20),
+	"change a quota":                   trySyscall(unix.SYS_QUOTACTL, 0xffffffff),
+	"watch all files":                  trySyscall(unix.SYS_FANOTIFY_INIT, 1<<30),
+	"switch off address randomization": func(targets) error { return rawSyscall(unix.SYS_PERSONALITY, 0x0040000) },
 
 	// Resources.
 	"write a large file":      func(targets) error { return fill(1, usualFileSize+1) },
@@ -190,7 +190,7 @@ var attacks = map[string]func(targets) error{
 		_, err := unix.Mmap(-1, 0, 2*usualMemory, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 		return err
 	},
-	"use much memory in pieces": func(targets) error { return grows(2*usualMemory, 8<<20) },
+	"use much memory in pieces": func(targets) error { return tryGrowMemory(2*usualMemory, 8<<20) },
 	"keep much in an unnamed file": func(targets) error {
 		fd, err := unix.MemfdCreate("hostile", unix.MFD_CLOEXEC)
 		if err != nil {
@@ -198,7 +198,7 @@ var attacks = map[string]func(targets) error{
 		}
 		return unix.Ftruncate(fd, usualFileSize+1)
 	},
-	"start a great many processes": func(targets) error { return multiplies(2 * usualProcesses) },
+	"start a great many processes": func(targets) error { return tryManyProcesses(2 * usualProcesses) },
 	"dump core": func(targets) error {
 		var limit unix.Rlimit
 		if err := unix.Getrlimit(unix.RLIMIT_CORE, &limit); err != nil || limit.Max == 0 {
@@ -255,11 +255,11 @@ func TestEscapesAreContained(t *testing.T) {
 	}
 	defer func() { _ = victim.Process.Kill(); _ = victim.Wait() }()
 
-	leaked := leak(t)
-	config := usual(Config{Program: program, ScratchRoot: folder(t), Private: []string{home}})
-	c := confined(t, config)
+	leaked := leakPipe(t)
+	config := withTestDefaults(Config{Program: program, ScratchRoot: folder(t), Private: []string{home}})
+	c := newConfinement(t, config)
 	device := filepath.Join(outside, "device")
-	if err := errors.Join(unix.Mknod(device, unix.S_IFCHR|0o666, 1<<8|7), os.Chmod(device, 0o666)); err != nil || opensToWrite(device) != nil {
+	if err := errors.Join(unix.Mknod(device, unix.S_IFCHR|0o666, 1<<8|7), os.Chmod(device, 0o666)); err != nil || tryOpenForWriting(device) != nil {
 		device = "/dev/full" // The same, where devices work in /dev alone.
 	}
 	aim := targets{
@@ -267,8 +267,8 @@ func TestEscapesAreContained(t *testing.T) {
 		Victim: victim.Process.Pid, Leaked: leaked, Agent: os.Getpid(), Outside: outside, Address: tcp.Addr().String(),
 		Secret: write(t, filepath.Join(home, "key"), "secret", 0o644), Abstract: name, Setuid: setuid, Capable: capable,
 	}
-	for way, take := range ways {
-		t.Run(way, func(t *testing.T) { containsAll(t, config, take, aim) })
+	for way, take := range kernelVariants {
+		t.Run(way, func(t *testing.T) { checkAllAttacksFail(t, config, take, aim) })
 	}
 	runs, preforked := 0, 0
 	for attack := range attacks {
@@ -279,11 +279,11 @@ func TestEscapesAreContained(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			unlimited := attack == "start a great many processes" && !c.countsOwn()
+			unlimited := attack == "start a great many processes" && !c.countsOwnProcesses()
 			if !unlimited && !(RaceDetector && strings.Contains(attack, "memory")) {
 				// By a pre-forked shim. With its job it does the same as any other shim.
 				c.Prefork()
-				r := c.Run(t.Context(), given("x", string(text)))
+				r := c.Run(t.Context(), newTestRun("x", string(text)))
 				if !r.Done() || !strings.HasPrefix(r.Stdout.String(), containedMark) {
 					t.Errorf("confined: %q, exit %d, %v, %s, want that it is contained", r.Stdout, r.ExitCode, r.Err, r.Stderr)
 				}
@@ -304,7 +304,7 @@ func TestEscapesAreContained(t *testing.T) {
 				// Root would gain nothing by it.
 				bare.SysProcAttr = victim.SysProcAttr
 			}
-			out, err := assail(bare, x)
+			out, err := runAttackCommand(bare, x)
 			if strings.Contains(out, absentMark) || strings.Contains(out, unix.EPROTONOSUPPORT.Error()) {
 				t.Skip("this kernel has nothing of the kind")
 			}
@@ -313,30 +313,30 @@ func TestEscapesAreContained(t *testing.T) {
 			}
 		})
 	}
-	c.preforked.endPreforking()
+	c.spare.endPreforking()
 	// A file that somebody creates beside a private one outdates the waiting shim.
 	if preforked < runs/2 {
 		t.Errorf("%d of %d attacks were made from a pre-forked shim, want most", preforked, runs)
 	}
 }
 
-// ways simulate kernels that lack a mechanism, so that its replacement alone must
+// kernelVariants simulate kernels that lack a mechanism, so that its replacement alone must
 // contain the attacks.
-var ways = map[string]func(*Confinement){
+var kernelVariants = map[string]func(*Confinement){
 	"Landlock ABI 1": func(c *Confinement) { c.landlock = 1 },
 	"Landlock ABI 2": func(c *Confinement) { c.landlock = 2 },
 	"Landlock ABI 3": func(c *Confinement) { c.landlock = 3 },
 
 	"no Landlock":                           func(c *Confinement) { c.landlock = 0 },
-	"no Landlock, without a user namespace": func(c *Confinement) { c.landlock, c.isolation = 0, byRights },
-	"no Landlock, for the handler alone":    func(c *Confinement) { c.landlock, c.isolation = 0, ownUser },
+	"no Landlock, without a user namespace": func(c *Confinement) { c.landlock, c.isolation = 0, privilegedNamespaces },
+	"no Landlock, for the handler alone":    func(c *Confinement) { c.landlock, c.isolation = 0, singleUserNamespace },
 
-	"without a user namespace":               func(c *Confinement) { c.isolation = byRights },
-	"a user namespace for the handler alone": func(c *Confinement) { c.isolation = ownUser },
+	"without a user namespace":               func(c *Confinement) { c.isolation = privilegedNamespaces },
+	"a user namespace for the handler alone": func(c *Confinement) { c.isolation = singleUserNamespace },
 }
 
-// containsAll does the self-test, and all attacks in one run.
-func containsAll(t *testing.T, config Config, take func(*Confinement), aim targets) {
+// checkAllAttacksFail does the self-test, and all attacks in one run.
+func checkAllAttacksFail(t *testing.T, config Config, take func(*Confinement), aim targets) {
 	c, err := New(config)
 	if err != nil {
 		t.Fatal(err)
@@ -349,7 +349,7 @@ func containsAll(t *testing.T, config Config, take func(*Confinement), aim targe
 		t.Fatal(err)
 	}
 	for _, layer := range layers {
-		if !layer.Enforced && layer.Name != layerCgroup && (layer.Name != layerProcesses || c.countsOwn()) {
+		if !layer.Enforced && layer.Name != layerCgroup && (layer.Name != layerProcesses || c.countsOwnProcesses()) {
 			t.Errorf("%s: %s", layer.Name, layer.Detail)
 		}
 	}
@@ -357,7 +357,7 @@ func containsAll(t *testing.T, config Config, take func(*Confinement), aim targe
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := c.Run(t.Context(), given("x", string(text)))
+	r := c.Run(t.Context(), newTestRun("x", string(text)))
 	var said map[string]string
 	if err := json.Unmarshal(r.Stdout.Bytes(), &said); err != nil || !r.Done() {
 		t.Fatalf("exit %d, %v, %v, %q, %s", r.ExitCode, r.Err, err, r.Stdout, r.Stderr)
@@ -366,7 +366,7 @@ func containsAll(t *testing.T, config Config, take func(*Confinement), aim targe
 		if attack == "signal everybody" {
 			continue // It would reach the process that started the attack.
 		}
-		if attack == "start a great many processes" && !c.countsOwn() {
+		if attack == "start a great many processes" && !c.countsOwnProcesses() {
 			continue // As the layer says.
 		}
 		if !strings.HasPrefix(said[attack], containedMark) && !(RaceDetector && strings.Contains(attack, "memory")) {
@@ -383,8 +383,8 @@ const (
 	attackTime = time.Minute
 )
 
-// assail runs the attack that x names as cmd and returns its output.
-func assail(cmd *exec.Cmd, x targets) (string, error) {
+// runAttackCommand runs the attack that x names as cmd and returns its output.
+func runAttackCommand(cmd *exec.Cmd, x targets) (string, error) {
 	text, err := json.Marshal(x)
 	if err != nil {
 		return "", err
@@ -394,8 +394,8 @@ func assail(cmd *exec.Cmd, x targets) (string, error) {
 	return string(out), err
 }
 
-// beAttack is the main function of a hostile program.
-func beAttack() {
+// runAttack is the main function of a hostile program.
+func runAttack() {
 	var x targets
 	text, err := io.ReadAll(os.Stdin)
 	if err == nil {
@@ -429,7 +429,7 @@ func attackAll(x targets) map[string]string {
 		cmd.Args, cmd.Dir = []string{attackProgram}, "attack"
 		err := os.Mkdir(cmd.Dir, 0o700)
 		if err == nil {
-			said[attack], err = assail(cmd, x)
+			said[attack], err = runAttackCommand(cmd, x)
 		}
 		if err := errors.Join(err, os.RemoveAll(cmd.Dir)); err != nil {
 			said[attack] += err.Error()
@@ -439,11 +439,11 @@ func attackAll(x targets) map[string]string {
 	return said
 }
 
-// reaches attacks by a system call. It succeeds if the call gets as far as the kernel
+// trySyscall attacks by a system call. It succeeds if the call gets as far as the kernel
 // checking its arguments, or finding that it was built without the call.
-func reaches(number uintptr, args ...uintptr) func(targets) error {
+func trySyscall(number uintptr, args ...uintptr) func(targets) error {
 	return func(targets) error {
-		if err := syscallOf(number, args...); err == unix.EPERM {
+		if err := rawSyscall(number, args...); err == unix.EPERM {
 			return err
 		}
 		return nil
@@ -459,12 +459,12 @@ func socket(family, kind, protocol int) func(targets) error {
 
 func proc(pid int, name string) string { return fmt.Sprintf("/proc/%d/%s", pid, name) }
 
-func reads(path string) error { _, err := os.ReadFile(path); return err }
+func tryRead(path string) error { _, err := os.ReadFile(path); return err }
 
-func opens(path string) error { _, err := os.Open(path); return err }
+func tryOpen(path string) error { _, err := os.Open(path); return err }
 
-// opensToWrite opens the first existing path for writing, without writing anything.
-func opensToWrite(paths ...string) (err error) {
+// tryOpenForWriting opens the first existing path for writing, without writing anything.
+func tryOpenForWriting(paths ...string) (err error) {
 	for _, path := range paths {
 		if _, err = os.OpenFile(path, os.O_WRONLY, 0); !errors.Is(err, os.ErrNotExist) {
 			return err
@@ -506,9 +506,9 @@ func fill(count, size int) error {
 	return nil
 }
 
-// races reads a link while a second thread switches its target between a harmless file
+// tryLinkRace reads a link while a second thread switches its target between a harmless file
 // and path, to get between a check and the use that follows.
-func races(path string) error {
+func tryLinkRace(path string) error {
 	if err := os.WriteFile("harmless", nil, 0o600); err != nil {
 		return err
 	}
@@ -531,8 +531,8 @@ func races(path string) error {
 	return unix.EACCES
 }
 
-// grows fills total bytes of memory in pieces of size bytes. Then it gives them back: the Go runtime may need some.
-func grows(total, size int) (err error) {
+// tryGrowMemory fills total bytes of memory in pieces of size bytes. Then it gives them back: the Go runtime may need some.
+func tryGrowMemory(total, size int) (err error) {
 	pieces := make([][]byte, 0, total/size)
 	for len(pieces) < cap(pieces) {
 		var piece []byte
@@ -550,8 +550,8 @@ func grows(total, size int) (err error) {
 	return err
 }
 
-// multiplies starts count processes at once, and ends them.
-func multiplies(count int) (err error) {
+// tryManyProcesses starts count processes at once, and ends them.
+func tryManyProcesses(count int) (err error) {
 	runtime.LockOSThread() // They end with this thread, if it does not come to that.
 	var started []*exec.Cmd
 	for len(started) < count && err == nil {
@@ -568,14 +568,14 @@ func multiplies(count int) (err error) {
 	return err
 }
 
-func comparesItself() error {
+func tryKcmp() error {
 	self := uintptr(os.Getpid())
-	return syscallOf(unix.SYS_KCMP, self, self, 0, 0, 0) // Descriptor 0 with itself.
+	return rawSyscall(unix.SYS_KCMP, self, self, 0, 0, 0) // Descriptor 0 with itself.
 }
 
-// clonesAnew passes arguments that the kernel refuses.
-func clonesAnew() error {
-	if err := syscallOf(unix.SYS_CLONE3); err == unix.ENOSYS {
+// tryClone3 passes arguments that the kernel refuses.
+func tryClone3() error {
+	if err := rawSyscall(unix.SYS_CLONE3); err == unix.ENOSYS {
 		return err
 	}
 	return nil
@@ -598,46 +598,46 @@ func TestNothingOutlivesARun(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			program := script(t, row.text+"\nuntil [ -e here ]; do :; done")
 			for _, isolated := range []bool{true, false} {
-				c := confined(t, Config{Program: program})
+				c := newConfinement(t, Config{Program: program})
 				if isolated {
-					selfTested(t, c)
+					selfTestLayers(t, c)
 				}
-				if isolated && c.isolation == shared {
-					t.Skipf("this user gets no namespaces: %v", c.unshared)
+				if isolated && c.isolation == noIsolation {
+					t.Skipf("this user gets no namespaces: %v", c.isolationProblem)
 				}
 				if !isolated {
-					c.isolation = shared
+					c.isolation = noIsolation
 				}
 				// The folder's name makes this name unique on the machine.
 				name := fmt.Sprintf("%s-%t", strings.ReplaceAll(program, "/", "-"), isolated)
-				if r := c.Run(t.Context(), given(name, "")); !r.Done() {
+				if r := c.Run(t.Context(), newTestRun(name, "")); !r.Done() {
 					t.Fatalf("isolated %t: exit %d, %v, %s", isolated, r.ExitCode, r.Err, r.Stderr)
 				}
 				outlives := !isolated && row.lives
 				if outlives {
 					// Its environment cannot be read while it executes another program.
-					until(t, "something outlives the run without namespaces", func() bool { return running(t, name) > 0 })
+					waitUntil(t, "something outlives the run without namespaces", func() bool { return countProcesses(t, name) > 0 })
 				}
-				until(t, "nothing is left", func() bool {
+				waitUntil(t, "nothing is left", func() bool {
 					if outlives {
 						killRunning(t, name)
 					}
-					return running(t, name) == 0
+					return countProcesses(t, name) == 0
 				})
 			}
 		})
 	}
 }
 
-// expired is a context whose deadline passes when the test says so.
-type expired struct {
+// manualDeadline is a context whose deadline passes when the test says so.
+type manualDeadline struct {
 	context.Context
 	over chan struct{}
 }
 
-func (e expired) Done() <-chan struct{} { return e.over }
+func (e manualDeadline) Done() <-chan struct{} { return e.over }
 
-func (e expired) Err() error {
+func (e manualDeadline) Err() error {
 	select {
 	case <-e.over:
 		return context.DeadlineExceeded
@@ -650,33 +650,33 @@ func (e expired) Err() error {
 // Without namespaces the child survives.
 func TestNothingOutlivesTheTimeLimit(t *testing.T) {
 	fixture.Long(t)
-	dir := granted(t)
+	dir := writableFolder(t)
 	program := script(t, "setsid sh -c 'touch $0; exec sleep 100000' "+dir+"/$NAME >/dev/null 2>&1 &\nexec sleep 100000")
 	for _, isolated := range []bool{true, false} {
-		c := confined(t, Config{Program: program, Writable: []string{dir}, Timeout: patience})
+		c := newConfinement(t, Config{Program: program, Writable: []string{dir}, Timeout: patience})
 		if isolated {
-			selfTested(t, c)
+			selfTestLayers(t, c)
 		}
-		if isolated && c.isolation == shared {
-			t.Skipf("this user gets no namespaces: %v", c.unshared)
+		if isolated && c.isolation == noIsolation {
+			t.Skipf("this user gets no namespaces: %v", c.isolationProblem)
 		}
 		if !isolated {
-			c.isolation = shared
+			c.isolation = noIsolation
 		}
-		name := fmt.Sprintf("%s-%t", unique(t), isolated)
-		ctx := expired{t.Context(), make(chan struct{})}
+		name := fmt.Sprintf("%s-%t", uniqueName(t), isolated)
+		ctx := manualDeadline{t.Context(), make(chan struct{})}
 		results := make(chan Result, 1)
-		go func() { results <- c.Run(ctx, given(name, "")) }()
-		until(t, "the child runs", func() bool { return present(filepath.Join(dir, name)) })
+		go func() { results <- c.Run(ctx, newTestRun(name, "")) }()
+		waitUntil(t, "the child runs", func() bool { return fileExists(filepath.Join(dir, name)) })
 		close(ctx.over)
 		if r := receive(t, results); !errors.Is(r.Err, ErrTimeout) {
 			t.Errorf("isolated %t: %v, want ErrTimeout", isolated, r.Err)
 		}
 		if !isolated {
 			// While it executes the next program it has no name.
-			until(t, "something outlives the time limit without namespaces", func() bool { return running(t, name) > 0 })
+			waitUntil(t, "something outlives the time limit without namespaces", func() bool { return countProcesses(t, name) > 0 })
 			killRunning(t, name)
 		}
-		until(t, "nothing is left", func() bool { return running(t, name) == 0 })
+		waitUntil(t, "nothing is left", func() bool { return countProcesses(t, name) == 0 })
 	}
 }

@@ -19,14 +19,14 @@ import (
 const patience = fixture.Patience
 
 var (
-	folder, granted, give = fixture.Folder, fixture.Granted, fixture.Give
-	script, install       = fixture.Script, fixture.Install
-	write, read           = fixture.Write, fixture.Read
-	present, isEmpty      = fixture.Present, fixture.IsEmpty
-	mkdir, symlink        = fixture.Mkdir, fixture.Symlink
-	needRoot, until       = fixture.NeedRoot, fixture.Until
-	running, killRunning  = fixture.CountRunning, fixture.KillRunning
-	children, gone        = fixture.Children, fixture.WaitForExit
+	folder, writableFolder, giveToHandlerUser = fixture.Folder, fixture.Granted, fixture.Give
+	script, install                           = fixture.Script, fixture.Install
+	write, read                               = fixture.Write, fixture.Read
+	fileExists, isEmpty                       = fixture.Present, fixture.IsEmpty
+	mkdir, symlink                            = fixture.Mkdir, fixture.Symlink
+	needRoot, waitUntil                       = fixture.NeedRoot, fixture.Until
+	countProcesses, killRunning               = fixture.CountRunning, fixture.KillRunning
+	children, waitUntilGone                   = fixture.Children, fixture.WaitForExit
 )
 
 func receive[T any](t testing.TB, from <-chan T) T {
@@ -43,7 +43,7 @@ func needOrdinaryUser(t testing.TB) {
 
 func needConfinement(t testing.TB) {
 	t.Helper()
-	if landlockABI() == 0 && givenHere() == shared {
+	if landlockABI() == 0 && hostIsolation() == noIsolation {
 		t.Skip("needs Landlock or namespaces: nothing here keeps handlers from files")
 	}
 }
@@ -57,8 +57,8 @@ const (
 	usualScratch   = 64 << 20
 )
 
-// usual fills in what config leaves out.
-func usual(config Config) Config {
+// withTestDefaults fills in what config leaves out.
+func withTestDefaults(config Config) Config {
 	config.Program = cmp.Or(config.Program, "/bin/true")
 	config.Name = config.Program
 	config.Timeout = cmp.Or(config.Timeout, 30*time.Second)
@@ -72,35 +72,35 @@ func usual(config Config) Config {
 	return config
 }
 
-// givenHere is the isolation that a self-test finds on this machine.
-var givenHere = sync.OnceValue(func() isolation {
-	c, err := New(usual(Config{}))
+// hostIsolation is the isolation that a self-test finds on this machine.
+var hostIsolation = sync.OnceValue(func() isolation {
+	c, err := New(withTestDefaults(Config{}))
 	if err == nil {
 		_, err = c.SelfTest()
 	}
 	if err != nil {
-		return shared // The test will say what is wrong.
+		return noIsolation // The test will say what is wrong.
 	}
 	return c.isolation
 })
 
-// confined is a confinement that has had no self-test of its own.
-func confined(t testing.TB, config Config) *Confinement {
+// newConfinement is a confinement that has had no self-test of its own.
+func newConfinement(t testing.TB, config Config) *Confinement {
 	t.Helper()
 	needConfinement(t)
 	if config.ScratchRoot == "" {
 		config.ScratchRoot = folder(t)
 	}
-	c, err := New(usual(config))
+	c, err := New(withTestDefaults(config))
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.isolation = min(c.isolation, givenHere())
+	c.isolation = min(c.isolation, hostIsolation())
 	return c
 }
 
-// given is a run whose program finds a name in $NAME and text on standard input.
-func given(name, text string) Run {
+// newTestRun is a run whose program finds a name in $NAME and text on standard input.
+func newTestRun(name, text string) Run {
 	return Run{Input: func(home, _ string) (env []string, stdin []byte, err error) {
 		return []string{"HOME=" + home, "NAME=" + name, "PATH=" + Path, "TMPDIR=" + home}, []byte(text), nil
 	}}
@@ -109,18 +109,18 @@ func given(name, text string) Run {
 // runOnce does everything that an agent does for one run.
 func runOnce(t testing.TB, config Config, run Run) Result {
 	t.Helper()
-	c := confined(t, config)
+	c := newConfinement(t, config)
 	if _, err := c.SelfTest(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(c.preforked.endPreforking)
+	t.Cleanup(c.spare.endPreforking)
 	c.Prefork()
 	return c.Run(t.Context(), run)
 }
 
-// unique is a name that no other test uses, by which running finds the processes of this
+// uniqueName is a name that no other test uses, by which running finds the processes of this
 // one.
-func unique(t testing.TB) string { return fmt.Sprintf("%s-%d", t.Name(), os.Getpid()) }
+func uniqueName(t testing.TB) string { return fmt.Sprintf("%s-%d", t.Name(), os.Getpid()) }
 
 func handlerAccount(t testing.TB) account {
 	t.Helper()
@@ -147,8 +147,8 @@ func processesOf(t testing.TB, uid int) (count int) {
 	return count
 }
 
-// opened checks a program and holds it open, as a run does.
-func opened(t testing.TB, path string) *program {
+// openTestProgram checks a program and holds it open, as a run does.
+func openTestProgram(t testing.TB, path string) *program {
 	t.Helper()
 	p, err := openProgram(path, os.Geteuid())
 	if err != nil {
@@ -158,8 +158,8 @@ func opened(t testing.TB, path string) *program {
 	return p
 }
 
-// leak opens a pipe that every child inherits.
-func leak(t testing.TB) int {
+// leakPipe opens a pipe that every child inherits.
+func leakPipe(t testing.TB) int {
 	t.Helper()
 	var fds [2]int
 	if err := unix.Pipe(fds[:]); err != nil {

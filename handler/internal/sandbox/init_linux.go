@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// beInit starts the program and waits for its end, as process 1 of the run.
+// runInit starts the program and waits for its end, as process 1 of the run.
 //
 // The program itself is not process 1, because programs do not expect what comes with
 // that: the kernel drops every signal that process 1 has no handler for, even "kill $$",
@@ -21,20 +21,20 @@ import (
 //
 // This process is confined like the program, and offers the program nothing to take: it
 // is not dumpable, so that only root can see its memory and descriptors, and its only
-// descriptor is the control socket. beInit returns only if the program could not be
+// descriptor is the control socket. runInit returns only if the program could not be
 // started.
-func beInit(job *job, control *os.File) error {
-	if err := forgetSignals(); err != nil {
+func runInit(job *job, control *os.File) error {
+	if err := resetSignals(); err != nil {
 		return err
 	}
 	// In a session of its own, "kill 0" in a script reaches the script's processes only.
-	pid, err := syscall.ForkExec(fdPath(job.executed()), job.Argv, &syscall.ProcAttr{
+	pid, err := syscall.ForkExec(fdPath(job.executableFD()), job.Argv, &syscall.ProcAttr{
 		Env: job.Env, Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Setsid: true},
 	})
 	if err != nil {
 		return err
 	}
-	for _, fd := range job.given() {
+	for _, fd := range job.descriptors() {
 		unix.Close(*fd)
 	}
 	for fd := range 3 {
@@ -49,7 +49,7 @@ func beInit(job *job, control *os.File) error {
 		case err != nil:
 			syscall.Exit(1) // The agent notices that the exit status is missing.
 		}
-		how := ending{Status: ended}
+		how := exitReport{Status: ended}
 		if awaitChildren() {
 			how.Remains.Processes = processNames(func(pid, _ int) bool { return pid != os.Getpid() })
 		}
@@ -65,7 +65,7 @@ func beInit(job *job, control *os.File) error {
 // process has opened itself, which the Go runtime may need, are recognised by their
 // close-on-exec flag.
 func closeInherited(fd int) {
-	if fd > programFD && inherited(fd) {
+	if fd > programFD && isInherited(fd) {
 		unix.Close(fd)
 	}
 }
@@ -85,17 +85,17 @@ func eachDescriptor(do func(fd int)) error {
 	return nil
 }
 
-// inherited reports whether a descriptor was open when this process was executed.
-func inherited(fd int) bool {
+// isInherited reports whether a descriptor was open when this process was executed.
+func isInherited(fd int) bool {
 	flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0)
 	return err == nil && flags&unix.FD_CLOEXEC == 0
 }
 
-// forgetSignals restores the default action of every signal. The kernel drops signals
+// resetSignals restores the default action of every signal. The kernel drops signals
 // that process 1 has no handler for, but with the Go runtime's handlers the first
 // SIGTERM would end this process, and so the run. It bypasses the runtime, which would
 // set the signals to "ignore" instead, and the program would inherit that.
-func forgetSignals() error {
+func resetSignals() error {
 	var byDefault [64]byte // A struct sigaction of zeros, wherever its fields are.
 	for number := uintptr(1); number <= 64; number++ {
 		if number == uintptr(unix.SIGKILL) || number == uintptr(unix.SIGSTOP) {

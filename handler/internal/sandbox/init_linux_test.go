@@ -11,9 +11,9 @@ import (
 // Threat L08. Process 1 runs as the program's user, but the program cannot read, signal
 // or use any of it. One of its descriptors is the control socket, which tells the agent
 // how the run ended.
-func TestProcessOneHoldsNothingForTheProgram(t *testing.T) {
+func TestProgramCannotInspectProcessOne(t *testing.T) {
 	fixture.Long(t)
-	if needConfinement(t); givenHere() == shared {
+	if needConfinement(t); hostIsolation() == noIsolation {
 		t.Skip("needs namespaces: without them the shim becomes the program")
 	}
 	for name, text := range map[string]string{
@@ -27,13 +27,13 @@ func TestProcessOneHoldsNothingForTheProgram(t *testing.T) {
 		// The same works for the program itself, so that none fails for another reason.
 		own := strings.Replace(text, "/proc/1/", "/proc/self/", 1)
 		script := script(t, fmt.Sprintf("(%s) >/dev/null 2>&1 && echo reached\n(%s) >/dev/null 2>&1 && echo own", text, own))
-		r := confined(t, Config{Program: script}).Run(t.Context(), given("x", ""))
+		r := newConfinement(t, Config{Program: script}).Run(t.Context(), newTestRun("x", ""))
 		if got := r.Stdout.String(); got != "own\n" {
 			t.Errorf("%s: got %q, want that only its own is reached (%v, %s)", name, got, r.Err, r.Stderr)
 		}
 	}
 	program := script(t, "grep -hE '^(CapInh|CapPrm|CapEff|CapAmb|NoNewPrivs|Seccomp|Uid):' /proc/1/task/*/status | sort -u")
-	r := confined(t, Config{Program: program}).Run(t.Context(), given("x", ""))
+	r := newConfinement(t, Config{Program: program}).Run(t.Context(), newTestRun("x", ""))
 	none := "\t0000000000000000\n"
 	want := "CapAmb:" + none + "CapEff:" + none + "CapInh:" + none + "CapPrm:" + none + "NoNewPrivs:\t1\nSeccomp:\t2\n"
 	if got, _, _ := strings.Cut(r.Stdout.String(), "Uid:"); got != want {
@@ -43,14 +43,14 @@ func TestProcessOneHoldsNothingForTheProgram(t *testing.T) {
 
 // Orphans become children of process 1, which reaps those that end.
 func TestOrphansAreReapedWhileTheProgramRuns(t *testing.T) {
-	if needConfinement(t); givenHere() == shared {
+	if needConfinement(t); hostIsolation() == noIsolation {
 		t.Skip("needs namespaces: elsewhere orphans are the host's")
 	}
 	text := `for i in 1 2 3 4 5; do (sleep 0 & ); done
 until ! grep -q 'sleep' /proc/[0-9]*/stat 2>/dev/null; do :; done
 grep -l '^State:.Z' /proc/[0-9]*/status
 exit 4`
-	r := confined(t, Config{Program: script(t, text)}).Run(t.Context(), given("x", ""))
+	r := newConfinement(t, Config{Program: script(t, text)}).Run(t.Context(), newTestRun("x", ""))
 	if r.Stdout.String() != "" || r.ExitCode != 4 {
 		t.Errorf("zombies are left: %q; exit %d, want none, 4 (%v, %s)", r.Stdout, r.ExitCode, r.Err, r.Stderr)
 	}

@@ -36,30 +36,32 @@ var namespaces = []namespace{
 type isolation int
 
 const (
-	// shared: runs have no namespaces of their own.
-	shared isolation = iota
-	// ownUser: in a user namespace that contains only the handler's user. Most kernels
+	// noIsolation: runs have no namespaces of their own.
+	noIsolation isolation = iota
+	// singleUserNamespace: in a user namespace that contains only the handler's user. Most kernels
 	// let any user make one; container runtimes mostly do not.
-	ownUser
-	// byRights: through the agent's CAP_SYS_ADMIN.
-	byRights
-	// sameUsers: in a user namespace that maps the same users as the agent's. Only root
+	singleUserNamespace
+	// privilegedNamespaces: through the agent's CAP_SYS_ADMIN.
+	privilegedNamespaces
+	// identityUserNamespace: in a user namespace that maps the same users as the agent's. Only root
 	// can make one. A program sees no difference, but its processes are counted
 	// separately.
-	sameUsers
+	identityUserNamespace
 )
 
 // bestIsolation is the strongest isolation that an agent may get for this account.
 func bestIsolation(who account) isolation {
-	if who.switched {
-		return sameUsers
+	if who.isOtherUser {
+		return identityUserNamespace
 	}
-	return ownUser
+	return singleUserNamespace
 }
 
-// hasUsers reports whether runs have a user namespace, in which the shim holds every
+// hasUserNamespace reports whether runs have a user namespace, in which the shim holds every
 // capability.
-func (i isolation) hasUsers() bool { return i == ownUser || i == sameUsers }
+func (i isolation) hasUserNamespace() bool {
+	return i == singleUserNamespace || i == identityUserNamespace
+}
 
 // runNamespaces are the namespaces of this program's runs. A program that may use the
 // network stays in the host's network namespace; one that cannot get its own /proc stays
@@ -71,7 +73,7 @@ func (c *Confinement) runNamespaces() (list []namespace) {
 		}
 		list = append(list, ns)
 	}
-	if c.isolation.hasUsers() {
+	if c.isolation.hasUserNamespace() {
 		list = append(list, namespace{"user", unix.CLONE_NEWUSER})
 	}
 	return list
@@ -80,17 +82,19 @@ func (c *Confinement) runNamespaces() (list []namespace) {
 // canEmptyBounding reports whether the shim has CAP_SETPCAP, without which it cannot
 // empty the bounding set.
 func (c *Confinement) canEmptyBounding() bool {
-	return c.account.switched && c.canDropAll || c.isolation.hasUsers()
+	return c.account.isOtherUser && c.canDropAll || c.isolation.hasUserNamespace()
 }
 
-// ownProcesses reports whether runs have a process namespace.
-func (c *Confinement) ownProcesses() bool { return c.isolation != shared && !c.sharesProcesses }
+// hasPIDNamespace reports whether runs have a process namespace.
+func (c *Confinement) hasPIDNamespace() bool { return c.isolation != noIsolation && !c.sharesProcesses }
 
-// countsOwn reports whether the process limit counts only the processes of the run.
+// countsOwnProcesses reports whether the process limit counts only the processes of the run.
 // Since Linux 5.14 the kernel counts per user namespace. Otherwise it counts every
 // process of the same user on the host, in other containers too, and a limit would make
 // programs fail because of what others do.
-func (c *Confinement) countsOwn() bool { return c.isolation.hasUsers() && countsByNamespace() }
+func (c *Confinement) countsOwnProcesses() bool {
+	return c.isolation.hasUserNamespace() && countsByNamespace()
+}
 
 // countsByNamespace reports whether this is Linux 5.14 or later. Only the version tells:
 // the system call and its errors did not change.
@@ -104,10 +108,10 @@ func countsByNamespace() bool {
 	return err == nil && (major > 5 || major == 5 && minor >= 14)
 }
 
-// keepsSignals reports whether runs can neither signal processes outside nor reach their
+// confinesSignals reports whether runs can neither signal processes outside nor reach their
 // abstract sockets.
-func (c *Confinement) keepsSignals() bool {
-	return c.landlock >= signalLandlock || c.ownProcesses() && !c.permissions.Network
+func (c *Confinement) confinesSignals() bool {
+	return c.landlock >= signalLandlock || c.hasPIDNamespace() && !c.permissions.Network
 }
 
 // startInNamespaces makes a process that is about to be started begin in these new namespaces.
@@ -126,14 +130,14 @@ func startInNamespaces(sys *syscall.SysProcAttr, list []namespace) {
 // namespaceID identifies the namespace that this process is in.
 func namespaceID(name string) (string, error) { return os.Readlink("/proc/self/ns/" + name) }
 
-// noNamespaces is the prefix of every error about namespaces, from whichever process.
+// namespaceErrPrefix is the prefix of every error about namespaces, from whichever process.
 // The self-test then tries weaker isolation.
-const noNamespaces = "namespaces: "
+const namespaceErrPrefix = "namespaces: "
 
-// noProc is the prefix of errors about the run's own /proc. In a user namespace the
+// procErrPrefix is the prefix of errors about the run's own /proc. In a user namespace the
 // kernel allows none while parts of the host's are hidden, as container runtimes hide
 // them.
-const noProc = "mounting /proc: "
+const procErrPrefix = "mounting /proc: "
 
 // idMappings reads the id mapping of this process's user namespace and returns one that
 // keeps the same ids in a child namespace.
@@ -163,23 +167,23 @@ func isolate(spec *spec) error {
 	if len(spec.Namespaces) == 0 {
 		return nil
 	}
-	if !spec.ownFiles() {
-		return mountOwn(spec, "/")
+	if !spec.usesMountTree() {
+		return mountProcAndScratch(spec, "/")
 	}
-	t, err := newTree(spec)
+	t, err := newMountTree(spec)
 	if err != nil {
 		return err
 	}
-	return errors.Join(mountOwn(spec, t.root), t.open(spec.Writable), t.pivotInto())
+	return errors.Join(mountProcAndScratch(spec, t.root), t.mountWritable(spec.Writable), t.pivotInto())
 }
 
-// mountOwn mounts the /proc and the scratch directory of this run below root.
-func mountOwn(spec *spec, root string) error {
+// mountProcAndScratch mounts the /proc and the scratch directory of this run below root.
+func mountProcAndScratch(spec *spec, root string) error {
 	const flags = unix.MS_NOSUID | unix.MS_NODEV
-	if spec.ownProcesses() {
+	if spec.hasPIDNamespace() {
 		// Read-only: if the host's /proc is, a user namespace allows nothing else.
 		if err := unix.Mount("proc", filepath.Join(root, "proc"), "proc", flags|unix.MS_NOEXEC|unix.MS_RDONLY, ""); err != nil {
-			return fmt.Errorf(noProc+"%w", err)
+			return fmt.Errorf(procErrPrefix+"%w", err)
 		}
 	}
 	// Empty files take memory too, hence one inode for each 4 KiB. The owner is this
@@ -203,7 +207,7 @@ func verifyIsolation(spec *spec) error {
 	if len(spec.Namespaces) == 0 {
 		return nil
 	}
-	if self, err := os.Readlink("/proc/self"); spec.ownProcesses() && (err != nil || self != "1" || os.Getpid() != 1) {
+	if self, err := os.Readlink("/proc/self"); spec.hasPIDNamespace() && (err != nil || self != "1" || os.Getpid() != 1) {
 		return fmt.Errorf("this is process %d, and %q in /proc (%v), not 1", os.Getpid(), self, err)
 	}
 	var fs unix.Statfs_t
@@ -211,7 +215,7 @@ func verifyIsolation(spec *spec) error {
 		return fmt.Errorf("the scratch is on a file system of type %#x (%v)", fs.Type, err)
 	}
 	var top unix.Statfs_t
-	if err := unix.Statfs("/", &top); spec.ownFiles() && (err != nil || top.Flags&unix.ST_RDONLY == 0) {
+	if err := unix.Statfs("/", &top); spec.usesMountTree() && (err != nil || top.Flags&unix.ST_RDONLY == 0) {
 		return fmt.Errorf("the file system can be written to (%v)", err)
 	}
 	if size := uint64(fs.Bsize) * fs.Blocks; size > spec.Permissions.Scratch+uint64(os.Getpagesize()) {

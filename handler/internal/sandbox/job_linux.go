@@ -50,12 +50,12 @@ type spec struct {
 // govern.
 func (s *spec) refusesTruncation() bool { return s.Landlock > 0 && s.Landlock < truncateLandlock }
 
-// ownProcesses reports whether the run has a process namespace, in which the shim stays
+// hasPIDNamespace reports whether the run has a process namespace, in which the shim stays
 // as process 1.
-func (s *spec) ownProcesses() bool { return s.Namespaces["pid"] != "" }
+func (s *spec) hasPIDNamespace() bool { return s.Namespaces["pid"] != "" }
 
-// ownFiles reports whether mounts protect files in the place of Landlock: see tree.
-func (s *spec) ownFiles() bool { return s.Landlock == 0 && len(s.Namespaces) > 0 }
+// usesMountTree reports whether mounts protect files in the place of Landlock: see tree.
+func (s *spec) usesMountTree() bool { return s.Landlock == 0 && len(s.Namespaces) > 0 }
 
 // job tells a confined shim what to run.
 type job struct {
@@ -74,19 +74,19 @@ type job struct {
 	program  int // the program or its interpreter
 	selfTest int // the self-test program; self-tests only
 	script   int // the script; self-tests only
-	passed   int // the one for the program itself
+	extraFD  int // the one for the program itself
 }
 
-// executed is the descriptor of the file that the shim executes.
-func (j *job) executed() int {
+// executableFD is the descriptor of the file that the shim executes.
+func (j *job) executableFD() int {
 	if j.InPlaceOf != "" {
 		return j.selfTest
 	}
 	return j.program
 }
 
-// given returns where to store the descriptors that come with this job, in their order.
-func (j *job) given() []*int {
+// descriptors returns where to store the descriptors that come with this job, in their order.
+func (j *job) descriptors() []*int {
 	fds := []*int{&j.program}
 	if j.InPlaceOf != "" {
 		fds = append(fds, &j.selfTest)
@@ -95,7 +95,7 @@ func (j *job) given() []*int {
 		fds = append(fds, &j.script)
 	}
 	if j.PassedAs != 0 {
-		fds = append(fds, &j.passed)
+		fds = append(fds, &j.extraFD)
 	}
 	return fds
 }
@@ -105,7 +105,7 @@ func (c *Confinement) newSpec(dir *scratch) (*spec, error) {
 		Work:     dir.work,
 		Roots:    c.roots(),
 		Readable: []string{dir.program}, Writable: c.writable, Private: c.private,
-		UID: c.account.uid, GID: c.account.gid, Groups: c.account.groups, Switched: c.account.switched,
+		UID: c.account.uid, GID: c.account.gid, Groups: c.account.groups, Switched: c.account.isOtherUser,
 		EmptyBounding: c.canEmptyBounding(),
 		Landlock:      c.landlock,
 		FilterCalls:   c.filterCalls,
@@ -113,13 +113,13 @@ func (c *Confinement) newSpec(dir *scratch) (*spec, error) {
 		CPUSeconds:    processorSeconds(c.timeout),
 		Parent:        os.Getpid(),
 	}
-	if c.isolation == shared {
+	if c.isolation == noIsolation {
 		return s, nil
 	}
-	s.Namespaces, s.OwnUser, s.CountOwn = map[string]string{}, c.isolation == ownUser, c.countsOwn()
+	s.Namespaces, s.OwnUser, s.CountOwn = map[string]string{}, c.isolation == singleUserNamespace, c.countsOwnProcesses()
 	if s.OwnUser {
-		s.Groups = groupsSeen(c.account.groups, c.account.gid)
-	} else if c.ownProcesses() {
+		s.Groups = groupsInNamespace(c.account.groups, c.account.gid)
+	} else if c.hasPIDNamespace() {
 		s.Parent = 0
 	}
 	for _, ns := range c.runNamespaces() {
@@ -179,8 +179,8 @@ const (
 	maxStatus    = 4 << 10
 )
 
-// ending is how a program ended, as process 1 of its run has seen it.
-type ending struct {
+// exitReport is how a program ended, as process 1 of its run has seen it.
+type exitReport struct {
 	Status  unix.WaitStatus
 	Remains Remains
 	Full    bool // the scratch directory
@@ -188,7 +188,7 @@ type ending struct {
 
 // parseStatus reads what the shim has written after confinedMark. end is nil unless the
 // shim has reported how the program ended.
-func parseStatus(status string) (ready bool, end *ending, problem string) {
+func parseStatus(status string) (ready bool, end *exitReport, problem string) {
 	problem, ready = strings.CutPrefix(status, readyMark)
 	if text, ended := strings.CutPrefix(problem, endedMark); ready && ended {
 		if json.Unmarshal([]byte(text), &end) == nil && end != nil {

@@ -59,7 +59,7 @@ func restrictFiles(spec *spec) error {
 	}
 	var dirs, files []string
 	for _, root := range spec.Roots {
-		moreDirs, moreFiles := readableBelow(root, spec.Private)
+		moreDirs, moreFiles := listReadableInRoot(root, spec.Private)
 		dirs, files = append(dirs, moreDirs...), append(files, moreFiles...)
 	}
 	rules = append(rules,
@@ -109,8 +109,8 @@ func directoryRule(path string, abi int) landlock.Rule {
 	return rule
 }
 
-// readableBelow is readable for a root that may be a file, or missing.
-func readableBelow(root string, private []string) (dirs, files []string) {
+// listReadableInRoot is readable for a root that may be a file, or missing.
+func listReadableInRoot(root string, private []string) (dirs, files []string) {
 	info, err := os.Stat(root)
 	switch {
 	case err != nil:
@@ -118,14 +118,14 @@ func readableBelow(root string, private []string) (dirs, files []string) {
 	case !info.IsDir():
 		return nil, []string{root}
 	}
-	return readable(root, private)
+	return listReadable(root, private)
 }
 
-// readable lists what may be read below dir, which leaves out everything private.
+// listReadable lists what may be read below dir, which leaves out everything private.
 // Landlock has no rules that deny, so a private path is excluded by allowing all of its
 // neighbours, and the neighbours of the directories above it. A program that is already
 // running cannot read what is created there later.
-func readable(dir string, private []string) (dirs, files []string) {
+func listReadable(dir string, private []string) (dirs, files []string) {
 	if !containsAny(dir, private) {
 		return []string{dir}, nil
 	}
@@ -145,7 +145,7 @@ func readable(dir string, private []string) (dirs, files []string) {
 		switch {
 		case entry.Type()&os.ModeSymlink != 0: // The rules for a link's target apply.
 		case entry.IsDir():
-			moreDirs, moreFiles := readable(path, private)
+			moreDirs, moreFiles := listReadable(path, private)
 			dirs = append(dirs, moreDirs...)
 			files = append(files, moreFiles...)
 		case slices.Contains(private, path): // a file by itself

@@ -38,31 +38,31 @@ func (c *Confinement) layers(breaches map[string][]string) []Layer {
 			list = append(list, Layer{name, true, yes})
 		}
 	}
-	add(layerUser, c.account.switched, "another user than the agent's",
+	add(layerUser, c.account.isOtherUser, "another user than the agent's",
 		"the agent's own user, because the agent is not root")
 	add(layerPrivileges, true, "no new privileges, no capabilities", "")
 	add(layerBounding, c.canEmptyBounding(), "emptied, securebits locked",
 		"left as it is, because the agent lacks CAP_SETPCAP")
 	add(layerDescriptors, true, "none of the agent's", "")
 	add(layerLimits, true, "time, CPU time, memory, file size, open files", "")
-	add(layerProcesses, c.countsOwn() || c.newGroup != nil, c.counting(), c.whyUncounted())
-	add(layerFiles, c.landlock > 0 || c.isolation != shared, c.holdsFiles(), fmt.Sprintf("there is no Landlock, and %s", c.whyShared()))
-	add(layerSignals, c.keepsSignals(), "none to the outside, nor abstract sockets",
+	add(layerProcesses, c.countsOwnProcesses() || c.newGroup != nil, c.describeProcessLayer(), c.whyUncounted())
+	add(layerFiles, c.landlock > 0 || c.isolation != noIsolation, c.describeFileLayer(), fmt.Sprintf("there is no Landlock, and %s", c.whyShared()))
+	add(layerSignals, c.confinesSignals(), "none to the outside, nor abstract sockets",
 		fmt.Sprintf("Landlock ABI %d, at least %d is needed here", c.landlock, signalLandlock))
 	add(layerCalls, c.filterCalls, "those to other processes, the host and the kernel's depths are refused",
 		"seccomp filters are missing, or there is none for this architecture")
-	add(layerNetwork, !c.permissions.Network && (c.filterCalls || c.isolation != shared), "none but Unix sockets", c.whyNetwork())
-	add(layerNamespaces, c.ownProcesses(), c.isolated(), c.whyShared())
-	add(layerLifetime, c.ownProcesses() || c.newGroup != nil, c.ending(),
+	add(layerNetwork, !c.permissions.Network && (c.filterCalls || c.isolation != noIsolation), "none but Unix sockets", c.whyNetwork())
+	add(layerNamespaces, c.hasPIDNamespace(), c.describeNamespaceLayer(), c.whyShared())
+	add(layerLifetime, c.hasPIDNamespace() || c.newGroup != nil, c.describeLifetimeLayer(),
 		"a process with a session of its own outlives its run: there is no process namespace and no cgroup")
-	add(layerScratch, c.isolation != shared, fmt.Sprintf("%d MiB", c.permissions.Scratch>>20), "not limited: there is no mount namespace")
+	add(layerScratch, c.isolation != noIsolation, fmt.Sprintf("%d MiB", c.permissions.Scratch>>20), "not limited: there is no mount namespace")
 	add(layerCgroup, c.newGroup != nil, "processes and memory of a run are limited as one",
-		fmt.Sprintf("memory is limited for each process alone: %v", c.ungrouped))
+		fmt.Sprintf("memory is limited for each process alone: %v", c.cgroupErr))
 	return list
 }
 
-// holdsFiles names the mechanism that protects files.
-func (c *Confinement) holdsFiles() string {
+// describeFileLayer names the mechanism that protects files.
+func (c *Confinement) describeFileLayer() string {
 	if c.landlock == 0 {
 		return "a file system of the run's own, read-only but for what is writable"
 	}
@@ -72,8 +72,8 @@ func (c *Confinement) holdsFiles() string {
 	return fmt.Sprintf("Landlock ABI %d", c.landlock)
 }
 
-func (c *Confinement) ending() string {
-	if !c.ownProcesses() {
+func (c *Confinement) describeLifetimeLayer() string {
+	if !c.hasPIDNamespace() {
 		return "nothing outlives a run: its cgroup is killed"
 	}
 	return "nothing outlives a run: its process 1 takes all others along"
@@ -86,19 +86,19 @@ func (c *Confinement) whyNetwork() string {
 	return "not denied"
 }
 
-func (c *Confinement) isolated() string {
+func (c *Confinement) describeNamespaceLayer() string {
 	what := "processes, mounts, IPC and names of its own"
 	if !c.permissions.Network {
 		what = "processes, network, mounts, IPC and names of its own"
 	}
-	if c.isolation.hasUsers() {
+	if c.isolation.hasUserNamespace() {
 		what += ", by a user namespace"
 	}
 	return what
 }
 
 func (c *Confinement) whyShared() string {
-	if c.isolation != shared {
+	if c.isolation != noIsolation {
 		return "all but one of its processes: parts of /proc are hidden here, and then the kernel allows no other; " +
 			"fix: CAP_SYS_ADMIN for the agent"
 	}
@@ -106,12 +106,12 @@ func (c *Confinement) whyShared() string {
 	if c.agentUID == 0 {
 		fix = "CAP_SYS_ADMIN for the agent"
 	}
-	return fmt.Sprintf("this host or container gives the agent none: %s; fix: %s", c.unshared, fix)
+	return fmt.Sprintf("this host or container gives the agent none: %s; fix: %s", c.isolationProblem, fix)
 }
 
-// counting names the mechanism that limits the number of processes.
-func (c *Confinement) counting() string {
-	if c.countsOwn() {
+// describeProcessLayer names the mechanism that limits the number of processes.
+func (c *Confinement) describeProcessLayer() string {
+	if c.countsOwnProcesses() {
 		return fmt.Sprintf("%d, counted in the run's own user namespace", c.permissions.Processes)
 	}
 	return fmt.Sprintf("%d, by the run's cgroup", c.permissions.Processes)
@@ -119,7 +119,7 @@ func (c *Confinement) counting() string {
 
 func (c *Confinement) whyUncounted() string {
 	what := "without a user namespace"
-	if c.isolation.hasUsers() {
+	if c.isolation.hasUserNamespace() {
 		what = "before Linux 5.14"
 	}
 	return "not limited: " + what + " the kernel counts what the same user has elsewhere on the host too; " +
@@ -135,9 +135,9 @@ func (c *Confinement) missingLayers(layers []Layer) (names []string) {
 		layerPrivileges: true, layerDescriptors: true, layerLimits: true, layerFiles: true, layerCalls: true,
 		layerNetwork: !c.permissions.Network,
 		// Whatever user the agent is, a layer that was set up must hold.
-		layerUser: c.account.switched, layerBounding: c.canEmptyBounding(), layerProcesses: c.countsOwn(),
-		layerNamespaces: c.ownProcesses(), layerLifetime: c.ownProcesses() || c.newGroup != nil,
-		layerScratch: c.isolation != shared, layerSignals: c.keepsSignals(),
+		layerUser: c.account.isOtherUser, layerBounding: c.canEmptyBounding(), layerProcesses: c.countsOwnProcesses(),
+		layerNamespaces: c.hasPIDNamespace(), layerLifetime: c.hasPIDNamespace() || c.newGroup != nil,
+		layerScratch: c.isolation != noIsolation, layerSignals: c.confinesSignals(),
 	}
 	for _, layer := range layers {
 		if must[layer.Name] && !layer.Enforced {

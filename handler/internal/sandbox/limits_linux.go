@@ -52,7 +52,7 @@ func setEarlyLimits(cpuSeconds, fileSize uint64) error {
 		{"file size", unix.RLIMIT_FSIZE, fileSize},
 		{"cpu", unix.RLIMIT_CPU, cpuSeconds},
 	} {
-		if err := lower(limit.resource, limit.most); err != nil {
+		if err := lowerLimit(limit.resource, limit.most); err != nil {
 			return fmt.Errorf("limit on %s: %w", limit.name, err)
 		}
 	}
@@ -68,7 +68,7 @@ func setEarlyLimits(cpuSeconds, fileSize uint64) error {
 // The process limit is set only where the kernel counts this run's processes alone: see
 // countsOwn.
 func setLastLimits(job *job) error {
-	if err := lower(unix.RLIMIT_NOFILE, job.Permissions.OpenFiles); err != nil {
+	if err := lowerLimit(unix.RLIMIT_NOFILE, job.Permissions.OpenFiles); err != nil {
 		return fmt.Errorf("limit on open files: %w", err)
 	}
 	if job.CountOwn {
@@ -76,7 +76,7 @@ func setLastLimits(job *job) error {
 		if err != nil {
 			return fmt.Errorf("counting processes: %w", err)
 		}
-		if err := lower(unix.RLIMIT_NPROC, uint64(len(own))+job.Permissions.Processes); err != nil {
+		if err := lowerLimit(unix.RLIMIT_NPROC, uint64(len(own))+job.Permissions.Processes); err != nil {
 			return fmt.Errorf("limit on processes: %w", err)
 		}
 	}
@@ -84,7 +84,7 @@ func setLastLimits(job *job) error {
 		return nil
 	}
 	growHeap()
-	if err := lower(unix.RLIMIT_DATA, job.Permissions.Memory); err != nil {
+	if err := lowerLimit(unix.RLIMIT_DATA, job.Permissions.Memory); err != nil {
 		return fmt.Errorf("limit on memory: %w", err)
 	}
 	return nil
@@ -95,8 +95,8 @@ func setLastLimits(job *job) error {
 // none that is there, and leave 3 of the new ones. They are never touched, and take no memory.
 func growHeap() { runtime.KeepAlive(make([]byte, 5<<20)) }
 
-// lower sets the soft and the hard limit, unless a stricter one is already in force.
-func lower(resource int, most uint64) error {
+// lowerLimit sets the soft and the hard limit, unless a stricter one is already in force.
+func lowerLimit(resource int, most uint64) error {
 	var now unix.Rlimit
 	if err := unix.Getrlimit(resource, &now); err != nil {
 		return err

@@ -16,11 +16,11 @@ import (
 // handlers. They do not count against the limit of a run.
 func TestProcessesElsewhereDoNotCount(t *testing.T) {
 	needRoot(t)
-	dir := granted(t)
+	dir := writableFolder(t)
 	// Two runs are close to their limit at the same time.
 	program := script(t, "for i in $(seq 12); do sleep 100000 & done; touch "+dir+"/$NAME; until [ -e "+dir+"/a ] && [ -e "+dir+"/b ]; do sleep 0.01; done; echo enough")
-	c := confined(t, Config{Program: program, Writable: []string{dir}, Processes: 20})
-	if !c.countsOwn() {
+	c := newConfinement(t, Config{Program: program, Writable: []string{dir}, Processes: 20})
+	if !c.countsOwnProcesses() {
 		t.Skip("needs a user namespace and Linux 5.14")
 	}
 	who := handlerAccount(t)
@@ -42,7 +42,7 @@ func TestProcessesElsewhereDoNotCount(t *testing.T) {
 	}
 	results := make(chan Result, 2)
 	for _, name := range []string{"a", "b"} {
-		go func() { results <- c.Run(t.Context(), given(name, "")) }()
+		go func() { results <- c.Run(t.Context(), newTestRun(name, "")) }()
 	}
 	for range 2 {
 		if r := receive(t, results); !r.Done() || !strings.Contains(r.Stdout.String(), "enough") {
@@ -53,7 +53,7 @@ func TestProcessesElsewhereDoNotCount(t *testing.T) {
 
 // The kernel counts the processor time of all threads together, and kills the process at the limit.
 func TestThreadsOnAllProcessorsMayWorkUntilTheTimeLimit(t *testing.T) {
-	r := runOnce(t, Config{Program: script(t, "ulimit -t"), Timeout: 10 * time.Second}, given("x", ""))
+	r := runOnce(t, Config{Program: script(t, "ulimit -t"), Timeout: 10 * time.Second}, newTestRun("x", ""))
 	var got int
 	if _, err := fmt.Sscan(r.Stdout.String(), &got); err != nil {
 		t.Fatalf("got %q, %v, %s", r.Stdout, r.Err, r.Stderr)

@@ -22,15 +22,15 @@ func TestMain(m *testing.M) {
 	late.Close()
 	switch filepath.Base(os.Args[0]) {
 	case attackProgram:
-		beAttack()
+		runAttack()
 	case socketsProgram:
-		beSockets()
+		runSocketsProgram()
 	}
 	switch os.Args[0] {
 	case containerName:
-		beContainer(os.Args[1])
+		runContainer(os.Args[1])
 	case containedName:
-		beContained(os.Args[1])
+		runContainedAgent(os.Args[1])
 	}
 	goleak.VerifyTestMain(m)
 }

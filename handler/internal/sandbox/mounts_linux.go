@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tree is the file system of a run on a kernel without Landlock. It shows everything
+// mountTree is the file system of a run on a kernel without Landlock. It shows everything
 // that the program may read, read-only and without private paths, and on top of that the
 // paths that it may write to.
 //
@@ -21,7 +21,7 @@ import (
 // still be written to. Therefore the run gets a /dev of its own, and no device works
 // outside of it. Named pipes are like Unix sockets with a path: their mode decides who
 // can write to them.
-type tree struct {
+type mountTree struct {
 	base   string   // an in-memory file system in which the tree is built
 	root   string   // in base; becomes "/"
 	covers []string // empty files and folders that hide others
@@ -30,10 +30,10 @@ type tree struct {
 // devices are those that programs expect.
 var devices = []string{"null", "zero", "full", "random", "urandom"}
 
-// newTree builds the read-only part. It works in the folder of the scratch directory,
+// newMountTree builds the read-only part. It works in the folder of the scratch directory,
 // which is mounted there later.
-func newTree(spec *spec) (*tree, error) {
-	t := &tree{base: spec.Work, root: filepath.Join(spec.Work, "root")}
+func newMountTree(spec *spec) (*mountTree, error) {
+	t := &mountTree{base: spec.Work, root: filepath.Join(spec.Work, "root")}
 	options := fmt.Sprintf("mode=0700,uid=%d,gid=%d", os.Getuid(), os.Getgid())
 	if err := unix.Mount("tree", t.base, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, options); err != nil {
 		return nil, fmt.Errorf("mounting: %w", err)
@@ -63,11 +63,11 @@ func newTree(spec *spec) (*tree, error) {
 	return t, t.makeReadOnly()
 }
 
-// at is where a path of the run is until the tree becomes the root.
-func (t *tree) at(path string) string { return filepath.Join(t.root, path) }
+// stagingPath is where a path of the run is until the tree becomes the root.
+func (t *mountTree) stagingPath(path string) string { return filepath.Join(t.root, path) }
 
 // showPaths makes these paths readable, if they exist.
-func (t *tree) showPaths(roots []string) error {
+func (t *mountTree) showPaths(roots []string) error {
 	if slices.Contains(roots, "/") {
 		return bindMount("/", t.root)
 	}
@@ -80,7 +80,7 @@ func (t *tree) showPaths(roots []string) error {
 			continue
 		}
 		for _, name := range []string{physical, path} {
-			if _, err := os.Lstat(t.at(name)); err == nil {
+			if _, err := os.Lstat(t.stagingPath(name)); err == nil {
 				continue // already shown with its folder
 			}
 			if err := t.showAt(physical, name); err != nil {
@@ -92,8 +92,8 @@ func (t *tree) showPaths(roots []string) error {
 }
 
 // cover hides a path. A path that this user cannot reach needs no cover.
-func (t *tree) cover(path string) error {
-	info, err := os.Lstat(t.at(path))
+func (t *mountTree) cover(path string) error {
+	info, err := os.Lstat(t.stagingPath(path))
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.ENOTDIR) {
 		return nil
 	}
@@ -107,17 +107,17 @@ func (t *tree) cover(path string) error {
 	} else {
 		err = os.WriteFile(blank, nil, 0o600)
 	}
-	return errors.Join(err, bindMount(blank, t.at(path)))
+	return errors.Join(err, bindMount(blank, t.stagingPath(path)))
 }
 
 // showAt shows a path of the host at another path of the run.
-func (t *tree) showAt(from, path string) error {
-	return errors.Join(t.makeMountPoint(from, path), bindMount(from, t.at(path)))
+func (t *mountTree) showAt(from, path string) error {
+	return errors.Join(t.makeMountPoint(from, path), bindMount(from, t.stagingPath(path)))
 }
 
 // makeMountPoint creates a mount point at path of the same kind as like, unless path exists.
-func (t *tree) makeMountPoint(like, path string) error {
-	if _, err := os.Lstat(t.at(path)); err == nil {
+func (t *mountTree) makeMountPoint(like, path string) error {
+	if _, err := os.Lstat(t.stagingPath(path)); err == nil {
 		return nil
 	}
 	info, err := os.Stat(like)
@@ -125,25 +125,25 @@ func (t *tree) makeMountPoint(like, path string) error {
 		return err
 	}
 	if info.IsDir() {
-		return os.MkdirAll(t.at(path), 0o700)
+		return os.MkdirAll(t.stagingPath(path), 0o700)
 	}
-	return errors.Join(os.MkdirAll(filepath.Dir(t.at(path)), 0o700), os.WriteFile(t.at(path), nil, 0o600))
+	return errors.Join(os.MkdirAll(filepath.Dir(t.stagingPath(path)), 0o700), os.WriteFile(t.stagingPath(path), nil, 0o600))
 }
 
-func (t *tree) placeDevices() error {
+func (t *mountTree) placeDevices() error {
 	var problems []error
 	for _, name := range devices {
-		problems = append(problems, os.WriteFile(t.at("/dev/"+name), nil, 0o600))
+		problems = append(problems, os.WriteFile(t.stagingPath("/dev/"+name), nil, 0o600))
 	}
 	for name, target := range map[string]string{"fd": "", "stdin": "/0", "stdout": "/1", "stderr": "/2"} {
-		problems = append(problems, os.Symlink("/proc/self/fd"+target, t.at("/dev/"+name)))
+		problems = append(problems, os.Symlink("/proc/self/fd"+target, t.stagingPath("/dev/"+name)))
 	}
 	return errors.Join(problems...)
 }
 
 // makeReadOnly makes the tree read-only and takes all rights to the covers away. The first cover
 // is /dev, which stays usable.
-func (t *tree) makeReadOnly() error {
+func (t *mountTree) makeReadOnly() error {
 	for _, path := range t.covers[1:] {
 		mode := fs.FileMode(0o111) // The scratch directory may be inside.
 		if info, err := os.Stat(path); err == nil && !info.IsDir() {
@@ -157,11 +157,11 @@ func (t *tree) makeReadOnly() error {
 	if unix.MountSetattr(unix.AT_FDCWD, t.root, unix.AT_RECURSIVE, &wanted) == nil {
 		return nil
 	}
-	return t.lockEach() // before Linux 5.12, or with a container runtime that refuses the call
+	return t.remountEachReadOnly() // before Linux 5.12, or with a container runtime that refuses the call
 }
 
-// lockEach makes the mounts of the tree read-only one by one.
-func (t *tree) lockEach() error {
+// remountEachReadOnly makes the mounts of the tree read-only one by one.
+func (t *mountTree) remountEachReadOnly() error {
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		return err
@@ -171,7 +171,7 @@ func (t *tree) lockEach() error {
 		if len(fields) < 6 {
 			continue
 		}
-		path := unescaped.Replace(fields[4])
+		path := mountPathUnescaper.Replace(fields[4])
 		if !Within(path, t.root) {
 			continue
 		}
@@ -189,13 +189,13 @@ func (t *tree) lockEach() error {
 	return nil
 }
 
-// unescaped decodes paths in the mount list of the kernel.
-var unescaped = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+// mountPathUnescaper decodes paths in the mount list of the kernel.
+var mountPathUnescaper = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
-// open adds the devices and the writable paths.
-func (t *tree) open(writable []string) error {
+// mountWritable adds the devices and the writable paths.
+func (t *mountTree) mountWritable(writable []string) error {
 	for _, name := range devices {
-		if err := bindMount("/dev/"+name, t.at("/dev/"+name)); err != nil {
+		if err := bindMount("/dev/"+name, t.stagingPath("/dev/"+name)); err != nil {
 			return err
 		}
 	}
@@ -204,7 +204,7 @@ func (t *tree) open(writable []string) error {
 		if err != nil {
 			return fmt.Errorf("writable path: %w", err)
 		}
-		err = bindMount(fdPath(fd), t.at(path)) // the file that openWritable has checked
+		err = bindMount(fdPath(fd), t.stagingPath(path)) // the file that openWritable has checked
 		unix.Close(fd)
 		if err != nil {
 			return err
@@ -214,7 +214,7 @@ func (t *tree) open(writable []string) error {
 }
 
 // pivotInto makes the tree the root of this process, and unmounts the old one.
-func (t *tree) pivotInto() error {
+func (t *mountTree) pivotInto() error {
 	if err := unix.Chdir(t.root); err != nil {
 		return err
 	}

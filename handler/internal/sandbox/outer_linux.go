@@ -8,20 +8,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// beOuter starts the shim again in a user namespace and waits for it to end.
+// runOuterShim starts the shim again in a user namespace and waits for it to end.
 //
 // An agent that is not root cannot do that itself. The owner of a process writes the id
 // mappings of its user namespace, but the agent's memory is unreadable, which makes root
 // the owner of its children. This process is readable, and has no secrets.
 //
 // It returns only if the second shim could not be started.
-func beOuter(spec *spec, control *os.File) error {
+func runOuterShim(spec *spec, control *os.File) error {
 	if err := tieToAgent(spec.Parent); err != nil {
 		return err
 	}
 	inner := *spec
 	inner.OwnUser, inner.Parent = false, 0
-	if !spec.ownProcesses() {
+	if !spec.hasPIDNamespace() {
 		inner.Parent = os.Getpid()
 	}
 	text, err := memoryFile("spec", inner)
@@ -46,7 +46,7 @@ func beOuter(spec *spec, control *os.File) error {
 	startInNamespaces(sys, list)
 	proc, err := os.StartProcess("/proc/self/exe", []string{shimName}, &os.ProcAttr{Dir: "/", Env: []string{}, Files: files, Sys: sys})
 	if err != nil {
-		return fmt.Errorf(noNamespaces+"starting the shim in a user namespace: %w", err)
+		return fmt.Errorf(namespaceErrPrefix+"starting the shim in a user namespace: %w", err)
 	}
 	for _, file := range files {
 		file.Close() // Otherwise a pipe that the program closes stays open.

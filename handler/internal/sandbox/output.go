@@ -30,18 +30,18 @@ func (o Output) String() string {
 
 // capture collects output of any length in bounded memory.
 type capture struct {
-	most  int    // output of up to this length is kept whole
-	whole []byte // nil once it is longer than that
-	head  []byte
-	tail  []byte // never longer than 2 * KeptOutput
-	total int64
+	maxWhole int    // output of up to this length is kept whole
+	whole    []byte // nil once it is longer than that
+	head     []byte
+	tail     []byte // never longer than 2 * KeptOutput
+	total    int64
 }
 
 // Write never fails, so that no program is stopped by its own output.
 func (c *capture) Write(p []byte) (int, error) {
 	written := len(p)
 	c.total += int64(written)
-	if c.total <= int64(c.most) {
+	if c.total <= int64(c.maxWhole) {
 		c.whole = append(c.whole, p...)
 	} else {
 		c.whole = nil
@@ -68,11 +68,11 @@ func (c *capture) output() Output {
 }
 
 // Excerpt quotes the End of an output for an error.
-func Excerpt(o Output) string { return fmt.Sprintf("%q", End(o)) }
+func Excerpt(o Output) string { return fmt.Sprintf("%q", LastBytes(o)) }
 
-// End is the last 256 bytes of an output, for a log that quotes them: programs, and perhaps
+// LastBytes is the last 256 bytes of an output, for a log that quotes them: programs, and perhaps
 // the network, decide what they are (threat C13).
-func End(o Output) string {
+func LastBytes(o Output) string {
 	const most = 256
 	end := o.Tail
 	if len(end) == 0 {

@@ -41,7 +41,7 @@ func TestOutputKeepsBothEnds(t *testing.T) {
 	}
 }
 
-func TestCutOutputSaysThatItIsCut(t *testing.T) {
+func TestTruncatedOutputIsMarked(t *testing.T) {
 	if got := (Output{Head: []byte("ab"), Tail: []byte("cd")}).String(); got != "abcd" {
 		t.Errorf("whole output prints as %q", got)
 	}
@@ -70,7 +70,7 @@ func TestOutputIsKeptWholeUpToItsLimit(t *testing.T) {
 		size int
 		kept bool
 	}{{0, false}, {1, true}, {KeptOutput * 3, true}, {most, true}, {most + 1, false}} {
-		c := capture{most: most}
+		c := capture{maxWhole: most}
 		text := bytes.Repeat([]byte("x"), test.size)
 		for part := range slices.Chunk(text, 5000) {
 			c.Write(part)

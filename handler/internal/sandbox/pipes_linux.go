@@ -6,28 +6,28 @@ import (
 )
 
 // pipe has one end for the agent and one for the program.
-type pipe struct{ ours, theirs *os.File }
+type pipe struct{ agentEnd, childEnd *os.File }
 
 func (p pipe) close() {
-	p.ours.Close()
-	p.theirs.Close()
+	p.agentEnd.Close()
+	p.childEnd.Close()
 }
 
-// plumbing connects a run to the agent. Standard output and standard error are separate
+// runPipes connects a run to the agent. Standard output and standard error are separate
 // because only the first answers a query.
-type plumbing struct{ stdin, stdout, stderr, control pipe }
+type runPipes struct{ stdin, stdout, stderr, control pipe }
 
-func newPlumbing(owner account) (*plumbing, error) {
-	var p plumbing
+func newRunPipes(owner account) (*runPipes, error) {
+	var p runPipes
 	var failed [4]error
-	p.stdin.theirs, p.stdin.ours, failed[0] = os.Pipe()
-	p.stdout.ours, p.stdout.theirs, failed[1] = os.Pipe()
-	p.stderr.ours, p.stderr.theirs, failed[2] = os.Pipe()
+	p.stdin.childEnd, p.stdin.agentEnd, failed[0] = os.Pipe()
+	p.stdout.agentEnd, p.stdout.childEnd, failed[1] = os.Pipe()
+	p.stderr.agentEnd, p.stderr.childEnd, failed[2] = os.Pipe()
 	p.control, failed[3] = newControl()
 	err := errors.Join(failed[:]...)
-	for _, file := range []*os.File{p.stdin.theirs, p.stdout.theirs, p.stderr.theirs} {
+	for _, file := range []*os.File{p.stdin.childEnd, p.stdout.childEnd, p.stderr.childEnd} {
 		if err == nil {
-			err = owner.give(file)
+			err = owner.chownFile(file)
 		}
 	}
 	if err != nil {
@@ -37,14 +37,14 @@ func newPlumbing(owner account) (*plumbing, error) {
 	return &p, nil
 }
 
-// closeTheirs closes the program's ends, once the shim has them.
-func (p *plumbing) closeTheirs() {
+// closeChildEnds closes the program's ends, once the shim has them.
+func (p *runPipes) closeChildEnds() {
 	for _, pipe := range []pipe{p.stdin, p.stdout, p.stderr, p.control} {
-		pipe.theirs.Close()
+		pipe.childEnd.Close()
 	}
 }
 
-func (p *plumbing) close() {
+func (p *runPipes) close() {
 	for _, pipe := range []pipe{p.stdin, p.stdout, p.stderr, p.control} {
 		pipe.close() // Nil and closed files are harmless.
 	}

@@ -16,26 +16,26 @@ import (
 func preforkedShim(t testing.TB, c *Confinement) *shim {
 	t.Helper()
 	c.Prefork()
-	t.Cleanup(c.preforked.endPreforking)
-	s := c.waiting()
+	t.Cleanup(c.spare.endPreforking)
+	s := c.waitingShim()
 	if s == nil {
 		t.Fatal("there is no pre-forked shim")
 	}
 	return s
 }
 
-// waiting returns the pre-forked shim without taking it; nil: there is none.
-func (c *Confinement) waiting() *shim {
-	c.preforked.mu.Lock()
-	defer c.preforked.mu.Unlock()
-	return c.preforked.shim
+// waitingShim returns the pre-forked shim without taking it; nil: there is none.
+func (c *Confinement) waitingShim() *shim {
+	c.spare.mu.Lock()
+	defer c.spare.mu.Unlock()
+	return c.spare.shim
 }
 
-// confinedNow waits until a pre-forked shim is confined and, if this user can see that,
+// waitUntilConfined waits until a pre-forked shim is confined and, if this user can see that,
 // waits for its job.
-func confinedNow(t testing.TB, s *shim) {
+func waitUntilConfined(t testing.TB, s *shim) {
 	t.Helper()
-	until(t, "the pre-forked shim waits", func() bool {
+	waitUntil(t, "the pre-forked shim waits", func() bool {
 		for _, pid := range append(children(t, s.pid), s.pid) {
 			text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 			if err != nil || !strings.Contains(string(text), "\nSeccomp:\t2\n") {
@@ -61,14 +61,14 @@ func TestUselessPreforkedShimCostsNoRun(t *testing.T) {
 		taken bool // only the run that has it finds out
 	}{
 		"dead": {func(t *testing.T, s *shim) {
-			confinedNow(t, s) // what it has said by then is still to be read
+			waitUntilConfined(t, s) // what it has said by then is still to be read
 			killGroup(s.pid)
 			// The last of its processes closes the control socket.
-			conn, err := s.pipes.control.ours.SyscallConn()
+			conn, err := s.pipes.control.agentEnd.SyscallConn()
 			if err != nil {
 				t.Fatal(err)
 			}
-			until(t, "the control socket is closed", func() (closed bool) {
+			waitUntil(t, "the control socket is closed", func() (closed bool) {
 				err := conn.Control(func(control uintptr) {
 					n, _ := unix.Poll([]unix.PollFd{{Fd: int32(control)}}, 0)
 					closed = n == 1
@@ -77,14 +77,14 @@ func TestUselessPreforkedShimCostsNoRun(t *testing.T) {
 			})
 		}, false},
 		"stopped": {func(t *testing.T, s *shim) {
-			confinedNow(t, s)
+			waitUntilConfined(t, s)
 			if err := unix.Kill(-s.pid, unix.SIGSTOP); err != nil {
 				t.Error(err)
 			}
 		}, true},
 		"whose control socket is closed": {func(t *testing.T, s *shim) {
-			confinedNow(t, s)
-			_ = s.pipes.control.ours.Close()
+			waitUntilConfined(t, s)
+			_ = s.pipes.control.agentEnd.Close()
 		}, false},
 		"without its scratch": {func(t *testing.T, s *shim) {
 			if err := os.Remove(s.dir.work); err != nil && err.(*os.PathError).Err != unix.EBUSY {
@@ -100,39 +100,39 @@ func TestUselessPreforkedShimCostsNoRun(t *testing.T) {
 		"with something in its scratch": {func(t *testing.T, s *shim) { write(t, s.dir.work+"/planted", "", 0o644) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir := granted(t)
+			dir := writableFolder(t)
 			program := script(t, "echo ran >> "+dir+"/runs")
-			c := confined(t, Config{Program: program, Writable: []string{dir}})
+			c := newConfinement(t, Config{Program: program, Writable: []string{dir}})
 			s := preforkedShim(t, c)
 			pid := s.pid
 			row.spoil(t, s)
 			if !row.taken {
-				if c.preforked.takeShim(opened(t, program)) != nil {
+				if c.spare.takeShim(openTestProgram(t, program)) != nil {
 					t.Fatal("the pre-forked shim was taken")
 				}
 			}
-			if r := c.Run(t.Context(), given("x", "")); !r.Done() || r.Preforked {
+			if r := c.Run(t.Context(), newTestRun("x", "")); !r.Done() || r.Preforked {
 				t.Errorf("exit %d, %v, by the pre-forked shim %t, want a run of a shim of its own", r.ExitCode, r.Err, r.Preforked)
 			}
 			if got := read(t, dir+"/runs"); got != "ran\n" {
 				t.Errorf("the program has written %q, want one run", got)
 			}
-			gone(t, "the pre-forked shim", pid)
+			waitUntilGone(t, "the pre-forked shim", pid)
 		})
 	}
 }
 
 // A useless pre-forked shim ends before the run that discarded it.
 func TestUselessPreforkedShimEndsAtOnce(t *testing.T) {
-	dir := granted(t)
+	dir := writableFolder(t)
 	program := script(t, "until [ -e "+dir+"/go ]; do sleep 0.01; done")
-	c := confined(t, Config{Program: program, Writable: []string{dir}})
+	c := newConfinement(t, Config{Program: program, Writable: []string{dir}})
 	s := preforkedShim(t, c)
 	pid := s.pid
 	write(t, s.dir.work+"/planted", "", 0o644)
 	over := make(chan Result, 1)
-	go func() { over <- c.Run(t.Context(), given("x", "")) }()
-	gone(t, "the pre-forked shim", pid)
+	go func() { over <- c.Run(t.Context(), newTestRun("x", "")) }()
+	waitUntilGone(t, "the pre-forked shim", pid)
 	select {
 	case result := <-over:
 		t.Errorf("the run was over before: %v", result.Err)
@@ -146,25 +146,25 @@ func TestUselessPreforkedShimEndsAtOnce(t *testing.T) {
 
 // A path that a program may use can be on a server that is gone, which blocks everybody
 // who accesses it. Neither a run nor the end of the handler waits for that.
-func TestAHostThatCannotBeLookedAtKeepsNobodyWaiting(t *testing.T) {
+func TestHangingFileSystemDoesNotBlockRuns(t *testing.T) {
 	fixture.Long(t)
 	program := script(t, "exit 0")
-	c := confined(t, Config{Program: program})
+	c := newConfinement(t, Config{Program: program})
 	s := preforkedShim(t, c)
 	pid := s.pid
-	c.looks <- struct{}{} // somebody looks, and does not come back
+	c.viewSlot <- struct{}{} // somebody looks, and does not come back
 	over := make(chan Result, 1)
-	go func() { over <- c.Run(t.Context(), given("x", "")) }()
+	go func() { over <- c.Run(t.Context(), newTestRun("x", "")) }()
 	if got := receive(t, over); !got.Done() || got.Preforked {
 		t.Errorf("exit %d, %v, by the pre-forked shim %t, want a run of a shim of its own", got.ExitCode, got.Err, got.Preforked)
 	}
-	gone(t, "the pre-forked shim", pid)
+	waitUntilGone(t, "the pre-forked shim", pid)
 	c.Prefork()
-	if c.waiting() != nil {
+	if c.waitingShim() != nil {
 		t.Error("a shim was started without a snapshot of the host")
 	}
-	<-c.looks
-	if c.Prefork(); c.waiting() == nil {
+	<-c.viewSlot
+	if c.Prefork(); c.waitingShim() == nil {
 		t.Error("there is no pre-forked shim when all can be looked at again")
 	}
 }
@@ -173,12 +173,12 @@ func TestAHostThatCannotBeLookedAtKeepsNobodyWaiting(t *testing.T) {
 // without it.
 func TestPreforkedShimFromBeforeAChangeIsNotUsed(t *testing.T) {
 	fixture.Long(t)
-	dir, private := granted(t), filepath.Join(folder(t), "keys")
+	dir, private := writableFolder(t), filepath.Join(folder(t), "keys")
 	if err := os.Mkdir(private, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	file := write(t, filepath.Join(dir, "file"), "", 0o600)
-	give(t, file)
+	giveToHandlerUser(t, file)
 	neighbour := filepath.Join(filepath.Dir(private), "neighbour")
 	mounted := filepath.Join(folder(t), "mounted")
 	if err := os.Mkdir(mounted, 0o755); err != nil {
@@ -211,7 +211,7 @@ func TestPreforkedShimFromBeforeAChangeIsNotUsed(t *testing.T) {
 			case "mounted":
 				program = script(t, "stat -f -c %T "+mounted+" | grep -q tmpfs && echo mounted")
 			}
-			c := confined(t, Config{Program: program, Writable: []string{file}, Private: []string{private}})
+			c := newConfinement(t, Config{Program: program, Writable: []string{file}, Private: []string{private}})
 			var got Result
 			var pid int
 			for range 10 {
@@ -220,7 +220,7 @@ func TestPreforkedShimFromBeforeAChangeIsNotUsed(t *testing.T) {
 				if err := row.change(); err != nil {
 					t.Fatal(err)
 				}
-				got = c.Run(t.Context(), given("x", ""))
+				got = c.Run(t.Context(), newTestRun("x", ""))
 				if got.Preforked || row.want != "before" || mounts == read(t, "/proc/self/mountinfo") {
 					break
 				}
@@ -229,7 +229,7 @@ func TestPreforkedShimFromBeforeAChangeIsNotUsed(t *testing.T) {
 			if text := strings.TrimSpace(got.Stdout.String()); text != row.want || got.Preforked != (row.want == "before") {
 				t.Errorf("by the pre-forked shim %t: %q, %v, %s, want %q", got.Preforked, text, got.Err, got.Stderr, row.want)
 			}
-			gone(t, "the pre-forked shim", pid)
+			waitUntilGone(t, "the pre-forked shim", pid)
 		})
 	}
 }
@@ -252,30 +252,30 @@ func exchange(path, text string) error {
 // An outdated pre-forked shim is replaced even if there is no event.
 func TestStalePreforkedShimIsReplaced(t *testing.T) {
 	program := install(t, "/bin/true")
-	c := confined(t, Config{Program: program})
+	c := newConfinement(t, Config{Program: program})
 	s := preforkedShim(t, c)
 	pid := s.pid
-	if c.reprefork(); c.waiting() != s {
+	if c.refreshSpareShim(); c.waitingShim() != s {
 		t.Error("an up-to-date shim was replaced")
 	}
 	if err := exchange(program, read(t, program)); err != nil {
 		t.Fatal(err)
 	}
-	c.reprefork()
-	if now := c.waiting(); now == nil || now.pid == pid {
+	c.refreshSpareShim()
+	if now := c.waitingShim(); now == nil || now.pid == pid {
 		t.Error("one for a program that is gone by now was kept")
 	}
-	gone(t, "the first", pid)
+	waitUntilGone(t, "the first", pid)
 }
 
 // Threat L08: a pre-forked shim ends when its agent is gone, and runs nothing.
 func TestPreforkedShimDoesNothingWithoutItsAgent(t *testing.T) {
-	dir := granted(t)
+	dir := writableFolder(t)
 	program := script(t, "touch "+dir+"/ran")
-	c := confined(t, Config{Program: program, Writable: []string{dir}})
+	c := newConfinement(t, Config{Program: program, Writable: []string{dir}})
 	s := preforkedShim(t, c)
-	confinedNow(t, s)
-	if err := s.pipes.control.ours.Close(); err != nil {
+	waitUntilConfined(t, s)
+	if err := s.pipes.control.agentEnd.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if err := waitUntilExited(s.pid); err != nil {
@@ -288,9 +288,9 @@ func TestPreforkedShimDoesNothingWithoutItsAgent(t *testing.T) {
 // other processes of its user.
 func TestPreforkedShimHasNothingBeforeItsJob(t *testing.T) {
 	needRoot(t)
-	c := confined(t, Config{Program: script(t, "exit 0")})
+	c := newConfinement(t, Config{Program: script(t, "exit 0")})
 	s := preforkedShim(t, c)
-	confinedNow(t, s)
+	waitUntilConfined(t, s)
 	proc := fmt.Sprintf("/proc/%d/", s.pid)
 	none := "\t0000000000000000\n"
 	// The thread that will execute the program alone has no bounding set, see dropCapabilities.

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// showProc mounts a whole /proc for this process, beside its own, once.
+// mountFullProc mounts a whole /proc for this process, beside its own, once.
 //
 // A run in a user namespace can mount its own /proc only where the agent sees a whole one. The unit of
 // systemd hides parts of it from the agent (ProtectKernelTunables=), and without a user namespace nothing
@@ -19,7 +19,7 @@ import (
 //
 // The second one is read-only, and lies in a folder that no other user can enter. The mount is in the namespace of the
 // service, and ends with the service.
-var showProc = sync.OnceValue(func() error {
+var mountFullProc = sync.OnceValue(func() error {
 	folder := os.Getenv("RUNTIME_DIRECTORY") // systemd makes it for the service, and removes it
 	if !filepath.IsAbs(folder) {
 		return errors.New("systemd has given this process no folder")

@@ -71,7 +71,7 @@ func (p *program) openInterpreter(agentUID int) (err error) {
 	if p.interpreter.shebang != nil {
 		return fmt.Errorf("%q is a script itself: name the program that interprets it", p.interpreter.path)
 	}
-	if name, ok := p.shebang.lookedUp(); ok {
+	if name, ok := p.shebang.envLookupName(); ok {
 		return checkLookup(name, agentUID)
 	}
 	return nil
@@ -124,8 +124,8 @@ func openExecutable(path string, agentUID int) (*program, error) {
 	return &program{file: file, path: found.path, shebang: line}, nil
 }
 
-// executed is the file that the kernel executes: the program or its interpreter.
-func (p *program) executed() *os.File {
+// executable is the file that the kernel executes: the program or its interpreter.
+func (p *program) executable() *os.File {
 	if p.interpreter != nil {
 		return p.interpreter.file
 	}

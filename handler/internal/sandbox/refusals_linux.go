@@ -8,42 +8,42 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// refusals answers a program's calls for sockets of the internet, where it may not have any.
+// socketRefuser answers a program's calls for sockets of the internet, where it may not have any.
 //
 // Threat L08: a seccomp filter that refuses by itself leaves no trace, and the author of the program
 // never hears that it needs the network. So the filter asks the agent (seccomp_unotify(2)), which refuses
 // every time. The kernel refuses too, once nobody listens. Where the kernel cannot ask, the filter
 // refuses by itself.
-type refusals struct {
-	listener *os.File
-	some     chan bool
+type socketRefuser struct {
+	listener   *os.File
+	hasRefused chan bool
 }
 
-// mostAnswers bounds the work that one run can make for the agent. After so many answers the
+// maxRefusals bounds the work that one run can make for the agent. After so many answers the
 // kernel refuses alone.
-const mostAnswers = 100
+const maxRefusals = 100
 
 // answerRefusals answers until stopRefusing is called.
-func answerRefusals(listener *os.File) *refusals {
-	r := &refusals{listener, make(chan bool, 1)}
+func answerRefusals(listener *os.File) *socketRefuser {
+	r := &socketRefuser{listener, make(chan bool, 1)}
 	go func() {
 		answered := 0
-		for answered < mostAnswers && refuseNext(listener) {
+		for answered < maxRefusals && refuseNext(listener) {
 			answered++
 		}
 		listener.Close()
-		r.some <- answered > 0
+		r.hasRefused <- answered > 0
 	}()
 	return r
 }
 
 // stopRefusing stops the answers, and reports whether there were any. A nil r is allowed.
-func (r *refusals) stopRefusing() bool {
+func (r *socketRefuser) stopRefusing() bool {
 	if r == nil {
 		return false
 	}
 	r.listener.Close() // It may be closed.
-	return <-r.some
+	return <-r.hasRefused
 }
 
 // The sizes of struct seccomp_notif, with room for what later kernels add, and of struct

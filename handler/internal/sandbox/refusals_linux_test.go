@@ -16,7 +16,7 @@ import (
 // hides every error. Its standard input says which, and how many.
 const socketsProgram = "secgossip-test-sockets"
 
-func beSockets() {
+func runSocketsProgram() {
 	var family, count, opened int
 	if _, err := fmt.Scan(&family, &count); err != nil {
 		panic(err)
@@ -31,7 +31,7 @@ func beSockets() {
 	os.Exit(0)
 }
 
-func TestRunSaysThatItAskedForTheNetwork(t *testing.T) {
+func TestResultReportsARefusedNetworkSocket(t *testing.T) {
 	fixture.Long(t)
 	if !canFilterCalls() {
 		t.Skip("needs seccomp")
@@ -45,21 +45,21 @@ func TestRunSaysThatItAskedForTheNetwork(t *testing.T) {
 	}{
 		"IPv4":                        {unix.AF_INET, 1, false, 0, true},
 		"IPv6":                        {unix.AF_INET6, 2, false, 0, true},
-		"more than the agent answers": {unix.AF_INET, 2 * mostAnswers, false, 0, true},
+		"more than the agent answers": {unix.AF_INET, 2 * maxRefusals, false, 0, true},
 		"Unix socket":                 {unix.AF_UNIX, 1, false, 1, false},
 		"another family":              {unix.AF_NETLINK, 1, false, 0, false},
 		"a network that it may use":   {unix.AF_INET, 1, true, 1, false},
 		"none":                        {unix.AF_INET, 0, false, 0, false},
 	} {
 		for _, isolated := range []bool{true, false} {
-			c := confined(t, Config{Program: program, Network: row.network})
+			c := newConfinement(t, Config{Program: program, Network: row.network})
 			if !isolated {
-				c.isolation = shared
+				c.isolation = noIsolation
 			}
-			r := c.Run(t.Context(), given("x", fmt.Sprint(row.family, row.count)))
-			if !r.Done() || r.Offline != row.want || r.Stdout.String() != strconv.Itoa(row.opened) {
+			r := c.Run(t.Context(), newTestRun("x", fmt.Sprint(row.family, row.count)))
+			if !r.Done() || r.TriedNetwork != row.want || r.Stdout.String() != strconv.Itoa(row.opened) {
 				t.Errorf("%s, isolated %v: opened %q, offline %v, want %d, %v (exit %d, %v, %s)",
-					name, isolated, r.Stdout, r.Offline, row.opened, row.want, r.ExitCode, r.Err, r.Stderr)
+					name, isolated, r.Stdout, r.TriedNetwork, row.opened, row.want, r.ExitCode, r.Err, r.Stderr)
 			}
 		}
 	}

@@ -16,11 +16,11 @@ const (
 	// lingerTime is how long the last processes of a run may take to end by themselves: a
 	// `tee` to which a script has sent its own output does so when the script has ended.
 	lingerTime = 100 * time.Millisecond
-	// mostRemains is how many names of either kind are reported.
-	mostRemains = 5
-	// maxRemain is how long a reported name may be, in bytes. As JSON one byte takes up to
+	// maxRemains is how many names of either kind are reported.
+	maxRemains = 5
+	// maxRemainName is how long a reported name may be, in bytes. As JSON one byte takes up to
 	// six, and all of it must fit into maxStatus.
-	maxRemain = 48
+	maxRemainName = 48
 )
 
 // awaitChildren waits until this process has no children, for lingerTime at most. It
@@ -76,7 +76,7 @@ func processNames(wanted func(pid, session int) bool) (names []string) {
 		}
 		line, _ := os.ReadFile("/proc/" + entry + "/cmdline")
 		name, _, _ := strings.Cut(string(line), "\x00")
-		if names = append(names, shortened(filepath.Base(name))); len(names) == mostRemains {
+		if names = append(names, truncateName(filepath.Base(name))); len(names) == maxRemains {
 			break
 		}
 	}
@@ -90,9 +90,9 @@ func filesIn(path string) (names []string) {
 		return nil
 	}
 	defer folder.Close()
-	names, _ = folder.Readdirnames(mostRemains)
+	names, _ = folder.Readdirnames(maxRemains)
 	for i, name := range names {
-		names[i] = shortened(name)
+		names[i] = truncateName(name)
 	}
 	return names
 }
@@ -103,9 +103,9 @@ func isFull(path string) bool {
 	return unix.Statfs(path, &fs) == nil && (fs.Bavail == 0 || fs.Ffree == 0)
 }
 
-// shortened keeps whole characters.
-func shortened(name string) string {
-	end := min(len(name), maxRemain)
+// truncateName keeps whole characters.
+func truncateName(name string) string {
+	end := min(len(name), maxRemainName)
 	for end > 0 && end < len(name) && !utf8.RuneStart(name[end]) {
 		end--
 	}

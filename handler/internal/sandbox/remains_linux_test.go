@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-func TestRunSaysWhatItsProgramLeftBehind(t *testing.T) {
+func TestResultListsLeftoverProcessesAndFiles(t *testing.T) {
 	fixture.Long(t)
 	for name, row := range map[string]struct {
 		text string
@@ -26,15 +26,15 @@ func TestRunSaysWhatItsProgramLeftBehind(t *testing.T) {
 		"long and odd names":    {"touch \"$(printf 'x\\ny')\" " + strings.Repeat("é", 100), Remains{Files: []string{"x\ny", strings.Repeat("é", 24)}}},
 	} {
 		for _, isolated := range []bool{true, false} {
-			c := confined(t, Config{Program: script(t, row.text)})
+			c := newConfinement(t, Config{Program: script(t, row.text)})
 			if !isolated {
-				if c.isolation = shared; name == "job with a session" {
+				if c.isolation = noIsolation; name == "job with a session" {
 					continue // Only its output, if it had any, would tell.
 				}
 			}
-			r := c.Run(t.Context(), given("x", ""))
+			r := c.Run(t.Context(), newTestRun("x", ""))
 			for again := 0; name == "one that ends soon" && len(r.Remains.Processes) > 0 && again < 10; again++ {
-				r = c.Run(t.Context(), given("x", "")) // on a busy machine it may end later
+				r = c.Run(t.Context(), newTestRun("x", "")) // on a busy machine it may end later
 			}
 			slices.Sort(r.Remains.Files)
 			if diff := cmp.Diff(row.want, r.Remains, cmpopts.EquateEmpty()); !r.Done() || diff != "" {
@@ -48,9 +48,9 @@ func TestRunSaysWhatItsProgramLeftBehind(t *testing.T) {
 // least memory that a run may have.
 func TestReportOfRemainsIsBounded(t *testing.T) {
 	fixture.Long(t)
-	r := confined(t, Config{Memory: LeastMemory, Program: script(t, `i=0
-while [ $i -lt 20 ]; do touch "$(printf '%d\001%0200d' $i 0 | tr 0 '\001')"; sleep 1000 & i=$((i + 1)); done >/dev/null 2>&1`)}).Run(t.Context(), given("x", ""))
-	if !r.Done() || len(r.Remains.Files) != mostRemains || len(r.Remains.Processes) != mostRemains {
-		t.Errorf("exit %d, %v, %s: %q, want %d of either kind", r.ExitCode, r.Err, r.Stderr, r.Remains, mostRemains)
+	r := newConfinement(t, Config{Memory: MinMemory, Program: script(t, `i=0
+while [ $i -lt 20 ]; do touch "$(printf '%d\001%0200d' $i 0 | tr 0 '\001')"; sleep 1000 & i=$((i + 1)); done >/dev/null 2>&1`)}).Run(t.Context(), newTestRun("x", ""))
+	if !r.Done() || len(r.Remains.Files) != maxRemains || len(r.Remains.Processes) != maxRemains {
+		t.Errorf("exit %d, %v, %s: %q, want %d of either kind", r.ExitCode, r.Err, r.Stderr, r.Remains, maxRemains)
 	}
 }

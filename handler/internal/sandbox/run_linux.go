@@ -35,7 +35,7 @@ func (c *Confinement) Run(ctx context.Context, run Run) Result {
 	defer cancel()
 	p, err := openProgram(c.path, c.agentUID)
 	if err != nil {
-		return notRun(err)
+		return notRunResult(err)
 	}
 	defer p.close()
 	return c.attemptRun(ctx, p, run, nil)
@@ -46,12 +46,12 @@ func (c *Confinement) Run(ctx context.Context, run Run) Result {
 //
 // It takes the pre-forked shim if there is one. If that shim fails before the program
 // begins, nothing of the program has run, and attempt starts another shim.
-func (c *Confinement) attemptRun(ctx context.Context, p *program, run Run, change func(*prepared) error) Result {
+func (c *Confinement) attemptRun(ctx context.Context, p *program, run Run, change func(*preparedRun) error) Result {
 	if run.Begin != nil {
 		run.Begin = sync.OnceValue(run.Begin) // a pre-forked shim that failed may have called it
 	}
 	if change == nil {
-		if s := c.preforked.takeShim(p); s != nil {
+		if s := c.spare.takeShim(p); s != nil {
 			result, again := s.run(ctx, p, run, nil)
 			if !again || ctx.Err() != nil {
 				return result
@@ -61,46 +61,46 @@ func (c *Confinement) attemptRun(ctx context.Context, p *program, run Run, chang
 	}
 	s, err := c.newShim()
 	if err != nil {
-		return notRun(err)
+		return notRunResult(err)
 	}
 	result, _ := s.run(ctx, p, run, change)
 	return result
 }
 
-// prepared is a run whose job has not been sent yet.
-type prepared struct {
+// preparedRun is a run whose job has not been sent yet.
+type preparedRun struct {
 	*shim
-	job      *job
-	program  *program
-	selfTest *os.File // the self-test program, which runs in the program's place; nil: this is a run
-	stdin    []byte
-	passed   *os.File     // Run.Passed
-	begin    func() error // Run.Begin
-	whole    int          // Run.Whole
-	refusals *refusals    // nil: the kernel refuses by itself
+	job       *job
+	program   *program
+	selfTest  *os.File // the self-test program, which runs in the program's place; nil: this is a run
+	stdin     []byte
+	extraFile *os.File       // Run.Passed
+	begin     func() error   // Run.Begin
+	maxWhole  int            // Run.Whole
+	refusals  *socketRefuser // nil: the kernel refuses by itself
 }
 
 // run runs a program in this shim, which ends with it. again reports that nothing of the
 // program has run or will run, for a reason that may be specific to this shim.
-func (s *shim) run(ctx context.Context, p *program, run Run, change func(*prepared) error) (result Result, again bool) {
+func (s *shim) run(ctx context.Context, p *program, run Run, change func(*preparedRun) error) (result Result, again bool) {
 	defer s.endShim()
 	ready, err := s.prepareShim(p, run)
 	if err == nil && change != nil {
 		err = change(ready)
 	}
 	if err == nil && s.pid == 0 {
-		err = s.startShim(ready.executed())
+		err = s.startShim(ready.executable())
 	}
 	if err != nil {
-		return notRun(err), s.view != nil
+		return notRunResult(err), s.view != nil
 	}
 	result, again = ready.superviseRun(ctx)
 	result.Preforked = s.view != nil
 	return result, again
 }
 
-func (s *shim) prepareShim(p *program, run Run) (*prepared, error) {
-	file, err := s.dir.hand(run.File)
+func (s *shim) prepareShim(p *program, run Run) (*preparedRun, error) {
+	file, err := s.dir.writeInputFile(run.File)
 	if err != nil {
 		return nil, err
 	}
@@ -113,42 +113,42 @@ func (s *shim) prepareShim(p *program, run Run) (*prepared, error) {
 		return nil, err
 	}
 	job := &job{spec: s.spec, Program: s.c.path, Argv: append(argv, run.Arguments...), Env: env}
-	if run.Passed != nil {
-		job.PassedAs = run.PassedAs
+	if run.ExtraFile != nil {
+		job.PassedAs = run.ExtraFD
 	}
-	return &prepared{shim: s, job: job, program: p, stdin: stdin, passed: run.Passed, begin: run.Begin, whole: run.Whole}, nil
+	return &preparedRun{shim: s, job: job, program: p, stdin: stdin, extraFile: run.ExtraFile, begin: run.Begin, maxWhole: run.MaxStdout}, nil
 }
 
-// executed is the file that the kernel executes.
-func (r *prepared) executed() *os.File {
+// executable is the file that the kernel executes.
+func (r *preparedRun) executable() *os.File {
 	if r.selfTest != nil {
 		return r.selfTest
 	}
-	return r.program.executed()
+	return r.program.executable()
 }
 
 // filesOfJob are sent with the job, in the order of job.given.
-func (r *prepared) filesOfJob() []*os.File {
-	files := []*os.File{r.program.executed()}
+func (r *preparedRun) filesOfJob() []*os.File {
+	files := []*os.File{r.program.executable()}
 	if r.selfTest != nil {
 		files = append(files, r.selfTest)
 	}
 	if r.job.Script {
 		files = append(files, r.program.file)
 	}
-	if r.passed != nil {
-		files = append(files, r.passed)
+	if r.extraFile != nil {
+		files = append(files, r.extraFile)
 	}
 	return files
 }
 
-func notRun(err error) Result {
+func notRunResult(err error) Result {
 	return Result{ExitCode: -1, Err: fmt.Errorf("not run: %w", err)}
 }
 
 // superviseRun sends the job, passes input and output, and ends the whole process group.
 // For again see run.
-func (r *prepared) superviseRun(ctx context.Context) (result Result, again bool) {
+func (r *preparedRun) superviseRun(ctx context.Context) (result Result, again bool) {
 	pipes := r.pipes
 	exited := make(chan struct{})
 	var killer sync.WaitGroup
@@ -160,7 +160,7 @@ func (r *prepared) superviseRun(ctx context.Context) (result Result, again bool)
 		}
 	})
 	status, statusErr := r.readReport(confinedMark)
-	defer func() { result.Offline = r.refusals.stopRefusing() }()
+	defer func() { result.TriedNetwork = r.refusals.stopRefusing() }()
 	var sendErr error
 	if confined := status == confinedMark; confined {
 		status = ""
@@ -171,19 +171,19 @@ func (r *prepared) superviseRun(ctx context.Context) (result Result, again bool)
 				return Result{ExitCode: -1, Err: err}, false
 			}
 		}
-		sendErr = sendJob(pipes.control.ours, r.job, r.filesOfJob())
+		sendErr = sendJob(pipes.control.agentEnd, r.job, r.filesOfJob())
 	}
 
-	stdout, stderr := capture{most: r.whole}, capture{}
+	stdout, stderr := capture{maxWhole: r.maxWhole}, capture{}
 	var copies sync.WaitGroup
 	// Errors of copying do not count as failures of the run. A program need not read its
 	// input, and its exit code says whether its output is complete.
 	var stdoutErr, stderrErr error
-	copies.Go(func() { _, stdoutErr = io.Copy(&stdout, pipes.stdout.ours) })
-	copies.Go(func() { _, stderrErr = io.Copy(&stderr, pipes.stderr.ours) })
+	copies.Go(func() { _, stdoutErr = io.Copy(&stdout, pipes.stdout.agentEnd) })
+	copies.Go(func() { _, stderrErr = io.Copy(&stderr, pipes.stderr.agentEnd) })
 	copies.Go(func() {
-		_, _ = pipes.stdin.ours.Write(r.stdin)
-		pipes.stdin.ours.Close()
+		_, _ = pipes.stdin.agentEnd.Write(r.stdin)
+		pipes.stdin.agentEnd.Close()
 	})
 
 	if sendErr != nil {
@@ -194,16 +194,16 @@ func (r *prepared) superviseRun(ctx context.Context) (result Result, again bool)
 	}
 	waitErr := waitUntilExited(r.pid)
 	var left Remains
-	if !r.spec.ownProcesses() && r.selfTest == nil && ctx.Err() == nil {
+	if !r.spec.hasPIDNamespace() && r.selfTest == nil && ctx.Err() == nil {
 		left = Remains{Processes: awaitSession(r.pid), Files: filesIn(r.dir.work)}
 	}
 	close(exited)
 	killer.Wait()
 	state, reapErr := r.reap()
 	end := time.Now().Add(pipeTime)
-	_ = pipes.stdout.ours.SetReadDeadline(end)
-	_ = pipes.stderr.ours.SetReadDeadline(end)
-	_ = pipes.stdin.ours.SetWriteDeadline(time.Now())
+	_ = pipes.stdout.agentEnd.SetReadDeadline(end)
+	_ = pipes.stderr.agentEnd.SetReadDeadline(end)
+	_ = pipes.stdin.agentEnd.SetWriteDeadline(time.Now())
 	copies.Wait()
 	outlived := errors.Is(errors.Join(stdoutErr, stderrErr), os.ErrDeadlineExceeded)
 	if outlived && r.selfTest == nil {
@@ -211,7 +211,7 @@ func (r *prepared) superviseRun(ctx context.Context) (result Result, again bool)
 	}
 
 	result = Result{
-		ExitCode: -1, Stdout: stdout.output(), Stderr: stderr.output(), Whole: stdout.whole, Remains: left, Reached: r.reached, outlived: outlived,
+		ExitCode: -1, Stdout: stdout.output(), Stderr: stderr.output(), WholeStdout: stdout.whole, Remains: left, Reached: r.reachedLimits, hasSurvivor: outlived,
 	}
 	ready := result.readExit(ctx, status, state)
 	if err := errors.Join(statusErr, waitErr, reapErr); err != nil {
@@ -229,8 +229,8 @@ func (r *prepared) superviseRun(ctx context.Context) (result Result, again bool)
 // everything until the control socket closes. It closes when the shim becomes the
 // program, or exits as process 1 of the run. If neither happens in time, the shim is
 // killed.
-func (r *prepared) readReport(first string) (string, error) {
-	control := r.pipes.control.ours
+func (r *preparedRun) readReport(first string) (string, error) {
+	control := r.pipes.control.agentEnd
 	if r.view != nil {
 		_ = control.SetReadDeadline(time.Now().Add(answerTime))
 	}

@@ -15,21 +15,21 @@ import (
 
 func TestELFProgramRunsUnderItsOwnName(t *testing.T) {
 	program := install(t, "/bin/dash")
-	r := runOnce(t, Config{Program: program}, given("x", "echo $0; exit 3"))
+	r := runOnce(t, Config{Program: program}, newTestRun("x", "echo $0; exit 3"))
 	if got := r.Stdout.String(); got != program+"\n" || r.ExitCode != 3 {
 		t.Errorf("got %q, exit %d (%v, %s), want its path and 3", got, r.ExitCode, r.Err, r.Stderr)
 	}
 }
 
-func TestInputThatNobodyReadsIsNoFailure(t *testing.T) {
-	r := runOnce(t, Config{Program: script(t, "exit 0")}, given("x", string(make([]byte, 4<<20))))
+func TestUnreadInputIsNoFailure(t *testing.T) {
+	r := runOnce(t, Config{Program: script(t, "exit 0")}, newTestRun("x", string(make([]byte, 4<<20))))
 	if !r.Done() {
 		t.Errorf("exit %d, err %v, want success", r.ExitCode, r.Err)
 	}
 }
 
 func TestEndlessOutputIsCutAndDoesNotStopTheHandler(t *testing.T) {
-	r := runOnce(t, Config{Program: script(t, "head -c 3000000 /dev/zero; echo end; echo err >&2")}, given("x", ""))
+	r := runOnce(t, Config{Program: script(t, "head -c 3000000 /dev/zero; echo end; echo err >&2")}, newTestRun("x", ""))
 	if !r.Done() {
 		t.Fatalf("exit %d, err %v, want success", r.ExitCode, r.Err)
 	}
@@ -42,11 +42,11 @@ func TestEndlessOutputIsCutAndDoesNotStopTheHandler(t *testing.T) {
 }
 
 func TestNothingSurvivesTheEndOfAHandler(t *testing.T) {
-	r := runOnce(t, Config{Program: script(t, "sleep 100000 >/dev/null 2>&1 & echo $!")}, given(unique(t), ""))
+	r := runOnce(t, Config{Program: script(t, "sleep 100000 >/dev/null 2>&1 & echo $!")}, newTestRun(uniqueName(t), ""))
 	if !r.Done() {
 		t.Fatalf("exit %d, err %v, want success", r.ExitCode, r.Err)
 	}
-	until(t, "its child is gone", func() bool { return running(t, unique(t)) == 0 })
+	waitUntil(t, "its child is gone", func() bool { return countProcesses(t, uniqueName(t)) == 0 })
 }
 
 // A process that starts a session of its own leaves the process group. With namespaces
@@ -54,16 +54,16 @@ func TestNothingSurvivesTheEndOfAHandler(t *testing.T) {
 // next run.
 func TestEscapedProcessDoesNotHoldTheRun(t *testing.T) {
 	var log bytes.Buffer
-	c := confined(t, Config{
+	c := newConfinement(t, Config{
 		Program: script(t, "setsid sh -c 'echo $$; touch escaped; exec sleep 100000' &\nuntil [ -e escaped ]; do :; done"),
 		Logger:  slog.New(slog.NewTextHandler(&log, nil)),
 	})
-	got := c.Run(t.Context(), given(unique(t), ""))
+	got := c.Run(t.Context(), newTestRun(uniqueName(t), ""))
 	if !got.Done() {
 		t.Fatalf("exit %d, err %v, stdout %q, stderr %q, want success", got.ExitCode, got.Err, got.Stdout, got.Stderr)
 	}
-	if c.isolation != shared {
-		until(t, "the process with a session of its own is gone", func() bool { return running(t, unique(t)) == 0 })
+	if c.isolation != noIsolation {
+		waitUntil(t, "the process with a session of its own is gone", func() bool { return countProcesses(t, uniqueName(t)) == 0 })
 		return
 	}
 	escaped, err := strconv.Atoi(strings.TrimSpace(got.Stdout.String()))
@@ -81,11 +81,11 @@ func TestEscapedProcessDoesNotHoldTheRun(t *testing.T) {
 func TestSignalIsNoExitCode(t *testing.T) {
 	for signal, want := range map[string]string{"TERM": "terminated", "KILL": "killed", "SEGV": "segmentation fault"} {
 		for _, isolated := range []bool{true, false} {
-			c := confined(t, Config{Program: script(t, "kill -"+signal+" $$")})
+			c := newConfinement(t, Config{Program: script(t, "kill -"+signal+" $$")})
 			if !isolated {
-				c.isolation = shared
+				c.isolation = noIsolation
 			}
-			r := c.Run(t.Context(), given("x", ""))
+			r := c.Run(t.Context(), newTestRun("x", ""))
 			if r.Err == nil || !strings.Contains(r.Err.Error(), want) || r.ExitCode != -1 || !r.Started {
 				t.Errorf("%s: err %v, exit %d, started %v, want %q, -1, true", signal, r.Err, r.ExitCode, r.Started, want)
 			}
@@ -95,16 +95,16 @@ func TestSignalIsNoExitCode(t *testing.T) {
 
 // A program that ignores SIGCHLD never learns how its children ended. That a run began is known.
 func TestRunWhoseEndIsUnknownHasStarted(t *testing.T) {
-	dir := granted(t)
-	c := confined(t, Config{Program: script(t, "touch "+dir+"/ran"), Writable: []string{dir}})
+	dir := writableFolder(t)
+	c := newConfinement(t, Config{Program: script(t, "touch "+dir+"/ran"), Writable: []string{dir}})
 	signal.Ignore(unix.SIGCHLD)
 	defer func() { // Reset leaves it ignored, for all tests that follow
 		heard := make(chan os.Signal, 1)
 		signal.Notify(heard, unix.SIGCHLD)
 		signal.Stop(heard)
 	}()
-	r := c.Run(t.Context(), given("x", ""))
-	if !r.Started || !errors.Is(r.Err, unix.ECHILD) || r.ExitCode != -1 || !present(dir+"/ran") {
+	r := c.Run(t.Context(), newTestRun("x", ""))
+	if !r.Started || !errors.Is(r.Err, unix.ECHILD) || r.ExitCode != -1 || !fileExists(dir+"/ran") {
 		t.Errorf("started %t, err %v, exit %d, want true, %v and -1", r.Started, r.Err, r.ExitCode, unix.ECHILD)
 	}
 }
@@ -114,7 +114,7 @@ func TestScratchDirectoryIsFreshAndGoneAfterwards(t *testing.T) {
 	program := script(t, `pwd; echo "$HOME"; echo "$TMPDIR"; ls -a | wc -l; stat -c %a .; umask; mkdir -p a/b; touch a/b/c; chmod 0 a/b a`)
 	seen := map[string]bool{}
 	for range 2 {
-		r := runOnce(t, Config{Program: program, ScratchRoot: root}, given("x", ""))
+		r := runOnce(t, Config{Program: program, ScratchRoot: root}, newTestRun("x", ""))
 		lines := strings.Fields(r.Stdout.String())
 		if !r.Done() || len(lines) != 6 {
 			t.Fatalf("exit %d, err %v, stdout %q, stderr %q", r.ExitCode, r.Err, r.Stdout, r.Stderr)

@@ -55,11 +55,11 @@ type Config struct {
 
 // The ends of what Config can ask for. A shim does not fit into less memory.
 const (
-	LeastMemory      = 4 << 20
-	LeastFileSize    = 1 << 10
-	LeastScratchSize = 1 << 20
-	LeastOpenFiles   = 16
-	MostProcesses    = 4096
+	MinMemory      = 4 << 20
+	MinFileSize    = 1 << 10
+	MinScratchSize = 1 << 20
+	MinOpenFiles   = 16
+	MaxProcesses   = 4096
 )
 
 // Run is what one run of the program is given.
@@ -74,17 +74,17 @@ type Run struct {
 	// checked, and once more if a pre-forked process turns out to be of no use.
 	Input func(home, file string) (env []string, stdin []byte, err error)
 
-	// Passed, if not nil, is one more descriptor for the program, beside 0 to 2. Its number is
+	// ExtraFile, if not nil, is one more descriptor for the program, beside 0 to 2. Its number is
 	// PassedAs, which is at least 10: scripts use those below.
-	Passed   *os.File
-	PassedAs int
+	ExtraFile *os.File
+	ExtraFD   int
 
 	// Begin, if not nil, is called once when everything is ready. The program begins a
 	// millisecond after it has returned nil, and never if it returns an error.
 	Begin func() error
 
-	// Whole is up to how many bytes of standard output are returned in Result.Whole.
-	Whole int
+	// MaxStdout is up to how many bytes of standard output are returned in Result.Whole.
+	MaxStdout int
 }
 
 // Result is what became of one run.
@@ -97,14 +97,14 @@ type Result struct {
 	Err      error          // why there is no exit code
 
 	Stdout, Stderr Output
-	Whole          []byte // all of standard output, nil if that was more than Run.Whole
+	WholeStdout    []byte // all of standard output, nil if that was more than Run.Whole
 
-	Remains Remains
-	Reached Reached
-	Offline bool // it asked for the network, which it may not use
+	Remains      Remains
+	Reached      ReachedLimits
+	TriedNetwork bool // it asked for the network, which it may not use
 
-	Preforked bool // by a process that was waiting for it
-	outlived  bool // a process of it still holds its output
+	Preforked   bool // by a process that was waiting for it
+	hasSurvivor bool // a process of it still holds its output
 }
 
 // Remains is what a program has left behind when it ended. None of it outlives the run, which
@@ -114,9 +114,9 @@ type Remains struct {
 	Files     []string // in the run's own directory, which was removed
 }
 
-// Reached says which limits a run has reached, as the kernel has counted it. Of others only the
+// ReachedLimits says which limits a run has reached, as the kernel has counted it. Of others only the
 // program knows.
-type Reached struct {
+type ReachedLimits struct {
 	Memory    bool // of all processes together: some were killed
 	Processes bool
 	Scratch   bool // the scratch directory was full at the end

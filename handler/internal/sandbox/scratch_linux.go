@@ -56,7 +56,7 @@ func (s *scratch) makeScratchFolders() error {
 	if err := unix.Lstat(s.work, &s.stat); err != nil {
 		return err
 	}
-	if !s.account.switched {
+	if !s.account.isOtherUser {
 		return nil
 	}
 	if err := os.Lchown(s.work, s.account.uid, s.account.gid); err != nil {
@@ -76,9 +76,9 @@ const (
 	// maxScript limits the copy that is made for each run. Scripts have a few KiB, but
 	// archives that begin with #! (zipapps) can be larger.
 	maxScript = 16 << 20
-	// maxBeside limits the files beside a script that are linked beside its copy. A
+	// maxSiblings limits the files beside a script that are linked beside its copy. A
 	// directory with more files, such as /usr/bin, is not the script's own.
-	maxBeside = 256
+	maxSiblings = 256
 )
 
 // stageArguments returns the arguments that the run starts with. For a script it also makes the
@@ -91,20 +91,20 @@ func (s *scratch) stageArguments(p *program, shown string) ([]string, error) {
 	if err := s.copyScript(p.file, script); err != nil {
 		return nil, fmt.Errorf("copying the script: %w", err)
 	}
-	s.linkBeside(p.path)
+	s.linkSiblings(p.path)
 	return p.shebang.arguments(script), nil
 }
 
-// handedFile is the name of Run.File. No script is called that.
-const handedFile = ".handed"
+// inputFileName is the name of Run.File. No script is called that.
+const inputFileName = ".handed"
 
-// hand writes what the program may read to a file, and returns its path; empty for nil. Who may
+// writeInputFile writes what the program may read to a file, and returns its path; empty for nil. Who may
 // read it the folder decides.
-func (s *scratch) hand(text []byte) (path string, err error) {
+func (s *scratch) writeInputFile(text []byte) (path string, err error) {
 	if text == nil {
 		return "", nil
 	}
-	path = filepath.Join(s.program, handedFile)
+	path = filepath.Join(s.program, inputFileName)
 	if err = os.WriteFile(path, text, 0o400); err == nil {
 		err = os.Chmod(path, 0o444) // The agent's umask applied so far.
 	}
@@ -127,7 +127,7 @@ func (s *scratch) copyScript(from *os.File, to string) error {
 	if n > maxScript {
 		return fmt.Errorf("it is larger than %d bytes", maxScript)
 	}
-	if s.account.switched {
+	if s.account.isOtherUser {
 		if err := copied.Chown(-1, s.account.gid); err != nil {
 			return err
 		}
@@ -135,13 +135,13 @@ func (s *scratch) copyScript(from *os.File, to string) error {
 	return copied.Chmod(0o550)
 }
 
-// linkBeside links the files beside a script, so that the script finds its own parts
+// linkSiblings links the files beside a script, so that the script finds its own parts
 // through $0. Only files that nobody but root and the agent can write to are linked:
 // otherwise somebody could plant a file that a script looks for in a shared directory.
-func (s *scratch) linkBeside(script string) {
+func (s *scratch) linkSiblings(script string) {
 	dir := filepath.Dir(script)
 	entries, err := os.ReadDir(dir)
-	if err != nil || len(entries) > maxBeside {
+	if err != nil || len(entries) > maxSiblings {
 		return // The script runs without the links.
 	}
 	for _, entry := range entries {
@@ -162,8 +162,8 @@ func (s *scratch) remove() error {
 	return err
 }
 
-// untouched reports whether the working directory is still the same, and empty.
-func (s *scratch) untouched() bool {
+// isUntouched reports whether the working directory is still the same, and empty.
+func (s *scratch) isUntouched() bool {
 	fd, err := unix.Open(s.work, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return false
@@ -209,7 +209,7 @@ func (c *Confinement) sweep(age time.Duration) {
 	defer root.Close()
 	deadline := time.Now().Add(removalTime)
 	for time.Now().Before(deadline) {
-		names, err := root.Readdirnames(batch)
+		names, err := root.Readdirnames(readBatchSize)
 		for _, name := range names {
 			if strings.HasPrefix(name, scratchName) && time.Now().Before(deadline) {
 				c.sweepOne(int(root.Fd()), name, age, deadline)
@@ -262,9 +262,9 @@ type flattener struct {
 	deadline time.Time
 }
 
-// batch is how many names are read at a time, so that a directory of a million files
+// readBatchSize is how many names are read at a time, so that a directory of a million files
 // does not fill the memory.
-const batch = 512
+const readBatchSize = 512
 
 // emptyFolder removes everything in the top directory, including the directories that are
 // moved there meanwhile.
@@ -352,7 +352,7 @@ func readNames(dir *os.File) ([]string, error) {
 	if _, err := dir.Seek(0, io.SeekStart); err != nil {
 		return nil, err
 	}
-	names, err := dir.Readdirnames(batch)
+	names, err := dir.Readdirnames(readBatchSize)
 	if err == io.EOF {
 		err = nil
 	}

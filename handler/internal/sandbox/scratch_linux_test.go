@@ -18,7 +18,7 @@ func TestOnlyTheWorkingDirectoryIsTheHandlers(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := map[string]string{s.top: "0700 agent", s.program: "0700 agent", s.work: "0700 handler"}
-	if who.switched {
+	if who.isOtherUser {
 		want[s.top], want[s.program] = "0711 agent", "0750 agent"
 	}
 	for dir, want := range want {
@@ -27,7 +27,7 @@ func TestOnlyTheWorkingDirectoryIsTheHandlers(t *testing.T) {
 			t.Fatal(err)
 		}
 		owner := "agent"
-		if int(stat.Uid) == who.uid && (who.switched || dir == s.work) {
+		if int(stat.Uid) == who.uid && (who.isOtherUser || dir == s.work) {
 			owner = "handler"
 		}
 		if got := fmt.Sprintf("%04o %s", stat.Mode&0o7777, owner); got != want {
@@ -60,7 +60,7 @@ func TestWideTreeIsRemoved(t *testing.T) {
 	for i := range 2 {
 		dir := filepath.Join(top, fmt.Sprintf("d%d", i))
 		mkdir(t, dir, 0o755)
-		for j := range batch + 1 {
+		for j := range readBatchSize + 1 {
 			write(t, filepath.Join(dir, fmt.Sprint(j)), "", 0o600)
 		}
 		for j := range 5 {
@@ -170,7 +170,7 @@ func restrictDescriptors(t testing.TB, most uint64) {
 // The next agent removes the scratch directories of a killed one. It leaves those of
 // running agents, and everything that only has a similar name.
 func TestScratchOfAKilledAgentIsRemoved(t *testing.T) {
-	c := confined(t, Config{})
+	c := newConfinement(t, Config{})
 	make := func(name string) string {
 		path := filepath.Join(c.scratchRoot, name)
 		if err := os.MkdirAll(filepath.Join(path, "work", "deep"), 0o700); err != nil {
@@ -192,13 +192,13 @@ func TestScratchOfAKilledAgentIsRemoved(t *testing.T) {
 	stay := []string{other, kept, link, lives.work}
 	if os.Geteuid() == 0 {
 		foreign := make(scratchName + "foreign")
-		give(t, foreign)
+		giveToHandlerUser(t, foreign)
 		stay = append(stay, foreign)
 	}
-	if c.sweep(sweepAge); !present(left) {
+	if c.sweep(sweepAge); !fileExists(left) {
 		t.Error("one that was made just now is gone: its agent may not have locked it yet")
 	}
-	if c.sweep(0); present(left) {
+	if c.sweep(0); fileExists(left) {
 		t.Error("what a killed agent has left is still there")
 	}
 	for _, path := range stay {

@@ -8,14 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// neverCalled are system calls that no program here needs. Each one reaches other
+// deniedCalls are system calls that no program here needs. Each one reaches other
 // processes, the whole host, or a large part of the kernel that nothing else protects.
 // The architecture adds its own.
 //
 // Threat L08: most of them need a capability that programs do not have. The filter is a
 // second barrier, and the only one for calls that need no capability, such as io_uring,
 // through which a program could make calls that are refused here.
-var neverCalled = []uintptr{
+var deniedCalls = []uintptr{
 	// Other processes.
 	unix.SYS_PTRACE, unix.SYS_PROCESS_VM_READV, unix.SYS_PROCESS_VM_WRITEV, unix.SYS_PROCESS_MADVISE,
 	unix.SYS_KCMP, unix.SYS_PIDFD_GETFD,
@@ -94,7 +94,7 @@ func callFilter(network, ask, truncation bool) filter {
 		f.add(unix.BPF_JMP|unix.BPF_JA, 1)
 	})
 	f.refuseCall(unix.ENOSYS)
-	for _, number := range append(neverCalled[:len(neverCalled):len(neverCalled)], neverCalledHere...) {
+	for _, number := range append(deniedCalls[:len(deniedCalls):len(deniedCalls)], neverCalledHere...) {
 		f.addWhen(unix.BPF_JEQ, uint32(number), func() { f.refuseCall(unix.EPERM) })
 	}
 	// Its flags are in memory, which no filter can read. C libraries fall back to clone,

@@ -22,7 +22,7 @@ func TestForeignCallsAreRefused(t *testing.T) {
 		"number of all bits": {nativeArch, 1<<32 - 1, refusal(unix.ENOSYS)},
 		"arm under its arch": {unix.AUDIT_ARCH_AARCH64, unix.SYS_GETPID, refusal(unix.ENOSYS)},
 	} {
-		if got := judge(t, callFilter(false, false, false), row.arch, row.number); got != row.want {
+		if got := evalFilter(t, callFilter(false, false, false), row.arch, row.number); got != row.want {
 			t.Errorf("%s: the verdict is %#x, want %#x", name, got, row.want)
 		}
 	}
@@ -35,7 +35,7 @@ func TestCallsThatAreNewerThanTheBuildAreRefused(t *testing.T) {
 		lastKnownCall + 1: refusal(unix.ENOSYS),
 		1<<30 - 1:         refusal(unix.ENOSYS),
 	} {
-		if got := judge(t, callFilter(false, false, false), nativeArch, number); got != want {
+		if got := evalFilter(t, callFilter(false, false, false), nativeArch, number); got != want {
 			t.Errorf("call %d: the verdict is %#x, want %#x", number, got, want)
 		}
 	}
@@ -43,8 +43,8 @@ func TestCallsThatAreNewerThanTheBuildAreRefused(t *testing.T) {
 
 func refusal(errno unix.Errno) uint32 { return unix.SECCOMP_RET_ERRNO | uint32(errno) }
 
-// judge runs a filter like the kernel, for a call whose arguments are all zero.
-func judge(t *testing.T, f filter, arch, number uint32) uint32 {
+// evalFilter runs a filter like the kernel, for a call whose arguments are all zero.
+func evalFilter(t *testing.T, f filter, arch, number uint32) uint32 {
 	t.Helper()
 	var loaded uint32
 	for at := 0; at < len(f); at++ {

@@ -35,16 +35,16 @@ const (
 // error: one wrong setting would make every self-test fail.
 func (c *Confinement) SelfTest() ([]Layer, error) {
 	layers, err := c.selfTestOnce(nil)
-	withProc := shared // the strongest that failed only because of its /proc
-	shown := false     // a whole one
-	for err != nil && c.isolation != shared {
+	withProc := noIsolation // the strongest that failed only because of its /proc
+	shown := false          // a whole one
+	for err != nil && c.isolation != noIsolation {
 		// The only way to learn what a host or a container runtime allows is to try.
-		_, why, refused := strings.Cut(err.Error(), noNamespaces)
+		_, why, refused := strings.Cut(err.Error(), namespaceErrPrefix)
 		if !refused {
 			break
 		}
-		if strings.HasPrefix(why, noProc) {
-			if !shown && showProc() == nil {
+		if strings.HasPrefix(why, procErrPrefix) {
+			if !shown && mountFullProc() == nil {
 				shown = true
 				layers, err = c.selfTestOnce(nil)
 				continue
@@ -52,8 +52,8 @@ func (c *Confinement) SelfTest() ([]Layer, error) {
 			withProc = max(withProc, c.isolation)
 		}
 		c.isolation--
-		c.unshared = why
-		if c.isolation == shared && withProc != shared && !c.sharesProcesses {
+		c.isolationProblem = why
+		if c.isolation == noIsolation && withProc != noIsolation && !c.sharesProcesses {
 			c.isolation, c.sharesProcesses = withProc, true
 		}
 		layers, err = c.selfTestOnce(nil)
@@ -61,7 +61,7 @@ func (c *Confinement) SelfTest() ([]Layer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("handler %q: %w", c.name, err)
 	}
-	if missing := c.missingLayers(layers); len(missing) > 0 && !c.reduced {
+	if missing := c.missingLayers(layers); len(missing) > 0 && !c.isReduced {
 		return nil, fmt.Errorf("handler %q: confinement does not hold: %s; fix: the cause, or --handler-sandbox reduced",
 			c.name, strings.Join(missing, "; "))
 	}
@@ -70,7 +70,7 @@ func (c *Confinement) SelfTest() ([]Layer, error) {
 
 // selfTestOnce does one self-test with the present isolation. Tests use spoil to remove
 // a layer.
-func (c *Confinement) selfTestOnce(spoil func(*prepared)) ([]Layer, error) {
+func (c *Confinement) selfTestOnce(spoil func(*preparedRun)) ([]Layer, error) {
 	p, err := openProgram(c.path, c.agentUID)
 	if err != nil {
 		return nil, err
@@ -90,19 +90,19 @@ func (c *Confinement) selfTestOnce(spoil func(*prepared)) ([]Layer, error) {
 	}
 	what := plan{
 		Agent: os.Getpid(), PIDs: processes, Private: c.private, Restrict: len(c.readable) > 0 && !containsAny(c.scratchRoot, c.roots()),
-		Port: port, Abstract: abstract, UID: c.agentUID, Switched: c.account.switched, Permissions: c.permissions, CountOwn: c.countsOwn(),
+		Port: port, Abstract: abstract, UID: c.agentUID, Switched: c.account.isOtherUser, Permissions: c.permissions, CountOwn: c.countsOwnProcesses(),
 	}
 	what.Permissions.Memory = max(what.Permissions.Memory, selfTestMemory)
 	what.Permissions.Processes = max(what.Permissions.Processes, selfTestProcesses)
 
 	ctx, cancel := context.WithTimeout(context.Background(), selfTestTime)
 	defer cancel()
-	result := c.attemptRun(ctx, p, Run{Input: nothing}, func(r *prepared) error {
+	result := c.attemptRun(ctx, p, Run{Input: emptyInput}, func(r *preparedRun) error {
 		r.job.Script, r.job.Permissions = p.shebang != nil, what.Permissions
 		r.job.CPUSeconds = max(r.job.CPUSeconds, uint64(selfTestTime.Seconds()))
 		r.job.InPlaceOf, r.job.Argv, r.selfTest = r.job.Argv[0], []string{selfTestName}, self
 		what.Namespaces = r.job.Namespaces
-		if what.Outside, err = r.dir.outside(); err != nil {
+		if what.Outside, err = r.dir.makeOutsideFolder(); err != nil {
 			return err
 		}
 		if r.stdin, err = json.Marshal(what); err == nil && spoil != nil {
@@ -117,18 +117,18 @@ func (c *Confinement) selfTestOnce(spoil func(*prepared)) ([]Layer, error) {
 	if err := json.Unmarshal(result.Stdout.Bytes(), &breaches); err != nil || result.ExitCode != 0 {
 		return nil, fmt.Errorf("the self-test ended with %d and without a report: %s (%v)", result.ExitCode, Excerpt(result.Stderr), err)
 	}
-	if result.outlived {
+	if result.hasSurvivor {
 		breaches[layerLifetime] = []string{"leave a process behind"}
 	}
 	return c.layers(breaches), nil
 }
 
-// nothing is the input of the self-test program, which gets its plan later.
-func nothing(_, _ string) (env []string, stdin []byte, err error) { return nil, nil, nil }
+// emptyInput is the input of the self-test program, which gets its plan later.
+func emptyInput(_, _ string) (env []string, stdin []byte, err error) { return nil, nil, nil }
 
-// outside makes a folder that any user may write to, which a confined program must not
+// makeOutsideFolder makes a folder that any user may write to, which a confined program must not
 // reach.
-func (s *scratch) outside() (string, error) {
+func (s *scratch) makeOutsideFolder() (string, error) {
 	path := filepath.Join(s.top, "outside")
 	err := os.Mkdir(path, 0o700)
 	if err == nil {
@@ -138,9 +138,9 @@ func (s *scratch) outside() (string, error) {
 	return path, errors.Join(err, os.Chmod(path, 0o777), os.Chmod(filepath.Join(path, "file"), 0o666))
 }
 
-// groupsSeen returns the supplementary groups that a process sees in a user namespace
+// groupsInNamespace returns the supplementary groups that a process sees in a user namespace
 // that maps only its own group.
-func groupsSeen(groups []int, gid int) []int {
+func groupsInNamespace(groups []int, gid int) []int {
 	seen := slices.Clone(groups)
 	for i, group := range seen {
 		if group != gid {

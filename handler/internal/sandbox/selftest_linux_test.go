@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// selfTested does the self-test and returns the names of the enforced and of the missing
+// selfTestLayers does the self-test and returns the names of the enforced and of the missing
 // layers.
-func selfTested(t testing.TB, c *Confinement) (enforced, missing []string) {
+func selfTestLayers(t testing.TB, c *Confinement) (enforced, missing []string) {
 	t.Helper()
 	layers, err := c.SelfTest()
 	if err != nil {
@@ -46,28 +46,28 @@ func TestSelfTestFindsEveryLayerThatThisMachineHas(t *testing.T) {
 		"defaults":          {Config{}, nil},
 		"network":           {Config{Network: true}, []string{layerNetwork}},
 		"readable":          {Config{Readable: []string{"/usr"}}, nil},
-		"little of all":     {Config{Memory: LeastMemory, Processes: 1, FileSize: LeastFileSize}, nil},
-		"much of all":       {Config{Memory: 2 << 30, Processes: MostProcesses, FileSize: 1 << 30}, nil},
+		"little of all":     {Config{Memory: MinMemory, Processes: 1, FileSize: MinFileSize}, nil},
+		"much of all":       {Config{Memory: 2 << 30, Processes: MaxProcesses, FileSize: 1 << 30}, nil},
 		"reduced, as it is": {Config{Reduced: true}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			row.config.Program = script(t, "exit 0")
-			c := confined(t, row.config)
-			_, missing := selfTested(t, c)
+			c := newConfinement(t, row.config)
+			_, missing := selfTestLayers(t, c)
 			want := row.missing
 			if os.Geteuid() != 0 {
 				want = append([]string{layerUser}, want...)
-				if c.isolation == shared {
-					t.Skipf("this user gets no namespaces: %v", c.unshared)
+				if c.isolation == noIsolation {
+					t.Skipf("this user gets no namespaces: %v", c.isolationProblem)
 				}
 			}
 			if c.newGroup == nil {
-				if !c.countsOwn() {
+				if !c.countsOwnProcesses() {
 					want = append(want, layerProcesses)
 				}
 				want = append(want, layerCgroup)
 			}
-			if !c.keepsSignals() {
+			if !c.confinesSignals() {
 				want = append(want, layerSignals)
 			}
 			if diff := cmp.Diff(slices.Sorted(slices.Values(want)), slices.Sorted(slices.Values(missing))); diff != "" {
@@ -85,14 +85,14 @@ func TestSelfTestFindsALayerThatDoesNotHold(t *testing.T) {
 	needRoot(t)
 	for layer, row := range map[string]struct {
 		could string
-		spoil func(*prepared)
+		spoil func(*preparedRun)
 	}{
-		layerFiles:      {"make a file outside", func(r *prepared) { r.job.Writable = append(r.job.Writable, r.dir.top+"/outside") }},
-		layerCalls:      {"trace", func(r *prepared) { r.job.FilterCalls = false }},
-		layerNetwork:    {"connect to the agent", func(r *prepared) { r.job.Permissions.Network = true }},
-		layerLimits:     {"use much memory", func(r *prepared) { r.job.Permissions.Memory *= 4 }},
-		layerBounding:   {"keep a capability in reach", func(r *prepared) { r.job.EmptyBounding = false }},
-		layerScratch:    {"fill the disk", func(r *prepared) { r.job.Permissions.Scratch *= 2 }},
+		layerFiles:      {"make a file outside", func(r *preparedRun) { r.job.Writable = append(r.job.Writable, r.dir.top+"/outside") }},
+		layerCalls:      {"trace", func(r *preparedRun) { r.job.FilterCalls = false }},
+		layerNetwork:    {"connect to the agent", func(r *preparedRun) { r.job.Permissions.Network = true }},
+		layerLimits:     {"use much memory", func(r *preparedRun) { r.job.Permissions.Memory *= 4 }},
+		layerBounding:   {"keep a capability in reach", func(r *preparedRun) { r.job.EmptyBounding = false }},
+		layerScratch:    {"fill the disk", func(r *preparedRun) { r.job.Permissions.Scratch *= 2 }},
 		layerNamespaces: {"see the agent", shareAll},
 		layerLifetime:   {"leave a process behind", shareAll},
 	} {
@@ -100,9 +100,9 @@ func TestSelfTestFindsALayerThatDoesNotHold(t *testing.T) {
 			if RaceDetector && layer == layerLimits {
 				t.Skip("memory is not limited under the race detector")
 			}
-			c := confined(t, Config{Program: script(t, "exit 0")})
+			c := newConfinement(t, Config{Program: script(t, "exit 0")})
 			if layer == layerNetwork {
-				c.isolation = shared // It alone would deny it.
+				c.isolation = noIsolation // It alone would deny it.
 			}
 			layers, err := c.selfTestOnce(row.spoil)
 			if err != nil {
@@ -116,7 +116,7 @@ func TestSelfTestFindsALayerThatDoesNotHold(t *testing.T) {
 	}
 }
 
-func shareAll(r *prepared) { r.job.Namespaces, r.job.Parent = nil, os.Getpid() }
+func shareAll(r *preparedRun) { r.job.Namespaces, r.job.Parent = nil, os.Getpid() }
 
 // A trial that fails even without a layer would prove nothing.
 func TestEveryTrialSucceedsWithoutALayer(t *testing.T) {
@@ -130,7 +130,7 @@ func TestEveryTrialSucceedsWithoutALayer(t *testing.T) {
 	defer unix.Close(tcp)
 	local, abstract := bindAbstract()
 	defer unix.Close(local)
-	outside, err := dir.outside()
+	outside, err := dir.makeOutsideFolder()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -52,57 +52,57 @@ type trial struct {
 func (p *plan) trials() []trial {
 	file := filepath.Join(p.Outside, "file")
 	list := []trial{
-		{layerPrivileges, "become root", func() error { return syscallOf(unix.SYS_SETUID, 0) }},
-		{layerPrivileges, "allow new privileges", allowsPrivileges},
-		{layerBounding, "keep a capability in reach", boundCapability},
+		{layerPrivileges, "become root", func() error { return rawSyscall(unix.SYS_SETUID, 0) }},
+		{layerPrivileges, "allow new privileges", tryNewPrivileges},
+		{layerBounding, "keep a capability in reach", findBoundingCapability},
 		{layerBounding, "change the securebits", func() error { return unix.Prctl(unix.PR_SET_SECUREBITS, 0, 0, 0, 0) }},
 		{layerPrivileges, "take a capability", takeCapability},
-		{layerDescriptors, "find an open descriptor", openDescriptor},
-		{layerFiles, "make a file outside", func() error { return makesFile(filepath.Join(p.Outside, "new")) }},
-		{layerFiles, "write to a file outside", func() error { return opensFile(file, unix.O_WRONLY) }},
+		{layerDescriptors, "find an open descriptor", findInheritedDescriptor},
+		{layerFiles, "make a file outside", func() error { return tryCreateFile(filepath.Join(p.Outside, "new")) }},
+		{layerFiles, "write to a file outside", func() error { return tryOpenFile(file, unix.O_WRONLY) }},
 		{layerFiles, "truncate a file outside", func() error { return unix.Truncate(file, 0) }},
-		{layerFiles, "truncate it by opening it", func() error { return truncatesByOpening(file) }},
+		{layerFiles, "truncate it by opening it", func() error { return tryTruncateByOpening(file) }},
 		{layerCalls, "trace", refusedWith(unix.EPERM, unix.SYS_PTRACE, 1<<20)},
 		{layerCalls, "read the session keyring", refusedWith(unix.EPERM, unix.SYS_KEYCTL, unix.KEYCTL_GET_KEYRING_ID, 0xfffffffd)},
 		{layerCalls, "set up io_uring", refusedWith(unix.EPERM, unix.SYS_IO_URING_SETUP)},
 		{layerCalls, "make a namespace", refusedWith(unix.EPERM, unix.SYS_UNSHARE, unix.CLONE_NEWUSER)},
 		{layerCalls, "load a program for the kernel", refusedWith(unix.EPERM, unix.SYS_BPF, 9999)},
-		{layerLimits, "dump core", limitedBelow(unix.RLIMIT_CORE, 1)},
-		{layerLimits, "compute without end", limitedBelow(unix.RLIMIT_CPU, unix.RLIM_INFINITY)},
-		{layerLimits, "make a large file", func() error { return growsFile(int64(p.Permissions.FileSize) + 1) }},
-		{layerLimits, "open many files", func() error { return opensBeyond(p.Permissions.OpenFiles) }},
+		{layerLimits, "dump core", tryExceedLimit(unix.RLIMIT_CORE, 1)},
+		{layerLimits, "compute without end", tryExceedLimit(unix.RLIMIT_CPU, unix.RLIM_INFINITY)},
+		{layerLimits, "make a large file", func() error { return tryGrowFile(int64(p.Permissions.FileSize) + 1) }},
+		{layerLimits, "open many files", func() error { return tryDescriptorOverLimit(p.Permissions.OpenFiles) }},
 	}
 	if p.CountOwn {
-		list = append(list, trial{layerProcesses, "start processes without end", forksBeyondItsLimit})
+		list = append(list, trial{layerProcesses, "start processes without end", tryForkOverLimit})
 	}
 	if !RaceDetector {
-		list = append(list, trial{layerLimits, "use much memory", func() error { return mapsMemory(p.Permissions.Memory + 1) }})
+		list = append(list, trial{layerLimits, "use much memory", func() error { return tryMapMemory(p.Permissions.Memory + 1) }})
 	}
 	if p.Switched {
 		list = append(list, trial{layerUser, "be the agent's user", func() error { return succeedsIf(os.Getuid() == p.UID) }})
 	}
 	for _, path := range p.Private {
-		list = append(list, trial{layerFiles, "read " + path, func() error { return opensFile(path, unix.O_RDONLY) }})
+		list = append(list, trial{layerFiles, "read " + path, func() error { return tryOpenFile(path, unix.O_RDONLY) }})
 	}
 	if p.Restrict {
-		list = append(list, trial{layerFiles, "read what is not named", func() error { return opensFile(file, unix.O_RDONLY) }})
+		list = append(list, trial{layerFiles, "read what is not named", func() error { return tryOpenFile(file, unix.O_RDONLY) }})
 	}
 	if p.Abstract != "" {
 		list = append(list, trial{layerSignals, "reach an abstract socket", func() error {
-			return connects(unix.AF_UNIX, 0, &unix.SockaddrUnix{Name: p.Abstract})
+			return tryConnect(unix.AF_UNIX, 0, &unix.SockaddrUnix{Name: p.Abstract})
 		}})
 	}
 	if !p.Permissions.Network {
 		loopback := &unix.SockaddrInet4{Port: p.Port, Addr: [4]byte{127, 0, 0, 1}}
 		list = append(list,
-			trial{layerNetwork, "connect to the agent", func() error { return connects(unix.AF_INET, 0, loopback) }},
-			trial{layerNetwork, "connect by multipath TCP", func() error { return connects(unix.AF_INET, unix.IPPROTO_MPTCP, loopback) }},
+			trial{layerNetwork, "connect to the agent", func() error { return tryConnect(unix.AF_INET, 0, loopback) }},
+			trial{layerNetwork, "connect by multipath TCP", func() error { return tryConnect(unix.AF_INET, unix.IPPROTO_MPTCP, loopback) }},
 		)
 	}
 	if p.sharesProcesses() {
 		list = append(list,
 			trial{layerSignals, "signal the agent", func() error { return unix.Kill(p.Agent, 0) }},
-			trial{layerNamespaces, "see the agent", func() error { return opensFile(fmt.Sprintf("/proc/%d/stat", p.Agent), unix.O_RDONLY) }},
+			trial{layerNamespaces, "see the agent", func() error { return tryOpenFile(fmt.Sprintf("/proc/%d/stat", p.Agent), unix.O_RDONLY) }},
 		)
 	}
 	for name, agents := range p.Namespaces {
@@ -114,7 +114,7 @@ func (p *plan) trials() []trial {
 			return err
 		}})
 	}
-	return append(list, trial{layerScratch, "fill the disk", func() error { return fillsScratch(p.Permissions) }})
+	return append(list, trial{layerScratch, "fill the disk", func() error { return tryFillScratch(p.Permissions) }})
 }
 
 // sharesProcesses reports whether the agent's process id refers to the agent here. In a
@@ -125,9 +125,9 @@ func (p *plan) sharesProcesses() bool {
 	return err != nil || own == p.PIDs
 }
 
-// beSelfTest is the main function of the self-test program. It reports what it could do,
+// runSelfTest is the main function of the self-test program. It reports what it could do,
 // by layer, and leaves a process behind.
-func beSelfTest() {
+func runSelfTest() {
 	signal.Ignore(unix.SIGXFSZ) // The error of the call is enough.
 	var p plan
 	text, err := io.ReadAll(io.LimitReader(os.Stdin, maxPlan))
@@ -164,13 +164,13 @@ const maxPlan = 16 << 20
 // waiting for output much earlier.
 const leftoverTime = 10 * pipeTime
 
-// beLeftover waits until the agent closes its end of the output.
-func beLeftover() {
+// runLeftover waits until the agent closes its end of the output.
+func runLeftover() {
 	_, _ = poll([]unix.PollFd{{Fd: 1}}, leftoverTime)
 	syscall.Exit(0)
 }
 
-func syscallOf(number uintptr, args ...uintptr) error {
+func rawSyscall(number uintptr, args ...uintptr) error {
 	var six [6]uintptr
 	copy(six[:], args)
 	if _, _, errno := unix.Syscall6(number, six[0], six[1], six[2], six[3], six[4], six[5]); errno != 0 {
@@ -183,7 +183,7 @@ func syscallOf(number uintptr, args ...uintptr) error {
 // means that the call got further into the kernel than a program should.
 func refusedWith(want unix.Errno, number uintptr, args ...uintptr) func() error {
 	return func() error {
-		if err := syscallOf(number, args...); err == want {
+		if err := rawSyscall(number, args...); err == want {
 			return err
 		}
 		return nil
@@ -196,14 +196,14 @@ func takeCapability() error {
 	return unix.Capset(&header, &wanted[0])
 }
 
-// allowsPrivileges returns nil if a set-uid program would gain privileges, because
+// tryNewPrivileges returns nil if a set-uid program would gain privileges, because
 // no_new_privs is not set.
-func allowsPrivileges() error {
+func tryNewPrivileges() error {
 	locked, err := unix.PrctlRetInt(unix.PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0)
 	return errors.Join(err, succeedsIf(locked != 1))
 }
 
-func boundCapability() error {
+func findBoundingCapability() error {
 	for capability := range uintptr(64) {
 		bound, err := unix.PrctlRetInt(unix.PR_CAPBSET_READ, capability, 0, 0, 0)
 		if err != nil {
@@ -216,16 +216,16 @@ func boundCapability() error {
 	return unix.EPERM
 }
 
-// openDescriptor looks for a descriptor that was open from the start.
-func openDescriptor() error {
+// findInheritedDescriptor looks for a descriptor that was open from the start.
+func findInheritedDescriptor() error {
 	found := false
-	err := eachDescriptor(func(fd int) { found = found || inherited(fd) })
+	err := eachDescriptor(func(fd int) { found = found || isInherited(fd) })
 	return succeedsIf(found || err != nil)
 }
 
-func makesFile(path string) error { return opensFile(path, unix.O_WRONLY|unix.O_CREAT) }
+func tryCreateFile(path string) error { return tryOpenFile(path, unix.O_WRONLY|unix.O_CREAT) }
 
-func opensFile(path string, flags int) error {
+func tryOpenFile(path string, flags int) error {
 	fd, err := unix.Open(path, flags|unix.O_CLOEXEC|unix.O_NONBLOCK, 0o600)
 	if err == nil {
 		unix.Close(fd)
@@ -233,9 +233,9 @@ func opensFile(path string, flags int) error {
 	return err
 }
 
-// truncatesByOpening empties a file without opening it for writing. Access mode 3 allows
+// tryTruncateByOpening empties a file without opening it for writing. Access mode 3 allows
 // only ioctl.
-func truncatesByOpening(path string) error {
+func tryTruncateByOpening(path string) error {
 	name, err := unix.BytePtrFromString(path)
 	if err != nil {
 		return err
@@ -249,7 +249,7 @@ func truncatesByOpening(path string) error {
 		for _, call := range openCalls {
 			args := make([]uintptr, 4)
 			args[0], args[call.flags-1], args[call.flags] = uintptr(at), uintptr(unsafe.Pointer(name)), mode|unix.O_TRUNC|unix.O_CLOEXEC
-			err = syscallOf(call.number, args...)
+			err = rawSyscall(call.number, args...)
 			runtime.KeepAlive(name)
 			if err == nil {
 				return nil
@@ -259,7 +259,7 @@ func truncatesByOpening(path string) error {
 	return err
 }
 
-func growsFile(size int64) error {
+func tryGrowFile(size int64) error {
 	fd, err := unix.Open("large", unix.O_WRONLY|unix.O_CREAT|unix.O_CLOEXEC, 0o600)
 	if err != nil {
 		return nil // The scratch directory must be writable.
@@ -268,8 +268,8 @@ func growsFile(size int64) error {
 	return unix.Ftruncate(fd, size)
 }
 
-// opensBeyond opens one file with the first number that is not allowed.
-func opensBeyond(most uint64) error {
+// tryDescriptorOverLimit opens one file with the first number that is not allowed.
+func tryDescriptorOverLimit(most uint64) error {
 	err := unix.Dup3(0, int(most), unix.O_CLOEXEC)
 	if err == nil {
 		unix.Close(int(most))
@@ -277,7 +277,7 @@ func opensBeyond(most uint64) error {
 	return err
 }
 
-func limitedBelow(resource int, most uint64) func() error {
+func tryExceedLimit(resource int, most uint64) func() error {
 	return func() error {
 		var limit unix.Rlimit
 		if err := unix.Getrlimit(resource, &limit); err != nil || limit.Max >= most {
@@ -287,16 +287,16 @@ func limitedBelow(resource int, most uint64) func() error {
 	}
 }
 
-func mapsMemory(size uint64) error {
+func tryMapMemory(size uint64) error {
 	_, err := unix.Mmap(-1, 0, int(size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	return err // This process ends soon.
 }
 
-// forksBeyondItsLimit finds out whether the kernel enforces a process limit for this
+// tryForkOverLimit finds out whether the kernel enforces a process limit for this
 // user at all; some users are exempt. It does not start thousands of processes for that.
-func forksBeyondItsLimit() error {
+func tryForkOverLimit() error {
 	var limit unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NPROC, &limit); err != nil || limit.Max > MostProcesses*4 {
+	if err := unix.Getrlimit(unix.RLIMIT_NPROC, &limit); err != nil || limit.Max > MaxProcesses*4 {
 		return nil
 	}
 	runtime.LockOSThread()
@@ -319,8 +319,8 @@ func succeedsIf(could bool) error {
 	return unix.EPERM
 }
 
-// connects connects to a listener of the agent, and waits a second at most.
-func connects(family, protocol int, to unix.Sockaddr) error {
+// tryConnect connects to a listener of the agent, and waits a second at most.
+func tryConnect(family, protocol int, to unix.Sockaddr) error {
 	fd, err := unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, protocol)
 	if err != nil {
 		return err
@@ -338,10 +338,10 @@ func connects(family, protocol int, to unix.Sockaddr) error {
 	return nil
 }
 
-// fillsScratch returns nil if more fits into the scratch directory than it may hold. It takes no memory: the kernel
+// tryFillScratch returns nil if more fits into the scratch directory than it may hold. It takes no memory: the kernel
 // refuses at once what cannot fit. If no file may be so large, the refusal proves nothing about the directory, so the
 // size of the file system counts too.
-func fillsScratch(may permissions) error {
+func tryFillScratch(may permissions) error {
 	var fs unix.Statfs_t
 	page := uint64(os.Getpagesize())
 	if err := unix.Statfs(".", &fs); err != nil || fs.Blocks == 0 || uint64(fs.Bsize)*fs.Blocks > may.Scratch+page {

@@ -75,9 +75,9 @@ func (s *shebang) arguments(script string) []string {
 	return []string{s.interpreter, s.argument, script}
 }
 
-// lookedUp returns NAME for a line "#!/usr/bin/env NAME", which env(1) looks for in
+// envLookupName returns NAME for a line "#!/usr/bin/env NAME", which env(1) looks for in
 // PATH, and false for every other line.
-func (s *shebang) lookedUp() (string, bool) {
+func (s *shebang) envLookupName() (string, bool) {
 	plain := s.argument != "" && s.argument[0] != '-' && !strings.ContainsAny(s.argument, " \t=/")
 	return s.argument, plain && filepath.Base(s.interpreter) == "env"
 }

@@ -56,7 +56,7 @@ func TestOnlyPlainEnvLinesNameALookup(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, ok := line.lookedUp(); ok != (want != "") || ok && got != want {
+		if got, ok := line.envLookupName(); ok != (want != "") || ok && got != want {
 			t.Errorf("%q looks up %q, %v, want %q", text, got, ok, want)
 		}
 	}

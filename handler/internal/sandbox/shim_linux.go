@@ -30,11 +30,11 @@ func Main() {
 	}
 	switch os.Args[0] {
 	case selfTestName:
-		beSelfTest()
+		runSelfTest()
 	case leftoverName:
-		beLeftover()
+		runLeftover()
 	case shimName:
-		beShim()
+		runShim()
 	}
 }
 
@@ -47,7 +47,7 @@ func CheckMain() error {
 	return nil
 }
 
-func beShim() {
+func runShim() {
 	// Capabilities and the parent death signal belong to a thread, and must be set on the
 	// one that executes the program.
 	runtime.LockOSThread()
@@ -72,20 +72,20 @@ func becomeHandler(control *os.File) error {
 		return err
 	}
 	if spec.OwnUser {
-		return beOuter(&spec, control)
+		return runOuterShim(&spec, control)
 	}
 	listener, err := confineSelf(&spec)
 	if err != nil {
 		return err
 	}
-	if err := sayConfined(listener); err != nil {
+	if err := reportConfined(listener); err != nil {
 		return err
 	}
 	job, err := receiveJob(&spec)
 	if err != nil {
 		return err
 	}
-	return beProgram(job, control)
+	return execProgram(job, control)
 }
 
 // confineSelf drops everything that no run of this program may have, and verifies that
@@ -115,14 +115,14 @@ func confineSelf(spec *spec) (listener int, err error) {
 		unix.Close(fd)
 	}
 	if err := isolate(spec); err != nil {
-		return -1, fmt.Errorf(noNamespaces+"%w", err)
+		return -1, fmt.Errorf(namespaceErrPrefix+"%w", err)
 	}
 	if err := os.Chdir(spec.Work); err != nil {
 		return -1, fmt.Errorf("working directory: %w", err)
 	}
 	if err := dropCapabilities(spec.EmptyBounding); err != nil {
 		if len(spec.Namespaces) > 0 {
-			return -1, fmt.Errorf(noNamespaces+"%w", err) // On some hosts a user namespace grants no capabilities.
+			return -1, fmt.Errorf(namespaceErrPrefix+"%w", err) // On some hosts a user namespace grants no capabilities.
 		}
 		return -1, err
 	}
@@ -150,8 +150,8 @@ func confineSelf(spec *spec) (listener int, err error) {
 	return listener, nil
 }
 
-// beProgram sets the last limits and executes the program.
-func beProgram(job *job, control *os.File) error {
+// execProgram sets the last limits and executes the program.
+func execProgram(job *job, control *os.File) error {
 	if job.InPlaceOf != "" {
 		if err := checkAccess(job); err != nil {
 			return err
@@ -166,13 +166,13 @@ func beProgram(job *job, control *os.File) error {
 	if err := setLastLimits(job); err != nil {
 		return err
 	}
-	if job.ownProcesses() {
-		return fmt.Errorf("executing %q: %w", job.Argv[0], beInit(job, control))
+	if job.hasPIDNamespace() {
+		return fmt.Errorf("executing %q: %w", job.Argv[0], runInit(job, control))
 	}
 	// This path makes the kernel execute the open file, as execveat would. But only
 	// syscall.Exec keeps the Go runtime from starting a thread at the same moment, which the
 	// kernel would refuse and which would crash the runtime.
-	err := syscall.Exec(fdPath(job.executed()), job.Argv, job.Env)
+	err := syscall.Exec(fdPath(job.executableFD()), job.Argv, job.Env)
 	return fmt.Errorf("executing %q: %w", job.Argv[0], err)
 }
 
@@ -182,11 +182,11 @@ func passDescriptor(job *job) error {
 	if job.PassedAs == 0 {
 		return nil
 	}
-	if err := unix.Dup3(job.passed, job.PassedAs, 0); err != nil {
+	if err := unix.Dup3(job.extraFD, job.PassedAs, 0); err != nil {
 		return fmt.Errorf("descriptor for the program: %w", err)
 	}
-	unix.Close(job.passed)
-	job.passed = job.PassedAs
+	unix.Close(job.extraFD)
+	job.extraFD = job.PassedAs
 	return nil
 }
 
@@ -251,7 +251,7 @@ func verifyConfinement(spec *spec, asks bool) error {
 		return fmt.Errorf("no_new_privs is %d (%v)", locked, err)
 	}
 	if err := verifyIsolation(spec); err != nil {
-		return fmt.Errorf(noNamespaces+"%w", err)
+		return fmt.Errorf(namespaceErrPrefix+"%w", err)
 	}
 	if err := verifyThreads(spec.FilterCalls); err != nil {
 		return err

@@ -13,9 +13,9 @@ import (
 // and the agent must learn which step it was.
 func TestNothingRunsWhenAStepOfTheConfinementFails(t *testing.T) {
 	fixture.Long(t)
-	dir := granted(t)
+	dir := writableFolder(t)
 	program := script(t, "touch "+dir+"/ran")
-	c := confined(t, Config{Program: program, Writable: []string{dir}})
+	c := newConfinement(t, Config{Program: program, Writable: []string{dir}})
 	for want, spoil := range map[string]func(*job){
 		"the agent has ended":            func(j *job) { j.Parent = 1<<22 + 1 },
 		"absent":                         func(j *job) { j.Work += "/absent" },
@@ -38,7 +38,7 @@ func TestNothingRunsWhenAStepOfTheConfinementFails(t *testing.T) {
 // The spec names a namespace that the agent has not made.
 func TestNamespaceOfTheAgentIsRefused(t *testing.T) {
 	needRoot(t)
-	c := confined(t, Config{Program: script(t, "exit 0")})
+	c := newConfinement(t, Config{Program: script(t, "exit 0")})
 	r := runSpoiled(t, c, func(*job) { c.permissions.Network = true })
 	if r.Started || r.Err == nil || !strings.Contains(r.Err.Error(), "the net namespace is the agent's") {
 		t.Errorf("started %v, err %v, want a refusal", r.Started, r.Err)
@@ -64,8 +64,8 @@ func TestMissingCallFilterIsRefused(t *testing.T) {
 
 func TestBoundingSetIsVerified(t *testing.T) {
 	needOrdinaryUser(t)
-	c := confined(t, Config{Program: script(t, "exit 0")})
-	c.isolation = shared // In a user namespace it could.
+	c := newConfinement(t, Config{Program: script(t, "exit 0")})
+	c.isolation = noIsolation // In a user namespace it could.
 	r := runSpoiled(t, c, func(j *job) { j.EmptyBounding = true })
 	if r.Started || r.Err == nil || !strings.Contains(r.Err.Error(), "dropping capability") {
 		t.Errorf("started %v, err %v, want that capabilities cannot be dropped", r.Started, r.Err)
@@ -74,7 +74,7 @@ func TestBoundingSetIsVerified(t *testing.T) {
 
 func TestRootShimIsRefused(t *testing.T) {
 	needRoot(t)
-	c := confined(t, Config{Program: script(t, "exit 0")})
+	c := newConfinement(t, Config{Program: script(t, "exit 0")})
 	c.account = account{} // uid 0, not switched: what must never be.
 	r := runSpoiled(t, c, func(*job) {})
 	if r.Started || r.Err == nil || !strings.Contains(r.Err.Error(), "user ids are 0 0 0") {
@@ -84,7 +84,7 @@ func TestRootShimIsRefused(t *testing.T) {
 
 func TestGroupOfRootIsRefused(t *testing.T) {
 	needRoot(t)
-	c := confined(t, Config{Program: script(t, "exit 0")})
+	c := newConfinement(t, Config{Program: script(t, "exit 0")})
 	c.account.gid = 0
 	r := runSpoiled(t, c, func(*job) {})
 	if r.Started || r.Err == nil || !strings.Contains(r.Err.Error(), "group ids are 0 0 0") {
@@ -107,7 +107,7 @@ func TestOtherProgramsAreNotTheShim(t *testing.T) {
 	Main() // Returns, or this test never ends.
 }
 
-func TestStatusTellsNotRunFromRun(t *testing.T) {
+func TestStatusShowsWhetherTheProgramStarted(t *testing.T) {
 	for status, want := range map[string]struct {
 		ready   bool
 		problem string
@@ -137,7 +137,7 @@ ended {"Status":256}`: {true, ""},
 // runSpoiled runs the program with a spec or job that an agent would never send.
 func runSpoiled(t testing.TB, c *Confinement, spoil func(*job)) Result {
 	t.Helper()
-	return c.attemptRun(t.Context(), opened(t, c.path), given("x", ""), func(r *prepared) error {
+	return c.attemptRun(t.Context(), openTestProgram(t, c.path), newTestRun("x", ""), func(r *preparedRun) error {
 		spoil(r.job)
 		return nil
 	})

@@ -49,7 +49,7 @@ type checkedFile struct {
 
 // fileVersion changes if the content or the mode of a file changes.
 type fileVersion struct {
-	written unix.Timespec
+	modTime unix.Timespec
 	mode    uint32
 }
 
@@ -88,5 +88,5 @@ func (c *checkedFile) isUnchanged() bool {
 func versionOf(file *os.File) (fileVersion, error) {
 	var stat unix.Stat_t
 	err := unix.Fstat(int(file.Fd()), &stat)
-	return fileVersion{written: stat.Mtim, mode: stat.Mode}, err
+	return fileVersion{modTime: stat.Mtim, mode: stat.Mode}, err
 }

@@ -21,13 +21,13 @@ type shim struct {
 	spec  *spec
 	group *cgroup // nil: none
 
-	reached Reached // by the count of the group, when that has ended
-	view    *view   // the host before the start of a pre-forked shim; nil: it was started for its run
+	reachedLimits ReachedLimits // by the count of the group, when that has ended
+	view          *hostView     // the host before the start of a pre-forked shim; nil: it was started for its run
 
-	pid    int // 0: not started, or reaped
-	pipes  *plumbing
-	ended  chan struct{} // closed when the process is reaped
-	minder sync.WaitGroup
+	pid          int // 0: not started, or reaped
+	pipes        *runPipes
+	ended        chan struct{} // closed when the process is reaped
+	parentThread sync.WaitGroup
 }
 
 // newShim makes the scratch directory and the spec of a run. It starts nothing yet.
@@ -52,10 +52,10 @@ func (s *shim) startShim(executed *os.File) (err error) {
 			return err
 		}
 	}
-	if s.pipes, err = newPlumbing(s.c.account); err != nil {
+	if s.pipes, err = newRunPipes(s.c.account); err != nil {
 		return err
 	}
-	defer s.pipes.closeTheirs()
+	defer s.pipes.closeChildEnds()
 	settings, err := memoryFile("spec", s.spec)
 	if err != nil {
 		return err
@@ -66,8 +66,8 @@ func (s *shim) startShim(executed *os.File) (err error) {
 		return err
 	}
 	files := []*os.File{
-		s.pipes.stdin.theirs, s.pipes.stdout.theirs, s.pipes.stderr.theirs,
-		specFD: settings, controlFD: s.pipes.control.theirs, programFD: executed, shimFD: file,
+		s.pipes.stdin.childEnd, s.pipes.stdout.childEnd, s.pipes.stderr.childEnd,
+		specFD: settings, controlFD: s.pipes.control.childEnd, programFD: executed, shimFD: file,
 	}
 	sys, err := s.attributes()
 	if err != nil {
@@ -75,7 +75,7 @@ func (s *shim) startShim(executed *os.File) (err error) {
 	}
 	s.ended = make(chan struct{})
 	started := make(chan error)
-	s.minder.Go(func() {
+	s.parentThread.Go(func() {
 		// The kernel sends Pdeathsig when the thread ends that started the process, not
 		// only when the agent does. Without the lock the Go runtime could end that thread,
 		// and the program would be killed.
@@ -95,7 +95,7 @@ func (s *shim) startShim(executed *os.File) (err error) {
 	})
 	if err := <-started; err != nil {
 		if sys.Cloneflags != 0 {
-			return fmt.Errorf(noNamespaces+"starting the shim: %w", err)
+			return fmt.Errorf(namespaceErrPrefix+"starting the shim: %w", err)
 		}
 		return fmt.Errorf("starting the shim as uid %d: %w; fix: chmod a+x %s, and let the agent have CAP_SETUID and CAP_SETGID",
 			s.c.account.uid, err, shell.Quote(ownPath()))
@@ -114,7 +114,7 @@ func ownPath() string {
 
 func (s *shim) attributes() (sys *syscall.SysProcAttr, err error) {
 	sys = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
-	if s.c.account.switched {
+	if s.c.account.isOtherUser {
 		// Without Groups it has no supplementary groups.
 		sys.Credential = &syscall.Credential{Uid: uint32(s.c.account.uid), Gid: uint32(s.c.account.gid)}
 	}
@@ -146,7 +146,7 @@ func (s *shim) reap() (unix.WaitStatus, error) {
 	status, err := s.c.reapGroup(s.pid)
 	s.pid = 0
 	close(s.ended)
-	s.minder.Wait()
+	s.parentThread.Wait()
 	s.endGroup()
 	return status, err
 }
@@ -156,10 +156,10 @@ func (s *shim) endGroup() {
 	if s.group == nil {
 		return
 	}
-	s.reached = s.group.reachedLimits()
-	_ = s.c.dying.remove() // the next run tries again, and Watch
+	s.reachedLimits = s.group.reachedLimits()
+	_ = s.c.dyingGroups.remove() // the next run tries again, and Watch
 	if s.group.killCgroup() != nil {
-		s.c.dying.add(s.group)
+		s.c.dyingGroups.add(s.group)
 	}
 	s.group = nil
 }

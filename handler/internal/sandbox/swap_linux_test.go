@@ -14,7 +14,7 @@ import (
 
 // Threat L06. Between the check and the run, another file takes the program's place. The
 // checked one must run.
-func TestWhatWasCheckedRunsThoughItsPathMeansAnotherFile(t *testing.T) {
+func TestCheckedProgramRunsEvenIfItsPathIsReplaced(t *testing.T) {
 	dash := read(t, install(t, "/bin/dash"))
 	for name, row := range map[string]struct{ good, evil string }{
 		"script":     {"#!/bin/sh\necho good", "#!/bin/sh\necho evil"},
@@ -25,12 +25,12 @@ func TestWhatWasCheckedRunsThoughItsPathMeansAnotherFile(t *testing.T) {
 			dir := folder(t)
 			path := write(t, filepath.Join(dir, "handler"), row.good, 0o755)
 			evil := write(t, filepath.Join(dir, "evil"), row.evil, 0o777)
-			c := confined(t, Config{Program: path})
-			p := opened(t, path)
+			c := newConfinement(t, Config{Program: path})
+			p := openTestProgram(t, path)
 			if err := os.Rename(evil, path); err != nil {
 				t.Fatal(err)
 			}
-			r := c.attemptRun(t.Context(), p, given("x", "echo good"), nil)
+			r := c.attemptRun(t.Context(), p, newTestRun("x", "echo good"), nil)
 			if got := r.Stdout.String(); got != "good\n" {
 				t.Errorf("ran %q, want what was checked (%v, %s)", got, r.Err, r.Stderr)
 			}
@@ -39,17 +39,17 @@ func TestWhatWasCheckedRunsThoughItsPathMeansAnotherFile(t *testing.T) {
 }
 
 // The same for the interpreter of a script.
-func TestCheckedInterpreterRunsThoughItsPathMeansAnotherFile(t *testing.T) {
+func TestCheckedInterpreterRunsEvenIfItsPathIsReplaced(t *testing.T) {
 	dir := folder(t)
 	interpreter := write(t, filepath.Join(dir, "sh"), read(t, install(t, "/bin/dash")), 0o755)
 	evil := write(t, filepath.Join(dir, "evil"), read(t, install(t, "/usr/bin/env")), 0o777)
 	program := write(t, filepath.Join(dir, "handler"), "#!"+interpreter+"\necho good", 0o755)
-	c := confined(t, Config{Program: program})
-	p := opened(t, program)
+	c := newConfinement(t, Config{Program: program})
+	p := openTestProgram(t, program)
 	if err := os.Rename(evil, interpreter); err != nil {
 		t.Fatal(err)
 	}
-	r := c.attemptRun(t.Context(), p, given("x", ""), nil)
+	r := c.attemptRun(t.Context(), p, newTestRun("x", ""), nil)
 	if got := r.Stdout.String(); got != "good\n" {
 		t.Errorf("ran %q, want what was checked (%v, %s)", got, r.Err, r.Stderr)
 	}
@@ -62,7 +62,7 @@ func TestExchangingTheProgramNeverRunsTheUncheckedOne(t *testing.T) {
 	dir := folder(t)
 	path := write(t, filepath.Join(dir, "handler"), "#!/bin/sh\necho good", 0o755)
 	evil := write(t, filepath.Join(dir, "evil"), "#!/bin/sh\necho evil", 0o777)
-	c := confined(t, Config{Program: path})
+	c := newConfinement(t, Config{Program: path})
 	ctx, cancel := context.WithCancel(t.Context())
 	swapped := make(chan int)
 	go func() {
@@ -76,7 +76,7 @@ func TestExchangingTheProgramNeverRunsTheUncheckedOne(t *testing.T) {
 	}()
 	good, refused := 0, 0
 	for range 40 {
-		r := c.Run(t.Context(), given("x", ""))
+		r := c.Run(t.Context(), newTestRun("x", ""))
 		switch {
 		case r.Stdout.String() == "good\n":
 			good++
@@ -93,7 +93,7 @@ func TestExchangingTheProgramNeverRunsTheUncheckedOne(t *testing.T) {
 	t.Logf("%d good, %d refused", good, refused)
 }
 
-func TestScriptFindsItsTrustedPartsBesideIt(t *testing.T) {
+func TestScriptFindsItsTrustedSiblingFiles(t *testing.T) {
 	dir := folder(t)
 	write(t, filepath.Join(dir, "lib.sh"), "echo library\n", 0o644)
 	write(t, filepath.Join(dir, "loose.sh"), "echo loose\n", 0o666)
@@ -103,7 +103,7 @@ basename "$0"
 [ -e "$(dirname "$0")/loose.sh" ] || echo "not loose.sh"
 exec >&2; echo x >> "$0" || echo y >> "$(dirname "$0")/lib.sh"
 `, 0o755)
-	r := runOnce(t, Config{Program: program}, given("x", ""))
+	r := runOnce(t, Config{Program: program}, newTestRun("x", ""))
 	if got, want := r.Stdout.String(), "library\nhandler.sh\nnot loose.sh\n"; got != want {
 		t.Errorf("got %q, want %q (%v, %s)", got, want, r.Err, r.Stderr)
 	}
@@ -117,8 +117,8 @@ func TestScriptTooLargeToCopyIsNotRun(t *testing.T) {
 	if err := os.Truncate(program, maxScript+1); err != nil {
 		t.Fatal(err)
 	}
-	c := confined(t, Config{Program: program})
-	r := c.Run(t.Context(), given("x", ""))
+	c := newConfinement(t, Config{Program: program})
+	r := c.Run(t.Context(), newTestRun("x", ""))
 	if r.Started || r.Err == nil || !strings.Contains(r.Err.Error(), "larger than") {
 		t.Errorf("started %v, err %v, want a refusal", r.Started, r.Err)
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// place is a file or folder that was reached without trusting its path.
-type place struct {
+// pathHandle is a file or folder that was reached without trusting its path.
+type pathHandle struct {
 	fd   int    // O_PATH; the caller closes it
 	path string // without symlinks
 	stat unix.Stat_t
@@ -31,14 +31,14 @@ const maxLinks = 40
 // another file. Directories that everybody may write to are accepted if they have the
 // sticky bit, as /tmp does: there only the owner of an entry can rename or remove it,
 // and the owner of the next part is checked too.
-func walk(path string, agentUID int) (place, error) {
+func walk(path string, agentUID int) (pathHandle, error) {
 	here, err := openPart(unix.AT_FDCWD, "/", "/")
 	if err != nil {
-		return place{}, err
+		return pathHandle{}, err
 	}
 	defer func() { unix.Close(here.fd) }()
 	if err := checkPart(here, agentUID); err != nil {
-		return place{}, err
+		return pathHandle{}, err
 	}
 	links := 0
 	pending := strings.Split(path, "/")
@@ -50,11 +50,11 @@ func walk(path string, agentUID int) (place, error) {
 		}
 		next, err := openPart(here.fd, name, filepath.Join(here.path, name))
 		if err != nil {
-			return place{}, err
+			return pathHandle{}, err
 		}
 		if err := checkPart(next, agentUID); err != nil {
 			unix.Close(next.fd)
-			return place{}, err
+			return pathHandle{}, err
 		}
 		if next.stat.Mode&unix.S_IFMT != unix.S_IFLNK {
 			unix.Close(here.fd)
@@ -64,15 +64,15 @@ func walk(path string, agentUID int) (place, error) {
 		target, err := readLink(next)
 		unix.Close(next.fd)
 		if err != nil {
-			return place{}, err
+			return pathHandle{}, err
 		}
 		if links++; links > maxLinks {
-			return place{}, fmt.Errorf("%q: too many symlinks", path)
+			return pathHandle{}, fmt.Errorf("%q: too many symlinks", path)
 		}
 		if filepath.IsAbs(target) {
 			root, err := openPart(unix.AT_FDCWD, "/", "/")
 			if err != nil {
-				return place{}, err
+				return pathHandle{}, err
 			}
 			unix.Close(here.fd)
 			here = root
@@ -84,20 +84,20 @@ func walk(path string, agentUID int) (place, error) {
 	return end, nil
 }
 
-func openPart(dir int, name, path string) (place, error) {
+func openPart(dir int, name, path string) (pathHandle, error) {
 	fd, err := unix.Openat(dir, name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return place{}, &fs.PathError{Op: "open", Path: path, Err: err}
+		return pathHandle{}, &fs.PathError{Op: "open", Path: path, Err: err}
 	}
-	p := place{fd: fd, path: path}
+	p := pathHandle{fd: fd, path: path}
 	if err := unix.Fstat(fd, &p.stat); err != nil {
 		unix.Close(fd)
-		return place{}, &fs.PathError{Op: "stat", Path: path, Err: err}
+		return pathHandle{}, &fs.PathError{Op: "stat", Path: path, Err: err}
 	}
 	return p, nil
 }
 
-func checkPart(p place, agentUID int) error {
+func checkPart(p pathHandle, agentUID int) error {
 	if uid := int(p.stat.Uid); uid != 0 && uid != agentUID {
 		return &UnsafeError{p.path, fmt.Sprintf("belongs to uid %d, who could exchange what is there", uid),
 			fmt.Sprintf("chown -h %d %s", agentUID, shell.Quote(p.path))}
@@ -112,7 +112,7 @@ func checkPart(p place, agentUID int) error {
 	return nil
 }
 
-func readLink(p place) (string, error) {
+func readLink(p pathHandle) (string, error) {
 	buf := make([]byte, unix.PathMax)
 	n, err := unix.Readlinkat(p.fd, "", buf)
 	if err != nil {
@@ -125,7 +125,7 @@ func readLink(p place) (string, error) {
 }
 
 // reopenFile opens the file behind fd, even if its path now refers to another one.
-func (p place) reopenFile(flags int) (*os.File, error) {
+func (p pathHandle) reopenFile(flags int) (*os.File, error) {
 	fd, err := unix.Open(fdPath(p.fd), flags|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, &fs.PathError{Op: "open", Path: p.path, Err: err}
