@@ -10,8 +10,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// observer is the Observer of a node's Config. It is made before the node, which gives the answers,
-// and so it passes queries on.
+// observer implements secgossip.Observer. It forwards queries to a channel, because it is created before the
+// node that answers them.
 type observer struct{ queries chan secgossip.Query }
 
 func (observer) MemberEvent(kind string, m secgossip.Member) { fmt.Println(kind, m.Name) }
@@ -28,7 +28,7 @@ func answer(node *secgossip.Node, queries <-chan secgossip.Query) {
 	}
 }
 
-// fire has a node fire an event that the client in the directory dir signs.
+// fire signs an event as the client in the home dir, and broadcasts it through node.
 func fire(node *secgossip.Node, dir, name string) error {
 	client, err := home.Home(dir).LoadClient()
 	if err != nil {
@@ -50,12 +50,12 @@ func fire(node *secgossip.Node, dir, name string) error {
 	return err
 }
 
-// A node that answers queries, and fires an event itself.
+// This example runs a node that answers queries and fires an event.
 func Example_observer() {
 	told := observer{make(chan secgossip.Query, 16)}
-	defer close(told.queries) // when the node is closed
+	defer close(told.queries) // runs after the node is closed
 	node, err := secgossip.New(secgossip.Config{
-		Observer: told, // and all else as in the first example
+		Observer: told, // set the other fields as in the package example
 	})
 	if err != nil {
 		fmt.Println(err)

@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// A program that is a node of the cluster itself, until it gets SIGTERM.
+// This example runs a cluster node until the program receives SIGTERM.
 func Example() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()

@@ -1,28 +1,17 @@
-// Package home reads the data directory of a node or a client, which `secgossip` makes:
-//
-//	secgossip init --cluster demo --node web-1              # a cluster, and its first node
-//	secgossip invite myapp-1                                # one more node, for a program, by the line that it prints:
-//	secgossip --home /etc/myapp/home enroll
-//	secgossip invite --client deployer --grant 'event:deploy' # a client, likewise:
-//	secgossip --home ~/deployer enroll
-//
-// A program that is a node itself takes the identity, the trusted roots and the keyring
-// from it, and hands them to package secgossip:
+// Package home loads the identity of a node or a client from a [Home], a data directory that the secgossip
+// command creates. Use it to run a cluster node inside your program. A program that only calls an agent needs
+// package client instead.
 //
 //	at := home.Home("/etc/myapp/home")
-//	lock, err := at.Lock()                   // one process at a time runs a node
-//	self, err := at.LoadNode(home.Unlock{})  // its keys, checked and in locked memory
+//	lock, err := at.Lock()                  // excludes other processes
+//	self, err := at.LoadNode(home.Unlock{}) // checks the keys and loads them into locked memory
 //	node, err := secgossip.New(secgossip.Config{
 //		Identity: self.Identity, Trust: self.Trust, Keyring: self.Keyring,
 //		StateDir: at.State(), Bind: netip.MustParseAddrPort("0.0.0.0:7946"),
 //	})
-//	go self.KeepRenewed(ctx, node, nil)      // its certificate
+//	go self.KeepRenewed(ctx, node, nil)     // renews the certificate
 //
-// The example is a whole program. One that only calls an agent needs package client.
-//
-// Give each program a directory of its own. The node writes there: its keyring in node/,
-// and what it remembers in state/. The settings in config.yaml are the agent's; nothing
-// here reads them.
+// The package example is a complete program.
 package home
 
 import (
@@ -43,19 +32,29 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// Home is the path of a data directory.
+// Home is the path of a data directory with the keys and certificates of a node or a client. Create it with
+// the secgossip command:
+//
+//	secgossip init --cluster demo --node web-1    # creates a cluster and its first node
+//	secgossip invite myapp-1                      # prints an invitation for another node
+//	secgossip --home /etc/myapp/home enroll       # creates that node's home from the invitation
+//	secgossip invite --client deployer --grant 'event:deploy'   # the same for a client
+//	secgossip --home ~/deployer enroll
+//
+// Give each program its own home, because a node writes its gossip keys to node/ and its state to state/.
+// This package does not read config.yaml, which contains settings for the agent.
 type Home string
 
-// Lock makes sure that no other process runs the node of this home: two would overwrite
-// each other's keyring and journal. It lasts until it is closed, or the process ends. What a
-// killed process has left half-done is completed.
+// Lock prevents other processes from running the node of this home, because two processes would overwrite
+// each other's keyring and journal. The lock is released when the result is closed or the process exits. Lock
+// also completes or rolls back file changes that a crash has interrupted.
 func (h Home) Lock() (io.Closer, error) {
 	lock, err := home.Home(h).Lock()
 	if errors.Is(err, fs.ErrNotExist) {
-		_, err = home.Home(h).ReadFiles(home.Home(h).Inside()) // says what to do about that
+		_, err = home.Home(h).ReadFiles(home.Home(h).Inside()) // returns an error with a hint
 	}
 	if err != nil {
-		return nil, err // not lock: a nil file in an interface is not nil
+		return nil, err // a nil *os.File would be a non-nil io.Closer
 	}
 	if err := home.Home(h).Recover(home.Home(h).Inside()); err != nil {
 		return nil, errors.Join(err, lock.Close())
@@ -63,10 +62,10 @@ func (h Home) Lock() (io.Closer, error) {
 	return lock, nil
 }
 
-// State is the folder for Config.StateDir of package secgossip.
+// State returns the folder to use as secgossip.Config.StateDir.
 func (h Home) State() string { return home.Home(h).Inside().State() }
 
-// Node is what secgossip.Config needs of a home.
+// Node holds the values for the Identity, Trust and Keyring fields of secgossip.Config.
 type Node struct {
 	Identity secgossip.Identity
 	Trust    *pki.Trust
@@ -76,9 +75,9 @@ type Node struct {
 	loaded *home.Node
 }
 
-// LoadNode reads the node of this home. It checks that its files belong together, are
-// valid now, and that no other user could have read or changed them. Call Destroy when the
-// node is closed.
+// LoadNode loads the node of this home. It checks that the files belong together and are currently valid. It
+// also checks that other users cannot read the secrets or change the files. Call [Node.Destroy] after closing
+// the secgossip.Node.
 func (h Home) LoadNode(unlock Unlock) (*Node, error) {
 	n, err := home.Home(h).LoadNode(home.Unlock(unlock), time.Now())
 	if err != nil {
@@ -87,9 +86,12 @@ func (h Home) LoadNode(unlock Unlock) (*Node, error) {
 	return &Node{Identity: n.Identity, Trust: n.Trust, Keyring: n.Keyring, at: home.Home(h), loaded: n}, nil
 }
 
-// KeepRenewed has keepers renew the certificate of a running node, in time and for the same keys,
-// until ctx ends or the node is closed. The new one is used at once and written to the home, again and again
-// if the disk is full. logger, which may be nil, is told of both.
+// KeepRenewed renews the certificate of a running node before it expires, and blocks until ctx is cancelled
+// or the node is closed. It sends the requests to keepers, the nodes that issue certificates. The keys stay
+// the same.
+//
+// A new certificate is used immediately and written to the home. If writing fails, KeepRenewed retries. It
+// logs renewals and failures to logger, which may be nil.
 func (n *Node) KeepRenewed(ctx context.Context, node *secgossip.Node, logger *slog.Logger) {
 	ctx, cancel := context.WithCancel(ctx)
 	var storing sync.WaitGroup
@@ -131,7 +133,7 @@ func (n *Node) KeepRenewed(ctx context.Context, node *secgossip.Node, logger *sl
 	renewer.Run(ctx)
 }
 
-// store writes each renewed certificate to the home, until ctx ends.
+// store writes each renewed certificate to the home and retries after errors, until ctx is cancelled.
 func (n *Node) store(ctx context.Context, renewals <-chan home.Files, logger *slog.Logger) {
 	again := retry.NewTimer(time.Second, time.Minute)
 	var reminder retry.Reminder
@@ -154,26 +156,27 @@ func (n *Node) store(ctx context.Context, renewals <-chan home.Files, logger *sl
 	}
 }
 
-// Destroy erases the node's secrets from memory. Using one afterwards is an error.
+// Destroy erases the node's secrets from memory. Using the keys afterwards returns an error.
 func (n *Node) Destroy() { n.loaded.Destroy() }
 
-// Unlock names the file whose secret opens the private keys of a node. The zero value
-// stands for the key that systemd passes as the credential secgossip.unlock, or else for
-// node/unlock.key in the home.
+// Unlock names the file with the secret that decrypts the private keys of a node. Set at most one field. The
+// zero value selects the systemd credential secgossip.unlock if it exists, and otherwise node/unlock.key in
+// the home.
 type Unlock struct {
-	PassphraseFile string // holds a passphrase on one line
-	IdentityFile   string // holds an age identity
+	PassphraseFile string // file with a passphrase on one line
+	IdentityFile   string // file with an age identity
 }
 
-// Client is who calls agents: its Name, Certificate, Key and Token, the roots it trusts
-// (Trust) and the address of its agent (RPCAddr). CheckToken says why an agent would
-// refuse the token. Call Key.Destroy when the client is no longer needed.
+// Client holds the identity for calling agents, in the fields Name, Certificate, Key and Token. Trust
+// contains the trusted root certificates, and RPCAddr is the address of the client's agent. The method
+// CheckToken(now) returns an error if the token has expired or does not match the certificate. Call
+// Key.Destroy when the client is no longer needed.
 type Client = home.Client
 
-// LoadClient reads the client of this home, with the same checks as LoadNode. To call an
-// agent, use client.Open, which does this itself.
+// LoadClient loads the client of this home, with the same kinds of checks as LoadNode. To call an agent, use
+// client.Open, which loads the client itself.
 func (h Home) LoadClient() (*Client, error) { return home.Home(h).LoadClient(time.Now()) }
 
-// Problem is an error for which the operator can do something: Err is what is wrong and
-// Next the step to take.
+// Problem is an error that the operator can fix. The field Err is the cause, and Next describes the next
+// step. Use errors.As with a *Problem to get it from the errors of this package.
 type Problem = home.Problem

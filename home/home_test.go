@@ -18,8 +18,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// makeHomes makes a cluster with two nodes and returns their homes. The certificate of the second
-// has been due to be renewed for a while.
+// makeHomes creates a cluster with two nodes and returns their homes. The certificate of the second node is
+// due for renewal.
 func makeHomes(t *testing.T) (first, second home.Home) {
 	t.Helper()
 	first, second = home.Home(filepath.Join(t.TempDir(), "first")), home.Home(filepath.Join(t.TempDir(), "second"))
@@ -34,7 +34,7 @@ func makeHomes(t *testing.T) (first, second home.Home) {
 	return first, second
 }
 
-// renewBy answers requests for certificates as the agent of a keeper does.
+// renewBy returns a function that answers renewal requests as a keeper's agent does.
 func renewBy(t *testing.T, keeper home.Home, trust *pki.Trust) func(request []byte) ([]byte, error) {
 	t.Helper()
 	by, err := files.Home(keeper).LoadIssuer(files.Unlock{}, trust)
@@ -136,7 +136,7 @@ func TestTheExampleAnswersQueriesAndFiresEvents(t *testing.T) {
 	}
 }
 
-// eventObserver is the observer of the example, and passes events on too.
+// eventObserver extends the example's observer to forward event names to a channel.
 type eventObserver struct {
 	observer
 	events chan string
@@ -153,7 +153,7 @@ func readCredential(t *testing.T, at home.Home) string {
 	return string(raw)
 }
 
-// awaitStatus waits until node counts a member as want.
+// awaitStatus waits until node reports the status want for the named member.
 func awaitStatus(t *testing.T, node *secgossip.Node, name string, want secgossip.Status) {
 	t.Helper()
 	for begun := time.Now(); time.Since(begun) < 30*time.Second; time.Sleep(20 * time.Millisecond) {

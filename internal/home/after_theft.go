@@ -13,15 +13,16 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// A trust list ends all clients, and may end the only keeper. The functions of this file create both again with the root
-// key. The trust of the root key must hold the new list. The caller holds LockRoot, and the agent may be running.
+// After a theft, a trust list invalidates all clients, and possibly the only keeper. The functions in this
+// file use the root key to create a new client and a new keeper. The pki.Trust of the root authority must
+// already contain the new list. The caller must hold LockRoot. The agent may be running.
 
-// afterTheftDraft holds files that are not complete yet. Backups skip names with ".tmp-".
+// afterTheftDraft is the folder for files that are not complete yet. Backups skip names that contain ".tmp-".
 const afterTheftDraft = "after-theft.tmp-draft"
 
-// ReplaceClient creates the client of this home, with the name and grants of the client that Init creates. It moves an
-// existing client to client.old. After a crash the home has the former client, the new client or no client, and the call
-// can be repeated.
+// ReplaceClient creates a new client in this home, with the name and grants of the client that Init creates.
+// It moves an existing client to client.old. After a crash the home has the old client, the new client or no
+// client, and the call can be repeated.
 func (h Home) ReplaceClient(root *pki.Authority, now time.Time) error {
 	return h.withDraft(func(draft Home) error {
 		token, err := draft.createClient(operatorRequest(NodeLife), "", root, now)
@@ -43,7 +44,7 @@ func (h Home) retireClient() error {
 	if !homeFileExists(h.clientFolder()) {
 		return nil
 	}
-	// A renewal that is in progress would write the former certificate into the new folder.
+	// Take the lock, because a concurrent renewal would write the old certificate into the new folder.
 	lock, err := Home(h.clientFolder()).Lock()
 	if err != nil {
 		return fmt.Errorf("cannot lock %s, which another process may be renewing: %s", h.clientFolder(), err)
@@ -57,17 +58,17 @@ func (h Home) retireClient() error {
 
 // KeeperOrder holds the settings of a host that MakeKeeper needs.
 type KeeperOrder struct {
-	Unlock            Unlock   // opens the files of this home
-	StateDir          StateDir // empty: the home
+	Unlock            Unlock   // secret that decrypts the node's keys
+	StateDir          StateDir // if empty, the home is the state directory
 	IsKeyringInMemory bool     // the setting `keyring: memory`, which a keeper must not have
 }
 
-// MakeKeeper turns the node of this home into a keeper. It creates an issuing key, and signs the name and keys of the
-// node again with the role keeper. The node must count under the trust list. If the node is a keeper, the error is
-// ErrExists. After a crash the call can be repeated.
+// MakeKeeper turns the node of this home into a keeper. It creates an issuing key, and issues a new
+// certificate with the keeper role for the node's name and keys. The node must be valid under the trust list.
+// MakeKeeper returns ErrExists if the node is already a keeper. After a crash the call can be repeated.
 //
-// A running agent acts as a keeper after it has received the trust list and then a reload (the call Reload, or SIGHUP).
-// The client of ReplaceClient may ask for the reload.
+// A running agent acts as a keeper after it has received the trust list and then reloads (Reload call or
+// SIGHUP). The client from ReplaceClient may request the reload.
 func (h Home) MakeKeeper(root *pki.Authority, order KeeperOrder, now time.Time) error {
 	dir := cmp.Or(order.StateDir, h.Inside())
 	former, err := h.readOrdinaryNode(root.Trust(), dir)
@@ -85,7 +86,8 @@ func (h Home) MakeKeeper(root *pki.Authority, order KeeperOrder, now time.Time) 
 		return err
 	}
 	defer o.Destroy()
-	// The agent could not open an issuing key that is sealed differently from the node keys.
+	// The issuing key must be encrypted with the same secret as the node keys, or the agent could not decrypt
+	// it.
 	signing, err := keyring.LoadSigningKey(h.filePath(fileSigningKey), o.Locker)
 	if err != nil {
 		return h.explainSealed(o, fileSigningKey, err)
@@ -134,7 +136,8 @@ func (h Home) storeKeeper(draft Home, dir StateDir, node Files, now time.Time) e
 			{Name: fileNodeCert, Content: node.Certificate}, {Name: fileNodeCred, Content: node.Credential},
 		}, errors.Join(certErr, keyErr)
 	})
-	// The agent prefers a renewed identity in its state directory if that identity ends later.
+	// Also update the state directory, because the agent prefers the identity there unless it expires
+	// earlier.
 	if err == nil && dir != h.Inside() && homeFileExists(dir.statePath(fileNodeCred)) {
 		return h.KeepRenewed(dir, node, now)
 	}

@@ -16,23 +16,23 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// A client calls the node that it means, and no other member that answers at the address. Its home says in
-// client/agents which node that is, in a line for each address. In client/state are the revocations that agents
-// have shown.
+// A client must reach the intended node, not any cluster member that answers at an address. The file
+// client/agents therefore maps each address to the expected node name. The folder client/state stores the
+// revocations that the client has fetched from agents.
 
-// Agent is a line of client/agents.
+// Agent is an entry of client/agents, which names the node that a client expects at an address.
 type Agent struct {
 	Addr string // HOST:PORT
-	Node string // its name, or a pattern such as web-* for an address that leads to several; empty: not known
+	Node string // expected node name, or a pattern such as web-*; empty if unknown
 
-	// Revocations is the state that the agent last showed: see rpc.RevocationsHeader.
+	// Revocations is the last value of rpc.RevocationsHeader that the agent sent.
 	Revocations string
 }
 
-// maxAgents is how many addresses a client remembers: the latest.
+// maxAgents limits the entries in client/agents. The oldest entries are removed first.
 const maxAgents = 1000
 
-// ParseAgent reads HOST:PORT or, to say which node is meant there, NODE@HOST:PORT.
+// ParseAgent parses HOST:PORT or NODE@HOST:PORT, where NODE is the expected node name or pattern.
 func ParseAgent(text string) (Agent, error) {
 	node, addr, named := strings.Cut(text, "@")
 	if !named {
@@ -40,7 +40,7 @@ func ParseAgent(text string) (Agent, error) {
 	}
 	_, _, err := net.SplitHostPort(addr)
 	if err == nil {
-		_, err = url.Parse("https://" + addr) // as it is used: a port by number, no control characters
+		_, err = url.Parse("https://" + addr) // rejects named ports and control characters
 	}
 	if err != nil || strings.Contains(addr, "@") {
 		return Agent{}, fmt.Errorf("RPC address %q: want HOST:PORT", text)
@@ -51,7 +51,7 @@ func ParseAgent(text string) (Agent, error) {
 	return Agent{Addr: addr, Node: node}, nil
 }
 
-// MatchesNode reports whether the client means the node of a name.
+// MatchesNode reports whether node is the expected node. Every node matches if a.Node is empty.
 func (a Agent) MatchesNode(node string) bool {
 	fits, err := path.Match(a.Node, node)
 	return a.Node == "" || err == nil && fits
@@ -61,9 +61,9 @@ func (a Agent) formatLine() string {
 	return strings.TrimSpace(strings.Join([]string{a.Addr, a.Node, a.Revocations}, " "))
 }
 
-// AgentAt returns what a client knows of the agent at an address.
+// AgentAt returns the client's entry for addr. If there is no entry, only Addr is set.
 func AgentAt(c *Client, addr string) Agent {
-	if c.home == "" { // somebody else has put the client together
+	if c.home == "" { // the client was not loaded from a home
 		return Agent{Addr: addr}
 	}
 	for _, line := range c.home.agentLines() {
@@ -74,7 +74,7 @@ func AgentAt(c *Client, addr string) Agent {
 	return Agent{Addr: addr}
 }
 
-// StoreAgent writes that down. The error says why it cannot: the home may be read-only.
+// StoreAgent adds or replaces the entry for a.Addr in client/agents. It fails if the home is read-only.
 func StoreAgent(c *Client, a Agent) error {
 	if c.home == "" {
 		return nil
@@ -92,14 +92,15 @@ func StoreAgent(c *Client, a Agent) error {
 func (h Home) agentLines() []string {
 	text, err := h.readText(fileClientAgents)
 	if err != nil || text == "" {
-		return nil // no agent is known
+		return nil // a missing or unreadable file has no entries
 	}
 	return strings.Split(text, "\n")
 }
 
-// StoreRevocations has a client refuse the nodes that were revoked, by what an agent shows: pairs of revocation and
-// credential, and the certificates of the issuers of these. It holds for this client even if it cannot be written
-// down, which the error says.
+// StoreRevocations adds revocations that an agent has sent, so that the client refuses the revoked nodes.
+// revocations contains pairs of a revocation and the credential of its signer. issuers contains the
+// certificates that verify these credentials. If writing fails, StoreRevocations returns an error, but the
+// revocations still apply to c.
 func StoreRevocations(c *Client, issuers, revocations [][]byte) error {
 	if c.home == "" {
 		c.revoked = secgossip.OpenRevocationList("", c.Trust)
@@ -108,7 +109,7 @@ func StoreRevocations(c *Client, issuers, revocations [][]byte) error {
 	return errors.Join(os.MkdirAll(c.home.filePath(dirClientState), 0o700), c.revoked.Update(issuers, revocations))
 }
 
-// LocalNodeName returns the name of the node in the home of a client; empty if there is none.
+// LocalNodeName returns the name of the node in the client's home, or "" if the home has no node.
 func LocalNodeName(c *Client) string {
 	chain, err := c.home.readNodeFile(fileNodeCert)
 	if err != nil {
@@ -121,7 +122,8 @@ func LocalNodeName(c *Client) string {
 	return certs[0].Subject.CommonName
 }
 
-// writeAgent writes where the agent of a new client is, and which node that is if the address says so.
+// writeAgent writes the default agent address of a new client, and the expected node name if address contains
+// one.
 func (h Home) writeAgent(address string) error {
 	if address == "" {
 		return nil

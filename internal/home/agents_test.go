@@ -26,7 +26,8 @@ func TestAgentIsNamedBeforeItsAddress(t *testing.T) {
 	}
 }
 
-// A new home says which node is at its agent's address. What is written later replaces the line of that address.
+// A new client home records the expected node for its agent address. StoreAgent replaces only the entry for
+// the same address.
 func TestClientStoresExpectedNodePerAddress(t *testing.T) {
 	order := ClientOrder{Name: "bob", Grants: []rpcauth.Grant{"members:read"}, RPCAddr: "web-1@192.0.2.7:7373"}
 	bob := Home(filepath.Join(t.TempDir(), "bob"))

@@ -21,32 +21,32 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// A backup is a binary age file, sealed with a passphrase, that holds a tar archive: first
-// backup.json, then the files of the home with what else Restore needs, in the places that they
-// have in a home with its own state. So `age --decrypt` and `tar` open it too.
+// A backup is a tar archive in a binary age file that is encrypted with a passphrase. The archive contains
+// backup.json, followed by the files of the home and the state that Restore needs. The layout is that of a
+// home without a separate state directory. `age --decrypt` and `tar` can open a backup.
 const (
 	fileManifest       = "backup.json"
-	fileRestoredUnlock = "unlock.restored" // what opens the files in node/, if that is not node/unlock.key
+	fileRestoredUnlock = "unlock.restored" // secret that decrypts node/, if that is not node/unlock.key
 	backupFormat       = 1
 )
 
-// manifest says what a backup is of.
+// manifest is the content of backup.json.
 type manifest struct {
 	Format  int       `json:"format"`
 	Cluster string    `json:"cluster"`
 	Made    time.Time `json:"made"`
 }
 
-// BackupOrder asks for a backup.
+// BackupOrder holds the parameters of Backup.
 type BackupOrder struct {
-	Passphrase []byte // as it was typed or read from a file. Where the root is, it must be the root's
-	WorkFactor int    // of the passphrase; 0 for the default
-	Unlock     Unlock // opens the files of this home
+	Passphrase []byte // raw text; must be the root key's passphrase if the home has the root key
+	WorkFactor int    // scrypt work factor for the passphrase; 0 for the default
+	Unlock     Unlock // secret that decrypts the node's keys
 	StateDir   StateDir
 }
 
-// Backup returns one sealed file from which Restore makes this home again, on another host too. The
-// agent may run meanwhile.
+// Backup returns an encrypted archive from which Restore can re-create this home, even on another host. The
+// agent may be running.
 func (h Home) Backup(order BackupOrder, now time.Time) ([]byte, error) {
 	trust, err := h.loadTrust()
 	if err != nil {
@@ -68,7 +68,7 @@ func (h Home) Backup(order BackupOrder, now time.Time) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.add(fileBundle, 0o644, mergeStateBundle(bundle, cmp.Or(order.StateDir, h.Inside()))) // the state directory is not in the backup
+	a.add(fileBundle, 0o644, mergeStateBundle(bundle, cmp.Or(order.StateDir, h.Inside()))) // the state directory's bundle is not backed up separately
 	skip := func(name string) bool { return slices.Contains(notBackedUp, name) || strings.Contains(name, ".tmp-") }
 	a.addFolder(h.filePath, "", skip)
 	if h.isResealInterrupted() {
@@ -86,14 +86,14 @@ func (h Home) Backup(order BackupOrder, now time.Time) ([]byte, error) {
 	return locker.SealArchive(plain)
 }
 
-// notBackedUp are the files of a home that are added in another way, or not at all.
+// notBackedUp lists the paths that the walk of the home skips. Backup adds some of them separately.
 var notBackedUp = []string{
 	dirState, dirRunner, nodeNew, nodeOld, fileManifest, fileRestoredUnlock, fileNodeCert, fileNodeCred, fileKeyring, fileKeyringPrevious,
 	fileBundle, disk.ListName, path.Join("client", disk.ListName),
 }
 
-// backupLocker seals with the passphrase of the backup. Where the root is, that is the root's: one
-// passphrase then brings everything back, and a wrong one is noticed now.
+// backupLocker returns the locker that encrypts the backup. If the home has the root key, the passphrase must
+// decrypt that key. One passphrase then restores everything, and a mistyped passphrase is detected early.
 func (h Home) backupLocker(trust *pki.Trust, order BackupOrder) (*keyring.Locker, error) {
 	if !h.HasRoot() {
 		if err := keyring.CheckNewPassphrase(order.Passphrase); err != nil {
@@ -108,7 +108,7 @@ func (h Home) backupLocker(trust *pki.Trust, order BackupOrder) (*keyring.Locker
 	switch {
 	case err == nil:
 		root.Signer().(*keyring.SigningKey).Destroy()
-	case errors.Is(err, pki.ErrRootReplaced) && !h.HasNextRoot(): // on another host, whose backup has the new one
+	case errors.Is(err, pki.ErrRootReplaced) && !h.HasNextRoot(): // another host replaced the root key and has the new key
 	default:
 		locker.Destroy()
 		return nil, err
@@ -116,7 +116,8 @@ func (h Home) backupLocker(trust *pki.Trust, order BackupOrder) (*keyring.Locker
 	return locker, nil
 }
 
-// backUpNode adds what the agent writes, from where that is, and what opens the files in node/.
+// backUpNode adds the current versions of the files that the agent writes, and the secret that decrypts
+// node/.
 func (h Home) backUpNode(a *archive, order BackupOrder) error {
 	dir := order.StateDir
 	files, err := h.ReadFiles(dir)
@@ -158,11 +159,12 @@ func (h Home) backUpNode(a *archive, order BackupOrder) error {
 	return nil
 }
 
-// archive is a tar archive that grows in memory. Its first error stays.
+// archive builds a tar archive in memory. After the first error, further additions do nothing, and close
+// returns that error.
 type archive struct {
 	out         bytes.Buffer
 	tar         *tar.Writer
-	largestPath string // the path of the longest file, and its size
+	largestPath string // largest file so far, for the error about the size limit
 	largestSize int64
 	err         error
 }
@@ -186,7 +188,7 @@ func (a *archive) header(header *tar.Header) {
 	}
 }
 
-// addFile adds the file at path, if there is one.
+// addFile adds the file at path under the given name. It ignores a missing file.
 func (a *archive) addFile(path, name string) {
 	if a.err != nil {
 		return
@@ -216,8 +218,9 @@ func (a *archive) addFile(path, name string) {
 	clear(content)
 }
 
-// addFolder adds what is in a folder, but for what skip names. at returns where a file or folder lies. Links are
-// followed to files, and at the top to folders: a volume of Kubernetes consists of such.
+// addFolder recursively adds a folder, except for the names that skip matches. at maps a name to its path on
+// disk. Symbolic links to files are followed. Links to folders are followed only at the top level, where
+// Kubernetes volumes use them.
 func (a *archive) addFolder(at func(name string) string, name string, skip func(name string) bool) {
 	info, err := os.Stat(at(name))
 	if err == nil {
@@ -229,7 +232,7 @@ func (a *archive) addFolder(at func(name string) string, name string, skip func(
 	}
 	seen := make(map[string]bool)
 	for _, entry := range entries {
-		// New content of a file counts only where at returns it.
+		// Treat a staged file as its final name, because at chooses between the old and the staged content.
 		base := strings.TrimSuffix(entry.Name(), disk.StagedSuffix)
 		below := path.Join(name, base)
 		if a.err != nil || seen[base] || skip(below) || strings.HasPrefix(base, "..") {
@@ -238,7 +241,7 @@ func (a *archive) addFolder(at func(name string) string, name string, skip func(
 		seen[base] = true
 		info, err := os.Stat(at(below))
 		switch {
-		case errors.Is(err, fs.ErrNotExist): // replaced meanwhile, or a link that leads nowhere
+		case errors.Is(err, fs.ErrNotExist): // removed in the meantime, or a dangling link
 		case err != nil:
 			a.err = err
 		case info.IsDir() && (entry.IsDir() || name == ""):
@@ -256,10 +259,10 @@ func (a *archive) close() ([]byte, error) {
 	return a.out.Bytes(), a.err
 }
 
-// WriteBackup writes a backup to a new file, whole or not at all.
+// WriteBackup writes a backup to a new file. After a write error, no partial file remains.
 func WriteBackup(path string, sealed []byte) error { return writeSecret(path, sealed) }
 
-// writeSecret writes a new file that an operator has named.
+// writeSecret creates a file with mode 0600, and syncs the file and its folder. It fails if path exists.
 func writeSecret(path string, content []byte) error {
 	if err := disk.WriteNew(path, content, 0o600); err != nil {
 		return err

@@ -42,7 +42,7 @@ func TestBackupHoldsTheWholeHome(t *testing.T) {
 	skipIfShort(t)
 	f := homes(t)
 	for _, h := range []Home{copyOf(t, f.keeper), copyOf(t, f.node), copyOf(t, f.client)} {
-		overwrite(t, h, "deploy.sh", []byte("#!/bin/sh\n")) // an operator's own
+		overwrite(t, h, "deploy.sh", []byte("#!/bin/sh\n")) // a file that the operator has added
 		if err := os.Chmod(h.filePath("deploy.sh"), 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -54,7 +54,7 @@ func TestBackupHoldsTheWholeHome(t *testing.T) {
 			t.Errorf("got %+v", restored)
 		}
 		before, after := snapshotTree(t, string(h)), snapshotTree(t, string(to))
-		for _, folder := range []string{dirState, dirRunner} { // a client's home has none
+		for _, folder := range []string{dirState, dirRunner} { // a client's home lacks these folders
 			delete(before, folder)
 			delete(after, folder)
 		}
@@ -74,7 +74,7 @@ func TestBackupHoldsTheWholeHome(t *testing.T) {
 	}
 }
 
-// What an agent keeps outside of a read-only home is in the backup too.
+// A backup includes the state that the agent stores outside a read-only home.
 func TestBackupHoldsWhatIsInTheStateDirectory(t *testing.T) {
 	skipIfShort(t)
 	h, dir := copyOf(t, homes(t).keeper), StateDir(t.TempDir())
@@ -113,8 +113,8 @@ func TestBackupHoldsWhatIsInTheStateDirectory(t *testing.T) {
 	}
 }
 
-// The keys of a node may open with a secret that is not in the home: one file and its passphrase
-// must do.
+// The unlock secret may be outside the home, but the backup file and its passphrase must suffice for a
+// restore.
 func TestBackupContainsTheUnlockSecret(t *testing.T) {
 	skipIfShort(t)
 	for name, to := range unlockMethods(t) {
@@ -128,7 +128,7 @@ func TestBackupContainsTheUnlockSecret(t *testing.T) {
 				}
 			}
 		}
-		back, restored := restore(t, sealed, time.Now().Add(2*NodeLife)) // the issuer's key is needed
+		back, restored := restore(t, sealed, time.Now().Add(2*NodeLife)) // the renewal has to decrypt the issuing key
 		if to.Set() != (restored.Opener != "") || len(restored.Renewed) != 2 {
 			t.Fatalf("%s: got %+v", name, restored)
 		}
@@ -144,12 +144,12 @@ func TestBackupContainsTheUnlockSecret(t *testing.T) {
 	}
 }
 
-// Years later all certificates but the root's have ended.
+// After some years, all certificates except the root certificate have expired.
 func TestOldBackupOfAKeeperIsRenewed(t *testing.T) {
 	skipIfShort(t)
 	for _, test := range []struct {
 		after   time.Duration
-		first   bool // made by the first release: the issuer has a year
+		first   bool // as in the first release, the issuer certificate covers one year
 		root    bool
 		renewed string
 		works   bool
@@ -206,7 +206,7 @@ func TestOldBackupOfAKeeperIsRenewed(t *testing.T) {
 	}
 }
 
-// keepFirstIssuerYear leaves the issuer of a keeper the certificate of its first year.
+// keepFirstIssuerYear removes all issuer certificates of a keeper except the first.
 func keepFirstIssuerYear(t *testing.T, h Home) {
 	t.Helper()
 	certs, err := pki.ParseCertificates(mustRead(t, h, fileIssuerCert))
@@ -268,12 +268,12 @@ func mustRead(t *testing.T, h Home, name string) []byte {
 	return content
 }
 
-// tarOf is an archive with these entries.
+// tarOf returns a tar archive with the given entries.
 func tarOf(t testing.TB, headers ...tar.Header) []byte {
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
 	for _, header := range headers {
-		content := []byte(header.Uname) // any text
+		content := []byte(header.Uname) // Uname carries the file content in these tests
 		header.Uname = ""
 		if header.Typeflag == tar.TypeReg {
 			header.Size = int64(len(content))
@@ -350,7 +350,7 @@ func TestInvalidBackupChangesNothing(t *testing.T) {
 	wantUnchanged(t, string(taken), before)
 }
 
-// A mistyped passphrase would be noticed when the backup is needed.
+// Otherwise a mistyped passphrase would be noticed only when the backup is needed.
 func TestBackupWithTheRootTakesItsPassphrase(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
 	order := BackupOrder{Passphrase: []byte("incorrect horse"), WorkFactor: 15, StateDir: h.Inside()}
@@ -390,7 +390,7 @@ func TestRootKeyCanBeRestoredAlone(t *testing.T) {
 	}
 }
 
-// Whatever is sealed, nothing of it leads out of a home.
+// No archive may produce a path outside the home or special mode bits.
 func FuzzParseBackup(f *testing.F) {
 	about := tar.Header{Typeflag: tar.TypeReg, Name: fileManifest, Uname: `{"format":1}`}
 	f.Add(tarOf(f, about, tar.Header{Typeflag: tar.TypeDir, Name: "node/"}, tar.Header{Typeflag: tar.TypeReg, Name: "node/x", Uname: "x"}))
@@ -405,7 +405,7 @@ func FuzzParseBackup(f *testing.F) {
 	})
 }
 
-// A backup opens with a passphrase, which whoever can copy the file may try to guess.
+// A user who can copy a backup can try to guess its passphrase.
 func TestBackupIsForItsOwnerAlone(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "backup")
 	if err := WriteBackup(path, []byte("sealed")); err != nil {

@@ -14,21 +14,22 @@ import (
 	"github.com/secgossip/secgossip/internal/disk"
 )
 
-// Commands with --root-file restore the root from a backup, use it, and remove it again. Meanwhile the home has the file
-// ca/borrowed, and the command holds a lock on the folder ca. If the command is killed, the file stays without the
-// lock. The next command of this kind and the next start of the agent then remove the root.
+// Commands with --root-file borrow the root key: they restore it from a backup, use it, and remove it again.
+// During that time, ca/borrowed contains the hash of the encrypted key, and the command holds a lock on the
+// folder ca. If the command is killed, the file remains without the lock. The next such command or the next
+// agent startup then removes the root key.
 //
-// fileRootBorrowed, in home.go, has the hash of the root's sealed key. rootDraft is the folder for the check of a backup.
+// rootDraft is the folder in which the root key from a backup is verified.
 const rootDraft = "ca.new"
 
-// hashOfRoot returns the content of ca/borrowed for a sealed root key.
+// hashOfRoot returns the content of ca/borrowed for an encrypted root key.
 func hashOfRoot(sealed []byte) []byte { return fmt.Appendf(nil, "%x\n", sha256.Sum256(sealed)) }
 
 // maxRootWait limits how long LockRoot waits for another command. Deriving a key from the passphrase takes seconds.
 const maxRootWait = time.Minute
 
-// LockRoot waits until no other command uses a borrowed root in this home, and keeps others waiting until release is
-// called. It removes the root that a killed command has left.
+// LockRoot locks the root key of this home against other commands until release is called. It waits up to
+// maxRootWait for the lock. It removes a borrowed root key that a killed command has left.
 func (h Home) LockRoot(ctx context.Context) (release func(), err error) {
 	if _, err := h.loadTrust(); err != nil {
 		return nil, err
@@ -81,13 +82,13 @@ func (h Home) tryLockRoot() (release func(), err error) {
 		return nil, err
 	}
 	return func() {
-		_ = os.Remove(path) // fails if the folder has a file
+		_ = os.Remove(path) // succeeds only if the folder is empty
 		folder.Close()
 	}, nil
 }
 
-// removeBorrowedRoot removes a borrowed root. The caller holds the lock of LockRoot. If the root is being replaced, both
-// keys stay, because only they can complete that.
+// removeBorrowedRoot removes a borrowed root key. The caller must hold LockRoot. During a root key
+// replacement, both keys stay, because they are needed to complete it.
 func (h Home) removeBorrowedRoot() error {
 	if err := os.RemoveAll(h.rawPath(rootDraft)); err != nil {
 		return err
@@ -112,21 +113,21 @@ func (h Home) removeBorrowedRoot() error {
 	})
 }
 
-// recoverRoot removes the root that a killed command has left, unless a command is using it.
+// recoverRoot removes a borrowed root key that a killed command has left, unless a command is using it.
 func (h Home) recoverRoot() error {
 	if !homeFileExists(h.filePath(fileRootBorrowed)) && !homeFileExists(h.rawPath(rootDraft)) {
 		return nil
 	}
 	release, err := h.tryLockRoot()
 	if err != nil {
-		return nil // a command uses it, or this process has no write access
+		return nil // a command holds the lock, or this process has no write access
 	}
 	defer release()
 	return h.removeBorrowedRoot()
 }
 
-// WithRoot runs f while the root of a backup is in this home, which has none. If f has begun to replace the root, the
-// new root stays. The caller holds LockRoot.
+// WithRoot restores the root key from a backup, calls f, and removes the key again. The home must not have a
+// root key. If f has begun to replace the root key, the new key stays. The caller must hold LockRoot.
 func (h Home) WithRoot(order RestoreOrder, f func() error) error {
 	if err := h.restoreRoot(order, true); err != nil {
 		return err

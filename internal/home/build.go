@@ -14,8 +14,8 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// CheckVacant reports why no home can be made at h: something is there already.
-// Ask it before asking a person for a passphrase.
+// CheckVacant returns an error if a home cannot be created at h because files exist there. Call it before
+// prompting for a passphrase.
 func (h Home) CheckVacant() error {
 	target, err := h.resolve()
 	if err != nil {
@@ -24,8 +24,8 @@ func (h Home) CheckVacant() error {
 	return checkVacant(target)
 }
 
-// resolve is the absolute path of h, without symbolic links if it exists: a
-// rename would replace a link and not what it leads to.
+// resolve returns the absolute path of h. It resolves symbolic links if the path exists, because a rename
+// would replace the link instead of its target.
 func (h Home) resolve() (string, error) {
 	target, err := filepath.Abs(string(h))
 	if err != nil {
@@ -37,18 +37,18 @@ func (h Home) resolve() (string, error) {
 	return target, nil
 }
 
-// buildAtomically makes a home at h by filling a folder beside it, NAME.new, and renaming
-// that into place. h may be absent or an empty folder. When fill fails, or ctx
-// ends before it is done, nothing is left. Only a kill or a power cut can leave
-// NAME.new, which is not a home and is never taken for one.
+// buildAtomically creates a home by calling fill on the sibling folder NAME.new (the draft) and renaming that
+// folder to h. h must be absent or empty. If fill fails or ctx is cancelled, nothing is left. Only a kill or
+// a power cut can leave NAME.new, which is never used as a home.
 func (h Home) buildAtomically(ctx context.Context, fill func(draft Home) error) error {
 	return h.buildPart(ctx, wholeHome, fill)
 }
 
-// wholeHome is the part of a draft that is all of it.
+// wholeHome is the part argument of buildPart that selects the entire home.
 const wholeHome = "."
 
-// buildPart is build for one folder of a home that is there: the rest of the draft is thrown away.
+// buildPart is like buildAtomically, but creates only the subfolder part of an existing home. It discards the
+// rest of the draft.
 func (h Home) buildPart(ctx context.Context, part string, fill func(draft Home) error) (err error) {
 	defer func() { err = explainWrite(err) }()
 	target, err := h.resolve()
@@ -101,7 +101,7 @@ func (h Home) buildPart(ctx context.Context, part string, fill func(draft Home) 
 	return nil
 }
 
-// explainWrite adds the next step when a new home cannot be written where it was to be.
+// explainWrite adds a hint to an error about a full disk, a read-only file system or missing permissions.
 func explainWrite(err error) error {
 	_, explained := errors.AsType[*Problem](err)
 	if _, ok := errors.AsType[*fs.PathError](err); !ok || explained {
@@ -116,8 +116,8 @@ func explainWrite(err error) error {
 	return err
 }
 
-// putInPlace gives the draft its name, in place of an empty folder if there is
-// one: os.Rename replaces none by itself, and Rmdir removes nothing else.
+// putInPlace renames draft to target. It first removes target if that is an empty folder, because os.Rename
+// does not replace folders.
 func putInPlace(draft, target string) error {
 	if err := syscall.Rmdir(target); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -127,8 +127,8 @@ func putInPlace(draft, target string) error {
 
 func draftOf(target string) string { return target + ".new" }
 
-// checkVacant refuses a folder with anything in it, and what an earlier attempt
-// left behind: it may hold keys, and another process may be at work on it.
+// checkVacant returns an error if target is not empty or if its draft folder exists. An old draft is not
+// removed, because it may contain keys or belong to a running command.
 func checkVacant(target string) error {
 	if homeFileExists(draftOf(target)) {
 		return &Problem{
@@ -156,12 +156,12 @@ func checkVacant(target string) error {
 	}
 }
 
-// checkNotWorkingDir refuses the current directory: it is replaced, and the caller would be
-// left in the one that is gone.
+// checkNotWorkingDir returns an error if target is the working directory. Replacing it would leave the user's
+// shell in a deleted folder.
 func checkNotWorkingDir(target string) error {
 	here, err := os.Stat(".")
 	if err != nil {
-		return nil // we stand nowhere
+		return nil // the working directory is not accessible
 	}
 	if there, err := os.Stat(target); err == nil && os.SameFile(here, there) {
 		return &Problem{
@@ -172,8 +172,8 @@ func checkNotWorkingDir(target string) error {
 	return nil
 }
 
-// makeFolders makes path and the folders above it. It returns those that were
-// not there, the lowest first, even when it fails half-way.
+// makeFolders creates path and its parents. It returns the folders that did not exist before, deepest first,
+// even if there is an error.
 func makeFolders(path string) ([]string, error) {
 	var made []string
 	for p := path; !homeFileExists(p); p = filepath.Dir(p) {
@@ -182,16 +182,16 @@ func makeFolders(path string) ([]string, error) {
 	return made, os.MkdirAll(path, 0o755)
 }
 
-// removeFolders removes what makeFolders made. What somebody has put something
-// in meanwhile stays, which is why errors do not matter.
+// removeFolders removes the folders that makeFolders has created. It ignores errors, so that a folder that is
+// no longer empty stays.
 func removeFolders(made []string) {
 	for _, p := range made {
 		_ = os.Remove(p)
 	}
 }
 
-// syncFolders makes the names of all files below path last through a power cut.
-// Each file was synced when it was written.
+// syncFolders syncs path and all folders below it, so that the file names survive a power cut. The files were
+// synced when they were written.
 func syncFolders(path string) error {
 	return filepath.WalkDir(path, func(p string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.IsDir() {
@@ -201,7 +201,7 @@ func syncFolders(path string) error {
 	})
 }
 
-// writeFile writes a new file of a draft, synced.
+// writeFile creates and syncs a new file in a draft, and creates its parent folders.
 func (h Home) writeFile(name string, content []byte, mode fs.FileMode) error {
 	path := h.filePath(name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {

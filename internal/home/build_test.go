@@ -19,7 +19,7 @@ func background() context.Context { return context.Background() }
 
 var errFill = errors.New("filling failed")
 
-// fillSome writes a few files, in a folder too, and returns err.
+// fillSome returns a fill function that writes two files and then returns err.
 func fillSome(err error) func(Home) error {
 	return func(draft Home) error {
 		return errors.Join(
@@ -74,7 +74,7 @@ func TestAnInterruptedHomeLeavesNothing(t *testing.T) {
 	before := snapshotTree(t, dir)
 	ctx, cancel := context.WithCancel(t.Context())
 	err := Home(filepath.Join(dir, "a", "home")).buildAtomically(ctx, func(draft Home) error {
-		cancel() // as a signal in the middle does
+		cancel() // simulates a signal
 		return fillSome(nil)(draft)
 	})
 	if !errors.Is(err, ErrInterrupted) {
@@ -105,7 +105,7 @@ func TestAHomeAppearsAllAtOnce(t *testing.T) {
 	}
 }
 
-// Somebody else may be faster; what they have made stays.
+// Files that another process creates at the target in the meantime must stay.
 func TestAHomeThatAppearsMeanwhileIsNotReplaced(t *testing.T) {
 	for name, appear := range map[string]func(path string) error{
 		"a file":            func(path string) error { return os.WriteFile(path, []byte("mine"), 0o600) },
@@ -135,7 +135,7 @@ func TestAHomeThatAppearsMeanwhileIsNotReplaced(t *testing.T) {
 
 func TestLeftoverDraftIsReported(t *testing.T) {
 	dir := t.TempDir()
-	target := Home(filepath.Join(dir, "my home")) // pasted without quotes, the hint would remove another folder
+	target := Home(filepath.Join(dir, "my home")) // without quotes, the rm command in the hint would remove another folder
 	if err := fillSome(nil)(Home(draftOf(string(target)))); err != nil {
 		t.Fatal(err)
 	}
@@ -193,7 +193,7 @@ func TestALinkLeadsToTheHomeAndStays(t *testing.T) {
 	}
 }
 
-// Each of these fails later than the one before, in the real thing.
+// The cases fail at different stages of creating a home.
 func TestInvalidRequestLeavesNoFiles(t *testing.T) {
 	f, now := homes(t), time.Now()
 	weak, short, nameless := request("demo", "web-1"), request("demo", "web-1"), request("demo", "")
@@ -253,7 +253,7 @@ func TestTheRootOpensWithItsPassphraseOnly(t *testing.T) {
 	}
 }
 
-// What a file sealed at init, a person can type later, and the other way round.
+// A passphrase from a UTF-16 file must match the same passphrase when it is typed.
 func TestRootPassphraseIgnoresEncodingAndWhitespace(t *testing.T) {
 	skipIfShort(t)
 	home := Home(filepath.Join(t.TempDir(), "home"))

@@ -7,10 +7,11 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// When the root of the cluster is replaced, an agent adds to bundle.pem what leads to the new one: in the home,
-// or beside one that may be read-only. There it counts only with the signature of a root that the home trusts.
+// When the root key is replaced, the agent adds the certificates that lead to the new root CA to bundle.pem.
+// It writes that file in its state directory, because the home may be read-only. Certificates in a separate
+// state directory count only if a root CA from the home's bundle has signed them.
 
-// currentBundle is the bundle with what an agent of this home has added to it.
+// currentBundle returns the home's trust bundle, merged with the bundle in the default state directory.
 func (h Home) currentBundle() ([]byte, error) {
 	bundle, err := h.readBundle()
 	if dir := h.StateDir(""); err == nil && dir != h.Inside() {
@@ -19,15 +20,16 @@ func (h Home) currentBundle() ([]byte, error) {
 	return bundle, err
 }
 
-// mergeStateBundle returns a bundle with what that of a state directory adds to it.
+// mergeStateBundle returns bundle with the valid additions from the bundle in dir. After any error it returns
+// bundle unchanged.
 func mergeStateBundle(bundle []byte, dir StateDir) []byte {
 	added, err := Home(dir).readBundle()
 	if err != nil {
-		return bundle // there is none
+		return bundle // usually the file does not exist
 	}
 	trust, err := pki.ParseBundle(bundle)
 	if err != nil {
-		return bundle // which is reported where it is used
+		return bundle // the caller reports this error when it parses the bundle
 	}
 	before := trust.Bundle()
 	if trust.Extend(added) != nil || bytes.Equal(trust.Bundle(), before) {
@@ -36,7 +38,8 @@ func mergeStateBundle(bundle []byte, dir StateDir) []byte {
 	return trust.Bundle()
 }
 
-// extendBundle has trust learn what a bundle says. It returns the file to write if that is news.
+// extendBundle adds the certificates of bundle to trust. If that changes trust, it returns the new bundle.pem
+// to write.
 func (h Home) extendBundle(trust *pki.Trust, bundle []byte) ([]disk.File, error) {
 	if len(bundle) == 0 {
 		return nil, nil
@@ -51,8 +54,9 @@ func (h Home) extendBundle(trust *pki.Trust, bundle []byte) ([]disk.File, error)
 	return []disk.File{{Name: fileBundle, Content: trust.Bundle()}}, nil
 }
 
-// StoreBundle writes what a client has learned of the roots to a home that is the client's alone: in others the
-// agent does. It is no method because package home exports the type.
+// StoreBundle writes the root certificates that a client has learned to its home. It does nothing if the home
+// also has a node, because the agent then updates the bundle. It is not a method, because the public package
+// home exports Client.
 func StoreBundle(c *Client) error {
 	if !c.home.HasClientAlone() {
 		return nil
@@ -62,7 +66,7 @@ func StoreBundle(c *Client) error {
 		return err
 	}
 	return c.home.replaceFiles(func() ([]disk.File, error) {
-		trust, err := c.home.loadTrust() // another process may have written it meanwhile
+		trust, err := c.home.loadTrust() // reload under the lock, in case another process has changed it
 		if err != nil {
 			return nil, err
 		}

@@ -10,16 +10,15 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// CheckNode reports what would keep the home's node from starting, all missing and unsafe
-// files at once. It changes nothing. inMemory is for a node whose epochs are never on its
-// disk.
+// CheckNode returns the problems that would prevent the home's node from starting. It reports all missing and
+// unsafe files together, and changes nothing. inMemory corresponds to the setting `keyring: memory`.
 func (h Home) CheckNode(stateDir string, unlock Unlock, inMemory bool, now time.Time) error {
 	dir := h.StateDir(stateDir)
 	if err := errors.Join(h.checkFiles(unlock), dir.check()); err != nil {
 		return err
 	}
 	if unlock.Check() != nil {
-		return nil // the settings are wrong, which their own check says
+		return nil // the check of the settings reports this error
 	}
 	trust, err := h.loadTrust()
 	if err != nil {
@@ -41,12 +40,12 @@ func (h Home) CheckNode(stateDir string, unlock Unlock, inMemory bool, now time.
 	return errors.Join(append(problems, secgossip.ReadKnown(dir.State(), n.Trust, now).Refusal(n.Credential))...)
 }
 
-// checkFiles reports each file of node/, and the bundle, that is missing or that others
-// could reach. What opens the sealed ones may be elsewhere.
+// checkFiles returns an error for the bundle and for each identity file in node/ that is missing or has
+// unsafe permissions. It checks node/unlock.key only if no other unlock secret is configured.
 func (h Home) checkFiles(unlock Unlock) error {
 	if !homeFileExists(h.filePath("node")) {
 		_, err := h.ReadFiles(h.Inside())
-		return err // once, and not for each file
+		return err // one error for the folder instead of one per file
 	}
 	_, bundleErr := h.readBundle()
 	_, certErr := h.readNodeFile(fileNodeCert)
@@ -64,8 +63,8 @@ func (h Home) checkFiles(unlock Unlock) error {
 	return errors.Join(problems...)
 }
 
-// locateKeyring says where the keyring is that a start with a state directory would use: the
-// one of the home where no agent of this node has used that directory yet.
+// locateKeyring returns the folder with the keyring that an agent would use. That is dir, or the home if dir
+// has no keyring of this node yet.
 func (h Home) locateKeyring(dir StateDir, unlock Unlock, trust *pki.Trust) (StateDir, error) {
 	o, err := h.unlockKeys(unlock)
 	if err != nil {
@@ -80,7 +79,7 @@ func (h Home) locateKeyring(dir StateDir, unlock Unlock, trust *pki.Trust) (Stat
 	return from, nil
 }
 
-// check reports what would keep an agent from using a state directory that is there.
+// check returns an error if an agent could not use the state directory.
 func (d StateDir) check() error {
 	if err := d.CheckWritable(); err != nil || !homeFileExists(d.Runner()) {
 		return err
@@ -88,8 +87,8 @@ func (d StateDir) check() error {
 	return d.checkRunner()
 }
 
-// checkInMemory refuses to keep the epochs of a keeper in memory alone: after a power cut of
-// all hosts somebody must have them.
+// checkInMemory returns an error if the node is a keeper. Keepers must store the epoch keys on disk, so that
+// the keys survive a power cut of all hosts.
 func checkInMemory(own *pki.Credential) error {
 	if !own.HasRole(pki.RoleKeeper) {
 		return nil

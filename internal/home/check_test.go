@@ -33,8 +33,8 @@ func TestCheckNamesAllMissingAndUnsafeFilesAtOnce(t *testing.T) {
 	}
 }
 
-// A state directory may hold the keyring of a home that was here before. A start replaces
-// it, a check does not.
+// A state directory may contain the keyring of a previous home. Startup replaces that keyring, but CheckNode
+// must not.
 func TestCheckChangesNothingInAStateDirectory(t *testing.T) {
 	f := homes(t)
 	dir := t.TempDir()
@@ -61,7 +61,7 @@ func TestCheckRefusesTheStateOfAnotherCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	cluster := trust.Cluster()
-	sum := sha256.Sum256(cluster[:]) // of a file without content
+	sum := sha256.Sum256(cluster[:]) // checksum of a state file without content
 	file := slices.Concat([]byte("sgkept1\n"), cluster[:], sum[:])
 	if err := errors.Join(os.MkdirAll(h.Inside().State(), 0o700), os.WriteFile(filepath.Join(h.Inside().State(), "clocks"), file, 0o600)); err != nil {
 		t.Fatal(err)

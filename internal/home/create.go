@@ -19,20 +19,20 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// NodeLife is the life of a node's identity made by hand. It is longer than
-// pki's default, which is meant for identities that renew themselves.
+// NodeLife is the default lifetime of a node certificate that a command issues. It is longer than the default
+// of package pki, which assumes automatic renewal.
 const NodeLife = 90 * 24 * time.Hour
 
 // InitRequest describes a new cluster.
 type InitRequest struct {
 	Cluster    pki.Name
 	Node       pki.Name
-	Passphrase []byte // seals the root's key; as it was typed or read from a file
-	WorkFactor int    // of the passphrase; 0 for the default
-	RPCAddr    string // where the operator's commands find the agent
-	Config     []byte // content of config.yaml; none if empty
+	Passphrase []byte // encrypts the root key; raw text as typed or read from a file
+	WorkFactor int    // scrypt work factor for the passphrase; 0 for the default
+	RPCAddr    string // agent address for the operator's client
+	Config     []byte // content of config.yaml; if empty, no file is written
 
-	Life time.Duration // of the certificates of the node and the operator; 0: NodeLife
+	Life time.Duration // lifetime of the node and operator certificates; 0 means NodeLife
 }
 
 // operatorRequest returns the request for the first client of a cluster, which has all grants.
@@ -40,9 +40,9 @@ func operatorRequest(life time.Duration) rpcauth.TokenRequest {
 	return rpcauth.TokenRequest{Subject: "operator", Grants: []rpcauth.Grant{"admin"}, Life: life}
 }
 
-// Init makes a cluster: its root, this node as keeper with the first epoch, and
-// an operator who may do everything. It overwrites nothing, and leaves nothing
-// when it fails or ctx ends.
+// Init creates a new cluster in this home. It creates the root key, a keeper node with the first gossip key,
+// and an operator client with all grants. It overwrites nothing. If it fails or ctx is cancelled, it leaves
+// no files.
 func (h Home) Init(ctx context.Context, req InitRequest, now time.Time) error {
 	return h.buildAtomically(ctx, func(draft Home) error { return draft.initialise(req, now) })
 }
@@ -70,7 +70,7 @@ func (h Home) initialise(req InitRequest, now time.Time) error {
 	return h.writeCommonFiles(bundle, req.Config)
 }
 
-// createRoot makes the root and its files.
+// createRoot creates the root key and certificate, and writes them to ca/.
 func (h Home) createRoot(req InitRequest, now time.Time) (*pki.Authority, error) {
 	if err := keyring.CheckNewPassphrase(req.Passphrase); err != nil {
 		return nil, err
@@ -102,7 +102,7 @@ func (h Home) createRoot(req InitRequest, now time.Time) (*pki.Authority, error)
 	return newAuthority(trust, bundle, key)
 }
 
-// newAuthority puts together a certificate, its key and the roots above it.
+// newAuthority returns the signing authority for a key and its PEM certificates.
 func newAuthority(trust *pki.Trust, certificate []byte, key *keyring.SigningKey) (*pki.Authority, error) {
 	certs, err := pki.ParseCertificates(certificate)
 	if err != nil {
@@ -156,7 +156,7 @@ func (h Home) createNode(order NodeOrder, ring *keyring.Keyring, by *pki.Authori
 	return by, h.writeNode(locker, signing, agreement, &pki.Issued{Chain: issued.Chain, Credential: issued.Credential})
 }
 
-// writeNode writes a node's keys, and what was issued for them.
+// writeNode writes a node's encrypted keys, certificate chain and credential.
 func (h Home) writeNode(locker *keyring.Locker, signing *keyring.SigningKey, agreement *keyring.AgreementKey, issued *pki.Issued) error {
 	return errors.Join(
 		keyring.StoreSigningKey(h.filePath(fileSigningKey), locker, signing),
@@ -205,7 +205,7 @@ func (h Home) createClient(client rpcauth.TokenRequest, rpcAddr string, by *pki.
 	return issued.Token, h.writeClient(key, issued.Chain, rpcauth.TokenText(issued.Token), rpcAddr)
 }
 
-// writeClient writes a client's key, and what was issued for it.
+// writeClient writes a client's key, certificate chain, token and agent address.
 func (h Home) writeClient(key *keyring.SigningKey, chain [][]byte, token, rpcAddr string) error {
 	if err := os.MkdirAll(h.filePath("client"), 0o700); err != nil {
 		return err
@@ -218,7 +218,8 @@ func (h Home) writeClient(key *keyring.SigningKey, chain [][]byte, token, rpcAdd
 	return errors.Join(err, h.writeAgent(rpcAddr))
 }
 
-// writeCommonFiles writes what every home has.
+// writeCommonFiles writes the bundle and the optional config.yaml of a node's home, and creates state/ and
+// runner/.
 func (h Home) writeCommonFiles(bundle, config []byte) error {
 	if err := h.writeFile(fileBundle, bundle, 0o644); err != nil {
 		return err
@@ -231,7 +232,7 @@ func (h Home) writeCommonFiles(bundle, config []byte) error {
 	return errors.Join(os.MkdirAll(h.Inside().State(), 0o700), os.MkdirAll(h.Inside().Runner(), 0o700))
 }
 
-// parseChain parses a certificate and those above it.
+// parseChain parses the DER certificates in c.
 func parseChain(c *tls.Certificate) ([]*x509.Certificate, error) {
 	var certs []*x509.Certificate
 	for _, der := range c.Certificate {
@@ -244,7 +245,8 @@ func parseChain(c *tls.Certificate) ([]*x509.Certificate, error) {
 	return certs, nil
 }
 
-// lockedCertificate is a TLS certificate with a key that stays locked.
+// lockedCertificate returns a TLS certificate for a PEM chain. It uses key as a crypto.Signer, so that the
+// private key stays in locked memory.
 func lockedCertificate(chain []byte, key crypto.Signer) (*tls.Certificate, error) {
 	certs, err := pki.ParseCertificates(chain)
 	if err != nil {

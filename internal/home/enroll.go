@@ -13,29 +13,29 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// NewKeys are the keys of a host that is to become a node or a client. It does not know yet
-// which of the two: an invitation is for one.
+// NewKeys holds the keys that an enrolling host generates. The invitation decides later whether the host
+// becomes a node or a client.
 type NewKeys struct {
 	Signing   *keyring.SigningKey
-	Agreement *keyring.AgreementKey // nil: the home has a node, and takes a client alone
+	Agreement *keyring.AgreementKey // nil if the home already has a node and only enrolls a client
 }
 
-// IssuedIdentity is what a keeper has issued for them.
+// IssuedIdentity holds the certificates and secrets that a keeper issues to an enrolling host.
 type IssuedIdentity struct {
-	Bundle []byte   // the roots, in PEM
-	Chain  [][]byte // DER: the certificate, and then its issuer's
+	Bundle []byte   // root certificates in PEM
+	Chain  [][]byte // certificate and issuer certificate in DER
 
-	// Of a node.
+	// Credential, Knock and Config are set for a node.
 	Credential []byte
-	Knock      []byte // the cluster's knock secret; it is wiped
+	Knock      []byte // secret for connection preambles; Enroll wipes it
 	Config     []byte // content of config.yaml
 
-	// Of a client.
+	// Token and RPCAddr are set for a client.
 	Token   []byte
 	RPCAddr string
 }
 
-// CheckEnroll reports why no invitation can be used for this home: nothing in it is overwritten.
+// CheckEnroll returns an error if enrolling would overwrite files in this home.
 func (h Home) CheckEnroll() error {
 	if !h.HasNodeAlone() {
 		return h.CheckVacant()
@@ -44,7 +44,7 @@ func (h Home) CheckEnroll() error {
 	return errors.Join(err, Home(h.clientFolder()).CheckVacant())
 }
 
-// CheckCluster refuses an invitation to another cluster than that of the node in this home.
+// CheckCluster returns an error if this home has only a node, and the invitation is for a different cluster.
 func (h Home) CheckCluster(invitation enroll.Invitation) error {
 	if !h.HasNodeAlone() {
 		return nil
@@ -62,11 +62,12 @@ func (h Home) CheckCluster(invitation enroll.Invitation) error {
 	return nil
 }
 
-// Enroll makes a home with new keys, for which ask gets the certificate. A home that has a node and no client gets a
-// client beside the node. It overwrites nothing, and leaves nothing when it fails or ctx ends.
+// Enroll creates a home with new keys, and calls ask to obtain their certificate. If the home has a node but
+// no client, Enroll adds a client. It overwrites nothing. If it fails or ctx is cancelled, it leaves no
+// files.
 //
-// What can fail on this host fails before ask is called, as far as possible: an invitation
-// works only once.
+// Enroll does as many local checks as possible before it calls ask, because an invitation can be used only
+// once.
 func (h Home) Enroll(ctx context.Context, ask func(NewKeys) (*IssuedIdentity, error)) error {
 	part := wholeHome
 	if h.HasNodeAlone() {
@@ -90,7 +91,7 @@ func (h Home) Enroll(ctx context.Context, ask func(NewKeys) (*IssuedIdentity, er
 			}
 			defer agreement.Destroy()
 		}
-		// Room for all that follows, should the disk be nearly full.
+		// Reserve disk space, so that a full disk is detected before the invitation is used up.
 		reserve := draft.filePath("reserve")
 		if err := os.WriteFile(reserve, make([]byte, reservedSpace), 0o600); err != nil {
 			return err
@@ -110,10 +111,11 @@ func (h Home) Enroll(ctx context.Context, ask func(NewKeys) (*IssuedIdentity, er
 	})
 }
 
-// reservedSpace is more than all files of a new home take, in bytes.
+// reservedSpace is an upper bound on the size of a new home in bytes.
 const reservedSpace = 256 << 10
 
-// fillNode writes the files of a node. Its epochs it fetches from the first member it meets.
+// fillNode writes the files of a new node. The keyring has no epoch keys yet, because the node fetches them
+// when it joins.
 func (h Home) fillNode(signing *keyring.SigningKey, agreement *keyring.AgreementKey, got *IssuedIdentity) error {
 	if err := os.MkdirAll(h.filePath("node"), 0o700); err != nil {
 		return err
@@ -146,8 +148,7 @@ func (h Home) fillClient(signing *keyring.SigningKey, got *IssuedIdentity) error
 	)
 }
 
-// checkReplaceable refuses a folder that cannot be replaced by the one that is made beside
-// it: another file system is mounted there.
+// checkReplaceable returns an error if h is a mount point, which a rename cannot replace.
 func (h Home) checkReplaceable() error {
 	target, err := h.resolve()
 	if err != nil {

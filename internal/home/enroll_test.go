@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// admit issues what a keeper grants to an invited node, or to a client if it has grants.
+// admit issues an identity as a keeper would. It issues a client if there are grants, and otherwise a node.
 func admit(t *testing.T, keeper Home, keys NewKeys, grants ...rpcauth.Grant) *IssuedIdentity {
 	t.Helper()
 	trust, err := keeper.loadTrust()
@@ -72,7 +72,7 @@ func TestEnrolledHomesAreComplete(t *testing.T) {
 	}
 }
 
-// An invitation works once, so this host must be ready for what it brings.
+// An invitation can be used only once, so local errors must be detected before the keeper is contacted.
 func TestKeeperIsNotAskedForAHomeThatCannotBeMade(t *testing.T) {
 	top := t.TempDir()
 	file := filepath.Join(top, "file")
@@ -92,7 +92,7 @@ func TestKeeperIsNotAskedForAHomeThatCannotBeMade(t *testing.T) {
 	} {
 		if name == "a mount point" {
 			if mounted, err := isMountPoint(at); err != nil || !mounted {
-				continue // not on this system
+				continue // /dev/shm is not a mount point here
 			}
 		}
 		err := Home(at).Enroll(t.Context(), func(NewKeys) (*IssuedIdentity, error) {
@@ -125,7 +125,7 @@ func TestEnrollingThatFailsLeavesNothing(t *testing.T) {
 	}
 }
 
-// Scripts on a host that has enrolled need a client there.
+// Scripts on an enrolled node need a client in the same home.
 func TestClientCanBeEnrolledIntoANodeHome(t *testing.T) {
 	f := homes(t)
 	node := copyOf(t, f.node)

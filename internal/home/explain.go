@@ -14,8 +14,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// What an operator does about a file that does not serve. Each is one sentence
-// with a command where there is one.
+// Hints for errors about missing or unusable files. Each hint is one sentence, with a command if there is
+// one.
 const (
 	enrollNodeHint    = "enroll this host again: `keeper: secgossip invite NAME` on a keeper, then `secgossip enroll` here once this home is moved away"
 	reissueKeeperHint = "issue this keeper again where the root is: `root: secgossip pki issue node NAME --role keeper --out DIR`"
@@ -23,7 +23,7 @@ const (
 	mixedHomeHint     = "this home was put together from several: copy one whole home here"
 )
 
-// recreateHint is how to come by the file called name once more.
+// recreateHint returns a hint on how to obtain the named file again.
 func (h Home) recreateHint(name string) string {
 	switch {
 	case strings.HasPrefix(name, "client/"), h.HasClientAlone():
@@ -37,8 +37,7 @@ func (h Home) recreateHint(name string) string {
 	return enrollNodeHint
 }
 
-// explainFileError adds the next step to what is wrong with the file called name. The
-// error names the file already.
+// explainFileError adds a hint to an error about the named file. err must already contain the path.
 func (h Home) explainFileError(name string, err error) error {
 	var next string
 	switch {
@@ -64,8 +63,8 @@ func (h Home) explainFileError(name string, err error) error {
 			next = fmt.Sprintf("run this as the user the home belongs to: sudo -u %s secgossip --home %s ...", name, shell.Quote(string(h)))
 		}
 	case errors.Is(err, keyring.ErrLockedMemory):
-		return err // it says itself which limit to raise
-	case errors.As(err, new(syscall.Errno)): // the file may be whole
+		return err // the error already names the limit to raise
+	case errors.As(err, new(syscall.Errno)): // an I/O error; the file may be intact
 		next = "try again; if that goes on, look at the disk and at the limit of open files: `dmesg | tail`, `ulimit -n`"
 	case strings.HasPrefix(name, "ca/"):
 		next = h.recreateHint(name)
@@ -75,30 +74,31 @@ func (h Home) explainFileError(name string, err error) error {
 	return &Problem{Err: err, Next: next}
 }
 
-// explainIdentityError is explain for errors of pki and rpcauth, which know no files.
+// explainIdentityError is like explainFileError, but also adds the path. Use it for errors from pki and
+// rpcauth.
 func (h Home) explainIdentityError(name string, err error) error {
 	return h.explainFileError(name, fmt.Errorf("%q: %w", h.filePath(name), err))
 }
 
-// damagedFileError says that the file called name does not read.
+// damagedFileError returns a keyring.ErrDamaged error with a hint for the named file.
 func (h Home) damagedFileError(name string, err error) error {
 	return h.explainIdentityError(name, fmt.Errorf("%w: %w", keyring.ErrDamaged, err))
 }
 
-// keyMismatchError says that a key is not the one its certificate and credential name.
+// keyMismatchError returns the error for a file whose key or name does not match the certificate.
 func (h Home) keyMismatchError(name string) error {
 	return h.explainIdentityError(name, fmt.Errorf("%w: not the key that the certificate names", pki.ErrMismatch))
 }
 
-// NestedHome is a home that lies in this one, by its path; empty if there is none. `scp -r`
-// makes such a one where the folder is there already.
+// NestedHome returns the path of a home inside this home, or "" if there is none. `scp -r` creates such a
+// nested home if the target folder already exists.
 func (h Home) NestedHome() Home {
 	entries, err := os.ReadDir(string(h))
 	if err != nil {
 		return ""
 	}
 	for _, entry := range entries {
-		// Kubernetes keeps the files of a volume in ..data, and names them by links.
+		// Skip folders such as ..data, in which Kubernetes stores the real files of a volume.
 		if inner := Home(h.filePath(entry.Name())); !strings.HasPrefix(entry.Name(), "..") && homeFileExists(inner.filePath(fileBundle)) {
 			return inner
 		}
@@ -106,10 +106,10 @@ func (h Home) NestedHome() Home {
 	return ""
 }
 
-// foldersContaining are the folders of this home that hold a file, as node.old and node.new hold
-// node.crt while a node is renewed.
+// foldersContaining returns the subfolders of this home that contain file. For example, node.old and node.new
+// contain node.crt while a node is being replaced.
 func (h Home) foldersContaining(file string) (paths []string) {
-	entries, _ := os.ReadDir(string(h)) // without any, there is nothing to name
+	entries, _ := os.ReadDir(string(h)) // the result only improves a hint
 	for _, entry := range entries {
 		if path := h.filePath(entry.Name()); homeFileExists(filepath.Join(path, file)) {
 			paths = append(paths, path)
@@ -118,7 +118,7 @@ func (h Home) foldersContaining(file string) (paths []string) {
 	return paths
 }
 
-// missingFileError is the answer when a file of a home is not there.
+// missingFileError returns an ErrMissing error for the named file, with a hint for the most likely cause.
 func (h Home) missingFileError(name string) *Problem {
 	p := &Problem{Err: fmt.Errorf("%s is %w: no %s", h, ErrMissing, name)}
 	folder, _, inFolder := strings.Cut(name, "/")

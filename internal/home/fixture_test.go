@@ -19,13 +19,12 @@ import (
 
 const passphrase = "correct horse battery staple"
 
-// fixture is what the tests share: homes of two clusters, made once. Tests work
-// on copies.
+// fixture holds homes of two clusters that all tests share. Tests modify only copies.
 type fixture struct {
-	keeper  Home // cluster demo: root, node web-1, operator
-	node    Home // web-2 of it
-	client  Home // alice of it
-	foreign Home // cluster other: root, node web-1, operator
+	keeper  Home // root key, node web-1 and operator of cluster demo
+	node    Home // node web-2 of cluster demo
+	client  Home // client alice of cluster demo
+	foreign Home // root key, node web-1 and operator of cluster other
 }
 
 var sharedFixture = sync.OnceValues(func() (fixture, error) {
@@ -52,7 +51,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// skipIfShort leaves a test to `make full`: a passphrase takes a tenth of a second each time.
+// skipIfShort skips a test in short mode, because each use of a passphrase takes 0.1 s. `make full` runs the
+// test.
 func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
@@ -75,20 +75,20 @@ func request(cluster, node pki.Name) InitRequest {
 
 func ask(text string) Passphrase { return func() ([]byte, error) { return []byte(text), nil } }
 
-// refuseToAsk is for what must work without the root.
+// refuseToAsk is a Passphrase for operations that must work without the root key.
 func refuseToAsk() ([]byte, error) { return nil, errors.New("the passphrase was asked for") }
 
-// copyOf is a home of its own for a test.
+// copyOf returns a temporary copy of a home.
 func copyOf(t *testing.T, from Home) Home {
 	t.Helper()
 	to := filepath.Join(t.TempDir(), "home")
-	if said, err := exec.Command("cp", "-Rp", string(from), to).CombinedOutput(); err != nil { // with its modes
+	if said, err := exec.Command("cp", "-Rp", string(from), to).CombinedOutput(); err != nil { // -p preserves the modes
 		t.Fatalf("%v: %s", err, said)
 	}
 	return Home(to)
 }
 
-// copyFile puts the file called name of another home into h.
+// copyFile copies the named file from another home into h.
 func copyFile(t *testing.T, h, from Home, name string) {
 	t.Helper()
 	content, err := os.ReadFile(from.filePath(name))
@@ -100,7 +100,7 @@ func copyFile(t *testing.T, h, from Home, name string) {
 	}
 }
 
-// snapshotTree says of everything below dir what it is: mode and content.
+// snapshotTree returns the mode and content of each file and folder below dir, by relative path.
 func snapshotTree(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	files := make(map[string]string)
@@ -132,7 +132,7 @@ func snapshotTree(t *testing.T, dir string) map[string]string {
 	return files
 }
 
-// wantUnchanged fails the test unless dir holds just what it held before.
+// wantUnchanged fails the test unless dir matches the snapshot before.
 func wantUnchanged(t *testing.T, dir string, before map[string]string) {
 	t.Helper()
 	if after := snapshotTree(t, dir); !maps.Equal(after, before) {
@@ -141,8 +141,7 @@ func wantUnchanged(t *testing.T, dir string, before map[string]string) {
 	}
 }
 
-// wantHint fails the test unless err is target and comes with a next step that
-// holds the given text.
+// wantHint fails the test unless err matches target and has a hint that contains text.
 func wantHint(t *testing.T, err, target error, text string) {
 	t.Helper()
 	if !errors.Is(err, target) {

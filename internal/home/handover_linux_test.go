@@ -13,10 +13,10 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// agentUser is a user that no account has.
+// agentUser is a user ID without an account.
 const agentUser = 61184
 
-// newHandedOverHome is a keeper's home that was handed over.
+// newHandedOverHome returns a keeper's home after HandOver to agentUser.
 func newHandedOverHome(t *testing.T) Home {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -27,7 +27,7 @@ func newHandedOverHome(t *testing.T) Home {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(folder) })
-	if err := os.Chmod(folder, 0o755); err != nil { // others must get there for these tests
+	if err := os.Chmod(folder, 0o755); err != nil { // agentUser must be able to reach the home
 		t.Fatal(err)
 	}
 	h := Home(filepath.Join(folder, "home"))
@@ -50,8 +50,8 @@ func newHandedOverHome(t *testing.T) Home {
 	return h
 }
 
-// Threat L12: the user that a home is handed to writes what an agent writes, and gets
-// nothing else of it, to read or to replace.
+// Threat L12: the agent's user can write the keyring and state/, but cannot read other secrets or replace
+// other files.
 func TestAgentUserCanAccessOnlyKeyringAndState(t *testing.T) {
 	h := newHandedOverHome(t)
 	do := func(line string) error {
@@ -99,8 +99,8 @@ func TestAgentUserCanAccessOnlyKeyringAndState(t *testing.T) {
 	}
 }
 
-// Root believes that user in nothing but the keyring, and only in a folder that it has
-// opened to that user alone.
+// Root accepts only the keyring from the agent's user, and only in a folder with the owner and mode that
+// HandOver sets.
 func TestRootAcceptsOnlyKeyringFromAgentUser(t *testing.T) {
 	h := newHandedOverHome(t)
 	chown := func(name string, uid, gid int) {
@@ -125,7 +125,7 @@ func TestRootAcceptsOnlyKeyringFromAgentUser(t *testing.T) {
 		chown(name, 0, 0)
 	}
 	refused("nothing is wrong", nil)
-	chown(fileKeyring, agentUser+1, agentUser+1) // another's
+	chown(fileKeyring, agentUser+1, agentUser+1) // a different user and group
 	refused("keyring of another group", keyring.ErrPermissions)
 	chown(fileKeyring, agentUser, agentUser)
 	chown("node", agentUser, agentUser)
@@ -139,7 +139,7 @@ func TestRootAcceptsOnlyKeyringFromAgentUser(t *testing.T) {
 	}
 }
 
-// A link in the place of what is handed over would hand over something else.
+// Following a link would change the owner of an unrelated file.
 func TestHandingOverFollowsNoLinks(t *testing.T) {
 	h := newHandedOverHome(t)
 	precious := filepath.Join(filepath.Dir(string(h)), "precious")
@@ -174,11 +174,10 @@ func TestHandingOverFollowsNoLinks(t *testing.T) {
 	}
 }
 
-// What is in the runner's folder decides which programs run again: it is ours alone, or
-// it is not used.
+// The runner's folder decides which handlers run again, so it must be private to the current user.
 func TestRunnerFolderMustBePrivate(t *testing.T) {
 	h := Home(t.TempDir())
-	for range 2 { // it is made, and found
+	for range 2 { // the first call creates the folder, the second checks it
 		if err := h.Inside().MakeRunner(); err != nil {
 			t.Fatal(err)
 		}

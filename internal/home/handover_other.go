@@ -4,5 +4,5 @@ package home
 
 import "errors"
 
-// HandOver is for systems with users by number.
+// HandOver returns errors.ErrUnsupported, because this platform has no numeric user IDs.
 func (StateDir) HandOver(int, int) error { return errors.ErrUnsupported }

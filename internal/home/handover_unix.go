@@ -13,13 +13,12 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// HandOver lets a user write what an agent writes, and nothing else that is root's:
-// state/ becomes that user's, and node/ a folder of root's in which it may put files, with
-// the keyring its own. By the sticky bit it can neither remove nor replace the others
-// there: in a home those are the keys and the certificate. The folder itself it may pass
-// through.
+// HandOver changes owners and modes, so that the agent's unprivileged user can write its state and nothing
+// else. That user becomes the owner of state/ and of the keyring files, and may traverse d. node/ stays owned
+// by root, but is group-writable and sticky. The user can therefore replace the keyring, but not the keys or
+// the certificate.
 //
-// Only the holder of Lock may call it. Nothing is followed that is a link.
+// The caller must hold Lock. HandOver does not follow symbolic links.
 func (d StateDir) HandOver(uid, gid int) error {
 	top, err := os.OpenRoot(string(d))
 	if err != nil {
@@ -53,7 +52,7 @@ func (d StateDir) HandOver(uid, gid int) error {
 	return chownFiles(top, uid, gid, names...)
 }
 
-// allowTraversal lets a group pass through the folder itself, if that is not open to everybody.
+// allowTraversal gives the group gid execute permission on the top folder, unless all users already have it.
 func allowTraversal(top *os.Root, gid int) error {
 	if info, err := top.Stat("."); err != nil || info.Mode().Perm()&0o001 != 0 {
 		return err
@@ -61,7 +60,7 @@ func allowTraversal(top *os.Root, gid int) error {
 	return chownFolder(top, ".", 0, gid, func(mode fs.FileMode) fs.FileMode { return mode | 0o010 })
 }
 
-// chownFolder gives a folder an owner, a group and a mode.
+// chownFolder sets the owner, group and mode of a folder.
 func chownFolder(top *os.Root, name string, uid, gid int, mode func(fs.FileMode) fs.FileMode) error {
 	folder, info, err := openNoFollow(top, name)
 	if err != nil {
@@ -71,12 +70,12 @@ func chownFolder(top *os.Root, name string, uid, gid int, mode func(fs.FileMode)
 	if !info.IsDir() {
 		return fmt.Errorf("%q: %w: it is not a folder", name, keyring.ErrPermissions)
 	}
-	// The mode last: chown takes bits away.
+	// Set the mode last, because chown can clear mode bits.
 	return errors.Join(folder.Chown(uid, gid), folder.Chmod(mode(info.Mode().Perm())))
 }
 
-// chownFiles gives files to a user. One that is not there is no error; one with another
-// name elsewhere is not handed over, for it may be anything.
+// chownFiles changes the owner of the named files, and ignores missing files. It refuses a file with several
+// hard links, because that could be any file on the system.
 func chownFiles(top *os.Root, uid, gid int, names ...string) error {
 	for _, name := range names {
 		file, info, err := openNoFollow(top, name)
@@ -98,7 +97,8 @@ func chownFiles(top *os.Root, uid, gid int, names ...string) error {
 	return nil
 }
 
-// openNoFollow opens what has this name itself, not what a link leads to.
+// openNoFollow opens a regular file or folder. It fails if name is a symbolic link, or is replaced while it
+// is being opened.
 func openNoFollow(top *os.Root, name string) (*os.File, fs.FileInfo, error) {
 	named, err := top.Lstat(name)
 	if err != nil {

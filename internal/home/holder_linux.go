@@ -7,10 +7,10 @@ import (
 	"syscall"
 )
 
-// LockedBy is the id of the process that has the lock of this home, by /proc/locks. It is
-// empty if nobody has it, or a process of another container.
+// LockedBy returns the ID of the process that holds the lock of this home, according to /proc/locks. It
+// returns "" if the home is not locked or the process is in another container.
 func (h Home) LockedBy() string {
-	const path = 0x200000 // O_PATH: the folder may not be readable
+	const path = 0x200000 // O_PATH, because the folder may not be readable
 	folder, err := os.OpenFile(string(h), path, 0)
 	if err != nil {
 		return ""
@@ -26,7 +26,7 @@ func (h Home) LockedBy() string {
 		return ""
 	}
 	for line := range strings.Lines(string(locks)) {
-		// 1: FLOCK ADVISORY WRITE pid major:minor:inode start end
+		// Line format: "1: FLOCK ADVISORY WRITE pid major:minor:inode start end"
 		fields := strings.Fields(line)
 		if len(fields) <= 5 || fields[1] != "FLOCK" || fields[4] == "0" {
 			continue
@@ -38,15 +38,15 @@ func (h Home) LockedBy() string {
 	return ""
 }
 
-// deviceOf returns the device of a file as /proc/locks writes it, or nothing if that is not known. stat(2) has
-// another one for volumes of Btrfs.
+// deviceOf returns the device of a file in the format of /proc/locks, or "" if it is unknown. It does not use
+// stat(2), which reports a different device for Btrfs subvolumes.
 func deviceOf(file *os.File) string {
 	about, _ := os.ReadFile(fmt.Sprintf("/proc/self/fdinfo/%d", file.Fd()))
 	_, mount, _ := strings.Cut(string(about), "mnt_id:")
 	mount, _, _ = strings.Cut(strings.TrimSpace(mount), "\n")
 	mounts, _ := os.ReadFile("/proc/self/mountinfo")
 	for line := range strings.Lines(string(mounts)) {
-		// id parent major:minor ...
+		// Line format: "id parent major:minor ..."
 		fields := strings.Fields(line)
 		var major, minor uint32
 		if len(fields) > 2 && fields[0] == mount {

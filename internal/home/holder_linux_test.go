@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// Folders on two file systems may have one number.
+// Folders on different file systems may have the same inode number.
 func TestLockedByDistinguishesFileSystems(t *testing.T) {
 	var homes []Home
 	for range 2 {

@@ -2,5 +2,5 @@
 
 package home
 
-// LockedBy is for systems that show who has a lock.
+// LockedBy returns "", because this platform does not report the holder of a lock.
 func (Home) LockedBy() string { return "" }

@@ -1,24 +1,17 @@
-// Package home is the folder a secgossip installation lives in: which files
-// there are, how they are made and how they are read.
+// Package home creates, reads and updates a [Home], the folder with the identity of a node or a client:
 //
-//	ca/root.crt, ca/root.key.age    the cluster's root, where the root lives; ca/next.key.age while it is replaced,
-//	                                ca/copies when it was moved away, ca/borrowed while a backup lends it
-//	bundle.pem                      trusted roots, on every host
-//	node/                           this node: certificate, credential, keys, keyring; an issuer on keepers
-//	client/                         an operator: certificate, key, token, the agent's RPC address, which node answers there
-//	client.old/                     the client that a trust list has ended
-//	issued/                         the tokens that were issued here, to list them
-//	state/                          what an agent's network process remembers
-//	runner/                         what its runner remembers
-//	config.yaml, config.d/          settings, optional
+//	ca/                     root certificate and encrypted root key, on the host that has them
+//	bundle.pem              trusted root certificates
+//	node/                   certificate, credential, keys and gossip keyring of the node
+//	client/, client.old/    certificate, key, token and agent address of a client; a replaced client
+//	issued/                 tokens that were issued here
+//	state/, runner/         state of the agent's network process and of its runner
+//	config.yaml, config.d/  optional settings
 //
-// What an agent writes, which is state/, runner/ and the keyring, may live elsewhere: see
-// StateDir.
-//
-// A home is made elsewhere and moved into place in one step: there is never half
-// of one. Files that belong together are replaced together: see disk.Transact.
-// Every private key in node/ and ca/ is sealed; node/unlock.key opens those of the
-// node, unless an Unlock names what else does.
+// The agent may write state/, runner/ and the keyring to a separate [StateDir]. A keeper (a node that issues
+// certificates) also has an issuing key in node/. Keys in node/ are encrypted with node/unlock.key or the
+// secret that an [Unlock] names. A new home is built in a draft folder and renamed into place. Related files
+// change together through disk.Transact.
 package home
 
 import (
@@ -33,11 +26,11 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// Home is the path of a home.
+// Home is the path of a folder with the keys, certificates and settings of a node or a client.
 type Home string
 
-// Default is the home in force when no flag names one: $SECGOSSIP_HOME, else
-// /etc/secgossip as root, else ~/.config/secgossip.
+// Default returns the home to use without --home. That is $SECGOSSIP_HOME if it is set, /etc/secgossip for
+// root, and otherwise ~/.config/secgossip.
 func Default() (Home, error) {
 	if dir := os.Getenv("SECGOSSIP_HOME"); dir != "" {
 		return Home(dir), nil
@@ -52,7 +45,8 @@ func Default() (Home, error) {
 	return Home(filepath.Join(user, ".config", "secgossip")), nil
 }
 
-// The files of a home.
+// Paths within a home. ca/next.key.age exists during a root key replacement. ca/copies lists the backup and
+// passphrase files after MoveRoot. ca/borrowed marks a root key that was temporarily restored from a backup.
 const (
 	fileBundle          = "bundle.pem"
 	fileConfig          = "config.yaml"
@@ -84,7 +78,8 @@ const (
 	dirRunner           = "runner"
 )
 
-// filePath is where a file of the home lies, also while a killed command has left the home between two states.
+// filePath returns the path from which to read the named file. It takes into account transactions and reseals
+// that a crash has interrupted.
 func (h Home) filePath(name string) string {
 	if below, ok := strings.CutPrefix(name, "client/"); ok {
 		return disk.Locate(h.clientFolder(), below)
@@ -92,26 +87,29 @@ func (h Home) filePath(name string) string {
 	return disk.Locate(string(h), h.redirectAfterReseal(name))
 }
 
-// clientFolder is replaced by itself: who uses a client may write there alone.
+// clientFolder returns the path of client/. That folder has its own transactions, because the client's user
+// may have write access only there.
 func (h Home) clientFolder() string { return filepath.Join(string(h), "client") }
 
-// replaceFiles replaces files of the home together, but for those of its client. Meanwhile no other process does so.
+// replaceFiles atomically replaces several files of the home, and excludes other writers in the meantime. It
+// must not be used for files in client/.
 func (h Home) replaceFiles(plan func() ([]disk.File, error)) error {
 	return disk.Transact(string(h), plan)
 }
 
-// Config is the path of the settings file. It need not exist.
+// Config returns the path of config.yaml, which may not exist.
 func (h Home) Config() string { return h.filePath(fileConfig) }
 
-// ConfigDir is the path of the folder with more settings, which need not exist.
+// ConfigDir returns the path of config.d, which may not exist.
 func (h Home) ConfigDir() string { return h.filePath(folderConfig) }
 
-// privateFolders are those that nobody but the agent may look into. Scripts that operators keep beside them are in none
-// of these.
+// privateFolders lists the subfolders that only the agent may read. Other files in the home, such as an
+// operator's scripts, are not private.
 var privateFolders = []string{"ca", "node", "client", dirFormerClient, dirIssued, dirState, dirRunner}
 
-// Private are those folders, also if they are not there yet. Where one is a link, as on a volume of Kubernetes, it is
-// the whole home: what it leads to may lie anywhere in it, and elsewhere tomorrow.
+// Private returns the paths that must be hidden from handlers, even if they do not exist yet. If a private
+// folder is a symbolic link, as on a Kubernetes volume, Private returns the whole home. The link may point
+// anywhere in the home, and may change.
 func (h Home) Private() []string {
 	var dirs []string
 	for _, name := range privateFolders {
@@ -123,30 +121,30 @@ func (h Home) Private() []string {
 	return dirs
 }
 
-// IsEmpty reports whether none of them is there: the home has no identity.
+// IsEmpty reports whether the home has no private folder, and therefore no identity.
 func (h Home) IsEmpty() bool {
 	return !slices.ContainsFunc(privateFolders, func(name string) bool { return homeFileExists(h.filePath(name)) })
 }
 
-// InEtc reports whether the home lies in /etc, beside the files by which names are looked
-// up. One that cannot be found counts as there.
+// InEtc reports whether the home is below /etc, which also contains the files for name resolution. It returns
+// true if the path cannot be resolved.
 func (h Home) InEtc() bool {
 	real, err := filepath.EvalSymlinks(string(h))
 	return err != nil || strings.HasPrefix(real, "/etc/")
 }
 
-// HasRoot reports whether the cluster's root lives here.
+// HasRoot reports whether the home contains the cluster's root key.
 func (h Home) HasRoot() bool { return homeFileExists(h.filePath(fileRootKey)) }
 
-// HasIssuer reports whether this node can issue identities.
+// HasIssuer reports whether the home contains an issuing key, which signs certificates and tokens.
 func (h Home) HasIssuer() bool { return homeFileExists(h.filePath(fileIssuerKey)) }
 
-// HasClientAlone reports whether the home is a client's, without a node that an agent could run.
+// HasClientAlone reports whether the home has a client but no node.
 func (h Home) HasClientAlone() bool {
 	return homeFileExists(h.filePath("client")) && !homeFileExists(h.filePath("node"))
 }
 
-// HasNodeAlone reports whether the home is a node's, without a client to call agents with.
+// HasNodeAlone reports whether the home has a node but no client.
 func (h Home) HasNodeAlone() bool {
 	return homeFileExists(h.filePath("node")) && !homeFileExists(h.filePath("client"))
 }
@@ -156,32 +154,32 @@ func homeFileExists(path string) bool {
 	return err == nil
 }
 
-// Problem is an error with the next step to take.
+// Problem is an error with a hint that describes the operator's next step.
 type Problem struct {
 	Err  error
-	Next string // as package shell reads it
+	Next string // the hint; a command in it may begin with a host label such as "keeper: "
 }
 
 func (p *Problem) Error() string { return p.Err.Error() }
 func (p *Problem) Unwrap() error { return p.Err }
 
-// Hint is the next step, for the operator.
+// Hint returns the next step as plain text, without host labels.
 func (p *Problem) Hint() string {
 	text, _ := shell.ReadStep(p.Next)
 	return text
 }
 
-// Step is Hint with the hosts of its commands, as package shell has them.
+// Step returns the next step with the labels that name the host for each command.
 func (p *Problem) Step() string { return p.Next }
 
-// ErrMissing says that a home lacks what is needed of it.
+// ErrMissing is returned if a home lacks a required file.
 var ErrMissing = errors.New("not set up")
 
-// ErrKeeper says that a keeper was told to do what only other nodes may.
+// ErrKeeper is returned if a keeper has a setting that only other nodes may have.
 var ErrKeeper = errors.New("not for a keeper")
 
-// ErrExists says that a home would be overwritten.
+// ErrExists is returned if an operation would overwrite an existing home or identity.
 var ErrExists = errors.New("already set up")
 
-// ErrInterrupted says that making a home was called off in time.
+// ErrInterrupted is returned if an operation was cancelled before it changed anything.
 var ErrInterrupted = errors.New("interrupted; nothing was made")

@@ -13,47 +13,47 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// NodeOrder asks for a home for another node of the cluster.
+// NodeOrder holds the parameters of IssueNode.
 type NodeOrder struct {
 	Name   pki.Name
 	Keeper bool
-	Life   time.Duration // 0: NodeLife
-	Config []byte        // content of its config.yaml; none if empty
-	Unlock Unlock        // opens the files of the home that issues
+	Life   time.Duration // certificate lifetime; 0 means NodeLife
+	Config []byte        // content of the new config.yaml; if empty, no file is written
+	Unlock Unlock        // secret that decrypts the keys of the issuing home
 
-	StateDir StateDir // that home's; empty: in it
+	StateDir StateDir // state directory of the issuing home; if empty, the home itself
 
-	// Grants are for a client of the node's name in the same home, so that commands can
-	// be used on that host; none makes no client.
+	// Grants, if not empty, adds a client with the node's name and these grants, so that commands work on the
+	// new host.
 	Grants []rpcauth.Grant
 
 	OnUnlisted UnlistedFunc
 }
 
-// UnlistedFunc is told why a client that was issued will not be in the list of this home: it may be
-// on a file system that is read-only.
+// UnlistedFunc is called with the error if an issued token cannot be recorded in issued/, for example on a
+// read-only file system.
 type UnlistedFunc func(error)
 
-// ClientOrder asks for a home for a client.
+// ClientOrder holds the parameters of IssueClient.
 type ClientOrder struct {
 	Name    pki.Name
 	Grants  []rpcauth.Grant
-	Life    time.Duration // 0: pki.ClientLife
-	Final   bool          // the client ends with its life, and is not renewed
-	RPCAddr string        // as ParseAgent reads it
-	Unlock  Unlock        // opens the files of the home that issues
+	Life    time.Duration // certificate lifetime; 0 means pki.ClientLife
+	Final   bool          // if true, the client cannot be renewed
+	RPCAddr string        // agent address in the format of ParseAgent
+	Unlock  Unlock        // secret that decrypts the keys of the issuing home
 
-	StateDir StateDir // that home's; empty: in it
+	StateDir StateDir // state directory of the issuing home; if empty, the home itself
 
 	OnUnlisted UnlistedFunc
 }
 
-// Passphrase returns the passphrase of the root's key, as it was typed or read from a
-// file. It is asked for only when the root is needed.
+// Passphrase is a function that returns the root key's passphrase as raw text. It is called only if the root
+// key is needed.
 type Passphrase func() ([]byte, error)
 
-// IssueNode makes a home for another node at target, ready to be copied to its
-// host: it holds the gossip epochs of this home's keyring.
+// IssueNode creates a home for another node at target, ready to be copied to its host. The new home contains
+// the gossip keys from this home's keyring.
 func (h Home) IssueNode(ctx context.Context, target Home, order NodeOrder, ask Passphrase, now time.Time) error {
 	if err := target.CheckVacant(); err != nil {
 		return err
@@ -109,7 +109,7 @@ func (h Home) IssueNode(ctx context.Context, target Home, order NodeOrder, ask P
 	return err
 }
 
-// IssueClient makes a home for a client at target.
+// IssueClient creates a home for a client at target.
 func (h Home) IssueClient(ctx context.Context, target Home, order ClientOrder, ask Passphrase, now time.Time) error {
 	if err := target.CheckVacant(); err != nil {
 		return err
@@ -149,7 +149,8 @@ func (h Home) IssueClient(ctx context.Context, target Home, order ClientOrder, a
 	return err
 }
 
-// loadTrustWithRevocations returns the trust of this home, with the trust lists and revocations that its agent has stored.
+// loadTrustWithRevocations returns the trust of this home, with the trust lists and revocations that its
+// agent has stored.
 func (h Home) loadTrustWithRevocations(dir StateDir, now time.Time) (*pki.Trust, error) {
 	trust, err := h.loadTrust()
 	if err == nil {
@@ -187,7 +188,7 @@ func passphraseLocker(ask Passphrase) (*keyring.Locker, error) {
 	return keyring.PassphraseTextLocker(passphrase, 0)
 }
 
-// LoadIssuer opens the issuer of a keeper. Its key can be used until it is destroyed.
+// LoadIssuer decrypts the issuing key of a keeper. The caller should destroy the signer after use.
 func (h Home) LoadIssuer(unlock Unlock, trust *pki.Trust) (*pki.Authority, error) {
 	o, err := h.unlockKeys(unlock)
 	if err != nil {
@@ -201,7 +202,7 @@ func (h Home) LoadIssuer(unlock Unlock, trust *pki.Trust) (*pki.Authority, error
 	return h.loadAuthority(trust, fileIssuerCert, key)
 }
 
-// loadAuthority returns the authority of a key and of its certificate in the file name.
+// loadAuthority returns the signing authority for key and the certificates in the named file.
 func (h Home) loadAuthority(trust *pki.Trust, name string, key *keyring.SigningKey) (*pki.Authority, error) {
 	cert, err := os.ReadFile(h.filePath(name))
 	if err != nil {
@@ -211,7 +212,7 @@ func (h Home) loadAuthority(trust *pki.Trust, name string, key *keyring.SigningK
 	if err != nil {
 		return nil, h.explainFileError(name, fmt.Errorf("%q: %w", h.filePath(name), err))
 	}
-	if own, err := h.Signer(h.Inside()); err == nil { // a home without a node only issues
+	if own, err := h.Signer(h.Inside()); err == nil { // a home without a node has no key to bind
 		by.BindNode(own.Key)
 	}
 	return by, nil

@@ -12,19 +12,19 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// issuedTokens are the tokens that commands have issued in this home. Tokens that its agent has issued are
-// in the folder of the runner, because the home may be read-only for the agent.
+// issuedTokens returns the list of tokens that commands have issued in this home. The agent records its
+// tokens in the runner's folder instead, because the home may be read-only for the agent.
 func (h Home) issuedTokens() tokenlist.Folder { return tokenlist.Folder(h.filePath(dirIssued)) }
 
-// recordToken notes a token that was issued, for IssuedTokens.
+// recordToken adds a token to issued/, so that IssuedTokens lists it. It calls unlisted if that fails.
 func (h Home) recordToken(token []byte, unlisted UnlistedFunc) {
 	if err := h.issuedTokens().Add(token); err != nil && unlisted != nil {
 		unlisted(err)
 	}
 }
 
-// IssuedTokens returns the tokens that were issued in this home, by commands or by its agent, and
-// that of its own client, without those that have ended. What revoked some of them is not asked.
+// IssuedTokens returns the unexpired tokens that commands or the agent have issued in this home, and the
+// token of the home's client. It does not check for revocations.
 func (h Home) IssuedTokens(dir StateDir, now time.Time) ([]*rpcauth.Token, error) {
 	byCommands, err := h.TokensByCommands(now)
 	byAgent, agentErr := tokenlist.Folder(filepath.Join(dir.Runner(), dirIssued)).List(now)
@@ -32,7 +32,7 @@ func (h Home) IssuedTokens(dir StateDir, now time.Time) ([]*rpcauth.Token, error
 		return nil, err
 	}
 	all := append(byCommands, byAgent...)
-	// One that was renewed has the id of the former one: the last to end is in use.
+	// A renewed token keeps its ID. For each ID, keep the token that expires last.
 	slices.SortStableFunc(all, func(a, b *rpcauth.Token) int { return b.NotAfter.Compare(a.NotAfter) })
 	var latest []*rpcauth.Token
 	seen := make(map[[16]byte]bool)
@@ -46,7 +46,8 @@ func (h Home) IssuedTokens(dir StateDir, now time.Time) ([]*rpcauth.Token, error
 	return latest, nil
 }
 
-// TokensByCommands returns those of IssuedTokens that commands have issued in this home, and that of its own client.
+// TokensByCommands is like IssuedTokens, but omits the tokens that the agent has issued and does not remove
+// duplicates.
 func (h Home) TokensByCommands(now time.Time) ([]*rpcauth.Token, error) {
 	all, err := h.issuedTokens().List(now)
 	if text, unread := h.readToken(); unread == nil {
@@ -57,13 +58,14 @@ func (h Home) TokensByCommands(now time.Time) ([]*rpcauth.Token, error) {
 	return all, err
 }
 
-// ClientSince returns when this home issued a client of this name that still counts. It returns zero if there is none.
+// ClientSince returns when this home issued a still valid client with the given name. It returns the zero
+// time if there is no such client.
 func (h Home) ClientSince(dir StateDir, name pki.Name, now time.Time) time.Time {
 	trust, err := h.loadTrustWithRevocations(dir, now)
 	if err != nil {
 		return time.Time{}
 	}
-	tokens, _ := h.IssuedTokens(dir, now) // an error means that less is known
+	tokens, _ := h.IssuedTokens(dir, now) // best effort
 	for _, token := range tokens {
 		if token.Subject == name && token.CheckRevoked(trust) == nil {
 			return token.NotBefore.Add(pki.Backdate)

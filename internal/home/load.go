@@ -20,31 +20,32 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// Node is what an agent needs of a home.
+// Node holds the keys, certificates and keyring that an agent loads from its home.
 type Node struct {
-	Identity   secgossip.Identity // as it was when the home was loaded; its certificate is always the newest
+	Identity   secgossip.Identity // Credential is from load time; Certificate returns the newest certificate
 	Trust      *pki.Trust
 	Keyring    *keyring.File
 	Credential *pki.Credential
-	Issuer     [16]byte // of a keeper, the id of its issuer's key; see package cose
+	Issuer     [16]byte // key ID of the issuing key; zero unless the node is a keeper
 
 	home        Home
-	locker      *keyring.Locker // of the keyring
+	locker      *keyring.Locker // encrypts the keyring file
 	certificate atomic.Pointer[tls.Certificate]
 }
 
-// LoadNode reads and checks this home's node: everything belongs together, is
-// ours alone to read, and is valid now. Whatever is wrong comes with what to do.
+// LoadNode loads this home's node. It checks that the files belong together, have safe permissions and are
+// valid at now. Errors include a hint.
 func (h Home) LoadNode(unlock Unlock, now time.Time) (*Node, error) {
 	return h.LoadNodeThen(h.Inside(), unlock, false, nil, now)
 }
 
-// LoadNodeThen is LoadNode for a process that drops its privileges: settle is called when
-// the keys are read, and the keyring of dir is read after it. With inMemory the epochs are
-// never on disk: those in the keyring file are used, and are gone from it on return. A keeper
-// cannot do that: after a power cut of all hosts somebody must have them.
+// LoadNodeThen is like LoadNode, for a process that drops its privileges. It loads the keys, calls settle if
+// it is not nil, and then opens the keyring in dir.
+//
+// If inMemory is true, it moves the epoch keys from the keyring file to memory. That is an error for a
+// keeper, whose epoch keys must survive a power cut of all hosts.
 func (h Home) LoadNodeThen(dir StateDir, unlock Unlock, inMemory bool, settle func() error, now time.Time) (_ *Node, err error) {
-	// Said before anything is unlocked: without them there is no node here.
+	// Read the public files first, so that a missing node is reported before any unlock error.
 	files, err := h.ReadFiles(dir)
 	if err != nil {
 		return nil, err
@@ -115,7 +116,7 @@ func (h Home) LoadNodeThen(dir StateDir, unlock Unlock, inMemory bool, settle fu
 	return n, nil
 }
 
-// Destroy wipes the node's secrets. Using one afterwards is an error.
+// Destroy wipes the node's secrets. Using the keys afterwards returns an error.
 func (n *Node) Destroy() {
 	n.Keyring.Keyring().Destroy()
 	n.locker.Destroy()
@@ -126,20 +127,20 @@ func (n *Node) Destroy() {
 	}
 }
 
-// VerifiedIdentity is what Reread has found in order and nobody uses yet.
+// VerifiedIdentity holds a certificate and credential that have been verified for this node. They take effect
+// when Use is called.
 type VerifiedIdentity struct {
-	Raw        []byte // the credential, as signed
+	Raw        []byte // signed encoding of Credential
 	Credential *pki.Credential
 	use        func() error
 }
 
-// Use brings it into use: the roots and the certificate in use are then the new ones;
-// the new credential is the caller's to use. Its error, which changes nothing, is not to
-// be expected.
+// Use makes the node use the verified certificate and, after Reread, the new root certificates. The caller
+// must put the new credential into use. An error is unexpected and leaves the node unchanged.
 func (f *VerifiedIdentity) Use() error { return f.use() }
 
-// Renewed checks a certificate and a credential that were issued for this node and its keys.
-// It changes nothing.
+// Renewed verifies that a renewed certificate and credential are valid for this node's name and keys. It
+// changes nothing.
 func (n *Node) Renewed(certificate, credential []byte, now time.Time) (*VerifiedIdentity, error) {
 	issued, err := n.home.checkIssued(Files{Certificate: certificate, Credential: credential}, n.Trust, n.Identity.Signing, n.Identity.Agreement.Public(), now)
 	if err != nil {
@@ -151,13 +152,13 @@ func (n *Node) Renewed(certificate, credential []byte, now time.Time) (*Verified
 	return &VerifiedIdentity{issued.raw, issued.credential, func() error { n.certificate.Store(issued.certificate); return nil }}, nil
 }
 
-// Current is what this node was issued with when it was loaded.
+// Current returns the identity that the node had when it was loaded.
 func (n *Node) Current() *VerifiedIdentity {
 	return &VerifiedIdentity{n.Identity.Credential, n.Credential, func() error { return nil }}
 }
 
-// Reread checks bundle, certificate and credential as they are now, which must be of the
-// same node and keys. It changes nothing.
+// Reread verifies a newly read bundle, certificate and credential, which must have this node's name and keys.
+// It changes nothing.
 func (n *Node) Reread(files Files, now time.Time) (*VerifiedIdentity, error) {
 	trust, err := n.home.parseBundle(files.Bundle)
 	if err != nil {
@@ -175,8 +176,8 @@ func (n *Node) Reread(files Files, now time.Time) (*VerifiedIdentity, error) {
 			return n.home.explainIdentityError(fileBundle, err)
 		}
 		for _, issuer := range trust.Issuers() {
-			// They were verified against these very roots. One too many is told by the
-			// credential that then does not verify.
+			// The issuers were verified against the same roots. If there are too many issuers, a credential
+			// fails to verify later, and that error is reported.
 			_, _ = n.Trust.AddIssuer(issuer, now)
 		}
 		n.certificate.Store(issued.certificate)
@@ -185,15 +186,15 @@ func (n *Node) Reread(files Files, now time.Time) (*VerifiedIdentity, error) {
 	return &VerifiedIdentity{issued.raw, issued.credential, use}, nil
 }
 
-// nodeIdentity is what an authority has signed for a node.
+// nodeIdentity holds a node's verified certificate and credential.
 type nodeIdentity struct {
 	certificate *tls.Certificate
-	raw         []byte // the credential, as signed
+	raw         []byte // signed encoding of credential
 	credential  *pki.Credential
 }
 
-// checkIssued checks certificate and credential of the node with these keys. trust
-// learns the issuer beside the certificate.
+// checkIssued verifies a node's certificate and credential, and checks that they match the given keys. It
+// adds the issuer from the certificate chain to trust.
 func (h Home) checkIssued(files Files, trust *pki.Trust, signing crypto.Signer, agreement [32]byte, now time.Time) (nodeIdentity, error) {
 	own, err := lockedCertificate(files.Certificate, signing)
 	if err != nil {
@@ -213,14 +214,14 @@ func (h Home) checkIssued(files Files, trust *pki.Trust, signing crypto.Signer, 
 	return nodeIdentity{certificate: own, raw: raw, credential: credential}, nil
 }
 
-// checkNode holds certificate and credential against the roots and each other.
+// checkNode verifies a node's certificate and credential against the trusted roots and against each other.
 func (h Home) checkNode(trust *pki.Trust, own *tls.Certificate, rawCredential []byte, now time.Time) (*pki.Credential, error) {
 	certs, err := parseChain(own)
 	if err != nil {
 		return nil, h.damagedFileError(fileNodeCert, err)
 	}
 	identity, err := trust.VerifyChain(certs, now, pki.KindNode)
-	if errors.Is(err, pki.ErrRootReplaced) { // the node starts, for a keeper to renew it
+	if errors.Is(err, pki.ErrRootReplaced) { // let the node start, so that a keeper can renew it
 		identity, err = pki.IdentityOf(certs[0], trust.ClusterName())
 	}
 	if err != nil {
@@ -233,7 +234,7 @@ func (h Home) checkNode(trust *pki.Trust, own *tls.Certificate, rawCredential []
 	}
 	credential, err := trust.VerifyCredential(rawCredential, now)
 	if errors.Is(err, pki.ErrRootReplaced) {
-		credential, err = trust.ReadVerified(rawCredential) // all else holds
+		credential, err = trust.ReadVerified(rawCredential) // all other checks have passed
 	}
 	if err != nil {
 		return nil, h.explainIdentityError(fileNodeCred, err)
@@ -244,7 +245,7 @@ func (h Home) checkNode(trust *pki.Trust, own *tls.Certificate, rawCredential []
 	return credential, nil
 }
 
-// Client is what a command needs of a home to call an agent.
+// Client holds the certificate, key and token that a client needs to call an agent.
 type Client struct {
 	home        Home
 	Name        pki.Name
@@ -254,11 +255,11 @@ type Client struct {
 	Token       string
 	RPCAddr     string
 
-	revoked *secgossip.RevocationList // trust asks it
+	revoked *secgossip.RevocationList // revocations that Trust consults
 }
 
-// LoadClient reads and checks this home's client. The token must read as one; whether
-// it is good is the agent's to judge: see CheckToken.
+// LoadClient loads and checks this home's client. It checks only the syntax of the token, because the agent
+// verifies tokens. CheckToken does further local checks.
 func (h Home) LoadClient(now time.Time) (*Client, error) {
 	trust, err := h.loadTrust()
 	if err != nil {
@@ -301,9 +302,8 @@ func (h Home) LoadClient(now time.Time) (*Client, error) {
 	}, nil
 }
 
-// readToken reads the client's token. Mail programs and terminals break it into lines,
-// which are joined again: a token gives the lengths of all its parts, so nothing else
-// than the whole of it reads.
+// readToken reads the client's token and removes whitespace, because mail programs and terminals wrap long
+// lines. This is safe because a token encodes the lengths of its parts, so only a complete token parses.
 func (h Home) readToken() (string, error) {
 	if err := keyring.CheckSecretFile(h.filePath(fileClientToken)); err != nil {
 		return "", h.explainFileError(fileClientToken, err)
@@ -332,7 +332,7 @@ func (h Home) readToken() (string, error) {
 	return "", h.explainIdentityError(fileClientToken, err)
 }
 
-// readText reads a file that holds one word.
+// readText reads a text file of the home, converts it to UTF-8, and trims the surrounding whitespace.
 func (h Home) readText(name string) (string, error) {
 	raw, err := os.ReadFile(h.filePath(name))
 	if err != nil {
@@ -345,9 +345,9 @@ func (h Home) readText(name string) (string, error) {
 	return strings.TrimSpace(string(text)), nil
 }
 
-// SigningToken returns the client's token, to sign an event, a query or a removal with. It
-// checks the token first: in a signature, a wrong token looks like a wrong event. It is no
-// method because package home exports the type.
+// SigningToken returns the client's binary token for signing an event, a query or a removal. It checks the
+// token first, because the agent's error for a bad token would look like a bad event. It is not a method,
+// because the public package home exports Client.
 func SigningToken(c *Client, now time.Time) ([]byte, error) {
 	if c == nil {
 		return nil, &Problem{Err: fmt.Errorf("%w: only a client can sign this", ErrMissing), Next: enrollClientHint}
@@ -358,8 +358,8 @@ func SigningToken(c *Client, now time.Time) ([]byte, error) {
 	return rpcauth.ParseTokenText(c.Token)
 }
 
-// ClientUntil returns when certificate or token of a client end, and whether they should have been
-// renewed by now. It is no method because package home exports the type.
+// ClientUntil returns when the client's certificate or token expires, whichever is earlier, and whether the
+// renewal is overdue. It is not a method, because the public package home exports Client.
 func ClientUntil(c *Client, now time.Time) (until time.Time, overdue bool) {
 	cert := c.Certificate.Leaf
 	until = cert.NotAfter
@@ -370,7 +370,7 @@ func ClientUntil(c *Client, now time.Time) (until time.Time, overdue bool) {
 	return until, !final && pki.TermOf(cert).Overdue(until, now)
 }
 
-// inspectToken reads a token by its text, and verifies nothing.
+// inspectToken parses the text form of a token without verifying it.
 func inspectToken(text string) (*rpcauth.Token, error) {
 	raw, err := rpcauth.ParseTokenText(text)
 	if err != nil {
@@ -379,9 +379,8 @@ func inspectToken(text string) (*rpcauth.Token, error) {
 	return rpcauth.InspectToken(raw)
 }
 
-// CheckToken says what can be seen from here to be wrong with the client's token.
-// It verifies nothing: it tells the client what an agent, which tells strangers
-// no reasons, would not.
+// CheckToken checks that the token matches the client's name and key, and is valid at now. It does not verify
+// the signature. It explains failures for which an agent would only answer "unauthenticated".
 func (c *Client) CheckToken(now time.Time) error {
 	token, err := inspectToken(c.Token)
 	if err != nil {
@@ -403,15 +402,16 @@ func (h Home) readBundle() ([]byte, error) {
 		return nil, h.explainFileError(fileBundle, err)
 	}
 	defer file.Close()
-	// One byte more than pki accepts, so that a longer file is refused and not cut.
+	// Read one extra byte, so that package pki rejects an oversized file instead of parsing a truncated one.
 	return io.ReadAll(io.LimitReader(file, maxBundle+1))
 }
 
-// maxBundle bounds what is read of a bundle, in bytes: two certificates of 2 KiB
-// are the most there is, and people write remarks between them.
+// maxBundle limits the size of bundle.pem in bytes. It leaves ample room for the certificates of 2 KiB each
+// and for comments.
 const maxBundle = 64 << 10
 
-// plainBundle is the bundle as other programs read it too, for homes that are made here.
+// plainBundle returns the current bundle as plain PEM that other programs can read. New homes receive this
+// form.
 func (h Home) plainBundle() ([]byte, error) {
 	bundle, err := h.currentBundle()
 	if err != nil {

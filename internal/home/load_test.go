@@ -17,7 +17,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// What a node and a client cannot do without.
+// The required files of a node and a client, and the files that contain secrets.
 var (
 	nodeFiles   = []string{fileBundle, fileUnlock, fileNodeCert, fileNodeCred, fileSigningKey, fileAgreementKey, fileKeyring}
 	clientFiles = []string{fileBundle, fileClientCert, fileClientKey, fileClientToken}
@@ -27,7 +27,7 @@ var (
 func loadNode(h Home) error   { _, err := h.LoadNode(Unlock{}, time.Now()); return err }
 func loadClient(h Home) error { _, err := h.LoadClient(time.Now()); return err }
 
-// eachFile runs a test for every file a node or a client needs, on a copy.
+// eachFile runs test for each required file of a node and a client, on a copy of the home.
 func eachFile(t *testing.T, test func(t *testing.T, h Home, name string, load func(Home) error)) {
 	f := homes(t)
 	for _, kind := range []struct {
@@ -79,7 +79,7 @@ func TestOnlyTheOwnerReadsSecrets(t *testing.T) {
 		case slices.Contains(secretFiles, filepath.ToSlash(name)):
 			want = "-rw-------"
 		case mode[0] == '-':
-			want = strings.ReplaceAll(mode[3:], "w", "-") // nobody else writes
+			want = strings.ReplaceAll(mode[3:], "w", "-") // group and others have no write permission
 			mode = mode[3:]
 		}
 		if mode != want {
@@ -88,7 +88,7 @@ func TestOnlyTheOwnerReadsSecrets(t *testing.T) {
 	}
 }
 
-// The root never travels, nor does a keeper's issuer, nor a client's key.
+// Issuing a home must not copy the root key, the issuing key or the operator's key into it.
 func TestIssuedHomesContainNoForeignSecrets(t *testing.T) {
 	f := homes(t)
 	for h, not := range map[Home][]string{
@@ -136,7 +136,7 @@ func TestDamageIsRefusedWithANextStep(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			eachFile(t, func(t *testing.T, h Home, name string, load func(Home) error) {
 				if name == fileUnlock && what == "altered" {
-					return // there, it is a remark
+					return // the altered byte is in a comment
 				}
 				content, err := os.ReadFile(h.filePath(name))
 				if err != nil {
@@ -159,7 +159,7 @@ func TestDamageIsRefusedWithANextStep(t *testing.T) {
 	}
 }
 
-// A disk that does not answer is no reason to make new keys.
+// For a temporary I/O error, the hint must suggest a retry instead of new keys.
 func TestFileThatCannotBeReadNowIsNotToBeReplaced(t *testing.T) {
 	for _, name := range secretFiles {
 		err := Home(t.TempDir()).explainFileError(name, fmt.Errorf("%q: %w", name, syscall.EIO))
@@ -170,7 +170,7 @@ func TestFileThatCannotBeReadNowIsNotToBeReplaced(t *testing.T) {
 	}
 }
 
-// People copy homes through editors, other systems and stores of secrets.
+// Editors, other operating systems and secret stores change encodings and line endings.
 func TestAHomeReadsHoweverItsFilesWereSaved(t *testing.T) {
 	for how, save := range map[string]func(text string) string{
 		"no last newline": func(text string) string { return strings.TrimSuffix(text, "\n") },
@@ -216,7 +216,7 @@ func TestAHomeReadsHoweverItsFilesWereSaved(t *testing.T) {
 	}
 }
 
-// tokenError is what a client can see to be wrong with its token.
+// tokenError loads the client and returns the result of CheckToken.
 func tokenError(t *testing.T, h Home) error {
 	t.Helper()
 	client, err := h.LoadClient(time.Now())
@@ -226,7 +226,7 @@ func tokenError(t *testing.T, h Home) error {
 	return client.CheckToken(time.Now())
 }
 
-// Parts of another cluster, one at a time: none passes unnoticed.
+// Each single file from another cluster is detected.
 func TestPartsOfAnotherClusterAreRefused(t *testing.T) {
 	eachFile(t, func(t *testing.T, h Home, name string, load func(Home) error) {
 		copyFile(t, h, homes(t).foreign, name)
@@ -240,7 +240,7 @@ func TestPartsOfAnotherClusterAreRefused(t *testing.T) {
 	})
 }
 
-// The same with parts of another host of this cluster; the bundle is everybody's.
+// Each single file from another host of the same cluster is detected, except for the shared bundle.
 func TestPartsOfAnotherHostAreRefused(t *testing.T) {
 	eachFile(t, func(t *testing.T, h Home, name string, load func(Home) error) {
 		copyFile(t, h, homes(t).keeper, name)
@@ -260,7 +260,7 @@ func TestPartsOfAnotherHostAreRefused(t *testing.T) {
 	})
 }
 
-// A whole node of another cluster beside our bundle is just as foreign.
+// A complete node/ folder from another cluster does not match the bundle.
 func TestAWholeForeignNodeIsRefused(t *testing.T) {
 	h := copyOf(t, homes(t).node)
 	for _, name := range nodeFiles[1:] {
@@ -285,7 +285,7 @@ func TestSecretsThatOthersCouldReachAreRefused(t *testing.T) {
 	})
 }
 
-// Keys that open, and are not those that were certified.
+// The keys can be decrypted, but do not match the certificate.
 func TestOtherKeysThanTheCertifiedOnesAreRefused(t *testing.T) {
 	for name, store := range map[string]func(path string, l *keyring.Locker) error{
 		fileSigningKey: func(path string, l *keyring.Locker) error {
@@ -311,7 +311,7 @@ func TestOtherKeysThanTheCertifiedOnesAreRefused(t *testing.T) {
 	}
 }
 
-// What terminals, mail programs and editors do to a token.
+// Terminals, mail programs and editors may wrap, duplicate or truncate a token.
 func TestTokenIsReadWholeOrTheFileIsNamed(t *testing.T) {
 	f := homes(t)
 	saved, err := os.ReadFile(f.client.filePath(fileClientToken))
@@ -345,7 +345,7 @@ func TestTokenIsReadWholeOrTheFileIsNamed(t *testing.T) {
 	}
 }
 
-// A token is bound to a key, and not to a name.
+// A token is bound to a key, not only to a name.
 func TestATokenForAnotherKeyOfTheSameNameIsSeen(t *testing.T) {
 	f := homes(t)
 	h, again := copyOf(t, f.client), Home(filepath.Join(t.TempDir(), "again"))
@@ -357,7 +357,7 @@ func TestATokenForAnotherKeyOfTheSameNameIsSeen(t *testing.T) {
 	wantHint(t, tokenError(t, h), pki.ErrMismatch, "copy one whole home here")
 }
 
-// Whoever can write to the bundle decides whom this host trusts.
+// A user who can write to the bundle controls which root CA this host trusts.
 func TestABundleThatOthersCouldWriteIsRefused(t *testing.T) {
 	for _, what := range []string{fileBundle, "."} {
 		for _, bit := range []os.FileMode{0o020, 0o002} {
@@ -420,7 +420,7 @@ func TestMissingHomeHasAHint(t *testing.T) {
 	wantHint(t, loadClient(homes(t).node), ErrMissing, "secgossip invite --client")
 }
 
-// `scp -r` puts a home into a folder that is there already.
+// `scp -r` creates a nested home if the target folder already exists.
 func TestAHomeInAHomeIsNamed(t *testing.T) {
 	f := homes(t)
 	outer := Home(t.TempDir())
@@ -461,8 +461,7 @@ func TestOneAgentAtATime(t *testing.T) {
 	}
 }
 
-// An agent that is killed while it starts a process leaves its lock with that for a
-// moment.
+// If an agent is killed while it forks, the child holds the lock for a moment.
 func TestLockWaitsBrieflyForRelease(t *testing.T) {
 	h := Home(t.TempDir())
 	first, err := h.Lock()

@@ -4,9 +4,9 @@ package home
 
 import "os"
 
-// Lock does nothing here but to open the home: two agents that were given the
-// same one are not noticed.
+// Lock only opens the home, because this platform has no flock. Two agents with the same home are not
+// detected.
 func (h Home) Lock() (*os.File, error) { return os.Open(string(h)) }
 
-// lockFolder does nothing here but to open it.
+// lockFolder only opens the folder, because this platform has no flock.
 func lockFolder(path string) (*os.File, error) { return os.Open(path) }

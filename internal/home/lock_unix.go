@@ -10,19 +10,19 @@ import (
 	"time"
 )
 
-// lockTimeout is how long Lock waits for one that is about to be let go.
+// lockTimeout is how long Lock waits for another process to release the lock.
 const lockTimeout = time.Second
 
-// Lock makes sure that one agent at a time uses this home: two would write over
-// each other's keyring and journal. Nothing is written; the lock is on the folder
-// itself and ends with the process at the latest. Close the result to end it.
+// Lock prevents other agents from using this home, because two agents would overwrite each other's keyring
+// and journal. It locks the folder itself and writes no file. The lock is released when the returned file is
+// closed or the process exits.
 func (h Home) Lock() (*os.File, error) {
 	folder, err := os.Open(string(h))
 	if err != nil {
 		return nil, err
 	}
-	// A process that an agent was just starting when it was killed has a copy of its
-	// lock, until it becomes another program or hears that its parent is gone.
+	// Retry briefly. If an agent is killed while it forks, the child holds the lock until it executes a
+	// program or exits.
 	for deadline := time.Now().Add(lockTimeout); ; time.Sleep(lockTimeout / 100) {
 		err = syscall.Flock(int(folder.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 		if !errors.Is(err, syscall.EWOULDBLOCK) || time.Now().After(deadline) {
@@ -46,7 +46,7 @@ func (h Home) Lock() (*os.File, error) {
 	return nil, fmt.Errorf("locking %s: %w", h, err)
 }
 
-// lockFolder locks a folder, or fails at once if another process has.
+// lockFolder locks a folder. It fails immediately if another process holds the lock.
 func lockFolder(path string) (*os.File, error) {
 	folder, err := os.Open(path)
 	if err != nil {

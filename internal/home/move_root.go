@@ -13,9 +13,10 @@ import (
 	"github.com/secgossip/secgossip/internal/disk"
 )
 
-// MoveRoot writes a backup with the cluster's root to a file, reads that back, and then removes the root from this
-// home. A kill at any moment leaves a whole root in the home, in the file, or in both. A file that is there already must
-// be such a backup. passphraseFile, if it is not empty, has the passphrase: see HasRootCopies.
+// MoveRoot writes a backup with the root key to the file to, verifies the backup, and removes the root key
+// from this home. After a crash at any point, the home or the file has the complete key. If the file already
+// exists, it must be such a backup. The paths to and passphraseFile (optional) are recorded for
+// HasRootCopies.
 func (h Home) MoveRoot(to string, order BackupOrder, passphraseFile string, now time.Time) error {
 	switch {
 	case !h.HasRoot():
@@ -46,7 +47,7 @@ func (h Home) MoveRoot(to string, order BackupOrder, passphraseFile string, now 
 	})
 }
 
-// checkRootCopy checks that a backup opens and has the root of this home.
+// checkRootCopy checks that a backup can be decrypted and contains the root key of this home.
 func (h Home) checkRootCopy(path string, passphrase []byte) error {
 	file, err := os.Open(path)
 	if err != nil {
@@ -68,7 +69,8 @@ func (h Home) checkRootCopy(path string, passphrase []byte) error {
 	return nil
 }
 
-// HasRootCopies reports whether a file that MoveRoot has written or used is still on this host.
+// HasRootCopies reports whether the backup or passphrase file that MoveRoot recorded still exists on this
+// host.
 func (h Home) HasRootCopies() bool {
 	text, err := h.readText(fileRootCopies)
 	return err == nil && slices.ContainsFunc(strings.Split(text, "\n"), homeFileExists)

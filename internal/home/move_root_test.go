@@ -12,7 +12,8 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// Whatever moment it is killed at, the file or the home has the whole root, and the same command goes on.
+// After a kill at any step, the backup or the home has the complete root key, and repeating the command
+// succeeds.
 func TestKilledMoveLosesNoRoot(t *testing.T) {
 	skipIfShort(t)
 	h := copyOf(t, homes(t).keeper)
@@ -34,7 +35,7 @@ func TestKilledMoveLosesNoRoot(t *testing.T) {
 	}
 	moved := 0
 	for i, at := range left {
-		if !at.HasRoot() { // a reader finds it as it will be
+		if !at.HasRoot() { // the transaction was already committed
 			moved++
 			continue
 		}
@@ -50,7 +51,7 @@ func TestKilledMoveLosesNoRoot(t *testing.T) {
 	}
 }
 
-// A damaged copy, or half of one, is none.
+// MoveRoot must not accept a truncated or corrupted file as a backup.
 func TestRootKeyIsKeptIfTheBackupIsDamaged(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
 	order := BackupOrder{Passphrase: []byte(passphrase), WorkFactor: 15, StateDir: h.Inside()}
@@ -71,7 +72,7 @@ func TestRootKeyIsKeptIfTheBackupIsDamaged(t *testing.T) {
 	}
 }
 
-// The process was killed while it used the root of a backup.
+// The test simulates a command that is killed while it uses the root key from a backup.
 func TestStartOfTheAgentRemovesABorrowedRoot(t *testing.T) {
 	skipIfShort(t)
 	h := copyOf(t, homes(t).keeper)

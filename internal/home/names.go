@@ -10,13 +10,14 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// readKnownCluster is what the agent of this home has written down about the cluster: nothing if none
-// has run here.
+// readKnownCluster returns the members and revocations that this home's agent has stored. The result is empty
+// if no agent has run here.
 func (h Home) readKnownCluster(dir StateDir, trust *pki.Trust, now time.Time) *secgossip.Known {
 	return secgossip.ReadKnown(cmp.Or(dir, h.Inside()).State(), trust, now)
 }
 
-// checkBan refuses to issue what no member would let in.
+// checkBan returns an error if the name is banned, because no member would accept a new identity with that
+// name.
 func checkBan(known *secgossip.Known, kind pki.Kind, name pki.Name) error {
 	ban, banned := known.Ban(kind, name)
 	if !banned {
@@ -32,8 +33,8 @@ func checkBan(known *secgossip.Known, kind pki.Kind, name pki.Name) error {
 	}
 }
 
-// Holder says which host has the name of a node, as far as the agent of this home knows,
-// in words that end a sentence. It is empty if none has.
+// Holder describes the host that uses a node name, according to the stored state of this home's agent. The
+// result is a phrase such as "the host at ADDRESS, since DATE", or "" if the name is free.
 func (h Home) Holder(dir StateDir, name pki.Name, now time.Time) string {
 	trust, err := h.loadTrust()
 	if err != nil {

@@ -11,11 +11,11 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// NarrowOrder asks for a token in the place of one that was issued here.
+// NarrowOrder holds the parameters of NarrowToken.
 type NarrowOrder struct {
-	ID     string          // of that one
-	Grants []rpcauth.Grant // what is left of its grants
-	Unlock Unlock          // opens the files of this home
+	ID     string          // ID of the token to restrict, which must have been issued here
+	Grants []rpcauth.Grant // grants of the new token; a subset of the old grants
+	Unlock Unlock          // secret that decrypts the keys of this home
 
 	StateDir   StateDir
 	OnUnlisted UnlistedFunc

@@ -13,15 +13,15 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Files are what of a node is no secret and decides whom it believes and who it is.
+// Files holds the public identity files of a node: trusted roots, certificate and credential.
 type Files struct {
 	Bundle      []byte
-	Certificate []byte // with the issuer's
+	Certificate []byte // PEM chain, including the issuer certificate
 	Credential  []byte
 }
 
-// ReadFiles reads them, as an agent with this state directory uses them. Nothing in them is
-// checked yet.
+// ReadFiles reads the public identity files without verifying them. It prefers newer versions in the state
+// directory dir, as an agent does.
 func (h Home) ReadFiles(dir StateDir) (Files, error) {
 	files, err := h.readFiles()
 	if err == nil && dir != "" && dir != h.Inside() {
@@ -44,16 +44,16 @@ func (h Home) readFiles() (Files, error) {
 	return f, err
 }
 
-// maxIdentityFile bounds what is read of a certificate with its issuer's, or of a credential,
-// in bytes. They have less than 3 KiB.
+// maxIdentityFile limits the size of a certificate chain or credential file in bytes. Real files have less
+// than 3 KiB.
 const maxIdentityFile = 16 << 10
 
-// readNodeFile reads a file of node/ that says who we are. It must be root's or our own, and
-// writable for nobody else: the user to whom root hands node/ over may not choose which of
-// the cluster's nodes this host is.
+// readNodeFile reads a public identity file in node/. The file must belong to root or the current user, and
+// must not be writable by other users. Otherwise the agent's unprivileged user, which may create files in
+// node/, could change the identity of this host.
 func (h Home) readNodeFile(name string) ([]byte, error) {
 	path := h.filePath(name)
-	// Before it is opened: a pipe by this name must not make us wait.
+	// Check the type first, because opening a named pipe would block.
 	info, err := os.Lstat(path)
 	if err == nil && !info.Mode().IsRegular() {
 		if info, err = os.Stat(path); err == nil && !info.Mode().IsRegular() {
@@ -84,13 +84,13 @@ func (h Home) readNodeFile(name string) ([]byte, error) {
 	return content, nil
 }
 
-// PublicIdentity is what can be known of a home's node without a key.
+// PublicIdentity holds the information about a home's node that is available without a private key.
 type PublicIdentity struct {
 	Trust *pki.Trust
-	Name  pki.Name // of the node
+	Name  pki.Name // node name
 }
 
-// LoadPublic reads and checks what of this home's node is no secret.
+// LoadPublic reads and verifies the public identity files of this home's node.
 func (h Home) LoadPublic(dir StateDir, now time.Time) (*PublicIdentity, error) {
 	files, err := h.ReadFiles(dir)
 	if err != nil {
@@ -107,14 +107,15 @@ func (h Home) LoadPublic(dir StateDir, now time.Time) (*PublicIdentity, error) {
 	return &PublicIdentity{Trust: trust, Name: name}, nil
 }
 
-// Signer is who signs in the name of a home's node.
+// Signer holds the name, public signing key and cluster of a home's node.
 type Signer struct {
 	Name    string
 	Key     ed25519.PublicKey
 	Cluster pki.ClusterID
 }
 
-// Signer returns who signs for this home's node, also when its certificate has expired.
+// Signer returns the name and public key in the certificate of this home's node. It does not verify the
+// certificate, so it also works after expiry.
 func (h Home) Signer(dir StateDir) (Signer, error) {
 	files, err := h.ReadFiles(dir)
 	if err != nil {
@@ -135,8 +136,8 @@ func (h Home) Signer(dir StateDir) (Signer, error) {
 	return Signer{certs[0].Subject.CommonName, key, trust.Cluster()}, nil
 }
 
-// Reread checks the files as they are now, which must be of the same cluster and node.
-// What it returns brings them into use; until then nothing has changed.
+// Reread verifies newly read files, which must belong to the same cluster and node. Nothing changes until the
+// returned function use is called.
 func (p *PublicIdentity) Reread(h Home, files Files, now time.Time) (use func() error, err error) {
 	trust, err := h.parseBundle(files.Bundle)
 	if err != nil {
@@ -154,16 +155,16 @@ func (p *PublicIdentity) Reread(h Home, files Files, now time.Time) (use func() 
 			return h.explainIdentityError(fileBundle, err)
 		}
 		for _, issuer := range trust.Issuers() {
-			// Verified against these very roots. One too many is told by the events whose
-			// tokens then do not verify.
+			// The issuers were verified against the same roots. If there are too many issuers, the token of
+			// an event fails to verify later, and that error is reported.
 			_, _ = p.Trust.AddIssuer(issuer, now)
 		}
 		return nil
 	}, nil
 }
 
-// checkPublic checks certificate and credential, and returns whose they are. trust
-// learns the issuer beside the certificate.
+// checkPublic verifies the certificate and credential, and returns the node name. It adds the issuer from the
+// certificate chain to trust.
 func (h Home) checkPublic(files Files, trust *pki.Trust, now time.Time) (pki.Name, error) {
 	certs, err := pki.ParseCertificates(files.Certificate)
 	if err != nil {

@@ -11,9 +11,9 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// Recover completes or undoes what a killed process has left half-done in this home and in its state directory.
-// Only the holder of Lock may call it. Where this process may not write it changes nothing: all readers find
-// the files that count.
+// Recover completes or rolls back changes that a killed process has left in this home and its state
+// directory. The caller must hold Lock. Without write access, Recover changes nothing, and readers still find
+// the valid files.
 func (h Home) Recover(dir StateDir) error {
 	problems := []error{h.finishReseal(), disk.Recover(string(h)), disk.Recover(h.clientFolder()), h.recoverRoot()}
 	if dir != h.Inside() {
@@ -22,8 +22,8 @@ func (h Home) Recover(dir StateDir) error {
 	return errors.Join(problems...)
 }
 
-// Sweep removes the temporary files that a killed process has left beside the keyring. Only the holder of the
-// lock of the state directory may call it: those of a running agent look the same.
+// Sweep removes temporary keyring files that a killed process has left. The caller must hold the lock of the
+// state directory, because a running agent creates files with the same names.
 func (h Home) Sweep(dir StateDir) error {
 	if !homeFileExists(dir.statePath("node")) {
 		return nil // a client's home, or no agent has used dir yet
@@ -31,27 +31,28 @@ func (h Home) Sweep(dir StateDir) error {
 	return keyring.RemoveTemporary(dir.statePath(fileKeyring))
 }
 
-// Earlier releases filled node.new/ when they sealed the files of a node anew, and exchanged it for node/. A kill
-// left one of
+// Earlier releases re-encrypted a node's files (reseal) by filling node.new/ and swapping it with node/. A
+// kill left one of these states:
 //
-//	node/                   as it was, and perhaps a part of node.new/
-//	node.old/, node.new/    and node.new/ is whole: nothing was renamed before it was
-//	node/                   the new one, and perhaps node.old/
+//	node/                  the old files, and possibly a partial node.new/
+//	node.old/, node.new/   between the two renames; node.new/ is complete
+//	node/                  the new files, and possibly node.old/
 //
-// Files that are no secret were linked. Operators use the same names when they exchange a node by hand.
+// Public files were hard-linked into node.new/. Operators use the same folder names when they replace a node
+// manually.
 const (
 	nodeNew = "node.new"
 	nodeOld = "node.old"
 )
 
-// isResealInterrupted reports whether that was killed between its two renames.
+// isResealInterrupted reports whether a reseal of an earlier release was killed between its two renames.
 func (h Home) isResealInterrupted() bool {
 	return !homeFileExists(h.rawPath("node")) && homeFileExists(h.rawPath(nodeOld)) && homeFileExists(h.rawPath(nodeNew))
 }
 
 func (h Home) rawPath(name string) string { return filepath.Join(string(h), name) }
 
-// redirectAfterReseal returns where a file lies then.
+// redirectAfterReseal maps a name in node/ to node.new/ if a reseal was interrupted between its renames.
 func (h Home) redirectAfterReseal(name string) string {
 	if top, below, _ := strings.Cut(name, "/"); top == "node" && h.isResealInterrupted() {
 		return path.Join(nodeNew, below)
@@ -59,7 +60,7 @@ func (h Home) redirectAfterReseal(name string) string {
 	return name
 }
 
-// finishReseal puts that right.
+// finishReseal completes an interrupted reseal of an earlier release, and removes its leftover folders.
 func (h Home) finishReseal() error {
 	if h.isResealInterrupted() {
 		if err := errors.Join(os.Rename(h.rawPath(nodeNew), h.rawPath("node")), disk.SyncFolder(string(h))); err != nil {
@@ -78,11 +79,12 @@ func (h Home) finishReseal() error {
 	return errors.Join(problems...)
 }
 
-// isResealLeftover reports whether a folder is what an earlier release has left, and no operator's.
+// isResealLeftover reports whether a reseal, not an operator, created the folder. In that case its node.crt
+// is missing or is a hard link to the current certificate.
 func (h Home) isResealLeftover(folder string) bool {
 	theirs, err := os.Stat(filepath.Join(folder, path.Base(fileNodeCert)))
 	if err != nil {
-		return errors.Is(err, os.ErrNotExist) // half-filled, or half-removed
+		return errors.Is(err, os.ErrNotExist) // partly filled or partly removed
 	}
 	ours, err := os.Stat(h.rawPath(fileNodeCert))
 	return err == nil && os.SameFile(ours, theirs)

@@ -16,7 +16,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// crashSnapshots returns copies of a home: each is what a kill at one step of the transactions of do leaves.
+// crashSnapshots calls do and returns a copy of the home for each transaction step, as a kill would leave it.
+// The last element is h itself.
 func crashSnapshots(t *testing.T, h Home, do func() error) (all []Home) {
 	t.Helper()
 	stop := disk.Observe(func(string) error {
@@ -33,7 +34,8 @@ func crashSnapshots(t *testing.T, h Home, do func() error) (all []Home) {
 	return append(all, h)
 }
 
-// beforeAndAfterRecovery calls look with a home as a reader finds it, and after the next start of an agent.
+// beforeAndAfterRecovery calls look before and after Recover and Sweep, and checks that no transaction files
+// remain.
 func beforeAndAfterRecovery(t *testing.T, h Home, look func(when string)) {
 	t.Helper()
 	look("to a reader")
@@ -50,7 +52,7 @@ func beforeAndAfterRecovery(t *testing.T, h Home, look func(when string)) {
 	}
 }
 
-// A kill at any step leaves a node that one secret opens: the one before or the new one.
+// After a kill at any step, exactly one of the old and the new secret decrypts all files.
 func TestKilledResealLeavesANodeThatOpens(t *testing.T) {
 	before, after := Unlock{}, unlockMethods(t)["classic"]
 	h := copyOf(t, homes(t).keeper)
@@ -91,13 +93,13 @@ func homesTrust(t *testing.T, h Home) *pki.Trust {
 	return trust
 }
 
-// What a reseal of an earlier release has left when it was killed opens as well, and goes.
+// After a killed reseal of an earlier release, the node still loads, and Recover removes the leftovers.
 func TestExchangeOfAnEarlierReleaseIsFinished(t *testing.T) {
 	before, after := Unlock{}, unlockMethods(t)["classic"]
 	f := homes(t)
 	resealed := copyOf(t, f.keeper)
 	reseal(t, resealed, before, after)
-	fill := func(h Home) error { // files that are no secret were linked
+	fill := func(h Home) error { // earlier releases hard-linked the public files
 		err := os.CopyFS(h.rawPath(nodeNew), os.DirFS(resealed.rawPath("node")))
 		for _, name := range []string{"node.crt", "node.cred", "issuer.crt"} {
 			path := filepath.Join(h.rawPath(nodeNew), name)
@@ -137,7 +139,7 @@ func TestExchangeOfAnEarlierReleaseIsFinished(t *testing.T) {
 	}
 }
 
-// An operator exchanges a node by the same names: nothing of that is removed.
+// Operators also use node.new to replace a node manually, and Recover must not remove that folder.
 func TestFolderOfAnOperatorStays(t *testing.T) {
 	h := copyOf(t, homes(t).node)
 	if err := errors.Join(os.CopyFS(h.rawPath(nodeNew), os.DirFS(homes(t).keeper.rawPath("node"))), h.Recover(h.Inside())); err != nil {
@@ -148,7 +150,7 @@ func TestFolderOfAnOperatorStays(t *testing.T) {
 	}
 }
 
-// Certificate and credential are both renewed or both not, whenever the agent is killed.
+// After a kill at any step, the certificate and the credential are both old or both new.
 func TestKilledRenewalLeavesOneIdentity(t *testing.T) {
 	f := homes(t)
 	h := copyOf(t, f.node)
@@ -177,7 +179,7 @@ func TestKilledRenewalLeavesOneIdentity(t *testing.T) {
 	}
 }
 
-// So are a client's certificate and its token.
+// After a kill at any step, a client's certificate and token are both old or both new.
 func TestKilledRenewalLeavesOneClient(t *testing.T) {
 	f, now := homes(t), time.Now().Add(time.Minute)
 	h := copyOf(t, f.client)
@@ -212,7 +214,7 @@ func TestKilledRenewalLeavesOneClient(t *testing.T) {
 
 const newPassphrase = "another horse battery staple"
 
-// rotateRoot replaces the root of a home, as `pki rotate` does once all members are ready.
+// rotateRoot replaces the root key of a home, as `pki rotate` does once all members are ready.
 func rotateRoot(h Home, tell func([][]byte) error) error {
 	return runSuccession(h, SuccessionOrder{Root: ask(passphrase), NewRoot: ask(newPassphrase)}, tell)
 }
@@ -233,8 +235,8 @@ func runSuccession(h Home, order SuccessionOrder, tell func([][]byte) error) (er
 
 func skipNotification([][]byte) error { return nil }
 
-// While an agent does not know that the old root has ended, it presents what that has signed. A home that knew would
-// refuse all agents.
+// An agent presents a chain from the old root key until it learns of the retirement. If the home retired that
+// key first, its client would reject all agents.
 func TestAgentReceivesNewRootBeforeHomeChanges(t *testing.T) {
 	h, told := copyOf(t, homes(t).keeper), false
 	refused := errors.New("interrupted")
@@ -254,7 +256,8 @@ func TestAgentReceivesNewRootBeforeHomeChanges(t *testing.T) {
 	}
 }
 
-// Whoever interrupts the command after that types the same again, with the passphrase of the former root.
+// After an interruption at the very end, the operator repeats the same command with the passphrase of the old
+// root key.
 func TestRepeatingAFinishedRotationChangesNothing(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
 	if err := rotateRoot(h, skipNotification); err != nil {
@@ -278,7 +281,7 @@ func TestRepeatingAFinishedRotationChangesNothing(t *testing.T) {
 	}
 }
 
-// What a home says of its roots and the root that it has change together, whenever a rotation is killed.
+// After a kill at any step of a rotation, bundle.pem and the root key in ca/ match.
 func TestKilledRotationLeavesBundleAndRootKeyConsistent(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
 	oldKey, err := os.ReadFile(h.filePath(fileRootKey))
@@ -312,8 +315,8 @@ func TestKilledRotationLeavesBundleAndRootKeyConsistent(t *testing.T) {
 	}
 }
 
-// The agent of a home may write that the new root counts before the command does, and earlier releases wrote the
-// files one by one.
+// The home's agent may update bundle.pem before the command does, and earlier releases wrote the files one by
+// one.
 func TestRootIsFoundWhereARotationStopped(t *testing.T) {
 	skipIfShort(t)
 	done, began := copyOf(t, homes(t).keeper), Home("")
@@ -337,8 +340,8 @@ func TestRootIsFoundWhereARotationStopped(t *testing.T) {
 	}
 }
 
-// checkRotation fails the test unless a backup brings back a root that counts, and the same rotation, begun again,
-// is completed.
+// checkRotation fails the test unless a backup restores a valid root key, and repeating the rotation
+// completes it.
 func checkRotation(t *testing.T, state string, h Home) {
 	t.Helper()
 	checkBackedUpRoot(t, h, homes(t).node, state)
@@ -353,7 +356,8 @@ func checkRotation(t *testing.T, state string, h Home) {
 	checkBackedUpRoot(t, h, homes(t).node, state+", then completed")
 }
 
-// checkBackedUpRoot fails the test unless a backup brings the root to another node, where it can sign.
+// checkBackedUpRoot fails the test unless the root key from a backup of h can be restored and used on another
+// node.
 func checkBackedUpRoot(t *testing.T, h, node Home, when string) {
 	t.Helper()
 	text := passphrase

@@ -18,7 +18,8 @@ type Theft = secgossip.Theft
 // RecoveryIdentity is a node or client in a Recovery.
 type RecoveryIdentity = secgossip.RecoveryIdentity
 
-// ErrTheft and ErrNoRecords are returned if a Theft does not fit the records of this host.
+// ErrTheft and ErrNoRecords are returned if a Theft does not match the member records that this host has
+// stored.
 var ErrTheft, ErrNoRecords = secgossip.ErrTheft, secgossip.ErrNoRecords
 
 // Recovery holds the plan for a trust list, which restores control after the theft of a keeper.
@@ -31,7 +32,8 @@ type Recovery struct {
 	known *secgossip.Known
 }
 
-// PlanRecovery decides which nodes stay after a theft, by the records of the agent of this home. It changes nothing.
+// PlanRecovery decides which nodes stay trusted after a theft, based on the member records that this home's
+// agent has stored. It changes nothing.
 func (h Home) PlanRecovery(dir StateDir, theft Theft, now time.Time) (*Recovery, error) {
 	files, err := h.ReadFiles(dir)
 	if err != nil {
@@ -64,8 +66,9 @@ type RecoveryOrder struct {
 // RecoveryResult reports the changes that Recovery.Sign has made to the home.
 type RecoveryResult struct{ HasNewClient, HadClient, IsNewKeeper bool }
 
-// Sign signs the trust list with the root key in this home, and delivers it. Then it creates a client if the list has
-// ended the client of this home, and makes this host a keeper if no keeper stays. After an error it can be called again.
+// Sign signs the trust list with the root key in this home, and delivers it. If the list invalidates this
+// home's client, Sign creates a new client. If no keeper stays trusted, it makes this host a keeper. After an
+// error it can be called again.
 func (r *Recovery) Sign(order RecoveryOrder, ask Passphrase) (done RecoveryResult, err error) {
 	root, err := r.home.unlockRoot(r.trust, ask)
 	if err != nil {
@@ -79,7 +82,8 @@ func (r *Recovery) Sign(order RecoveryOrder, ask Passphrase) (done RecoveryResul
 	if err := order.Deliver(list, evictions); err != nil {
 		return done, err
 	}
-	// Certificates have whole seconds. Those that are issued from now on must not seem older than the list.
+	// Certificate times have a resolution of one second. Wait, so that new certificates do not appear older
+	// than the list.
 	time.Sleep(min(time.Until(r.trust.MarkedSince()), time.Second))
 	if !r.hasListedClient() {
 		done.HadClient = homeFileExists(r.home.clientFolder())
@@ -98,7 +102,7 @@ func (r *Recovery) Sign(order RecoveryOrder, ask Passphrase) (done RecoveryResul
 	return done, nil
 }
 
-// hasListedClient reports whether the client of this home counts under the trust list.
+// hasListedClient reports whether this home has a client that is valid under the trust list.
 func (r *Recovery) hasListedClient() bool {
 	text, err := r.home.readToken()
 	if err != nil {
@@ -108,7 +112,8 @@ func (r *Recovery) hasListedClient() bool {
 	return err == nil && token.CheckRevoked(r.trust) == nil && token.NotAfter.After(time.Now())
 }
 
-// EndedKeys returns the issuing keys, and the keys of those tokens, that the trust lists of this host have ended.
+// EndedKeys returns the issuing keys that the stored trust lists have invalidated, and the keys of the given
+// tokens that the lists have invalidated.
 func (h Home) EndedKeys(dir StateDir, tokens []*rpcauth.Token, now time.Time) (ended []ed25519.PublicKey) {
 	trust, err := h.loadTrustWithRevocations(dir, now)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// renewal is what a keeper signs for a node anew.
+// renewal returns a new certificate and credential for request, signed by the keeper by.
 func renewal(t *testing.T, by Home, request pki.NodeRequest) *pki.Issued {
 	t.Helper()
 	trust, err := by.loadTrust()
@@ -72,7 +72,6 @@ func TestRenewedIdentityIsInUseAfterReload(t *testing.T) {
 	}
 }
 
-// A renewal that does not belong to this node leaves everything as it was.
 func TestReloadOfForeignIdentityChangesNothing(t *testing.T) {
 	f := homes(t)
 	loaded, err := f.node.LoadNode(Unlock{}, time.Now())
@@ -144,7 +143,7 @@ func TestReloadOfForeignIdentityChangesNothing(t *testing.T) {
 	}
 }
 
-// reload lets a node take its files as they are now.
+// reload rereads the node's files and puts them into use.
 func reload(n *Node) ([]byte, *pki.Credential, error) {
 	files, err := n.home.ReadFiles(n.home.Inside())
 	if err != nil {

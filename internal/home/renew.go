@@ -10,12 +10,11 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// An agent has its certificate and credential renewed, and keeps them in node/ of its state
-// directory: in the home itself, or beside a home that may be read-only.
+// An agent stores its renewed certificate and credential in node/ of its state directory. That is the home
+// itself, or a separate folder if the home may be read-only.
 
-// KeepRenewed puts a renewed certificate and credential in the place of those in use. They
-// must be valid, and of this home's node and keys. What the bundle says beyond that of the home
-// is kept too.
+// KeepRenewed atomically stores a renewed certificate and credential in dir. They must be valid and have the
+// name and keys of this home's node. New certificates in renewed.Bundle are stored too.
 func (h Home) KeepRenewed(dir StateDir, renewed Files, now time.Time) error {
 	if err := os.MkdirAll(dir.statePath("node"), 0o700); err != nil {
 		return err
@@ -23,7 +22,7 @@ func (h Home) KeepRenewed(dir StateDir, renewed Files, now time.Time) error {
 	return disk.Transact(string(dir), func() ([]disk.File, error) { return h.renewedFiles(dir, renewed, now) })
 }
 
-// renewedFiles checks what KeepRenewed is given, and returns the files that change.
+// renewedFiles verifies the input of KeepRenewed and returns the files to write.
 func (h Home) renewedFiles(dir StateDir, renewed Files, now time.Time) ([]disk.File, error) {
 	files, err := h.ReadFiles(dir)
 	if err != nil {
@@ -46,8 +45,8 @@ func (h Home) renewedFiles(dir StateDir, renewed Files, now time.Time) ([]disk.F
 	return append(changed, disk.File{Name: fileNodeCert, Content: renewed.Certificate}, disk.File{Name: fileNodeCred, Content: renewed.Credential}), nil
 }
 
-// checkSameNode reports whether two credentials, which were verified, are of one node with one pair
-// of keys.
+// checkSameNode returns an error unless two credentials have the same name and keys. It does not verify their
+// signatures.
 func checkSameNode(trust *pki.Trust, one, other []byte) error {
 	a, err := trust.ReadVerified(one)
 	if err != nil {
@@ -63,8 +62,9 @@ func checkSameNode(trust *pki.Trust, one, other []byte) error {
 	return nil
 }
 
-// preferRenewed returns the files with the certificate and credential in dir, if they are of the
-// same node and keys and end later. Others are left there from a home that was here before.
+// preferRenewed returns files with the certificate and credential from dir, if these have the same name and
+// keys and do not expire earlier. Files of another node in dir are leftovers of a previous home, and are
+// ignored.
 func (h Home) preferRenewed(dir StateDir, files Files) Files {
 	certificate, certErr := Home(dir).readNodeFile(fileNodeCert)
 	credential, credErr := Home(dir).readNodeFile(fileNodeCred)
@@ -78,9 +78,9 @@ func (h Home) preferRenewed(dir StateDir, files Files) Files {
 	return Files{files.Bundle, certificate, credential}
 }
 
-// StartTime returns the time by which a start at now judges this home: now, or the end of the
-// node's certificate if that has expired and can still be renewed. The agent has that done before
-// it does anything else.
+// StartTime returns the time at which a starting agent should validate its certificate. That is now, or the
+// expiry time if the certificate has expired but can still be renewed. In the second case the agent renews
+// the certificate before it joins.
 func (h Home) StartTime(dir StateDir, now time.Time) time.Time {
 	files, err := h.ReadFiles(dir)
 	if err != nil {
@@ -88,7 +88,8 @@ func (h Home) StartTime(dir StateDir, now time.Time) time.Time {
 	}
 	end := certificateExpiry(files.Certificate)
 	if trust, err := pki.ParseBundle(files.Bundle); err == nil {
-		// An earlier release, killed between two writes, has left a credential that ends before it.
+		// An earlier release that was killed between two writes may have left a credential that expires
+		// before the certificate.
 		if own, err := trust.ReadVerified(files.Credential); err == nil && own.NotAfter.Before(end) {
 			end = own.NotAfter
 		}
@@ -99,7 +100,8 @@ func (h Home) StartTime(dir StateDir, now time.Time) time.Time {
 	return now
 }
 
-// certificateExpiry returns when the certificate in a PEM text ends; zero if there is none.
+// certificateExpiry returns the expiry time of the first certificate in a PEM text, or the zero time if
+// parsing fails.
 func certificateExpiry(text []byte) time.Time {
 	certs, err := pki.ParseCertificates(text)
 	if err != nil {

@@ -16,19 +16,19 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// ErrNotReplaceable says that the files of a client cannot be replaced now: they are read-only, or
-// another process replaces them.
+// ErrNotReplaceable is returned if a client's files are read-only, are locked by another process, or now
+// belong to another client.
 var ErrNotReplaceable = errors.New("cannot be replaced now")
 
-// ClientFiles are the files of a client while they are renewed. No other process does so
-// meanwhile.
+// ClientFiles is a lock on a client's files, which prevents other processes from renewing them at the same
+// time.
 type ClientFiles struct {
 	home Home
 	lock *os.File
 }
 
-// OpenClientFiles opens them. The error is ErrNotKept. Like the functions below it is no method
-// of Client, because package home exports that.
+// OpenClientFiles locks the client's files for a renewal. Errors wrap ErrNotReplaceable. The functions in
+// this file are not methods, because the public package home exports Client.
 func OpenClientFiles(c *Client) (*ClientFiles, error) {
 	for _, name := range []string{fileClientToken, fileClientCert} {
 		path := c.home.filePath(name)
@@ -51,8 +51,8 @@ func OpenClientFiles(c *Client) (*ClientFiles, error) {
 	return &ClientFiles{c.home, lock}, nil
 }
 
-// isIdentityReplaced reports whether the files have the certificate of another key by now: somebody has enrolled the
-// host again while a program runs on with the former client.
+// isIdentityReplaced reports whether the certificate on disk has a different key than c. That happens if the
+// host is enrolled again while a program still uses the old client.
 func isIdentityReplaced(c *Client) bool {
 	chain, err := os.ReadFile(c.home.filePath(fileClientCert))
 	if err != nil {
@@ -60,16 +60,16 @@ func isIdentityReplaced(c *Client) bool {
 	}
 	certs, err := pki.ParseCertificates(chain)
 	if err != nil {
-		return false // it is damaged, and a renewal mends it
+		return false // the file is damaged, and a renewal repairs it
 	}
 	key, ok := certs[0].PublicKey.(ed25519.PublicKey)
 	return !ok || !key.Equal(c.Key.Public())
 }
 
-// Close lets other processes renew them.
+// Close releases the lock.
 func (f *ClientFiles) Close() { f.lock.Close() }
 
-// Write puts a renewed certificate and token in the place of the former ones.
+// Write atomically replaces the certificate and token files with those of c.
 func (f *ClientFiles) Write(c *Client) error {
 	return disk.Transact(f.home.clientFolder(), func() ([]disk.File, error) {
 		return []disk.File{
@@ -79,8 +79,8 @@ func (f *ClientFiles) Write(c *Client) error {
 	})
 }
 
-// ClientRenewAt returns when to renew a client; see pki.Term.RenewAt. It is the zero time for a token
-// that ends before the certificate: that was made for a shorter time.
+// ClientRenewAt returns when to renew a client. See pki.Term.RenewAt for chance. It returns the zero time if
+// the token expires before the certificate, because such a token was deliberately issued for a shorter time.
 func ClientRenewAt(c *Client, chance float64) time.Time {
 	token, err := inspectToken(c.Token)
 	if err != nil || token.NotAfter.Before(c.Certificate.Leaf.NotAfter) {
@@ -89,14 +89,14 @@ func ClientRenewAt(c *Client, chance float64) time.Time {
 	return pki.TermOf(c.Certificate.Leaf).Until(token.NotAfter).RenewAt(chance)
 }
 
-// ClientSignerRevoked reports whether the keeper that issued the client was revoked, as far as trust
-// knows. The client should then be renewed at once.
+// ClientSignerRevoked reports whether trust contains a revocation of the keeper that issued the client. The
+// client should then be renewed immediately.
 func ClientSignerRevoked(c *Client, trust *pki.Trust) bool {
 	token, err := inspectToken(c.Token)
 	return err == nil && token.SignerRevoked(trust)
 }
 
-// ClientRenewal returns what a client sends to a keeper to be renewed.
+// ClientRenewal returns the signed renewal request that a client sends to a keeper.
 func ClientRenewal(c *Client, now time.Time) ([]byte, error) {
 	token, err := rpcauth.ParseTokenText(c.Token)
 	if err != nil {
@@ -109,7 +109,8 @@ func ClientRenewal(c *Client, now time.Time) ([]byte, error) {
 	return request.Sign(c.Key, c.Trust.Cluster())
 }
 
-// RenewedClient returns the client with what a keeper has answered to that.
+// RenewedClient verifies a keeper's answer to ClientRenewal, and returns a copy of c with the new certificate
+// and token.
 func RenewedClient(c *Client, answer []byte, now time.Time) (*Client, error) {
 	got, err := enroll.ParseAnswer(answer)
 	if err != nil {
@@ -121,8 +122,8 @@ func RenewedClient(c *Client, answer []byte, now time.Time) (*Client, error) {
 	return withRenewedIdentity(c, got.Chain, got.Token, now)
 }
 
-// withRenewedIdentity returns the client with another certificate and token. Both must be valid, have the same name and key,
-// and count under the trust lists that the client holds.
+// withRenewedIdentity returns a copy of c with a new certificate and token. Both must be unexpired, have the
+// client's name and key, and be valid under the client's trust lists.
 func withRenewedIdentity(c *Client, chain [][]byte, token []byte, now time.Time) (*Client, error) {
 	own, err := lockedCertificate(pki.EncodeCertificates(chain), c.Key)
 	if err != nil {
@@ -149,8 +150,8 @@ func withRenewedIdentity(c *Client, chain [][]byte, token []byte, now time.Time)
 	return &renewed, renewed.CheckToken(now)
 }
 
-// RereadClient returns the client with what is in its files now, if that is of the same name and
-// key and ends later: another process may have renewed it. Otherwise it is c.
+// RereadClient picks up a renewal by another process. If the files have the same name and key as c and expire
+// later, it returns a copy of c with their content. Otherwise it returns c.
 func RereadClient(c *Client, now time.Time) *Client {
 	chain, err := os.ReadFile(c.home.filePath(fileClientCert))
 	if err != nil || bytes.Equal(chain, pki.EncodeCertificates(c.Certificate.Certificate)) {

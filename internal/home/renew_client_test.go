@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// renewClient has a keeper sign certificate and token of a client again, as of a later time.
+// renewClient returns a renewed certificate chain and token for c, signed by keeper at the time now.
 func renewClient(t *testing.T, keeper Home, c *Client, now time.Time) (chain [][]byte, token []byte) {
 	t.Helper()
 	by, err := keeper.LoadIssuer(Unlock{}, c.Trust)
@@ -62,7 +62,7 @@ func TestRenewedClientIsInItsFiles(t *testing.T) {
 	if second, err := OpenClientFiles(before); !errors.Is(err, ErrNotReplaceable) {
 		t.Errorf("two renew it at once: %v (%v)", second, err)
 	}
-	if err := os.WriteFile(h.filePath(fileClientToken+".new"), []byte("half"), 0o600); err != nil { // of one that was killed
+	if err := os.WriteFile(h.filePath(fileClientToken+".new"), []byte("half"), 0o600); err != nil { // left by a killed renewal
 		t.Fatal(err)
 	}
 	if err := files.Write(renewed); err != nil {
@@ -79,7 +79,7 @@ func TestRenewedClientIsInItsFiles(t *testing.T) {
 	if entries, err := os.ReadDir(h.filePath("client")); err != nil || len(entries) != 4 {
 		t.Errorf("client/ holds %v (%v)", entries, err)
 	}
-	// A program that runs on finds what another has renewed.
+	// A running program picks up a renewal by another process.
 	if again := RereadClient(before, now); again.Token != renewed.Token {
 		t.Error("the new files are not seen")
 	}
@@ -88,7 +88,7 @@ func TestRenewedClientIsInItsFiles(t *testing.T) {
 	}
 }
 
-// A program may run on with a client whose home was replaced by that of another.
+// A program may still use an old client after the home has received a different client.
 func TestFilesOfAnotherClientAreNotReplaced(t *testing.T) {
 	f := homes(t)
 	h := copyOf(t, f.client)
@@ -102,7 +102,7 @@ func TestFilesOfAnotherClientAreNotReplaced(t *testing.T) {
 	}
 }
 
-// A crash between the two files leaves a client that works.
+// If a crash leaves only one of the two files renewed, the client still works.
 func TestClientWorksWithEitherFileRenewed(t *testing.T) {
 	f := homes(t)
 	now := time.Now().Add(time.Minute)

@@ -11,8 +11,9 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// RenewIssuer signs the issuing key of this keeper again with the root key, which must be in this home. It returns the
-// end of the last certificate. Only keepers of earlier versions lack the certificates for all years.
+// RenewIssuer signs this keeper's issuing key again with the root key, which must be in this home. It returns
+// the expiry time of the last certificate. Only keepers from earlier versions need this, because newer
+// keepers have certificates for all years.
 func (h Home) RenewIssuer(dir StateDir, unlock Unlock, ask Passphrase, now time.Time) (until time.Time, err error) {
 	switch {
 	case !h.HasIssuer():
@@ -43,7 +44,8 @@ func (h Home) RenewIssuer(dir StateDir, unlock Unlock, ask Passphrase, now time.
 	return certs[len(certs)-1].NotAfter, h.replaceFiles(func() ([]disk.File, error) { return []disk.File{{Name: fileIssuerCert, Content: years}}, nil })
 }
 
-// signIssuerCertificates returns the certificates of an issuer for the years to come, in PEM.
+// signIssuerCertificates uses the root key to sign an issuing key's certificates for the coming years, and
+// returns them in PEM.
 func (h Home) signIssuerCertificates(by *pki.Authority, ask Passphrase, now time.Time) ([]byte, error) {
 	root, err := h.issuingAuthority(by.Trust(), Unlock{}, true, ask)
 	if err != nil {
@@ -54,16 +56,16 @@ func (h Home) signIssuerCertificates(by *pki.Authority, ask Passphrase, now time
 	return pki.EncodeCertificates(years.Chain), err
 }
 
-// addCurrentIssuer has trust know the certificate that the issuer of this keeper uses now, for others to
-// learn. The one beside the node's own certificate may be that of the year before. It returns the id of
-// the issuer's key.
+// addCurrentIssuer adds this keeper's current issuer certificate to trust, so that other members receive it.
+// The issuer certificate in the node's own chain may be from the previous year. addCurrentIssuer returns the
+// ID of the issuing key, or zero if the node is not a keeper.
 func (h Home) addCurrentIssuer(trust *pki.Trust, now time.Time) (id [16]byte) {
 	text, err := os.ReadFile(h.filePath(fileIssuerCert))
 	if err != nil {
-		return id // it is no keeper
+		return id // not a keeper
 	}
 	if certs, err := pki.ParseCertificates(text); err == nil {
-		// One that does not verify is reported where the issuer signs.
+		// An invalid certificate is reported later, when the issuer signs.
 		_, _ = trust.AddIssuer(pki.IssuerOfNow(certs, now).Raw, now)
 		copy(id[:], certs[0].SubjectKeyId)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// Whichever of the two files a crash lets through, the node can start.
+// The node can start even if a crash leaves only one of the two renewed files.
 func TestRenewedIdentityIsUsedWhereverItIsKept(t *testing.T) {
 	f := homes(t)
 	for name, elsewhere := range map[string]bool{"in the home": false, "in a state directory": true} {
@@ -63,7 +63,7 @@ func TestRenewedIdentityIsUsedWhereverItIsKept(t *testing.T) {
 	}
 }
 
-// Threat L12: the process that hears the network cannot make this host another node.
+// Threat L12: a compromised network process cannot give this host the identity of another node.
 func TestOnlyARenewalOfThisNodeIsKept(t *testing.T) {
 	f := homes(t)
 	h := copyOf(t, f.node)

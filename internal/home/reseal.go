@@ -12,10 +12,12 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// Reseal seals this node's files with something else, and says what opens them now.
-// Nothing in to makes a new machine key. No agent may be running. Of the keyring the
-// version in use, that of dir, is kept. What was sealed before, and a machine key, is
-// removed; file systems may keep their blocks.
+// Reseal decrypts the node's secret files with from and encrypts them with to. It returns a description of
+// the new secret. If to is the zero value, Reseal creates a new machine key (node/unlock.key). It fails if an
+// agent is running.
+//
+// Only the current version of the keyring, from dir, is kept. The old encrypted files and the old machine key
+// are removed, but the file system may retain their blocks.
 func (h Home) Reseal(dir StateDir, from, to Unlock) (with string, err error) {
 	lock, err := h.Lock()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -56,13 +58,13 @@ func (h Home) Reseal(dir StateDir, from, to Unlock) (with string, err error) {
 		return append(files, opener), err
 	})
 	if err == nil && dir != h.Inside() {
-		// The next agent takes the new one of the home, also should this fail.
+		// Even if this fails, the next agent falls back to the new keyring in the home.
 		err = dir.removeKeyring()
 	}
 	return locker.String(), err
 }
 
-// isInNodeFolder reports whether a file lies in node/, whatever it is called.
+// isInNodeFolder reports whether file is directly in node/, even if the path uses links.
 func (h Home) isInNodeFolder(file string) bool {
 	if file == "" {
 		return false
@@ -72,15 +74,15 @@ func (h Home) isInNodeFolder(file string) bool {
 	return err == nil && nodeErr == nil && os.SameFile(folder, node)
 }
 
-// newLocker returns what is to seal the files, and what becomes of the machine key: a new one takes its place, or
-// none.
+// newLocker returns the locker for the new encryption, and the change to node/unlock.key. That file gets a
+// new machine key, or is removed if to names another secret.
 func (h Home) newLocker(to Unlock) (opener disk.File, locker *keyring.Locker, err error) {
 	opener.Name = fileUnlock
 	if to.Set() {
 		o, err := h.unlockKeys(to)
 		return opener, o.Locker, err
 	}
-	if err := keyring.RemoveTemporary(h.filePath(fileUnlock)); err != nil { // of one that was killed
+	if err := keyring.RemoveTemporary(h.filePath(fileUnlock)); err != nil { // left by a killed reseal
 		return opener, nil, err
 	}
 	temporary := h.filePath(fileUnlock) + ".tmp-reseal"
@@ -94,7 +96,7 @@ func (h Home) newLocker(to Unlock) (opener disk.File, locker *keyring.Locker, er
 	return opener, locker, err
 }
 
-// reencryptFiles returns the sealed files of node/, sealed with something else.
+// reencryptFiles returns the secret files of node/, decrypted with o and encrypted with locker.
 func (h Home) reencryptFiles(dir StateDir, o unlocker, locker *keyring.Locker) (files []disk.File, err error) {
 	add := func(path string, names ...string) error {
 		sealed, err := os.ReadFile(path)
@@ -136,7 +138,7 @@ func (h Home) reencryptFiles(dir StateDir, o unlocker, locker *keyring.Locker) (
 		return nil, err
 	}
 	ring.Keyring().Destroy()
-	// Both versions become the one that reads, which may be the previous one.
+	// Write the readable version, which may be the previous one, to both keyring files.
 	path := from.statePath(fileKeyring)
 	if ring.Recovered() {
 		path = from.statePath(fileKeyringPrevious)

@@ -18,26 +18,25 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// RestoreOrder asks to make a home from a backup.
+// RestoreOrder holds a backup and its passphrase.
 type RestoreOrder struct {
 	From       io.Reader
-	Passphrase []byte // as it was typed or read from a file
+	Passphrase []byte // raw text as typed or read from a file
 }
 
-// RestoreResult says what came back.
+// RestoreResult describes a restored home.
 type RestoreResult struct {
 	Cluster pki.Name
-	Node    pki.Name // empty: the home of a client
+	Node    pki.Name // empty if the home has only a client
 	Made    time.Time
-	Root    bool     // with the root
-	Renewed []string // certificates that had ended, or were about to, in words
-	Ended   bool     // its issuing CA has ended, and only the root could renew that
-	Opener  string   // the path of what opens the files in node/, if settings must name it
+	Root    bool     // the backup contained the root key
+	Renewed []string // descriptions of the expired or overdue certificates that were renewed
+	Ended   bool     // the issuing CA has expired, and renewing it needs the root key
+	Opener  string   // path of the secret that decrypts node/, if the settings must name it
 }
 
-// Restore makes a home at h, with all that a backup holds. A keeper's certificates that have ended
-// since are renewed, for the same keys. It overwrites nothing, and leaves nothing when it fails or
-// ctx ends.
+// Restore creates a home at h from a backup. On a keeper it renews expired and overdue certificates for the
+// same keys. It overwrites nothing. If it fails or ctx is cancelled, it leaves no files.
 func (h Home) Restore(ctx context.Context, order RestoreOrder, now time.Time) (*RestoreResult, error) {
 	if err := errors.Join(h.checkReplaceable(), h.CheckVacant()); err != nil {
 		return nil, err
@@ -74,10 +73,11 @@ func (h Home) Restore(ctx context.Context, order RestoreOrder, now time.Time) (*
 	return restored, nil
 }
 
-// RestoreRoot restores the cluster's root from a backup into this home, which has none. The caller holds LockRoot.
+// RestoreRoot restores only the root key from a backup into this home, which must not have one. The caller
+// must hold LockRoot.
 func (h Home) RestoreRoot(order RestoreOrder) error { return h.restoreRoot(order, false) }
 
-// restoreRoot also writes ca/borrowed if the root is borrowed.
+// restoreRoot implements RestoreRoot. If borrowed is true, it also writes ca/borrowed.
 func (h Home) restoreRoot(order RestoreOrder, borrowed bool) error {
 	trust, err := h.loadTrust()
 	if err != nil {
@@ -110,7 +110,7 @@ func (h Home) restoreRoot(order RestoreOrder, borrowed bool) error {
 	}
 	return h.replaceFiles(func() (all []disk.File, err error) {
 		for _, file := range root {
-			content, err := os.ReadFile(draft.filePath(file.name)) // checkRoot may have written it again
+			content, err := os.ReadFile(draft.filePath(file.name)) // checkRoot may have rewritten the file
 			if err != nil {
 				return nil, err
 			}
@@ -123,8 +123,9 @@ func (h Home) restoreRoot(order RestoreOrder, borrowed bool) error {
 	})
 }
 
-// checkRoot checks that the root in a draft is one of the cluster that counts, by its key. It writes the certificate
-// again: earlier releases, killed while they replaced the root, have left that of the one before.
+// checkRoot checks that the key in a draft is a current root key of the cluster. It also rewrites the
+// certificate, because an earlier release that was killed during a root key replacement may have left the old
+// certificate.
 func (h Home) checkRoot(trust *pki.Trust, passphrase []byte) error {
 	locker, err := keyring.PassphraseTextLocker(passphrase, 0)
 	if err != nil {
@@ -134,7 +135,7 @@ func (h Home) checkRoot(trust *pki.Trust, passphrase []byte) error {
 	root, err := h.openRoot(trust, locker)
 	switch {
 	case errors.Is(err, pki.ErrRootReplaced) && h.HasNextRoot():
-		return nil // the new one has a passphrase of its own
+		return nil // the new root key has a different passphrase
 	case errors.Is(err, pki.ErrRootReplaced), errors.Is(err, pki.ErrMismatch):
 		return &Problem{
 			Err:  fmt.Errorf("the root in the backup is %w as this home, or was replaced", pki.ErrForeign),
@@ -150,7 +151,7 @@ func (h Home) checkRoot(trust *pki.Trust, passphrase []byte) error {
 	return h.replaceFile(fileRootCert, pki.EncodeCertificates([][]byte{root.Certificate(time.Now()).Raw}))
 }
 
-// backupEntry is a file or folder of a backup.
+// backupEntry is a file or folder in a backup.
 type backupEntry struct {
 	name     string
 	isFolder bool
@@ -164,7 +165,8 @@ func wipeEntries(files []backupEntry) {
 	}
 }
 
-// openBackup returns what a backup holds, all of it checked but for what is in the files.
+// openBackup decrypts and parses a backup. It validates the structure of the archive, but not the contents of
+// the files.
 func openBackup(order RestoreOrder) (manifest, []backupEntry, error) {
 	locker, err := keyring.PassphraseTextLocker(order.Passphrase, 0)
 	if err != nil {
@@ -187,7 +189,8 @@ func openBackup(order RestoreOrder) (manifest, []backupEntry, error) {
 	return parseBackup(plain)
 }
 
-// parseBackup reads the archive in a backup. Nothing in it may lead out of the home.
+// parseBackup parses the tar archive of a backup. It rejects links, special files and paths that lead out of
+// the home.
 func parseBackup(plain []byte) (about manifest, files []backupEntry, err error) {
 	archive := tar.NewReader(bytes.NewReader(plain))
 	for {
@@ -224,13 +227,13 @@ func (h Home) unpack(files []backupEntry) error {
 	for _, file := range files {
 		var err error
 		if file.isFolder {
-			file.mode |= 0o700 // we write there
+			file.mode |= 0o700 // the owner must be able to fill the folder
 			err = os.MkdirAll(h.filePath(file.name), 0o700)
 		} else {
 			err = h.writeFile(file.name, file.content, file.mode)
 		}
 		if err == nil {
-			err = os.Chmod(h.filePath(file.name), file.mode) // whatever the umask
+			err = os.Chmod(h.filePath(file.name), file.mode) // overrides the umask
 		}
 		if err != nil {
 			return err

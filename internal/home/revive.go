@@ -13,11 +13,13 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// A backup may be years old. The node certificate of a keeper ends after 90 days, and the certificate of its issuing key
-// after a year. The root key in the backup renews the issuing key, which then renews the node and the client. All keep
-// their keys and their begin, so revocations and trust lists that the backup lacks still apply.
+// A backup may be years old. A keeper's node certificate expires after 90 days, and the certificate of its
+// issuing key after a year. The root key in the backup renews the issuing key, which then renews the node and
+// the client. All keep their keys and their NotBefore time, so revocations and trust lists that the backup
+// lacks still apply.
 
-// renewRestored renews the overdue certificates of a restored keeper. It skips identities that were revoked or ended.
+// renewRestored renews the overdue certificates of a restored keeper. It skips identities that a revocation
+// or a trust list has invalidated.
 func (h Home) renewRestored(restored *RestoreResult, passphrase []byte, now time.Time) error {
 	files, err := h.readFiles()
 	if err != nil {
@@ -33,7 +35,7 @@ func (h Home) renewRestored(restored *RestoreResult, passphrase []byte, now time
 	}
 	restored.Node = raw.Name
 	if !h.HasIssuer() {
-		return nil // a keeper renews the node
+		return nil // an ordinary node is renewed by a keeper later
 	}
 	former, err := h.formerNode(files, earlierTime(raw.NotAfter, now))
 	if err != nil {
@@ -57,7 +59,7 @@ func (h Home) renewRestoredIdentity(restored *RestoreResult, name string, by *pk
 	_, isClient := order.(issue.ClientRenewal)
 	switch {
 	case errors.Is(err, pki.ErrRevoked), errors.Is(err, pki.ErrNotListed), err != nil && isClient:
-		return nil // the rest of the backup is still of use, and a keeper can issue another client
+		return nil // the rest of the backup is still useful, and a keeper can issue a new client
 	case err != nil:
 		return fmt.Errorf("renewing %s: %w", name, err)
 	}
@@ -77,7 +79,7 @@ func earlierTime(a, b time.Time) time.Time {
 	return b
 }
 
-// formerNode verifies the node's credential as it was then.
+// formerNode verifies the node's credential at the past time then, and returns it.
 func (h Home) formerNode(files Files, then time.Time) (*pki.Credential, error) {
 	trust, err := h.parseBundle(files.Bundle)
 	if err != nil {
@@ -132,12 +134,13 @@ func (h Home) renewRestoredIssuer(restored *RestoreResult, trust *pki.Trust, pas
 	return by, nil
 }
 
-// openIssuer is LoadIssuer for a home that a backup has just brought, with what opens its files.
+// openIssuer is like LoadIssuer for a restored home. It uses the unlock secret from the backup, if there is
+// one.
 func (h Home) openIssuer(trust *pki.Trust) (*pki.Authority, error) {
 	if !homeFileExists(h.filePath(fileRestoredUnlock)) {
 		return h.LoadIssuer(Unlock{}, trust)
 	}
-	locker, err := keyring.OpenCredentialLocker(h.filePath(fileRestoredUnlock)) // of either kind
+	locker, err := keyring.OpenCredentialLocker(h.filePath(fileRestoredUnlock)) // accepts a passphrase or an age identity
 	if err != nil {
 		return nil, h.explainFileError(fileRestoredUnlock, err)
 	}
@@ -167,7 +170,8 @@ func (h Home) renewRestoredClient(restored *RestoreResult, by *pki.Authority, no
 		return err
 	}
 	token, _ := rpcauth.ParseTokenText(tokenText) // readToken has parsed it
-	// The issuing key of the client may have expired, so it must not enter the trust of the signer.
+	// Verify with a separate pki.Trust, so that the client's possibly expired issuer is not added to the
+	// signer's trust.
 	past, err := h.loadTrust()
 	if err != nil {
 		return err
@@ -179,7 +183,7 @@ func (h Home) renewRestoredClient(restored *RestoreResult, by *pki.Authority, no
 	return h.renewRestoredIdentity(restored, "client "+string(order.Token.Subject), by, order, now)
 }
 
-// replaceFile writes a file of a draft again, with the mode that it has.
+// replaceFile overwrites a file in a draft and keeps its mode.
 func (h Home) replaceFile(name string, content []byte) error {
 	info, err := os.Stat(h.filePath(name))
 	if err != nil {

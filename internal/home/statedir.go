@@ -16,28 +16,26 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// StateDir is the folder that an agent writes to. It holds state/, runner/ and the
-// keyring in node/. It is the home itself, or another folder: then the agent writes
-// nothing to the home, which may be read-only.
+// StateDir is the path of the folder that an agent writes to. It contains state/, runner/ and the keyring in
+// node/. If it differs from the home, the home may be read-only.
 type StateDir string
 
-// The state directory of the home that a package installs, by the file system hierarchy:
-// it is used when it is there.
+// Standard paths of a packaged installation. InstalledStateDir is the default state directory of
+// InstalledHome, if it exists.
 const (
 	InstalledHome     = "/etc/secgossip"
 	InstalledStateDir = "/var/lib/secgossip"
 )
 
-// StateDir is the state directory of this home. setting is what the operator has named,
-// empty for the default: $STATE_DIRECTORY, which systemd sets for StateDirectory=; or
-// /var/lib/secgossip for /etc/secgossip, if that folder is there; or else the home.
+// StateDir returns the state directory of this home. That is the first of: setting, $STATE_DIRECTORY from
+// systemd, an existing /var/lib/secgossip if the home is /etc/secgossip, and the home itself.
 //
-// A home that has state keeps it, unless the folder that would be used has some too:
-// nothing is forgotten, and no event is run twice, when the default changes under an agent.
+// If the home contains state and the chosen folder does not, StateDir returns the home. A changed default
+// therefore loses no state and runs no event twice.
 func (h Home) StateDir(setting string) StateDir {
 	named := setting
 	if named == "" {
-		// systemd separates several by colons.
+		// systemd separates multiple directories with colons.
 		named, _, _ = strings.Cut(os.Getenv("STATE_DIRECTORY"), ":")
 	}
 	if real, err := h.resolve(); named == "" && err == nil && real == InstalledHome && homeFileExists(InstalledStateDir) {
@@ -56,10 +54,10 @@ func sameFolder(a, b string) bool {
 	return err == nil && otherErr == nil && os.SameFile(first, second)
 }
 
-// Inside is the state directory of a home that holds its own state.
+// Inside returns the home itself as a state directory.
 func (h Home) Inside() StateDir { return StateDir(h) }
 
-// hasState reports whether an agent has left anything in it.
+// hasState reports whether state/ or runner/ contains any file.
 func (d StateDir) hasState() bool {
 	for _, folder := range []string{d.State(), d.Runner()} {
 		if entries, err := os.ReadDir(folder); err == nil && len(entries) > 0 {
@@ -71,25 +69,25 @@ func (d StateDir) hasState() bool {
 
 func (d StateDir) statePath(name string) string { return Home(d).filePath(name) }
 
-// State is the folder for what an agent's network process remembers.
+// State returns the folder with the state of the agent's network process.
 func (d StateDir) State() string { return d.statePath(dirState) }
 
-// Runner is the folder for what an agent's runner remembers. The network process cannot
-// reach it: what is there decides which programs run again.
+// Runner returns the folder with the state of the agent's runner. The network process has no access to it,
+// because its content decides which handlers run again after a restart.
 func (d StateDir) Runner() string { return d.statePath(dirRunner) }
 
-// Socket is the path by which this host asks the agent that uses the folder.
+// Socket returns the path of the Unix socket through which local commands call the agent.
 func (d StateDir) Socket() string { return d.statePath(fileSocket) }
 
-// Keyring are the files of the keyring: the version in use and the one before it.
+// Keyring returns the paths of the current and the previous keyring file.
 func (d StateDir) Keyring() []string {
 	return []string{d.statePath(fileKeyring), d.statePath(fileKeyringPrevious)}
 }
 
-// Private are the folders in it that nobody but the agent may look into.
+// Private returns the paths in the state directory that must be hidden from handlers.
 func (d StateDir) Private() []string { return Home(d).Private() }
 
-// CheckWritable says what to do if it is on a file system that is read-only.
+// CheckWritable returns an error with a hint if the state directory is on a read-only file system.
 func (d StateDir) CheckWritable() error {
 	for _, path := range []string{string(d), d.statePath("node"), d.State()} {
 		if err := checkWritable(path); err != nil {
@@ -103,7 +101,7 @@ func (d StateDir) CheckWritable() error {
 	return nil
 }
 
-// Explain adds to an error of writing there that the disk is full what to do about it.
+// Explain adds a hint to an error about a full disk or an exceeded quota. It returns other errors unchanged.
 func (d StateDir) Explain(err error) error {
 	if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
 		return err
@@ -111,8 +109,8 @@ func (d StateDir) Explain(err error) error {
 	return &Problem{Err: err, Next: disk.Remedy(err)}
 }
 
-// Make makes a state directory outside a home, unless it is there. Others must not be able
-// to write to it. What is in it is as closed as a home is.
+// Make creates a separate state directory with node/ and state/, all with mode 0700. It returns an error if
+// an existing directory is writable by other users.
 func (d StateDir) Make() error {
 	err := os.MkdirAll(string(d), 0o700)
 	if err == nil {
@@ -135,8 +133,8 @@ func (d StateDir) Make() error {
 	return nil
 }
 
-// MakeRunner makes the folder of the runner, unless it is there. It must be ours alone:
-// what is in it decides which programs run again.
+// MakeRunner creates the runner's folder if necessary. An existing folder must be private to the current
+// user, because its content decides which handlers run again.
 func (d StateDir) MakeRunner() error {
 	if err := os.Mkdir(d.Runner(), 0o700); err == nil || !errors.Is(err, fs.ErrExist) {
 		return err
@@ -164,8 +162,8 @@ func (d StateDir) checkRunner() error {
 	return nil
 }
 
-// currentKeyring opens the keyring in use, and says where that is: an agent that has not
-// run yet with this state directory has it in its home.
+// currentKeyring opens the current keyring and returns its location. That is dir, or the home if dir has no
+// usable keyring of this node.
 func (h Home) currentKeyring(dir StateDir, o unlocker, trust *pki.Trust) (*keyring.File, StateDir, error) {
 	if dir == h.Inside() {
 		ring, err := h.openKeyring(dir, o)
@@ -179,7 +177,7 @@ func (h Home) currentKeyring(dir StateDir, o unlocker, trust *pki.Trust) (*keyri
 		ring.Keyring().Destroy()
 	}
 	for _, another := range []error{fs.ErrNotExist, keyring.ErrWrongKey, keyring.ErrDamaged, pki.ErrForeign} {
-		if errors.Is(err, another) { // nobody's, or that of a home that was here before
+		if errors.Is(err, another) { // missing, damaged, or left by a previous home
 			ring, err = h.openKeyring(h.Inside(), o)
 			return ring, h.Inside(), err
 		}
@@ -187,8 +185,8 @@ func (h Home) currentKeyring(dir StateDir, o unlocker, trust *pki.Trust) (*keyri
 	return nil, "", h.explainFileError(fileKeyring, err)
 }
 
-// copyKeyringToStateDir puts the keyring that the home was made with into a state directory that has
-// none of this node's. An agent that keeps its epochs in memory leaves none in the home.
+// copyKeyringToStateDir copies the home's initial keyring to dir, unless dir already has a keyring of this
+// node. If inMemory is true, it also removes the epoch keys from the keyring in the home.
 func (h Home) copyKeyringToStateDir(dir StateDir, o unlocker, trust *pki.Trust, inMemory bool) error {
 	if dir == h.Inside() {
 		return nil
@@ -205,7 +203,7 @@ func (h Home) copyKeyringToStateDir(dir StateDir, o unlocker, trust *pki.Trust, 
 		return err
 	}
 	var left error
-	if inMemory { // first, or a kill would leave them in the home for good
+	if inMemory { // do this first, or a crash would leave the keys in the home forever
 		left = ring.MemoryOnly()
 	}
 	if _, err := keyring.CreateFile(dir.statePath(fileKeyring), o.Locker, ring.Keyring()); err != nil {

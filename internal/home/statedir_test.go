@@ -10,13 +10,13 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// State that is there stays in use when the default changes under an agent.
+// Existing state stays in use when the default state directory changes.
 func TestStateStaysWhereItIs(t *testing.T) {
 	const none, inHome, outside = "", "home", "outside"
 	for _, test := range []struct {
 		name              string
 		setting, variable bool
-		state             []string // who has some
+		state             []string // the folders that contain state
 		want              string
 	}{
 		{"nothing is said", false, false, nil, inHome},
@@ -61,8 +61,8 @@ func TestStateStaysWhereItIs(t *testing.T) {
 	}
 }
 
-// An agent with a state directory of its own writes nothing to its home, and commands
-// find the keyring that it uses.
+// An agent with a separate state directory writes nothing to its home, and commands find the agent's current
+// keyring.
 func TestHomeIsOnlyReadWhereStateIsElsewhere(t *testing.T) {
 	h, dir := copyOf(t, homes(t).keeper), StateDir(filepath.Join(t.TempDir(), "state"))
 	before := snapshotTree(t, string(h))
@@ -118,7 +118,7 @@ func TestHomeIsOnlyReadWhereStateIsElsewhere(t *testing.T) {
 	has("the node that was resealed", load(sealed))
 }
 
-// A state directory outlives homes: what another home has left there is not this node's.
+// A state directory can outlive a home, so it may contain the keyring of another node.
 func TestKeyringOfAnotherHomeIsReplaced(t *testing.T) {
 	dir := StateDir(t.TempDir())
 	if err := dir.Make(); err != nil {
@@ -133,7 +133,7 @@ func TestKeyringOfAnotherHomeIsReplaced(t *testing.T) {
 	}
 }
 
-// With `keyring: memory` no epoch is on disk, wherever the keyring began.
+// With `keyring: memory`, neither the home nor the state directory keeps an epoch key.
 func TestEpochsInMemoryAreGoneFromTheHomeToo(t *testing.T) {
 	h, dir := Home(filepath.Join(t.TempDir(), "home")), StateDir(t.TempDir())
 	if err := errors.Join(dir.Make(), homes(t).keeper.IssueNode(background(), h, NodeOrder{Name: "web-4"}, refuseToAsk, time.Now())); err != nil {

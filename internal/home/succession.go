@@ -12,35 +12,35 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// The root is replaced in steps, and an interrupted rotation goes on when it is begun again:
+// The root key is replaced in four steps. Repeating the command resumes an interrupted replacement.
 //
-//  1. ca/next.key.age is the new root's key, sealed with its own passphrase.
-//  2. bundle.pem says that the old root names the new one. Then the agents hear of it.
-//  3. Once they are ready, an agent hears that the new root has taken the place of the old one.
-//  4. bundle.pem says so too, and ca/ has the new root in the place of the old one: all at once.
+//	1. The new root key is encrypted with its own passphrase and written to ca/next.key.age.
+//	2. The old root key signs the new one. The result is added to bundle.pem and sent to the agents.
+//	3. When all agents are ready, one agent receives the certificate that retires the old root key.
+//	4. One transaction adds that certificate to bundle.pem and replaces the old key in ca/.
 //
-// An agent presents what its callers can verify, so the home must not be ahead of it in step 3: its client could
-// call no agent. The agent of the home may write bundle.pem before step 4: openRoot finds the key that counts.
+// Step 3 must precede step 4. Until step 3, agents present chains from the old root, which the home's client
+// would then reject. The home's agent may update bundle.pem before step 4, so openRoot tries both keys.
 
-// Succession is a new root that is about to take the place of the one in this home, or has.
+// Succession is a replacement of the cluster's root key that is in progress or complete.
 type Succession struct {
 	Trust *pki.Trust
 
 	home Home
-	root *pki.Authority // the new one
+	root *pki.Authority // the new root authority
 }
 
-// SuccessionOrder asks for it.
+// SuccessionOrder holds the parameters of Succeed.
 type SuccessionOrder struct {
-	Trust   *pki.Trust // of a client that has asked an agent: it may know more than the home
-	Root    Passphrase // of the root that is replaced; it is asked for only to name the new one
+	Trust   *pki.Trust // from a client that has contacted an agent; may be newer than bundle.pem
+	Root    Passphrase // passphrase of the old root key, needed only to sign the new key
 	NewRoot Passphrase
 
-	WorkFactor int  // of the new root's passphrase; 0 for the default
-	Again      bool // begin although a root was replaced before, or another one is about to be
+	WorkFactor int  // scrypt work factor for the new passphrase; 0 for the default
+	Again      bool // start a new replacement even if one is complete or was begun elsewhere
 }
 
-// CheckSuccession says what of an order cannot be done, and changes nothing. It asks for no passphrase.
+// CheckSuccession returns an error if Succeed cannot start. It changes nothing and asks for no passphrase.
 func (h Home) CheckSuccession(order SuccessionOrder) error {
 	trust := order.Trust
 	switch {
@@ -58,10 +58,10 @@ func (h Home) CheckSuccession(order SuccessionOrder) error {
 	return nil
 }
 
-// ErrOtherSuccession says that the root is being replaced from another host.
+// ErrOtherSuccession is returned if a root key replacement was started on another host.
 var ErrOtherSuccession = errors.New("begun elsewhere")
 
-// KnownNodes returns the names of the nodes that an agent with this state directory knows.
+// KnownNodes returns the names of the nodes that the agent has stored in dir.
 func (h Home) KnownNodes(dir StateDir, now time.Time) ([]string, error) {
 	trust, err := h.loadTrust()
 	if err != nil {
@@ -72,22 +72,23 @@ func (h Home) KnownNodes(dir StateDir, now time.Time) ([]string, error) {
 	return known.Nodes(), nil
 }
 
-// HasNextRoot reports whether a new root was made here that has not taken the place of the old one yet.
+// HasNextRoot reports whether the home has a new root key that has not replaced the old key yet.
 func (h Home) HasNextRoot() bool { return homeFileExists(h.filePath(fileNextRootKey)) }
 
-// IsSucceeded reports whether nothing is left to do in this home for the last root that was replaced.
+// IsSucceeded reports whether the root key has been replaced, and no step of that replacement remains in this
+// home.
 func (h Home) IsSucceeded(trust *pki.Trust) bool {
 	return trust.IsRootReplaced() && !trust.IsRootChanging() && !h.HasNextRoot()
 }
 
-// Succeed begins to replace the root, or goes on with that. Close ends the use of its key.
+// Succeed starts or resumes the replacement of the root key. The caller must close the result.
 func (h Home) Succeed(order SuccessionOrder, now time.Time) (*Succession, error) {
 	if err := h.CheckSuccession(order); err != nil {
 		return nil, err
 	}
 	s := &Succession{Trust: order.Trust, home: h}
 	if h.IsSucceeded(s.Trust) && !order.Again {
-		var err error // issuers may be left that the new root has yet to sign
+		var err error // the new root key may still have to sign some issuers
 		s.root, err = h.issuingAuthority(s.Trust, Unlock{}, true, order.NewRoot)
 		if errors.Is(err, keyring.ErrWrongKey) {
 			err = &Problem{
@@ -112,7 +113,8 @@ func (h Home) Succeed(order SuccessionOrder, now time.Time) (*Succession, error)
 	}
 	old, err := h.issuingAuthority(s.Trust, Unlock{}, true, order.Root)
 	if errors.Is(err, keyring.ErrWrongKey) && h.IsSucceeded(s.Trust) {
-		// The same order was interrupted when its new root had taken the place of the old one.
+		// The same command may have been interrupted after the new key had replaced the old key. Try the new
+		// passphrase.
 		var resumed error
 		if s.root, resumed = h.issuingAuthority(s.Trust, Unlock{}, true, order.NewRoot); resumed == nil {
 			return s, nil
@@ -134,7 +136,7 @@ func (h Home) Succeed(order SuccessionOrder, now time.Time) (*Succession, error)
 	return s, nil
 }
 
-// signSuccessor has the old root sign the key of the new one.
+// signSuccessor signs the new root key with the old root key, and saves the certificates.
 func (s *Succession) signSuccessor(old *pki.Authority, key *keyring.SigningKey, now time.Time) error {
 	certs, err := old.Successor(key, now)
 	if err != nil {
@@ -151,7 +153,7 @@ func (s *Succession) signSuccessor(old *pki.Authority, key *keyring.SigningKey, 
 	return s.saveSuccession()
 }
 
-// openNextRoot returns the key of the new root, which was made before.
+// openNextRoot decrypts the new root key in ca/next.key.age.
 func (h Home) openNextRoot(order SuccessionOrder) (*keyring.SigningKey, error) {
 	locker, err := passphraseLocker(order.NewRoot)
 	if err != nil {
@@ -169,7 +171,7 @@ func (h Home) openNextRoot(order SuccessionOrder) (*keyring.SigningKey, error) {
 	return key, err
 }
 
-// makeNextRoot makes that key.
+// makeNextRoot creates the new root key and stores it in ca/next.key.age.
 func (h Home) makeNextRoot(order SuccessionOrder) (*keyring.SigningKey, error) {
 	passphrase, err := order.NewRoot()
 	if err != nil {
@@ -188,7 +190,7 @@ func (h Home) makeNextRoot(order SuccessionOrder) (*keyring.SigningKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = keyring.RemoveTemporary(h.filePath(fileNextRootKey)) // of a rotation that was killed
+	err = keyring.RemoveTemporary(h.filePath(fileNextRootKey)) // left by a killed rotation
 	if err == nil {
 		err = errors.Join(keyring.StoreSigningKey(h.filePath(fileNextRootKey), locker, key), disk.SyncFolder(h.filePath("ca")))
 	}
@@ -199,8 +201,8 @@ func (h Home) makeNextRoot(order SuccessionOrder) (*keyring.SigningKey, error) {
 	return key, nil
 }
 
-// Reissue has the new root sign the issuers of these keepers, by the ids of their keys, unless it has. It
-// reports how many it has signed.
+// Reissue signs the issuing keys of keepers with the new root key, and skips keys that are already signed.
+// issuers maps keeper names to key IDs. Reissue returns the number of new certificates.
 func (s *Succession) Reissue(issuers map[pki.Name][16]byte, now time.Time) (count int, err error) {
 	for keeper, id := range issuers {
 		former := s.Trust.IssuerToReissue(keeper, id)
@@ -222,8 +224,8 @@ func (s *Succession) Reissue(issuers map[pki.Name][16]byte, now time.Time) (coun
 // RepeatTrustList signs the trust lists in force with the new root key. It returns nil if that is not necessary.
 func (s *Succession) RepeatTrustList() ([]byte, error) { return s.root.RepeatTrustList() }
 
-// Finish has the new root take the place of the old one, whose key is removed. tell hands the certificates to an
-// agent first.
+// Finish retires the old root key. It first calls tell to send the certificates to an agent, and then
+// replaces the old key in the home with the new key.
 func (s *Succession) Finish(tell func(certificates [][]byte) error, now time.Time) error {
 	if s.Trust.IsRootChanging() {
 		retired, err := s.root.Retire(now)
@@ -251,17 +253,17 @@ func (s *Succession) Finish(tell func(certificates [][]byte) error, now time.Tim
 	})
 }
 
-// Certificates are what all members must have, in DER.
+// Certificates returns the DER certificates that all members need for the replacement.
 func (s *Succession) Certificates() [][]byte { return s.Trust.Issuers() }
 
-// Close ends the use of the new root's key.
+// Close wipes the new root key from memory.
 func (s *Succession) Close() { s.root.Signer().(*keyring.SigningKey).Destroy() }
 
-// saveSuccession writes to the home what the roots have signed.
+// saveSuccession adds the new certificates to the home's bundle.pem.
 func (s *Succession) saveSuccession() error { return s.home.replaceFiles(s.newBundle) }
 
-// newBundle returns the file with what the roots have signed, if that is news for the home. Certificates that are in the state
-// directory alone do not count as known: the home may be copied without that directory.
+// newBundle returns the updated bundle.pem, or nothing if the file is current. It ignores the bundle in the
+// state directory, because the home may be copied without that directory.
 func (s *Succession) newBundle() ([]disk.File, error) {
 	bundle, err := s.home.readBundle()
 	if err != nil {

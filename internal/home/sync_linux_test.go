@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/disktest"
 )
 
-// A power cut could take back what has a name in a folder that is not synced.
+// A power cut could undo a new file whose folder was not synced.
 func TestFailedFolderSyncIsAnError(t *testing.T) {
 	for what, do := range map[string]func(Home) error{
 		"a new home": func(at Home) error {

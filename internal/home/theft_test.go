@@ -13,10 +13,10 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// theft is the cluster of the fixture after the root key has signed a trust list.
+// theft holds the fixture's cluster after the root key has signed a trust list.
 type theft struct {
 	t    *testing.T
-	root *pki.Authority // its trust holds the list
+	root *pki.Authority // its pki.Trust contains the list
 	list []byte
 }
 
@@ -34,8 +34,8 @@ func mustSucceed(t *testing.T, err error) {
 	}
 }
 
-// newTheft signs a list on which the nodes of some homes stay. If isKeeperStolen is set, the list ends the issuing key
-// of web-1.
+// newTheft signs a trust list that keeps the nodes of the given homes. If isKeeperStolen is set, the list
+// invalidates the issuing key of web-1.
 func newTheft(t *testing.T, isKeeperStolen bool, stay ...Home) *theft {
 	keeper := homes(t).keeper
 	trust := must(keeper.loadTrust())
@@ -81,7 +81,7 @@ func (th *theft) acceptNode(h Home, dir StateDir, now time.Time) (*pki.Credentia
 	return node, trust
 }
 
-// acceptKeeper is acceptNode for a keeper whose evictions must count.
+// acceptKeeper is like acceptNode, but also requires that the node's evictions are valid.
 func (th *theft) acceptKeeper(h Home, dir StateDir, now time.Time) *pki.Credential {
 	th.t.Helper()
 	node, trust := th.acceptNode(h, dir, now)
@@ -222,7 +222,7 @@ func TestNodeBecomesAKeeperWithTheSameKeys(t *testing.T) {
 		th, dir := newTheft(t, true, h), h.Inside()
 		former, _ := th.acceptNode(h, dir, now)
 		if hasStateDir {
-			// The state directory holds an identity that ends after the identity of the new keeper.
+			// The state directory contains an identity that expires after the identity of the new keeper.
 			dir = StateDir(t.TempDir())
 			longer := must(th.root.Node(pki.NodeRequest{Name: former.Name, SigningKey: former.SigningKey, AgreementKey: former.AgreementKey, Life: 2 * NodeLife}, now))
 			mustSucceed(t, h.KeepRenewed(dir, Files{Certificate: pki.EncodeCertificates(longer.Chain), Credential: longer.Credential}, now))

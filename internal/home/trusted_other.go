@@ -7,19 +7,19 @@ import (
 	"os"
 )
 
-// OpenTrusted opens a file that decides what this host does. Here it checks
-// nothing: this system's permissions are not those that the check knows.
+// OpenTrusted opens a security-relevant file. It checks nothing on this platform, which has no Unix
+// permissions.
 func OpenTrusted(path string) (*os.File, error) { return os.Open(path) }
 
 func (Home) OtherOwner() (string, bool) { return "", false }
 
 func checkWritable(string) error { return nil }
 
-// checkOurs checks nothing here either.
+// checkOwner checks nothing on this platform.
 func checkOwner(string) error { return nil }
 
-// checkTrusted checks nothing here either.
+// checkTrusted checks nothing on this platform.
 func checkTrusted(string, fs.FileInfo, int) error { return nil }
 
-// mayReplace leaves it to the attempt.
+// checkCanReplace checks nothing on this platform. The write itself reports any error.
 func checkCanReplace(string) error { return nil }

@@ -17,13 +17,13 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// OpenTrusted opens a file that is no secret but decides what this host does:
-// whom it trusts, which programs it runs. It must be a regular file of ours or
-// root's that nobody else can write to, in a folder in which nobody else can put
-// another in its place. The error is keyring.ErrPermissions with the fix, or the
-// operating system's.
+// OpenTrusted opens a public file that must be protected from modification, such as the trust bundle or the
+// settings. It must be a regular file. The file and its folder must belong to root or the current user, and
+// other users must be unable to change or replace it. Otherwise the error wraps keyring.ErrPermissions and
+// includes the fix.
 //
-// Threat L06: the file is judged by its descriptor, and that is what is read.
+// Threat L06: OpenTrusted checks the open descriptor, so the file cannot be swapped between the check and the
+// read.
 func OpenTrusted(path string) (*os.File, error) {
 	folders := []string{filepath.Dir(path)}
 	if real, err := filepath.EvalSymlinks(path); err == nil && filepath.Dir(real) != folders[0] {
@@ -38,7 +38,7 @@ func OpenTrusted(path string) (*os.File, error) {
 			return nil, err
 		}
 	}
-	// O_NONBLOCK: a pipe by this name must not make us wait.
+	// O_NONBLOCK prevents a named pipe from blocking the open.
 	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, err
@@ -57,8 +57,9 @@ func OpenTrusted(path string) (*os.File, error) {
 	return file, nil
 }
 
-// checkTrusted is the rule. In a folder with the sticky bit, such as /tmp, only
-// the owner of a file can put another in its place.
+// checkTrusted returns an error unless the file belongs to root or to the user self, and only its owner can
+// write to it. It accepts a writable folder with the sticky bit, such as /tmp, because other users cannot
+// replace files there.
 func checkTrusted(path string, info fs.FileInfo, self int) error {
 	owner := int(info.Sys().(*syscall.Stat_t).Uid)
 	if owner != 0 && self == 0 {
@@ -74,7 +75,8 @@ func checkTrusted(path string, info fs.FileInfo, self int) error {
 	return nil
 }
 
-// OtherOwner is the user that a home of root's commands belongs to, if that is not root.
+// OtherOwner returns the name of the home's owner if this process runs as root and the home belongs to
+// another user. The name is suitable for `sudo -u`.
 func (h Home) OtherOwner() (name string, ok bool) {
 	info, err := os.Stat(string(h))
 	if err != nil || os.Geteuid() != 0 || info.Sys().(*syscall.Stat_t).Uid == 0 {
@@ -87,16 +89,16 @@ func (h Home) OtherOwner() (name string, ok bool) {
 	return "'#" + id + "'", true
 }
 
-// checkWritable says so if a folder is on a file system that is read-only.
+// checkWritable returns an error if path is on a read-only file system.
 func checkWritable(path string) error {
 	const write = 2 // W_OK
 	if err := syscall.Access(path, write); errors.Is(err, syscall.EROFS) {
 		return err
 	}
-	return nil // others say themselves who may not write where
+	return nil // a permission error is reported by the write itself
 }
 
-// checkOwner says whose a file is, if it is another user's.
+// checkOwner returns an error if the file belongs to a user other than the current user.
 func checkOwner(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -108,7 +110,7 @@ func checkOwner(path string) error {
 	return nil
 }
 
-// checkCanReplace reports why a file cannot be replaced by another.
+// checkCanReplace returns an error if this process may not replace files in the folder of path.
 func checkCanReplace(path string) error {
 	const writeAndSearch = 2 | 1 // W_OK, X_OK
 	return syscall.Access(filepath.Dir(path), writeAndSearch)

@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// fakeFileInfo is a file's state for checkTrusted.
+// fakeFileInfo is an fs.FileInfo with a given mode and owner.
 type fakeFileInfo struct {
 	fs.FileInfo
 	mode  fs.FileMode
@@ -25,7 +25,7 @@ func (i fakeFileInfo) Mode() fs.FileMode { return i.mode }
 func (i fakeFileInfo) IsDir() bool       { return i.mode.IsDir() }
 func (i fakeFileInfo) Sys() any          { return &syscall.Stat_t{Uid: i.owner} }
 
-// folder is one in which nobody else can write, whatever the umask.
+// folder returns a temporary folder that other users cannot write to, regardless of the umask.
 func folder(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -40,7 +40,7 @@ func TestTrustedFilesAreWritableOnlyByRootOrCurrentUser(t *testing.T) {
 	tests := []struct {
 		name string
 		info fakeFileInfo
-		want string // the fix; none when it is to be trusted
+		want string // expected fix in the error; empty if the file is trusted
 	}{
 		{"ours", fakeFileInfo{mode: 0o644, owner: self}, ""},
 		{"ours alone", fakeFileInfo{mode: 0o600, owner: self}, ""},
@@ -90,7 +90,7 @@ func TestTrustedFileMustBeRegular(t *testing.T) {
 	}
 }
 
-// A link is as safe as what it leads to and where that is.
+// OpenTrusted also checks the folder of a link's target.
 func TestLinkIntoWorldWritableFolderIsRefused(t *testing.T) {
 	dir := folder(t)
 	open, file, link := filepath.Join(dir, "open"), filepath.Join(dir, "open", "file"), filepath.Join(dir, "link")

@@ -10,25 +10,25 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// Unlock says what opens and seals the sealed files of a node. Without a word it
-// is what the service manager hands over, if it does, and else the machine key.
-// It names files: a secret itself is in no setting.
+// Unlock names the file with the secret that encrypts a node's keys. The zero value selects the systemd
+// credential if there is one, and otherwise the machine key in node/unlock.key. Unlock contains only paths,
+// so that no secret appears in the settings.
 type Unlock struct {
-	PassphraseFile string // holds a passphrase on one line
-	IdentityFile   string // holds an age identity
+	PassphraseFile string // file with a passphrase on one line
+	IdentityFile   string // file with an age identity
 }
 
-// The settings, and what a service manager hands over.
+// Names of the unlock settings and of the systemd credential.
 const (
 	unlockPassphrase = "unlock-passphrase-file"
 	unlockIdentity   = "unlock-identity-file"
 
-	// credentialName is the file in $CREDENTIALS_DIRECTORY, which systemd sets to a
-	// folder for LoadCredential= and LoadCredentialEncrypted=.
+	// credentialName is the name of the unlock secret in $CREDENTIALS_DIRECTORY. systemd creates that folder
+	// for LoadCredential= and LoadCredentialEncrypted=.
 	credentialName = "secgossip.unlock"
 )
 
-// Check reports what is wrong with the settings as such.
+// Check returns an error if both files are set or a path is "-". It does not read the files.
 func (u Unlock) Check() error {
 	var problems []error
 	if u.PassphraseFile != "" && u.IdentityFile != "" {
@@ -42,10 +42,11 @@ func (u Unlock) Check() error {
 	return errors.Join(problems...)
 }
 
-// Set reports whether a setting says what opens the files.
+// Set reports whether u names a file.
 func (u Unlock) Set() bool { return u != Unlock{} }
 
-// Private are the files and folders outside a home that hold what opens it.
+// Private returns the existing unlock files and the systemd credentials folder, which must be hidden from
+// handlers.
 func (u Unlock) Private() []string {
 	var paths []string
 	for _, path := range []string{u.PassphraseFile, u.IdentityFile, os.Getenv("CREDENTIALS_DIRECTORY")} {
@@ -56,7 +57,7 @@ func (u Unlock) Private() []string {
 	return paths
 }
 
-// credentialPath is the path of what the service manager hands over; empty if nothing.
+// credentialPath returns the path of the unlock secret that systemd provides, or "" if there is none.
 func credentialPath() string {
 	folder := os.Getenv("CREDENTIALS_DIRECTORY")
 	if path := filepath.Join(folder, credentialName); folder != "" && homeFileExists(path) {
@@ -65,15 +66,15 @@ func credentialPath() string {
 	return ""
 }
 
-// unlocker opens a node's sealed files.
+// unlocker decrypts a node's secret files, and records where its secret came from.
 type unlocker struct {
 	*keyring.Locker
-	path         string // the file that it was made of
-	description  string // the same, and what says so
-	isMachineKey bool   // the machine key, for want of anything else
+	path         string // file that contains the secret
+	description  string // the file and the setting that selected it, for error messages
+	isMachineKey bool   // the secret is the default, node/unlock.key
 }
 
-// unlockKeys opens what opens the node's sealed files.
+// unlockKeys reads the secret that u selects and returns an unlocker for the node's secret files.
 func (h Home) unlockKeys(u Unlock) (unlocker, error) {
 	if err := u.Check(); err != nil {
 		return unlocker{}, fmt.Errorf("%w: %w", keyring.ErrForeign, err)
@@ -113,17 +114,18 @@ func (h Home) unlockMachine() (unlocker, error) {
 	return unlocker{locker, h.filePath(fileUnlock), fileUnlock + ", for no setting says otherwise", true}, nil
 }
 
-// What to do when it is not the files that are wrong.
+// Hints for errors that a wrong unlock secret causes.
 const (
 	otherUnlockHint = "if its files are sealed with something else, name that by --" + unlockPassphrase + " or --" + unlockIdentity
 	resealHint      = "name what the node's files were sealed with by --" + unlockPassphrase + " or --" + unlockIdentity +
 		"; `secgossip keys reseal` seals them with something else"
 )
 
-// unlockFileError says what to do about a file that a setting names.
+// unlockFileError adds a hint to an error from reading the unlock secret. chosen names the setting that
+// selected the file.
 func unlockFileError(chosen string, err error) error {
 	if errors.Is(err, keyring.ErrLockedMemory) {
-		return err // it says itself which limit to raise
+		return err // the error already names the limit to raise
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w: %w", ErrMissing, err)
@@ -131,8 +133,8 @@ func unlockFileError(chosen string, err error) error {
 	return &Problem{Err: fmt.Errorf("%s: %w", chosen, err), Next: resealHint}
 }
 
-// explainSealed is explain for a sealed file: when it does not open, it may be the
-// opener that is wrong.
+// explainSealed is like explainFileError, for an encrypted file. If decryption failed, the error names the
+// unlock secret that was tried.
 func (h Home) explainSealed(o unlocker, name string, err error) error {
 	if !errors.Is(err, keyring.ErrWrongKey) {
 		return h.explainFileError(name, err)

@@ -16,7 +16,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// unlockFile is a file outside of every home.
+// unlockFile writes text to a secret file outside any home, and returns its path.
 func unlockFile(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "unlock")
@@ -26,7 +26,7 @@ func unlockFile(t *testing.T, text string) string {
 	return path
 }
 
-// setSystemdCredential makes path what the service manager hands over.
+// setSystemdCredential provides the content of path as the systemd credential.
 func setSystemdCredential(t *testing.T, path string) {
 	t.Helper()
 	folder := t.TempDir()
@@ -40,10 +40,10 @@ func setSystemdCredential(t *testing.T, path string) {
 	t.Setenv("CREDENTIALS_DIRECTORY", folder)
 }
 
-// classicIdentity is what age-keygen wrote once. It opens nothing but these tests'.
+// classicIdentity is an X25519 identity from age-keygen that is used only in these tests.
 const classicIdentity = "AGE-SECRET-KEY-1DR3SG3E3LE9QKMFWATUD5TUGS9QGQW0YL7LNTFYL5H9D3KCW457SW69PY6"
 
-// unlockMethods are the ways to seal a home, and what opens it then.
+// unlockMethods returns one Unlock for each kind of secret.
 func unlockMethods(t *testing.T) map[string]Unlock {
 	t.Helper()
 	hybrid := filepath.Join(t.TempDir(), "unlock")
@@ -75,8 +75,8 @@ func reseal(t *testing.T, h Home, from, to Unlock) {
 	}
 }
 
-// Each way to seal opens with itself, with what the service manager hands over
-// instead, and with nothing else; and a keyring that is sealed again stays so.
+// A node unlocks with its own secret, from a setting or from systemd, and with no other secret. That still
+// holds after the keyring is saved again.
 func TestNodeUnlocksOnlyWithItsOwnSecret(t *testing.T) {
 	skipIfShort(t)
 	all := unlockMethods(t)
@@ -106,14 +106,13 @@ func TestNodeUnlocksOnlyWithItsOwnSecret(t *testing.T) {
 		if err := loadBy(h, Unlock{}); err != nil {
 			t.Errorf("%s, handed over by the service manager: %v", name, err)
 		}
-		t.Setenv("CREDENTIALS_DIRECTORY", t.TempDir()) // of a service that is handed something else
+		t.Setenv("CREDENTIALS_DIRECTORY", t.TempDir()) // a service with other credentials
 		if err := loadBy(h, Unlock{}); err == nil {
 			t.Errorf("%s: opened with nothing", name)
 		}
 	}
 }
 
-// A setting counts, whatever is handed over.
 func TestSettingComesBeforeTheCredential(t *testing.T) {
 	h, to := copyOf(t, homes(t).node), unlockMethods(t)["classic"]
 	reseal(t, h, Unlock{}, to)
@@ -128,7 +127,6 @@ func TestSettingComesBeforeTheCredential(t *testing.T) {
 	}
 }
 
-// Whoever is not let in is told by which file, which key, and who chose it.
 func TestWrongUnlockErrorNamesFileAndSetting(t *testing.T) {
 	all, h := unlockMethods(t), copyOf(t, homes(t).node)
 	for name, want := range map[string]string{"passphrase": unlockPassphrase, "classic": unlockIdentity} {
@@ -160,7 +158,6 @@ func TestWrongUnlockErrorNamesFileAndSetting(t *testing.T) {
 	}
 }
 
-// What cannot be sealed anew stays as it is.
 func TestFailedResealChangesNothing(t *testing.T) {
 	all := unlockMethods(t)
 	for name, test := range map[string]struct {
@@ -220,7 +217,7 @@ func TestResealFailsWhileAgentRuns(t *testing.T) {
 	}
 }
 
-// What is no secret stays the very same file, and secrets stay ours alone.
+// Public files stay unchanged. Secret files are encrypted again and keep mode 0600.
 func TestResealReencryptsAllSecretFiles(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
 	state := snapshotTree(t, h.filePath("node"))
@@ -254,7 +251,7 @@ func namesOf(tree map[string]string) []string {
 	return names
 }
 
-// A keeper's epochs are still there after it was told to keep none.
+// A keeper refuses `keyring: memory`, and its keyring stays unchanged.
 func TestKeeperKeepsItsEpochsOnDisk(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
 	before := snapshotTree(t, string(h))
@@ -286,9 +283,9 @@ func TestNodeInMemoryUsesTheEpochsOfItsHomeOnce(t *testing.T) {
 	}
 }
 
-// An agent that is killed, or fails, as it moves to a state directory leaves no epoch in the home.
+// If the agent fails while it copies the keyring to the state directory, no epoch key may remain in the home.
 func TestEpochsInMemoryLeaveTheHomeFirst(t *testing.T) {
-	h, dir := copyOf(t, homes(t).node), StateDir(t.TempDir()) // without the folder of the keyring
+	h, dir := copyOf(t, homes(t).node), StateDir(t.TempDir()) // node/ is missing there, so the copy fails
 	if _, err := h.LoadNodeThen(dir, Unlock{}, true, nil, time.Now()); err == nil {
 		t.Fatal("the keyring was written to a folder that is not there")
 	}
@@ -302,8 +299,7 @@ func TestEpochsInMemoryLeaveTheHomeFirst(t *testing.T) {
 	}
 }
 
-// One passphrase for hosts of two clusters: what it opens may be the wrong one's all
-// the same.
+// If two clusters share an unlock secret, a keyring can be decrypted and still belong to the wrong cluster.
 func TestKeyringOfAnotherClusterIsRefusedThoughItOpens(t *testing.T) {
 	ours, theirs := copyOf(t, homes(t).keeper), copyOf(t, homes(t).foreign)
 	shared := unlockMethods(t)["classic"]
@@ -311,7 +307,7 @@ func TestKeyringOfAnotherClusterIsRefusedThoughItOpens(t *testing.T) {
 	reseal(t, theirs, Unlock{}, shared)
 	copyFile(t, ours, theirs, fileKeyring)
 	wantHint(t, loadBy(ours, shared), pki.ErrForeign, "copy one whole home here")
-	// A host of our own cluster has the same epochs.
+	// The keyring of another host in the same cluster is valid.
 	other := copyOf(t, homes(t).node)
 	reseal(t, other, Unlock{}, shared)
 	copyFile(t, ours, other, fileKeyring)

@@ -26,7 +26,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// serveBounded serves handler, without TLS so that a test can write by hand.
+// serveBounded serves handler with limits but without TLS, so that a test can write raw requests.
 func serveBounded(t *testing.T, handler http.Handler, body, stall time.Duration) (addr string) {
 	t.Helper()
 	server := &http.Server{Handler: withLimits(handler, body, stall), Protocols: plaintextProtocols(true)}
@@ -37,7 +37,7 @@ func serveBounded(t *testing.T, handler http.Handler, body, stall time.Duration)
 	return listener.Addr().String()
 }
 
-// plaintextProtocols is HTTP/2, and HTTP/1.1 if asked for, without TLS.
+// plaintextProtocols returns unencrypted HTTP/2 and, if http1 is true, HTTP/1.1.
 func plaintextProtocols(http1 bool) *http.Protocols {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(http1)
@@ -52,7 +52,7 @@ func dialBounded(t *testing.T, handler http.Handler, body, stall time.Duration) 
 	return conn
 }
 
-// Threat N08: a caller that promises a body and does not send it.
+// Threat N08: a caller announces a body and does not send it.
 func TestABodyThatDoesNotComeIsNotWaitedFor(t *testing.T) {
 	result := make(chan error, 1)
 	conn := dialBounded(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -65,18 +65,18 @@ func TestABodyThatDoesNotComeIsNotWaitedFor(t *testing.T) {
 	}
 }
 
-// The same when the handler refuses without reading: net/http reads the rest.
+// If the handler does not read the body, net/http reads it, and that read must time out too.
 func TestUnreadBodyAlsoTimesOut(t *testing.T) {
 	conn := dialBounded(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusUnauthorized)
 	}), 20*time.Millisecond, time.Minute)
 	io.WriteString(conn, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 100\r\n\r\nonly this")
-	if _, err := io.ReadAll(conn); err != nil { // ends when the server closes
+	if _, err := io.ReadAll(conn); err != nil { // returns when the server closes the connection
 		t.Errorf("got %v, want an answer and the end", err)
 	}
 }
 
-// writeUntilError is a handler that fills whatever its reader has.
+// writeUntilError returns a handler that writes until a write fails, and sends the error to result.
 func writeUntilError(result chan<- error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		for {
@@ -98,7 +98,7 @@ func TestAReaderThatStopsIsNotWaitedFor(t *testing.T) {
 	}
 }
 
-// By HTTP/2 the connection lives on: only this stream is at its window's end.
+// With HTTP/2, the connection stays usable while one stream's flow-control window is exhausted.
 func TestAStreamThatIsNotReadIsNotWaitedFor(t *testing.T) {
 	result := make(chan error, 1)
 	addr := serveBounded(t, writeUntilError(result), time.Minute, 20*time.Millisecond)
@@ -114,7 +114,7 @@ func TestAStreamThatIsNotReadIsNotWaitedFor(t *testing.T) {
 	}
 }
 
-// deadlineRecorder is a response writer that only notes what it is told.
+// deadlineRecorder is a response writer that records the deadlines that are set on it.
 type deadlineRecorder struct {
 	http.ResponseWriter
 	write []time.Time
@@ -132,7 +132,7 @@ func (d *deadlineRecorder) SetWriteDeadline(at time.Time) error {
 func (d *deadlineRecorder) Write(p []byte) (int, error) { return len(p), nil }
 func (d *deadlineRecorder) Flush()                      {}
 
-// A stream may be silent for days: between two messages there is no deadline.
+// A stream may be idle for days, so there must be no deadline between two messages.
 func TestAPauseBetweenMessagesIsNoStall(t *testing.T) {
 	d := &deadlineRecorder{}
 	w := &timedWriter{ResponseWriter: d, control: http.NewResponseController(d), stall: time.Minute}
@@ -148,7 +148,7 @@ func TestAPauseBetweenMessagesIsNoStall(t *testing.T) {
 	}
 }
 
-// Else the deadline of the body would end the stream that is its answer.
+// Otherwise the read deadline of the request would end a streaming response.
 func TestTheDeadlineOfABodyEndsWithIt(t *testing.T) {
 	d := &deadlineRecorder{}
 	r := httptest.NewRequest(http.MethodPost, "/", strings.NewReader("a request"))
@@ -163,7 +163,7 @@ func TestTheDeadlineOfABodyEndsWithIt(t *testing.T) {
 	}), time.Minute, time.Minute).ServeHTTP(d, r)
 }
 
-// Only what carries a payload may be large.
+// Only calls that carry a payload may exceed MaxRequest.
 func TestBodiesHaveTheLimitOfTheirCall(t *testing.T) {
 	for path, most := range map[string]int64{
 		secgossipv1connect.AgentServiceFireEventProcedure:    maxLargeRequestSize,
@@ -183,7 +183,7 @@ func TestBodiesHaveTheLimitOfTheirCall(t *testing.T) {
 	}
 }
 
-// newLargeRequest is a large request of a client.
+// newLargeRequest returns a request from the given client that is larger than MaxRequest.
 func newLargeRequest(client byte) *http.Request {
 	r := httptest.NewRequest(http.MethodPost, secgossipv1connect.AgentServiceFireEventProcedure, bytes.NewReader(make([]byte, MaxRequest+1000)))
 	key := make(ed25519.PublicKey, ed25519.PublicKeySize)
@@ -192,12 +192,12 @@ func newLargeRequest(client byte) *http.Request {
 	return r
 }
 
-// Threat C10: however many clients send payloads at once, few are in memory, and few of
-// them of one client. The others wait, and hear that there are too many.
+// Threat C10: the number of large requests in memory is limited, in total and per client. Further requests
+// wait and then receive an error.
 func TestFewLargeRequestsAreHeldAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
-		var reading, refused [3]atomic.Int32 // by client
+		var reading, refused [3]atomic.Int32 // indexed by client
 		handler := withLimits(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			client := callerOf(r)[0]
 			first, err := io.ReadFull(r.Body, make([]byte, MaxRequest))
@@ -245,7 +245,7 @@ func TestFewLargeRequestsAreHeldAtOnce(t *testing.T) {
 		}
 		call(0, 1)
 		call(2, 1)
-		close(release) // they have their turns now
+		close(release) // the two waiting requests now get slots
 		all.Wait()
 		if refused[0].Load() != rest+5 || refused[2].Load() != 1 {
 			t.Error("one that came when there was room was refused")
@@ -253,7 +253,6 @@ func TestFewLargeRequestsAreHeldAtOnce(t *testing.T) {
 	})
 }
 
-// Whoever has no turn, and waits for none, is forgotten.
 func TestLimiterRemovesIdleClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		turns := newLargeRequestLimiter()

@@ -17,32 +17,32 @@ import (
 
 const (
 	dialTimeout = 5 * time.Second
-	// maxResponse is the longest response message in bytes: 4,096 members with 4 KiB
-	// of tags each.
+	// maxResponse limits a response message in bytes. It fits 4,096 members with 4 KiB of tags each.
 	maxResponse = 20 << 20
 )
 
-// Client calls one agent. Close it to end its connections.
+// Client is an RPC client for one agent. Call Close to release its connections.
 type Client struct {
 	secgossipv1connect.AgentServiceClient
-	// Renew, unless nil, is called when the agent asks to have certificate and token
-	// renewed at once. It must not wait. Set it before the first call.
+	// Renew, if not nil, is called when the agent asks the client to renew its certificate and token
+	// immediately. It must not block. Set it before the first call.
 	Renew func()
-	// CheckResponse, unless nil, is shown each answer before the caller gets it. An error takes the place of the
-	// answer. Set it before the first call.
+	// CheckResponse, if not nil, inspects each HTTP response before the caller receives it. If it returns an
+	// error, the call fails with that error. Set it before the first call.
 	CheckResponse func(*http.Request, *http.Response) error
 
 	transport   switchingTransport
 	connections connectionSet
 }
 
-// transport is an *http.Transport, or several.
+// transport is the part of http.Transport that Client needs. seriesTransport implements it too.
 type transport interface {
 	http.RoundTripper
 	CloseIdleConnections()
 }
 
-// switchingTransport sends requests by the newest of several transports.
+// switchingTransport sends requests through the current transport, which Client.Reconnect replaces. It also
+// calls the client's Renew and CheckResponse hooks.
 type switchingTransport struct {
 	*atomic.Pointer[transport]
 	newTransport func() transport
@@ -69,16 +69,16 @@ func (l switchingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-// NewClient returns a client for the agent at addr, "HOST:PORT". config comes
-// from pki.Trust.ClientTLS. token is asked for the text of the token at each
-// call. Nothing is dialled before the first call, whose context bounds it all.
+// NewClient returns a client for the agent at addr (HOST:PORT). config comes from pki.Trust.ClientTLS. The
+// client calls token for each request to get the bearer token. It connects at the first call, within the
+// deadline of that call's context.
 func NewClient(config *tls.Config, addr string, token func() string) *Client {
 	config = config.Clone()
 	config.NextProtos = []string{"h2"}
 	return newClient("https://"+addr, func(dial dialFunc) transport { return newSeriesTransport(config, dial) }, bearerTokenInterceptor(token))
 }
 
-// newClient returns a client that sends its calls to a URL by the transports that next makes.
+// newClient returns a client for url. It calls next to create a transport, initially and at each Reconnect.
 func newClient(url string, next func(dialFunc) transport, with ...connect.ClientInterceptor) *Client {
 	c := &Client{connections: connectionSet{open: make(map[*connection]struct{})}}
 	c.transport = switchingTransport{new(atomic.Pointer[transport]), func() transport { return next(c.connections.dialAgent) }, c}
@@ -101,34 +101,34 @@ func newTransport(config *tls.Config, dial dialFunc) *http.Transport {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP2(true)
 	return &http.Transport{
-		// No Proxy: a variable of the environment must not decide who sees us.
+		// Proxy stays nil, so that environment variables cannot redirect the connection.
 		DialTLSContext:         dialer{config: config, dial: dial}.DialTLS,
 		Protocols:              protocols,
 		IdleConnTimeout:        idleTimeout,
 		DisableCompression:     true,
 		MaxResponseHeaderBytes: maxHeader,
 		HTTP2: &http.HTTP2Config{
-			SendPingTimeout: bodyTimeout, // an agent that died is noticed within 20 s
+			SendPingTimeout: bodyTimeout, // with PingTimeout, detects a dead agent within 20 s
 			PingTimeout:     bodyTimeout,
 		},
 	}
 }
 
-// Reconnect has later calls use another connection, where the certificate in force is shown: an
-// agent answers no call on a connection whose certificate has expired. The former one ends when it
-// is idle for a while.
+// Reconnect makes later calls use a new connection, which presents the current certificate. Call it after a
+// renewal, because an agent rejects calls on a connection whose certificate has expired. The old connection
+// is closed after the idle timeout.
 func (c *Client) Reconnect() {
 	next := c.transport.newTransport()
 	c.transport.Store(&next)
 }
 
-// Close ends all connections, and the calls that are under way.
+// Close closes all connections and aborts the calls in progress.
 func (c *Client) Close() {
-	(*c.transport.Load()).CloseIdleConnections() // which says goodbye
+	(*c.transport.Load()).CloseIdleConnections() // closes idle connections gracefully
 	c.connections.close()
 }
 
-// bearerTokenInterceptor adds the token to each call.
+// bearerTokenInterceptor adds the token to the Authorization header of each call.
 func bearerTokenInterceptor(token func() string) connect.ClientInterceptor {
 	return func(next connect.ClientFunc) connect.ClientFunc {
 		return func(ctx context.Context, spec connect.Spec) (connect.ClientStream, error) {
@@ -140,7 +140,7 @@ func bearerTokenInterceptor(token func() string) connect.ClientInterceptor {
 	}
 }
 
-// rejectRedirect: an agent sends nobody elsewhere, and a token goes nowhere else.
+// rejectRedirect rejects redirects, so that the token is never sent to another server.
 func rejectRedirect(*http.Request, []*http.Request) error {
 	return errors.New("the agent answered with a redirect")
 }

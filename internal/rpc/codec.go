@@ -5,11 +5,11 @@ import (
 	"connectrpc.com/connect/v2/connectproto"
 )
 
-// codecs returns protobuf and a strict JSON.
+// codecs returns the option that installs the protobuf codec and a strict JSON codec.
 //
-// Connect's own JSON drops unknown fields, so that {"dryrun": true} would rotate
-// the keys. Ours refuses them, and writes names as agent.proto and the commands
-// spell them, zero values included, so that scripts find every field.
+// Connect's default JSON codec ignores unknown fields, so the misspelled {"dryrun": true} would really rotate
+// the keys. This codec rejects unknown fields. It writes the field names of agent.proto and includes zero
+// values, so that scripts find every field.
 func codecs() connecthttp.Option {
 	json := connectproto.NewJSONCodec()
 	json.UnmarshalOptions.DiscardUnknown = false

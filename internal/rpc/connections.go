@@ -11,10 +11,11 @@ import (
 	"github.com/secgossip/secgossip/internal/sockets"
 )
 
-// ErrClosed says that the client was closed.
+// ErrClosed is returned by calls on a closed Client.
 var ErrClosed = errors.New("the client is closed")
 
-// connectionSet are those that a client has open. They end with it: an agent allows each client few.
+// connectionSet tracks the open connections of a client, so that Close can close all of them. This matters
+// because an agent limits the connections per client.
 type connectionSet struct {
 	mu        sync.Mutex
 	open      map[*connection]struct{}
@@ -26,7 +27,7 @@ type connection struct {
 	set *connectionSet
 }
 
-// dialAgent opens a connection. The error is ErrClosed after close.
+// dialAgent opens a connection and adds it to the set. It returns ErrClosed if the set is closed.
 func (c *connectionSet) dialAgent(ctx context.Context, network, address string) (net.Conn, error) {
 	raw, err := sockets.Dial(ctx, network, address)
 	if err != nil {
@@ -56,13 +57,13 @@ func (c *connectionSet) isClosed() bool {
 	return c.hasClosed
 }
 
-// close closes all of them, and with that the calls that they have.
+// close closes all connections, which aborts their calls.
 func (c *connectionSet) close() {
 	c.mu.Lock()
 	c.hasClosed = true
 	open := slices.Collect(maps.Keys(c.open))
 	c.mu.Unlock()
 	for _, conn := range open {
-		conn.Close() // whatever it says, the connection is over
+		conn.Close()
 	}
 }

@@ -7,8 +7,8 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// An agent allows a client few connections, so one that is closed keeps none for a call that has not
-// ended.
+// Close must also close connections with calls in progress, because an agent limits the connections per
+// client.
 func TestClosedClientHasNoConnection(t *testing.T) {
 	a := startAgent(t)
 	client := a.client(t, "ops", "monitor", "keys:read")

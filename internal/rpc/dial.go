@@ -12,31 +12,29 @@ import (
 	"time"
 )
 
-// An agent closes a connection without a word when more come at once than it has places
-// for. So a client dials until the agent has spoken: an agent that speaks HTTP/2 does so
-// as soon as it has taken the connection. Nothing was asked until then, so that it is safe
-// to dial again, whatever the call is.
+// An agent that has no free connection slot closes new connections without a reply. An HTTP/2 server sends
+// its settings as soon as it accepts a connection, so the client redials until it receives data. Redialing is
+// safe for every call, because no request has been sent yet.
 
 const (
-	// dialPause is how long a client waits at first before it dials again, give or take a
-	// half. It doubles up to maxDialPause.
+	// dialPause is the initial pause before a redial, with ±50% jitter. It doubles up to maxDialPause.
 	dialPause    = 20 * time.Millisecond
 	maxDialPause = 500 * time.Millisecond
-	// dialRetryTimeout is how long it goes on: that long an agent that has places is not full
-	// of others.
+	// dialRetryTimeout limits the total time for dialing and redialing. A burst of other connections should
+	// be over by then.
 	dialRetryTimeout = 8 * time.Second
 )
 
-// dialFunc is net.Dialer.DialContext.
+// dialFunc has the signature of net.Dialer.DialContext.
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
-// dialer dials agents.
+// dialer opens TLS connections to an agent, and retries while the agent has no free slot.
 type dialer struct {
 	config *tls.Config
 	dial   dialFunc
 }
 
-// DialTLS returns a connection that the agent has taken.
+// DialTLS returns a TLS connection that the agent has accepted.
 func (d dialer) DialTLS(ctx context.Context, network, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialRetryTimeout)
 	defer cancel()
@@ -56,7 +54,7 @@ func (d dialer) DialTLS(ctx context.Context, network, address string) (net.Conn,
 	}
 }
 
-// dialError has an error name the agent that was dialled.
+// dialError converts err to a dial error that contains the agent's address.
 func dialError(address string, err error) error {
 	op, ok := err.(*net.OpError)
 	if ok && op.Op == "dial" {
@@ -68,13 +66,13 @@ func dialError(address string, err error) error {
 	return &net.OpError{Op: "dial", Net: "tcp", Addr: agentAddr(address), Err: err}
 }
 
-// agentAddr is the address of an agent, HOST:PORT.
+// agentAddr is a net.Addr for an unresolved HOST:PORT.
 type agentAddr string
 
 func (agentAddr) Network() string  { return "tcp" }
 func (d agentAddr) String() string { return string(d) }
 
-// isClosedWithoutReply reports whether a connection was closed without a reply.
+// isClosedWithoutReply reports whether err means that the peer closed or reset the connection.
 func isClosedWithoutReply(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
@@ -87,12 +85,12 @@ func (d dialer) dialOnce(ctx context.Context, network, address string) (net.Conn
 		return nil, err
 	}
 	heard := &peekConn{Conn: raw}
-	conn := tls.Client(heard, d.config) // TLS 1.3, as pki has it
+	conn := tls.Client(heard, d.config) // package pki sets the minimum version to TLS 1.3
 	if err = conn.HandshakeContext(ctx); err == nil {
 		err = heard.awaitData(ctx)
 	}
 	if err == nil && binary.BigEndian.Uint16(heard.peeked[3:]) == alertRecordSize {
-		_, err = conn.Read(make([]byte, 1)) // else HTTP may meet a closed connection and not say why
+		_, err = conn.Read(make([]byte, 1)) // return the alert now; net/http might only report a closed connection
 	}
 	if err != nil {
 		raw.Close()
@@ -102,18 +100,18 @@ func (d dialer) dialOnce(ctx context.Context, network, address string) (net.Conn
 }
 
 const (
-	// recordHeaderSize is the length of a TLS record's header. Its last two bytes are the length of
-	// what follows.
+	// recordHeaderSize is the size of a TLS record header. Its last two bytes contain the length of the
+	// record.
 	recordHeaderSize = 5
-	// alertRecordSize is the length of an alert in TLS 1.3: two bytes, their type and a tag. HTTP/2
-	// never begins with so little. An agent that refuses a certificate says it by an alert.
+	// alertRecordSize is the length of an encrypted TLS 1.3 alert: two bytes, the content type and the AEAD
+	// tag. An agent sends an alert when it rejects a certificate. The first HTTP/2 record is always longer.
 	alertRecordSize = 2 + 1 + 16
 )
 
-// peekConn is a connection whose next record can be awaited before somebody reads it.
+// peekConn is a connection that can wait for the next TLS record header without consuming it.
 type peekConn struct {
 	net.Conn
-	peeked []byte // was read and not yet returned
+	peeked []byte // bytes that awaitData has read and Read has not yet returned
 }
 
 func (c *peekConn) Read(b []byte) (int, error) {
@@ -125,7 +123,7 @@ func (c *peekConn) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
-// awaitData returns when the other end has sent something.
+// awaitData waits for the header of the next TLS record and stores it in c.peeked.
 func (c *peekConn) awaitData(ctx context.Context) error {
 	deadline, _ := ctx.Deadline()
 	if err := c.SetReadDeadline(deadline); err != nil {

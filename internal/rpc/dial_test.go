@@ -13,7 +13,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// An agent that has no place for a client closes its connection without a word.
+// An agent without a free slot closes the connection without a reply.
 func TestClientRedialsWhenAgentHasNoSlot(t *testing.T) {
 	a := newAgent()
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
@@ -41,7 +41,7 @@ func TestClientRedialsWhenAgentHasNoSlot(t *testing.T) {
 	}
 }
 
-// droppingListener closes the first connections.
+// droppingListener closes the first connections that it accepts.
 type droppingListener struct {
 	net.Listener
 	left atomic.Int64
@@ -57,7 +57,7 @@ func (l *droppingListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Where no agent runs, nobody waits for one.
+// A refused connection is not retried.
 func TestAClientDoesNotWaitForAnAgentThatIsNotThere(t *testing.T) {
 	refused, tries := errors.New("connection refused"), 0
 	d := dialer{dial: func(context.Context, string, string) (net.Conn, error) { tries++; return nil, refused }}
@@ -66,7 +66,7 @@ func TestAClientDoesNotWaitForAnAgentThatIsNotThere(t *testing.T) {
 	}
 }
 
-// The reason comes with the dialling: later HTTP may have lost it.
+// The dialer must return the alert itself, because net/http may lose it later.
 func TestRefusedClientReceivesTheTLSAlert(t *testing.T) {
 	a := newAgent()
 	inner, err := net.Listen("tcp", "127.0.0.1:0")

@@ -16,11 +16,12 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// A host asks its own agent through a socket in the agent's folder. Nobody needs a certificate for
-// that: the kernel lets in whom the modes of socket and folder allow, and nobody else could have
-// put the socket there. A call changes nothing beyond this host, unless the root key has signed its content.
+// Local commands call the agent through a Unix socket in its state directory, the host socket. They need no
+// certificate, because the permissions of the socket and its folder control access and prevent a fake socket.
+// Such calls change nothing outside this host, unless the root key has signed their content.
 
-// hostProcedures can be called through the socket. hostCalls of cmd/secgossip has those that need no root key.
+// hostProcedures lists the procedures that the host socket allows. hostCalls in cmd/secgossip lists the
+// subset that needs no root key.
 var hostProcedures = [...]string{
 	secgossipv1connect.AgentServiceListMembersProcedure, secgossipv1connect.AgentServiceGetInfoProcedure,
 	secgossipv1connect.AgentServiceEstimateRoundTripProcedure, secgossipv1connect.AgentServiceListKeysProcedure,
@@ -30,11 +31,11 @@ var hostProcedures = [...]string{
 	secgossipv1connect.AgentServiceTakeTrustListProcedure,
 }
 
-// maxHostConnections is how many connections the socket has at once. Others wait for their turn.
+// maxHostConnections limits the concurrent connections on the host socket. Further callers wait.
 const maxHostConnections = 4
 
-// ListenHost opens the socket for the user of this process and, if gid is not -1, for a group. It
-// replaces one that an earlier agent has left: only the agent of the folder may call it.
+// ListenHost opens the host socket for the current user and, unless gid is -1, for that group. It removes an
+// existing socket at path, so only the agent that owns the folder may call it.
 func ListenHost(path string, gid int) (net.Listener, error) {
 	if info, err := os.Lstat(path); err == nil && info.Mode().Type() == fs.ModeSocket {
 		if err := os.Remove(path); err != nil {
@@ -58,10 +59,11 @@ func ListenHost(path string, gid int) (net.Listener, error) {
 	return netutil.LimitListener(peerUserListener{listener}, maxHostConnections), nil
 }
 
-// localHostAddr is the remote address of a caller of this host, if no more is known.
+// localHostAddr is the remote address in the audit log for a local caller whose user is unknown.
 const localHostAddr = "this host"
 
-// peerUserListener is a listener whose connections have the user as their remote address, for the audit log.
+// peerUserListener is a listener whose connections report the peer's Unix user as their remote address, for
+// the audit log.
 type peerUserListener struct{ net.Listener }
 
 func (l peerUserListener) Accept() (net.Conn, error) {
@@ -79,10 +81,11 @@ type peerUserConn struct {
 
 func (c peerUserConn) RemoteAddr() net.Addr { return c.peer }
 
-// ForHost passes on the calls that a host may make without a client. changes receives each call that changes state.
+// ForHost returns a handler that forwards only hostProcedures to next, and refuses other calls. It calls
+// changes for each call that changes state.
 func ForHost(next http.Handler, changes func(*http.Request)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Connection", "close") // an idle one would keep its place from others
+		w.Header().Set("Connection", "close") // an idle connection would occupy one of the few slots
 		if !slices.Contains(hostProcedures[:], r.URL.Path) || r.URL.RawPath != "" {
 			Refuse(w, r, rpcauth.PermissionDenied, "without a client, a host can only look at its agent and reload it")
 			return
@@ -94,7 +97,7 @@ func ForHost(next http.Handler, changes func(*http.Request)) http.Handler {
 	})
 }
 
-// NewHostClient returns a client for the agent with this socket.
+// NewHostClient returns a client that calls an agent through its host socket.
 func NewHostClient(socket string) *Client {
 	return newClient("http://agent", func(dial dialFunc) transport {
 		return &http.Transport{
@@ -108,7 +111,7 @@ func NewHostClient(socket string) *Client {
 	})
 }
 
-// CheckHostSocket says why an agent cannot be called through its socket.
+// CheckHostSocket returns an error if it cannot connect to the host socket at path.
 func CheckHostSocket(ctx context.Context, path string) error {
 	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "unix", path)
 	if err != nil {

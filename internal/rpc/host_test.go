@@ -18,7 +18,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// A host may look at its agent, and reload it. Nothing else comes through.
+// The host socket allows read-only calls and Reload, and refuses calls that change the cluster.
 func TestHostSocketAllowsOnlyLocalProcedures(t *testing.T) {
 	dir, err := os.MkdirTemp("", "h") // the path of a socket must be short
 	if err != nil {
@@ -35,7 +35,7 @@ func TestHostSocketAllowsOnlyLocalProcedures(t *testing.T) {
 		reached[r.URL.Path] = true
 		w.Header().Set("Content-Type", "application/proto")
 	})
-	for range 2 { // the second takes over from the first
+	for range 2 { // the second listener replaces the first socket
 		listener, err := ListenHost(path, -1)
 		if err != nil {
 			t.Fatal(err)
@@ -77,7 +77,7 @@ func TestHostSocketAllowsOnlyLocalProcedures(t *testing.T) {
 	}
 }
 
-// Programs that show a host, such as top, stay open for hours, and call once in a while.
+// Commands such as top stay open for hours and call only occasionally.
 func TestIdleHostClientsDoNotHoldSlots(t *testing.T) {
 	dir, err := os.MkdirTemp("", "h") // the path of a socket must be short
 	if err != nil {
@@ -105,7 +105,7 @@ func TestIdleHostClientsDoNotHoldSlots(t *testing.T) {
 	}
 }
 
-// A path with escapes could mean one thing here and another behind.
+// The next handler could interpret an escaped path differently than the check does.
 func TestHostSocketRejectsEscapedPaths(t *testing.T) {
 	reached := 0
 	handler := ForHost(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { reached++ }), func(*http.Request) {})
@@ -117,7 +117,7 @@ func TestHostSocketRejectsEscapedPaths(t *testing.T) {
 	}
 }
 
-// Headers are read before anybody asks who sends them.
+// Headers are read before the caller is authorized.
 func TestHeadersHaveALimit(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

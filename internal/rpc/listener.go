@@ -17,25 +17,29 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// Limits on connections. Threat N08: before its handshake is done a stranger can
-// make us hold strangersPerSource connections for handshakeTimeout and
-// farewellTimeout. A handshake
-// has 30 kB, and what it may read, 32 KiB, up to twice: all of them 6 MB.
+// Limits on connections that have not completed the TLS handshake.
+//
+// Threat N08: an unauthenticated peer can occupy slotsPerSource connections for handshakeTimeout plus
+// drainTimeout. A handshake needs 30 kB, plus up to two copies of the 32 KiB that it may read. All handshakes
+// together need at most 6 MB.
 const (
 	maxUnauthenticated      = 64
-	reservedForKnownSources = 16 // for sources from which a client was let in lately
+	reservedForKnownSources = 16 // for sources from which a client recently authenticated
 	slotsPerSource          = 8
 	slotsPerKnownSource     = maxUnauthenticated / 2 // a script may run many commands at once
 	handshakeTimeout        = 5 * time.Second
 	drainTimeout            = 500 * time.Millisecond
 )
 
-// Descriptors is how many descriptors a listener may hold, its own included, and that of the host.
+// Descriptors is the maximum number of file descriptors that a Listener and the host socket use together.
 const Descriptors = maxUnauthenticated + maxConnections + 1 + maxHostConnections + 1
 
-// Listener accepts TLS connections of clients: Accept returns only those whose handshake is
-// done, which http.Server then serves by HTTP/2 or HTTP/1.1, as negotiated. Excess
-// connections of strangers are closed without a byte, and those of clients as shares has it.
+// Listener is a net.Listener for the TLS connections of RPC clients. Accept returns only connections that
+// have completed the handshake. http.Server then serves them with the negotiated protocol, HTTP/2 or
+// HTTP/1.1.
+//
+// Excess unauthenticated connections are closed without a reply. A connectionQuota limits the connections of
+// authenticated clients.
 type Listener struct {
 	inner        net.Listener
 	config       *tls.Config
@@ -43,21 +47,21 @@ type Listener struct {
 	knownSources slots.RecentSources
 	clients      connectionQuota
 	ready        chan net.Conn
-	refusedConns chan net.Conn // of clients that hear why there is no room for them
+	refusedConns chan net.Conn // connections over the quota, which receive an error response
 
 	accepted, dropped, refused atomic.Uint64
 
-	ctx        context.Context // ends with Close
+	ctx        context.Context // cancelled by Close
 	cancel     context.CancelFunc
 	goroutines sync.WaitGroup
 }
 
-// clientKey is the key of a client's certificate.
+// clientKey is the public key in a client's certificate. It identifies the client for quotas.
 type clientKey [ed25519.PublicKeySize]byte
 
-// NewListener returns a listener on top of inner, which it closes at its end.
-// config comes from pki.Trust.ServerTLS. Handshakes begin at once; who is through
-// has the rest of its time to wait for Accept.
+// NewListener returns a Listener that wraps inner and closes it on Close. config comes from
+// pki.Trust.ServerTLS. Handshakes run in the background. A connection is closed if Accept does not take it
+// within handshakeTimeout.
 func NewListener(inner net.Listener, config *tls.Config) *Listener {
 	l := &Listener{
 		inner:        inner,
@@ -69,18 +73,18 @@ func NewListener(inner net.Listener, config *tls.Config) *Listener {
 	l.config.NextProtos = []string{"h2", "http/1.1"}
 	l.config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		hello.Conn.(*slots.Conn).MarkHello()
-		return nil, nil // as it is
+		return nil, nil // keep the current config
 	}
 	limits := slots.Limits{Total: maxUnauthenticated, PerSource: slotsPerSource, PerKnownSource: slotsPerKnownSource, Reserved: reservedForKnownSources}
 	l.pool = slots.New(limits, func(source netip.Prefix) bool { return l.knownSources.Has(source, time.Now()) })
 	l.goroutines.Go(func() {
 		l.pool.Serve(l.ctx, l.inner, func() { l.dropped.Add(1) }, l.admitConnection)
 	})
-	l.goroutines.Go(func() { _ = NewServer(http.HandlerFunc(l.refuseOverLimit)).Serve(refusalListener{l}) }) // until Close
+	l.goroutines.Go(func() { _ = NewServer(http.HandlerFunc(l.refuseOverLimit)).Serve(refusalListener{l}) }) // runs until Close
 	return l
 }
 
-// Accept returns the next client's connection, a *tls.Conn.
+// Accept returns the next authenticated connection, which is a *tls.Conn.
 func (l *Listener) Accept() (net.Conn, error) { return l.nextConnection(l.ready) }
 
 func (l *Listener) nextConnection(conns <-chan net.Conn) (net.Conn, error) {
@@ -92,8 +96,8 @@ func (l *Listener) nextConnection(conns <-chan net.Conn) (net.Conn, error) {
 	}
 }
 
-// Close ends the listener and every handshake under way. Connections that Accept
-// has returned go on.
+// Close closes the listener and aborts the handshakes in progress. Connections that Accept has returned stay
+// open.
 func (l *Listener) Close() error {
 	l.cancel()
 	err := l.inner.Close()
@@ -104,20 +108,21 @@ func (l *Listener) Close() error {
 	return err
 }
 
-// Addr is where it listens.
+// Addr returns the listener's network address.
 func (l *Listener) Addr() net.Addr { return l.inner.Addr() }
 
-// Counters counts who came. A stranger moves strangers_dropped and nothing else.
+// Counters returns the connection statistics. An unauthenticated peer can affect only strangers_dropped.
 func (l *Listener) Counters() map[string]uint64 {
 	return map[string]uint64{
 		"connections":          uint64(l.clients.InUse()),
 		"connections_accepted": l.accepted.Load(),
-		"connections_refused":  l.refused.Load(), // of clients, too many at once
-		"strangers_dropped":    l.dropped.Load(), // no certificate, or too many at once
+		"connections_refused":  l.refused.Load(), // authenticated, but over the quota
+		"strangers_dropped":    l.dropped.Load(), // failed handshake or no free slot
 	}
 }
 
-// admitConnection does the handshake, and passes on connections of clients.
+// admitConnection performs the TLS handshake, applies the client's quota, and passes the connection to
+// Accept.
 func (l *Listener) admitConnection(raw *slots.Conn) {
 	ctx, cancel := context.WithTimeout(l.ctx, handshakeTimeout)
 	defer cancel()
@@ -126,7 +131,7 @@ func (l *Listener) admitConnection(raw *slots.Conn) {
 	if err != nil {
 		drainAfterAlert(raw)
 	} else if client, err = keyOf(conn.ConnectionState()); err == nil && !l.clients.Open(client) {
-		l.refuseConnection(raw, conn, client) // in its place among the strangers
+		l.refuseConnection(raw, conn, client) // still occupies its unauthenticated slot
 		return
 	}
 	if held := raw.Release(); err != nil || !held {
@@ -153,13 +158,13 @@ func (l *Listener) admitConnection(raw *slots.Conn) {
 }
 
 const (
-	// quotaTimeout is how long a client waits that has as many connections as it may:
-	// most commands take less.
+	// quotaTimeout is how long a new connection waits while its client is at connectionsPerClient. Most
+	// commands finish sooner.
 	quotaTimeout      = 2 * time.Second
 	quotaPollInterval = 10 * time.Millisecond
 )
 
-// awaitUse waits until a client may use one more connection.
+// awaitUse waits until the client may use one more connection. It returns false on timeout.
 func (l *Listener) awaitUse(ctx context.Context, client clientKey) bool {
 	ctx, cancel := context.WithTimeout(ctx, quotaTimeout)
 	defer cancel()
@@ -173,11 +178,11 @@ func (l *Listener) awaitUse(ctx context.Context, client clientKey) bool {
 	return true
 }
 
-// refusalTimeout is how long a client may take to hear why there is no room for it.
+// refusalTimeout limits the time for a refused client to send its request and read the error.
 const refusalTimeout = 5 * time.Second
 
-// refuseConnection closes a connection of a client for which there is no room. If that will last, the client
-// hears why, as the answer to its first call.
+// refuseConnection closes a connection that exceeds the quota. If the quota has been exhausted for
+// congestionDelay, the client first receives the reason as the response to its call.
 func (l *Listener) refuseConnection(raw *slots.Conn, conn *tls.Conn, client clientKey) {
 	defer raw.Close()
 	l.refused.Add(1)
@@ -197,7 +202,7 @@ func (l *Listener) refuseConnection(raw *slots.Conn, conn *tls.Conn, client clie
 	}
 }
 
-// refusalListener has the connections of such clients.
+// refusalListener is a net.Listener that returns the connections that refuseConnection answers with an error.
 type refusalListener struct{ *Listener }
 
 func (l refusalListener) Accept() (net.Conn, error) { return l.nextConnection(l.refusedConns) }
@@ -212,19 +217,19 @@ func (l *Listener) refuseOverLimit(w http.ResponseWriter, r *http.Request) {
 	Refuse(w, r, rpcauth.ResourceExhausted, why)
 }
 
-// drainAfterAlert lets the alert arrive by which TLS has refused a client. The client has sent its
-// first request by then, and the kernel takes back what it has not delivered yet when a
-// connection is closed with bytes unread. It takes farewellTimeout at most, and the
-// connection still counts as unauthenticated.
+// drainAfterAlert reads and discards input after a failed handshake, so that the client receives the TLS
+// alert. The client may already have sent a request. Closing a socket with unread data resets the connection,
+// which can discard the alert. Draining takes at most drainTimeout, and the connection keeps its
+// unauthenticated slot.
 func drainAfterAlert(raw *slots.Conn) {
 	tcp, ok := raw.Conn.(*net.TCPConn)
 	if !ok || tcp.CloseWrite() != nil || tcp.SetReadDeadline(time.Now().Add(drainTimeout)) != nil {
-		return // it is closed already
+		return // not TCP, or already closed
 	}
 	_, _ = io.CopyN(io.Discard, tcp, MaxRequest)
 }
 
-// keyOf is the key of the certificate that the other end holds.
+// keyOf returns the Ed25519 key in the peer's certificate.
 func keyOf(state tls.ConnectionState) (clientKey, error) {
 	if len(state.PeerCertificates) == 0 {
 		return clientKey{}, errNoKey
@@ -236,4 +241,4 @@ func keyOf(state tls.ConnectionState) (clientKey, error) {
 	return clientKey(key), nil
 }
 
-var errNoKey = errors.New("no certificate with an Ed25519 key") // TLS has accepted no other
+var errNoKey = errors.New("no certificate with an Ed25519 key") // unreachable with a TLS config from package pki

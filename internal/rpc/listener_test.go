@@ -19,7 +19,7 @@ import (
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 )
 
-// pipeListener is a net.Listener without a network, so that time can be virtual.
+// pipeListener is an in-memory net.Listener for tests in virtual time.
 type pipeListener struct {
 	conns chan net.Conn
 	done  chan struct{}
@@ -37,7 +37,7 @@ func (p pipeListener) Accept() (net.Conn, error) {
 func (p pipeListener) Close() error   { close(p.done); return nil }
 func (p pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-// pipeEnd is the listener's end of a pipe from an address.
+// pipeEnd is the server end of a pipe, with a fake remote address.
 type pipeEnd struct {
 	net.Conn
 	from netip.Addr
@@ -47,17 +47,17 @@ func (e pipeEnd) RemoteAddr() net.Addr {
 	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(e.from, 1))
 }
 
-// testListener is a Listener in a bubble, with clients to connect to it.
+// testListener is a Listener in a synctest bubble, with helpers to connect to it.
 type testListener struct {
 	*Listener
 	agent
 	t             *testing.T
 	pipes         pipeListener
-	acceptedConns []net.Conn // what Accept returned
-	ends          []net.Conn // what dial returned
+	acceptedConns []net.Conn // connections that Accept returned
+	ends          []net.Conn // client ends that dial returned
 }
 
-// inBubble runs a story about a Listener in virtual time.
+// inBubble runs a scenario with a testListener in virtual time, and checks that no connection leaks.
 func inBubble(t *testing.T, story func(t *testing.T, q *testListener)) {
 	t.Helper()
 	outside := newAgent()
@@ -90,7 +90,7 @@ func inBubble(t *testing.T, story func(t *testing.T, q *testListener)) {
 	})
 }
 
-// dial connects from an address.
+// dial opens a connection from the given source address.
 func (q *testListener) dial(from string) net.Conn {
 	here, there := net.Pipe()
 	q.pipes.conns <- pipeEnd{there, netip.MustParseAddr(from)}
@@ -99,7 +99,7 @@ func (q *testListener) dial(from string) net.Conn {
 	return here
 }
 
-// connectAs connects as a client and reports whether it was let in.
+// connectAs connects as the named client and reports whether the listener accepted the connection.
 func (q *testListener) connectAs(name, from string) (*tls.Conn, bool) {
 	q.t.Helper()
 	before := q.accepted.Load()
@@ -113,15 +113,15 @@ func (q *testListener) connectAs(name, from string) (*tls.Conn, bool) {
 	return conn, q.accepted.Load() == before+1
 }
 
-// readUntilClosed reads until the other end closes.
+// readUntilClosed returns the data that conn receives until it is closed, and the elapsed time.
 func readUntilClosed(conn net.Conn) (got []byte, after time.Duration) {
 	start := time.Now()
 	got, _ = io.ReadAll(conn)
 	return got, time.Since(start)
 }
 
-// Threats N07, N08: whoever does not prove to be a client is gone in time, and
-// nothing it claims to be about to say is waited for or made room for.
+// Threats N07, N08: a peer that does not authenticate is disconnected in time. The lengths that it announces
+// neither extend the wait nor allocate memory.
 func TestUnauthenticatedConnectionsAreClosedInTime(t *testing.T) {
 	hello := clientHello(t)
 	inBubble(t, func(t *testing.T, q *testListener) {
@@ -154,7 +154,7 @@ func TestUnauthenticatedConnectionsAreClosedInTime(t *testing.T) {
 	})
 }
 
-// longHello is a hello of so many bytes, in records of 16 KiB.
+// longHello returns a ClientHello message with a body of size bytes, split into records of 16 KiB.
 func longHello(size int) (all []byte) {
 	body := append([]byte{1, 0, byte(size >> 8), byte(size)}, make([]byte, size)...)
 	for len(body) > 0 {
@@ -166,8 +166,8 @@ func longHello(size int) (all []byte) {
 	return all
 }
 
-// Threat N08: strangers have so many places, by source and in all; a client gets
-// in through them, wherever it comes from.
+// Threat N08: unauthenticated connections are limited per source and in total. A client can still connect,
+// even from the attacker's address.
 func TestClientConnectsDuringConnectionFlood(t *testing.T) {
 	hello := clientHello(t)
 	for claim, test := range map[string]struct {
@@ -201,10 +201,10 @@ func TestClientConnectsDuringConnectionFlood(t *testing.T) {
 	}
 }
 
-// sourceAddr is another source for each of 100.
+// sourceAddr returns one of 100 different source addresses.
 func sourceAddr(i int) string { return fmt.Sprintf("198.51.100.%d", i%100) }
 
-// Whoever has said hello stays while others at its address say nothing.
+// A connection that has sent a ClientHello outlasts silent connections from the same address.
 func TestSilentConnectionsAreEvictedFirst(t *testing.T) {
 	hello := clientHello(t)
 	inBubble(t, func(t *testing.T, q *testListener) {
@@ -220,7 +220,7 @@ func TestSilentConnectionsAreEvictedFirst(t *testing.T) {
 	})
 }
 
-// Whoever was let in has a place that strangers cannot take.
+// A source that has authenticated before gets a slot that unknown sources cannot take.
 func TestKnownSourceGetsReservedSlot(t *testing.T) {
 	inBubble(t, func(t *testing.T, q *testListener) {
 		if _, ok := q.connectAs("ops", "192.0.2.1"); !ok {
@@ -243,7 +243,7 @@ func TestKnownSourceGetsReservedSlot(t *testing.T) {
 	})
 }
 
-// readRefusal connects as a client that is refused, makes a call, and returns what it hears.
+// readRefusal connects as a client that must be refused, sends a request, and returns the response.
 func (q *testListener) readRefusal(name, from string) string {
 	q.t.Helper()
 	conn, ok := q.connectAs(name, from)
@@ -255,8 +255,8 @@ func (q *testListener) readRefusal(name, from string) string {
 	return string(got)
 }
 
-// Threat K07: one client's key does not hold what there is for all. Whoever comes while nothing moves hears why
-// there is no room; whoever comes in a rush tries again.
+// Threat K07: one client cannot occupy all connections. During lasting congestion, a refused client receives
+// the reason. During a burst, its connection is closed so that it redials.
 func TestConnectionsOfClientsAreBounded(t *testing.T) {
 	inBubble(t, func(t *testing.T, q *testListener) {
 		for i := range connectionsPerClient {
@@ -295,7 +295,7 @@ func TestConnectionsOfClientsAreBounded(t *testing.T) {
 		if got := q.Counters(); got["connections"] != maxConnections || got["connections_refused"] != 5 || got["strangers_dropped"] != 0 {
 			t.Errorf("counters: %v", got)
 		}
-		// A place is free again when a connection is closed.
+		// Closing a connection frees its slot.
 		q.acceptedConns[0].(*tls.Conn).NetConn().Close()
 		synctest.Wait()
 		if _, ok := q.connectAs("late", "192.0.2.1"); !ok {
@@ -304,7 +304,8 @@ func TestConnectionsOfClientsAreBounded(t *testing.T) {
 	})
 }
 
-// A script that runs many commands at once makes them wait, and nobody else at its address.
+// If a script runs many commands at once, its waiting connections must not delay other clients at the same
+// address.
 func TestClientOverItsQuotaDoesNotDelayOthers(t *testing.T) {
 	inBubble(t, func(t *testing.T, q *testListener) {
 		for i := range connectionsPerClient {
@@ -320,8 +321,8 @@ func TestClientOverItsQuotaDoesNotDelayOthers(t *testing.T) {
 	})
 }
 
-// The same over real sockets, and by both versions of HTTP: those whom strangers
-// keep busy have clients that call, and nothing is left of it at the end.
+// This test uses real sockets and both HTTP versions. Calls succeed during a flood of unauthenticated
+// connections, and no goroutine leaks.
 func TestCallsAreAnsweredDuringConnectionFlood(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	t.Run("crowd", func(t *testing.T) {
@@ -330,7 +331,7 @@ func TestCallsAreAnsweredDuringConnectionFlood(t *testing.T) {
 		for i := range 300 {
 			dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 1, byte(i%100+1))}}
 			if i%2 == 0 {
-				dialer.LocalAddr = nil // the clients' own address
+				dialer.LocalAddr = nil // use the same source address as the clients
 			}
 			conn, err := dialer.Dial("tcp", a.addr)
 			if errors.Is(err, os.ErrPermission) || err != nil && i == 1 {
@@ -360,7 +361,7 @@ func TestCallsAreAnsweredDuringConnectionFlood(t *testing.T) {
 	})
 }
 
-// Close ends handshakes, and connections that nobody has taken.
+// Close aborts handshakes and closes connections that Accept has not returned.
 func TestCloseWaitsForHandshakes(t *testing.T) {
 	outside := newAgent()
 	synctest.Test(t, func(t *testing.T) {
@@ -392,7 +393,7 @@ func TestCloseWaitsForHandshakes(t *testing.T) {
 	})
 }
 
-// clientHello is the first flight of a handshake.
+// clientHello returns the first message of a TLS handshake.
 func clientHello(t *testing.T) []byte {
 	t.Helper()
 	here, there := net.Pipe()

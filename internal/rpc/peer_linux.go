@@ -6,7 +6,7 @@ import (
 	"syscall"
 )
 
-// describePeer says which user of this host is at the other end of a socket in the file system.
+// describePeer returns a description of the Unix user at the other end of conn.
 func describePeer(conn *net.UnixConn) string {
 	who := localHostAddr
 	raw, err := conn.SyscallConn()

@@ -4,5 +4,5 @@ package rpc
 
 import "net"
 
-// peerOf says who is at the other end of a socket in the file system.
+// describePeer returns localHostAddr, because the peer's user is not available on this platform.
 func describePeer(*net.UnixConn) string { return localHostAddr }

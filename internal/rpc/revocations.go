@@ -2,24 +2,26 @@ package rpc
 
 import "net/http"
 
-// RevocationsHeader is in each answer of an agent to a client. Its value changes with the revocations that the
-// agent knows. Clients fetch them then, so that they call no evicted agent.
+// RevocationsHeader is an HTTP header in the agent's responses. Its value changes whenever the agent's
+// revocations change. Clients then fetch the revocations, so that they do not call an evicted agent.
 const RevocationsHeader = "Secgossip-Revocations"
 
-// NoRevocations is the value of RevocationsHeader when there are none.
+// NoRevocations is the value of RevocationsHeader if the agent has no revocations.
 const NoRevocations = "none"
 
-// ShowRevocations has the answers of next begin with RevocationsHeader. state returns its value, empty for none.
+// ShowRevocations adds RevocationsHeader to the responses of next. state returns the header value, or "" if
+// there are no revocations.
 func ShowRevocations(next http.Handler, state func() string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		next.ServeHTTP(&revocationsWriter{ResponseWriter: w, state: state}, r)
 	})
 }
 
-// revocationsWriter sets the header when the answer begins: the call may have been for a revocation.
+// revocationsWriter sets RevocationsHeader just before the response is written, because the call itself may
+// add a revocation.
 type revocationsWriter struct {
 	http.ResponseWriter
-	state func() string // nil: it is set
+	state func() string // nil after the header has been set
 }
 
 func (w *revocationsWriter) setHeaderOnce() {
@@ -47,8 +49,8 @@ func (w *revocationsWriter) Write(b []byte) (int, error) {
 // Flush sends the header of a stream before its first message.
 func (w *revocationsWriter) Flush() {
 	w.setHeaderOnce()
-	w.ResponseWriter.(http.Flusher).Flush() // ours all have it: see timedWriter
+	w.ResponseWriter.(http.Flusher).Flush() // the wrapped timedWriter implements Flusher
 }
 
-// Unwrap is for http.ResponseController.
+// Unwrap returns the wrapped writer for http.ResponseController.
 func (w *revocationsWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

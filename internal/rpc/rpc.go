@@ -1,27 +1,13 @@
-// Package rpc carries the AgentService between an agent and a client: what both
-// ends of api/secgossip/v1 need and generated code does not have.
+// Package rpc provides the transport for the AgentService of api/secgossip/v1: HTTP over mutual TLS, with
+// limits on connections and request sizes. [NewClient] returns a [Client]. An agent assembles its server from
+// the inside out:
 //
-// An agent puts its listener together from the inside out:
-//
-//	handler := rpc.Handler(service, logger)      // the procedures
-//	gate, err := rpcauth.NewGate(...)            // rules: rpc.Rules, refusals: rpc.Refuse
+//	handler := rpc.Handler(service, logger)   // the procedures
+//	gate, err := rpcauth.NewGate(...)         // authorization, with rpc.Rules and rpc.Refuse
 //	server := rpc.NewServer(gate.Wrap(handler))
 //	server.Serve(rpc.NewListener(listener, tlsConfig))
 //
-// A client needs one call, NewClient.
-//
-// # By hand
-//
-// Every procedure is a POST of a JSON object to /secgossip.v1.AgentService/NAME,
-// so curl will do. An agent's certificate carries its name and no address, hence
-// --connect-to; the header comes from a file, since arguments are for all to see:
-//
-//	curl --cacert bundle.pem --cert client.crt --key client.key \
-//	    --header @authorization --connect-to NODE:443:ADDRESS:7373 --json '{}' \
-//	    https://NODE/secgossip.v1.AgentService/ListMembers
-//
-// JSON is strict: an unknown field is an error, not a field without effect.
-// Names are spelled as in agent.proto, and fields that are zero are written too.
+// Local commands can also use a Unix socket without a certificate. See [ListenHost] and [NewHostClient].
 package rpc
 
 import (
@@ -36,23 +22,32 @@ import (
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 )
 
-// Handler serves the procedures of service by the Connect, gRPC and gRPC-Web
-// protocols, each call through the interceptors. It asks nobody who they are: put a gate before it.
+// Handler returns an HTTP handler that serves service over the Connect, gRPC and gRPC-Web protocols. Each
+// call passes through the given interceptors. The handler does not authenticate callers, so wrap it in an
+// rpcauth.Gate.
+//
+// Each procedure also accepts a POST of a JSON object, so curl can call it. Use --connect-to, because an
+// agent's certificate contains its name but no address. Read the header from a file, because other users can
+// see command arguments:
+//
+//	curl --cacert bundle.pem --cert client.crt --key client.key \
+//	  --header @authorization --connect-to NODE:443:ADDRESS:7373 --json '{}' \
+//	  https://NODE/secgossip.v1.AgentService/ListMembers
+//
+// An unknown JSON field is an error. Responses use the field names of agent.proto and include zero values.
 func Handler(service secgossipv1connect.AgentServiceHandler, logger *slog.Logger, through ...connect.ServerInterceptor) http.Handler {
 	server := connect.NewServer(append(through, recoverPanics(logger))...)
 	secgossipv1connect.RegisterAgentServiceHandler(server, service)
 	mux := http.NewServeMux()
 	connecthttp.Mount(mux, server,
 		codecs(),
-		// Nothing is compressed: requests are small, and a few bytes from a
-		// client must not become many here.
+		// Disable compression. Requests are small, and a small request must not expand to a large one.
 		connecthttp.WithCompressors(),
 	)
 	return mux
 }
 
-// recoverPanics turns a panic, which is a bug of ours, into an error for this
-// caller and one log line for the operator.
+// recoverPanics converts a panic in a procedure to an internal error for the caller, and logs the stack.
 func recoverPanics(logger *slog.Logger) connect.ServerInterceptor {
 	return func(next connect.ServerFunc) connect.ServerFunc {
 		return func(ctx context.Context, spec connect.Spec, stream connect.ServerStream) (err error) {

@@ -25,7 +25,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// fakeAgent answers with what it was asked.
+// fakeAgent is an AgentService with fixed or echoed responses.
 type fakeAgent struct {
 	secgossipv1connect.UnimplementedAgentServiceHandler
 	gone chan struct{}
@@ -47,7 +47,8 @@ func (fakeAgent) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgoss
 	panic("a bug of ours")
 }
 
-// RotateKeys answers in two messages and says "dry" in the first if it was dry.
+// RotateKeys sends two messages. The first has the state "reachable" for a dry run, and "installed"
+// otherwise.
 func (fakeAgent) RotateKeys(_ context.Context, req *secgossipv1.RotateKeysRequest, stream secgossipv1connect.AgentServiceRotateKeysServerStream) error {
 	state := "installed"
 	if req.DryRun {
@@ -59,7 +60,7 @@ func (fakeAgent) RotateKeys(_ context.Context, req *secgossipv1.RotateKeysReques
 	return stream.Send(&secgossipv1.RotateKeysResponse{Summary: &secgossipv1.RotationSummary{Epoch: 8}})
 }
 
-// StreamEvents opens the stream and reports when the client is gone.
+// StreamEvents opens the stream and sends to f.gone when the client disconnects.
 func (f fakeAgent) StreamEvents(ctx context.Context, _ *secgossipv1.StreamEventsRequest, stream secgossipv1connect.AgentServiceStreamEventsServerStream) error {
 	if err := stream.Send(&secgossipv1.StreamEventsResponse{}); err != nil {
 		return err
@@ -78,17 +79,17 @@ func testKey(name string) ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(seed[:])
 }
 
-// agent is a listener as a real agent puts it together.
+// agent is a test server that is assembled like the RPC server of a real agent.
 type agent struct {
 	listener *Listener
 	addr     string
 	root     *pki.Authority
 	trust    *pki.Trust
 	log      *bytes.Buffer
-	gone     chan struct{} // has one entry for each stream whose client went
+	gone     chan struct{} // receives a value for each stream whose client has disconnected
 }
 
-// newAgent makes the identities.
+// newAgent returns an agent with a new root CA that is not serving yet.
 func newAgent() *agent {
 	key := testKey("root")
 	der := must(pki.NewRoot("prod", key, start))
@@ -97,7 +98,7 @@ func newAgent() *agent {
 	return &agent{root: root, trust: trust, log: new(bytes.Buffer), gone: make(chan struct{}, 1)}
 }
 
-// serverTLS is the agent's side of TLS.
+// serverTLS returns the agent's TLS configuration.
 func (a *agent) serverTLS() *tls.Config {
 	issued := must(a.root.Node(pki.NodeRequest{Name: "web-1", SigningKey: testKey("web-1").Public().(ed25519.PublicKey), AgreementKey: [32]byte{9}}, start))
 	cert := &tls.Certificate{Certificate: issued.Chain, PrivateKey: testKey("web-1")}
@@ -125,7 +126,7 @@ func startAgent(t *testing.T) *agent {
 	return a
 }
 
-// credentials is the TLS configuration and the token of a client with grants.
+// credentials returns the TLS configuration and the token of a client with the given grants.
 func (a *agent) credentials(t *testing.T, name string, grants ...rpcauth.Grant) (*tls.Config, string) {
 	t.Helper()
 	public := testKey(name).Public().(ed25519.PublicKey)
@@ -146,7 +147,7 @@ func (a *agent) client(t *testing.T, name string, grants ...rpcauth.Grant) *Clie
 	return client
 }
 
-// post sends a request by hand, as curl does.
+// post sends a plain HTTP request, as curl would.
 func (a *agent) post(t *testing.T, http2 bool, procedure, contentType, body string, grants ...rpcauth.Grant) *http.Response {
 	t.Helper()
 	config, token := a.credentials(t, "ops", grants...)
@@ -166,7 +167,7 @@ func (a *agent) post(t *testing.T, http2 bool, procedure, contentType, body stri
 	return resp
 }
 
-// must is for what cannot fail unless the test itself is wrong.
+// must panics on an error. Use it for calls that fail only if the test is wrong.
 func must[T any](value T, err error) T {
 	if err != nil {
 		panic(err)
@@ -271,7 +272,7 @@ func TestJSONThatIsNotExactIsRefused(t *testing.T) {
 	if resp := a.post(t, true, procedure, "application/json", `{"event":"AAAA"}`, "admin"); resp.StatusCode != http.StatusOK {
 		t.Errorf("an exact one: got %d", resp.StatusCode)
 	}
-	// The field that would turn a rehearsal into a rotation.
+	// Ignoring this misspelled field would turn a dry run into a real rotation.
 	resp := a.post(t, true, secgossipv1connect.AgentServiceRotateKeysProcedure, "application/connect+json", "\x00\x00\x00\x00\x0f"+`{"dryrun":true}`, "admin")
 	if answer := string(must(io.ReadAll(resp.Body))); !strings.Contains(answer, "invalid_argument") || strings.Contains(answer, "installed") {
 		t.Errorf("a misspelt dry_run: got %q", answer)

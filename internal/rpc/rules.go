@@ -5,8 +5,8 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// Rules says which verb each procedure asks for at the gate. A procedure without
-// a rule is refused to everybody.
+// Rules returns the grants that the authorization gate requires for each procedure. The gate refuses a
+// procedure that has no rule.
 func Rules() map[string]rpcauth.Rule {
 	return map[string]rpcauth.Rule{
 		secgossipv1connect.AgentServiceFireEventProcedure:    {AnyOf: []rpcauth.Verb{rpcauth.FireEvent}, Mutates: true},

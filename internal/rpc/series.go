@@ -14,42 +14,42 @@ import (
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 )
 
-// A program that fires one event after another makes one call at a time. By HTTP/2 a call and its
-// answer travel in two pieces each, every piece wakes the other end, and goroutines pass it on
-// there. So such a series of calls gets a connection of its own, as soon as it is one. It speaks
-// HTTP/1.1, by which a message is whole, and the caller itself writes and reads: that saves a third
-// of the processor time of a call.
+// A series is a sequence of calls from a program that fires one event after another. With HTTP/2, each
+// request and response needs two frames, which wake the peer separately and pass through several goroutines.
+// A series therefore gets a dedicated HTTP/1.1 connection, on which the calling goroutine writes and reads
+// whole messages. That saves a third of the CPU time per call.
 
 const (
-	// maxSeriesGap is how soon one call must follow another for the two to be of a series.
+	// maxSeriesGap is the maximum time between two calls of a series.
 	maxSeriesGap = time.Second
-	// seriesPrepareTimeout is how long a call waits for the new connection. An agent that has no place
-	// for it lets it wait for longer; then the call goes by HTTP/2.
+	// seriesPrepareTimeout limits a PrepareEvent call on the HTTP/1.1 connection, including the dial. If it
+	// expires, for example because the client is at its connection quota, the call uses HTTP/2.
 	seriesPrepareTimeout = 250 * time.Millisecond
-	// seriesRetryDelay is when the next connection is tried after one that was not to be had.
+	// seriesRetryDelay is the wait before the HTTP/1.1 connection is tried again after a failure.
 	seriesRetryDelay = time.Minute
-	// seriesIdleTimeout is how long the connection is kept after a series.
+	// seriesIdleTimeout is how long the HTTP/1.1 connection stays open after its last PrepareEvent call.
 	seriesIdleTimeout = 10 * time.Second
-	// maxSeriesAnswer is the longest answer to one of these calls, with its header.
+	// maxSeriesAnswer limits a response on the HTTP/1.1 connection in bytes, including its header.
 	maxSeriesAnswer = maxHeader + MaxRequest
 )
 
-// seriesTransport sends calls by HTTP/2, and those of a series by HTTP/1.1.
+// seriesTransport sends rapid sequences of event calls over a dedicated HTTP/1.1 connection, and all other
+// calls over HTTP/2.
 type seriesTransport struct {
 	*http.Transport
 	config *tls.Config
 	dial   dialFunc
 
-	mu           sync.Mutex // held by the call that has the connection
-	conn         *tls.Conn  // nil: there is none
+	mu           sync.Mutex // held by the call that uses conn
+	conn         *tls.Conn  // the HTTP/1.1 connection, or nil
 	state        *tls.ConnectionState
-	out          *bufio.Writer // to conn
-	in           *bufio.Reader // from rest, which reads conn
+	out          *bufio.Writer // writes to conn
+	in           *bufio.Reader // reads from conn through limitedConn
 	limitedConn  io.LimitedReader
-	lastResponse time.Time   // when the agent last did on conn
+	lastResponse time.Time   // time of the last response on conn
 	idleTimer    *time.Timer // closes conn
-	lastPrepare  time.Time   // when an event last was, on any connection
-	retryAt      time.Time   // no connection is tried before
+	lastPrepare  time.Time   // time of the last PrepareEvent call on any connection
+	retryAt      time.Time   // the HTTP/1.1 connection is not tried before this time
 }
 
 func newSeriesTransport(config *tls.Config, dial dialFunc) *seriesTransport {
@@ -82,8 +82,8 @@ func (s *seriesTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return s.Transport.RoundTrip(r)
 }
 
-// prepareLocked sends a call that has no body and changes nothing, so that it can be sent again. If
-// there is no connection, it opens one.
+// prepareLocked sends a PrepareEvent call on the HTTP/1.1 connection, and opens the connection if necessary.
+// The call has no body and no side effects, so the caller can resend it after an error.
 func (s *seriesTransport) prepareLocked(r *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), seriesPrepareTimeout)
 	defer cancel()
@@ -111,7 +111,7 @@ func (s *seriesTransport) prepareLocked(r *http.Request) (*http.Response, error)
 	return s.callLocked(ctx, r)
 }
 
-// callLocked sends a call and reads the whole answer. The connection is closed after an error.
+// callLocked sends a request on conn and reads the whole response. It closes the connection after an error.
 func (s *seriesTransport) callLocked(ctx context.Context, r *http.Request) (response *http.Response, err error) {
 	conn := s.conn
 	if err := conn.SetDeadline(time.Now().Add(stallTimeout)); err != nil {
@@ -145,12 +145,12 @@ func (s *seriesTransport) callLocked(ctx context.Context, r *http.Request) (resp
 func (s *seriesTransport) closeLocked() {
 	if s.conn != nil {
 		s.idleTimer.Stop()
-		s.conn.Close() // whatever it says, the connection is over
+		s.conn.Close()
 		s.conn = nil
 	}
 }
 
-// CloseIdleConnections gives up the connections that no call has.
+// CloseIdleConnections closes the connections that no call is using.
 func (s *seriesTransport) CloseIdleConnections() {
 	s.Transport.CloseIdleConnections()
 	if s.mu.TryLock() {

@@ -13,12 +13,12 @@ import (
 
 func TestEventsOfASeriesHaveAConnectionOfTheirOwn(t *testing.T) {
 	a := newAgent()
-	var calls []string // one after another
+	var calls []string // needs no lock, because the calls are sequential
 	var full, ends atomic.Bool
 	answer := Handler(fakeAgent{}, slog.New(slog.DiscardHandler))
 	a.serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if full.Load() && r.ProtoMajor == 1 {
-			<-r.Context().Done() // as a listener that has no place for the connection
+			<-r.Context().Done() // simulates a listener without a free slot
 			return
 		}
 		calls = append(calls, r.URL.Path[strings.LastIndex(r.URL.Path, "/")+1:]+" "+r.Proto)
@@ -30,7 +30,7 @@ func TestEventsOfASeriesHaveAConnectionOfTheirOwn(t *testing.T) {
 	fire := func(client *Client, times int, want ...string) {
 		t.Helper()
 		calls = nil
-		// The answers are errors, which are answers too.
+		// The calls return errors, but only their protocol matters here.
 		_, _ = client.PrepareEvent(t.Context(), new(secgossipv1.PrepareEventRequest))
 		for range times {
 			_, _ = client.FireEvent(t.Context(), &secgossipv1.FireEventRequest{Event: make([]byte, 100)})

@@ -11,33 +11,34 @@ import (
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 )
 
-// MaxRequest is the longest request body in bytes, for most calls: a signed event in
-// JSON has 5.5 kB, and the rest is room for requests to come.
+// MaxRequest limits the request body of most calls in bytes. A signed event has 5.5 kB in JSON, which leaves
+// room for future requests.
 const MaxRequest = 64 << 10
 
-// maxLargeRequestSize is MaxRequest for FireEvent, RespondQuery and TakeTrustList: a payload or an answer of 1
-// MiB, in the base64 of JSON, and an event.
+// maxLargeRequestSize replaces MaxRequest for FireEvent, RespondQuery and TakeTrustList. It fits a
+// base64-encoded payload of 1 MiB and a signed event.
 const maxLargeRequestSize = 1<<20*4/3 + 8<<10
 
-// maxLargeRequests is how many requests are read beyond MaxRequest at once: 45 MiB with
-// what is decoded of them. The next one waits for its turn half as long as a body may take.
+// maxLargeRequests limits the concurrent requests that are larger than MaxRequest. Together with their
+// decoded form, they need 45 MiB. Further requests wait for up to half of bodyTimeout.
 const maxLargeRequests = 16
 
-// largeRequestsPerClient is how many of them are one client's, so that others have theirs.
+// largeRequestsPerClient limits the concurrent large requests of one client, so that slots remain for other
+// clients.
 const largeRequestsPerClient = maxLargeRequests * 3 / 4
 
-// How long a caller may keep us waiting, and how much it may make us hold.
+// Limits on the time and memory that a caller can occupy.
 const (
 	headerTimeout = 5 * time.Second
 	bodyTimeout   = 10 * time.Second
-	stallTimeout  = 30 * time.Second // for taking a response we have
+	stallTimeout  = 30 * time.Second // time for a client to read a pending response
 	idleTimeout   = 2 * time.Minute
-	maxHeader     = 16 << 10 // a token has 2 kB, the rest of ours a few hundred bytes
-	maxStreams    = 64       // calls at a time on one HTTP/2 connection
+	maxHeader     = 16 << 10 // a token has 2 kB, the other headers a few hundred bytes
+	maxStreams    = 64       // concurrent calls per HTTP/2 connection
 )
 
-// NewServer returns a server for handler over TLS: HTTP/2, and HTTP/1.1 for the
-// simplest clients. Start it with Serve and a Listener.
+// NewServer returns a server for handler that supports HTTP/2 and HTTP/1.1, with limits on sizes and times.
+// Start it by calling Serve with a [Listener].
 func NewServer(handler http.Handler) *http.Server {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
@@ -54,27 +55,26 @@ func NewServer(handler http.Handler) *http.Server {
 			PingTimeout:          bodyTimeout,
 			WriteByteTimeout:     stallTimeout,
 		},
-		// net/http has a line for every broken request. Anybody can send those, and must
-		// not cause log lines. Panics in procedures are logged before they get here.
+		// net/http logs every broken request, which would let any peer flood the log. recoverPanics logs
+		// panics in procedures separately.
 		ErrorLog: log.New(io.Discard, "", 0),
 	}
 }
 
-// withLimits gives every request body a size and an end, and every write a time by
-// which the caller must have taken it. It stands before the gate: what it holds
-// back may come from anybody with a certificate. A server stream may last for
-// days, so there is no timeout for a call as a whole.
+// withLimits limits the size and read time of each request body, and the time of each response write. It runs
+// before the authorization gate, so it also covers callers that have only a certificate. A whole call has no
+// timeout, because a stream may last for days.
 func withLimits(next http.Handler, body, stall time.Duration) http.Handler {
 	turns := newLargeRequestLimiter()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		control := http.NewResponseController(w)
 		if r.Body != nil && r.Body != http.NoBody {
-			// Errors: both protocols of our server have deadlines.
+			// This cannot fail, because HTTP/1.1 and HTTP/2 both support deadlines.
 			_ = control.SetReadDeadline(time.Now().Add(body))
 			switch r.URL.Path {
 			case secgossipv1connect.AgentServiceFireEventProcedure, secgossipv1connect.AgentServiceRespondQueryProcedure,
 				secgossipv1connect.AgentServiceTakeTrustListProcedure:
-				large := &largeBody{ReadCloser: http.MaxBytesReader(w, r.Body, maxLargeRequestSize), limiter: turns, client: callerOf(r), timeout: body / 2} // before the caller gives up
+				large := &largeBody{ReadCloser: http.MaxBytesReader(w, r.Body, maxLargeRequestSize), limiter: turns, client: callerOf(r), timeout: body / 2} // expires before the read deadline
 				defer large.release()
 				r.Body = large
 			default:
@@ -86,8 +86,8 @@ func withLimits(next http.Handler, body, stall time.Duration) http.Handler {
 	})
 }
 
-// largeBody is a body of which no more than MaxRequest is read before it has its turn.
-// The turn lasts as long as the call.
+// largeBody is a request body that must acquire a slot from the limiter before it reads beyond MaxRequest
+// bytes. It keeps the slot until the call ends.
 type largeBody struct {
 	io.ReadCloser
 	limiter   *largeRequestLimiter
@@ -117,8 +117,8 @@ func (b *largeBody) release() {
 	}
 }
 
-// timedBody lifts the read deadline once the body was read: what follows on the
-// connection has its own.
+// timedBody clears the read deadline after the body has been read, so that the deadline does not end a
+// streaming response.
 type timedBody struct {
 	io.ReadCloser
 	control *http.ResponseController
@@ -132,8 +132,8 @@ func (b *timedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// timedWriter has a deadline for each piece of the response and none between
-// them. A client that stops reading must not hold a procedure for ever.
+// timedWriter sets a deadline for each write, so that a client that stops reading cannot block a procedure
+// forever. There is no deadline between the messages of a stream.
 type timedWriter struct {
 	http.ResponseWriter
 	control *http.ResponseController
@@ -145,12 +145,13 @@ func (w *timedWriter) Write(p []byte) (int, error) {
 	return w.ResponseWriter.Write(p)
 }
 
-// Flush ends a piece. Connect calls it after each message of a stream.
+// Flush sends the buffered data and clears the write deadline. Connect calls it after each message of a
+// stream.
 func (w *timedWriter) Flush() {
 	_ = w.control.SetWriteDeadline(time.Now().Add(w.stall))
-	_ = w.control.Flush() // the next Write says what is wrong
+	_ = w.control.Flush() // the next Write reports the error
 	_ = w.control.SetWriteDeadline(time.Time{})
 }
 
-// Unwrap is for http.ResponseController.
+// Unwrap returns the wrapped writer for http.ResponseController.
 func (w *timedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

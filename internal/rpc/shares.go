@@ -10,48 +10,50 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// Limits on the connections of clients, who have proven who they are.
+// Limits on the connections of authenticated clients.
 //
-// Threat K07: a client whose programs keep connections open holds up neither itself nor others. Streams
-// may last for days, so some of its connections are for other calls alone. While there are many, none is
-// kept open between two calls. And the last places of all are for clients that have few.
+// Threat K07: a client whose programs keep connections open must not lock out itself or other clients.
+// Streams may last for days, so they may use only some of a client's connections. While many connections are
+// open, each is closed after its call. The last slots are reserved for clients with few connections.
 const (
 	maxConnections = 128
-	// maxReserved of them are for clients that have fewer than fewConnections.
+	// The last maxReserved connections are reserved for clients that have fewer than fewConnections.
 	maxReserved    = maxConnections / 4
 	fewConnections = 4
 
-	// A client has a connection for each command under way; a program of its own needs one, and another
-	// while it fires event after event.
+	// connectionsPerClient limits the active connections of one client. Each running command needs one. A
+	// program needs one, and a second one while it fires events in rapid succession.
 	connectionsPerClient = 24
-	// streamsPerClient is how many of them may have streams, and how many are kept open between calls.
+	// streamsPerClient limits the connections of one client that carry streams. It is also the number of
+	// connections that a client may keep open between calls.
 	streamsPerClient = 16
-	// waitingPerClient is how many others of a client wait until it may use them. They are among
-	// maxConnections, and not among the strangers.
+	// waitingPerClient limits the further connections of one client that wait to become active. They count
+	// towards maxConnections, not towards maxUnauthenticated.
 	waitingPerClient = 32
 
-	// congestionDelay is how long nobody was let in when connections count as held, and not as busy. A client that connects
-	// then is told why it is refused. Otherwise its connection is closed without an answer, and the client tries again:
-	// see dial.go.
+	// congestionDelay separates a short burst from lasting congestion. If no connection has been admitted for
+	// this long, a refused client receives an error with the reason. Otherwise its connection is closed
+	// without a reply, and the client redials (see dial.go).
 	congestionDelay = 3 * time.Second
 )
 
-// connectionQuota knows how many connections each client has. The zero value is ready.
+// connectionQuota counts and limits the connections of each authenticated client. The zero value is ready to
+// use.
 type connectionQuota struct {
 	mu         sync.Mutex
-	open       int       // of all clients
-	lastOpened time.Time // when the latest was
+	open       int       // open connections of all clients
+	lastOpened time.Time // when the newest connection was opened
 	byClient   map[clientKey]*clientUsage
 }
 
-// clientUsage is what one client has.
+// clientUsage holds the connection and stream counts of one client.
 type clientUsage struct {
-	open, active  int            // connections, and those of them that do not wait
-	lastActivated time.Time      // when the latest was taken into use
-	streams       map[string]int // by the remote address of a connection that has some
+	open, active  int            // all connections, and those that are no longer waiting
+	lastActivated time.Time      // when a connection last became active
+	streams       map[string]int // number of streams per connection, by remote address
 }
 
-// Open takes in another connection of a client. It reports whether there is room.
+// Open registers a new, waiting connection of a client. It returns false if a limit is reached.
 func (s *connectionQuota) Open(client clientKey) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -73,7 +75,8 @@ func (s *connectionQuota) Open(client clientKey) bool {
 	return true
 }
 
-// Use reports whether a client may use another of its open connections.
+// Use activates a waiting connection of a client. It returns false if the client has connectionsPerClient
+// active connections.
 func (s *connectionQuota) Use(client clientKey) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,7 +89,7 @@ func (s *connectionQuota) Use(client clientKey) bool {
 	return true
 }
 
-// Close ends one that was open, and used or not.
+// Close unregisters a connection. used states whether Use has activated it.
 func (s *connectionQuota) Close(client clientKey, used bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -100,7 +103,7 @@ func (s *connectionQuota) Close(client clientKey, used bool) {
 	}
 }
 
-// InUse is how many connections clients use.
+// InUse returns the number of active connections of all clients.
 func (s *connectionQuota) InUse() (all int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,8 +113,8 @@ func (s *connectionQuota) InUse() (all int) {
 	return all
 }
 
-// RefusalReason says why there is no room for another connection of a client, unless some are busy and
-// there soon will be.
+// RefusalReason returns the error text for a client whose new connection is refused. It returns "" if the
+// congestion is recent, so that a retry is likely to succeed.
 func (s *connectionQuota) RefusalReason(client clientKey) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,8 +128,8 @@ func (s *connectionQuota) RefusalReason(client clientKey) string {
 	return ""
 }
 
-// isCrowded reports whether a client, or all together, have so many connections that none is kept
-// open between two calls.
+// isCrowded reports whether connections should be closed after each call, because this client or all clients
+// together have many connections.
 func (s *connectionQuota) isCrowded(client clientKey) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,12 +137,13 @@ func (s *connectionQuota) isCrowded(client clientKey) bool {
 	return own != nil && own.open > streamsPerClient || s.open > maxConnections-maxReserved
 }
 
-// beginStream takes in a stream on one of a client's connections. It reports whether that may have any.
+// beginStream registers a stream on the connection with the remote address on. It returns false if
+// streamsPerClient other connections of the client already carry streams.
 func (s *connectionQuota) beginStream(client clientKey, on string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	own := s.byClient[client]
-	if own == nil { // the connection was closed meanwhile
+	if own == nil { // the connection has been closed in the meantime
 		return false
 	}
 	if own.streams[on] == 0 && len(own.streams) >= streamsPerClient {
@@ -164,7 +168,8 @@ func (s *connectionQuota) endStream(client clientKey, on string) {
 	}
 }
 
-// LimitClients has each client that calls next leave room for its other calls, and for other clients.
+// LimitClients wraps next with the per-client limit on streams. While many connections are open, it closes
+// each connection after its call, so that slots remain for other calls.
 func (l *Listener) LimitClients(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		client := callerOf(r)

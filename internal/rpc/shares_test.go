@@ -10,8 +10,8 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 )
 
-// Programs of one client that all follow events have their limit. The next one hears it, and the client's
-// other calls are answered as before.
+// If a client has reached its stream limit, a further stream receives an error, and other calls still
+// succeed.
 func TestClientWithManyStreamsIsNotLockedOut(t *testing.T) {
 	a := startAgent(t)
 	follow := func() (*Client, error) {
@@ -30,7 +30,7 @@ func TestClientWithManyStreamsIsNotLockedOut(t *testing.T) {
 		}
 		programs = append(programs, program)
 	}
-	for range 2 * connectionsPerClient { // each with a connection that it keeps
+	for range 2 * connectionsPerClient { // each program keeps its client open
 		next, err := follow()
 		if connect.CodeOf(err) != connect.CodeResourceExhausted || !strings.Contains(err.Error(), "16 programs of this client") {
 			t.Fatalf("the next one hears %v", err)
@@ -39,7 +39,7 @@ func TestClientWithManyStreamsIsNotLockedOut(t *testing.T) {
 			t.Fatalf("another call of the client: %v", err)
 		}
 	}
-	// One that has a stream may have others.
+	// A connection that already has a stream may open more streams.
 	if stream, err := programs[0].StreamEvents(t.Context(), new(secgossipv1.StreamEventsRequest)); err != nil {
 		t.Error(err)
 	} else if _, err := stream.Receive(); err != nil {
@@ -60,7 +60,7 @@ func TestClientWithManyStreamsIsNotLockedOut(t *testing.T) {
 	}
 }
 
-// Clients that keep their connections between two calls keep nobody out.
+// Idle connections of many clients must not lock out further clients.
 func TestManyClientsWithOneConnectionEachAreServed(t *testing.T) {
 	a := startAgent(t)
 	var clients []*Client

@@ -6,30 +6,29 @@ import (
 	"time"
 )
 
-// largeRequestLimiter are leave to read a large request: maxLargeRequests at once, and of one client
-// largeRequestsOfOne.
+// largeRequestLimiter is a semaphore for reading large requests. It has maxLargeRequests slots, and one
+// client may use largeRequestsPerClient of them.
 //
-// Threat C10: a client that sends large requests on all of its connections, slowly, holds
-// up its own and not those of others.
+// Threat C10: a client that slowly sends large requests on all its connections delays only its own requests.
 type largeRequestLimiter struct {
-	slots chan struct{} // full: all are taken
+	slots chan struct{} // contains one element per slot in use
 
 	mu       sync.Mutex
 	byClient map[clientKey]*clientSlots
 }
 
-// clientSlots are those of a client that has some or waits for one.
+// clientSlots is the semaphore of one client. It exists while the client has or waits for a slot.
 type clientSlots struct {
 	slots chan struct{}
-	users int // who has or wants one; guarded by turns.mu
+	users int // requests that have or wait for a slot; guarded by the limiter's mu
 }
 
 func newLargeRequestLimiter() *largeRequestLimiter {
 	return &largeRequestLimiter{slots: make(chan struct{}, maxLargeRequests), byClient: make(map[clientKey]*clientSlots)}
 }
 
-// acquire waits at most this long for a turn, first for one of the client's own: that wait is
-// in nobody else's way. It is false when there was none.
+// acquire waits for a slot and returns false on timeout. It acquires the per-client slot first, so that a
+// waiting request does not block other clients.
 func (t *largeRequestLimiter) acquire(client clientKey, patience time.Duration) bool {
 	over := time.NewTimer(patience)
 	defer over.Stop()
@@ -50,7 +49,7 @@ func (t *largeRequestLimiter) acquire(client clientKey, patience time.Duration) 
 	}
 }
 
-// release ends what one take allowed.
+// release frees a slot that acquire has granted.
 func (t *largeRequestLimiter) release(client clientKey) {
 	<-t.slots
 	t.mu.Lock()
@@ -72,7 +71,7 @@ func (t *largeRequestLimiter) retainClient(client clientKey) *clientSlots {
 	return own
 }
 
-// releaseClient forgets a client that has none and waits for none.
+// releaseClient undoes retainClient, and removes the client's entry when it is no longer used.
 func (t *largeRequestLimiter) releaseClient(client clientKey, own *clientSlots) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -81,8 +80,8 @@ func (t *largeRequestLimiter) releaseClient(client clientKey, own *clientSlots) 
 	}
 }
 
-// callerOf is the key of the certificate that a request came with. Without TLS, which only
-// a test is, all are one caller.
+// callerOf returns the key in the client certificate of a request. It returns the zero key for requests
+// without TLS.
 func callerOf(r *http.Request) clientKey {
 	if r.TLS == nil {
 		return clientKey{}
