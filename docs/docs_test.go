@@ -41,23 +41,23 @@ func TestThreatsHaveTheirTests(t *testing.T) {
 	compare(t, "threats", got, slices.Collect(maps.Keys(defences)))
 }
 
-func TestWhatStandsBesideSerfIsThere(t *testing.T) {
+func TestSerfPageNamesExistingFlagsAndCalls(t *testing.T) {
 	text := read(t, "serf.md")
 	flags := flagsOf(t, "../cmd/secgossip")
 	ofOthers := regexp.MustCompile(`(?m)^(systemctl|ln) .*`)
-	for _, name := range all("--([a-z][a-z-]*)", ofOthers.ReplaceAllString(text, "")) {
+	for _, name := range allMatches("--([a-z][a-z-]*)", ofOthers.ReplaceAllString(text, "")) {
 		if !slices.Contains(flags, name) {
 			t.Errorf("serf.md names --%s, which is no flag", name)
 		}
 	}
 	contract := read(t, "../api/secgossip/v1/agent.proto")
-	calls := all("`([A-Z][A-Za-z]+)`", text[strings.Index(text, "## Calls"):])
+	calls := allMatches("`([A-Z][A-Za-z]+)`", text[strings.Index(text, "## Calls"):])
 	for _, name := range calls {
 		if !strings.Contains(contract, "rpc "+name+"(") {
 			t.Errorf("serf.md names %s, which is no call", name)
 		}
 	}
-	for _, name := range all(`(?m)^  rpc (\w+)\(`, contract) {
+	for _, name := range allMatches(`(?m)^  rpc (\w+)\(`, contract) {
 		ours := []string{"Revoke", "RevokeName", "ListRevocations", "ListHandlers", "ListRuns", "Reload", "Invite", "ListInvitations", "RenewClient", "ProbeMembers", "ReplaceRoot", "ListProblems", "FetchTrust", "TakeTrustList"} // Serf has nothing like it
 		if !slices.Contains(calls, name) && !slices.Contains(ours, name) {
 			t.Errorf("serf.md does not name %s", name)
@@ -101,14 +101,14 @@ func TestEverythingOfSerfIsInTheTables(t *testing.T) {
 
 func TestExitCodesAreThoseOfTheCommand(t *testing.T) {
 	source := read(t, "../cmd/secgossip/exit.go")
-	compare(t, "exit codes", firstCells(t, "commands.md", "## Exit codes"), all(`(?m)^\texit\w+\s+= (\d+)`, source))
+	compare(t, "exit codes", firstCells(t, "commands.md", "## Exit codes"), allMatches(`(?m)^\texit\w+\s+= (\d+)`, source))
 }
 
 // The help of each command lists its flags; the pages name those that need more words.
 // Settings of the agent are flags too, but for those that only a file can have.
 func TestFlagsAreThoseOfTheCommand(t *testing.T) {
 	flags := append(flagsOf(t, "../cmd/secgossip"), "help", "handlers", "actions")
-	named := append(all("--([a-z][a-z-]*)", read(t, "commands.md")), firstCells(t, "configuration.md", "## Settings")...)
+	named := append(allMatches("--([a-z][a-z-]*)", read(t, "commands.md")), firstCells(t, "configuration.md", "## Settings")...)
 	if len(named) < 60 {
 		t.Fatalf("found %d flags in the pages: this test looks in the wrong place", len(named))
 	}
@@ -120,7 +120,7 @@ func TestFlagsAreThoseOfTheCommand(t *testing.T) {
 }
 
 func TestGrantsAreThoseOfTheCode(t *testing.T) {
-	want := all(`(?m)^\t\w+ +Verb = "([a-z:]+)"`, read(t, "../rpcauth/grant.go"))
+	want := allMatches(`(?m)^\t\w+ +Verb = "([a-z:]+)"`, read(t, "../rpcauth/grant.go"))
 	for i, verb := range want {
 		if strings.HasSuffix(verb, ":") {
 			want[i] += "GLOB"
@@ -160,7 +160,7 @@ func TestMetricsAreThoseOfTheAgent(t *testing.T) {
 		name, _, _ := strings.Cut(cell, "{")
 		got = append(got, name)
 	}
-	compare(t, "metrics", got, all(`(?:One\(|Name: )"(secgossip_[a-z_]+)"`, read(t, "../internal/network/metrics.go")))
+	compare(t, "metrics", got, allMatches(`(?:One\(|Name: )"(secgossip_[a-z_]+)"`, read(t, "../internal/network/metrics.go")))
 }
 
 func TestAlertsAreThoseOfTheRules(t *testing.T) {
@@ -168,7 +168,7 @@ func TestAlertsAreThoseOfTheRules(t *testing.T) {
 	for _, row := range rows(t, "monitoring.md", "## Alerts") {
 		got = append(got, row[1])
 	}
-	compare(t, "alerts", got, all(`(?m)^ +expr: (.+)$`, read(t, "../packaging/monitoring/alerts.yml")))
+	compare(t, "alerts", got, allMatches(`(?m)^ +expr: (.+)$`, read(t, "../packaging/monitoring/alerts.yml")))
 }
 
 // Counters have their names in the functions that return them.
@@ -179,7 +179,7 @@ func TestCountersAreThoseOfTheCode(t *testing.T) {
 		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 			if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
 				for _, function := range functions.FindAllStringSubmatch(read(t, path), -1) {
-					want = append(want, all(`"([a-z_]+)"`, function[1])...)
+					want = append(want, allMatches(`"([a-z_]+)"`, function[1])...)
 				}
 			}
 			return err
@@ -188,7 +188,7 @@ func TestCountersAreThoseOfTheCode(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, drop := range all(`case Drop\w+:\s+return "([a-z]+)"`, read(t, "../secgossip/internal/seal/drop.go")) {
+	for _, drop := range allMatches(`case Drop\w+:\s+return "([a-z]+)"`, read(t, "../secgossip/internal/seal/drop.go")) {
 		want = append(want, "drop_"+drop)
 	}
 	want = slices.DeleteFunc(want, func(name string) bool { return name == "connections" }) // how many are open
@@ -237,8 +237,8 @@ func TestLimitsAreThoseOfTheCode(t *testing.T) {
 func TestCommandsAreThoseOfTheProgram(t *testing.T) {
 	// A heading is a whole command line, Use its last word.
 	var got []string
-	for _, heading := range all(`(?m)^## ([a-z].*)$`, read(t, "commands.md")) {
-		words := all(`\b([a-z][a-z-]*)\b`, heading)
+	for _, heading := range allMatches(`(?m)^## ([a-z].*)$`, read(t, "commands.md")) {
+		words := allMatches(`\b([a-z][a-z-]*)\b`, heading)
 		got = append(got, words...)
 	}
 	compare(t, "commands", append(got, "secgossip", "keygen", "man"), usesOf(t, "../cmd/secgossip"))
@@ -246,7 +246,7 @@ func TestCommandsAreThoseOfTheProgram(t *testing.T) {
 
 func TestSettingsAreThoseOfTheAgent(t *testing.T) {
 	source := read(t, "../internal/settings/settings.go")
-	compare(t, "settings", firstCells(t, "configuration.md", "## Settings"), all("`yaml:\"([a-z][a-z-]*)\"`", source))
+	compare(t, "settings", firstCells(t, "configuration.md", "## Settings"), allMatches("`yaml:\"([a-z][a-z-]*)\"`", source))
 	for _, row := range rows(t, "configuration.md", "## Settings") {
 		value := row[1]
 		if regexp.MustCompile(`\d`).MatchString(value) && value != "0" && !strings.Contains(source, strconv.Quote(value)) {
@@ -263,7 +263,7 @@ func TestSettingsOfHandlersAreThoseOfTheAgent(t *testing.T) {
 		got = append(got, row[0])
 		defaults[row[0]] = row[1]
 	}
-	compare(t, "settings of a handler", got, all("`yaml:\"([a-z][a-z-]*)\"`", source))
+	compare(t, "settings of a handler", got, allMatches("`yaml:\"([a-z][a-z-]*)\"`", source))
 	constants := constantsOf(t, "../handler", "settings.go")
 	for key, name := range map[string]string{"concurrency": "DefaultConcurrency", "queue": "DefaultQueue", "processes": "DefaultProcesses", "open-files": "DefaultOpenFiles"} {
 		if value, ok := constants[name]; !ok || value.ExactString() != defaults[key] {
@@ -281,8 +281,8 @@ func TestSettingsOfHandlersAreThoseOfTheAgent(t *testing.T) {
 
 func TestVariablesAreThoseOfTheHandlers(t *testing.T) {
 	source := read(t, "../handler/environment.go")
-	want := all(`"(SE(?:CGOSSIP|RF)_[A-Z_]+[A-Z])"`, source)
-	for _, name := range all(`prefix\+"([A-Z_]+)"`, source) {
+	want := allMatches(`"(SE(?:CGOSSIP|RF)_[A-Z_]+[A-Z])"`, source)
+	for _, name := range allMatches(`prefix\+"([A-Z_]+)"`, source) {
 		want = append(want, "SERF_"+name)
 	}
 	want = append(want, "SERF_TAG_NAME", "PATH", "HOME", "TMPDIR", "LANG")
@@ -301,22 +301,22 @@ func TestKeysOfTheDocumentAreThoseOfTheHandlers(t *testing.T) {
 		got = append(got, strings.Split(row[0], ", ")...)
 	}
 
-	compare(t, "keys of the JSON document", got, all("`json:\"([a-z]+)", document))
+	compare(t, "keys of the JSON document", got, allMatches("`json:\"([a-z]+)", document))
 }
 
 func TestFilesAreThoseOfAHome(t *testing.T) {
 	source := read(t, "../internal/home/home.go")
-	compare(t, "files of a home", firstCells(t, "configuration.md", "## Files"), all(`(?m)^\t(?:file|dir)\w+\s+= "(.+)"$`, source))
+	compare(t, "files of a home", firstCells(t, "configuration.md", "## Files"), allMatches(`(?m)^\t(?:file|dir)\w+\s+= "(.+)"$`, source))
 }
 
-func TestEveryPackageIsOnTheMap(t *testing.T) {
+func TestEveryPackageIsInThePackageTable(t *testing.T) {
 	var got []string
 	for _, row := range packages(t) {
 		got = append(got, row[0])
 	}
 	// The table that internal/test/arch holds the tree to, and that package itself.
 	// Generated code is described with what it is generated from.
-	want := append(all(`pkg: +"([^"]+)"`, read(t, "../internal/test/arch/layout_test.go")), "internal/test/arch")
+	want := append(allMatches(`pkg: +"([^"]+)"`, read(t, "../internal/test/arch/layout_test.go")), "internal/test/arch")
 	got = append(got, "api/secgossip/v1/secgossipv1connect")
 	compare(t, "packages", got, want)
 }
@@ -327,7 +327,7 @@ func packages(t *testing.T) [][]string {
 	return append(rows(t, "architecture.md", "### Tests and their tools"), rows(t, "architecture.md", "## Packages")...)
 }
 
-func TestArrowsPointDownTheMap(t *testing.T) {
+func TestImportsFollowTheOrderOfThePackageTable(t *testing.T) {
 	above := make(map[string]bool)
 	for _, row := range packages(t) {
 		above[row[0]] = true
@@ -339,7 +339,7 @@ func TestArrowsPointDownTheMap(t *testing.T) {
 			if strings.HasSuffix(file, "_test.go") {
 				continue
 			}
-			for _, imported := range all(`(?m)^(?:import )?\s*(?:\w+ )?"github.com/secgossip/secgossip/([^"]+)"$`, read(t, file)) {
+			for _, imported := range allMatches(`(?m)^(?:import )?\s*(?:\w+ )?"github.com/secgossip/secgossip/([^"]+)"$`, read(t, file)) {
 				if above[imported] {
 					t.Errorf("%s imports %s, which is above it", file, imported)
 				}
@@ -390,7 +390,7 @@ func TestServicePageIsRightAboutTheUnit(t *testing.T) {
 	if !found {
 		t.Fatal("service.md no longer says what not to add")
 	}
-	for _, directive := range all("`([A-Z]\\w+=[@\\w-]*)`", harmful) {
+	for _, directive := range allMatches("`([A-Z]\\w+=[@\\w-]*)`", harmful) {
 		if strings.Contains(unit, "\n"+directive) && directive != "LimitMEMLOCK=" {
 			t.Errorf("service.md advises against %s, and the unit has it", directive)
 		}
@@ -399,16 +399,16 @@ func TestServicePageIsRightAboutTheUnit(t *testing.T) {
 
 func TestNoDocumentNamesAFolderOfOneMachine(t *testing.T) {
 	for _, name := range documents(t) {
-		for _, path := range all(`(?m)(?:^|[^\w.~/)}$-])(/(?:work|root|home|Users)/\S*)`, read(t, name)) {
+		for _, path := range allMatches(`(?m)(?:^|[^\w.~/)}$-])(/(?:work|root|home|Users)/\S*)`, read(t, name)) {
 			t.Errorf("%s names %s", name, path)
 		}
 	}
 }
 
-func TestLinksLeadSomewhere(t *testing.T) {
+func TestLinkTargetsExist(t *testing.T) {
 	for _, name := range documents(t) {
 		prose := regexp.MustCompile("`[^`]*`").ReplaceAllString(read(t, name), "")
-		for _, link := range all(`\]\(([^)]+)\)`, prose) {
+		for _, link := range allMatches(`\]\(([^)]+)\)`, prose) {
 			if strings.HasPrefix(link, "https:") {
 				continue
 			}
@@ -430,7 +430,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 
 // A reader looks for a page in the README.
 func TestReadmeListsEveryPage(t *testing.T) {
-	links := all(`\]\((docs/[^)#]+)\)`, read(t, "../README.md"))
+	links := allMatches(`\]\((docs/[^)#]+)\)`, read(t, "../README.md"))
 	for _, name := range documents(t) {
 		if !strings.HasPrefix(name, "..") && !slices.Contains(links, "docs/"+name) {
 			t.Errorf("README.md does not link to %s", name)
@@ -441,7 +441,7 @@ func TestReadmeListsEveryPage(t *testing.T) {
 // hasHeading knows anchors as repository hosts make them: without punctuation.
 func hasHeading(text, anchor string) bool {
 	punctuation := regexp.MustCompile(`[^\w -]`)
-	for _, heading := range all(`(?m)^#+ (.+)$`, text) {
+	for _, heading := range allMatches(`(?m)^#+ (.+)$`, text) {
 		if strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(heading), ""), " ", "-") == anchor {
 			return true
 		}

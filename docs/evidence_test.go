@@ -78,7 +78,7 @@ var defences = map[string]string{
 		"TestNoEventIsLostInRotations TestFileReadsAfterAKillAtAnyStep TestEpochsAreFetchedWhereTheyAre " +
 		"TestStreamNeedsNoEpoch TestTwoKeepersThatRotateAtOnceEndWithOneEpoch " +
 		"TestPartsThatRotatedByThemselvesBecomeOne TestRotationThatWasCutShortIsResumed " +
-		"TestKilledAgentsEndWithOneEpoch TestOtherKeeperFinishesWhatAKilledOneBegan " +
+		"TestKilledAgentsEndWithOneEpoch TestOtherKeeperFinishesTheRotationOfAKilledKeeper " +
 		"TestNodeThatMissedTenRotationsIsAMemberAgain TestNoEventIsLostWhileRealAgentsRotate " +
 		"TestEpochThatWasKeptForAMemberGoesAfterwards TestRandomHistoriesEndWell " +
 		"TestPowerCutInTheMiddleOfARotationLeavesOneEpoch TestHostThatWasAwayForTenRotationsComesBack " +
@@ -405,8 +405,8 @@ var claimsOfSerf = map[string]string{
 	"keys: install, use, remove, list": "TestRotationReachesEveryNode TestStepsByHandMakeARotation TestStepsThatAnEpochCannotTakeAreRefused " +
 		"TestRotationSurvivesARestartOfEveryNode",
 	"what members tell each other when they meet": "TestEventsAreBroughtInASync TestRevocationsAreToldInASync",
-	"commands: exit codes, filters, JSON":         "TestScripts TestCallsOfSerfSayTheSame",
-	"handlers and settings that people have":      "TestHandlersForSerfDoTheirWork TestSettingsOfSerfAreTakenOver",
+	"commands: exit codes, filters, JSON":         "TestScripts TestSerfCommandsPrintSerfsOutput",
+	"handlers and settings that people have":      "TestHandlersForSerfDoTheirWork TestSerfSettingsAreImported",
 	"a stranger at a join, on both sides; names, addresses and tags outside their limits": "TestMemberOfAnotherClusterIsNobody TestNamesAreRefusedAndNeverNormalised " +
 		"TestParsersRejectHostileNamesAndTags",
 	"more than a queue holds": "TestClientWaitsForGossipBeforeAnythingIsLost TestQueriesHaveBounds",

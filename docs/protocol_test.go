@@ -117,7 +117,7 @@ func TestLabelsAreThoseOfTheCode(t *testing.T) {
 	}
 	err := filepath.WalkDir("..", func(path string, _ fs.DirEntry, err error) error {
 		if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
-			want = append(want, all(`"(secgossip/1 [a-z ]+)(?:\\x00)?"`, read(t, path))...)
+			want = append(want, allMatches(`"(secgossip/1 [a-z ]+)(?:\\x00)?"`, read(t, path))...)
 		}
 		return err
 	})
@@ -131,13 +131,13 @@ func TestLabelsAreThoseOfTheCode(t *testing.T) {
 // The code names sections of the document, as in "Protocol 4.2.".
 func TestSectionsThatTheCodeNamesExist(t *testing.T) {
 	document := read(t, "protocol.md")
-	sections := all(`(?m)^#+ ([\d.]+)\. `, document)
+	sections := allMatches(`(?m)^#+ ([\d.]+)\. `, document)
 	exists := make(map[string]bool)
 	for _, section := range sections {
 		exists[section] = true
 	}
 	named := func(path, expression string) {
-		for _, section := range all(expression, read(t, path)) {
+		for _, section := range allMatches(expression, read(t, path)) {
 			if !exists[section] {
 				t.Errorf("%s names section %s of the protocol, and there is none", path, section)
 			}
@@ -147,7 +147,7 @@ func TestSectionsThatTheCodeNamesExist(t *testing.T) {
 	count := 0
 	err := filepath.WalkDir("..", func(path string, _ fs.DirEntry, err error) error {
 		if err == nil && strings.HasSuffix(path, ".go") {
-			count += len(all(`Protocol ([\d]+(?:\.\d)?)\b`, read(t, path)))
+			count += len(allMatches(`Protocol ([\d]+(?:\.\d)?)\b`, read(t, path)))
 			named(path, `Protocol ([\d]+(?:\.\d)?)\b`)
 		}
 		return err

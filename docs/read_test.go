@@ -24,8 +24,8 @@ func read(t *testing.T, path string) string {
 	return string(text)
 }
 
-// all returns what the first group of an expression matches.
-func all(expression, text string) (found []string) {
+// allMatches returns what the first group of an expression matches.
+func allMatches(expression, text string) (found []string) {
 	for _, match := range regexp.MustCompile(expression).FindAllStringSubmatch(text, -1) {
 		found = append(found, match[1])
 	}

@@ -17,7 +17,7 @@ var symptoms = map[string]string{
 	"keeper not reached: no route to ADDRESS":                       "TestHostBehindPortMappingThatDoesNotAdvertiseItIsNotJoined",
 	"no answer from ADDRESS: is port N open there, TCP and UDP?":    "TestSymptomsHaveTheCausesOfTheManual",
 	"closed before the handshake: it is not a node of this cluster": "TestSymptomsHaveTheCausesOfTheManual",
-	"it closed the connection when it saw this node's certificate":  "TestHostThatOldMembersShutOutSaysWhy",
+	"it closed the connection when it saw this node's certificate":  "TestHostThatOldMembersRejectReportsTheCause",
 	"only this node answered":                                       "TestScripts/signals",
 	"no gossip key yet: waiting for a member to fetch it from":      "TestScripts/memory",
 	// The agent does not start.
@@ -26,7 +26,7 @@ var symptoms = map[string]string{
 	"this node was evicted by keeper NAME":                     "TestSymptomsHaveTheCausesOfTheManual TestScripts/revoke",
 	"another agent is running with":                            "TestSymptomsHaveTheCausesOfTheManual TestScripts/agent_address",
 	"address ADDRESS is already in use":                        "TestScripts/agent_address",
-	"is already set at":                                        "TestStatusNamesTheTroublesOfOtherHosts TestScripts/agent_settings",
+	"is already set at":                                        "TestStatusNamesTheProblemsOfOtherHosts TestScripts/agent_settings",
 	"KiB are allowed and N KiB needed":                         "TestAgentWithALowMemlockLimitNamesTheSetting",
 	"the limit allows it, and this host or container does not": "TestSymptomsHaveTheCausesOfTheManual",
 	// A command fails.
@@ -49,14 +49,14 @@ var symptoms = map[string]string{
 	"may not have done all of its work in status":            "TestSymptomsHaveTheCausesOfTheManual",
 	"no new privileges, Interactive authentication required": "TestSymptomsHaveTheCausesOfTheManual TestNotesDescribeRefusedWork",
 	"socket: Operation not permitted, curl exits with 7":     "TestSymptomsHaveTheCausesOfTheManual",
-	"is degraded in status":                                  "TestStatusNamesTheTroublesOfOtherHosts",
+	"is degraded in status":                                  "TestStatusNamesTheProblemsOfOtherHosts",
 	"expired while this host was down or cut off":            "TestScripts/missed",
 	// Members fail, or are missing.
-	"failed in members, and the host is off":                     "TestStatusNamesTheTroublesOfOtherHosts",
-	"failed in members, and the host is up":                      "TestStatusNamesTheTroublesOfOtherHosts",
+	"failed in members, and the host is off":                     "TestStatusNamesTheProblemsOfOtherHosts",
+	"failed in members, and the host is up":                      "TestStatusNamesTheProblemsOfOtherHosts",
 	"flapping in status":                                         "TestScripts/problems",
-	"udp to a member is blocked: its packets go by tcp":          "TestStatusNamesTheTroublesOfOtherHosts",
-	"no member can open a TCP connection to this host":           "TestStatusNamesTheTroublesOfOtherHosts",
+	"udp to a member is blocked: its packets go by tcp":          "TestStatusNamesTheProblemsOfOtherHosts",
+	"no member can open a TCP connection to this host":           "TestStatusNamesTheProblemsOfOtherHosts",
 	"two hosts run as node NAME":                                 "TestScripts/copied",
 	"another host uses the keys of node NAME":                    "TestSilentCopyOfAHomeIsReportedEverywhere",
 	"peer rejected":                                              "TestScripts/revoke",
@@ -92,7 +92,7 @@ var symptomsInVirtualTime = map[string]string{
 func symptomRows(t *testing.T) []string {
 	t.Helper()
 	heads := regexp.MustCompile(`(?m)^\|.*\n\| ---.*\n`)
-	return all(`(?m)^\| (.+?) \|`, heads.ReplaceAllString(read(t, "troubleshooting.md"), ""))
+	return allMatches(`(?m)^\| (.+?) \|`, heads.ReplaceAllString(read(t, "troubleshooting.md"), ""))
 }
 
 // partsOf returns what the program, or another one, writes of a message in a cell: it is quoted without what varies,
@@ -120,7 +120,7 @@ func TestEverySymptomHasATestThatMakesIt(t *testing.T) {
 			}
 			text += tests[name]
 		}
-		messages := all("`([^`]+)`", cell)
+		messages := allMatches("`([^`]+)`", cell)
 		if text == "" || len(messages) == 0 {
 			t.Errorf("troubleshooting.md: the row %q quotes nothing, or the tables in this file name no test for it", row)
 			continue
@@ -141,7 +141,7 @@ func TestTroubleshootingQuotesTheProgram(t *testing.T) {
 	program := strings.Join(literalsOf(t, "../cmd", "../secgossip", "../internal", "../handler", "../keyring", "../rpcauth", "../pki", "../client"), "\n")
 	ofTheSystem := []string{"Permission denied", "Read-only file system", "socket: Operation not permitted", "no new privileges", "Interactive authentication required"}
 	for _, cell := range symptomRows(t) {
-		for _, message := range all("`([^`]+)`", cell) {
+		for _, message := range allMatches("`([^`]+)`", cell) {
 			if strings.HasPrefix(message, "secgossip ") || slices.Contains(ofTheSystem, message) {
 				continue
 			}

@@ -14,11 +14,11 @@ import (
 	"testing"
 )
 
-// Bare gives a machine that is yet to be made a bare installation of this host's Debian as its
+// InstallBareDebian gives a machine that is yet to be made a bare installation of this host's Debian as its
 // own: the packages that every installation has, those that are named, and what they need. It
 // takes their files from this host. That needs no network and a second, where debootstrap, with
 // the same result, takes a minute.
-func Bare(t testing.TB, folder string, names ...string) {
+func InstallBareDebian(t testing.TB, folder string, names ...string) {
 	t.Helper()
 	status, err := os.ReadFile("/var/lib/dpkg/status")
 	if errors.Is(err, fs.ErrNotExist) {
@@ -29,7 +29,7 @@ func Bare(t testing.TB, folder string, names ...string) {
 	}
 	installed := parsePackages(string(status))
 	for name, p := range installed {
-		if p.always {
+		if p.isEssential {
 			names = append(names, name)
 		}
 	}
@@ -39,7 +39,7 @@ func Bare(t testing.TB, folder string, names ...string) {
 		names = names[1:]
 		if p := installed[name]; p != nil && chosen[name] == nil {
 			chosen[name] = p
-			names = append(names, p.needs...)
+			names = append(names, p.dependencies...)
 		}
 	}
 	if err := copyPackages(folder, chosen); err != nil {
@@ -49,9 +49,9 @@ func Bare(t testing.TB, folder string, names ...string) {
 
 // installedPackage is a paragraph of dpkg's list.
 type installedPackage struct {
-	text   string
-	always bool     // every installation has it
-	needs  []string // with all alternatives: whichever is installed is taken
+	text         string
+	isEssential  bool     // every installation has it
+	dependencies []string // with all alternatives: whichever is installed is taken
 }
 
 var (
@@ -69,9 +69,9 @@ func parsePackages(status string) map[string]*installedPackage {
 		if fields["Status"] != "install ok installed" {
 			continue
 		}
-		p := &installedPackage{text: text, always: fields["Essential"] == "yes" || fields["Priority"] == "required"}
+		p := &installedPackage{text: text, isEssential: fields["Essential"] == "yes" || fields["Priority"] == "required"}
 		for _, need := range needName.FindAllStringSubmatch(fields["Pre-Depends"]+","+fields["Depends"], -1) {
-			p.needs = append(p.needs, need[1])
+			p.dependencies = append(p.dependencies, need[1])
 		}
 		all[fields["Package"]] = p
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestPackagesOfDpkgsList(t *testing.T) {
+func TestDpkgStatusIsParsed(t *testing.T) {
 	got := parsePackages(`Package: base-files
 Essential: yes
 Status: install ok installed
@@ -26,14 +26,14 @@ Priority: required
 	if len(got) != 2 || got["base-files"] == nil || got["tool"] == nil {
 		t.Fatalf("got %v, want the two that are installed", got)
 	}
-	if !got["base-files"].always || got["tool"].always {
+	if !got["base-files"].isEssential || got["tool"].isEssential {
 		t.Error("every installation has base-files, and not tool")
 	}
 	for name, want := range map[string][]string{
 		"base-files": {"awk"},
 		"tool":       {"libc6", "default-mta", "mail-transport-agent", "python3"},
 	} {
-		if needs := got[name].needs; !slices.Equal(needs, want) {
+		if needs := got[name].dependencies; !slices.Equal(needs, want) {
 			t.Errorf("%s needs %q, want %q", name, needs, want)
 		}
 	}

@@ -27,27 +27,27 @@ import (
 type Machine struct {
 	T testing.TB // whom it reports to: a test, or the subtest that runs now
 
-	folder  string
-	at      *lab.Namespace
-	shared  string
-	cgroup  string
-	systemd *exec.Cmd
-	said    strings.Builder // by what starts systemd
+	folder    string
+	namespace *lab.Namespace
+	shared    string
+	cgroup    string
+	systemd   *exec.Cmd
+	stderr    strings.Builder // by what starts systemd
 }
 
-// name is what this program is called when it is to become a machine's systemd.
-const name = "secgossip-test-machine"
+// processName is what this program is called when it is to become a machine's systemd.
+const processName = "secgossip-test-machine"
 
 const systemdPath = "/usr/lib/systemd/systemd"
 
 // Main is for the beginning of TestMain: this program starts itself again to become the
 // systemd of a machine.
 func Main() {
-	if os.Args[0] != name {
+	if os.Args[0] != processName {
 		return
 	}
 	runtime.LockOSThread() // namespaces are this thread's
-	err := become(os.Args[1], os.Args[2], os.Args[3])
+	err := execSystemd(os.Args[1], os.Args[2], os.Args[3])
 	fmt.Fprintln(os.Stderr, err)
 	os.Exit(1)
 }
@@ -65,7 +65,7 @@ func New(t testing.TB, folder string, at *lab.Namespace, shared string) *Machine
 			t.Skip(err)
 		}
 	}
-	m := &Machine{T: t, folder: folder, at: at, shared: shared}
+	m := &Machine{T: t, folder: folder, namespace: at, shared: shared}
 	var err error
 	if m.cgroup, err = makeCgroup(); err != nil {
 		t.Skip("no cgroup for a systemd of its own: ", err)
@@ -179,10 +179,10 @@ func (m *Machine) Boot() {
 		m.T.Fatal(err)
 	}
 	defer group.Close()
-	m.said.Reset()
+	m.stderr.Reset()
 	m.systemd = &exec.Cmd{
-		Path: "/proc/self/exe", Args: []string{name, m.folder, m.at.Name, m.shared},
-		Env: []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, Stderr: &m.said,
+		Path: "/proc/self/exe", Args: []string{processName, m.folder, m.namespace.Name, m.shared},
+		Env: []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, Stderr: &m.stderr,
 		SysProcAttr: &syscall.SysProcAttr{
 			Cloneflags:  unix.CLONE_NEWNS | unix.CLONE_NEWPID | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC,
 			UseCgroupFD: true, CgroupFD: int(group.Fd()), Pdeathsig: syscall.SIGKILL,
@@ -195,7 +195,7 @@ func (m *Machine) Boot() {
 		_, err := os.Stat(fmt.Sprintf("/proc/%d/root/run/systemd/private", m.systemd.Process.Pid))
 		if lab.HasEnded(m.systemd.Process.Pid) {
 			m.CutPower()
-			m.T.Skip("no systemd of its own here: ", m.said.String())
+			m.T.Skip("no systemd of its own here: ", m.stderr.String())
 		}
 		return fmt.Sprint(err), err == nil
 	})
@@ -264,9 +264,9 @@ func (m *Machine) Await(what string, look func() (got string, ok bool)) {
 	}
 }
 
-// become is what runs in the new namespaces: it makes the file system of the machine and
+// execSystemd is what runs in the new namespaces: it makes the file system of the machine and
 // becomes its systemd.
-func become(folder, network, shared string) error {
+func execSystemd(folder, network, shared string) error {
 	if err := enterNetwork(network); err != nil {
 		return err
 	}

@@ -25,10 +25,10 @@ var addresses = map[string]string{
 	"web-1": "203.0.113.7", "web-2": "198.51.100.9", "web-3": "192.0.2.33", "web-4": "198.51.100.77", "laptop": "192.0.2.200",
 }
 
-// standIns are programs of each host. scp goes between the folders of the hosts, which all see
+// fakePrograms are programs of each host. scp goes between the folders of the hosts, which all see
 // them in /mnt. ssh sends the command in a line, and then what is piped to it; the last line
 // that comes back has the exit code.
-var standIns = map[string]string{
+var fakePrograms = map[string]string{
 	"scp": `#!/bin/sh
 # scp -rp FROM TO
 there() { case $1 in root@*:/*) echo "/mnt/$(expr "$1" : 'root@\(.*\):')${1#*:}" ;; root@*:*) echo "/mnt/$(expr "$1" : 'root@\(.*\):')/root/${1#*:}" ;; *) echo "$1" ;; esac; }
@@ -89,7 +89,7 @@ func newHosts(t *testing.T, names ...string) hosts {
 		m := machine.New(t, l.In(filepath.Join("hosts", addresses[name])), at, l.In("hosts"))
 		m.Install(l.Bin, "usr/local/bin/secgossip")
 		m.Write("etc/systemd/system/secgossip.service", string(unit), 0o644)
-		for program, script := range standIns {
+		for program, script := range fakePrograms {
 			m.Write("usr/local/bin/"+program, script, 0o755)
 		}
 		for unit, content := range sshUnits {
@@ -138,22 +138,22 @@ func (h hosts) runStep(t *testing.T, page string, s step, name string) {
 	where := fmt.Sprintf("%s, %s, on %s:\n%s", page, s.section, name, s.script)
 	m.Await(where, func() (string, bool) {
 		out, err := m.Run("sh", "-c", script)
-		missing := s.missing(out)
-		if (err != nil) == s.fails() && missing == "" {
+		missing := s.firstMissingLine(out)
+		if (err != nil) == s.expectsFailure() && missing == "" {
 			t.Log(where + out)
 			return "", true
 		}
 		got := fmt.Sprintf("%v: %s\nthe page also shows: %s", err, out, missing)
-		if !s.looks() {
-			h.logs(t)
+		if !s.isReadOnly() {
+			h.showLogs(t)
 			t.Fatal(where + "\n" + got)
 		}
 		return got, false
 	})
 }
 
-// logs shows how the agents' logs end.
-func (h hosts) logs(t *testing.T) {
+// showLogs shows how the agents' logs end.
+func (h hosts) showLogs(t *testing.T) {
 	for name, m := range h {
 		log, _ := m.Run("journalctl", "--no-pager", "--output=cat", "--unit=secgossip", "--lines=15")
 		t.Logf("the log of %s ends:\n%s", name, log)
@@ -192,14 +192,14 @@ func tryOnOneHost(t *testing.T, m *machine.Machine) {
 		default:
 			m.Await(s.script, func() (string, bool) {
 				out, err := m.Run("sh", "-c", "cd; "+s.script)
-				return out, err == nil && s.missing(out) == ""
+				return out, err == nil && s.firstMissingLine(out) == ""
 			})
 		}
 	}
 }
 
-// runWalk makes the cluster of the README on three hosts, and deploys to it.
-func (h hosts) runWalk(t *testing.T) {
+// runQuickStart makes the cluster of the README on three hosts, and deploys to it.
+func (h hosts) runQuickStart(t *testing.T) {
 	t.Helper()
 	h.run(t, "README.md", nil)
 	h.run(t, "docs/deploy.md", nil)
@@ -225,7 +225,7 @@ func loseDisk(m *machine.Machine) {
 func TestStolenHostsAndLaptopsAreLockedOut(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3", "laptop")
 	h["ci"] = h["laptop"] // a job needs nothing but the program and its secret
-	h.runWalk(t)
+	h.runQuickStart(t)
 	h.run(t, "docs/people.md", nil)
 	h.runWorkflow(t)
 	h.run(t, "docs/stolen.md", map[string]func(){
@@ -255,7 +255,7 @@ func TestAdministratorWhoLeavesLosesAllAccess(t *testing.T) {
 func TestProceduresOfTheManual(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3", "web-4")
 	tryOnOneHost(t, h["web-4"])
-	h.runWalk(t)
+	h.runQuickStart(t)
 
 	// The service of the example notes each start.
 	for _, name := range []string{"web-2", "web-3"} {

@@ -10,10 +10,10 @@ import (
 
 // step is a block of commands.
 type step struct {
-	section string   // the heading above it
-	hosts   []string // where it is run
-	script  string
-	prints  []string // lines that the page shows behind it
+	section       string   // the heading above it
+	hosts         []string // where it is run
+	script        string
+	expectedLines []string // lines that the page shows behind it
 }
 
 var fence = regexp.MustCompile("(?ms)^```([^\n]*)\n(.*?)^```\n|^## ([^\n]+)\n")
@@ -37,7 +37,7 @@ func stepsOf(t *testing.T, page string) (steps []step) {
 			steps = append(steps, step{section: section, hosts: kind[1:], script: block})
 			last = at[1]
 		case len(kind) == 1 && kind[0] == "text" && last >= 0 && strings.TrimSpace(text[last:at[0]]) == "":
-			steps[len(steps)-1].prints = strings.Split(strings.TrimSpace(block), "\n")
+			steps[len(steps)-1].expectedLines = strings.Split(strings.TrimSpace(block), "\n")
 		}
 	}
 	if len(steps) == 0 {
@@ -46,14 +46,14 @@ func stepsOf(t *testing.T, page string) (steps []step) {
 	return steps
 }
 
-// fails reports whether the page shows that the commands are refused.
-func (s step) fails() bool {
-	return len(s.prints) > 0 && strings.HasPrefix(s.prints[0], "secgossip: error:")
+// expectsFailure reports whether the page shows that the commands are refused.
+func (s step) expectsFailure() bool {
+	return len(s.expectedLines) > 0 && strings.HasPrefix(s.expectedLines[0], "secgossip: error:")
 }
 
-// looks reports whether the commands only look: they may be run until they show what the
+// isReadOnly reports whether the commands only look: they may be run until they show what the
 // page shows.
-func (s step) looks() bool {
+func (s step) isReadOnly() bool {
 	looking := regexp.MustCompile(`^(secgossip (members|status|handlers|keys status)\b|readlink )`)
 	for line := range strings.Lines(s.script) {
 		if !looking.MatchString(line) {
@@ -63,9 +63,9 @@ func (s step) looks() bool {
 	return true
 }
 
-// missing returns the first line that the page shows and that is not in the output. Ids and
+// firstMissingLine returns the first line that the page shows and that is not in the output. Ids and
 // times are others each time.
-func (s step) missing(output string) string {
+func (s step) firstMissingLine(output string) string {
 	changing := regexp.MustCompile(`[0-9a-f]{8,}|\b\d+(\.\d+)? ?m?s\b`)
 	plain := func(text string) string {
 		return strings.Join(strings.Fields(changing.ReplaceAllString(text, "#")), " ")
@@ -74,7 +74,7 @@ func (s step) missing(output string) string {
 	for line := range strings.Lines(output) {
 		lines[plain(line)] = true
 	}
-	for _, line := range s.prints {
+	for _, line := range s.expectedLines {
 		if !lines[plain(line)] {
 			return line
 		}

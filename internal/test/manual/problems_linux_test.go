@@ -9,20 +9,20 @@ import (
 	"github.com/secgossip/secgossip/internal/test/machine"
 )
 
-// trouble is a fault that is made on a host.
-type trouble struct {
-	on   string // the host
-	make string // commands
-	says string // what status says on another host, an expression
-	logs string // what the log of that other host says, if anything
-	mend string // commands
+// fault is a fault that is made on a host.
+type fault struct {
+	host          string // the host
+	inject        string // commands
+	statusPattern string // what status says on another host, an expression
+	logPattern    string // what the log of that other host says, if anything
+	repair        string // commands
 }
 
 // Whatever is wrong on a host, each other host says so, and all is well again within a minute after it is mended.
 // docs/symptoms_test.go names the tests of other faults.
-func TestStatusNamesTheTroublesOfOtherHosts(t *testing.T) {
+func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3")
-	h.runWalk(t)
+	h.runQuickStart(t)
 	shows := func(by, command, want string) {
 		t.Helper()
 		h[by].Await(fmt.Sprintf("%s on %s shows %s", command, by, want), func() (string, bool) {
@@ -32,43 +32,43 @@ func TestStatusNamesTheTroublesOfOtherHosts(t *testing.T) {
 	}
 	const status, isWell = "secgossip status", `(?s)^[^W]*(All is well|TO DO)`
 	deploy := func() { _, _ = h["web-1"].Run("secgossip", "event", "--wait=done:5s", "deploy", "v2") }
-	for _, atOnce := range [][]trouble{{{
-		on: "web-2", make: `chmod 644 /usr/local/lib/secgossip/deploy`,
-		says: `web-2: handler 0 \(.*deploy\) is degraded: .* is not executable\.\n  next: on web-2: chmod`,
-		mend: `chmod 755 /usr/local/lib/secgossip/deploy`,
+	for _, atOnce := range [][]fault{{{
+		host: "web-2", inject: `chmod 644 /usr/local/lib/secgossip/deploy`,
+		statusPattern: `web-2: handler 0 \(.*deploy\) is degraded: .* is not executable\.\n  next: on web-2: chmod`,
+		repair:        `chmod 755 /usr/local/lib/secgossip/deploy`,
 	}, {
-		on: "web-3", make: `mkdir -p /var/lib/secgossip/state/clocks.new/x`,
-		says: `web-3: files cannot be written: clocks`,
-		mend: `rm -r /var/lib/secgossip/state/clocks.new`,
+		host: "web-3", inject: `mkdir -p /var/lib/secgossip/state/clocks.new/x`,
+		statusPattern: `web-3: files cannot be written: clocks`,
+		repair:        `rm -r /var/lib/secgossip/state/clocks.new`,
 	}}, {{
-		on: "web-2", make: `chown root /srv/app`,
-		says: `web-2: handler 0 .* failed for user:deploy at .* \(exit code 1\)`,
-		mend: `chown nobody /srv/app`,
+		host: "web-2", inject: `chown root /srv/app`,
+		statusPattern: `web-2: handler 0 .* failed for user:deploy at .* \(exit code 1\)`,
+		repair:        `chown nobody /srv/app`,
 	}, {
-		on: "web-3", make: closePort("udp"),
-		says: `web-3: no UDP packet of the other members reaches this host`,
-		logs: `udp to a member is blocked: its packets go by tcp" node=web-3`,
-		mend: `nft flush ruleset`,
+		host: "web-3", inject: closePort("udp"),
+		statusPattern: `web-3: no UDP packet of the other members reaches this host`,
+		logPattern:    `udp to a member is blocked: its packets go by tcp" node=web-3`,
+		repair:        `nft flush ruleset`,
 	}}, {{
-		on: "web-2", make: `systemd-run --unit=other --socket-property=ListenStream=127.0.0.1:9100 --socket-property=Accept=yes true
+		host: "web-2", inject: `systemd-run --unit=other --socket-property=ListenStream=127.0.0.1:9100 --socket-property=Accept=yes true
 echo 'metrics-addr: 127.0.0.1:9100' >> /etc/secgossip/config.yaml; systemctl restart secgossip`,
-		says: `web-2: the agent does not accept connections at 127\.0\.0\.1:9100 \(metrics-addr\)`,
-		mend: `systemctl stop other.socket`,
+		statusPattern: `web-2: the agent does not accept connections at 127\.0\.0\.1:9100 \(metrics-addr\)`,
+		repair:        `systemctl stop other.socket`,
 	}, {
-		on: "web-3", make: closePort("tcp") + "; systemctl restart secgossip",
-		says: `web-3: no member can open a TCP connection to this host at 192\.0\.2\.33:7946`,
-		mend: `nft flush ruleset`,
+		host: "web-3", inject: closePort("tcp") + "; systemctl restart secgossip",
+		statusPattern: `web-3: no member can open a TCP connection to this host at 192\.0\.2\.33:7946`,
+		repair:        `nft flush ruleset`,
 	}}} {
 		for _, one := range atOnce {
-			run(h[one.on], one.make)
+			run(h[one.host], one.inject)
 		}
 		deploy()
 		for _, one := range atOnce {
-			shows("web-1", status, `WARNING: `+one.says)
-			shows("web-1", "journalctl --no-pager --output=cat --unit=secgossip", one.logs)
+			shows("web-1", status, `WARNING: `+one.statusPattern)
+			shows("web-1", "journalctl --no-pager --output=cat --unit=secgossip", one.logPattern)
 		}
 		for _, one := range atOnce {
-			run(h[one.on], one.mend)
+			run(h[one.host], one.repair)
 		}
 		deploy()
 		shows("web-1", status, isWell)

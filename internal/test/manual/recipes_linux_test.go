@@ -13,7 +13,7 @@ import (
 )
 
 // One cluster: its hosts come by the examples of packaging/, and then its recipes follow them.
-func TestManyHostsAndTheirLists(t *testing.T) {
+func TestProvisioningExamplesAndRecipesWork(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3")
 	h["web-1"].Must("sh", "-c", "echo 'only a test' | secgossip init --start --cluster demo --node web-1 --advertise "+addresses["web-1"]+" --passphrase-file -")
 	t.Run("ansible", func(t *testing.T) { h.playAnsible(t) })
@@ -90,7 +90,7 @@ func (h hosts) playAnsible(t *testing.T) {
 		}
 		out, err := play.CombinedOutput()
 		if _, result, _ := strings.Cut(string(out), "PLAY RECAP"); err != nil || !strings.Contains(result, want) {
-			h.logs(t)
+			h.showLogs(t)
 			t.Fatalf("%v: want %s:\n%s", err, want, out)
 		}
 	}

@@ -21,8 +21,8 @@ KillSignal=SIGINT
 WantedBy=multi-user.target
 `
 
-// theirHandlers are handlers for Serf: one deploys, and one takes hosts out of a load balancer. Each notes its runs.
-var theirHandlers = map[string]string{
+// serfHandlers are handlers for Serf: one deploys, and one takes hosts out of a load balancer. Each notes its runs.
+var serfHandlers = map[string]string{
 	"deploy": "#!/bin/sh\necho \"$(cat)\" >> /srv/deploys\n",
 	"remove": "#!/bin/sh\ncut -f 1 >> /srv/removed\n",
 }
@@ -42,7 +42,7 @@ func TestClusterOfSerfMovesHostByHost(t *testing.T) {
 		m.Write("etc/serf/agent.json", fmt.Sprintf(`{"node_name": %q, "advertise": %q, "tags": {"role": "web"}, "retry_join": [%q]}`,
 			name, addresses[name], addresses["web-1"]), 0o644)
 		m.Write("etc/serf/handlers.json", `{"event_handlers": ["user:deploy=/usr/local/lib/deploy", "member-leave,member-failed,member-reap=/usr/local/lib/remove"]}`, 0o644)
-		for handler, script := range theirHandlers {
+		for handler, script := range serfHandlers {
 			m.Write("usr/local/lib/"+handler, script, 0o755)
 		}
 		m.Write("srv/deploys", "", 0o666)

@@ -65,10 +65,10 @@ var calls = []struct {
 	{"leave", 0, `Graceful leave complete\n`},
 }
 
-func TestCallsOfSerfSayTheSame(t *testing.T) {
+func TestSerfCommandsPrintSerfsOutput(t *testing.T) {
 	h := newHost(t)
 	h.write("load", "#!/bin/sh\necho 0.1\n")
-	h.settings("profile: local\ntag: {role: web}\nevent-handler: ['query:load=DIR/load']\n")
+	h.writeSettings("profile: local\ntag: {role: web}\nevent-handler: ['query:load=DIR/load']\n")
 	h.must(h.Start(t.Context(), h.node))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

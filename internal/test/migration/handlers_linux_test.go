@@ -17,9 +17,9 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// kinds are those of the handlers that people have for Serf. Each runs for a query, whose payload
+// handlerCases are those of the handlers that people have for Serf. Each runs for a query, whose payload
 // is "v1", and prints what shows that it has done its work.
-var kinds = []struct {
+var handlerCases = []struct {
 	name  string
 	run   string
 	input string            // in the place of "v1"
@@ -102,7 +102,7 @@ func TestHandlersForSerfDoTheirWork(t *testing.T) {
 
 	settings := "profile: local\ntag: {role: web}\nhandler-writable: [OUT]\nactions: {reload: 'echo root reloads > OUT/../reloaded'}\nhandlers:\n"
 	place := strings.NewReplacer("HTTP", byTCP.Addr().String(), "CLIENT", client).Replace
-	for i, kind := range kinds {
+	for i, kind := range handlerCases {
 		for name, text := range kind.files {
 			h.write(name, text)
 		}
@@ -117,7 +117,7 @@ func TestHandlersForSerfDoTheirWork(t *testing.T) {
 		}
 	}
 	settings += "- on: query:known\n  run: PATH=DIR:$PATH; serf members\n"
-	h.settings(settings)
+	h.writeSettings(settings)
 	h.must(h.Start(t.Context(), h.node))
 	// Handlers know the members from the first member event on, a moment after the start.
 	h.must(lab.Await(t.Context(), func(ctx context.Context) error {
@@ -130,7 +130,7 @@ func TestHandlersForSerfDoTheirWork(t *testing.T) {
 
 	turns := make(chan struct{}, 4)
 	var all sync.WaitGroup
-	for i, kind := range kinds {
+	for i, kind := range handlerCases {
 		if _, err := exec.LookPath(kind.needs); kind.needs != "" && err != nil {
 			t.Logf("%s: not tried: %v", kind.name, err)
 			continue

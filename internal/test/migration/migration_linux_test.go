@@ -56,8 +56,8 @@ func (h *host) write(name, text string) {
 	h.must(errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(h.text(text)), 0o755)))
 }
 
-// settings are those of its agent.
-func (h *host) settings(text string) {
+// writeSettings are those of its agent.
+func (h *host) writeSettings(text string) {
 	h.Helper()
 	h.must(os.WriteFile(home.Home(h.In(h.node.Name)).Config(), []byte(h.text(text)), 0o600))
 }

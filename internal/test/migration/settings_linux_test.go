@@ -52,7 +52,7 @@ var configurations = []struct {
 	{name: "as an editor of Windows saves it", files: map[string]string{"a.json": "\ufeff{\r\n  \"log_level\": \"INFO\"\r\n}\r\n"}, want: `log-level: INFO`},
 }
 
-func TestSettingsOfSerfAreTakenOver(t *testing.T) {
+func TestSerfSettingsAreImported(t *testing.T) {
 	h := newHost(t)
 	// Some settings name other hosts and the usual ports. So the agents start where there is
 	// nothing else.
@@ -90,15 +90,15 @@ func TestSettingsOfSerfAreTakenOver(t *testing.T) {
 		if _, remarks, some := strings.Cut(said, "Other than in Serf:"); some != (c.remarks != "") || !regexp.MustCompile(c.remarks).MatchString(remarks) {
 			t.Errorf("%s: it says %q, want %q", c.name, said, c.remarks)
 		}
-		if err := starts(t.Context(), slices.Concat(alone, []string{h.Bin, "--home", string(at), "agent"})); err != nil {
+		if err := checkAgentStarts(t.Context(), slices.Concat(alone, []string{h.Bin, "--home", string(at), "agent"})); err != nil {
 			t.Errorf("%s: %v", c.name, err)
 		}
 		h.must(os.Remove(written))
 	}
 }
 
-// starts runs an agent until it says that it runs, and ends it.
-func starts(ctx context.Context, argv []string) error {
+// checkAgentStarts runs an agent until it says that it runs, and ends it.
+func checkAgentStarts(ctx context.Context, argv []string) error {
 	ctx, cancel := context.WithTimeout(ctx, lab.Patience)
 	defer cancel()
 	agent := exec.CommandContext(ctx, argv[0], argv[1:]...)

@@ -49,8 +49,8 @@ var formats = map[string]format{
 	},
 }
 
-// inTime is what a host may take from the package to the first event that it has run.
-const inTime = time.Minute
+// maxSetupTime is what a host may take from the package to the first event that it has run.
+const maxSetupTime = time.Minute
 
 func TestPackagesMakeABareHostAMember(t *testing.T) {
 	for name, f := range formats {
@@ -111,7 +111,7 @@ func (f format) try(t *testing.T) {
 		running, _ := m.Run("sh", "-c", "readlink /proc/[0-9]*/exe") // some end meanwhile
 		return running, strings.Contains(running, "/bin/secgossip-shim")
 	})
-	if took > inTime {
+	if took > maxSetupTime {
 		t.Errorf("a bare host took %v", took)
 	} else {
 		t.Logf("a bare host has run its first event after %v", took)
@@ -172,7 +172,7 @@ func newHost(t *testing.T) *machine.Machine {
 	}
 	root := t.TempDir()
 	begin := time.Now()
-	machine.Bare(t, root, "apt", "systemd", "rpm")
+	machine.InstallBareDebian(t, root, "apt", "systemd", "rpm")
 	t.Logf("a bare Debian after %v", time.Since(begin))
 	m := machine.New(t, root, at, t.TempDir())
 	m.Boot()

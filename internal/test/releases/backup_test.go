@@ -17,12 +17,12 @@ func TestBackupOfAReleaseRestoresAKeeper(t *testing.T) {
 			_, err := commands.Run(t.Context(), lab.Command{Args: args, Stdin: "passphrase of the test\n"})
 			c.must(err)
 		}
-		runOnKeeper(c.before, "init", "--cluster", "releases", "--node", "web-1")
-		c.must(c.before.IssueNode(t.Context(), "web-1", "web-2"))
-		c.must(c.before.IssueClient(t.Context(), "web-1", "alice", "members:read"))
-		keeper := c.add("web-1", c.before.Bin)
+		runOnKeeper(c.oldCommands, "init", "--cluster", "releases", "--node", "web-1")
+		c.must(c.oldCommands.IssueNode(t.Context(), "web-1", "web-2"))
+		c.must(c.oldCommands.IssueClient(t.Context(), "web-1", "alice", "members:read"))
+		keeper := c.add("web-1", c.oldCommands.Bin)
 		c.ask(keeper, "evict", "--client", "alice")
-		runOnKeeper(c.before, "backup", c.In("web-1.backup"))
+		runOnKeeper(c.oldCommands, "backup", c.In("web-1.backup"))
 		c.must(keeper.Kill())
 		c.must(os.RemoveAll(c.In("web-1")))
 
@@ -30,7 +30,7 @@ func TestBackupOfAReleaseRestoresAKeeper(t *testing.T) {
 		keeper.Bin = ""
 		c.must(c.Start(t.Context(), keeper))
 		c.checkRefused("alice", keeper) // no other agent runs, so the eviction comes from the backup
-		c.add("web-2", c.before.Bin)
+		c.add("web-2", c.oldCommands.Bin)
 
 		// Only the restored root key can sign another keeper.
 		runOnKeeper(c.Lab, "pki", "issue", "node", "web-3", "--role", "keeper", "--out", c.In("web-3"))

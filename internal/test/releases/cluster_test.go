@@ -14,11 +14,11 @@ import (
 // file. The operator's client is in the home of web-1.
 type cluster struct {
 	*testing.T
-	*lab.Lab          // runs today's commands
-	release  release  // the release under test
-	before   *lab.Lab // runs the commands of that release, in the same folder
-	nodes    []*lab.Node
-	fired    []string // payloads of all events so far
+	*lab.Lab             // runs today's commands
+	release     release  // the release under test
+	oldCommands *lab.Lab // runs the commands of that release, in the same folder
+	nodes       []*lab.Node
+	fired       []string // payloads of all events so far
 }
 
 // newCluster returns an empty cluster for tests with the first release.
@@ -32,7 +32,7 @@ func newClusterWith(t *testing.T, r release) *cluster {
 	}
 	c := &cluster{T: t, Lab: r.ForTest(t, "releases"), release: r}
 	before := *c.Lab
-	c.before, c.Bin = &before, c.build(&program)
+	c.oldCommands, c.Bin = &before, c.build(&program)
 	return c
 }
 
@@ -126,7 +126,7 @@ func (c *cluster) checkWorks(stage string, keeper *lab.Node) {
 	c.must(c.AwaitAlive(c.Context(), "web-1", c.nodes))
 	for _, at := range c.nodes {
 		c.fire(c.Lab, at, fmt.Sprintf("%s, at %s, by today's command", stage, at.Name), "--wait")
-		c.fire(c.before, at, fmt.Sprintf("%s, at %s, by the old command", stage, at.Name), "--wait")
+		c.fire(c.oldCommands, at, fmt.Sprintf("%s, at %s, by the old command", stage, at.Name), "--wait")
 	}
 	c.ask(keeper, "keys", "rotate")
 	c.awaitEvents()

@@ -18,12 +18,12 @@ const kills = 7
 // What members sign and check of each other costs no time when one dies.
 func TestCrashIsSeenAsSoonAsWithTheFirstRelease(t *testing.T) {
 	was, is := newCluster(t), newCluster(t)
-	was.ten(was.before.Bin)
-	is.ten("")
+	was.startTenAgents(was.oldCommands.Bin)
+	is.startTenAgents("")
 	var before, now []time.Duration
 	for i := range kills {
-		before = append(before, was.seesCrash(i+1))
-		now = append(now, is.seesCrash(i+1))
+		before = append(before, was.measureCrashDetection(i+1))
+		now = append(now, is.measureCrashDetection(i+1))
 	}
 	slices.Sort(before)
 	slices.Sort(now)
@@ -34,14 +34,14 @@ func TestCrashIsSeenAsSoonAsWithTheFirstRelease(t *testing.T) {
 	}
 }
 
-// ten starts ten agents of one release.
-func (c *cluster) ten(bin string) {
+// startTenAgents starts ten agents of one release.
+func (c *cluster) startTenAgents(bin string) {
 	c.Helper()
-	c.must(c.before.Init(c.Context(), "releases", "web-1"))
+	c.must(c.oldCommands.Init(c.Context(), "releases", "web-1"))
 	for i := range 10 {
 		n := &lab.Node{Name: fmt.Sprintf("web-%d", i+1), Bin: bin, Flags: []string{"--profile", "lan"}}
 		if i > 0 {
-			c.must(c.before.IssueNode(c.Context(), "web-1", n.Name))
+			c.must(c.oldCommands.IssueNode(c.Context(), "web-1", n.Name))
 			n.Flags = append(n.Flags, "--retry-join", c.nodes[0].Gossip)
 		}
 		c.must(c.Start(c.Context(), n))
@@ -50,11 +50,11 @@ func (c *cluster) ten(bin string) {
 	c.must(c.AwaitAlive(c.Context(), "web-1", c.nodes))
 }
 
-// seesCrash kills an agent and returns how long it takes until all others know. It starts it again.
-func (c *cluster) seesCrash(number int) time.Duration {
+// measureCrashDetection kills an agent and returns how long it takes until all others know. It starts it again.
+func (c *cluster) measureCrashDetection(number int) time.Duration {
 	c.Helper()
 	victim := c.nodes[number]
-	failed, joined := c.told("member-failed", victim), c.told("member-join", victim)
+	failed, joined := c.countLoggedEvents("member-failed", victim), c.countLoggedEvents("member-join", victim)
 	begun := time.Now()
 	c.must(victim.Kill())
 	c.await("member-failed", victim, failed)
@@ -68,7 +68,7 @@ func (c *cluster) seesCrash(number int) time.Duration {
 func (c *cluster) await(event string, about *lab.Node, before map[string]int) {
 	c.Helper()
 	c.must(lab.AwaitFor(c.Context(), time.Minute, func(context.Context) error {
-		for name, count := range c.told(event, about) {
+		for name, count := range c.countLoggedEvents(event, about) {
 			if count <= before[name] {
 				return fmt.Errorf("%s was not told %s %s", name, event, about.Name)
 			}
@@ -77,8 +77,8 @@ func (c *cluster) await(event string, about *lab.Node, before map[string]int) {
 	}))
 }
 
-// told returns how often each other agent has logged an event about one.
-func (c *cluster) told(event string, about *lab.Node) map[string]int {
+// countLoggedEvents returns how often each other agent has logged an event about one.
+func (c *cluster) countLoggedEvents(event string, about *lab.Node) map[string]int {
 	c.Helper()
 	all := make(map[string]int)
 	for _, n := range c.nodes {

@@ -14,7 +14,7 @@ import (
 )
 
 // Agents of the first release still accept signatures of an evicted keeper. The command names these agents.
-func TestEvictionOfAKeeperNamesWhoGoesOnToAcceptIt(t *testing.T) {
+func TestEvictionOfAKeeperNamesAgentsThatStillAcceptIt(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.must(c.Init(t.Context(), "releases", "web-1"))
@@ -23,8 +23,8 @@ func TestEvictionOfAKeeperNamesWhoGoesOnToAcceptIt(t *testing.T) {
 	otherKeeper := &lab.Node{Name: "web-2", Flags: []string{"--profile", "local", "--retry-join", keeper.Gossip}}
 	c.must(c.Start(t.Context(), otherKeeper))
 	c.nodes = append(c.nodes, otherKeeper)
-	c.must(c.before.IssueNode(t.Context(), "web-1", "web-3"))
-	older := c.add("web-3", c.before.Bin)
+	c.must(c.oldCommands.IssueNode(t.Context(), "web-1", "web-3"))
+	older := c.add("web-3", c.oldCommands.Bin)
 	c.must(c.AwaitAlive(t.Context(), "web-1", c.nodes))
 
 	said, err := c.Ask(t.Context(), "web-1", keeper, "--json", "evict", "web-2", "--reason", "stolen")
@@ -54,10 +54,10 @@ func TestEvictionOfAKeeperNamesWhoGoesOnToAcceptIt(t *testing.T) {
 func TestCommandsOfBothReleasesEvictAtAgentsOfTheOther(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	c.must(c.before.Init(t.Context(), "releases", "web-1"))
-	keeper := c.add("web-1", c.before.Bin)
+	c.must(c.oldCommands.Init(t.Context(), "releases", "web-1"))
+	keeper := c.add("web-1", c.oldCommands.Bin)
 	for _, name := range []string{"alice", "bob"} {
-		c.must(c.before.IssueClient(t.Context(), "web-1", name, "members:read"))
+		c.must(c.oldCommands.IssueClient(t.Context(), "web-1", name, "members:read"))
 	}
 	c.ask(keeper, "evict", "--client", "alice")
 	c.checkRefused("alice", keeper)
@@ -68,7 +68,7 @@ func TestCommandsOfBothReleasesEvictAtAgentsOfTheOther(t *testing.T) {
 	line := c.ask(keeper, "invite", "--client", "carol", "--grant", "members:read")
 	_, err := c.Lab.Run(t.Context(), lab.Command{Args: []string{"--home", c.In("carol"), "enroll"}, Stdin: line})
 	c.must(err)
-	if _, err := c.before.Ask(t.Context(), "web-1", keeper, "evict", "--client", "carol"); err != nil {
+	if _, err := c.oldCommands.Ask(t.Context(), "web-1", keeper, "evict", "--client", "carol"); err != nil {
 		t.Error(err)
 	}
 	var list struct {
@@ -84,12 +84,12 @@ func TestCommandsOfBothReleasesEvictAtAgentsOfTheOther(t *testing.T) {
 }
 
 // Members of the first release close the connections of an evicted host without a reason.
-func TestHostThatOldMembersShutOutSaysWhy(t *testing.T) {
+func TestHostThatOldMembersRejectReportsTheCause(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	c.must(c.before.Init(t.Context(), "releases", "web-1"))
-	keeper := c.add("web-1", c.before.Bin)
-	c.must(c.before.IssueNode(t.Context(), "web-1", "web-2"))
+	c.must(c.oldCommands.Init(t.Context(), "releases", "web-1"))
+	keeper := c.add("web-1", c.oldCommands.Bin)
+	c.must(c.oldCommands.IssueNode(t.Context(), "web-1", "web-2"))
 	host := c.add("web-2", "")
 	c.must(c.AwaitAlive(t.Context(), "web-1", c.nodes))
 	c.must(host.Kill())

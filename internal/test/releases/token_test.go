@@ -17,10 +17,10 @@ func TestEvictionOfATokenOfAReleaseAppliesToItsRenewal(t *testing.T) {
 		c.must(c.Init(t.Context(), "releases", "web-1"))
 		c.must(c.IssueKeeper(t.Context(), "web-1", "web-2"))
 		c.must(c.IssueNode(t.Context(), "web-1", "web-3"))
-		c.must(c.before.IssueClient(t.Context(), "web-2", "alice", "members:read"))
+		c.must(c.oldCommands.IssueClient(t.Context(), "web-2", "alice", "members:read"))
 		keeper := c.add("web-1", "")
-		c.addAgent("web-2", c.before.Bin, true)
-		older := c.add("web-3", c.before.Bin)
+		c.addAgent("web-2", c.oldCommands.Bin, true)
+		older := c.add("web-3", c.oldCommands.Bin)
 		c.must(c.AwaitAlive(t.Context(), "web-1", c.nodes))
 		id, issued := c.tokenID("alice"), c.readToken("alice")
 		callAsAlice := func(ctx context.Context, at *lab.Node) error {

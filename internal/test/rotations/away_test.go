@@ -11,8 +11,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// missed is how many rotations a node misses.
-const missed = 10
+// missedRotations is how many rotations a node misses.
+const missedRotations = 10
 
 // Threat N17: who was away for ten rotations, or comes from a disk image from before
 // them, is a member again, by the address of any other.
@@ -22,17 +22,17 @@ func TestNodeThatMissedTenRotationsIsAMemberAgain(t *testing.T) {
 	}
 	t.Parallel()
 	c := newCluster(t, 1, 3)
-	c.knowEachOther()
+	c.addJoinAddresses()
 	keeper, stopped, restored := c.nodes[0], c.nodes[2], c.nodes[3]
 
 	c.must(restored.Stop())
 	image := c.In(restored.Name + "-image")
 	c.copyHome(c.In(restored.Name), image)
 	c.must(c.Start(t.Context(), restored)) // so that what is restored is older than what it has said since
-	c.await(lab.Patience, c.aliveEverywhere)
+	c.await(lab.Patience, c.checkAllAlive)
 	c.must(restored.Stop())
 	c.must(stopped.Stop())
-	for range missed {
+	for range missedRotations {
 		c.mustRotate(keeper)
 	}
 	c.must(os.RemoveAll(c.In(restored.Name)))
@@ -42,14 +42,14 @@ func TestNodeThatMissedTenRotationsIsAMemberAgain(t *testing.T) {
 		begun := time.Now()
 		c.must(c.Start(t.Context(), n))
 		c.await(lab.Patience, func(ctx context.Context) error {
-			alive, err := c.alive(ctx, keeper)
+			alive, err := c.aliveMembers(ctx, keeper)
 			if err == nil && !alive[n.Name] {
 				err = fmt.Errorf("%s does not see %s alive", keeper.Name, n.Name)
 			}
 			return err
 		})
 		took := time.Since(begun)
-		t.Logf("%s and %d rotations behind: alive for others %s after its start", what, missed, took.Round(time.Millisecond))
+		t.Logf("%s and %d rotations behind: alive for others %s after its start", what, missedRotations, took.Round(time.Millisecond))
 	}
 	c.awaitOneEpoch()
 	c.oneEventReachesAll(stopped)

@@ -63,7 +63,7 @@ func newCluster(t testing.TB, keepers, others int, flags ...string) *cluster {
 		}
 		c.must(l.Start(t.Context(), n))
 	}
-	c.await(joinTime, c.aliveEverywhere)
+	c.await(joinTime, c.checkAllAlive)
 	return c
 }
 
@@ -71,13 +71,13 @@ func newCluster(t testing.TB, keepers, others int, flags ...string) *cluster {
 // know each other: who missed some of the others meets them within half a minute.
 const joinTime = 2 * time.Minute
 
-// aliveEverywhere complains unless every agent sees every node alive.
-func (c *cluster) aliveEverywhere(ctx context.Context) error {
+// checkAllAlive complains unless every agent sees every node alive.
+func (c *cluster) checkAllAlive(ctx context.Context) error {
 	for _, n := range c.nodes {
 		if !n.Running() {
 			return lab.MarkFinal(fmt.Errorf("the agent of %s has ended", n.Name))
 		}
-		alive, err := c.alive(ctx, n)
+		alive, err := c.aliveMembers(ctx, n)
 		if err != nil {
 			return fmt.Errorf("asking %s: %w", n.Name, err)
 		}
@@ -90,8 +90,8 @@ func (c *cluster) aliveEverywhere(ctx context.Context) error {
 	return nil
 }
 
-// alive are the members that an agent sees alive.
-func (c *cluster) alive(ctx context.Context, n *lab.Node) (map[string]bool, error) {
+// aliveMembers are the members that an agent sees alive.
+func (c *cluster) aliveMembers(ctx context.Context, n *lab.Node) (map[string]bool, error) {
 	client := c.client(n)
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -104,9 +104,9 @@ func (c *cluster) alive(ctx context.Context, n *lab.Node) (map[string]bool, erro
 	return alive, err
 }
 
-// knowEachOther has every agent know two others to join by when it is started again, as
+// addJoinAddresses has every agent know two others to join by when it is started again, as
 // an operator's settings would.
-func (c *cluster) knowEachOther() {
+func (c *cluster) addJoinAddresses() {
 	for i, n := range c.nodes {
 		for step := 1; step <= min(2, len(c.nodes)-1); step++ {
 			n.Flags = append(n.Flags, "--retry-join", c.nodes[(i+step)%len(c.nodes)].Gossip)

@@ -30,7 +30,7 @@ func TestKilledAgentsEndWithOneEpoch(t *testing.T) {
 	chance := rand.New(rand.NewPCG(seed, 0))
 
 	c := newCluster(t, 2, 2)
-	c.knowEachOther()
+	c.addJoinAddresses()
 	first := c.mustRotate(c.nodes[0])
 	usual, before := first.took, first.GetEpoch()
 	keeper := c.nodes[0]
@@ -54,19 +54,19 @@ func TestKilledAgentsEndWithOneEpoch(t *testing.T) {
 		before = primary
 		c.oneEventReachesAll(c.nodes[chance.IntN(len(c.nodes))])
 	}
-	took := c.await(90*time.Second, c.holdOneEpoch)
+	took := c.await(90*time.Second, c.checkSingleEpoch)
 	t.Logf("after the last kill every node held one epoch, %s later", took.Round(time.Millisecond))
 }
 
 // Threat N17: the keeper that rotates is killed as soon as one node has the new epoch,
 // and stays away. The other keeper takes all to it.
-func TestOtherKeeperFinishesWhatAKilledOneBegan(t *testing.T) {
+func TestOtherKeeperFinishesTheRotationOfAKilledKeeper(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
 	t.Parallel()
 	c := newCluster(t, 2, 1)
-	c.knowEachOther()
+	c.addJoinAddresses()
 	killed, left := c.nodes[0], c.nodes[1:]
 	before := c.mustRotate(killed).GetEpoch()
 
@@ -135,7 +135,7 @@ func (c *cluster) killDuring(keeper *lab.Node, victims []*lab.Node, after time.D
 // returns. No keyring file may have needed its previous version.
 func (c *cluster) awaitOneEpoch() (primary uint64) {
 	c.Helper()
-	c.await(lab.Patience, c.aliveEverywhere)
+	c.await(lab.Patience, c.checkAllAlive)
 	c.await(lab.Patience, func(ctx context.Context) error {
 		primary = 0
 		for _, n := range c.nodes {
@@ -162,8 +162,8 @@ func (c *cluster) awaitOneEpoch() (primary uint64) {
 	return primary
 }
 
-// holdOneEpoch complains unless all nodes hold one epoch and the same.
-func (c *cluster) holdOneEpoch(ctx context.Context) error {
+// checkSingleEpoch complains unless all nodes hold one epoch and the same.
+func (c *cluster) checkSingleEpoch(ctx context.Context) error {
 	var want []uint64
 	for _, n := range c.nodes {
 		held, _, err := c.epochs(ctx, n)
@@ -189,7 +189,7 @@ func (c *cluster) oneEventReachesAll(at *lab.Node) {
 		defer l.end()
 		listeners = append(listeners, l)
 	}
-	id, err := c.marksman(at).fire(c.Context())
+	id, err := c.newEventSender(at).fire(c.Context())
 	c.must(err)
 	c.await(lab.Patience, func(context.Context) error {
 		for _, l := range listeners {

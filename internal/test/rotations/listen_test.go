@@ -18,17 +18,17 @@ type listener struct {
 	cancel context.CancelFunc
 	done   chan struct{}
 
-	mu      sync.Mutex
-	heard   map[string]int // by event id
-	dropped uint64         // not read in time, which is this test's fault
-	ended   error
+	mu       sync.Mutex
+	received map[string]int // by event id
+	dropped  uint64         // not read in time, which is this test's fault
+	ended    error
 }
 
 // listen opens a stream of events at an agent, and returns once it is open.
 func (c *cluster) listen(n *lab.Node) *listener {
 	c.Helper()
 	ctx, cancel := context.WithCancel(c.Context())
-	l := &listener{node: n, cancel: cancel, done: make(chan struct{}), heard: make(map[string]int)}
+	l := &listener{node: n, cancel: cancel, done: make(chan struct{}), received: make(map[string]int)}
 	client := c.client(n)
 	stream, err := client.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{Filters: []string{"user:" + eventName}})
 	if err == nil {
@@ -51,7 +51,7 @@ func (c *cluster) listen(n *lab.Node) *listener {
 			}
 			l.dropped += batch.GetDropped()
 			for _, record := range batch.GetRecords() {
-				l.heard[record.GetUser().GetEventId()]++
+				l.received[record.GetUser().GetEventId()]++
 			}
 			l.mu.Unlock()
 		}
@@ -72,7 +72,7 @@ func (l *listener) check(fired []string) error {
 	defer l.mu.Unlock()
 	lost, doubled := 0, 0
 	for _, id := range fired {
-		switch l.heard[id] {
+		switch l.received[id] {
 		case 0:
 			lost++
 		case 1:
@@ -93,24 +93,24 @@ func (l *listener) check(fired []string) error {
 
 const eventName = "story"
 
-// marksman fires events at one agent.
-type marksman struct {
+// eventSender fires events at one agent.
+type eventSender struct {
 	*cluster
 	client *rpc.Client
 	token  []byte
 }
 
-func (c *cluster) marksman(at *lab.Node) *marksman {
+func (c *cluster) newEventSender(at *lab.Node) *eventSender {
 	c.Helper()
 	token, err := rpcauth.ParseTokenText(c.operator.Token)
 	c.must(err)
 	client := c.client(at)
 	c.Cleanup(client.Close)
-	return &marksman{c, client, token}
+	return &eventSender{c, client, token}
 }
 
 // fire fires one event and returns its id.
-func (m *marksman) fire(ctx context.Context) (string, error) {
+func (m *eventSender) fire(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	now := time.Now()

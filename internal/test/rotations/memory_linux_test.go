@@ -88,10 +88,10 @@ func find(pid int, needles []needle) (found [][]string, err error) {
 	return found, nil
 }
 
-// door is the key of a node's door, which comes from the epoch's secret alone. What
+// headerKey is the key of a node's door, which comes from the epoch's secret alone. What
 // crypto/aes makes of a key begins with the key. The keys of traffic, which would take
 // both nodes' agreement, live and go with it.
-func (c *cluster) door(n *lab.Node, epoch keyring.Epoch) needle {
+func (c *cluster) headerKey(n *lab.Node, epoch keyring.Epoch) needle {
 	c.Helper()
 	text, err := os.ReadFile(filepath.Join(c.In(n.Name), "node", "node.crt"))
 	c.must(err)
@@ -126,17 +126,17 @@ func TestRetiredSecretIsNowhereInAnAgentsMemory(t *testing.T) {
 	if _, err := find(c.nodes[0].NetworkPID(), nil); errors.Is(err, os.ErrPermission) {
 		t.Skip("this root may not read the memory of an agent: ", err)
 	}
-	m := c.marksman(c.nodes[1])
-	secrets, doors := c.derived()
+	m := c.newEventSender(c.nodes[1])
+	secrets, doors := c.currentKeys()
 	for range rotations {
 		_, err := m.fire(t.Context())
 		c.must(err)
 		c.mustRotate(c.nodes[0])
-		nextSecrets, nextDoors := c.derived()
+		nextSecrets, nextDoors := c.currentKeys()
 		secrets, doors = append(secrets, nextSecrets...), append(doors, nextDoors...)
 	}
 	live, retired := secrets[rotations:], secrets[:rotations]
-	erased := erases(t, c.Bin)
+	erased := erasesSecrets(t, c.Bin)
 	if erased {
 		retired = append(retired, doors[:len(doors)-len(c.nodes)]...)
 	}
@@ -164,10 +164,10 @@ func TestRetiredSecretIsNowhereInAnAgentsMemory(t *testing.T) {
 	}
 }
 
-// derived are the secret of the epoch in use and the keys of all doors in it. The
+// currentKeys are the secret of the epoch in use and the keys of all doors in it. The
 // keyring file is opened as an agent opens it, and the secret leaves by the one door
 // there is.
-func (c *cluster) derived() (secrets, doors []needle) {
+func (c *cluster) currentKeys() (secrets, doors []needle) {
 	c.Helper()
 	folder := filepath.Join(c.In(c.nodes[0].Name), "node")
 	locker, err := keyring.OpenMachineLocker(filepath.Join(folder, "unlock.key"))
@@ -181,13 +181,13 @@ func (c *cluster) derived() (secrets, doors []needle) {
 	_, err = epoch.Secret.WriteTo(&raw)
 	c.must(err)
 	for _, n := range c.nodes {
-		doors = append(doors, c.door(n, epoch))
+		doors = append(doors, c.headerKey(n, epoch))
 	}
 	return []needle{newNeedle(fmt.Sprintf("the secret of epoch %d", epoch.Number), raw.Bytes())}, doors
 }
 
-// erases reports whether a program was built to have its runtime erase secrets.
-func erases(t *testing.T, bin string) bool {
+// erasesSecrets reports whether a program was built to have its runtime erase secrets.
+func erasesSecrets(t *testing.T, bin string) bool {
 	info, err := buildinfo.ReadFile(bin)
 	if err != nil {
 		t.Fatal(err)

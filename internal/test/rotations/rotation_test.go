@@ -28,22 +28,22 @@ func BenchmarkRotation(b *testing.B) {
 		b.Run(fmt.Sprintf("%dAgents", size), func(b *testing.B) {
 			for range b.N {
 				c := newCluster(b, 1, size-1)
-				rest := c.figure(b, "rest", c.fireAndRotate(0, 6))
+				rest := c.reportRotations(b, "rest", c.fireAndRotate(0, 6))
 				if size > 30 {
 					continue
 				}
-				fire := c.figure(b, "fire", c.fireAndRotate(1000, 6))
+				fire := c.reportRotations(b, "fire", c.fireAndRotate(1000, 6))
 				b.ReportMetric(fire/rest, "fire/rest")
 			}
 		})
 	}
 }
 
-// figure reports rotations and returns the median time until all use the epoch.
-func (c *cluster) figure(b *testing.B, when string, all []rotation) float64 {
-	installed, _ := figures(all, func(r rotation) time.Duration { return r.installed })
-	using, usingMost := figures(all, func(r rotation) time.Duration { return r.using })
-	took, tookMost := figures(all, func(r rotation) time.Duration { return r.took })
+// reportRotations reports rotations and returns the median time until all use the epoch.
+func (c *cluster) reportRotations(b *testing.B, when string, all []rotation) float64 {
+	installed, _ := medianAndMax(all, func(r rotation) time.Duration { return r.installed })
+	using, usingMost := medianAndMax(all, func(r rotation) time.Duration { return r.using })
+	took, tookMost := medianAndMax(all, func(r rotation) time.Duration { return r.took })
 	b.Logf("%s: %d rotations: installed %s, used by all %s (most %s), the last removed %s (most %s)",
 		when, len(all), installed, using, usingMost, took, tookMost)
 	b.ReportMetric(using.Seconds()*1000, when+"-used-p50-ms")
@@ -60,7 +60,7 @@ func (c *cluster) fireAndRotate(events, rotations int) (all []rotation) {
 	for _, n := range c.nodes {
 		listeners = append(listeners, c.listen(n))
 	}
-	m := c.marksman(c.nodes[1])
+	m := c.newEventSender(c.nodes[1])
 	ctx, cancel := context.WithCancel(c.Context())
 	defer cancel()
 	var fired []string
@@ -106,8 +106,8 @@ func (c *cluster) fireAndRotate(events, rotations int) (all []rotation) {
 	return all
 }
 
-// figures are the median and the longest of a part of rotations.
-func figures(all []rotation, part func(rotation) time.Duration) (median, longest time.Duration) {
+// medianAndMax are the median and the longest of a part of rotations.
+func medianAndMax(all []rotation, part func(rotation) time.Duration) (median, longest time.Duration) {
 	var sorted []time.Duration
 	for _, r := range all {
 		sorted = append(sorted, part(r))

@@ -33,14 +33,14 @@ const (
 	holdTime        = 20 * time.Second
 	// reconnectAfter is how long a connection that was closed stays away. Without
 	// it the benchmark would be about how fast this host opens connections.
-	reconnectAfter = time.Second
-	strangers      = 250 // addresses of loopback that the connections come from
-	// tellScript is the handler: it writes what it was sent.
-	tellScript = "#!/bin/sh\ncat >> %s\necho >> %[1]s\n"
+	reconnectAfter  = time.Second
+	sourceAddresses = 250 // addresses of loopback that the connections come from
+	// recordScript is the handler: it writes what it was sent.
+	recordScript = "#!/bin/sh\ncat >> %s\necho >> %[1]s\n"
 )
 
 func holdConnections(b *testing.B) {
-	each := min(connectionsEach, (mayOpen(b)-500)/2)
+	each := min(connectionsEach, (openFileLimit(b)-500)/2)
 	if each < connectionsEach {
 		b.Logf("this process may not open enough files: %d connections to each port, not %d", each, connectionsEach)
 	}
@@ -51,19 +51,19 @@ func holdConnections(b *testing.B) {
 	target.Prefix = []string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, agentFiles), "sh"}
 	output := c.Output(target.Name)
 	c.must(c.Handlers.Create(output))
-	c.must(c.WriteProgram("tell.sh", fmt.Sprintf(tellScript, output)))
+	c.must(c.WriteProgram("tell.sh", fmt.Sprintf(recordScript, output)))
 	target.Flags = append(target.Flags, "--event-handler", "user="+c.Program("tell.sh"), "--handler-writable", output)
 	c.startAll()
 	newcomer.Flags = append(newcomer.Flags, "--join", target.Gossip)
 
-	honest := honestWork{c: c, target: target, newcomer: newcomer, output: output}
+	honest := legitimateTraffic{c: c, target: target, newcomer: newcomer, output: output}
 	b.Logf("quiet: %s", honest.call(b, "quiet"))
 
 	w := c.watch(target)
-	s := startStrangers(b, each, target)
+	s := startConnectionFlood(b, each, target)
 	time.Sleep(3 * time.Second) // the attack, before anybody honest comes
 	files := openFiles(target.NetworkPID())
-	report := honest.all(b)
+	report := honest.runAll(b)
 	select {
 	case <-time.After(holdTime - time.Since(w.before.at)):
 	case <-b.Context().Done():
@@ -82,9 +82,9 @@ func holdConnections(b *testing.B) {
 	b.ReportMetric(float64(s.opened.Load())/costs.took.Seconds(), "opened/s")
 }
 
-// mayOpen is how many files this process may open: Go has raised the limit as far
+// openFileLimit is how many files this process may open: Go has raised the limit as far
 // as it goes when the process began. What it starts has the limit of before.
-func mayOpen(b *testing.B) int {
+func openFileLimit(b *testing.B) int {
 	b.Helper()
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
@@ -103,22 +103,22 @@ func openFiles(pid int) int {
 	return len(entries)
 }
 
-// honestWork is what must work under attack. What does not is an error of the
+// legitimateTraffic is what must work under attack. What does not is an error of the
 // benchmark, and it goes on.
-type honestWork struct {
+type legitimateTraffic struct {
 	c        *cluster
 	target   *lab.Node
 	newcomer *lab.Node
 	output   string
 }
 
-// all does all of it and says how long it took.
-func (h honestWork) all(b *testing.B) string {
+// runAll does all of it and says how long it took.
+func (h legitimateTraffic) runAll(b *testing.B) string {
 	return strings.Join([]string{h.call(b, "attacked"), h.join(b), h.event(b)}, "; ")
 }
 
 // call asks the target for its members, some times.
-func (h honestWork) call(b *testing.B, when string) string {
+func (h legitimateTraffic) call(b *testing.B, when string) string {
 	const calls = 5
 	var took []time.Duration
 	failed := 0
@@ -134,10 +134,10 @@ func (h honestWork) call(b *testing.B, when string) string {
 	if len(took) > 0 {
 		b.ReportMetric(float64(median(took).Milliseconds()), when+"-ms-call")
 	}
-	return fmt.Sprintf("%d of %d calls answered, after %s", calls-failed, calls, rounded(took))
+	return fmt.Sprintf("%d of %d calls answered, after %s", calls-failed, calls, formatDurations(took))
 }
 
-func rounded(all []time.Duration) string {
+func formatDurations(all []time.Duration) string {
 	var texts []string
 	for _, d := range all {
 		texts = append(texts, d.Round(time.Millisecond).String())
@@ -146,7 +146,7 @@ func rounded(all []time.Duration) string {
 }
 
 // join starts an agent that joins by the target and sees it alive.
-func (h honestWork) join(b *testing.B) string {
+func (h legitimateTraffic) join(b *testing.B) string {
 	begun := time.Now()
 	err := h.c.Start(b.Context(), h.newcomer)
 	if err == nil {
@@ -173,7 +173,7 @@ func (h honestWork) join(b *testing.B) string {
 // event fires an event at another agent; the target must run its handler. It is
 // not fired at the target, so that it shows whether gossip goes on even if no
 // call is answered.
-func (h honestWork) event(b *testing.B) string {
+func (h legitimateTraffic) event(b *testing.B) string {
 	payload := rand.Text()
 	begun := time.Now()
 	_, err := h.c.Ask(b.Context(), keeper, h.c.nodes[1], "event", "--coalesce=false", "deploy", payload)
@@ -195,37 +195,37 @@ func (h honestWork) event(b *testing.B) string {
 	return fmt.Sprintf("handler run done after %s", took.Round(time.Millisecond))
 }
 
-// crowd is strangers that hold connections.
-type crowd struct {
+// connectionFlood is strangers that hold connections.
+type connectionFlood struct {
 	opened, unopened atomic.Int64
 	open, highest    atomic.Int64
 	stop             context.CancelFunc
 	running          sync.WaitGroup
 }
 
-// startStrangers connects to both ports of an agent, a number of times to each.
-func startStrangers(b *testing.B, each int, target *lab.Node) *crowd {
+// startConnectionFlood connects to both ports of an agent, a number of times to each.
+func startConnectionFlood(b *testing.B, each int, target *lab.Node) *connectionFlood {
 	ctx, stop := context.WithCancel(b.Context())
-	s := &crowd{stop: stop}
+	s := &connectionFlood{stop: stop}
 	for i := range each {
 		// Whoever asks honestly is 127.0.0.1; these are 127.1.0.1 and on.
-		from := net.IPv4(127, 1, 0, byte(1+i%strangers))
-		s.running.Go(func() { s.hold(ctx, from, target.Gossip, gossipWords[i%len(gossipWords)]()) })
-		s.running.Go(func() { s.hold(ctx, from, target.RPC, rpcWords[i%len(rpcWords)]()) })
+		from := net.IPv4(127, 1, 0, byte(1+i%sourceAddresses))
+		s.running.Go(func() { s.hold(ctx, from, target.Gossip, gossipPayloads[i%len(gossipPayloads)]()) })
+		s.running.Go(func() { s.hold(ctx, from, target.RPC, rpcPayloads[i%len(rpcPayloads)]()) })
 	}
 	b.Cleanup(s.end)
 	return s
 }
 
 // end lets go of all connections.
-func (s *crowd) end() {
+func (s *connectionFlood) end() {
 	s.stop()
 	s.running.Wait()
 }
 
 // hold opens a connection, says something and waits for the other side to close
 // it, again and again.
-func (s *crowd) hold(ctx context.Context, from net.IP, to string, words []byte) {
+func (s *connectionFlood) hold(ctx context.Context, from net.IP, to string, words []byte) {
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: from}, Timeout: 5 * time.Second}
 	for ctx.Err() == nil {
 		conn, err := dialer.DialContext(ctx, "tcp", to)
@@ -251,17 +251,17 @@ func (s *crowd) hold(ctx context.Context, from net.IP, to string, words []byte) 
 	}
 }
 
-// claimed is how much the liars claim to have to say.
-const claimed = 20_000_000
+// claimedLength is how much the liars claim to have to say.
+const claimedLength = 20_000_000
 
 // What strangers say: nothing, a half, a lie.
 var (
-	gossipWords = []func() []byte{
+	gossipPayloads = []func() []byte{
 		func() []byte { return nil },
 		func() []byte { return random(16) }, // half a knock
-		func() []byte { return append(random(32), frame(1, claimed)...) },
+		func() []byte { return append(random(32), frame(1, claimedLength)...) },
 	}
-	rpcWords = []func() []byte{
+	rpcPayloads = []func() []byte{
 		func() []byte { return nil },
 		func() []byte { return hello(200)[:100] },
 		func() []byte { return hello(1<<24 - 1)[:300] },

@@ -33,7 +33,7 @@ func junkFlood(b *testing.B) {
 
 	var quiet, loud []time.Duration
 	for range floodKills {
-		quiet = append(quiet, c.timeToFind(victim))
+		quiet = append(quiet, c.measureDetection(victim))
 	}
 	b.Logf("quiet: a killed agent is found by all others after %s", quiet)
 
@@ -42,7 +42,7 @@ func junkFlood(b *testing.B) {
 		c.must(err)
 		lostBefore, err := socketDrops(target.Gossip)
 		c.must(err)
-		m := c.mark()
+		m := c.markLogs()
 		w := c.watch(target)
 		f := startFlood(b, target.Gossip, pace)
 		select {
@@ -82,7 +82,7 @@ func junkFlood(b *testing.B) {
 
 	flood("flood", 0, func() {
 		for range floodKills {
-			loud = append(loud, c.timeToFind(victim))
+			loud = append(loud, c.measureDetection(victim))
 		}
 	})
 	b.Logf("flood: a killed agent is found by all others after %s", loud)

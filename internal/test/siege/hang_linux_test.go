@@ -42,11 +42,11 @@ func hangHandlers(b *testing.B) {
 	target, victim := c.nodes[0], c.nodes[2]
 	var quiet, loud []time.Duration
 	for range floodKills {
-		quiet = append(quiet, c.timeToFind(victim))
+		quiet = append(quiet, c.measureDetection(victim))
 	}
 	b.Logf("quiet: a killed agent is found by all others after %s", quiet)
 
-	m := c.mark()
+	m := c.markLogs()
 	w := c.watch(target)
 	ctx, cancel := context.WithCancel(b.Context())
 	defer cancel()
@@ -56,7 +56,7 @@ func hangHandlers(b *testing.B) {
 	var err error
 	for ended := false; !ended; {
 		if len(loud) < floodKills {
-			loud = append(loud, c.timeToFind(victim))
+			loud = append(loud, c.measureDetection(victim))
 			continue
 		}
 		err, ended = <-done, true

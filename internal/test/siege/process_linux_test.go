@@ -68,7 +68,7 @@ func (c *cluster) watch(node *lab.Node) *watch {
 	w.before, err = usageOf(node.NetworkPID())
 	c.must(err)
 	w.highest = w.before.resident
-	w.log, w.lines = w.logged()
+	w.log, w.lines = w.logSize()
 	go func() {
 		defer close(w.done)
 		often := time.NewTicker(100 * time.Millisecond)
@@ -87,7 +87,7 @@ func (c *cluster) watch(node *lab.Node) *watch {
 	return w
 }
 
-func (w *watch) logged() (size int64, lines int) {
+func (w *watch) logSize() (size int64, lines int) {
 	content, err := os.ReadFile(w.lab.Log(w.node.Name))
 	if err != nil {
 		w.b.Error(err)
@@ -113,7 +113,7 @@ func (w *watch) end() cost {
 	if err != nil {
 		w.b.Fatal(err)
 	}
-	size, lines := w.logged()
+	size, lines := w.logSize()
 	took := now.at.Sub(w.before.at)
 	return cost{
 		took:     took,

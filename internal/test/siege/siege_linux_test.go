@@ -76,11 +76,11 @@ func (c *cluster) startAll() {
 	c.must(c.AwaitAlive(c.b.Context(), keeper, c.nodes))
 }
 
-// mark is how long the logs were, by node.
-type mark map[*lab.Node]int
+// logPosition is how long the logs were, by node.
+type logPosition map[*lab.Node]int
 
-func (c *cluster) mark() mark {
-	m := make(mark)
+func (c *cluster) markLogs() logPosition {
+	m := make(logPosition)
 	for _, node := range c.nodes {
 		lines, err := lab.ReadLines(c.Log(node.Name))
 		c.must(err)
@@ -89,9 +89,9 @@ func (c *cluster) mark() mark {
 	return m
 }
 
-// since is what a node's agent has logged since a mark. An agent that was started
+// logSince is what a node's agent has logged since a mark. An agent that was started
 // since has a new log.
-func (c *cluster) since(m mark, node *lab.Node) []string {
+func (c *cluster) logSince(m logPosition, node *lab.Node) []string {
 	c.b.Helper()
 	lines, err := lab.ReadLines(c.Log(node.Name))
 	c.must(err)
@@ -100,13 +100,13 @@ func (c *cluster) since(m mark, node *lab.Node) []string {
 
 // failures are the log lines since a mark in which nodes other than gone are
 // called failed.
-func (c *cluster) failures(m mark, gone *lab.Node) (lines []string) {
+func (c *cluster) failures(m logPosition, gone *lab.Node) (lines []string) {
 	c.b.Helper()
 	for _, node := range c.nodes {
 		if node == gone {
 			continue
 		}
-		for _, line := range c.since(m, node) {
+		for _, line := range c.logSince(m, node) {
 			if strings.Contains(line, "event=member-failed") && (gone == nil || !strings.Contains(line, "node="+gone.Name+" ")) {
 				lines = append(lines, node.Name+": "+line)
 			}
@@ -115,11 +115,11 @@ func (c *cluster) failures(m mark, gone *lab.Node) (lines []string) {
 	return lines
 }
 
-// timeToFind kills a node's agent, waits until every other agent has said that it
+// measureDetection kills a node's agent, waits until every other agent has said that it
 // failed, and starts it again. It returns how long the last of them took.
-func (c *cluster) timeToFind(victim *lab.Node) time.Duration {
+func (c *cluster) measureDetection(victim *lab.Node) time.Duration {
 	c.b.Helper()
-	m := c.mark()
+	m := c.markLogs()
 	killed := time.Now()
 	c.must(victim.Kill())
 	var last time.Duration
@@ -129,7 +129,7 @@ func (c *cluster) timeToFind(victim *lab.Node) time.Duration {
 			if node == victim {
 				continue
 			}
-			at, found := failedAt(c.since(m, node), victim)
+			at, found := failedAt(c.logSince(m, node), victim)
 			if !found {
 				return fmt.Errorf("%s has not noticed that %s is gone", node.Name, victim.Name)
 			}

@@ -46,7 +46,7 @@ func watchAgent(b *testing.B) {
 	c := newCluster(b, 1)
 	c.startAll()
 	target := c.nodes[0]
-	c.crowd(target, *watchedMembers-1)
+	c.joinNodes(target, *watchedMembers-1)
 
 	ctx, cancel := context.WithCancel(b.Context())
 	var firing sync.WaitGroup
@@ -94,8 +94,8 @@ func watchAgent(b *testing.B) {
 	}
 }
 
-// crowd has so many nodes of this process join an agent, and waits until it sees them all.
-func (c *cluster) crowd(target *lab.Node, size int) {
+// joinNodes has so many nodes of this process join an agent, and waits until it sees them all.
+func (c *cluster) joinNodes(target *lab.Node, size int) {
 	c.b.Helper()
 	names := make(chan string)
 	var joining sync.WaitGroup
