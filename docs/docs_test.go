@@ -208,7 +208,7 @@ func TestLimitsAreThoseOfTheCode(t *testing.T) {
 	}{
 		{"../README.md", "4,096 nodes", wireFolder, "MaxRecords", 4096},
 		{"../README.md", "1 MiB for each event or answer", wireFolder, "MaxLargePayload", 1 << 20},
-		{"../README.md", "clocks within 2 minutes", wireFolder, "KnockTolerance", int64(2 * time.Minute)},
+		{"../README.md", "clocks within 2 minutes", wireFolder, "PreambleTolerance", int64(2 * time.Minute)},
 		{"../README.md", "An event lives for 5 minutes", "../rpcauth", "DefaultEventLife", int64(5 * time.Minute)},
 		{"../README.md", "at most an hour", "../rpcauth", "MaxEventLife", int64(time.Hour)},
 		{"troubleshooting.md", "An event lives for 5 minutes", "../rpcauth", "DefaultEventLife", int64(5 * time.Minute)},

@@ -100,8 +100,8 @@ func TestVersionAndFeaturesAreThoseOfTheCode(t *testing.T) {
 	for _, row := range rows(t, "protocol.md", "### 9.2. Features") {
 		got = append(got, strings.Join(row, ", "))
 	}
-	usedWith := map[string]string{"": "each peer", "All: true, ": "all members"}
-	feature := regexp.MustCompile(`Feature\{Since: (\d+), (All: true, )?Name: "([^"]+)"\}`)
+	usedWith := map[string]string{"": "each peer", "NeedsAllMembers: true, ": "all members"}
+	feature := regexp.MustCompile(`Feature\{Since: (\d+), (NeedsAllMembers: true, )?Name: "([^"]+)"\}`)
 	for _, f := range feature.FindAllStringSubmatch(read(t, wireFolder+"/feature.go"), -1) {
 		want = append(want, fmt.Sprintf("1.%s, %s, %s", f[1], f[3], usedWith[f[2]]))
 	}
