@@ -56,7 +56,7 @@ func TestPacketTypesAreThoseOfTheCode(t *testing.T) {
 	for _, row := range rows(t, "protocol.md", "## 5. Packets") {
 		got = append(got, row[0]+" "+strings.ReplaceAll(row[1], " ", ""))
 	}
-	for name, value := range constantsOf(t, wireFolder, "door.go") {
+	for name, value := range constantsOf(t, wireFolder, "header.go") {
 		if kind, ok := strings.CutPrefix(name, "Packet"); ok {
 			want = append(want, value.ExactString()+" "+strings.ToLower(kind))
 		}
