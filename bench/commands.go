@@ -7,11 +7,10 @@ import (
 	"time"
 )
 
-// calls is how often each command is run.
+// calls is the number of runs of each command.
 const calls = 50
 
-// measureCommands runs the commands that people and scripts use most, one after another. A figure is the
-// time of the whole process.
+// measureCommands measures the wall time of the most common commands, including process startup.
 func measureCommands(ctx context.Context, s system) (figures []figure, err error) {
 	for _, args := range [][]string{{"members"}, {"event", "bench"}} {
 		var took []time.Duration
@@ -28,7 +27,7 @@ func measureCommands(ctx context.Context, s system) (figures []figure, err error
 	return figures, nil
 }
 
-// measureSize returns the size of a program, and nothing if it was not built.
+// measureSize returns the file size of a program, or nil if the program was not built.
 func measureSize(program string) []figure {
 	info, err := os.Stat(program)
 	if err != nil {

@@ -9,25 +9,26 @@ import (
 )
 
 const (
-	// dayEvents is how many events a day has with one a second.
+	// dayEvents is the number of events in a day with one event per second.
 	dayEvents = 24 * 60 * 60
 
-	// dayRate is how many of them are fired in a second here: the day takes some minutes.
+	// dayRate is the rate at which the benchmark fires these events, per second. The simulated day takes a
+	// few minutes.
 	dayRate = 400
 
-	// dayLife is how long an event is valid. One of the usual five minutes would outlive this
-	// day; of one a second 300 are valid at a time, and here 4,000.
+	// dayLife is the lifetime of each event. With the default of five minutes, no event would expire during
+	// the simulated day. About 4,000 events are valid at once, compared with 300 in a real day.
 	dayLife = 10 * time.Second
 
-	// dayCallers fire them, each one at a time.
+	// dayCallers is the number of concurrent callers. Each fires one event at a time.
 	dayCallers = 8
 
-	// dayRest is how long after that agents may still have what the last events needed, and the
-	// connection by which they came.
+	// dayRest is the pause after the last event, in which agents free the memory of the events and close idle
+	// connections.
 	dayRest = 2 * time.Minute
 )
 
-// measureDay fires the events of a day, and says how much memory idle agents have after it.
+// measureDay fires the events of a day and then measures the memory of the idle agents.
 func measureDay(ctx context.Context, s system) ([]figure, error) {
 	problems := make([]error, dayCallers)
 	var firing sync.WaitGroup

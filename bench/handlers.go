@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	// handlerShots is how many events are fired one by one, and handlerPause how long
-	// handlers have to end after each.
+	// handlerEvents is the number of events that are fired one at a time. handlerPause lets the handlers
+	// finish after each event.
 	handlerShots = 60
 	handlerPause = 300 * time.Millisecond
 
-	// handlerWait is how long a handler that has not run is waited for.
+	// handlerWait is the timeout for the handlers of one event.
 	handlerWait = 10 * time.Second
 )
 
-// measureHandlers measures from the call that fires an event until the handlers of all
-// agents run. They run on the machine that measures, so 30 of them wait for processors.
+// measureHandlers measures the time from firing an event until the handlers of all agents have run. All
+// handlers run on this machine, so with 30 agents they compete for processors.
 func measureHandlers(ctx context.Context, s system) ([]figure, error) {
 	notes, err := openNotes(s)
 	if err != nil {
@@ -50,7 +50,7 @@ func measureHandlers(ctx context.Context, s system) ([]figure, error) {
 		if err != nil {
 			return nil, fmt.Errorf("event %d: %w", i, err)
 		}
-		if i > 0 { // the first finds programs and keys cold
+		if i > 0 { // the first event warms up the caches
 			took, silent = append(took, last.Sub(begun)), silent+missing
 		}
 	}
@@ -71,7 +71,7 @@ func measureHandlers(ctx context.Context, s system) ([]figure, error) {
 	}, nil
 }
 
-// busyHandlers is the processor time of all runs of handlers that have ended, with what confines them.
+// busyHandlers returns the CPU time of all finished handler runs, including their sandbox processes.
 func busyHandlers(s system) (busy time.Duration, err error) {
 	for agent := range s.size() {
 		ended, err := endedChildren(s.pid(agent))
@@ -83,12 +83,12 @@ func busyHandlers(s system) (busy time.Duration, err error) {
 	return busy, nil
 }
 
-// notes hears when handlers write to their files, from the kernel: nothing is looked at
-// meanwhile, which would take time from those who are measured.
+// outputWatcher waits for handlers to write to their files. It uses inotify, because polling would take CPU
+// time from the measured processes.
 type notes struct {
 	file  *os.File
-	paths map[int32]string // by watch
-	read  map[int32]int    // bytes
+	paths map[int32]string // watched files, by watch descriptor
+	read  map[int32]int    // number of bytes already read, by watch descriptor
 }
 
 func openNotes(s system) (*notes, error) {
@@ -108,8 +108,8 @@ func openNotes(s system) (*notes, error) {
 	return n, nil
 }
 
-// await returns when the last of all files had a payload, and how many have it not at
-// the deadline.
+// await waits until all files contain payload or the deadline passes. It returns the time at which the wait
+// ended, and the number of files without the payload.
 func (n *notes) await(payload string, deadline time.Time) (last time.Time, missing int, err error) {
 	if err := n.file.SetReadDeadline(deadline); err != nil {
 		return last, 0, err
@@ -124,7 +124,8 @@ func (n *notes) await(payload string, deadline time.Time) (last time.Time, missi
 		if err != nil {
 			return last, 0, err
 		}
-		// inotify(7): watch, mask, cookie, length of a name, which files have none of.
+		// An inotify(7) event holds the watch descriptor, mask, cookie and name length. Events for a file
+		// have no name.
 		for rest := buffer[:size]; len(rest) >= syscall.SizeofInotifyEvent; {
 			watch := int32(binary.NativeEndian.Uint32(rest))
 			rest = rest[syscall.SizeofInotifyEvent+binary.NativeEndian.Uint32(rest[12:]):]

@@ -12,12 +12,12 @@ const (
 	lookEvery = 50 * time.Millisecond
 )
 
-// measureKills measures from the kill -9 of an agent until all others say that it is
-// not alive. They are asked: what streams tell of members comes in waves.
+// measureKills measures the time from the kill -9 of an agent until no other agent lists it as alive. It
+// polls the agents, because event streams coalesce member events.
 func measureKills(ctx context.Context, s system) ([]figure, error) {
 	var took []time.Duration
 	for i := range kills {
-		victim := 1 + i%(s.size()-1) // the first is who others join by
+		victim := 1 + i%(s.size()-1) // skip the first agent, which is the join address
 		if err := wait(ctx, 5*time.Second); err != nil {
 			return nil, err
 		}
@@ -45,7 +45,7 @@ func measureKills(ctx context.Context, s system) ([]figure, error) {
 	}, nil
 }
 
-// missed waits until an agent sees one member less.
+// awaitFailure waits until an agent lists one live member fewer than the cluster has.
 func missed(ctx context.Context, s system, agent int, deadline time.Time) error {
 	for {
 		n, err := s.alive(ctx, agent)

@@ -1,11 +1,10 @@
-// Command bench measures agents of secgossip and of Serf beside each other, on this
-// machine, by turns, encrypted both. It prints one table.
+// Command bench compares secgossip and Serf on this machine and prints one table. It measures the two in
+// turn, both with encryption.
 //
 //	cd bench && go run . -bin ../bin/secgossip
 //	cd bench && go run . -bin ../bin/secgossip -parts kills,seal
 //
-// It is a module of its own, so that nothing of Serf but what the product uses is
-// in the product's go.sum.
+// It is a separate module, so that Serf's dependencies stay out of the product's go.sum.
 package main
 
 import (
@@ -27,59 +26,58 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// system is a running cluster of one of the two.
+// system is a running cluster of secgossip or Serf.
 type system interface {
-	// size is how many agents there are.
+	// size returns the number of agents.
 	size() int
-	// ready starts one more agent, and ends it, and says how long it took until it
-	// answered a call.
+	// timeStartup starts and stops an additional agent, and returns the time until that agent answered a
+	// call.
 	ready(ctx context.Context) (time.Duration, error)
-	// pid is the process that was started as an agent.
+	// pid returns the ID of an agent's main process.
 	pid(agent int) int
-	// listen returns a channel of the payloads of the events that come to an agent,
-	// which ends with ctx.
+	// listen returns a channel with the payloads of the events that an agent receives. The channel is closed
+	// when ctx ends.
 	listen(ctx context.Context, agent int) (<-chan string, error)
-	// fire fires an event at the first agent. errBusy says that it was not taken in.
+	// fire fires an event at the first agent. It returns errBusy if the agent refuses the event.
 	fire(ctx context.Context, payload string) error
-	// rotate brings a new key into use everywhere and takes the old one away.
+	// rotate installs and activates a new key on all agents, and removes the old key.
 	rotate(ctx context.Context) error
-	// alive counts the members that an agent does not take for failed or gone.
+	// alive returns the number of members that an agent lists as neither failed nor left.
 	alive(ctx context.Context, agent int) (int, error)
-	// rest closes the connections that keep agents busy. The next call opens them again.
+	// closeClients closes the client connections, which would keep the agents busy. The next call reconnects.
 	rest()
-	// kill ends an agent as a power cut does, and revive starts it again.
+	// kill kills an agent, like a power cut. revive starts it again.
 	kill(agent int) error
 	revive(ctx context.Context, agent int) error
-	// command is a call of the program by a person, to an agent.
+	// command returns a command-line invocation that calls an agent.
 	command(ctx context.Context, agent int, args ...string) *exec.Cmd
-	// notes is where the handler of an agent writes payloads, a line each.
+	// outputFile returns the file to which an agent's handler writes one line per payload.
 	notes(agent int) string
-	// stop ends all agents.
+	// stop stops all agents.
 	stop() error
 }
 
-// setup is a cluster to be started.
+// setup describes a cluster to start.
 type setup struct {
 	agents   int
-	handlers bool // each agent has a handler for the events that fire fires
+	handlers bool // whether each agent has a handler for the benchmark's events
 
-	life time.Duration // of each event, where events have one; 0: the usual
+	life time.Duration // lifetime of each event, if the system has one; 0 for the default
 }
 
-// noteScript is the handler: it reads a payload and writes it down. It is what both
-// systems run, and the shell does it without a second program.
+// noteScript returns the handler for both systems, which appends its payload to a file. It uses only shell
+// builtins, so it starts no second process.
 func noteScript(to string) string {
 	return "#!/bin/sh\nread -r payload\necho \"$payload\" >>" + to + "\n"
 }
 
-// A part can be run alone: -parts.
+// A part is a group of measurements that the flag -parts can select.
 type part struct {
 	name     string
 	clusters []cluster
 }
 
-// A cluster is started of one system and then of the other, for what is measured there
-// one after another.
+// A cluster holds a setup and the measurements that run on it in order, for each system in turn.
 type cluster struct {
 	setup
 	measurements []measurement
@@ -98,7 +96,7 @@ var parts = []part{
 	}}}},
 	{"killed", []cluster{{setup{agents: 3, handlers: true}, []measurement{{"killed under load", measureKilled}}}}},
 	{"kills", []cluster{{setup{agents: 10}, []measurement{{"kill -9", measureKills}}}}},
-	{"seal", nil}, // no agents: see measureSealing
+	{"seal", nil}, // needs no agents; see measureSealing
 }
 
 func partNames() (names []string) {
@@ -140,7 +138,7 @@ func run(ctx context.Context, bin string, chosen, systems []string) (err error) 
 	defer os.RemoveAll(folder)
 	serf := filepath.Join(folder, "serf")
 	if !slices.Contains(systems, "serf") {
-		// Nothing of it is needed.
+		// Serf is not measured, so skip its build.
 	} else if out, err := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", serf, "github.com/hashicorp/serf/cmd/serf").CombinedOutput(); err != nil {
 		return fmt.Errorf("building serf: %w: %s", err, out)
 	}
@@ -186,10 +184,10 @@ func run(ctx context.Context, bin string, chosen, systems []string) (err error) 
 	return nil
 }
 
-// busyLoad is the load of each processor above which others disturb what is measured.
+// busyLoad is the load per processor above which other processes distort the results.
 const busyLoad = 0.25
 
-// hardware is what this was measured on, as far as the kernel says.
+// hardware describes the processors and the kernel of this machine.
 func hardware() string {
 	model, release := "unknown processors", "unknown"
 	if text, err := os.ReadFile("/proc/cpuinfo"); err == nil {
@@ -205,7 +203,7 @@ func hardware() string {
 	return fmt.Sprintf("%d cores of %s, Linux %s", runtime.NumCPU(), model, release)
 }
 
-// load is what else this machine does: its load over the last 1, 5 and 15 minutes.
+// load returns the load averages of the last 1, 5 and 15 minutes.
 func load() string {
 	text, err := os.ReadFile("/proc/loadavg")
 	if fields := strings.Fields(string(text)); err == nil && len(fields) >= 3 {
@@ -238,7 +236,7 @@ func measure(ctx context.Context, start func() (system, error), measurements []m
 	return figures, nil
 }
 
-// awaitAll waits until every agent sees all of them.
+// awaitAll waits until every agent lists all agents as alive.
 func awaitAll(ctx context.Context, s system) error {
 	return eventually(ctx, func(ctx context.Context) error {
 		for agent := range s.size() {
@@ -250,7 +248,7 @@ func awaitAll(ctx context.Context, s system) error {
 	})
 }
 
-// eventually waits for something with a deadline of its own.
+// eventually polls check until it returns nil, for at most a minute.
 func eventually(ctx context.Context, check func(context.Context) error) error {
 	return lab.AwaitFor(ctx, time.Minute, check)
 }

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// figure is one number of one system.
+// figure is one measured value of one system.
 type figure struct {
 	what  string
 	unit  string
@@ -26,7 +26,7 @@ type measurement struct {
 	measure func(context.Context, system) ([]figure, error)
 }
 
-// basics are made one after another, of one system and then of the other.
+// basics lists the measurements of the part "basics", which run in order on one cluster.
 var basics = []measurement{
 	{"idle", measureIdle},
 	{"start", measureStart},
@@ -44,18 +44,18 @@ var basics = []measurement{
 	}},
 }
 
-// errBusy says that an event was refused because there are too many.
+// errBusy is returned if an agent refuses an event because of overload.
 var errBusy = errors.New("busy")
 
 const (
-	// settleTime is how long after its start an agent still has what only the start needed.
+	// settleTime is the pause after startup in which an agent frees the memory that only the startup needed.
 	settleTime = 20 * time.Second
 
-	// idleTime is how long agents are left alone for their memory and their use of
-	// processors. Each does some things only once a minute.
+	// idleTime is the duration of the idle measurement. It is a minute, because agents do some work only once
+	// a minute.
 	idleTime = time.Minute
 
-	// sampleEvery is how often their memory is then looked at.
+	// sampleEvery is the interval between memory samples in the idle measurement.
 	sampleEvery = 2 * time.Second
 )
 
@@ -74,8 +74,8 @@ func measureIdle(ctx context.Context, s system) ([]figure, error) {
 	}, nil
 }
 
-// idle leaves the agents alone for idleTime, and returns what one of them used: processor time, and
-// the means of memory and of its share, in MiB.
+// sampleIdle leaves the agents idle for idleTime. It returns the averages per agent of the CPU time, the
+// resident memory and the Pss. Memory is in MiB.
 func idle(ctx context.Context, s system) (busy time.Duration, memory, share float64, err error) {
 	s.rest()
 	before, _, _, err := usage(s)
@@ -99,7 +99,7 @@ func idle(ctx context.Context, s system) (busy time.Duration, memory, share floa
 	return busy, memory, share, nil
 }
 
-// starts is how often a start is measured.
+// starts is the number of measured startups.
 const starts = 5
 
 func measureStart(ctx context.Context, s system) ([]figure, error) {
@@ -114,7 +114,7 @@ func measureStart(ctx context.Context, s system) ([]figure, error) {
 	return []figure{{"start until a call is answered, median", "ms", milliseconds(percentile(took, 50))}}, nil
 }
 
-// shots is how many events are fired one by one.
+// latencyEvents is the number of events in the latency measurement.
 const shots = 100
 
 func measureLatency(ctx context.Context, s system) ([]figure, error) {
@@ -144,7 +144,7 @@ func measureLatency(ctx context.Context, s system) ([]figure, error) {
 	}, nil
 }
 
-// hear waits for one payload. Others may come in between: late ones.
+// awaitPayload waits for one payload, and skips late payloads of earlier events.
 func hear(ctx context.Context, ear <-chan string, payload string) error {
 	deadline := time.After(30 * time.Second)
 	for {
@@ -164,12 +164,12 @@ func hear(ctx context.Context, ear <-chan string, payload string) error {
 	}
 }
 
-// quiet is how long nothing more has to come before what is missing counts as
-// lost: longer than one exchange of all that Serf has between two of its members.
+// lossTimeout is the time without new events after which missing events count as lost. It exceeds Serf's
+// push/pull interval.
 const quiet = 35 * time.Second
 
-// measureLoss fires count events of a size, one each interval or as fast as one
-// client can, and counts what the other agents get of those that were taken in.
+// measureLoss fires count events of the given size, one per interval or as fast as possible if interval is 0.
+// It reports the share of accepted events that the other agents did not receive.
 func measureLoss(ctx context.Context, s system, what string, count, size int, interval time.Duration) ([]figure, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -213,7 +213,7 @@ func measureLoss(ctx context.Context, s system, what string, count, size int, in
 	return figures, nil
 }
 
-// missing counts which of fired did not come, and which more than once.
+// countMissing returns the number of fired events that did not arrive, and the number of duplicates.
 func missing(ctx context.Context, ear <-chan string, fired map[string]bool) (lost, doubled int, err error) {
 	heard := make(map[string]bool)
 	for len(heard) < len(fired) {
@@ -236,7 +236,7 @@ func missing(ctx context.Context, ear <-chan string, fired map[string]bool) (los
 	return 0, doubled, nil
 }
 
-// rotations is how often keys are rotated.
+// rotations is the number of measured key rotations.
 const rotations = 5
 
 func measureRotation(ctx context.Context, s system) ([]figure, error) {
@@ -262,7 +262,7 @@ func listenAll(ctx context.Context, s system) (ears []<-chan string, err error) 
 	return ears, nil
 }
 
-// padded returns the payload of an event with at least so many bytes.
+// padded pads payload to at least size bytes.
 func padded(payload string, size int) string {
 	return payload + strings.Repeat("x", max(0, size-len(payload)))
 }
@@ -286,9 +286,8 @@ func percentile(all []time.Duration, p int) time.Duration {
 
 func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// usage is the processor time and the resident memory of all agents, each with the
-// processes that it has started, and their share of that memory: a page that several
-// processes have, such as one of the program, is divided among them.
+// usage returns the total CPU time, resident memory and Pss of all agents and their child processes. Pss
+// divides each shared page, such as program code, among the processes that map it.
 func usage(s system) (busy time.Duration, memory, share float64, err error) {
 	for agent := range s.size() {
 		for _, pid := range family(s.pid(agent)) {
@@ -306,8 +305,8 @@ func usage(s system) (busy time.Duration, memory, share float64, err error) {
 	return busy, memory, share, nil
 }
 
-// shareOf is the Pss of a process, in bytes. Of one that is closed to its own user, as
-// ours that listens is, the kernel tells root alone.
+// shareOf returns the Pss of a process in bytes. It needs root for a non-dumpable process, such as
+// secgossip's network process.
 func shareOf(pid int) (float64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
 	if err != nil {
@@ -322,8 +321,7 @@ func shareOf(pid int) (float64, error) {
 	return 0, fmt.Errorf("the kernel does not tell the share of process %d", pid)
 }
 
-// ticks is how many of the kernel's units of processor time a second has: 100 on
-// every architecture that Go knows.
+// ticks is the number of clock ticks per second (USER_HZ). It is 100 on all architectures that Go supports.
 const ticks = 100
 
 func usageOf(pid int) (busy time.Duration, memory float64, err error) {
@@ -332,7 +330,7 @@ func usageOf(pid int) (busy time.Duration, memory float64, err error) {
 		return 0, 0, err
 	}
 	var numbers [3]float64
-	for i, field := range []int{11, 12, 21} { // user, system, resident pages; see proc_pid_stat(5)
+	for i, field := range []int{11, 12, 21} { // user time, system time, resident pages; see proc_pid_stat(5)
 		if numbers[i], err = strconv.ParseFloat(fields[field], 64); err != nil {
 			return 0, 0, err
 		}
@@ -341,14 +339,13 @@ func usageOf(pid int) (busy time.Duration, memory float64, err error) {
 	return busy, numbers[2] * float64(os.Getpagesize()), nil
 }
 
-// endedChildren is the processor time of all processes that a process has started and that have ended,
-// with those that they have started.
+// endedChildren returns the CPU time of all exited descendants of a process.
 func endedChildren(pid int) (busy time.Duration, err error) {
 	fields, err := statOf(pid)
 	if err != nil {
 		return 0, err
 	}
-	for _, field := range fields[13:15] { // user, system
+	for _, field := range fields[13:15] { // user and system time of the children
 		number, err := strconv.ParseFloat(field, 64)
 		if err != nil {
 			return 0, err
@@ -358,7 +355,7 @@ func endedChildren(pid int) (busy time.Duration, err error) {
 	return busy, nil
 }
 
-// statOf returns what follows the name in /proc/PID/stat.
+// statOf returns the fields after the program name in /proc/PID/stat.
 func statOf(pid int) ([]string, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -367,7 +364,7 @@ func statOf(pid int) ([]string, error) {
 	return strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:])), nil
 }
 
-// family is a process and those it has started.
+// processTree returns pid and the IDs of all its descendants.
 func family(pid int) []int {
 	all := []int{pid}
 	folders, _ := filepath.Glob("/proc/[0-9]*")
@@ -380,7 +377,7 @@ func family(pid int) []int {
 	return all
 }
 
-// printTable shows both systems and their ratios, as a table of Markdown.
+// printTable prints the results of both systems and their ratios as a Markdown table.
 func printTable(w io.Writer, ours, theirs []figure) {
 	table := tabwriter.NewWriter(w, 0, 0, 1, ' ', 0)
 	row := func(cells ...string) { fmt.Fprintf(table, "| %s\t|\n", strings.Join(cells, "\t| ")) }

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// rateTime is for how long one client fires as many events as it can.
+	// rateTime is how long the client fires events at its maximum rate.
 	rateTime = 5 * time.Second
 
-	// ratePayload is how many bytes each of them has.
+	// ratePayload is the payload size in the rate measurement, in bytes.
 	ratePayload = 64
 )
 
-// measureRate fires events from one client, so many at a time, as fast as they are taken
-// in, and counts what the agents then tell of them.
+// measureRate returns a measurement that fires events from one client as fast as possible, with inFlight
+// concurrent calls. It reports the rate, the CPU time, and lost, duplicated and reordered events.
 func measureRate(inFlight int) func(context.Context, system) ([]figure, error) {
 	return func(ctx context.Context, s system) ([]figure, error) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -47,7 +47,7 @@ func measureRate(inFlight int) func(context.Context, system) ([]figure, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := wait(ctx, time.Second); err != nil { // what is under way counts as well
+		if err := wait(ctx, time.Second); err != nil { // include the CPU time of events in flight
 			return nil, err
 		}
 		after, err := busy(s)
@@ -70,8 +70,8 @@ func measureRate(inFlight int) func(context.Context, system) ([]figure, error) {
 	}
 }
 
-// fireAll fires until the deadline, and counts what was taken in. Each of the callers numbers
-// its own events.
+// fireAll fires events until the deadline and returns the number of accepted events. Each caller numbers its
+// own events.
 func fireAll(ctx context.Context, s system, callers int, deadline time.Time) (int, error) {
 	var taken atomic.Int64
 	problems := make([]error, callers)
@@ -94,14 +94,14 @@ func fireAll(ctx context.Context, s system, callers int, deadline time.Time) (in
 	return int(taken.Load()), errors.Join(problems...)
 }
 
-// heard is what came to one agent.
+// deliveries records the events that arrived at one agent.
 type heard struct {
-	seen      map[[2]int]bool // caller, number
+	seen      map[[2]int]bool // keyed by caller and event number
 	doubled   int
-	unordered int // came after a later one of the same caller
+	unordered int // events that arrived after a later event of the same caller
 }
 
-// hearRate counts until nothing has come for a while.
+// countDeliveries records events until none has arrived for rateTime.
 func hearRate(ctx context.Context, ear <-chan string) heard {
 	h := heard{seen: make(map[[2]int]bool)}
 	last := make(map[int]int)
@@ -113,7 +113,7 @@ func hearRate(ctx context.Context, ear <-chan string) heard {
 			}
 			fields := strings.Fields(payload)
 			if len(fields) != 3 {
-				continue // of an earlier measurement
+				continue // event of an earlier measurement
 			}
 			caller, _ := strconv.Atoi(fields[0])
 			number, _ := strconv.Atoi(fields[1])
@@ -135,7 +135,7 @@ func hearRate(ctx context.Context, ear <-chan string) heard {
 	}
 }
 
-// busy is the processor time that all agents and this process have used.
+// totalCPUTime returns the CPU time that all agents and this process have used.
 func busy(s system) (time.Duration, error) {
 	agents, _, _, err := usage(s)
 	var own syscall.Rusage
@@ -144,16 +144,16 @@ func busy(s system) (time.Duration, error) {
 }
 
 const (
-	// killedEvents is how many events are fired before all agents are killed. Their handlers
-	// have dealt with few of them by then.
+	// killedEvents is the number of accepted events at which all agents are killed. Their handlers have
+	// processed only a few of them by then.
 	killedEvents = 200
 
-	// killedWait is how long nothing more has to run for it to be over.
+	// killedWait is the time without a handler run after which the handlers count as finished.
 	killedWait = 15 * time.Second
 )
 
-// measureKilled kills all agents at once while events come, starts them again, and counts for
-// which events that were taken in handlers never ran, or ran twice.
+// measureKilled kills all agents while events arrive and restarts them. It reports the share of accepted
+// events whose handlers never ran or ran twice.
 func measureKilled(ctx context.Context, s system) ([]figure, error) {
 	taken := make([]bool, 2*killedEvents)
 	var count atomic.Int64
@@ -207,7 +207,8 @@ func measureKilled(ctx context.Context, s system) ([]figure, error) {
 	}, nil
 }
 
-// awaitRuns waits until handlers have nothing more to do, and counts what they ran for.
+// awaitRuns waits until the handlers have finished, and returns the number of runs for each agent and
+// payload.
 func awaitRuns(ctx context.Context, s system) ([]map[string]int, error) {
 	size, since := int64(-1), time.Now()
 	for time.Since(since) < killedWait {

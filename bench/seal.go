@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// measureSealing runs the benchmarks of packets, which measure both in one run and by
-// turns. What memberlist opens it has found out to be a message before; so both of ours
-// are held against what it seals.
+// measureSealing runs the packet benchmarks, which measure secgossip and memberlist in the same run. It
+// compares both sealing and opening in secgossip with sealing in memberlist, because memberlist classifies a
+// message before it opens it.
 func measureSealing(ctx context.Context, ours, theirs *[]figure) error {
 	bench := exec.CommandContext(ctx, "go", "test", "-run", "^$", "-bench", "(Seal|Open)AgainstOthers/memberlist", "-cpu", "1", "./secgossip/internal/seal")
 	bench.Dir = ".."

@@ -20,14 +20,14 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// secgossip is a cluster of our agents.
+// secgossip is a cluster of secgossip agents.
 type secgossip struct {
 	*lab.Lab
 	nodes    []*lab.Node
 	operator *home.Client
 	caller   *client.Client // fires events at the first agent
-	callers  []*rpc.Client  // one for each agent
-	life     time.Duration  // of an event that fire fires
+	callers  []*rpc.Client  // one client for each agent
+	life     time.Duration  // lifetime of the fired events
 }
 
 func startSecgossip(ctx context.Context, bin string, want setup) (_ system, err error) {
@@ -41,7 +41,7 @@ func startSecgossip(ctx context.Context, bin string, want setup) (_ system, err 
 			_ = s.stop()
 		}
 	}()
-	for i := range want.agents + 1 { // the last is for ready
+	for i := range want.agents + 1 { // the extra node is for timeStartup
 		node := &lab.Node{Name: fmt.Sprintf("web-%d", i+1)}
 		if i == 0 {
 			err = l.Init(ctx, "bench", node.Name)
@@ -77,12 +77,11 @@ func startSecgossip(ctx context.Context, bin string, want setup) (_ system, err 
 	return s, nil
 }
 
-// giveHandler gives a node the handler that notes what it is given, confined by all the
-// layers that this machine has. All agents are on one host here and their handlers the
-// same user, who may have so many more processes than one host's.
+// giveHandler gives a node the handler that records its payloads, with all sandbox layers that this machine
+// supports. It raises the process limit, because the handlers of all agents share one user here.
 func (s *secgossip) giveHandler(node *lab.Node) error {
-	// Each in a folder of its own, as on a host of its own: what lies beside a script is
-	// linked beside its copy.
+	// Give each script its own folder, as on separate hosts, because the sandbox links all files in a
+	// script's folder for each run.
 	program, output := filepath.Join(node.Name, "note"), s.Output(node.Name)
 	settings := fmt.Sprintf("handlers:\n- {on: \"user:bench\", run: %q, writable: [%q], processes: 1024}\n", s.Program(program), output)
 	return errors.Join(
@@ -97,12 +96,12 @@ func (s *secgossip) size() int { return len(s.callers) }
 func (s *secgossip) notes(agent int) string { return s.Output(s.nodes[agent].Name) }
 
 func (s *secgossip) alive(ctx context.Context, agent int) (count int, err error) {
-	// Serf calls a member alive that it suspects.
+	// Include suspect members, because Serf reports them as alive.
 	list, err := s.callers[agent].ListMembers(ctx, &secgossipv1.ListMembersRequest{Status: "alive|suspect|leaving"})
 	return len(list.GetMembers()), err
 }
 
-// rest is needed because clients ask an agent every ten seconds whether it is still there.
+// closeClients is needed because a connected client pings its agent every ten seconds.
 func (s *secgossip) rest() {
 	for agent, c := range s.callers {
 		c.Close()
@@ -146,7 +145,7 @@ func (s *secgossip) listen(ctx context.Context, agent int) (<-chan string, error
 	c := s.client(agent)
 	stream, err := c.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{Filters: []string{"user:bench"}})
 	if err == nil {
-		_, err = stream.Receive() // the first says that it is open
+		_, err = stream.Receive() // the first message confirms that the stream is open
 	}
 	if err != nil {
 		c.Close()
@@ -199,7 +198,7 @@ func (s *secgossip) rotate(ctx context.Context) error {
 func (s *secgossip) stop() error {
 	s.rest()
 	if s.caller != nil {
-		s.caller.Close() // and destroys the key
+		s.caller.Close() // also destroys the operator's key
 	}
 	return errors.Join(lab.StopAll(s.nodes), s.Remove())
 }

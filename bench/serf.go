@@ -66,14 +66,14 @@ func (s *serf) alive(_ context.Context, agent int) (count int, err error) {
 	return count, err
 }
 
-// rest has nothing to do: Serf's clients are silent between calls.
+// closeClients does nothing, because Serf's clients send nothing between calls.
 func (s *serf) rest() {}
 
 func (s *serf) kill(agent int) error {
 	a := s.agents[agent]
 	a.caller.Close()
 	err := a.cmd.Process.Kill()
-	_ = a.cmd.Wait() // it was killed
+	_ = a.cmd.Wait() // fails because the process was killed
 	return err
 }
 
@@ -101,7 +101,7 @@ func (s *serf) start(ctx context.Context, name string) (*serfAgent, error) {
 	return s.startAt(ctx, &serfAgent{name: name, bind: bind, rpc: rpc})
 }
 
-// startAt starts an agent where one was or is to be.
+// startAt starts an agent with the name and addresses of where, and waits until it answers.
 func (s *serf) startAt(ctx context.Context, where *serfAgent) (*serfAgent, error) {
 	name := where.name
 	a := &serfAgent{name: name, bind: where.bind, rpc: where.rpc}
@@ -183,7 +183,7 @@ func (s *serf) ready(ctx context.Context) (time.Duration, error) {
 }
 
 func (s *serf) command(ctx context.Context, agent int, args ...string) *exec.Cmd {
-	args = slices.Insert(args, 1, "-rpc-addr="+s.agents[agent].rpc) // flags go before what an event is called
+	args = slices.Insert(args, 1, "-rpc-addr="+s.agents[agent].rpc) // flags must precede the event name
 	return exec.CommandContext(ctx, s.bin, args...)
 }
 
@@ -215,7 +215,7 @@ func (s *serf) fire(_ context.Context, payload string) error {
 	return s.agents[0].caller.UserEvent("bench", []byte(payload), false)
 }
 
-// rotate does what the guide of Serf says: install, use, remove.
+// rotate follows Serf's documented procedure: install, use, remove.
 func (s *serf) rotate(context.Context) error {
 	old := s.key
 	s.key = newSerfKey()

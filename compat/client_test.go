@@ -15,10 +15,10 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// patience bounds what must happen. Serf's client waits for some replies for ever.
+// patience is the timeout for expected results. Serf's client would wait forever for some replies.
 const patience = 30 * time.Second
 
-// testPackage calls by the Go package of Serf, call by call.
+// testPackage tests each call of Serf's Go client package through the proxy.
 func (c *cluster) testPackage(t *testing.T) {
 	caller, err := client.NewRPCClient(c.proxy)
 	check(t, err)
@@ -66,7 +66,7 @@ func (c *cluster) testPackage(t *testing.T) {
 		if check(t, err); nodes != 2 || !slices.Equal(slices.Collect(maps.Values(keys)), []int{2}) {
 			t.Errorf("got keys %v of %d nodes", keys, nodes)
 		}
-		check(t, lab.AwaitFor(t.Context(), patience, func(context.Context) error { // until it has been probed
+		check(t, lab.AwaitFor(t.Context(), patience, func(context.Context) error { // the coordinate appears after the first probe
 			at, err := caller.GetCoordinate("web-2")
 			if err == nil && (at == nil || len(at.Vec) != 8) {
 				err = fmt.Errorf("got the coordinate %+v", at)
@@ -118,7 +118,7 @@ func (c *cluster) testPackage(t *testing.T) {
 		}
 	})
 
-	// Too long a request ends the connection.
+	// Reconnect, because the oversized request has closed the connection.
 	caller, err = client.NewRPCClient(c.proxy)
 	check(t, err)
 	defer caller.Close()
@@ -136,7 +136,7 @@ func (c *cluster) testPackage(t *testing.T) {
 			t.Errorf("600 bytes: got %v", err)
 		}
 
-		// A program answers, from a stream of everything.
+		// A client that streams all events answers a query.
 		events := make(chan map[string]any, 64)
 		_, err = caller.Stream("*", events)
 		check(t, err)
@@ -206,7 +206,7 @@ func (c *cluster) testPackage(t *testing.T) {
 	})
 }
 
-// ask asks a query until its end.
+// ask sends a query and collects its acks and answers until the query ends.
 func ask(t *testing.T, caller *client.RPCClient, query client.QueryParam) (acks []string, answers map[string]string) {
 	t.Helper()
 	said, heard := make(chan client.NodeResponse, 64), make(chan string, 64)
@@ -244,7 +244,8 @@ func receive[T any](t *testing.T, from <-chan T) (got T) {
 	return got
 }
 
-// number reads a number of a record, which is signed if it is small.
+// number returns a numeric field of a record. MessagePack decodes small numbers as signed and large numbers
+// as unsigned.
 func number(field any) uint64 {
 	if signed, ok := field.(int64); ok {
 		return uint64(signed)

@@ -1,8 +1,7 @@
-// Package compat holds tests: clients of Serf, as they were written for it, call an agent of
-// ours through `secgossip serf-proxy`.
+// Package compat tests that unmodified Serf clients can call a secgossip agent through `secgossip
+// serf-proxy`.
 //
-// It is a module of its own, so that nothing of Serf but what the product uses is in the
-// product's go.sum.
+// It is a separate module, so that Serf's dependencies stay out of the product's go.sum.
 package compat
 
 import (
@@ -18,7 +17,7 @@ import (
 var program lab.Binary
 
 func TestMain(m *testing.M) {
-	// The program is that of the module above.
+	// lab.Binary builds the program of the module in the working directory.
 	if err := os.Chdir(".."); err != nil {
 		panic(err)
 	}
@@ -28,17 +27,17 @@ func TestMain(m *testing.M) {
 func TestClientsOfSerf(t *testing.T) {
 	c := start(t)
 	t.Run("command", c.testCommand)
-	t.Run("package", c.testPackage) // at its end the agent has left
+	t.Run("package", c.testPackage) // must be last, because the agent leaves
 }
 
-// cluster is two agents, and a proxy to the first.
+// cluster holds two agents and a proxy for the first agent.
 type cluster struct {
 	*lab.Lab
 	nodes []*lab.Node
-	proxy string // where it listens
+	proxy string // listen address of the proxy
 }
 
-// start starts them for a test. Their handlers answer the query load.
+// start starts the cluster for a test. The agents have a handler that answers the query "load".
 func start(t *testing.T) *cluster {
 	c := &cluster{Lab: program.ForTest(t, "compat")}
 	check(t, c.WriteProgram("load", "#!/bin/sh\necho 0.5\n"))
@@ -57,7 +56,7 @@ func start(t *testing.T) *cluster {
 	return c
 }
 
-// startProxy starts a proxy to the first agent until the test ends.
+// startProxy runs a proxy for the first agent until the test ends, and returns its address.
 func (c *cluster) startProxy(t *testing.T, flags ...string) (addr string) {
 	t.Helper()
 	args := []string{"--home", c.In("web-1"), "--rpc-addr", c.nodes[0].RPC, "--json", "serf-proxy", "--listen", "127.0.0.1:0"}
@@ -75,7 +74,7 @@ func (c *cluster) startProxy(t *testing.T, flags ...string) (addr string) {
 	return view.Listen
 }
 
-// genuine builds the command of Serf.
+// buildSerf builds the real Serf command and returns its path.
 func (c *cluster) genuine(t *testing.T) (path string) {
 	t.Helper()
 	path = filepath.Join(c.Path, "genuine", "serf")

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// testCommand holds our command `serf`, which calls the agent itself, against the genuine one,
-// which calls through the proxy: they print the same and end with the same code.
+// testCommand compares secgossip's `serf` command, which calls the agent directly, with the real command,
+// which calls the proxy. Both must have the same output and exit code.
 func (c *cluster) testCommand(t *testing.T) {
 	genuine := c.genuine(t)
 	link := c.In("serf")
@@ -48,14 +48,13 @@ func (c *cluster) testCommand(t *testing.T) {
 	}
 }
 
-// comparable leaves out what differs from one call to the next, as the order of lines and tags
-// and some figures do, and help texts.
+// normalizeOutput sorts lines and tags, masks numbers that vary between calls, and removes help texts.
 func comparable(text string) string {
 	text, _, _ = strings.Cut(text, "Usage:")
 	text = regexp.MustCompile(`(_time|_queue|goroutines|health_score)("?[ :=]+"?)\d+`).ReplaceAllString(text, "$1$2N")
 	text = regexp.MustCompile(`\w+=\w+(,\w+=\w+)+`).ReplaceAllStringFunc(text, func(tags string) string {
 		return strings.Join(slices.Sorted(strings.SplitSeq(tags, ",")), ",")
 	})
-	text = strings.ReplaceAll(text, ",\n", "\n") // in JSON, the last has none
+	text = strings.ReplaceAll(text, ",\n", "\n") // JSON has no comma after the last entry
 	return strings.Join(slices.Sorted(strings.Lines(text)), "")
 }

@@ -1,5 +1,4 @@
-// Package docs holds the tests of the documents: what they state about the code
-// is compared with the code.
+// Package docs tests the documentation. It compares the statements in the pages with the code.
 package docs
 
 import (
@@ -58,14 +57,14 @@ func TestSerfPageNamesExistingFlagsAndCalls(t *testing.T) {
 		}
 	}
 	for _, name := range allMatches(`(?m)^  rpc (\w+)\(`, contract) {
-		ours := []string{"Revoke", "RevokeName", "ListRevocations", "ListHandlers", "ListRuns", "Reload", "Invite", "ListInvitations", "RenewClient", "ProbeMembers", "ReplaceRoot", "ListProblems", "FetchTrust", "TakeTrustList"} // Serf has nothing like it
+		ours := []string{"Revoke", "RevokeName", "ListRevocations", "ListHandlers", "ListRuns", "Reload", "Invite", "ListInvitations", "RenewClient", "ProbeMembers", "ReplaceRoot", "ListProblems", "FetchTrust", "TakeTrustList"} // calls without a Serf equivalent
 		if !slices.Contains(calls, name) && !slices.Contains(ours, name) {
 			t.Errorf("serf.md does not name %s", name)
 		}
 	}
 }
 
-// What Serf has, by its own names: whoever looks one up must find it.
+// A reader must find every command, option and call of Serf under its Serf name.
 func TestEverythingOfSerfIsInTheTables(t *testing.T) {
 	text := read(t, "serf.md")
 	for section, names := range map[string]string{
@@ -85,7 +84,7 @@ func TestEverythingOfSerfIsInTheTables(t *testing.T) {
 			t.Fatalf("serf.md has no section %q", section)
 		}
 		table, _, _ = strings.Cut(table, "\n## ")
-		var theirs []string // the words of the first column
+		var theirs []string // the words in the first column
 		for _, row := range strings.Split(table, "\n") {
 			if cells := strings.Split(row, "|"); len(cells) > 2 {
 				theirs = append(theirs, strings.FieldsFunc(cells[1], func(r rune) bool { return strings.ContainsRune(" ,`", r) })...)
@@ -104,8 +103,8 @@ func TestExitCodesAreThoseOfTheCommand(t *testing.T) {
 	compare(t, "exit codes", firstCells(t, "commands.md", "## Exit codes"), allMatches(`(?m)^\texit\w+\s+= (\d+)`, source))
 }
 
-// The help of each command lists its flags; the pages name those that need more words.
-// Settings of the agent are flags too, but for those that only a file can have.
+// The pages describe only some flags, because the help lists all of them. The agent's settings are flags too,
+// except the settings that only a file can contain.
 func TestFlagsAreThoseOfTheCommand(t *testing.T) {
 	flags := append(flagsOf(t, "../cmd/secgossip"), "help", "handlers", "actions")
 	named := append(allMatches("--([a-z][a-z-]*)", read(t, "commands.md")), firstCells(t, "configuration.md", "## Settings")...)
@@ -171,9 +170,9 @@ func TestAlertsAreThoseOfTheRules(t *testing.T) {
 	compare(t, "alerts", got, allMatches(`(?m)^ +expr: (.+)$`, read(t, "../packaging/monitoring/alerts.yml")))
 }
 
-// Counters have their names in the functions that return them.
+// The test finds the counter names in the functions that return the counters.
 func TestCountersAreThoseOfTheCode(t *testing.T) {
-	want := []string{"events_coalesced"} // counted beside the core
+	want := []string{"events_coalesced"} // counted outside the core
 	functions := regexp.MustCompile(`(?ms)^(?:func [^\n]*\b[cC]ounters\(\) map\[string\]uint64|var counterNames\b)(.*?)^\}`)
 	for _, dir := range []string{"../secgossip", "../internal/rpc"} {
 		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
@@ -191,7 +190,7 @@ func TestCountersAreThoseOfTheCode(t *testing.T) {
 	for _, drop := range allMatches(`case Drop\w+:\s+return "([a-z]+)"`, read(t, "../secgossip/internal/seal/drop.go")) {
 		want = append(want, "drop_"+drop)
 	}
-	want = slices.DeleteFunc(want, func(name string) bool { return name == "connections" }) // how many are open
+	want = slices.DeleteFunc(want, func(name string) bool { return name == "connections" }) // a gauge, not a counter
 	var got []string
 	for _, cell := range firstCells(t, "monitoring.md", "## Counters") {
 		got = append(got, strings.Split(strings.ReplaceAll(cell, "*", ""), ", ")...)
@@ -199,7 +198,7 @@ func TestCountersAreThoseOfTheCode(t *testing.T) {
 	compare(t, "counters", got, want)
 }
 
-// What the pages say about limits, and the constants that hold them.
+// The limits in the pages must match the constants in the code.
 func TestLimitsAreThoseOfTheCode(t *testing.T) {
 	for _, limit := range []struct {
 		page, text    string
@@ -235,7 +234,7 @@ func TestLimitsAreThoseOfTheCode(t *testing.T) {
 }
 
 func TestCommandsAreThoseOfTheProgram(t *testing.T) {
-	// A heading is a whole command line, Use its last word.
+	// A heading contains the whole command line, but a command's Use field has only the last word.
 	var got []string
 	for _, heading := range allMatches(`(?m)^## ([a-z].*)$`, read(t, "commands.md")) {
 		words := allMatches(`\b([a-z][a-z-]*)\b`, heading)
@@ -271,7 +270,7 @@ func TestSettingsOfHandlersAreThoseOfTheAgent(t *testing.T) {
 		}
 	}
 	for key, name := range map[string]string{"memory": "DefaultMemory", "file-size": "DefaultFileSize", "scratch-size": "DefaultScratchSize"} {
-		least, _, _ := strings.Cut(defaults[key], ",") // on a host with more memory some are more
+		least, _, _ := strings.Cut(defaults[key], ",") // some defaults are higher on hosts with more memory
 		size, err := scalar.ParseSize(least)
 		if value, ok := constants[name]; !ok || err != nil || value.ExactString() != strconv.FormatUint(size, 10) {
 			t.Errorf("handlers.md gives %s the default %s, the code %v", key, defaults[key], value)
@@ -314,14 +313,15 @@ func TestEveryPackageIsInThePackageTable(t *testing.T) {
 	for _, row := range packages(t) {
 		got = append(got, row[0])
 	}
-	// The table that internal/test/arch holds the tree to, and that package itself.
-	// Generated code is described with what it is generated from.
+	// Expect the packages in the layout of internal/test/arch, and that package itself. The generated package
+	// has no row, because it is described with its source.
 	want := append(allMatches(`pkg: +"([^"]+)"`, read(t, "../internal/test/arch/layout_test.go")), "internal/test/arch")
 	got = append(got, "api/secgossip/v1/secgossipv1connect")
 	compare(t, "packages", got, want)
 }
 
-// packages are the rows of the map: tests and their tools, which may import the product, and then the product.
+// packages returns the rows of the package tables in architecture.md. The test packages come first, because
+// they may import the product.
 func packages(t *testing.T) [][]string {
 	t.Helper()
 	return append(rows(t, "architecture.md", "### Tests and their tools"), rows(t, "architecture.md", "## Packages")...)
@@ -365,7 +365,7 @@ func TestLogKeysAreThoseOfTheCode(t *testing.T) {
 	compare(t, "log keys", got, want)
 }
 
-// documents are all of them, from here.
+// documents returns the paths of all documentation files, relative to this folder.
 func documents(t *testing.T) []string {
 	t.Helper()
 	list, err := filepath.Glob("*.md")
@@ -428,7 +428,7 @@ func TestLinkTargetsExist(t *testing.T) {
 	}
 }
 
-// A reader looks for a page in the README.
+// The README is the index of the documentation.
 func TestReadmeListsEveryPage(t *testing.T) {
 	links := allMatches(`\]\((docs/[^)#]+)\)`, read(t, "../README.md"))
 	for _, name := range documents(t) {
@@ -438,7 +438,8 @@ func TestReadmeListsEveryPage(t *testing.T) {
 	}
 }
 
-// hasHeading knows anchors as repository hosts make them: without punctuation.
+// hasHeading reports whether text has a heading with the given anchor. It derives anchors as repository hosts
+// do, by dropping punctuation.
 func hasHeading(text, anchor string) bool {
 	punctuation := regexp.MustCompile(`[^\w -]`)
 	for _, heading := range allMatches(`(?m)^#+ (.+)$`, text) {

@@ -1,7 +1,6 @@
 package docs
 
-// defences are the tests that fail when the defence against a threat is taken out, by the ids
-// in threats.md.
+// defences maps each threat ID in threats.md to the tests that fail if its defense is removed.
 var defences = map[string]string{
 	"N02": "TestReplayIsDropped TestDatagramBehindTheWindowIsDropped TestCopiesOpenedAtOnceAreAcceptedOnce " +
 		"TestPeerAddedTwiceKeepsItsWindow TestRecordedTrafficIsNeverAcceptedAgain TestReplayToAnotherNodeIsDropped " +
@@ -344,10 +343,9 @@ var defences = map[string]string{
 		"TestActionInheritsOnlyTheAgentsUser TestActionEndsAtItsLimitAndWithItsAgent TestActionsThatOthersCouldChangeAreRefused",
 }
 
-// claimsOfSerf are what Serf's own tests claim to its users, and the tests here that claim the
-// same. Serf's tests of name conflicts, protocol versions, merge delegates, plaintext, syslog,
-// delayed logs, cut lists of keys and reconnect timeouts by member have none: there are no such
-// things here.
+// claimsOfSerf maps each behavior that Serf's own tests verify to the tests that verify it here. It omits
+// features that secgossip lacks: name conflicts, protocol versions, merge delegates, plaintext, syslog,
+// delayed logs, truncated key lists and per-member reconnect timeouts.
 var claimsOfSerf = map[string]string{
 	"script handlers: environment, member lines, payloads, answers": "TestScriptOf2015RunsUnchanged TestEnvironmentOfEachKindOfEvent TestPayloadEndsInOneNewlineUnlessEmpty " +
 		"TestQueryHandlerReceivesQueryAndPrincipal TestAnswerToAQueryIsStandardOutputAlone " +

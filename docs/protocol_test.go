@@ -36,8 +36,8 @@ func TestLimitsOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 	compare(t, "limits", got, want)
 }
 
-// Not every constant of the transport is the peer's business, but those in the
-// document are what they are in the code.
+// The document lists only the transport constants that matter to a peer, and their values must match the
+// code.
 func TestTimesOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 	constants := constantsOf(t, transportFolder, "*.go")
 	maps.Copy(constants, constantsOf(t, requestsFolder, "*.go"))
@@ -108,8 +108,7 @@ func TestVersionAndFeaturesAreThoseOfTheCode(t *testing.T) {
 	compare(t, "features", got, want)
 }
 
-// A label that the document leaves out is a derivation that its argument about keys
-// does not cover.
+// The document's argument about key separation must cover every derivation label in the code.
 func TestLabelsAreThoseOfTheCode(t *testing.T) {
 	var got, want []string
 	for _, row := range rows(t, "protocol.md", "## 10. Why no two keys are the same") {
@@ -124,11 +123,11 @@ func TestLabelsAreThoseOfTheCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// In package comments a label stands as it does here.
+	// The search also finds labels that are quoted in comments.
 	compare(t, "labels", got, want)
 }
 
-// The code names sections of the document, as in "Protocol 4.2.".
+// Comments refer to sections of the document, as in "Protocol 4.2.".
 func TestSectionsThatTheCodeNamesExist(t *testing.T) {
 	document := read(t, "protocol.md")
 	sections := allMatches(`(?m)^#+ ([\d.]+)\. `, document)
@@ -160,7 +159,8 @@ func TestSectionsThatTheCodeNamesExist(t *testing.T) {
 	}
 }
 
-// figure reads "1,216", "15 s" or "200 ms" as the code has it.
+// figure converts a cell such as "1,216", "15 s" or "200 ms" to the decimal value of the constant. Durations
+// are in nanoseconds.
 func figure(t *testing.T, cell string) string {
 	t.Helper()
 	number, unit, hasUnit := strings.Cut(strings.ReplaceAll(cell, ",", ""), " ")
@@ -178,8 +178,8 @@ func figure(t *testing.T, cell string) string {
 	return strconv.FormatInt(value, 10)
 }
 
-// constantsOf computes the constants in some files of a package, those that are
-// numbers or times. It needs no compiler: their arithmetic is simple.
+// constantsOf evaluates the integer and duration constants in the files of a package that match pattern. It
+// needs no type checker, because their expressions are simple.
 func constantsOf(t *testing.T, dir, pattern string) map[string]constant.Value {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, pattern))
@@ -222,7 +222,7 @@ func constantsOf(t *testing.T, dir, pattern string) map[string]constant.Value {
 	return known
 }
 
-// evaluate computes an expression of known constants.
+// evaluate computes an expression that consists of literals and known constants.
 func evaluate(known map[string]constant.Value, expr ast.Expr) (constant.Value, bool) {
 	switch expr := expr.(type) {
 	case *ast.BasicLit:
@@ -247,7 +247,7 @@ func evaluate(known map[string]constant.Value, expr ast.Expr) (constant.Value, b
 			shift, ok := constant.Uint64Val(y)
 			return constant.Shift(x, token.SHL, uint(shift)), ok
 		case expr.Op == token.QUO:
-			return constant.BinaryOp(x, token.QUO_ASSIGN, y), true // whole numbers
+			return constant.BinaryOp(x, token.QUO_ASSIGN, y), true // QUO_ASSIGN selects integer division
 		}
 		return constant.BinaryOp(x, expr.Op, y), true
 	}

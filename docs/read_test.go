@@ -24,7 +24,7 @@ func read(t *testing.T, path string) string {
 	return string(text)
 }
 
-// allMatches returns what the first group of an expression matches.
+// allMatches returns the first capture group of every match of expression in text.
 func allMatches(expression, text string) (found []string) {
 	for _, match := range regexp.MustCompile(expression).FindAllStringSubmatch(text, -1) {
 		found = append(found, match[1])
@@ -32,8 +32,7 @@ func allMatches(expression, text string) (found []string) {
 	return found
 }
 
-// compare reports what is only in one of two sets: what a document says, and
-// what the code has.
+// compare fails the test unless got, from a document, and want, from the code, are equal as sets.
 func compare(t *testing.T, what string, got, want []string) {
 	t.Helper()
 	got, want = set(got), set(want)
@@ -50,8 +49,7 @@ func set(list []string) []string {
 	return slices.Compact(list)
 }
 
-// rows returns the cells of the first table under a heading, without its head and without
-// the marks of code.
+// rows returns the cells of the first table under a heading, without the header row and without backquotes.
 func rows(t *testing.T, document, heading string) [][]string {
 	t.Helper()
 	table := rowsAsWritten(t, document, heading)
@@ -73,14 +71,14 @@ func rowsAsWritten(t *testing.T, document, heading string) (rows [][]string) {
 		row, ok := strings.CutPrefix(strings.TrimSpace(line), "|")
 		switch {
 		case ok:
-			const bar = "\x00" // one within a cell
+			const bar = "\x00" // placeholder for an escaped bar inside a cell
 			var cells []string
 			for cell := range strings.SplitSeq(strings.TrimSuffix(strings.ReplaceAll(row, `\|`, bar), "|"), "|") {
 				cells = append(cells, strings.ReplaceAll(strings.TrimSpace(cell), bar, `\|`))
 			}
 			rows = append(rows, cells)
 		case len(rows) > 0:
-			return rows[2:] // head and rule
+			return rows[2:] // skip the header and the separator
 		}
 	}
 	t.Fatalf("%s has no table under %q", document, heading)
@@ -95,11 +93,12 @@ func firstCells(t *testing.T, document, heading string) (cells []string) {
 	return cells
 }
 
-// testsByName returns the text of each test and script, without the backslashes of expressions.
+// testsByName returns the source of each test and script, by name. It removes backslashes, so that messages
+// in regular expressions match as plain text.
 func testsByName(t *testing.T) map[string]string {
 	t.Helper()
 	tests := make(map[string]string)
-	function := regexp.MustCompile(`(?ms)^func ((?:Test|Fuzz|Benchmark)\w+)\((?:[^\n]*}$|.*?^})`) // on one line or several
+	function := regexp.MustCompile(`(?ms)^func ((?:Test|Fuzz|Benchmark)\w+)\((?:[^\n]*}$|.*?^})`) // matches one-line and multi-line functions
 	err := filepath.WalkDir("..", func(path string, _ fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -118,7 +117,7 @@ func testsByName(t *testing.T) map[string]string {
 	return tests
 }
 
-// walk shows every node of the package in dir, tests aside.
+// walk calls show for every syntax node of the package in dir, except in tests.
 func walk(t *testing.T, dir string, show func(ast.Node)) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
@@ -140,8 +139,7 @@ func walk(t *testing.T, dir string, show func(ast.Node)) {
 	}
 }
 
-// flagsOf finds the calls that make flags: their methods end in Var, and take
-// the variable and then the name.
+// flagsOf returns the names of the flags that the package in dir defines with the methods ...Var and Func.
 func flagsOf(t *testing.T, dir string) (flags []string) {
 	walk(t, dir, func(node ast.Node) {
 		call, ok := node.(*ast.CallExpr)
@@ -155,8 +153,8 @@ func flagsOf(t *testing.T, dir string) (flags []string) {
 	return flags
 }
 
-// usesOf finds the names of commands: what a cobra command says of itself, or is
-// given to group.
+// usesOf returns the command names in the package in dir. It reads the Use fields of cobra commands and the
+// first argument of each call to group.
 func usesOf(t *testing.T, dir string) (uses []string) {
 	add := func(expr ast.Expr) {
 		if use := text(expr); use != "" {
@@ -178,8 +176,8 @@ func usesOf(t *testing.T, dir string) (uses []string) {
 	return uses
 }
 
-// logKeysOf finds the keys of log attributes: slog.String("key", value), pairs in
-// a call of a logger, and pairs in a list that is handed to one, or appended to attrs.
+// logKeysOf returns the keys of the log attributes in the package in dir. It finds calls such as
+// slog.String("key", value), and key-value pairs in logger calls, in []any literals and in appends to attrs.
 func logKeysOf(t *testing.T, dir string) []string {
 	keys := make(map[string]bool)
 	pairs := func(list []ast.Expr) {
@@ -204,7 +202,7 @@ func logKeysOf(t *testing.T, dir string) []string {
 				pairs(args)
 			case slices.Contains([]string{"Debug", "Info", "Warn", "Error"}, name):
 				pairs(args[1:])
-			case name == "Log": // after a context and a level
+			case name == "Log": // skip the context, the level and the message
 				pairs(args[3:])
 			}
 		case *ast.CompositeLit:
@@ -218,7 +216,7 @@ func logKeysOf(t *testing.T, dir string) []string {
 	return slices.Collect(maps.Keys(keys))
 }
 
-// method is the name of the method or function of a package that is called.
+// method returns the selected name in a call such as x.Name(), or "".
 func method(call *ast.CallExpr) string {
 	if selector, ok := call.Fun.(*ast.SelectorExpr); ok {
 		return selector.Sel.Name
@@ -226,7 +224,7 @@ func method(call *ast.CallExpr) string {
 	return ""
 }
 
-// owner is the last word of whose method it is.
+// owner returns the last name before the final dot of a call, such as "logger" in n.logger.Info().
 func owner(call *ast.CallExpr) string {
 	if selector, ok := call.Fun.(*ast.SelectorExpr); ok {
 		switch x := selector.X.(type) {
@@ -239,18 +237,18 @@ func owner(call *ast.CallExpr) string {
 	return ""
 }
 
-// text is a literal text, empty for anything else.
+// text returns the value of a string literal, or "" for any other expression.
 func text(expr ast.Expr) string {
 	literal, ok := expr.(*ast.BasicLit)
 	if !ok || literal.Kind != token.STRING {
 		return ""
 	}
-	value, _ := strconv.Unquote(literal.Value) // the parser has checked it
+	value, _ := strconv.Unquote(literal.Value) // the parser has validated the literal
 	return value
 }
 
-// literalsOf are the texts in the code below some folders, tests aside. What is put
-// together from several is one text.
+// literalsOf returns the string literals in the code below dirs, except in tests. It also returns each
+// concatenation of literals as one string.
 func literalsOf(t *testing.T, dirs ...string) (texts []string) {
 	t.Helper()
 	var joined func(expr ast.Expr) string

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// symptoms are the tests that make the faults of troubleshooting.md on real agents, by the first cells of its rows.
-// They read what the row quotes, and `secgossip status` if the fault is one of a host or of the cluster. A script
-// is a test of TestScripts.
+// symptoms maps the first cell of each row in troubleshooting.md to the tests that reproduce the fault on
+// real agents. The tests check the quoted message. For a fault of a host or the cluster, they also check
+// `secgossip status`. Scripts are named as subtests of TestScripts.
 var symptoms = map[string]string{
 	// A host does not join.
 	"ADDRESS refuses the connection: is the agent running there?":   "TestSymptomsHaveTheCausesOfTheManual",
@@ -63,7 +63,7 @@ var symptoms = map[string]string{
 	"no live keeper":                                             "TestScripts/status",
 	"this node is not on the trust list":                         "TestRootKeyRestoresControlAfterATheft",
 	"too old for trust lists, and may still accept the attacker": "TestAgentWithoutTrustListsStaysAMember",
-	// Other lines of the log.
+	// Other log messages.
 	"unauthenticated traffic rejected":                                            "TestSymptomsHaveTheCausesOfTheManual",
 	"keyring cannot be written, state file cannot be written":                     "TestMemberWithAFullDiskStaysAndFollows TestAgentWithAFullStateDiskReportsItAndStaysAMember",
 	"state file damaged, renamed to .bad":                                         "TestScripts/state",
@@ -73,30 +73,30 @@ var symptoms = map[string]string{
 	"force-leave of this node refuted":                                            "TestScripts/life",
 }
 
-// symptomsInVirtualTime are those of faults that no test makes on real agents. The tests read the list that `status`
-// shows.
+// symptomsInVirtualTime is like symptoms, for faults that are reproduced only in virtual time. These tests
+// check the problem list that `status` shows.
 var symptomsInVirtualTime = map[string]string{
-	// They need another clock.
+	// These faults need a wrong clock.
 	"the clock of this host is wrong, the clock of a node is wrong": "TestKeeperWithAWrongClockFollowsAndDoesNotAct",
 	"connections with a wrong time refused":                         "TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight",
-	// They take ten minutes.
+	// This fault takes ten minutes.
 	"missing that no member has any more": "TestEventsThatNoMemberKeepsAreCounted",
-	// It needs a network split at the right moment.
+	// This fault needs a network partition at the right moment.
 	"the trust list has ended statements that this keeper signed without it": "TestKeeperNamesItsStatementsThatTheListHasEnded",
-	// They need a member that lies.
+	// These faults need a malicious member.
 	"member reports live members as failed":  "TestOneVoiceFailsNobody",
 	"member sent invalid authenticated data": "TestMemberThatIsCaughtIsNotBelievedAboutOthers",
 }
 
-// symptomRows are the first cells of all tables of troubleshooting.md.
+// symptomRows returns the first cell of each table row in troubleshooting.md.
 func symptomRows(t *testing.T) []string {
 	t.Helper()
 	heads := regexp.MustCompile(`(?m)^\|.*\n\| ---.*\n`)
 	return allMatches(`(?m)^\| (.+?) \|`, heads.ReplaceAllString(read(t, "troubleshooting.md"), ""))
 }
 
-// partsOf returns what the program, or another one, writes of a message in a cell: it is quoted without what varies,
-// and two errors may be put together.
+// partsOf splits a quoted message into the parts that appear literally in the output. It splits at
+// placeholders and at ": ", which joins wrapped errors.
 func partsOf(message string) (parts []string) {
 	varies := regexp.MustCompile(`ADDRESS|NAME|ID|\bN\b|"event:deploy"|evicted|: `)
 	for _, part := range varies.Split(strings.TrimPrefix(message, "secgossip "), -1) {
@@ -136,7 +136,7 @@ func TestEverySymptomHasATestThatMakesIt(t *testing.T) {
 	compare(t, "symptoms", rows, slices.Collect(maps.Keys(named)))
 }
 
-// Whoever looks up a message must find it as the program writes it.
+// The page must quote each message exactly, so that a reader can search for it.
 func TestTroubleshootingQuotesTheProgram(t *testing.T) {
 	program := strings.Join(literalsOf(t, "../cmd", "../secgossip", "../internal", "../handler", "../keyring", "../rpcauth", "../pki", "../client"), "\n")
 	ofTheSystem := []string{"Permission denied", "Read-only file system", "socket: Operation not permitted", "no new privileges", "Interactive authentication required"}

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 )
 
-// writeArchive makes an archive for hosts without a package manager:
+// writeArchive writes a tar archive for hosts without a package manager. Install it with:
 //
 //	tar -xzf FILE -C /usr/local --strip-components=1
 func (r release) writeArchive(dir, _, path string) error {
@@ -24,7 +24,7 @@ func (r release) writeArchive(dir, _, path string) error {
 	})
 }
 
-// create makes a file with what fill writes.
+// create creates a file and calls fill to write its content.
 func create(path string, fill func(io.Writer) error) error {
 	out, err := os.Create(path)
 	if err != nil {
@@ -37,7 +37,7 @@ func create(path string, fill func(io.Writer) error) error {
 	return out.Close()
 }
 
-// addTree adds a folder as root's, under another name.
+// addTree adds the folder dir to archive under the name as. All entries are owned by root.
 func (r release) addTree(archive *tar.Writer, dir, as string) error {
 	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {

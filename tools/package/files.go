@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 )
 
-// layOut puts all files into a folder, at their places below /usr or /usr/local.
+// layOut writes the files of a package to dir, at their paths relative to /usr or /usr/local.
 func (r release) layOut(dir, program string, parts *parts) error {
 	file := func(path ...string) func() ([]byte, error) {
 		return func() ([]byte, error) { return os.ReadFile(filepath.Join(path...)) }
@@ -22,7 +22,7 @@ func (r release) layOut(dir, program string, parts *parts) error {
 		"share/bash-completion/completions/secgossip":    printed("completion", "bash"),
 		"share/fish/vendor_completions.d/secgossip.fish": printed("completion", "fish"),
 		"share/zsh/site-functions/_secgossip":            printed("completion", "zsh"),
-		"share/zsh/vendor-completions/_secgossip":        printed("completion", "zsh"), // for Debian
+		"share/zsh/vendor-completions/_secgossip":        printed("completion", "zsh"), // Debian's location
 		"share/doc/secgossip/alerts.yml":                 file(r.source, "packaging/monitoring/alerts.yml"),
 		"share/doc/secgossip/dashboard.json":             file(r.source, "packaging/monitoring/dashboard.json"),
 		"share/doc/secgossip/copyright":                  parts.licences,
@@ -47,8 +47,7 @@ func (r release) layOut(dir, program string, parts *parts) error {
 	return r.normalize(dir)
 }
 
-// normalize gives all files the modes and the date that they have in packages, whatever this
-// machine gave them.
+// normalize sets fixed modes and the release date on all files, so that the packages are reproducible.
 func (r release) normalize(dir string) error {
 	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {

@@ -14,14 +14,14 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-// writeImage makes an image for containers, as an archive of its layout (OCI).
+// writeImage writes a container image as a tar archive in the OCI image layout.
 func (r release) writeImage(dir, arch, path string) error {
 	var files bytes.Buffer
 	archive := tar.NewWriter(&files)
 	if err := r.addTree(archive, dir, "usr"); err != nil {
 		return err
 	}
-	// Handlers have their scratch in /tmp.
+	// Handlers need /tmp for their temporary folders.
 	if err := archive.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: "tmp/", Mode: 0o1777, ModTime: r.date}); err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (r release) writeImage(dir, arch, path string) error {
 		Entrypoint: []string{"/usr/bin/secgossip"},
 		Cmd:        []string{"agent"},
 		Env:        []string{"PATH=/usr/bin", "SECGOSSIP_HOME=/etc/secgossip"},
-		StopSignal: "SIGINT", // as in the unit: it tells the cluster that this host goes
+		StopSignal: "SIGINT", // as in the systemd unit, so that the agent announces its departure
 		Labels: map[string]string{
 			"org.opencontainers.image.source": page, "org.opencontainers.image.version": r.version, "org.opencontainers.image.licenses": "Apache-2.0",
 		},
@@ -69,7 +69,7 @@ func (r release) writeLayout(image v1.Image, path string) error {
 	if err != nil {
 		return err
 	}
-	// The name that `podman load` gives to the image.
+	// `podman load` uses this annotation as the name of the image.
 	name := layout.WithAnnotations(map[string]string{"org.opencontainers.image.ref.name": "secgossip:" + r.version})
 	if err := at.AppendImage(image, name); err != nil {
 		return err

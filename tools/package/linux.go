@@ -16,12 +16,13 @@ func (r release) writeDeb(dir, arch, path string) error {
 	return r.write(deb.Default, "passwd", dir, arch, path)
 }
 
-// The name of what has useradd differs between distributions with rpm.
+// writeRPM depends on the path of useradd, because the package that contains it differs between RPM
+// distributions.
 func (r release) writeRPM(dir, arch, path string) error {
 	return r.write(rpm.DefaultRPM, "/usr/sbin/useradd", dir, arch, path)
 }
 
-// write makes a package for a distribution. needs is what its scripts call.
+// write writes a deb or rpm package. needs is the dependency that the package's scripts require.
 func (r release) write(format nfpm.Packager, needs, dir, arch, path string) error {
 	script := func(name string) string { return filepath.Join(r.source, "packaging", name) }
 	info := nfpm.WithDefaults(&nfpm.Info{
@@ -35,7 +36,7 @@ func (r release) write(format nfpm.Packager, needs, dir, arch, path string) erro
 			Depends:  []string{needs},
 			Contents: files.Contents{{Source: dir, Destination: "/usr", Type: files.TypeTree}},
 			Scripts:  nfpm.Scripts{PostInstall: script("installed"), PreRemove: script("remove"), PostRemove: script("removed")},
-			RPM:      nfpm.RPM{BuildHost: "localhost"}, // and not this machine's name
+			RPM:      nfpm.RPM{BuildHost: "localhost"}, // fixed, so that the package is reproducible
 		},
 	})
 	return create(path, func(out io.Writer) error { return format.Package(info, out) })

@@ -1,6 +1,5 @@
-// Command package makes the packages of a release: deb, rpm, a tar archive and an image for
-// containers, for each program that it is given. All of them have the same files, and the same
-// source gives the same bytes.
+// Command package builds the packages of a release. For each given program it writes a deb, an rpm, a tar
+// archive and a container image. All formats contain the same files, and the output is reproducible.
 package main
 
 import (
@@ -13,12 +12,12 @@ import (
 	"time"
 )
 
-// release is what the packages of one version have in common.
+// release holds the settings that all packages of one version share.
 type release struct {
-	source  string // the tree that they are made from
-	runs    string // the program as this machine can run it: it writes its own manual
+	source  string // path of the source tree
+	runs    string // secgossip binary for this machine; generates the man pages and completions
 	version string
-	date    time.Time // of every file
+	date    time.Time // modification time of all files
 }
 
 func main() {
@@ -39,7 +38,7 @@ func main() {
 	}
 }
 
-// packAll makes the packages of all programs, and a list of their sums.
+// packAll builds the packages of all programs and writes SHA256SUMS.
 func (r release) packAll(programs []string, out string) error {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err
@@ -62,7 +61,7 @@ func (r release) packAll(programs []string, out string) error {
 	return os.WriteFile(filepath.Join(out, "SHA256SUMS"), []byte(sums.String()), 0o644)
 }
 
-// pack makes the packages of one program, and returns where they are.
+// pack builds the packages of one program and returns their paths.
 func (r release) pack(program, out string) (made []string, err error) {
 	files, err := os.MkdirTemp("", "secgossip-package-")
 	if err != nil {

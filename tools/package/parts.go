@@ -13,19 +13,19 @@ import (
 	cyclonedx "github.com/CycloneDX/cyclonedx-go"
 )
 
-// parts is what a program consists of, as it says itself.
+// parts holds the architecture and the modules of a program, from its build information.
 type parts struct {
 	arch    string
-	modules []module // ours first, then the standard library, then those of others
+	modules []module // the main module, the standard library, and then the dependencies
 }
 
 type module struct {
 	path, version string
-	texts         []byte // its licence, and notices that go with it
-	licence       string // by its name in SPDX
+	texts         []byte // text of the module's licence and notice files
+	licence       string // SPDX identifier
 }
 
-// readParts reads the modules off a program, and their licences off the module cache.
+// readParts reads the list of modules from a program, and their licences from the module cache.
 func readParts(source, program string) (*parts, error) {
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {
@@ -69,8 +69,8 @@ func goCommand(dir string, args ...string) (string, error) {
 
 var licenceFile = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents)(\.(txt|md))?$`)
 
-// licenceTexts tells licences by what only they say, in lower case and
-// without commas. The first that fits counts.
+// licenceTexts identifies licences by a distinctive phrase, in lower case and without commas. The first match
+// wins.
 var licenceTexts = []struct{ name, says string }{
 	{"Apache-2.0", "apache license version 2.0"},
 	{"MPL-2.0", "mozilla public license version 2.0"},
@@ -105,7 +105,7 @@ func (m *module) readLicence(folder string) error {
 	return fmt.Errorf("%s has no licence that this program knows", m.path)
 }
 
-// licences are the texts of all licences.
+// licences returns the licence texts of all modules.
 func (p *parts) licences() ([]byte, error) {
 	var out bytes.Buffer
 	for _, m := range p.modules {
@@ -114,7 +114,7 @@ func (p *parts) licences() ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// list is the list of parts as scanners for vulnerabilities read it (SBOM, in CycloneDX).
+// list returns the software bill of materials in CycloneDX format, for vulnerability scanners.
 func (p *parts) list(version string) ([]byte, error) {
 	var all []cyclonedx.Component
 	for _, m := range p.modules {

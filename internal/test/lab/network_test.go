@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// With one of these in its environment the test program is the listener, or the
-// dialler, of a namespace.
+// If one of these environment variables is set, the test binary listens on or dials that address instead of
+// running tests.
 const (
 	listenAt = "LAB_TEST_LISTEN"
 	dialTo   = "LAB_TEST_DIAL"
@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 			os.Exit(1)
 		}
 		fmt.Println("ready")
-		io.Copy(io.Discard, os.Stdin) // until the test lets go
+		io.Copy(io.Discard, os.Stdin) // until the test closes stdin
 		l.Close()
 		return
 	}
@@ -46,10 +46,10 @@ func TestMain(m *testing.M) {
 	os.Exit(secgossip.Run(m))
 }
 
-// secgossip is the program, for all tests.
+// secgossip is the binary that all tests share.
 var secgossip Binary
 
-// helper is the test program, to be run in a namespace.
+// helper returns a command that runs the test binary in a namespace, with env added to its environment.
 func helper(t *testing.T, in *Namespace, env string) *exec.Cmd {
 	self, err := os.Executable()
 	if err != nil {
@@ -63,7 +63,7 @@ func helper(t *testing.T, in *Namespace, env string) *exec.Cmd {
 	return cmd
 }
 
-// listen listens in a namespace until the test is over.
+// listen listens on addr in a namespace until the test ends.
 func listen(t *testing.T, in *Namespace, addr string) {
 	cmd := helper(t, in, listenAt+"="+addr)
 	stdin, inErr := cmd.StdinPipe()

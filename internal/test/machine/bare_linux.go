@@ -14,10 +14,9 @@ import (
 	"testing"
 )
 
-// InstallBareDebian gives a machine that is yet to be made a bare installation of this host's Debian as its
-// own: the packages that every installation has, those that are named, and what they need. It
-// takes their files from this host. That needs no network and a second, where debootstrap, with
-// the same result, takes a minute.
+// InstallBareDebian installs a minimal Debian into folder. Call it before New. It copies the essential
+// packages, the named packages and their dependencies from this host. That takes a second and needs no
+// network, whereas debootstrap takes a minute.
 func InstallBareDebian(t testing.TB, folder string, names ...string) {
 	t.Helper()
 	status, err := os.ReadFile("/var/lib/dpkg/status")
@@ -47,11 +46,11 @@ func InstallBareDebian(t testing.TB, folder string, names ...string) {
 	}
 }
 
-// installedPackage is a paragraph of dpkg's list.
+// installedPackage is an entry in dpkg's status file.
 type installedPackage struct {
 	text         string
-	isEssential  bool     // every installation has it
-	dependencies []string // with all alternatives: whichever is installed is taken
+	isEssential  bool     // marked as essential or required
+	dependencies []string // includes all alternatives; only installed packages are copied
 }
 
 var (
@@ -78,8 +77,8 @@ func parsePackages(status string) map[string]*installedPackage {
 	return all
 }
 
-// copyPackages copies the files of packages, and what dpkg knows about them. Accounts are
-// those of a new installation.
+// copyPackages copies the files and the dpkg metadata of the chosen packages to folder. It creates the
+// accounts of a fresh installation.
 func copyPackages(folder string, chosen map[string]*installedPackage) error {
 	for _, merged := range []string{"bin", "sbin", "lib", "lib64"} {
 		if err := errors.Join(os.MkdirAll(filepath.Join(folder, "usr", merged), 0o755), os.Symlink("usr/"+merged, filepath.Join(folder, merged))); err != nil {

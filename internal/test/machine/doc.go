@@ -1,3 +1,4 @@
-// Package machine runs hosts for tests: each is a systemd of its own, on a network of package
-// lab. There, the unit of packaging/ and the commands of the manual run as operators run them.
+// Package machine runs lightweight hosts for tests. Each [Machine] has its own systemd and is connected to a
+// network of package lab. Tests use machines to run the unit file of packaging/ and the commands of the
+// manual as an operator would.
 package machine

@@ -20,41 +20,39 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// A Machine is a systemd as process 1 of namespaces of its own, in a cgroup of its own. It
-// has the programs of this host, unless Bare has given it its own, and folders of the test as
-// /etc, /root, /srv, /usr/local and /var. The systemd of this host, if it has one, hears
-// nothing of it.
+// A Machine is a systemd instance that runs as process 1 in its own namespaces and cgroup. It uses the
+// programs of this host, unless InstallBareDebian has installed a system for it. Its /etc, /root, /srv,
+// /usr/local and /var are folders of the test. It does not affect the host's systemd.
 type Machine struct {
-	T testing.TB // whom it reports to: a test, or the subtest that runs now
+	T testing.TB // test or subtest that receives failures
 
 	folder    string
 	namespace *lab.Namespace
 	shared    string
 	cgroup    string
 	systemd   *exec.Cmd
-	stderr    strings.Builder // by what starts systemd
+	stderr    strings.Builder // standard error of the process that starts systemd
 }
 
-// processName is what this program is called when it is to become a machine's systemd.
+// processName is the argv[0] with which the test binary sets up a machine and executes systemd.
 const processName = "secgossip-test-machine"
 
 const systemdPath = "/usr/lib/systemd/systemd"
 
-// Main is for the beginning of TestMain: this program starts itself again to become the
-// systemd of a machine.
+// Main must be called at the start of TestMain. If Boot has re-executed the test binary, Main executes
+// systemd and does not return.
 func Main() {
 	if os.Args[0] != processName {
 		return
 	}
-	runtime.LockOSThread() // namespaces are this thread's
+	runtime.LockOSThread() // namespaces apply per thread
 	err := execSystemd(os.Args[1], os.Args[2], os.Args[3])
 	fmt.Fprintln(os.Stderr, err)
 	os.Exit(1)
 }
 
-// New makes a machine that has not been booted, or skips the test where there can be none.
-// It keeps its files in folder, and its network is that of a namespace. What is in shared it
-// sees as /mnt.
+// New creates a machine without booting it. It skips the test if this host cannot run machines. The machine
+// stores its files in folder, uses the network namespace at, and mounts shared as /mnt.
 func New(t testing.TB, folder string, at *lab.Namespace, shared string) *Machine {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -97,13 +95,13 @@ func New(t testing.TB, folder string, at *lab.Namespace, shared string) *Machine
 	return m
 }
 
-// folders of a machine are folders of the test.
+// folders lists the directories of a machine that are bind mounts of the test's folders.
 var folders = []string{"etc", "root", "srv", "usr/local", "var"}
 
-// Path is where a file of the machine is on this host.
+// Path returns the path on this host of a file in the machine.
 func (m *Machine) Path(path string) string { return filepath.Join(m.folder, path) }
 
-// Write writes a file by its path in the machine.
+// Write writes a file, given by its path in the machine.
 func (m *Machine) Write(path, content string, mode fs.FileMode) {
 	m.T.Helper()
 	if err := os.MkdirAll(filepath.Dir(m.Path(path)), 0o755); err != nil {
@@ -114,7 +112,7 @@ func (m *Machine) Write(path, content string, mode fs.FileMode) {
 	}
 }
 
-// Install copies a program of this host.
+// Install copies a program from this host to path in the machine.
 func (m *Machine) Install(program, path string) {
 	m.T.Helper()
 	content, err := os.ReadFile(program)
@@ -124,7 +122,7 @@ func (m *Machine) Install(program, path string) {
 	m.Write(path, string(content), 0o755)
 }
 
-// makeCgroup makes a group below ours, of version 2.
+// makeCgroup creates a cgroup v2 below the cgroup of this process.
 func makeCgroup() (string, error) {
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
@@ -146,7 +144,8 @@ func makeCgroup() (string, error) {
 	return "", errors.New("there is no cgroup hierarchy of version 2")
 }
 
-// removeCgroups removes a group and those in it when the kernel is done with who was there.
+// removeCgroups removes a cgroup and its children. It retries while the kernel is still releasing their
+// processes.
 func removeCgroups(t testing.TB, top string) {
 	deadline := time.Now().Add(lab.Patience)
 	for {
@@ -171,7 +170,7 @@ func removeCgroups(t testing.TB, top string) {
 	}
 }
 
-// Boot starts systemd and waits until it has started what is enabled.
+// Boot starts systemd and waits until it has started the enabled units.
 func (m *Machine) Boot() {
 	m.T.Helper()
 	group, err := os.Open(m.cgroup)
@@ -199,37 +198,37 @@ func (m *Machine) Boot() {
 		}
 		return fmt.Sprint(err), err == nil
 	})
-	// It says "degraded" when any unit has failed: not all are meant for namespaces.
+	// Ignore the state "degraded", because some units fail inside namespaces.
 	_, _ = m.Run("systemctl", "is-system-running", "--wait")
 }
 
-// Reboot shuts the machine down in order, and boots it again.
+// Reboot shuts the machine down cleanly and boots it again.
 func (m *Machine) Reboot() {
 	m.T.Helper()
 	const reboot = syscall.Signal(34 + 5) // SIGRTMIN+5 starts reboot.target
 	if err := m.systemd.Process.Signal(reboot); err != nil {
 		m.T.Fatal(err)
 	}
-	_ = m.systemd.Wait() // the kernel says by a signal that it was a reboot
+	_ = m.systemd.Wait() // after a reboot, the kernel reports that a signal ended process 1
 	m.systemd = nil
 	m.Boot()
 }
 
-// CutPower ends the machine without a word to anybody.
+// CutPower kills all processes of the machine without a shutdown.
 func (m *Machine) CutPower() {
 	if m.systemd != nil {
-		_ = m.systemd.Process.Kill() // with it all that is in its namespace
+		_ = m.systemd.Process.Kill() // also kills all processes in its PID namespace
 		_ = m.systemd.Wait()
 		m.systemd = nil
 	}
 }
 
-// Enter returns the command that runs the one behind it in the machine, as root.
+// Enter returns the wrapper command that runs a program in the machine as root.
 func (m *Machine) Enter() []string {
 	return []string{"/usr/bin/nsenter", "--target", strconv.Itoa(m.systemd.Process.Pid), "--all", "--", "env", "-i", "PATH=/usr/local/bin:/usr/sbin:/usr/bin", "HOME=/root"}
 }
 
-// Run runs a command in the machine, as root, and returns what it prints.
+// Run runs a command in the machine as root, and returns its combined output.
 func (m *Machine) Run(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*lab.Patience)
 	defer cancel()
@@ -238,7 +237,7 @@ func (m *Machine) Run(args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), err
 }
 
-// Must is Run for a command that is to succeed.
+// Must is like Run, but fails the test if the command fails.
 func (m *Machine) Must(args ...string) string {
 	m.T.Helper()
 	out, err := m.Run(args...)
@@ -248,7 +247,7 @@ func (m *Machine) Must(args ...string) string {
 	return out
 }
 
-// Await looks until that is there which is waited for.
+// Await polls look until it returns true. It fails the test after lab.Patience.
 func (m *Machine) Await(what string, look func() (got string, ok bool)) {
 	m.T.Helper()
 	deadline := time.Now().Add(lab.Patience)
@@ -264,8 +263,7 @@ func (m *Machine) Await(what string, look func() (got string, ok bool)) {
 	}
 }
 
-// execSystemd is what runs in the new namespaces: it makes the file system of the machine and
-// becomes its systemd.
+// execSystemd runs in the new namespaces. It builds the file system of the machine and executes systemd.
 func execSystemd(folder, network, shared string) error {
 	if err := enterNetwork(network); err != nil {
 		return err
@@ -292,7 +290,7 @@ func execSystemd(folder, network, shared string) error {
 		{"tmpfs", "", "tmpfs", 0, "mode=755"},
 		{programs, "usr", "", bind, ""},
 		{"", "usr", "", access, ""},
-		{shared, "mnt", "", unix.MS_BIND, ""}, // not what is mounted in it: this very file system
+		{shared, "mnt", "", unix.MS_BIND, ""}, // not recursive, because shared may contain this file system
 	}
 	for _, own := range folders {
 		mounts = append(mounts, mount{filepath.Join(folder, own), own, "", unix.MS_BIND, ""})
@@ -301,7 +299,7 @@ func execSystemd(folder, network, shared string) error {
 		{"tmpfs", "tmp", "tmpfs", 0, "mode=1777"},
 		{"tmpfs", "run", "tmpfs", 0, "mode=755"},
 		{"proc", "proc", "proc", 0, ""},
-		// What is not in a namespace is the host's: systemd must not set it.
+		// Mount /proc/sys read-only, so that systemd cannot change the kernel settings of the host.
 		{in("proc/sys"), "proc/sys", "", bind, ""},
 		{"", "proc/sys", "", readOnly, ""},
 		{"sysfs", "sys", "sysfs", unix.MS_RDONLY, ""},
@@ -339,7 +337,7 @@ func execSystemd(folder, network, shared string) error {
 	if err := errors.Join(os.Mkdir(in("old"), 0o700), unix.PivotRoot(root, in("old")), os.Chdir("/"), unix.Unmount("/old", unix.MNT_DETACH), os.Remove("/old")); err != nil {
 		return fmt.Errorf("changing the root: %w", err)
 	}
-	// On a host systemd does this itself.
+	// Outside containers, systemd makes the mounts shared itself.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SHARED, ""); err != nil {
 		return fmt.Errorf("shared mounts: %w", err)
 	}
@@ -349,13 +347,13 @@ func execSystemd(folder, network, shared string) error {
 	return syscall.Exec(systemdPath, []string{systemdPath, "--system", "--log-target=journal"}, []string{"container=test", "PATH=/usr/sbin:/usr/bin"})
 }
 
-// isSystem reports whether a folder holds programs, as that of a machine with its own does.
+// isSystem reports whether the folder usr contains an installed system.
 func isSystem(usr string) bool {
 	_, err := os.Stat(filepath.Join(usr, "bin/sh"))
 	return err == nil
 }
 
-// enterNetwork puts this thread into a namespace of package lab.
+// enterNetwork moves this thread into a network namespace of package lab.
 func enterNetwork(name string) error {
 	space, err := os.Open(filepath.Join("/run/netns", name))
 	if err != nil {

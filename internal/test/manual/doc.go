@@ -1,10 +1,9 @@
-// Package manual holds tests that run the commands of the manual, as they stand there, on
-// hosts of package machine.
+// Package manual tests the commands of the manual by running them unchanged on hosts of package machine.
 //
-// A block of the pages that begins with
+// A code block that begins with
 //
 //	```sh web-1 web-2
 //
-// is run on these hosts. A block of text right behind it is what it prints. Blocks for terminal-1 and so on are
-// for one host.
+// runs on the named hosts. If a text block follows it directly, that block is the expected output. Blocks for
+// terminal-1, terminal-2 and so on all run on one host.
 package manual

@@ -84,7 +84,7 @@ func TestFirewallRulesSurviveAReboot(t *testing.T) {
 	if enable := regexp.MustCompile("systemctl enable [^`\n]*nftables[^`\n]*").Find(page); enable != nil {
 		m.Must("sh", "-c", string(enable))
 	}
-	m.Must("nft", "flush", "ruleset") // a simulated reboot keeps the rules
+	m.Must("nft", "flush", "ruleset") // the namespace keeps its rules across a simulated reboot
 	m.Reboot()
 	if rules := m.Must("nft", "list", "ruleset"); !strings.Contains(rules, "dport 5432") {
 		t.Errorf("port 5432 is open to everybody after a reboot: the rules are %q", rules)

@@ -20,14 +20,14 @@ func TestMain(m *testing.M) {
 	os.Exit(program.Run(m))
 }
 
-// addresses of the hosts in the manual. The laptop needs none there.
+// addresses holds the addresses of the hosts in the manual, and an address for the laptop.
 var addresses = map[string]string{
 	"web-1": "203.0.113.7", "web-2": "198.51.100.9", "web-3": "192.0.2.33", "web-4": "198.51.100.77", "laptop": "192.0.2.200",
 }
 
-// fakePrograms are programs of each host. scp goes between the folders of the hosts, which all see
-// them in /mnt. ssh sends the command in a line, and then what is piped to it; the last line
-// that comes back has the exit code.
+// fakePrograms holds replacements for scp and ssh. scp copies between the folders of the hosts, which every
+// host sees in /mnt. ssh sends one line with the command, followed by its standard input. The last line of
+// the response holds the exit code.
 var fakePrograms = map[string]string{
 	"scp": `#!/bin/sh
 # scp -rp FROM TO
@@ -51,16 +51,17 @@ echo "exit $?"
 `,
 }
 
-// sshUnits answer ssh.
+// sshUnits holds the systemd units that serve the fake ssh.
 var sshUnits = map[string]string{
 	"ssh.socket":   "[Socket]\nListenStream=22\nAccept=yes\n",
 	"ssh@.service": "[Service]\nExecStart=-/usr/local/bin/ssh-command\nStandardInput=socket\nStandardOutput=socket\nStandardError=journal\n",
 }
 
-// hosts are those of one cluster.
+// hosts holds the machines of one cluster, by name.
 type hosts map[string]*machine.Machine
 
-// newHosts boots hosts that have the program and the unit. Package packaging installs packages.
+// newHosts boots hosts with the program and the unit file installed. Package packaging tests the real
+// packages.
 func newHosts(t *testing.T, names ...string) hosts {
 	t.Helper()
 	if testing.Short() {
@@ -69,7 +70,7 @@ func newHosts(t *testing.T, names ...string) hosts {
 	if why := lab.WhyNoNetworks(t.Context()); why != "" {
 		t.Skip(why)
 	}
-	t.Parallel() // they mostly wait
+	t.Parallel() // these tests mostly wait
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -102,8 +103,8 @@ func newHosts(t *testing.T, names ...string) hosts {
 	return all
 }
 
-// run runs the commands of pages, one after another. What stands beside a section happens
-// before it.
+// run runs the commands of a page in order. If before has a function for a section, run calls it before the
+// commands of that section.
 func (h hosts) run(t *testing.T, page string, before map[string]func()) {
 	section := ""
 	for _, s := range stepsOf(t, page) {
@@ -127,11 +128,11 @@ func (h hosts) runStep(t *testing.T, page string, s step, name string) {
 		t.Fatalf("%s, %s: no host %q", page, s.section, name)
 	}
 	script := "set -e; cd; " + s.script
-	// The hosts are younger than the date in the pages.
+	// Replace the date in the pages, because the test hosts did not exist then.
 	script = strings.ReplaceAll(script, "--since 2026-12-20", "--since 0s")
 	switch name {
 	case "laptop":
-		script = "export SECGOSSIP_HOME=$HOME/.config/secgossip; " + script // as its user has it
+		script = "export SECGOSSIP_HOME=$HOME/.config/secgossip; " + script // the default home of a regular user
 	case "ci":
 		script = "export SECGOSSIP_CLIENT=$(cd /mnt/" + addresses["web-1"] + " && cat root/ci.secret) VERSION=v1.2.5; " + script
 	}
@@ -152,7 +153,7 @@ func (h hosts) runStep(t *testing.T, page string, s step, name string) {
 	})
 }
 
-// showLogs shows how the agents' logs end.
+// showLogs logs the end of each agent's log.
 func (h hosts) showLogs(t *testing.T) {
 	for name, m := range h {
 		log, _ := m.Run("journalctl", "--no-pager", "--output=cat", "--unit=secgossip", "--lines=15")
@@ -160,7 +161,7 @@ func (h hosts) showLogs(t *testing.T) {
 	}
 }
 
-// awaitMembers waits until each of these hosts counts as alive, and no other.
+// awaitMembers waits until the host by lists exactly the wanted hosts as alive.
 func (h hosts) awaitMembers(by string, want ...string) {
 	m := h[by]
 	m.T.Helper()
@@ -175,14 +176,14 @@ func (h hosts) awaitMembers(by string, want ...string) {
 	})
 }
 
-// tryOnOneHost runs the blocks of the README for terminals on one host, and leaves nothing of that there.
+// tryOnOneHost runs the README's terminal blocks on one host and cleans up afterwards.
 func tryOnOneHost(t *testing.T, m *machine.Machine) {
 	t.Helper()
 	for _, s := range stepsOf(t, "README.md") {
 		terminal := s.hosts[0]
 		switch {
 		case !strings.HasPrefix(terminal, "terminal-"):
-		case strings.Contains(s.script, " agent "): // which runs until it is stopped
+		case strings.Contains(s.script, " agent "): // an agent runs until it is stopped
 			m.Must("systemd-run", "--unit="+terminal, "--working-directory=/root", "--setenv=HOME=/root", "sh", "-c", s.script)
 			defer m.Must("sh", "-c", "cd; systemctl stop "+terminal+"; rm -rf one two")
 			m.Await("the agent of "+terminal, func() (string, bool) {
@@ -198,7 +199,7 @@ func tryOnOneHost(t *testing.T, m *machine.Machine) {
 	}
 }
 
-// runQuickStart makes the cluster of the README on three hosts, and deploys to it.
+// runQuickStart creates the cluster of the README on three hosts and deploys to it.
 func (h hosts) runQuickStart(t *testing.T) {
 	t.Helper()
 	h.run(t, "README.md", nil)
@@ -211,12 +212,12 @@ func (h hosts) runQuickStart(t *testing.T) {
 	}
 }
 
-// takeBackup gives a host the backup of web-1 that has the root, and its passphrase.
+// takeBackup copies the backup of web-1, which contains the root key, and its passphrase to a host.
 func (h hosts) takeBackup(to string) {
 	h[to].Must("sh", "-c", "cd /mnt/"+addresses["web-1"]+" && cp root/root.pass root/web-1.backup ~")
 }
 
-// loseDisk takes from a host what an agent has there.
+// loseDisk stops the agent of a host and deletes its files.
 func loseDisk(m *machine.Machine) {
 	m.T.Helper()
 	m.Must("sh", "-c", "systemctl disable --now secgossip && rm -r /etc/secgossip /var/lib/secgossip")
@@ -224,7 +225,7 @@ func loseDisk(m *machine.Machine) {
 
 func TestStolenHostsAndLaptopsAreLockedOut(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3", "laptop")
-	h["ci"] = h["laptop"] // a job needs nothing but the program and its secret
+	h["ci"] = h["laptop"] // a CI job needs only the program and its secret
 	h.runQuickStart(t)
 	h.run(t, "docs/people.md", nil)
 	h.runWorkflow(t)
@@ -257,7 +258,7 @@ func TestProceduresOfTheManual(t *testing.T) {
 	tryOnOneHost(t, h["web-4"])
 	h.runQuickStart(t)
 
-	// The service of the example notes each start.
+	// The example service records each time that it starts.
 	for _, name := range []string{"web-2", "web-3"} {
 		h[name].Write("etc/systemd/system/app.service", "[Service]\nExecStart=/bin/sh -c 'date >> /var/lib/app-starts; exec sleep infinity'\n", 0o644)
 	}
@@ -291,5 +292,5 @@ func TestProceduresOfTheManual(t *testing.T) {
 	})
 	h.awaitMembers("web-1", "web-1", "web-2")
 	h.run(t, "docs/upgrade.md", nil)
-	h.awaitMembers("web-1", "web-1", "web-2") // of the new root
+	h.awaitMembers("web-1", "web-1", "web-2") // now under the new root key
 }

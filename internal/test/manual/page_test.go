@@ -8,24 +8,24 @@ import (
 	"testing"
 )
 
-// step is a block of commands.
+// step is a block of commands in a page.
 type step struct {
-	section       string   // the heading above it
-	hosts         []string // where it is run
+	section       string   // heading of the section that contains the block
+	hosts         []string // hosts on which the block runs
 	script        string
-	expectedLines []string // lines that the page shows behind it
+	expectedLines []string // output that the page shows after the block
 }
 
 var fence = regexp.MustCompile("(?ms)^```([^\n]*)\n(.*?)^```\n|^## ([^\n]+)\n")
 
-// stepsOf reads the commands of a page that are for hosts.
+// stepsOf returns the command blocks of a page that name hosts.
 func stepsOf(t *testing.T, page string) (steps []step) {
 	t.Helper()
 	content, err := os.ReadFile(filepath.Join("../../..", page))
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, section, last := string(content), "", -1 // where the latest step ends
+	text, section, last := string(content), "", -1 // last is the offset at which the latest step ends
 	for _, at := range fence.FindAllStringSubmatchIndex(text, -1) {
 		if at[6] >= 0 {
 			section = text[at[6]:at[7]]
@@ -46,13 +46,13 @@ func stepsOf(t *testing.T, page string) (steps []step) {
 	return steps
 }
 
-// expectsFailure reports whether the page shows that the commands are refused.
+// expectsFailure reports whether the page shows an error as the output of the commands.
 func (s step) expectsFailure() bool {
 	return len(s.expectedLines) > 0 && strings.HasPrefix(s.expectedLines[0], "secgossip: error:")
 }
 
-// isReadOnly reports whether the commands only look: they may be run until they show what the
-// page shows.
+// isReadOnly reports whether the commands change nothing, so that they can be repeated until their output
+// matches.
 func (s step) isReadOnly() bool {
 	looking := regexp.MustCompile(`^(secgossip (members|status|handlers|keys status)\b|readlink )`)
 	for line := range strings.Lines(s.script) {
@@ -63,8 +63,8 @@ func (s step) isReadOnly() bool {
 	return true
 }
 
-// firstMissingLine returns the first line that the page shows and that is not in the output. Ids and
-// times are others each time.
+// firstMissingLine returns the first expected line that is not in output, or "". It ignores IDs and
+// durations, which vary.
 func (s step) firstMissingLine(output string) string {
 	changing := regexp.MustCompile(`[0-9a-f]{8,}|\b\d+(\.\d+)? ?m?s\b`)
 	plain := func(text string) string {

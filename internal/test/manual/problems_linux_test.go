@@ -9,16 +9,16 @@ import (
 	"github.com/secgossip/secgossip/internal/test/machine"
 )
 
-// fault is a fault that is made on a host.
+// fault describes a fault that the test injects on a host.
 type fault struct {
-	host          string // the host
-	inject        string // commands
-	statusPattern string // what status says on another host, an expression
-	logPattern    string // what the log of that other host says, if anything
-	repair        string // commands
+	host          string // host on which the fault is injected
+	inject        string // commands that cause the fault
+	statusPattern string // regular expression for the output of status on another host
+	logPattern    string // regular expression for the log of that other host; optional
+	repair        string // commands that remove the fault
 }
 
-// Whatever is wrong on a host, each other host says so, and all is well again within a minute after it is mended.
+// `status` on another host reports each fault, and the warning disappears after the repair.
 // docs/symptoms_test.go names the tests of other faults.
 func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3")
@@ -74,13 +74,14 @@ echo 'metrics-addr: 127.0.0.1:9100' >> /etc/secgossip/config.yaml; systemctl res
 		shows("web-1", status, isWell)
 	}
 
-	// Two hosts go at once, and miss an event. The agent of one does not start again, because of its settings.
+	// Two hosts lose power at once and miss an event. The agent of web-2 then fails to start because of
+	// invalid settings.
 	run(h["web-2"], `cp /etc/secgossip/config.yaml . && echo 'metrics-addr: 127.0.0.1:9101' >> /etc/secgossip/config.yaml`)
 	h["web-2"].CutPower()
 	h["web-3"].CutPower()
 	shows("web-1", status, `no answer from web-2, web-3`)
 	shows("web-1", "secgossip members", `(?m)^web-2 .* failed`)
-	run(h["web-1"], `secgossip event --ttl=1s deploy v3; sleep 1`) // a host that is back within that second runs it
+	run(h["web-1"], `secgossip event --ttl=1s deploy v3; sleep 1`) // wait until the event has expired
 	h["web-2"].Boot()
 	h["web-3"].Boot()
 	shows("web-2", "journalctl --no-pager --output=cat --unit=secgossip", `"metrics-addr" is already set at line`)
@@ -91,7 +92,7 @@ echo 'metrics-addr: 127.0.0.1:9100' >> /etc/secgossip/config.yaml; systemctl res
 	shows("web-1", status, isWell)
 }
 
-// closePort returns the command that drops what a host gets at port 7946 by a protocol.
+// closePort returns a command that drops the incoming traffic of one protocol on port 7946.
 func closePort(protocol string) string {
 	return "nft add table inet wall && nft add chain inet wall in '{ type filter hook input priority 0; }' && nft add rule inet wall in " + protocol + " dport 7946 drop"
 }

@@ -12,7 +12,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// One cluster: its hosts come by the examples of packaging/, and then its recipes follow them.
+// The test enrolls hosts with the examples in packaging/, and then runs the recipes on that cluster.
 func TestProvisioningExamplesAndRecipesWork(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3")
 	h["web-1"].Must("sh", "-c", "echo 'only a test' | secgossip init --start --cluster demo --node web-1 --advertise "+addresses["web-1"]+" --passphrase-file -")
@@ -31,7 +31,8 @@ func TestProvisioningExamplesAndRecipesWork(t *testing.T) {
 	h.followMembers(t)
 }
 
-// runWorkflow does on the host ci what GitHub Actions does for a release. The repository has the package.
+// runWorkflow runs the steps of the GitHub Actions example on the host ci. It installs the program from a
+// local archive.
 func (h hosts) runWorkflow(t *testing.T) {
 	content, err := os.ReadFile("../../../packaging/github-deploy.yaml")
 	if err != nil {
@@ -66,7 +67,7 @@ func (h hosts) runWorkflow(t *testing.T) {
 	}
 }
 
-// playAnsible has the playbook enroll web-2. It reaches the hosts by a program in place of ssh.
+// playAnsible enrolls web-2 with the example playbook. A script replaces ssh.
 func (h hosts) playAnsible(t *testing.T) {
 	ansible, err := exec.LookPath("ansible-playbook")
 	if err != nil {
@@ -83,7 +84,7 @@ func (h hosts) playAnsible(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, want := range []string{"changed=2", "changed=0"} { // the second time there is nothing to do
+	for _, want := range []string{"changed=2", "changed=0"} { // the second run must change nothing
 		play := exec.CommandContext(t.Context(), ansible, "-i", filepath.Join(folder, "hosts"), "-e", "keeper=web-1", "../../../packaging/ansible.yaml")
 		play.Env = []string{
 			"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=" + folder, "LANG=C.UTF-8", "ANSIBLE_PIPELINING=1", "ANSIBLE_SSH_EXECUTABLE=" + filepath.Join(folder, "ssh"),
@@ -96,7 +97,7 @@ func (h hosts) playAnsible(t *testing.T) {
 	}
 }
 
-// bootCloud does with the user data what cloud-init does at the first boot of a host.
+// bootCloud applies the example user data to a host, as cloud-init would at the first boot.
 func (h hosts) bootCloud(t *testing.T, name string) {
 	const file = "../../../packaging/cloud-init.yaml"
 	content, err := os.ReadFile(file)
@@ -122,7 +123,7 @@ func (h hosts) bootCloud(t *testing.T, name string) {
 		m.Write(strings.TrimPrefix(f.Path, "/"), f.Content, 0o644)
 		m.Must("chmod", f.Permissions, f.Path)
 	}
-	m.Write("srv/runcmd", "#!/bin/sh\n"+strings.Join(data.Run, "\n")+"\n", 0o700) // so does cloud-init
+	m.Write("srv/runcmd", "#!/bin/sh\n"+strings.Join(data.Run, "\n")+"\n", 0o700) // cloud-init also runs the commands as one script
 	t.Log(m.Must("/srv/runcmd"))
 	if list := h["web-1"].Must("secgossip", "invite", "--list"); !strings.Contains(list, " 2      1 ") {
 		t.Errorf("one host of two has come:\n%s", list)
@@ -132,7 +133,7 @@ func (h hosts) bootCloud(t *testing.T, name string) {
 	}
 }
 
-// blockAfter returns the first block behind a text on the page about lists.
+// blockAfter returns the first code block after text in docs/recipes.md.
 func blockAfter(t testing.TB, text string) string {
 	t.Helper()
 	page, err := os.ReadFile("../../../docs/recipes.md")
@@ -147,7 +148,7 @@ func blockAfter(t testing.TB, text string) string {
 	return block[2]
 }
 
-// followMembers tries the recipes on web-1, with the real programs.
+// followMembers tests on web-1 that the recipes keep the member lists of real programs up to date.
 func (h hosts) followMembers(t *testing.T) {
 	m := h["web-1"]
 	found := make(map[string]bool)
@@ -209,7 +210,7 @@ func (h hosts) followMembers(t *testing.T) {
 		copyBlock("/etc/nginx/conf.d/web.conf")
 		m.Must("systemctl", "reload", "nginx")
 	}
-	// awaitSites looks which hosts answer through the proxies.
+	// awaitSites waits until exactly the wanted hosts answer through the proxies.
 	awaitSites := func(want string) {
 		for program, port := range map[string]string{"haproxy": "80", "nginx": "81"} {
 			if !has(program) {
@@ -224,7 +225,7 @@ print(*sorted({u.urlopen("http://127.0.0.1:"+sys.argv[1], timeout=5).read().deco
 	}
 	awaitSites("web-2 web-3")
 
-	// The agent of a host restarts: its service goes on, and nothing is reloaded.
+	// Stop an agent as for a restart. Its service must stay in the lists, and no list may be rewritten.
 	written := func() string { return m.Must("stat", "-c", "%n %i %Y", lists["hosts"], lists["prometheus"]) }
 	before := written()
 	h["web-2"].Must("systemctl", "stop", "secgossip")
@@ -238,7 +239,7 @@ print(*sorted({u.urlopen("http://127.0.0.1:"+sys.argv[1], timeout=5).read().deco
 		t.Errorf("the lists were written for a restart:\n%s\nand before\n%s", now, before)
 	}
 
-	// A host that is evicted is gone from all of them.
+	// An evicted host is removed from all lists.
 	m.Must("secgossip", "evict", "web-3")
 	awaitLists("after an eviction", "web-2")
 	awaitSites("web-2")

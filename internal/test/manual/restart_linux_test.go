@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// The service needs 17 s to start, and a handler may run for 30 s. By default curl doubles its pauses, and tries after 15
-// and 31 s.
+// The service needs 17 s to start, and a handler may run for 30 s. curl's default backoff would miss this
+// window, because it retries after 15 s and then after 31 s.
 func TestCurlFindsASlowServiceWithinTheHandlerTimeout(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes half a minute")

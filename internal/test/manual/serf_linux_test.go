@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/machine"
 )
 
-// serfUnit is the service that people have for Serf.
+// serfUnit is a typical systemd unit for Serf.
 const serfUnit = `[Service]
 ExecStart=/usr/local/bin/serf agent -config-dir=/etc/serf
 ExecReload=/bin/kill -HUP $MAINPID
@@ -21,14 +21,15 @@ KillSignal=SIGINT
 WantedBy=multi-user.target
 `
 
-// serfHandlers are handlers for Serf: one deploys, and one takes hosts out of a load balancer. Each notes its runs.
+// serfHandlers holds two typical Serf handlers, which deploy and remove hosts from a load balancer. Each
+// records its runs.
 var serfHandlers = map[string]string{
 	"deploy": "#!/bin/sh\necho \"$(cat)\" >> /srv/deploys\n",
 	"remove": "#!/bin/sh\ncut -f 1 >> /srv/removed\n",
 }
 
-// A cluster of the genuine Serf moves by the page. After every step on every host a deploy runs once on each. No host
-// is taken out of a load balancer before its agent is restarted.
+// A real Serf cluster migrates as docs/serf.md describes. After every step on every host, a deploy event runs
+// exactly once on each host. No host is removed from the load balancer before its agent restarts.
 func TestClusterOfSerfMovesHostByHost(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2")
 	genuine := filepath.Join(t.TempDir(), "serf")
@@ -54,7 +55,8 @@ func TestClusterOfSerfMovesHostByHost(t *testing.T) {
 		return out, strings.Count(out, "alive") == 2
 	})
 
-	// deploy fires an event by whatever is called serf on a host, and waits until it has run on both.
+	// deploy fires an event with the current `serf` command of a host, and waits until it has run on both
+	// hosts.
 	var want []string
 	deploy := func(caller string) {
 		version := fmt.Sprintf("v%d", len(want)+1)
@@ -97,7 +99,7 @@ func TestClusterOfSerfMovesHostByHost(t *testing.T) {
 	}
 }
 
-// countReloads returns how often Serf has read its settings again.
+// countReloads returns how often Serf has reloaded its settings.
 func countReloads(m *machine.Machine) int {
 	log, _ := m.Run("journalctl", "--no-pager", "--output=cat", "--unit=serf")
 	return strings.Count(log, "Reloading configuration")

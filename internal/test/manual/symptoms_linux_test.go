@@ -7,7 +7,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/machine"
 )
 
-// refusedScript is a handler that does for each event what the sandbox refuses.
+// refusedScript is a handler that attempts a different forbidden operation for each event.
 const refusedScript = `#!/bin/bash
 case $SERF_USER_EVENT in
 denied) echo x > /srv/file; exit 0 ;;
@@ -18,16 +18,16 @@ curl) curl -sS http://198.51.100.9:7946 ;;
 esac
 `
 
-// sudoScript says what sudo says where it can gain no rights.
+// sudoScript prints sudo's error for a process that has no_new_privs set.
 const sudoScript = `#!/bin/sh
 grep -q 'NoNewPrivs:.1' /proc/self/status && echo 'sudo: The "no new privileges" flag is set, which prevents sudo from running as root.' >&2
 exit 1
 `
 
-// The messages that troubleshooting.md quotes come from the causes that it names.
+// Each cause that troubleshooting.md names produces the message that the page quotes.
 func TestSymptomsHaveTheCausesOfTheManual(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2")
-	// shows waits until each of these commands on a host prints a message.
+	// shows waits until each command on a host prints the message.
 	shows := func(m *machine.Machine, message string, commands ...string) {
 		t.Helper()
 		for _, command := range commands {

@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// calls are those of scripts that call `serf`, on a host of its own called web-1. The agent has a
-// handler for the query load, and the tag role=web.
+// calls lists typical invocations of `serf` in scripts. They run on a single host, web-1, which has the tag
+// role=web and a handler for the query "load".
 var calls = []struct {
 	line string
 	code int
-	want string // expression for all of stdout
+	want string // regular expression for the whole standard output
 }{
 	{"members", 0, `web-1  127\.0\.0\.1:\d+  alive  role=web\n`},
 	{"members -status=alive | awk '{print $1}'", 0, `web-1\n`},

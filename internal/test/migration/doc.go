@@ -1,3 +1,2 @@
-// Package migration has tests: the handlers, calls and settings that people bring from Serf, on
-// one agent of ours.
+// Package migration tests that typical Serf handlers, commands and settings work with a secgossip agent.
 package migration

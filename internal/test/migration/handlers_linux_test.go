@@ -17,17 +17,17 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// handlerCases are those of the handlers that people have for Serf. Each runs for a query, whose payload
-// is "v1", and prints what shows that it has done its work.
+// handlerCases lists typical Serf handlers. Each runs for a query with the payload "v1", and prints evidence
+// that it has done its work.
 var handlerCases = []struct {
 	name  string
 	run   string
-	input string            // in the place of "v1"
-	line  string            // of settings, which it needs here
-	files map[string]string // in DIR
-	want  string            // expression for what it prints
-	notes string            // expression for what is said of its run; empty: nothing is
-	needs string            // program without which it cannot run here
+	input string            // payload instead of "v1"
+	line  string            // additional line in the handler's settings
+	files map[string]string // files to create in DIR
+	want  string            // regular expression for the output
+	notes string            // regular expression for the notes of the run; empty if none are expected
+	needs string            // required program; the case is skipped without it
 }{
 	// Command lines.
 	{name: "program of the system", run: "uname", want: "Linux"},
@@ -47,7 +47,7 @@ print(name, subprocess.check_output(["cat"]).decode().strip())`}, want: "^web-1 
 	{name: "shell for payloads", run: "/bin/sh", input: "echo $((6 * 7))", want: "^42$"},
 	{name: "variable for the script", run: "STAGE=live DIR/stage", files: map[string]string{"stage": "#!/bin/sh\necho $STAGE"}, want: "^live$"},
 
-	// The list of members.
+	// Handlers that use the member list.
 	{name: "list in one step", run: "serf members > OUT/members.new && mv OUT/members.new OUT/members && cat OUT/members", want: `^web-1 +127\.0\.0\.1:[0-9]+ +alive +(ready=yes,)?role=web$`},
 	{name: "hosts for DNS", run: "DIR/zone", files: map[string]string{"zone": "#!/bin/sh\nserf members -status=alive | awk '{ split($2, a, \":\"); print $1, \"A\", a[1] }' > OUT/zone\ncat OUT/zone"}, want: `^web-1 A 127\.0\.0\.1$`, needs: "awk"},
 	{name: "backends of a proxy", run: "DIR/backends.py", files: map[string]string{"backends.py": `#!/usr/bin/python3
@@ -56,19 +56,19 @@ members = json.loads(subprocess.check_output(["serf", "members", "-format", "jso
 for m in members: print("server", m["name"], m["addr"])`}, want: `^server web-1 127\.0\.0\.1:[0-9]+$`, needs: "python3"},
 	{name: "figures", run: "serf info -format=json | grep '\"members\"'", want: `"members": "1"`},
 
-	// Files.
+	// Handlers that write files.
 	{name: "file that is appended to", run: "DIR/add", files: map[string]string{"add": "#!/bin/sh\nread -r v; echo \"server $v\" >> OUT/proxy.cfg; cat OUT/proxy.cfg"}, want: "^server v1$"},
 	{name: "line that is taken out", run: "DIR/remove", files: map[string]string{"remove": "#!/bin/sh\nprintf 'a\\nv1\\n' > OUT/hosts; read -r v; sed -i \"/$v/d\" OUT/hosts; cat OUT/hosts"}, want: "^a$"},
 	{name: "file of root's", run: "echo x >> DIR/closed; echo added", files: map[string]string{"closed": ""}, want: "^added$", notes: "refused: .*closed.*writable"},
 	{name: "file in its folder", run: "cat > state; echo kept", want: "^kept$", notes: `removed with the temporary folder: "state"`},
 	{name: "job in the background", run: "DIR/later", files: map[string]string{"later": "#!/bin/sh\n(sleep 1000; echo done) > /dev/null 2>&1 &\necho started"}, want: "^started$", notes: "ended with the run"},
 
-	// Work of root's.
+	// Handlers that need root.
 	{name: "reload of a service", run: "secgossip action reload && cat OUT/../reloaded", line: "actions: reload", want: "^root reloads$"},
 	{name: "reload from a program", run: "DIR/reload.py", line: "actions: reload", files: map[string]string{"reload.py": "#!/usr/bin/python3\nimport subprocess\nprint(subprocess.call(['secgossip', 'action', 'reload']))"}, want: "^0$", needs: "python3"},
 	{name: "reload as it was written for root", run: "sudo -n true || echo refused", want: "^refused$", notes: "work as root.*actions", needs: "sudo"},
 
-	// What runs elsewhere.
+	// Handlers that call other services.
 	{name: "service by HTTP", run: "curl -sS http://HTTP/", line: "network: yes", want: "^served$", needs: "curl"},
 	{name: "service by HTTP, refused", run: "curl -sS http://HTTP/; echo over", want: "^over$", notes: "refused: the network", needs: "curl"},
 	{name: "service by its socket", run: "curl -sS --unix-socket OUT/../service http://x/", want: "^served$", needs: "curl"},
@@ -79,7 +79,7 @@ for m in members: print("server", m["name"], m["addr"])`}, want: `^server web-1 
 func TestHandlersForSerfDoTheirWork(t *testing.T) {
 	h := newHost(t)
 	h.must(os.Symlink(h.Bin, h.Program("secgossip")))
-	// Two services.
+	// Start one HTTP service on TCP and one on a Unix socket.
 	served := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "served") })
 	byTCP, err := net.Listen("tcp", "127.0.0.1:0")
 	h.must(err)
@@ -106,7 +106,7 @@ func TestHandlersForSerfDoTheirWork(t *testing.T) {
 		for name, text := range kind.files {
 			h.write(name, text)
 		}
-		// Elsewhere, serf and secgossip are in /usr/local/bin.
+		// On a real host, serf and secgossip are in /usr/local/bin. Here they are in DIR.
 		run := place(kind.run)
 		if strings.Contains(run+fmt.Sprint(kind.files), "serf ") || strings.Contains(run+fmt.Sprint(kind.files), "secgossip") || strings.Contains(fmt.Sprint(kind.files), `"serf"`) {
 			run = "PATH=DIR:$PATH; " + run
@@ -119,7 +119,7 @@ func TestHandlersForSerfDoTheirWork(t *testing.T) {
 	settings += "- on: query:known\n  run: PATH=DIR:$PATH; serf members\n"
 	h.writeSettings(settings)
 	h.must(h.Start(t.Context(), h.node))
-	// Handlers know the members from the first member event on, a moment after the start.
+	// Handlers see the members only after the first member event, shortly after startup.
 	h.must(lab.Await(t.Context(), func(ctx context.Context) error {
 		out, err := h.Ask(ctx, h.node.Name, h.node, "query", "known")
 		if err == nil && !strings.Contains(out, "alive") {

@@ -17,18 +17,18 @@ var program lab.Binary
 
 func TestMain(m *testing.M) { os.Exit(program.Run(m)) }
 
-// host is one with an agent, and with the program also by the name of Serf's.
+// host is a single agent whose program is also installed under the name serf.
 type host struct {
 	*testing.T
 	*lab.Lab
 	node *lab.Node
-	dir  string // of programs, which only root can write to
-	out  string // where handlers may write
+	dir  string // folder for programs; writable only by the test's user
+	out  string // folder that handlers may write
 	text func(string) string
 }
 
-// newHost makes a host whose agent has not been started. In texts, DIR and OUT stand for its
-// folders.
+// newHost creates a host without starting its agent. In scripts and settings, DIR and OUT are placeholders
+// for its folders.
 func newHost(t *testing.T) *host {
 	t.Helper()
 	if testing.Short() {
@@ -49,20 +49,20 @@ func (h *host) must(err error) {
 	}
 }
 
-// write makes a program of root's.
+// write writes an executable file to DIR.
 func (h *host) write(name, text string) {
 	h.Helper()
 	path := h.Program(name)
 	h.must(errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(h.text(text)), 0o755)))
 }
 
-// writeSettings are those of its agent.
+// writeSettings writes the settings file of the agent.
 func (h *host) writeSettings(text string) {
 	h.Helper()
 	h.must(os.WriteFile(home.Home(h.In(h.node.Name)).Config(), []byte(h.text(text)), 0o600))
 }
 
-// serf runs a command line by the name of Serf's program.
+// serf runs `serf` with the given shell arguments, and returns its output and exit code.
 func (h *host) serf(ctx context.Context, line string) (stdout string, code int) {
 	h.Helper()
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", "serf "+line)

@@ -19,13 +19,13 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// configurations are those of Serf's agents: one file, or a folder of them. Remarks are what
-// people must hear about what has no place here.
+// configurations lists Serf configurations, each a single file or a folder. The import prints remarks about
+// settings that work differently in secgossip.
 var configurations = []struct {
 	name    string
 	files   map[string]string
-	remarks string // expression; empty: there are none
-	want    string // expression for the settings that are written
+	remarks string // regular expression for the remarks; empty if none are expected
+	want    string // regular expression for the written settings
 }{
 	{name: "nothing", files: map[string]string{"a.json": `{}`}},
 	{name: "name and role", files: map[string]string{"a.json": `{"node_name": "web-1", "role": "web"}`}, want: `role: web`},
@@ -54,8 +54,7 @@ var configurations = []struct {
 
 func TestSerfSettingsAreImported(t *testing.T) {
 	h := newHost(t)
-	// Some settings name other hosts and the usual ports. So the agents start where there is
-	// nothing else.
+	// Some settings name other hosts and the default ports, so run the agents in an isolated network.
 	if why := lab.WhyNoNetworks(t.Context()); why != "" {
 		t.Skip(why)
 	}
@@ -97,7 +96,7 @@ func TestSerfSettingsAreImported(t *testing.T) {
 	}
 }
 
-// checkAgentStarts runs an agent until it says that it runs, and ends it.
+// checkAgentStarts runs an agent until it reports that it is running, and then stops it.
 func checkAgentStarts(ctx context.Context, argv []string) error {
 	ctx, cancel := context.WithTimeout(ctx, lab.Patience)
 	defer cancel()

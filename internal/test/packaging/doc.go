@@ -1,2 +1,2 @@
-// Package packaging holds the test that installs the packages of a release on bare hosts.
+// Package packaging tests the packages of a release by installing them on minimal hosts.
 package packaging

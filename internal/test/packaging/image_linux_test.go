@@ -12,15 +12,15 @@ import (
 	"testing"
 )
 
-// A container engine follows the same path through an image. That an agent runs where there is
-// nothing but its program, package lab tests.
+// The test resolves the image as a container engine would. Package lab tests that an agent runs in an
+// otherwise empty container.
 func TestImageRunsItsProgram(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("another root file system needs root")
 	}
 	dir := t.TempDir()
 	unpack(t, find(t, ".oci.tar"), dir)
-	// blob returns the path of a part of the image, which is named by its hash.
+	// blob returns the path of the blob with the given digest, after verifying its content.
 	blob := func(digest string) string {
 		t.Helper()
 		path := filepath.Join(dir, "blobs", strings.Replace(digest, ":", "/", 1))

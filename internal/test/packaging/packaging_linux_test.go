@@ -22,16 +22,15 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// format is how one kind of package is handled.
+// format holds the commands that manage one kind of package.
 type format struct {
 	suffix                   string
 	install, upgrade, remove string
-	purge                    string // none: removing is all there is
+	purge                    string // empty if the format has no separate purge
 }
 
-// Of rpm's distributions there is none here: Debian's rpm installs the package, without its
-// dependencies. That shows that the files are at their places and that the scripts do what they
-// should when rpm calls them; not that other distributions have what the package needs.
+// No RPM-based distribution is available, so Debian's rpm installs that package without its dependencies.
+// This tests the file locations and the scripts, but not that other distributions provide the dependencies.
 var formats = map[string]format{
 	"deb": {
 		suffix:  ".deb",
@@ -49,7 +48,7 @@ var formats = map[string]format{
 	},
 }
 
-// maxSetupTime is what a host may take from the package to the first event that it has run.
+// maxSetupTime limits the time from installing the package to the first handler run.
 const maxSetupTime = time.Minute
 
 func TestPackagesMakeABareHostAMember(t *testing.T) {
@@ -58,7 +57,7 @@ func TestPackagesMakeABareHostAMember(t *testing.T) {
 	}
 }
 
-// find returns the package of one kind for this machine.
+// find returns the path of the package with the given suffix for this architecture.
 func find(t *testing.T, suffix string) string {
 	t.Helper()
 	if *folder == "" {
@@ -85,7 +84,7 @@ func (f format) try(t *testing.T) {
 		return out
 	}
 
-	const byHand = "/usr/local/bin/secgossip" // it would be used instead of the package's
+	const byHand = "/usr/local/bin/secgossip" // would shadow the packaged program
 	if f.remove != "" {
 		m.Write(byHand, "", 0o755)
 	}
@@ -108,7 +107,7 @@ func (f format) try(t *testing.T) {
 	})
 	took := time.Since(begin)
 	m.Await("the installed shim, for the next run", func() (string, bool) {
-		running, _ := m.Run("sh", "-c", "readlink /proc/[0-9]*/exe") // some end meanwhile
+		running, _ := m.Run("sh", "-c", "readlink /proc/[0-9]*/exe") // fails if a process exits meanwhile
 		return running, strings.Contains(running, "/bin/secgossip-shim")
 	})
 	if took > maxSetupTime {
@@ -123,7 +122,7 @@ func (f format) try(t *testing.T) {
 		t.Errorf("the installation does not say what is next:\n%s", said)
 	}
 
-	// An upgrade goes on with the new program, and as the same member.
+	// An upgrade restarts the agent with the new program and the same identity.
 	process := func() string { return m.Must("systemctl", "show", "--value", "--property=MainPID", "secgossip") }
 	before := process()
 	if said := run(f.upgrade); strings.Contains(said, "secgossip init") {
@@ -155,7 +154,7 @@ func (f format) try(t *testing.T) {
 	}
 }
 
-// newHost boots a bare Debian.
+// newHost boots a minimal Debian.
 func newHost(t *testing.T) *machine.Machine {
 	t.Helper()
 	if why := lab.WhyNoNetworks(t.Context()); why != "" {

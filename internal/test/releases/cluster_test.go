@@ -10,11 +10,11 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// cluster holds agents of today and of releases. The handler of each agent appends the payload of the event x to a
-// file. The operator's client is in the home of web-1.
+// cluster holds agents of releases and of the working tree ("today"). The handler of each agent appends the
+// payload of the event x to a file. The operator's client is in the home of web-1.
 type cluster struct {
 	*testing.T
-	*lab.Lab             // runs today's commands
+	*lab.Lab             // runs the commands of the working tree
 	release     release  // the release under test
 	oldCommands *lab.Lab // runs the commands of that release, in the same folder
 	nodes       []*lab.Node
@@ -93,7 +93,7 @@ func (c *cluster) ask(at *lab.Node, args ...string) string {
 	return output
 }
 
-// fire sends the event x to an agent by the program of commands.
+// fire fires the event x at an agent, with the program of the lab commands.
 func (c *cluster) fire(commands *lab.Lab, at *lab.Node, payload string, flags ...string) {
 	c.Helper()
 	_, err := commands.Ask(c.Context(), "web-1", at, slices.Concat([]string{"event", "--coalesce=false"}, flags, []string{"x", payload})...)

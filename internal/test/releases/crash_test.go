@@ -12,10 +12,10 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// kills is how many agents of each release are killed. Their number is odd, for the median.
+// kills is the number of killed agents per release. It is odd, so that there is a single median.
 const kills = 7
 
-// What members sign and check of each other costs no time when one dies.
+// Signing and verifying failure reports must not delay the detection of a crash.
 func TestCrashIsSeenAsSoonAsWithTheFirstRelease(t *testing.T) {
 	was, is := newCluster(t), newCluster(t)
 	was.startTenAgents(was.oldCommands.Bin)
@@ -34,7 +34,7 @@ func TestCrashIsSeenAsSoonAsWithTheFirstRelease(t *testing.T) {
 	}
 }
 
-// startTenAgents starts ten agents of one release.
+// startTenAgents starts a cluster of ten agents with the program bin.
 func (c *cluster) startTenAgents(bin string) {
 	c.Helper()
 	c.must(c.oldCommands.Init(c.Context(), "releases", "web-1"))
@@ -50,7 +50,8 @@ func (c *cluster) startTenAgents(bin string) {
 	c.must(c.AwaitAlive(c.Context(), "web-1", c.nodes))
 }
 
-// measureCrashDetection kills an agent and returns how long it takes until all others know. It starts it again.
+// measureCrashDetection kills an agent and returns the time until all other agents have marked it as failed.
+// It then restarts the agent.
 func (c *cluster) measureCrashDetection(number int) time.Duration {
 	c.Helper()
 	victim := c.nodes[number]
@@ -64,7 +65,7 @@ func (c *cluster) measureCrashDetection(number int) time.Duration {
 	return took
 }
 
-// await waits until each agent but one was told of that one again.
+// await waits until every other agent has logged the event about a node more often than in before.
 func (c *cluster) await(event string, about *lab.Node, before map[string]int) {
 	c.Helper()
 	c.must(lab.AwaitFor(c.Context(), time.Minute, func(context.Context) error {
@@ -77,7 +78,7 @@ func (c *cluster) await(event string, about *lab.Node, before map[string]int) {
 	}))
 }
 
-// countLoggedEvents returns how often each other agent has logged an event about one.
+// countLoggedEvents returns how often each other agent has logged the event about a node.
 func (c *cluster) countLoggedEvents(event string, about *lab.Node) map[string]int {
 	c.Helper()
 	all := make(map[string]int)

@@ -93,7 +93,7 @@ func TestHostThatOldMembersRejectReportsTheCause(t *testing.T) {
 	host := c.add("web-2", "")
 	c.must(c.AwaitAlive(t.Context(), "web-1", c.nodes))
 	c.must(host.Kill())
-	c.must(os.RemoveAll(c.In("web-2/state"))) // it knows nobody but the keeper
+	c.must(os.RemoveAll(c.In("web-2/state"))) // so that the host knows only its join address
 	c.ask(keeper, "evict", "web-2")
 	host.Flags = append(host.Flags, "--retry-join", keeper.Gossip, "--retry-interval", "1s")
 	c.must(c.Start(t.Context(), host))

@@ -11,11 +11,11 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// missedRotations is how many rotations a node misses.
+// missedRotations is the number of rotations that an absent node misses.
 const missedRotations = 10
 
-// Threat N17: who was away for ten rotations, or comes from a disk image from before
-// them, is a member again, by the address of any other.
+// Threat N17: a node that missed ten rotations, or was restored from an older disk image, rejoins through any
+// member.
 func TestNodeThatMissedTenRotationsIsAMemberAgain(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -28,7 +28,7 @@ func TestNodeThatMissedTenRotationsIsAMemberAgain(t *testing.T) {
 	c.must(restored.Stop())
 	image := c.In(restored.Name + "-image")
 	c.copyHome(c.In(restored.Name), image)
-	c.must(c.Start(t.Context(), restored)) // so that what is restored is older than what it has said since
+	c.must(c.Start(t.Context(), restored)) // run once more, so that the image is older than the node's last record
 	c.await(lab.Patience, c.checkAllAlive)
 	c.must(restored.Stop())
 	c.must(stopped.Stop())
@@ -56,7 +56,7 @@ func TestNodeThatMissedTenRotationsIsAMemberAgain(t *testing.T) {
 	c.oneEventReachesAll(restored)
 }
 
-// copyHome copies a folder with its modes, as an image of a disk would.
+// copyHome copies a folder with its modes, as a disk image would.
 func (c *cluster) copyHome(from, to string) {
 	c.Helper()
 	if said, err := exec.CommandContext(c.Context(), "cp", "-a", from, to).CombinedOutput(); err != nil {

@@ -1,8 +1,8 @@
-// Package rotations holds tests of real agents whose epochs change: while events go
-// round, while agents are killed, and with a look into their memory from outside.
+// Package rotations tests key rotation with real agents. It rotates while events are fired and while agents
+// are killed, and it scans the agents' memory for old keys.
 //
-// What virtual time cannot show is here: the program itself, its disk and its
-// processes. Agents listen on loopback. Benchmarks give the figures.
+// These tests cover the program, its disk and its processes, which tests in virtual time cannot. Agents
+// listen on loopback. The benchmarks measure the duration of rotations.
 package rotations
 
 import (
@@ -22,21 +22,21 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// program is the one that all tests start.
+// program is the binary that all tests share.
 var program lab.Binary
 
 func TestMain(m *testing.M) { os.Exit(program.Run(m)) }
 
-// cluster is the agents of a test.
+// cluster holds the agents of a test.
 type cluster struct {
 	testing.TB
 	*lab.Lab
-	nodes    []*lab.Node // the keepers first
+	nodes    []*lab.Node // keepers first
 	operator *home.Client
 }
 
-// newCluster makes homes for keepers and other nodes, starts their agents and
-// waits until all see all. The first node's home has the client that asks them.
+// newCluster creates keepers and other nodes, starts their agents and waits until all list each other as
+// alive. The first node's home contains the operator's client.
 func newCluster(t testing.TB, keepers, others int, flags ...string) *cluster {
 	t.Helper()
 	l := program.ForTest(t, "epochs")
@@ -67,11 +67,11 @@ func newCluster(t testing.TB, keepers, others int, flags ...string) *cluster {
 	return c
 }
 
-// joinTime is how long many agents that start at once on few processors may take to
-// know each other: who missed some of the others meets them within half a minute.
+// joinTime is the timeout for forming the cluster. It allows for many agents on few processors, which may
+// need half a minute to meet members that they have missed.
 const joinTime = 2 * time.Minute
 
-// checkAllAlive complains unless every agent sees every node alive.
+// checkAllAlive returns an error unless every agent lists every node as alive.
 func (c *cluster) checkAllAlive(ctx context.Context) error {
 	for _, n := range c.nodes {
 		if !n.Running() {
@@ -90,7 +90,7 @@ func (c *cluster) checkAllAlive(ctx context.Context) error {
 	return nil
 }
 
-// aliveMembers are the members that an agent sees alive.
+// aliveMembers returns, for each member, whether an agent lists it as alive.
 func (c *cluster) aliveMembers(ctx context.Context, n *lab.Node) (map[string]bool, error) {
 	client := c.client(n)
 	defer client.Close()
@@ -104,8 +104,8 @@ func (c *cluster) aliveMembers(ctx context.Context, n *lab.Node) (map[string]boo
 	return alive, err
 }
 
-// addJoinAddresses has every agent know two others to join by when it is started again, as
-// an operator's settings would.
+// addJoinAddresses gives every agent the addresses of two other agents for its next startup, as an operator
+// would.
 func (c *cluster) addJoinAddresses() {
 	for i, n := range c.nodes {
 		for step := 1; step <= min(2, len(c.nodes)-1); step++ {
@@ -128,7 +128,7 @@ func (c *cluster) check(err error) {
 	}
 }
 
-// await polls until complaint has nothing to say, and returns how long that took.
+// await polls until complaint returns nil, and returns how long that took.
 func (c *cluster) await(patience time.Duration, complaint func(ctx context.Context) error) time.Duration {
 	c.Helper()
 	begun := time.Now()
@@ -138,15 +138,14 @@ func (c *cluster) await(patience time.Duration, complaint func(ctx context.Conte
 	return time.Since(begun)
 }
 
-// client is a connection of the operator's to an agent.
+// client returns an RPC client for an agent, with the operator's identity.
 func (c *cluster) client(n *lab.Node) *rpc.Client {
 	own := func() (*tls.Certificate, error) { return c.operator.Certificate, nil }
 	config := c.operator.Trust.ClientTLS(own, "", time.Now)
 	return rpc.NewClient(config, n.RPC, func() string { return c.operator.Token })
 }
 
-// epochs are the numbers of the epochs that a node's agent holds, and the one it
-// seals with.
+// epochs returns the numbers of an agent's stored epochs and of its primary epoch.
 func (c *cluster) epochs(ctx context.Context, n *lab.Node) (held []uint64, primary uint64, err error) {
 	client := c.client(n)
 	defer client.Close()
@@ -162,16 +161,16 @@ func (c *cluster) epochs(ctx context.Context, n *lab.Node) (held []uint64, prima
 	return held, primary, err
 }
 
-// callTimeout bounds a call to an agent, which answers at once if it can.
+// callTimeout limits a call that an agent normally answers at once.
 const callTimeout = 10 * time.Second
 
-// rotation is what came of a rotation.
+// rotation holds the result and the timings of a rotation.
 type rotation struct {
 	*secgossipv1.RotationSummary
-	installed, using, took time.Duration // until every node had said so, by the client's clock
+	installed, using, took time.Duration // time until all nodes had reached each step, measured by the client
 }
 
-// rotate rotates by a keeper's agent.
+// rotate runs a rotation on a keeper.
 func (c *cluster) rotate(ctx context.Context, keeper *lab.Node) (r rotation, err error) {
 	client := c.client(keeper)
 	defer client.Close()
@@ -185,7 +184,7 @@ func (c *cluster) rotate(ctx context.Context, keeper *lab.Node) (r rotation, err
 	for {
 		message, err := stream.Receive()
 		if errors.Is(err, io.EOF) && r.RotationSummary != nil {
-			return r, nil // read to its end, so that the connection can be given up
+			return r, nil // the stream is drained, so the connection can be closed
 		}
 		if err != nil {
 			return r, err
@@ -204,7 +203,7 @@ func (c *cluster) rotate(ctx context.Context, keeper *lab.Node) (r rotation, err
 	}
 }
 
-// mustRotate rotates and wants every node to have followed.
+// mustRotate runs a rotation and fails the test unless every node has followed it.
 func (c *cluster) mustRotate(keeper *lab.Node) rotation {
 	c.Helper()
 	r, err := c.rotate(c.Context(), keeper)

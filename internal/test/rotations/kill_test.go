@@ -14,12 +14,11 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// killPoints is how often each story kills in the middle of a rotation. Together
-// they stay below a minute.
+// killPoints is the number of kills during rotations. It keeps the test below a minute.
 const killPoints = 20
 
-// Threat N17: an agent that is killed at any point of a rotation comes back with a
-// keyring that reads, and without an operator all end with one epoch.
+// Threat N17: an agent that is killed at any point of a rotation restarts with a readable keyring. All agents
+// converge on one epoch without an operator.
 func TestKilledAgentsEndWithOneEpoch(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -44,7 +43,7 @@ func TestKilledAgentsEndWithOneEpoch(t *testing.T) {
 		default:
 			victims = []*lab.Node{keeper}
 		}
-		// The points are spread over the whole of a rotation, and a bit beyond.
+		// Spread the kills over the duration of a rotation and slightly beyond.
 		after := time.Duration(float64(usual) * 1.2 * (float64(part) + chance.Float64()) / killPoints)
 		c.killDuring(keeper, victims, after)
 		primary := c.awaitOneEpoch()
@@ -58,8 +57,8 @@ func TestKilledAgentsEndWithOneEpoch(t *testing.T) {
 	t.Logf("after the last kill every node held one epoch, %s later", took.Round(time.Millisecond))
 }
 
-// Threat N17: the keeper that rotates is killed as soon as one node has the new epoch,
-// and stays away. The other keeper takes all to it.
+// Threat N17: the rotating keeper is killed as soon as one node has the new epoch, and stays down. The other
+// keeper finishes the rotation.
 func TestOtherKeeperFinishesTheRotationOfAKilledKeeper(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -105,8 +104,7 @@ func TestOtherKeeperFinishesTheRotationOfAKilledKeeper(t *testing.T) {
 	c.oneEventReachesAll(killed)
 }
 
-// killDuring begins a rotation, kills agents after some time, all in one instant,
-// and starts them again.
+// killDuring begins a rotation, kills the victims simultaneously after a delay, and restarts them.
 func (c *cluster) killDuring(keeper *lab.Node, victims []*lab.Node, after time.Duration) {
 	c.Helper()
 	ctx, cancel := context.WithCancel(c.Context())
@@ -115,7 +113,7 @@ func (c *cluster) killDuring(keeper *lab.Node, victims []*lab.Node, after time.D
 	strike := time.NewTimer(after)
 	go func() {
 		defer close(ended)
-		_, _ = c.rotate(ctx, keeper) // it is cut short, or another is not through yet
+		_, _ = c.rotate(ctx, keeper) // may be interrupted, or refused during an earlier rotation
 	}()
 	<-strike.C
 	var killed sync.WaitGroup
@@ -131,8 +129,8 @@ func (c *cluster) killDuring(keeper *lab.Node, victims []*lab.Node, after time.D
 	c.Logf("killed %d from %s, %s into a rotation", len(victims), victims[0].Name, after.Round(time.Millisecond))
 }
 
-// awaitOneEpoch waits until all see all alive and all seal with one epoch, which it
-// returns. No keyring file may have needed its previous version.
+// awaitOneEpoch waits until all nodes are alive and have the same primary epoch, and returns its number. It
+// fails the test if an agent has logged a keyring problem.
 func (c *cluster) awaitOneEpoch() (primary uint64) {
 	c.Helper()
 	c.await(lab.Patience, c.checkAllAlive)
@@ -162,7 +160,7 @@ func (c *cluster) awaitOneEpoch() (primary uint64) {
 	return primary
 }
 
-// checkSingleEpoch complains unless all nodes hold one epoch and the same.
+// checkSingleEpoch returns an error unless all nodes store exactly one epoch, and the same.
 func (c *cluster) checkSingleEpoch(ctx context.Context) error {
 	var want []uint64
 	for _, n := range c.nodes {
@@ -180,7 +178,7 @@ func (c *cluster) checkSingleEpoch(ctx context.Context) error {
 	return nil
 }
 
-// oneEventReachesAll fires an event at one agent, and waits for it at all.
+// oneEventReachesAll fires an event at one agent and waits until it has arrived at all agents.
 func (c *cluster) oneEventReachesAll(at *lab.Node) {
 	c.Helper()
 	var listeners []*listener

@@ -12,19 +12,19 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// listener counts the events that reach one agent's clients.
+// listener counts the events that one agent streams to a client.
 type listener struct {
 	node   *lab.Node
 	cancel context.CancelFunc
 	done   chan struct{}
 
 	mu       sync.Mutex
-	received map[string]int // by event id
-	dropped  uint64         // not read in time, which is this test's fault
+	received map[string]int // number of deliveries, by event ID
+	dropped  uint64         // events that the agent dropped because the test read too slowly
 	ended    error
 }
 
-// listen opens a stream of events at an agent, and returns once it is open.
+// listen opens an event stream at an agent, and returns when the stream is open.
 func (c *cluster) listen(n *lab.Node) *listener {
 	c.Helper()
 	ctx, cancel := context.WithCancel(c.Context())
@@ -32,7 +32,7 @@ func (c *cluster) listen(n *lab.Node) *listener {
 	client := c.client(n)
 	stream, err := client.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{Filters: []string{"user:" + eventName}})
 	if err == nil {
-		_, err = stream.Receive() // the first says that it is open
+		_, err = stream.Receive() // the first message confirms that the stream is open
 	}
 	if err != nil {
 		cancel()
@@ -60,13 +60,13 @@ func (c *cluster) listen(n *lab.Node) *listener {
 	return l
 }
 
-// end ends the stream, once or more often.
+// end closes the stream. It may be called more than once.
 func (l *listener) end() {
 	l.cancel()
 	<-l.done
 }
 
-// check says how what was heard differs from what was fired.
+// check returns an error unless each fired event was received exactly once.
 func (l *listener) check(fired []string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

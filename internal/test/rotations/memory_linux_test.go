@@ -22,7 +22,7 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// needle is something to look for, in pieces of 8 bytes: half a copy counts, too.
+// needle is a secret to search for. It is split into pieces of 8 bytes, so that partial copies are found too.
 type needle struct {
 	what   string
 	pieces []uint64
@@ -50,7 +50,7 @@ func find(pid int, needles []needle) (found [][]string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	var candidate [1 << 16]bool // nearly all of memory is dismissed by two bytes
+	var candidate [1 << 16]bool // fast filter on the first two bytes
 	whose := make(map[uint64]int)
 	for i, n := range needles {
 		for _, piece := range n.pieces {
@@ -73,7 +73,7 @@ func find(pid int, needles []needle) (found [][]string, err error) {
 		for at := from; at < to; at += chunk - overlap {
 			size, err := memory.ReadAt(buffer[:min(chunk, to-at)], int64(at))
 			if size == 0 && err != nil {
-				break // unmapped meanwhile
+				break // the region was unmapped meanwhile
 			}
 			for i := 0; i+8 <= size; i++ {
 				if !candidate[uint16(buffer[i])|uint16(buffer[i+1])<<8] {
@@ -88,9 +88,9 @@ func find(pid int, needles []needle) (found [][]string, err error) {
 	return found, nil
 }
 
-// headerKey is the key of a node's door, which comes from the epoch's secret alone. What
-// crypto/aes makes of a key begins with the key. The keys of traffic, which would take
-// both nodes' agreement, live and go with it.
+// headerKey returns a node's packet header key for an epoch, which can be derived without the node's private
+// keys. An expanded AES key begins with the key itself, so the search also finds key schedules. The key
+// stands in for the traffic keys, which have the same lifetime.
 func (c *cluster) headerKey(n *lab.Node, epoch keyring.Epoch) needle {
 	c.Helper()
 	text, err := os.ReadFile(filepath.Join(c.In(n.Name), "node", "node.crt"))
@@ -107,12 +107,11 @@ func (c *cluster) headerKey(n *lab.Node, epoch keyring.Epoch) needle {
 	return newNeedle(fmt.Sprintf("the door of %s in epoch %d", n.Name, epoch.Number), key)
 }
 
-// Threat L03, figure of a retired epoch: an outside scan of an agent's memory finds
-// the secret in use once, in its locked page, and no retired one.
+// Threat L03: a scan of an agent's memory finds the current epoch secret exactly once, in its locked page,
+// and finds no retired secret.
 //
-// Of the keys that crypto/aes has expanded the garbage collector erases those of
-// retired epochs where the program is built with GOEXPERIMENT=runtimesecret; in the
-// default build they stay until their memory is used again, as SECURITY.md says.
+// With GOEXPERIMENT=runtimesecret, the garbage collector also erases the expanded AES keys of retired epochs.
+// In the default build they remain until their memory is reused, as SECURITY.md states.
 func TestRetiredSecretIsNowhereInAnAgentsMemory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -164,9 +163,8 @@ func TestRetiredSecretIsNowhereInAnAgentsMemory(t *testing.T) {
 	}
 }
 
-// currentKeys are the secret of the epoch in use and the keys of all doors in it. The
-// keyring file is opened as an agent opens it, and the secret leaves by the one door
-// there is.
+// currentKeys returns the secret of the primary epoch and the header keys of all nodes. It reads the secret
+// from the keeper's keyring file.
 func (c *cluster) currentKeys() (secrets, doors []needle) {
 	c.Helper()
 	folder := filepath.Join(c.In(c.nodes[0].Name), "node")
@@ -186,7 +184,7 @@ func (c *cluster) currentKeys() (secrets, doors []needle) {
 	return []needle{newNeedle(fmt.Sprintf("the secret of epoch %d", epoch.Number), raw.Bytes())}, doors
 }
 
-// erasesSecrets reports whether a program was built to have its runtime erase secrets.
+// erasesSecrets reports whether a program was built with GOEXPERIMENT=runtimesecret.
 func erasesSecrets(t *testing.T, bin string) bool {
 	info, err := buildinfo.ReadFile(bin)
 	if err != nil {

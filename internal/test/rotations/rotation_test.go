@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// Threat N17: nothing that is said while epochs change is lost or comes twice.
+// Threat N17: no event is lost or duplicated while the epochs change.
 func TestNoEventIsLostWhileRealAgentsRotate(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
@@ -20,9 +20,9 @@ func TestNoEventIsLostWhileRealAgentsRotate(t *testing.T) {
 	newCluster(t, 1, 2).fireAndRotate(200, 3)
 }
 
-// BenchmarkRotation rotates at rest and while 1,000 events are fired. Both are in
-// one run, so that their ratio means something on any machine. A hundred agents rotate at rest
-// only: that alone keeps two processors busy.
+// BenchmarkRotation measures rotations on an idle cluster and while 1,000 events are fired. One run measures
+// both, so that their ratio is comparable across machines. With a hundred agents it measures only the idle
+// case, which already saturates two processors.
 func BenchmarkRotation(b *testing.B) {
 	for _, size := range []int{3, 30, 100} {
 		b.Run(fmt.Sprintf("%dAgents", size), func(b *testing.B) {
@@ -39,7 +39,8 @@ func BenchmarkRotation(b *testing.B) {
 	}
 }
 
-// reportRotations reports rotations and returns the median time until all use the epoch.
+// reportRotations reports the timings of rotations, and returns the median time in seconds until all nodes
+// use the new epoch.
 func (c *cluster) reportRotations(b *testing.B, when string, all []rotation) float64 {
 	installed, _ := medianAndMax(all, func(r rotation) time.Duration { return r.installed })
 	using, usingMost := medianAndMax(all, func(r rotation) time.Duration { return r.using })
@@ -52,8 +53,8 @@ func (c *cluster) reportRotations(b *testing.B, when string, all []rotation) flo
 	return using.Seconds()
 }
 
-// fireAndRotate fires a number of events by the second node's agent while the
-// first rotates, at least so often, and wants every event once at every node.
+// fireAndRotate fires events at the second node while the first node rotates at least the given number of
+// times. It checks that every node receives every event exactly once.
 func (c *cluster) fireAndRotate(events, rotations int) (all []rotation) {
 	c.Helper()
 	var listeners []*listener
@@ -106,7 +107,7 @@ func (c *cluster) fireAndRotate(events, rotations int) (all []rotation) {
 	return all
 }
 
-// medianAndMax are the median and the longest of a part of rotations.
+// medianAndMax returns the median and the maximum of one timing of the rotations.
 func medianAndMax(all []rotation, part func(rotation) time.Duration) (median, longest time.Duration) {
 	var sorted []time.Duration
 	for _, r := range all {

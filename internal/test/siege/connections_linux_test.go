@@ -18,9 +18,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// BenchmarkConnections holds thousands of connections to an agent that may have
-// 1,024 files, and connects again whenever one is closed. Meanwhile a client's
-// calls, a join and an event with a handler must work.
+// BenchmarkConnections holds thousands of connections to an agent with a limit of 1,024 open files, and
+// reopens each closed connection. Meanwhile a client's calls, a join and a handler run must succeed.
 func BenchmarkConnections(b *testing.B) {
 	for range b.N {
 		holdConnections(b)
@@ -29,13 +28,13 @@ func BenchmarkConnections(b *testing.B) {
 
 const (
 	agentFiles      = 1024
-	connectionsEach = 5000 // to the gossip port, and as many to the RPC port
+	connectionsEach = 5000 // connections to each of the gossip and RPC ports
 	holdTime        = 20 * time.Second
-	// reconnectAfter is how long a connection that was closed stays away. Without
-	// it the benchmark would be about how fast this host opens connections.
+	// reconnectAfter is the pause before a closed connection is reopened. Without it, the benchmark would
+	// measure how fast this host opens connections.
 	reconnectAfter  = time.Second
-	sourceAddresses = 250 // addresses of loopback that the connections come from
-	// recordScript is the handler: it writes what it was sent.
+	sourceAddresses = 250 // number of loopback addresses that the connections come from
+	// recordScript is a handler that appends its payload to a file.
 	recordScript = "#!/bin/sh\ncat >> %s\necho >> %[1]s\n"
 )
 
@@ -61,7 +60,7 @@ func holdConnections(b *testing.B) {
 
 	w := c.watch(target)
 	s := startConnectionFlood(b, each, target)
-	time.Sleep(3 * time.Second) // the attack, before anybody honest comes
+	time.Sleep(3 * time.Second) // let the flood build up first
 	files := openFiles(target.NetworkPID())
 	report := honest.runAll(b)
 	select {
@@ -82,8 +81,8 @@ func holdConnections(b *testing.B) {
 	b.ReportMetric(float64(s.opened.Load())/costs.took.Seconds(), "opened/s")
 }
 
-// openFileLimit is how many files this process may open: Go has raised the limit as far
-// as it goes when the process began. What it starts has the limit of before.
+// openFileLimit returns the open file limit of this process. Go raises it to the maximum at startup, but
+// child processes get the original limit.
 func openFileLimit(b *testing.B) int {
 	b.Helper()
 	var limit syscall.Rlimit
@@ -93,8 +92,8 @@ func openFileLimit(b *testing.B) int {
 	return int(min(limit.Cur, 1<<20))
 }
 
-// openFiles is how many files a process has open, 0 if that cannot be seen: an
-// agent shows it to root only.
+// openFiles returns the number of open files of a process. It returns 0 if they are not visible, which for an
+// agent requires root.
 func openFiles(pid int) int {
 	entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 	if err != nil {
@@ -103,8 +102,8 @@ func openFiles(pid int) int {
 	return len(entries)
 }
 
-// legitimateTraffic is what must work under attack. What does not is an error of the
-// benchmark, and it goes on.
+// legitimateTraffic runs the operations that must succeed during a flood. A failed operation fails the
+// benchmark, but does not stop it.
 type legitimateTraffic struct {
 	c        *cluster
 	target   *lab.Node
@@ -112,12 +111,12 @@ type legitimateTraffic struct {
 	output   string
 }
 
-// runAll does all of it and says how long it took.
+// runAll runs all operations and returns their timings as text.
 func (h legitimateTraffic) runAll(b *testing.B) string {
 	return strings.Join([]string{h.call(b, "attacked"), h.join(b), h.event(b)}, "; ")
 }
 
-// call asks the target for its members, some times.
+// call lists the target's members several times.
 func (h legitimateTraffic) call(b *testing.B, when string) string {
 	const calls = 5
 	var took []time.Duration
@@ -145,7 +144,7 @@ func formatDurations(all []time.Duration) string {
 	return strings.Join(texts, ", ")
 }
 
-// join starts an agent that joins by the target and sees it alive.
+// join starts a new agent that joins through the target, and waits until it lists the target as alive.
 func (h legitimateTraffic) join(b *testing.B) string {
 	begun := time.Now()
 	err := h.c.Start(b.Context(), h.newcomer)
@@ -170,9 +169,8 @@ func (h legitimateTraffic) join(b *testing.B) string {
 	return fmt.Sprintf("joined after %s", took.Round(time.Millisecond))
 }
 
-// event fires an event at another agent; the target must run its handler. It is
-// not fired at the target, so that it shows whether gossip goes on even if no
-// call is answered.
+// event fires an event at another agent and waits for the target's handler. It avoids the target's RPC port,
+// so that it tests gossip even if calls fail.
 func (h legitimateTraffic) event(b *testing.B) string {
 	payload := rand.Text()
 	begun := time.Now()
@@ -195,7 +193,7 @@ func (h legitimateTraffic) event(b *testing.B) string {
 	return fmt.Sprintf("handler run done after %s", took.Round(time.Millisecond))
 }
 
-// connectionFlood is strangers that hold connections.
+// connectionFlood holds unauthenticated connections open.
 type connectionFlood struct {
 	opened, unopened atomic.Int64
 	open, highest    atomic.Int64
@@ -203,12 +201,12 @@ type connectionFlood struct {
 	running          sync.WaitGroup
 }
 
-// startConnectionFlood connects to both ports of an agent, a number of times to each.
+// startConnectionFlood opens the given number of connections to each port of an agent.
 func startConnectionFlood(b *testing.B, each int, target *lab.Node) *connectionFlood {
 	ctx, stop := context.WithCancel(b.Context())
 	s := &connectionFlood{stop: stop}
 	for i := range each {
-		// Whoever asks honestly is 127.0.0.1; these are 127.1.0.1 and on.
+		// Legitimate clients use 127.0.0.1, and the flood uses addresses from 127.1.0.1.
 		from := net.IPv4(127, 1, 0, byte(1+i%sourceAddresses))
 		s.running.Go(func() { s.hold(ctx, from, target.Gossip, gossipPayloads[i%len(gossipPayloads)]()) })
 		s.running.Go(func() { s.hold(ctx, from, target.RPC, rpcPayloads[i%len(rpcPayloads)]()) })
@@ -217,14 +215,13 @@ func startConnectionFlood(b *testing.B, each int, target *lab.Node) *connectionF
 	return s
 }
 
-// end lets go of all connections.
+// end closes all connections.
 func (s *connectionFlood) end() {
 	s.stop()
 	s.running.Wait()
 }
 
-// hold opens a connection, says something and waits for the other side to close
-// it, again and again.
+// hold repeatedly opens a connection, sends words and waits for the agent to close it.
 func (s *connectionFlood) hold(ctx context.Context, from net.IP, to string, words []byte) {
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: from}, Timeout: 5 * time.Second}
 	for ctx.Err() == nil {
@@ -234,9 +231,9 @@ func (s *connectionFlood) hold(ctx context.Context, from net.IP, to string, word
 		} else {
 			s.opened.Add(1)
 			if now := s.open.Add(1); now > s.highest.Load() {
-				s.highest.Store(now) // roughly: it is a figure
+				s.highest.Store(now) // racy, but accurate enough for a statistic
 			}
-			// Closed at once, or later: what is said may not arrive any more.
+			// The write may fail, because the agent may close the connection at once.
 			_, _ = conn.Write(words)
 			closed := context.AfterFunc(ctx, func() { conn.Close() })
 			_, _ = conn.Read(make([]byte, 1))
@@ -251,14 +248,14 @@ func (s *connectionFlood) hold(ctx context.Context, from net.IP, to string, word
 	}
 }
 
-// claimedLength is how much the liars claim to have to say.
+// claimedLength is the false length in the frame headers of the flood.
 const claimedLength = 20_000_000
 
-// What strangers say: nothing, a half, a lie.
+// The flood sends nothing, a truncated message, or a message with a false length.
 var (
 	gossipPayloads = []func() []byte{
 		func() []byte { return nil },
-		func() []byte { return random(16) }, // half a knock
+		func() []byte { return random(16) }, // half a preamble
 		func() []byte { return append(random(32), frame(1, claimedLength)...) },
 	}
 	rpcPayloads = []func() []byte{
@@ -274,14 +271,13 @@ func random(n int) []byte {
 	return b
 }
 
-// frame is the header of a frame: a type and a length.
+// frame returns a frame header with the given type and length.
 func frame(kind byte, length uint32) []byte {
 	return binary.BigEndian.AppendUint32([]byte{kind}, length)
 }
 
-// hello is the begin of a TLS handshake: a record of 16,000 bytes, the most that
-// one may nearly have, in which a ClientHello claims a length of its own, for
-// which TLS has three bytes.
+// hello returns the start of a TLS handshake record of 16,000 bytes, which is close to the maximum. Its
+// ClientHello declares the given length in its three-byte length field.
 func hello(length int) []byte {
 	head := []byte{22, 3, 1, 16_000 >> 8, 16_000 & 0xff, 1, byte(length >> 16), byte(length >> 8), byte(length)}
 	return append(head, random(1000)...)

@@ -11,9 +11,8 @@ import (
 	"time"
 )
 
-// BenchmarkJunkFlood sends junk to one of five agents, as fast as one core can
-// and at a fixed rate. Meanwhile agents are killed, and must be found as if
-// nothing were the matter.
+// BenchmarkJunkFlood sends junk packets to one of five agents, first as fast as one core can and then at a
+// fixed rate. It compares how fast a killed agent is detected with and without the flood.
 func BenchmarkJunkFlood(b *testing.B) {
 	for range b.N {
 		junkFlood(b)
@@ -22,8 +21,8 @@ func BenchmarkJunkFlood(b *testing.B) {
 
 const (
 	floodTime  = 20 * time.Second
-	floodPace  = 20_000 // datagrams a second
-	floodKills = 3      // a probe may come at once or a second later: one kill says little
+	floodPace  = 20_000 // packets per second
+	floodKills = 3      // several kills, because the time to the next probe varies by a second
 )
 
 func junkFlood(b *testing.B) {
@@ -94,15 +93,15 @@ func junkFlood(b *testing.B) {
 	b.ReportMetric(median(loud).Seconds()/median(quiet).Seconds(), "times-quiet")
 }
 
-// A batch is what one system call sends: datagrams of one length, which the kernel
-// cuts from one write. Sent one by one, a core sends a sixth of that.
+// batch is the number of equal-length packets that one system call sends with UDP segmentation. Sending
+// single packets would be six times slower.
 const batch = 32
 
-// udpSegment is the socket option for it, UDP_SEGMENT of Linux.
+// udpSegment is Linux's socket option UDP_SEGMENT.
 const udpSegment = 103
 
-// junkLength is any length for every other batch, and otherwise one that datagrams
-// of a cluster have, so that they get as far as the door.
+// junkLength returns the packet length for batch n. Every other batch has a valid length, so that its packets
+// reach the check of the encrypted header.
 func junkLength(n uint64) int {
 	if n%2 == 0 {
 		return 64 * (1 + mathrand.IntN(19))
@@ -110,14 +109,13 @@ func junkLength(n uint64) int {
 	return 1 + mathrand.IntN(1400)
 }
 
-// flooder is one core that sends junk.
+// flooder sends junk packets from one goroutine.
 type flooder struct {
 	sent       atomic.Uint64
 	stop, done chan struct{}
 }
 
-// startFlood begins a flood, at a number of datagrams a second or, with 0, as
-// fast as it goes.
+// startFlood starts a flood with pace packets per second. If pace is 0, it sends as fast as possible.
 func startFlood(b *testing.B, to string, pace int) *flooder {
 	b.Helper()
 	conn, err := net.Dial("udp", to)
@@ -142,8 +140,8 @@ func startFlood(b *testing.B, to string, pace int) *flooder {
 			default:
 			}
 			length := junkLength(n)
-			// Errors: an agent that is away for a moment is no reason to end, and
-			// what was sent is compared with what has arrived.
+			// Ignore errors, because the agent may be down briefly. The report compares sent and received
+			// packets.
 			_ = raw.Control(func(fd uintptr) {
 				_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_UDP, udpSegment, length)
 			})
@@ -160,7 +158,7 @@ func startFlood(b *testing.B, to string, pace int) *flooder {
 	return f
 }
 
-// end ends the flood; a second time it does nothing.
+// end stops the flood. It may be called more than once.
 func (f *flooder) end() {
 	select {
 	case <-f.done:

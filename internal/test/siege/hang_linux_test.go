@@ -18,14 +18,13 @@ import (
 
 var (
 	hangEvents = flag.Int("events", 100_000, "how many events are fired while every handler hangs")
-	// A pace that two processors keep up with: each agent checks two signatures of an
-	// event and puts it on disk.
+	// Two processors can sustain this rate, although each agent verifies two signatures per event and writes
+	// the event to disk.
 	hangPace = flag.Int("pace", 500, "how many of them a second")
 )
 
-// BenchmarkHangingHandlers fires 100,000 events while every handler of every agent
-// hangs. Meanwhile agents are killed, and must be found as if nothing were the
-// matter (threat C14).
+// BenchmarkHangingHandlers fires 100,000 events while all handlers of all agents hang. Meanwhile it kills
+// agents, which must be detected as fast as usual (threat C14).
 func BenchmarkHangingHandlers(b *testing.B) {
 	for range b.N {
 		hangHandlers(b)
@@ -79,7 +78,7 @@ func hangHandlers(b *testing.B) {
 	}
 }
 
-// fireEvents fires so many events of the operator's, so many a second.
+// fireEvents fires count events as the operator, at pace events per second.
 func (c *cluster) fireEvents(ctx context.Context, at *lab.Node, count, pace int, fired *atomic.Int64) error {
 	operator, err := home.Home(c.In(keeper)).LoadClient(time.Now())
 	if err != nil {

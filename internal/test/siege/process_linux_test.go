@@ -15,23 +15,23 @@ import (
 
 const mib = 1 << 20
 
-// usage is what a process has used.
+// usage is a snapshot of the CPU time and memory of a process.
 type usage struct {
 	at       time.Time
 	cpu      time.Duration
-	resident int64 // bytes
+	resident int64 // resident memory in bytes
 }
 
-// usageOf reads the figures that Linux keeps of a process.
+// usageOf reads the usage of a process from /proc.
 func usageOf(pid int) (u usage, err error) {
 	u.at = time.Now()
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return u, err
 	}
-	// The name of the program stands in parentheses and may hold anything.
+	// Skip the program name, which is in parentheses and may contain any character.
 	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	const user, system, pages = 11, 12, 21 // proc_pid_stat(5), without the first two
+	const user, system, pages = 11, 12, 21 // field indexes in proc_pid_stat(5), after the first two fields
 	var ticks, resident int64
 	for _, i := range []int{user, system} {
 		n, err := strconv.ParseInt(fields[i], 10, 64)
@@ -43,19 +43,19 @@ func usageOf(pid int) (u usage, err error) {
 	if resident, err = strconv.ParseInt(fields[pages], 10, 64); err != nil {
 		return u, err
 	}
-	const tick = time.Second / 100 // USER_HZ of every Linux that Go runs on
+	const tick = time.Second / 100 // USER_HZ is 100 on all Linux ports of Go
 	u.cpu, u.resident = time.Duration(ticks)*tick, resident*int64(os.Getpagesize())
 	return u, nil
 }
 
-// watch follows an agent from now on.
+// watch tracks the resource usage of an agent's network process.
 type watch struct {
 	b       *testing.B
 	node    *lab.Node
 	lab     *lab.Lab
 	before  usage
-	highest int64 // resident
-	log     int64 // bytes
+	highest int64 // peak resident memory in bytes
+	log     int64 // size of the log at the start, in bytes
 	lines   int
 	stop    chan struct{}
 	done    chan struct{}
@@ -95,16 +95,16 @@ func (w *watch) logSize() (size int64, lines int) {
 	return int64(len(content)), bytes.Count(content, []byte("\n"))
 }
 
-// cost is what an agent used while it was watched.
+// cost holds the resources that an agent used during a watch.
 type cost struct {
 	took     time.Duration
 	cores    float64
-	grown    int64 // resident bytes, at the most
+	grown    int64 // peak growth of resident memory, in bytes
 	logBytes int64
 	logLines int
 }
 
-// end ends the watch, once.
+// end stops the watch and returns the cost. Call it only once.
 func (w *watch) end() cost {
 	w.b.Helper()
 	close(w.stop)
@@ -129,7 +129,7 @@ func (c cost) String() string {
 		c.cores, float64(c.grown)/mib, c.logLines, c.logBytes, c.took.Seconds())
 }
 
-// check holds an agent under attack to what it promises whatever the machine.
+// check verifies the limits on memory growth and log rate, which do not depend on the machine.
 func (c cost) check(b *testing.B, what string) {
 	b.Helper()
 	if c.grown >= 32*mib {
@@ -140,8 +140,8 @@ func (c cost) check(b *testing.B, what string) {
 	}
 }
 
-// socketDrops is how many datagrams the kernel has dropped because the socket at
-// a local IPv4 address was full.
+// socketDrops returns the number of packets that the kernel has dropped because the buffer of a local IPv4
+// UDP socket was full.
 func socketDrops(addr string) (uint64, error) {
 	at, err := netip.ParseAddrPort(addr)
 	if err != nil {

@@ -1,11 +1,9 @@
-// Package siege measures what strangers do to real agents: floods of junk and
-// thousands of connections, from one host, while members and clients go on with
-// their work.
+// Package siege measures how real agents behave under unauthenticated traffic from one host: junk packets and
+// thousands of connections. Members and clients keep working meanwhile.
 //
-// It is benchmarks only, because they take minutes: `make siege` runs them, and
-// so does `make bench`. What is claimed and does not depend on how fast the
-// machine is, they check: that nobody is called failed, that calls are answered,
-// that memory stays. The rest is figures.
+// The package contains only benchmarks, because they take minutes. `make siege` and `make bench` run them.
+// They check the claims that do not depend on the speed of the machine: no false failures, answered calls and
+// bounded memory. All other results are reported as metrics.
 package siege
 
 import (
@@ -20,22 +18,22 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// program is the one that all tests start.
+// program is the binary that all benchmarks share.
 var program lab.Binary
 
 func TestMain(m *testing.M) { os.Exit(program.Run(m)) }
 
-// The first node is the keeper, and the operator in its home does what clients do.
+// keeper is the name of the first node. Its home contains the operator's client.
 const keeper = "web-1"
 
-// cluster is the agents of a benchmark.
+// cluster holds the agents of a benchmark.
 type cluster struct {
 	*lab.Lab
 	b     *testing.B
-	nodes []*lab.Node // that have joined, or are about to
+	nodes []*lab.Node // nodes that have joined or are about to join
 }
 
-// newCluster makes homes for a number of nodes, and ends with the benchmark.
+// newCluster creates the homes of size nodes. The cluster is removed when the benchmark ends.
 func newCluster(b *testing.B, size int) *cluster {
 	b.Helper()
 	c := &cluster{Lab: program.ForTest(b, "siege"), b: b}
@@ -50,7 +48,7 @@ func newCluster(b *testing.B, size int) *cluster {
 	return c
 }
 
-// must ends the benchmark on an error.
+// must fails the benchmark if err is not nil.
 func (c *cluster) must(err error) {
 	c.b.Helper()
 	if err != nil {
@@ -58,13 +56,13 @@ func (c *cluster) must(err error) {
 	}
 }
 
-// tail is the last lines of a node's log, none if it was never started.
+// tail returns the last lines of a node's log, or nil if the node was never started.
 func (c *cluster) tail(node *lab.Node, most int) []string {
 	lines, _ := lab.ReadLines(c.Log(node.Name))
 	return lines[max(0, len(lines)-most):]
 }
 
-// startAll starts the agents and waits until all see all.
+// startAll starts the agents and waits until all list each other as alive.
 func (c *cluster) startAll() {
 	c.b.Helper()
 	for i, node := range c.nodes {
@@ -76,7 +74,7 @@ func (c *cluster) startAll() {
 	c.must(c.AwaitAlive(c.b.Context(), keeper, c.nodes))
 }
 
-// logPosition is how long the logs were, by node.
+// logPosition holds the number of lines in each node's log at one moment.
 type logPosition map[*lab.Node]int
 
 func (c *cluster) markLogs() logPosition {
@@ -89,8 +87,8 @@ func (c *cluster) markLogs() logPosition {
 	return m
 }
 
-// logSince is what a node's agent has logged since a mark. An agent that was started
-// since has a new log.
+// logSince returns the lines that a node has logged after a position. The result is unreliable if the node
+// has restarted, because that truncates its log.
 func (c *cluster) logSince(m logPosition, node *lab.Node) []string {
 	c.b.Helper()
 	lines, err := lab.ReadLines(c.Log(node.Name))
@@ -98,8 +96,7 @@ func (c *cluster) logSince(m logPosition, node *lab.Node) []string {
 	return lines[min(m[node], len(lines)):]
 }
 
-// failures are the log lines since a mark in which nodes other than gone are
-// called failed.
+// failures returns the log lines after a position that mark a node other than gone as failed.
 func (c *cluster) failures(m logPosition, gone *lab.Node) (lines []string) {
 	c.b.Helper()
 	for _, node := range c.nodes {
@@ -115,8 +112,8 @@ func (c *cluster) failures(m logPosition, gone *lab.Node) (lines []string) {
 	return lines
 }
 
-// measureDetection kills a node's agent, waits until every other agent has said that it
-// failed, and starts it again. It returns how long the last of them took.
+// measureDetection kills an agent and returns the time until the last other agent has marked it as failed. It
+// then restarts the agent.
 func (c *cluster) measureDetection(victim *lab.Node) time.Duration {
 	c.b.Helper()
 	m := c.markLogs()
@@ -145,8 +142,8 @@ func (c *cluster) measureDetection(victim *lab.Node) time.Duration {
 	return last
 }
 
-// failedAt is when a log first says that a node failed. The log's own time is
-// used: reading it may be slow on a busy machine.
+// failedAt returns the timestamp of the first log line that marks a node as failed. It uses the timestamp in
+// the log, because polling may lag on a busy machine.
 func failedAt(lines []string, victim *lab.Node) (time.Time, bool) {
 	for _, line := range lines {
 		if !strings.Contains(line, "event=member-failed node="+victim.Name+" ") {
@@ -160,7 +157,7 @@ func failedAt(lines []string, victim *lab.Node) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// median is the one in the middle.
+// median returns the median of all.
 func median(all []time.Duration) time.Duration {
 	return slices.Sorted(slices.Values(all))[len(all)/2]
 }

@@ -29,13 +29,12 @@ var (
 
 const (
 	turnTime    = 15 * time.Second
-	batchesEach = time.Second / 10 // ten events at a time: a hundred a second
+	batchesEach = time.Second / 10 // ten events per batch, so a hundred events per second
 	joinersEach = 4
 )
 
-// BenchmarkWatched compares, by turns, what an agent costs alone, while `secgossip top`
-// shows its cluster, and while a browser has the page of `secgossip ui` open. All members
-// but that one are nodes of this process, and a hundred events a second reach them.
+// BenchmarkWatched compares the CPU usage of an agent without observers, with `secgossip top`, and with an
+// open page of `secgossip ui`. All other members run in this process and receive a hundred events per second.
 func BenchmarkWatched(b *testing.B) {
 	for range b.N {
 		watchAgent(b)
@@ -78,7 +77,7 @@ func watchAgent(b *testing.B) {
 		for i, way := range ways {
 			ctx, cancel := context.WithCancel(b.Context())
 			wait := way.start(ctx, target)
-			time.Sleep(time.Second) // its start is not what is measured
+			time.Sleep(time.Second) // exclude the startup of the observer
 			w := c.watch(target)
 			time.Sleep(turnTime)
 			cost := w.end()
@@ -94,7 +93,7 @@ func watchAgent(b *testing.B) {
 	}
 }
 
-// joinNodes has so many nodes of this process join an agent, and waits until it sees them all.
+// joinNodes joins size in-process nodes to an agent, and waits until the agent lists them all.
 func (c *cluster) joinNodes(target *lab.Node, size int) {
 	c.b.Helper()
 	names := make(chan string)
@@ -128,7 +127,7 @@ func (c *cluster) joinNodes(target *lab.Node, size int) {
 	}))
 }
 
-// joinAsNode makes a home and runs its node in this process until the benchmark ends.
+// joinAsNode creates a home and runs its node in this process until the benchmark ends.
 func (c *cluster) joinAsNode(target *lab.Node, name string) error {
 	ctx := c.b.Context()
 	if err := c.IssueNode(ctx, keeper, name); err != nil {
@@ -158,10 +157,10 @@ func (c *cluster) showTop(ctx context.Context, target *lab.Node) (wait func()) {
 	c.b.Helper()
 	top := exec.CommandContext(ctx, "script", "-qfc", "stty rows 50 cols 160; exec "+strings.Join(c.command(target, "top"), " "), "/dev/null")
 	c.must(top.Start())
-	return func() { _ = top.Wait() } // it was killed
+	return func() { _ = top.Wait() } // fails because the process was killed
 }
 
-// showPage runs `secgossip ui` until ctx ends, and does what its page does in a browser.
+// showPage runs `secgossip ui` until ctx ends, and polls it as the page would in a browser.
 func (c *cluster) showPage(ctx context.Context, target *lab.Node) (wait func()) {
 	c.b.Helper()
 	command := c.command(target, "ui", "--listen", "127.0.0.1:0")
@@ -203,10 +202,10 @@ func (c *cluster) showPage(ctx context.Context, target *lab.Node) (wait func()) 
 			}
 		}
 	})
-	return func() { looking.Wait(); _ = ui.Wait() } // it was killed
+	return func() { looking.Wait(); _ = ui.Wait() } // Wait fails because the process was killed
 }
 
-// command is what the operator types to look at an agent.
+// command returns the command line that runs args against an agent as the operator.
 func (c *cluster) command(target *lab.Node, args ...string) []string {
 	return append([]string{c.Bin, "--home", c.In(keeper), "--rpc-addr", target.RPC}, args...)
 }
