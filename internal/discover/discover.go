@@ -1,5 +1,9 @@
-// Package discover finds addresses to join by. An address is only a hint: what answers
-// there must prove that it is a node of the cluster.
+// Package discover finds the addresses through which a node joins the cluster.
+//
+// A [Finder] resolves join targets. A target is a host or address, srv:NAME for DNS SRV records, or
+// exec:PROGRAM for a provider, which is a program that prints addresses. [Neighbours] finds nodes by
+// multicast DNS. All results are untrusted, because the peer at an address must still prove that it belongs
+// to the cluster.
 package discover
 
 import (
@@ -12,32 +16,32 @@ import (
 	"time"
 )
 
-// srvPrefix begins a place that is the name of SRV records (RFC 2782), as in
-// srv:_secgossip._tcp.example.org.
+// srvPrefix marks a target that is the name of SRV records (RFC 2782), as in srv:_secgossip._tcp.example.org.
 const srvPrefix = "srv:"
 
 const (
-	// MaxAddresses is how many addresses one place may stand for: more are not
-	// needed to find a cluster, and each is dialled.
+	// MaxAddresses limits the addresses that one target resolves to. The node dials each address, and a few
+	// suffice to find the cluster.
 	MaxAddresses = 64
 
-	// lookupTimeout bounds one lookup.
+	// lookupTimeout limits one SRV lookup.
 	lookupTimeout = 5 * time.Second
 )
 
-// A Finder turns the places of the settings into addresses. The zero value asks
-// the host's resolver, and runs no program.
+// A Finder resolves join targets to addresses. The zero value uses the default resolver and runs no
+// providers.
 type Finder struct {
-	// LookupSRV is net.Resolver's.
+	// LookupSRV, if not nil, replaces net.DefaultResolver.LookupSRV.
 	LookupSRV func(ctx context.Context, service, proto, name string) (string, []*net.SRV, error)
-	// Run asks a provider, which the settings of this host must name.
+	// Run runs the provider of an exec: target and returns its addresses. It must accept only providers from
+	// this host's settings.
 	Run func(ctx context.Context, place string) ([]string, error)
 }
 
-// ErrNoPrograms says that a place is a program, where none may be named.
+// ErrNoPrograms is returned for an exec: target that does not come from this host's own settings.
 var ErrNoPrograms = errors.New("a program is named by the settings of its own host alone: --join, --retry-join")
 
-// CheckTarget refuses a place that can never be found.
+// CheckTarget returns an error if the syntax of a join target is invalid.
 func CheckTarget(place string) error {
 	if strings.HasPrefix(place, execPrefix) {
 		return checkProvider(place)
@@ -52,8 +56,8 @@ func CheckTarget(place string) error {
 	return nil
 }
 
-// withoutZone is an address without what says on which link of this host it is. The
-// settings may say so, a provider may not.
+// withoutZone removes the IPv6 zone from an address. Zones are allowed in the settings, but not in the output
+// of a provider.
 func withoutZone(address string) string {
 	before, zone, _ := strings.Cut(address, "%")
 	if i := strings.IndexByte(zone, ']'); i >= 0 {
@@ -62,10 +66,9 @@ func withoutZone(address string) string {
 	return before
 }
 
-// Find returns the addresses that places stand for now, in their order: an address
-// stands for itself, names in it are for the node to look up. It is asked anew at
-// every attempt, for what names stand for changes. With an error it returns those
-// that were found all the same.
+// Find resolves the targets in order. Hosts and addresses are returned unchanged, because the node resolves
+// host names itself. Find caches nothing, so call it before each join attempt. If some targets fail, it
+// returns the other addresses together with the error.
 func (f Finder) Find(ctx context.Context, places []string) ([]string, error) {
 	var addresses []string
 	var problems []error
@@ -92,7 +95,7 @@ func (f Finder) Find(ctx context.Context, places []string) ([]string, error) {
 	return addresses, errors.Join(problems...)
 }
 
-// runProvider returns what a provider prints.
+// runProvider returns the addresses from a provider. An empty result is an error.
 func (f Finder) runProvider(ctx context.Context, place string) ([]string, error) {
 	if f.Run == nil {
 		return nil, ErrNoPrograms
@@ -104,7 +107,7 @@ func (f Finder) runProvider(ctx context.Context, place string) ([]string, error)
 	return found, err
 }
 
-// resolveSRV returns host and port of each record, in the order of priority and weight.
+// resolveSRV returns HOST:PORT for each SRV record, ordered by priority and weight.
 func (f Finder) resolveSRV(ctx context.Context, name string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
@@ -118,7 +121,7 @@ func (f Finder) resolveSRV(ctx context.Context, name string) ([]string, error) {
 	}
 	var addresses []string
 	for _, r := range records[:min(len(records), MaxAddresses)] {
-		// A lone dot says that there is no such service.
+		// The target "." means that the service is not available.
 		if host := strings.TrimSuffix(r.Target, "."); host != "" && r.Port != 0 {
 			addresses = append(addresses, net.JoinHostPort(host, strconv.Itoa(int(r.Port))))
 		}
@@ -126,5 +129,5 @@ func (f Finder) resolveSRV(ctx context.Context, name string) ([]string, error) {
 	if len(addresses) == 0 {
 		return nil, errors.New("no host is named")
 	}
-	return addresses, err // of records with invalid names
+	return addresses, err // err reports records with invalid names
 }

@@ -26,7 +26,7 @@ func TestTargetsAreResolvedOnEachCall(t *testing.T) {
 	if got, _ := f.Find(t.Context(), places); !slices.Contains(got, "web-2.example.org:7947") || slices.Contains(got, "web-1.example.org:7946") {
 		t.Errorf("%q has not what the name stands for now", got)
 	}
-	// What cannot be found keeps nobody from the rest.
+	// A failed lookup does not affect the other targets.
 	got, err = f.Find(t.Context(), []string{"srv:nowhere", "web-9"})
 	if err == nil || !slices.Equal(got, []string{"web-9"}) {
 		t.Errorf("%q, %v", got, err)
@@ -37,7 +37,7 @@ func TestTargetsAreResolvedOnEachCall(t *testing.T) {
 	}
 }
 
-// The resolver returns the valid records together with an error about the others.
+// The resolver returns the valid records together with an error about the invalid records.
 func TestInvalidRecordHidesNoOther(t *testing.T) {
 	f := Finder{LookupSRV: func(context.Context, string, string, string) (string, []*net.SRV, error) {
 		return "", []*net.SRV{{Target: "web-1.", Port: 7946}}, &net.DNSError{Err: "SRV response contained DNS names which did not validate"}

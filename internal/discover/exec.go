@@ -15,24 +15,22 @@ import (
 	"github.com/secgossip/secgossip/internal/textfile"
 )
 
-// execPrefix begins a place that is a provider: a program of the operator's that prints
-// addresses, as in exec:/usr/local/bin/nodes --region eu.
+// execPrefix marks a target that is a provider, a program that prints addresses, as in
+// exec:/usr/local/bin/nodes --region eu.
 const execPrefix = "exec:"
 
 const (
-	// MaxAddress is the longest address: the longest name of the DNS, a colon and a
-	// port, and brackets.
+	// MaxAddress is the maximum length of an address in bytes. It fits the longest DNS name, brackets, a
+	// colon and a port.
 	MaxAddress = 261
 
-	// maxArguments and maxCommand bound what a provider is started with: a line that
-	// somebody writes.
+	// maxArguments and maxCommand limit the number of arguments and the length in bytes of an exec: target.
 	maxArguments = 32
 	maxCommand   = 1024
 )
 
-// Provider returns the program that a place names, and its arguments. ok is false for
-// every other place. What it is started with is split at spaces, and nothing in it is
-// quoted: no shell reads it.
+// Provider returns the program and arguments of an exec: target. ok is false for other targets. The command
+// is split at whitespace, without shell quoting.
 func Provider(place string) (program string, arguments []string, ok bool) {
 	command, ok := strings.CutPrefix(place, execPrefix)
 	fields := strings.Fields(command)
@@ -42,7 +40,8 @@ func Provider(place string) (program string, arguments []string, ok bool) {
 	return fields[0], fields[1:], true
 }
 
-// targetName is what a place is called: the arguments of a provider are the operator's alone.
+// targetName returns the target for use in messages. It omits the arguments of a provider, which may be
+// secret.
 func targetName(place string) string {
 	if program, _, ok := Provider(place); ok {
 		return execPrefix + program
@@ -63,11 +62,11 @@ func checkProvider(place string) error {
 	return nil
 }
 
-// ParseAddresses reads what a provider prints: an address in each line, HOST or
-// HOST:PORT, at most MaxAddresses of them. Empty lines and what follows a # say
-// nothing. With an error it returns the good ones all the same.
+// ParseAddresses parses the output of a provider, which has one HOST or HOST:PORT per line. It ignores empty
+// lines, duplicates and comments that start with #. It returns at most MaxAddresses. After an error it still
+// returns the valid addresses.
 func ParseAddresses(output []byte) ([]string, error) {
-	// What is no text is left out line by line, as anything else that is no address.
+	// If decoding fails, parse the raw output, so that only the invalid lines are rejected.
 	if text, err := textfile.Decode(output); err == nil {
 		output = text
 	}
@@ -106,8 +105,8 @@ func ParseAddresses(output []byte) ([]string, error) {
 	return addresses, nil
 }
 
-// isAddress reports whether text can be dialled. What answers there must still prove that
-// it is a node of the cluster.
+// isAddress reports whether text is a valid HOST or HOST:PORT. It rejects zones, wildcard addresses and
+// multicast addresses.
 func isAddress(text string) bool {
 	if len(text) > MaxAddress {
 		return false

@@ -70,7 +70,7 @@ func TestProviderAddressesAreLimited(t *testing.T) {
 	if got, err := ParseAddresses([]byte(text.String())); len(got) != MaxAddresses || err == nil {
 		t.Errorf("%d addresses, %v, want %d and a word about the others", len(got), err, MaxAddresses)
 	}
-	// A line without an end is none.
+	// An overlong line is an error.
 	if got, err := ParseAddresses([]byte("web-1\n" + strings.Repeat("a", 1<<17))); len(got) != 1 || err == nil {
 		t.Errorf("%d addresses, %v", len(got), err)
 	}

@@ -14,15 +14,14 @@ import (
 	"github.com/hashicorp/mdns"
 )
 
-// Neighbours are the nodes of one link that say by multicast DNS where they are.
-// Everybody on the link hears it, and anybody there can say it: it is off unless
-// the settings name a cluster to look for.
+// Neighbours announces and finds nodes on the local network by multicast DNS. Any host on that network can
+// read or forge announcements, so mDNS is off unless the discover setting is set.
 type Neighbours struct {
-	Name  string         // of the cluster, as the settings have it
-	Iface *net.Interface // nil: the system's choice
+	Name  string         // value of the discover setting; only nodes with the same name are found
+	Iface *net.Interface // if nil, the system chooses the interface
 }
 
-// CheckNeighbours refuses a name that cannot be part of a service's.
+// CheckNeighbours returns an error if name cannot be used in an mDNS service name.
 func CheckNeighbours(name string) error {
 	if name == "" || len(name) > 40 {
 		return fmt.Errorf("%q: want a name of 1 to 40 characters", name)
@@ -35,14 +34,14 @@ func CheckNeighbours(name string) error {
 	return nil
 }
 
-// service is what is looked for: the same for all nodes of one name.
+// service returns the mDNS service name for n.Name.
 func (n Neighbours) service() string { return "_secgossip-" + n.Name + "._udp" }
 
-// discardLogger is where mdns writes what it thinks of packets of others.
+// discardLogger returns a logger that drops the messages of package mdns, which any host on the network can
+// trigger.
 func discardLogger() *log.Logger { return log.New(io.Discard, "", 0) }
 
-// Announce says on the link that node can be joined at addrs, until the closer is
-// closed. It says nothing else about it.
+// Announce answers mDNS queries with the node's name, addresses and port, until the result is closed.
 func (n Neighbours) Announce(node string, addrs []netip.Addr, port uint16) (io.Closer, error) {
 	var ips []net.IP
 	for _, a := range addrs {
@@ -63,21 +62,21 @@ type closer func() error
 
 func (c closer) Close() error { return c() }
 
-// queryTimeout is how long answers are waited for.
+// queryTimeout is how long Query waits for mDNS responses.
 const queryTimeout = 2 * time.Second
 
-// Query asks the link once and returns the addresses of those who answered within
-// two seconds, at most MaxAddresses.
+// Query sends an mDNS query and returns at most MaxAddresses addresses of the nodes that respond within
+// queryTimeout.
 func (n Neighbours) Query(ctx context.Context) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*queryTimeout)
 	defer cancel()
-	entries := make(chan *mdns.ServiceEntry, MaxAddresses) // mdns drops what does not fit
+	entries := make(chan *mdns.ServiceEntry, MaxAddresses) // package mdns drops entries if the channel is full
 	query := &mdns.QueryParam{
 		Service: n.service(), Timeout: queryTimeout, Interface: n.Iface, Entries: entries, Logger: discardLogger(),
 	}
 	err := mdns.QueryContext(ctx, query)
 	if err != nil && ctx.Err() == nil {
-		query.DisableIPv6 = true // The link may have none.
+		query.DisableIPv6 = true // the network may lack IPv6
 		err = mdns.QueryContext(ctx, query)
 	}
 	var addresses []string

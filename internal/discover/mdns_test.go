@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// On loopback, where everybody is a neighbour.
+// The test uses multicast on the loopback interface.
 func TestNeighboursFindEachOther(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")

@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// giveAccess does nothing: who may read a file is up to the access list of its folder.
+// copyPermissions does nothing on this platform, where files inherit the access list of their folder.
 func copyPermissions(string, fs.FileInfo) error { return nil }
 
 func hasTrustedOwner(fs.FileInfo) bool { return true }

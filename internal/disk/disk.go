@@ -1,8 +1,9 @@
-// Package disk writes files so that a crash, a power cut or a full disk leaves either the
-// old file or the new one, and never half of one.
+// Package disk writes files atomically, so that a crash, a power cut or a full disk leaves either the old or
+// the new content.
 //
-// The new content is written beside the file, synced, and renamed; then the folder is
-// synced, without which a power cut could undo the rename.
+// [Write] and [Replace] write a temporary file, sync it and rename it. Then they sync the folder, so that a
+// power cut cannot undo the rename. [Stage] splits this into separate steps. [Transact] replaces several
+// files together. [Remedy] returns a hint for a write error.
 package disk
 
 import (
@@ -13,10 +14,10 @@ import (
 	"runtime"
 )
 
-// StagedFile is a complete new file, on disk under a temporary name.
+// StagedFile is a complete, synced file that still has a temporary name.
 type StagedFile struct{ temporary, path string }
 
-// fileOps are those at which a disk can be full.
+// fileOps holds the file operations that can fail on a full disk, so that tests can replace them.
 type fileOps struct {
 	write  func(*os.File, []byte) error
 	sync   func(*os.File) error
@@ -29,24 +30,24 @@ var defaultFileOps = fileOps{
 	rename: os.Rename,
 }
 
-// Stage writes content for path to a new file of mode 0600 with a temporary name in the
-// same folder. Discard ends it in any case.
+// Stage writes content to the new file temporary with mode 0600. temporary must be in the same folder as
+// path. Always call Discard afterwards.
 func Stage(path, temporary string, content []byte) (StagedFile, error) {
 	return StagedFile{temporary, path}, WriteNew(temporary, content, 0o600)
 }
 
-// Replace gives the file its name, in place of what had it.
+// Replace renames the file to its final path, and overwrites an existing file.
 func (s StagedFile) Replace() error { return os.Rename(s.temporary, s.path) }
 
-// Create gives the file its name unless something has it, which is fs.ErrExist: a link
-// refuses that in one step, also for a symbolic link that leads nowhere.
+// Create links the file to its final path. It atomically fails with fs.ErrExist if the path exists, even as a
+// dangling symbolic link.
 func (s StagedFile) Create() error { return os.Link(s.temporary, s.path) }
 
-// Discard removes the temporary name. Nothing depends on its success: nobody reads there.
+// Discard removes the temporary name. It ignores errors, because the temporary file is never read.
 func (s StagedFile) Discard() { os.Remove(s.temporary) }
 
-// WriteNew writes a file that does not exist yet. Its folder is not synced: after several
-// files there, call SyncFolder once.
+// WriteNew creates and syncs a file, and fails if path exists. It does not sync the folder, so that the
+// caller can call SyncFolder once for several files.
 func WriteNew(path string, content []byte, mode fs.FileMode) error {
 	file, err := defaultFileOps.createFile(path, content, mode)
 	if err != nil {
@@ -55,8 +56,8 @@ func WriteNew(path string, content []byte, mode fs.FileMode) error {
 	return file.Close()
 }
 
-// createFile writes a new file, or leaves none. It is opened for writing only: an agent that
-// has given up its rights may not read its own secrets again.
+// createFile creates, writes and syncs a new file, and removes it again after an error. It opens the file
+// write-only, because a confined agent may not read its own secret files.
 func (s fileOps) createFile(path string, content []byte, mode fs.FileMode) (*os.File, error) {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
@@ -74,12 +75,12 @@ func (s fileOps) createFile(path string, content []byte, mode fs.FileMode) (*os.
 	return file, nil
 }
 
-// Replace puts content at path and returns the file open for writing. The error of a file
-// that is returned says that the folder was not synced: a power cut may bring back the old
-// file. Without a file, path is as it was.
+// Replace atomically replaces the file at path with content, and returns the new file open for writing. If it
+// returns no file, path is unchanged. If it returns both a file and an error, the folder was not synced, and
+// a power cut may restore the old file.
 //
-// The temporary name is always path.new, so a crash leaves one such file at most, and only
-// one caller at a time may replace a path.
+// The temporary name is always path + ".new", so crashes leave at most one temporary file. Calls for the same
+// path must not run concurrently.
 func Replace(path string, content []byte) (*os.File, error) {
 	return defaultFileOps.replace(path, content)
 }
@@ -101,7 +102,7 @@ func (s fileOps) replace(path string, content []byte) (*os.File, error) {
 	return file, SyncFolder(filepath.Dir(path))
 }
 
-// Write puts content at path, like Replace, and closes the file.
+// Write is like Replace, but closes the file.
 func Write(path string, content []byte) error {
 	file, err := Replace(path, content)
 	if file != nil {
@@ -110,7 +111,7 @@ func Write(path string, content []byte) error {
 	return err
 }
 
-// SyncFolder makes the names in a folder last through a power cut. Windows has no such call.
+// SyncFolder syncs a folder, so that its entries survive a power cut. It does nothing on Windows.
 func SyncFolder(path string) error {
 	if runtime.GOOS == "windows" {
 		return nil

@@ -12,7 +12,7 @@ import (
 
 func TestReplacedFileIsTheOneThatIsOpen(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
-	// What a crash left behind is in nobody's way.
+	// A temporary file from a crash must not block the write.
 	if err := os.WriteFile(path+".new", []byte("half of a"), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestReplacedFileIsTheOneThatIsOpen(t *testing.T) {
 
 func TestFileThatCannotBeReplacedStaysAsItWas(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
-	// A file does not take the place of a folder.
+	// Renaming a file over a folder fails.
 	if err := os.Mkdir(path, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -56,8 +56,7 @@ func TestFileThatCannotBeReplacedStaysAsItWas(t *testing.T) {
 	}
 }
 
-// Wherever replacing a file is cut short by a full disk, the one of before is whole, and
-// nothing lies beside it that another attempt could not do without.
+// If the disk is full at any step, the old file stays intact and no temporary file remains.
 func TestFullDiskKeepsTheOldFile(t *testing.T) {
 	full := func(path string) error { return &os.PathError{Op: "write", Path: path, Err: syscall.ENOSPC} }
 	for name, spoil := range map[string]func(*fileOps){
@@ -88,7 +87,7 @@ func TestFullDiskKeepsTheOldFile(t *testing.T) {
 	}
 }
 
-// Between a look and the write somebody else may have made the file.
+// Another process may create the file between a check and the write.
 func TestStagedFileTakesOnlyAFreeName(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
 	for i, want := range []error{nil, fs.ErrExist} {
@@ -109,8 +108,7 @@ func TestStagedFileTakesOnlyAFreeName(t *testing.T) {
 	}
 }
 
-// After a power cut a name leads to the whole of a file: its content is on disk before that, and
-// its folder before anybody hears of it.
+// The content must be synced before the rename, and the folder must be synced before Replace reports success.
 func TestFileIsOnDiskBeforeItsNameAndThenItsFolder(t *testing.T) {
 	folder := filepath.Join(t.TempDir(), "folder")
 	if err := os.Mkdir(folder, 0o700); err != nil {
@@ -122,7 +120,7 @@ func TestFileIsOnDiskBeforeItsNameAndThenItsFolder(t *testing.T) {
 		sync:  func(f *os.File) error { did = append(did, "sync"); return defaultFileOps.sync(f) },
 		rename: func(from, to string) error {
 			did = append(did, "rename")
-			return errors.Join(os.Rename(from, to), os.Rename(folder, folder+".away")) // so that it cannot be synced
+			return errors.Join(os.Rename(from, to), os.Rename(folder, folder+".away")) // makes the folder sync fail
 		},
 	}
 	file, err := s.replace(filepath.Join(folder, "file"), []byte("x"))
@@ -137,7 +135,7 @@ func TestFileIsOnDiskBeforeItsNameAndThenItsFolder(t *testing.T) {
 	}
 }
 
-// Whatever lies under the name of a new file, a link that leads elsewhere included, is left alone.
+// WriteNew must not overwrite an existing file or follow a symbolic link.
 func TestWriteNewDoesNotOverwrite(t *testing.T) {
 	folder := t.TempDir()
 	precious, link := filepath.Join(folder, "precious"), filepath.Join(folder, "link")

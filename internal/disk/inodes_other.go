@@ -2,5 +2,5 @@
 
 package disk
 
-// takesNoFiles is not known here.
+// isOutOfInodes always returns false on this platform.
 func isOutOfInodes(string) bool { return false }

@@ -7,5 +7,5 @@ import (
 	"time"
 )
 
-// lock does nothing here: two processes that replace files of one folder at once are not noticed.
+// lock does nothing on this platform, so concurrent transactions in one folder are not detected.
 func lock(*os.File, bool, time.Duration) bool { return true }

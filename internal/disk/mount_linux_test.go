@@ -8,13 +8,13 @@ import (
 	"testing"
 )
 
-// mountTmpfs returns a folder with a file system of its own, which only the test's thread sees.
+// mountTmpfs mounts a tmpfs that only the test's thread can see, and returns its path.
 func mountTmpfs(t *testing.T, options string) (folder string) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("mounting needs root")
 	}
-	runtime.LockOSThread() // which ends with this test, and the mount with it
+	runtime.LockOSThread() // the thread and its mount namespace end with the test
 	folder = t.TempDir()
 	if err := errors.Join(
 		syscall.Unshare(syscall.CLONE_NEWNS),

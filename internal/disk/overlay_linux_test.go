@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The files of an image lie in a lower layer, out of which the kernel renames no folder.
+// The files of a container image are in a lower overlayfs layer, whose folders cannot be renamed.
 func TestTransactionReplacesFilesOfALowerLayer(t *testing.T) {
 	top := mountTmpfs(t, "")
 	in := func(name string) string { return filepath.Join(top, name) }

@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// Owner returns the user and the group of a file. ok is false on systems that have none.
+// Owner returns the user and group IDs of a file. ok is false if info does not contain them.
 func Owner(info fs.FileInfo) (user, group int, ok bool) {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
@@ -21,8 +21,8 @@ func Owner(info fs.FileInfo) (user, group int, ok bool) {
 	return int(stat.Uid), int(stat.Gid), true
 }
 
-// RemedyForRoot returns what root may do that meets a file of another user. If the folder is that user's
-// too, it belongs to an agent or a client of theirs, which would lose the file by a change of its owner.
+// RemedyForRoot returns a hint for root about a file that belongs to another user. If that user also owns the
+// folder, the hint does not suggest chown, because the user's agent or client would lose access.
 func RemedyForRoot(path string, owner int) string {
 	if info, err := os.Stat(filepath.Dir(path)); err == nil {
 		if stat, ok := info.Sys().(*syscall.Stat_t); ok && int(stat.Uid) == owner {

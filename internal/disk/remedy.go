@@ -10,8 +10,8 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// Remedy returns what lets a file be written again, given the error. The same error means that a file
-// system has no room for data and that it has none for more files.
+// Remedy returns a hint on how to fix a write error. For ENOSPC it distinguishes a lack of space from a lack
+// of inodes.
 func Remedy(err error) string {
 	folder := folderOf(err)
 	switch {
@@ -29,7 +29,7 @@ func Remedy(err error) string {
 	return "mend what the error names"
 }
 
-// folderOf returns the folder of the file that an error names, else the working directory.
+// folderOf returns the folder of the path in err, or "." if err contains no path.
 func folderOf(err error) string {
 	if link, ok := errors.AsType[*os.LinkError](err); ok {
 		return filepath.Dir(link.New)

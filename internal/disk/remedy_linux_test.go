@@ -20,7 +20,7 @@ func TestRemedyIsForTheCause(t *testing.T) {
 	}
 }
 
-// Mail and sessions leave so many small files that a disk has room, and no inode.
+// Many small files can use up all inodes while the disk still has free space.
 func TestRemedyDetectsMissingInodes(t *testing.T) {
 	folder := mountTmpfs(t, "nr_inodes=3")
 	var err error

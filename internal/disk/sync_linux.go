@@ -5,8 +5,8 @@ import (
 	"syscall"
 )
 
-// SyncData has what was written to a file on disk. While the length of the file stays the same, it
-// takes half the time of Sync, which writes the time of the change as well.
+// SyncData flushes the data of a file to disk with fdatasync. If the file size is unchanged, it takes half
+// the time of Sync, which also writes the modification time.
 func SyncData(file *os.File) error {
 	conn, err := file.SyscallConn()
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// What is on no disk cannot be synced, and the kernel says so.
+// Syncing /proc or a pipe fails with EINVAL, which proves that the system call is made.
 func TestKernelIsAskedToSync(t *testing.T) {
 	if err := SyncFolder("/proc"); !errors.Is(err, syscall.EINVAL) {
 		t.Errorf("a folder: got %v, want %v", err, syscall.EINVAL)

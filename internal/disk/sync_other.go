@@ -4,5 +4,5 @@ package disk
 
 import "os"
 
-// SyncData has what was written to a file on disk.
+// SyncData flushes the data of a file to disk.
 func SyncData(file *os.File) error { return file.Sync() }

@@ -16,43 +16,44 @@ import (
 	"time"
 )
 
-// A transaction replaces files that belong together, such as a certificate and its credential. A kill or
-// a power cut leaves all of the old ones or all of the new ones. These files lie in the folder meanwhile:
+// A transaction replaces related files, such as a certificate and its credential. A kill or a power cut
+// leaves either all old files or all new files. During a transaction, the folder contains these extra files:
 //
-//	transaction    the list: what becomes of which file, and a second line once all new content is on disk
-//	NAME.staged    the new content of a file, beside it
+//	transaction   the list of changes, followed by a commit line once all new content is on disk
+//	NAME.staged   the new content of the file NAME
 //
-// The second line is the point of no return. Without it the next transaction removes the new content; with
-// it the next one moves the content into place. Locate serves those who may only read.
+// Recovery removes the staged files if the commit line is missing, and otherwise moves them into place.
+// Readers without write access use Locate instead of recovering.
 
 const (
-	ListName     = "transaction" // the name of the list
-	StagedSuffix = ".staged"     // what the name of new content ends in
+	ListName     = "transaction" // file name of the list of changes
+	StagedSuffix = ".staged"     // suffix of files with new content
 
-	// writerTimeout is how long a transaction waits for another one in the same folder, and readerPatience
-	// how long a reader waits for one that is moving files. Both take some milliseconds.
+	// writerTimeout is how long a transaction waits for another transaction in the same folder. readerTimeout
+	// is how long Locate waits for a transaction that is moving files. Transactions normally take a few
+	// milliseconds.
 	writerTimeout = 3 * time.Second
 	readerTimeout = time.Second
 
-	// maxTransactionFile bounds what is read of a list or of a file in a transaction, in bytes.
+	// maxTransactionFile limits the size of the list and of each file in a transaction, in bytes.
 	maxTransactionFile = 1 << 20
 )
 
-// File says what becomes of one file in a transaction.
+// File describes the change to one file in a transaction.
 type File struct {
-	Name    string      // below the folder, with slashes
+	Name    string      // slash-separated path relative to the folder
 	Content []byte      // nil removes the file
-	Mode    fs.FileMode // of a file that is new; 0 is 0600. One that replaces another gets the mode and owner of that
+	Mode    fs.FileMode // mode of a new file, 0600 if zero; a replaced file keeps its mode and owner
 }
 
-// entry is a File as the list has it.
+// entry describes a File in the list of changes.
 type entry struct {
 	Name    string `json:"name"`
 	Removed bool   `json:"removed,omitempty"`
-	Sum     string `json:"sha256"` // of the new content, or of the content that is removed
+	Sum     string `json:"sha256"` // hash of the new content, or of the content to remove
 }
 
-// transaction is the list of a folder, opened and locked.
+// transaction holds the open list of changes of a folder.
 type transaction struct {
 	folder      string
 	list        *os.File
@@ -60,9 +61,12 @@ type transaction struct {
 	isCommitted bool
 }
 
-// Transact replaces files of a folder together. It first ends what a killed transaction has left there. Then
-// plan returns the new files: no other transaction changes the folder meanwhile, so plan can read what it
-// replaces. After an error either all old files count or all new ones, which the error then says.
+// Transact atomically replaces several files in a folder. It locks the folder against other transactions and
+// recovers any interrupted transaction. Then it calls plan for the changes, so plan can safely read the
+// current files.
+//
+// After an error, either all old files or all new files are valid. If the new files are valid, the error
+// mentions that.
 func Transact(folder string, plan func() ([]File, error)) error {
 	t, err := openTransaction(folder, os.O_CREATE)
 	for ; err == nil && len(t.entries) > 0; t, err = openTransaction(folder, os.O_CREATE) {
@@ -80,8 +84,8 @@ func Transact(folder string, plan func() ([]File, error)) error {
 	return errors.Join(err, t.finishTransaction())
 }
 
-// Recover ends what a killed transaction has left in a folder. Where this process may not write, it changes
-// nothing: Locate finds the files that count.
+// Recover completes or rolls back an interrupted transaction in a folder. Without write access it does
+// nothing, and Locate still finds the valid files.
 func Recover(folder string) error {
 	t, err := openTransaction(folder, 0)
 	switch {
@@ -93,20 +97,20 @@ func Recover(folder string) error {
 	return t.finishTransaction()
 }
 
-// Locate returns the path of a file of a folder: that of its new content, if a transaction was killed after
-// its point of no return. It changes nothing.
+// Locate returns the path from which to read the named file in folder. That is the staged file if a
+// transaction was interrupted after its commit. Locate changes nothing.
 func Locate(folder, name string) string {
 	path := filepath.Join(folder, filepath.FromSlash(name))
 	list, err := os.Open(filepath.Join(folder, ListName))
 	if err != nil {
-		return path // as nearly always
+		return path // the usual case: no transaction
 	}
 	defer list.Close()
 	t := &transaction{folder: folder, list: list}
 	if t.read(); !t.isCommitted {
 		return path
 	}
-	// Whoever moves the files holds the lock. Afterwards the list is gone.
+	// A live transaction holds the lock while it moves the files, and then removes the list.
 	if lock(list, false, readerTimeout) && !isStillAtPath(list, list.Name()) {
 		return path
 	}
@@ -115,7 +119,7 @@ func Locate(folder, name string) string {
 	if i < 0 || unread == nil && !complete {
 		return path
 	}
-	staged := t.stagedPath(t.entries[i]) // where nothing is, if the file is removed
+	staged := t.stagedPath(t.entries[i]) // does not exist if the transaction removes the file
 	inPlace, err := t.isInPlace(t.entries[i])
 	if inPlace || errors.Join(unread, err) != nil && !fileExists(staged) {
 		return path
@@ -123,7 +127,7 @@ func Locate(folder, name string) string {
 	return staged
 }
 
-// openTransaction opens and locks the list of a folder.
+// openTransaction opens, locks and reads the list of changes in a folder. create is os.O_CREATE or 0.
 func openTransaction(folder string, create int) (*transaction, error) {
 	path := filepath.Join(folder, ListName)
 	for {
@@ -139,19 +143,19 @@ func openTransaction(folder string, create int) (*transaction, error) {
 			t := &transaction{folder: folder, list: list}
 			return t, t.read()
 		}
-		list.Close() // the transaction before this one has removed it
+		list.Close() // the previous transaction removed this file while it held the lock
 	}
 }
 
-// isStillAtPath reports whether a path still leads to an open file.
+// isStillAtPath reports whether path still refers to the open file.
 func isStillAtPath(file *os.File, path string) bool {
 	opened, err := file.Stat()
 	named, nameErr := os.Lstat(path)
 	return err == nil && nameErr == nil && os.SameFile(opened, named)
 }
 
-// read parses the list. A first line that is not whole stands for nothing: no file was staged before it was
-// on disk.
+// read parses the list of changes. An incomplete first line counts as an empty list, because no file is
+// staged before that line is synced.
 func (t *transaction) read() error {
 	raw, err := io.ReadAll(io.LimitReader(t.list, maxTransactionFile))
 	if err != nil {
@@ -166,16 +170,17 @@ func (t *transaction) read() error {
 	return nil
 }
 
-// commitLine is the second line of a list.
+// commitLine returns the second line of the list, which contains the hash of the first line.
 func commitLine(first []byte) string { return "committed " + hashContent(first) + "\n" }
 
-// commit stages files up to the point of no return.
+// commit writes the list of changes, stages the new files, and appends the commit line. It skips files that
+// would not change.
 func (t *transaction) commit(files []File) error {
 	var entries []entry
 	var changed []File
 	for _, f := range files {
 		e := entry{Name: f.Name, Sum: hashContent(f.Content), Removed: f.Content == nil}
-		former, err := hashFile(t.pathInFolder(e)) // what cannot be read can be replaced all the same
+		former, err := hashFile(t.pathInFolder(e)) // an unreadable file can still be replaced
 		if e.Removed {
 			if err != nil {
 				return err
@@ -194,7 +199,7 @@ func (t *transaction) commit(files []File) error {
 		return err
 	}
 	err = t.takeStep("write the list", func() error {
-		if err := t.list.Truncate(0); err != nil { // a power cut may have left a part of a line
+		if err := t.list.Truncate(0); err != nil { // a power cut may have left a partial line
 			return err
 		}
 		_, err := t.list.Write(append(line, '\n'))
@@ -227,21 +232,22 @@ func (t *transaction) commit(files []File) error {
 		return err
 	}
 	if err := t.takeStep("sync the commit", t.list.Sync); err != nil {
-		// What is on disk is not known. Without the new content nothing of it counts: see isComplete.
+		// The commit line may or may not be on disk. The caller removes the staged files, after which
+		// isComplete rejects the transaction.
 		return err
 	}
 	t.isCommitted = true
 	return nil
 }
 
-// stageFile writes the new content of a file.
+// stageFile writes the new content of a file under its staged name.
 func (t *transaction) stageFile(f File) error {
 	path := t.pathInFolder(entry{Name: f.Name})
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
 	staged := path + StagedSuffix
-	for _, left := range []string{staged, path + ".new"} { // the second by earlier releases
+	for _, left := range []string{staged, path + ".new"} { // earlier releases used ".new"
 		if err := os.Remove(left); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -264,7 +270,8 @@ func (t *transaction) stageFile(f File) error {
 	})
 }
 
-// finishTransaction completes a transaction that was committed, and undoes another. Then it removes the list.
+// finishTransaction completes a committed transaction or rolls back an uncommitted one. Then it removes the
+// list.
 func (t *transaction) finishTransaction() error {
 	defer t.list.Close()
 	complete, err := t.isComplete()
@@ -299,12 +306,12 @@ func (t *transaction) removeList() error {
 		return err
 	}
 	if len(t.entries) == 0 {
-		return nil // nothing depends on it
+		return nil // removing an empty list needs no sync
 	}
 	return t.takeStep("sync the folder of the list", func() error { return SyncFolder(t.folder) })
 }
 
-// renameStaged gives the new files their names.
+// renameStaged moves the staged files into place, and deletes the files that the transaction removes.
 func (t *transaction) renameStaged() error {
 	for _, e := range t.entries {
 		path, staged := t.pathInFolder(e), t.stagedPath(e)
@@ -319,10 +326,10 @@ func (t *transaction) renameStaged() error {
 		do := func() error { return os.Rename(staged, path) }
 		switch {
 		case !fileExists(from), e.Removed && sum != e.Sum:
-			continue // it was done before
+			continue // an earlier attempt has done this step
 		case e.Removed:
 			do = func() error { return os.Remove(path) }
-		case sum != e.Sum: // of a later transaction, or of who else may write there
+		case sum != e.Sum: // written by a later transaction or by another user
 			do = func() error { return os.Remove(staged) }
 		}
 		if err := t.takeStep("move "+e.Name, do); err != nil {
@@ -332,8 +339,8 @@ func (t *transaction) renameStaged() error {
 	return t.syncFolders()
 }
 
-// isComplete reports whether all new content is there. It is not if the list is that of a transaction which
-// has ended, brought back by a power cut.
+// isComplete reports whether all new content is staged or already in place. It can be false if a power cut
+// has brought back the list of a finished transaction.
 func (t *transaction) isComplete() (bool, error) {
 	for _, e := range t.entries {
 		if e.Removed {
@@ -353,13 +360,14 @@ func (t *transaction) isComplete() (bool, error) {
 	return true, nil
 }
 
-// isInPlace reports whether a file is as it is to be.
+// isInPlace reports whether the change e has already been applied.
 func (t *transaction) isInPlace(e entry) (bool, error) {
 	sum, err := hashFile(t.pathInFolder(e))
 	return (sum == e.Sum) != e.Removed, err
 }
 
-// syncFolders syncs the folders of all files, and the one above them: it may have a new one.
+// syncFolders syncs the folders of all changed files, and the transaction's folder, which may have a new
+// subfolder.
 func (t *transaction) syncFolders() error {
 	folders := []string{t.folder}
 	for _, e := range t.entries {
@@ -375,7 +383,8 @@ func (t *transaction) syncFolders() error {
 	return nil
 }
 
-// pathInFolder is where a file lies, behind a link that nobody else can have made.
+// pathInFolder returns the path of the file e. It follows a symbolic link only if the link belongs to root or
+// the current user.
 func (t *transaction) pathInFolder(e entry) string {
 	path := filepath.Join(t.folder, filepath.FromSlash(e.Name))
 	if info, err := os.Lstat(path); err == nil && info.Mode()&fs.ModeSymlink != 0 && hasTrustedOwner(info) {
@@ -386,7 +395,7 @@ func (t *transaction) pathInFolder(e entry) string {
 	return path
 }
 
-// stagedPath is where the new content of a file lies.
+// stagedPath returns the path of the new content of the file e.
 func (t *transaction) stagedPath(e entry) string { return t.pathInFolder(e) + StagedSuffix }
 
 func fileExists(path string) bool {
@@ -399,8 +408,8 @@ func hashContent(content []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// hashFile returns the sum of a file's content, and nothing if there is no such file. An error says that the
-// file cannot be read now, and nothing of what is in it.
+// hashFile returns the SHA-256 of a file in hex, or "" if path is missing or not a regular file. An error
+// means that the content is unknown, not that it is wrong.
 func hashFile(path string) (string, error) {
 	info, err := os.Lstat(path)
 	if err == nil && !info.Mode().IsRegular() {

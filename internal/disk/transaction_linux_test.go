@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// A disk that does not answer, or too many open files, are no reason to give up new content that is complete.
+// A temporary read error must not roll back a committed transaction.
 func TestTransactionKeepsTemporarilyUnreadableFiles(t *testing.T) {
 	folder := newFolder(t)
 	steps, killed := crashSnapshots(t, func() error { return transact(folder) }, folder)
@@ -20,7 +20,7 @@ func TestTransactionKeepsTemporarilyUnreadableFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Who opens a file that is leased is told to try again.
+	// A nonblocking open of a leased file fails with EAGAIN.
 	const setLease = 1024
 	if _, _, failed := syscall.Syscall(syscall.SYS_FCNTL, leased.Fd(), setLease, syscall.F_WRLCK); failed != 0 {
 		t.Skipf("leasing a file: %v", failed)

@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// contents returns what lies in a folder, by name.
+// contents returns the content of each file below folder, by relative path.
 func contents(t *testing.T, folder string) map[string]string {
 	t.Helper()
 	all := make(map[string]string)
@@ -31,7 +31,7 @@ func contents(t *testing.T, folder string) map[string]string {
 	return all
 }
 
-// before and after are the files of a folder that a transaction changes by change.
+// before and after are the contents of the test folder before and after the transaction change.
 var (
 	before = map[string]string{"bundle": "old roots", "ca/key": "old key", "ca/next": "new key", "mine": "not in it"}
 	after  = map[string]string{"bundle": "new roots", "ca/key": "new key", "node/cert": "new certificate", "mine": "not in it"}
@@ -59,7 +59,7 @@ func transact(folder string) error {
 	return Transact(folder, func() ([]File, error) { return change, nil })
 }
 
-// readViaLocate returns what a reader finds in a folder.
+// readViaLocate returns the contents that a reader finds through Locate.
 func readViaLocate(folder string) map[string]string {
 	found := make(map[string]string)
 	for _, all := range []map[string]string{before, after} {
@@ -72,7 +72,8 @@ func readViaLocate(folder string) map[string]string {
 	return found
 }
 
-// crashSnapshots has a transaction run, and returns the folder as a kill before each of its steps leaves it.
+// crashSnapshots calls run and copies the folder before each transaction step. It returns the step names and
+// the copies.
 func crashSnapshots(t *testing.T, run func() error, folder string) (steps, killed []string) {
 	t.Helper()
 	stop := Observe(func(step string) error {
@@ -87,7 +88,7 @@ func crashSnapshots(t *testing.T, run func() error, folder string) (steps, kille
 	return steps, killed
 }
 
-// Wherever a transaction is killed, a reader and the next transaction find all old files or all new ones.
+// After a kill at any step, both a reader and Recover find all old files or all new files.
 func TestKilledTransactionLeavesAllOldOrAllNewFiles(t *testing.T) {
 	folder := newFolder(t)
 	steps, killed := crashSnapshots(t, func() error { return transact(folder) }, folder)
@@ -107,7 +108,7 @@ func TestKilledTransactionLeavesAllOldOrAllNewFiles(t *testing.T) {
 		if testing.Short() {
 			more = nil
 		}
-		for j, again := range append(more, at) { // who ends it may be killed too
+		for j, again := range append(more, at) { // the recovery itself may be killed too
 			if err := Recover(again); err != nil {
 				t.Error(err)
 			}
@@ -121,7 +122,7 @@ func TestKilledTransactionLeavesAllOldOrAllNewFiles(t *testing.T) {
 	}
 }
 
-// Whichever step a full or broken disk refuses, and whether or not it recovers, the files stay together.
+// If any step fails, once or permanently, the files are all old or all new.
 func TestFailedTransactionLeavesAllOldOrAllNewFiles(t *testing.T) {
 	folder := newFolder(t)
 	steps, _ := crashSnapshots(t, func() error { return transact(folder) }, folder)
@@ -146,7 +147,7 @@ func TestFailedTransactionLeavesAllOldOrAllNewFiles(t *testing.T) {
 			if i > slices.Index(steps, "sync the commit") {
 				want = after
 			}
-			if !maps.Equal(got, want) && !(name == "sync the commit" && maps.Equal(got, after)) { // then nobody knows
+			if !maps.Equal(got, want) && !(name == "sync the commit" && maps.Equal(got, after)) { // here both outcomes are valid
 				t.Errorf("%s, lasting %v: a reader finds %q, want %q", name, lasting, got, want)
 			}
 			if err := transact(folder); err != nil {
@@ -159,8 +160,8 @@ func TestFailedTransactionLeavesAllOldOrAllNewFiles(t *testing.T) {
 	}
 }
 
-// After a power cut only what was synced is certain: the list before new content, that before the commit, that
-// before the first file is moved, and all names before the list goes.
+// Only synced data survives a power cut. The sync order must be: list, staged files, commit line, renames.
+// Only then may the list be removed.
 func TestTransactionSyncsEachStageBeforeTheNext(t *testing.T) {
 	folder := newFolder(t)
 	steps, _ := crashSnapshots(t, func() error { return transact(folder) }, folder)
@@ -178,7 +179,7 @@ func TestTransactionSyncsEachStageBeforeTheNext(t *testing.T) {
 	}
 }
 
-// A power cut can bring back the list of a transaction that has ended. Files that are newer stay.
+// A power cut can bring back the list of a finished transaction. Recovery must not change newer files.
 func TestListOfAnEndedTransactionChangesNothing(t *testing.T) {
 	for name, newer := range map[string]map[string]string{"nothing": {}, "the files": {"bundle": "newer", "ca/next": "newer"}} {
 		folder := newFolder(t)
@@ -209,7 +210,7 @@ func TestListOfAnEndedTransactionChangesNothing(t *testing.T) {
 	}
 }
 
-// Those who could read a file can read the one in its place; a link still leads to it.
+// A replaced file keeps its mode, and a symbolic link still points to the new content.
 func TestTransactionKeepsAccessAndLinks(t *testing.T) {
 	folder, elsewhere := newFolder(t), filepath.Join(t.TempDir(), "bundle")
 	if err := errors.Join(os.Rename(filepath.Join(folder, "bundle"), elsewhere), os.Symlink(elsewhere, filepath.Join(folder, "bundle"))); err != nil {
@@ -228,7 +229,7 @@ func TestTransactionKeepsAccessAndLinks(t *testing.T) {
 	}
 }
 
-// Several processes that change one folder take turns, and each finds what the one before has written.
+// Concurrent transactions in one folder are serialized, and each reads the result of the previous one.
 func TestTransactionsTakeTurns(t *testing.T) {
 	folder := t.TempDir()
 	count := filepath.Join(folder, "count")
@@ -255,7 +256,7 @@ func TestTransactionsTakeTurns(t *testing.T) {
 	}
 }
 
-// Nothing is left of a transaction whose plan fails, or has nothing to do.
+// A transaction whose plan fails or changes nothing leaves no files.
 func TestTransactionWithoutFilesChangesNothing(t *testing.T) {
 	folder := newFolder(t)
 	if err := Transact(folder, func() ([]File, error) { return nil, fs.ErrInvalid }); !errors.Is(err, fs.ErrInvalid) {

@@ -2,9 +2,9 @@ package disk
 
 import "os"
 
-// Watch has f called with the path of each file that Replace, Write, WriteNew and Stage change, right after the
-// change. A test that copies the folder in f has it as a crash between two writes leaves it. Call Watch before
-// anything is written.
+// Watch is a test hook that calls f after each sync or rename by Replace, Write, WriteNew and Stage. f
+// receives the path, and can copy the folder to capture the state after a crash between two writes. Call
+// Watch before any file is written.
 func Watch(f func(path string)) {
 	unwatched := defaultFileOps
 	defaultFileOps.sync = func(file *os.File) error {

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// Gate holds back the log of a start until it is released, so that the banner comes
-// first, as in Serf.
+// Gate is an io.Writer that buffers the startup log until Release, so that the banner comes first, as in
+// Serf.
 type Gate struct {
 	To io.Writer
 
@@ -15,8 +15,7 @@ type Gate struct {
 	isOpen bool
 }
 
-// maxGateBuffer bounds what is held back, in bytes. A start logs a few lines; whatever does not
-// fit is written at once.
+// maxGateBuffer limits the buffer of a Gate in bytes. Lines that do not fit are written immediately.
 const maxGateBuffer = 64 << 10
 
 func (g *Gate) Write(b []byte) (int, error) {
@@ -29,13 +28,13 @@ func (g *Gate) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Release writes first, then everything that was held back. Later lines pass at once.
+// Release writes the text first, followed by the buffered lines. Later lines are written immediately.
 func (g *Gate) Release(first string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.isOpen = true
 	if text := append([]byte(first), g.buffer...); len(text) > 0 {
-		_, _ = g.To.Write(text) // nobody could be told that the log cannot be written
+		_, _ = g.To.Write(text) // there is no other place to report the error
 	}
 	g.buffer = nil
 }

@@ -15,7 +15,7 @@ func TestLogOfTheStartComesAfterTheBanner(t *testing.T) {
 		t.Errorf("%q was written before the banner", out.String())
 	}
 	g.Release("banner\n")
-	g.Release("") // whoever is not sure that it is open
+	g.Release("") // a second Release is harmless
 	g.Write([]byte("three\n"))
 	if got, want := out.String(), "banner\none\ntwo\nthree\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -8,14 +8,14 @@ import (
 	"sync"
 )
 
-// Hub keeps the newest lines of the log and passes new ones on to its readers. It never
-// waits for them: lines that a reader does not take in time are lost and counted.
+// Hub stores the most recent log lines and distributes new lines to its readers without blocking. If a reader
+// is too slow, its oldest lines are dropped and counted.
 type Hub struct {
-	level slog.LevelVar // the lowest that a reader wants
+	level slog.LevelVar // lowest level of any reader, at most Info
 
 	mu      sync.Mutex
-	text    bytes.Buffer // the line being written
-	history []line       // the newest, in order
+	text    bytes.Buffer // buffer for formatting one line
+	history []line       // most recent lines, oldest first
 	readers map[*Reader]struct{}
 }
 
@@ -24,23 +24,22 @@ type line struct {
 	text  string
 }
 
-// Reader gets the lines of one level and above. Close it.
+// Reader receives the log lines at or above one level. Call Close when it is no longer needed.
 type Reader struct {
-	Wake chan struct{} // has a token when there may be something to take
+	Wake chan struct{} // signals that Take may return new lines
 
 	hub     *Hub
 	level   slog.Level
-	pending []string // guarded by the hub's mu, as the next
+	pending []string // pending and dropped are guarded by hub.mu
 	dropped uint64
 }
 
 const (
-	// maxHistoryLines is as many as Serf keeps.
+	// maxHistoryLines is the number of recent lines that the hub stores, the same as in Serf.
 	maxHistoryLines = 512
-	// maxPendingLines bounds the queue of one reader: a second of a busy log.
+	// maxPendingLines limits the queue of one reader to about one second of a busy log.
 	maxPendingLines = 1024
-	// maxReaders bounds the readers of one agent. At 200 bytes a line their queues take
-	// 3 MiB at most.
+	// maxReaders limits the readers of one agent. At 200 bytes per line, their queues need about 3 MiB.
 	maxReaders = 16
 )
 
@@ -51,7 +50,7 @@ func (h *Hub) Handler() slog.Handler {
 	return &hubHandler{hub: h, inner: slog.NewTextHandler(&h.text, &slog.HandlerOptions{Level: slog.LevelDebug})}
 }
 
-// hubHandler is a slog.Handler that formats records as the log itself does.
+// hubHandler is a slog.Handler that formats records as text and adds them to a Hub.
 type hubHandler struct {
 	hub   *Hub
 	inner slog.Handler // writes to hub.text
@@ -102,8 +101,8 @@ func (h *Hub) addLocked(line line) {
 	}
 }
 
-// Open adds a reader of a level and above, which first gets the lines that are kept. It
-// reports false when there are too many.
+// Open adds a reader for the lines at or above level. The reader first receives the stored recent lines. Open
+// returns false if there are too many readers.
 func (h *Hub) Open(level slog.Level) (*Reader, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -130,7 +129,8 @@ func (r *Reader) Close() {
 	h.updateLevelLocked()
 }
 
-// updateLevelLocked sets the level to the lowest that a reader wants. Info is always kept.
+// updateLevelLocked sets the hub's level to the lowest level of any reader. Info lines are always stored for
+// future readers.
 func (h *Hub) updateLevelLocked() {
 	least := slog.LevelInfo
 	for r := range h.readers {
@@ -139,7 +139,7 @@ func (h *Hub) updateLevelLocked() {
 	h.level.Set(least)
 }
 
-// Take returns the lines that have come since, and how many were lost before them.
+// Take returns the lines since the last call, and the number of lines that were dropped before them.
 func (r *Reader) Take() (lines []string, dropped uint64) {
 	h := r.hub
 	h.mu.Lock()

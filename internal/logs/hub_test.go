@@ -20,7 +20,7 @@ func TestReaderGetsSameLinesAsLog(t *testing.T) {
 	logger.Warn("two")
 	logger.Debug("not for anybody")
 	lines, dropped := r.Take()
-	// The times that the two handlers were told are the same record's.
+	// The timestamps match, because both handlers receive the same record.
 	if got := strings.Join(lines, "\n") + "\n"; got != log.String() || dropped != 0 {
 		t.Errorf("%q, %d lost, want %q", got, dropped, log.String())
 	}

@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// The formats of a log.
+// Values of the log-format setting.
 const (
 	Text = "text" // key=value
-	JSON = "json" // one object a line; all values are strings
+	JSON = "json" // one object per line; all values are strings
 )
 
-// NewFormatWriter returns a writer for what an agent writes to its log, which is text, that passes it on in
-// a format.
+// NewFormatWriter returns a writer that converts the agent's text log to the given format and writes it to
+// to.
 func NewFormatWriter(format string, to io.Writer) io.Writer {
 	if format == JSON {
 		return jsonWriter{to}
@@ -24,11 +24,11 @@ func NewFormatWriter(format string, to io.Writer) io.Writer {
 	return to
 }
 
-// jsonWriter turns each line into an object. Lines without keys, such as the banner and the error
-// that ends an agent, become messages.
+// jsonWriter converts each line of a text log to a JSON object. A line without attributes, such as a banner
+// line or a fatal error, becomes the msg field.
 type jsonWriter struct{ to io.Writer }
 
-// Write takes whole lines.
+// Write converts and writes b, which must consist of whole lines.
 func (o jsonWriter) Write(b []byte) (int, error) {
 	var out []byte
 	for line := range bytes.Lines(b) {
@@ -51,13 +51,13 @@ func appendObject(out []byte, pairs []string) []byte {
 		case i%2 == 1:
 			before = ':'
 		}
-		quoted, _ := json.Marshal(text) // there is no text that has no JSON
+		quoted, _ := json.Marshal(text) // marshaling a string cannot fail
 		out = append(append(out, before), quoted...)
 	}
 	return append(out, '}')
 }
 
-// attributePairs returns the keys and values of a line, in turns.
+// attributePairs returns the alternating keys and values of a log line.
 func attributePairs(line string) (all []string) {
 	if strings.HasPrefix(line, "time=") {
 		for rest := line; rest != ""; {
@@ -75,10 +75,11 @@ func attributePairs(line string) (all []string) {
 	return []string{"time", time.Now().Format(time.RFC3339Nano), "level", level, "msg", line}
 }
 
-// cutToken takes a word off a line of log/slog, and what ends it. It is quoted if it needs to be.
+// cutToken splits a key or value of slog's text format from the start of line, and removes the delimiter end.
+// It unquotes a quoted token.
 func cutToken(line string, end byte) (text, rest string) {
 	if quoted, err := strconv.QuotedPrefix(line); err == nil {
-		text, _ = strconv.Unquote(quoted) // it is one
+		text, _ = strconv.Unquote(quoted) // QuotedPrefix has validated it
 		return text, strings.TrimPrefix(line[len(quoted):], string(end))
 	}
 	text, rest, _ = strings.Cut(line, string(end))

@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/hostiletext"
 )
 
-// Whatever a record holds, its line is one object with the same texts.
+// Every record becomes exactly one JSON object with unchanged values.
 func TestHostileTextsStayInTheirFieldOfAJSONLog(t *testing.T) {
 	for _, text := range hostiletext.Texts(1, 500, "file") {
 		var out bytes.Buffer
@@ -20,7 +20,7 @@ func TestHostileTextsStayInTheirFieldOfAJSONLog(t *testing.T) {
 		if err := json.Unmarshal(out.Bytes(), &got); err != nil || strings.Count(out.String(), "\n") != 1 {
 			t.Fatalf("%q: %v: %s", text, err, &out)
 		}
-		// What is no UTF-8 cannot be in JSON.
+		// JSON replaces invalid UTF-8 with U+FFFD.
 		want := string([]rune(text))
 		if got["level"] != "WARN" || got["msg"] != want || got["node"] != want || got["count"] != "3" || got["time"] == "" || len(got) != 5 {
 			t.Errorf("%q: got %s", text, &out)

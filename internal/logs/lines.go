@@ -1,5 +1,8 @@
-// Package logs carries the log of an agent to its readers: to stderr, where it never makes
-// the agent wait, and to the clients that follow it.
+// Package logs delivers an agent's log without ever blocking the agent.
+//
+// [Lines] writes the log to stderr through a bounded queue. [Gate] delays the first lines until the banner is
+// printed, and [NewFormatWriter] converts lines to JSON. [Hub] distributes the lines to RPC clients that
+// follow the log.
 package logs
 
 import (
@@ -16,28 +19,28 @@ import (
 	"github.com/secgossip/secgossip/internal/pace"
 )
 
-// Lines writes the log from a queue, so that the agent never waits for a reader that is
-// slow, stopped or gone, or for a full disk. Lines that do not fit the queue are lost and
-// counted. Close it at the end to write the last ones.
+// Lines is an io.Writer that writes log lines through a queue, so that a slow reader or a full disk never
+// blocks the agent. Lines that do not fit into the queue are dropped and counted. Call Close to flush the
+// queue.
 type Lines struct {
 	to io.Writer
 
 	mu           sync.Mutex
 	queue        [][]byte
-	size         int // bytes of waiting
-	droppedCount int // lines that found no room
+	size         int // total size of queue in bytes
+	droppedCount int // lines dropped since the last notice
 	isClosed     bool
 	wake         chan struct{}
-	done         chan struct{} // closed when nothing is written any more
+	done         chan struct{} // closed when the writer goroutine has exited
 }
 
 const (
-	// maxQueueSize bounds the queue, in bytes: some 5,000 lines.
+	// maxQueueSize limits the queue in bytes, to about 5,000 lines.
 	maxQueueSize = 1 << 20
-	// maxWriteSize is how many bytes are written at once. The other process of an agent may write to
-	// the same pipe, and so much of one is never cut in two: see pipe(7).
+	// maxWriteSize limits the lines that are combined into one write. It equals PIPE_BUF, so that the write
+	// is atomic if the agent's other process uses the same pipe. See pipe(7).
 	maxWriteSize = 4096
-	// closeTimeout is how long Close waits for the reader.
+	// closeTimeout is how long Close waits for the queue to be written.
 	closeTimeout = time.Second
 )
 
@@ -47,7 +50,7 @@ func NewLines(to io.Writer) *Lines {
 	return l
 }
 
-// Write takes whole lines. It never fails, since an error could not be logged either.
+// Write queues b, which must consist of whole lines. It never fails, because the error could not be logged.
 func (l *Lines) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -68,7 +71,7 @@ func (l *Lines) queueLocked(line []byte) {
 	l.wakeLocked()
 }
 
-// dropNoticeLocked returns the line that replaces those that were lost.
+// dropNoticeLocked returns a log line with the number of dropped lines, and resets the count.
 func (l *Lines) dropNoticeLocked() []byte {
 	var line bytes.Buffer
 	slog.New(slog.NewTextHandler(&line, nil)).Warn("lines of the log are missing here: its reader was too slow", "count", l.droppedCount)
@@ -96,12 +99,13 @@ func (l *Lines) run() {
 			streams.Wait(context.Background())
 			continue
 		}
-		// Without a reader, or on a full disk, these lines are lost. The next may succeed.
+		// After an error such as a full disk, these lines are lost. Later writes may succeed.
 		_, _ = l.to.Write(lines)
 	}
 }
 
-// joinLines returns the lines that are written next: a longer one alone.
+// joinLines removes and returns queued lines up to maxWriteSize, or a single longer line. over is true if l
+// is closed and the queue is empty.
 func (l *Lines) joinLines() (lines []byte, over bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -119,7 +123,7 @@ func (l *Lines) joinLines() (lines []byte, over bool) {
 	return lines, false
 }
 
-// Close waits up to lastLines for the queue to be written.
+// Close waits up to closeTimeout for the queue to be written.
 func (l *Lines) Close() {
 	l.mu.Lock()
 	l.isClosed = true
@@ -131,9 +135,9 @@ func (l *Lines) Close() {
 	}
 }
 
-// SurviveBrokenPipe keeps this process alive when the reader of its log is gone. Go ends a
-// program that writes to a broken stderr unless it has asked for SIGPIPE. Ignoring the
-// signal would do too, but handlers would inherit that.
+// SurviveBrokenPipe keeps this process alive when the reader of its log exits. A Go program dies on a write
+// to a broken stderr unless it handles SIGPIPE. signal.Ignore would work too, but child processes would
+// inherit that.
 func SurviveBrokenPipe() {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 }

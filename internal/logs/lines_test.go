@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// slowReader takes lines only while it is open.
+// slowReader is a log destination that blocks while the test holds mu.
 type slowReader struct {
 	mu   sync.Mutex
 	text strings.Builder
@@ -31,7 +31,7 @@ func TestStalledReaderDoesNotBlockLogging(t *testing.T) {
 		line := strings.Repeat("x", 1023) + "\n"
 		const written = 2 * maxQueueSize / 1024
 		for range written {
-			_, _ = io.WriteString(log, line) // would block for ever
+			_, _ = io.WriteString(log, line) // an unqueued write would block forever
 		}
 		log.mu.Lock()
 		if log.size > maxQueueSize {
@@ -51,7 +51,7 @@ func TestStalledReaderDoesNotBlockLogging(t *testing.T) {
 	})
 }
 
-// fullDisk takes nothing, as a full disk or a pipe without a reader.
+// fullDisk is a writer that always fails.
 type fullDisk struct{ tries int }
 
 func (b *fullDisk) Write([]byte) (int, error) {
@@ -76,7 +76,7 @@ func TestLoggingContinuesAfterWriteErrors(t *testing.T) {
 	})
 }
 
-// writes are what was written at once. The first one waits until start is closed.
+// writes records each Write call. The calls block until start is closed.
 type writes struct {
 	start chan struct{}
 	all   []string

@@ -13,10 +13,11 @@ import (
 	"syscall"
 )
 
-// discardLog is the log of the HTTP server: strangers decide what it would write.
+// discardLog is the error log of the HTTP server. It discards everything, because unauthenticated peers
+// control the messages.
 var discardLog = log.New(io.Discard, "", 0)
 
-// maxSocketPath is what the kernel takes for the path of a socket.
+// maxSocketPath is the maximum length of a Unix socket path on Linux.
 const maxSocketPath = 107
 
 func parseAddrPort(s string) (netip.AddrPort, error) {
@@ -30,8 +31,8 @@ func parseAddrPort(s string) (netip.AddrPort, error) {
 	return at, nil
 }
 
-// Listen opens what ParseAddr returned. A socket that a killed agent left is taken
-// over; anything else in its place is an error.
+// Listen listens on an address from ParseAddr. It replaces a stale Unix socket that a killed agent has left.
+// A live socket or another file at that path is an error.
 func Listen(network, address string) (net.Listener, error) {
 	if network == "unix" {
 		if err := removeStale(address); err != nil {
@@ -63,10 +64,10 @@ func removeStale(path string) error {
 	return os.Remove(path)
 }
 
-// limitListener closes connections beyond maxConnections.
+// limitListener immediately closes connections beyond maxConnections.
 type limitListener struct {
 	net.Listener
-	slots chan struct{} // one for each open connection
+	slots chan struct{} // contains one element per open connection
 }
 
 func (l *limitListener) Accept() (net.Conn, error) {
@@ -84,7 +85,7 @@ func (l *limitListener) Accept() (net.Conn, error) {
 	}
 }
 
-// limitedConn gives its place back when it is closed.
+// limitedConn releases its slot when it is closed.
 type limitedConn struct {
 	net.Conn
 	release func()

@@ -1,11 +1,9 @@
-// Package metrics shows an agent's statistics to monitoring systems: numbers in the text
-// format of Prometheus, by HTTP, on a listener of its own that is off unless a setting
-// names it. There is no name, payload or key among them, nobody has to prove anything, and
-// nothing can be changed by it.
+// Package metrics serves an agent's statistics over HTTP in the Prometheus text format. The agent provides a
+// list of [Metric] values, and [NewServer] serves them on the listener from [Listen]. The endpoint is off by
+// default, read-only and unauthenticated. Metrics contain no names, payloads or keys.
 //
-// The format is written here: the agent counts by itself, and client_golang, with
-// nothing to do but print that, would bring seven modules and 4 MB into the process
-// that holds the keys.
+// The package writes the format itself. The agent already has its own counters, and client_golang would add
+// seven modules and 4 MB to the process that holds the keys.
 package metrics
 
 import (
@@ -20,31 +18,31 @@ import (
 	"time"
 )
 
-// Kind is how a figure behaves.
+// Kind is the Prometheus type of a metric.
 type Kind string
 
-// The kinds.
+// The supported metric types.
 const (
-	Gauge   Kind = "gauge"   // goes up and down
-	Counter Kind = "counter" // goes up until the agent ends
+	Gauge   Kind = "gauge"   // can increase and decrease
+	Counter Kind = "counter" // only increases until the agent restarts
 )
 
-// Metric is a figure, or several that differ in one label.
+// Metric is a Prometheus metric with at most one label.
 type Metric struct {
 	Name, Help string
 	Kind       Kind
-	// Label names what tells the values apart; it is empty when there is one. How
-	// many there can be must not depend on what others do.
+	// Label is the name of the label, or empty for a single value. Peers must not be able to influence the
+	// number of label values.
 	Label  string
-	Values map[string]float64 // by the label's value, or by ""
+	Values map[string]float64 // keyed by label value; the key is "" if there is no label
 }
 
-// One is a metric with one value.
+// One returns a metric with a single value and no label.
 func One(name, help string, kind Kind, value float64) Metric {
 	return Metric{Name: name, Help: help, Kind: kind, Values: map[string]float64{"": value}}
 }
 
-// Each returns counters under names of their own, as Prometheus has them: PREFIX_NAME_total.
+// Each returns a separate counter named PREFIX_NAME_total for each entry of counts.
 func Each(prefix, help string, counts map[string]float64) (all []Metric) {
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
 		all = append(all, One(prefix+"_"+name+"_total", help+" "+strings.ReplaceAll(name, "_", " ")+".", Counter, counts[name]))
@@ -52,8 +50,8 @@ func Each(prefix, help string, counts map[string]float64) (all []Metric) {
 	return all
 }
 
-// Append appends metrics in the text format, version 0.0.4. Names, help and labels are
-// ours: letters, digits and blanks.
+// Append appends metrics to dst in the Prometheus text format 0.0.4. It does not escape names or help texts,
+// so these must not contain external input.
 func Append(dst []byte, all []Metric) []byte {
 	out := bytes.NewBuffer(dst)
 	for _, m := range all {
@@ -74,25 +72,25 @@ func Append(dst []byte, all []Metric) []byte {
 	return out.Bytes()
 }
 
-// Limits on callers: a call takes a monitoring system a moment, and then its connection ends. All
-// callers are unauthenticated. One that holds all connections keeps out others for so long, and
-// affects nothing else of the agent.
+// Limits on the unauthenticated callers. A scrape is short, and its connection is closed afterwards. A peer
+// that occupies all connections blocks other scrapes until callTimeout, but does not affect the rest of the
+// agent.
 const (
 	maxConnections = 8
 	callTimeout    = 5 * time.Second
 	maxHeader      = 4 << 10
 )
 
-// Descriptors is how many descriptors the listener may hold, its own included.
-const Descriptors = maxConnections + 2 // one is being closed
+// Descriptors is the maximum number of file descriptors that the listener and its connections use.
+const Descriptors = maxConnections + 2 // the listener, and one excess connection that is being closed
 
-// NewServer serves what gather returns, at /metrics, and at /health whether this agent is a
-// working member. If not, ailing says why, in a word or two without a name.
+// NewServer returns a server for /metrics and /health. /metrics serves the result of gather. /health returns
+// 200 if ailing returns "", and otherwise 503 with that text. The text must not contain node or client names.
 func NewServer(gather func() []Metric, ailing func() string) *http.Server {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
-		_, _ = w.Write(Append(nil, gather())) // an error means that the caller has gone
+		_, _ = w.Write(Append(nil, gather())) // fails only if the caller has disconnected
 	})
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, _ *http.Request) {
 		if why := ailing(); why != "" {
@@ -109,12 +107,12 @@ func NewServer(gather func() []Metric, ailing func() string) *http.Server {
 		MaxHeaderBytes:    maxHeader,
 		ErrorLog:          discardLog,
 	}
-	server.SetKeepAlivesEnabled(false) // a caller that pauses would keep its connection from others
+	server.SetKeepAlivesEnabled(false) // an idle connection would occupy one of the few slots
 	return server
 }
 
-// ParseAddr reads unix:PATH or ADDRESS:PORT and returns what net.Listen takes. A
-// wildcard is refused: everybody who reaches it may read, so who that is must be said.
+// ParseAddr parses unix:PATH or ADDRESS:PORT into arguments for Listen. It rejects wildcard addresses,
+// because the endpoint is unauthenticated and the operator must choose who can reach it.
 func ParseAddr(s string) (network, address string, err error) {
 	if path, ok := strings.CutPrefix(s, "unix:"); ok {
 		if !strings.HasPrefix(path, "/") || len(path) > maxSocketPath {

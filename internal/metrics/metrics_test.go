@@ -53,7 +53,7 @@ func TestMetricsAddressMustBeSpecific(t *testing.T) {
 	}
 }
 
-// serve runs a server on a socket of its own and returns a client for it.
+// serve runs a server on the Unix socket path and returns a client for it.
 func serve(t *testing.T, path string) *http.Client {
 	t.Helper()
 	listener, err := Listen("unix", path)
@@ -101,7 +101,7 @@ func TestHealthIsForLoadBalancers(t *testing.T) {
 	}
 }
 
-// Monitoring systems keep connections for their next call, if they may.
+// Monitoring systems keep connections open between scrapes if the server allows it.
 func TestCallersThatPauseLeaveRoomForOthers(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	serve(t, path)
@@ -119,7 +119,7 @@ func TestCallersThatPauseLeaveRoomForOthers(t *testing.T) {
 	}
 }
 
-// Whoever comes beyond the limit is closed at once, and room is made by whoever goes.
+// A connection beyond the limit is closed immediately. Closing a connection frees its slot.
 func TestConnectionsAreBounded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	client := serve(t, path)
@@ -159,7 +159,7 @@ func TestOnlyStaleSocketIsReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	left.SetUnlinkOnClose(false) // as after a kill
+	left.SetUnlinkOnClose(false) // leaves a stale socket, as a kill does
 	left.Close()
 	serve(t, taken)
 	if err := os.WriteFile(file, []byte("x"), 0o600); err != nil {

@@ -7,17 +7,16 @@ import (
 	"github.com/secgossip/secgossip/internal/pattern"
 )
 
-// SplitWords returns the entries of a list of words, such as addresses, that was typed as one
-// text: words hold neither blanks nor commas.
+// SplitWords splits a list of words, such as addresses, at commas, semicolons and whitespace.
 func SplitWords(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) || isBlank(r) })
 }
 
-// pathSeparatorPattern matches what parts two absolute paths that were typed as one text. A comma and
-// blanks can be in a path, but not in front of another absolute one.
+// pathSeparatorPattern matches a comma, semicolon or newline that is followed by an absolute path. Other
+// commas and spaces are part of a path.
 var pathSeparatorPattern = pattern.New(`\s*[,;]\s*/|\n\s*/`)
 
-// SplitPaths returns the entries of a list of paths that was typed as one text.
+// SplitPaths splits a text that contains several absolute paths.
 func SplitPaths(text string) (paths []string) {
 	text = Trim(text)
 	for text != "" {
@@ -30,7 +29,7 @@ func SplitPaths(text string) (paths []string) {
 	return paths
 }
 
-// Nearest returns the known word that was probably meant by another, or nothing.
+// Nearest returns the known word that is closest to a misspelled word, or "" if no word is close enough.
 func Nearest(word string, known []string) (nearest string) {
 	least := min((len(word)+2)/3, len(word)-1)
 	for _, candidate := range known {
@@ -41,8 +40,8 @@ func Nearest(word string, known []string) (nearest string) {
 	return nearest
 }
 
-// editDistance counts the letters to insert, delete, replace or exchange with their neighbour to make b
-// of a.
+// editDistance returns the number of insertions, deletions, substitutions and adjacent transpositions that
+// turn a into b.
 func editDistance(a, b string) int {
 	var before, last []int
 	row := make([]int, len(b)+1)

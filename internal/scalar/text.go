@@ -9,17 +9,17 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// isBlank reports whether a character shows nothing: blanks of all kinds, and the invisible
-// characters that web pages and word processors add to text.
+// isBlank reports whether r is whitespace, or an invisible character that web pages and word processors add
+// to text.
 func isBlank(r rune) bool {
 	return unicode.IsSpace(r) || r == '\u200b' || r == '\u2060' || r == '\ufeff' || r == '\u00ad'
 }
 
-// Trim removes blanks of all kinds from both ends of a text.
+// Trim removes whitespace and invisible characters from both ends of text.
 func Trim(text string) string { return strings.TrimFunc(text, isBlank) }
 
-// TrimInvisible is Trim for a text in quotes, whose ordinary spaces are meant. It removes the blanks at
-// an end if an invisible or no-break one is among them.
+// TrimInvisible is like Trim for a quoted text, in which ordinary spaces are intentional. It trims an end
+// only if the whitespace there includes a non-ASCII character, such as a no-break space.
 func TrimInvisible(text string) string {
 	odd := func(r rune) bool { return isBlank(r) && r > '~' }
 	if rest := strings.TrimLeftFunc(text, isBlank); strings.ContainsFunc(text[:len(text)-len(rest)], odd) {
@@ -31,18 +31,19 @@ func TrimInvisible(text string) string {
 	return text
 }
 
-// Compose returns text in the normal form NFC. Some systems type é as one character, others as
-// e and an accent, and both look the same.
+// Compose returns text in Unicode normal form NFC. Some systems encode é as one code point and others as
+// two, which look the same.
 func Compose(text string) string { return norm.NFC.String(text) }
 
-// The quotes of word processors. Languages use them in different pairs, and » also opens.
+// Typographic quotes, as word processors insert them. Languages pair them differently, so each may open or
+// close a text.
 const (
 	doubleQuotes = "“”„‟«»"
 	singleQuotes = "‘’‚‛"
 )
 
-// Unquote returns a text that was typed without plain quotes. Blanks around the text do not
-// count. Quotes of a word processor do not either if they are around the whole text.
+// Unquote trims text and removes typographic quotes that enclose the whole text. It returns an error if an
+// opening typographic quote is not closed.
 func Unquote(text string) (string, error) {
 	text = Trim(text)
 	first, size := utf8.DecodeRuneInString(text)
@@ -54,20 +55,20 @@ func Unquote(text string) (string, error) {
 		switch next := strings.IndexAny(rest, quotes); {
 		case next >= 0 && utf8.RuneCountInString(rest[next:]) == 1:
 			return Trim(rest[:next]), nil
-		case next < 0 && first != '’': // an apostrophe, as in ’90s
+		case next < 0 && first != '’': // ’ may be an apostrophe, as in ’90s
 			return "", fmt.Errorf("%.64q: it begins with a quote of a word processor, and has no other; type a plain quote \" at both ends", text)
 		}
 	}
 	return text, nil
 }
 
-// ParseText is Unquote and Compose, for texts that are compared with others.
+// ParseText applies Unquote and Compose, so that texts that look the same compare equal.
 func ParseText(text string) (string, error) {
 	text, err := Unquote(text)
 	return Compose(text), err
 }
 
-// ParsePair reads NAME=VALUE.
+// ParsePair parses NAME=VALUE.
 func ParsePair(text string) (name, value string, err error) {
 	if text, err = ParseText(text); err != nil {
 		return "", "", err

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// ParsePast reads a point in time. It accepts a date, a date with a time, and a duration before now such as 24h. A date
-// means its start. A text without a zone is in UTC.
+// ParsePast parses a point in time. It accepts a date, a date with a time, or a duration before now such as
+// 24h. A date means the start of that day. The default time zone is UTC.
 func ParsePast(text string, now time.Time) (time.Time, error) {
 	text = Trim(text)
 	if ago, err := ParseDuration(strings.TrimSuffix(text, " ago")); err == nil {

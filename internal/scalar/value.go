@@ -1,9 +1,8 @@
-// Package scalar reads single values as people type them: times, sizes, numbers, yes and no,
-// names of choices, and lists. Settings and flags go through it alike, so a value means the same in
-// both.
+// Package scalar parses values as users type them: durations, sizes, numbers, booleans, choices and lists.
+// Settings files and flags both use these functions, so a value means the same in both.
 //
-// A text that can have only one meaning is accepted in any spelling. A text that can have
-// several, such as 256MB, is refused, and the error names an exact spelling.
+// Unambiguous input is accepted in any spelling. Ambiguous input, such as 256MB, is rejected with an error
+// that suggests an exact spelling.
 package scalar
 
 import (
@@ -19,8 +18,8 @@ import (
 
 var durationPartPattern = pattern.New(`^\s*([0-9]+(?:\.[0-9]*)?|\.[0-9]+)\s*(\pL+)\s*`)
 
-// timeUnits has each unit in the spelling of package time, and how many of those it is. M is
-// missing, because it is a month to some programs and a minute to others.
+// timeUnits maps each accepted unit name to a multiple of a unit of package time. M is missing, because it
+// means months in some programs and minutes in others.
 var timeUnits = map[string]struct {
 	unit  string
 	count int64
@@ -34,8 +33,8 @@ var timeUnits = map[string]struct {
 	"w": {"h", 7 * 24}, "wk": {"h", 7 * 24}, "week": {"h", 7 * 24}, "weeks": {"h", 7 * 24},
 }
 
-// ParseDuration reads what time.ParseDuration reads, with the same result. It also reads days,
-// weeks, the names of units, and blanks: 3d, 5min, 1 hour 30 minutes.
+// ParseDuration parses a superset of the syntax of time.ParseDuration. It also accepts days, weeks, unit
+// names and spaces, as in 3d, 5min and "1 hour 30 minutes".
 func ParseDuration(text string) (time.Duration, error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
@@ -68,7 +67,7 @@ func ParseDuration(text string) (time.Duration, error) {
 	return sum, nil
 }
 
-// FormatDuration writes a time as people do: 1h and 90 days, not 1h0m0s and 2160h0m0s.
+// FormatDuration formats d for users, for example "1h" and "90 days" instead of 1h0m0s and 2160h0m0s.
 func FormatDuration(d time.Duration) string {
 	const day = 24 * time.Hour
 	if d%day == 0 && d >= 2*day {
@@ -86,14 +85,14 @@ func FormatDuration(d time.Duration) string {
 
 var sizePattern = pattern.New(`^([0-9]+(?:\.[0-9]+)?)\s*([a-zA-Z]+)$`)
 
-// sizeUnits has the power of 1024 of each unit. KB, MB and GB are missing, because some programs
-// count 1000 in them and others 1024.
+// sizeUnits maps each unit to its power of 1024. KB, MB and GB are missing, because some programs treat them
+// as powers of 1000.
 var sizeUnits = map[string]int{
 	"b": 0, "byte": 0, "bytes": 0,
 	"k": 1, "ki": 1, "kib": 1, "m": 2, "mi": 2, "mib": 2, "g": 3, "gi": 3, "gib": 3,
 }
 
-// ParseSize reads a number of bytes with its unit: 256MiB, 256M and 256 mib are the same.
+// ParseSize parses a size with a unit and returns it in bytes. 256MiB, 256M and "256 mib" are equal.
 func ParseSize(text string) (uint64, error) {
 	part := sizePattern().FindStringSubmatch(Trim(text))
 	if part == nil {
@@ -108,15 +107,15 @@ func ParseSize(text string) (uint64, error) {
 	}
 	number, err := strconv.ParseFloat(part[1], 64)
 	number = math.Ldexp(number, 10*power)
-	// A float64 holds each whole number up to 2^53, which is 8 PiB.
+	// A float64 represents all integers up to 2^53 (8 PiB) exactly.
 	if err != nil || number < 1 || number > 1<<53 {
 		return 0, fmt.Errorf("%.64q: want at least one byte, and less than 8388608GiB", text)
 	}
 	return uint64(number), nil
 }
 
-// ParseNumber reads a whole number from 0 up. A leading zero has no meaning: 010 is ten.
-// Other bases need their prefix, as in 0x10.
+// ParseNumber parses a non-negative integer. A leading zero does not mean octal, so 010 is ten. Other bases
+// need a prefix, as in 0x10.
 func ParseNumber(text string) (int, error) {
 	plain := strings.ReplaceAll(strings.TrimPrefix(Trim(text), "+"), "_", "")
 	n, err := strconv.ParseUint(plain, 10, 31)
@@ -124,7 +123,8 @@ func ParseNumber(text string) (int, error) {
 		n, err = strconv.ParseUint(plain, 0, 31)
 	}
 	if err != nil {
-		// YAML and JSON also write whole numbers as 5.0 and 1e3. In 1.000 the point may part thousands.
+		// YAML and JSON may write integers as 5.0 or 1e3. Reject 1.000, in which the point may be a thousands
+		// separator.
 		f, notFloat := strconv.ParseFloat(plain, 64)
 		if notFloat != nil || f < 0 || f > math.MaxInt32 || f != math.Trunc(f) || strings.Contains(plain, ".000") {
 			return 0, fmt.Errorf("%.64q: want a whole number, such as 10", text)
@@ -139,7 +139,7 @@ var yesWords = map[string]bool{
 	"no": false, "false": false, "off": false, "n": false, "f": false, "0": false,
 }
 
-// ParseYes reads yes or no, or another pair of such words.
+// ParseYes parses a boolean such as yes/no, true/false, on/off or 1/0, ignoring case.
 func ParseYes(text string) (bool, error) {
 	yes, ok := yesWords[strings.ToLower(Trim(text))]
 	if !ok {
@@ -148,7 +148,7 @@ func ParseYes(text string) (bool, error) {
 	return yes, nil
 }
 
-// ParseChoice returns the word that a text names, in any case, and with _ or - in it.
+// ParseChoice returns the element of words that matches text. It ignores case and treats _ as -.
 func ParseChoice(text string, words ...string) (string, error) {
 	if word := Fold(text); slices.Contains(words, word) {
 		return word, nil
@@ -157,5 +157,5 @@ func ParseChoice(text string, words ...string) (string, error) {
 	return "", fmt.Errorf("%.64q: use %s or %s", text, strings.Join(words[:last], ", "), words[last])
 }
 
-// Fold returns a name in the spelling of our settings: lower case, with hyphens.
+// Fold normalizes a name to the spelling of the settings: trimmed, lower case, and with - instead of _.
 func Fold(name string) string { return strings.ReplaceAll(strings.ToLower(Trim(name)), "_", "-") }

@@ -185,7 +185,7 @@ func TestNearestWordIsTheOneThatWasMeant(t *testing.T) {
 	}
 }
 
-// No text makes a parser panic, and what ParseText returns is read as itself.
+// No input makes a parser panic, and ParseText is idempotent.
 func FuzzValuesOfAnyText(f *testing.F) {
 	for _, seed := range []string{"3d", "1.5GiB", "“a”", "‘", "a = b", "/a, /b", "e\u0301", "\xff", "1e3", "««a»»"} {
 		f.Add(seed)

@@ -14,24 +14,24 @@ import (
 	"github.com/secgossip/secgossip/internal/home"
 )
 
-// Files are the settings files of an agent. They are read at the start and at every reload.
+// Files reads and merges the settings files of an agent, at startup and at every reload.
 type Files struct {
-	paths []string  // files and folders, in the order in which they are merged
-	home  home.Home // that they are the default of: none need exist. Empty if they were named
+	paths []string  // files and folders in merge order
+	home  home.Home // set if paths are this home's defaults, which may be missing
 
-	hadSettings map[string]bool // the files that had settings when they were last read, by their names for file.known
+	hadSettings map[string]bool // whether each file contained settings at the last read, by file.key
 }
 
-// Limits of the files together. People have a few small ones; without an end, a script that
-// writes a new file at each boot would fill the memory of an agent.
+// maxFiles limits the files in one folder, and maxContent limits the size of all files. Otherwise a script
+// that adds a file at each boot could exhaust the agent's memory.
 const (
 	maxFiles   = 1000
 	maxContent = 4 << 20 // in bytes
 )
 
-// NewFiles returns the files at paths, of which some may be folders: as in Serf, each file
-// in one counts, by its name. Without paths it is config.yaml and config.d of the home, which
-// need not exist.
+// NewFiles returns a reader for the given files and folders. As in Serf, the settings files in a folder are
+// merged in name order. If paths is empty, it reads config.yaml and config.d of the home, which may be
+// missing.
 func NewFiles(at home.Home, paths []string) *Files {
 	if len(paths) == 0 {
 		return &Files{paths: []string{at.Config(), at.ConfigDir()}, home: at}
@@ -39,7 +39,7 @@ func NewFiles(at home.Home, paths []string) *Files {
 	return &Files{paths: paths}
 }
 
-// Read reads the files for the start of an agent.
+// Read reads and merges the files at startup.
 func (f *Files) Read() (Settings, error) {
 	all, err := f.contents()
 	if err != nil {
@@ -48,16 +48,16 @@ func (f *Files) Read() (Settings, error) {
 	return f.merge(all)
 }
 
-// Somebody may be writing a file while it is read again. Its content counts once it has not
-// changed for settleTime.
+// A file may be in the middle of a write during a reload. Reread accepts the content only after it has been
+// unchanged for stableTime.
 const (
 	stableTime      = 100 * time.Millisecond
 	maxStableChecks = 20
 )
 
-// Reread reads the files for a reload. Half a file may be valid YAML, but lack the handlers
-// of the other half. A file that keeps changing or has become empty is therefore an error,
-// and the old settings stay in use. So is one that is gone, unless it was in a folder.
+// Reread reads and merges the files for a reload. A partly written file may be valid YAML but lack some
+// handlers. Reread therefore returns an error if a file keeps changing, has become empty or is missing.
+// Removing a file from a folder is allowed.
 func (f *Files) Reread() (Settings, error) {
 	if err := f.CheckNames(); err != nil {
 		return Settings{}, err
@@ -87,10 +87,10 @@ func (f *Files) mergeUnchanged(all []file) (Settings, error) {
 	return f.merge(all)
 }
 
-// file is a settings file as it was read.
+// file holds the content of a settings file.
 type file struct {
 	path    string
-	key     string // path, or for the settings file of a home its usual path
+	key     string // same as path, but always config.yaml for the home's main file
 	content []byte
 }
 
@@ -128,7 +128,7 @@ func (f *Files) contents() (all []file, err error) {
 	return all, nil
 }
 
-// filesIn returns the settings files in a folder, by name.
+// filesIn returns the paths of the settings files in a folder, sorted by name.
 func filesIn(folder string) (files []string, err error) {
 	entries, err := os.ReadDir(folder)
 	for _, entry := range entries {
@@ -142,7 +142,7 @@ func filesIn(folder string) (files []string, err error) {
 	return files, err
 }
 
-// merge reads the settings of all files. Mistakes in several are reported together.
+// merge parses and merges all files. It reports the mistakes of several files in one error.
 func (f *Files) merge(all []file) (Settings, error) {
 	var merged Settings
 	said := make(map[string]bool)
@@ -170,5 +170,5 @@ func (f *Files) merge(all []file) (Settings, error) {
 	return merged, nil
 }
 
-// readHomeSettings returns the settings in the files of a home.
+// readHomeSettings reads the default settings files of a home.
 func readHomeSettings(at home.Home) (Settings, error) { return NewFiles(at, nil).Read() }

@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/home"
 )
 
-// Half a settings file never takes handlers away.
+// A reload during a write must not remove handlers.
 func TestHalfWrittenSettingsAreNotUsed(t *testing.T) {
 	const whole = "handlers:\n- {name: one, run: a}\n- {name: two, run: b}\n"
 	const half = "handlers:\n- {name: one, run: a}\n"
@@ -23,7 +23,7 @@ func TestHalfWrittenSettingsAreNotUsed(t *testing.T) {
 	}
 	for what, test := range map[string]struct {
 		change func()
-		want   int // handlers; 0: it is refused
+		want   int // expected handlers; 0 for an error, -1 for success without handlers
 	}{
 		"as it was":         {func() {}, 2},
 		"fewer":             {func() { write(half) }, 1},
@@ -59,7 +59,7 @@ func TestHalfWrittenSettingsAreNotUsed(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				test.change()
 				settings, err := f.Reread()
-				time.Sleep(time.Minute) // whoever writes has ended by then
+				time.Sleep(time.Minute) // lets the writer finish
 				if refused := err != nil; refused != (test.want == 0) || !refused && len(settings.Handlers) != max(0, test.want) {
 					t.Errorf("got %d handlers and %v, want %d", len(settings.Handlers), err, test.want)
 				}
@@ -68,7 +68,7 @@ func TestHalfWrittenSettingsAreNotUsed(t *testing.T) {
 	}
 }
 
-// A file that says nothing at the start may go on saying nothing.
+// A file that is missing or empty at startup may still be so at a reload.
 func TestInitiallyEmptySettingsMayStayEmpty(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -89,7 +89,7 @@ func TestInitiallyEmptySettingsMayStayEmpty(t *testing.T) {
 	}
 }
 
-// Packages add a handler by adding a file, and take it out with that.
+// A package can add or remove a handler by adding or removing a file.
 func TestFilesOfAFolderAreMergedAsInSerf(t *testing.T) {
 	at := home.Home(t.TempDir())
 	write := func(name, content string) {

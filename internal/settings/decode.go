@@ -13,26 +13,26 @@ import (
 	"github.com/secgossip/secgossip/internal/serf/config"
 )
 
-// maxEntries bounds the keys and list items of a settings file: 1,024 handlers, the most that an
-// agent takes, have 40,000 if each has all settings. Aliases count each time, so a small file
-// cannot expand to a large one.
+// maxEntries limits the keys and list items of a settings file. The maximum of 1,024 handlers with all their
+// settings needs 40,000. Each use of a YAML alias counts again, so that a small file cannot expand without
+// limit.
 const maxEntries = 50_000
 
-// decoder converts the nodes of a settings file to Settings. It visits each node once and notes all
-// mistakes, so time and memory grow with the file alone.
+// decoder converts the YAML nodes of a settings file to Settings, and collects all mistakes. Its time and
+// memory are linear in the size of the file.
 type decoder struct {
 	mistakes    []mistake
 	entries     int
-	size        int  // of all texts, in bytes
-	isOverLimit bool // a limit was reached
+	size        int  // total size of the decoded strings in bytes
+	isOverLimit bool // maxEntries or maxFile was exceeded
 }
 
 func (d *decoder) noteMistake(node *yaml.Node, format string, args ...any) {
 	d.mistakes = append(d.mistakes, mistake{node.Line, fmt.Sprintf(format, args...)})
 }
 
-// countText reports whether another entry with a text of this size is allowed. Without aliases, the texts
-// of a file are no larger than the file.
+// countText counts an entry of the given size and reports whether the limits still hold. Only aliases can
+// make the total size exceed the file size.
 func (d *decoder) countText(node *yaml.Node, size int) bool {
 	if d.isOverLimit {
 		return false
@@ -45,14 +45,14 @@ func (d *decoder) countText(node *yaml.Node, size int) bool {
 	return !d.isOverLimit
 }
 
-// pair is a key with its value.
+// pair is a key and its value in a YAML mapping.
 type pair struct{ key, value *yaml.Node }
 
-// maxMergeDepth bounds how deep << may refer to mappings with << themselves.
+// maxMergeDepth limits the nesting of YAML merge keys (<<).
 const maxMergeDepth = 8
 
-// mappingPairs returns the keys and values of a mapping. A key that was set twice is a mistake. Keys
-// of other mappings, which << names, count where the mapping does not have them itself.
+// mappingPairs returns the keys and values of a mapping, with the keys normalized by spelled. It records
+// duplicate keys as mistakes. A merge key (<<) adds only keys that the mapping does not define itself.
 func (d *decoder) mappingPairs(node *yaml.Node, spelled func(string) string, depth int) (all []pair) {
 	lines := make(map[string]int)
 	var below []*yaml.Node
@@ -103,21 +103,21 @@ func (d *decoder) mappingPairs(node *yaml.Node, spelled func(string) string, dep
 	return all
 }
 
-// missingSpacePattern matches a key and a value that YAML takes for one text.
+// missingSpacePattern matches "key:value" without a space, which YAML parses as a single string.
 var missingSpacePattern = pattern.New(`^([^:\s]+):[\s\x{a0}]*(\S.*)$`)
 
-// resolveAlias returns the node that an alias stands for.
+// resolveAlias returns the node that an alias refers to, or node itself if it is not an alias.
 func resolveAlias(node *yaml.Node) *yaml.Node {
 	if node.Kind == yaml.AliasNode {
-		return node.Alias // never an alias itself
+		return node.Alias // an alias never refers to another alias
 	}
 	return node
 }
 
 func isNull(node *yaml.Node) bool { return node.Kind == yaml.ScalarNode && node.ShortTag() == "!!null" }
 
-// scalarText returns the text of a scalar. The end of a block of lines belongs to the block, not to the
-// text.
+// scalarText returns the string value of a scalar. It removes the trailing newlines of a block scalar, and
+// typographic quotes around a plain scalar.
 func (d *decoder) scalarText(node *yaml.Node) string {
 	text := node.Value
 	switch {
@@ -141,14 +141,14 @@ func (d *decoder) scalarText(node *yaml.Node) string {
 	return text
 }
 
-// decodeSettings converts the mapping of a whole file.
+// decodeSettings decodes the top-level mapping of a file.
 func (d *decoder) decodeSettings(node *yaml.Node) (s Settings) {
 	d.decodeStruct(node, reflect.ValueOf(&s).Elem(), "settings, KEY: VALUE", func(key string) { s.Reset = append(s.Reset, key) })
 	return s
 }
 
-// decodeStruct converts a mapping to the struct whose fields have its keys. It calls reset with each key
-// that was set to what counts as no value.
+// decodeStruct decodes a mapping into a struct, using the yaml tags of the fields. wanted describes the
+// expected content for errors. decodeStruct calls reset for each key that is explicitly set to a zero value.
 func (d *decoder) decodeStruct(node *yaml.Node, into reflect.Value, wanted string, reset func(key string)) {
 	if isNull(node) {
 		return
@@ -176,7 +176,7 @@ func (d *decoder) decodeStruct(node *yaml.Node, into reflect.Value, wanted strin
 			// A template with an unset variable must not make a handler run for all events.
 			addLocations(places, key, p)
 			into.Field(i).Set(reflect.ValueOf([]string{}))
-		case isNull(p.value): // as if the key were not there
+		case isNull(p.value): // a null value is treated like a missing key
 		default:
 			field := into.Field(i)
 			addLocations(places, key, p)
@@ -188,7 +188,7 @@ func (d *decoder) decodeStruct(node *yaml.Node, into reflect.Value, wanted strin
 	}
 }
 
-// addLocations notes the lines of a setting and of the texts in its list.
+// addLocations records the line numbers of a setting and of the items in its list.
 func addLocations(places Locations, key string, p pair) {
 	places[key] = fmt.Sprintf("line %d", p.key.Line)
 	if p.value.Kind != yaml.SequenceNode {
@@ -201,7 +201,7 @@ func addLocations(places Locations, key string, p pair) {
 	}
 }
 
-// unknownKeyHint says what an unknown key may stand for.
+// unknownKeyHint returns a suggestion to append to the error about an unknown key, or "".
 func unknownKeyHint(key string, keys []string) string {
 	if strings.HasPrefix(key, "//") {
 		return "; a comment begins with #, not with //"
@@ -215,7 +215,7 @@ func unknownKeyHint(key string, keys []string) string {
 	return ""
 }
 
-// decodeValue converts the value of a key to the type of its field.
+// decodeValue decodes the value of key into a field, according to the field's type.
 func (d *decoder) decodeValue(node *yaml.Node, into reflect.Value, key string) {
 	isScalar := node.Kind == yaml.ScalarNode
 	switch list := into.Addr().Interface().(type) {
@@ -256,7 +256,7 @@ func (d *decoder) decodeValue(node *yaml.Node, into reflect.Value, key string) {
 	}
 }
 
-// decodeHandlers converts the list of handlers. One handler needs no list.
+// decodeHandlers decodes the list of handlers. It also accepts a single mapping as one handler.
 func (d *decoder) decodeHandlers(node *yaml.Node, into *[]HandlerSettings) {
 	items := node.Content
 	switch {
@@ -280,7 +280,7 @@ func (d *decoder) decodeHandlers(node *yaml.Node, into *[]HandlerSettings) {
 	}
 }
 
-// decodeList converts a list of texts. One text is a list of one.
+// decodeList decodes a list of strings. It also accepts a single string.
 func (d *decoder) decodeList(node *yaml.Node) []string {
 	if node.Kind == yaml.ScalarNode {
 		return []string{d.scalarText(node)}
@@ -308,7 +308,8 @@ func (d *decoder) decodeList(node *yaml.Node) []string {
 	return list
 }
 
-// decodeTable converts texts by their names. It also takes NAME=VALUE, as flags have it.
+// decodeTable decodes a map of strings. For tags it also accepts a list of NAME=VALUE, as on the command
+// line.
 func (d *decoder) decodeTable(node *yaml.Node, key string) map[string]string {
 	table := make(map[string]string)
 	if node.Kind == yaml.MappingNode {
@@ -338,10 +339,10 @@ func (d *decoder) decodeTable(node *yaml.Node, key string) map[string]string {
 	return table
 }
 
-// valueLikeCommentPattern matches a comment that is more likely a value, such as #ops.
+// valueLikeCommentPattern matches a YAML comment that was probably meant as a value, such as #ops.
 var valueLikeCommentPattern = pattern.New(`^#[^\s#]`)
 
-// colonHint shows how a text such as role:web is written.
+// colonHint returns a suggestion with the correct spelling for a text such as "role:web", or "".
 func colonHint(text string) string {
 	if slip := missingSpacePattern().FindStringSubmatch(text); slip != nil {
 		return fmt.Sprintf("; write `%s: %s`", slip[1], slip[2])
@@ -349,7 +350,7 @@ func colonHint(text string) string {
 	return ""
 }
 
-// nodeKindName names what a node is.
+// nodeKindName describes the type of a YAML node for an error message.
 func nodeKindName(node *yaml.Node) string {
 	switch {
 	case node.Kind == yaml.SequenceNode:
@@ -364,7 +365,7 @@ func nodeKindName(node *yaml.Node) string {
 	return "one value (" + strings.TrimPrefix(node.ShortTag(), "!!") + ")"
 }
 
-// keysOf returns the keys of a struct of settings, by the numbers of its fields.
+// keysOf returns the yaml tags of a struct type, in field order.
 func keysOf(of reflect.Type) (keys []string) {
 	for i := range of.NumField() {
 		keys = append(keys, of.Field(i).Tag.Get("yaml"))

@@ -21,11 +21,11 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// maxFile bounds the settings file, in bytes.
+// maxFile limits the size of one settings file in bytes.
 const maxFile = 1 << 20
 
-// ReadTrusted reads a settings file, of ours or of Serf's. It decides which programs run, so
-// other users must not be able to change it: see home.OpenTrusted.
+// ReadTrusted reads a secgossip or Serf settings file. It fails if other users could change the file, because
+// the settings decide which programs run. See home.OpenTrusted.
 func ReadTrusted(path string) ([]byte, error) {
 	file, err := home.OpenTrusted(path)
 	if err != nil {
@@ -35,8 +35,7 @@ func ReadTrusted(path string) ([]byte, error) {
 	return readText(file)
 }
 
-// ReadAny reads a settings file that other users may be able to change, as ReadTrusted does
-// others. No agent may use what it returns.
+// ReadAny is like ReadTrusted, but does not check permissions. An agent must not run with the result.
 func ReadAny(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -61,19 +60,19 @@ func readText(file *os.File) ([]byte, error) {
 	return text, nil
 }
 
-// onlyCommentsPattern matches a file without settings, which package yaml refuses.
+// onlyCommentsPattern matches a file with only comments and whitespace, which package yaml rejects.
 var onlyCommentsPattern = pattern.New(`^(\s*(#.*)?\n)*\s*(#.*)?$`)
 
-// Mistakes is the error of a settings file of which only a part could be read. With that
-// part, a check finds at once what else is wrong.
+// Mistakes is the error for settings that could be parsed only in part. It includes the valid part, so that a
+// check can report all other problems in the same run.
 type Mistakes struct {
-	Rest Settings // the valid part
+	Rest Settings // the settings that were parsed successfully
 	text string
 }
 
 func (m *Mistakes) Error() string { return m.text }
 
-// Hint returns the next step for a file that was written for Serf.
+// Hint suggests `secgossip import-serf` if the file contains keys of Serf.
 func (m *Mistakes) Hint() string {
 	if strings.Contains(m.text, config.HintPrefix) {
 		return "`secgossip import-serf FILE` translates settings of Serf"
@@ -81,8 +80,8 @@ func (m *Mistakes) Hint() string {
 	return ""
 }
 
-// parseSettings reads settings from YAML or JSON. It reports all unknown keys, repeated keys and values of
-// the wrong type, each with its line. An empty file has no settings.
+// parseSettings parses settings in YAML or JSON. It reports all unknown keys, duplicate keys and wrong types
+// with their line numbers. An empty file is valid.
 func parseSettings(content []byte) (Settings, error) {
 	if onlyCommentsPattern().Match(content) {
 		return Settings{}, nil
@@ -96,7 +95,7 @@ func parseSettings(content []byte) (Settings, error) {
 	if len(d.mistakes) == 0 {
 		return settings, nil
 	}
-	if root.Kind == yaml.ScalarNode { // not one key was found
+	if root.Kind == yaml.ScalarNode { // the file contains no key at all
 		if slips := findCommonTypos(content, len(content)); len(slips) > 0 {
 			return Settings{}, errors.New(formatMistakes(slips))
 		}
@@ -104,10 +103,11 @@ func parseSettings(content []byte) (Settings, error) {
 	return Settings{}, &Mistakes{settings, formatMistakes(append(findNoBreakSpaces(content), d.mistakes...))}
 }
 
-// codeFencePattern matches the lines that Markdown has around a file.
+// codeFencePattern matches Markdown code fences, which users copy together with an example.
 var codeFencePattern = pattern.New("(?m)^```.*$")
 
-// rootOf returns the node of a whole file.
+// rootOf parses a file and returns its root node. If the file is not valid YAML, it tries JSON, and then YAML
+// without Markdown fences.
 func rootOf(content []byte) (*yaml.Node, error) {
 	var document yaml.Node
 	err := yaml.Load(content, &document)
@@ -126,9 +126,9 @@ func rootOf(content []byte) (*yaml.Node, error) {
 	return nil, errors.New(formatMistakes(syntaxMistakes(content, err)))
 }
 
-// mistake is one thing wrong with a settings file.
+// mistake is a single error in a settings file.
 type mistake struct {
-	line int // 0: unknown
+	line int // 0 if unknown
 	what string
 }
 
@@ -139,11 +139,11 @@ func (m mistake) String() string {
 	return fmt.Sprintf("line %d: %s", m.line, m.what)
 }
 
-// maxMistakes bounds how many mistakes an error lists. More fit on no screen, and a script that
-// runs at every boot can repeat one thousands of times.
+// maxMistakes limits the mistakes that an error lists. More would not fit on a screen, and a boot script can
+// repeat a bad line thousands of times.
 const maxMistakes = 20
 
-// formatMistakes lists mistakes by their lines, each once.
+// formatMistakes returns one line per mistake, sorted by line number and without repetitions.
 func formatMistakes(mistakes []mistake) string {
 	slices.SortStableFunc(mistakes, func(a, b mistake) int { return a.line - b.line })
 	mistakes = slices.Compact(mistakes)
@@ -158,9 +158,8 @@ func formatMistakes(mistakes []mistake) string {
 	return strings.Join(lines, "\n")
 }
 
-// ConfigFor returns a settings file for a new home, with the addresses at which others
-// reach the node, those it joins by, where it listens for clients, its profile and its
-// handlers. It is empty if all of them are, and has no other of the settings.
+// ConfigFor returns the config.yaml for a new home. It validates and includes only advertise, retry-join,
+// rpc-addr, profile and event-handler. It returns nil if all of these are empty.
 func ConfigFor(s Settings) ([]byte, error) {
 	advertise, retryJoin, rpcAddr := s.Advertise, s.RetryJoin, s.RPCAddr
 	if len(advertise) == 0 && len(retryJoin) == 0 && rpcAddr == "" && s.Profile == "" && len(s.EventHandlers) == 0 {
@@ -187,7 +186,8 @@ func ConfigFor(s Settings) ([]byte, error) {
 		}
 	}
 	for _, place := range retryJoin {
-		// The issuer of an identity must not choose what another host runs.
+		// Reject providers, because the issuer of an identity must not choose which programs another host
+		// runs.
 		if _, _, ok := discover.Provider(place); ok {
 			return nil, fmt.Errorf("%.64q: %w", place, discover.ErrNoPrograms)
 		}
@@ -201,14 +201,14 @@ func ConfigFor(s Settings) ([]byte, error) {
 	}{advertise, retryJoin, rpcAddr, s.Profile, s.EventHandlers})
 }
 
-// Advertised returns the addresses that the settings of a home advertise.
+// Advertised returns the advertise setting of a home.
 func Advertised(at home.Home) ([]string, error) {
 	settings, err := readHomeSettings(at)
 	return settings.Advertise, err
 }
 
-// RPCAddrOf returns the address at which clients on this host reach the agent of a home,
-// by its settings. It is empty if they name none or cannot be read.
+// RPCAddrOf returns the address at which local clients reach the agent of a home. It returns "" if rpc-addr
+// is not set or the settings cannot be read.
 func RPCAddrOf(at home.Home) string {
 	settings, err := readHomeSettings(at)
 	if err != nil || settings.RPCAddr == "" {
@@ -221,8 +221,8 @@ func RPCAddrOf(at home.Home) string {
 	return localAddress(addr)
 }
 
-// localAddress returns the address at which clients on this host reach an agent that listens at addr. The
-// host may have no IPv6, though [::] is in its settings.
+// localAddress returns the address at which local clients reach a listener on addr. For a wildcard it returns
+// 127.0.0.1, because a host that listens on [::] may have IPv6 disabled.
 func localAddress(addr netip.AddrPort) string {
 	if addr.Addr().IsUnspecified() {
 		addr = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), addr.Port())
@@ -230,14 +230,14 @@ func localAddress(addr netip.AddrPort) string {
 	return addr.String()
 }
 
-// UnlockOf returns what opens the node's encrypted files, by the settings of a home.
+// UnlockOf returns the unlock settings of a home, which name the secret that decrypts the node's keys.
 func UnlockOf(at home.Home) (home.Unlock, error) {
 	settings, err := readHomeSettings(at)
 	return settings.Unlock(), err
 }
 
-// StateDirOf returns the state directory of a home, by its settings. It ignores mistakes in other settings, because the
-// agent may have started before they were made.
+// StateDirOf returns the state directory that the settings of a home select. It ignores mistakes in other
+// settings, because the agent may have started before the mistakes were made.
 func StateDirOf(at home.Home) (home.StateDir, error) {
 	order, err := KeeperOrderOf(at)
 	return order.StateDir, err

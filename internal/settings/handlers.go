@@ -13,8 +13,8 @@ import (
 	"github.com/secgossip/secgossip/internal/scalar"
 )
 
-// HandlerSettings are those of one handler in a settings file. For what is left out, the
-// settings of all handlers apply.
+// HandlerSettings holds one entry of the handlers list in a settings file. Empty fields default to the global
+// handler settings.
 type HandlerSettings struct {
 	Name        string   `yaml:"name"`
 	On          []string `yaml:"on"`
@@ -40,11 +40,11 @@ type HandlerSettings struct {
 	Places Locations `yaml:"-" json:"-"`
 }
 
-// maxHandlerName bounds the name of a handler, in bytes, since tables show it.
+// maxHandlerName limits the length of a handler name in bytes, because tables show the name.
 const maxHandlerName = 64
 
-// toSpec checks and converts the settings of a handler, which may name some of these actions. It
-// returns all problems, in which the handler is called what.
+// toSpec validates the settings of a handler and converts them to a handler.Spec. actions contains the
+// actions that the handler may refer to. toSpec returns all problems, each prefixed with what.
 func (s HandlerSettings) toSpec(what string, actions map[string]string) (handler.Spec, []error) {
 	spec := handler.Spec{Name: s.Name, Program: s.Run}
 	own := handler.Settings{
@@ -147,7 +147,8 @@ func (s Settings) CheckFilters() error {
 	return errors.Join(problems...)
 }
 
-// parseOptional reads a setting that may be left out, which stands for the default.
+// parseOptional parses text with read. For an empty text it returns the zero value, which selects the
+// default.
 func parseOptional[T any](text string, read func(string) (T, error)) (got T, err error) {
 	if text == "" {
 		return got, nil
@@ -155,7 +156,7 @@ func parseOptional[T any](text string, read func(string) (T, error)) (got T, err
 	return read(text)
 }
 
-// parseCount reads a number of 1 or more.
+// parseCount parses a positive integer.
 func parseCount(s string) (int, error) {
 	n, err := scalar.ParseNumber(s)
 	if err == nil && n == 0 {
@@ -164,7 +165,7 @@ func parseCount(s string) (int, error) {
 	return n, err
 }
 
-// ForHandlers returns the settings that apply to handlers without their own.
+// ForHandlers returns the default settings for all handlers.
 func (s Settings) ForHandlers(timeout time.Duration) handler.Settings {
 	return handler.Settings{
 		User:     s.HandlerUser,
@@ -174,7 +175,7 @@ func (s Settings) ForHandlers(timeout time.Duration) handler.Settings {
 	}
 }
 
-// HandlersText returns the number of handlers and who runs them, for the banner.
+// HandlersText describes the number of handlers, their user and their sandbox, for the banner.
 func (s Settings) HandlersText(plan Plan) string {
 	user := "the agent's own user"
 	if os.Geteuid() == 0 {

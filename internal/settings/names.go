@@ -12,33 +12,33 @@ import (
 	"github.com/secgossip/secgossip/internal/scalar"
 )
 
-// settingsExtensions are those of the names of settings files, in any case.
+// settingsExtensions lists the extensions of settings files. They are matched case-insensitively.
 var settingsExtensions = []string{".yaml", ".yml", ".json"}
 
-// isSettingsFile reports whether a file in a folder of settings counts, by its name. Hidden files
-// do not: macOS writes ._x.yaml beside x.yaml.
+// isSettingsFile reports whether a file with this name in a settings folder is read. Hidden files are not
+// read, because macOS creates ._x.yaml next to x.yaml.
 func isSettingsFile(name string) bool {
 	return !isIgnoredName(name) && slices.Contains(settingsExtensions, strings.ToLower(filepath.Ext(name)))
 }
 
-// isIgnoredName reports whether a name is one that editors, package managers and people give to a file that
-// is not to count.
+// isIgnoredName reports whether name looks like a hidden, backup, disabled or example file, such as editors
+// and package managers create.
 func isIgnoredName(name string) bool {
 	name = strings.ToLower(name)
 	ending := filepath.Ext(name)
 	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, "#") || strings.HasSuffix(name, "~") ||
 		slices.Contains(strings.Fields(".bak .backup .old .orig .save .off .disabled .example .sample .template .dist .new .tmp .swp .md"), ending) ||
 		strings.Contains(ending, "-") || strings.HasPrefix(ending, ".rpm") || strings.HasPrefix(ending, ".pac") ||
-		ending != ".txt" && slices.Contains(settingsExtensions, filepath.Ext(strings.TrimSuffix(name, ending))) // x.yaml.1
+		ending != ".txt" && slices.Contains(settingsExtensions, filepath.Ext(strings.TrimSuffix(name, ending))) // for example x.yaml.1
 }
 
-// ConfigOf returns the settings file of a home: config.yaml, or if there is none, a file
-// whose name is another spelling of that.
+// ConfigOf returns the path of a home's main settings file. That is config.yaml or, if it is missing, a
+// variant such as config.yml or config.json.
 func ConfigOf(at home.Home) string {
 	if _, err := os.Lstat(at.Config()); err == nil {
 		return at.Config()
 	}
-	entries, _ := os.ReadDir(string(at)) // a home that cannot be read has no settings to find
+	entries, _ := os.ReadDir(string(at)) // an unreadable home falls back to config.yaml
 	for _, entry := range entries {
 		if isSettingsFile(entry.Name()) && isConfig(entry.Name()) && !entry.IsDir() {
 			return filepath.Join(string(at), entry.Name())
@@ -47,17 +47,17 @@ func ConfigOf(at home.Home) string {
 	return at.Config()
 }
 
-// isConfig reports whether a file in a home has the name of the settings file, but for its ending.
+// isConfig reports whether name is "config" without its extensions, ignoring case.
 func isConfig(name string) bool {
 	name, _, _ = strings.Cut(scalar.Fold(name), ".")
 	return name == "config"
 }
 
-// CheckNames reports files that hold settings and are not read, because of their names.
+// CheckNames returns an error for each file that contains settings but is not read because of its name.
 func (f *Files) CheckNames() error {
 	var problems []error
 	look := func(folder string, ignored func(name string) bool) {
-		entries, _ := os.ReadDir(folder) // Read reports a folder that cannot be read
+		entries, _ := os.ReadDir(folder) // Read reports unreadable folders
 		for _, entry := range entries[:min(len(entries), maxFiles)] {
 			name, path := entry.Name(), filepath.Join(folder, entry.Name())
 			if entry.Type().IsRegular() && !isIgnoredName(name) && ignored(name) && containsSettings(path) {
@@ -77,7 +77,7 @@ func (f *Files) CheckNames() error {
 	return errors.Join(problems...)
 }
 
-// suggestName is a name by which a file in a folder is read.
+// suggestName returns a name under which an ignored file in folder would be read.
 func (f *Files) suggestName(folder, name string) string {
 	name = strings.TrimSuffix(name, filepath.Ext(name))
 	if !isSettingsFile(name) {
@@ -89,11 +89,11 @@ func (f *Files) suggestName(folder, name string) string {
 	return name
 }
 
-// containsSettings reports whether a file has a line that begins with the key of a setting.
+// containsSettings reports whether any line of the file begins with a known settings key.
 func containsSettings(path string) bool {
 	content, err := ReadAny(path)
 	if err != nil {
-		return false // too large, or no text
+		return false // unreadable, too large or not text
 	}
 	for line := range strings.Lines(string(content)) {
 		if part := settingLinePattern().FindStringSubmatch(line); part != nil && slices.Contains(topKeys, scalar.Fold(part[1])) {

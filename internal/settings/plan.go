@@ -24,28 +24,28 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// Plan holds the values of settings that were checked.
+// Plan holds the parsed and validated values of Settings.
 type Plan struct {
 	Bind      netip.AddrPort
-	IPv4First bool             // no address was named for Bind; see secgossip.Config
-	Advertise []netip.AddrPort // port 0: that of Bind
+	IPv4First bool             // bind has no host part; see secgossip.Config
+	Advertise []netip.AddrPort // port 0 means the port of Bind
 	RPC       netip.AddrPort
 	Profile   secgossip.Profile
 	Level     slog.Level
 	Handlers  []handler.Spec
-	Providers []string // the programs among the places to join by; both processes number them by this list
+	Providers []string // exec: targets of join and retry-join; both processes refer to them by index
 	Rotate    time.Duration
 	Timeout   time.Duration
 
 	RetryInterval    time.Duration
-	RetryMax         int // 0: for ever
+	RetryMax         int // 0 means no limit
 	ReconnectTimeout time.Duration
 	TombstoneTimeout time.Duration
 
-	MetricsNetwork, MetricsAddr string // empty: off
+	MetricsNetwork, MetricsAddr string // empty if metrics are off
 }
 
-// RunsAtOnce returns how many handlers and providers can run at the same time.
+// RunsAtOnce returns the maximum number of handler and provider processes that can run at the same time.
 func (p Plan) RunsAtOnce() (count int) {
 	count = len(p.Providers)
 	for _, spec := range p.Handlers {
@@ -54,18 +54,18 @@ func (p Plan) RunsAtOnce() (count int) {
 	return count
 }
 
-// RPCFromHere returns the address at which clients on this host reach the agent.
+// RPCFromHere returns the address at which local clients reach the agent.
 func (p Plan) RPCFromHere() string { return localAddress(p.RPC) }
 
-// Check reports every problem of the settings at once. It does not look at this host:
-// whether a handler exists or an address is free shows at the start.
+// Check returns all problems of the settings in one error. It does not inspect the host, so a missing program
+// or a port in use is detected only at startup.
 func (s Settings) Check() error {
 	_, err := s.Plan()
 	return err
 }
 
-// Plan checks and converts the settings. The error joins all problems; the plan then holds the
-// valid part.
+// Plan validates and parses the settings. The error joins all problems, and the plan then holds the valid
+// part.
 func (s Settings) Plan() (Plan, error) {
 	var p Plan
 	var problems []error
@@ -75,7 +75,7 @@ func (s Settings) Plan() (Plan, error) {
 		}
 	}
 	note := func(key string, err error) { noteEntry(key, "", err) }
-	noteOwn := func(key string, err error) { // which names the setting itself
+	noteOwn := func(key string, err error) { // for errors that already name the setting
 		place := s.Places.errorPrefix(key, "")
 		if err == nil || place == "" {
 			problems = append(problems, err)
@@ -188,11 +188,11 @@ func (s Settings) Plan() (Plan, error) {
 	return p, errors.Join(problems...)
 }
 
-// secondHandlerPattern matches another handler behind the program of the first.
+// secondHandlerPattern matches a second handler specification after the program of the first.
 var secondHandlerPattern = pattern.New(`[,;]\s+(user|query|member-[a-z]+|epoch|\*)(:[^\s=]*)?\s*=\s*[/~]`)
 
-// checkPath returns an error for a path in the home of a user, which only a shell can resolve, and for an empty path,
-// which would stand for the working directory of the agent.
+// checkPath returns an error for a path that begins with ~, which only a shell expands. It also rejects an
+// empty path, which would mean the agent's working directory.
 func checkPath(path string) error {
 	if scalar.Trim(path) == "" {
 		return fmt.Errorf("%q: an empty path; name a file or folder, or remove the entry", path)
@@ -203,11 +203,11 @@ func checkPath(path string) error {
 	return nil
 }
 
-// maxList bounds the entries of a list: agents run as many handlers, and each address is asked in
-// turn.
+// maxList limits the entries of a list or map. It equals the maximum number of handlers, and also bounds the
+// addresses that a join tries.
 const maxList = 1024
 
-// checkCounts refuses lists that are too long to be checked one by one.
+// checkCounts returns an error for each list or map with more than maxList entries.
 func (s Settings) checkCounts() error {
 	var problems []error
 	fields := reflect.ValueOf(s)
@@ -232,7 +232,7 @@ func (s Settings) checkSize() error {
 	return nil
 }
 
-// splitErrors returns the errors that were joined in one.
+// splitErrors returns the errors that errors.Join has combined in err.
 func splitErrors(err error) []error {
 	if list, ok := err.(interface{ Unwrap() []error }); ok {
 		return list.Unwrap()
@@ -243,13 +243,13 @@ func splitErrors(err error) []error {
 	return []error{err}
 }
 
-// The default ports. The first is that of Serf.
+// Default ports for gossip and RPC. Both are the same as in Serf.
 const (
 	defaultPort    = 7946
 	defaultRPCPort = 7373
 )
 
-// ParseLevel reads a log level, in any case. Some programs have other names for them: trace and err are Serf's.
+// ParseLevel parses a log level, ignoring case. It also accepts "warning" and Serf's names "trace" and "err".
 func ParseLevel(s string) (slog.Level, error) {
 	levels := map[string]slog.Level{
 		"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError,
@@ -262,7 +262,7 @@ func ParseLevel(s string) (slog.Level, error) {
 	return level, nil
 }
 
-// parseRotateEvery reads how long an epoch is used. Rotation cannot be switched off.
+// parseRotateEvery parses the interval between gossip key rotations. Rotation cannot be disabled.
 func parseRotateEvery(s string) (time.Duration, error) {
 	if _, err := scalar.ParseDuration(s); err != nil {
 		return 0, fmt.Errorf("%w; rotation cannot be switched off", err)
@@ -270,15 +270,15 @@ func parseRotateEvery(s string) (time.Duration, error) {
 	return parseBetween(s, secgossip.MinRotateEvery, maxRotateEvery)
 }
 
-// maxRotateEvery is a week. Recorded traffic can be decrypted with a key that is stolen
-// while a node still holds it, so an epoch of a year would protect little.
+// maxRotateEvery limits the rotation interval. A stolen gossip key decrypts all recorded traffic of its
+// epoch, so very long epochs would give little protection.
 const maxRotateEvery = 7 * 24 * time.Hour
 
-// parseTimeout reads how long a handler may run. Less than a second is a slip of
-// the unit; more than an hour would hold the handler's queue for good.
+// parseTimeout parses a handler timeout between 1 s and 1 h. A smaller value is probably a wrong unit, and a
+// larger one would block the handler's queue for too long.
 func parseTimeout(s string) (time.Duration, error) { return parseBetween(s, time.Second, time.Hour) }
 
-// parseBetween reads a time with its unit.
+// parseBetween parses a duration and checks that it is between least and most.
 func parseBetween(s string, least, most time.Duration) (time.Duration, error) {
 	d, err := scalar.ParseDuration(s)
 	if err == nil && (d < least || d > most) {
@@ -290,7 +290,7 @@ func parseBetween(s string, least, most time.Duration) (time.Duration, error) {
 	return d, nil
 }
 
-// parseAdvertise reads an address for other nodes. Port 0 stands for that of Bind.
+// parseAdvertise parses an advertised address. A missing port becomes 0, which means the port of Bind.
 func parseAdvertise(s string) (netip.AddrPort, error) {
 	at, err := parseAddr(s, 0)
 	if err == nil && (at.Addr().IsUnspecified() || at.Addr().IsMulticast()) {
@@ -311,8 +311,8 @@ func (p Plan) AdvertisedAddresses() (distinct []netip.AddrPort) {
 	return distinct
 }
 
-// parseListen reads where to listen: ADDRESS, ADDRESS:PORT or :PORT. The last stands for every address
-// of the host, and unnamed is true.
+// parseListen parses ADDRESS, ADDRESS:PORT or :PORT. The form :PORT means all addresses of the host, and sets
+// unnamed.
 func parseListen(s string, port uint16) (at netip.AddrPort, unnamed bool, err error) {
 	if host, own, err := net.SplitHostPort(s); err == nil && host == "" {
 		at, err = parseAddr(net.JoinHostPort("::", own), port)
@@ -322,7 +322,8 @@ func parseListen(s string, port uint16) (at netip.AddrPort, unnamed bool, err er
 	return at, false, err
 }
 
-// parseAddr reads ADDRESS or ADDRESS:PORT. It accepts no host names, whose address may change.
+// parseAddr parses ADDRESS or ADDRESS:PORT, with port as the default. It rejects host names, because their
+// addresses may change.
 func parseAddr(s string, port uint16) (netip.AddrPort, error) {
 	host := s
 	if h, p, err := net.SplitHostPort(s); err == nil {

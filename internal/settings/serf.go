@@ -8,14 +8,14 @@ import (
 	"github.com/secgossip/secgossip/internal/serf/config"
 )
 
-// SerfTranslation are the settings of a Serf agent in our terms.
+// SerfTranslation holds the settings that FromSerf has translated from a Serf configuration.
 type SerfTranslation struct {
 	Settings Settings
-	Text     []byte // the same as a settings file
+	Text     []byte // Settings as YAML
 	Remarks  []config.Remark
 }
 
-// FromSerf translates settings of a Serf agent.
+// FromSerf translates the configuration of a Serf agent to secgossip settings.
 func FromSerf(theirs config.Config, host config.Host) (SerfTranslation, error) {
 	ours, remarks, err := theirs.Translate(host)
 	if err != nil {
@@ -26,6 +26,6 @@ func FromSerf(theirs config.Config, host config.Host) (SerfTranslation, error) {
 		return SerfTranslation{}, fmt.Errorf("internal error: %w", err)
 	}
 	settings, err := parseSettings(text)
-	settings.Places = nil // the text is ours
+	settings.Places = nil // line numbers in the generated text would not help the user
 	return SerfTranslation{Settings: settings, Text: text, Remarks: remarks}, err
 }

@@ -1,5 +1,8 @@
-// Package settings has the settings of an agent: it reads the settings file, merges the
-// flags, and reports all mistakes at once.
+// Package settings reads, merges and validates the settings of an agent.
+//
+// [Settings] holds the values as the user wrote them. [Files] reads them from YAML or JSON files.
+// [Settings.Merge] combines the defaults, the files and the flags. [Settings.Plan] validates the result and
+// returns the parsed values as a [Plan]. Errors list all mistakes at once, each with its file and line.
 package settings
 
 import (
@@ -18,8 +21,8 @@ import (
 	"github.com/secgossip/secgossip/internal/scalar"
 )
 
-// Settings are those of an agent. The keys in the settings file are the names of the flags. No
-// setting weakens a security check.
+// Settings holds the unparsed settings of an agent. The keys in a settings file are the same as the flag
+// names. No setting weakens a security check.
 type Settings struct {
 	Bind            string            `yaml:"bind"`
 	Advertise       []string          `yaml:"advertise"`
@@ -44,8 +47,8 @@ type Settings struct {
 	RotateEvery     string            `yaml:"rotate-every"`
 	HandlerTimeout  string            `yaml:"handler-timeout"`
 	HandlerSandbox  string            `yaml:"handler-sandbox"`
-	Handlers        []HandlerSettings `yaml:"handlers"` // of a file only
-	Actions         map[string]string `yaml:"actions"`  // likewise
+	Handlers        []HandlerSettings `yaml:"handlers"` // only in files, no flag
+	Actions         map[string]string `yaml:"actions"`  // only in files, no flag
 
 	LeaveOnTerminate     bool `yaml:"leave-on-terminate"`
 	SkipLeaveOnInterrupt bool `yaml:"skip-leave-on-interrupt"`
@@ -61,22 +64,23 @@ type Settings struct {
 	UnlockPassphraseFile string `yaml:"unlock-passphrase-file"`
 	UnlockIdentityFile   string `yaml:"unlock-identity-file"`
 
-	// Reset has the keys that may have been set to no value, such as `rejoin: false`. Merge gives them
-	// their defaults before it looks for a value, whatever the settings below say. It returns none.
+	// Reset lists the keys that may have been set explicitly to a zero value, such as `rejoin: false`. Merge
+	// restores the defaults of these keys before it applies the new values. The result of Merge does not
+	// inherit this list.
 	Reset []string `yaml:"-"`
 
-	// Places says where the files have a setting: its key, or the key and an entry of its list.
+	// Places records the file and line of each setting.
 	Places Locations `yaml:"-" json:"-"`
 }
 
-// Locations has files with their lines, by settings. Errors name them.
+// Locations maps a settings key, or "key=entry" for a list entry, to its file and line, for error messages.
 type Locations map[string]string
 
-// Equal says that settings are the same wherever they are written. Package cmp calls it.
+// Equal always returns true, so that package cmp ignores locations when it compares settings.
 func (Locations) Equal(Locations) bool { return true }
 
-// errorPrefix returns the place of a setting, or of an entry in its list, with a colon behind it. It is
-// empty if a flag has the setting.
+// errorPrefix returns "FILE: line N: " for a setting or one of its list entries. It returns "" if the setting
+// comes from a flag.
 func (p Locations) errorPrefix(key, entry string) string {
 	place := cmp.Or(p[key+"="+entry], p[key])
 	if place == "" {
@@ -85,14 +89,13 @@ func (p Locations) errorPrefix(key, entry string) string {
 	return place + ": "
 }
 
-// Unlock returns what opens the node's encrypted files.
+// Unlock returns the settings that name the secret for the node's encrypted keys.
 func (s Settings) Unlock() home.Unlock {
 	return home.Unlock{PassphraseFile: s.UnlockPassphraseFile, IdentityFile: s.UnlockIdentityFile}
 }
 
-// Default returns the settings that apply unless the file or a flag sets others. It has
-// no handler-user and no agent-user: their defaults depend on whether the agent is root,
-// and on the accounts of the host.
+// Default returns the default settings. handler-user and agent-user stay empty, because their defaults depend
+// on the current user and on the accounts of the host.
 func Default() Settings {
 	return Settings{
 		Bind:           ":7946",
@@ -110,19 +113,17 @@ func Default() Settings {
 	}
 }
 
-// DefaultAgentUser is the account of the network process of an agent that is root, if the
-// host has that account.
+// DefaultAgentUser is the user of the network process if the agent is started as root and the account exists.
 const DefaultAgentUser = "secgossip"
 
-// Where an agent keeps its epochs.
+// Values of the keyring setting, which selects where the gossip keys are stored.
 const (
 	keyringDisk   = "disk"
 	KeyringMemory = "memory"
 )
 
-// Merge returns s with the settings of over on top, as in Serf: values replace, lists are
-// appended, and each tag or action replaces one of the same name. It brings the texts of over into
-// one spelling, because files and flags have them as they were typed.
+// Merge returns s overridden by over. As in Serf, single values are replaced, lists are appended, and tags
+// and actions are replaced by name. Merge first normalizes the whitespace and case of the values in over.
 func (s Settings) Merge(over Settings) Settings {
 	over = over.normalize()
 	defaults := reflect.ValueOf(Default())
@@ -162,7 +163,7 @@ func (s Settings) Merge(over Settings) Settings {
 	s.Rejoin = s.Rejoin || over.Rejoin
 	s.Replay = s.Replay || over.Replay
 	s.SignedOnly = s.SignedOnly || over.SignedOnly
-	if over.Unlock().Set() { // only one of the two may be set
+	if over.Unlock().Set() { // replace both, because at most one may be set
 		s.UnlockPassphraseFile, s.UnlockIdentityFile = over.UnlockPassphraseFile, over.UnlockIdentityFile
 	}
 	s.Advertise = slices.Concat(s.Advertise, over.Advertise)
@@ -180,8 +181,8 @@ func (s Settings) Merge(over Settings) Settings {
 	return s
 }
 
-// FileOf returns the settings file that a problem is about: the error names the file itself, or a
-// handler in it. It is empty if a flag has the setting.
+// FileOf returns the settings file that caused an error message. It looks for a file name or a handler's
+// program in the message. It returns "" if it finds no file, for example because a flag set the value.
 func (s Settings) FileOf(problem string) string {
 	file := func(text string) string {
 		file, _, found := strings.Cut(text, ": line ")
@@ -206,7 +207,8 @@ func (s Settings) FileOf(problem string) string {
 	return ""
 }
 
-// merge returns the places of settings with others on top, of which those from flags have none.
+// merge returns the locations after over has been merged. A key that over sets without a location, as flags
+// do, loses its location.
 func (p Locations) merge(over Settings) Locations {
 	all := make(Locations)
 	for key, place := range p {
@@ -222,7 +224,7 @@ func (p Locations) merge(over Settings) Locations {
 	return all
 }
 
-// withFileName returns settings whose places are in a file.
+// withFileName prefixes all locations in s with the name of the file.
 func (s Settings) withFileName(file string) Settings {
 	for key, line := range s.Places {
 		s.Places[key] = file + ": " + line
@@ -235,8 +237,8 @@ func (s Settings) withFileName(file string) Settings {
 	return s
 }
 
-// normalize returns settings whose values have their usual spelling, and whose lists have one entry
-// for each that was typed.
+// normalize trims all values, converts choices to lower case, and splits list items that contain several
+// entries.
 func (s Settings) normalize() Settings {
 	fields := reflect.ValueOf(&s).Elem()
 	for i := range fields.NumField() {
@@ -253,7 +255,7 @@ func (s Settings) normalize() Settings {
 	return s
 }
 
-// splitEntries splits the texts of a list. An empty text stays, so that its check refuses it.
+// splitEntries splits each item of list with split. It keeps empty items, so that validation rejects them.
 func splitEntries(list []string, split func(string) []string) (all []string) {
 	for _, text := range list {
 		if parts := split(text); len(parts) > 0 {
@@ -265,8 +267,8 @@ func splitEntries(list []string, split func(string) []string) (all []string) {
 	return all
 }
 
-// splitJoinTargets splits a list of places to join by. The arguments of a program may have commas and
-// blanks, so a program is the last place of a text.
+// splitJoinTargets splits a text with several join targets. An exec: target extends to the end of the text,
+// because its arguments may contain commas and spaces.
 func splitJoinTargets(text string) []string {
 	if i := strings.Index(text, "exec:"); i >= 0 {
 		return append(scalar.SplitWords(text[:i]), scalar.Trim(text[i:]))
@@ -283,7 +285,7 @@ func mergeNames(below, over map[string]string) map[string]string {
 	return all
 }
 
-// providerPrograms returns the programs among the places to join by, each once.
+// providerPrograms returns the distinct exec: targets in join and retry-join.
 func (s Settings) providerPrograms() (places []string) {
 	for _, place := range slices.Concat(s.Join, s.RetryJoin) {
 		if _, _, ok := discover.Provider(place); ok && !slices.Contains(places, place) {
@@ -293,13 +295,13 @@ func (s Settings) providerPrograms() (places []string) {
 	return places
 }
 
-// ForNetwork returns the settings for the network process, which gets none of handlers.
+// ForNetwork encodes the settings for the network process, without the definitions of handlers and actions.
 func (s Settings) ForNetwork() ([]byte, error) {
 	s.EventHandlers, s.HandlerWritable, s.Handlers, s.Actions, s.HandlerUser, s.HandlerNetwork = nil, nil, nil, nil, "", false
 	return json.Marshal(s)
 }
 
-// FromRunner reads what ForNetwork has written.
+// FromRunner decodes the result of ForNetwork.
 func FromRunner(text []byte) (s Settings, err error) {
 	if err := json.Unmarshal(text, &s); err != nil {
 		return Settings{}, fmt.Errorf("internal error: settings of the runner: %w", err)
@@ -307,6 +309,6 @@ func FromRunner(text []byte) (s Settings, err error) {
 	return s, nil
 }
 
-// DefaultHandlerUser runs the handlers of an agent that is root, unless a setting names
-// another user.
+// DefaultHandlerUser is the user that runs the handlers if the agent is started as root and no user is
+// configured.
 const DefaultHandlerUser = "nobody"

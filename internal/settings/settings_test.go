@@ -19,7 +19,7 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// Folder is one in which nobody else can write, whatever the umask.
+// folder returns a temporary folder that other users cannot write to, regardless of the umask.
 func folder(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -64,8 +64,7 @@ func TestMergingEmptySettingsChangesNothing(t *testing.T) {
 	}
 }
 
-// A flag that names one way to open the files takes the place of a setting that
-// names the other: both together would be none.
+// A flag for one unlock method replaces a setting for the other, because both together are invalid.
 func TestOneWayToUnlockReplacesTheOther(t *testing.T) {
 	base := Settings{UnlockPassphraseFile: "a"}
 	if got, want := base.Merge(Settings{UnlockIdentityFile: "b"}).Unlock(), (home.Unlock{IdentityFile: "b"}); got != want {
@@ -158,7 +157,6 @@ func TestAnEmptyFileIsNoSetting(t *testing.T) {
 	}
 }
 
-// Every setting has its flag, and a file can say all that flags can.
 func TestEverySettingCanBeSetInAFile(t *testing.T) {
 	want := Settings{
 		Bind: "127.0.0.1:1", Advertise: []string{"192.0.2.1", "2001:db8::1"}, RPCAddr: "127.0.0.1:2",
@@ -284,7 +282,7 @@ func TestTimeouts(t *testing.T) {
 	}
 }
 
-// What init and pki issue write is what issuing the next home reads.
+// init and `pki issue` write these settings, and issuing the next home reads them.
 func TestAdvertisedIsWhatConfigForWrote(t *testing.T) {
 	for name, want := range map[string][]string{
 		"nothing": nil, "one": {"203.0.113.7"}, "several": {"203.0.113.7:7000", "2001:db8::7", "[2001:db8::7]:7000"},
@@ -383,8 +381,8 @@ func TestAnEndlessSettingsFileIsNotRead(t *testing.T) {
 	}
 }
 
-// What is accepted means the same when it is written out and read again; what is
-// refused gives no setting and says a line or a reason.
+// Accepted settings survive a round trip through YAML. Rejected input returns no settings and a non-empty
+// error.
 func FuzzSettingsWrittenOutAreReadAgain(f *testing.F) {
 	for _, seed := range []string{
 		"", "bind: 127.0.0.1\n", "tag: {a: b}\njoin: [a, b]\n", "bind: [1]\nfoo: 1\nbind: x\n", "- a", "a: &a [*a]", "---\n---\n",
@@ -405,14 +403,14 @@ func FuzzSettingsWrittenOutAreReadAgain(f *testing.F) {
 			t.Fatalf("writing %+v: %v", settings, err)
 		}
 		again, err := parseSettings(written)
-		settings.Reset, again.Reset = nil, nil // all fields are written out, also those without a value
+		settings.Reset, again.Reset = nil, nil // Dump also writes zero values, which adds keys to Reset
 		if err != nil {
 			t.Fatalf("reading %q: %v", written, err)
 		}
 		if diff := cmp.Diff(settings, again, cmpopts.EquateEmpty()); diff != "" {
 			t.Errorf("read again (-first +second):\n%s", diff)
 		}
-		_ = again.Check() // no settings make it panic
+		_ = again.Check() // must not panic
 	})
 }
 

@@ -15,8 +15,8 @@ import (
 	"github.com/secgossip/secgossip/internal/scalar"
 )
 
-// syntaxMistakes says what is wrong with a text that is no YAML. Package yaml often notices a
-// slip only lines later, so the text is searched for the usual ones first.
+// syntaxMistakes converts a YAML syntax error to mistakes. It first searches for common typos, because
+// package yaml often reports them several lines too late.
 func syntaxMistakes(content []byte, err error) []mistake {
 	var list *yaml.LoadErrors
 	if errors.As(err, &list) && len(list.Errors) > 0 {
@@ -36,7 +36,7 @@ func syntaxMistakes(content []byte, err error) []mistake {
 	if strings.Contains(found.what, "mapping values are not allowed") || strings.Contains(found.what, "did not find expected") && !strings.HasPrefix(one.ContextMsg, "while parsing a flow") {
 		found.what += "; keys of one level begin in the same column, each on a line of its own, and a text with a colon and a blank in it needs quotes"
 	}
-	// A bracket or a quote that is never closed is noticed at the end.
+	// The parser notices an unclosed bracket or quote only later, so report the line where it was opened.
 	begins := strings.HasPrefix(one.ContextMsg, "while scanning") || strings.HasPrefix(one.ContextMsg, "while parsing a flow")
 	if begins && one.ContextMark.Line > 0 && one.ContextMark.Line < found.line {
 		found = mistake{one.ContextMark.Line, fmt.Sprintf("%s, %s that begins here", found.what, strings.TrimPrefix(one.ContextMsg, "while "))}
@@ -44,16 +44,18 @@ func syntaxMistakes(content []byte, err error) []mistake {
 	return append(findNoBreakSpaces(content), found)
 }
 
-// The keys of a file, and of a handler in it.
+// The valid keys at the top level of a file and in a handler.
 var (
 	topKeys     = keysOf(reflect.TypeFor[Settings]())
 	handlerKeys = keysOf(reflect.TypeFor[HandlerSettings]())
 )
 
-// settingLinePattern matches a line with a key and what is behind it.
+// settingLinePattern matches a line of the form "key: value" or "key=value". It captures the key, the
+// separator, the following spaces and the value.
 var settingLinePattern = pattern.New(`^\s*["']?([A-Za-z][A-Za-z_-]*)["']?\s*([:=])(\s*)(.*?)\s*$`)
 
-// findCommonTypos finds known keys without a colon and a blank behind them, up to a line.
+// findCommonTypos searches the lines up to last for // comments, and for known keys that are not followed by
+// a colon and a space.
 func findCommonTypos(content []byte, last int) (slips []mistake) {
 	number := 0
 	for line := range strings.Lines(string(content)) {
@@ -78,7 +80,8 @@ func findCommonTypos(content []byte, last int) (slips []mistake) {
 	return slips
 }
 
-// findNoBreakSpaces finds lines with a no-break space, which cannot be seen. It is no blank in YAML.
+// findNoBreakSpaces returns a mistake for each line with a no-break space, which looks like a space but is
+// not whitespace in YAML.
 func findNoBreakSpaces(content []byte) (found []mistake) {
 	number := 0
 	for line := range bytes.Lines(content) {
@@ -89,8 +92,8 @@ func findNoBreakSpaces(content []byte) (found []mistake) {
 	return found
 }
 
-// rootOfJSON returns the node of a file in JSON. Most of JSON is YAML; characters beyond U+FFFF are
-// not if they are written as two escapes, as Python does.
+// rootOfJSON parses JSON into YAML nodes. Most JSON is valid YAML, but package yaml rejects the surrogate
+// pair escapes that Python writes for characters above U+FFFF.
 func rootOfJSON(content []byte) (*yaml.Node, bool) {
 	if !json.Valid(content) {
 		return nil, false
@@ -101,13 +104,13 @@ func rootOfJSON(content []byte) (*yaml.Node, bool) {
 	return root, !j.hasInvalidEscape
 }
 
-// jsonReader makes nodes of valid JSON.
+// jsonReader converts valid JSON to YAML nodes with line numbers.
 type jsonReader struct {
 	content          []byte
 	tokens           *json.Decoder
-	countedBytes     int // bytes of content whose lines were counted
+	countedBytes     int // prefix of content whose newlines are included in line
 	line             int
-	hasInvalidEscape bool // an escape is half a character
+	hasInvalidEscape bool // a string contains U+FFFD, usually from an unpaired surrogate
 }
 
 // nextValue returns the next value, or nil at the end of a list or an object.

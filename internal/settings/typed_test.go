@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/handler"
 )
 
-// Each text means one thing only, so it is taken for that.
+// Each input has only one possible meaning, so it is accepted.
 func TestSettingsAreTakenAsPeopleTypeThem(t *testing.T) {
 	for name, test := range map[string]struct {
 		text string
@@ -52,7 +52,6 @@ func TestSettingsAreTakenAsPeopleTypeThem(t *testing.T) {
 	}
 }
 
-// What the first releases accepted keeps its meaning.
 func TestSettingsOfEarlierReleasesMeanTheSame(t *testing.T) {
 	for text, want := range map[string]Settings{
 		"retry-max: 0x10": {RetryMax: 16}, "retry-max: 0o17": {RetryMax: 15}, "retry-max: 1_000": {RetryMax: 1000},
@@ -93,7 +92,7 @@ func TestSyntaxMistakesAreReportedWhereTheyAre(t *testing.T) {
 	}
 }
 
-// `secgossip` runs for years, and so does the script that appends a line to a file at each boot.
+// A script that appends a line at each boot can make a file very large over the years.
 func TestRepeatedLinesTakeLittleMemory(t *testing.T) {
 	const (
 		items = 40
@@ -130,7 +129,7 @@ func TestRepeatedLinesTakeLittleMemory(t *testing.T) {
 	}
 }
 
-// A later file or a flag can switch off what an earlier one has switched on.
+// A later file or a flag can reset a value that an earlier file has set.
 func TestLaterSettingsSwitchEarlierOnesOff(t *testing.T) {
 	below, err := parseSettings([]byte("rejoin: yes\nretry-max: 5\nmetrics-addr: 127.0.0.1:9100\nlog-level: debug\nreplay: yes"))
 	check(t, err)

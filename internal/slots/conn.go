@@ -9,40 +9,40 @@ import (
 	"sync"
 )
 
-// Conn is a connection that holds a place.
+// Conn is an unauthenticated connection that occupies a slot in a Pool.
 type Conn struct {
 	net.Conn
 	pool         *Pool
 	source       netip.Prefix
 	isKnown      bool
-	hasSentHello bool          // under places.mu
-	evicted      chan struct{} // closed when it had to make room
-	released     chan struct{} // closed by GiveBack
+	hasSentHello bool          // guarded by pool.mu
+	evicted      chan struct{} // closed when the connection is evicted from its slot
+	released     chan struct{} // closed by Release
 	releaseOnce  sync.Once
 
-	// Of the goroutine that shakes hands.
-	handshakeCtx context.Context // nil before and after
-	hasTurn      bool            // whether we have a turn now
-	bytesLeft    int             // bytes of maxHandshake that may still be read
+	// Only the goroutine that calls Handshake uses the next three fields.
+	handshakeCtx context.Context // nil outside of Handshake
+	hasTurn      bool            // the connection holds the handshake semaphore
+	bytesLeft    int             // remaining bytes that the handshake may read
 
 	atClose   func()
 	closeOnce sync.Once
 	closed    chan struct{} // closed by Close
 }
 
-// Source is where it comes from.
+// Source returns the source prefix of the peer. See SourceOf.
 func (c *Conn) Source() netip.Prefix { return c.source }
 
-// MarkHello notes that the other end has said what an honest one begins with. Those
-// who have not make room first.
+// MarkHello records that the peer has sent a valid first message, such as a TLS ClientHello. Connections
+// without this mark are evicted first.
 func (c *Conn) MarkHello() {
 	c.pool.mu.Lock()
 	defer c.pool.mu.Unlock()
 	c.hasSentHello = true
 }
 
-// Release ends the place; the connection lives on, if it was not closed to make
-// room. It reports whether the place was held until now.
+// Release frees the connection's slot without closing the connection. It returns false if the connection was
+// already evicted or released.
 func (c *Conn) Release() bool {
 	c.pool.mu.Lock()
 	held := c.pool.removeLocked(c)
@@ -51,14 +51,14 @@ func (c *Conn) Release() bool {
 	return held
 }
 
-// AtClose has f run once the connection is closed. Call it only while nobody else has the
-// connection: after GiveBack, before it is handed on.
+// AtClose registers f to run when the connection is closed. Call it after Release and before another
+// goroutine can use the connection.
 func (c *Conn) AtClose(f func()) { c.atClose = f }
 
-// Closed is closed once the connection is.
+// Closed returns a channel that is closed by Close.
 func (c *Conn) Closed() <-chan struct{} { return c.closed }
 
-// Close closes the connection. It does not give its place back.
+// Close closes the connection. It does not release the slot.
 func (c *Conn) Close() error {
 	err := c.Conn.Close()
 	c.closeOnce.Do(func() {
@@ -70,16 +70,15 @@ func (c *Conn) Close() error {
 	return err
 }
 
-// maxHandshake is how many bytes of the other end a handshake may read. Hello and
-// certificates of an honest one have 5 kB, and crypto/tls may read a few more kB
-// of what follows. It would itself take, and keep until it has all, certificates
-// of 256 KiB from anybody.
+// maxHandshake limits the bytes that a handshake may read from the peer. An honest ClientHello and
+// certificate chain have 5 kB, and crypto/tls may read ahead a few kB. Without this limit, crypto/tls would
+// buffer up to 256 KiB of certificates from any peer.
 const maxHandshake = 32 << 10
 
 var errLongHandshake = errors.New("handshake is too long")
 
-// Handshake is the listener's side of a TLS handshake, in turns with others. It
-// ends with ctx, which must have a deadline.
+// Handshake performs the server side of a TLS handshake, limited by the pool's handshake semaphore. ctx must
+// have a deadline.
 func (c *Conn) Handshake(ctx context.Context, config *tls.Config) (*tls.Conn, error) {
 	deadline, _ := ctx.Deadline()
 	if err := c.SetDeadline(deadline); err != nil {
@@ -100,7 +99,7 @@ func (c *Conn) Handshake(ctx context.Context, config *tls.Config) (*tls.Conn, er
 	return conn, nil
 }
 
-// Read gives up the turn for as long as the other end says nothing.
+// Read reads from the connection. During a handshake, it releases the semaphore while it waits for the peer.
 func (c *Conn) Read(b []byte) (int, error) {
 	if c.handshakeCtx == nil {
 		return c.Conn.Read(b)
@@ -117,7 +116,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 	return n, c.awaitTurn()
 }
 
-// Write gives up the turn for as long as the other end takes nothing.
+// Write writes to the connection. During a handshake, it releases the semaphore while it waits for the peer.
 func (c *Conn) Write(b []byte) (int, error) {
 	if c.handshakeCtx == nil {
 		return c.Conn.Write(b)

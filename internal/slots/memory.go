@@ -5,15 +5,14 @@ import (
 	"sync"
 )
 
-// Memory is a map that forgets: it holds the last Limit keys and up to Limit older ones,
-// and what was not asked for while Limit new keys came is gone. The zero value with a Limit
-// is ready to use. Not safe for concurrent use.
+// Memory is a bounded cache with two generations of up to Limit keys each. When the current generation is
+// full, it replaces the previous generation. Set Limit before use. Memory is not safe for concurrent use.
 type Memory[K comparable, V any] struct {
 	Limit             int
 	current, previous map[K]V
 }
 
-// Get returns key's value and keeps it from being forgotten.
+// Get returns the value for key and copies the entry into the current generation.
 func (m *Memory[K, V]) Get(key K) (V, bool) {
 	if value, ok := m.current[key]; ok {
 		return value, true
@@ -25,17 +24,17 @@ func (m *Memory[K, V]) Get(key K) (V, bool) {
 	return value, ok
 }
 
-// Has reports whether a key is remembered, and does not keep it from being forgotten.
+// Has reports whether key is in the cache. Unlike Get, it does not refresh the entry.
 func (m *Memory[K, V]) Has(key K) bool {
 	_, young := m.current[key]
 	_, old := m.previous[key]
 	return young || old
 }
 
-// IsFull reports whether older keys are forgotten for the next new one.
+// IsFull reports whether the next Put discards the previous generation.
 func (m *Memory[K, V]) IsFull() bool { return len(m.current) >= m.Limit }
 
-// Put remembers a value.
+// Put stores a value in the current generation.
 func (m *Memory[K, V]) Put(key K, value V) {
 	if m.IsFull() {
 		m.previous, m.current = m.current, nil
@@ -46,18 +45,18 @@ func (m *Memory[K, V]) Put(key K, value V) {
 	m.current[key] = value
 }
 
-// Age forgets what was neither put nor asked for since the call before.
+// Age removes the keys that were not used by Put or Get since the previous call of Age.
 func (m *Memory[K, V]) Age() { m.previous, m.current = m.current, nil }
 
-// Remove forgets a key.
+// Remove deletes a key.
 func (m *Memory[K, V]) Remove(key K) {
 	delete(m.current, key)
 	delete(m.previous, key)
 }
 
-// Seen remembers the last few thousand messages that were verified, by their digest. Gossip
-// brings each several times, and byte for byte the same needs no second look. The zero value
-// is ready, and safe for concurrent use.
+// Seen is a cache of the digests of the last few thousand verified messages. Gossip delivers each message
+// several times, and an identical copy needs no second verification. The zero value is ready to use, and Seen
+// is safe for concurrent use.
 type Seen struct {
 	mu      sync.Mutex
 	digests Memory[[sha256.Size]byte, struct{}]
@@ -65,7 +64,7 @@ type Seen struct {
 
 const maxSeen = 4096
 
-// Has reports whether a message is remembered.
+// Has reports whether the message is in the cache, and refreshes its entry.
 func (s *Seen) Has(raw []byte) bool {
 	digest := sha256.Sum256(raw)
 	s.mu.Lock()
@@ -74,7 +73,7 @@ func (s *Seen) Has(raw []byte) bool {
 	return ok
 }
 
-// Add remembers a message.
+// Add adds a message to the cache.
 func (s *Seen) Add(raw []byte) {
 	digest := sha256.Sum256(raw)
 	s.mu.Lock()
@@ -83,7 +82,7 @@ func (s *Seen) Add(raw []byte) {
 	s.digests.Put(digest, struct{}{})
 }
 
-// Age forgets what was neither added nor asked for since the call before.
+// Age removes the messages that were not used by Add or Has since the previous call of Age.
 func (s *Seen) Age() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -16,7 +16,7 @@ func TestMemoryIsBoundedAndKeepsUsedKeys(t *testing.T) {
 	if _, ok := m.Get(0); ok {
 		t.Error("the first one is remembered")
 	}
-	for i := range 1000 { // one that is asked for stays
+	for i := range 1000 { // a key that is read regularly stays
 		m.Put(2000+i, "x")
 		if _, ok := m.Get(999); !ok {
 			t.Fatalf("forgotten after %d others though asked for each time", i)

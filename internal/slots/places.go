@@ -7,39 +7,47 @@ import (
 	"sync"
 )
 
-// Limits says how many places a listener has.
+// Limits holds the numbers of slots of a Pool.
 type Limits struct {
-	Total          int // in all
-	PerSource      int // for one source
-	PerKnownSource int // for one known source; 0: Each
-	Reserved       int // of All, for known sources only
+	Total          int // slots for all sources together
+	PerSource      int // slots for one source
+	PerKnownSource int // slots for one known source; 0 means PerSource
+	Reserved       int // part of Total that only known sources may use
 }
 
-// Pool are the places of one listener.
+// Pool manages the slots for the unauthenticated connections of one listener.
+//
+// If no slot is free, the pool closes an old connection instead of refusing the new one. It evicts the oldest
+// silent connection in the older half, or else the oldest connection. An honest peer authenticates within a
+// few round trips, so an attacker cannot lock it out just by holding slots.
+//
+// The attacker would have to replace half of the slots within one round trip, before the honest peer sends
+// its first bytes. Alternatively, it would have to replace all slots with valid first messages during the
+// handshake. That also holds if the attacker shares the honest peer's address.
 type Pool struct {
 	limits     Limits
 	isKnown    func(source netip.Prefix) bool
 	handshakes handshakeSemaphore
 
 	mu    sync.Mutex
-	conns []*Conn // in the order in which they came, limits.All at most
+	conns []*Conn // connections in order of arrival, at most limits.Total
 }
 
-// New returns the places of a listener. known is asked once for each connection
-// and must answer without looking far: strangers ask as often as they like.
+// New returns a pool with the given limits. known reports whether a source may use the reserved slots. It
+// must be cheap, because it is called for every connection of an unauthenticated peer.
 func New(limits Limits, known func(source netip.Prefix) bool) *Pool {
 	return &Pool{limits: limits, isKnown: known, handshakes: newHandshakeSemaphore()}
 }
 
-// InUse is how many places are taken.
+// InUse returns the number of occupied slots.
 func (p *Pool) InUse() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.conns)
 }
 
-// allocate finds a place for a connection. If somebody must make room for it, that is
-// who; nil for both means that there is no place, because known sources have all.
+// allocate assigns a slot to raw. It returns the new Conn and the evicted connection, if any, which the
+// caller must close. Both are nil if the source is unknown and known sources occupy all slots.
 func (p *Pool) allocate(raw net.Conn) (taken, yields *Conn) {
 	source := sourceOf(raw.RemoteAddr())
 	c := &Conn{
@@ -48,8 +56,8 @@ func (p *Pool) allocate(raw net.Conn) (taken, yields *Conn) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// At most limits.All to look at: 256 take less than a microsecond, far from
-	// what the kernel has done for the connection.
+	// A linear scan is fine. 256 entries take less than a microsecond, much less than accepting the
+	// connection.
 	same, unknown := 0, 0
 	for _, h := range p.conns {
 		if h.source == source {
@@ -85,9 +93,9 @@ func (p *Pool) allocate(raw net.Conn) (taken, yields *Conn) {
 	return c, yields
 }
 
-// pickVictimLocked is who makes room among those that match, nil if none does: in
-// their older half the oldest that is silent, or else the oldest. The younger half
-// is spared because everybody is silent at first.
+// pickVictimLocked returns the matching connection to evict, or nil if none matches. It picks the oldest
+// silent connection in the older half, or else the oldest connection. The younger half is spared, because
+// every connection is silent at first.
 func (p *Pool) pickVictimLocked(match func(*Conn) bool) *Conn {
 	var all []*Conn
 	for _, h := range p.conns {
@@ -106,7 +114,7 @@ func (p *Pool) pickVictimLocked(match func(*Conn) bool) *Conn {
 	return nil
 }
 
-// removeLocked reports whether c held a place until now.
+// removeLocked frees the slot of c, and reports whether c had a slot.
 func (p *Pool) removeLocked(c *Conn) bool {
 	i := slices.Index(p.conns, c)
 	if i < 0 {

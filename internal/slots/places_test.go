@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// fakeConn is a connection from an address, without bytes.
+// fakeConn is a connection that has only a remote address.
 type fakeConn struct {
 	net.Conn
 	from   string
@@ -29,13 +29,13 @@ func (c *fakeConn) RemoteAddr() net.Addr {
 
 func (c *fakeConn) Close() error { c.closed.Store(true); return nil }
 
-// Threat N08. Members are at 10.0.0.x.
+// Threat N08. The addresses 10.0.0.x are known sources.
 func TestFullPoolEvictsTheRightConnection(t *testing.T) {
 	const none = ""
 	for claim, test := range map[string]struct {
-		held  string // who is there, oldest first; a capital H after it: it was heard
+		held  string // existing connections, oldest first; the suffix H means MarkHello
 		comes string
-		goes  int // index of who makes room; -1: nobody has to; -2: no place
+		goes  int // index of the evicted connection; -1 for no eviction, -2 for no slot
 	}{
 		"there is room":                                    {"1.0.0.1 1.0.0.2", "1.0.0.3", -1},
 		"a source over its share":                          {"1.0.0.1 1.0.0.2 1.0.0.2 1.0.0.2 1.0.0.2", "1.0.0.2", 1},
@@ -86,8 +86,7 @@ func TestFullPoolEvictsTheRightConnection(t *testing.T) {
 	}
 }
 
-// brokenListener fails as a process without descriptors does, and then hands out
-// connections.
+// brokenListener fails with EMFILE a number of times, and then returns the connections from conns.
 type brokenListener struct {
 	failures int
 	calls    int
@@ -123,7 +122,7 @@ func TestServeNeitherSpinsNorEnds(t *testing.T) {
 	})
 }
 
-// What was answered when the end came is closed, and waited for.
+// Cancelling the context closes the active connections, and Serve waits for their handlers.
 func TestServeEndsWithItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -147,8 +146,8 @@ func TestServeEndsWithItsContext(t *testing.T) {
 	})
 }
 
-// Whoever makes room has ended before another is accepted: a flood leaves nothing
-// behind that is still ending.
+// The handler of an evicted connection returns before the next handler starts, so a flood cannot pile up
+// goroutines.
 func TestServeWaitsForEvictedHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &brokenListener{conns: make(chan net.Conn)}
@@ -161,7 +160,7 @@ func TestServeWaitsForEvictedHandler(t *testing.T) {
 				running++
 				most = max(most, running)
 				_, _ = c.Read(make([]byte, 1))
-				time.Sleep(time.Millisecond) // it has something to put away
+				time.Sleep(time.Millisecond) // simulates cleanup work
 				running--
 			})
 		}()
@@ -180,7 +179,7 @@ func TestServeWaitsForEvictedHandler(t *testing.T) {
 	})
 }
 
-// An answer that waits for something else than the other end does not notice that it has to make room.
+// A handler that is not blocked on its connection does not notice its eviction.
 func TestServeDoesNotWaitForASlowAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &brokenListener{conns: make(chan net.Conn)}
@@ -208,13 +207,12 @@ func TestServeDoesNotWaitForASlowAnswer(t *testing.T) {
 	})
 }
 
-// A handshake computes in turn with the others, and has no turn while it waits for
-// the other end.
+// A handshake needs the semaphore to compute, and releases it while it waits for the peer.
 func TestHandshakeThatWaitsHasNoTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := New(Limits{Total: 2, PerSource: 2}, func(netip.Prefix) bool { return false })
 		for range cap(p.handshakes) {
-			p.handshakes <- struct{}{} // others compute
+			p.handshakes <- struct{}{} // simulates other handshakes
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -243,10 +241,10 @@ func TestHandshakeThatWaitsHasNoTurn(t *testing.T) {
 		}
 		go here.Write(clientHello(t))
 		synctest.Wait()
-		if got := len(p.handshakes); got != 0 { // the answer is not read: the pipe is full
+		if got := len(p.handshakes); got != 0 { // the write blocks, because the peer does not read
 			t.Errorf("%d turns are taken while it writes", got)
 		}
-		// One that must make room ends without a turn, too.
+		// An evicted handshake ends even while the semaphore is unavailable.
 		for range cap(p.handshakes) {
 			p.handshakes <- struct{}{}
 		}

@@ -1,40 +1,40 @@
 package slots
 
-// Queue holds what others have sent until it is looked at.
+// Queue is a bounded FIFO queue for items from several untrusted senders.
 //
-// Threat C10: the queue is bounded, and one sender has three quarters of it at most. So there is always room for other
+// Threat C10: one sender can fill at most three quarters of the queue, so that room remains for other
 // senders.
 type Queue[K comparable, V any] struct {
 	senders *Quota[K]
 	items   chan Item[K, V]
 }
 
-// Item is what somebody has sent.
+// Item is a queued value and its sender.
 type Item[K comparable, V any] struct {
 	From  K
 	Value V
 }
 
-// NewQueue returns a queue for so many things.
+// NewQueue returns a queue with room for most items.
 func NewQueue[K comparable, V any](most int) *Queue[K, V] {
 	return &Queue[K, V]{NewQuota[K](most, perSenderLimit(most)), make(chan Item[K, V], most)}
 }
 
 func perSenderLimit(most int) int { return most * 3 / 4 }
 
-// Add reports whether there is room for what somebody sends, and queues it. It never waits.
+// Add queues a value without blocking. It returns false if the queue or the sender's share is full.
 func (q *Queue[K, V]) Add(from K, what V) bool {
 	if !q.senders.Take(from) {
 		return false
 	}
-	q.items <- Item[K, V]{from, what} // which has room for all that the quota allows
+	q.items <- Item[K, V]{from, what} // never blocks, because the capacity equals the quota
 	return true
 }
 
-// Waiting is where to receive from. Hand to Taken what was received.
+// Waiting returns the channel with the queued items. Pass each received item to Taken.
 func (q *Queue[K, V]) Waiting() <-chan Item[K, V] { return q.items }
 
-// Taken makes room again for something that was received, and returns it.
+// Taken frees the quota of an item that was received from Waiting, and returns its value.
 func (q *Queue[K, V]) Taken(s Item[K, V]) V {
 	q.senders.GiveBack(s.From)
 	return s.Value

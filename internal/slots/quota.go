@@ -2,7 +2,7 @@ package slots
 
 import "sync"
 
-// Quota bounds how much may be in use at once, in all and by one holder.
+// Quota limits the concurrent uses of a resource, in total and per holder.
 type Quota[K comparable] struct {
 	total, perHolder int
 
@@ -11,12 +11,12 @@ type Quota[K comparable] struct {
 	byHolder map[K]int
 }
 
-// NewQuota returns a quota of all, each of them for one holder.
+// NewQuota returns a quota that allows all uses in total, and each uses per holder.
 func NewQuota[K comparable](all, each int) *Quota[K] {
 	return &Quota[K]{total: all, perHolder: each, byHolder: make(map[K]int)}
 }
 
-// Take reports whether holder may have one more, and gives it one.
+// Take reserves one use for holder. It returns false if a limit is reached.
 func (q *Quota[K]) Take(holder K) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -28,7 +28,7 @@ func (q *Quota[K]) Take(holder K) bool {
 	return true
 }
 
-// GiveBack ends what one Take allowed.
+// GiveBack frees a use that Take has reserved.
 func (q *Quota[K]) GiveBack(holder K) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -38,7 +38,7 @@ func (q *Quota[K]) GiveBack(holder K) {
 	}
 }
 
-// InUse is how much all holders have.
+// InUse returns the number of uses of all holders.
 func (q *Quota[K]) InUse() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -8,23 +8,20 @@ import (
 	"time"
 )
 
-// acceptPause is how long to wait after a failure to accept. Out of descriptors,
-// most likely: waiting costs nothing, spinning would cost a processor, and giving
-// up would end the service for good.
+// acceptPause is the wait after a failed Accept, which usually means that the process is out of file
+// descriptors. Retrying immediately would waste a CPU, and giving up would end the service.
 const acceptPause = 100 * time.Millisecond
 
-// evictionTimeout is how long Serve waits for the answer of a connection that makes room. An invited host may be
-// waiting for a slow disk, and must not keep everybody else out until that has written.
+// evictionTimeout limits how long Serve waits for the handler of an evicted connection. The handler of an
+// enrolling host may be blocked on a slow disk, and must not delay other connections.
 const evictionTimeout = 100 * time.Millisecond
 
-// Serve accepts connections until ctx ends or listener is closed, and has each answered in
-// a goroutine of its own. A connection without a place is closed without a reply, and
-// refused is called. When ctx ends all that hold a place are closed. Serve returns when
-// every answer has.
+// Serve accepts connections and calls answer for each in a new goroutine. If a connection gets no slot, Serve
+// calls refused and closes it without a reply. Cancelling ctx closes all connections that occupy a slot.
+// Serve returns after listener is closed and all calls of answer have returned.
 //
-// answer gives the place back as soon as the other end has proven who it is. It closes the
-// connection, or passes that duty on with it. When the connection is closed under it, it
-// must soon return.
+// answer should call Conn.Release as soon as the peer has authenticated. It must close the connection or pass
+// it to a new owner. It must return soon if the connection is closed.
 func (p *Pool) Serve(ctx context.Context, listener net.Listener, refused func(), answer func(*Conn)) {
 	defer context.AfterFunc(ctx, p.closeAll)()
 	var running sync.WaitGroup
@@ -41,10 +38,8 @@ func (p *Pool) Serve(ctx context.Context, listener net.Listener, refused func(),
 		}
 		conn, yields := p.allocate(raw)
 		if yields != nil {
-			// Its answer is waiting for bytes or for a turn, and ends at once, or
-			// is computing, and ends within a millisecond. Only then is there
-			// another: otherwise a flood would leave behind it as many that are
-			// ending as the processor cannot keep up with.
+			// Wait for the evicted handler, which normally returns within a millisecond. Otherwise a flood of
+			// connections could pile up terminating goroutines faster than the CPU can finish them.
 			yields.Close()
 			over := time.NewTimer(evictionTimeout)
 			select {
@@ -63,12 +58,12 @@ func (p *Pool) Serve(ctx context.Context, listener net.Listener, refused func(),
 			answer(conn)
 		})
 		if ctx.Err() != nil {
-			conn.Close() // closeAll may have been before it came
+			conn.Close() // closeAll may have run before this connection was added
 		}
 	}
 }
 
-// closeAll closes all that hold a place.
+// closeAll closes all connections that occupy a slot.
 func (p *Pool) closeAll() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -77,7 +72,7 @@ func (p *Pool) closeAll() {
 	}
 }
 
-// sleepOrStop waits so long, or until ctx ends.
+// sleepOrStop waits for d or until ctx is cancelled.
 func sleepOrStop(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -7,23 +7,23 @@ import (
 	"time"
 )
 
-// SourceOf is the part of an address that one caller is sure to share: all of an
-// IPv4 address, the first half of an IPv6 address, whose second half a host picks
-// as it likes. No address gives the zero prefix, which is a source like any other.
+// SourceOf returns the prefix that identifies a peer for limits. That is the whole IPv4 address, or the /64
+// of an IPv6 address, because a host can choose the lower half freely. An invalid address returns the zero
+// prefix, which counts as one source.
 func SourceOf(addr netip.Addr) netip.Prefix {
 	addr = addr.Unmap()
 	bits := 64
 	if addr.Is4() {
 		bits = 32
 	}
-	source, err := addr.Prefix(bits) // without the zone: an interface of ours
+	source, err := addr.Prefix(bits) // also drops the zone, which names a local interface
 	if err != nil {
 		return netip.Prefix{}
 	}
 	return source
 }
 
-// sourceOf is the source of a connection.
+// sourceOf returns the source prefix of a TCP address, or the zero prefix for other addresses.
 func sourceOf(remote net.Addr) netip.Prefix {
 	tcp, ok := remote.(*net.TCPAddr)
 	if !ok {
@@ -32,8 +32,8 @@ func sourceOf(remote net.Addr) netip.Prefix {
 	return SourceOf(tcp.AddrPort().Addr())
 }
 
-// RecentSources remembers sources for one to two hours, and at most 2,048 of them: two
-// generations of 1,024, with 100 bytes each. The zero value is ready.
+// RecentSources is a set of sources whose entries expire after one to two hours. It stores at most two
+// generations of 1,024 entries, with about 100 bytes per entry. The zero value is ready to use.
 type RecentSources struct {
 	mu        sync.Mutex
 	current   map[netip.Prefix]struct{}
@@ -46,7 +46,7 @@ const (
 	maxRecent  = 1024
 )
 
-// Add remembers a source from now on.
+// Add adds a source to the set, or refreshes its entry.
 func (r *RecentSources) Add(source netip.Prefix, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -57,7 +57,7 @@ func (r *RecentSources) Add(source netip.Prefix, now time.Time) {
 	r.current[source] = struct{}{}
 }
 
-// Has reports whether a source is remembered.
+// Has reports whether a source is in the set.
 func (r *RecentSources) Has(source netip.Prefix, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -69,7 +69,7 @@ func (r *RecentSources) Has(source netip.Prefix, now time.Time) bool {
 	return ok
 }
 
-// expireLocked begins a new generation when the current one is old enough.
+// expireLocked starts a new generation if the current generation is older than recentLife.
 func (r *RecentSources) expireLocked(now time.Time) {
 	switch age := now.Sub(r.rotatedAt); {
 	case r.current == nil || age >= 2*recentLife:

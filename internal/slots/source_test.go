@@ -44,8 +44,8 @@ func TestRecentSourcesAreForgotten(t *testing.T) {
 	}
 }
 
-// Threat N08: a source that comes back is remembered on, and whoever has many
-// sources takes no memory.
+// Threat N08: many different sources cannot grow the set beyond its limit, and a returning source stays in
+// the set.
 func TestRecentSourcesAreBounded(t *testing.T) {
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	var r RecentSources

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// serverConfig is that of a listener with a certificate of its own making.
+// serverConfig returns a TLS server configuration with a self-signed certificate.
 func serverConfig(t testing.TB) *tls.Config {
 	t.Helper()
 	public, key, _ := ed25519.GenerateKey(nil)
@@ -22,7 +22,7 @@ func serverConfig(t testing.TB) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}
 }
 
-// clientHello is the first flight of a handshake.
+// clientHello returns the first message of a TLS handshake.
 func clientHello(t testing.TB) []byte {
 	t.Helper()
 	here, there := net.Pipe()

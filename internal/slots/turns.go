@@ -5,20 +5,20 @@ import (
 	"runtime"
 )
 
-// handshakeSemaphore are how many handshakes of one listener compute at the same time. A
-// listener's part takes about a millisecond (the hybrid key exchange, a signature,
-// and the other end's chain), and those who wait are served in the order in which
-// they came. So with one turn and 256 places nobody waits much longer than a
-// quarter of a second, and the rest of the agent has the other half of the
-// processors; on a single one, handshakes are one goroutine among the others.
+// handshakeSemaphore limits the handshakes of one listener that compute at the same time to half of the CPUs,
+// but at least one. A handshake releases the semaphore while it waits for the network, so a stalled peer
+// cannot block it.
+//
+// The server side of a handshake takes about a millisecond, and waiters are served in FIFO order. With one
+// permit and 256 slots, the longest wait is therefore about a quarter of a second.
 type handshakeSemaphore chan struct{}
 
 func newHandshakeSemaphore() handshakeSemaphore {
 	return make(handshakeSemaphore, max(1, runtime.GOMAXPROCS(0)/2))
 }
 
-// awaitTurn waits for a turn, until the deadline of the handshake or until the
-// connection had to make room.
+// awaitTurn acquires the handshake semaphore. It fails if the handshake's context is done or the connection
+// is evicted.
 func (c *Conn) awaitTurn() error {
 	select {
 	case c.pool.handshakes <- struct{}{}:
