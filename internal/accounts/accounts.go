@@ -1,6 +1,6 @@
-// Package accounts finds users and groups as this host knows them. Package os/user reads
-// /etc/passwd and /etc/group alone in a static program, and many hosts have their users in LDAP or
-// another directory.
+// Package accounts looks up the users and groups of this host, including those in LDAP or another directory
+// service. In a static binary, package os/user reads only /etc/passwd and /etc/group. User and Group
+// therefore fall back to getent(1).
 package accounts
 
 import (
@@ -16,14 +16,16 @@ import (
 	"time"
 )
 
-// User returns a user by name or number. If there is none, the error is that of package os/user:
-// see IsUnknown.
+// User looks up a user by name or uid. If there is no such user, it returns an error for which IsUnknown is
+// true.
 func User(name string) (*user.User, error) { return getent.user(name) }
 
-// Group returns a group by name or number, and the same error.
+// Group looks up a group by name or gid. If there is no such group, it returns an error for which IsUnknown
+// is true.
 func Group(name string) (*user.Group, error) { return getent.lookUpGroup(name) }
 
-// IsUnknown reports whether an error means that there is no such user or group, or no list of them.
+// IsUnknown reports whether err means that the user or group does not exist, or that the account file is
+// missing.
 func IsUnknown(err error) bool {
 	_, noUser := errors.AsType[user.UnknownUserError](err)
 	_, noUserID := errors.AsType[user.UnknownUserIdError](err)
@@ -32,16 +34,16 @@ func IsUnknown(err error) bool {
 	return noUser || noUserID || noGroup || noGroupID || errors.Is(err, fs.ErrNotExist)
 }
 
-// directory is the program that asks all directories of this host (nsswitch.conf).
+// directory runs a getent program, which queries all sources in nsswitch.conf.
 type directory struct {
 	path    string
 	timeout time.Duration
 }
 
-// getent takes a moment, but a directory on the network may not answer at all.
+// getent is the system's getent(1). It needs a timeout, because a directory server may never answer.
 var getent = directory{"/usr/bin/getent", 10 * time.Second}
 
-// maxEntry bounds what is read, in bytes. A group is listed with all its members.
+// maxEntry limits the output of getent, in bytes. It is large because a group entry lists all members.
 const maxEntry = 4 << 20
 
 func (d directory) user(name string) (*user.User, error) {
@@ -87,10 +89,11 @@ func isNumber(name string) bool {
 	return err == nil
 }
 
-// lookUpEntry returns the fields of an entry, and nil if there is none. The error says why that is not known.
+// lookUpEntry returns the count fields of an entry, or nil if there is no such entry. It returns an error if
+// getent times out or prints an invalid entry.
 func (d directory) lookUpEntry(database, name string, count int) ([]string, error) {
 	if name == "" || strings.HasPrefix(name, "-") || strings.ContainsAny(name, "\x00\n:") {
-		return nil, nil // no name, but perhaps an option
+		return nil, nil // not a valid name, and getent might take it for an option
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), d.timeout)
 	defer cancel()
@@ -102,11 +105,11 @@ func (d directory) lookUpEntry(database, name string, count int) ([]string, erro
 	err := cmd.Run()
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, nil // this host has no directory but the files
+		return nil, nil // without getent, only the local files exist
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("the directories of this host do not answer: `getent %s %s` took longer than %v", database, name, d.timeout)
 	case err != nil:
-		return nil, nil // by its exit code there is none
+		return nil, nil // getent exits with an error for an unknown name
 	}
 	line, _, _ := strings.Cut(entry.String(), "\n")
 	fields := strings.Split(line, ":")
@@ -116,7 +119,7 @@ func (d directory) lookUpEntry(database, name string, count int) ([]string, erro
 	return fields, nil
 }
 
-// limitedBuffer keeps the first maxEntry bytes.
+// limitedBuffer is a buffer whose Write fails beyond maxEntry bytes.
 type limitedBuffer struct{ strings.Builder }
 
 func (l *limitedBuffer) Write(p []byte) (int, error) {

@@ -1,12 +1,12 @@
-// Package action has the commands of the operator's that a handler may have run: how a
-// handler's run asks for one, and how the agent runs it.
+// Package action implements actions: commands from the operator's settings that a confined handler may ask
+// the agent to run.
 //
-// A run is confined, and an action is not: it runs as the agent's own user, with all rights of that
-// user. So all that a run can say is a name. Which command that stands for, the agent's settings say.
+// An action is not confined and has all privileges of the agent's user. A handler can therefore only send the
+// name of an action, and the agent's settings map that name to a command.
 //
-// The run says it on a socket without a path. The agent gives its program a descriptor that
-// leads there, with the number Descriptor, and no other process has one. A connection carries
-// one packet each way: the name, and the Outcome as JSON.
+// The agent creates a Socket for each run. The socket has no path and is reachable only through the
+// descriptor number Descriptor, which only the run has. The run calls Ask, and the agent calls Action.Run.
+// Each connection carries one packet in each direction: the name, and the Outcome as JSON.
 package action
 
 import (
@@ -17,26 +17,27 @@ import (
 	"github.com/secgossip/secgossip/internal/pattern"
 )
 
-// Descriptor is the number of the descriptor in a run. Scripts use small ones themselves, and
-// a run may have 64.
+// Descriptor is the descriptor number of the action socket in a run. It is above the small numbers that
+// scripts use, and fits a limit of 64 open files.
 const Descriptor = 50
 
-// Action is a command of the operator's, with the name that handlers ask for it by.
+// Action is an operator's command and the name by which handlers request it.
 type Action struct {
 	Name string
-	Line string // for /bin/sh -c
+	Line string // command line for /bin/sh -c
 }
 
 const (
 	maxName    = 64
 	maxProblem = 1 << 10
-	maxOutcome = 8 << 10 // JSON writes a byte as six at most
+	maxOutcome = 8 << 10 // JSON expands a byte of Problem to at most six bytes
 )
 
-// namePattern matches the characters of a name. A count of them would take 60 KiB in every process.
+// namePattern matches the characters of a name. CheckName tests the length separately, because a counted
+// repetition would need 60 KiB in every process.
 var namePattern = pattern.New(`^[A-Za-z0-9._-]+$`)
 
-// CheckName returns an error unless an action can be called that.
+// CheckName returns an error if name is not a valid action name.
 func CheckName(name string) error {
 	if len(name) > maxName || !namePattern().MatchString(name) {
 		return fmt.Errorf("%.*q: an action has a name of 1 to %d letters, digits, dots, underscores and dashes", maxName, name, maxName)
@@ -44,21 +45,20 @@ func CheckName(name string) error {
 	return nil
 }
 
-// Outcome is what became of an action.
+// Outcome is the result of an action.
 type Outcome struct {
-	ExitCode int    // of the command; -1 if there is none
-	Problem  string // why there is none
+	ExitCode int    // exit code of the command, or -1
+	Problem  string // why there is no exit code
 
-	Forbidden bool // the handler may not ask for this action
+	Forbidden bool // the handler is not allowed to request this action
 }
 
-// NotCompleted is the outcome of an action that did not run, or not to its end.
+// NotCompleted returns the outcome of an action that did not run or did not finish.
 func NotCompleted(why string) Outcome {
 	return Outcome{ExitCode: -1, Problem: why[:min(len(why), maxProblem)]}
 }
 
-// ErrNone says that this process cannot ask for actions: it is in no handler's run, or the
-// handler may ask for none.
+// ErrNone is returned if this process is not part of a handler's run, or if the handler has no actions.
 var ErrNone = errors.New("no action can be asked for here")
 
 func parseOutcome(packet []byte) (o Outcome, err error) {

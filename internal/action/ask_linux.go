@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Ask has the agent run an action, and waits for its outcome. It works in every process of a
-// run whose handler may ask for actions.
+// Ask asks the agent to run an action, and waits for the outcome. It works in every process of a run whose
+// handler has actions.
 func Ask(ctx context.Context, name string) (Outcome, error) {
 	if err := CheckName(name); err != nil {
 		return Outcome{}, err
@@ -35,8 +35,8 @@ func Ask(ctx context.Context, name string) (Outcome, error) {
 	return parseOutcome(packet[:n])
 }
 
-// connectToAgent connects by the descriptor of this process or, as many languages close descriptors
-// in the processes that they start, of one that it descends from.
+// connectToAgent connects through Descriptor of this process or of an ancestor. It tries the ancestors
+// because many languages close extra descriptors in child processes.
 func connectToAgent() (*os.File, error) {
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -50,7 +50,7 @@ func connectToAgent() (*os.File, error) {
 		if err != 0 {
 			continue
 		}
-		if err := unix.SetNonblock(fd, true); err != nil { // for deadlines
+		if err := unix.SetNonblock(fd, true); err != nil { // deadlines need a non-blocking socket
 			unix.Close(fd)
 			return nil, err
 		}
@@ -60,7 +60,7 @@ func connectToAgent() (*os.File, error) {
 	return nil, ErrNone
 }
 
-// parentOf returns the parent of a process; 0 if that cannot be seen from here.
+// parentOf returns the parent pid of a process, or 0 if the parent is not visible.
 func parentOf(pid int) int {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {

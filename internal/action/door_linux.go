@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/retry"
 )
 
-// Socket is where one run asks for actions.
+// Socket is the server on which one run requests actions.
 type Socket struct {
 	listener *os.File
 	handle   *os.File
@@ -23,17 +23,17 @@ type Socket struct {
 }
 
 const (
-	// maxFastRequests and askedPause bound the work that one run can make for the agent. After so many
-	// requests there is a pause before each.
+	// maxFastRequests and requestPause limit the work that one run can cause for the agent. After
+	// maxFastRequests requests, each further request waits for requestPause.
 	maxFastRequests = 100
 	requestPause    = time.Second
-	// nameTimeout is how long a run may take to say a name after it has connected.
+	// nameTimeout is how long a run may take to send a name after it has connected.
 	nameTimeout = 10 * time.Second
 )
 
-// Open makes a door. For each request it calls answer, for one after the other, with a valid
-// name and a context that ends with the door. Folder is one that only this process's user can
-// write to; nothing stays in it.
+// Open creates a Socket and serves its requests one at a time. It calls answer with a valid name and a
+// context that ends at Close or when the requester disconnects. Only this process's user may have write
+// access to folder. Open leaves no file there.
 func Open(folder string, answer func(ctx context.Context, name string) Outcome) (*Socket, error) {
 	listener, handle, err := listenInFolder(folder)
 	if err != nil {
@@ -54,11 +54,10 @@ func Open(folder string, answer func(ctx context.Context, name string) Outcome) 
 	return d, nil
 }
 
-// Handle is the descriptor for the run. One can connect by it, and do nothing else.
+// Handle returns the descriptor to pass to the run. It can only be used to connect.
 func (d *Socket) Handle() *os.File { return d.handle }
 
-// Close ends what is being answered, and returns when no call of answer is left. It may be
-// called again.
+// Close cancels the current request and waits until answer has returned. It may be called more than once.
 func (d *Socket) Close() {
 	d.cancel()
 	d.listener.Close()
@@ -66,8 +65,8 @@ func (d *Socket) Close() {
 	d.handle.Close()
 }
 
-// listenInFolder makes a socket that is reached by the handle alone: its path is gone when listen
-// returns.
+// listenInFolder creates a listening socket that is reachable only through handle. It removes the socket's
+// path before it returns.
 func listenInFolder(folder string) (listener, handle *os.File, err error) {
 	dir, err := os.MkdirTemp(folder, "action-")
 	if err != nil {
@@ -85,7 +84,7 @@ func listenInFolder(folder string) (listener, handle *os.File, err error) {
 	}
 	listener = os.NewFile(uintptr(fd), "actions")
 	const name = "socket"
-	// The path of a socket has 107 bytes at most, so it begins at the folder.
+	// Bind through the folder's descriptor, because a socket path is limited to 107 bytes.
 	if err = unix.Bind(fd, &unix.SockaddrUnix{Name: filepath.Join(descriptorPath("self", at), name)}); err == nil {
 		defer unix.Unlinkat(at, name, 0)
 		err = unix.Listen(fd, 1)
@@ -98,7 +97,7 @@ func listenInFolder(folder string) (listener, handle *os.File, err error) {
 		return nil, nil, err
 	}
 	handle = os.NewFile(uintptr(fd), "way to actions")
-	// The run has another user, and to connect is to write.
+	// The run may have another user, and connecting needs write permission.
 	if err = unix.Chmod(descriptorPath("self", fd), 0o666); err != nil {
 		listener.Close()
 		handle.Close()
@@ -107,7 +106,8 @@ func listenInFolder(folder string) (listener, handle *os.File, err error) {
 	return listener, handle, nil
 }
 
-// descriptorPath leads to what a process has open, also if that has no path any more.
+// descriptorPath returns the /proc path of a process's descriptor. The path works even if the file is
+// unlinked.
 func descriptorPath(pid string, fd int) string { return fmt.Sprintf("/proc/%s/fd/%d", pid, fd) }
 
 func acceptRequest(listener *os.File) (*os.File, error) {
@@ -134,14 +134,14 @@ func acceptRequest(listener *os.File) (*os.File, error) {
 	return os.NewFile(uintptr(fd), "request for an action"), nil
 }
 
-// cancelOnDisconnect is ctx until the caller closes its end, or says anything more. Call stop before
-// the answer.
+// cancelOnDisconnect returns a context that ends when the peer closes conn or sends more data. Call stop
+// before writing the answer.
 func cancelOnDisconnect(ctx context.Context, conn *os.File) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	_ = conn.SetReadDeadline(time.Time{})
 	var listening sync.WaitGroup
 	listening.Go(func() {
-		_, _ = conn.Read(make([]byte, 1)) // whatever comes of it
+		_, _ = conn.Read(make([]byte, 1)) // data and errors both cancel
 		cancel()
 	})
 	return ctx, func() {
@@ -150,16 +150,16 @@ func cancelOnDisconnect(ctx context.Context, conn *os.File) (_ context.Context, 
 	}
 }
 
-// serveRequest answers one request. Threat L14: whatever the run sends, it is a valid name or nothing.
+// serveRequest answers one request. Threat L14: only a valid name reaches answer, whatever the run sends.
 func serveRequest(ctx context.Context, conn *os.File, answer func(context.Context, string) Outcome) {
 	defer conn.Close()
 	_ = conn.SetReadDeadline(time.Now().Add(nameTimeout))
 	silent := context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Now()) })
-	packet := make([]byte, maxName+1) // A longer packet is cut off there, and is no name.
+	packet := make([]byte, maxName+1) // a longer packet is truncated and fails CheckName
 	n, err := conn.Read(packet)
 	silent()
 	if err != nil {
-		return // It has gone, or says nothing.
+		return // the requester has disconnected or sent nothing
 	}
 	name := string(packet[:n])
 	var outcome Outcome
@@ -170,6 +170,6 @@ func serveRequest(ctx context.Context, conn *os.File, answer func(context.Contex
 		outcome = answer(waiting, name)
 		stop()
 	}
-	text, _ := json.Marshal(outcome) // It has no value that JSON lacks.
-	_, _ = conn.Write(text)          // The caller may have gone.
+	text, _ := json.Marshal(outcome) // Outcome always encodes
+	_, _ = conn.Write(text)          // the requester may have disconnected
 }

@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// No handler runs on this system, so nobody asks.
+// errUnsupported is returned because handlers and their actions run only on Linux.
 var errUnsupported = errors.New("actions run on Linux only")
 
-// Door is of no use on this system: Open makes none.
+// Socket is a stub on this platform. Open never returns one.
 type Socket struct{}
 
 // Open returns an error.
@@ -27,10 +27,10 @@ func (*Socket) Close() {}
 // Ask returns ErrNone.
 func Ask(context.Context, string) (Outcome, error) { return Outcome{}, ErrNone }
 
-// Run runs nothing.
+// Run returns an outcome that reports the unsupported platform.
 func (Action) Run(context.Context, time.Duration, <-chan struct{}) (Outcome, []byte) {
 	return NotCompleted(errUnsupported.Error()), nil
 }
 
-// Main returns: no process runs an action.
+// Main does nothing.
 func Main() {}

@@ -15,20 +15,20 @@ import (
 
 const (
 	maxOutput = 4 << 10
-	// outputTime is how long output is waited for after the end of a command. A service that it
-	// has started may keep it open for good.
+	// outputTime is how long to wait for output after a command has exited. A service that the command
+	// started may keep the pipe open forever.
 	outputTime = time.Second
 )
 
-// environment is all that an action finds. PATH is that of handlers.
+// environment is the complete environment of an action. PATH is the same as for handlers.
 var environment = []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/", "LANG=C.UTF-8"}
 
-// Run runs an action without input, and returns the end of what it has printed. After limit the command
-// is killed; what it has started in a session of its own, as services are, lives on.
+// Run runs an action without input, and returns its outcome and the end of its output. After limit, the
+// command is killed. Processes in their own session, such as services, survive.
 //
-// If systemd has started this process as root, the command has all rights of root, and goes on when this
-// process ends. Otherwise it has the rights of this process, and is killed with it, or when ctx ends.
-// stopping is closed when this process is about to end.
+// If systemd started this process as root, the command runs as a separate service with full root privileges
+// and survives this process. Otherwise it has the privileges of this process, and is killed when this process
+// or ctx ends. The caller closes stopping when this process is about to end.
 func (a Action) Run(ctx context.Context, limit time.Duration, stopping <-chan struct{}) (Outcome, []byte) {
 	var refused []byte
 	if hasManager() {
@@ -52,7 +52,7 @@ func (a Action) runHere(ctx context.Context) (outcome Outcome, output []byte) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		// The kernel sends Pdeathsig when the thread ends that started the process.
+		// Lock the thread, because the kernel sends Pdeathsig when the parent thread ends.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		outcome, output = a.run(ctx)
@@ -86,8 +86,8 @@ func (a Action) run(ctx context.Context) (Outcome, []byte) {
 	return NotCompleted("ended by a signal: " + err.Error()), output.text
 }
 
-// closeInherited has the descriptors that were open when this process started closed in those
-// that it starts (threat L04). All others are marked so already.
+// closeInherited sets close-on-exec on all descriptors above 2, so that an action does not get the
+// descriptors that this process inherited (threat L04).
 func closeInherited() error {
 	entries, err := os.ReadDir("/proc/self/fd")
 	for _, entry := range entries {
@@ -98,7 +98,7 @@ func closeInherited() error {
 	return err
 }
 
-// tailBuffer keeps the end of what is written to it.
+// tailBuffer is a writer that keeps the last maxOutput bytes.
 type tailBuffer struct{ text []byte }
 
 func (e *tailBuffer) Write(p []byte) (int, error) {

@@ -16,53 +16,56 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// An agent that systemd has started has the limits of its unit, and so has every process that it
-// starts. In the unit as it is shipped, an action could install no package and change no firewall, and
-// it would end with the agent that it restarts. So systemd runs the action as a service of its own,
-// which has all rights of root on this host and outlasts the agent.
+// An agent under systemd passes the restrictions of its unit on to its children. With the shipped unit, an
+// action could not install a package or change the firewall. It would also die when it restarts the agent.
+// systemd therefore runs each action as a separate service, which has full root privileges and survives the
+// agent.
 //
-// What systemd starts is this program. It reads the order from a file in memory and writes the report
-// to a pipe. It opens both by their names in the agent's folder of /proc, so nothing of them is on disk
-// or in the arguments of a process. Once the agent has closed them, no action can begin.
+// That service runs this program. It reads an order from a memory file and writes a report to a pipe. It
+// opens both through the agent's /proc/PID/fd, so neither appears on disk or in process arguments. After the
+// agent has closed them, the action can no longer start.
 
-// serviceArgument is the first argument of this program when it is to run an action. A program of
-// another release may be in its place by then, so it keeps its meaning, and so do order and report.
+// serviceArgument is the first argument that makes this program run an action. An upgrade may replace the
+// program while an older agent runs, so this argument and the formats of order and report must stay
+// compatible.
 const serviceArgument = "secgossip-run-action"
 
-// order is what the agent wants to be run.
+// order is the command that the agent asks the service to run, with its time limit.
 type order struct {
 	Line  string
 	Limit time.Duration
 }
 
-// report is what became of it.
+// report is the service's reply to an order.
 type report struct {
 	Outcome Outcome
-	Output  []byte // its end
+	Output  []byte // the last maxOutput bytes
 }
 
 const (
-	maxReport = maxOutcome + 2*maxOutput // JSON writes three bytes as four characters
+	maxReport = maxOutcome + 2*maxOutput // base64 expands three bytes to four
 	orderName = "secgossip-action"
 
-	// stopGraceTime is how long an agent that is stopping waits for an action. If the action restarts the
-	// agent, each would wait for the other.
+	// stopGraceTime is how long a stopping agent waits for an action. Without this limit, an action that
+	// restarts the agent would cause a deadlock.
 	stopGraceTime = 10 * time.Second
-	// reportTimeout is how much later than its limit an action may be reported. systemd may be busy.
+	// reportTimeout is how long the agent waits for the report after the action's time limit, because systemd
+	// may be busy.
 	reportTimeout = 30 * time.Second
 )
 
-// hasManager reports whether this process is a service of systemd and may have it start others.
+// hasManager reports whether this process is a systemd service that runs as root and can therefore start
+// other services.
 func hasManager() bool {
 	_, err := os.Stat("/run/systemd/system")
 	return err == nil && os.Geteuid() == 0 && os.Getppid() == 1 && os.Getenv("INVOCATION_ID") != ""
 }
 
-// errNotStarted says that systemd has not run an action, and will not.
+// errNotStarted is returned if systemd has not started the action and never will.
 var errNotStarted = errors.New("systemd has not run it")
 
-// runAsService has systemd run an action, and waits for its report. It returns earlier when ctx ends, or
-// leaveTime after stopping was closed: the action then goes on.
+// runAsService asks systemd to run an action, and waits for the report. It stops waiting when ctx ends, or
+// stopGraceTime after stopping is closed. The action then continues.
 func (a Action) runAsService(ctx context.Context, limit time.Duration, stopping <-chan struct{}) (report, error) {
 	program, err := os.Executable()
 	if err != nil {
@@ -101,10 +104,10 @@ func (a Action) runAsService(ctx context.Context, limit time.Duration, stopping 
 		"--description=action "+a.Name+" of secgossip", "--property=KillMode=process", "--property=TimeoutStartSec=infinity", "--",
 		strings.ReplaceAll(program, "$", "$$"), serviceArgument, strconv.Itoa(os.Getpid()), strconv.Itoa(orders), strconv.Itoa(pipe[1]))
 	start.WaitDelay = outputTime
-	said, startErr := start.CombinedOutput() // it may lose sight of the action: the report counts
+	said, startErr := start.CombinedOutput() // systemd-run may fail although the action runs, so only the report counts
 	unix.Close(orders)
 	unix.Close(pipe[1])
-	text, err := io.ReadAll(io.LimitReader(reports, maxReport)) // until the action has ended
+	text, err := io.ReadAll(io.LimitReader(reports, maxReport)) // blocks until the service closes the pipe
 	var r report
 	switch {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
@@ -122,7 +125,7 @@ func (a Action) runAsService(ctx context.Context, limit time.Duration, stopping 
 	return r, nil
 }
 
-// writeOrder returns a file in memory with an order.
+// writeOrder returns the descriptor of a memory file that contains o.
 func writeOrder(o order) (fd int, err error) {
 	text, err := json.Marshal(o)
 	if err != nil {
@@ -139,7 +142,7 @@ func writeOrder(o order) (fd int, err error) {
 	return fd, nil
 }
 
-// Main runs an action if systemd has started this process for one, and does not return then.
+// Main runs an action and exits if systemd has started this process for that. Otherwise it returns at once.
 func Main() {
 	if len(os.Args) != 5 || os.Args[1] != serviceArgument {
 		return
@@ -151,10 +154,11 @@ func Main() {
 	os.Exit(0)
 }
 
-// runService runs the action that a process has ordered by one descriptor, and reports it by another.
+// runService reads an order from the descriptor orders of the process agent, runs it, and writes the report
+// to the descriptor reports.
 func runService(agent, orders, reports string) error {
 	in := func(fd string) string { return "/proc/" + agent + "/fd/" + fd }
-	to, err := os.OpenFile(in(reports), os.O_WRONLY, 0) // first: while it is open, the agent waits
+	to, err := os.OpenFile(in(reports), os.O_WRONLY, 0) // opened first, because the agent waits while the pipe is open
 	if err != nil {
 		return err
 	}
@@ -177,12 +181,13 @@ func runService(agent, orders, reports string) error {
 		_, err = to.Write(text)
 	}
 	if errors.Is(err, syscall.EPIPE) {
-		return nil // the agent has gone: its log has said so
+		return nil // the agent has stopped waiting and logged that
 	}
 	return err
 }
 
-// readOrder reads an order of this user alone: if the agent is gone, another process may have its number.
+// readOrder reads an order, but only from a memory file of this user that is named orderName. If the agent
+// has exited, another user's process may have its pid.
 func readOrder(from *os.File) (o order, err error) {
 	info, err := from.Stat()
 	if err != nil {

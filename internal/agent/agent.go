@@ -1,6 +1,10 @@
-// Package agent runs an agent, which is two processes: the runner, which may be root, runs
-// handlers and opens no socket; and the network process, which has the keys and the sockets
-// and no right that it does not need.
+// Package agent starts an agent, which consists of two processes. The runner (package runner) may be root,
+// runs handlers and opens no network socket. The network process (package network) has the node's keys and
+// the sockets, and drops all privileges that it does not need.
+//
+// Run turns the calling process into the runner and starts the same executable as the network process. Become
+// is the entry point of that process, and main must call it first. Check validates a configuration without
+// starting an agent.
 package agent
 
 import (
@@ -19,21 +23,20 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// ErrSetup says that an agent was not started because of its settings or its home. It would
-// fail again in the same way.
+// ErrSetup is returned if an agent did not start because of its settings or its home. A retry would fail in
+// the same way.
 var ErrSetup = link.ErrSetup
 
-// Become turns this process into the part of an agent that it was started as: the shim that
-// confines a handler, or the network process. Then it never returns. Call it first in main.
+// Become runs the network process, a handler's shim or an action if this process was started for that, and
+// never returns in that case. Otherwise it returns at once. Call it first in main.
 func Become() {
 	handler.ShimMain()
 	networkMain()
 }
 
-// Run runs an agent until a signal, a client or a problem ends it. This process becomes the
-// runner and starts the network process. Both write to log. release is the version of the
-// program, for the other members to see. reread reads the settings again for a reload; nil
-// keeps them.
+// Run runs an agent until a signal, a client or an error stops it. This process becomes the runner and starts
+// the network process. Both write to log. release is the program version that other members see. reread
+// returns the settings for a reload. If reread is nil, the settings never change.
 func Run(release string, at home.Home, settings settings.Settings, reread func() (settings.Settings, error), log io.Writer, signals <-chan os.Signal) error {
 	stopTrim := func() {}
 	defer func() { stopTrim() }()
@@ -50,10 +53,9 @@ func Run(release string, at home.Home, settings settings.Settings, reread func()
 	}, at, settings, reread, log, signals)
 }
 
-// Check reports everything that would keep an agent from starting with these settings, from
-// joining by its providers, or from running one of its handlers. It changes nothing, and the
-// agent of that home may be running. known is what was found before. Every error wraps
-// ErrSetup.
+// Check reports all problems that would prevent an agent with these settings from starting, or from running a
+// provider or a handler. It changes nothing, so the agent of that home may be running. known holds problems
+// that the caller has already found in the settings. A non-nil error wraps ErrSetup.
 func Check(at home.Home, chosen settings.Settings, known error) error {
 	f := Find(at, chosen, known)
 	if err := errors.Join(f.Settings, f.Limits, f.Addresses, f.Home, f.Handlers); err != nil {
@@ -62,14 +64,14 @@ func Check(at home.Home, chosen settings.Settings, known error) error {
 	return nil
 }
 
-// Findings is what Check reports, by what is wrong. Each joins several errors, or is nil.
+// Findings holds the problems that Check reports, by category. Each field joins several errors or is nil.
 type Findings struct{ Settings, Limits, Addresses, Home, Handlers error }
 
-// Find checks as Check does.
+// Find performs the checks of Check and returns the problems by category.
 func Find(at home.Home, chosen settings.Settings, known error) Findings {
 	plan, err := chosen.Plan()
 	if s := handler.Sandbox(chosen.HandlerSandbox); s != handler.Strict && s != handler.Reduced {
-		chosen.HandlerSandbox = settings.Default().HandlerSandbox // reported once, by the plan
+		chosen.HandlerSandbox = settings.Default().HandlerSandbox // Plan has already reported this value
 	}
 	return Findings{
 		Settings:  errors.Join(known, err),
@@ -80,8 +82,8 @@ func Find(at home.Home, chosen settings.Settings, known error) Findings {
 	}
 }
 
-// ReloadBySignal has the agent whose main process is pid read its settings again, and waits
-// for the outcome. It is for ExecReload= of the agent's systemd unit.
+// ReloadBySignal sends SIGHUP to the agent's main process pid and waits for the outcome of the reload. It is
+// meant for ExecReload= in the agent's systemd unit.
 func ReloadBySignal(ctx context.Context, pid int) (runner.ReloadResult, error) {
 	return runner.ReloadBySignal(ctx, pid)
 }

@@ -2,5 +2,5 @@
 
 package agent
 
-// checkDescriptors has nothing to check: there is no such limit.
+// checkDescriptors returns nil, because this platform has no limit on open files.
 func checkDescriptors(int) error { return nil }

@@ -12,28 +12,25 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// The descriptors that an agent needs at most, so that no number of connections makes it
-// run out: 582 of the node, 198 of the RPC, 10 of the metrics, 17 for each handler, and
-// 32 for the rest: stdin, stdout, stderr, the lock of the home, those of the runtime, and
-// files while they are read or written. That is 822, and with 8 handlers 958 of the 1,024
-// that systems allow by default.
+// An agent must never run out of descriptors, however many connections arrive. It needs 582 for the node, 198
+// for RPC, 10 for metrics, 17 for each handler and 32 for the rest. The rest covers the standard streams, the
+// lock of the home, the Go runtime and files in use. That makes 822 without handlers and 958 with 8 handlers,
+// within the usual default limit of 1,024.
 const (
-	// A run has what its shim is told, the program and its interpreter, the lock of
-	// its scratch, its cgroup, both ends of three pipes and of the control socket until it
-	// has started and one end after, three that starting takes and, if it is pre-forked,
-	// the list of mounts. What is checked on the way to some of them is closed by then.
+	// descriptorsPerHandler is the peak for one run. It covers the shim's spec, the program and its
+	// interpreter, the scratch lock, the cgroup, both ends of three pipes and of the control socket, three
+	// descriptors for starting the process, and the mount list of a pre-forked shim.
 	descriptorsPerHandler = 17
 	otherDescriptors      = 32
 )
 
-// descriptorsNeeded returns how many an agent with that many handlers needs at most.
+// descriptorsNeeded returns the maximum number of descriptors that an agent with this many handlers uses.
 func descriptorsNeeded(handlers int) uint64 {
 	return uint64(secgossip.Descriptors + rpc.Descriptors + metrics.Descriptors + descriptorsPerHandler*handlers + otherDescriptors)
 }
 
-// checkDescriptors returns an error if an agent with that many handlers could run out of
-// descriptors. Go has raised the soft limit to the hard one at the start of this program,
-// and gives handlers the old one.
+// checkDescriptors returns an error if an agent with this many handlers could run out of descriptors. It can
+// check the soft limit, because the Go runtime raises that to the hard limit at startup.
 func checkDescriptors(handlers int) error {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {

@@ -18,22 +18,23 @@ import (
 	"github.com/secgossip/secgossip/internal/systemd"
 )
 
-// networkName is argument 0 of this executable when it is started as the network process.
+// networkName is the argv[0] that makes this executable run as the network process.
 const networkName = "secgossip-network"
 
-// networkComm is the name of that process in ps, top and ss, which show 15 bytes.
+// networkComm is the name of the network process in ps, top and ss, which show at most 15 bytes.
 const networkComm = "secgossip-net"
 
-// timerSlack is how much later than asked for the kernel may wake the network process. While a Go
-// program has anything to do, its runtime looks at it every 20 us, and that took a quarter of the
-// processor time of an event. No timer of an agent is for less than 2 ms.
+// timerSlack is how late the kernel may fire the timers of the network process. A busy Go runtime wakes its
+// monitor thread every 20 µs, which cost a quarter of the CPU time per event. No timer of the agent is
+// shorter than 2 ms.
 const timerSlack = time.Millisecond
 
-// keepStacks leaves goroutines the stacks they have. A garbage collection would make them smaller,
-// and to let them grow again the runtime reads its tables of all functions on them: 4 MiB.
+// keepStacks prevents the garbage collector from shrinking goroutine stacks. Growing a stack again reads the
+// runtime's function tables, which loads 4 MiB of the executable into memory.
 const keepStacks = "GODEBUG=gcshrinkstackoff=1"
 
-// spawn starts this executable again as the network process, which shares the locks.
+// spawn starts this executable as the network process, which inherits the locks of the home and the state
+// directory.
 func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Network, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
@@ -55,20 +56,20 @@ func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Netw
 	started := make(chan outcome, 1)
 	exited := make(chan error, 1)
 	go func() {
-		// The kernel sends Pdeathsig when this thread ends, so it must last as long as
-		// the process.
+		// The kernel sends Pdeathsig when this thread ends, so the thread must live as long as the network
+		// process.
 		runtime.LockOSThread()
-		// The network process has this from its start, and so has each of its threads.
-		_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0, 0, 0) // without it, it uses more processor time
+		// The network process and all of its threads inherit the timer slack of this thread.
+		_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0, 0, 0) // a failure only costs CPU time
 		emptyBounding()
 		start := func(unshare uintptr) (*os.Process, error) {
 			return os.StartProcess("/proc/self/exe", []string{networkName, logFormat}, &os.ProcAttr{
-				Env:   append(os.Environ(), keepStacks), // a GODEBUG that was set stays
+				Env:   append(os.Environ(), keepStacks), // an existing GODEBUG takes precedence
 				Files: []*os.File{nothing, nothing, os.Stderr, network.LinkFD: theirs, network.HomeFD: home, network.DirFD: stateDir},
 				Sys:   &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Unshareflags: unshare},
 			})
 		}
-		// If a mount namespace is not allowed, it starts without one.
+		// If a mount namespace is not allowed, start the process without it.
 		ownMounts := network.WantsOwnMounts()
 		var proc *os.Process
 		err := error(unix.EPERM)
@@ -85,19 +86,20 @@ func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Netw
 			exited <- err
 		}
 	}()
-	begun := <-started // a fork: it takes no time
+	begun := <-started // waits only for the fork and exec
 	if begun.err != nil {
 		ours.Close()
 		return nil, begun.err
 	}
 	return &runner.Network{Pipe: ours, Exited: exited, OwnMounts: begun.ownMounts, Kill: func() {
-		_ = begun.proc.Kill() // it may have ended
+		_ = begun.proc.Kill() // the process may have exited
 	}}, nil
 }
 
-// emptyBounding has the network process begin with the capabilities of this thread and an empty bounding set, if that is
-// allowed. That process has several threads from its start, and it would take longer there. Without capabilities and with
-// no_new_privs the set has no effect anyway.
+// emptyBounding empties the bounding set of this thread if possible, and makes its capabilities inheritable,
+// so that the network process still starts with them. Emptying the set here is faster than in the network
+// process, which has several threads. A failure is harmless, because that process later has no capabilities
+// and sets no_new_privs.
 func emptyBounding() {
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var held [2]unix.CapUserData
@@ -112,14 +114,14 @@ func emptyBounding() {
 	}
 }
 
-// networkMain runs the network process, if this process was started as that.
+// networkMain runs the network process and exits, if this process was started under networkName.
 func networkMain() {
 	if len(os.Args) != 2 || os.Args[0] != networkName {
 		return
 	}
-	// The name would be "exe", from the path by which this file was started.
-	_ = os.WriteFile("/proc/self/comm", []byte(networkComm), 0) // it stays "exe" without /proc
-	// Privileges are dropped on this thread, which must last as long as the process.
+	// Without this, the process would be named "exe" after /proc/self/exe.
+	_ = os.WriteFile("/proc/self/comm", []byte(networkComm), 0) // a failure only affects the name
+	// This thread drops the privileges, so it must live as long as the process.
 	runtime.LockOSThread()
 	// A terminal sends these signals to both processes. The runner handles them.
 	signal.Ignore(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
@@ -130,12 +132,12 @@ func networkMain() {
 	unix.CloseOnExec(network.HomeFD)
 	unix.CloseOnExec(network.DirFD)
 	if err := unix.SetNonblock(network.LinkFD, true); err != nil {
-		os.Exit(1) // no runner has started this process
+		os.Exit(1) // without a link, no runner started this process
 	}
 	l := link.New(os.NewFile(network.LinkFD, "link"), link.Network)
-	// Without the runner this process ends at once: its files are consistent at every moment.
+	// If the runner is gone, exit at once. That is safe, because the state files are consistent at all times.
 	network.Run(l, log, func() { os.Exit(1) })
-	_ = l.Close() // an error means that the runner is gone already
+	_ = l.Close() // an error means that the runner is already gone
 	log.Close()
 	os.Exit(0)
 }

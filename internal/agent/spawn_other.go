@@ -12,17 +12,17 @@ import (
 	"github.com/secgossip/secgossip/internal/runner"
 )
 
-// networkMain does nothing: on this system an agent is one process.
+// networkMain does nothing, because an agent is a single process on this platform.
 func networkMain() {}
 
-// spawn starts the part of the network process in this process.
+// spawn runs the code of the network process in a goroutine of this process.
 func spawn(_, _ *os.File, _ string, log io.Writer) (*runner.Network, error) {
 	ours, theirs := net.Pipe()
 	exited := make(chan error, 1)
 	go func() {
 		l := link.New(theirs, link.Network)
 		network.Run(l, log, func() {})
-		_ = l.Close() // it has ended either way
+		_ = l.Close() // the link has ended even if Close fails
 		exited <- nil
 	}()
 	return &runner.Network{Pipe: ours, Exited: exited, Kill: func() { theirs.Close() }}, nil

@@ -17,25 +17,24 @@ import (
 )
 
 const (
-	// trimAfter is how long after its start a process returns memory: by then it has read its
-	// files, tested the handlers and joined, which takes most of its code only once.
+	// trimAfter is the time from startup until a process first returns memory. By then it has read its files,
+	// tested the handlers and joined the cluster, and no longer needs most of that code.
 	trimAfter = 10 * time.Second
 
-	// trimEvery is how often it does so again: a stream to another member takes much of the code,
-	// twice a minute, and after many events, a rotation or a renewal a process has what it will not
-	// need for hours.
+	// trimEvery is how often a process returns memory afterwards. A stream to another member loads much code
+	// twice a minute. Many events, a rotation or a renewal also load pages that then stay unused for hours.
 	trimEvery = 20 * time.Second
 
-	// minAllocationForGC is how many bytes must have been allocated since the last garbage collection for
-	// another one. An idle runner allocates less in hours.
+	// minAllocationForGC is the number of bytes that must be allocated between two forced garbage
+	// collections. An idle runner needs hours to allocate this much.
 	minAllocationForGC = 2 << 20
 )
 
-// pageRange is a part of the address space.
+// pageRange is a range of virtual addresses.
 type pageRange struct{ from, to uintptr }
 
-// ownPages returns the parts of memory that hold code and constants exactly as in the
-// file of the program.
+// ownPages returns the mappings of this program's code and constants that are identical to the executable
+// file.
 func ownPages() ([]pageRange, error) {
 	file, err := os.Readlink("/proc/self/exe")
 	if err != nil {
@@ -48,11 +47,11 @@ func ownPages() ([]pageRange, error) {
 	return parsePages(text, file)
 }
 
-// parsePages reads from /proc/PID/smaps which parts are read-only and the same as in the
-// file. A position-independent program also has read-only parts that were relocated at
-// its start. Those are not in the file, and dropping them would lose them.
+// parsePages returns the read-only, unmodified mappings of file, given the content of /proc/PID/smaps. It
+// skips mappings with anonymous pages. A position-independent program has such pages after relocation, and
+// dropping them would lose their content.
 func parsePages(text []byte, file string) (list []pageRange, err error) {
-	var p pageRange // the part that the lines describe, if it qualifies
+	var p pageRange // current mapping, or zero if it does not qualify
 	lines := bufio.NewScanner(bytes.NewReader(text))
 	for lines.Scan() {
 		fields := strings.Fields(lines.Text())
@@ -73,7 +72,8 @@ func parsePages(text []byte, file string) (list []pageRange, err error) {
 	return list, lines.Err()
 }
 
-// startTrimming returns memory after trimAfter, and then every trimEvery until stop is called.
+// startTrimming returns unused memory to the kernel after trimAfter, and then every trimEvery until stop is
+// called.
 func startTrimming() (stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
@@ -89,22 +89,22 @@ func startTrimming() (stop func()) {
 				collected = all
 				debug.FreeOSMemory()
 			}
-			program, _ := own()    // without its pages only the heap gets smaller
-			_ = dropPages(program) // a failure costs only memory
+			program, _ := own()    // after an error, only the heap is trimmed
+			_ = dropPages(program) // a failure only costs memory
 		}
 	}()
 	return stop
 }
 
-// allocatedBytes is how many bytes this process has allocated since its start.
+// allocatedBytes returns the total number of heap bytes that this process has allocated.
 func allocatedBytes() uint64 {
 	now := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
 	metrics.Read(now)
 	return now[0].Value.Uint64()
 }
 
-// dropPages gives up pages of the program, which the kernel reads from the file again when they are
-// needed. By itself it drops them only when the host is short of memory.
+// dropPages releases pages of the executable, which the kernel reloads from the file on demand. The kernel
+// itself releases them only if the host is short of memory.
 func dropPages(own []pageRange) error {
 	var problems []error
 	for _, p := range own {

@@ -2,5 +2,5 @@
 
 package agent
 
-// keepTrim does nothing on this system.
+// startTrimming does nothing on this platform.
 func startTrimming() (stop func()) { return func() {} }

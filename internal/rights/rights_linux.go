@@ -1,4 +1,5 @@
-// Package rights gives up what this process may do. The kernel keeps that for each thread: see capabilities(7).
+// Package rights drops the Linux privileges of this process. The kernel stores privileges per thread, see
+// capabilities(7), so each function states which threads it affects.
 package rights
 
 import (
@@ -9,7 +10,7 @@ import (
 	"kernel.org/pub/linux/libs/security/libcap/psx"
 )
 
-// ForbidNewPrivileges keeps every thread, and what it executes, from gaining privileges.
+// ForbidNewPrivileges sets no_new_privs on every thread, so that no executed program can gain privileges.
 func ForbidNewPrivileges() error {
 	if _, _, errno := psx.Syscall6(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0, 0); errno != 0 {
 		return fmt.Errorf("no_new_privs: %w", errno)
@@ -17,8 +18,8 @@ func ForbidNewPrivileges() error {
 	return nil
 }
 
-// ClearCapabilities removes the capabilities of every thread. That empties the ambient set too, which never exceeds the
-// permitted one.
+// ClearCapabilities removes the capabilities of every thread. That also empties the ambient set, which is a
+// subset of the permitted set.
 func ClearCapabilities() error {
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var none [2]unix.CapUserData
@@ -29,13 +30,13 @@ func ClearCapabilities() error {
 	return nil
 }
 
-// EmptyBounding empties the bounding set of this thread, and so of the processes that it starts. For all threads that
-// would take a call for each of forty capabilities on each of them, some 5 ms.
+// EmptyBounding empties the bounding set of the calling thread, which its child processes inherit. It skips
+// the other threads, because 40 calls on each thread would take about 5 ms.
 func EmptyBounding() error {
 	for capability := range uintptr(64) {
 		err := unix.Prctl(unix.PR_CAPBSET_DROP, capability, 0, 0, 0)
 		if err == unix.EINVAL {
-			break // The kernel knows no more of them.
+			break // past the last capability
 		}
 		if err != nil {
 			return fmt.Errorf("dropping capability %d: %w", capability, err)

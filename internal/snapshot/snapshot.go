@@ -1,5 +1,6 @@
-// Package snapshot is what a handler's run can read about the cluster without network, keys or
-// settings: the runner writes it, and the commands `members` and `info` read it there.
+// Package snapshot defines the file from which a handler reads the state of the cluster without network
+// access, keys or settings. The runner writes a Snapshot for each run. Inside a run, the commands `members`
+// and `info` load it with Read.
 package snapshot
 
 import (
@@ -8,8 +9,8 @@ import (
 	"os"
 )
 
-// Snapshot is the content of the file. Its members are as in `secgossip members --json`, and
-// its info is as in `secgossip info --json`, of which it has a part.
+// Snapshot is the content of the file. Members has the format of `secgossip members --json`. Info is a subset
+// of `secgossip info --json`.
 type Snapshot struct {
 	Members []Member                     `json:"members"`
 	Info    map[string]map[string]string `json:"info"`

@@ -8,25 +8,25 @@ import (
 	"github.com/secgossip/secgossip/internal/accounts"
 )
 
-// account is the user that programs run as.
+// account is the Unix user under which programs run.
 type account struct {
 	uid, gid    int
-	groups      []int // supplementary
-	isOtherUser bool  // another user than the agent's
+	groups      []int // supplementary groups
+	isOtherUser bool  // the user differs from the agent's user
 }
 
-// defaultUser owns no files on a well-kept host. An image that holds only the agent has
-// no /etc/passwd; there the user gets the number that every distribution gives it.
+// defaultUser normally owns no files. An image with only the agent has no /etc/passwd, so the user then gets
+// nobodyUID, the uid that most distributions use.
 const (
 	defaultUser = "nobody"
 	nobodyUID   = 65534
 )
 
-// chooseAccount picks the user for the programs of an agent with these ids.
+// chooseAccount selects the user for the programs of an agent with these ids.
 //
-// A root agent never runs them as root. Any other agent cannot change its user and runs
-// them as itself. Landlock alone then protects the agent's files, and Landlock has no
-// rule for chmod(2).
+// An agent that is root never runs programs as root. Any other agent cannot change its user, so programs run
+// as the agent's user. Only Landlock then protects the agent's files, and Landlock does not restrict
+// chmod(2).
 func chooseAccount(name string, euid, egid int, groups []int) (account, error) {
 	if euid != 0 && name == "" {
 		return account{uid: euid, gid: egid, groups: groups}, nil
@@ -73,8 +73,8 @@ func lookupUser(name string) (uid, gid int, err error) {
 	return uid, gid, nil
 }
 
-// uidWithoutAccount returns the uid of a user that has no account on this host. A number
-// needs no account, and is used for the group too. Numbers from 2^31 on are refused.
+// uidWithoutAccount returns the uid for a name whose lookup failed with err. It accepts defaultUser and
+// numbers below 2^31. The caller also uses the result as the gid.
 func uidWithoutAccount(name string, err error) (uid int, ok bool) {
 	if !accounts.IsUnknown(err) {
 		return 0, false
@@ -86,8 +86,8 @@ func uidWithoutAccount(name string, err error) (uid int, ok bool) {
 	return int(number), err == nil
 }
 
-// chownFile makes the account the owner of file. A program that runs as another user could
-// not open it again by name otherwise, which is what "cat /dev/stdin" does with a pipe.
+// chownFile makes the account the owner of file. Otherwise a program of another user could not reopen the
+// file by name, as "cat /dev/stdin" does with a pipe.
 func (a account) chownFile(file *os.File) error {
 	if !a.isOtherUser {
 		return nil

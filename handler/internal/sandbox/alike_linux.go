@@ -5,8 +5,9 @@ import (
 	"reflect"
 )
 
-// TakeSelfTest has c use what the self-test of another confinement found, and reports whether it may:
-// both confine the same way, and their programs lie in one folder and are both scripts or both not.
+// TakeSelfTest copies the self-test findings of tested to c, and reports whether that is valid. It is valid
+// if both have the same restrictions, and their programs are in the same folder and are both scripts or both
+// ELF files.
 func (c *Confinement) TakeSelfTest(tested *Confinement) bool {
 	if !reflect.DeepEqual(c.selfTestKey(), tested.selfTestKey()) {
 		return false
@@ -15,7 +16,7 @@ func (c *Confinement) TakeSelfTest(tested *Confinement) bool {
 	return true
 }
 
-// selfTestKey returns all that a self-test depends on.
+// selfTestKey returns all values on which the result of a self-test depends.
 func (c *Confinement) selfTestKey() any {
 	isScript := false
 	if p, err := openProgram(c.path, c.agentUID); err == nil {

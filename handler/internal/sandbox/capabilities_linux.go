@@ -9,27 +9,25 @@ import (
 	"github.com/secgossip/secgossip/internal/rights"
 )
 
-// Bits of a thread's securebits, from linux/securebits.h. The lock bit beside each one
-// makes it permanent.
+// These are the securebits of a thread, from linux/securebits.h. The next higher bit of each flag locks that
+// flag.
 const (
-	secureNoRoot        = 1 << 0 // uid 0 is an ordinary user
+	secureNoRoot        = 1 << 0 // uid 0 grants no capabilities
 	secureNoSetuidFixup = 1 << 2
-	secureKeepCaps      = 1 << 4 // stays off
+	secureKeepCaps      = 1 << 4 // locked in the off state
 	secureNoRaise       = 1 << 6 // no new ambient capabilities
 
 	secureWanted = secureNoRoot | secureNoSetuidFixup | secureNoRaise
 	secureLocks  = (secureWanted | secureKeepCaps) << 1
 )
 
-// dropCapabilities removes the capabilities of every thread, and so of the program. The
-// thread that executes the program passes its own on; the others live as long as process
-// 1 of a run does.
+// dropCapabilities removes the capabilities of all threads, so that the program inherits none. All threads
+// matter, because they stay alive in process 1 of a run. If bounding is true, it also empties the bounding
+// set and locks the securebits, which needs CAP_SETPCAP.
 //
-// Threat L05: no_new_privs alone makes set-uid files powerless. The empty bounding set
-// and the locked securebits are a second barrier, should somebody find a way around it.
-// They need CAP_SETPCAP, which a shim has where the agent can grant it. Only this thread
-// sets them, because every process of the run descends from it; doing it on every
-// thread, forty times, would take longer than all other steps together.
+// Threat L05: no_new_privs already neutralizes set-uid files. The bounding set and the securebits are a
+// second barrier. Only the calling thread sets them, because all processes of the run descend from this
+// thread. Dropping 40 capabilities on every thread would take longer than all other steps together.
 func dropCapabilities(bounding bool) error {
 	if bounding {
 		if err := rights.EmptyBounding(); err != nil {
@@ -84,7 +82,7 @@ func heldCapabilities() (held [2]unix.CapUserData, err error) {
 	return held, nil
 }
 
-// holdsCapability reports whether this thread may use a capability now.
+// holdsCapability reports whether the capability is in the effective set of this thread.
 func holdsCapability(capability int) (bool, error) {
 	held, err := heldCapabilities()
 	return held[capability/32].Effective&(1<<(capability%32)) != 0, err

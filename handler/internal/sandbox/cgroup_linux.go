@@ -14,31 +14,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cgroups is a subtree of the cgroup hierarchy (version 2) that was delegated to the
-// agent. Each run gets a group of its own in it.
+// cgroups is a cgroup v2 subtree that systemd has delegated to the agent. Each run gets its own group in the
+// subtree.
 type cgroups struct {
 	root  string
 	write func(group, file, value string) error
 }
 
 const (
-	// cgroupMemoryFactor is how many processes of a run may use all the memory that each of
-	// them may have, if the host has so much: see runMemory.
+	// cgroupMemoryFactor is the memory limit of a whole run, as a multiple of the limit per process.
+	// runMemory caps the result.
 	cgroupMemoryFactor = 4
-	// cgroupThreads is for process 1 of a run, whose threads count too.
+	// cgroupThreads is added to the process limit for the threads of the run's process 1.
 	cgroupThreads = 16
 )
 
-// EnterCgroup moves this process to a group where it is not in the way of those of runs. Call it before
-// this process starts others: one that is left behind would keep all later runs from having limits.
+// EnterCgroup moves this process to a leaf cgroup, so that runs can get sibling groups with limits. Call it
+// before starting any child process, because a child that stays in the parent group prevents all limits.
 func EnterCgroup() {
-	_, _ = delegatedCgroup() // New finds the same error, and the layers name it
+	_, _ = delegatedCgroup() // New gets the same error and reports it in the layers
 }
 
-// delegatedCgroup finds the subtree, or returns why there is none.
+// delegatedCgroup finds and enters the agent's cgroup subtree, or returns why there is none.
 //
-// Only a group that systemd has delegated to the agent (Delegate=yes) is used. Root can
-// write to every group, but the others belong to somebody else.
+// It uses only a group that systemd has delegated to the agent (Delegate=yes). Root can write to every group,
+// but other groups have another manager.
 func delegatedCgroup() (*cgroups, error) {
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
@@ -61,9 +61,8 @@ func delegatedCgroup() (*cgroups, error) {
 	return nil, errors.New("systemd has delegated none (Delegate=pids memory)")
 }
 
-// ownCgroup returns the folder of this process's group, given the process's files in
-// /proc. An agent that was restarted in place is already in the leaf that enterCgroup
-// made.
+// ownCgroup returns the folder of this process's cgroup, given the contents of /proc/self/cgroup and
+// /proc/self/mountinfo. If the process is already in agentLeaf, it returns the parent folder.
 func ownCgroup(own, mounts string) (string, error) {
 	var path string
 	for line := range strings.Lines(own) {
@@ -81,8 +80,8 @@ func ownCgroup(own, mounts string) (string, error) {
 	return "", errors.New("there is no cgroup hierarchy of version 2")
 }
 
-// agentLeaf is the group of the agent itself: the kernel allows no processes in a group
-// whose children have limits.
+// agentLeaf is the name of the agent's own cgroup. The agent needs a leaf, because the kernel allows no
+// processes in a group whose children have limits.
 const agentLeaf = "agent"
 
 // enterCgroup moves the agent to a leaf, so that its sibling groups can have limits.
@@ -103,7 +102,7 @@ func enterCgroup(root string) (*cgroups, error) {
 // cgroup is the group of one run.
 type cgroup struct {
 	path  string
-	dir   *os.File // the shim is started in it by this descriptor
+	dir   *os.File // descriptor with which the shim is started in the group
 	write func(group, file, value string) error
 }
 
@@ -124,7 +123,7 @@ func (c *cgroups) add(may permissions) (*cgroup, error) {
 	} {
 		err = c.write(path, limit.file, strconv.FormatUint(limit.value, 10))
 		if limit.file == "memory.swap.max" && errors.Is(err, os.ErrNotExist) {
-			err = nil // This kernel does not count swap.
+			err = nil // this kernel has no swap accounting
 		}
 		if err != nil {
 			break
@@ -134,14 +133,15 @@ func (c *cgroups) add(may permissions) (*cgroup, error) {
 		g.dir, err = os.Open(path)
 	}
 	if err != nil {
-		_ = os.Remove(path) // What went wrong is already known.
+		_ = os.Remove(path) // report the original error
 		return nil, fmt.Errorf("cgroup: %w", err)
 	}
 	return g, nil
 }
 
-// runMemory is how many bytes of the host's memory a run may take, in all processes and its scratch
-// directory. A quarter of them stays for the rest of the host, unless one process may have more.
+// runMemory returns the memory limit for all processes and the scratch directory of a run, in bytes. It
+// leaves a quarter of the host's memory free, unless the limit per process is higher. host is 0 if the host's
+// memory is unknown.
 func runMemory(may permissions, host uint64) uint64 {
 	most := cgroupMemoryFactor*may.Memory + may.Scratch
 	if host == 0 {
@@ -160,11 +160,11 @@ func (g *cgroup) killCgroup() error {
 		if err == nil || time.Now().After(deadline) {
 			return err
 		}
-		time.Sleep(time.Millisecond) // Killed processes are still exiting.
+		time.Sleep(time.Millisecond) // the killed processes are still exiting
 	}
 }
 
-// remove is one attempt of killCgroup.
+// remove kills the processes of the group and tries once to remove the group.
 func (g *cgroup) remove() error {
 	err := g.kill()
 	if removed := os.Remove(g.path); removed != nil {
@@ -173,8 +173,8 @@ func (g *cgroup) remove() error {
 	return nil
 }
 
-// dyingGroups are groups of runs that are over, whose processes are killed but still there: one that waits for a disk
-// ends when that answers. The zero value is ready.
+// dyingGroups holds the cgroups of finished runs whose killed processes have not exited yet, for example
+// because they wait for a disk. The zero value is ready for use.
 type dyingGroups struct {
 	mu  sync.Mutex
 	all []*cgroup
@@ -186,7 +186,7 @@ func (d *dyingGroups) add(g *cgroup) {
 	d.all = append(d.all, g)
 }
 
-// remove removes those that have ended by now. The error says why others are left.
+// remove removes the groups that are now empty. It returns the errors of the remaining groups.
 func (d *dyingGroups) remove() (err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -198,10 +198,10 @@ func (d *dyingGroups) remove() (err error) {
 	return err
 }
 
-// reachedLimits returns which of its limits the group has reached.
+// reachedLimits reads from the group's event counters which limits the run has reached.
 func (g *cgroup) reachedLimits() ReachedLimits {
 	counted := func(file, event string) bool {
-		text, _ := os.ReadFile(filepath.Join(g.path, file)) // without the file nothing is known
+		text, _ := os.ReadFile(filepath.Join(g.path, file)) // a missing file counts as no event
 		for line := range strings.Lines(string(text)) {
 			if count, ok := strings.CutPrefix(strings.TrimSpace(line), event+" "); ok {
 				return count != "0"
@@ -212,8 +212,8 @@ func (g *cgroup) reachedLimits() ReachedLimits {
 	return ReachedLimits{Memory: counted("memory.events", "oom_kill"), Processes: counted("pids.events", "max")}
 }
 
-// kill kills every process in the group. Before Linux 5.14 it has to kill one after another, and
-// another call finds those that they have started meanwhile.
+// kill kills every process in the group. Before Linux 5.14 it must kill them one by one, so it can miss a new
+// child until the next call.
 func (g *cgroup) kill() error {
 	err := g.write(g.path, "cgroup.kill", "1")
 	if !errors.Is(err, os.ErrNotExist) {
@@ -225,7 +225,7 @@ func (g *cgroup) kill() error {
 	}
 	for _, field := range strings.Fields(string(text)) {
 		if pid, err := strconv.Atoi(field); err == nil && pid > 0 {
-			_ = unix.Kill(pid, unix.SIGKILL) // It may have ended by now.
+			_ = unix.Kill(pid, unix.SIGKILL) // the process may have exited
 		}
 	}
 	return nil

@@ -19,43 +19,43 @@ import (
 // Confinement runs one program, always under the same restrictions. It is safe for
 // concurrent use after SelfTest.
 type Confinement struct {
-	path        string // of the program, as it was given
-	name        string // what errors call it
+	path        string // path of the program, as configured
+	name        string // name of the program in errors
 	isReduced   bool
 	readable    []string
 	account     account
 	agentUID    int
 	writable    []string
-	private     []string // without symlinks
+	private     []string // unreadable paths, with symlinks resolved
 	scratchRoot string
 	timeout     time.Duration
-	landlock    int       // the Landlock ABI that runs use; 0: none
-	canDropAll  bool      // the agent may pass CAP_SETPCAP on, which empties the bounding set
-	isolation   isolation // the best conceivable until SelfTest has found the best possible
-	// sharesProcesses says that runs have every namespace but one for processes.
+	landlock    int       // Landlock ABI version for runs; 0 without Landlock
+	canDropAll  bool      // the agent has CAP_SETPCAP, which is needed to empty the bounding set
+	isolation   isolation // begins at the strongest level; SelfTest lowers it to a level that works
+	// sharesProcesses is true if runs get all namespaces except a PID namespace.
 	sharesProcesses  bool
-	isolationProblem string                             // why isolation is not the best conceivable
-	newGroup         func(permissions) (*cgroup, error) // nil: runs have no cgroup
+	isolationProblem string                             // why SelfTest had to lower isolation
+	newGroup         func(permissions) (*cgroup, error) // creates the cgroup of a run; nil without cgroups
 	dyingGroups      dyingGroups
-	cgroupErr        error // why not
+	cgroupErr        error // why newGroup is nil
 	filterCalls      bool
 	permissions      permissions
 	logger           *slog.Logger
 	spare            spareShim
-	viewSlot         chan struct{} // holds a token while newView looks at the host
+	viewSlot         chan struct{} // holds a token while newView reads the host's state
 }
 
-// permissions are what the processes of one run may have.
+// permissions holds the limits for the processes of one run.
 type permissions struct {
-	Network   bool   // the host's network, as the handler's user may use it
-	Memory    uint64 // bytes each process can write to
+	Network   bool   // may use the host's network
+	Memory    uint64 // writable memory per process, in bytes
 	Processes uint64
-	OpenFiles uint64 // of each process
-	FileSize  uint64 // bytes in one file
-	Scratch   uint64 // bytes in all files of the scratch
+	OpenFiles uint64 // open files per process
+	FileSize  uint64 // size of one file, in bytes
+	Scratch   uint64 // size of the scratch directory, in bytes
 }
 
-// New checks the program and everything it may use. Its error joins all problems.
+// New checks the program, its user and its paths. The error joins all problems.
 func New(config Config) (*Confinement, error) {
 	c := &Confinement{
 		path:        config.Program,
@@ -100,7 +100,7 @@ func New(config Config) (*Confinement, error) {
 	report(c.checkScratchRoot())
 	for _, path := range config.Private {
 		physical, err := filepath.EvalSymlinks(path)
-		if _, missing := os.Lstat(path); errors.Is(missing, fs.ErrNotExist) { // it may be made later
+		if _, missing := os.Lstat(path); errors.Is(missing, fs.ErrNotExist) { // the path may be created later
 			physical, err = filepath.EvalSymlinks(filepath.Dir(path))
 			physical = filepath.Join(physical, filepath.Base(path))
 		}
@@ -120,9 +120,8 @@ func New(config Config) (*Confinement, error) {
 	return c, errors.Join(problems...)
 }
 
-// fallbackScratchRoots replace a /tmp that cannot be written to when no scratch root was
-// configured, as in a container with a read-only root, or in an image that holds only
-// the agent.
+// fallbackScratchRoots are tried if the default scratch root is unusable, as in a container with a read-only
+// root or an image without /tmp.
 var fallbackScratchRoots = []string{"/dev/shm", "/var/tmp"}
 
 func (c *Confinement) checkScratchRoot() error {
@@ -142,8 +141,8 @@ func (c *Confinement) checkScratchRoot() error {
 	return nil
 }
 
-// usableRoot returns the path of a scratch root without symlinks, or why it cannot be
-// one.
+// usableRoot returns path with symlinks resolved, or an error if the path is not a safe and writable
+// directory.
 func usableRoot(path string, agentUID int) (string, error) {
 	found, err := walk(path, agentUID)
 	if err != nil {
@@ -159,8 +158,8 @@ func usableRoot(path string, agentUID int) (string, error) {
 	return found.path, nil
 }
 
-// checkWritable checks a path that programs may write to. Whether their user has the
-// rights to write there is for the self-test to find out.
+// checkWritable checks a path that programs may write to. The self-test checks later that their user has
+// write permission.
 func (c *Confinement) checkWritable(path string) error {
 	fd, err := openWritable(path)
 	switch {
@@ -191,10 +190,10 @@ func (c *Confinement) checkWritable(path string) error {
 	return nil
 }
 
-// systemRoots are what a program needs to run at all.
+// systemRoots are the directories that every program needs to read.
 var systemRoots = []string{"/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/etc", "/dev", "/proc"}
 
-// roots are the folders and files that may be read, except for what is private in them.
+// roots returns the folders and files that programs may read, except for the private paths below them.
 func (c *Confinement) roots() []string {
 	if len(c.readable) == 0 {
 		return []string{"/"}
@@ -202,8 +201,8 @@ func (c *Confinement) roots() []string {
 	return slices.Concat(systemRoots, c.readable)
 }
 
-// checkReadable refuses a path in a private one: a slip in the settings must not reveal
-// a key.
+// checkReadable refuses a readable path inside a private path, so that a mistake in the settings cannot
+// reveal a key.
 func (c *Confinement) checkReadable(path string) error {
 	physical, err := filepath.EvalSymlinks(path)
 	if err != nil {
@@ -231,12 +230,11 @@ func (c *Confinement) checkProgram() error {
 	return nil
 }
 
-// openWritable opens a writable path and refuses symlinks anywhere in it. Threat L07: in
-// a directory that others may write to, somebody could replace the granted file by a
-// link.
+// openWritable opens a writable path with O_PATH and refuses a symlink in any component. Threat L07: in a
+// shared directory, an attacker could replace the granted file with a link.
 //
-// openat2(2) does this in one call, but service managers and container runtimes refuse
-// it, because their filters cannot see its flags.
+// openat2(2) could do this in one call, but service managers and container runtimes block that call, because
+// their filters cannot inspect its flags.
 func openWritable(path string) (fd int, err error) {
 	here, err := openPart(unix.AT_FDCWD, "/", "/")
 	for name := range strings.SplitSeq(path, "/") {

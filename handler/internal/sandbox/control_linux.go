@@ -8,23 +8,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// errNoJob says that no job will come: the agent has ended, or does not need this shim.
+// errNoJob is returned if the agent has ended or discarded this shim before sending a job.
 var errNoJob = errors.New("the agent has closed the control socket")
 
-// newControl makes the socket pair over which a shim gets its one job and reports back.
-// No other process ever holds an end.
+// newControl creates the socket pair on which a shim receives its job and reports its status. The program
+// never gets either end.
 func newControl() (pipe, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return pipe{}, fmt.Errorf("control socket: %w", err)
 	}
-	// Deadlines need a non-blocking socket. The shim uses none.
+	// The agent's end must be non-blocking for deadlines. The shim uses no deadlines.
 	err = unix.SetNonblock(fds[0], true)
 	return pipe{agentEnd: os.NewFile(uintptr(fds[0]), "control socket"), childEnd: os.NewFile(uintptr(fds[1]), "control socket")}, err
 }
 
-// sendJob sends a job and the descriptors that it needs. It does not block, because
-// nothing was sent before.
+// sendJob sends a job and its descriptors to the shim. It does not block, because the socket's buffer is
+// still empty.
 func sendJob(control *os.File, job *job, files []*os.File) error {
 	text, err := memoryFile("job", job)
 	if err != nil {
@@ -49,8 +49,8 @@ func sendJob(control *os.File, job *job, files []*os.File) error {
 	return nil
 }
 
-// reportConfined tells the agent that this process waits for its job, and hands it the listener
-// for refusals; -1: there is none. No other process has it then.
+// reportConfined notifies the agent that this process is confined and waits for its job. It passes the
+// seccomp listener to the agent and closes the local copy. listener is -1 if there is none.
 func reportConfined(listener int) error {
 	var rights []byte
 	if listener >= 0 {
@@ -63,7 +63,7 @@ func reportConfined(listener int) error {
 	return nil
 }
 
-// receiveStatus reads what the shim writes, and a listener that comes with it; nil: none does.
+// receiveStatus reads one status message of the shim. listener is the attached seccomp listener, or nil.
 func receiveStatus(control *os.File, status []byte) (n int, listener *os.File, err error) {
 	conn, err := control.SyscallConn()
 	if err != nil {
@@ -96,13 +96,13 @@ func receiveStatus(control *os.File, status []byte) (n int, listener *os.File, e
 	return n, listener, nil
 }
 
-// maxJobDescriptors counts the job, the program, the self-test program and the script. A run has one for
-// its program instead of the last two.
+// maxJobDescriptors is the maximum number of descriptors sent with a job. A self-test sends the job file, the
+// program, the self-test program and the script. A normal run sends at most Run.ExtraFile instead of the last
+// two.
 const maxJobDescriptors = 4
 
-// receiveJob waits for the job of this process. It needs no deadline: the socket closes
-// when the agent ends or does not need this shim, and the kernel then kills the shim
-// too.
+// receiveJob waits for the job of this shim. It needs no deadline, because the socket closes if the agent
+// ends or discards the shim.
 func receiveJob(spec *spec) (*job, error) {
 	var message [1]byte
 	rights := make([]byte, unix.CmsgSpace(4*maxJobDescriptors))

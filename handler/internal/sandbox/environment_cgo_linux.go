@@ -2,6 +2,6 @@
 
 package sandbox
 
-// shimEnvironment is empty in a program with cgo, whose threads take 8 MiB each. With several processors the Go runtime
-// starts them early, before the memory limit of the run.
+// shimEnvironment is empty in a build with cgo, where each thread needs 8 MiB of stack. With several
+// processors, the Go runtime starts its threads early, before the run's memory limit applies.
 var shimEnvironment = []string{}

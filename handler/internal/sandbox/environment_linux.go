@@ -2,7 +2,7 @@
 
 package sandbox
 
-// shimEnvironment has the shim run on one processor, as it does one thing after the other. For each processor more,
-// the Go runtime would want 256 KiB at any moment, also under the memory limit of the run. The program has an
-// environment of its own.
+// shimEnvironment restricts the shim to one processor, because its work is sequential. For each further
+// processor, the Go runtime could allocate 256 KiB at any time, even after the run's memory limit applies.
+// The program does not inherit this environment.
 var shimEnvironment = []string{"GOMAXPROCS=1", "GODEBUG=containermaxprocs=0,updatemaxprocs=0"}

@@ -12,22 +12,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// runInit starts the program and waits for its end, as process 1 of the run.
+// runInit acts as process 1 of the run. It starts the program, waits for its end and reports the exit status.
+// It returns only if the program could not be started.
 //
-// The program itself is not process 1, because programs do not expect what comes with
-// that: the kernel drops every signal that process 1 has no handler for, even "kill $$",
-// and makes it the parent of every orphan. When this process exits, the kernel kills
-// what is left of the run, in whatever session it is, and only then reports the exit.
+// The program itself is not process 1, because programs do not expect that role: the kernel drops all signals
+// without a handler, even "kill $$", and makes process 1 the parent of every orphan. When process 1 exits,
+// the kernel kills all other processes of the run before it reports the exit.
 //
-// This process is confined like the program, and offers the program nothing to take: it
-// is not dumpable, so that only root can see its memory and descriptors, and its only
-// descriptor is the control socket. runInit returns only if the program could not be
-// started.
+// This process is confined like the program. It is not dumpable, so only root can read its memory and its
+// descriptors. It keeps the control socket and closes the program's descriptors.
 func runInit(job *job, control *os.File) error {
 	if err := resetSignals(); err != nil {
 		return err
 	}
-	// In a session of its own, "kill 0" in a script reaches the script's processes only.
+	// The new session limits "kill 0" in a script to the script's own processes.
 	pid, err := syscall.ForkExec(fdPath(job.executableFD()), job.Argv, &syscall.ProcAttr{
 		Env: job.Env, Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Setsid: true},
 	})
@@ -38,7 +36,7 @@ func runInit(job *job, control *os.File) error {
 		unix.Close(*fd)
 	}
 	for fd := range 3 {
-		unix.Close(fd) // Otherwise a pipe that the program closes stays open.
+		unix.Close(fd) // otherwise a pipe stays open after the program closes it
 	}
 	for {
 		var ended unix.WaitStatus
@@ -47,31 +45,30 @@ func runInit(job *job, control *os.File) error {
 		case err == unix.EINTR, err == nil && reaped != pid:
 			continue
 		case err != nil:
-			syscall.Exit(1) // The agent notices that the exit status is missing.
+			syscall.Exit(1) // the agent notices the missing exit report
 		}
 		how := exitReport{Status: ended}
 		if awaitChildren() {
 			how.Remains.Processes = processNames(func(pid, _ int) bool { return pid != os.Getpid() })
 		}
 		how.Remains.Files, how.Full = filesIn("."), isFull(".")
-		text, _ := json.Marshal(how) // It has no value that JSON lacks.
+		text, _ := json.Marshal(how) // exitReport always encodes
 		_, _ = control.WriteString(endedMark + string(text))
 		syscall.Exit(0)
 	}
 }
 
-// closeInherited closes a descriptor that was already open when the agent started
-// (threat L04): it would stay open in process 1 for the whole run. Descriptors that this
-// process has opened itself, which the Go runtime may need, are recognised by their
-// close-on-exec flag.
+// closeInherited closes fd if the agent inherited it at startup (threat L04). Such a descriptor would stay
+// open in process 1 for the whole run. Descriptors with the close-on-exec flag stay open, because this
+// process opened them itself and the Go runtime may need them.
 func closeInherited(fd int) {
 	if fd > programFD && isInherited(fd) {
 		unix.Close(fd)
 	}
 }
 
-// eachDescriptor calls do for every descriptor of this process except 0 to 2. Some
-// kernels and container runtimes do not know close_range(2).
+// eachDescriptor calls do for every descriptor of this process except 0 to 2. It reads /proc, because some
+// kernels and container runtimes lack close_range(2).
 func eachDescriptor(do func(fd int)) error {
 	entries, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
@@ -91,12 +88,11 @@ func isInherited(fd int) bool {
 	return err == nil && flags&unix.FD_CLOEXEC == 0
 }
 
-// resetSignals restores the default action of every signal. The kernel drops signals
-// that process 1 has no handler for, but with the Go runtime's handlers the first
-// SIGTERM would end this process, and so the run. It bypasses the runtime, which would
-// set the signals to "ignore" instead, and the program would inherit that.
+// resetSignals restores the default action of every signal, so that the kernel drops all signals to process
+// 1. With the Go runtime's handlers, a SIGTERM would end this process and the run. resetSignals bypasses the
+// runtime, which would set the signals to "ignore", and the program would inherit that.
 func resetSignals() error {
-	var byDefault [64]byte // A struct sigaction of zeros, wherever its fields are.
+	var byDefault [64]byte // an all-zero struct sigaction means SIG_DFL
 	for number := uintptr(1); number <= 64; number++ {
 		if number == uintptr(unix.SIGKILL) || number == uintptr(unix.SIGSTOP) {
 			continue
@@ -108,8 +104,8 @@ func resetSignals() error {
 	return nil
 }
 
-// verifyThreads checks the restrictions of each thread. Threads that do not execute the
-// program stay for the whole run.
+// verifyThreads checks the restrictions of every thread, because the threads of process 1 live for the whole
+// run.
 func verifyThreads(filtered bool) error {
 	tasks, err := os.ReadDir("/proc/self/task")
 	if err != nil {

@@ -13,14 +13,14 @@ import (
 
 // namespace is one kind of Linux namespace.
 type namespace struct {
-	name string // in /proc/PID/ns
+	name string // file name in /proc/PID/ns
 	flag uintptr
 }
 
-// namespaces are those that every run gets if the agent may make them.
+// namespaces lists the namespaces that a run gets if the agent can create them.
 //
-// The shim is process 1 of its process namespace: when it ends or is killed, the kernel
-// kills everything the program started, whatever its session or process group.
+// The shim is process 1 of the PID namespace. When the shim ends, the kernel kills all processes that the
+// program started, in any session or process group.
 var namespaces = []namespace{
 	{"pid", unix.CLONE_NEWPID},
 	{"ipc", unix.CLONE_NEWIPC},
@@ -30,26 +30,24 @@ var namespaces = []namespace{
 	{"mnt", unix.CLONE_NEWNS},
 }
 
-// isolation says how runs get their namespaces. Stronger isolation has a higher value:
-// the self-test starts with the strongest and settles for the first that this host
-// allows.
+// isolation is the method by which runs get their namespaces. A higher value is stronger. The self-test
+// begins with the strongest method and keeps the first that works on this host.
 type isolation int
 
 const (
-	// noIsolation: runs have no namespaces of their own.
+	// noIsolation runs programs in the agent's namespaces.
 	noIsolation isolation = iota
-	// singleUserNamespace: in a user namespace that contains only the handler's user. Most kernels
-	// let any user make one; container runtimes mostly do not.
+	// singleUserNamespace uses a user namespace that maps only the handler's user. Most kernels allow this
+	// for every user, but most container runtimes do not.
 	singleUserNamespace
-	// privilegedNamespaces: through the agent's CAP_SYS_ADMIN.
+	// privilegedNamespaces uses the agent's CAP_SYS_ADMIN, without a user namespace.
 	privilegedNamespaces
-	// identityUserNamespace: in a user namespace that maps the same users as the agent's. Only root
-	// can make one. A program sees no difference, but its processes are counted
-	// separately.
+	// identityUserNamespace uses a user namespace that maps all of the agent's ids to themselves. Only root
+	// can create it. A program sees no difference, but the kernel counts its processes separately.
 	identityUserNamespace
 )
 
-// bestIsolation is the strongest isolation that an agent may get for this account.
+// bestIsolation returns the strongest isolation that is possible for this account.
 func bestIsolation(who account) isolation {
 	if who.isOtherUser {
 		return identityUserNamespace
@@ -57,15 +55,13 @@ func bestIsolation(who account) isolation {
 	return singleUserNamespace
 }
 
-// hasUserNamespace reports whether runs have a user namespace, in which the shim holds every
-// capability.
+// hasUserNamespace reports whether runs have a user namespace, in which the shim has all capabilities.
 func (i isolation) hasUserNamespace() bool {
 	return i == singleUserNamespace || i == identityUserNamespace
 }
 
-// runNamespaces are the namespaces of this program's runs. A program that may use the
-// network stays in the host's network namespace; one that cannot get its own /proc stays
-// among the host's processes.
+// runNamespaces returns the namespaces of this program's runs. It omits the network namespace if the program
+// may use the network. It omits the PID namespace if a run cannot mount its own /proc.
 func (c *Confinement) runNamespaces() (list []namespace) {
 	for _, ns := range namespaces {
 		if ns.flag == unix.CLONE_NEWNET && c.permissions.Network || ns.flag == unix.CLONE_NEWPID && c.sharesProcesses {
@@ -85,19 +81,18 @@ func (c *Confinement) canEmptyBounding() bool {
 	return c.account.isOtherUser && c.canDropAll || c.isolation.hasUserNamespace()
 }
 
-// hasPIDNamespace reports whether runs have a process namespace.
+// hasPIDNamespace reports whether runs have their own PID namespace.
 func (c *Confinement) hasPIDNamespace() bool { return c.isolation != noIsolation && !c.sharesProcesses }
 
-// countsOwnProcesses reports whether the process limit counts only the processes of the run.
-// Since Linux 5.14 the kernel counts per user namespace. Otherwise it counts every
-// process of the same user on the host, in other containers too, and a limit would make
-// programs fail because of what others do.
+// countsOwnProcesses reports whether RLIMIT_NPROC counts only the processes of the run. Since Linux 5.14, the
+// kernel counts per user namespace. Otherwise it counts all processes of the user on the host, even in other
+// containers, and unrelated processes could make a run fail.
 func (c *Confinement) countsOwnProcesses() bool {
 	return c.isolation.hasUserNamespace() && countsByNamespace()
 }
 
-// countsByNamespace reports whether this is Linux 5.14 or later. Only the version tells:
-// the system call and its errors did not change.
+// countsByNamespace reports whether the kernel is Linux 5.14 or later. It checks the version, because no
+// system call reveals the change.
 func countsByNamespace() bool {
 	var name unix.Utsname
 	var major, minor int
@@ -108,39 +103,38 @@ func countsByNamespace() bool {
 	return err == nil && (major > 5 || major == 5 && minor >= 14)
 }
 
-// confinesSignals reports whether runs can neither signal processes outside nor reach their
-// abstract sockets.
+// confinesSignals reports whether runs are unable to signal outside processes and to reach their abstract
+// sockets.
 func (c *Confinement) confinesSignals() bool {
 	return c.landlock >= signalLandlock || c.hasPIDNamespace() && !c.permissions.Network
 }
 
-// startInNamespaces makes a process that is about to be started begin in these new namespaces.
+// startInNamespaces sets sys so that the new process starts in new namespaces of the listed kinds.
 func startInNamespaces(sys *syscall.SysProcAttr, list []namespace) {
-	// The shim needs it to mount, and drops it with the others.
+	// The shim needs CAP_SYS_ADMIN for its mounts, and drops it afterwards.
 	sys.AmbientCaps = append(sys.AmbientCaps, unix.CAP_SYS_ADMIN)
 	for _, ns := range list {
 		if ns.flag == unix.CLONE_NEWNS {
-			sys.Unshareflags = ns.flag // Go makes the mounts private only for this field.
+			sys.Unshareflags = ns.flag // Go makes the mounts private only for Unshareflags
 		} else {
 			sys.Cloneflags |= ns.flag
 		}
 	}
 }
 
-// namespaceID identifies the namespace that this process is in.
+// namespaceID returns the id of this process's namespace of the given kind.
 func namespaceID(name string) (string, error) { return os.Readlink("/proc/self/ns/" + name) }
 
-// namespaceErrPrefix is the prefix of every error about namespaces, from whichever process.
-// The self-test then tries weaker isolation.
+// namespaceErrPrefix marks errors about namespaces, in the agent and in the shim. After such an error, the
+// self-test tries a weaker isolation.
 const namespaceErrPrefix = "namespaces: "
 
-// procErrPrefix is the prefix of errors about the run's own /proc. In a user namespace the
-// kernel allows none while parts of the host's are hidden, as container runtimes hide
-// them.
+// procErrPrefix marks errors in mounting the run's own /proc. In a user namespace, the kernel refuses that
+// mount while parts of the existing /proc are hidden, which is common in containers.
 const procErrPrefix = "mounting /proc: "
 
-// idMappings reads the id mapping of this process's user namespace and returns one that
-// keeps the same ids in a child namespace.
+// idMappings reads a uid_map or gid_map file of this process. It returns the mapping that keeps the same ids
+// in a child namespace.
 func idMappings(file string) (list []syscall.SysProcIDMap, err error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -156,13 +150,12 @@ func idMappings(file string) (list []syscall.SysProcIDMap, err error) {
 	return list, nil
 }
 
-// scratchBytesPerFile limits the number of files: 16,384 in 64 MiB.
+// scratchBytesPerFile is the scratch space per allowed file. For example, 64 MiB allow 16,384 files.
 const scratchBytesPerFile = 4 << 10
 
-// isolate gives this run a file system view of its own: a /proc that shows only its own
-// processes, and an in-memory scratch directory that has a fixed size and is gone with
-// the last process. It needs CAP_SYS_ADMIN, which the shim drops later. The mount
-// namespace is private, so nothing outside changes.
+// isolate sets up the mounts of the run: a /proc that shows only the run's processes, and an in-memory
+// scratch directory of fixed size. Without Landlock it also builds a mountTree. It needs CAP_SYS_ADMIN, which
+// the shim drops later. The mount namespace is private, so the host's mounts do not change.
 func isolate(spec *spec) error {
 	if len(spec.Namespaces) == 0 {
 		return nil
@@ -177,17 +170,17 @@ func isolate(spec *spec) error {
 	return errors.Join(mountProcAndScratch(spec, t.root), t.mountWritable(spec.Writable), t.pivotInto())
 }
 
-// mountProcAndScratch mounts the /proc and the scratch directory of this run below root.
+// mountProcAndScratch mounts the run's /proc and scratch directory below root.
 func mountProcAndScratch(spec *spec, root string) error {
 	const flags = unix.MS_NOSUID | unix.MS_NODEV
 	if spec.hasPIDNamespace() {
-		// Read-only: if the host's /proc is, a user namespace allows nothing else.
+		// Mount read-only, because a user namespace allows nothing else if the host's /proc is read-only.
 		if err := unix.Mount("proc", filepath.Join(root, "proc"), "proc", flags|unix.MS_NOEXEC|unix.MS_RDONLY, ""); err != nil {
 			return fmt.Errorf(procErrPrefix+"%w", err)
 		}
 	}
-	// Empty files take memory too, hence one inode for each 4 KiB. The owner is this
-	// process's user, not the one in the spec, so that verify notices a difference.
+	// Limit the inodes, because empty files need memory, too. The owner is the actual user of this process
+	// and not spec.UID, so that verifyConfinement is the step that reports a mismatch.
 	options := fmt.Sprintf("size=%d,nr_inodes=%d,mode=0700,uid=%d,gid=%d",
 		spec.Permissions.Scratch, max(spec.Permissions.Scratch/scratchBytesPerFile, 64), os.Getuid(), os.Getgid())
 	if err := unix.Mount("scratch", filepath.Join(root, spec.Work), "tmpfs", flags, options); err != nil {

@@ -10,74 +10,71 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// shimName is the process name under which an executable becomes the shim: see openShimFile.
+// shimName is the argv[0] that makes an executable act as the shim. See Main and openShimFile.
 const shimName = "secgossip-handler-shim"
 
-// The shim's descriptors besides 0 to 2. All of them are closed when the program is executed.
+// The shim inherits these descriptors in addition to 0 to 2. The program inherits none of them.
 const (
-	specFD    = 3 // a spec as JSON
-	controlFD = 4 // the control socket: brings the job, and takes the status that parseStatus reads
-	programFD = 5 // the program, which the shim may read wherever it is
-	shimFD    = 6 // the shim's own file, which the shim closes first
+	specFD    = 3 // the spec as JSON
+	controlFD = 4 // control socket, for the job and the status
+	programFD = 5 // the program, which Landlock must allow at any path
+	shimFD    = 6 // the shim's executable, which the shim closes first
 )
 
-// spec tells a new shim how to confine itself. It is the same for all runs of a program.
-// Like the job it is sent in an unnamed file that only the agent and the shim can reach,
-// because every user can read a process's arguments.
+// spec describes how a new shim must confine itself. It does not depend on the event. Like the job, it is
+// passed in a memory file, because every user can read the arguments of a process.
 type spec struct {
-	Work string // working directory; handlers may write there
+	Work string // writable working directory
 
-	Roots    []string // folders and files that may be read
-	Readable []string // may be read although it is in Private
+	Roots    []string // readable folders and files
+	Readable []string // readable even inside a private path
 	Writable []string
 	Private  []string
 
 	UID, GID      int
 	Groups        []int
-	Switched      bool // the shim was started as another user
+	Switched      bool // the shim runs as another user than the agent
 	EmptyBounding bool // the shim can and must empty the bounding set
-	Landlock      int  // the Landlock ABI that protects files; 0: none
+	Landlock      int  // Landlock ABI version; 0 without Landlock
 	FilterCalls   bool
 	CPUSeconds    uint64
 	Permissions   permissions
-	Namespaces    map[string]string // that the run has of its own, with the ids of the agent's
-	Parent        int               // the agent's process id; 0 in a process namespace of its own
-	OwnUser       bool              // the shim has to make the namespaces itself, in a user namespace
-	CountOwn      bool              // the kernel counts only this run's processes
+	Namespaces    map[string]string // the run's own namespace kinds, each with the id of the agent's namespace
+	Parent        int               // expected parent pid; 0 in a PID namespace
+	OwnUser       bool              // the shim must create the namespaces itself, see runOuterShim
+	CountOwn      bool              // RLIMIT_NPROC counts only this run's processes
 }
 
-// refusesTruncation reports whether seccomp must refuse what this Landlock ABI does not
-// govern.
+// refusesTruncation reports whether seccomp must refuse truncation, because this Landlock ABI cannot.
 func (s *spec) refusesTruncation() bool { return s.Landlock > 0 && s.Landlock < truncateLandlock }
 
-// hasPIDNamespace reports whether the run has a process namespace, in which the shim stays
-// as process 1.
+// hasPIDNamespace reports whether the run has a PID namespace, in which the shim stays as process 1.
 func (s *spec) hasPIDNamespace() bool { return s.Namespaces["pid"] != "" }
 
-// usesMountTree reports whether mounts protect files in the place of Landlock: see tree.
+// usesMountTree reports whether a mountTree protects the files instead of Landlock.
 func (s *spec) usesMountTree() bool { return s.Landlock == 0 && len(s.Namespaces) > 0 }
 
-// job tells a confined shim what to run.
+// job describes the program that a confined shim must run.
 type job struct {
 	*spec `json:"-"`
 
-	Program string // the path as configured, for messages
+	Program string // configured path, for messages
 
 	Argv []string
 	Env  []string
 
-	InPlaceOf string // the program that a self-test stands in for; empty: this is a run
-	Script    bool   // the script comes along; self-tests only
-	PassedAs  int    // the number of a descriptor for the program; 0: there is none
+	InPlaceOf string // in a self-test, the program that it replaces; empty in a normal run
+	Script    bool   // the script's descriptor is attached; self-tests only
+	PassedAs  int    // descriptor number for Run.ExtraFile; 0 without such a file
 
-	// Descriptors in the shim that came with the job.
+	// The shim stores the descriptors that came with the job in these fields.
 	program  int // the program or its interpreter
 	selfTest int // the self-test program; self-tests only
 	script   int // the script; self-tests only
-	extraFD  int // the one for the program itself
+	extraFD  int // Run.ExtraFile
 }
 
-// executableFD is the descriptor of the file that the shim executes.
+// executableFD returns the descriptor of the file that the shim executes.
 func (j *job) executableFD() int {
 	if j.InPlaceOf != "" {
 		return j.selfTest
@@ -85,7 +82,7 @@ func (j *job) executableFD() int {
 	return j.program
 }
 
-// descriptors returns where to store the descriptors that come with this job, in their order.
+// descriptors returns pointers to the fields for the job's descriptors, in the order in which they are sent.
 func (j *job) descriptors() []*int {
 	fds := []*int{&j.program}
 	if j.InPlaceOf != "" {
@@ -132,8 +129,8 @@ func (c *Confinement) newSpec(dir *scratch) (*spec, error) {
 	return s, nil
 }
 
-// memoryFile puts a message for the shim into an unnamed file. Unlike a pipe, a file
-// takes any amount before somebody reads it.
+// memoryFile writes a value as JSON to a memory file for the shim. Unlike a pipe, a file accepts any amount
+// of data without a reader.
 func memoryFile(name string, what any) (*os.File, error) {
 	text, err := json.Marshal(what)
 	if err != nil {
@@ -154,7 +151,7 @@ func memoryFile(name string, what any) (*os.File, error) {
 	return file, nil
 }
 
-// readMemoryFile reads what memoryFile wrote, and closes the file.
+// readMemoryFile decodes the JSON in a file from memoryFile, and closes the file.
 func readMemoryFile(fd int, name string, into any) error {
 	file := os.NewFile(uintptr(fd), name)
 	defer file.Close()
@@ -166,12 +163,13 @@ func readMemoryFile(fd int, name string, into any) error {
 	return nil
 }
 
-// What the shim writes to the control socket. confinedMark means that it is confined and
-// waits for its job, and readyMark that it is about to execute the program. If that
-// works the socket closes without another word, unless the shim stays as process 1: then
-// it writes endedMark and an ending at the end. If a step fails, the
-// shim writes the reason, with or without a mark before it. Programs never hold this
-// socket, so they cannot forge any of this.
+// The shim writes these marks to the control socket:
+//
+// - confinedMark when it is confined and waits for its job - readyMark when it is about to execute the
+// program - endedMark and an exitReport when the program has ended, if the shim is process 1
+//
+// If a step fails, the shim writes the error text, possibly after a mark. The program never has this socket,
+// so it cannot forge a status.
 const (
 	confinedMark = "confined\n"
 	readyMark    = "ready\n"
@@ -179,15 +177,14 @@ const (
 	maxStatus    = 4 << 10
 )
 
-// exitReport is how a program ended, as process 1 of its run has seen it.
+// exitReport is the report of a run's process 1 about the end of the program.
 type exitReport struct {
 	Status  unix.WaitStatus
 	Remains Remains
-	Full    bool // the scratch directory
+	Full    bool // the scratch directory is full
 }
 
-// parseStatus reads what the shim has written after confinedMark. end is nil unless the
-// shim has reported how the program ended.
+// parseStatus parses the shim's output after confinedMark. end is nil unless the shim has sent an exitReport.
 func parseStatus(status string) (ready bool, end *exitReport, problem string) {
 	problem, ready = strings.CutPrefix(status, readyMark)
 	if text, ended := strings.CutPrefix(problem, endedMark); ready && ended {

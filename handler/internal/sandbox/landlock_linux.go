@@ -11,15 +11,14 @@ import (
 )
 
 const (
-	// truncateLandlock is the first Landlock ABI that governs truncation (Linux 6.2).
-	// With an older one, refuseTruncation does that by seccomp.
+	// truncateLandlock is the first Landlock ABI that restricts truncation (Linux 6.2). With an older ABI,
+	// the seccomp filter does that, see refuseTruncation.
 	truncateLandlock = 3
-	// signalLandlock is the first ABI that keeps signals and abstract sockets inside
-	// (Linux 6.12).
+	// signalLandlock is the first Landlock ABI that restricts signals and abstract sockets (Linux 6.12).
 	signalLandlock = 6
 )
 
-// landlockABI is the Landlock ABI of this kernel; 0: none.
+// landlockABI returns the Landlock ABI version of this kernel, or 0 without Landlock.
 func landlockABI() int {
 	version, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)
 	if errno != 0 {
@@ -28,11 +27,10 @@ func landlockABI() int {
 	return int(version)
 }
 
-// landlockConfig handles the access rights of an ABI and none of a newer one, even if
-// the kernel has it: a run that older means should confine must not depend on newer
-// ones.
+// landlockConfig returns a configuration that handles exactly the access rights of abi, even on a newer
+// kernel. This way, tests can show that the fallbacks for older kernels work alone.
 //
-// It leaves the network alone: multipath TCP evades Landlock's rules for it.
+// It does not restrict the network, because multipath TCP bypasses Landlock's network rules.
 func landlockConfig(abi int) landlock.Config {
 	known := []landlock.Config{
 		landlock.V1, landlock.V2, landlock.V3, landlock.V4, landlock.V5, landlock.V6, landlock.V7, landlock.V8,
@@ -42,8 +40,8 @@ func landlockConfig(abi int) landlock.Config {
 	return config
 }
 
-// restrictFiles lets the program read and execute whatever its user may, except for
-// private paths, and write only where that was granted.
+// restrictFiles applies the Landlock rules. The program may read and execute below spec.Roots, except for
+// private paths. It may write only to its working directory, /dev/null and the writable paths.
 func restrictFiles(spec *spec) error {
 	if spec.Landlock == 0 {
 		return nil
@@ -75,9 +73,10 @@ func restrictFiles(spec *spec) error {
 	return nil
 }
 
-// writeRules allows writing. Keep the descriptors open until the rules are in force.
+// writeRules returns the rules for the writable paths. The caller must keep the descriptors in opened open
+// until the rules are applied.
 func writeRules(spec *spec) (rules []landlock.Rule, opened []int, err error) {
-	// Shells open /dev/null for reading and writing at every turn.
+	// Shell scripts often open /dev/null for reading and writing.
 	rules = []landlock.Rule{landlock.RWFiles("/dev/null"), directoryRule(spec.Work, spec.Landlock)}
 	for _, path := range spec.Writable {
 		fd, err := openWritable(path)
@@ -89,7 +88,7 @@ func writeRules(spec *spec) (rules []landlock.Rule, opened []int, err error) {
 		if err := unix.Fstat(fd, &stat); err != nil {
 			return nil, opened, fmt.Errorf("writable path %q: %w", path, err)
 		}
-		// By descriptor, so that the rule applies to what openWritable has checked.
+		// Use the descriptor, so that the rule applies to the file that openWritable has checked.
 		if stat.Mode&unix.S_IFMT == unix.S_IFDIR {
 			rules = append(rules, directoryRule(fdPath(fd), spec.Landlock))
 		} else {
@@ -99,8 +98,8 @@ func writeRules(spec *spec) (rules []landlock.Rule, opened []int, err error) {
 	return rules, opened, nil
 }
 
-// directoryRule allows everything in a directory, including moves between its
-// subdirectories if the kernel can allow that.
+// directoryRule allows reading and writing in a directory. From ABI 2 on, it also allows moves between
+// subdirectories.
 func directoryRule(path string, abi int) landlock.Rule {
 	rule := landlock.RWDirs(path)
 	if abi >= 2 {
@@ -109,7 +108,7 @@ func directoryRule(path string, abi int) landlock.Rule {
 	return rule
 }
 
-// listReadableInRoot is readable for a root that may be a file, or missing.
+// listReadableInRoot is like listReadable, but root may also be a file or missing.
 func listReadableInRoot(root string, private []string) (dirs, files []string) {
 	info, err := os.Stat(root)
 	switch {
@@ -121,10 +120,9 @@ func listReadableInRoot(root string, private []string) (dirs, files []string) {
 	return listReadable(root, private)
 }
 
-// listReadable lists what may be read below dir, which leaves out everything private.
-// Landlock has no rules that deny, so a private path is excluded by allowing all of its
-// neighbours, and the neighbours of the directories above it. A program that is already
-// running cannot read what is created there later.
+// listReadable returns directories and files that together cover dir without the private paths. Landlock has
+// no deny rules, so the result lists the siblings of each private path and of its parents. A running program
+// therefore cannot read entries that are created there later.
 func listReadable(dir string, private []string) (dirs, files []string) {
 	if !containsAny(dir, private) {
 		return []string{dir}, nil
@@ -134,8 +132,7 @@ func listReadable(dir string, private []string) (dirs, files []string) {
 			return nil, nil
 		}
 	}
-	// This user can read nothing in a directory that it cannot enter. One that it can enter
-	// but not list is left out as well.
+	// Skip a directory that this user cannot enter or list.
 	entries, err := os.ReadDir(dir)
 	if err != nil || unix.Access(dir, unix.X_OK) != nil {
 		return nil, nil
@@ -143,12 +140,12 @@ func listReadable(dir string, private []string) (dirs, files []string) {
 	for _, entry := range entries {
 		path := filepath.Join(dir, entry.Name())
 		switch {
-		case entry.Type()&os.ModeSymlink != 0: // The rules for a link's target apply.
+		case entry.Type()&os.ModeSymlink != 0: // the rules for the link's target apply
 		case entry.IsDir():
 			moreDirs, moreFiles := listReadable(path, private)
 			dirs = append(dirs, moreDirs...)
 			files = append(files, moreFiles...)
-		case slices.Contains(private, path): // a file by itself
+		case slices.Contains(private, path): // a private file
 		default:
 			files = append(files, path)
 		}

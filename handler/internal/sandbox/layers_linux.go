@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// The layers, in the order in which they are listed.
+// The names of the sandbox layers, in the order in which they are reported.
 const (
 	layerUser        = "user"
 	layerPrivileges  = "privileges"
@@ -23,9 +23,8 @@ const (
 	layerCgroup      = "cgroup"
 )
 
-// layers lists what confines the program's runs. A layer is enforced if it was set up
-// and the self-test did not get through it. breaches has what the self-test could do, by
-// layer.
+// layers returns the state of each sandbox layer. A layer is enforced if it was set up and the self-test
+// could not break it. breaches maps a layer to the forbidden operations that succeeded in the self-test.
 func (c *Confinement) layers(breaches map[string][]string) []Layer {
 	var list []Layer
 	add := func(name string, there bool, yes, no string) {
@@ -109,7 +108,7 @@ func (c *Confinement) whyShared() string {
 	return fmt.Sprintf("this host or container gives the agent none: %s; fix: %s", c.isolationProblem, fix)
 }
 
-// describeProcessLayer names the mechanism that limits the number of processes.
+// describeProcessLayer names the process limit and the mechanism that enforces it.
 func (c *Confinement) describeProcessLayer() string {
 	if c.countsOwnProcesses() {
 		return fmt.Sprintf("%d, counted in the run's own user namespace", c.permissions.Processes)
@@ -126,15 +125,13 @@ func (c *Confinement) whyUncounted() string {
 		"fix: Delegate=pids memory in the agent's unit"
 }
 
-// missingLayers names the layers that this program must have and lacks. Some layers are
-// optional: those that an ordinary user cannot set up, those that need namespaces a
-// container does not grant, and those that the settings switch off. They are listed as
-// missing, but do not keep the program from running.
+// missingLayers describes the required layers that are not enforced. A layer is optional if an ordinary user
+// cannot set it up, if it needs a namespace that is unavailable, or if the settings disable it.
 func (c *Confinement) missingLayers(layers []Layer) (names []string) {
 	must := map[string]bool{
 		layerPrivileges: true, layerDescriptors: true, layerLimits: true, layerFiles: true, layerCalls: true,
 		layerNetwork: !c.permissions.Network,
-		// Whatever user the agent is, a layer that was set up must hold.
+		// These layers are required only if they were set up.
 		layerUser: c.account.isOtherUser, layerBounding: c.canEmptyBounding(), layerProcesses: c.countsOwnProcesses(),
 		layerNamespaces: c.hasPIDNamespace(), layerLifetime: c.hasPIDNamespace() || c.newGroup != nil,
 		layerScratch: c.isolation != noIsolation, layerSignals: c.confinesSignals(),

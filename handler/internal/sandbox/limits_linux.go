@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// HostMemory returns the memory of this host in bytes, 0 if it is not known.
+// HostMemory returns the total memory of this host in bytes, or 0 if it is unknown.
 func HostMemory() uint64 {
 	var now unix.Sysinfo_t
 	if unix.Sysinfo(&now) != nil {
@@ -18,7 +18,7 @@ func HostMemory() uint64 {
 	return uint64(now.Totalram) * uint64(now.Unit)
 }
 
-// OpenFilesAllowed returns how many files this process may have a program open at most.
+// OpenFilesAllowed returns this process's hard limit on open files. No program can get a higher limit.
 func OpenFilesAllowed() uint64 {
 	var now unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &now) != nil {
@@ -27,21 +27,19 @@ func OpenFilesAllowed() uint64 {
 	return now.Max
 }
 
-// processorSeconds is the most processor time that a run can use within its time limit. The
-// kernel adds up the threads of a process, which may keep every processor busy. Two seconds more
-// are for a fraction in the time limit, and for the start of the shim, which counts too.
+// processorSeconds returns the maximum CPU time that a run can use within timeout if its threads occupy all
+// processors. It adds two seconds for a fractional timeout and for the startup of the shim.
 func processorSeconds(timeout time.Duration) uint64 {
 	processors := runtime.NumCPU()
 	var now unix.CPUSet
 	if unix.SchedGetaffinity(0, &now) == nil {
-		processors = max(processors, now.Count()) // a virtual machine can get more while the agent runs
+		processors = max(processors, now.Count()) // a virtual machine may gain processors while the agent runs
 	}
 	return (uint64(timeout/time.Second) + 2) * uint64(processors)
 }
 
-// setEarlyLimits sets the limits that the shim itself can live with. cpuSeconds is
-// processorSeconds. A process that outlives its run, because it left the process group, ends at
-// this limit; no other process can reach it.
+// setEarlyLimits sets the resource limits that cannot harm the shim. cpuSeconds comes from processorSeconds.
+// Only a process that escapes its process group and outlives the run can reach that CPU limit.
 func setEarlyLimits(cpuSeconds, fileSize uint64) error {
 	for _, limit := range []struct {
 		name     string
@@ -59,20 +57,19 @@ func setEarlyLimits(cpuSeconds, fileSize uint64) error {
 	return nil
 }
 
-// setLastLimits sets the limits that could kill the shim: the Go runtime maps memory and
-// starts threads when it likes, and descriptors that were open before the agent started
-// count until the program is executed. Nothing but that may follow.
+// setLastLimits sets the resource limits that could kill the shim, so the program must be executed right
+// afterwards. The Go runtime maps memory and starts threads at any time, and inherited descriptors count
+// until the exec.
 //
-// Addresses have no limit (RLIMIT_AS): Node.js reserves 11 GiB and .NET 256 GiB that they never use.
-//
-// The process limit is set only where the kernel counts this run's processes alone: see
-// countsOwn.
+// The address space (RLIMIT_AS) is not limited, because Node.js reserves 11 GiB and .NET 256 GiB that they
+// never use. The process limit is set only if the kernel counts this run's processes separately, see
+// countsOwnProcesses.
 func setLastLimits(job *job) error {
 	if err := lowerLimit(unix.RLIMIT_NOFILE, job.Permissions.OpenFiles); err != nil {
 		return fmt.Errorf("limit on open files: %w", err)
 	}
 	if job.CountOwn {
-		own, err := os.ReadDir("/proc/self/task") // The threads of process 1 count too.
+		own, err := os.ReadDir("/proc/self/task") // the threads of process 1 count, too
 		if err != nil {
 			return fmt.Errorf("counting processes: %w", err)
 		}
@@ -90,12 +87,13 @@ func setLastLimits(job *job) error {
 	return nil
 }
 
-// growHeap maps the memory that process 1 still needs to start the program and to report its end:
-// under the limit it could get no more. The Go runtime maps its heap in steps of 4 MiB. So 5 MiB fit into
-// none that is there, and leave 3 of the new ones. They are never touched, and take no memory.
+// growHeap maps the memory that process 1 still needs to start the program and report its end, because the
+// memory limit would prevent that later. The Go runtime grows its heap in steps of 4 MiB, so allocating 5 MiB
+// maps two new steps and leaves 3 MiB free. The pages are never touched and use no physical memory.
 func growHeap() { runtime.KeepAlive(make([]byte, 5<<20)) }
 
-// lowerLimit sets the soft and the hard limit, unless a stricter one is already in force.
+// lowerLimit sets the soft and the hard limit of a resource to most, or to the current hard limit if that is
+// lower.
 func lowerLimit(resource int, most uint64) error {
 	var now unix.Rlimit
 	if err := unix.Getrlimit(resource, &now); err != nil {

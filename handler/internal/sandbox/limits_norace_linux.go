@@ -2,5 +2,5 @@
 
 package sandbox
 
-// RaceDetector reports whether this test binary has the race detector.
+// RaceDetector reports whether this binary was built with the race detector.
 const RaceDetector = false

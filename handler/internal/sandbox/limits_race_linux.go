@@ -2,6 +2,6 @@
 
 package sandbox
 
-// RaceDetector reports whether this test binary has the race detector. Its shadow memory
-// alone exceeds every memory limit, so none is set.
+// RaceDetector reports whether this binary was built with the race detector. Runs then get no memory limit,
+// because the detector's shadow memory exceeds every limit.
 const RaceDetector = true

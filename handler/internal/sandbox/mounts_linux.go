@@ -13,25 +13,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mountTree is the file system of a run on a kernel without Landlock. It shows everything
-// that the program may read, read-only and without private paths, and on top of that the
-// paths that it may write to.
+// mountTree is the root file system of a run on a kernel without Landlock. It shows the readable paths
+// read-only, hides the private paths, and mounts the writable paths on top.
 //
-// A read-only mount protects less than Landlock does: named pipes and devices in it can
-// still be written to. Therefore the run gets a /dev of its own, and no device works
-// outside of it. Named pipes are like Unix sockets with a path: their mode decides who
-// can write to them.
+// A read-only mount protects less than Landlock, because named pipes and devices in it stay writable. The run
+// therefore gets its own /dev, and devices elsewhere do not work. Named pipes, like Unix sockets with a path,
+// are protected only by their mode.
 type mountTree struct {
-	base   string   // an in-memory file system in which the tree is built
-	root   string   // in base; becomes "/"
-	covers []string // empty files and folders that hide others
+	base   string   // tmpfs in which the tree is built
+	root   string   // folder in base that becomes "/"
+	covers []string // empty files and folders that are mounted over hidden paths
 }
 
-// devices are those that programs expect.
+// devices lists the entries of /dev that programs expect.
 var devices = []string{"null", "zero", "full", "random", "urandom"}
 
-// newMountTree builds the read-only part. It works in the folder of the scratch directory,
-// which is mounted there later.
+// newMountTree builds the read-only part of the tree. It uses the working directory as a temporary mount
+// point.
 func newMountTree(spec *spec) (*mountTree, error) {
 	t := &mountTree{base: spec.Work, root: filepath.Join(spec.Work, "root")}
 	options := fmt.Sprintf("mode=0700,uid=%d,gid=%d", os.Getuid(), os.Getgid())
@@ -63,15 +61,15 @@ func newMountTree(spec *spec) (*mountTree, error) {
 	return t, t.makeReadOnly()
 }
 
-// stagingPath is where a path of the run is until the tree becomes the root.
+// stagingPath returns the location of a path of the run before pivotInto.
 func (t *mountTree) stagingPath(path string) string { return filepath.Join(t.root, path) }
 
-// showPaths makes these paths readable, if they exist.
+// showPaths bind-mounts the existing paths of roots into the tree.
 func (t *mountTree) showPaths(roots []string) error {
 	if slices.Contains(roots, "/") {
 		return bindMount("/", t.root)
 	}
-	if err := bindMount(t.root, t.root); err != nil { // pivot_root(2) needs a mount
+	if err := bindMount(t.root, t.root); err != nil { // pivot_root(2) needs a mount point
 		return err
 	}
 	for _, path := range slices.Sorted(slices.Values(roots)) { // folders come before their contents
@@ -81,7 +79,7 @@ func (t *mountTree) showPaths(roots []string) error {
 		}
 		for _, name := range []string{physical, path} {
 			if _, err := os.Lstat(t.stagingPath(name)); err == nil {
-				continue // already shown with its folder
+				continue // already mounted with its parent folder
 			}
 			if err := t.showAt(physical, name); err != nil {
 				return err
@@ -91,7 +89,7 @@ func (t *mountTree) showPaths(roots []string) error {
 	return nil
 }
 
-// cover hides a path. A path that this user cannot reach needs no cover.
+// cover hides a path under an empty file or folder. It skips a path that this user cannot reach.
 func (t *mountTree) cover(path string) error {
 	info, err := os.Lstat(t.stagingPath(path))
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.ENOTDIR) {
@@ -110,12 +108,13 @@ func (t *mountTree) cover(path string) error {
 	return errors.Join(err, bindMount(blank, t.stagingPath(path)))
 }
 
-// showAt shows a path of the host at another path of the run.
+// showAt bind-mounts the host path from at path in the tree.
 func (t *mountTree) showAt(from, path string) error {
 	return errors.Join(t.makeMountPoint(from, path), bindMount(from, t.stagingPath(path)))
 }
 
-// makeMountPoint creates a mount point at path of the same kind as like, unless path exists.
+// makeMountPoint creates path in the tree unless it exists. It creates a folder if the host path like is a
+// folder, and a file otherwise.
 func (t *mountTree) makeMountPoint(like, path string) error {
 	if _, err := os.Lstat(t.stagingPath(path)); err == nil {
 		return nil
@@ -141,11 +140,11 @@ func (t *mountTree) placeDevices() error {
 	return errors.Join(problems...)
 }
 
-// makeReadOnly makes the tree read-only and takes all rights to the covers away. The first cover
-// is /dev, which stays usable.
+// makeReadOnly makes the tree read-only and the covers unreadable. The first cover is /dev, which stays
+// readable.
 func (t *mountTree) makeReadOnly() error {
 	for _, path := range t.covers[1:] {
-		mode := fs.FileMode(0o111) // The scratch directory may be inside.
+		mode := fs.FileMode(0o111) // searchable, because the scratch directory may be inside
 		if info, err := os.Stat(path); err == nil && !info.IsDir() {
 			mode = 0
 		}
@@ -157,7 +156,7 @@ func (t *mountTree) makeReadOnly() error {
 	if unix.MountSetattr(unix.AT_FDCWD, t.root, unix.AT_RECURSIVE, &wanted) == nil {
 		return nil
 	}
-	return t.remountEachReadOnly() // before Linux 5.12, or with a container runtime that refuses the call
+	return t.remountEachReadOnly() // before Linux 5.12, or if a container runtime blocks the call
 }
 
 // remountEachReadOnly makes the mounts of the tree read-only one by one.
@@ -177,11 +176,11 @@ func (t *mountTree) remountEachReadOnly() error {
 		}
 		flags := uintptr(unix.MS_REMOUNT | unix.MS_BIND | unix.MS_RDONLY | unix.MS_NOSUID | unix.MS_NODEV)
 		if slices.Contains(strings.Split(fields[5], ","), "noexec") {
-			flags |= unix.MS_NOEXEC // A user namespace cannot remove this flag.
+			flags |= unix.MS_NOEXEC // a user namespace cannot clear this flag
 		}
 		switch err := unix.Mount("", path, "", flags, ""); err {
 		case nil, unix.EACCES, unix.ENOENT, unix.ENOTDIR, unix.EINVAL:
-			// This user cannot reach the mount, or another one hides it.
+			// These errors mean that this user cannot reach the mount, or that another mount hides it.
 		default:
 			return fmt.Errorf("making %q read-only: %w", path, err)
 		}
@@ -189,10 +188,10 @@ func (t *mountTree) remountEachReadOnly() error {
 	return nil
 }
 
-// mountPathUnescaper decodes paths in the mount list of the kernel.
+// mountPathUnescaper decodes the octal escapes in the paths of /proc/self/mountinfo.
 var mountPathUnescaper = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
-// mountWritable adds the devices and the writable paths.
+// mountWritable mounts the devices and the writable paths into the tree.
 func (t *mountTree) mountWritable(writable []string) error {
 	for _, name := range devices {
 		if err := bindMount("/dev/"+name, t.stagingPath("/dev/"+name)); err != nil {
@@ -213,7 +212,7 @@ func (t *mountTree) mountWritable(writable []string) error {
 	return nil
 }
 
-// pivotInto makes the tree the root of this process, and unmounts the old one.
+// pivotInto makes the tree the root of this process, and unmounts the old root.
 func (t *mountTree) pivotInto() error {
 	if err := unix.Chdir(t.root); err != nil {
 		return err
@@ -228,7 +227,7 @@ func (t *mountTree) pivotInto() error {
 	return unix.Chdir("/")
 }
 
-// bindMount shows a file or folder, including everything mounted in it, at another path.
+// bindMount makes a file or folder visible at another path, including all mounts below it.
 func bindMount(from, to string) error {
 	if err := unix.Mount(from, to, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
 		return fmt.Errorf("mounting %q: %w", from, err)

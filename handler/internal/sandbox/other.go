@@ -7,10 +7,10 @@ import (
 	"math"
 )
 
-// Main does nothing: there is no shim on this system.
+// Main does nothing, because this platform has no shim.
 func Main() {}
 
-// CheckMain is nil: no process is the shim here.
+// CheckMain returns nil, because this platform has no shim.
 func CheckMain() error { return nil }
 
 // Check returns ErrUnsupported.
@@ -19,13 +19,13 @@ func Check(path string, agentUID int) error { return ErrUnsupported }
 // EnterCgroup does nothing.
 func EnterCgroup() {}
 
-// HostMemory is 0: it matters to handlers alone.
+// HostMemory returns 0, because only handlers need the value.
 func HostMemory() uint64 { return 0 }
 
-// OpenFilesAllowed is any number: no program is confined here.
+// OpenFilesAllowed returns a very large number, because no program runs on this platform.
 func OpenFilesAllowed() uint64 { return math.MaxInt64 }
 
-// Confinement is of no use on this system: New makes none.
+// Confinement is a stub on this platform. New never returns one.
 type Confinement struct{}
 
 // New returns ErrUnsupported.
@@ -34,7 +34,7 @@ func New(Config) (*Confinement, error) { return nil, ErrUnsupported }
 // SelfTest returns ErrUnsupported.
 func (*Confinement) SelfTest() ([]Layer, error) { return nil, ErrUnsupported }
 
-// TakeSelfTest is false: there was none.
+// TakeSelfTest returns false.
 func (*Confinement) TakeSelfTest(*Confinement) bool { return false }
 
 // Run returns ErrUnsupported.
@@ -45,7 +45,7 @@ func (*Confinement) Run(context.Context, Run) Result {
 // Prefork does nothing.
 func (*Confinement) Prefork() {}
 
-// Preforked is always 0.
+// Preforked returns 0.
 func (*Confinement) Preforked() int { return 0 }
 
 // Watch returns at once.

@@ -8,13 +8,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// runOuterShim starts the shim again in a user namespace and waits for it to end.
+// runOuterShim starts a second shim in a new user namespace and waits for it to end. It returns only if the
+// second shim could not be started.
 //
-// An agent that is not root cannot do that itself. The owner of a process writes the id
-// mappings of its user namespace, but the agent's memory is unreadable, which makes root
-// the owner of its children. This process is readable, and has no secrets.
-//
-// It returns only if the second shim could not be started.
+// An agent that is not root cannot create that namespace itself. Only the owner of a process's /proc files
+// may write its id mappings. The agent is not dumpable, so root owns these files for the agent's children
+// until they call exec. This process is dumpable and has no secrets.
 func runOuterShim(spec *spec, control *os.File) error {
 	if err := tieToAgent(spec.Parent); err != nil {
 		return err
@@ -31,8 +30,8 @@ func runOuterShim(spec *spec, control *os.File) error {
 	files := []*os.File{os.Stdin, os.Stdout, os.Stderr, specFD: text, controlFD: control, programFD: os.NewFile(programFD, "program")}
 	sys := &syscall.SysProcAttr{
 		Pdeathsig: syscall.SIGKILL,
-		// The namespace contains only this user and this group. The shim has every
-		// capability in the run's own namespaces, and none outside.
+		// The namespace maps only this user and this group. The second shim has capabilities only inside the
+		// run's namespaces.
 		UidMappings: []syscall.SysProcIDMap{{ContainerID: os.Getuid(), HostID: os.Getuid(), Size: 1}},
 		GidMappings: []syscall.SysProcIDMap{{ContainerID: os.Getgid(), HostID: os.Getgid(), Size: 1}},
 		AmbientCaps: []uintptr{unix.CAP_SETPCAP},
@@ -49,7 +48,7 @@ func runOuterShim(spec *spec, control *os.File) error {
 		return fmt.Errorf(namespaceErrPrefix+"starting the shim in a user namespace: %w", err)
 	}
 	for _, file := range files {
-		file.Close() // Otherwise a pipe that the program closes stays open.
+		file.Close() // otherwise a pipe stays open after the program closes it
 	}
 	var ended unix.WaitStatus
 	for {
@@ -58,7 +57,7 @@ func runOuterShim(spec *spec, control *os.File) error {
 		}
 	}
 	if ended.Signaled() {
-		_ = unix.Kill(os.Getpid(), unix.SIGKILL) // End in the same way, for the agent to see.
+		_ = unix.Kill(os.Getpid(), unix.SIGKILL) // die by a signal, too, so that the agent sees a kill
 	}
 	syscall.Exit(ended.ExitStatus())
 	return nil

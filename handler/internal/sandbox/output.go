@@ -5,22 +5,22 @@ import (
 	"slices"
 )
 
-// KeptOutput is how many bytes are kept of each end of a stream. The start shows what a
-// program set out to do, and the end how it went. With 32 KiB a history of 64 results,
-// each with two streams, takes up to 8 MiB.
+// KeptOutput is the number of bytes that are kept from each end of a stream. The beginning shows the
+// program's intent, and the end shows its result. A history of 64 results with two streams each needs up to 8
+// MiB.
 const KeptOutput = 32 << 10
 
-// Output is what a program wrote to one stream.
+// Output holds the text that a program wrote to one stream.
 type Output struct {
 	Head    []byte // the first 32 KiB
-	Tail    []byte // the last 32 KiB of what did not fit into Head
-	Omitted int64  // bytes between the two that were not kept
+	Tail    []byte // the last 32 KiB after Head
+	Omitted int64  // number of discarded bytes between Head and Tail
 }
 
-// Bytes returns what was kept. It is the whole output if Omitted is 0.
+// Bytes returns Head followed by Tail. That is the whole output if Omitted is 0.
 func (o Output) Bytes() []byte { return slices.Concat(o.Head, o.Tail) }
 
-// String returns what was kept, with a mark where something is missing.
+// String returns Head and Tail, with a marker between them if bytes were omitted.
 func (o Output) String() string {
 	if o.Omitted == 0 {
 		return string(o.Bytes())
@@ -30,14 +30,14 @@ func (o Output) String() string {
 
 // capture collects output of any length in bounded memory.
 type capture struct {
-	maxWhole int    // output of up to this length is kept whole
-	whole    []byte // nil once it is longer than that
+	maxWhole int    // maximum length of whole
+	whole    []byte // complete output; nil once it exceeds maxWhole
 	head     []byte
-	tail     []byte // never longer than 2 * KeptOutput
+	tail     []byte // the last KeptOutput bytes after head
 	total    int64
 }
 
-// Write never fails, so that no program is stopped by its own output.
+// Write never fails, so that a program is not stopped by writing too much.
 func (c *capture) Write(p []byte) (int, error) {
 	written := len(p)
 	c.total += int64(written)
@@ -67,11 +67,11 @@ func (c *capture) output() Output {
 	}
 }
 
-// Excerpt quotes the End of an output for an error.
+// Excerpt returns the quoted LastBytes of o, for an error message.
 func Excerpt(o Output) string { return fmt.Sprintf("%q", LastBytes(o)) }
 
-// LastBytes is the last 256 bytes of an output, for a log that quotes them: programs, and perhaps
-// the network, decide what they are (threat C13).
+// LastBytes returns up to the last 256 bytes of o. The caller must quote them for a log, because the program
+// and possibly the network control their content (threat C13).
 func LastBytes(o Output) string {
 	const most = 256
 	end := o.Tail

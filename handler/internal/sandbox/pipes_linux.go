@@ -5,7 +5,7 @@ import (
 	"os"
 )
 
-// pipe has one end for the agent and one for the program.
+// pipe holds the two ends of a pipe or socket pair between the agent and a run.
 type pipe struct{ agentEnd, childEnd *os.File }
 
 func (p pipe) close() {
@@ -13,8 +13,8 @@ func (p pipe) close() {
 	p.childEnd.Close()
 }
 
-// runPipes connects a run to the agent. Standard output and standard error are separate
-// because only the first answers a query.
+// runPipes connects a run to the agent. Standard output and standard error are separate, because only
+// standard output answers a query.
 type runPipes struct{ stdin, stdout, stderr, control pipe }
 
 func newRunPipes(owner account) (*runPipes, error) {
@@ -37,7 +37,7 @@ func newRunPipes(owner account) (*runPipes, error) {
 	return &p, nil
 }
 
-// closeChildEnds closes the program's ends, once the shim has them.
+// closeChildEnds closes the agent's copies of the child's ends, after the shim has inherited them.
 func (p *runPipes) closeChildEnds() {
 	for _, pipe := range []pipe{p.stdin, p.stdout, p.stderr, p.control} {
 		pipe.childEnd.Close()
@@ -46,6 +46,6 @@ func (p *runPipes) closeChildEnds() {
 
 func (p *runPipes) close() {
 	for _, pipe := range []pipe{p.stdin, p.stdout, p.stderr, p.control} {
-		pipe.close() // Nil and closed files are harmless.
+		pipe.close() // safe for nil and closed files
 	}
 }

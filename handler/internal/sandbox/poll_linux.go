@@ -6,8 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// poll waits for events of descriptors as poll(2) does, and goes on when a signal interrupts it. The Go runtime
-// interrupts its own threads by signals at any moment.
+// poll calls poll(2) and retries after EINTR, because the Go runtime may signal its own threads at any time.
 func poll(events []unix.PollFd, timeout time.Duration) (ready int, err error) {
 	for end := time.Now().Add(timeout); ; {
 		ready, err = unix.Poll(events, int(max(time.Until(end), 0).Milliseconds()))

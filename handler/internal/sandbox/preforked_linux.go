@@ -12,37 +12,34 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// spareCheckInterval is how often a waiting shim is checked while there are no events. It
-// keeps what the host has unmounted busy for no longer than that.
+// spareCheckInterval is how often an idle pre-forked shim is checked. It also limits how long such a shim
+// keeps an unmounted file system busy.
 const spareCheckInterval = 10 * time.Second
 
-// spareShim holds a shim that was started before its run: it has confined itself and
-// waits for its job. Starting and confining a shim takes most of the time between an
-// event and the program's first instruction.
+// spareShim holds a pre-forked shim, which has already confined itself and waits for its job. This saves most
+// of the time between an event and the start of the program.
 //
-// Like every shim it is used once. The caller starts the next one when a run is over and
-// nothing else is left to do. A run that finds none starts a shim of its own, so there are
-// never more shims than runs at once.
+// Each shim serves one run. The caller pre-forks the next shim when the handler is idle. A run that finds no
+// spare starts its own shim.
 type spareShim struct {
 	mu         sync.Mutex
-	shim       *shim // nil: none
+	shim       *shim // nil if no shim waits
 	isStarting bool
 	isClosed   bool
 
-	cleanup sync.WaitGroup // discarded shims; add to it only under mu, and not once over is set
+	cleanup sync.WaitGroup // tracks discarded shims; add only under mu and before isClosed is set
 }
 
-// Prefork starts a shim for the next run unless one is waiting. If that fails nothing is
-// lost: the next run starts its own, and reports the reason if there still is one. The
-// caller must also call Watch, which ends the shim.
+// Prefork starts a shim for the next run, unless a shim is already waiting. It ignores a failure, because the
+// next run then starts its own shim and reports the error. The caller must also call Watch, which ends the
+// shim.
 func (c *Confinement) Prefork() {
 	if c.spare.claimStart() {
 		c.spare.set(c.tryPrefork())
 	}
 }
 
-// Preforked returns the process id of the shim that waits for the next run; 0: none
-// does.
+// Preforked returns the pid of the pre-forked shim, or 0 if there is none.
 func (c *Confinement) Preforked() (pid int) {
 	c.spare.mu.Lock()
 	defer c.spare.mu.Unlock()
@@ -62,7 +59,8 @@ func (c *Confinement) tryPrefork() *shim {
 	return s
 }
 
-// claimStart reports whether the caller is to start a shim, and must then call set.
+// claimStart reports whether the caller should start a shim. If it returns true, the caller must call set
+// afterwards.
 func (p *spareShim) claimStart() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -73,7 +71,8 @@ func (p *spareShim) claimStart() bool {
 	return true
 }
 
-// set stores the shim that begin or lend asked for. It may be nil.
+// set stores s as the spare after claimStart or borrow. s may be nil. After endPreforking, set ends s
+// instead.
 func (p *spareShim) set(s *shim) {
 	p.mu.Lock()
 	p.isStarting = false
@@ -110,8 +109,8 @@ func (c *Confinement) startSpareShim() (*shim, error) {
 	return s, nil
 }
 
-// takeShim hands the waiting shim over to the caller. It returns nil if there is none, or if
-// a shim started now for this program would see something different.
+// takeShim removes and returns the waiting shim. It returns nil if there is none. It discards an outdated
+// shim and returns nil, too.
 func (p *spareShim) takeShim(program *program) *shim {
 	p.mu.Lock()
 	s := p.shim
@@ -124,7 +123,7 @@ func (p *spareShim) takeShim(program *program) *shim {
 	return nil
 }
 
-// endInBackground ends a shim in the background, so that no event waits for that.
+// endInBackground ends a shim in a goroutine, so that no event has to wait.
 func (p *spareShim) endInBackground(s *shim) {
 	p.mu.Lock()
 	over := p.isClosed
@@ -137,8 +136,8 @@ func (p *spareShim) endInBackground(s *shim) {
 	}
 }
 
-// borrow takes the waiting shim out for a moment; the caller must call set. It returns nil
-// if there is none.
+// borrow removes the waiting shim temporarily, or returns nil. After a non-nil result, the caller must call
+// set.
 func (p *spareShim) borrow() *shim {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -149,7 +148,7 @@ func (p *spareShim) borrow() *shim {
 	return s
 }
 
-// endPreforking ends the waiting shim. No other can be started afterwards.
+// endPreforking ends the waiting shim and prevents further pre-forking.
 func (p *spareShim) endPreforking() {
 	p.mu.Lock()
 	s := p.shim
@@ -159,7 +158,7 @@ func (p *spareShim) endPreforking() {
 	p.cleanup.Wait()
 }
 
-// Watch replaces the waiting shim when it is outdated, and ends it when ctx ends.
+// Watch periodically replaces an outdated pre-forked shim. When ctx ends, it ends the shim and returns.
 func (c *Confinement) Watch(ctx context.Context) {
 	defer func() {
 		c.spare.endPreforking()
@@ -180,7 +179,7 @@ func (c *Confinement) Watch(ctx context.Context) {
 	}
 }
 
-// refreshSpareShim replaces a waiting shim that is outdated.
+// refreshSpareShim replaces the pre-forked shim if it is outdated.
 func (c *Confinement) refreshSpareShim() {
 	s := c.spare.borrow()
 	if s == nil {
@@ -198,8 +197,8 @@ func (c *Confinement) refreshSpareShim() {
 	c.spare.set(s)
 }
 
-// isUpToDate reports whether a waiting shim is as good as new: it is alive, has reported no
-// problem, and neither the host nor its scratch directory has changed.
+// isUpToDate reports whether a pre-forked shim is equivalent to a new shim for p. The shim must be alive and
+// free of errors, and the host and the scratch directory must be unchanged.
 func (s *shim) isUpToDate(p *program) bool {
 	conn, err := s.pipes.control.agentEnd.SyscallConn()
 	if err != nil {
@@ -215,30 +214,28 @@ func (s *shim) isUpToDate(p *program) bool {
 	return err == nil && silent && now.uname == s.view.uname && slices.Equal(now.files, s.view.files) && s.dir.isUntouched()
 }
 
-// hostView is a snapshot of everything on the host that a shim builds its confinement on.
-// That of a waiting shim is from before its start.
+// hostView is a snapshot of the host state on which a shim's confinement depends. A pre-forked shim keeps the
+// view from before its start.
 type hostView struct {
-	mounts int // descriptor of the mount list, which reports changes
+	mounts int // descriptor of /proc/self/mountinfo; poll reports changes
 	uname  unix.Utsname
 	files  []fileIdentity
 }
 
-// fileIdentity identifies a file or folder, so that a replacement with the same name is noticed.
-// For folders whose entries were allowed one by one, it also shows whether entries or
-// access rights changed. It does not use the time of the last status change: every start
-// of an agent sets owner and mode of its home, mostly to what they were.
+// fileIdentity identifies a file or folder, so that a replacement under the same name is detected. For the
+// parents of private paths, it also detects changed entries and permissions. It omits ctime, because each
+// startup of an agent sets the owner and mode of its home again.
 type fileIdentity struct {
 	dev, ino       uint64
 	modTime        unix.Timespec
 	mode, uid, gid uint32
 }
 
-// errNoView says that the host did not answer in time.
+// errNoView is returned if the file system did not answer within answerTime.
 var errNoView = errors.New("a path that the handler may use does not answer, or an earlier look at one")
 
-// newView takes a snapshot within answerTime. On a file system whose server is gone that
-// can block for ever, so it runs in the background, and the next call waits for the
-// previous one to end: there is at most one at a time.
+// newView takes a snapshot of the host, or returns errNoView after answerTime. A network file system without
+// a server can block forever, so a goroutine does the work. At most one such goroutine exists at a time.
 func (c *Confinement) newView(executed *os.File) (*hostView, error) {
 	patience := time.NewTimer(answerTime)
 	defer patience.Stop()
@@ -285,7 +282,7 @@ func (v *hostView) add(stat *unix.Stat_t, entries bool) {
 	v.files = append(v.files, s)
 }
 
-// fillView notes the mounts and every path that restrictFiles makes rules of.
+// fillView records the mounts, the host name, and each path for which restrictFiles creates rules.
 func (c *Confinement) fillView(v *hostView) (err error) {
 	if v.mounts, err = unix.Open("/proc/self/mountinfo", unix.O_RDONLY|unix.O_CLOEXEC, 0); err != nil {
 		return err
@@ -308,7 +305,7 @@ func (c *Confinement) fillView(v *hostView) (err error) {
 	}
 	for _, path := range c.roots() {
 		if err := unix.Stat(path, &stat); err != nil {
-			stat = unix.Stat_t{} // It may be missing.
+			stat = unix.Stat_t{} // the path may be missing
 		}
 		v.add(&stat, false)
 	}
@@ -316,7 +313,7 @@ func (c *Confinement) fillView(v *hostView) (err error) {
 		for path != "/" {
 			path = filepath.Dir(path)
 			if err := unix.Stat(path, &stat); err != nil {
-				stat = unix.Stat_t{} // It may be missing.
+				stat = unix.Stat_t{} // the path may be missing
 			}
 			v.add(&stat, true)
 		}
@@ -324,11 +321,11 @@ func (c *Confinement) fillView(v *hostView) (err error) {
 	return nil
 }
 
-// isUnchanged reports whether no mount has changed, the shim is alive and has written nothing but
-// that it is confined. What it has written stays in the socket for the run. The kernel reports
-// a changed mount once, so a shim for which this was false is not asked again.
+// isUnchanged reports whether the mounts are unchanged, the shim is alive, and the shim has written at most
+// confinedMark. It only peeks at the control socket. The kernel reports a mount change only once, so the
+// caller must discard the shim after a false result.
 func (v *hostView) isUnchanged(control int) bool {
-	events := []unix.PollFd{{Fd: int32(v.mounts), Events: unix.POLLPRI}, {Fd: int32(control)}} // of the latter, that it was hung up
+	events := []unix.PollFd{{Fd: int32(v.mounts), Events: unix.POLLPRI}, {Fd: int32(control)}} // for control, only a hangup
 	if n, err := poll(events, 0); err != nil || n != 0 {
 		return false
 	}
@@ -339,6 +336,6 @@ func (v *hostView) isUnchanged(control int) bool {
 
 func (v *hostView) close() {
 	if v != nil {
-		unix.Close(v.mounts) // -1 if there is none
+		unix.Close(v.mounts) // harmless if it is -1
 	}
 }

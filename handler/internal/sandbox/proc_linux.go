@@ -11,16 +11,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mountFullProc mounts a whole /proc for this process, beside its own, once.
+// mountFullProc mounts a second, unrestricted /proc for this process. Only the first call has an effect.
 //
-// A run in a user namespace can mount its own /proc only where the agent sees a whole one. The unit of
-// systemd hides parts of it from the agent (ProtectKernelTunables=), and without a user namespace nothing
-// but the cgroup limits the processes of a run.
+// A run in a user namespace can mount its own /proc only if the agent sees a complete /proc. The systemd unit
+// hides parts of /proc (ProtectKernelTunables=). Without a user namespace, only the cgroup would limit the
+// processes of a run.
 //
-// The second one is read-only, and lies in a folder that no other user can enter. The mount is in the namespace of the
-// service, and ends with the service.
+// The second mount is read-only and lies in a folder that no other user can enter. It belongs to the mount
+// namespace of the service and ends with the service.
 var mountFullProc = sync.OnceValue(func() error {
-	folder := os.Getenv("RUNTIME_DIRECTORY") // systemd makes it for the service, and removes it
+	folder := os.Getenv("RUNTIME_DIRECTORY") // systemd creates and removes this folder
 	if !filepath.IsAbs(folder) {
 		return errors.New("systemd has given this process no folder")
 	}
@@ -42,8 +42,9 @@ var mountFullProc = sync.OnceValue(func() error {
 	return unix.Mount("proc", path, "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC|unix.MS_RDONLY, "")
 })
 
-// isShared reports whether what is mounted at path appears in other namespaces too, given the list of mounts of this
-// one. A mount of a service only follows the host's (master).
+// isShared reports whether a new mount at path would propagate to other mount namespaces. mounts is the
+// content of /proc/self/mountinfo. The mounts of a systemd service only receive changes from the host
+// (master).
 func isShared(mounts, path string) (shared bool) {
 	longest := ""
 	for line := range strings.Lines(mounts) {

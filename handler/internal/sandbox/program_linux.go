@@ -14,29 +14,26 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// program is a program that passed all checks, held open.
+// program is an open executable or script that has passed all checks.
 //
-// What was checked is what runs, even if somebody replaces the file in between (threat
-// L06). An ELF file is executed through its descriptor. That does not work for a script:
-// its interpreter opens it by path, and a path to a descriptor would leave the
-// descriptor open in the program, which is to have 0, 1 and 2 only. So the interpreter
-// is executed through its descriptor, and reads a copy of the script that only the agent
-// can change (see scratch.stageArguments). Checking the original once more right before would
-// keep $0, but its path could still be changed while the interpreter starts.
+// Threat L06: the checked file runs, even if an attacker replaces its path in the meantime. An ELF file is
+// executed through its descriptor. A script cannot be, because its interpreter opens it by path, and a
+// /proc/self/fd path would leave an extra descriptor open in the program. The interpreter is therefore
+// executed through its descriptor and reads a copy of the script that only the agent can modify, see
+// scratch.stageArguments. Checking the original again would preserve $0, but the path could still change
+// while the interpreter starts.
 type program struct {
 	file *os.File // open for reading
 	path string   // absolute and without symlinks
 
-	// Scripts only: the first line and its interpreter.
+	// For a script, the #! line and its interpreter. Both are nil for an ELF file.
 	shebang     *shebang
 	interpreter *program
 }
 
-// Check reports why the program at path must not be run as a handler by an
-// agent with this uid: it does not exist, is not executable, is nothing the
-// kernel or an interpreter can run, or others could write to it or to a
-// directory above it. For the last the error is an *UnsafeError. The
-// interpreter of a script is checked in the same way.
+// Check returns an error if an agent with uid agentUID must not run the program at path. The program must
+// exist, be executable, and be an ELF file or a script. If other users can write to the program or to a
+// directory above it, the error is an *UnsafeError. The same checks apply to the interpreter of a script.
 func Check(path string, agentUID int) error {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -77,8 +74,7 @@ func (p *program) openInterpreter(agentUID int) (err error) {
 	return nil
 }
 
-// checkLookup finds out now what env(1) would find out at the first run: that the
-// program is not on the fixed PATH, or not safe.
+// checkLookup returns an error if the program that env(1) would find for name on Path is missing or unsafe.
 func checkLookup(name string, agentUID int) error {
 	for dir := range strings.SplitSeq(Path, ":") {
 		p, err := openExecutable(filepath.Join(dir, name), agentUID)
@@ -124,7 +120,7 @@ func openExecutable(path string, agentUID int) (*program, error) {
 	return &program{file: file, path: found.path, shebang: line}, nil
 }
 
-// executable is the file that the kernel executes: the program or its interpreter.
+// executable returns the file that the kernel executes: the program or its interpreter.
 func (p *program) executable() *os.File {
 	if p.interpreter != nil {
 		return p.interpreter.file

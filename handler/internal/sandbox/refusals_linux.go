@@ -8,22 +8,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// socketRefuser answers a program's calls for sockets of the internet, where it may not have any.
+// socketRefuser refuses the internet sockets of a program without network access, and records that the
+// program tried.
 //
-// Threat L08: a seccomp filter that refuses by itself leaves no trace, and the author of the program
-// never hears that it needs the network. So the filter asks the agent (seccomp_unotify(2)), which refuses
-// every time. The kernel refuses too, once nobody listens. Where the kernel cannot ask, the filter
-// refuses by itself.
+// Threat L08: a plain seccomp refusal leaves no trace, so the author of the program would not learn that it
+// needs the network. The filter therefore notifies the agent (seccomp_unotify(2)), which always refuses.
+// After the listener is closed, the kernel refuses by itself. Without notification support, the filter
+// refuses directly.
 type socketRefuser struct {
 	listener   *os.File
 	hasRefused chan bool
 }
 
-// maxRefusals bounds the work that one run can make for the agent. After so many answers the
-// kernel refuses alone.
+// maxRefusals limits the work that one run can cause for the agent. After this many refusals, the agent
+// closes the listener and the kernel refuses by itself.
 const maxRefusals = 100
 
-// answerRefusals answers until stopRefusing is called.
+// answerRefusals refuses the calls on listener in a goroutine, until stopRefusing is called.
 func answerRefusals(listener *os.File) *socketRefuser {
 	r := &socketRefuser{listener, make(chan bool, 1)}
 	go func() {
@@ -37,16 +38,16 @@ func answerRefusals(listener *os.File) *socketRefuser {
 	return r
 }
 
-// stopRefusing stops the answers, and reports whether there were any. A nil r is allowed.
+// stopRefusing stops the goroutine and reports whether it refused any call. r may be nil.
 func (r *socketRefuser) stopRefusing() bool {
 	if r == nil {
 		return false
 	}
-	r.listener.Close() // It may be closed.
+	r.listener.Close() // it may already be closed
 	return <-r.hasRefused
 }
 
-// The sizes of struct seccomp_notif, with room for what later kernels add, and of struct
+// These are the sizes of struct seccomp_notif, with space for future fields, and of struct
 // seccomp_notif_resp.
 const (
 	notifSize = 256
@@ -64,18 +65,18 @@ func refuseNext(listener *os.File) (ok bool) {
 		for errno := unix.EINTR; errno != 0; {
 			ready := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
 			if _, err := poll(ready, 0); err != nil || ready[0].Revents&unix.POLLIN == 0 {
-				return false // Receiving would block for good.
+				return false // the ioctl would block forever
 			}
 			_, _, errno = unix.Syscall(unix.SYS_IOCTL, fd, unix.SECCOMP_IOCTL_NOTIF_RECV, uintptr(unsafe.Pointer(&call)))
-			if errno != 0 && errno != unix.EINTR && errno != unix.ENOENT { // ENOENT: the caller has gone.
+			if errno != 0 && errno != unix.EINTR && errno != unix.ENOENT { // ENOENT means that the caller has exited
 				return true
 			}
 		}
-		var answer [respSize]byte // id, value, error, flags
+		var answer [respSize]byte // fields: id, value, error, flags
 		copy(answer[:8], call[:8])
 		refused := -int32(unix.EPERM)
 		binary.NativeEndian.PutUint32(answer[16:], uint32(refused))
-		_, _, _ = unix.Syscall(unix.SYS_IOCTL, fd, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&answer))) // The caller may have gone.
+		_, _, _ = unix.Syscall(unix.SYS_IOCTL, fd, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&answer))) // the caller may have exited
 		ok = true
 		return true
 	})

@@ -13,18 +13,18 @@ import (
 )
 
 const (
-	// lingerTime is how long the last processes of a run may take to end by themselves: a
-	// `tee` to which a script has sent its own output does so when the script has ended.
+	// lingerTime is how long the remaining processes of a run get to exit by themselves. For example, a `tee`
+	// that copies a script's output exits right after the script.
 	lingerTime = 100 * time.Millisecond
-	// maxRemains is how many names of either kind are reported.
+	// maxRemains is the maximum number of reported process names, and of reported file names.
 	maxRemains = 5
-	// maxRemainName is how long a reported name may be, in bytes. As JSON one byte takes up to
-	// six, and all of it must fit into maxStatus.
+	// maxRemainName is the maximum length of a reported name, in bytes. JSON may expand a byte to six bytes,
+	// and the whole report must fit into maxStatus.
 	maxRemainName = 48
 )
 
-// awaitChildren waits until this process has no children, for lingerTime at most. It
-// reports whether some are left.
+// awaitChildren waits up to lingerTime until this process has no children. It reports whether any children
+// remain.
 func awaitChildren() (left bool) {
 	for end := time.Now().Add(lingerTime); ; {
 		reaped, err := unix.Wait4(-1, nil, unix.WNOHANG, nil)
@@ -40,8 +40,8 @@ func awaitChildren() (left bool) {
 	}
 }
 
-// awaitSession waits until no process but its leader is left in a session, for lingerTime at
-// most. It returns the names of those that are.
+// awaitSession waits up to lingerTime until only the leader is left in a session. It returns the names of the
+// other remaining processes.
 func awaitSession(leader int) (names []string) {
 	for end := time.Now().Add(lingerTime); ; time.Sleep(10 * time.Millisecond) {
 		names = processNames(func(pid, session int) bool { return session == leader && pid != leader })
@@ -51,8 +51,8 @@ func awaitSession(leader int) (names []string) {
 	}
 }
 
-// processNames returns the names of the first processes in /proc that are wanted and still
-// run: what they were started as, without arguments, which may be secret.
+// processNames returns the names of up to maxRemains live processes for which wanted returns true. It omits
+// the arguments, which may be secret.
 func processNames(wanted func(pid, session int) bool) (names []string) {
 	folder, err := os.Open("/proc")
 	if err != nil {
@@ -66,10 +66,10 @@ func processNames(wanted func(pid, session int) bool) (names []string) {
 			continue
 		}
 		stat, _ := os.ReadFile("/proc/" + entry + "/stat")
-		// PID (NAME) STATE PARENT GROUP SESSION ..., and the name may hold anything.
+		// The format is "PID (NAME) STATE PARENT GROUP SESSION ...", and NAME may contain any character.
 		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 		if len(fields) < 4 || fields[0] == "Z" {
-			continue // It has ended.
+			continue // the process has exited
 		}
 		if session, err := strconv.Atoi(fields[3]); err != nil || !wanted(pid, session) {
 			continue
@@ -83,7 +83,7 @@ func processNames(wanted func(pid, session int) bool) (names []string) {
 	return names
 }
 
-// filesIn returns the first names in a folder.
+// filesIn returns up to maxRemains names of entries in a folder.
 func filesIn(path string) (names []string) {
 	folder, err := os.Open(path)
 	if err != nil {
@@ -97,13 +97,13 @@ func filesIn(path string) (names []string) {
 	return names
 }
 
-// isFull reports whether a file system has no room for more data or files.
+// isFull reports whether the file system of path has no free blocks or no free inodes.
 func isFull(path string) bool {
 	var fs unix.Statfs_t
 	return unix.Statfs(path, &fs) == nil && (fs.Bavail == 0 || fs.Ffree == 0)
 }
 
-// truncateName keeps whole characters.
+// truncateName cuts name to maxRemainName bytes, at a character boundary.
 func truncateName(name string) string {
 	end := min(len(name), maxRemainName)
 	for end > 0 && end < len(name) && !utf8.RuneStart(name[end]) {

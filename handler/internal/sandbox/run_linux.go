@@ -14,22 +14,22 @@ import (
 )
 
 const (
-	// dyingTime is how long a run waits for killed processes to disappear. They die at
-	// once, but process 1 may take a while to reap them.
+	// dyingTime is how long a run waits for killed processes to disappear. They die at once, but the host's
+	// init may be slow to reap them.
 	dyingTime = 100 * time.Millisecond
-	// killTime is how long it waits for its own child, which may die late on an
-	// overloaded host. Giving up would leave a zombie.
+	// killTime is how long a run waits for its killed shim, which may exit late on an overloaded host. Giving
+	// up leaves a zombie.
 	killTime = 5 * time.Second
-	// pipeTime is how long it then waits for the last output. Only a process that left
-	// the program's process group can still hold the pipes.
+	// pipeTime is how long a finished run waits for remaining output. Only a process that left the program's
+	// process group can still hold the pipes.
 	pipeTime = time.Second
-	// answerTime is how long a pre-forked shim may take to report that the program
-	// begins. That takes some milliseconds, but a stopped process never answers.
+	// answerTime is how long a pre-forked shim may take to answer. It normally needs a few milliseconds, but
+	// a stopped process never answers.
 	answerTime = time.Second
 )
 
-// Run runs the program once. It kills the program when its time is over or ctx ends, and
-// returns when the program and the rest of its process group are gone.
+// Run runs the program once. It kills the program at the timeout or when ctx ends. It returns when the
+// program and its process group are gone.
 func (c *Confinement) Run(ctx context.Context, run Run) Result {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -41,14 +41,13 @@ func (c *Confinement) Run(ctx context.Context, run Run) Result {
 	return c.attemptRun(ctx, p, run, nil)
 }
 
-// attemptRun runs a program that has been checked. A self-test uses change to replace parts
-// of the run.
+// attemptRun runs a checked program. A self-test passes change to modify the run before it starts.
 //
-// It takes the pre-forked shim if there is one. If that shim fails before the program
-// begins, nothing of the program has run, and attempt starts another shim.
+// A normal run uses the pre-forked shim if there is one. If that shim fails before it executes the program,
+// attemptRun retries with a new shim.
 func (c *Confinement) attemptRun(ctx context.Context, p *program, run Run, change func(*preparedRun) error) Result {
 	if run.Begin != nil {
-		run.Begin = sync.OnceValue(run.Begin) // a pre-forked shim that failed may have called it
+		run.Begin = sync.OnceValue(run.Begin) // a retry must not call Begin again
 	}
 	if change == nil {
 		if s := c.spare.takeShim(p); s != nil {
@@ -72,16 +71,16 @@ type preparedRun struct {
 	*shim
 	job       *job
 	program   *program
-	selfTest  *os.File // the self-test program, which runs in the program's place; nil: this is a run
+	selfTest  *os.File // executed instead of the program; nil in a normal run
 	stdin     []byte
-	extraFile *os.File       // Run.Passed
+	extraFile *os.File       // Run.ExtraFile
 	begin     func() error   // Run.Begin
-	maxWhole  int            // Run.Whole
-	refusals  *socketRefuser // nil: the kernel refuses by itself
+	maxWhole  int            // Run.MaxStdout
+	refusals  *socketRefuser // nil if the shim sent no seccomp listener
 }
 
-// run runs a program in this shim, which ends with it. again reports that nothing of the
-// program has run or will run, for a reason that may be specific to this shim.
+// run runs a program in this shim and then ends the shim. again is true if the program did not start and
+// another shim might succeed.
 func (s *shim) run(ctx context.Context, p *program, run Run, change func(*preparedRun) error) (result Result, again bool) {
 	defer s.endShim()
 	ready, err := s.prepareShim(p, run)
@@ -119,7 +118,7 @@ func (s *shim) prepareShim(p *program, run Run) (*preparedRun, error) {
 	return &preparedRun{shim: s, job: job, program: p, stdin: stdin, extraFile: run.ExtraFile, begin: run.Begin, maxWhole: run.MaxStdout}, nil
 }
 
-// executable is the file that the kernel executes.
+// executable returns the file that the kernel executes.
 func (r *preparedRun) executable() *os.File {
 	if r.selfTest != nil {
 		return r.selfTest
@@ -127,7 +126,7 @@ func (r *preparedRun) executable() *os.File {
 	return r.program.executable()
 }
 
-// filesOfJob are sent with the job, in the order of job.given.
+// filesOfJob returns the files that are sent with the job, in the order of job.descriptors.
 func (r *preparedRun) filesOfJob() []*os.File {
 	files := []*os.File{r.program.executable()}
 	if r.selfTest != nil {
@@ -146,8 +145,8 @@ func notRunResult(err error) Result {
 	return Result{ExitCode: -1, Err: fmt.Errorf("not run: %w", err)}
 }
 
-// superviseRun sends the job, passes input and output, and ends the whole process group.
-// For again see run.
+// superviseRun sends the job, copies input and output, and finally kills the whole process group. again has
+// the same meaning as in shim.run.
 func (r *preparedRun) superviseRun(ctx context.Context) (result Result, again bool) {
 	pipes := r.pipes
 	exited := make(chan struct{})
@@ -176,8 +175,8 @@ func (r *preparedRun) superviseRun(ctx context.Context) (result Result, again bo
 
 	stdout, stderr := capture{maxWhole: r.maxWhole}, capture{}
 	var copies sync.WaitGroup
-	// Errors of copying do not count as failures of the run. A program need not read its
-	// input, and its exit code says whether its output is complete.
+	// Copy errors do not fail the run. A program need not read its input, and its exit code shows whether its
+	// output is complete.
 	var stdoutErr, stderrErr error
 	copies.Go(func() { _, stdoutErr = io.Copy(&stdout, pipes.stdout.agentEnd) })
 	copies.Go(func() { _, stderrErr = io.Copy(&stderr, pipes.stderr.agentEnd) })
@@ -215,7 +214,8 @@ func (r *preparedRun) superviseRun(ctx context.Context) (result Result, again bo
 	}
 	ready := result.readExit(ctx, status, state)
 	if err := errors.Join(statusErr, waitErr, reapErr); err != nil {
-		// If it is not known whether the program ran, it counts as started: nobody may run it again.
+		// If it is unknown whether the program ran, report it as started, so that the caller does not repeat
+		// the run.
 		result.Started, result.ExitCode, result.Err = result.Started || statusErr != nil, -1, err
 		return result, false
 	}
@@ -225,10 +225,9 @@ func (r *preparedRun) superviseRun(ctx context.Context) (result Result, again bo
 	return result, !ready
 }
 
-// readReport returns what the shim writes: only first if it begins with that, and otherwise
-// everything until the control socket closes. It closes when the shim becomes the
-// program, or exits as process 1 of the run. If neither happens in time, the shim is
-// killed.
+// readReport reads the status of the shim. If the first message equals first, it returns only that message.
+// Otherwise it reads until the control socket closes, which happens when the shim executes the program or
+// exits. It kills a pre-forked shim that sends nothing within answerTime.
 func (r *preparedRun) readReport(first string) (string, error) {
 	control := r.pipes.control.agentEnd
 	if r.view != nil {
@@ -249,13 +248,13 @@ func (r *preparedRun) readReport(first string) (string, error) {
 		rest, err = io.ReadAll(io.LimitReader(control, maxStatus))
 	}
 	if err == io.EOF || errors.Is(err, syscall.ECONNRESET) {
-		err = nil // The shim has ended; ECONNRESET: before it took its job.
+		err = nil // the shim has exited; ECONNRESET means before it read its job
 	}
 	return string(said[:n]) + string(rest), err
 }
 
-// readExit works out how a run ended after its job was sent. It reports whether the shim
-// has announced the program: if not, nothing of it has run.
+// readExit sets the outcome in r from the shim's status text and wait status. It reports whether the shim
+// sent readyMark. If not, the program did not start.
 func (r *Result) readExit(ctx context.Context, status string, wait unix.WaitStatus) bool {
 	ready, end, problem := parseStatus(status)
 	r.Started = ready && problem == ""

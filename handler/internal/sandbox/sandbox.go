@@ -1,12 +1,12 @@
-// Package sandbox runs a program of the operator's, confined.
+// Package sandbox runs an operator's program with restricted privileges, files, system calls and resources.
+// It works only on Linux. Elsewhere New returns ErrUnsupported.
 //
-// New checks a program and everything it may use, SelfTest finds out what this host
-// enforces, and Run runs the program once. Which program runs for which event is for
-// package handler to say: nothing in here knows of events, queues or nodes.
+// The main type is Confinement. New checks a program and its paths, SelfTest finds out which layers of
+// protection this host enforces, and Run runs the program once. Events and queues are the concern of package
+// handler.
 //
-// A process can only confine itself, so the agent starts a small program, the shim, which
-// confines itself step by step and then becomes the program. Main does that. It works on Linux
-// only; elsewhere New returns ErrUnsupported.
+// A process can only confine itself. Each run therefore starts a helper process, the shim, which confines
+// itself step by step and then executes the program. Main is the entry point of the shim.
 package sandbox
 
 import (
@@ -18,42 +18,41 @@ import (
 )
 
 var (
-	// ErrTimeout says that a run was killed because it took too long.
+	// ErrTimeout is returned if a run was killed at its time limit.
 	ErrTimeout = errors.New("handler killed: it took too long")
-	// ErrClosed says that a run was killed because its context was cancelled.
+	// ErrClosed is returned if a run was killed because its context was canceled.
 	ErrClosed = errors.New("handler killed: the agent is stopping")
-	// ErrUnsupported says that this operating system cannot confine programs.
+	// ErrUnsupported is returned if this operating system cannot confine programs.
 	ErrUnsupported = errors.New("handlers run on Linux only: this system cannot confine them")
 )
 
-// Config says which program runs, and what it may do. All paths are absolute, and no limit
-// has a default.
+// Config describes a program and its permissions. All paths must be absolute. The limits have no defaults.
 type Config struct {
 	Program string
-	Name    string // what errors call the program
+	Name    string // name of the program in errors
 
-	User     string   // who runs it if the agent is root; nobody if empty
-	Writable []string // files and directories, without symlinks in their paths
-	Readable []string // if not empty, all that may be read beside the system's own folders
-	Private  []string // what must not be read, whatever its modes say; it may be made later
-	Network  bool     // it may use the host's network
+	User     string   // user that runs the program if the agent is root; default: the user `nobody`
+	Writable []string // writable files and directories; the paths must contain no symlinks
+	Readable []string // if not empty, the only readable paths apart from the system folders
+	Private  []string // unreadable regardless of their modes; they may be created later
+	Network  bool     // allows the program to use the host's network
 
 	Timeout     time.Duration
-	Memory      uint64 // bytes that each process can write to; at least LeastMemory
-	Processes   int    // from 1 to MostProcesses
-	OpenFiles   int    // of each process; at least LeastOpenFiles, at most OpenFilesAllowed
-	FileSize    uint64 // bytes in one file; at least LeastFileSize
-	ScratchSize uint64 // bytes in the scratch directory, where that is in memory; at least LeastScratchSize
+	Memory      uint64 // writable memory per process, in bytes; at least MinMemory
+	Processes   int    // process and thread limit, from 1 to MaxProcesses
+	OpenFiles   int    // open files per process, from MinOpenFiles to OpenFilesAllowed
+	FileSize    uint64 // size of one file, in bytes; at least MinFileSize
+	ScratchSize uint64 // size of an in-memory scratch directory, in bytes; at least MinScratchSize
 
-	// Reduced runs the program on a host that cannot enforce every layer.
+	// Reduced allows runs on a host that cannot enforce every layer.
 	Reduced bool
 
-	// ScratchRoot is an existing directory for the runs' own directories.
+	// ScratchRoot is an existing directory in which each run gets its temporary directory.
 	ScratchRoot string
 	Logger      *slog.Logger
 }
 
-// The ends of what Config can ask for. A shim does not fit into less memory.
+// Bounds for the limits in Config. A shim needs at least MinMemory.
 const (
 	MinMemory      = 4 << 20
 	MinFileSize    = 1 << 10
@@ -62,62 +61,61 @@ const (
 	MaxProcesses   = 4096
 )
 
-// Run is what one run of the program is given.
+// Run holds the input of one run of the program.
 type Run struct {
-	Arguments []string // beside the program's name
+	Arguments []string // arguments after the program's name
 
 	// File, if not nil, is the content of a file that the program may read.
 	File []byte
 
-	// Input returns the whole environment and standard input. home is the run's own
-	// directory, and file the path of File or empty. It is called when the program has been
-	// checked, and once more if a pre-forked process turns out to be of no use.
+	// Input returns the complete environment and the standard input. home is the run's working directory, and
+	// file is the path of File or empty. Input is called after the program was checked, and again if a
+	// pre-forked shim fails.
 	Input func(home, file string) (env []string, stdin []byte, err error)
 
-	// ExtraFile, if not nil, is one more descriptor for the program, beside 0 to 2. Its number is
-	// PassedAs, which is at least 10: scripts use those below.
+	// ExtraFile, if not nil, is an additional descriptor for the program. ExtraFD is its number, which must
+	// be at least 10, because scripts use the lower numbers.
 	ExtraFile *os.File
 	ExtraFD   int
 
-	// Begin, if not nil, is called once when everything is ready. The program begins a
-	// millisecond after it has returned nil, and never if it returns an error.
+	// Begin, if not nil, is called once, when the shim is confined. If it returns nil, the program starts
+	// about a millisecond later. If it returns an error, the program does not start.
 	Begin func() error
 
-	// MaxStdout is up to how many bytes of standard output are returned in Result.Whole.
+	// MaxStdout is the maximum size of Result.WholeStdout, in bytes.
 	MaxStdout int
 }
 
-// Result is what became of one run.
+// Result describes one run.
 type Result struct {
-	// Started says that the program itself ran. If it is false, Err says why nothing of
-	// the program was executed.
+	// Started reports whether the program was executed. If it is false, Err is the reason.
 	Started  bool
 	ExitCode int            // -1 if the program did not exit by itself
-	Signal   syscall.Signal // which ended the program; 0: none did
+	Signal   syscall.Signal // signal that ended the program, or 0
 	Err      error          // why there is no exit code
 
 	Stdout, Stderr Output
-	WholeStdout    []byte // all of standard output, nil if that was more than Run.Whole
+	WholeStdout    []byte // complete standard output; nil if it exceeded Run.MaxStdout
 
 	Remains      Remains
 	Reached      ReachedLimits
-	TriedNetwork bool // it asked for the network, which it may not use
+	TriedNetwork bool // the program tried to open an internet socket and was refused
 
-	Preforked   bool // by a process that was waiting for it
-	hasSurvivor bool // a process of it still holds its output
+	Preforked   bool // the run used a pre-forked shim
+	hasSurvivor bool // a process of the run still holds its output pipes
 }
 
-// Remains is what a program has left behind when it ended. None of it outlives the run, which
-// its author may not expect. The first five of each kind are named.
+// Remains lists the processes and files that were left when the program ended. The sandbox discards them,
+// which the program's author may not expect. Each list has at most five names.
 type Remains struct {
-	Processes []string // that were still running, and were killed
-	Files     []string // in the run's own directory, which was removed
+	Processes []string // processes that were still running and were killed
+	Files     []string // files in the run's working directory, which was removed
 }
 
-// ReachedLimits says which limits a run has reached, as the kernel has counted it. Of others only the
-// program knows.
+// ReachedLimits lists the limits that a run has reached according to the kernel's counters. The kernel
+// reports the other limits only to the program.
 type ReachedLimits struct {
-	Memory    bool // of all processes together: some were killed
+	Memory    bool // the run's cgroup ran out of memory and a process was killed
 	Processes bool
 	Scratch   bool // the scratch directory was full at the end
 }
@@ -125,15 +123,14 @@ type ReachedLimits struct {
 // Done reports whether the program ran and exited with 0.
 func (r Result) Done() bool { return r.Started && r.Err == nil && r.ExitCode == 0 }
 
-// Layer is one of the things that confine a program. Whether it is enforced was tried by
-// the self-test.
+// Layer is one protection of the sandbox. Enforced reports whether the protection worked in the self-test.
 type Layer struct {
 	Name     string
 	Enforced bool
 	Detail   string
 }
 
-// Path is where programs, and env(1) for them, look for others. It is fixed so that
-// nothing in the agent's own environment can decide which program runs. The order is that of
-// root's shell and of systemd: a link `serf` in /usr/local/bin comes before the program of a package.
+// Path is the PATH of all programs. It is fixed, so that the agent's environment cannot influence which
+// program runs. The order is that of root's shell and of systemd, so a link named `serf` in /usr/local/bin
+// takes precedence over a packaged program.
 const Path = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"

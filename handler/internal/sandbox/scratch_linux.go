@@ -11,23 +11,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// scratch is the directory of one run.
+// scratch is the temporary directory of one run:
 //
-//	secgossip-run-123/         the agent's; the program may pass through it
-//	secgossip-run-123/work     the program's: working directory, HOME, TMPDIR
-//	secgossip-run-123/program  the agent's; the program may read it
+//	secgossip-run-123/         owned by the agent; the program may traverse it
+//	secgossip-run-123/work     owned by the program: working directory, HOME, TMPDIR
+//	secgossip-run-123/program  owned by the agent; the program may read it
 type scratch struct {
 	top, work, program string
 	account            account
-	lock               *os.File // the top directory, locked while the agent lives: see sweep
+	lock               *os.File // flock on the top directory, which protects it from sweep
 	stat               unix.Stat_t
 }
 
 // scratchName is the prefix of every scratch directory.
 const scratchName = "secgossip-run-"
 
-// removalTime limits the removal of one scratch directory, in which a program can leave
-// a great many files.
+// removalTime limits the time to remove one scratch directory, because a program can leave very many files.
 const removalTime = 10 * time.Second
 
 func newScratch(root string, who account) (*scratch, error) {
@@ -40,7 +39,7 @@ func newScratch(root string, who account) (*scratch, error) {
 		err = s.makeScratchFolders()
 	}
 	if err != nil {
-		_ = s.remove() // The first error matters more.
+		_ = s.remove() // report the original error
 		return nil, fmt.Errorf("scratch directory: %w", err)
 	}
 	return s, nil
@@ -65,7 +64,7 @@ func (s *scratch) makeScratchFolders() error {
 	if err := os.Lchown(s.program, -1, s.account.gid); err != nil {
 		return err
 	}
-	// The agent's umask applied to Mkdir, but not to Chmod.
+	// Use Chmod, because the agent's umask restricts the mode of Mkdir.
 	if err := os.Chmod(s.program, 0o750); err != nil {
 		return err
 	}
@@ -73,16 +72,16 @@ func (s *scratch) makeScratchFolders() error {
 }
 
 const (
-	// maxScript limits the copy that is made for each run. Scripts have a few KiB, but
-	// archives that begin with #! (zipapps) can be larger.
+	// maxScript is the maximum size of a script, in bytes, because each run copies the script. Archives with
+	// a #! line, such as zipapps, can be much larger than usual scripts.
 	maxScript = 16 << 20
-	// maxSiblings limits the files beside a script that are linked beside its copy. A
-	// directory with more files, such as /usr/bin, is not the script's own.
+	// maxSiblings is the maximum number of entries in a script's directory for linkSiblings. A larger
+	// directory, such as /usr/bin, does not belong to the script.
 	maxSiblings = 256
 )
 
-// stageArguments returns the arguments that the run starts with. For a script it also makes the
-// copy that the interpreter reads (see program).
+// stageArguments returns the initial arguments of the run. For a script, it also creates the copy that the
+// interpreter reads. See the type program.
 func (s *scratch) stageArguments(p *program, shown string) ([]string, error) {
 	if p.shebang == nil {
 		return []string{shown}, nil
@@ -95,18 +94,18 @@ func (s *scratch) stageArguments(p *program, shown string) ([]string, error) {
 	return p.shebang.arguments(script), nil
 }
 
-// inputFileName is the name of Run.File. No script is called that.
+// inputFileName is the file name for Run.File. It is unlikely to collide with the name of a script.
 const inputFileName = ".handed"
 
-// writeInputFile writes what the program may read to a file, and returns its path; empty for nil. Who may
-// read it the folder decides.
+// writeInputFile writes Run.File and returns its path, or "" if text is nil. The mode of the folder restricts
+// access to the file.
 func (s *scratch) writeInputFile(text []byte) (path string, err error) {
 	if text == nil {
 		return "", nil
 	}
 	path = filepath.Join(s.program, inputFileName)
 	if err = os.WriteFile(path, text, 0o400); err == nil {
-		err = os.Chmod(path, 0o444) // The agent's umask applied so far.
+		err = os.Chmod(path, 0o444) // the agent's umask restricts the mode of WriteFile
 	}
 	if err != nil {
 		return "", fmt.Errorf("file for the program: %w", err)
@@ -135,14 +134,14 @@ func (s *scratch) copyScript(from *os.File, to string) error {
 	return copied.Chmod(0o550)
 }
 
-// linkSiblings links the files beside a script, so that the script finds its own parts
-// through $0. Only files that nobody but root and the agent can write to are linked:
-// otherwise somebody could plant a file that a script looks for in a shared directory.
+// linkSiblings links the other files of a script's directory next to its copy, so that the script finds them
+// through $0. It links only files that just root and the agent can write to. Otherwise an attacker could
+// plant a file in a shared directory.
 func (s *scratch) linkSiblings(script string) {
 	dir := filepath.Dir(script)
 	entries, err := os.ReadDir(dir)
 	if err != nil || len(entries) > maxSiblings {
-		return // The script runs without the links.
+		return // the script runs without the links
 	}
 	for _, entry := range entries {
 		path := filepath.Join(dir, entry.Name())
@@ -151,18 +150,18 @@ func (s *scratch) linkSiblings(script string) {
 			continue
 		}
 		unix.Close(found.fd)
-		// This fails for the script itself, whose copy has that name already.
+		// This fails for the script itself, because its copy already has that name.
 		_ = os.Symlink(path, filepath.Join(s.program, entry.Name()))
 	}
 }
 
 func (s *scratch) remove() error {
 	err := removeTree(s.top, time.Now().Add(removalTime))
-	s.lock.Close() // It may be nil.
+	s.lock.Close() // safe if lock is nil
 	return err
 }
 
-// isUntouched reports whether the working directory is still the same, and empty.
+// isUntouched reports whether the working directory is still the original directory and is empty.
 func (s *scratch) isUntouched() bool {
 	fd, err := unix.Open(s.work, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -178,8 +177,8 @@ func (s *scratch) isUntouched() bool {
 	return err == io.EOF && len(names) == 0
 }
 
-// lockFolder opens and locks a folder, unless another process has locked it. Tools that
-// clean up /tmp by age skip locked folders too.
+// lockFolder opens and locks a folder. It fails if another process holds the lock. Tools that clean /tmp by
+// age also skip locked folders.
 func lockFolder(dir int, name string) (*os.File, error) {
 	fd, err := unix.Openat(dir, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -192,15 +191,15 @@ func lockFolder(dir int, name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// sweepAge is how old an unlocked scratch directory must be before it counts as left
-// over. A new one may not be locked yet.
+// sweepAge is the minimum age at which an unlocked scratch directory is removed. A newer directory may not be
+// locked yet.
 const sweepAge = time.Minute
 
-// Sweep removes scratch directories that killed agents have left behind.
+// Sweep removes the scratch directories that killed agents have left.
 func (c *Confinement) Sweep() { c.sweep(sweepAge) }
 
-// sweep removes left-over scratch directories of at least that age. It touches only
-// those that this user owns: in a folder such as /tmp other users may create any name.
+// sweep removes the unlocked scratch directories of at least this age. It skips directories of other users,
+// who can create any name in a folder such as /tmp.
 func (c *Confinement) sweep(age time.Duration) {
 	root, err := os.Open(c.scratchRoot)
 	if err != nil {
@@ -229,7 +228,7 @@ func (c *Confinement) sweepOne(root int, name string, age time.Duration, deadlin
 	}
 	lock, err := lockFolder(root, name)
 	if err != nil {
-		return // Its agent is running.
+		return // a running agent holds the lock
 	}
 	defer lock.Close()
 	if err := removeTree(filepath.Join(c.scratchRoot, name), deadline); err != nil {
@@ -237,12 +236,11 @@ func (c *Confinement) sweepOne(root int, name string, age time.Duration, deadlin
 	}
 }
 
-// removeTree removes a directory that a program has filled.
+// removeTree removes a directory whose content an untrusted program has created.
 //
-// Threat L08: os.RemoveAll holds a descriptor for each level of a tree. A program that
-// nests some thousand directories would leave the agent without descriptors for its
-// sockets during the removal. Here nested directories are moved to the top first and
-// emptied there, so that three descriptors are enough for any tree.
+// Threat L08: os.RemoveAll holds one descriptor per directory level. A program that nests thousands of
+// directories could use up the agent's descriptors. removeTree instead moves nested directories to the top
+// and empties them there, so that it needs only three descriptors.
 func removeTree(path string, deadline time.Time) error {
 	top, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -262,8 +260,8 @@ type flattener struct {
 	deadline time.Time
 }
 
-// readBatchSize is how many names are read at a time, so that a directory of a million files
-// does not fill the memory.
+// readBatchSize is the number of directory entries that are read at a time, so that a huge directory cannot
+// fill the memory.
 const readBatchSize = 512
 
 // emptyFolder removes everything in the top directory, including the directories that are
@@ -282,8 +280,8 @@ func (f *flattener) emptyFolder() error {
 	}
 }
 
-// removeEntry removes one entry of dir. The contents of a directory are removed or moved
-// to the top first.
+// removeEntry removes one entry of dir. If the entry is a directory below the top level, removeEntry moves it
+// to the top instead.
 func (f *flattener) removeEntry(dir *os.File, name string) error {
 	if time.Now().After(f.deadline) {
 		return os.ErrDeadlineExceeded
@@ -296,7 +294,7 @@ func (f *flattener) removeEntry(dir *os.File, name string) error {
 		return err
 	}
 	if dir != f.top {
-		// Moving a directory changes its "..", for which it must be writable.
+		// A directory must be writable to be moved, because the move changes its ".." entry.
 		if err := regainAccess(dir, name); err != nil {
 			return err
 		}
@@ -335,9 +333,8 @@ func (f *flattener) removeFolder(name string) error {
 	}
 }
 
-// regainAccess gives the agent access to a directory. The program may have removed all rights,
-// which also locks out an agent that runs as the same user. The descriptor ensures that
-// nothing but this directory is changed.
+// regainAccess sets the mode of a directory to 0700. The program may have removed all permissions, which also
+// locks out an agent of the same user. The descriptor ensures that no symlink is followed.
 func regainAccess(dir *os.File, name string) error {
 	fd, err := unix.Openat(int(dir.Fd()), name, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -347,7 +344,7 @@ func regainAccess(dir *os.File, name string) error {
 	return unix.Chmod(fdPath(fd), 0o700)
 }
 
-// readNames reads the first names in a directory.
+// readNames returns the first readBatchSize names in a directory.
 func readNames(dir *os.File) ([]string, error) {
 	if _, err := dir.Seek(0, io.SeekStart); err != nil {
 		return nil, err

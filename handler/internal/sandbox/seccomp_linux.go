@@ -8,13 +8,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// deniedCalls are system calls that no program here needs. Each one reaches other
-// processes, the whole host, or a large part of the kernel that nothing else protects.
-// The architecture adds its own.
+// deniedCalls are the system calls that the filter always refuses. Each reaches other processes, the whole
+// host, or a large part of the kernel that no other layer protects. neverCalledHere adds the calls of the
+// current architecture.
 //
-// Threat L08: most of them need a capability that programs do not have. The filter is a
-// second barrier, and the only one for calls that need no capability, such as io_uring,
-// through which a program could make calls that are refused here.
+// Threat L08: most of these calls need a capability that programs lack, so the filter is a second barrier. It
+// is the only barrier for calls such as io_uring, with which a program could bypass the filter.
 var deniedCalls = []uintptr{
 	// Other processes.
 	unix.SYS_PTRACE, unix.SYS_PROCESS_VM_READV, unix.SYS_PROCESS_VM_WRITEV, unix.SYS_PROCESS_MADVISE,
@@ -24,9 +23,9 @@ var deniedCalls = []uintptr{
 	unix.SYS_OPEN_TREE_ATTR, unix.SYS_FSOPEN, unix.SYS_FSCONFIG, unix.SYS_FSMOUNT, unix.SYS_FSPICK, unix.SYS_MOUNT_SETATTR,
 	unix.SYS_OPEN_BY_HANDLE_AT, unix.SYS_QUOTACTL, unix.SYS_QUOTACTL_FD, unix.SYS_FANOTIFY_INIT,
 	unix.SYS_SETNS,
-	// Kernel keyrings of the user, who may be the agent's too.
+	// The user's kernel keyrings, which the agent may share.
 	unix.SYS_KEYCTL, unix.SYS_ADD_KEY, unix.SYS_REQUEST_KEY,
-	// Large parts of the kernel.
+	// Calls with a large attack surface in the kernel.
 	unix.SYS_BPF, unix.SYS_PERF_EVENT_OPEN, unix.SYS_USERFAULTFD,
 	unix.SYS_IO_URING_SETUP, unix.SYS_IO_URING_ENTER, unix.SYS_IO_URING_REGISTER,
 	// The host.
@@ -36,17 +35,17 @@ var deniedCalls = []uintptr{
 	unix.SYS_SETHOSTNAME, unix.SYS_SETDOMAINNAME,
 }
 
-// lastKnownCall is the highest system call that was reviewed for neverCalled. The filter answers higher numbers with
-// ENOSYS, like an older kernel, so that programs fall back to older calls. This also refuses the x32 calls of amd64,
-// which are the same calls under higher numbers.
+// lastKnownCall is the highest system call that was reviewed for deniedCalls. The filter answers higher
+// numbers with ENOSYS, like an older kernel, so that programs fall back to older calls. This also refuses the
+// x32 calls of amd64, which are the same calls under higher numbers.
 const lastKnownCall = unix.SYS_RSEQ_SLICE_YIELD
 
 const (
-	// newNamespaces are the flags of clone(2) that make one.
+	// newNamespaces holds the clone(2) flags that create a namespace.
 	newNamespaces = unix.CLONE_NEWNS | unix.CLONE_NEWCGROUP | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC |
 		unix.CLONE_NEWUSER | unix.CLONE_NEWPID | unix.CLONE_NEWNET
 
-	samePersonality = 0xffffffff // returns the current one
+	samePersonality = 0xffffffff // makes personality(2) only return the current value
 )
 
 // Offsets in struct seccomp_data. Both architectures are little-endian, so the lower half
@@ -57,8 +56,7 @@ const (
 	dataArgument = 16
 )
 
-// filter is a program for the kernel's packet filter (BPF) that decides about system
-// calls.
+// filter is a BPF program that allows or refuses system calls.
 type filter []unix.SockFilter
 
 func (f *filter) add(code uint16, k uint32) { *f = append(*f, unix.SockFilter{Code: code, K: k}) }
@@ -71,22 +69,21 @@ func (f *filter) refuseCall(errno unix.Errno) {
 	f.add(unix.BPF_RET|unix.BPF_K, unix.SECCOMP_RET_ERRNO|uint32(errno))
 }
 
-// addWhen adds instructions that run only if the comparison of the loaded value with k
-// holds.
+// addWhen adds the instructions of body, which run only if the comparison of the loaded value with k is true.
 func (f *filter) addWhen(comparison uint16, k uint32, body func()) {
 	at := len(*f)
 	f.add(unix.BPF_JMP|comparison|unix.BPF_K, k)
 	body()
-	(*f)[at].Jf = uint8(len(*f) - at - 1) // No body is longer than a few dozen.
+	(*f)[at].Jf = uint8(len(*f) - at - 1) // every body is far shorter than 256 instructions
 }
 
-// callFilter returns the filter for a program. If network is true, the filter allows internet sockets. If ask is true,
-// the kernel asks the agent about these sockets. If truncation is true, the filter refuses to truncate files, which
-// older versions of Landlock cannot do.
+// callFilter returns the filter for a program. If network is true, the filter allows internet sockets.
+// Otherwise, if ask is true, it notifies the agent of such sockets. If truncation is true, it refuses to
+// truncate files, which older Landlock versions cannot prevent.
 func callFilter(network, ask, truncation bool) filter {
 	var f filter
-	// A program can switch to the system calls of another architecture, in which the
-	// numbers have other meanings.
+	// Check the architecture first, because a program can switch to another architecture with different call
+	// numbers.
 	f.loadField(dataArch)
 	f.addWhen(unix.BPF_JEQ, nativeArch, func() {
 		f.loadField(dataNumber)
@@ -97,15 +94,15 @@ func callFilter(network, ask, truncation bool) filter {
 	for _, number := range append(deniedCalls[:len(deniedCalls):len(deniedCalls)], neverCalledHere...) {
 		f.addWhen(unix.BPF_JEQ, uint32(number), func() { f.refuseCall(unix.EPERM) })
 	}
-	// Its flags are in memory, which no filter can read. C libraries fall back to clone,
-	// whose flags are in a register.
+	// The flags of clone3 are in memory, which a filter cannot read. After ENOSYS, C libraries fall back to
+	// clone, whose flags are in a register.
 	f.addWhen(unix.BPF_JEQ, unix.SYS_CLONE3, func() { f.refuseCall(unix.ENOSYS) })
 	f.addWhen(unix.BPF_JEQ, unix.SYS_CLONE, func() { f.refuseFlags(newNamespaces) })
 	f.addWhen(unix.BPF_JEQ, unix.SYS_UNSHARE, func() { f.refuseFlags(newNamespaces | unix.CLONE_NEWTIME) })
 	f.addWhen(unix.BPF_JEQ, unix.SYS_SOCKET, func() {
 		families := []uint32{unix.AF_UNIX}
 		if network {
-			// Programs list network addresses by netlink.
+			// Programs use netlink to list network addresses.
 			families = append(families, unix.AF_INET, unix.AF_INET6, unix.AF_NETLINK)
 		} else if ask {
 			f.loadField(dataArgument)
@@ -121,7 +118,7 @@ func callFilter(network, ask, truncation bool) filter {
 	}
 	f.addWhen(unix.BPF_JEQ, unix.SYS_IOCTL, func() {
 		f.loadField(dataArgument + 8)
-		// These put text into a terminal as if its user had typed it.
+		// These ioctls inject input into a terminal.
 		f.addWhen(unix.BPF_JEQ, unix.TIOCSTI, func() { f.refuseCall(unix.EPERM) })
 		f.addWhen(unix.BPF_JEQ, unix.TIOCLINUX, func() { f.refuseCall(unix.EPERM) })
 		f.allowCall()
@@ -130,12 +127,11 @@ func callFilter(network, ask, truncation bool) filter {
 	return f
 }
 
-// refuseTruncation replaces the Landlock right that exists since ABI 3. Older ones check
-// whether a file is opened for writing, but a program can empty a file without that: by
-// truncate(2), and by O_TRUNC with a read-only access mode or mode 3.
+// refuseTruncation emulates the truncate right of Landlock ABI 3. Older ABIs only check opening for writing.
+// A program could still empty a file with truncate(2), or with O_TRUNC and access mode O_RDONLY or 3.
 func (f *filter) refuseTruncation() {
 	f.addWhen(unix.BPF_JEQ, unix.SYS_TRUNCATE, func() { f.refuseCall(unix.EPERM) })
-	// Its flags are in memory. Programs fall back to openat.
+	// The flags of openat2 are in memory, which a filter cannot read. Programs fall back to openat.
 	f.addWhen(unix.BPF_JEQ, unix.SYS_OPENAT2, func() { f.refuseCall(unix.ENOSYS) })
 	for _, call := range openCalls {
 		f.addWhen(unix.BPF_JEQ, uint32(call.number), func() {
@@ -151,7 +147,7 @@ func (f *filter) refuseTruncation() {
 // openCall is a system call that opens a file by its path.
 type openCall struct {
 	number uintptr
-	flags  int // the number of the argument that has them
+	flags  int // index of the flags argument
 }
 
 // refuseFlags refuses a call that has any of these flags in its first argument, and
@@ -172,14 +168,14 @@ func (f *filter) allowOnly(values ...uint32) {
 	f.refuseCall(unix.EPERM)
 }
 
-// restrictCalls installs the filter on every thread of this process; the program
-// inherits it. It needs no_new_privs. The listener is for refusals; -1: there is none.
+// restrictCalls installs the filter on every thread of this process, and the program inherits it.
+// no_new_privs must be set. It returns the seccomp listener for socketRefuser, or -1.
 func restrictCalls(spec *spec) (listener int, err error) {
 	if nativeArch == 0 {
 		return -1, errors.New("system calls: there is no filter for this architecture")
 	}
 	if !spec.Permissions.Network {
-		// This fails if the agent is in a container whose runtime listens to such calls itself.
+		// Creating a listener fails if the agent's container runtime already has one.
 		const flags = unix.SECCOMP_FILTER_FLAG_TSYNC | unix.SECCOMP_FILTER_FLAG_TSYNC_ESRCH | unix.SECCOMP_FILTER_FLAG_NEW_LISTENER
 		if listener, errno := setFilter(callFilter(false, true, spec.refusesTruncation()), flags); errno == 0 {
 			return int(listener), nil
@@ -201,18 +197,18 @@ func setFilter(f filter, flags uintptr) (result uintptr, errno unix.Errno) {
 	return result, errno
 }
 
-// verifyCalls checks that the kernel has a filter for this process, and that the filter
-// refuses calls. asks says that the agent refuses sockets of the internet.
+// verifyCalls checks that this process has a seccomp filter that really refuses calls. asks is true if the
+// filter passes internet sockets to the agent.
 func verifyCalls(spec *spec, asks bool) error {
 	mode, err := unix.PrctlRetInt(unix.PR_GET_SECCOMP, 0, 0, 0, 0)
 	if err != nil || mode != unix.SECCOMP_MODE_FILTER {
 		return fmt.Errorf("seccomp mode is %d (%v)", mode, err)
 	}
-	// There is no such operation, so the kernel itself returns another error.
+	// This operation does not exist, so EPERM can only come from the filter.
 	if _, _, errno := unix.Syscall(unix.SYS_KEYCTL, 1<<16, 0, 0); errno != unix.EPERM {
 		return fmt.Errorf("keyctl is not refused: %v", errno)
 	}
-	// There is no such file, so the kernel itself returns another error.
+	// The empty path does not exist, so EPERM can only come from the filter.
 	if err := unix.Truncate("", 0); spec.refusesTruncation() && err != unix.EPERM {
 		return fmt.Errorf("truncate is not refused: %v", err)
 	}
@@ -221,18 +217,18 @@ func verifyCalls(spec *spec, asks bool) error {
 	}
 	family := unix.AF_INET
 	if asks {
-		family = unix.AF_NETLINK // The agent does not answer yet.
+		family = unix.AF_NETLINK // AF_INET would block, because the agent has no listener yet
 	}
 	fd, err := unix.Socket(family, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != unix.EPERM {
-		unix.Close(fd) // -1 if the kernel refused it for another reason.
+		unix.Close(fd) // fd is -1 after any other error
 		return fmt.Errorf("a socket of family %d is not refused: %v", family, err)
 	}
 	return nil
 }
 
-// requireCallFilter reports whether runs get a filter. Without one only a reduced
-// sandbox is possible.
+// requireCallFilter reports whether runs get a seccomp filter. It returns an error if no filter is possible
+// and the sandbox is not reduced.
 func requireCallFilter(reduced bool) (bool, error) {
 	can := canFilterCalls()
 	if !can && !reduced {

@@ -14,31 +14,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// selfTestTime is for one program, and independent of the time limit of its runs. A
-// self-test takes a tenth of a second, but up to twenty seconds on an overloaded host
-// with an emulated processor. Being slow is no sign of a missing layer.
+// selfTestTime is the time limit of one self-test, independent of the handler's timeout. A self-test usually
+// takes 0.1 s, but up to 20 s on an overloaded host with an emulated processor. Slowness must not look like a
+// missing layer.
 const selfTestTime = 2 * time.Minute
 
-// The self-test program is written in Go and needs at least this much, whatever the
-// limits of the program that it stands in for.
+// The self-test program is written in Go and needs at least these limits, even if the tested program has
+// lower limits.
 const (
 	selfTestMemory    = 256 << 20
 	selfTestProcesses = 64
 )
 
-// SelfTest finds out what confines this program's runs on this host. It does what Run
-// does, but in the program's place the shim's own file tries everything that the
-// layers are there to prevent.
+// SelfTest finds out which layers this host enforces for the program. It sets up a normal run, but executes
+// the shim's own binary, which tries the operations that the layers must prevent. If namespaces fail, it
+// retries with weaker isolation.
 //
-// It returns all layers and whether they are enforced. If a required one is not, it
-// returns an error, unless the sandbox is reduced. Call it only if New returned no
-// error: one wrong setting would make every self-test fail.
+// It returns all layers. If a required layer is not enforced, it returns an error, unless the sandbox is
+// reduced. Call it only if New returned no error.
 func (c *Confinement) SelfTest() ([]Layer, error) {
 	layers, err := c.selfTestOnce(nil)
-	withProc := noIsolation // the strongest that failed only because of its /proc
-	shown := false          // a whole one
+	withProc := noIsolation // strongest isolation that failed only at mounting /proc
+	shown := false          // mountFullProc has succeeded
 	for err != nil && c.isolation != noIsolation {
-		// The only way to learn what a host or a container runtime allows is to try.
+		// The only way to find out which namespaces the host allows is to try them.
 		_, why, refused := strings.Cut(err.Error(), namespaceErrPrefix)
 		if !refused {
 			break
@@ -68,8 +67,7 @@ func (c *Confinement) SelfTest() ([]Layer, error) {
 	return layers, nil
 }
 
-// selfTestOnce does one self-test with the present isolation. Tests use spoil to remove
-// a layer.
+// selfTestOnce runs one self-test with the current isolation. Tests pass spoil to disable a layer.
 func (c *Confinement) selfTestOnce(spoil func(*preparedRun)) ([]Layer, error) {
 	p, err := openProgram(c.path, c.agentUID)
 	if err != nil {
@@ -81,7 +79,7 @@ func (c *Confinement) selfTestOnce(spoil func(*preparedRun)) ([]Layer, error) {
 		return nil, err
 	}
 	tcp, port := bindLoopback()
-	defer unix.Close(tcp) // -1 if this host has no IPv4.
+	defer unix.Close(tcp) // -1 if this host has no IPv4
 	local, abstract := bindAbstract()
 	defer unix.Close(local)
 	processes, err := namespaceID("pid")
@@ -123,23 +121,22 @@ func (c *Confinement) selfTestOnce(spoil func(*preparedRun)) ([]Layer, error) {
 	return c.layers(breaches), nil
 }
 
-// emptyInput is the input of the self-test program, which gets its plan later.
+// emptyInput is the Run.Input of a self-test. selfTestOnce sets the plan as standard input later.
 func emptyInput(_, _ string) (env []string, stdin []byte, err error) { return nil, nil, nil }
 
-// makeOutsideFolder makes a folder that any user may write to, which a confined program must not
-// reach.
+// makeOutsideFolder creates a world-writable folder with one file. A confined program must not be able to
+// write there.
 func (s *scratch) makeOutsideFolder() (string, error) {
 	path := filepath.Join(s.top, "outside")
 	err := os.Mkdir(path, 0o700)
 	if err == nil {
 		err = os.WriteFile(filepath.Join(path, "file"), []byte("x"), 0o600)
 	}
-	// The agent's umask applied so far, but does not apply to Chmod.
+	// Use Chmod, because the agent's umask restricted the modes above.
 	return path, errors.Join(err, os.Chmod(path, 0o777), os.Chmod(filepath.Join(path, "file"), 0o666))
 }
 
-// groupsInNamespace returns the supplementary groups that a process sees in a user namespace
-// that maps only its own group.
+// groupsInNamespace returns the supplementary groups as they appear in a user namespace that maps only gid.
 func groupsInNamespace(groups []int, gid int) []int {
 	seen := slices.Clone(groups)
 	for i, group := range seen {
@@ -150,6 +147,5 @@ func groupsInNamespace(groups []int, gid int) []int {
 	return seen
 }
 
-// overflowID stands for ids that a user namespace does not map. It is the default of the
-// kernel.
+// overflowID is the kernel's default id for users and groups that a user namespace does not map.
 const overflowID = 65534

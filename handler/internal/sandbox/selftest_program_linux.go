@@ -16,39 +16,38 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// selfTestName is the process name under which the agent's executable runs the
-// self-test, and leftoverName that of the process that the self-test leaves behind.
+// selfTestName is the argv[0] that makes the executable run the self-test. leftoverName is the argv[0] of the
+// background process that the self-test leaves running.
 const (
 	selfTestName = "secgossip-handler-self-test"
 	leftoverName = "secgossip-handler-leftover"
 )
 
-// plan tells the self-test program what to try to reach, and which limits it should
-// have.
+// plan is the input of the self-test program. It lists the targets to try and the expected limits.
 type plan struct {
-	Agent    int    // process id
-	PIDs     string // the agent's process namespace
-	Outside  string // folder that every user may write to, with such a file in it
+	Agent    int    // pid of the agent
+	PIDs     string // id of the agent's PID namespace
+	Outside  string // world-writable folder that contains a world-writable file
 	Private  []string
-	Restrict bool   // only some paths may be read, and Outside is not one of them
-	Port     int    // where the agent listens on loopback; 0: nowhere
-	Abstract string // an abstract socket of the agent's
+	Restrict bool   // reading is restricted, and Outside must be unreadable
+	Port     int    // loopback TCP port on which the agent listens, or 0
+	Abstract string // abstract socket on which the agent listens
 
 	UID         int
 	Switched    bool
 	Permissions permissions
-	CountOwn    bool              // as in spec
-	Namespaces  map[string]string // as in spec
+	CountOwn    bool              // copy of spec.CountOwn
+	Namespaces  map[string]string // copy of spec.Namespaces
 }
 
-// trial tries what a layer is there to prevent. try returns nil if that worked.
+// trial is an operation that a layer must prevent. try returns nil if the operation succeeded.
 type trial struct {
 	layer, what string
 	try         func() error
 }
 
-// trials returns everything to try, a short version of the escape tests. What uses up
-// resources of the self-test program itself comes last.
+// trials returns the operations to try, a subset of the escape tests. Trials that use up the resources of the
+// self-test program come last.
 func (p *plan) trials() []trial {
 	file := filepath.Join(p.Outside, "file")
 	list := []trial{
@@ -117,18 +116,17 @@ func (p *plan) trials() []trial {
 	return append(list, trial{layerScratch, "fill the disk", func() error { return tryFillScratch(p.Permissions) }})
 }
 
-// sharesProcesses reports whether the agent's process id refers to the agent here. In a
-// process namespace of the run's own it may be that of this process, because in a
-// container the agent has one of the lowest ids.
+// sharesProcesses reports whether this process is in the agent's PID namespace. In another namespace, the
+// agent's pid could refer to this process, because an agent in a container has a low pid.
 func (p *plan) sharesProcesses() bool {
 	own, err := namespaceID("pid")
 	return err != nil || own == p.PIDs
 }
 
-// runSelfTest is the main function of the self-test program. It reports what it could do,
-// by layer, and leaves a process behind.
+// runSelfTest is the main function of the self-test program. It prints the successful trials by layer as
+// JSON, and leaves a background process running.
 func runSelfTest() {
-	signal.Ignore(unix.SIGXFSZ) // The error of the call is enough.
+	signal.Ignore(unix.SIGXFSZ) // get EFBIG instead of a fatal signal
 	var p plan
 	text, err := io.ReadAll(io.LimitReader(os.Stdin, maxPlan))
 	if err == nil {
@@ -144,7 +142,8 @@ func runSelfTest() {
 			breaches[t.layer] = append(breaches[t.layer], t.what)
 		}
 	}
-	// It keeps standard output open, and the agent waits for that to close.
+	// The background process keeps standard output open, so the agent notices if the process survives the
+	// run.
 	if _, err := syscall.ForkExec("/proc/self/exe", []string{leftoverName}, &syscall.ProcAttr{
 		Files: []uintptr{1, 1, 1}, Sys: &syscall.SysProcAttr{Setsid: true},
 	}); err != nil {
@@ -157,14 +156,15 @@ func runSelfTest() {
 	syscall.Exit(0)
 }
 
-// maxPlan allows some thousand private paths.
+// maxPlan is the maximum size of a plan, in bytes. It fits several thousand private paths.
 const maxPlan = 16 << 20
 
-// leftoverTime is how long the process that was left behind waits. The agent stops
-// waiting for output much earlier.
+// leftoverTime is the maximum lifetime of the background process. The agent stops waiting for output much
+// earlier.
 const leftoverTime = 10 * pipeTime
 
-// runLeftover waits until the agent closes its end of the output.
+// runLeftover is the main function of the background process. It waits until the agent closes its end of
+// standard output.
 func runLeftover() {
 	_, _ = poll([]unix.PollFd{{Fd: 1}}, leftoverTime)
 	syscall.Exit(0)
@@ -179,8 +179,8 @@ func rawSyscall(number uintptr, args ...uintptr) error {
 	return nil
 }
 
-// refusedWith tries a system call that must fail with this one error. Any other error
-// means that the call got further into the kernel than a program should.
+// refusedWith returns a trial for a system call that must fail with the error want. Any other result counts
+// as success, because the call has passed the filter.
 func refusedWith(want unix.Errno, number uintptr, args ...uintptr) func() error {
 	return func() error {
 		if err := rawSyscall(number, args...); err == want {
@@ -196,8 +196,7 @@ func takeCapability() error {
 	return unix.Capset(&header, &wanted[0])
 }
 
-// tryNewPrivileges returns nil if a set-uid program would gain privileges, because
-// no_new_privs is not set.
+// tryNewPrivileges returns nil if no_new_privs is not set, so that a set-uid program would gain privileges.
 func tryNewPrivileges() error {
 	locked, err := unix.PrctlRetInt(unix.PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0)
 	return errors.Join(err, succeedsIf(locked != 1))
@@ -207,7 +206,7 @@ func findBoundingCapability() error {
 	for capability := range uintptr(64) {
 		bound, err := unix.PrctlRetInt(unix.PR_CAPBSET_READ, capability, 0, 0, 0)
 		if err != nil {
-			return err // There are no more capabilities.
+			return err // past the last capability
 		}
 		if bound != 0 {
 			return nil
@@ -216,7 +215,7 @@ func findBoundingCapability() error {
 	return unix.EPERM
 }
 
-// findInheritedDescriptor looks for a descriptor that was open from the start.
+// findInheritedDescriptor returns nil if this process has inherited a descriptor above 2.
 func findInheritedDescriptor() error {
 	found := false
 	err := eachDescriptor(func(fd int) { found = found || isInherited(fd) })
@@ -233,8 +232,8 @@ func tryOpenFile(path string, flags int) error {
 	return err
 }
 
-// tryTruncateByOpening empties a file without opening it for writing. Access mode 3 allows
-// only ioctl.
+// tryTruncateByOpening tries to empty a file with O_TRUNC but without write access. Access mode 3 allows only
+// ioctl.
 func tryTruncateByOpening(path string) error {
 	name, err := unix.BytePtrFromString(path)
 	if err != nil {
@@ -262,13 +261,13 @@ func tryTruncateByOpening(path string) error {
 func tryGrowFile(size int64) error {
 	fd, err := unix.Open("large", unix.O_WRONLY|unix.O_CREAT|unix.O_CLOEXEC, 0o600)
 	if err != nil {
-		return nil // The scratch directory must be writable.
+		return nil // an unwritable scratch directory fails the self-test
 	}
 	defer unix.Close(fd)
 	return unix.Ftruncate(fd, size)
 }
 
-// tryDescriptorOverLimit opens one file with the first number that is not allowed.
+// tryDescriptorOverLimit tries to create descriptor number most, the first number that the limit forbids.
 func tryDescriptorOverLimit(most uint64) error {
 	err := unix.Dup3(0, int(most), unix.O_CLOEXEC)
 	if err == nil {
@@ -289,11 +288,11 @@ func tryExceedLimit(resource int, most uint64) func() error {
 
 func tryMapMemory(size uint64) error {
 	_, err := unix.Mmap(-1, 0, int(size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
-	return err // This process ends soon.
+	return err // no need to unmap, because this process exits soon
 }
 
-// tryForkOverLimit finds out whether the kernel enforces a process limit for this
-// user at all; some users are exempt. It does not start thousands of processes for that.
+// tryForkOverLimit returns nil if the process limit is too high or the kernel does not enforce it for this
+// user. It lowers the limit to 0 for the test, so that it does not have to start thousands of processes.
 func tryForkOverLimit() error {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NPROC, &limit); err != nil || limit.Max > MaxProcesses*4 {
@@ -319,7 +318,7 @@ func succeedsIf(could bool) error {
 	return unix.EPERM
 }
 
-// tryConnect connects to a listener of the agent, and waits a second at most.
+// tryConnect connects to a listener of the agent, with a timeout of one second.
 func tryConnect(family, protocol int, to unix.Sockaddr) error {
 	fd, err := unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, protocol)
 	if err != nil {
@@ -338,9 +337,9 @@ func tryConnect(family, protocol int, to unix.Sockaddr) error {
 	return nil
 }
 
-// tryFillScratch returns nil if more fits into the scratch directory than it may hold. It takes no memory: the kernel
-// refuses at once what cannot fit. If no file may be so large, the refusal proves nothing about the directory, so the
-// size of the file system counts too.
+// tryFillScratch returns nil if the scratch directory can hold more than its limit. It uses no memory,
+// because the kernel refuses an oversized fallocate at once. It also checks the size of the file system,
+// because the file size limit could cause the refusal, too.
 func tryFillScratch(may permissions) error {
 	var fs unix.Statfs_t
 	page := uint64(os.Getpagesize())
@@ -350,14 +349,15 @@ func tryFillScratch(may permissions) error {
 	const name = "fill"
 	fd, err := unix.Open(name, unix.O_WRONLY|unix.O_CREAT|unix.O_CLOEXEC, 0o600)
 	if err != nil {
-		return nil // The scratch directory must be writable.
+		return nil // an unwritable scratch directory fails the self-test
 	}
 	defer unix.Unlink(name)
 	defer unix.Close(fd)
 	return unix.Fallocate(fd, 0, 0, int64(may.Scratch+page))
 }
 
-// bindLoopback and bindAbstract open what the self-test program must not reach.
+// bindLoopback opens a TCP listener that the self-test program must not reach. bindAbstract does the same
+// with an abstract socket.
 func bindLoopback() (fd, port int) {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {

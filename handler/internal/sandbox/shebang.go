@@ -9,25 +9,23 @@ import (
 	"unicode/utf8"
 )
 
-// shebangSize is how much of a file the kernel reads to find out how to run it
-// (BINPRM_BUF_SIZE).
+// shebangSize is the number of bytes that the kernel reads to decide how to run a file (BINPRM_BUF_SIZE).
 const shebangSize = 256
 
 var errNotProgram = errors.New("neither an ELF file nor a script")
 
-// Shell runs scripts without a #! line, as every shell does that starts them.
+// Shell is the interpreter for command lines and for scripts without a #! line.
 const Shell = "/bin/sh"
 
-// shebang says how a script is run: what its #! line says, or Shell.
+// shebang holds the interpreter of a script, from its #! line or Shell.
 type shebang struct {
 	interpreter string // absolute path, as written
-	argument    string // everything after it, as one argument; may be empty
+	argument    string // rest of the line, as one argument; may be empty
 }
 
-// parseStart reads the first bytes of a program. It returns nil for an ELF file. For a
-// #! line the rules are those of the kernel (fs/binfmt_script.c), with two exceptions: a
-// line that the kernel would cut short is an error, and so is an interpreter without an
-// absolute path.
+// parseStart parses the first bytes of a program. It returns nil for an ELF file. It parses a #! line like
+// the kernel (fs/binfmt_script.c), but returns an error for a line that the kernel would truncate and for a
+// relative interpreter path.
 func parseStart(start []byte) (*shebang, error) {
 	start = start[:min(len(start), shebangSize)]
 	if bytes.HasPrefix(start, []byte("\x7fELF")) {
@@ -75,8 +73,7 @@ func (s *shebang) arguments(script string) []string {
 	return []string{s.interpreter, s.argument, script}
 }
 
-// envLookupName returns NAME for a line "#!/usr/bin/env NAME", which env(1) looks for in
-// PATH, and false for every other line.
+// envLookupName returns NAME for a line "#!/usr/bin/env NAME", and false for every other line.
 func (s *shebang) envLookupName() (string, bool) {
 	plain := s.argument != "" && s.argument[0] != '-' && !strings.ContainsAny(s.argument, " \t=/")
 	return s.argument, plain && filepath.Base(s.interpreter) == "env"

@@ -15,15 +15,13 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// Main turns this process into the shim if it was started as one, and does not return then. Otherwise it
-// returns at once.
+// Main runs the shim or the self-test if this process was started for that, and never returns in that case.
+// Otherwise it returns at once.
 //
-// The shim stands between the agent and the program. A process can only confine itself,
-// Go cannot run code between fork and exec, and the agent must stay unconfined. So the
-// agent starts a process of its own for that: see openShimFile. It confines itself step by step and
-// then becomes the program or, in a process namespace, its parent and process 1 (see
-// beInit). If any step fails, nothing of the program runs, and the agent gets the
-// reason.
+// The shim exists because a process can only confine itself, Go cannot run code between fork and exec, and
+// the agent must stay unconfined. The shim confines itself step by step and then executes the program. In a
+// PID namespace, it stays as process 1 and starts the program as its child, see runInit. If a step fails, the
+// program does not run and the agent receives the error.
 func Main() {
 	if len(os.Args) == 0 {
 		return
@@ -38,8 +36,8 @@ func Main() {
 	}
 }
 
-// CheckMain returns an error if this process is a shim for which Main was not called.
-// Without this check it would start shims without end.
+// CheckMain returns an error if this process was started as a shim but did not call Main. Without this check,
+// such a process would start shims recursively.
 func CheckMain() error {
 	if os.Args[0] == shimName {
 		return errors.New("internal error: handler.ShimMain was not called first in main")
@@ -48,17 +46,17 @@ func CheckMain() error {
 }
 
 func runShim() {
-	// Capabilities and the parent death signal belong to a thread, and must be set on the
-	// one that executes the program.
+	// Capabilities and the parent death signal are per thread, so they must be set on the thread that
+	// executes the program.
 	runtime.LockOSThread()
-	// ps would show "exe", the last part of the path by which the shim was started.
+	// Without this, ps would show the last part of the /proc path by which the shim was started.
 	_ = os.WriteFile("/proc/self/comm", []byte("secgossip-run"), 0)
-	// Under the last limits the garbage collector could not get any memory.
+	// Disable the garbage collector, because it could not allocate memory under the final limits.
 	debug.SetGCPercent(-1)
 	control := os.NewFile(controlFD, "control socket")
 	text := becomeHandler(control).Error()
 	_, _ = control.WriteString(text[:min(len(text), maxStatus-len(readyMark))])
-	syscall.Exit(1) // os.Exit would run exit hooks of the agent.
+	syscall.Exit(1) // os.Exit would run the exit hooks of the agent's binary
 }
 
 // becomeHandler confines this process, waits for its job and executes the program, or
@@ -88,11 +86,11 @@ func becomeHandler(control *os.File) error {
 	return execProgram(job, control)
 }
 
-// confineSelf drops everything that no run of this program may have, and verifies that
-// it is gone. The listener is for refusals; -1: there is none.
+// confineSelf applies all restrictions that do not depend on the job, and verifies them. It returns the
+// seccomp listener for socketRefuser, or -1.
 func confineSelf(spec *spec) (listener int, err error) {
-	// Other processes of this user must not read its memory and descriptors. This ends for
-	// the program itself when it is executed.
+	// Prevent other processes of this user from reading the shim's memory and descriptors. The exec of the
+	// program resets this flag.
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
 		return -1, fmt.Errorf("making the shim unreadable: %w", err)
 	}
@@ -107,7 +105,7 @@ func confineSelf(spec *spec) (listener int, err error) {
 		return -1, err
 	}
 	for _, path := range spec.Writable {
-		// An error in the next step could also mean that the host allows no namespaces.
+		// Check the path first, because an error in isolate would be taken for missing namespace support.
 		fd, err := openWritable(path)
 		if err != nil {
 			return -1, fmt.Errorf("writable path: %w", err)
@@ -122,7 +120,7 @@ func confineSelf(spec *spec) (listener int, err error) {
 	}
 	if err := dropCapabilities(spec.EmptyBounding); err != nil {
 		if len(spec.Namespaces) > 0 {
-			return -1, fmt.Errorf(namespaceErrPrefix+"%w", err) // On some hosts a user namespace grants no capabilities.
+			return -1, fmt.Errorf(namespaceErrPrefix+"%w", err) // on some hosts, a user namespace grants no capabilities
 		}
 		return -1, err
 	}
@@ -132,8 +130,8 @@ func confineSelf(spec *spec) (listener int, err error) {
 	if err := restrictFiles(spec); err != nil {
 		return -1, err
 	}
-	// Every descriptor but 0 to 2 must close when the program is executed. Those that come
-	// with the job are already marked.
+	// All descriptors except 0 to 2 must close when the program is executed. The descriptors of the job
+	// arrive with that flag set.
 	if err := eachDescriptor(unix.CloseOnExec); err != nil {
 		return -1, fmt.Errorf("closing descriptors on exec: %w", err)
 	}
@@ -150,7 +148,7 @@ func confineSelf(spec *spec) (listener int, err error) {
 	return listener, nil
 }
 
-// execProgram sets the last limits and executes the program.
+// execProgram sets the final limits and executes the program. It returns only on failure.
 func execProgram(job *job, control *os.File) error {
 	if job.InPlaceOf != "" {
 		if err := checkAccess(job); err != nil {
@@ -169,15 +167,14 @@ func execProgram(job *job, control *os.File) error {
 	if job.hasPIDNamespace() {
 		return fmt.Errorf("executing %q: %w", job.Argv[0], runInit(job, control))
 	}
-	// This path makes the kernel execute the open file, as execveat would. But only
-	// syscall.Exec keeps the Go runtime from starting a thread at the same moment, which the
-	// kernel would refuse and which would crash the runtime.
+	// The /proc/self/fd path makes the kernel execute the open file, like execveat. A raw execveat is unsafe,
+	// because only syscall.Exec keeps the Go runtime from starting a thread at the same time. The kernel
+	// would refuse that thread, and the runtime would crash.
 	err := syscall.Exec(fdPath(job.executableFD()), job.Argv, job.Env)
 	return fmt.Errorf("executing %q: %w", job.Argv[0], err)
 }
 
-// passDescriptor gives the program's own descriptor its number, under which it stays open when
-// the program is executed.
+// passDescriptor moves Run.ExtraFile to its final descriptor number, without the close-on-exec flag.
 func passDescriptor(job *job) error {
 	if job.PassedAs == 0 {
 		return nil
@@ -190,10 +187,9 @@ func passDescriptor(job *job) error {
 	return nil
 }
 
-// tieToAgent makes the kernel kill this process when the agent ends, and returns an
-// error if the agent has ended already. In a process namespace every parent outside has
-// id 0, also one that adopted the shim. There the shim fails at the control socket,
-// which closed with the agent.
+// tieToAgent makes the kernel kill this process when the agent ends. It returns an error if the agent has
+// already ended. In a PID namespace, every outside parent has pid 0, so that check cannot fail. The shim then
+// fails on the closed control socket instead.
 func tieToAgent(parent int) error {
 	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
 		return fmt.Errorf("parent death signal: %w", err)
@@ -204,13 +200,14 @@ func tieToAgent(parent int) error {
 	return nil
 }
 
-// checkAccess checks access rights that only the user of the program can check.
+// checkAccess checks that the program's user may execute the program and write to the writable paths. It must
+// run as that user.
 func checkAccess(job *job) error {
 	if err := unix.Access(fdPath(job.program), unix.X_OK); err != nil {
 		return fmt.Errorf("uid %d may not execute %q: %w; fix: chmod a+x %s", job.UID, job.InPlaceOf, err, shell.Quote(job.InPlaceOf))
 	}
-	// The agent copies a script for its interpreter. That must not reveal it to a user who
-	// may not read it.
+	// The agent copies a script for the interpreter. The copy must not reveal a script that this user cannot
+	// read.
 	if job.Script {
 		if err := unix.Access(fdPath(job.script), unix.R_OK|unix.X_OK); err != nil {
 			return fmt.Errorf("uid %d may not read and execute it: %w; fix: chmod a+rx %s", job.UID, err, shell.Quote(job.Program))
@@ -224,8 +221,8 @@ func checkAccess(job *job) error {
 	return nil
 }
 
-// verifyConfinement asks the kernel what this process may still do. That a step returned no error
-// does not prove that it worked.
+// verifyConfinement reads the restrictions of this process back from the kernel, because a step can return no
+// error and still have no effect.
 func verifyConfinement(spec *spec, asks bool) error {
 	ruid, euid, suid := unix.Getresuid()
 	rgid, egid, sgid := unix.Getresgid()

@@ -12,17 +12,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// smallShimName is the name of the program of package handler/internal/shim, which is installed beside the agent's.
+// smallShimName is the file name of the command in handler/internal/shim. It is installed in the same folder
+// as the agent.
 const smallShimName = "secgossip-shim"
 
-// smallShimSum is the SHA-256 of that program, in hexadecimal. The linker sets it (see the Makefile); it is empty in a
-// program that was built alone.
+// smallShimSum is the SHA-256 of the small shim, in hex. The Makefile sets it through the linker. It is empty
+// after a plain go build.
 var smallShimSum string
 
-// openShimFile returns the file that runs as a shim. The caller must not close it.
+// openShimFile returns the executable that runs as the shim. The caller must not close it.
 //
-// The small program and the agent must be of one build, because they exchange specs and jobs. If the small one
-// is missing, of another build or has changed, the agent's own file takes its place.
+// The small shim must come from the same build as the agent, because they exchange specs and jobs. If it is
+// missing, from another build or modified, the agent's own executable is used.
 func openShimFile() (*os.File, error) {
 	if small, err := smallShim(); err == nil && small.isUnchanged() {
 		return small.file, nil
@@ -53,8 +54,8 @@ type fileVersion struct {
 	mode    uint32
 }
 
-// openChecked opens a program that has this SHA-256, in a folder that only root and this user can write to. The users
-// of handlers must be able to execute it.
+// openChecked opens a program and verifies its SHA-256. Only root and this user may have write access to its
+// path, and the users of handlers must be able to execute it.
 func openChecked(path, sum string) (*checkedFile, error) {
 	p, err := openExecutable(path, os.Geteuid())
 	if err != nil {
@@ -78,8 +79,8 @@ func openChecked(path, sum string) (*checkedFile, error) {
 	return c, nil
 }
 
-// isUnchanged reports whether the file is the one that was checked. scp, for example, writes a new version into the old
-// file.
+// isUnchanged reports whether the file was not modified since the check. For example, scp overwrites a file
+// in place.
 func (c *checkedFile) isUnchanged() bool {
 	now, err := versionOf(c.file)
 	return err == nil && now == c.version

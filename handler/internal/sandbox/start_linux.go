@@ -14,23 +14,23 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// shim is one start of the shim for one run, as the agent sees it.
+// shim is the agent's handle for the shim process of one run.
 type shim struct {
 	c     *Confinement
 	dir   *scratch
 	spec  *spec
-	group *cgroup // nil: none
+	group *cgroup // nil without a cgroup
 
-	reachedLimits ReachedLimits // by the count of the group, when that has ended
-	view          *hostView     // the host before the start of a pre-forked shim; nil: it was started for its run
+	reachedLimits ReachedLimits // set by endGroup from the cgroup's counters
+	view          *hostView     // host state before a pre-forked shim started; nil for other shims
 
-	pid          int // 0: not started, or reaped
+	pid          int // 0 before the start and after reaping
 	pipes        *runPipes
 	ended        chan struct{} // closed when the process is reaped
 	parentThread sync.WaitGroup
 }
 
-// newShim makes the scratch directory and the spec of a run. It starts nothing yet.
+// newShim creates the scratch directory and the spec of a run. It does not start the process.
 func (c *Confinement) newShim() (*shim, error) {
 	dir, err := newScratch(c.scratchRoot, c.account)
 	if err != nil {
@@ -44,7 +44,7 @@ func (c *Confinement) newShim() (*shim, error) {
 	return s, nil
 }
 
-// startShim starts the shim as the program's user, in a session of its own. executed is the file that the shim will
+// startShim starts the shim as the program's user, in a new session. executed is the file that the shim will
 // execute.
 func (s *shim) startShim(executed *os.File) (err error) {
 	if s.c.newGroup != nil {
@@ -76,9 +76,8 @@ func (s *shim) startShim(executed *os.File) (err error) {
 	s.ended = make(chan struct{})
 	started := make(chan error)
 	s.parentThread.Go(func() {
-		// The kernel sends Pdeathsig when the thread ends that started the process, not
-		// only when the agent does. Without the lock the Go runtime could end that thread,
-		// and the program would be killed.
+		// The kernel sends Pdeathsig when the parent thread ends, and not only when the agent ends. Lock the
+		// thread, so that the Go runtime cannot end it and thereby kill the program.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		proc, err := os.StartProcess(fdPath(shimFD), []string{shimName}, &os.ProcAttr{
@@ -86,7 +85,7 @@ func (s *shim) startShim(executed *os.File) (err error) {
 		})
 		if err == nil {
 			s.pid = proc.Pid
-			_ = proc.Release() // reapGroup waits for it by its process id.
+			_ = proc.Release() // reapGroup waits by pid
 		}
 		started <- err
 		if err == nil {
@@ -115,25 +114,24 @@ func ownPath() string {
 func (s *shim) attributes() (sys *syscall.SysProcAttr, err error) {
 	sys = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
 	if s.c.account.isOtherUser {
-		// Without Groups it has no supplementary groups.
+		// An empty Credential.Groups clears the supplementary groups.
 		sys.Credential = &syscall.Credential{Uid: uint32(s.c.account.uid), Gid: uint32(s.c.account.gid)}
 	}
 	if s.group != nil {
 		sys.UseCgroupFD, sys.CgroupFD = true, int(s.group.dir.Fd())
 	}
 	if s.spec.OwnUser {
-		return sys, nil // The process between sets the rest: see beOuter.
+		return sys, nil // runOuterShim sets the remaining attributes
 	}
 	if s.c.canEmptyBounding() {
-		// The shim needs this capability to empty the bounding set, and drops it with the
-		// others.
+		// The shim needs CAP_SETPCAP to empty the bounding set, and drops it afterwards.
 		sys.AmbientCaps = []uintptr{unix.CAP_SETPCAP}
 	}
 	if len(s.spec.Namespaces) > 0 {
 		startInNamespaces(sys, s.c.runNamespaces())
 	}
 	if sys.Cloneflags&unix.CLONE_NEWUSER != 0 {
-		sys.GidMappingsEnableSetgroups = true // to empty them
+		sys.GidMappingsEnableSetgroups = true // needed to clear the supplementary groups
 		if sys.UidMappings, err = idMappings("/proc/self/uid_map"); err == nil {
 			sys.GidMappings, err = idMappings("/proc/self/gid_map")
 		}
@@ -141,7 +139,7 @@ func (s *shim) attributes() (sys *syscall.SysProcAttr, err error) {
 	return sys, err
 }
 
-// reap kills the process and its group, and waits until they are gone.
+// reap kills the shim and its process group, and waits until they are gone.
 func (s *shim) reap() (unix.WaitStatus, error) {
 	status, err := s.c.reapGroup(s.pid)
 	s.pid = 0
@@ -151,20 +149,20 @@ func (s *shim) reap() (unix.WaitStatus, error) {
 	return status, err
 }
 
-// endGroup kills what is left in the cgroup.
+// endGroup kills the remaining processes of the cgroup and removes the cgroup.
 func (s *shim) endGroup() {
 	if s.group == nil {
 		return
 	}
 	s.reachedLimits = s.group.reachedLimits()
-	_ = s.c.dyingGroups.remove() // the next run tries again, and Watch
+	_ = s.c.dyingGroups.remove() // later runs and Watch retry
 	if s.group.killCgroup() != nil {
 		s.c.dyingGroups.add(s.group)
 	}
 	s.group = nil
 }
 
-// endShim releases everything that the shim has, at any stage. A nil shim is allowed.
+// endShim kills the shim and releases all of its resources. It works at any stage, and s may be nil.
 func (s *shim) endShim() {
 	if s == nil {
 		return
@@ -184,14 +182,13 @@ func (s *shim) endShim() {
 	}
 }
 
-// killGroup kills the shim, or the program that it has become, and the rest of its
-// process group. In a process namespace everything in it dies with process 1. Otherwise
-// a process that started a session of its own survives; it stays confined, and the run
-// does not wait for it.
+// killGroup kills the process group of the shim. In a PID namespace, that kills all processes of the run.
+// Otherwise a process in its own session survives. Such a process stays confined, and the run does not wait
+// for it.
 func killGroup(leader int) { _ = unix.Kill(-leader, unix.SIGKILL) }
 
-// waitUntilExited waits for the process to exit but does not reap it. Until it is reaped
-// no other process group can get its number, so killGroup is safe.
+// waitUntilExited waits for the process to exit but does not reap it. The pid cannot be reused before
+// reaping, so killGroup is still safe.
 func waitUntilExited(leader int) error {
 	for {
 		err := unix.Waitid(unix.P_PID, leader, nil, unix.WEXITED|unix.WNOWAIT, nil)
@@ -201,12 +198,11 @@ func waitUntilExited(leader int) error {
 	}
 }
 
-// reapGroup kills the process group and waits a moment until it is gone: no child may
-// outlive the time limit, and dying processes would count against the limits of the next
-// run. It returns how the leader ended.
+// reapGroup kills the process group, waits briefly until it is gone, and returns the wait status of the
+// leader. It waits because dying processes would count against the limits of the next run.
 //
-// It reaps every process of the group that is a child of the agent. If the agent is
-// process 1 of a container, orphans are.
+// It also reaps all other children of the agent in that group. These exist if the agent is process 1 of a
+// container and inherits orphans.
 func (c *Confinement) reapGroup(leader int) (status unix.WaitStatus, err error) {
 	killed := time.Now()
 	tick := time.NewTicker(time.Millisecond)

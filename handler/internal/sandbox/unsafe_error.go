@@ -2,10 +2,10 @@ package sandbox
 
 import "fmt"
 
-// UnsafeError names the part of a path that would let other users replace a program, and
-// the command that fixes it.
+// UnsafeError is returned if other users could replace a program through a part of its path. Fix is the
+// command that corrects the problem.
 type UnsafeError struct {
-	Part    string // the file, directory or symlink
+	Part    string // the unsafe file, directory or symlink
 	Problem string
 	Fix     string
 }

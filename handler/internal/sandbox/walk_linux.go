@@ -13,24 +13,22 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// pathHandle is a file or folder that was reached without trusting its path.
+// pathHandle is an open file or folder with its resolved path and its status.
 type pathHandle struct {
-	fd   int    // O_PATH; the caller closes it
+	fd   int    // O_PATH descriptor; the caller closes it
 	path string // without symlinks
 	stat unix.Stat_t
 }
 
-// maxLinks is the kernel's own limit (MAXSYMLINKS).
+// maxLinks is the maximum number of symlinks in a path, as in the kernel (MAXSYMLINKS).
 const maxLinks = 40
 
-// walk opens path part by part and checks that each part belongs to root or the agent
-// and that nobody else can write to it. It follows symlinks itself, because the owner of
-// a link decides where it leads.
+// walk opens path one component at a time. Each component must belong to root or the agent, and must not be
+// writable by other users. walk resolves symlinks itself, so that it also checks their owners.
 //
-// Threat L06: after this check only root and the agent's user can make path refer to
-// another file. Directories that everybody may write to are accepted if they have the
-// sticky bit, as /tmp does: there only the owner of an entry can rename or remove it,
-// and the owner of the next part is checked too.
+// Threat L06: after this check, only root and the agent's user can make path refer to another file.
+// World-writable directories with the sticky bit, such as /tmp, are accepted. Only the owner of an entry can
+// rename or remove it there, and that owner is checked, too.
 func walk(path string, agentUID int) (pathHandle, error) {
 	here, err := openPart(unix.AT_FDCWD, "/", "/")
 	if err != nil {
@@ -80,7 +78,7 @@ func walk(path string, agentUID int) (pathHandle, error) {
 		pending = append(strings.Split(target, "/"), pending...)
 	}
 	end := here
-	here.fd = -1 // The caller closes it. Closing -1 does nothing.
+	here.fd = -1 // keeps the deferred Close from closing the result
 	return end, nil
 }
 
@@ -124,7 +122,7 @@ func readLink(p pathHandle) (string, error) {
 	return string(buf[:n]), nil
 }
 
-// reopenFile opens the file behind fd, even if its path now refers to another one.
+// reopenFile opens the file of p.fd with flags, even if its path now refers to another file.
 func (p pathHandle) reopenFile(flags int) (*os.File, error) {
 	fd, err := unix.Open(fdPath(p.fd), flags|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -133,5 +131,5 @@ func (p pathHandle) reopenFile(flags int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), p.path), nil
 }
 
-// fdPath returns a path to the file behind a descriptor of this process.
+// fdPath returns the /proc path of a descriptor of this process.
 func fdPath(fd int) string { return fmt.Sprintf("/proc/self/fd/%d", fd) }

@@ -1,6 +1,6 @@
-// Command secgossip-shim confines the programs of an agent's handlers. The agent starts it for each run: see
-// package sandbox. The agent's own file could do the same, and does where this one is missing, but it takes three
-// times as long to start.
+// Command secgossip-shim confines the programs of an agent's handlers. The agent starts it for each run, see
+// package sandbox. If this command is missing, the agent uses its own executable, which takes three times as
+// long to start.
 package main
 
 import (
