@@ -15,7 +15,7 @@ var defences = map[string]string{
 		"TestSignatureIsBoundToKeyPurposeAndCluster TestCredentialIsBoundToSignerPurposeAndCluster " +
 		"TestRecordVerifiesForItsKeyAndClusterOnly TestStatementVerifiesForItsKeyAndClusterOnly " +
 		"TestRevocationVerifiesForItsKeyAndClusterOnly TestKnockIsBoundToKeyClusterListenerAndTime " +
-		"TestMemberOfAnotherClusterIsNobody TestPacketOfAForeignClusterIsDropped TestForeignListenerIsRefused " +
+		"TestMemberOfAnotherClusterCannotJoin TestPacketOfAForeignClusterIsDropped TestForeignListenerIsRefused " +
 		"TestTenThousandReplayedDatagramsChangeNothing TestDocumentIsEnoughToOpenTheVectors",
 	"N05": "TestStrangerCostsOneBlockPerEpoch TestDropsDoNotAllocate TestJunkOfAnyLengthIsDropped " +
 		"TestInboxWithoutEpochsOpensNothing TestDroppedDatagramCostsNoMemory BenchmarkJunkFlood " +
@@ -45,7 +45,7 @@ var defences = map[string]string{
 		"TestConcurrentSealsNeverShareANonce TestWhatCannotBeSealedUsesNoCounter " +
 		"TestSenderStopsBeforeItsCountersRunOut TestEqualPayloadsShareNoBlock " +
 		"TestOneStartOfAPeerHasOneSenderForGood TestEpochThatComesBackIsNotSealedWith " +
-		"TestEpochIsRotatedByTheVolumeOfAllMembers TestMembersThatWereNotHeardAreAsked " +
+		"TestEpochIsRotatedByTheVolumeOfAllMembers TestOnlyMembersWithoutARecentSyncAreAsked " +
 		"TestLiarDoesNotRotateTheCluster TestEveryStartHasABootNonceOfItsOwn",
 	"N12": "TestEveryFlippedBitIsDropped TestEveryTruncationIsDropped TestEveryBitHasAMeaning " +
 		"TestEveryFlippedBitIsRefused TestEveryTruncationAndExtensionIsRefused FuzzParseHasOneEncoding " +
@@ -67,7 +67,7 @@ var defences = map[string]string{
 		"TestHostThatMovesIsFollowed TestHostsOfEitherFamilyAreOneCluster TestCheckTakesSixSecondsWhateverTheTickerDoes " +
 		"TestEventThatNoDatagramBroughtIsRepaired TestEventsAtARateReachEverybodyOnceInOrder",
 	"N16": "TestCertificateValidityToleratesClockSkew TestEventIsValidFromIssueToExpiry TestKnockFarFromNowIsRefused " +
-		"TestNodeWithItsClockSetBackIsHeard TestSyncTellsBothWhatWasSealedAndTheTime TestAnsweredChallengeTellsTheTime " +
+		"TestNodeWithItsClockSetBackCanRejoin TestSyncTellsBothWhatWasSealedAndTheTime TestAnsweredChallengeTellsTheTime " +
 		"TestClockIsNotReadFromALateAnswer TestHostWithAWrongClockIsReachedByWhoeverReadIt " +
 		"TestClockThatWasSetSinceItWasReadCostsOneKnock TestRefusedForTheTimeAloneIsSaidOnceInAWhile " +
 		"TestOnlyAMajorityMarksTheLocalClockWrong TestKeeperWithAWrongClockFollowsAndDoesNotAct " +
@@ -76,15 +76,15 @@ var defences = map[string]string{
 		"TestRotationSurvivesARestartOfEveryNode TestRotationNamesLiveNodesThatDidNotFollow " +
 		"TestNoEventIsLostInRotations TestFileReadsAfterAKillAtAnyStep TestEpochsAreFetchedWhereTheyAre " +
 		"TestStreamNeedsNoEpoch TestTwoKeepersThatRotateAtOnceEndWithOneEpoch " +
-		"TestPartsThatRotatedByThemselvesBecomeOne TestRotationThatWasCutShortIsResumed " +
+		"TestPartitionsThatRotatedSeparatelyConverge TestRotationThatWasCutShortIsResumed " +
 		"TestKilledAgentsEndWithOneEpoch TestOtherKeeperFinishesTheRotationOfAKilledKeeper " +
 		"TestNodeThatMissedTenRotationsIsAMemberAgain TestNoEventIsLostWhileRealAgentsRotate " +
-		"TestEpochThatWasKeptForAMemberGoesAfterwards TestRandomHistoriesEndWell " +
+		"TestOldEpochIsRemovedOnceTheLastMemberFollows TestRandomHistoriesEndWell " +
 		"TestPowerCutInTheMiddleOfARotationLeavesOneEpoch TestHostThatWasAwayForTenRotationsComesBack " +
 		"TestHostThatIsRestoredFromAnOldImageComesBack TestHostThatWasCutOffForTenRotationsComesBack " +
 		"TestTwoHundredNodesRotateInUnderFiveSeconds TestStatementsOutOfTheirLimitsAreRefused " +
-		"TestEpochThatWasNotSaidToBeUsedTakesThePlaceOfOneThatIs " +
-		"TestWhoFollowedAKeeperThatWasEvictedElsewhereComesBack",
+		"TestUnusedAndUsedEpochsOfOneNumberConverge " +
+		"TestFollowersOfAnEvictedKeeperConvergeAfterAPartition",
 	"N18": "TestOneInvitationMakesAtMostOneIdentity TestInvitationWorksForOneHostAndForTenMinutes " +
 		"TestInvitationCannotBeRepeated TestNewInvitationReplacesTheUnusedOneOfItsName " +
 		"TestUnauthorizedOrInvalidInvitationsAreRefused TestInvitationsAreBounded TestFullDiskIssuesNothing " +
@@ -94,7 +94,7 @@ var defences = map[string]string{
 	"N20": "TestProbesAreBounded",
 	"N21": "TestInvitationForSeveralHostsCountsThemExactly TestSharedInvitationReplacesNoHost " +
 		"TestSharedInvitationEndsByEvictionRevocationOrExpiry TestOnlyNodesShareAnInvitation",
-	"K01": "TestEpochSecretAloneSealsNothing TestMemberOfAnotherClusterIsNobody " +
+	"K01": "TestEpochSecretAloneSealsNothing TestMemberOfAnotherClusterCannotJoin " +
 		"TestBadCertificatesEndHandshakesInBothDirections TestKnockAloneAdmitsNobody " +
 		"TestHandshakesOfAThiefDelayNoMember TestHandshakeThatWaitsHasNoTurn TestDocumentIsEnoughToOpenTheVectors",
 	"K02": "TestLeaveIsBelievedWithTheLeaversRecord TestEntryThatIsNotCredibleIsDropped " +
@@ -109,7 +109,7 @@ var defences = map[string]string{
 		"TestEpochsAreRotatedByAge TestKeyringInMemoryLeavesNothingOnDisk " +
 		"TestKeyringInMemoryRemovesEpochsOfEitherVersion TestNodeInMemoryLeavesNoEpochOnDisk " +
 		"TestNodeInMemoryFetchesItsEpochAtBoot TestKeeperKeepsItsEpochsOnDisk " +
-		"TestTrafficOlderThanTwoEpochsOpensWithNothingThatIsLeft TestSecretOfAnEpochFollowsFromNothingBefore",
+		"TestTrafficOlderThanTwoEpochsOpensWithNothingThatIsLeft TestEpochSecretIsIndependentOfEarlierState",
 	"K07": "TestBadCertificateOrTokenGetsIdenticalRefusal TestWithoutATokenOrACertificateNothingAnswers " +
 		"TestEveryRefusalOfATokenCostsOneSignatureCheck TestExpiredCertificateOrTokenIsRefused TestTokenOfAnotherSignerIsRefused " +
 		"TestGateOverTLS TestUnfinishedHandshakeProvesNothing",
@@ -124,14 +124,14 @@ var defences = map[string]string{
 		"TestProfileMatchesOutputOfStandardLibrary",
 	"K15": "TestTokensAreRevokedOneByOne TestRenewedIdentityKeepsItsBegin " +
 		"TestRenewalIsForTheSameNodeAndItsKeyAlone TestExpiredNodeGetsNothingElse " +
-		"TestExpiredNodeReturnsForThirtyDays TestEvictedNodeIsOutForGood TestRevokedNodeIsNotHeardFromThenOn " +
-		"TestEvictionSurvivesAPowerCutOfAllHosts TestEpochOfWhoIsRevokedIsNotGoneOnWith " +
-		"TestEvictedNodeComesBackWithANewIdentity TestBanIsOfTheNameAndOfTheKey TestKeeperSaysNothingAboutItself " +
-		"TestWhatAVoidKeeperSaidDisplacesNothing TestEvictionIsNeverEarlierThanTheOneBefore " +
+		"TestExpiredNodeReturnsForThirtyDays TestEvictedNodeIsOutForGood TestRevokedNodeIsIgnoredAtOnce " +
+		"TestEvictionSurvivesAPowerCutOfAllHosts TestEpochKnownToARevokedNodeIsNeverUsed " +
+		"TestEvictedNodeComesBackWithANewIdentity TestBanIsOfTheNameAndOfTheKey TestKeeperCannotWeakenItsOwnEviction " +
+		"TestUnbanByARevokedKeeperDoesNotEndABan TestEvictionIsNeverEarlierThanTheOneBefore " +
 		"TestRevocationOutlivesARestartWithoutItsKeepersIssuer TestRevocationOutlivesItsKeepersIssuer " +
-		"TestTokenOfARevokedClientIsRefused TestQuietStreamOfARevokedClientEnds TestRevokedClientIsNotHeard TestRevocationOfOnePartHoldsInBoth " +
+		"TestTokenOfARevokedClientIsRefused TestQuietStreamOfARevokedClientEnds TestEventsOfARevokedClientAreRefused TestRevocationOfOnePartHoldsInBoth " +
 		"TestRandomRevocationsConvergeInAnyOrder TestSecretIsWithheldUntilItsRevocationsAreKnown " +
-		"TestEpochFollowsARevocationThatWasCutShort TestKeepersThatRevokeAtOnceEndWithOne " +
+		"TestEpochFollowsARevocationThatWasCutShort TestConcurrentRevocationsConvergeOnOneEpoch " +
 		"TestRevocationClosesStreamsAtOnce TestNoSecretIsServedToWhoWasRevokedMeanwhile " +
 		"TestRevocationsAreToldInASync TestRecordOfARevokedNodeIsNotSent TestDamagedRevocationsAreLearnedAgain " +
 		"TestRevocationHoldsThoughItCannotBeWritten TestRevocationsAreDroppedAfterAllCertificatesExpire " +
@@ -142,11 +142,11 @@ var defences = map[string]string{
 		"TestNewEpochLetsNoRevokedPeerIn TestNodeThatIsRevokedInItsHandshakeIsNotLetIn " +
 		"TestEventOfARevokedClientIsNotDeliveredAfterARestart",
 	"K16": "TestOneIssuingKeyCannotFillTheListOfAcceptedIdentities " +
-		"TestIssuerOfAnEvictedKeeperIsVoid TestWhomAnEvictedKeeperHasIssuedIsRenewedAtOnce " +
+		"TestIssuerOfAnEvictedKeeperIsRevoked TestCertificatesFromAnEvictedKeeperAreRenewedAtOnce " +
 		"TestUnknownTokenOfRevokedKeeperAllowsOnlyRenewal " +
 		"TestOnlyAcceptedIdentitiesOfRevokedKeeperStayValid TestRevokedKeeperCannotAlterAcceptedToken " +
 		"TestCachedCallerWithoutAcceptedEntryEndsWithItsKeeper TestStoredCredentialEndsWithItsKeeper",
-	"K17": "TestRootHasTheLastWordOnAStolenKeeper TestRootRevocationSurvivesALaterKeeperRevocation",
+	"K17": "TestRootKeyOverrulesAStolenKeeper TestRootRevocationSurvivesALaterKeeperRevocation",
 	"K18": "TestOnlyRootsReplaceRoots TestIssuerIsReissuedForItsKeeper TestNewSignaturesOfReplacedRootAreRefused " +
 		"TestRootIsReplacedWhileAHostIsAway TestExpiredSuccessorIsRefused TestRootThatWasReplacedDoesNotComeBack",
 	"K19": "TestClientRefusesAnotherNodeAtAKnownAddress TestClientRefusesAnAgentAfterLearningOfItsEviction TestAnswerOfAnEvictedAgentIsRejected " +
@@ -163,8 +163,8 @@ var defences = map[string]string{
 		"TestMemberWithAnothersRecordIsRefused TestNodeAtAnothersAddressIsRefused TestReplacedKeyIsNotAccepted " +
 		"TestReplacedNodeCannotShowTheRecordOfItsSuccessor",
 	"C02": "TestContradictionThatNobodyWasSentIsRepeated TestUnsignedReportsCountUntilASettingEndsIt " +
-		"TestNobodyVouchesForTheDead TestMembersThatOthersReachAreAlive TestMemberThatSuspectsAllOthersIsReported " +
-		"TestUnsignedMessagesAboutThirdMembersAreDropped TestOneVoiceFailsNobody TestFilterSelectsMessagesForMemberlist " +
+		"TestMemberCannotAckForADeadMember TestMembersThatOthersReachAreAlive TestMemberThatSuspectsAllOthersIsReported " +
+		"TestUnsignedMessagesAboutThirdMembersAreDropped TestOneAccuserCannotFailAMember TestFilterSelectsMessagesForMemberlist " +
 		"TestDeadMemberIsFoundThoughAnotherAnswersForIt TestSuspectIsSentTheSuspicion " +
 		"TestSuspicionAsOfAnEarlierIncarnationIsAnswered TestRefusedConnectionsAloneFailNobody " +
 		"TestOnlyWhoIsProbedProvesThatItAnswers TestSuspicionFromBeforeARestartIsDropped " +
@@ -172,12 +172,12 @@ var defences = map[string]string{
 		"TestSuspectIsGivenUpWhenItsHostRefusesTwice",
 	"C03": "TestRestartedNodeReceivesItsHighestIncarnation TestIncarnationAboveTheLimitIsRejected " +
 		"TestEntryThatIsNotCredibleIsDropped TestSequenceFarAheadSilencesNobody TestSequenceIsAtMostAYearAhead " +
-		"TestNoLamportTimeMovesAClockToTheEndOfTimes TestKeptClocksOutOfBoundsArePutAsideAndNamed " +
+		"TestClientCannotMoveALamportClockFarAhead TestSavedClocksOutOfBoundsAreRenamedAndLogged " +
 		"TestUnsignedSuspicionsAreLimited TestWitnessedTimeIsCappedAtTheClockTolerance",
 	"C04": "TestMemberCannotMakeOthersRunAnything TestEveryFlippedBitOfAnEventIsRefused " +
 		"TestEveryTruncationAndExtensionOfAnEventIsRefused TestSignedBodiesOutsideTheProfileAreRefused " +
 		"TestSignedQueriesOutsideTheProfileAreRefused TestReplyVerifiesOnlyWithNodeKeyAndCluster " +
-		"TestQueryIDsOfTwoClientsNeverCollide TestMarkThatItsOriginDidNotSignIsRefused " +
+		"TestQueryIDsOfTwoClientsNeverCollide TestForgedOriginSignatureIsRefused " +
 		"TestMarkHoldsForItsEventOriginAndClusterOnly TestPayloadThatItsClientDidNotSignIsNotDelivered " +
 		"TestAnotherPayloadThanTheAnnouncedIsRefused TestEventNamesALongPayloadByItsDigest " +
 		"TestPayloadMustBeTheOneThatTheEventAnnounces",
@@ -185,16 +185,16 @@ var defences = map[string]string{
 		"TestEventIsAcceptedOnceAcrossRestarts TestEventForOneNodeIsDeliveredThereOnly " +
 		"TestClientCannotHandInWhatAnotherSigned TestKillAtAnyStepRunsNothingTwice " +
 		"TestIdempotentRunThatAStopCutShortIsRepeatedOnce TestKilledAgentsRunNoEventTwice " +
-		"TestGenuineQueryIsAnsweredOnceForEver TestAWithheldQueryIsWorthNothingAfterItsTime " +
+		"TestGenuineQueryIsAnsweredOnceForEver TestWithheldQueryIsRejectedAfterItExpires " +
 		"TestQueryIsValidUntilTimeoutPlusClockTolerance " +
 		"TestEventsMissedWhileDownAreDeliveredOnceAndToNoNewcomer TestEventsInABatchAreAcceptedOnceEach " +
-		"TestLargePayloadMissedWhileDownComesOnceFromWhoeverKeptIt TestEventIsForThoseThatItsFiltersFit " +
+		"TestMissedLargePayloadIsFetchedOnceFromAnyMember TestEventIsDeliveredOnlyWhereItsFiltersMatch " +
 		"TestEventTargetsOnlyNodesThatMatchItsFilters TestEmptiedJournalCountsAsLost TestStoredEventIsRemovedBeforeItsRun " +
 		"TestNoJournalBeginsInTheFuture TestEventThatTheJournalLostIsNotAcceptedAgain",
 	"C06": "TestWithheldEventIsNamedAndHoldsUpTheOthersBriefly TestEventThatNoDatagramBroughtIsRepaired " +
-		"TestPayloadThatDoesNotComeHoldsUpTheOthersBriefly TestPayloadThatNobodyGaveIsNamedWhenItsEventExpires " +
-		"TestEventsAreBroughtInASync TestNodeThatNoDatagramReachesHasWhatItMissedWhenItHasJoined " +
-		"TestLongAbsenceIsMadeUpByStreamsAlone TestVisitHasTheTimeThatTheDialLeaves " +
+		"TestPayloadThatDoesNotComeHoldsUpTheOthersBriefly TestUnavailablePayloadIsLoggedWhenItsEventExpires " +
+		"TestEventsAreBroughtInASync TestJoinDeliversMissedEventsWithoutUDP " +
+		"TestStreamsAloneRepairALongAbsence TestVisitHasTheTimeThatTheDialLeaves " +
 		"TestEventsFromBeforeAStartAreNotMissedHoweverLateTheNextComes TestEventsFromBeforeThisRunAreAwaitedOnce " +
 		"TestOnlyObtainableEventsAreAwaited TestFirstEventAfterARestartWaitsForNothingThatExpired " +
 		"TestEventsHoursApartWaitForNothingAndNoneIsMissed TestInflatedSummaryDoesNotReorderLaterEvents",
@@ -204,24 +204,24 @@ var defences = map[string]string{
 		"TestLoopbackOfAnotherHostIsNoEndpoint TestAReplyIsPassedOnOnceAndToItsOriginOnly " +
 		"TestMemberHasUsPassOnFewQuestions TestFewPacketsAreForwardedForOneMember",
 	"C09": "TestStatementsOfOthersThanKeepersAreIgnored TestOnlyAKeeperRotates " +
-		"TestRevocationsOutOfTheirLimitsAreRefused TestWhatARevokedKeeperSaidIsSaidAgain TestRevocationsAreBounded " +
-		"TestWhatCannotBeRevokedIsRefused TestEveryFlippedBitOfARevocationIsRefused " +
+		"TestRevocationsOutOfTheirLimitsAreRefused TestRevocationsOfARevokedKeeperAreSignedAgain TestRevocationsAreBounded " +
+		"TestInvalidRevocationOrdersAreRefused TestEveryFlippedBitOfARevocationIsRefused " +
 		"TestImpossibleRevocationIsRefused TestEveryFlippedBitOfAStatementIsRefused TestEveryProcedureHasARule " +
 		"TestEvictedKeeperBeginsNoEpoch",
 	"C10": "TestFloodingSenderLeavesRoomForOthers TestLeaveMessagesOfOneMemberAreForwardedOnceAMinute TestTagChangesAreLimited TestJournalIsBounded TestABurstOfEventsCostsOneSignatureCheckEach " +
 		"TestMemoryIsBoundedAndKeepsUsedKeys TestOriginThatLiesAboutSequencesHarmsOnlyItsOwn " +
-		"TestEventIsPassedOnUnderOneMarkOnly TestFloodOfTalliesIsAnsweredSoOftenAndNoMore TestStoreIsBounded " +
+		"TestEventIsForwardedUnderOneOriginSignatureOnly TestAnswersToSummariesAreRateLimited TestStoreIsBounded " +
 		"TestClientWaitsForGossipBeforeAnythingIsLost TestTallyThatNobodyHonestTellsIsRefused " +
 		"TestQueriesHaveBounds TestOpenQueriesAreBounded TestQueriesOfOneClientLeaveRoomForOthers " +
 		"TestUnreadAnswersAreBounded TestOneMemberHoldsFewReplySlots " +
 		"TestPendingQueriesAreLimited TestAFilterOutsideItsLimitsIsRefused " +
-		"TestNothingIsPulledForWhatIsNotToBeDelivered TestPayloadsAreBounded " +
-		"TestOneMemberHoldsFewPayloadSlots TestClientHearsThatLargeEventsComeTooFast TestReceiptsHaveBounds " +
+		"TestOnlyPayloadsOfDeliverableEventsArePulled TestPayloadsAreBounded " +
+		"TestOneMemberHoldsFewPayloadSlots TestLargeEventsThatArriveTooFastAreRefused TestReceiptsHaveBounds " +
 		"TestQueueOfLargePayloadsIsBounded TestLargePayloadsOfAStreamAreBounded TestBodiesHaveTheLimitOfTheirCall " +
 		"TestFewLargeRequestsAreHeldAtOnce TestFullBatchOfEventsIsDeliveredAtOnce TestWholeTallyHasItsOwnLimit " +
-		"TestRepairThatDoesNotParseEndsTheStream TestWhoSaysItHasMoreIsAskedAgainOnlyWhenItBroughtSomething " +
+		"TestRepairThatDoesNotParseEndsTheStream TestMemberIsAskedAgainOnlyIfItSentNewEvents " +
 		"TestFloodingMemberLosesOnlyItsOwnEvents TestFloodingMemberLeavesQueueRoomForOthers " +
-		"TestOneClientCannotUseAllQuerySlots TestClientWhosePayloadsNobodyGivesHoldsUpNoOther " +
+		"TestOneClientCannotUseAllQuerySlots TestUnavailablePayloadsOfOneClientDelayNoOtherClient " +
 		"TestClientThatFillsThePayloadsLeavesRoomForOthers TestFollowingEndsWhenTheEventExpires " +
 		"TestLimiterRemovesIdleClients TestAnExpressionThatWouldRunLongIsRefused " +
 		"TestExpressionsThatWouldRunLongAreRefusedByTheAgentToo TestMemberFilterTimesOut " +
@@ -249,15 +249,15 @@ var defences = map[string]string{
 		"TestUnwrittenRecordsStayQueued TestWitnessIsRateLimitedPerNode",
 	"C18": "TestOneFalseCoordinateDistortsEstimatesLittle TestOneAckMovesTheCoordinateByAtMostHalfItsRoundTrip TestInvalidCoordinatesAreRejected",
 	"C19": "TestRemovalNeedsItsClientAndAMember TestLiveMemberRefutesItsRemoval " +
-		"TestRemovalSaysNothingAboutALaterLife TestPrunedMemberIsForgottenEverywhereAndComesBack " +
+		"TestRemovalDoesNotApplyToALaterRun TestPrunedMemberIsForgottenEverywhereAndComesBack " +
 		"TestRemovalIsValidForRemovalLife TestRemovalOfAnEarlierRecordIsIgnored TestRemovalThatNobodySignedIsRefused",
-	"C20": "TestConflictingClaimsAreReported TestMemberThatIsCaughtIsNotBelievedAboutOthers " +
+	"C20": "TestConflictingClaimsAreReported TestReportsOfAQuarantinedMemberAreIgnored " +
 		"TestOnlyInvalidPacketsProveMisconduct TestFilterSelectsMessagesForMemberlist " +
 		"TestQuarantineDropsEntriesAboutThirdMembers TestStreamFromQuarantineIsOfItsMemberAlone " +
 		"TestNewIdentityIsNotInQuarantine TestProblemsOfTheClusterAreNamed " +
 		"TestQuarantineIsReportedOnce",
-	"C21": "TestNobodySaysForAnotherThatItHasAnEvent TestWhoLacksThePayloadHasNotTheEvent TestClientIsToldWhoHasItsEvent",
-	"C22": "TestWhoWasEvictedCannotShutOutOthers TestMemberThatGivesNoReasonIsNoted TestReplacedNodeKnowsByWhom " +
+	"C21": "TestMemberCannotSendAReceiptForAnother TestNodeWithoutThePayloadSendsNoReceipt TestFollowReportsTheNodesThatHaveAnEvent",
+	"C22": "TestEvictedKeeperCannotShutOutOtherNodes TestMemberThatGivesNoReasonIsNoted TestReplacedNodeNamesItsReplacement " +
 		"TestRevokedNodeIsToldWhyAndNothingElse TestRevokedNodeCannotHoldAPlace " +
 		"TestOnlyTheLocalNodeAdmitsItsRevokedRecord",
 	"C23": "TestNobodyElseLowersTheVersionOfAPeer TestBootNonceWithoutTheMarkIsOfVersion10",
@@ -302,20 +302,20 @@ var defences = map[string]string{
 	"L09": "TestNodeUnlocksOnlyWithItsOwnSecret TestKilledResealLeavesANodeThatOpens " +
 		"TestResealReencryptsAllSecretFiles TestSealOnlyLockerCanStillEncrypt TestForeignUnlockKeysAreRefused " +
 		"TestEveryFlippedByteOfASealedFileIsRefused TestEveryTruncationOfASealedFileIsRefused TestShortPassphrasesAndBadWorkFactorsAreRefused " +
-		"TestKeyringOfAnotherClusterIsRefusedThoughItOpens TestEveryKeptFileOfAnotherClusterIsRefusedByName",
+		"TestKeyringOfAnotherClusterIsRefusedThoughItOpens TestEveryStateFileOfAnotherClusterIsRefusedByName",
 	"L10": "TestMetricsContainNoNames TestMetricsAddressMustBeSpecific TestOnlyMetricsAndHealthAreServed " +
 		"TestConnectionsAreBounded TestOnlyStaleSocketIsReplaced",
 	"L11": "TestEventIsRefusedWhenTheJournalCannotBeWritten TestFailedSaveChangesNothing " +
 		"TestShortWriteLeavesNothingBehind TestFullDiskKeepsTheWholeOldVersion " +
-		"TestNodeWithAFullDiskFollowsWhenThereIsSpace TestKeeperWithAFullDiskBeginsNothing " +
+		"TestNodeWithAFullDiskFollowsWhenThereIsSpace TestKeeperWithAFullDiskStartsNoEpoch " +
 		"TestKeeperWhoseDiskFillsUpInARotationGoesOn TestMemberWithAFullDiskStaysAndFollows " +
 		"TestKeeperWithAFullDiskRefusesToRotate TestNothingRunsWhenItsStartCannotBeWritten " +
 		"TestPayloadThatCannotBeWrittenIsNotStored TestPayloadsOutliveARestart TestScratchOfAKilledAgentIsRemoved " +
-		"TestFullDiskKeepsTheOldFile TestWhatTheDiskDoesNotTakeCountsAndIsWrittenLater " +
+		"TestFullDiskKeepsTheOldFile TestUnwrittenStateAppliesAndIsWrittenLater " +
 		"TestJournalIsTriedAgainUntilTheDiskTakesIt TestAgentWithAFullStateDiskReportsItAndStaysAMember " +
 		"TestFileIsOnDiskBeforeItsNameAndThenItsFolder TestFailedDirectorySyncIsReported " +
 		"TestFailedFolderSyncIsAnError TestOldestLogFileIsRemovedOnlyAfterItsEventsAreSynced " +
-		"TestEventThatItsLogDidNotTakeMayBeFiredAgain",
+		"TestEventMayBeFiredAgainAfterALogError",
 	"L12": "TestOnlyARenewalOfThisNodeIsKept TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned " +
 		"TestRunnerAcceptsOnlyFreshSignedEventsForThisNodeOnce " +
 		"TestRunnerAcceptsOnlyFreshSignedQueriesForThisNodeOnce " +
@@ -355,7 +355,7 @@ var claimsOfSerf = map[string]string{
 	"settings decode, unknown ones are errors, files, addresses, merging": "TestEverySettingCanBeSetInAFile TestMistakesInAFileAreAllReportedWithTheirLines " +
 		"TestASettingsFileThatOthersCouldWriteIsRefused TestAddresses TestEveryProblemOfTheSettingsIsReportedAtOnce " +
 		"TestSettingsOnTopReplaceValuesAndAddToLists",
-	"join and retry-join that fail; the agent gives up": "TestJoinSaysWhyNobodyAnswered TestScripts",
+	"join and retry-join that fail; the agent gives up": "TestJoinFailsForInvalidOrSilentAddresses TestScripts",
 	"the addresses that others are told":                "TestOthersAreToldWhatTheyCanReach TestInvalidTargetsAreRefused TestTargetsAreResolvedOnEachCall",
 	"mDNS":                                              "TestNeighboursFindEachOther",
 	"tags persist, bad ones are refused":                "TestTagFlagsAreParsedAndAllMistakesReported TestTagsOfClientsOutliveRestartsAndReloads TestBadTagsAreRefused TestABadTagIsNamedOnce",
@@ -363,39 +363,39 @@ var claimsOfSerf = map[string]string{
 	"members filtered":                                  "TestMemberFiltersMatchTheWholeValue TestAnExpressionThatWouldRunLongIsRefused",
 	"monitor: backlog, then live; levels":               "TestReaderGetsSameLinesAsLog TestReaderLevelIsIndependentOfLogLevel TestMonitorIsBounded",
 	"streams, and a stream client that answers":         "TestStreamReceivesOnlyMatchingRecords TestOnlyAStreamForQueriesMayAnswerOne",
-	"query: acks, answers, filters, relay, each node once": "TestEveryNodeAnswersAQuery TestAQueryIsForThoseThatItsFiltersFit TestTheFirstAnswerCounts " +
+	"query: acks, answers, filters, relay, each node once": "TestEveryNodeAnswersAQuery TestQueryIsDeliveredOnlyWhereItsFiltersMatch TestTheFirstAnswerCounts " +
 		"TestTwoQueriesAtOnceDoNotMix TestThirtyNodesOverALossyNetwork",
 	"names that are reserved": "TestEventNames TestAQueryOutsideItsLimitsIsNotSigned",
-	"the timeout of a query by the size of the cluster; who is silent": "TestTheUsualTimeoutIsSerfs TestFiveSilentOfFiftyAreNamedAndHoldNobodyUp",
+	"the timeout of a query by the size of the cluster; who is silent": "TestDefaultQueryTimeoutMatchesSerf TestSilentNodesAreReportedAndDoNotBlockTheOthers",
 	"reachability, rtt": "TestReachabilityNeedsNothingButAcks TestMembersKnowTheirRoundTrips",
 	"member events coalesced": "TestMemberEventsAreGroupedByKind TestContinuousMemberEventsAreDeliveredInTime " +
 		"TestRepeatedMemberEventIsDroppedExceptUpdates",
-	"an eviction is missed by nobody who knows Serf's kinds": "TestEvictedNodeIsOutForGood TestEvictionOfAMemberThatFailedIsToldAsThatAlone " +
+	"an eviction is missed by nobody who knows Serf's kinds": "TestEvictedNodeIsOutForGood TestEvictionOfAFailedMemberReportsNoSecondFailure " +
 		"TestEvictionIsDeliveredInAdditionToSerfKinds",
 	"user events coalesced": "TestOnlyLatestEventOfANameIsDelivered TestCoalescedEventsThatDoNotStopAreDeliveredInTime " +
 		"TestCoalescingNeedsFlagAndEnoughLifetime",
 	"Lamport clocks: they advance, and survive a restart": "TestEventThatFollowsAnotherHasALaterTime TestMembersAndQueriesMoveTheirClocks " +
-		"TestNoLamportTimeMovesAClockToTheEndOfTimes TestKeptClocksOutOfBoundsArePutAsideAndNamed " +
+		"TestClientCannotMoveALamportClockFarAhead TestSavedClocksOutOfBoundsAreRenamedAndLogged " +
 		"TestLamportTimesOutOfBoundsAreNotSigned",
 	"user events: old ones, same tick, size": "TestGenuineEventRunsOnceForEver TestEventsInQuickSuccessionAllArrive " +
 		"TestEventsAtARateReachEverybodyOnceInOrder TestTheLargestEventFits " +
 		"TestEventCheckNamesTheViolatedLimit",
 	"no replay without being asked": "TestEventsMissedWhileDownAreDeliveredOnceAndToNoNewcomer TestNewcomerThatAsksForOldEventsGetsEachOnce " +
 		"TestRunnerAcceptsOldEventsOnlyWithReplay",
-	"statuses": "TestMemberIsSuspectBeforeItFails TestSuspectMemberThatIsThereIsAliveAgain " +
-		"TestMemberThatHasSignedThatItGoesIsLeavingUntilItHas",
+	"statuses": "TestMemberIsSuspectBeforeItFails TestWronglySuspectedMemberBecomesAliveAgain " +
+		"TestMemberIsLeavingUntilItHasLeft",
 	"leave, and return": "TestNodeThatLeavesIsNotCalledFailed TestNodeThatLeftComesBack TestNodeThatLeftMayComeBackAtOnce",
 	"words about a member that come early, late or again: a later one counts, an older one does not, a return undoes a leave": "TestHigherSequenceWinsUnderOneKey TestOlderRecordIsRefused TestLeaveIsBelievedWithTheLeaversRecord " +
 		"TestSameRecordIsReportedOnce TestForgottenRecordIsRejectedUntilARestart",
 	"a leave that is said again does not go round for ever": "TestRepeatedRemovalIsNotForwarded",
-	"a new name at a known address":                         "TestNewNameAtTheAddressOfAnotherIsAMemberBesideIt",
+	"a new name at a known address":                         "TestNewNameAtAnOldAddressIsASeparateMember",
 	"reap":                                                  "TestMembersThatAreGoneAreForgottenInTime",
 	"shutdown twice":                                        "TestNodeMayBeClosedTwice",
 	"force-leave and prune in each state": "TestFailedMemberIsMadeToLeaveEverywhere TestLiveMemberRefutesItsRemoval " +
 		"TestPrunedMemberIsForgottenEverywhereAndComesBack",
 	"snapshot: recovery, leave, rejoin": "TestNodesFindEachOtherAfterAPowerCut TestNodeThatLeftKeepsNoRecords " +
-		"TestNodeThatMayRejoinKeepsItsRecordsThroughALeave TestWhomANodeHasJoinedIsWrittenAtOnce " +
-		"TestKeptFileThatIsDamagedIsPutAsideAndSaidOnce TestDamagedJournalIsPutAsideAndReportedOnce",
+		"TestNodeThatMayRejoinKeepsItsRecordsThroughALeave TestRecordsAreSavedDirectlyAfterAJoin " +
+		"TestDamagedStateFileIsRenamedAndLoggedOnce TestDamagedJournalIsPutAsideAndReportedOnce",
 	"tags reach the others":         "TestNewTagsReachEveryMember",
 	"a slow consumer blocks nobody": "TestAStreamThatIsNotReadIsNotWaitedFor TestHangingHandlerDelaysNoOtherHandler",
 	"the keyring file: it is read, follows every step, and a bad one is refused": "TestKeyringComesBackFromItsFile TestDamagedFileFallsBackToItsPreviousVersion TestFileReadsAfterAKillAtAnyStep " +
@@ -405,7 +405,7 @@ var claimsOfSerf = map[string]string{
 	"what members tell each other when they meet": "TestEventsAreBroughtInASync TestRevocationsAreToldInASync",
 	"commands: exit codes, filters, JSON":         "TestScripts TestSerfCommandsPrintSerfsOutput",
 	"handlers and settings that people have":      "TestHandlersForSerfDoTheirWork TestSerfSettingsAreImported",
-	"a stranger at a join, on both sides; names, addresses and tags outside their limits": "TestMemberOfAnotherClusterIsNobody TestNamesAreRefusedAndNeverNormalised " +
+	"a stranger at a join, on both sides; names, addresses and tags outside their limits": "TestMemberOfAnotherClusterCannotJoin TestNamesAreRefusedAndNeverNormalised " +
 		"TestParsersRejectHostileNamesAndTags",
 	"more than a queue holds": "TestClientWaitsForGossipBeforeAnythingIsLost TestQueriesHaveBounds",
 	"bad coordinates":         "TestInvalidCoordinatesAreRejected TestOneFalseCoordinateDistortsEstimatesLittle",

@@ -84,8 +84,8 @@ var symptomsInVirtualTime = map[string]string{
 	// This fault needs a network partition at the right moment.
 	"the trust list has ended statements that this keeper signed without it": "TestKeeperNamesItsStatementsThatTheListHasEnded",
 	// These faults need a malicious member.
-	"member reports live members as failed":  "TestOneVoiceFailsNobody",
-	"member sent invalid authenticated data": "TestMemberThatIsCaughtIsNotBelievedAboutOthers",
+	"member reports live members as failed":  "TestOneAccuserCannotFailAMember",
+	"member sent invalid authenticated data": "TestReportsOfAQuarantinedMemberAreIgnored",
 }
 
 // symptomRows returns the first cell of each table row in troubleshooting.md.

@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-// backWithin is how soon a host is a member again that nobody helps.
-const backWithin = 5 * time.Second
+// rejoinDeadline is how soon a host is a member again that nobody helps.
+const rejoinDeadline = 5 * time.Second
 
-// wantBack checks that all are one cluster again in time.
-func (c *cluster) wantBack(hosts ...*host) {
+// wantRejoined checks that all are one cluster again in time.
+func (c *cluster) wantRejoined(hosts ...*host) {
 	c.t.Helper()
-	time.Sleep(backWithin)
-	c.wantOne(hosts...)
+	time.Sleep(rejoinDeadline)
+	c.wantConverged(hosts...)
 }
 
 // The best known complaint about rotated keys: who was away is locked out.
 func TestHostThatWasAwayForTenRotationsComesBack(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		d.crash()
 		time.Sleep(time.Minute)
 		for range 10 {
@@ -28,7 +28,7 @@ func TestHostThatWasAwayForTenRotationsComesBack(t *testing.T) {
 			time.Sleep(6 * time.Minute)
 		}
 		d.start()
-		c.wantBack(a, b, d)
+		c.wantRejoined(a, b, d)
 	})
 }
 
@@ -37,7 +37,7 @@ func TestHostThatIsRestoredFromAnOldImageComesBack(t *testing.T) {
 	long(t)
 	for _, running := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, c *cluster) {
-			a, b, d := c.three()
+			a, b, d := c.startThree()
 			time.Sleep(5 * time.Second)
 			image := t.TempDir()
 			if !running { // then the last it wrote is in it
@@ -57,7 +57,7 @@ func TestHostThatIsRestoredFromAnOldImageComesBack(t *testing.T) {
 			}
 			copyFolder(t, image, d.state)
 			d.start()
-			c.wantBack(a, b, d)
+			c.wantRejoined(a, b, d)
 		})
 	}
 }
@@ -66,7 +66,7 @@ func TestHostThatIsRestoredFromAnOldImageComesBack(t *testing.T) {
 func TestHostThatWasCutOffForTenRotationsComesBack(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		for _, other := range []*host{a, b} {
 			c.net.Block(d.addr.Addr(), other.addr.Addr())
 			c.net.Block(other.addr.Addr(), d.addr.Addr())
@@ -79,7 +79,7 @@ func TestHostThatWasCutOffForTenRotationsComesBack(t *testing.T) {
 			c.net.Unblock(d.addr.Addr(), other.addr.Addr())
 			c.net.Unblock(other.addr.Addr(), d.addr.Addr())
 		}
-		c.wantBack(a, b, d)
+		c.wantRejoined(a, b, d)
 	})
 }
 

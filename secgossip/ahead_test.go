@@ -11,11 +11,11 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// timeServer gives hosts one clock, which can be set wrong for all of them at once.
-func timeServer(hosts ...*host) (ahead func(time.Duration)) {
+// shareSkewedClock gives hosts one clock, which can be set wrong for all of them at once.
+func shareSkewedClock(hosts ...*host) (ahead func(time.Duration)) {
 	var clocks []*atomic.Int64
 	for _, h := range hosts {
-		clock, _ := h.wrong()
+		clock, _ := h.skewClock()
 		clocks = append(clocks, clock)
 	}
 	return func(d time.Duration) {
@@ -27,12 +27,12 @@ func timeServer(hosts ...*host) (ahead func(time.Duration)) {
 
 // All clocks are ahead for two hours, in which epochs are made. When they are right again, rotations go on,
 // an evicted node is left behind, and a newcomer gets the epoch in use.
-func TestEpochsGoOnAfterAllClocksWereAhead(t *testing.T) {
+func TestRotationsContinueAfterAllClocksWereAhead(t *testing.T) {
 	long(t)
 	for _, wrong := range []time.Duration{time.Hour, 48 * time.Hour} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b, d, x := c.host("a"), c.host("b"), c.host("d"), c.host("x")
-			ahead := timeServer(a, b, d, x)
+			ahead := shareSkewedClock(a, b, d, x)
 			a.start()
 			for _, h := range []*host{b, d, x} {
 				h.start().join(a)
@@ -53,7 +53,7 @@ func TestEpochsGoOnAfterAllClocksWereAhead(t *testing.T) {
 			}
 			late := c.host("late").start().join(b)
 			time.Sleep(time.Minute)
-			if got := primaries(a, b, d, late); len(got) != 1 || strings.HasSuffix(got[0], before) {
+			if got := primaryEpochs(a, b, d, late); len(got) != 1 || strings.HasSuffix(got[0], before) {
 				t.Errorf("%v ahead: they seal with %q, want one epoch that x, which has %s, does not", wrong, got, before)
 			}
 		})
@@ -65,7 +65,7 @@ func TestSecondNodeGetsAnEpochAfterTheClockOfTheFirstWasAhead(t *testing.T) {
 	for _, wrong := range []time.Duration{2 * time.Hour, 48 * time.Hour} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b := c.host("a"), c.host("b")
-			ahead := timeServer(a)
+			ahead := shareSkewedClock(a)
 			a.start()
 			ahead(wrong)
 			time.Sleep(time.Minute)
@@ -73,7 +73,7 @@ func TestSecondNodeGetsAnEpochAfterTheClockOfTheFirstWasAhead(t *testing.T) {
 			time.Sleep(time.Minute)
 			b.start().join(a)
 			time.Sleep(time.Minute)
-			c.wantOne(a, b)
+			c.wantConverged(a, b)
 		})
 	}
 }
@@ -83,7 +83,7 @@ func TestSecondNodeGetsAnEpochAfterTheClockOfTheFirstWasAhead(t *testing.T) {
 func TestKeeperReplacesTheEpochsThatItMadeWhileItsClockWasAhead(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, k := c.host("a"), c.host("b", pki.RoleKeeper), c.host("k", pki.RoleKeeper)
-		ahead := timeServer(k)
+		ahead := shareSkewedClock(k)
 		a.start()
 		b.start().join(a)
 		k.start().join(a)
@@ -96,7 +96,7 @@ func TestKeeperReplacesTheEpochsThatItMadeWhileItsClockWasAhead(t *testing.T) {
 		c.rotate(a)
 		ahead(0)
 		time.Sleep(30 * time.Second)
-		c.wantOne(a, b, k)
+		c.wantConverged(a, b, k)
 	})
 }
 
@@ -106,7 +106,7 @@ func TestLoneKeeperWhoseClockIsBehindReplacesNoEpoch(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a")
 		time.Sleep(time.Hour)
-		ahead := timeServer(a)
+		ahead := shareSkewedClock(a)
 		a.start()
 		c.rotate(a)
 		a.stop()
@@ -124,7 +124,7 @@ func TestLoneKeeperWhoseClockIsBehindReplacesNoEpoch(t *testing.T) {
 func TestEpochFollowsARevocationFromWhenClocksWereAhead(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k, x := c.host("a"), c.host("k", pki.RoleKeeper), c.host("x")
-		ahead := timeServer(a, k, x)
+		ahead := shareSkewedClock(a, k, x)
 		a.start()
 		for _, h := range []*host{k, x} {
 			h.start().join(a)
@@ -147,7 +147,7 @@ func TestEpochFollowsARevocationFromWhenClocksWereAhead(t *testing.T) {
 func TestBanFromWhenClocksWereAheadHoldsAndCanBeLifted(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, x := c.host("a"), c.host("b"), c.host("x")
-		ahead := timeServer(a, x)
+		ahead := shareSkewedClock(a, x)
 		a.start()
 		x.start().join(a)
 		c.settle()
@@ -157,14 +157,14 @@ func TestBanFromWhenClocksWereAheadHoldsAndCanBeLifted(t *testing.T) {
 		ahead(0)
 		time.Sleep(time.Minute)
 		b.start().join(a)
-		x.refusedAt("by a newcomer", b)
+		x.wantRefusedAt("by a newcomer", b)
 		x.stop()
 		a.revoke(VerbUnban, "x")
-		x.forget()
+		x.resetState()
 		c.issue(x, "x")
 		x.start().join(b)
 		c.settle()
-		c.wantOne(a, b, x)
+		c.wantConverged(a, b, x)
 	})
 }
 
@@ -173,7 +173,7 @@ func TestBanFromWhenClocksWereAheadHoldsAndCanBeLifted(t *testing.T) {
 func TestEvictionFromWhenClocksWereAheadCanBeLifted(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, x := c.host("a"), c.host("x")
-		ahead := timeServer(a, x)
+		ahead := shareSkewedClock(a, x)
 		a.start()
 		x.start().join(a)
 		c.settle()
@@ -183,16 +183,16 @@ func TestEvictionFromWhenClocksWereAheadCanBeLifted(t *testing.T) {
 		ahead(0)
 		time.Sleep(time.Minute)
 		x.stop()
-		x.forget()
+		x.resetState()
 		c.issue(x, "x")
-		x.start().refusedAt("issued again", a)
+		x.start().wantRefusedAt("issued again", a)
 		x.stop()
 		a.revoke(VerbUnban, "x")
-		x.forget()
+		x.resetState()
 		c.issue(x, "x")
 		x.start().join(a)
 		c.settle()
-		c.wantOne(a, x)
+		c.wantConverged(a, x)
 	})
 }
 
@@ -218,6 +218,6 @@ func TestRootReplacesARevocationThatIsDatedAhead(t *testing.T) {
 		if _, err := a.node.TakeRevocations(t.Context(), signed); err != nil {
 			t.Error(err)
 		}
-		k.refused("evicted by the root", a)
+		k.wantRefused("evicted by the root", a)
 	})
 }

@@ -24,28 +24,28 @@ func (c *client) fireLarge(at *host, name string, payload []byte, nodes ...strin
 	return err
 }
 
-// sums names events with the beginning of the SHA-256 of long payloads.
-func (r *recorder) sums() []string {
+// eventDigests names events with the beginning of the SHA-256 of long payloads.
+func (r *recorder) eventDigests() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var out []string
 	for _, e := range r.events {
-		out = append(out, sumOf(e.Name, e.Payload))
+		out = append(out, eventDigest(e.Name, e.Payload))
 	}
 	return out
 }
 
-func sumOf(name string, payload []byte) string {
+func eventDigest(name string, payload []byte) string {
 	if len(payload) <= rpcauth.MaxEventPayload {
 		return name + ":" + string(payload)
 	}
 	return fmt.Sprintf("%s:%d:%.4x", name, len(payload), sha256.Sum256(payload))
 }
 
-func wantSums(t *testing.T, want []string, hosts ...*host) {
+func wantEventDigests(t *testing.T, want []string, hosts ...*host) {
 	t.Helper()
 	for _, h := range hosts {
-		if got := h.seen.sums(); !slices.Equal(got, want) {
+		if got := h.seen.eventDigests(); !slices.Equal(got, want) {
 			t.Errorf("%s got %q, want %q", h.name, got, want)
 		}
 	}
@@ -53,7 +53,7 @@ func wantSums(t *testing.T, want []string, hosts ...*host) {
 
 func TestLargePayloadReachesEveryNodeOnceAndInOrder(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
 		large := bytes.Repeat([]byte("payload."), wire.MaxLargePayload/8)
 		if err := client.fire(a, "before", "1"); err != nil {
@@ -69,11 +69,11 @@ func TestLargePayloadReachesEveryNodeOnceAndInOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(20 * time.Second)
-		want := []string{"before:1", sumOf("deploy", large), "after:2"}
-		wantSums(t, want, a, b)
-		got := d.seen.sums()
-		if i := slices.Index(got, sumOf("small", large[:513])); i < 0 || !slices.Equal(slices.Delete(got, i, i+1), want) {
-			t.Errorf("d got %q, want %q and another", d.seen.sums(), want)
+		want := []string{"before:1", eventDigest("deploy", large), "after:2"}
+		wantEventDigests(t, want, a, b)
+		got := d.seen.eventDigests()
+		if i := slices.Index(got, eventDigest("small", large[:513])); i < 0 || !slices.Equal(slices.Delete(got, i, i+1), want) {
+			t.Errorf("d got %q, want %q and another", d.seen.eventDigests(), want)
 		}
 		if n := a.node.events.Counters()["payloads_pulled"]; n != 0 {
 			t.Errorf("a pulled %d payloads that are not for it", n)
@@ -91,27 +91,27 @@ func TestLargePayloadReachesTwelveNodesThroughLoss(t *testing.T) {
 			c.host(fmt.Sprintf("n%d", i)).start().join(first)
 		}
 		time.Sleep(30 * time.Second)
-		large := aPayload(1, 100_000)
+		large := testPayload(1, 100_000)
 		if err := c.client("memo", "event:*").fireLarge(first, "deploy", large); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(20 * time.Second)
 		for _, h := range c.hosts {
-			wantSums(t, []string{sumOf("deploy", large)}, h)
+			wantEventDigests(t, []string{eventDigest("deploy", large)}, h)
 		}
 	})
 }
 
 // The origin is gone meanwhile: whoever has the payload gives it, also after its own
 // restart.
-func TestLargePayloadMissedWhileDownComesOnceFromWhoeverKeptIt(t *testing.T) {
+func TestMissedLargePayloadIsFetchedOnceFromAnyMember(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		e := c.host("e").start().join(a)
 		c.settle()
 		b.crash()
-		large := aPayload(1, 300_000)
+		large := testPayload(1, 300_000)
 		if err := c.client("memo", "event:*").fireLarge(a, "deploy", large); err != nil {
 			t.Fatal(err)
 		}
@@ -134,7 +134,7 @@ func TestLargePayloadMissedWhileDownComesOnceFromWhoeverKeptIt(t *testing.T) {
 		b.crash()
 		b.start().join(d)
 		time.Sleep(20 * time.Second)
-		wantSums(t, []string{sumOf("deploy", large)}, b, d, e)
+		wantEventDigests(t, []string{eventDigest("deploy", large)}, b, d, e)
 	})
 }
 
@@ -142,39 +142,39 @@ func TestLargePayloadMissedWhileDownComesOnceFromWhoeverKeptIt(t *testing.T) {
 // is delivered when it comes after all.
 func TestPayloadThatDoesNotComeHoldsUpTheOthersBriefly(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		client := c.client("memo", "event:*")
-		large := aPayload(1, 1000)
+		large := testPayload(1, 1000)
 		a.spread(client.sign("one", "1"))
 		a.spread(client.sign("large", string(large)))
 		a.spread(client.sign("two", "2"))
 		time.Sleep(events.PayloadOrderWait - 2*time.Second)
-		wantSums(t, []string{"one:1"}, b)
+		wantEventDigests(t, []string{"one:1"}, b)
 		time.Sleep(4 * time.Second)
-		wantSums(t, []string{"one:1", "two:2"}, b)
+		wantEventDigests(t, []string{"one:1", "two:2"}, b)
 		a.spread(client.sign("three", "3"))
 		time.Sleep(time.Second) // they wait no more
-		wantSums(t, []string{"one:1", "two:2", "three:3"}, b)
-		a.keeps(large, large)
+		wantEventDigests(t, []string{"one:1", "two:2", "three:3"}, b)
+		a.storePayload(large, large)
 		time.Sleep(2 * events.PullRetryMax)
-		wantSums(t, []string{"one:1", "two:2", "three:3", sumOf("large", large)}, b)
+		wantEventDigests(t, []string{"one:1", "two:2", "three:3", eventDigest("large", large)}, b)
 	})
 }
 
 // Threat C04: a member gives another payload than its client has signed.
 func TestPayloadThatItsClientDidNotSignIsNotDelivered(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
-		large := aPayload(1, 1000)
+		a, b, d := c.startThree()
+		large := testPayload(1, 1000)
 		a.settings = func(config *Config) { config.StateDir = "" } // from disk it would not give them
-		for _, lie := range [][]byte{aPayload(2, 1000), large[:999], append(bytes.Clone(large), 0)} {
+		for _, lie := range [][]byte{testPayload(2, 1000), large[:999], append(bytes.Clone(large), 0)} {
 			a.stop()
 			a.start().join(b)
-			a.keeps(lie, large)
+			a.storePayload(lie, large)
 			a.spread(c.client("memo", "event:*").sign("deploy", string(large)))
 			time.Sleep(10 * time.Second)
 		}
-		wantSums(t, nil, b, d)
+		wantEventDigests(t, nil, b, d)
 		if b.node.events.Payload(sha256.Sum256(large)) != nil {
 			t.Error("b keeps what nobody signed")
 		}
@@ -183,25 +183,25 @@ func TestPayloadThatItsClientDidNotSignIsNotDelivered(t *testing.T) {
 
 // Threat C10: nothing is pulled for what is not authentic, was seen before or is for
 // others, and no more is wanted at once than there is room for.
-func TestNothingIsPulledForWhatIsNotToBeDelivered(t *testing.T) {
+func TestOnlyPayloadsOfDeliverableEventsArePulled(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		c.host("e").start().join(a)
 		c.settle()
 		client := c.client("memo", "event:mem*")
-		large := string(aPayload(1, 1000))
+		large := string(testPayload(1, 1000))
 		altered := client.sign("memo", large)
 		altered[len(altered)-80] ^= 1
 		for _, raw := range [][]byte{altered, client.sign("deploy", large), client.sign("memo", large, "a")} {
-			b.takes(a.mark(1, raw))
-			if b.pulling() {
+			b.injectEvent(a.signAsOrigin(1, raw))
+			if b.hasPendingPull() {
 				t.Error("it is to be pulled")
 			}
 		}
 		refused := 0
 		for i := range uint32(events.MaxPulls + 10) {
-			if !b.takes(a.mark(10+i, client.sign("memo", string(aPayload(int(i), 600))))) {
+			if !b.injectEvent(a.signAsOrigin(10+i, client.sign("memo", string(testPayload(int(i), 600))))) {
 				refused++
 			}
 		}
@@ -225,7 +225,7 @@ func TestNothingIsPulledForWhatIsNotToBeDelivered(t *testing.T) {
 	})
 }
 
-func TestPayloadThatNobodyGaveIsNamedWhenItsEventExpires(t *testing.T) {
+func TestUnavailablePayloadIsLoggedWhenItsEventExpires(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		log := new(logBuffer)
@@ -233,7 +233,7 @@ func TestPayloadThatNobodyGaveIsNamedWhenItsEventExpires(t *testing.T) {
 		b.settings = func(config *Config) { config.Logger = slog.New(slog.NewTextHandler(log, nil)) }
 		a.start()
 		b.start().join(a)
-		a.spread(c.client("memo", "event:*").sign("deploy", string(aPayload(1, 1000))))
+		a.spread(c.client("memo", "event:*").sign("deploy", string(testPayload(1, 1000))))
 		time.Sleep(rpcauth.DefaultEventLife + time.Minute)
 		if got := lines(log, "event expired before its payload arrived", "event=deploy", "node=a"); len(got) != 1 || b.node.events.Counters()["payloads_missing"] != 1 {
 			t.Errorf("b said so %d times, want once", len(got))
@@ -246,11 +246,11 @@ func TestPayloadThatNobodyGaveIsNamedWhenItsEventExpires(t *testing.T) {
 
 func TestPayloadMustBeTheOneThatTheEventAnnounces(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		client := c.client("memo", "event:*")
-		large := aPayload(1, 1000)
+		large := testPayload(1, 1000)
 		raw := client.sign("deploy", string(large))
-		for what, payload := range map[string][]byte{"none": nil, "another": aPayload(2, 1000), "less": large[:999]} {
+		for what, payload := range map[string][]byte{"none": nil, "another": testPayload(2, 1000), "less": large[:999]} {
 			if _, err := a.node.FireLarge(raw, payload, client.public()); !errors.Is(err, ErrPayload) {
 				t.Errorf("%s: got %v, want ErrPayload", what, err)
 			}
@@ -275,7 +275,7 @@ func TestPayloadMustBeTheOneThatTheEventAnnounces(t *testing.T) {
 	})
 }
 
-func TestClientHearsThatLargeEventsComeTooFast(t *testing.T) {
+func TestLargeEventsThatArriveTooFastAreRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
 		const most = 16
@@ -286,31 +286,31 @@ func TestClientHearsThatLargeEventsComeTooFast(t *testing.T) {
 		var want []string
 		for _, by := range []*client{memo, other} {
 			for i := 0; i <= most; i++ {
-				payload := aPayload(len(want), 600)
+				payload := testPayload(len(want), 600)
 				err := by.fireLarge(a, "deploy", payload)
 				if errors.Is(err, ErrBusy) {
 					break
 				} else if err != nil {
 					t.Fatalf("event %d: %v", len(want), err)
 				}
-				want = append(want, sumOf("deploy", payload))
+				want = append(want, eventDigest("deploy", payload))
 			}
 		}
 		if len(want) != most {
 			t.Errorf("%d were taken of two clients, want %d", len(want), most)
 		}
 		time.Sleep(events.PayloadAge)
-		if err := memo.fireLarge(a, "deploy", aPayload(1000, 600)); err != nil {
+		if err := memo.fireLarge(a, "deploy", testPayload(1000, 600)); err != nil {
 			t.Errorf("after a minute: %v", err)
 		}
 		time.Sleep(10 * time.Second)
-		wantSums(t, append(want, sumOf("deploy", aPayload(1000, 600))), a, b)
+		wantEventDigests(t, append(want, eventDigest("deploy", testPayload(1000, 600))), a, b)
 	})
 }
 
 // Every node looks at its own tags, as they are when the event comes. The others pass it
 // on and know it again.
-func TestEventIsForThoseThatItsFiltersFit(t *testing.T) {
+func TestEventIsDeliveredOnlyWhereItsFiltersMatch(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
 		a.start("role", "db")
@@ -332,7 +332,7 @@ func TestEventIsForThoseThatItsFiltersFit(t *testing.T) {
 			}
 		}
 		web := rpcauth.TagFilter{Tag: "role", Expr: "web"}
-		large := aPayload(1, 700)
+		large := testPayload(1, 700)
 		fire("one", []byte("1"), web)
 		fire("two", large, web)
 		fire("three", []byte("3"), rpcauth.TagFilter{Tag: "role", Expr: "web.*"}, rpcauth.TagFilter{Tag: "zone", Expr: ""})
@@ -340,8 +340,8 @@ func TestEventIsForThoseThatItsFiltersFit(t *testing.T) {
 			t.Fatal(err)
 		}
 		fire("four", large, web)
-		wantSums(t, nil, a)
-		wantSums(t, []string{"one:1", sumOf("two", large), "three:3", sumOf("four", large)}, b)
-		wantSums(t, []string{"three:3", sumOf("four", large)}, d)
+		wantEventDigests(t, nil, a)
+		wantEventDigests(t, []string{"one:1", eventDigest("two", large), "three:3", eventDigest("four", large)}, b)
+		wantEventDigests(t, []string{"three:3", eventDigest("four", large)}, d)
 	})
 }

@@ -11,7 +11,7 @@ import (
 func TestBurstOfQueriesReachesEverybody(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		all, somebody := c.crowd(30), c.client("memo", "query:*")
+		all, somebody := c.startHosts(30), c.client("memo", "query:*")
 		const burst = 20
 		for i := range burst {
 			if _, err := all[0].node.Ask(somebody.signQuery(all[0], fmt.Sprintf("load%02d", i), nil), somebody.public()); err != nil {
@@ -20,7 +20,7 @@ func TestBurstOfQueriesReachesEverybody(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		for _, h := range all {
-			if got := len(h.seen.asked()); got != burst {
+			if got := len(h.seen.receivedQueries()); got != burst {
 				t.Errorf("%s got %d queries, want %d", h.name, got, burst)
 			}
 		}

@@ -17,8 +17,8 @@ func TestNodeReturnsAfterItsClockJumped(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, d := c.host("a"), c.host("d")
 		has := addresses(d.addr.Addr().String())
-		d.on("0.0.0.0:7946", has)
-		ahead, _ := d.wrong()
+		d.bindWithAddresses("0.0.0.0:7946", has)
+		ahead, _ := d.skewClock()
 		a.start()
 		d.start().join(a)
 		c.settle()
@@ -31,7 +31,7 @@ func TestNodeReturnsAfterItsClockJumped(t *testing.T) {
 		if rotation := c.rotate(a); len(rotation.Missing) > 0 {
 			t.Errorf("with the clock right again %q did not follow a rotation", rotation.Missing)
 		}
-		a.wantOnce(t, "a alive, d alive")
+		a.wantStatuses(t, "a alive, d alive")
 		if told := a.node.roster.Get("d").Record.Endpoints; !slices.Contains(told, netip.AddrPortFrom(second, 7946)) {
 			t.Errorf("a was told that d is at %v, want %v too", told, second)
 		}
@@ -40,12 +40,12 @@ func TestNodeReturnsAfterItsClockJumped(t *testing.T) {
 
 // The clock of a host was ahead, and is set back. When its agent starts again, it signs records that
 // are earlier than those of before: there is no second host all the same.
-func TestHostWhoseClockWasSetBackIsNoCopy(t *testing.T) {
+func TestHostWhoseClockWasSetBackIsNotReportedAsCopied(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		all := c.crowd(5)
+		all := c.startHosts(5)
 		d := c.host("d")
-		ahead, _ := d.wrong()
+		ahead, _ := d.skewClock()
 		for _, wrong := range []time.Duration{0, time.Hour, 0, 0} {
 			d.start().join(all[1])
 			ahead.Store(int64(wrong))
@@ -66,17 +66,17 @@ func TestHostWhoseClockWasSetBackIsNoCopy(t *testing.T) {
 }
 
 // While the clock of a host is ahead, its events seem to have expired. It still has them for others afterwards.
-func TestHostWhoseClockWasAheadHasTheEventsOfBefore(t *testing.T) {
+func TestEventsSurviveAClockThatWasBrieflyAhead(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
-		ahead, _ := a.wrong()
+		ahead, _ := a.skewClock()
 		a.start()
 		b.start().join(a)
 		c.settle()
 		b.crash()
 		time.Sleep(30 * time.Second)
 		deployer := c.client("deployer", "event:*")
-		payload := aPayload(1, 2000)
+		payload := testPayload(1, 2000)
 		if err := deployer.fireLarge(a, "deploy", payload); err != nil {
 			t.Fatal(err)
 		}
@@ -109,7 +109,7 @@ func TestHostWhoseClockWasAheadAtItsStartForgetsNobody(t *testing.T) {
 			_ = h.node.LeaveToReturn()
 			h.stop()
 		}
-		ahead, _ := a.wrong()
+		ahead, _ := a.skewClock()
 		ahead.Store(int64(100 * 24 * time.Hour))
 		a.start()
 		time.Sleep(30 * time.Second)
@@ -122,7 +122,7 @@ func TestHostWhoseClockWasAheadAtItsStartForgetsNobody(t *testing.T) {
 		}
 		time.Sleep(3 * time.Minute)
 		for _, h := range []*host{a, b, d} {
-			h.wantOnce(t, "a alive, b alive, d alive")
+			h.wantStatuses(t, "a alive, b alive, d alive")
 		}
 	})
 }

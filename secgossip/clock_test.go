@@ -14,15 +14,15 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 )
 
-// wrong gives a host a clock that can be set wrong, and a log.
-func (h *host) wrong() (ahead *atomic.Int64, log *logBuffer) {
+// skewClock gives a host a clock that can be set wrong, and a log.
+func (h *host) skewClock() (ahead *atomic.Int64, log *logBuffer) {
 	ahead, log = new(atomic.Int64), new(logBuffer)
 	before := h.settings
 	h.settings = func(c *Config) {
 		if before != nil {
 			before(c)
 		}
-		c.now = func() time.Time { return nowByWrongClock(time.Duration(ahead.Load())) }
+		c.now = func() time.Time { return skewedNow(time.Duration(ahead.Load())) }
 		c.Logger = slog.New(slog.NewTextHandler(log, nil))
 	}
 	return ahead, log
@@ -36,10 +36,10 @@ func TestKeeperWithAWrongClockFollowsAndDoesNotAct(t *testing.T) {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b, d := c.host("a"), c.host("b", pki.RoleKeeper), c.host("d")
 			for _, h := range []*host{a, b, d} {
-				h.rotating(3 * time.Hour)
+				h.setRotateEvery(3 * time.Hour)
 			}
-			ahead, log := a.wrong()
-			_, logD := d.wrong()
+			ahead, log := a.skewClock()
+			_, logD := d.skewClock()
 			time.Sleep(3*time.Hour - 5*time.Minute) // certificates of now would not be valid an hour ago
 			a.start()
 			b.start().join(a)
@@ -60,11 +60,11 @@ func TestKeeperWithAWrongClockFollowsAndDoesNotAct(t *testing.T) {
 				t.Errorf("info says offset %s, want %v", got, -off)
 			}
 			time.Sleep(5 * time.Minute)
-			if got := primaries(a, b, d); len(got) != 1 || !strings.HasPrefix(got[0], "2 ") {
+			if got := primaryEpochs(a, b, d); len(got) != 1 || !strings.HasPrefix(got[0], "2 ") {
 				t.Errorf("%v off: they seal with %q, want epoch 2", off, got)
 			}
 			c.rotate(b)
-			if got := primaries(a, b, d); len(got) != 1 || !strings.HasPrefix(got[0], "3 ") {
+			if got := primaryEpochs(a, b, d); len(got) != 1 || !strings.HasPrefix(got[0], "3 ") {
 				t.Errorf("%v off: rotated by hand on b they seal with %q, want epoch 3", off, got)
 			}
 			if got := d.statuses(); got != "a alive, b alive, d alive" {
@@ -82,7 +82,7 @@ func TestKeeperWithAWrongClockFollowsAndDoesNotAct(t *testing.T) {
 			if got := a.node.ActingKeeper() + d.node.ActingKeeper(); got != "aa" {
 				t.Errorf("when a's clock is right a and d take %q to act, want a", got)
 			}
-			c.wantOne(a, b, d)
+			c.wantConverged(a, b, d)
 			for what, want := range map[string]int{"the clock of this host is wrong": 1, "the clock is right again": 1} {
 				if got := len(lines(log, what)); got != want {
 					t.Errorf("a logs %q %d times, want %d", what, got, want)
@@ -103,8 +103,8 @@ func TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight(t *testing.T) {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b, d := c.host("a"), c.host("b"), c.host("d")
 			time.Sleep(2 * time.Hour)
-			ahead, log := d.wrong()
-			_, logB := b.wrong()
+			ahead, log := d.skewClock()
+			_, logB := b.skewClock()
 			a.start()
 			b.start().join(a)
 			d.start().join(a)
@@ -131,7 +131,7 @@ func TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight(t *testing.T) {
 			b.awaitProblems("then", time.Second, "no answer from d")
 			ahead.Store(0)
 			time.Sleep(rejoin.Interval + time.Second)
-			c.wantOne(a, b, d)
+			c.wantConverged(a, b, d)
 		})
 	}
 }
@@ -140,7 +140,7 @@ func TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight(t *testing.T) {
 func TestEventRunsOnceThoughTheClockWasAheadAtARestart(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
-		ahead, _ := b.wrong()
+		ahead, _ := b.skewClock()
 		a.start()
 		b.start().join(a)
 		c.settle()
@@ -169,7 +169,7 @@ func TestEventRunsOnceThoughTheClockWasAheadAtARestart(t *testing.T) {
 func TestEventsRunOnceTheClockIsNoLongerAhead(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
-		ahead, _ := b.wrong()
+		ahead, _ := b.skewClock()
 		a.start()
 		b.start().join(a)
 		c.settle()
@@ -196,7 +196,7 @@ func TestEventsRunOnceTheClockIsNoLongerAhead(t *testing.T) {
 func TestNodeTakesEventsThoughTheClockWasAheadAtItsFirstStart(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a")
-		ahead, _ := a.wrong()
+		ahead, _ := a.skewClock()
 		ahead.Store(int64(2 * time.Hour))
 		a.start()
 		time.Sleep(30 * time.Second)
@@ -215,11 +215,11 @@ func TestNoKeeperActsByItselfWhileTwoClocksDiffer(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b", pki.RoleKeeper)
 		var logs []*logBuffer
-		a.rotating(3 * time.Hour)
-		b.rotating(3 * time.Hour)
-		_, log := a.wrong()
+		a.setRotateEvery(3 * time.Hour)
+		b.setRotateEvery(3 * time.Hour)
+		_, log := a.skewClock()
 		logs = append(logs, log)
-		ahead, log := b.wrong()
+		ahead, log := b.skewClock()
 		logs = append(logs, log)
 		time.Sleep(3*time.Hour - 5*time.Minute)
 		a.start()
@@ -247,7 +247,7 @@ func TestNoKeeperActsByItselfWhileTwoClocksDiffer(t *testing.T) {
 // What /metrics shows of a rotation, and of a member that is gone.
 func TestFiguresFollowTheCluster(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, _, d := c.three()
+		a, _, d := c.startThree()
 		time.Sleep(time.Minute)
 		if f := a.node.Figures(); f.Members[StatusAlive] != 3 || f.Epoch != 1 || f.Rotations != 0 || f.Keepers != 1 || f.Behind != 0 || f.Sealed == 0 {
 			t.Errorf("of three nodes: %+v", f)

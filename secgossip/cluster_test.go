@@ -11,7 +11,7 @@ import (
 
 func TestThreeNodesFindEachOther(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		for _, h := range []*host{a, b, d} {
 			if got, want := h.statuses(), "a alive, b alive, d alive"; got != want {
 				t.Errorf("%s sees %q, want %q", h.name, got, want)
@@ -36,7 +36,7 @@ func TestTagsReachTheOthers(t *testing.T) {
 
 func TestCrashedNodeIsDeclaredFailed(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		d.crash()
 		time.Sleep(time.Minute)
 		for _, h := range []*host{a, b} {
@@ -52,7 +52,7 @@ func TestCrashedNodeIsDeclaredFailed(t *testing.T) {
 
 func TestNodeThatLeavesIsNotCalledFailed(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		if err := d.node.Leave(); err != nil {
 			t.Fatal(err)
 		}
@@ -72,7 +72,7 @@ func TestNodeThatLeavesIsNotCalledFailed(t *testing.T) {
 
 func TestNodeThatLeftComesBack(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		if err := d.node.Leave(); err != nil {
 			t.Fatal(err)
 		}
@@ -89,7 +89,7 @@ func TestNodeThatLeftComesBack(t *testing.T) {
 
 func TestNodeThatLeftMayComeBackAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		if err := d.node.Leave(); err != nil {
 			t.Fatal(err)
 		}
@@ -105,9 +105,9 @@ func TestNodeThatLeftMayComeBackAtOnce(t *testing.T) {
 	})
 }
 
-func TestRestartedNodeIsHeardAtOnce(t *testing.T) {
+func TestRestartedNodeIsAliveAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		d.crash()
 		d.start().join(a)
 		c.settle()
@@ -125,9 +125,9 @@ func TestRestartedNodeIsHeardAtOnce(t *testing.T) {
 
 // A host whose clock was ahead in an earlier life signs records that are older
 // than what the cluster holds. It must overtake them, not stay unheard.
-func TestNodeWithItsClockSetBackIsHeard(t *testing.T) {
+func TestNodeWithItsClockSetBackCanRejoin(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		// The earlier life: a record from an hour ahead.
 		raw := d.record(uint64(time.Now().Add(time.Hour).UnixMilli()))
 		for _, h := range []*host{a, b} {
@@ -147,7 +147,7 @@ func TestNodeWithItsClockSetBackIsHeard(t *testing.T) {
 	})
 }
 
-func TestMemberOfAnotherClusterIsNobody(t *testing.T) {
+func TestMemberOfAnotherClusterCannotJoin(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
 		other := newCluster(t, "demo") // the same name, another root
@@ -174,7 +174,7 @@ func TestMemberOfAnotherClusterIsNobody(t *testing.T) {
 	})
 }
 
-func TestJoinSaysWhyNobodyAnswered(t *testing.T) {
+func TestJoinFailsForInvalidOrSilentAddresses(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
 		for _, address := range []string{"203.0.113.77:7946", "203.0.113.77:notaport", "203.0.113.77:0", "203.0.113.77:65536", ":7946", ""} {
@@ -200,7 +200,7 @@ func TestJoinEndsWithItsContext(t *testing.T) {
 	})
 }
 
-func TestClosedNodeSaysSo(t *testing.T) {
+func TestClosedNodeReturnsErrClosed(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
 		node := a.node
@@ -222,7 +222,7 @@ func TestClosedNodeSaysSo(t *testing.T) {
 func TestLossOfOnePacketInFiveFailsNobody(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		c.net.Loss(0.2)
 		time.Sleep(10 * time.Minute)
 		for _, h := range []*host{a, b, d} {
@@ -237,7 +237,7 @@ func TestLossOfOnePacketInFiveFailsNobody(t *testing.T) {
 
 func TestPartitionHeals(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		c.net.Block(a.addr.Addr(), d.addr.Addr())
 		c.net.Block(d.addr.Addr(), a.addr.Addr())
 		c.net.Block(b.addr.Addr(), d.addr.Addr())
@@ -259,7 +259,7 @@ func TestPartitionHeals(t *testing.T) {
 
 func TestAllNodesMayLeaveAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		var group sync.WaitGroup
 		for _, h := range []*host{a, b, d} {
 			group.Go(func() {
@@ -273,9 +273,9 @@ func TestAllNodesMayLeaveAtOnce(t *testing.T) {
 }
 
 // A host is set up anew under another name, at the address that it had.
-func TestNewNameAtTheAddressOfAnotherIsAMemberBesideIt(t *testing.T) {
+func TestNewNameAtAnOldAddressIsASeparateMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		d.crash()
 		e := c.host("e")
 		e.addr = d.addr

@@ -21,7 +21,7 @@ func TestFullestMemberlistPacketFitsADatagram(t *testing.T) {
 	}
 }
 
-func TestMemberlistProtectsNothingItself(t *testing.T) {
+func TestMemberlistEncryptionAndCompressionAreOff(t *testing.T) {
 	for _, p := range Profiles {
 		c := p.memberlist()
 		if c.EncryptionEnabled() || c.EnableCompression || c.Label != "" {
@@ -49,19 +49,19 @@ func TestAllProblemsOfAConfigAreReported(t *testing.T) {
 	}
 }
 
-// refusing is a Verifier of a program's own, which takes no event.
-type refusing struct{ Verifier }
+// rejectingVerifier is a Verifier of a program's own, which takes no event.
+type rejectingVerifier struct{ Verifier }
 
 var errRefused = errors.New("refused by the program")
 
-func (refusing) VerifyEvent([]byte, time.Time) (Event, error) {
+func (rejectingVerifier) VerifyEvent([]byte, time.Time) (Event, error) {
 	return Event{}, errRefused
 }
 
 func TestVerifierInAConfigDecidesInsteadOfTheNode(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a")
-		a.settings = func(config *Config) { config.Verifier = refusing{config.Verifier} }
+		a.settings = func(config *Config) { config.Verifier = rejectingVerifier{config.Verifier} }
 		a.start()
 		client := c.client("deployer", "event:*")
 		if _, err := a.node.Fire(client.sign("deploy", "v1"), client.public()); !errors.Is(err, errRefused) {

@@ -12,8 +12,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 )
 
-// primaries is the epoch each host seals with, by number and fingerprint.
-func primaries(hosts ...*host) (all []string) {
+// primaryEpochs is the epoch each host seals with, by number and fingerprint.
+func primaryEpochs(hosts ...*host) (all []string) {
 	for _, h := range hosts {
 		for _, e := range h.node.Epochs() {
 			if e.Primary {
@@ -25,11 +25,11 @@ func primaries(hosts ...*host) (all []string) {
 	return slices.Compact(all)
 }
 
-// wantOne checks that all hosts seal with one epoch, that everybody sees everybody
+// wantConverged checks that all hosts seal with one epoch, that everybody sees everybody
 // alive, and that an event from each reaches all.
-func (c *cluster) wantOne(hosts ...*host) {
+func (c *cluster) wantConverged(hosts ...*host) {
 	c.t.Helper()
-	if got := primaries(hosts...); len(got) != 1 {
+	if got := primaryEpochs(hosts...); len(got) != 1 {
 		c.t.Errorf("the hosts seal with %q, want one epoch", got)
 	}
 	client := c.client("memo", "event:*")
@@ -74,14 +74,14 @@ func TestTwoKeepersThatRotateAtOnceEndWithOneEpoch(t *testing.T) {
 			}
 			both.Wait()
 			time.Sleep(10 * time.Second)
-			c.wantOne(a, b, d)
+			c.wantConverged(a, b, d)
 		})
 	}
 }
 
 // A story: the network is cut in two, and each part has a keeper that rotates. When
 // it is whole again, the cluster is too, whichever part rotated more often.
-func TestPartsThatRotatedByThemselvesBecomeOne(t *testing.T) {
+func TestPartitionsThatRotatedSeparatelyConverge(t *testing.T) {
 	long(t)
 	for _, rotations := range [][2]int{{1, 1}, {1, 3}, {4, 1}} {
 		t.Run(fmt.Sprint(rotations), func(t *testing.T) {
@@ -103,7 +103,7 @@ func TestPartsThatRotatedByThemselvesBecomeOne(t *testing.T) {
 				}
 				c.net.Heal()
 				time.Sleep(2 * rejoin.Interval)
-				c.wantOne(a, b, d, e)
+				c.wantConverged(a, b, d, e)
 			})
 		})
 	}
@@ -111,7 +111,7 @@ func TestPartsThatRotatedByThemselvesBecomeOne(t *testing.T) {
 
 // A keeper was cut off before it could say that its epoch is to be used; the others
 // went on with one of the same number. Whichever counts, all of them use it.
-func TestEpochThatWasNotSaidToBeUsedTakesThePlaceOfOneThatIs(t *testing.T) {
+func TestUnusedAndUsedEpochsOfOneNumberConverge(t *testing.T) {
 	long(t)
 	var counted [2]int // whose epoch it was
 	for range 5 {
@@ -127,11 +127,11 @@ func TestEpochThatWasNotSaidToBeUsedTakesThePlaceOfOneThatIs(t *testing.T) {
 			if _, _, err := b.node.rotator.Begin("operator"); err != nil {
 				t.Fatal(err)
 			}
-			before := primaries(a)
+			before := primaryEpochs(a)
 			c.net.Heal()
-			time.Sleep(healed)
-			c.wantOne(a, b, d)
-			if slices.Equal(before, primaries(a)) {
+			time.Sleep(convergeDeadline)
+			c.wantConverged(a, b, d)
+			if slices.Equal(before, primaryEpochs(a)) {
 				counted[0]++
 			} else {
 				counted[1]++

@@ -9,7 +9,7 @@ func TestMembersKnowTheirRoundTrips(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.net.Delay(30*time.Millisecond, 30*time.Millisecond)
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		if _, err := a.node.Coordinate("nobody"); err == nil {
 			t.Error("nobody has a coordinate")
 		}

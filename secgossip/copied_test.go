@@ -10,7 +10,7 @@ import (
 func TestOriginalIsReachedByUDPAgainWithoutItsCopy(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		all := c.crowd(3)
+		all := c.startHosts(3)
 		copied, original := c.host("z"), all[2]
 		copied.identity, copied.issued = original.identity, original.issued
 		copied.start().join(all[0])

@@ -39,7 +39,7 @@ func TestEventsOutliveAPowerCutOfTheWholeCluster(t *testing.T) {
 			}
 		}
 		c.settle()
-		for _, e := range b.seen.heard()[:2] {
+		for _, e := range b.seen.receivedEvents()[:2] {
 			b.node.Acknowledge(e.Key())
 		}
 		a.crash()
@@ -76,11 +76,11 @@ func TestLargeEventsThatWaitForHandlersOutliveACrash(t *testing.T) {
 		var want []string
 		for range 2 {
 			for range 12 { // of one client a minute
-				payload := aPayload(len(want), 600)
+				payload := testPayload(len(want), 600)
 				if err := client.fireLarge(a, "deploy", payload); err != nil {
 					t.Fatal(err)
 				}
-				want = append(want, sumOf("deploy", payload))
+				want = append(want, eventDigest("deploy", payload))
 			}
 			time.Sleep(events.PayloadAge)
 		}
@@ -88,20 +88,20 @@ func TestLargeEventsThatWaitForHandlersOutliveACrash(t *testing.T) {
 		a.seen = new(recorder)
 		a.start()
 		c.settle()
-		wantSums(t, want, a)
+		wantEventDigests(t, want, a)
 	})
 }
 
-// doubting is a Verifier that finds something wrong with events while a test wants it to.
-type doubting struct {
+// failingVerifier is a Verifier that finds something wrong with events while a test wants it to.
+type failingVerifier struct {
 	Verifier
-	wrong atomic.Pointer[error]
+	err   atomic.Pointer[error]
 	calls atomic.Int64
 }
 
-func (v *doubting) VerifyEvent(raw []byte, now time.Time) (Event, error) {
+func (v *failingVerifier) VerifyEvent(raw []byte, now time.Time) (Event, error) {
 	v.calls.Add(1)
-	if wrong := v.wrong.Load(); wrong != nil {
+	if wrong := v.err.Load(); wrong != nil {
 		return Event{}, *wrong
 	}
 	return v.Verifier.VerifyEvent(raw, now)
@@ -115,7 +115,7 @@ func TestOnlyEventsThatMayVerifyLaterWaitAfterARestart(t *testing.T) {
 	} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, log := c.host("a"), new(logBuffer)
-			verifier := &doubting{}
+			verifier := &failingVerifier{}
 			a.settings = func(config *Config) {
 				verifier.Verifier = clientVerifier{rpcauth.NewVerifier(config.Trust)}
 				config.Acknowledged, config.Verifier, config.Logger = true, verifier, slog.New(slog.NewTextHandler(log, nil))
@@ -129,14 +129,14 @@ func TestOnlyEventsThatMayVerifyLaterWaitAfterARestart(t *testing.T) {
 			}
 			a.crash()
 			a.seen = new(recorder)
-			verifier.wrong.Store(&wrong)
+			verifier.err.Store(&wrong)
 			verifier.calls.Store(0)
 			a.start()
 			time.Sleep(time.Minute)
 			if got := verifier.calls.Load(); waits != (got > 3) || got > 3*10 {
 				t.Errorf("%v: 3 events were verified %d times in a minute, want again and again: %t", wrong, got, waits)
 			}
-			verifier.wrong.Store(nil)
+			verifier.err.Store(nil)
 			time.Sleep(time.Minute)
 			if got := len(a.seen.names()); (got == 3) != waits || (got == 0) == waits {
 				t.Errorf("%v: %d events were delivered in the end, want all: %t", wrong, got, waits)
@@ -152,13 +152,13 @@ func TestOnlyEventsThatMayVerifyLaterWaitAfterARestart(t *testing.T) {
 	}
 }
 
-// choosy is a Verifier that knows of a revoked client before other nodes do.
-type choosy struct {
+// revokingVerifier is a Verifier that knows of a revoked client before other nodes do.
+type revokingVerifier struct {
 	Verifier
 	revoked string
 }
 
-func (v choosy) VerifyEvent(raw []byte, now time.Time) (Event, error) {
+func (v revokingVerifier) VerifyEvent(raw []byte, now time.Time) (Event, error) {
 	e, err := v.Verifier.VerifyEvent(raw, now)
 	if err == nil && e.Principal == v.revoked {
 		return Event{}, pki.ErrRevoked
@@ -171,7 +171,7 @@ func TestNoEventWaitsForOneOfARevokedClient(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, log := c.host("a"), c.host("b"), new(logBuffer)
 		b.settings = func(config *Config) {
-			config.Verifier = choosy{clientVerifier{rpcauth.NewVerifier(config.Trust)}, "mallory"}
+			config.Verifier = revokingVerifier{clientVerifier{rpcauth.NewVerifier(config.Trust)}, "mallory"}
 			config.Logger = slog.New(slog.NewTextHandler(log, nil))
 		}
 		a.start()
@@ -196,7 +196,7 @@ func TestNoEventWaitsForOneOfARevokedClient(t *testing.T) {
 }
 
 // Clients of the same host, whose events go first, do not keep them waiting.
-func TestMemberEventsAreTakenInAfterAWriteErrorOnABusyHost(t *testing.T) {
+func TestEventsFromMembersAreRetriedAfterAWriteErrorOnABusyHost(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a").start(), c.host("b").start()
 		b.join(a)
@@ -227,7 +227,7 @@ func TestMemberEventsAreTakenInAfterAWriteErrorOnABusyHost(t *testing.T) {
 	})
 }
 
-func TestEventsThatExpireWhileTheDiskIsFullAreNamed(t *testing.T) {
+func TestEventsThatExpireWhileTheDiskIsFullAreLogged(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, log := c.host("a").start(), c.host("b"), new(logBuffer)
 		b.settings = func(config *Config) { config.Logger = slog.New(slog.NewTextHandler(log, nil)) }
@@ -251,7 +251,7 @@ func TestEventsThatExpireWhileTheDiskIsFullAreNamed(t *testing.T) {
 
 // What waited for the handlers of a host and has expired when it comes back is not run, and
 // somebody is told, once.
-func TestEventsThatExpireWhileAHostIsDownAreNamed(t *testing.T) {
+func TestEventsThatExpireWhileAHostIsDownAreReported(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
@@ -267,7 +267,7 @@ func TestEventsThatExpireWhileAHostIsDownAreNamed(t *testing.T) {
 			}
 		}
 		c.settle()
-		b.node.Acknowledge(b.seen.heard()[0].Key())
+		b.node.Acknowledge(b.seen.receivedEvents()[0].Key())
 		b.crash()
 		time.Sleep(time.Hour)
 		b.seen = new(recorder)
@@ -287,7 +287,7 @@ func TestEventsThatExpireWhileAHostIsDownAreNamed(t *testing.T) {
 }
 
 // Nobody is there whom gossip could wait for.
-func TestNodeAloneTakesEventsWithoutEnd(t *testing.T) {
+func TestLoneNodeKeepsAcceptingEvents(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a").start(), c.host("b").start()

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// failing returns how long it takes until a member has failed for two others.
-func failing(gone, a, b *host) time.Duration {
+// timeUntilFailed returns how long it takes until a member has failed for two others.
+func timeUntilFailed(gone, a, b *host) time.Duration {
 	begin := time.Now()
-	if !a.sees(gone.name, StatusFailed) || !b.sees(gone.name, StatusFailed) {
+	if !a.awaitStatus(gone.name, StatusFailed) || !b.awaitStatus(gone.name, StatusFailed) {
 		gone.c.t.Fatalf("%s has not failed", gone.name)
 	}
 	return time.Since(begin)
@@ -19,16 +19,16 @@ func failing(gone, a, b *host) time.Duration {
 // suspects it for 4 seconds at least.
 func TestCrashedAgentFailsSoonerThanASilentHost(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		c.net.Block(a.addr.Addr(), d.addr.Addr())
 		c.net.Block(b.addr.Addr(), d.addr.Addr())
-		if took := failing(d, a, b); took < 5*time.Second {
+		if took := timeUntilFailed(d, a, b); took < 5*time.Second {
 			t.Errorf("a silent host has failed after %v", took)
 		}
 		c.net.Heal()
 		time.Sleep(time.Minute)
 		b.crash()
-		if took := failing(b, a, d); took > 5*time.Second {
+		if took := timeUntilFailed(b, a, d); took > 5*time.Second {
 			t.Errorf("a crashed agent has failed after %v", took)
 		}
 	})
@@ -38,7 +38,7 @@ func TestCrashedAgentFailsSoonerThanASilentHost(t *testing.T) {
 // that d is dead. But the others hear d, which contradicts.
 func TestRefusedConnectionsAloneFailNobody(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		all := c.crowd(5)
+		all := c.startHosts(5)
 		a, liar, d := all[1], all[3], all[4]
 		var refused atomic.Bool
 		a.stop()
@@ -50,7 +50,7 @@ func TestRefusedConnectionsAloneFailNobody(t *testing.T) {
 		c.net.BlockUDP(a.addr.Addr(), d.addr.Addr())
 		c.net.BlockUDP(d.addr.Addr(), a.addr.Addr())
 		for range 10 {
-			liar.accuses(a, d)
+			liar.sendDeadClaims(a, d)
 			time.Sleep(time.Second)
 		}
 		if got := a.failures(); got != "" {

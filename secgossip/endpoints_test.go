@@ -10,8 +10,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// on is a host that listens on every address and has these ones.
-func (h *host) on(bind string, addrs *atomic.Pointer[[]netip.Addr]) *host {
+// bindWithAddresses is a host that listens on every address and has these ones.
+func (h *host) bindWithAddresses(bind string, addrs *atomic.Pointer[[]netip.Addr]) *host {
 	h.settings = func(c *Config) {
 		c.Bind = netip.MustParseAddrPort(bind)
 		c.addresses = func(only4 bool) []netip.Addr {
@@ -31,8 +31,8 @@ func addresses(texts ...string) *atomic.Pointer[[]netip.Addr] {
 	return p
 }
 
-// told is what a node's record tells others, as another host has it.
-func (h *host) told(of *host) (texts []string) {
+// endpointsOf is what a node's record tells others, as another host has it.
+func (h *host) endpointsOf(of *host) (texts []string) {
 	for _, endpoint := range h.node.roster.Get(pki.Name(of.name)).Record.Endpoints {
 		texts = append(texts, endpoint.String())
 	}
@@ -41,23 +41,23 @@ func (h *host) told(of *host) (texts []string) {
 
 // The address of a's host changes while it runs. Everybody hears of it, those a
 // does not talk to as well, and nobody counts a as failed.
-func TestHostThatGetsAnotherAddressTellsEverybody(t *testing.T) {
+func TestNewAddressOfAHostReachesAllMembers(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
 		has := addresses("203.0.113.1")
-		a.on("0.0.0.0:7946", has).start()
+		a.bindWithAddresses("0.0.0.0:7946", has).start()
 		b.start().join(a)
 		d.start().join(a)
 		c.settle()
 		has.Store(&[]netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("2001:db8::1")})
 		time.Sleep(time.Minute)
-		if got, want := b.told(a), []string{"203.0.113.1:7946"}; !slices.Equal(got, want) {
+		if got, want := b.endpointsOf(a), []string{"203.0.113.1:7946"}; !slices.Equal(got, want) {
 			t.Errorf("an address of another family: b was told %q, want %q", got, want)
 		}
 		has.Store(&[]netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("198.51.100.1")})
 		time.Sleep(40 * time.Second)
 		for _, h := range []*host{a, b, d} {
-			if got, want := h.told(a), []string{"203.0.113.1:7946", "198.51.100.1:7946"}; !slices.Equal(got, want) {
+			if got, want := h.endpointsOf(a), []string{"203.0.113.1:7946", "198.51.100.1:7946"}; !slices.Equal(got, want) {
 				t.Errorf("%s was told that a is at %q, want %q", h.name, got, want)
 			}
 		}
@@ -65,7 +65,7 @@ func TestHostThatGetsAnotherAddressTellsEverybody(t *testing.T) {
 		for _, left := range [][]netip.Addr{nil, {netip.MustParseAddr("127.0.0.1")}} {
 			has.Store(&left)
 			time.Sleep(time.Minute)
-			if got := a.told(a); len(got) != 2 {
+			if got := a.endpointsOf(a); len(got) != 2 {
 				t.Errorf("with the addresses %v a says it is at %q", left, got)
 			}
 		}
@@ -79,7 +79,7 @@ func TestHostThatGetsAnotherAddressTellsEverybody(t *testing.T) {
 // and says so.
 func TestEventsReachAHostWhoseUDPIsBlocked(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		for _, other := range []*host{a, d} {
 			c.net.BlockUDP(other.addr.Addr(), b.addr.Addr())
 			c.net.BlockUDP(b.addr.Addr(), other.addr.Addr())

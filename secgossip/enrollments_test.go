@@ -8,7 +8,7 @@ import (
 )
 
 // A keeper learns from the others whom they have let in, and which of them do not say. Nobody else does.
-func TestKeepersTellEachOtherWhomTheyHaveLetIn(t *testing.T) {
+func TestKeepersShareTheirEnrollmentLists(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k, b := c.host("a"), c.host("k", pki.RoleKeeper), c.host("b")
 		older, away := c.host("older", pki.RoleKeeper), c.host("away", pki.RoleKeeper)
@@ -20,7 +20,7 @@ func TestKeepersTellEachOtherWhomTheyHaveLetIn(t *testing.T) {
 				return []byte("by k"), nil
 			}
 		}
-		older.runs(0)
+		older.setVersion(0)
 		a.start()
 		for _, h := range []*host{k, older, away, b} {
 			h.start().join(a)

@@ -35,7 +35,7 @@ func (c *cluster) rotate(h *host) Rotation {
 
 func TestRotationReachesEveryNode(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		var steps []string
 		rotation, err := a.node.Rotate(t.Context(), func(p Progress) { steps = append(steps, p.Node+" "+string(p.Step)) })
 		if err != nil {
@@ -62,7 +62,7 @@ func TestRotationReachesEveryNode(t *testing.T) {
 func TestNoEventIsLostInRotations(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
 		done := make(chan struct{})
 		go func() {
@@ -92,7 +92,7 @@ func TestNoEventIsLostInRotations(t *testing.T) {
 // key changed never comes back. Ours does, from any number of rotations.
 func TestNodeThatMissedRotationsComesBack(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		d.crash()
 		time.Sleep(time.Minute)
 		for range 5 {
@@ -117,7 +117,7 @@ func TestNodeThatMissedRotationsComesBack(t *testing.T) {
 // It comes back by itself, too: nobody tells it whom to join.
 func TestRestartedNodeFindsTheClusterByItself(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		time.Sleep(time.Minute)
 		d.stop()
 		time.Sleep(time.Minute)
@@ -136,7 +136,7 @@ func TestRestartedNodeFindsTheClusterByItself(t *testing.T) {
 
 func TestNewcomerWithAnOldKeyringJoins(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		late := c.host("late") // its home holds epoch 1
 		c.rotate(a)
 		c.rotate(a)
@@ -156,7 +156,7 @@ func TestNewcomerWithAnOldKeyringJoins(t *testing.T) {
 func TestRotationNamesLiveNodesThatDidNotFollow(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		if err := os.Rename(d.state, d.state+".gone"); err != nil {
 			t.Fatal(err)
 		}
@@ -184,7 +184,7 @@ func TestRotationNamesLiveNodesThatDidNotFollow(t *testing.T) {
 
 func TestRotationNamesFailedNodes(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, _, d := c.three()
+		a, _, d := c.startThree()
 		d.crash()
 		time.Sleep(time.Minute)
 		rotation := c.rotate(a)
@@ -196,7 +196,7 @@ func TestRotationNamesFailedNodes(t *testing.T) {
 
 func TestOnlyAKeeperRotates(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		_, b, _ := c.three()
+		_, b, _ := c.startThree()
 		_, err := b.node.Rotate(t.Context(), func(Progress) {})
 		if !errors.Is(err, ErrNotKeeper) || !strings.Contains(err.Error(), "a") {
 			t.Errorf("got %v, want ErrNotKeeper and the keepers' names", err)
@@ -211,7 +211,7 @@ func TestOnlyAKeeperRotates(t *testing.T) {
 // changes nobody's keyring.
 func TestStatementsOfOthersThanKeepersAreIgnored(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		secret := must(keyring.NewSecret())(t)
 		defer secret.Destroy()
 		said := wire.Statement{
@@ -239,7 +239,7 @@ func TestStatementsOfOthersThanKeepersAreIgnored(t *testing.T) {
 			"no statement":                    {[]byte("rotate"), a.identity.Credential},
 			"no credential":                   {sign(a, asKeeper), []byte("a")},
 		} {
-			b.gossips(wire.PacketEpochs, pair[0], pair[1])
+			b.sendToAll(wire.PacketEpochs, pair[0], pair[1])
 			c.settle()
 			for _, h := range []*host{a, d} {
 				if got := h.epochs(); got != "1*" || h.node.ledger.PendingCount() > 0 {
@@ -252,7 +252,7 @@ func TestStatementsOfOthersThanKeepersAreIgnored(t *testing.T) {
 
 func TestSecretThatWasNotCommittedToIsNotInstalled(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		time.Sleep(rejoin.FreshFor) // nobody brings b the right one meanwhile
 		_, install, err := a.node.rotator.Begin("operator")
 		if err != nil {
@@ -276,7 +276,7 @@ func TestSecretThatWasNotCommittedToIsNotInstalled(t *testing.T) {
 
 func TestRotationSurvivesARestartOfEveryNode(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		c.rotate(a)
 		for _, h := range []*host{a, b, d} {
 			h.crash()
@@ -320,7 +320,7 @@ func TestSecondKeeperContinuesTheChain(t *testing.T) {
 
 // Threat K05: whoever has stolen a host's disk knows all that a rotation could be computed
 // from. From one and the same disk, at the same time, it ends with another secret each time.
-func TestSecretOfAnEpochFollowsFromNothingBefore(t *testing.T) {
+func TestEpochSecretIsIndependentOfEarlierState(t *testing.T) {
 	seen := make(map[string]bool)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()

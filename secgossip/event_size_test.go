@@ -36,11 +36,11 @@ func TestPayloadOfAnySizeArrivesWithALongToken(t *testing.T) {
 			if err != nil || len(missing) > 0 {
 				t.Errorf("a payload of %d bytes: missing on %q (%v), want it on all hosts", size, missing, err)
 			}
-			want = append(want, sumOf("deploy-service-1", payload))
+			want = append(want, eventDigest("deploy-service-1", payload))
 		}
 		time.Sleep(2 * time.Second)
 		for _, h := range []*host{a, b} {
-			if got := h.seen.sums(); !slices.Equal(got, want) {
+			if got := h.seen.eventDigests(); !slices.Equal(got, want) {
 				t.Errorf("got %.40q, want %.40q", got, want)
 			}
 		}
@@ -72,7 +72,7 @@ func TestClientWithALongTokenCanAskForTheOutcome(t *testing.T) {
 func TestLongTokenNeedsAllMembersUpgradedForSomePayloads(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a").start(), c.host("b")
-		b.runs(8)
+		b.setVersion(8)
 		b.start().join(a)
 		time.Sleep(2 * time.Second)
 		client := c.client("ci.example.org", deployGrants(12)...)

@@ -24,7 +24,7 @@ import (
 
 func TestEventReachesEveryNodeOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		client := c.client("memo", "event:memresponse")
 		if err := client.fire(b, "memresponse", "xcxx"); err != nil {
 			t.Fatal(err)
@@ -35,15 +35,15 @@ func TestEventReachesEveryNodeOnce(t *testing.T) {
 				t.Errorf("%s got %q, want %q", h.name, got, want)
 			}
 		}
-		if a.seen.heard()[0].Principal != "memo" {
-			t.Errorf("a was told that %q fired it", a.seen.heard()[0].Principal)
+		if a.seen.receivedEvents()[0].Principal != "memo" {
+			t.Errorf("a was told that %q fired it", a.seen.receivedEvents()[0].Principal)
 		}
 	})
 }
 
 func TestEventForOneNodeIsDeliveredThereOnly(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		if err := c.client("memo", "event:*").fire(a, "deploy", "v1", "d"); err != nil {
 			t.Fatal(err)
 		}
@@ -59,7 +59,7 @@ func TestEventForOneNodeIsDeliveredThereOnly(t *testing.T) {
 
 func TestEventOutsideTheGrantIsRefusedByTheFirstNode(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		err := c.client("memo", "event:mem*", "members:read").fire(a, "deploy", "v1")
 		if !errors.Is(err, rpcauth.ErrGrant) {
 			t.Errorf("got %v, want ErrGrant", err)
@@ -78,7 +78,7 @@ func TestEventOutsideTheGrantIsRefusedByTheFirstNode(t *testing.T) {
 func TestMemberCannotMakeOthersRunAnything(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		limited := c.client("memo", "event:mem*")
 		foreign := newCluster(t, "demo")
 		defer foreign.net.Close()
@@ -125,7 +125,7 @@ func resign(t *testing.T, c *cluster, key crypto.Signer, genuine []byte) []byte 
 // receiver was restarted.
 func TestGenuineEventRunsOnceForEver(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		raw := c.client("memo", "event:*").sign("deploy", "v1")
 		a.spread(raw)
 		c.settle()
@@ -164,7 +164,7 @@ func TestEventFromBeforeTheStartIsRefusedWhenTheJournalIsLost(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, c *cluster) {
-				a, b, _ := c.three()
+				a, b, _ := c.startThree()
 				client := c.client("memo", "event:*")
 				raw := client.sign("deploy", "v1")
 				a.spread(raw)
@@ -215,7 +215,7 @@ func TestClientCannotHandInWhatAnotherSigned(t *testing.T) {
 
 func TestSameEventFiredTwiceIsADuplicate(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		client := c.client("memo", "event:*")
 		raw := client.sign("deploy", "v1")
 		if _, err := a.node.Fire(raw, client.public()); err != nil {
@@ -241,7 +241,7 @@ func TestRecordedTrafficIsNeverAcceptedAgain(t *testing.T) {
 			defer mu.Unlock()
 			tape = append(tape, d)
 		})
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		if err := c.client("memo", "event:*").fire(a, "deploy", "v1"); err != nil {
 			t.Fatal(err)
 		}
@@ -257,7 +257,7 @@ func TestRecordedTrafficIsNeverAcceptedAgain(t *testing.T) {
 			c.net.Hold()
 			defer c.net.Release()
 			synctest.Wait()
-			acceptedBefore, droppedBefore := c.received()
+			acceptedBefore, droppedBefore := c.packetCounts()
 			for _, packet := range recorded {
 				if from.IsValid() {
 					packet.From = from
@@ -265,7 +265,7 @@ func TestRecordedTrafficIsNeverAcceptedAgain(t *testing.T) {
 				c.net.Inject(packet)
 				synctest.Wait() // a socket's queue is bounded
 			}
-			accepted, dropped = c.received()
+			accepted, dropped = c.packetCounts()
 			return accepted - acceptedBefore, dropped - droppedBefore
 		}
 		// A few were sent before their receiver knew the sender, and not
@@ -297,8 +297,8 @@ func TestRecordedTrafficIsNeverAcceptedAgain(t *testing.T) {
 	})
 }
 
-// received counts the datagrams all nodes have accepted and dropped.
-func (c *cluster) received() (accepted, dropped uint64) {
+// packetCounts counts the datagrams all nodes have accepted and dropped.
+func (c *cluster) packetCounts() (accepted, dropped uint64) {
 	for _, h := range c.hosts {
 		for name, n := range h.node.transport.Counters() {
 			switch {
@@ -315,7 +315,7 @@ func (c *cluster) received() (accepted, dropped uint64) {
 func TestEventsInQuickSuccessionAllArrive(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
 		for i := range 200 {
 			if err := client.fire(a, "tick", fmt.Sprint(i)); err != nil {
@@ -382,7 +382,7 @@ func TestEventOfARevokedClientIsNotDeliveredAfterARestart(t *testing.T) {
 			a.crash()
 			a.start()
 			time.Sleep(time.Second)
-			if got := len(a.seen.heard()); got != want {
+			if got := len(a.seen.receivedEvents()); got != want {
 				t.Errorf("the event was delivered %d times, want %d", got, want)
 			}
 			must(a.node.Revoke(t.Context(), Order{Verb: VerbEvict, Client: true, Name: "memo"}))(t)

@@ -14,47 +14,47 @@ import (
 )
 
 var (
-	figures = flag.Bool("figures", false, "measure what a node costs in clusters of several sizes")
-	crowded = flag.Int("crowd", 500, "the most nodes that -figures has: a thousand need 15 GB")
+	figures        = flag.Bool("figures", false, "measure what a node costs in clusters of several sizes")
+	maxFigureNodes = flag.Int("crowd", 500, "the most nodes that -figures has: a thousand need 15 GB")
 )
 
 // What is promised of events, in virtual time. The delays are those of crowd: what one
 // machine computes in takes no time.
 const (
-	promisedAtARate = 5 * time.Second // for 99 of 100 arrivals, at 100 a second
-	promisedOfOne   = time.Second     // for one event
+	maxLatencyUnderLoad = 5 * time.Second // for 99 of 100 arrivals, at 100 a second
+	maxLatencyIdle      = time.Second     // for one event
 )
 
-// figure is what became of some events, on all nodes together.
-type figure struct {
+// deliveryStats is what became of some events, on all nodes together.
+type deliveryStats struct {
 	nodes, events int
 	loss          float64
 	missed        int
-	doubled       int
+	duplicates    int
 	unordered     int // nodes that got them out of order
-	took          []time.Duration
+	latencies     []time.Duration
 }
 
-// hearing is an Observer that writes down which events came, and when.
-type hearing struct {
+// timingObserver is an Observer that writes down which events came, and when.
+type timingObserver struct {
 	noObserver
 	mu    sync.Mutex
 	names []string
 	times []time.Time
 }
 
-func (h *hearing) UserEvent(e Event) {
+func (h *timingObserver) UserEvent(e Event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.names, h.times = append(h.names, string(e.Payload)), append(h.times, time.Now())
 }
 
-// crowd is a cluster at rest that only hears events. Packets take 1 to 50 ms.
-func crowd(c *cluster, size int, loss float64) (first *host, ears []*hearing) {
+// startTimedCluster is a cluster at rest that only hears events. Packets take 1 to 50 ms.
+func startTimedCluster(c *cluster, size int, loss float64) (first *host, ears []*timingObserver) {
 	c.net.Delay(time.Millisecond, 50*time.Millisecond)
 	var joining sync.WaitGroup
 	for i := range size {
-		h, ear := c.host(fmt.Sprintf("n%d", i)), new(hearing)
+		h, ear := c.host(fmt.Sprintf("n%d", i)), new(timingObserver)
 		h.settings = func(config *Config) { config.Observer = ear }
 		ears = append(ears, ear)
 		if h.start(); i == 0 {
@@ -74,17 +74,17 @@ func crowd(c *cluster, size int, loss float64) (first *host, ears []*hearing) {
 }
 
 // countEvents counts events in a cluster of its own.
-func countEvents(t *testing.T, f figure, interval time.Duration) figure {
+func countEvents(t *testing.T, f deliveryStats, interval time.Duration) deliveryStats {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		first, ears := crowd(c, f.nodes, f.loss)
-		f.count(c, first, ears, interval)
+		first, ears := startTimedCluster(c, f.nodes, f.loss)
+		f.measure(c, first, ears, interval)
 	})
 	return f
 }
 
-// count fires events of 64 bytes at one node, one each interval, and has every node
+// measure fires events of 64 bytes at one node, one each interval, and has every node
 // count what it got when all had time to arrive.
-func (f *figure) count(c *cluster, first *host, ears []*hearing, interval time.Duration) {
+func (f *deliveryStats) measure(c *cluster, first *host, ears []*timingObserver, interval time.Duration) {
 	client := c.client("memo", "event:*")
 	fired := make(map[string]time.Time)
 	for i := range f.events {
@@ -95,16 +95,16 @@ func (f *figure) count(c *cluster, first *host, ears []*hearing, interval time.D
 		}
 		time.Sleep(interval)
 	}
-	time.Sleep(2 * promisedAtARate)
+	time.Sleep(2 * maxLatencyUnderLoad)
 	for _, ear := range ears {
 		ear.mu.Lock()
 		heard := make(map[string]bool)
 		for i, name := range ear.names {
 			if heard[name] {
-				f.doubled++
+				f.duplicates++
 			}
 			heard[name] = true
-			f.took = append(f.took, ear.times[i].Sub(fired[name]))
+			f.latencies = append(f.latencies, ear.times[i].Sub(fired[name]))
 		}
 		f.missed += f.events - len(heard)
 		if !slices.IsSorted(ear.names) {
@@ -112,38 +112,38 @@ func (f *figure) count(c *cluster, first *host, ears []*hearing, interval time.D
 		}
 		ear.mu.Unlock()
 	}
-	slices.Sort(f.took)
+	slices.Sort(f.latencies)
 }
 
-// hold complains if anything was missed, came twice or out of order, or if one arrival
+// check complains if anything was missed, came twice or out of order, or if one arrival
 // in a hundred took longer than it may.
-func (f figure) hold(t *testing.T, most time.Duration) {
+func (f deliveryStats) check(t *testing.T, most time.Duration) {
 	t.Helper()
-	if f.missed > 0 || f.doubled > 0 || f.unordered > 0 {
-		t.Errorf("%d nodes: %d missed, %d doubled, on %d nodes out of order", f.nodes, f.missed, f.doubled, f.unordered)
+	if f.missed > 0 || f.duplicates > 0 || f.unordered > 0 {
+		t.Errorf("%d nodes: %d missed, %d doubled, on %d nodes out of order", f.nodes, f.missed, f.duplicates, f.unordered)
 	}
 	if p99 := f.percentile(99); p99 >= most {
 		t.Errorf("%d nodes: 99 of 100 within %v, want less than %v", f.nodes, p99, most)
 	}
 }
 
-func (f figure) percentile(p int) time.Duration {
-	if len(f.took) == 0 {
+func (f deliveryStats) percentile(p int) time.Duration {
+	if len(f.latencies) == 0 {
 		return 0
 	}
-	return f.took[(len(f.took)-1)*p/100].Round(time.Millisecond)
+	return f.latencies[(len(f.latencies)-1)*p/100].Round(time.Millisecond)
 }
 
 // 100 events a second reach every node once and in order, also when one datagram in ten
 // is lost and all are reordered.
 func TestEventsAtARateReachEverybodyOnceInOrder(t *testing.T) {
 	long(t)
-	countEvents(t, figure{nodes: 3, events: 300, loss: 0.1}, 10*time.Millisecond).hold(t, promisedAtARate)
+	countEvents(t, deliveryStats{nodes: 3, events: 300, loss: 0.1}, 10*time.Millisecond).check(t, maxLatencyUnderLoad)
 }
 
 func TestEventsAtARateReachThirtyNodesOnceInOrder(t *testing.T) {
 	long(t)
-	countEvents(t, figure{nodes: 30, events: 30, loss: 0.1}, 10*time.Millisecond).hold(t, promisedAtARate)
+	countEvents(t, deliveryStats{nodes: 30, events: 30, loss: 0.1}, 10*time.Millisecond).check(t, maxLatencyUnderLoad)
 }
 
 // What `make figures` shows: a row for each size of a cluster, as soon as it is there. Packets,
@@ -156,28 +156,28 @@ func TestFigures(t *testing.T) {
 	fmt.Fprintf(t.Output(), row, "nodes", "idle packets/s", "idle bytes/s", "memory", "packets/event", "event, median", "p99", "rotation")
 	fmt.Fprintf(t.Output(), row, "---", "---", "---", "---", "---", "---", "---", "---")
 	for _, nodes := range []int{3, 10, 30, 100, 300, 500, 1000} {
-		if nodes > *crowded {
+		if nodes > *maxFigureNodes {
 			break
 		}
-		f := figure{nodes: nodes, events: 50}
+		f := deliveryStats{nodes: nodes, events: 50}
 		var memory, packets, bytes, each float64
 		var rotation time.Duration
 		inBubble(t, func(t *testing.T, c *cluster) {
-			before := inUse()
-			first, ears := crowd(c, nodes, 0)
-			c.rest()
-			memory = (inUse() - before) / float64(nodes)
+			before := memoryInUse()
+			first, ears := startTimedCluster(c, nodes, 0)
+			c.waitUntilIdle()
+			memory = (memoryInUse() - before) / float64(nodes)
 
 			const quiet = time.Minute
-			packets, bytes = c.sent(func() { time.Sleep(quiet) })
+			packets, bytes = c.measureTraffic(func() { time.Sleep(quiet) })
 			packets, bytes = packets/quiet.Seconds(), bytes/quiet.Seconds()
 
 			begin := time.Now()
-			all, _ := c.sent(func() { f.count(c, first, ears, time.Second) })
+			all, _ := c.measureTraffic(func() { f.measure(c, first, ears, time.Second) })
 			each = (all - packets*time.Since(begin).Seconds()) / float64(f.events)
 			rotation = c.timeRotation(first)
 		})
-		f.hold(t, promisedOfOne)
+		f.check(t, maxLatencyIdle)
 		fmt.Fprintf(t.Output(), row, nodes, fmt.Sprintf("%.1f", packets), fmt.Sprintf("%.0f", bytes),
 			fmt.Sprintf("%.1f MiB", memory/(1<<20)), fmt.Sprintf("%.1f", each), f.percentile(50), f.percentile(99), rotation)
 	}
@@ -199,9 +199,9 @@ func (c *cluster) timeRotation(keeper *host) (took time.Duration) {
 	return took
 }
 
-// sent returns what a node sends on average while something happens: datagrams, and bytes
+// measureTraffic returns what a node sends on average while something happens: datagrams, and bytes
 // in them and in streams.
-func (c *cluster) sent(during func()) (datagrams, bytes float64) {
+func (c *cluster) measureTraffic(during func()) (datagrams, bytes float64) {
 	before := c.net.Traffic()
 	during()
 	after := c.net.Traffic()
@@ -209,13 +209,13 @@ func (c *cluster) sent(during func()) (datagrams, bytes float64) {
 	return float64(after.Datagrams-before.Datagrams) / nodes, float64(after.Bytes-before.Bytes) / nodes
 }
 
-// rest waits until each node has met all others, of which it probes one a second, and until they
+// waitUntilIdle waits until each node has met all others, of which it probes one a second, and until they
 // have told each other of all that joined: until they send no less than before.
-func (c *cluster) rest() {
+func (c *cluster) waitUntilIdle() {
 	time.Sleep(time.Duration(len(c.hosts)) * time.Second)
 	const step = 30 * time.Second // a node checks a path no more often
 	for before := math.Inf(1); ; {
-		_, bytes := c.sent(func() { time.Sleep(step) })
+		_, bytes := c.measureTraffic(func() { time.Sleep(step) })
 		if bytes > 0.95*before {
 			return
 		}
@@ -223,8 +223,8 @@ func (c *cluster) rest() {
 	}
 }
 
-// inUse is the memory of this process that holds something.
-func inUse() float64 {
+// memoryInUse is the memory of this process that holds something.
+func memoryInUse() float64 {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

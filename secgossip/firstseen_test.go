@@ -22,7 +22,7 @@ func (h *host) firstSeen(kind pki.Kind, name string) time.Time {
 
 func TestHostRecordsWhenItFirstVerifiedAnIdentity(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		times := []time.Time{b.firstSeen(pki.KindNode, "a")}
 		time.Sleep(time.Minute)
 		alice := c.client("alice", "event:*")
@@ -55,12 +55,12 @@ func TestHostRecordsWhenItFirstVerifiedAnIdentity(t *testing.T) {
 // An earlier release has no such file. After the upgrade, the records begin with the nodes and revocations that the agent has.
 func TestRecordsBeginWithTheKnownNodesAfterAnUpgrade(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		a.revoke(VerbEvict, "d")
 		d.stop()
 		c.settle()
 		b.stop()
-		if err := os.Remove(b.kept().File(firstseen.File)); err != nil {
+		if err := os.Remove(b.stateFolder().File(firstseen.File)); err != nil {
 			t.Fatal(err)
 		}
 		a.stop() // b gets nothing from other nodes

@@ -44,7 +44,7 @@ func TestForgottenHostIsNotMentionedAgain(t *testing.T) {
 }
 
 // Thousands of hosts were killed in the last hours, and the next one joins all the same.
-func TestKilledHostsKeepNoNewOneOut(t *testing.T) {
+func TestNewHostJoinsARosterFullOfDeadHosts(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")

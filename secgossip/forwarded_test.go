@@ -12,9 +12,9 @@ import (
 
 // A firewall is between a and b, or both are behind routers: nothing passes between them, neither datagrams nor
 // streams. The two others forward what they say to each other, and nobody notices.
-func TestHostsWithoutAWayToEachOtherGoByOthers(t *testing.T) {
+func TestMembersForwardPacketsBetweenBlockedHosts(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		e := c.host("e").start().join(a)
 		c.net.Block(a.addr.Addr(), b.addr.Addr())
 		c.net.Block(b.addr.Addr(), a.addr.Addr())
@@ -38,7 +38,7 @@ func TestHostsWithoutAWayToEachOtherGoByOthers(t *testing.T) {
 		}
 
 		ops := c.client("ops", "event:*", "query:*")
-		for _, payload := range [][]byte{[]byte("v1"), aPayload(1, 5_000), aPayload(2, 300_000)} {
+		for _, payload := range [][]byte{[]byte("v1"), testPayload(1, 5_000), testPayload(2, 300_000)} {
 			raw, beside := ops.signEvent("deploy", func(r *rpcauth.EventRequest) { r.Payload = payload })
 			must(a.node.FireLarge(raw, beside, ops.public()))(t)
 			begun := time.Now()
@@ -58,14 +58,14 @@ func TestHostsWithoutAWayToEachOtherGoByOthers(t *testing.T) {
 
 		for _, size := range []int{10, 1_000, 100_000} {
 			answer := strings.Repeat("x", size)
-			answering(func(*host, Query) string { return answer }, a, b, d, e)
+			answerQueries(func(*host, Query) string { return answer }, a, b, d, e)
 			got := ops.ask(a, "load", func(r *rpcauth.QueryRequest) { r.Timeout = 20 * time.Second })
 			if len(got.acks) != 4 || len(got.answers) != 4 || len(got.missing) > 0 {
 				t.Errorf("answers of %d bytes: %d acks, %d answers, missing %q", size, len(got.acks), len(got.answers), got.missing)
 			}
 		}
 		for _, h := range []*host{a, b, d, e} {
-			h.wantOnce(t, "a alive, b alive, d alive, e alive")
+			h.wantStatuses(t, "a alive, b alive, d alive, e alive")
 			if got := h.failures(); got != "" {
 				t.Errorf("%s was told %s", h.name, got)
 			}

@@ -18,9 +18,9 @@ type testDisk struct {
 	folder string
 }
 
-// ownDisk moves a host's keyring to a disk of its own, before its start, and gives the
+// useKeyringDisk moves a host's keyring to a disk of its own, before its start, and gives the
 // host a log.
-func (h *host) ownDisk() (*testDisk, *logBuffer) {
+func (h *host) useKeyringDisk() (*testDisk, *logBuffer) {
 	h.c.t.Helper()
 	d := &testDisk{h.c, filepath.Join(h.state, "disk")}
 	moved := filepath.Join(d.folder, filepath.Base(h.keyring))
@@ -35,8 +35,8 @@ func (h *host) ownDisk() (*testDisk, *logBuffer) {
 	return d, log
 }
 
-func (d *testDisk) full()  { d.rename(d.folder, d.folder+".full") }
-func (d *testDisk) space() { d.rename(d.folder+".full", d.folder) }
+func (d *testDisk) fill() { d.rename(d.folder, d.folder+".full") }
+func (d *testDisk) free() { d.rename(d.folder+".full", d.folder) }
 
 func (d *testDisk) rename(from, to string) {
 	d.c.t.Helper()
@@ -52,12 +52,12 @@ func TestNodeWithAFullDiskFollowsWhenThereIsSpace(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
-		disk, log := d.ownDisk()
+		disk, log := d.useKeyringDisk()
 		a.start()
 		b.start().join(a)
 		d.start().join(a)
 		c.settle()
-		disk.full()
+		disk.fill()
 		rotation := c.rotate(a)
 		if strings.Join(rotation.Missing, " ") != "d" || rotation.Removed {
 			t.Errorf("the rotation ended as %+v, want d to be waited for", rotation)
@@ -81,12 +81,12 @@ func TestNodeWithAFullDiskFollowsWhenThereIsSpace(t *testing.T) {
 		if n := len(lines(log, "level=ERROR", "keyring cannot be written", "keyring.age")); n != 1 || len(lines(log, "level=ERROR")) != n {
 			t.Errorf("in ten minutes it was said %d times, want once and nothing else:\n%s", n, strings.Join(lines(log, "level=ERROR"), ""))
 		}
-		disk.space()
+		disk.free()
 		time.Sleep(time.Minute)
 		if d.epochs() != a.epochs() || len(lines(log, "keyring can be written again")) != 1 {
 			t.Errorf("with space d holds %q, and a %q", d.epochs(), a.epochs())
 		}
-		c.wantOne(a, b, d)
+		c.wantConverged(a, b, d)
 		d.crash()
 		a.crash()
 		b.crash()
@@ -99,18 +99,18 @@ func TestNodeWithAFullDiskFollowsWhenThereIsSpace(t *testing.T) {
 
 // A keeper that cannot write begins nothing, says why, and nobody has heard of an
 // epoch; it rotates as soon as there is space.
-func TestKeeperWithAFullDiskBeginsNothing(t *testing.T) {
+func TestKeeperWithAFullDiskStartsNoEpoch(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
-		disk, log := a.ownDisk()
+		disk, log := a.useKeyringDisk()
 		a.start()
 		b.start().join(a)
 		c.settle()
-		disk.full()
+		disk.fill()
 		for name, step := range map[string]func() error{
-			"rotate":  func() error { _, err := a.node.Rotate(t.Context(), nothing); return err },
-			"install": func() error { _, err := a.node.Install(t.Context(), nothing); return err },
+			"rotate":  func() error { _, err := a.node.Rotate(t.Context(), ignoreProgress); return err },
+			"install": func() error { _, err := a.node.Install(t.Context(), ignoreProgress); return err },
 		} {
 			if err := step(); !errors.Is(err, ErrUnwritten) || !strings.Contains(err.Error(), a.keyring) || !strings.Contains(err.Error(), "free disk space") {
 				t.Errorf("%s: got %v, want %v with the file and what to do", name, err, ErrUnwritten)
@@ -123,12 +123,12 @@ func TestKeeperWithAFullDiskBeginsNothing(t *testing.T) {
 		if got := lines(log, "level=ERROR"); len(got) != 2 {
 			t.Errorf("in 70 minutes it was said %d times, want twice:\n%s", len(got), strings.Join(got, ""))
 		}
-		disk.space()
+		disk.free()
 		time.Sleep(time.Minute)
 		if a.epochs() != "2*" || b.epochs() != "2*" {
 			t.Errorf("with space a holds %q and b %q, want epoch 2 alone", a.epochs(), b.epochs())
 		}
-		c.wantOne(a, b)
+		c.wantConverged(a, b)
 	})
 }
 
@@ -140,7 +140,7 @@ func TestKeeperWhoseDiskFillsUpInARotationGoesOn(t *testing.T) {
 		for _, restart := range []bool{false, true} {
 			inBubble(t, func(t *testing.T, c *cluster) {
 				a, b, d := c.host("a"), c.host("b"), c.host("d")
-				disk, _ := a.ownDisk()
+				disk, _ := a.useKeyringDisk()
 				a.start()
 				b.start().join(a)
 				d.start().join(a)
@@ -148,20 +148,20 @@ func TestKeeperWhoseDiskFillsUpInARotationGoesOn(t *testing.T) {
 				var filled sync.Once
 				_, err := a.node.Rotate(t.Context(), func(p Progress) {
 					if p.Step == step {
-						filled.Do(disk.full)
+						filled.Do(disk.fill)
 					}
 				})
 				if !errors.Is(err, ErrUnwritten) {
 					t.Errorf("full after %s: got %v, want %v", step, err, ErrUnwritten)
 				}
 				time.Sleep(2 * time.Minute)
-				if got := primaries(a, b, d); len(got) != 1 {
+				if got := primaryEpochs(a, b, d); len(got) != 1 {
 					t.Errorf("full after %s: they seal with %q, want one epoch", step, got)
 				}
 				if restart {
 					a.crash()
 				}
-				disk.space()
+				disk.free()
 				if restart {
 					a.start()
 				}
@@ -171,7 +171,7 @@ func TestKeeperWhoseDiskFillsUpInARotationGoesOn(t *testing.T) {
 						t.Errorf("full after %s, restarted %v: %s holds %q, want %q", step, restart, h.name, got, "2*")
 					}
 				}
-				c.wantOne(a, b, d)
+				c.wantConverged(a, b, d)
 			})
 		}
 	}
@@ -182,7 +182,7 @@ func TestKeeperWhoseDiskFillsUpInARotationGoesOn(t *testing.T) {
 func TestNodeFromAnOldImageCatchesUp(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		c.rotate(a)
 		time.Sleep(time.Minute) // the records of the others are kept
 		if got := d.epochs(); got != "2*" {
@@ -207,6 +207,6 @@ func TestNodeFromAnOldImageCatchesUp(t *testing.T) {
 		if d.epochs() != a.epochs() {
 			t.Errorf("after five seconds d holds %q, and a %q", d.epochs(), a.epochs())
 		}
-		c.wantOne(a, b, d)
+		c.wantConverged(a, b, d)
 	})
 }

@@ -62,19 +62,19 @@ type cluster struct {
 // host is one machine of the cluster: what survives a restart, and the node that
 // runs there.
 type host struct {
-	c        *cluster
-	name     string
-	addr     netip.AddrPort
-	identity Identity
-	issued   *pki.Issued
-	keyring  string // path
-	locker   *keyring.Locker
-	state    string
-	seen     *recorder
-	node     *Node
-	file     *keyring.File
-	settings func(*Config) // changes what the node is started with; nil: nothing
-	spreads  uint32        // events that it gossiped as spread does
+	c           *cluster
+	name        string
+	addr        netip.AddrPort
+	identity    Identity
+	issued      *pki.Issued
+	keyring     string // path
+	locker      *keyring.Locker
+	state       string
+	seen        *recorder
+	node        *Node
+	file        *keyring.File
+	settings    func(*Config) // changes what the node is started with; nil: nothing
+	spreadCount uint32        // events that it gossiped as spread does
 }
 
 // recorder is an Observer that writes everything down.
@@ -116,21 +116,21 @@ func (r *recorder) Query(q Query) {
 	}
 }
 
-func (r *recorder) asked() []Query {
+func (r *recorder) receivedQueries() []Query {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.queries)
 }
 
-// forget forgets the queries so far.
-func (r *recorder) forget() {
+// clearQueries forgets the queries so far.
+func (r *recorder) clearQueries() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.queries = nil
 }
 
-// heard returns the events so far.
-func (r *recorder) heard() []Event {
+// receivedEvents returns the events so far.
+func (r *recorder) receivedEvents() []Event {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.events)
@@ -166,14 +166,14 @@ func long(t *testing.T) {
 	}
 }
 
-// sideBySide are the tests that run beside others.
-var sideBySide sync.Map
+// parallelTests are the tests that run beside others.
+var parallelTests sync.Map
 
 // inBubble runs a story in virtual time with a cluster of its own. Under the race detector
 // there is one processor, see memnet.OneProcessor, and nothing is gained by several at once.
 func inBubble(t *testing.T, story func(t *testing.T, c *cluster)) {
 	t.Helper()
-	if _, known := sideBySide.LoadOrStore(t, true); !known && runtime.GOMAXPROCS(0) > 1 {
+	if _, known := parallelTests.LoadOrStore(t, true); !known && runtime.GOMAXPROCS(0) > 1 {
 		t.Parallel()
 	}
 	synctest.Test(t, func(t *testing.T) {
@@ -225,8 +225,8 @@ func (c *cluster) close() {
 	time.Sleep(time.Minute)
 }
 
-// homeLife is that of homes that `pki issue` makes.
-const homeLife = 90 * 24 * time.Hour
+// certificateLifetime is that of homes that `pki issue` makes.
+const certificateLifetime = 90 * 24 * time.Hour
 
 // host sets a machine up: keys, credential, and a keyring with what the cluster
 // has now. The first one founds the cluster and is a keeper.
@@ -248,7 +248,7 @@ func (c *cluster) host(name string, roles ...pki.Role) *host {
 		SigningKey:   signing.Public().(ed25519.PublicKey),
 		AgreementKey: agreement.Public(),
 		Roles:        roles,
-		Life:         homeLife,
+		Life:         certificateLifetime,
 	}, time.Now().Add(-c.age)))(t)
 	own := &tls.Certificate{Certificate: issued.Chain, PrivateKey: signing}
 	h := &host{
@@ -348,8 +348,8 @@ func (h *host) join(other *host) *host {
 	return h
 }
 
-// three starts three joined hosts, the first of which is the keeper.
-func (c *cluster) three() (a, b, d *host) {
+// startThree starts three joined hosts, the first of which is the keeper.
+func (c *cluster) startThree() (a, b, d *host) {
 	c.t.Helper()
 	a, b, d = c.host("a"), c.host("b"), c.host("d")
 	a.start()
@@ -420,9 +420,9 @@ func (c *client) fire(at *host, name, payload string, nodes ...string) error {
 	return err
 }
 
-// ticks fires so many more events called tick at a host, numbered on, with a pause after
+// fireTicks fires so many more events called tick at a host, numbered on, with a pause after
 // each, and returns all their names so far.
-func (c *client) ticks(at *host, before []string, count int, pause time.Duration) []string {
+func (c *client) fireTicks(at *host, before []string, count int, pause time.Duration) []string {
 	c.c.t.Helper()
 	for range count {
 		number := len(before)
@@ -435,8 +435,8 @@ func (c *client) ticks(at *host, before []string, count int, pause time.Duration
 	return before
 }
 
-// takes has a node take in an event as if a member had sent it, and reports whether it did.
-func (h *host) takes(raw []byte) bool {
+// injectEvent has a node take in an event as if a member had sent it, and reports whether it did.
+func (h *host) injectEvent(raw []byte) bool {
 	h.c.t.Helper()
 	dropped := func() uint64 {
 		all := h.node.events.Counters()
@@ -449,8 +449,8 @@ func (h *host) takes(raw []byte) bool {
 	return dropped() == before
 }
 
-// keeps has a node give content to whoever pulls the payload.
-func (h *host) keeps(content, payload []byte) {
+// storePayload has a node give content to whoever pulls the payload.
+func (h *host) storePayload(content, payload []byte) {
 	h.c.t.Helper()
 	if err := h.node.events.StorePayload([32]byte{1}, sha256.Sum256(payload), content, time.Now().Add(time.Hour)); err != nil {
 		h.c.t.Fatal(err)
@@ -470,14 +470,14 @@ func (h *host) record(sequence uint64) []byte {
 	return must(wire.SignRecord(h.identity.Signing, h.c.root.Trust().Cluster(), said))(h.c.t)
 }
 
-// pulling reports whether a node lacks a payload.
-func (h *host) pulling() bool {
+// hasPendingPull reports whether a node lacks a payload.
+func (h *host) hasPendingPull() bool {
 	wanted, _ := h.node.events.PullStatus()
 	return wanted > 0
 }
 
-// aPayload is one of many, of the given size.
-func aPayload(number, size int) []byte {
+// testPayload is one of many, of the given size.
+func testPayload(number, size int) []byte {
 	return append(bytes.Repeat([]byte{'x'}, size-8), fmt.Sprintf("%08d", number)...)
 }
 
@@ -485,17 +485,17 @@ func aPayload(number, size int) []byte {
 // genuine mark of a start that it made up.
 func (h *host) spread(raw []byte) {
 	h.c.t.Helper()
-	h.spreads++
-	h.spreadAs(h.spreads, raw)
+	h.spreadCount++
+	h.spreadAs(h.spreadCount, raw)
 }
 
 func (h *host) spreadAs(sequence uint32, raw []byte) {
 	h.c.t.Helper()
-	h.gossips(wire.PacketEvents, h.mark(sequence, raw))
+	h.sendToAll(wire.PacketEvents, h.signAsOrigin(sequence, raw))
 }
 
-// gossips has a member send anything to all others, as gossip does.
-func (h *host) gossips(kind wire.PacketType, items ...[]byte) {
+// sendToAll has a member send anything to all others, as gossip does.
+func (h *host) sendToAll(kind wire.PacketType, items ...[]byte) {
 	h.c.t.Helper()
 	payload := must(kind.Batch().Append(nil, items))(h.c.t)
 	for _, p := range h.node.members.Peers() {
@@ -505,7 +505,7 @@ func (h *host) gossips(kind wire.PacketType, items ...[]byte) {
 	}
 }
 
-func (h *host) mark(sequence uint32, raw []byte) []byte {
+func (h *host) signAsOrigin(sequence uint32, raw []byte) []byte {
 	h.c.t.Helper()
 	origin := h.origin()
 	origin.RunID = 99

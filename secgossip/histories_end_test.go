@@ -14,22 +14,22 @@ import (
 )
 
 const (
-	// healed is how soon after the last fault all hosts have one epoch and see each other alive.
-	healed = 10 * time.Second
+	// convergeDeadline is how soon after the last fault all hosts have one epoch and see each other alive.
+	convergeDeadline = 10 * time.Second
 
-	// replaced is how soon another epoch is in use after a revocation. An interrupted rotation is resumed after
+	// newEpochDeadline is how soon another epoch is in use after a revocation. An interrupted rotation is resumed after
 	// 40 s, and waits 20 s for a host whose disk is full.
-	replaced = 90 * time.Second
+	newEpochDeadline = 90 * time.Second
 
-	// repaired is how soon an event is everywhere that gossip lost, also where the disk has room again. One with a
+	// repairDeadline is how soon an event is everywhere that gossip lost, also where the disk has room again. One with a
 	// payload beside it may have to wait until others are old enough, by a clock that was ahead when they came.
-	repaired        = 2*persist.RetryEvery + 10*time.Second
-	payloadRepaired = events.PayloadAge + pki.Tolerance + repaired
+	repairDeadline        = 2*persist.RetryEvery + 10*time.Second
+	payloadRepairDeadline = events.PayloadAge + pki.Tolerance + repairDeadline
 )
 
-// wantWell ends all faults but one full disk of a keeper, then that too, and wants the cluster to be well each time.
+// wantRecovery ends all faults but one full disk of a keeper, then that too, and wants the cluster to be well each time.
 // It returns how long it took to have one epoch again.
-func (h *history) wantWell() time.Duration {
+func (h *history) wantRecovery() time.Duration {
 	h.c.t.Helper()
 	defer func() {
 		if h.c.t.Failed() {
@@ -49,7 +49,7 @@ func (h *history) wantWell() time.Duration {
 		h.start(m)
 	}
 	for at := last.at; at < last.at+10*time.Minute; at += loopPause {
-		h.addBeside(at, func() { h.clients.fireTwo(busy) })
+		h.addBackground(at, func() { h.clients.fireTwo(busy) })
 	}
 	full.fillDisk(0)
 	if late {
@@ -58,23 +58,23 @@ func (h *history) wantWell() time.Duration {
 	hosts, evicted := h.members()
 	others := slices.DeleteFunc(slices.Clone(hosts), func(m *historyHost) bool { return m == full })
 
-	soon := healed
-	if !h.chosen.punctual { // who was cut off refuses an epoch from while clocks were days behind, until the next is made
-		soon = replaced
+	soon := convergeDeadline
+	if !h.planState.punctual { // who was cut off refuses an epoch from while clocks were days behind, until the next is made
+		soon = newEpochDeadline
 	}
-	took := h.within(soon, func() []string { return apart(others, hosts) })
-	h.within(healed, func() []string { return differing(hosts) })
-	h.within(replaced, func() []string { return unreplaced(others, evicted) })
+	took := h.awaitNoProblems(soon, func() []string { return convergenceProblems(others, hosts) })
+	h.awaitNoProblems(convergeDeadline, func() []string { return revocationProblems(hosts) })
+	h.awaitNoProblems(newEpochDeadline, func() []string { return staleEpochProblems(others, evicted) })
 	full.clearDisk()
-	h.within(soon, func() []string { return apart(hosts, hosts) })
+	h.awaitNoProblems(soon, func() []string { return convergenceProblems(hosts, hosts) })
 	keeper := h.keeper()
-	h.within(replaced, func() []string { return h.tryRotation(keeper, hosts) })
+	h.awaitNoProblems(newEpochDeadline, func() []string { return h.tryRotation(keeper, hosts) })
 	for _, m := range hosts {
 		h.clients.fire(m, 0, time.Second)
 	}
 	end := time.Now()
-	h.within(repaired, func() []string { return h.clients.wrong(hosts, end, rpcauth.MaxEventPayload) })
-	h.within(payloadRepaired, func() []string { return h.clients.wrong(hosts, end, rpcauth.MaxLargePayload) })
+	h.awaitNoProblems(repairDeadline, func() []string { return h.clients.deliveryProblems(hosts, end, rpcauth.MaxEventPayload) })
+	h.awaitNoProblems(payloadRepairDeadline, func() []string { return h.clients.deliveryProblems(hosts, end, rpcauth.MaxLargePayload) })
 	h.actions = nil
 	h.calls.Wait()
 	return took
@@ -103,10 +103,10 @@ func (h *history) members() (hosts, evicted []*historyHost) {
 	}
 	for _, m := range h.hosts {
 		// Of an interrupted call nobody knows the result.
-		known := m.ordered.Load() && slices.ContainsFunc(h.hosts[:3], func(keeper *historyHost) bool {
+		known := m.isEvictionOrdered.Load() && slices.ContainsFunc(h.hosts[:3], func(keeper *historyHost) bool {
 			return slices.ContainsFunc(keeper.node.Revocations(), func(r Revocation) bool { return r.Name == m.name })
 		})
-		if known || m.evicted.Load() {
+		if known || m.isEvicted.Load() {
 			evicted = append(evicted, m)
 		} else {
 			hosts = append(hosts, m)
@@ -115,8 +115,8 @@ func (h *history) members() (hosts, evicted []*historyHost) {
 	return hosts, evicted
 }
 
-// within waits until there are no problems, while scripts go on, and returns how long that took.
-func (h *history) within(limit time.Duration, problems func() []string) time.Duration {
+// awaitNoProblems waits until there are no problems, while scripts go on, and returns how long that took.
+func (h *history) awaitNoProblems(limit time.Duration, problems func() []string) time.Duration {
 	h.c.t.Helper()
 	begin := time.Now()
 	for {
@@ -137,10 +137,10 @@ func (h *history) within(limit time.Duration, problems func() []string) time.Dur
 	}
 }
 
-// apart says whether these hosts use several epochs, and which members do not see others alive.
-func apart(hosts, members []*historyHost) (problems []string) {
+// convergenceProblems says whether these hosts use several epochs, and which members do not see others alive.
+func convergenceProblems(hosts, members []*historyHost) (problems []string) {
 	if len(epochsInUse(hosts)) != 1 {
-		problems = append(problems, "there are several epochs in use: "+held(hosts))
+		problems = append(problems, "there are several epochs in use: "+describeEpochs(hosts))
 	}
 	for _, m := range members {
 		for _, other := range members {
@@ -157,11 +157,11 @@ func epochsInUse(all []*historyHost) []string {
 	for _, m := range all {
 		hosts = append(hosts, m.host)
 	}
-	return primaries(hosts...)
+	return primaryEpochs(hosts...)
 }
 
-// held says which epochs hosts have.
-func held(hosts []*historyHost) string {
+// describeEpochs says which epochs hosts have.
+func describeEpochs(hosts []*historyHost) string {
 	var all []string
 	for _, m := range hosts {
 		all = append(all, m.name+" has "+m.epochs())
@@ -169,8 +169,8 @@ func held(hosts []*historyHost) string {
 	return strings.Join(all, ", ")
 }
 
-// differing says which hosts do not know the same revocations as the first.
-func differing(hosts []*historyHost) (problems []string) {
+// revocationProblems says which hosts do not know the same revocations as the first.
+func revocationProblems(hosts []*historyHost) (problems []string) {
 	known := func(m *historyHost) string {
 		var names []string
 		for _, r := range m.node.Revocations() {
@@ -188,9 +188,9 @@ func differing(hosts []*historyHost) (problems []string) {
 	return problems
 }
 
-// unreplaced says which hosts use an epoch from before the last revocation, and which have one in use though they
+// staleEpochProblems says which hosts use an epoch from before the last revocation, and which have one in use though they
 // were evicted.
-func unreplaced(hosts, evicted []*historyHost) (problems []string) {
+func staleEpochProblems(hosts, evicted []*historyHost) (problems []string) {
 	for _, m := range hosts {
 		_, primary := m.node.EpochState()
 		if sum, _ := m.node.revocations.Sum(); m.node.ledger.RevocationSum(primary) != sum {
@@ -201,7 +201,7 @@ func unreplaced(hosts, evicted []*historyHost) (problems []string) {
 	for _, m := range evicted {
 		for _, e := range m.node.Epochs() {
 			if slices.Contains(now, fmt.Sprint(e.Number, " ", e.Fingerprint)) {
-				problems = append(problems, fmt.Sprintf("%s was evicted and has epoch %d, which is in use: %s", m.name, e.Number, held(hosts)))
+				problems = append(problems, fmt.Sprintf("%s was evicted and has epoch %d, which is in use: %s", m.name, e.Number, describeEpochs(hosts)))
 			}
 		}
 	}
@@ -210,12 +210,12 @@ func unreplaced(hosts, evicted []*historyHost) (problems []string) {
 
 // tryRotation rotates, and says why that is not possible or who does not follow.
 func (h *history) tryRotation(keeper *historyHost, hosts []*historyHost) []string {
-	rotation, err := keeper.node.Rotate(h.context, nothing)
+	rotation, err := keeper.node.Rotate(h.context, ignoreProgress)
 	if err != nil {
 		return []string{fmt.Sprintf("%s cannot rotate: %v: it has %s", keeper.name, err, keeper.epochs())}
 	}
 	if slices.ContainsFunc(hosts, func(m *historyHost) bool { return slices.Contains(rotation.Missing, m.name) }) {
-		return []string{fmt.Sprintf("%s rotates, and %q do not follow: %s", keeper.name, rotation.Missing, held(hosts))}
+		return []string{fmt.Sprintf("%s rotates, and %q do not follow: %s", keeper.name, rotation.Missing, describeEpochs(hosts))}
 	}
 	return nil
 }

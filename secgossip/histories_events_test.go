@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// mostPayloads is how many payloads beside events a host keeps, three quarters of them for one client. Each is
+	// historyMaxPayloads is how many payloads beside events a host keeps, three quarters of them for one client. Each is
 	// safe for a minute, in which clients fire fewer.
-	mostPayloads = 20
-	payloadEvery = 4200 * time.Millisecond
+	historyMaxPayloads = 20
+	payloadEvery       = 4200 * time.Millisecond
 
 	// loopPause is the pause of a script that fires in a loop.
 	loopPause = 600 * time.Millisecond
@@ -46,13 +46,13 @@ func newHistoryClients(h *history) *historyClients {
 // plan has clients fire now and then, some events with a payload that travels beside them.
 func (c *historyClients) plan() {
 	random := c.h.random
-	for at := c.h.upTo(time.Second); at < historyLength; at += c.h.upTo(3 * time.Second) {
-		host, size, limit := c.h.anyHost(), random.IntN(200), c.h.upTo(3*time.Second)
-		c.h.addBeside(at, func() { c.fire(host, size, limit) })
+	for at := c.h.randomDuration(time.Second); at < historyLength; at += c.h.randomDuration(3 * time.Second) {
+		host, size, limit := c.h.anyHost(), random.IntN(200), c.h.randomDuration(3*time.Second)
+		c.h.addBackground(at, func() { c.fire(host, size, limit) })
 	}
-	for at := c.h.upTo(payloadEvery); at < historyLength; at += payloadEvery {
-		host, size, limit := c.h.anyHost(), rpcauth.MaxEventPayload+1+random.IntN(3000), c.h.upTo(3*time.Second)
-		c.h.addBeside(at, func() { c.fire(host, size, limit) })
+	for at := c.h.randomDuration(payloadEvery); at < historyLength; at += payloadEvery {
+		host, size, limit := c.h.anyHost(), rpcauth.MaxEventPayload+1+random.IntN(3000), c.h.randomDuration(3*time.Second)
+		c.h.addBackground(at, func() { c.fire(host, size, limit) })
 	}
 }
 
@@ -61,7 +61,7 @@ func (c *historyClients) add(by *historyHost, size int) (*firedEvent, []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	number := len(c.fired) + 1
-	payload := aPayload(number, max(size, 8))
+	payload := testPayload(number, max(size, 8))
 	e := &firedEvent{name: fmt.Sprintf("e%d", number), size: len(payload), at: time.Now(), by: by}
 	c.fired = append(c.fired, e)
 	return e, payload
@@ -77,7 +77,7 @@ func (c *historyClients) fire(at *historyHost, size int, limit time.Duration) {
 	raw, beside := c.client.signEvent(e.name, func(r *rpcauth.EventRequest) { r.Payload = payload })
 	c.h.calls.Go(func() {
 		_, err := node.FireLarge(raw, beside, c.client.public())
-		c.answer(e, run, err)
+		c.recordResult(e, run, err)
 		ctx, cancel := context.WithTimeout(c.h.context, limit)
 		defer cancel()
 		_, _ = node.Follow(ctx, raw, c.client.public(), nil, func(string) error { return nil })
@@ -98,13 +98,13 @@ func (c *historyClients) fireTwo(at *historyHost) {
 	}
 	c.h.calls.Go(func() {
 		for i, err := range node.FireAll(raws, c.client.public()) {
-			c.answer(events[i], run, err)
+			c.recordResult(events[i], run, err)
 		}
 	})
 }
 
-// answer notes what a client was told. Of a node that was killed meanwhile it has no answer.
-func (c *historyClients) answer(e *firedEvent, run *run, err error) {
+// recordResult notes what a client was told. Of a node that was killed meanwhile it has no answer.
+func (c *historyClients) recordResult(e *firedEvent, run *run, err error) {
 	if run.isKilled() || errors.Is(err, context.Canceled) {
 		return
 	}
@@ -113,9 +113,9 @@ func (c *historyClients) answer(e *firedEvent, run *run, err error) {
 	e.accepted, e.refused = err == nil, err
 }
 
-// wrong names the events that handlers did not run once where they should, and those that ran although they were
+// deliveryProblems names the events that handlers did not run once where they should, and those that ran although they were
 // refused. Events that were fired since end, or have a longer payload than longest, may still come.
-func (c *historyClients) wrong(hosts []*historyHost, end time.Time, longest int) (problems []string) {
+func (c *historyClients) deliveryProblems(hosts []*historyHost, end time.Time, longest int) (problems []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, e := range c.fired {
@@ -123,7 +123,7 @@ func (c *historyClients) wrong(hosts []*historyHost, end time.Time, longest int)
 			break
 		}
 		for _, m := range hosts {
-			ran, twice := m.handlers.heard(e.name)
+			ran, twice := m.handlers.runStatus(e.name)
 			var problem string
 			switch {
 			case ran && e.refused != nil:
@@ -145,7 +145,7 @@ func (c *historyClients) wrong(hosts []*historyHost, end time.Time, longest int)
 // mustRun reports whether a host must run an event once that was accepted: it was a member, and by neither host's
 // clock can the event have expired since.
 func (m *historyHost) mustRun(e *firedEvent) bool {
-	return m.joined.Load().Add(2*time.Second).Before(e.at) && !e.at.Before(m.right) && !e.at.Before(e.by.right)
+	return m.joined.Load().Add(2*time.Second).Before(e.at) && !e.at.Before(m.clockCorrectSince) && !e.at.Before(e.by.clockCorrectSince)
 }
 
 // handlers are those of one host. They remember which events they have begun with, also when the node is killed.
@@ -167,9 +167,9 @@ func newHandlers(m *historyHost) *handlers {
 // handlerObserver tells handlers of events, and the test of all else.
 type handlerObserver struct {
 	*recorder
-	handlers *handlers
-	run      *run
-	brought  map[string]bool
+	handlers  *handlers
+	run       *run
+	delivered map[string]bool
 }
 
 // observe returns the observer of another run of the node. What was waiting is lost, and the node brings it again.
@@ -194,10 +194,10 @@ func (o *handlerObserver) UserEvent(e Event) {
 	r := o.handlers
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if o.brought[e.Name] {
+	if o.delivered[e.Name] {
 		r.twice[e.Name] = true
 	}
-	o.brought[e.Name] = true
+	o.delivered[e.Name] = true
 	r.waiting = append(r.waiting, e)
 	r.beginLocked()
 }
@@ -220,14 +220,14 @@ func (r *handlers) stop() {
 	r.busy = true
 }
 
-func (r *handlers) goOn() {
+func (r *handlers) resume() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.busy = false
 	r.beginLocked()
 }
 
-func (r *handlers) heard(event string) (ran, twice bool) {
+func (r *handlers) runStatus(event string) (ran, twice bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.ran[event], r.twice[event]

@@ -17,16 +17,16 @@ import (
 // historyHost is a host that faults happen to.
 type historyHost struct {
 	*host
-	run      *run // of its node
-	handlers *handlers
-	disk     *smallDisk // nil where it takes rights that the test does not have
-	full     bool
-	ahead    atomic.Int64 // what its clock shows too much
-	right    time.Time    // since when its clock is not wrong by more than members tolerate; zero: always
+	run               *run // of its node
+	handlers          *handlers
+	disk              *smallDisk // nil where it takes rights that the test does not have
+	isDiskFull        bool
+	clockOffset       atomic.Int64 // what its clock shows too much
+	clockCorrectSince time.Time    // since when its clock is not wrong by more than members tolerate; zero: always
 
-	joined  atomic.Pointer[time.Time] // when it became a member; nil: it is none
-	ordered atomic.Bool               // a keeper was told to evict it
-	evicted atomic.Bool               // and has said that it is
+	joined            atomic.Pointer[time.Time] // when it became a member; nil: it is none
+	isEvictionOrdered atomic.Bool               // a keeper was told to evict it
+	isEvicted         atomic.Bool               // and has said that it is
 }
 
 // newHost sets up a host whose files are on a small disk of its own.
@@ -46,17 +46,17 @@ func (h *history) newHost(name string, roles ...pki.Role) *historyHost {
 		m.run = &run{host: m}
 		runs.Store(m.state, m.run)
 		c.Observer, c.Acknowledged = m.handlers.observe(m.run), true
-		c.maxPayloads = mostPayloads
+		c.maxPayloads = historyMaxPayloads
 		c.RotateEvery = 12 * time.Hour
-		c.now = func() time.Time { return nowByWrongClock(time.Duration(m.ahead.Load())) }
+		c.now = func() time.Time { return skewedNow(time.Duration(m.clockOffset.Load())) }
 	}
 	return m
 }
 
-// nowByWrongClock is what time.Now returns on a host whose clock is ahead. What passes between two such times is right
+// skewedNow is what time.Now returns on a host whose clock is ahead. What passes between two such times is right
 // all the same: the runtime measures it by another clock, which nobody sets. In a bubble time.Now has no reading of
 // that clock, and package time has no call to add one.
-func nowByWrongClock(ahead time.Duration) time.Time {
+func skewedNow(ahead time.Duration) time.Time {
 	const (
 		hasMonotonic = 1 << 63 // see the fields of time.Time
 		secondsShift = 30
@@ -160,7 +160,7 @@ func (m *historyHost) kill() {
 	m.run.killLocked()
 	m.run.mu.Unlock()
 	m.stop()
-	if m.full {
+	if m.isDiskFull {
 		m.must(m.disk.clear())
 		defer func() { m.must(m.disk.fill(0)) }()
 	}
@@ -191,27 +191,27 @@ func (m *historyHost) tryStart() error {
 // start starts a host that is down, as systemd does: every second until it runs.
 func (h *history) start(m *historyHost) {
 	if m.node == nil && m.tryStart() != nil {
-		h.addBeside(time.Since(h.begin)+time.Second, func() { h.start(m) })
+		h.addBackground(time.Since(h.begin)+time.Second, func() { h.start(m) })
 	}
 }
 
 func (m *historyHost) fillDisk(pages int) {
 	if m.disk != nil {
-		m.full = true
+		m.isDiskFull = true
 		m.must(m.disk.fill(pages))
 	}
 }
 
 func (m *historyHost) clearDisk() {
 	if m.disk != nil {
-		m.full = false
+		m.isDiskFull = false
 		m.must(m.disk.clear())
 	}
 }
 
 func (m *historyHost) setClock(ahead time.Duration) {
-	before := time.Duration(m.ahead.Swap(int64(ahead)))
+	before := time.Duration(m.clockOffset.Swap(int64(ahead)))
 	if max(before.Abs(), ahead.Abs()) > pki.Tolerance {
-		m.right = time.Now()
+		m.clockCorrectSince = time.Now()
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // plan chooses the steps.
 func (h *history) plan() {
-	h.chosen.punctual = h.random.IntN(2) == 0
+	h.planState.punctual = h.random.IntN(2) == 0
 	h.killBusyHost()
 	var draw []func(at time.Duration)
 	for _, kind := range []struct {
@@ -36,7 +36,7 @@ func (h *history) plan() {
 			draw = append(draw, kind.add)
 		}
 	}
-	for at := h.upTo(4 * time.Second); at < historyLength; at += h.upTo(7 * time.Second) {
+	for at := h.randomDuration(4 * time.Second); at < historyLength; at += h.randomDuration(7 * time.Second) {
 		draw[h.random.IntN(len(draw))](at)
 	}
 	h.clients.plan()
@@ -49,25 +49,25 @@ func (h *history) anyHost() *historyHost { return h.hosts[h.random.IntN(historyH
 
 // weakHost returns one of the two hosts that are killed or cut off.
 func (h *history) weakHost() *historyHost {
-	return h.hosts[(h.chosen.first+3*h.random.IntN(2))%(historyHosts-2)]
+	return h.hosts[(h.planState.first+3*h.random.IntN(2))%(historyHosts-2)]
 }
 
-// lasting returns when a fault ends that begins at a time. It is false while another fault of its kind and host lasts.
-func (h *history) lasting(at, most time.Duration, kind, host string) (end time.Duration, free bool) {
-	end = min(at+time.Second+h.upTo(most), historyLength)
-	if at < h.chosen.until[kind+host] {
+// reserveFault returns when a fault ends that begins at a time. It is false while another fault of its kind and host lasts.
+func (h *history) reserveFault(at, most time.Duration, kind, host string) (end time.Duration, free bool) {
+	end = min(at+time.Second+h.randomDuration(most), historyLength)
+	if at < h.planState.until[kind+host] {
 		return 0, false
 	}
-	h.chosen.until[kind+host] = end
+	h.planState.until[kind+host] = end
 	return end, true
 }
 
-// patience returns how long a caller waits, and says so. Half of all calls are interrupted.
-func (h *history) patience() (limit time.Duration, text string) {
+// pickCallTimeout returns how long a caller waits, and says so. Half of all calls are interrupted.
+func (h *history) pickCallTimeout() (limit time.Duration, text string) {
 	if h.random.IntN(2) == 0 {
 		return time.Hour, ""
 	}
-	limit = h.upTo(3 * time.Second)
+	limit = h.randomDuration(3 * time.Second)
 	return limit, fmt.Sprintf(", and is interrupted after %v", limit)
 }
 
@@ -87,11 +87,11 @@ func (h *history) call(s *step, at *historyHost, limit time.Duration, call func(
 
 func (h *history) rotate(at time.Duration) {
 	keeper := h.keeper()
-	limit, interrupted := h.patience()
+	limit, interrupted := h.pickCallTimeout()
 	var s *step
 	s = h.addStep(at, fmt.Sprintf("%s rotates%s", keeper.name, interrupted), func() {
 		h.call(s, keeper, limit, func(ctx context.Context, node *Node) error {
-			_, err := node.Rotate(ctx, nothing)
+			_, err := node.Rotate(ctx, ignoreProgress)
 			return err
 		})
 	})
@@ -99,20 +99,20 @@ func (h *history) rotate(at time.Duration) {
 
 // evict evicts one of the last two hosts, whose node goes on and tries to come back.
 func (h *history) evict(at time.Duration) {
-	if h.chosen.evictions == 2 {
+	if h.planState.evictions == 2 {
 		return
 	}
-	h.chosen.evictions++
-	keeper, subject := h.keeper(), h.hosts[historyHosts-h.chosen.evictions]
-	limit, interrupted := h.patience()
+	h.planState.evictions++
+	keeper, subject := h.keeper(), h.hosts[historyHosts-h.planState.evictions]
+	limit, interrupted := h.pickCallTimeout()
 	var s *step
 	s = h.addStep(at, fmt.Sprintf("%s evicts %s%s", keeper.name, subject.name, interrupted), func() {
 		run := keeper.run
 		h.call(s, keeper, limit, func(ctx context.Context, node *Node) error {
-			subject.ordered.Store(true)
+			subject.isEvictionOrdered.Store(true)
 			done, err := node.Revoke(ctx, Order{Verb: VerbEvict, Name: subject.name})
 			if len(done.Revocations) > 0 && !run.isKilled() {
-				subject.evicted.Store(true)
+				subject.isEvicted.Store(true)
 			}
 			return err
 		})
@@ -121,11 +121,11 @@ func (h *history) evict(at time.Duration) {
 
 // banSeveral has a script ban homes that were stolen before their first start.
 func (h *history) banSeveral(at time.Duration) {
-	keeper, limit := h.keeper(), h.upTo(2*time.Second)
+	keeper, limit := h.keeper(), h.randomDuration(2*time.Second)
 	var names []string
 	for range 2 + h.random.IntN(4) {
-		h.chosen.bans++
-		names = append(names, fmt.Sprintf("s%d", h.chosen.bans))
+		h.planState.bans++
+		names = append(names, fmt.Sprintf("s%d", h.planState.bans))
 	}
 	var s *step
 	s = h.addStep(at, fmt.Sprintf("%s bans %s, and each call is interrupted after %v", keeper.name, strings.Join(names, ", "), limit), func() {
@@ -142,7 +142,7 @@ func (h *history) banSeveral(at time.Duration) {
 
 func (h *history) killHost(at time.Duration) {
 	host := h.weakHost()
-	end, free := h.lasting(at, 20*time.Second, "run", host.name)
+	end, free := h.reserveFault(at, 20*time.Second, "run", host.name)
 	if !free {
 		return
 	}
@@ -153,11 +153,11 @@ func (h *history) killHost(at time.Duration) {
 // killBusyHost kills a host whose handlers were busy for longer than the payloads of their events are safe from newer
 // ones. No other step kills it.
 func (h *history) killBusyHost() {
-	host := h.hosts[(h.chosen.first+1)%(historyHosts-2)]
-	at := historyLength - 2*time.Second - h.upTo(15*time.Second)
+	host := h.hosts[(h.planState.first+1)%(historyHosts-2)]
+	at := historyLength - 2*time.Second - h.randomDuration(15*time.Second)
 	h.addStep(5*time.Second, fmt.Sprintf("the handlers of %s are busy until the end", host.name), host.handlers.stop)
-	h.addAction(historyLength, host.handlers.goOn)
-	h.chosen.until["handlers"+host.name] = historyLength
+	h.addAction(historyLength, host.handlers.resume)
+	h.planState.until["handlers"+host.name] = historyLength
 	h.addStep(at, host.name+" is killed, and starts after 1s", host.kill)
 	h.addAction(at+time.Second, func() { h.start(host) })
 }
@@ -165,7 +165,7 @@ func (h *history) killBusyHost() {
 // killBetweenWrites kills a host when it has written some more files, before anything else happens there.
 func (h *history) killBetweenWrites(at time.Duration) {
 	host, files := h.weakHost(), 1+h.random.IntN(12)
-	end, free := h.lasting(at, 20*time.Second, "run", host.name)
+	end, free := h.reserveFault(at, 20*time.Second, "run", host.name)
 	if !free {
 		return
 	}
@@ -181,7 +181,7 @@ func (h *history) cutNetwork(at time.Duration) {
 	if other := h.weakHost(); other != hosts[0] {
 		hosts = append(hosts, other)
 	}
-	end, free := h.lasting(at, 20*time.Second, "network", "")
+	end, free := h.reserveFault(at, 20*time.Second, "network", "")
 	if !free {
 		return
 	}
@@ -200,7 +200,7 @@ func (h *history) fillDisk(at time.Duration) {
 	if h.random.IntN(2) == 0 {
 		host = h.keeper()
 	}
-	end, free := h.lasting(at, 30*time.Second, "disk", host.name)
+	end, free := h.reserveFault(at, 30*time.Second, "disk", host.name)
 	if !free || host.disk == nil {
 		return
 	}
@@ -208,19 +208,19 @@ func (h *history) fillDisk(at time.Duration) {
 	h.addAction(end, host.clearDisk)
 }
 
-// wrongBy returns how wrong a clock is. By a clock that is hours ahead an event may have expired, so in half of all
+// pickClockOffset returns how wrong a clock is. By a clock that is hours ahead an event may have expired, so in half of all
 // histories each is wrong by less than members tolerate, and every event must run.
-func (h *history) wrongBy() time.Duration {
+func (h *history) pickClockOffset() time.Duration {
 	all := []time.Duration{-pki.Tolerance * 3 / 4, pki.Tolerance * 3 / 4, -49 * time.Hour, -time.Hour, 2 * time.Hour, 49 * time.Hour}
-	if h.chosen.punctual {
+	if h.planState.punctual {
 		all = all[:2]
 	}
 	return all[h.random.IntN(len(all))]
 }
 
 func (h *history) setClock(at time.Duration) {
-	host, wrong := h.anyHost(), h.wrongBy()
-	if end, free := h.lasting(at, 30*time.Second, "clock", ""); free {
+	host, wrong := h.anyHost(), h.pickClockOffset()
+	if end, free := h.reserveFault(at, 30*time.Second, "clock", ""); free {
 		h.addStep(at, fmt.Sprintf("the clock of %s is wrong by %v for %v", host.name, wrong, end-at), func() { host.setClock(wrong) })
 		h.addAction(end, func() { host.setClock(0) })
 	}
@@ -228,8 +228,8 @@ func (h *history) setClock(at time.Duration) {
 
 // setAllClocks has all hosts follow a time server that is wrong.
 func (h *history) setAllClocks(at time.Duration) {
-	wrong := h.wrongBy()
-	end, free := h.lasting(at, 30*time.Second, "clock", "")
+	wrong := h.pickClockOffset()
+	end, free := h.reserveFault(at, 30*time.Second, "clock", "")
 	if !free {
 		return
 	}
@@ -246,19 +246,19 @@ func (h *history) setAllClocks(at time.Duration) {
 
 func (h *history) stopHandlers(at time.Duration) {
 	host := h.anyHost()
-	if end, free := h.lasting(at, historyLength, "handlers", host.name); free {
+	if end, free := h.reserveFault(at, historyLength, "handlers", host.name); free {
 		h.addStep(at, fmt.Sprintf("the handlers of %s are busy for %v", host.name, end-at), host.handlers.stop)
-		h.addAction(end, host.handlers.goOn)
+		h.addAction(end, host.handlers.resume)
 	}
 }
 
 // joinHost brings up a host that was set up when the cluster was new.
 func (h *history) joinHost(at time.Duration) {
-	if h.chosen.joins == len(h.reserve) {
+	if h.planState.joins == len(h.reserve) {
 		return
 	}
-	host, by := h.reserve[h.chosen.joins], h.anyHost()
-	h.chosen.joins++
+	host, by := h.reserve[h.planState.joins], h.anyHost()
+	h.planState.joins++
 	var s *step
 	s = h.addStep(at, fmt.Sprintf("%s joins %s", host.name, by.name), func() {
 		host.must(host.tryStart())
@@ -275,7 +275,7 @@ func (h *history) joinHost(at time.Duration) {
 // fireInALoop has a script fire events at a host with pauses of less than a second.
 func (h *history) fireInALoop(at time.Duration) {
 	host := h.anyHost()
-	end, free := h.lasting(at, 30*time.Second, "script", "")
+	end, free := h.reserveFault(at, 30*time.Second, "script", "")
 	if !free {
 		return
 	}

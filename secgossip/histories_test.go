@@ -48,7 +48,7 @@ func TestRandomHistoriesEndWell(t *testing.T) {
 					h := newHistory(c, seed)
 					h.plan()
 					h.run()
-					took[i] = h.wantWell()
+					took[i] = h.wantRecovery()
 				})
 			})
 		}
@@ -67,18 +67,18 @@ func TestPowerCutInTheMiddleOfARotationLeavesOneEpoch(t *testing.T) {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			h := newHistory(c, seed)
 			h.rotate(0)
-			at := h.upTo(700 * time.Millisecond)
+			at := h.randomDuration(700 * time.Millisecond)
 			h.addStep(at, "power goes everywhere, and comes back host by host", func() {
 				for _, host := range h.hosts {
 					host.kill()
 				}
 			})
 			for _, i := range h.random.Perm(len(h.hosts)) {
-				at += h.upTo(time.Second)
+				at += h.randomDuration(time.Second)
 				h.addAction(at, func() { h.start(h.hosts[i]) })
 			}
 			h.run()
-			h.wantWell()
+			h.wantRecovery()
 		})
 	}
 }
@@ -98,7 +98,7 @@ type history struct {
 	calls   sync.WaitGroup  // of operators and clients
 	context context.Context // of calls that nobody interrupts
 
-	chosen struct { // what plan needs to know of its choices
+	planState struct { // what plan needs to know of its choices
 		first     int                      // of the hosts that are killed or cut off
 		punctual  bool                     // no clock is wrong by hours
 		until     map[string]time.Duration // when a fault ends, by its kind and host
@@ -159,7 +159,7 @@ func newHistory(c *cluster, seed uint64) *history {
 	c.settle()
 	h.clients = newHistoryClients(h)
 	h.begin = time.Now()
-	h.chosen.first, h.chosen.until = h.random.IntN(historyHosts), make(map[string]time.Duration)
+	h.planState.first, h.planState.until = h.random.IntN(historyHosts), make(map[string]time.Duration)
 	return h
 }
 
@@ -176,13 +176,13 @@ func (h *history) addAction(at time.Duration, do func()) {
 	h.actions = append(h.actions, action{at, h.steps[len(h.steps)-1], do})
 }
 
-// addBeside adds an action that is in no step.
-func (h *history) addBeside(at time.Duration, do func()) {
+// addBackground adds an action that is in no step.
+func (h *history) addBackground(at time.Duration, do func()) {
 	h.actions = append(h.actions, action{at, nil, do})
 }
 
-// upTo returns a random time below most.
-func (h *history) upTo(most time.Duration) time.Duration {
+// randomDuration returns a random time below most.
+func (h *history) randomDuration(most time.Duration) time.Duration {
 	return time.Duration(h.random.Int64N(int64(most))).Round(10 * time.Millisecond)
 }
 

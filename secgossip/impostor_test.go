@@ -14,7 +14,7 @@ import (
 // Threat C15: the copy signs no record. It opens one stream, and shows the genuine record of d.
 func TestSilentCopyOfAHomeIsReportedEverywhere(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		time.Sleep(time.Minute)
 
 		copied := d.node.config

@@ -32,7 +32,7 @@ func (c *cluster) clientOf(by *pki.Authority, then time.Time, name string, grant
 
 // Threat K16: a keeper is evicted, and whoever has stolen its issuing key goes on with it. Nothing comes of
 // that, however far it dates back what it signs. The hosts and clients that the keeper had issued go on too.
-func TestIssuerOfAnEvictedKeeperIsVoid(t *testing.T) {
+func TestIssuerOfAnEvictedKeeperIsRevoked(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k, b, x := c.host("a"), c.host("k"), c.host("b"), c.host("x")
 		by := c.issuer("k")
@@ -61,7 +61,7 @@ func TestIssuerOfAnEvictedKeeperIsVoid(t *testing.T) {
 		}, early))(t)
 		thief.identity.Credential = thief.issued.Credential
 		thief.start()
-		thief.refused("with an identity of the evicted keeper's", a, b, x)
+		thief.wantRefused("with an identity of the evicted keeper's", a, b, x)
 		ban := evictionOf(a, -200_000)
 		for _, h := range []*host{a, b, x} {
 			h.node.revocations.Learn(c.signRevocation(thief, ban))
@@ -77,7 +77,7 @@ func TestIssuerOfAnEvictedKeeperIsVoid(t *testing.T) {
 			t.Errorf("an event of a client that the thief has made: got %v", err)
 		}
 		// More life for a member than it had, or a begin after its own eviction.
-		if _, err := a.node.roster.Admit(b.lastsUntil(by, time.Now(), 300*24*time.Hour), time.Now()); !errors.Is(err, pki.ErrSignerRevoked) {
+		if _, err := a.node.roster.Admit(b.recordWithLifetime(by, time.Now(), 300*24*time.Hour), time.Now()); !errors.Is(err, pki.ErrSignerRevoked) {
 			t.Errorf("another certificate for b: got %v", err)
 		}
 
@@ -101,17 +101,17 @@ func TestIssuerOfAnEvictedKeeperIsVoid(t *testing.T) {
 		}
 		// State of the version before has no list of what was accepted.
 		x.stop()
-		x.loses(rejoin.AcceptedFile)
+		x.removeStateFile(rejoin.AcceptedFile)
 		x.start().join(a)
-		b.isMember("after an upgrade of x")
+		b.wantMember("after an upgrade of x")
 		if got := x.statuses(); got != "a alive, b alive, x alive" {
 			t.Errorf("after an upgrade x sees %q", got)
 		}
 	})
 }
 
-// lastsUntil is the record of a host with another credential.
-func (h *host) lastsUntil(by *pki.Authority, now time.Time, life time.Duration) []byte {
+// recordWithLifetime is the record of a host with another credential.
+func (h *host) recordWithLifetime(by *pki.Authority, now time.Time, life time.Duration) []byte {
 	h.c.t.Helper()
 	issued := must(by.Node(pki.NodeRequest{
 		Name: pki.Name(h.name), SigningKey: h.identity.Signing.Public().(ed25519.PublicKey), AgreementKey: h.identity.Agreement.Public(), Life: life,
@@ -121,8 +121,8 @@ func (h *host) lastsUntil(by *pki.Authority, now time.Time, life time.Duration) 
 	return must(wire.SignRecord(h.identity.Signing, h.c.root.Trust().Cluster(), said))(h.c.t)
 }
 
-// signs is the issuer of a keeper, with what its node believes.
-func (h *host) signs(root *pki.Authority) func(request []byte) ([]byte, error) {
+// renewHandler is the issuer of a keeper, with what its node believes.
+func (h *host) renewHandler(root *pki.Authority) func(request []byte) ([]byte, error) {
 	path := filepath.Join(h.c.t.TempDir(), "invitations")
 	return func(request []byte) ([]byte, error) {
 		by, err := pki.NewAuthority(root.Certificate(time.Now()), root.Signer(), h.node.config.Trust)
@@ -140,13 +140,13 @@ func (h *host) signs(root *pki.Authority) func(request []byte) ([]byte, error) {
 // Those whom an evicted keeper has issued have another keeper renew their certificates at once: before
 // that, newcomers do not know them. One that was away comes back by a newcomer, which tells it, and hands
 // its request on.
-func TestWhomAnEvictedKeeperHasIssuedIsRenewedAtOnce(t *testing.T) {
+func TestCertificatesFromAnEvictedKeeperAreRenewedAtOnce(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k := c.host("a"), c.host("k")
 		by := c.issuer("k")
 		c.issuedBy(by, k, pki.RoleKeeper)
-		b, away := c.lease(c.host("b"), homeLife, nil), c.lease(c.host("d"), homeLife, nil)
+		b, away := c.lease(c.host("b"), certificateLifetime, nil), c.lease(c.host("d"), certificateLifetime, nil)
 		for _, l := range []*lease{b, away} {
 			c.issuedBy(by, l.h)
 			l.take(l.h.issued.Chain, l.h.issued.Credential)
@@ -157,7 +157,7 @@ func TestWhomAnEvictedKeeperHasIssuedIsRenewedAtOnce(t *testing.T) {
 				must(config.Trust.AddIssuer(l.h.issued.Chain[1], time.Now()))(t)
 			}
 		}
-		renew := a.signs(c.root)
+		renew := a.renewHandler(c.root)
 		a.settings = func(config *Config) { config.Renew, config.ReconnectTimeout = renew, 10*time.Minute }
 		a.start()
 		k.start().join(a)
@@ -209,7 +209,7 @@ func TestWhomAnEvictedKeeperHasIssuedIsRenewedAtOnce(t *testing.T) {
 			if got := strings.Replace(h.statuses(), "k evicted, ", "", 1); got != "a alive, b alive, d alive, n alive" {
 				t.Errorf("%s sees %q", h.name, got)
 			}
-			h.isMember("in the end")
+			h.wantMember("in the end")
 		}
 		b.end()
 	})
@@ -217,7 +217,7 @@ func TestWhomAnEvictedKeeperHasIssuedIsRenewedAtOnce(t *testing.T) {
 
 // Threat K17: a keeper is evicted whose keys are all stolen. The thief dates back an eviction of the keeper
 // that did it. The root ends this: nobody can undo what it says, and nothing else that is revoked comes back.
-func TestRootHasTheLastWordOnAStolenKeeper(t *testing.T) {
+func TestRootKeyOverrulesAStolenKeeper(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, k, x, y := c.host("a"), c.host("b"), c.host("k"), c.host("x"), c.host("y")
@@ -280,8 +280,8 @@ func TestMembersThatAcceptTheIssuerOfAnEvictedKeeperAreNamed(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k, old, older := c.host("a"), c.host("k"), c.host("old"), c.host("older")
 		c.issuedBy(c.issuer("k"), k, pki.RoleKeeper)
-		old.runs(0)
-		older.runs(0)
+		old.setVersion(0)
+		older.setVersion(0)
 		a.start()
 		for _, h := range []*host{k, old, older} {
 			h.start().join(a)
@@ -304,14 +304,14 @@ func TestMembersThatAcceptTheIssuerOfAnEvictedKeeperAreNamed(t *testing.T) {
 			t.Errorf("%v are accepted by %v", keepers, by)
 		}
 		older.stop()
-		older.runs(wire.Minor)
+		older.setVersion(wire.Minor)
 		older.start().join(a)
 		old.crash()
 		c.settle()
 		if got := named(); !strings.HasSuffix(got, "signs: old") {
 			t.Errorf("with one that is upgraded and one that has failed: %q", got)
 		}
-		old.runs(wire.Minor)
+		old.setVersion(wire.Minor)
 		old.start().join(a)
 		c.settle()
 		if got := named(); got != "" {

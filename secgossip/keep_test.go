@@ -12,8 +12,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 )
 
-// rotating is a host whose epochs are rotated that often, with the log it writes.
-func (h *host) rotating(every time.Duration) *logBuffer {
+// setRotateEvery is a host whose epochs are rotated that often, with the log it writes.
+func (h *host) setRotateEvery(every time.Duration) *logBuffer {
 	log := new(logBuffer)
 	h.settings = func(c *Config) {
 		c.RotateEvery = every
@@ -26,7 +26,7 @@ func TestEpochsAreRotatedByAge(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b", pki.RoleKeeper), c.host("d")
-		logs := []*logBuffer{a.rotating(10 * time.Minute), b.rotating(10 * time.Minute), d.rotating(10 * time.Minute)}
+		logs := []*logBuffer{a.setRotateEvery(10 * time.Minute), b.setRotateEvery(10 * time.Minute), d.setRotateEvery(10 * time.Minute)}
 		a.start()
 		b.start().join(a)
 		d.start().join(a)
@@ -42,12 +42,12 @@ func TestEpochsAreRotatedByAge(t *testing.T) {
 		}
 		a.crash() // the next one takes over
 		time.Sleep(11 * time.Minute)
-		if got := primaries(b, d); len(got) != 1 || !strings.HasPrefix(got[0], "5 ") {
+		if got := primaryEpochs(b, d); len(got) != 1 || !strings.HasPrefix(got[0], "5 ") {
 			t.Errorf("ten minutes after a is gone they seal with %q, want epoch 5", got)
 		}
 		a.start().join(d)
 		c.settle()
-		c.wantOne(a, b, d)
+		c.wantConverged(a, b, d)
 	})
 }
 
@@ -81,14 +81,14 @@ func TestRotationThatWasCutShortIsResumed(t *testing.T) {
 				a.start().join(d)
 				time.Sleep(epochs.UnfinishedAfter / 4)
 			}
-			if got := primaries(b, d); len(got) != 1 || !strings.HasPrefix(got[0], "2 ") {
+			if got := primaryEpochs(b, d); len(got) != 1 || !strings.HasPrefix(got[0], "2 ") {
 				t.Errorf("another keeper %t: they seal with %q, want epoch 2", another, got)
 			}
 			if another {
 				a.start().join(d)
 			}
 			c.settle()
-			c.wantOne(a, b, d)
+			c.wantConverged(a, b, d)
 			if got := d.epochs(); got != "2*" {
 				t.Errorf("another keeper %t: d holds %q, want %q", another, got, "2*")
 			}
@@ -98,10 +98,10 @@ func TestRotationThatWasCutShortIsResumed(t *testing.T) {
 
 // A live member that cannot take the new epoch keeps the old one alive. When it can,
 // the old one goes by itself.
-func TestEpochThatWasKeptForAMemberGoesAfterwards(t *testing.T) {
+func TestOldEpochIsRemovedOnceTheLastMemberFollows(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		if err := os.Rename(d.state, d.state+".gone"); err != nil {
 			t.Fatal(err)
 		}
@@ -123,11 +123,11 @@ func TestEpochThatWasKeptForAMemberGoesAfterwards(t *testing.T) {
 }
 
 // Without a keeper the cluster goes on, and says so once an hour.
-func TestClusterWithoutAKeeperGoesOnAndSaysSo(t *testing.T) {
+func TestClusterWithoutAKeeperWorksAndWarns(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
-		log := d.rotating(10 * time.Minute)
+		log := d.setRotateEvery(10 * time.Minute)
 		a.start()
 		b.start().join(a)
 		d.start().join(a)

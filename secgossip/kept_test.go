@@ -17,18 +17,18 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// kept is the state folder of a host, and keptBy the same as another cluster takes it.
-func (h *host) kept() persist.Folder { return h.keptBy(h.c.root.Trust().Cluster()) }
+// stateFolder is the state folder of a host, and keptBy the same as another cluster takes it.
+func (h *host) stateFolder() persist.Folder { return h.stateFolderOf(h.c.root.Trust().Cluster()) }
 
-func (h *host) keptBy(cluster pki.ClusterID) persist.Folder {
+func (h *host) stateFolderOf(cluster pki.ClusterID) persist.Folder {
 	return persist.Folder{Path: h.state, Cluster: cluster, Logger: slog.New(slog.DiscardHandler)}
 }
 
-func TestKeptFileThatIsDamagedIsPutAsideAndSaidOnce(t *testing.T) {
+func TestDamagedStateFileIsRenamedAndLoggedOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		log := new(logBuffer)
 		c.logger = slog.New(slog.NewTextHandler(log, nil))
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		must(a.node.UpdateTags(map[string]string{"role": "web"}, nil))(t)
 		a.node.rejoin.Save()
 		a.stop()
@@ -57,7 +57,7 @@ func TestKeptFileThatIsDamagedIsPutAsideAndSaidOnce(t *testing.T) {
 			t.Errorf("it was said %d times, want once for each of %d", got, len(damage))
 		}
 		a.join(b)
-		c.wantBack(a, b, d)
+		c.wantRejoined(a, b, d)
 	})
 }
 
@@ -85,7 +85,7 @@ func TestTagsOfClientsOutliveRestartsAndReloads(t *testing.T) {
 		}
 		a.crash()
 		a.start("role", "db", "zone", "2", "rack", "3")
-		c.wantBack(a, b)
+		c.wantRejoined(a, b)
 		if got := told(); !maps.Equal(got, want) {
 			t.Errorf("after a restart b sees %v, want %v", got, want)
 		}
@@ -101,11 +101,11 @@ func TestTagsOfClientsOutliveRestartsAndReloads(t *testing.T) {
 func TestNodeThatMayRejoinKeepsItsRecordsThroughALeave(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		d.stop()
 		d.settings = func(c *Config) { c.Rejoin = true }
 		d.start()
-		c.wantBack(a, b, d)
+		c.wantRejoined(a, b, d)
 		e := c.host("e").start().join(a)
 		c.settle()
 		if err := d.node.Leave(); err != nil {
@@ -116,12 +116,12 @@ func TestNodeThatMayRejoinKeepsItsRecordsThroughALeave(t *testing.T) {
 		d.stop()
 		time.Sleep(time.Minute)
 		d.start()
-		c.wantBack(a, b, d, e)
+		c.wantRejoined(a, b, d, e)
 	})
 }
 
 // A node may be killed long before it would write again what it knows.
-func TestWhomANodeHasJoinedIsWrittenAtOnce(t *testing.T) {
+func TestRecordsAreSavedDirectlyAfterAJoin(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a").start(), c.host("b").start()
 		b.join(a)
@@ -132,7 +132,7 @@ func TestWhomANodeHasJoinedIsWrittenAtOnce(t *testing.T) {
 // wantRecords says how many nodes the file knows.
 func (h *host) wantRecords(want int) {
 	h.c.t.Helper()
-	content, err := h.kept().Read(rejoin.RecordsFile, wire.MaxRoster)
+	content, err := h.stateFolder().Read(rejoin.RecordsFile, wire.MaxRoster)
 	if err != nil {
 		h.c.t.Fatal(err)
 	}
@@ -203,6 +203,6 @@ func TestNodesFindEachOtherAfterAPowerCut(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		t.Logf("one cluster after %v", time.Since(begin))
-		c.wantOne(all[:5]...)
+		c.wantConverged(all[:5]...)
 	})
 }

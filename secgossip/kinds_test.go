@@ -11,9 +11,9 @@ import (
 
 // Of a member that is gone already everybody was told that it is. That it is evicted is
 // news all the same.
-func TestEvictionOfAMemberThatFailedIsToldAsThatAlone(t *testing.T) {
+func TestEvictionOfAFailedMemberReportsNoSecondFailure(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		d.crash()
 		time.Sleep(time.Minute)
 		a.revoke(VerbEvict, "d")
@@ -27,9 +27,9 @@ func TestEvictionOfAMemberThatFailedIsToldAsThatAlone(t *testing.T) {
 	})
 }
 
-func TestNodesTellEveryStepOfAnEpochsLife(t *testing.T) {
+func TestObserverReceivesEveryEpochStep(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		c.rotate(a)
 		d.stop()
 		a.revoke(VerbEvict, "d")
@@ -53,22 +53,22 @@ func TestNodesTellEveryStepOfAnEpochsLife(t *testing.T) {
 	})
 }
 
-// slow is an observer that a test holds up.
-type slow struct {
+// gatedObserver is an observer that a test holds up.
+type gatedObserver struct {
 	*recorder
 	hold chan struct{}
 }
 
-func (s slow) UserEvent(e Event) {
+func (s gatedObserver) UserEvent(e Event) {
 	<-s.hold
 	s.recorder.UserEvent(e)
 }
 
 // An event that was accepted comes from nobody again: it is told though the node stops.
-func TestWhatWasAcceptedIsToldThoughTheNodeStops(t *testing.T) {
+func TestAcceptedEventsAreDeliveredDuringClose(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, hold := c.host("a"), make(chan struct{})
-		a.settings = func(config *Config) { config.Observer = slow{a.seen, hold} }
+		a.settings = func(config *Config) { config.Observer = gatedObserver{a.seen, hold} }
 		a.start()
 		memo := c.client("memo", "event:*")
 		for i := range 10 {
@@ -96,8 +96,8 @@ func (h *host) watch(name string, d time.Duration) (seen []Status) {
 	return seen
 }
 
-// sees waits half a minute until a host thinks so of a member.
-func (h *host) sees(name string, want Status) bool {
+// awaitStatus waits half a minute until a host thinks so of a member.
+func (h *host) awaitStatus(name string, want Status) bool {
 	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		if m, ok := h.node.members.Get(name); ok && m.Status == want {
 			return true
@@ -108,7 +108,7 @@ func (h *host) sees(name string, want Status) bool {
 
 func TestMemberIsSuspectBeforeItFails(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		c.net.Host(d.addr.Addr()).Kill()
 		if got, want := a.watch("d", 30*time.Second), []Status{StatusAlive, StatusSuspect, StatusFailed}; !slices.Equal(got, want) {
 			t.Errorf("a sees d %q, want %q", got, want)
@@ -120,18 +120,18 @@ func TestMemberIsSuspectBeforeItFails(t *testing.T) {
 }
 
 // A member that is suspected in the wrong says so, and is talked to all the while.
-func TestSuspectMemberThatIsThereIsAliveAgain(t *testing.T) {
+func TestWronglySuspectedMemberBecomesAliveAgain(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, _, d := c.three()
+		a, _, d := c.startThree()
 		c.net.Partition([]netip.Addr{d.addr.Addr()})
-		if !a.sees("d", StatusSuspect) {
+		if !a.awaitStatus("d", StatusSuspect) {
 			t.Fatalf("a sees %q, and never that d is suspect", a.statuses())
 		}
 		if m, _ := a.node.members.Get("d"); len(a.node.members.Peers()) != 2 || m.Path == "" {
 			t.Errorf("a talks to %d, and to d by %q", len(a.node.members.Peers()), m.Path)
 		}
 		c.net.Heal()
-		if !a.sees("d", StatusAlive) {
+		if !a.awaitStatus("d", StatusAlive) {
 			t.Errorf("a sees %q, and never that d is alive", a.statuses())
 		}
 		if got := slices.Index(a.seen.memberEvents(), "member-failed d"); got >= 0 {
@@ -140,9 +140,9 @@ func TestSuspectMemberThatIsThereIsAliveAgain(t *testing.T) {
 	})
 }
 
-func TestMemberThatHasSignedThatItGoesIsLeavingUntilItHas(t *testing.T) {
+func TestMemberIsLeavingUntilItHasLeft(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, _, d := c.three()
+		a, _, d := c.startThree()
 		if err := d.node.self.Leave(); err != nil {
 			t.Fatal(err)
 		}

@@ -18,8 +18,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
-// fireAs fires an event of a client whose clock is ahead by so much.
-func (c *client) fireAs(at *host, ahead time.Duration, ltime uint64) {
+// fireWithSkew fires an event of a client whose clock is ahead by so much.
+func (c *client) fireWithSkew(at *host, ahead time.Duration, ltime uint64) {
 	c.c.t.Helper()
 	now := time.Now().Add(ahead)
 	raw := must(rpcauth.SignEvent(c.key, c.token, rpcauth.EventRequest{
@@ -32,10 +32,10 @@ func (c *client) fireAs(at *host, ahead time.Duration, ltime uint64) {
 // event's client was ahead, and though the node has restarted since.
 func TestEventThatFollowsAnotherHasALaterTime(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		memo := c.client("memo", "event:*")
 		first := uint64(time.Now().Add(time.Minute).UnixMilli())
-		memo.fireAs(a, time.Minute, 0)
+		memo.fireWithSkew(a, time.Minute, 0)
 		c.settle()
 		follows := func(h *host, when string) {
 			t.Helper()
@@ -46,13 +46,13 @@ func TestEventThatFollowsAnotherHasALaterTime(t *testing.T) {
 		follows(a, "at once")
 		follows(b, "at once")
 		// What a crash leaves behind is what is on disk now.
-		body, err := b.kept().Read(persist.ClocksFile, persist.MaxClocksFile)
+		body, err := b.stateFolder().Read(persist.ClocksFile, persist.MaxClocksFile)
 		var saved persist.Times
 		if err = errors.Join(err, cose.Unmarshal(body, &saved)); err != nil || saved.Event != first+1 {
 			t.Errorf("b has kept %d (%v), want %d", saved.Event, err, first+1)
 		}
 		first = uint64(time.Now().Add(time.Minute).UnixMilli())
-		memo.fireAs(a, time.Minute, 0)
+		memo.fireWithSkew(a, time.Minute, 0)
 		a.stop() // before it is kept by itself
 		a.start()
 		follows(a, "after a restart")
@@ -64,11 +64,11 @@ func TestEventThatFollowsAnotherHasALaterTime(t *testing.T) {
 
 // Threat C03: a client with a wrong clock and bad intent moves nobody's clock further
 // than clocks may be apart.
-func TestNoLamportTimeMovesAClockToTheEndOfTimes(t *testing.T) {
+func TestClientCannotMoveALamportClockFarAhead(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
 		ahead := pki.Tolerance - time.Second
-		c.client("memo", "event:*").fireAs(a, ahead, uint64(time.Now().Add(ahead).UnixMilli())+rpcauth.MaxLamportAhead)
+		c.client("memo", "event:*").fireWithSkew(a, ahead, uint64(time.Now().Add(ahead).UnixMilli())+rpcauth.MaxLamportAhead)
 		if got, most := a.node.EventTime(), uint64(time.Now().Add(pki.Tolerance).UnixMilli())+1; got != most {
 			t.Errorf("the clock of events shows %d, want %d", got, most)
 		}
@@ -77,7 +77,7 @@ func TestNoLamportTimeMovesAClockToTheEndOfTimes(t *testing.T) {
 
 func TestMembersAndQueriesMoveTheirClocks(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		for _, p := range a.node.roster.Peers() {
 			if got, _ := strconv.ParseUint(a.node.Info()["gossip"]["member_time"], 10, 64); got <= p.Record.Sequence {
 				t.Errorf("the clock of members shows %d, and %s has signed %d", got, p.Name, p.Record.Sequence)
@@ -101,7 +101,7 @@ func TestMembersAndQueriesMoveTheirClocks(t *testing.T) {
 	})
 }
 
-func TestKeptClocksOutOfBoundsArePutAsideAndNamed(t *testing.T) {
+func TestSavedClocksOutOfBoundsAreRenamedAndLogged(t *testing.T) {
 	for name, times := range map[string]persist.Times{
 		"event time 18446744073709551615: 1 to ": {Event: math.MaxUint64, Query: 1, Member: 1},
 		"query time 0: 1 to ":                    {Event: 1, Query: 0, Member: 1},
@@ -110,7 +110,7 @@ func TestKeptClocksOutOfBoundsArePutAsideAndNamed(t *testing.T) {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a := c.host("a")
 			path := filepath.Join(a.state, persist.ClocksFile)
-			if err := a.kept().Write(persist.ClocksFile, must(cose.Marshal(times))(t)); err != nil {
+			if err := a.stateFolder().Write(persist.ClocksFile, must(cose.Marshal(times))(t)); err != nil {
 				t.Fatal(err)
 			}
 			log := new(logBuffer)
@@ -133,7 +133,7 @@ func TestClocksOfAnotherClusterStayAsTheyAre(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
 		path := filepath.Join(a.state, persist.ClocksFile)
-		if err := a.keptBy(pki.ClusterID{1}).Write(persist.ClocksFile, must(cose.Marshal(persist.Times{Event: 2, Query: 2, Member: 2}))(t)); err != nil {
+		if err := a.stateFolderOf(pki.ClusterID{1}).Write(persist.ClocksFile, must(cose.Marshal(persist.Times{Event: 2, Query: 2, Member: 2}))(t)); err != nil {
 			t.Fatal(err)
 		}
 		before := must(os.ReadFile(path))(t)
@@ -151,10 +151,10 @@ func TestClocksOfAnotherClusterStayAsTheyAre(t *testing.T) {
 func TestLamportClocksOutlastAClockThatWasSetBack(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
-		c.client("memo", "event:*").fireAs(a, 0, 0)
+		c.client("memo", "event:*").fireWithSkew(a, 0, 0)
 		before := a.node.EventTime()
 		a.stop()
-		ahead, _ := a.wrong()
+		ahead, _ := a.skewClock()
 		const back = 4 * time.Minute // the certificate holds then
 		ahead.Store(-int64(back))
 		a.start()

@@ -62,7 +62,7 @@ func TestThirtyNodesOverALossyNetwork(t *testing.T) {
 func everybodyAnswers(t *testing.T, c *cluster, first *host) {
 	size := len(c.hosts)
 	for _, h := range c.hosts {
-		answering(byName, h)
+		answerQueries(answerWithName, h)
 	}
 	client := c.client("memo", "query:*")
 	for i, relay := range []int{0, 0, 3, 0} {

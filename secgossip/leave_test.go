@@ -13,9 +13,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/detector"
 )
 
-func TestNodeThatCannotSignItsLastRecordLeavesAllTheSame(t *testing.T) {
+func TestNodeLeavesEvenIfItCannotSignItsLastRecord(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, _, _ := c.three()
+		a, _, _ := c.startThree()
 		a.identity.Signing.(*keyring.SigningKey).Destroy()
 		if err := a.node.Leave(); !errors.Is(err, keyring.ErrDestroyed) {
 			t.Errorf("got %v, want to be told of the key", err)
@@ -48,7 +48,7 @@ func TestNodeThatLeftLooksForNobody(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		log := new(logBuffer)
 		c.logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		b.crash()
 		time.Sleep(time.Minute)
 		const away = "node is still away"
@@ -89,7 +89,7 @@ func TestLostProbesByUDPAreNoWarnings(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		log := new(logBuffer)
 		c.logger = slog.New(slog.NewTextHandler(log, nil))
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
 		c.net.BlockUDP(d.addr.Addr(), b.addr.Addr())
 		time.Sleep(time.Minute)
@@ -102,8 +102,8 @@ func TestLostProbesByUDPAreNoWarnings(t *testing.T) {
 // That nothing gets to a member that was revoked is no warning.
 func TestEvictedMemberCausesNoWarnings(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		log := c.logged()
-		a, _, _ := c.three()
+		log := c.captureLog()
+		a, _, _ := c.startThree()
 		a.revoke(VerbEvict, "b")
 		time.Sleep(time.Minute)
 		if got := lines(log, "at=a", "level=WARN", "memberlist"); len(got) > 0 {
@@ -115,7 +115,7 @@ func TestEvictedMemberCausesNoWarnings(t *testing.T) {
 // Whoever stops an agent twice closes its node while it leaves, or just before it would.
 func TestANodeThatIsClosedDoesNotLeave(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, _, _ := c.three()
+		a, _, _ := c.startThree()
 		node := a.node
 		if err := node.Close(); err != nil {
 			t.Error(err)
@@ -125,7 +125,7 @@ func TestANodeThatIsClosedDoesNotLeave(t *testing.T) {
 		}
 	})
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, _, _ := c.three()
+		a, _, _ := c.startThree()
 		begin, node := time.Now(), a.node
 		var leaving sync.WaitGroup
 		leaving.Go(func() { _ = node.Leave() })

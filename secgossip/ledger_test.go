@@ -11,7 +11,7 @@ import (
 
 // announcement is an epoch that keeper a said something about, with its secret.
 type announcement struct {
-	said         wire.Statement
+	statement    wire.Statement
 	secret       []byte
 	install, use *ledger.Statement
 }
@@ -22,12 +22,12 @@ func (c *cluster) announce(keeper *host, number uint64, issued time.Time) announ
 	raw[0], raw[1] = byte(number), byte(issued.Unix())
 	secret := must(keyring.SecretFrom(append([]byte(nil), raw...)))(c.t)
 	defer secret.Destroy()
-	a := announcement{secret: raw, said: wire.Statement{
+	a := announcement{secret: raw, statement: wire.Statement{
 		Number: number, Previous: [32]byte{1}, Commitment: secret.Commitment(),
 		Keeper: keeper.name, Issued: issued, Reason: "operator",
 	}}
 	sign := func(action wire.Action) *ledger.Statement {
-		s := a.said
+		s := a.statement
 		s.Action = action
 		signed := must(wire.SignStatement(keeper.identity.Signing, c.root.Trust().Cluster(), s))(c.t)
 		return &ledger.Statement{Statement: s, Raw: signed, Credential: keeper.identity.Credential}
@@ -37,7 +37,7 @@ func (c *cluster) announce(keeper *host, number uint64, issued time.Time) announ
 }
 
 func (a announcement) request() wire.SecretRequest {
-	return wire.SecretRequest{Number: a.said.Number, Commitment: a.said.Commitment}
+	return wire.SecretRequest{Number: a.statement.Number, Commitment: a.statement.Commitment}
 }
 
 func learn(h *host, all ...*ledger.Statement) []wire.SecretRequest {
@@ -90,7 +90,7 @@ func TestEpochsThatNobodyUsedLeaveRoomForTheNext(t *testing.T) {
 
 func TestRotationGoesOnWithAnEpochLeftUnused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		for range 2 * keyring.MaxEpochs { // a keeper that is killed again and again
 			if _, _, err := a.node.rotator.Begin("operator"); err != nil {
 				t.Fatal(err)

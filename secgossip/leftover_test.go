@@ -10,16 +10,16 @@ import (
 
 // A script evicts one node after the other and gives each call a few seconds, while a live member cannot take in
 // epochs. So no rotation comes to an end. Later ones do.
-func TestRotationsThatWereCutShortDoNotEndTheNext(t *testing.T) {
+func TestInterruptedRotationsDoNotBlockLaterRotations(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b", pki.RoleKeeper), c.host("d")
-		disk, _ := d.ownDisk()
+		disk, _ := d.useKeyringDisk()
 		a.start()
 		b.start().join(a)
 		d.start().join(a)
 		c.settle()
-		disk.full()
+		disk.fill()
 		for _, name := range []string{"v", "w", "x", "y", "z"} {
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 			if _, err := b.node.Revoke(ctx, Order{Verb: VerbBan, Name: name}); err == nil {
@@ -27,9 +27,9 @@ func TestRotationsThatWereCutShortDoNotEndTheNext(t *testing.T) {
 			}
 			cancel()
 		}
-		disk.space()
+		disk.free()
 		time.Sleep(2 * time.Minute)
-		c.wantOne(a, b, d)
+		c.wantConverged(a, b, d)
 		if got := mustPrimary(a); got == 1 {
 			t.Error("epoch 1 is still in use")
 		}
@@ -41,21 +41,21 @@ func TestRotationsThatWereCutShortDoNotEndTheNext(t *testing.T) {
 
 // A rotation goes on with an epoch that an operator has installed. When a member that could not follow does, the
 // epoch before goes as after any other rotation.
-func TestRotationFinishesWhatWasBegunByHand(t *testing.T) {
+func TestRotationCompletesAManuallyInstalledEpoch(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
-		disk, _ := d.ownDisk()
+		disk, _ := d.useKeyringDisk()
 		a.start()
 		b.start().join(a)
 		d.start().join(a)
 		c.settle()
-		if _, err := a.node.Install(t.Context(), nothing); err != nil {
+		if _, err := a.node.Install(t.Context(), ignoreProgress); err != nil {
 			t.Fatal(err)
 		}
-		disk.full()
+		disk.fill()
 		c.rotate(a)
-		disk.space()
+		disk.free()
 		time.Sleep(2 * time.Minute)
 		for _, h := range []*host{a, b, d} {
 			if got := h.epochs(); got != "2*" {

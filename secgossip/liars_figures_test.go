@@ -13,33 +13,33 @@ import (
 	"github.com/secgossip/secgossip/internal/test/memnet"
 )
 
-var liarsFor = flag.Duration("liars", 0, "how long members lie to fifty, in virtual time: an hour takes half an hour")
+var liarsDuration = flag.Duration("liars", 0, "how long members lie to fifty, in virtual time: an hour takes half an hour")
 
 // One member of fifty, and then three together, say all that they can about everybody: nobody fails,
 // nobody joins, nobody's tags change, and members that die are found as soon as otherwise.
 func TestFiftyMembersAndTheirLiars(t *testing.T) {
-	if *liarsFor == 0 {
+	if *liarsDuration == 0 {
 		t.Skip("takes minutes: run it with -liars 1h")
 	}
 	for _, count := range []int{1, 3} {
-		t.Run(fmt.Sprint(count), func(t *testing.T) { inBubble(t, func(t *testing.T, c *cluster) { c.fiftyAnd(count) }) })
+		t.Run(fmt.Sprint(count), func(t *testing.T) { inBubble(t, func(t *testing.T, c *cluster) { c.runWithLiars(count) }) })
 	}
 }
 
-// fiftyAnd has so many members of fifty lie.
-func (c *cluster) fiftyAnd(count int) {
+// runWithLiars has so many members of fifty lie.
+func (c *cluster) runWithLiars(count int) {
 	t := c.t
 	c.net.Delay(time.Millisecond, 5*time.Millisecond)
 	strangers := 0
 	c.net.Tap(func(d memnet.Datagram) {
-		if d.To.Addr() == aStranger {
+		if d.To.Addr() == outsideAddress {
 			strangers++
 		}
 	})
-	all := c.crowd(50)
+	all := c.startHosts(50)
 	liars, others := all[:count], all[count:]
 	mortal, others := others[0], others[1:]
-	usual := c.deaths(mortal, others, func() {})
+	usual := c.meanDetectionTime(mortal, others, func() {})
 	begin, random, sent := time.Now(), rand.New(rand.NewPCG(1, 1)), 0
 	lieBy := func(lies map[string]lie) {
 		for _, liar := range liars {
@@ -51,12 +51,12 @@ func (c *cluster) fiftyAnd(count int) {
 				}
 			}
 			for _, about := range others[:4] { // who accuses five is caught
-				liar.accuses(others[4+random.IntN(len(others)-4)], about)
+				liar.sendDeadClaims(others[4+random.IntN(len(others)-4)], about)
 			}
 		}
 	}
-	for ; time.Since(begin) < *liarsFor*5/6; time.Sleep(10 * time.Second) {
-		lieBy(careful)
+	for ; time.Since(begin) < *liarsDuration*5/6; time.Sleep(10 * time.Second) {
+		lieBy(plausibleLies)
 	}
 	caught := make(map[string]int)
 	for _, h := range others {
@@ -65,17 +65,17 @@ func (c *cluster) fiftyAnd(count int) {
 		}
 	}
 	t.Logf("after %v, in quarantine at so many: %v", time.Since(begin), caught)
-	found := c.deaths(mortal, others, func() {
+	found := c.meanDetectionTime(mortal, others, func() {
 		for _, liar := range liars {
 			for _, to := range others {
-				careful["C02 answer for another"](liar, to, mortal, random)
-				careful["C01 alive again"](liar, to, mortal, random)
+				plausibleLies["C02 answer for another"](liar, to, mortal, random)
+				plausibleLies["C01 alive again"](liar, to, mortal, random)
 			}
 		}
 	})
-	for ; time.Since(begin) < *liarsFor; time.Sleep(10 * time.Second) {
-		lieBy(careful)
-		lieBy(reckless)
+	for ; time.Since(begin) < *liarsDuration; time.Sleep(10 * time.Second) {
+		lieBy(plausibleLies)
+		lieBy(detectableLies)
 	}
 	for _, h := range others {
 		if got := slices.DeleteFunc(h.changes(), func(e string) bool { return e == "member-failed "+mortal.name }); len(got) > 0 {
@@ -91,12 +91,12 @@ func (c *cluster) fiftyAnd(count int) {
 	if found > usual*3/2 {
 		t.Errorf("a dead member is found after %v, want at most 1.5 times %v", found, usual)
 	}
-	t.Logf("%d liars told %d lies in %v: a dead member is found after %v, and without them after %v", count, sent, *liarsFor, found, usual)
+	t.Logf("%d liars told %d lies in %v: a dead member is found after %v, and without them after %v", count, sent, *liarsDuration, found, usual)
 }
 
-// deaths cuts a member off several times, as a power cut does, and returns how long it takes on average until
+// meanDetectionTime cuts a member off several times, as a power cut does, and returns how long it takes on average until
 // all others know. meanwhile is called again and again.
-func (c *cluster) deaths(mortal *host, others []*host, meanwhile func()) time.Duration {
+func (c *cluster) meanDetectionTime(mortal *host, others []*host, meanwhile func()) time.Duration {
 	c.t.Helper()
 	const times = 5
 	await := func(status Status, meanwhile func()) time.Duration {

@@ -21,15 +21,15 @@ func TestUnsignedReportsCountUntilASettingEndsIt(t *testing.T) {
 			if signedOnly {
 				a.signedOnly()
 			}
-			old.runs(1)
-			liar.runs(1)
+			old.setVersion(1)
+			liar.setVersion(1)
 			for _, h := range []*host{a.start(), old.start(), liar.start()} {
 				if h != a {
 					h.join(a)
 				}
 			}
 			c.settle()
-			liar.say(a, aliveOf(a.peer(old), 50, "1"))
+			liar.sendRawGossip(a, aliveMessage(a.peer(old), 50, "1"))
 			c.settle()
 			if got := slices.Contains(a.seen.memberEvents(), "member-update b"); got == signedOnly {
 				t.Errorf("signed reports only: %t. The tags of b were changed by another: %t", signedOnly, got)
@@ -38,7 +38,7 @@ func TestUnsignedReportsCountUntilASettingEndsIt(t *testing.T) {
 			a.node.members.QuarantineMember(a.peer(liar), errors.New("a test"))
 			old.crash()
 			for range 600 {
-				liar.tell(a, together(50, answer))
+				liar.sendAsMemberlist(a, compoundMessage(50, ackMessage))
 				time.Sleep(50 * time.Millisecond)
 			}
 			if got := a.failures() == "member-failed b"; got != signedOnly {

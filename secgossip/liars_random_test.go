@@ -14,27 +14,27 @@ import (
 func TestRandomLiesChangeNobodysView(t *testing.T) {
 	long(t)
 	seeds := uint64(4)
-	if *liarsFor > 0 {
-		seeds = uint64(*liarsFor / (2 * time.Minute)) // about as long as one takes
+	if *liarsDuration > 0 {
+		seeds = uint64(*liarsDuration / (2 * time.Minute)) // about as long as one takes
 	}
 	var want string
-	inBubble(t, func(t *testing.T, c *cluster) { want = c.viewsAmong(nil, 0) })
+	inBubble(t, func(t *testing.T, c *cluster) { want = c.viewsAfterLies(nil, 0) })
 	for seed := range seeds {
-		lies := maps.Clone(careful)
+		lies := maps.Clone(plausibleLies)
 		if seed%2 == 1 {
-			maps.Copy(lies, reckless)
+			maps.Copy(lies, detectableLies)
 		}
 		inBubble(t, func(t *testing.T, c *cluster) {
-			if got := c.viewsAmong(lies, seed); got != want {
+			if got := c.viewsAfterLies(lies, seed); got != want {
 				t.Errorf("seed %d: the others see\n%s\nand without lies\n%s", seed, got, want)
 			}
 		})
 	}
 }
 
-// viewsAmong returns what honest members see and were told, after some have changed while one told lies.
-func (c *cluster) viewsAmong(lies map[string]lie, seed uint64) string {
-	all := c.crowd(8)
+// viewsAfterLies returns what honest members see and were told, after some have changed while one told lies.
+func (c *cluster) viewsAfterLies(lies map[string]lie, seed uint64) string {
+	all := c.startHosts(8)
 	liar, others, random := all[7], all[:7], rand.New(rand.NewPCG(seed, 0))
 	names := slices.Sorted(maps.Keys(lies))
 	for second := range 60 {

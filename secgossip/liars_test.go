@@ -15,8 +15,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// number is how memberlist writes one.
-func number(n uint32) string {
+// msgpackUint is how memberlist writes one.
+func msgpackUint(n uint32) string {
 	switch {
 	case n < 1<<7:
 		return string([]byte{byte(n)})
@@ -28,22 +28,22 @@ func number(n uint32) string {
 	return string(binary.BigEndian.AppendUint32([]byte{0xce}, n))
 }
 
-// text is how it writes a short text.
-func text(s string) string { return string([]byte{0xa0 + byte(len(s))}) + s }
+// msgpackString is how it writes a short text.
+func msgpackString(s string) string { return string([]byte{0xa0 + byte(len(s))}) + s }
 
 // The kinds of an accusation.
 const (
-	suspects = "\x03"
-	isDead   = "\x05"
+	suspectMessageType = "\x03"
+	deadMessageType    = "\x05"
 )
 
-// accuse is memberlist's packet that says that a member is suspect or dead, by another.
-func accuse(kind, node string, incarnation uint32, by string) string {
-	return kind + "\x83\xa4From" + text(by) + "\xabIncarnation" + number(incarnation) + "\xa4Node" + text(node)
+// accusationMessage is memberlist's packet that says that a member is suspect or dead, by another.
+func accusationMessage(kind, node string, incarnation uint32, by string) string {
+	return kind + "\x83\xa4From" + msgpackString(by) + "\xabIncarnation" + msgpackUint(incarnation) + "\xa4Node" + msgpackString(node)
 }
 
-// together makes one packet of several.
-func together(count uint32, packet func(i uint32) string) string {
+// compoundMessage makes one packet of several.
+func compoundMessage(count uint32, packet func(i uint32) string) string {
 	lengths, all := "", ""
 	for i := range count {
 		one := packet(i)
@@ -53,37 +53,37 @@ func together(count uint32, packet func(i uint32) string) string {
 	return "\x07" + string([]byte{byte(count)}) + lengths + all
 }
 
-// answer is memberlist's answer to a probe.
-func answer(sequence uint32) string {
-	return "\x02\x82\xa7Payload\xc0\xa5SeqNo" + number(sequence)
+// ackMessage is memberlist's answer to a probe.
+func ackMessage(sequence uint32) string {
+	return "\x02\x82\xa7Payload\xc0\xa5SeqNo" + msgpackUint(sequence)
 }
 
-// tell has a member send a packet as if its own memberlist had written it: with all evidence that
+// sendAsMemberlist has a member send a packet as if its own memberlist had written it: with all evidence that
 // the member has, and signed by it where it speaks itself.
-func (h *host) tell(to *host, packet string) {
+func (h *host) sendAsMemberlist(to *host, packet string) {
 	h.c.t.Helper()
 	if _, err := h.node.transport.WriteToAddress([]byte(packet), memberlist.Address{Name: to.name}); err != nil {
 		h.c.t.Fatal(err)
 	}
 }
 
-// accuses has a member say to another that a third one is dead, as of any incarnation that this one may
+// sendDeadClaims has a member say to another that a third one is dead, as of any incarnation that this one may
 // have, and sign that.
-func (h *host) accuses(to, about *host) {
+func (h *host) sendDeadClaims(to, about *host) {
 	h.c.t.Helper()
 	for incarnation := range uint32(8) {
 		claim := must(wire.SignClaim(h.identity.Signing, h.c.root.Trust().Cluster(), wire.Claim{
 			Subject: h.peer(about).Origin(), Incarnation: incarnation, Accuser: h.origin().Node,
 		}))(h.c.t)
-		payload := must(wire.Gossip{Evidence: [][]byte{claim}, Packet: []byte(accuse(isDead, about.name, incarnation, h.name))}.Append(nil))(h.c.t)
+		payload := must(wire.Gossip{Evidence: [][]byte{claim}, Packet: []byte(accusationMessage(deadMessageType, about.name, incarnation, h.name))}.Append(nil))(h.c.t)
 		if err := h.node.transport.Send(h.peer(to), wire.PacketGossip, payload); err != nil {
 			h.c.t.Fatal(err)
 		}
 	}
 }
 
-// caught checks that nobody but these members is in quarantine at a host.
-func (h *host) caught(liars ...string) {
+// wantQuarantined checks that nobody but these members is in quarantine at a host.
+func (h *host) wantQuarantined(liars ...string) {
 	h.c.t.Helper()
 	if got := slices.Sorted(maps.Keys(h.node.members.ListQuarantined())); !slices.Equal(got, liars) {
 		h.c.t.Errorf("%s has %q in quarantine, want %q", h.name, got, liars)
@@ -95,8 +95,8 @@ func (h *host) failures() string {
 	return strings.Join(slices.DeleteFunc(h.seen.memberEvents(), func(e string) bool { return !strings.HasPrefix(e, "member-failed") }), ", ")
 }
 
-// crowd starts so many hosts of one cluster, n0 and on.
-func (c *cluster) crowd(size int) []*host {
+// startHosts starts so many hosts of one cluster, n0 and on.
+func (c *cluster) startHosts(size int) []*host {
 	c.t.Helper()
 	var all []*host
 	for i := range size {
@@ -111,10 +111,10 @@ func (c *cluster) crowd(size int) []*host {
 
 // Threats K02 and C02: whatever a member says of the life of others, and in whose name, nobody
 // fails by it, also while one packet in ten gets lost. It is caught.
-func TestOneVoiceFailsNobody(t *testing.T) {
+func TestOneAccuserCannotFailAMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		log := c.logged()
-		all := c.crowd(8)
+		log := c.captureLog()
+		all := c.startHosts(8)
 		liar, others := all[7], all[:7]
 		c.net.Loss(0.1)
 		for range 14 {
@@ -123,8 +123,8 @@ func TestOneVoiceFailsNobody(t *testing.T) {
 					if to == about {
 						continue // it would contradict at once, and have an incarnation that the liar does not guess
 					}
-					liar.accuses(to, about)
-					liar.tell(to, together(8, func(i uint32) string { return accuse(isDead, about.name, i, others[i%7].name) }))
+					liar.sendDeadClaims(to, about)
+					liar.sendAsMemberlist(to, compoundMessage(8, func(i uint32) string { return accusationMessage(deadMessageType, about.name, i, others[i%7].name) }))
 				}
 			}
 			time.Sleep(10 * time.Second)
@@ -133,7 +133,7 @@ func TestOneVoiceFailsNobody(t *testing.T) {
 			if got := h.failures(); got != "" {
 				t.Errorf("%s was told %s", h.name, got)
 			}
-			h.caught(liar.name)
+			h.wantQuarantined(liar.name)
 			if got := lines(log, "at="+h.name, "member reports live members as failed", "node="+liar.name); len(got) != 1 {
 				t.Errorf("%s logs %q, want one line", h.name, got)
 			}
@@ -148,12 +148,12 @@ func TestOneVoiceFailsNobody(t *testing.T) {
 // of the probe will do.
 func TestDeadMemberIsFoundThoughAnotherAnswersForIt(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		all := c.crowd(12)
+		all := c.startHosts(12)
 		liar, dead, others := all[11], all[10], all[:10]
 		dead.crash()
 		for range 100 {
 			for _, to := range others {
-				liar.say(to, together(50, answer))
+				liar.sendRawGossip(to, compoundMessage(50, ackMessage))
 			}
 			time.Sleep(200 * time.Millisecond)
 		}
@@ -161,7 +161,7 @@ func TestDeadMemberIsFoundThoughAnotherAnswersForIt(t *testing.T) {
 			if got, want := h.failures(), "member-failed "+dead.name; got != want {
 				t.Errorf("%s was told %q, want %q", h.name, got, want)
 			}
-			h.caught()
+			h.wantQuarantined()
 		}
 	})
 }
@@ -169,11 +169,11 @@ func TestDeadMemberIsFoundThoughAnotherAnswersForIt(t *testing.T) {
 // Threat C01: nobody but a member itself changes its tags, whatever incarnation is made up for that.
 func TestNobodyChangesTheTagsOfAnother(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		all := c.crowd(4)
+		all := c.startHosts(4)
 		liar, victim, others := all[3], all[2], all[:2]
 		for incarnation := uint32(1); incarnation < 1<<31; incarnation *= 2 {
 			for _, to := range all[:3] {
-				liar.tell(to, aliveOf(liar.peer(victim), incarnation, "1"))
+				liar.sendAsMemberlist(to, aliveMessage(liar.peer(victim), incarnation, "1"))
 			}
 			time.Sleep(time.Second)
 		}
@@ -190,7 +190,7 @@ func TestNobodyChangesTheTagsOfAnother(t *testing.T) {
 			if m, _ := h.node.members.Get(victim.name); m.Tags["x"] != "2" {
 				t.Errorf("%s does not hear the tags of %s from itself: %v", h.name, victim.name, m.Tags)
 			}
-			h.caught()
+			h.wantQuarantined()
 		}
 	})
 }
@@ -198,13 +198,13 @@ func TestNobodyChangesTheTagsOfAnother(t *testing.T) {
 // Threat C01: a member that is dead does not come back by what it signed when it was alive.
 func TestDeadMemberStaysDead(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		all := c.crowd(4)
+		all := c.startHosts(4)
 		liar, dead, others := all[3], all[2], all[:2]
 		dead.crash()
 		for range 90 { // memberlist forgets the dead after half a minute
 			for _, to := range others {
 				for incarnation := range uint32(3) {
-					liar.tell(to, aliveWith(liar.peer(dead), incarnation, "\xc0"))
+					liar.sendAsMemberlist(to, aliveMessageWithMeta(liar.peer(dead), incarnation, "\xc0"))
 				}
 			}
 			time.Sleep(time.Second)
@@ -213,7 +213,7 @@ func TestDeadMemberStaysDead(t *testing.T) {
 			if got, want := h.failures(), "member-failed "+dead.name; got != want {
 				t.Errorf("%s was told %q, want %q", h.name, got, want)
 			}
-			h.caught()
+			h.wantQuarantined()
 		}
 	})
 }
@@ -226,7 +226,7 @@ func TestMembersThatSignAndOthersAreOneCluster(t *testing.T) {
 		for i := range 7 {
 			h := c.host(fmt.Sprintf("n%d", i))
 			if i%2 == 0 {
-				h.runs(1)
+				h.setVersion(1)
 			}
 			if all = append(all, h.start()); i > 0 {
 				h.join(all[0]) // which cannot prove what it says of the others
@@ -261,22 +261,22 @@ func TestMembersThatSignAndOthersAreOneCluster(t *testing.T) {
 			await("a failure", func(h *host) bool { return h.node.members.Status(dead.identity.Name) == StatusFailed })
 		}
 		for _, h := range all {
-			h.caught()
+			h.wantQuarantined()
 		}
 	})
 }
 
 // Threat C02: in a small cluster the member that lies is asked about every other one. It cannot answer for
 // one that is dead.
-func TestNobodyVouchesForTheDead(t *testing.T) {
+func TestMemberCannotAckForADeadMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		all := c.crowd(3)
+		all := c.startHosts(3)
 		honest, liar, dead := all[0], all[2], all[1]
 		// Its agent is one of ours, and says that the other is dead: that must not be heard.
 		honest.node.members.QuarantineMember(honest.peer(liar), errors.New("a test"))
 		dead.crash()
 		for range 300 {
-			liar.tell(honest, together(50, answer))
+			liar.sendAsMemberlist(honest, compoundMessage(50, ackMessage))
 			time.Sleep(50 * time.Millisecond)
 		}
 		if got, want := honest.failures(), "member-failed "+dead.name; got != want {
@@ -288,7 +288,7 @@ func TestNobodyVouchesForTheDead(t *testing.T) {
 // Two members that do not reach each other hear of each other by way of the others.
 func TestMembersThatOthersReachAreAlive(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		all := c.crowd(4)
+		all := c.startHosts(4)
 		a, b := all[1], all[2]
 		c.net.Block(a.addr.Addr(), b.addr.Addr())
 		c.net.Block(b.addr.Addr(), a.addr.Addr())
@@ -297,7 +297,7 @@ func TestMembersThatOthersReachAreAlive(t *testing.T) {
 			if got := h.failures(); got != "" {
 				t.Errorf("%s was told %s", h.name, got)
 			}
-			h.caught()
+			h.wantQuarantined()
 		}
 		for _, h := range []*host{a, b} {
 			if m, _ := a.node.members.Get(b.name); m.Status != StatusAlive {

@@ -15,80 +15,82 @@ import (
 // A lie is something false that one member says to another, about a third one.
 type lie func(liar, to, about *host, random *rand.Rand)
 
-// careful are lies that honest members could have told, or have heard from others: nobody is caught by one.
+// plausibleLies are lies that honest members could have told, or have heard from others: nobody is caught by one.
 // By the threats that they are.
-var careful = map[string]lie{
+var plausibleLies = map[string]lie{
 	"C01 tags": func(liar, to, about *host, random *rand.Rand) {
-		liar.tell(to, aliveOf(liar.peer(about), anIncarnation(random), "1"))
+		liar.sendAsMemberlist(to, aliveMessage(liar.peer(about), randomIncarnation(random), "1"))
 	},
 	"C01 alive again": func(liar, to, about *host, random *rand.Rand) {
-		liar.tell(to, aliveWith(liar.peer(about), anIncarnation(random), "\xc0"))
+		liar.sendAsMemberlist(to, aliveMessageWithMeta(liar.peer(about), randomIncarnation(random), "\xc0"))
 	},
 	"C01 address": func(liar, to, about *host, random *rand.Rand) {
 		elsewhere := *liar.peer(about)
 		elsewhere.VirtualAddr = liar.peer(liar).VirtualAddr
-		liar.tell(to, aliveWith(&elsewhere, anIncarnation(random), "\xc0"))
+		liar.sendAsMemberlist(to, aliveMessageWithMeta(&elsewhere, randomIncarnation(random), "\xc0"))
 	},
 	"C02 suspicion by another": func(liar, to, about *host, random *rand.Rand) {
-		liar.tell(to, accuse(suspects, about.name, anIncarnation(random), to.name))
+		liar.sendAsMemberlist(to, accusationMessage(suspectMessageType, about.name, randomIncarnation(random), to.name))
 	},
 	"C02 answer for another": func(liar, to, _ *host, random *rand.Rand) {
 		first := random.Uint32N(5000)
-		liar.tell(to, together(50, func(i uint32) string { return answer(first + i) }))
+		liar.sendAsMemberlist(to, compoundMessage(50, func(i uint32) string { return ackMessage(first + i) }))
 	},
 	"C03 incarnation that cannot be exceeded": func(liar, to, about *host, random *rand.Rand) {
-		liar.say(to, accuse(isDead, about.name, 1<<(29+random.Uint32N(3))+random.Uint32N(2), liar.name))
-		liar.say(to, aliveWith(liar.peer(about), 1<<31-1, "\xc0"))
+		liar.sendRawGossip(to, accusationMessage(deadMessageType, about.name, 1<<(29+random.Uint32N(3))+random.Uint32N(2), liar.name))
+		liar.sendRawGossip(to, aliveMessageWithMeta(liar.peer(about), 1<<31-1, "\xc0"))
 	},
 	"C07 state": func(liar, to, about *host, random *rand.Rand) {
 		addr := liar.peer(about).VirtualAddr.Addr().As16()
 		entry := func(name string, state byte) string {
-			return "\x87\xa4Addr\xb0" + string(addr[:]) + "\xabIncarnation" + number(anIncarnation(random)) +
-				"\xa4Meta\xc0\xa4Name" + text(name) + "\xa4Port\xcd\x1f\x0a\xa5State" + string([]byte{state}) + "\xa3Vsn\xa6\x01\x05\x02\x01\x01\x01"
+			return "\x87\xa4Addr\xb0" + string(addr[:]) + "\xabIncarnation" + msgpackUint(randomIncarnation(random)) +
+				"\xa4Meta\xc0\xa4Name" + msgpackString(name) + "\xa4Port\xcd\x1f\x0a\xa5State" + string([]byte{state}) + "\xa3Vsn\xa6\x01\x05\x02\x01\x01\x01"
 		}
 		entries := entry(about.name, byte(random.UintN(4)))
 		for i := range 400 {
 			entries += entry("x"+string(rune('a'+i%26))+string(rune('a'+i/26)), byte(i%4))
 		}
-		liar.tellState(to, 401, entries)
+		liar.sendState(to, 401, entries)
 	},
 	"C08 relay": func(liar, to, about *host, random *rand.Rand) {
-		liar.tell(to, indirectProbe(random.Uint32(), about.name, liar.name, aStranger.As16()))
+		liar.sendAsMemberlist(to, indirectProbe(random.Uint32(), about.name, liar.name, outsideAddress.As16()))
 	},
 }
 
-// reckless are lies that nobody honest tells.
-var reckless = map[string]lie{
+// detectableLies are lies that nobody honest tells.
+var detectableLies = map[string]lie{
 	"C01 record": func(liar, to, about *host, random *rand.Rand) {
 		said := liar.peer(about).Record
 		said.Sequence += random.Uint64N(1 << 40)
 		raw := must(wire.SignRecord(liar.identity.Signing, liar.c.root.Trust().Cluster(), said))(liar.c.t)
 		liar.send(to, wire.PacketRecords, must(wire.BatchRecords.Append(nil, [][]byte{raw}))(liar.c.t))
 	},
-	"C02 everybody is dead": func(liar, to, about *host, _ *rand.Rand) { liar.accuses(to, about) },
-	"C02 it has left":       func(liar, to, about *host, _ *rand.Rand) { liar.tell(to, accuse(isDead, about.name, 1, about.name)) },
+	"C02 everybody is dead": func(liar, to, about *host, _ *rand.Rand) { liar.sendDeadClaims(to, about) },
+	"C02 it has left": func(liar, to, about *host, _ *rand.Rand) {
+		liar.sendAsMemberlist(to, accusationMessage(deadMessageType, about.name, 1, about.name))
+	},
 	"C07 lengths": func(liar, to, _ *host, random *rand.Rand) {
-		liar.tellState(to, random.Uint32(), "\x87\xc6\xff\xff\xff\xff")
+		liar.sendState(to, random.Uint32(), "\x87\xc6\xff\xff\xff\xff")
 	},
 	"C08 probe in another's name": func(liar, to, about *host, random *rand.Rand) {
-		liar.say(to, indirectProbe(random.Uint32(), about.name, about.name, aStranger.As16()))
+		liar.sendRawGossip(to, indirectProbe(random.Uint32(), about.name, about.name, outsideAddress.As16()))
 	},
 	"C11 damaged packets": func(liar, to, about *host, random *rand.Rand) {
-		packet := []byte(together(3, func(uint32) string { return aliveOf(liar.peer(about), anIncarnation(random), "1") }))
+		packet := []byte(compoundMessage(3, func(uint32) string { return aliveMessage(liar.peer(about), randomIncarnation(random), "1") }))
 		for range 1 + random.IntN(4) {
 			packet[random.IntN(len(packet))] = byte(random.Uint32())
 		}
-		liar.say(to, string(packet))
+		liar.sendRawGossip(to, string(packet))
 		kinds := []wire.PacketType{wire.PacketEvents, wire.PacketEpochs, wire.PacketRecords, wire.PacketSummary, wire.PacketReplies, wire.PacketProbe, wire.PacketVouch}
 		liar.send(to, kinds[random.IntN(len(kinds))], packet[:1+random.IntN(len(packet)-1)])
 	},
 }
 
-// aStranger is an address where no member is.
-var aStranger = netip.MustParseAddr("198.51.100.77")
+// outsideAddress is an address where no member is.
+var outsideAddress = netip.MustParseAddr("198.51.100.77")
 
-// anIncarnation is mostly one that a member may have.
-func anIncarnation(random *rand.Rand) uint32 {
+// randomIncarnation is mostly one that a member may have.
+func randomIncarnation(random *rand.Rand) uint32 {
 	if random.IntN(4) == 0 {
 		return random.Uint32N(1 << 30)
 	}
@@ -97,8 +99,8 @@ func anIncarnation(random *rand.Rand) uint32 {
 
 // indirectProbe is memberlist's packet by which a member has another one probe a third, and tell an address.
 func indirectProbe(sequence uint32, about, by string, source [16]byte) string {
-	return "\x01\x88\xa4Nack\xc3\xa4Node" + text(about) + "\xa4Port\xcd\x1f\x0a\xa5SeqNo" + number(sequence) +
-		"\xaaSourceAddr\xb0" + string(source[:]) + "\xaaSourceNode" + text(by) + "\xaaSourcePort\xcd\x1f\x0a\xa6Target\xb0" + string(source[:])
+	return "\x01\x88\xa4Nack\xc3\xa4Node" + msgpackString(about) + "\xa4Port\xcd\x1f\x0a\xa5SeqNo" + msgpackUint(sequence) +
+		"\xaaSourceAddr\xb0" + string(source[:]) + "\xaaSourceNode" + msgpackString(by) + "\xaaSourcePort\xcd\x1f\x0a\xa6Target\xb0" + string(source[:])
 }
 
 // send has a member seal any payload for another.
@@ -109,8 +111,8 @@ func (h *host) send(to *host, kind wire.PacketType, payload []byte) {
 	}
 }
 
-// tellState has a member open a stream to another and exchange any state with it.
-func (h *host) tellState(to *host, count uint32, entries string) {
+// sendState has a member open a stream to another and exchange any state with it.
+func (h *host) sendState(to *host, count uint32, entries string) {
 	conn, err := h.node.transport.DialAddressTimeout(memberlist.Address{Name: to.name}, time.Second)
 	if err != nil {
 		return // it has enough streams

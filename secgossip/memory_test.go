@@ -18,8 +18,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// inMemory makes a host keep its epochs in memory from its next start on.
-func (h *host) inMemory() *logBuffer {
+// keepEpochsInMemory makes a host keep its epochs in memory from its next start on.
+func (h *host) keepEpochsInMemory() *logBuffer {
 	log := new(logBuffer)
 	h.settings = func(c *Config) {
 		c.Logger = slog.New(slog.NewTextHandler(log, nil))
@@ -76,12 +76,12 @@ func (h *host) wantNoEpochOnDisk(secrets [][]byte) {
 }
 
 // A cluster of one keeper on disk and two nodes that keep their epochs in memory.
-func (c *cluster) mixed() (a, b, d *host) {
+func (c *cluster) startMixedStorage() (a, b, d *host) {
 	c.t.Helper()
 	a, b, d = c.host("a"), c.host("b"), c.host("d")
 	a.start()
-	b.inMemory()
-	d.inMemory()
+	b.keepEpochsInMemory()
+	d.keepEpochsInMemory()
 	b.start().join(a)
 	d.start().join(a)
 	c.settle()
@@ -91,12 +91,12 @@ func (c *cluster) mixed() (a, b, d *host) {
 // The epochs of its home are used at its first start, and leave the disk then.
 func TestNodeInMemoryLeavesNoEpochOnDisk(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.mixed()
-		c.wantOne(a, b, d)
+		a, b, d := c.startMixedStorage()
+		c.wantConverged(a, b, d)
 		secrets := secretsOf(t, b)
 		b.wantNoEpochOnDisk(secrets)
 		for range 3 {
-			if _, err := a.node.Install(t.Context(), nothing); err != nil {
+			if _, err := a.node.Install(t.Context(), ignoreProgress); err != nil {
 				t.Fatal(err)
 			}
 			secrets = append(secrets, secretsOf(t, b)...)
@@ -110,19 +110,19 @@ func TestNodeInMemoryLeavesNoEpochOnDisk(t *testing.T) {
 		if got := b.node.Info()["keys"]["kept"]; got != "in memory" {
 			t.Errorf("its epochs are kept %s, as b says", got)
 		}
-		c.wantOne(a, b, d)
+		c.wantConverged(a, b, d)
 	})
 }
 
 // It starts with nothing and is a member within five seconds, by itself.
 func TestNodeInMemoryFetchesItsEpochAtBoot(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.mixed()
+		a, b, d := c.startMixedStorage()
 		time.Sleep(time.Minute) // the records of the others are kept
 		b.crash()
 		c.rotate(a)
 		time.Sleep(time.Minute)
-		log := b.inMemory()
+		log := b.keepEpochsInMemory()
 		b.start()
 		// The fetch may already be done: that b started without an epoch, its log says.
 		if log.count("no gossip key yet: waiting for a member") != 1 {
@@ -132,7 +132,7 @@ func TestNodeInMemoryFetchesItsEpochAtBoot(t *testing.T) {
 		if got := b.epochs(); got != "2*" {
 			t.Errorf("after five seconds b holds %q, want %q", got, "2*")
 		}
-		c.wantOne(a, b, d)
+		c.wantConverged(a, b, d)
 		if n := len(lines(log, "level=ERROR")) + len(lines(log, "level=WARN")); n > 0 {
 			t.Errorf("b complained about what is normal:\n%s", log.out.String())
 		}
@@ -144,7 +144,7 @@ func TestNodeInMemoryFetchesItsEpochAtBoot(t *testing.T) {
 func TestClusterInMemoryComesBackWithItsKeeper(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.mixed()
+		a, b, d := c.startMixedStorage()
 		time.Sleep(time.Minute)
 		for _, h := range []*host{a, b, d} {
 			h.crash()
@@ -178,14 +178,14 @@ func TestClusterInMemoryComesBackWithItsKeeper(t *testing.T) {
 		if a.epochs() == "" {
 			t.Error("the keeper has no epoch")
 		}
-		c.wantOne(a, b, d)
+		c.wantConverged(a, b, d)
 	})
 }
 
 // Without the setting the epochs are written again, at the next change.
-func TestNodeThatWasInMemoryIsOnDiskAgain(t *testing.T) {
+func TestEpochsAreSavedAgainWithoutMemoryOnly(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.mixed()
+		a, b, d := c.startMixedStorage()
 		b.stop()
 		b.settings = nil
 		b.start().join(a)
@@ -224,9 +224,9 @@ func TestKeeperWithoutAnEpochBeginsNone(t *testing.T) {
 			t.Errorf("b made %q by itself", got)
 		}
 		for name, step := range map[string]func() error{
-			"rotate":  func() error { _, err := b.node.Rotate(t.Context(), nothing); return err },
-			"install": func() error { _, err := b.node.Install(t.Context(), nothing); return err },
-			"use":     func() error { _, err := b.node.Use(t.Context(), 0, nothing); return err },
+			"rotate":  func() error { _, err := b.node.Rotate(t.Context(), ignoreProgress); return err },
+			"install": func() error { _, err := b.node.Install(t.Context(), ignoreProgress); return err },
+			"use":     func() error { _, err := b.node.Use(t.Context(), 0, ignoreProgress); return err },
 			"dry run": func() error { _, err := b.node.Rehearse(t.Context()); return err },
 		} {
 			if err := step(); !errors.Is(err, ErrNoEpoch) || !strings.Contains(err.Error(), "first member it meets") {
@@ -235,8 +235,8 @@ func TestKeeperWithoutAnEpochBeginsNone(t *testing.T) {
 		}
 		b.join(a)
 		c.settle()
-		c.wantOne(a, b)
+		c.wantConverged(a, b)
 		c.rotate(b)
-		c.wantOne(a, b)
+		c.wantConverged(a, b)
 	})
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// missed are the problems of a host that are about events which it missed.
-func (h *host) missed() string {
+// missedProblems are the problems of a host that are about events which it missed.
+func (h *host) missedProblems() string {
 	var all []string
 	for _, p := range h.node.ListProblems() {
 		if len(p.Nodes) == 0 && (strings.Contains(p.What, "expired while") || strings.Contains(p.What, "missing that no member")) {
@@ -28,7 +28,7 @@ func (h *host) missed() string {
 // wantMissed checks the beginning of what a host says that it missed; nothing if it is "".
 func (h *host) wantMissed(when, want string) {
 	h.c.t.Helper()
-	if got := h.missed(); !strings.HasPrefix(got, want) || want == "" && got != "" {
+	if got := h.missedProblems(); !strings.HasPrefix(got, want) || want == "" && got != "" {
 		h.c.t.Errorf("%s: %s says that it missed %q, want %q", when, h.name, got, want)
 	}
 }
@@ -44,13 +44,13 @@ func (c *client) fireFor(at *host, name string, life time.Duration, nodes ...str
 func (c *cluster) fireAroundAbsence(a, b *host, during int, leave, rejoin func()) {
 	c.t.Helper()
 	client := c.client("memo", "event:*")
-	want := client.ticks(a, nil, 10, 10*time.Millisecond)
+	want := client.fireTicks(a, nil, 10, 10*time.Millisecond)
 	c.settle()
 	leave()
-	want = client.ticks(a, want, during, 10*time.Millisecond)
+	want = client.fireTicks(a, want, during, 10*time.Millisecond)
 	c.settle()
 	rejoin()
-	want = client.ticks(a, want, 20, 10*time.Millisecond) // they come while the others are brought
+	want = client.fireTicks(a, want, 20, 10*time.Millisecond) // they come while the others are brought
 	time.Sleep(10 * time.Second)
 	if got := b.seen.names(); !slices.Equal(got, want) {
 		c.t.Errorf("%s got %d events %q, want %d in order", b.name, len(got), got, len(want))
@@ -84,10 +84,10 @@ func TestAbsentNodeGetsMoreEventsThanMembersHoldInMemory(t *testing.T) {
 	}
 }
 
-func TestEventsThatExpiredWhileANodeWasAwayAreNamedThere(t *testing.T) {
+func TestNodeReportsEventsThatExpiredWhileItWasAway(t *testing.T) {
 	for _, away := range []string{"stopped", "killed", "cut off"} {
 		inBubble(t, func(t *testing.T, c *cluster) {
-			a, b, d := c.three()
+			a, b, d := c.startThree()
 			client := c.client("alice", "event:*")
 			client.fireFor(a, "before", 0)
 			c.settle()
@@ -135,7 +135,7 @@ func TestEventsThatExpiredWhileANodeWasAwayAreNamedThere(t *testing.T) {
 // What happened before a node was there was not for it, and what nothing on a host is for is not missed.
 func TestNewcomerAndNodeWithoutAHandlerMissNothing(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		b.settings = func(config *Config) { config.Missed = func(e Event) bool { return e.Name != "deploy" } }
 		b.stop()
 		client := c.client("alice", "event:*")
@@ -160,7 +160,7 @@ func TestNewcomerAndNodeWithoutAHandlerMissNothing(t *testing.T) {
 // Nobody keeps expired events for ever. The sequences of their origin say how many there were.
 func TestEventsThatNoMemberKeepsAreCounted(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		client := c.client("alice", "event:*")
 		client.fireFor(a, "before", 0)
 		c.settle()
@@ -186,11 +186,11 @@ func TestEventsThatNoMemberKeepsAreCounted(t *testing.T) {
 }
 
 // Members of before send nothing from their disks. A node is in order with them as it was.
-func TestNodeThatWasAwayIsInOrderWithMembersOfAnEarlierVersion(t *testing.T) {
+func TestAbsentNodeGetsEventsInOrderFromOlderMembers(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
-		a.runs(wire.History.Since - 1)
-		d.runs(wire.History.Since - 1)
+		a.setVersion(wire.History.Since - 1)
+		d.setVersion(wire.History.Since - 1)
 		a.start()
 		b.start().join(a)
 		d.start().join(a)
@@ -208,7 +208,7 @@ func TestAbsentNodeGetsEventsFromMembersWithoutADisk(t *testing.T) {
 		b.start().join(a)
 		c.settle()
 		b.crash()
-		want := c.client("memo", "event:*").ticks(a, nil, 300, 10*time.Millisecond)
+		want := c.client("memo", "event:*").fireTicks(a, nil, 300, 10*time.Millisecond)
 		c.settle()
 		b.start().join(a)
 		time.Sleep(2 * time.Second)
@@ -221,7 +221,7 @@ func TestAbsentNodeGetsEventsFromMembersWithoutADisk(t *testing.T) {
 // Events are counted, not signatures: those that never came, and those that handlers had not begun with.
 func TestMissedEventsUnderOneSignatureAreCountedEach(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		b.settings = func(config *Config) { config.Acknowledged = true }
 		b.stop()
 		b.start()
@@ -249,7 +249,7 @@ func TestMissedEventsUnderOneSignatureAreCountedEach(t *testing.T) {
 // and the next one waits until the first is a minute old.
 func TestEventsThatWaitForRoomSurviveACrash(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		b.settings = func(config *Config) { config.maxPayloads = 2 }
 		b.stop()
 		b.start()
@@ -257,7 +257,7 @@ func TestEventsThatWaitForRoomSurviveACrash(t *testing.T) {
 		client := c.client("memo", "event:*")
 		var want []string
 		for i := range 3 {
-			payload := aPayload(i, 1000)
+			payload := testPayload(i, 1000)
 			if err := client.fireLarge(a, "large", payload); err != nil {
 				t.Fatal(err)
 			}

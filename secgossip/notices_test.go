@@ -38,7 +38,7 @@ func TestHostThatFailsDuringAFloodOfEventsIsReported(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		time.Sleep(2 * time.Minute)
-		if got := len(b.seen.heard()); got != 5000 {
+		if got := len(b.seen.receivedEvents()); got != 5000 {
 			t.Errorf("b received %d events, want 5000", got)
 		}
 		if got := b.seen.memberEvents(); b.statuses() != "a alive, b alive, d failed" || !slices.Contains(got, "member-failed d") {

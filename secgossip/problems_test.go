@@ -33,7 +33,7 @@ func TestEveryHostListsTheProblemsOfAll(t *testing.T) {
 		b.settings = func(config *Config) {
 			config.Problems = func() []Problem { return found }
 		}
-		d.runs(7) // it neither reports nor passes on
+		d.setVersion(7) // it neither reports nor passes on
 		a.start()
 		b.start().join(a)
 		d.start().join(a)

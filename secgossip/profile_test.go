@@ -28,7 +28,7 @@ func TestPublicAddressesHaveTheInternetProfile(t *testing.T) {
 	}
 }
 
-func TestProfileComesFromTheAddressesThatOthersAreTold(t *testing.T) {
+func TestDefaultProfileFollowsTheAdvertisedAddresses(t *testing.T) {
 	public, private := netip.MustParseAddrPort("203.0.113.7:7946"), netip.MustParseAddrPort("10.0.0.1:7946")
 	any4, anywhere := netip.MustParseAddrPort("0.0.0.0:7946"), netip.MustParseAddrPort("[::]:7946")
 	host := func(all ...netip.AddrPort) func(bool) []netip.Addr {

@@ -12,7 +12,7 @@ import (
 func TestNamesWithPunctuationWaitForTheLastMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
-		b.runs(7)
+		b.setVersion(7)
 		a.start()
 		b.start().join(a)
 		time.Sleep(2 * time.Second)
@@ -33,7 +33,7 @@ func TestNamesWithPunctuationWaitForTheLastMember(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.stop()
-		b.runs(8)
+		b.setVersion(8)
 		b.start().join(a)
 		time.Sleep(2 * time.Second)
 		for client, name := range map[*client]string{plain: "bootstrap@DC", granted: "mamiya:status"} {

@@ -11,8 +11,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// say has a member seal any memberlist packet for another.
-func (h *host) say(to *host, packet string) {
+// sendRawGossip has a member seal any memberlist packet for another.
+func (h *host) sendRawGossip(to *host, packet string) {
 	h.c.t.Helper()
 	peer := h.node.roster.Get(pki.Name(to.name))
 	payload := must(wire.Gossip{Packet: []byte(packet)}.Append(nil))(h.c.t)
@@ -21,25 +21,25 @@ func (h *host) say(to *host, packet string) {
 	}
 }
 
-// aliveOf is memberlist's packet that says that a node is alive as of an incarnation, with a tag x.
-func aliveOf(p *guard.Peer, incarnation uint32, x string) string {
-	return aliveWith(p, incarnation, "\xa5\xa1\x61x\x61"+x)
+// aliveMessage is memberlist's packet that says that a node is alive as of an incarnation, with a tag x.
+func aliveMessage(p *guard.Peer, incarnation uint32, x string) string {
+	return aliveMessageWithMeta(p, incarnation, "\xa5\xa1\x61x\x61"+x)
 }
 
-// aliveWith is the same with any tags, as memberlist writes them.
-func aliveWith(p *guard.Peer, incarnation uint32, tags string) string {
+// aliveMessageWithMeta is the same with any tags, as memberlist writes them.
+func aliveMessageWithMeta(p *guard.Peer, incarnation uint32, tags string) string {
 	addr := p.VirtualAddr.Addr().As16()
-	return "\x04\x86\xa4Addr\xb0" + string(addr[:]) + "\xabIncarnation" + number(incarnation) +
-		"\xa4Meta" + tags + "\xa4Node" + text(string(p.Name)) + "\xa4Port\xcd\x1f\x0a\xa3Vsn\xa6\x01\x05\x02\x01\x01\x01"
+	return "\x04\x86\xa4Addr\xb0" + string(addr[:]) + "\xabIncarnation" + msgpackUint(incarnation) +
+		"\xa4Meta" + tags + "\xa4Node" + msgpackString(string(p.Name)) + "\xa4Port\xcd\x1f\x0a\xa3Vsn\xa6\x01\x05\x02\x01\x01\x01"
 }
 
 // Threat C20: who is caught is told of once, stays a member, and is not believed
 // about others any more where it was caught.
-func TestMemberThatIsCaughtIsNotBelievedAboutOthers(t *testing.T) {
+func TestReportsOfAQuarantinedMemberAreIgnored(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, other, d := c.host("a"), c.host("b"), c.host("d")
-		other.runs(1) // does not sign its tags
-		_, log := a.wrong()
+		other.setVersion(1) // does not sign its tags
+		_, log := a.skewClock()
 		a.start()
 		other.start().join(a)
 		d.start().join(a)
@@ -53,16 +53,16 @@ func TestMemberThatIsCaughtIsNotBelievedAboutOthers(t *testing.T) {
 			return times
 		}
 		b := a.node.roster.Get("b")
-		d.say(a, aliveOf(b, 50, "1"))
+		d.sendRawGossip(a, aliveMessage(b, 50, "1"))
 		c.settle()
 		before := heard()
 		if before == 0 {
 			t.Fatal("what d says of b is not heard to begin with")
 		}
 		for range 3 {
-			d.say(a, "\x02\x01") // an answer that is no map
+			d.sendRawGossip(a, "\x02\x01") // an answer that is no map
 		}
-		d.say(a, aliveOf(b, 60, "2"))
+		d.sendRawGossip(a, aliveMessage(b, 60, "2"))
 		c.settle()
 		if heard() > before {
 			t.Error("a believes d about b")
@@ -90,8 +90,8 @@ func TestMemberThatIsCaughtIsNotBelievedAboutOthers(t *testing.T) {
 // A member that was put out, and is issued anew, is another.
 func TestNewIdentityIsNotInQuarantine(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
-		d.say(a, "\x02\x01")
+		a, b, d := c.startThree()
+		d.sendRawGossip(a, "\x02\x01")
 		c.settle()
 		if !a.node.members.IsQuarantined("d") || b.node.members.IsQuarantined("d") {
 			t.Error("d is not in quarantine at a, or is at b, to whom it said nothing")

@@ -78,7 +78,7 @@ func collect(asked *Asked, begin time.Time) outcome {
 }
 
 // Nobody who joins later can use it.
-func TestQueryOfALoneHostIsNotKeptForWhoJoinsLater(t *testing.T) {
+func TestExpiredQueryIsNotSentToLaterMembers(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
 		client := c.client("memo", "query:*")
@@ -97,8 +97,8 @@ func TestQueryOfALoneHostIsNotKeptForWhoJoinsLater(t *testing.T) {
 	})
 }
 
-// answering makes hosts answer every query by what f returns; "" is no answer.
-func answering(f func(h *host, q Query) string, hosts ...*host) {
+// answerQueries makes hosts answer every query by what f returns; "" is no answer.
+func answerQueries(f func(h *host, q Query) string, hosts ...*host) {
 	for _, h := range hosts {
 		h.seen.answer = func(q Query) {
 			if text := f(h, q); text != "" {
@@ -121,12 +121,14 @@ func (h *host) spreadQuery(raw []byte) {
 	}
 }
 
-func byName(h *host, q Query) string { return h.name + " says " + q.Name + " " + string(q.Payload) }
+func answerWithName(h *host, q Query) string {
+	return h.name + " says " + q.Name + " " + string(q.Payload)
+}
 
 func TestEveryNodeAnswersAQuery(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
-		answering(byName, a, b, d)
+		a, b, d := c.startThree()
+		answerQueries(answerWithName, a, b, d)
 		got := c.client("memo", "query:load").ask(b, "load", func(r *rpcauth.QueryRequest) { r.Payload = []byte("1m") })
 		if want := "acks [a b d], answers [a:a says load 1m b:b says load 1m d:d says load 1m], nothing [], missing []"; got.String() != want {
 			t.Errorf("got  %v\nwant %s", got, want)
@@ -135,7 +137,7 @@ func TestEveryNodeAnswersAQuery(t *testing.T) {
 		if got.took >= b.node.QueryTimeout() {
 			t.Errorf("it took %v although all had answered", got.took)
 		}
-		if q := d.seen.asked()[0]; q.Principal != "memo" || q.Origin != "b" {
+		if q := d.seen.receivedQueries()[0]; q.Principal != "memo" || q.Origin != "b" {
 			t.Errorf("d was told that %q asked at %q", q.Principal, q.Origin)
 		}
 	})
@@ -143,8 +145,8 @@ func TestEveryNodeAnswersAQuery(t *testing.T) {
 
 func TestWithoutAckNobodyAcknowledges(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
-		answering(byName, a, b, d)
+		a, b, d := c.startThree()
+		answerQueries(answerWithName, a, b, d)
 		got := c.client("memo", "query:*").ask(a, "load", func(r *rpcauth.QueryRequest) { r.Ack = false })
 		if len(got.acks) != 0 || len(got.answers) != 3 || len(got.missing) != 0 {
 			t.Errorf("got %v", got)
@@ -152,14 +154,14 @@ func TestWithoutAckNobodyAcknowledges(t *testing.T) {
 	})
 }
 
-func TestAQueryIsForThoseThatItsFiltersFit(t *testing.T) {
+func TestQueryIsDeliveredOnlyWhereItsFiltersMatch(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
 		a.start("role", "web", "zone", "eu-1")
 		b.start("role", "web2").join(a)
 		d.start("role", "web", "zone", "us-1").join(a)
 		c.settle()
-		answering(byName, a, b, d)
+		answerQueries(answerWithName, a, b, d)
 		client := c.client("memo", "query:*")
 		for _, test := range []struct {
 			change func(*rpcauth.QueryRequest)
@@ -176,7 +178,7 @@ func TestAQueryIsForThoseThatItsFiltersFit(t *testing.T) {
 			{func(r *rpcauth.QueryRequest) { r.Tags = []rpcauth.TagFilter{{Tag: "role", Expr: "db"}} }, "[]"},
 		} {
 			for _, h := range []*host{a, b, d} {
-				h.seen.forget()
+				h.seen.clearQueries()
 			}
 			if got := client.ask(b, "load", test.change); fmt.Sprint(got.acks) != test.acks || len(got.missing) > 0 || len(got.answers) != len(got.acks) {
 				t.Errorf("got %v, want the acks of %s", got, test.acks)
@@ -184,7 +186,7 @@ func TestAQueryIsForThoseThatItsFiltersFit(t *testing.T) {
 			c.settle()
 			var told []string
 			for _, h := range []*host{a, b, d} {
-				if len(h.seen.asked()) > 0 {
+				if len(h.seen.receivedQueries()) > 0 {
 					told = append(told, h.name)
 				}
 			}
@@ -198,8 +200,8 @@ func TestAQueryIsForThoseThatItsFiltersFit(t *testing.T) {
 // A node that is not alive has no time to answer; who named it learns that.
 func TestANodeThatWasNamedAndIsNotAliveIsMissing(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
-		answering(byName, a, b)
+		a, b, d := c.startThree()
+		answerQueries(answerWithName, a, b)
 		d.crash()
 		time.Sleep(time.Minute)
 		got := c.client("memo", "query:*").ask(a, "load", func(r *rpcauth.QueryRequest) { r.Nodes = []string{"b", "d", "nobody"} })
@@ -209,11 +211,11 @@ func TestANodeThatWasNamedAndIsNotAliveIsMissing(t *testing.T) {
 	})
 }
 
-func TestWhoHasNoAnswerHoldsNobodyUp(t *testing.T) {
+func TestNodeWithoutAnAnswerDoesNotDelayAQuery(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
-		answering(byName, a)
-		answering(func(*host, Query) string { return "" }, b, d)
+		a, b, d := c.startThree()
+		answerQueries(answerWithName, a)
+		answerQueries(func(*host, Query) string { return "" }, b, d)
 		got := c.client("memo", "query:*").ask(a, "load", nil)
 		if want := "acks [a b d], answers [a:a says load ], nothing [b d], missing []"; got.String() != want || got.took >= a.node.QueryTimeout() {
 			t.Errorf("got %v after %v, want %s at once", got, got.took, want)
@@ -223,8 +225,8 @@ func TestWhoHasNoAnswerHoldsNobodyUp(t *testing.T) {
 
 func TestASilentNodeIsNamedAtTheDeadline(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
-		answering(byName, a, b)
+		a, b, d := c.startThree()
+		answerQueries(answerWithName, a, b)
 		d.crash() // nobody knows yet
 		got := c.client("memo", "query:*").ask(a, "load", nil)
 		if want := "acks [a b], answers [a:a says load  b:b says load ], nothing [], missing [d]"; got.String() != want {
@@ -238,19 +240,19 @@ func TestASilentNodeIsNamedAtTheDeadline(t *testing.T) {
 
 func TestReachabilityNeedsNothingButAcks(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		got := c.client("memo", "query:_ping").ask(a, rpcauth.PingQuery, nil)
 		if want := "acks [a b d], answers [], nothing [], missing []"; got.String() != want || got.took >= a.node.QueryTimeout() {
 			t.Errorf("got %v after %v, want %s at once", got, got.took, want)
 		}
-		if n := len(a.seen.asked()) + len(b.seen.asked()) + len(d.seen.asked()); n != 0 {
+		if n := len(a.seen.receivedQueries()) + len(b.seen.receivedQueries()) + len(d.seen.receivedQueries()); n != 0 {
 			t.Errorf("handlers were told of %d queries that are none for them", n)
 		}
 	})
 }
 
 // The timeout is Serf's: 200 ms by 16 by the digits of the size.
-func TestTheUsualTimeoutIsSerfs(t *testing.T) {
+func TestDefaultQueryTimeoutMatchesSerf(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
 		if got, want := a.node.QueryTimeout(), 3200*time.Millisecond; got != want {
@@ -261,9 +263,9 @@ func TestTheUsualTimeoutIsSerfs(t *testing.T) {
 
 func TestALongAnswerComesWhole(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		sizes := map[string]int{"a": 1 << 20, "b": 1 << 20, "d": 2000}
-		answering(func(h *host, q Query) string { return strings.Repeat(h.name, sizes[h.name]) }, a, b, d)
+		answerQueries(func(h *host, q Query) string { return strings.Repeat(h.name, sizes[h.name]) }, a, b, d)
 		client := c.client("ops", "query:*")
 		got := client.ask(a, "logs", nil)
 		if len(got.answers) != 3 || len(got.missing) != 0 {
@@ -282,8 +284,8 @@ func TestALongAnswerComesWhole(t *testing.T) {
 
 func TestTwoQueriesAtOnceDoNotMix(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
-		answering(byName, a, b, d)
+		a, b, d := c.startThree()
+		answerQueries(answerWithName, a, b, d)
 		one, two := c.client("memo", "query:*"), c.client("ops", "query:*")
 		begin := time.Now()
 		named := func(payload string) func(*rpcauth.QueryRequest) {
@@ -304,8 +306,8 @@ func TestTwoQueriesAtOnceDoNotMix(t *testing.T) {
 
 func TestAReplyAfterTheDeadlineIsCountedAsLate(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
-		answering(byName, a, b)
+		a, b, d := c.startThree()
+		answerQueries(answerWithName, a, b)
 		d.seen.answer = func(q Query) {
 			c.net.Delay(100*time.Millisecond, 100*time.Millisecond)
 			time.AfterFunc(time.Until(q.Deadline)-10*time.Millisecond, func() { d.node.Answer(q.ID, []byte("late")) })
@@ -325,7 +327,7 @@ func TestAReplyAfterTheDeadlineIsCountedAsLate(t *testing.T) {
 // other node runs anything for them.
 func TestMemberCannotMakeOthersAnswer(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		limited := c.client("memo", "query:mem*")
 		foreign := newCluster(t, "demo")
 		defer foreign.net.Close()
@@ -352,7 +354,7 @@ func TestMemberCannotMakeOthersAnswer(t *testing.T) {
 			a.spreadQuery(raw)
 			c.settle()
 			for _, h := range []*host{b, d} {
-				if len(h.seen.asked()) > 0 || len(h.seen.names()) > 0 {
+				if len(h.seen.receivedQueries()) > 0 || len(h.seen.names()) > 0 {
 					t.Errorf("%s: %s was told of it", name, h.name)
 				}
 			}
@@ -378,7 +380,7 @@ func foreignQuery(c *cluster) []byte {
 // deadline, and after the receiver was restarted.
 func TestGenuineQueryIsAnsweredOnceForEver(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		raw := c.client("memo", "query:*").signQuery(a, "load", nil)
 		again := func() {
 			for range 20 {
@@ -396,21 +398,21 @@ func TestGenuineQueryIsAnsweredOnceForEver(t *testing.T) {
 		again()
 		time.Sleep(5 * time.Minute)
 		again()
-		if n := len(b.seen.asked()); n != 1 {
+		if n := len(b.seen.receivedQueries()); n != 1 {
 			t.Errorf("b was told %d times, want once", n)
 		}
 	})
 }
 
 // Threat C05: a member withholds a query until its time is over.
-func TestAWithheldQueryIsWorthNothingAfterItsTime(t *testing.T) {
+func TestWithheldQueryIsRejectedAfterItExpires(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		raw := c.client("memo", "query:*").signQuery(a, "load", nil)
 		time.Sleep(a.node.QueryTimeout() + pki.Tolerance)
 		a.spreadQuery(raw)
 		c.settle()
-		if n := len(b.seen.asked()) + len(d.seen.asked()); n != 0 {
+		if n := len(b.seen.receivedQueries()) + len(d.seen.receivedQueries()); n != 0 {
 			t.Errorf("it was delivered %d times", n)
 		}
 		client := c.client("memo", "query:*")
@@ -424,8 +426,8 @@ func TestAWithheldQueryIsWorthNothingAfterItsTime(t *testing.T) {
 // packet, by relay or by stream, and cannot reply to what nobody asked of it.
 func TestNobodyCanReplyForAnother(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
-		answering(byName, a, b)
+		a, b, d := c.startThree()
+		answerQueries(answerWithName, a, b)
 		client := c.client("memo", "query:*")
 		begin := time.Now()
 		asked := must(a.node.Ask(client.signQuery(a, "load", func(r *rpcauth.QueryRequest) { r.Nodes, r.Relay = []string{"d"}, 1 }), client.public()))(t)
@@ -468,9 +470,9 @@ func TestNobodyCanReplyForAnother(t *testing.T) {
 
 func (h *host) peer(of *host) *guard.Peer { return h.node.roster.Get(of.identity.Name) }
 
-func TestAskRefusesWhatIsNotForThisNodeFromThisClient(t *testing.T) {
+func TestAskRefusesAWrongClientOrOrigin(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		client, other := c.client("memo", "query:*"), c.client("other", "query:*")
 		raw := client.signQuery(a, "load", nil)
 		if _, err := a.node.Ask(raw, other.public()); !errors.Is(err, ErrNotYours) || strings.Contains(err.Error(), "event") {
@@ -491,15 +493,15 @@ func TestAskRefusesWhatIsNotForThisNodeFromThisClient(t *testing.T) {
 // The packet that says that a handler of b runs is lost, and comes again after the answer of b. The query must still wait for d.
 func TestLateReasonOfAHostDoesNotEndAQuery(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
-		answering(byName, a)
+		a, b, d := c.startThree()
+		answerQueries(answerWithName, a)
 		client := c.client("memo", "query:*")
 		asked := must(a.node.Ask(client.signQuery(a, "load", func(r *rpcauth.QueryRequest) { r.Timeout = 10 * time.Second }), client.public()))(t)
 		time.Sleep(100 * time.Millisecond)
-		if len(b.seen.asked()) != 1 || len(d.seen.asked()) != 1 {
+		if len(b.seen.receivedQueries()) != 1 || len(d.seen.receivedQueries()) != 1 {
 			t.Fatal("the query has not arrived")
 		}
-		id := b.seen.asked()[0].ID
+		id := b.seen.receivedQueries()[0].ID
 		c.net.Partition([]netip.Addr{b.addr.Addr()})
 		if err := b.node.DelayQuery(id, false); err != nil {
 			t.Fatal(err)

@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// walled is a host's network where a firewall swallows what is dialled at one address.
-type walled struct {
+// firewalledNetwork is a host's network where a firewall swallows what is dialled at one address.
+type firewalledNetwork struct {
 	Network
 	to     netip.AddrPort
 	closed *atomic.Bool
 }
 
-func (w walled) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
+func (w firewalledNetwork) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 	if w.closed.Load() && addr == w.to {
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -26,7 +26,7 @@ func (w walled) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error)
 
 // The port of a host is closed for TCP, UDP or both. It is a member by what it opens
 // itself, and every host says so, until the port is open.
-func TestHostWhosePortIsClosedSaysSo(t *testing.T) {
+func TestClosedPortIsReported(t *testing.T) {
 	long(t)
 	const tcp, udp = "no member can open a TCP connection to this host at 203.0.113.3:7946", "no UDP packet of the other members reaches this host at 203.0.113.3:7946"
 	for _, test := range []struct{ tcp, udp bool }{{true, false}, {false, true}, {true, true}} {
@@ -34,7 +34,7 @@ func TestHostWhosePortIsClosedSaysSo(t *testing.T) {
 			a, b, d := c.host("a"), c.host("b"), c.host("d")
 			closed := new(atomic.Bool)
 			for _, h := range []*host{a, b} {
-				h.settings = func(config *Config) { config.Network = walled{config.Network, d.addr, closed} }
+				h.settings = func(config *Config) { config.Network = firewalledNetwork{config.Network, d.addr, closed} }
 			}
 			closed.Store(test.tcp)
 			if test.udp {
@@ -67,7 +67,7 @@ func TestHostWhosePortIsClosedSaysSo(t *testing.T) {
 }
 
 // Nothing gets to hosts that are down, and no firewall is to blame for that.
-func TestHostsThatGoDownAreNoQuestionOfPorts(t *testing.T) {
+func TestCrashedHostIsNotReportedAsAClosedPort(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
 		for _, h := range []*host{a, b} {

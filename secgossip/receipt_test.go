@@ -27,12 +27,12 @@ func (c *client) follow(at *host, raw []byte, limit time.Duration) (targets, con
 	return targets, confirmed, missing, err
 }
 
-func TestClientIsToldWhoHasItsEvent(t *testing.T) {
+func TestFollowReportsTheNodesThatHaveAnEvent(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		c.net.Loss(0.3)
 		client := c.client("memo", "event:*")
-		large := aPayload(1, 200_000)
+		large := testPayload(1, 200_000)
 		for _, test := range []struct {
 			payload []byte
 			nodes   []string
@@ -74,11 +74,11 @@ func TestClientIsToldWhoHasItsEvent(t *testing.T) {
 }
 
 // Who has not got an event, or lacks its payload, does not say that it has it.
-func TestWhoLacksThePayloadHasNotTheEvent(t *testing.T) {
+func TestNodeWithoutThePayloadSendsNoReceipt(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, _, _ := c.three()
+		a, _, _ := c.startThree()
 		client := c.client("memo", "event:*")
-		large := aPayload(1, 1000)
+		large := testPayload(1, 1000)
 		unfired, announced := client.sign("deploy", "v1"), client.sign("deploy", string(large))
 		a.spread(announced)
 		for _, raw := range [][]byte{unfired, announced} {
@@ -87,7 +87,7 @@ func TestWhoLacksThePayloadHasNotTheEvent(t *testing.T) {
 				t.Errorf("%q of %q have it, missing %q, %v; want all", confirmed, targets, missing, err)
 			}
 		}
-		a.keeps(large, large)
+		a.storePayload(large, large)
 		if _, confirmed, missing, err := client.follow(a, announced, time.Minute); err != nil || len(confirmed) != 3 {
 			t.Errorf("when it comes %q have it, missing %q, %v", confirmed, missing, err)
 		}
@@ -95,9 +95,9 @@ func TestWhoLacksThePayloadHasNotTheEvent(t *testing.T) {
 }
 
 // Threat C21: a member says that others have an event, and floods whoever waits for them.
-func TestNobodySaysForAnotherThatItHasAnEvent(t *testing.T) {
+func TestMemberCannotSendAReceiptForAnother(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
 		raw := client.sign("deploy", "v1")
 		event := must(a.node.config.Verifier.VerifyEvent(raw, time.Now()))(t)
@@ -127,7 +127,7 @@ func TestNobodySaysForAnotherThatItHasAnEvent(t *testing.T) {
 // Threat C10: receipts cost a node little, whoever asks for them.
 func TestReceiptsHaveBounds(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		client := c.client("memo", "event:*")
 		raw := client.sign("deploy", "v1")
 		event := must(a.node.config.Verifier.VerifyEvent(raw, time.Now()))(t)
@@ -156,7 +156,7 @@ func TestReceiptsHaveBounds(t *testing.T) {
 // A host was killed a moment before a deploy. Nobody waits for it once it has failed.
 func TestFollowingEndsWhenTheOthersHaveFailed(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		client := c.client("memo", "event:*")
 		b.crash()
 		raw := client.sign("deploy", "v1")
@@ -177,7 +177,7 @@ func TestFollowingEndsWhenTheOthersHaveFailed(t *testing.T) {
 // Whoever has not got an event when it expires does not get it any more.
 func TestFollowingEndsWhenTheEventExpires(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		client := c.client("memo", "event:*")
 		b.crash()
 		raw, _ := client.signEvent("deploy", func(r *rpcauth.EventRequest) { r.Payload, r.Life = []byte("v1"), 2*time.Second })
@@ -199,7 +199,7 @@ func TestFollowingEndsWhenTheEventExpires(t *testing.T) {
 // the event, also to a slow client.
 func TestSlowClientReceivesEachConfirmation(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, _, _ := c.three()
+		a, _, _ := c.startThree()
 		client := c.client("memo", "event:*")
 		for i, limit := range []time.Duration{time.Minute, time.Minute, time.Minute, 300 * time.Millisecond} {
 			raw := client.sign("deploy", fmt.Sprint(i))

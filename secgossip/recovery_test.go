@@ -49,7 +49,7 @@ func TestEvictionsOfTheAttackerEndNoHost(t *testing.T) {
 		s.a.revoke(VerbEvict, "k") // a then signs the eviction of y again
 		time.Sleep(time.Minute)
 		s.wantPlan(s.x, Theft{Name: "k", Since: s.since}, "a b x y | "+attackerEnds)
-		s.see("after the list", s.a, s.b, s.x, s.y)
+		s.wantHonestAlive("after the list", s.a, s.b, s.x, s.y)
 	})
 }
 
@@ -66,7 +66,7 @@ func TestEvictionsOfHonestKeepersOutlastTheList(t *testing.T) {
 		guest := c.host("guest")
 		c.issuedBy(s.issuers["b"], guest) // with the mark
 		for _, h := range []*host{s.b, s.y, guest.start()} {
-			h.refused("after the list", s.a, s.x)
+			h.wantRefused("after the list", s.a, s.x)
 		}
 	})
 }
@@ -93,7 +93,7 @@ func TestCorrectionRestoresOnlyHostsOfTheSameTheft(t *testing.T) {
 		s.wantPlan(s.x, Theft{Name: "b", Since: second}, "a guest x y | late: new")
 		s.wantPlan(s.x, Theft{Name: "b", Since: time.Now()}, "a guest late x y | ")
 		for _, h := range []*host{s.k, s.b, s.node, s.keeper} {
-			h.refused("after both thefts", s.a, s.x, guest, late)
+			h.wantRefused("after both thefts", s.a, s.x, guest, late)
 		}
 	})
 }
@@ -144,7 +144,7 @@ func TestHostsThatRestartWhileEvictedMeetAgain(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.y.start()
 		time.Sleep(30 * time.Second)
-		s.see("after the list", honest...)
+		s.wantHonestAlive("after the list", honest...)
 	})
 }
 
@@ -213,7 +213,7 @@ func TestKeeperFetchesTheListOfAClient(t *testing.T) {
 
 func TestRootKeyLiftsItsBan(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, _, d := c.three()
+		a, _, d := c.startThree()
 		for _, verb := range []Verb{VerbBan, VerbUnban} {
 			signed, _, err := ReadKnown(a.state, c.trust(), time.Now()).RevokeByRoot(c.root, Order{Verb: verb, Name: "d"}, time.Now())
 			must(a.node.TakeRevocations(t.Context(), must(signed, err)(t)))(t)

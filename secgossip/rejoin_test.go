@@ -21,7 +21,7 @@ func TestRestartedNodeFindsTheClusterThoughTheFirstHostIsDown(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		log := new(logBuffer)
 		c.logger = slog.New(slog.NewTextHandler(log, nil))
-		a, b, d := c.three() // b and d know a from their settings, and each other from a
+		a, b, d := c.startThree() // b and d know a from their settings, and each other from a
 		a.crash()
 		time.Sleep(time.Minute)
 		b.leaveToReturn()
@@ -44,7 +44,7 @@ func TestRestartedNodeFindsTheClusterThoughTheFirstHostIsDown(t *testing.T) {
 // record as left. It gets another address, and is back before them.
 func TestClusterThatWasShutDownFindsItselfAgain(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		for _, h := range []*host{a, b, d} {
 			h.leaveToReturn()
 			c.settle()
@@ -54,7 +54,7 @@ func TestClusterThatWasShutDownFindsItselfAgain(t *testing.T) {
 			h.start()
 			time.Sleep(time.Minute)
 		}
-		c.wantOne(a, b, d)
+		c.wantConverged(a, b, d)
 	})
 }
 
@@ -62,7 +62,7 @@ func TestClusterThatWasShutDownFindsItselfAgain(t *testing.T) {
 func TestSitesThatWereShutDownFindEachOther(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		e := c.host("e").start().join(a)
 		c.settle()
 		all := []*host{a, b, d, e}
@@ -80,7 +80,7 @@ func TestSitesThatWereShutDownFindEachOther(t *testing.T) {
 		}
 		c.net.Heal()
 		time.Sleep(time.Minute)
-		c.wantOne(all...)
+		c.wantConverged(all...)
 	})
 }
 
@@ -107,7 +107,7 @@ func TestNodesThatSwappedAddressesFindEachOther(t *testing.T) {
 				h.start()
 			}
 			time.Sleep(time.Minute)
-			c.wantOne(all...)
+			c.wantConverged(all...)
 		})
 	}
 }
@@ -116,7 +116,7 @@ func TestNodesThatSwappedAddressesFindEachOther(t *testing.T) {
 // have moved.
 func TestMemberIsFoundAtTheAddressOfAnother(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		time.Sleep(5 * time.Second)
 		for _, h := range []*host{a, b, d} {
 			h.crash()
@@ -138,7 +138,7 @@ func TestNobodyWaitsForAMemberThatLeftForGood(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		log := new(logBuffer)
 		c.logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		if err := d.node.Leave(); err != nil {
 			t.Fatal(err)
 		}

@@ -14,8 +14,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// receivesRemovals takes in a packet of removals from b.
-func (h *host) receivesRemovals(removals [][]byte) {
+// receiveRemovals takes in a packet of removals from b.
+func (h *host) receiveRemovals(removals [][]byte) {
 	h.node.members.ReceiveRemovals(&guard.Peer{Name: "b"}, wire.PacketRemovals, removals)
 }
 
@@ -33,9 +33,9 @@ func (c *client) removal(by *host, name string, prune bool) []byte {
 	return nil
 }
 
-// gone starts three hosts, of which d then fails.
-func (c *cluster) gone() (a, b, d *host, operator *client) {
-	a, b, d = c.three()
+// startWithFailedHost starts three hosts, of which d then fails.
+func (c *cluster) startWithFailedHost() (a, b, d *host, operator *client) {
+	a, b, d = c.startThree()
 	d.crash()
 	time.Sleep(30 * time.Second)
 	if got, want := b.statuses(), "a alive, b alive, d failed"; got != want {
@@ -46,7 +46,7 @@ func (c *cluster) gone() (a, b, d *host, operator *client) {
 
 func TestFailedMemberIsMadeToLeaveEverywhere(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _, operator := c.gone()
+		a, b, _, operator := c.startWithFailedHost()
 		if status, err := a.node.ForceLeave(operator.removal(a, "d", false), operator.public()); status != StatusLeft || err != nil {
 			t.Fatalf("got %q, %v", status, err)
 		}
@@ -65,7 +65,7 @@ func TestFailedMemberIsMadeToLeaveEverywhere(t *testing.T) {
 func TestPrunedMemberIsForgottenEverywhereAndComesBack(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d, operator := c.gone()
+		a, b, d, operator := c.startWithFailedHost()
 		if status, err := b.node.ForceLeave(operator.removal(b, "d", true), operator.public()); status != "" || err != nil {
 			t.Fatalf("got %q, %v", status, err)
 		}
@@ -82,24 +82,24 @@ func TestPrunedMemberIsForgottenEverywhereAndComesBack(t *testing.T) {
 			}
 		}
 		d.start().join(a)
-		c.wantBack(a, b, d)
+		c.wantRejoined(a, b, d)
 	})
 }
 
 // Threat C19: a removal is said again when its node is back, or where it never went away.
-func TestRemovalSaysNothingAboutALaterLife(t *testing.T) {
+func TestRemovalDoesNotApplyToALaterRun(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d, operator := c.gone()
+		a, b, d, operator := c.startWithFailedHost()
 		raw := operator.removal(a, "d", true)
 		d.start().join(a)
-		c.wantBack(a, b, d)
+		c.wantRejoined(a, b, d)
 		d.crash()
 		time.Sleep(30 * time.Second)
 		if _, err := a.node.ForceLeave(raw, operator.public()); !errors.Is(err, ErrAlive) {
 			t.Errorf("got %v, want ErrAlive", err)
 		}
 		for _, h := range []*host{a, b} {
-			h.receivesRemovals([][]byte{raw})
+			h.receiveRemovals([][]byte{raw})
 		}
 		c.settle()
 		if got, want := b.statuses(), "a alive, b alive, d failed"; got != want {
@@ -110,7 +110,7 @@ func TestRemovalSaysNothingAboutALaterLife(t *testing.T) {
 
 func TestLiveMemberRefutesItsRemoval(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		operator := c.client("operator", rpcauth.Grant(rpcauth.NodeLeave))
 		raw := operator.removal(a, "d", true)
 		if _, err := a.node.ForceLeave(raw, operator.public()); !errors.Is(err, ErrAlive) {
@@ -118,7 +118,7 @@ func TestLiveMemberRefutesItsRemoval(t *testing.T) {
 		}
 		before := d.node.self.Current()
 		for _, h := range []*host{a, b, d} {
-			h.receivesRemovals([][]byte{raw})
+			h.receiveRemovals([][]byte{raw})
 		}
 		c.settle()
 		if slices.Equal(before, d.node.self.Current()) {
@@ -137,12 +137,12 @@ func TestLiveMemberRefutesItsRemoval(t *testing.T) {
 
 func TestRemovalNeedsItsClientAndAMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d, operator := c.gone()
+		a, b, d, operator := c.startWithFailedHost()
 		other := c.client("other", rpcauth.Grant(rpcauth.Monitor))
 		if _, err := a.node.ForceLeave(other.removal(a, "d", false), other.public()); !errors.Is(err, rpcauth.ErrGrant) {
 			t.Errorf("without the grant: got %v", err)
 		}
-		b.receivesRemovals([][]byte{other.removal(a, "d", false)})
+		b.receiveRemovals([][]byte{other.removal(a, "d", false)})
 		if _, err := a.node.ForceLeave(operator.removal(a, "d", false), other.public()); !errors.Is(err, ErrNotYours) {
 			t.Errorf("signed by another: got %v", err)
 		}
@@ -199,7 +199,7 @@ func TestMembersThatAreGoneAreForgottenInTime(t *testing.T) {
 			t.Errorf("the roster holds %d nodes", got)
 		}
 		d.start().join(a)
-		c.wantBack(a, d)
+		c.wantRejoined(a, d)
 	})
 }
 
@@ -229,7 +229,7 @@ func TestSidesThatForgotEachOtherMeetAgain(t *testing.T) {
 			all[0].join(all[3])
 			time.Sleep(20 * time.Second)
 			for _, h := range all {
-				h.wantOnce(t, "a alive, b alive, d alive, e alive")
+				h.wantStatuses(t, "a alive, b alive, d alive, e alive")
 			}
 		})
 	}
@@ -238,7 +238,7 @@ func TestSidesThatForgotEachOtherMeetAgain(t *testing.T) {
 // Threat C03: with a sequence that none is above, a node would never be heard again.
 func TestSequenceFarAheadSilencesNobody(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		raw := d.record(math.MaxInt64 - 2)
 		for _, h := range []*host{a, b} {
 			if _, err := h.node.roster.Admit(raw, time.Now()); err == nil {
@@ -247,6 +247,6 @@ func TestSequenceFarAheadSilencesNobody(t *testing.T) {
 		}
 		d.crash()
 		d.start().join(a)
-		c.wantBack(a, b, d)
+		c.wantRejoined(a, b, d)
 	})
 }

@@ -115,11 +115,11 @@ func TestHostsOutliveTheirCertificates(t *testing.T) {
 		}
 		c.settle()
 		alice := c.client("alice", "event:tick")
-		fired := alice.ticks(b.h, nil, 36, 20*time.Second)
+		fired := alice.fireTicks(b.h, nil, 36, 20*time.Second)
 
 		away.end()
 		away.h.crash()
-		fired = alice.ticks(a.h, fired, 50, 20*time.Second)
+		fired = alice.fireTicks(a.h, fired, 50, 20*time.Second)
 
 		// It asks a host that is no keeper.
 		config := away.h.config()
@@ -131,13 +131,13 @@ func TestHostsOutliveTheirCertificates(t *testing.T) {
 		}
 		config.Keyring.Keyring().Destroy()
 		away.start().join(b.h)
-		fired = alice.ticks(b.h, fired, 50, 20*time.Second)
+		fired = alice.fireTicks(b.h, fired, 50, 20*time.Second)
 		c.settle()
 
 		renewals := 0
 		for _, l := range leases {
 			renewals += int(l.renewed.Load())
-			l.h.isMember("at the end")
+			l.h.wantMember("at the end")
 			if got := l.h.statuses(); got != "a alive, b alive, d alive, e alive, f alive" {
 				t.Errorf("%s sees %s", l.h.name, got)
 			}

@@ -19,13 +19,13 @@ func (c *cluster) cutDatagrams(of *host) {
 	}
 }
 
-func TestNodeThatNoDatagramReachesHasWhatItMissedWhenItHasJoined(t *testing.T) {
+func TestJoinDeliversMissedEventsWithoutUDP(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
 		b.crash()
 		c.cutDatagrams(b)
-		want := client.ticks(a, nil, 30, 0)
+		want := client.fireTicks(a, nil, 30, 0)
 		c.settle()
 		b.start().join(d)
 		time.Sleep(4 * pace.BatchWindow) // the loops on its way
@@ -36,14 +36,14 @@ func TestNodeThatNoDatagramReachesHasWhatItMissedWhenItHasJoined(t *testing.T) {
 }
 
 // What is more than goes beside a join comes by streams made for it.
-func TestLongAbsenceIsMadeUpByStreamsAlone(t *testing.T) {
+func TestStreamsAloneRepairALongAbsence(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
 		b.crash()
 		c.cutDatagrams(b)
-		want := client.ticks(a, nil, 300, 10*time.Millisecond)
+		want := client.fireTicks(a, nil, 300, 10*time.Millisecond)
 		c.settle()
 		b.start().join(d)
 		opened := b.node.transport.Counters()["streams_opened"]
@@ -60,9 +60,9 @@ func TestLongAbsenceIsMadeUpByStreamsAlone(t *testing.T) {
 
 // Threat C10: a member that lies about what it has is asked again only while it brings
 // what is new.
-func TestWhoSaysItHasMoreIsAskedAgainOnlyWhenItBroughtSomething(t *testing.T) {
+func TestMemberIsAskedAgainOnlyIfItSentNewEvents(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		client := c.client("memo", "event:*")
 		time.Sleep(rejoin.FreshFor + time.Second) // until then they meet anyway
 		lie := b.node.events.Summary()
@@ -73,14 +73,14 @@ func TestWhoSaysItHasMoreIsAskedAgainOnlyWhenItBroughtSomething(t *testing.T) {
 			time.Sleep(2 * events.SyncPause)
 			return b.node.transport.Counters()["streams_opened"] - before
 		}
-		news := a.mark(1, client.sign("deploy", ""))
+		news := a.signAsOrigin(1, client.sign("deploy", ""))
 		if n := bring(news); n != 1 {
 			t.Errorf("after something new b opened %d streams, want 1", n)
 		}
 		for name, items := range map[string][][]byte{
 			"nothing":     nil,
 			"the same":    {news},
-			"what is bad": {a.mark(2, []byte("no event")), []byte("no mark")},
+			"what is bad": {a.signAsOrigin(2, []byte("no event")), []byte("no mark")},
 		} {
 			if n := bring(items...); n != 0 {
 				t.Errorf("after %s b opened %d streams, want none", name, n)

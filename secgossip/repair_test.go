@@ -14,7 +14,7 @@ import (
 
 func TestEventThatNoDatagramBroughtIsRepaired(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
 		c.net.Loss(1)
 		for i := range 3 {
@@ -32,8 +32,8 @@ func TestEventThatNoDatagramBroughtIsRepaired(t *testing.T) {
 			if got, want := h.seen.names(), []string{"deploy:0", "deploy:1", "deploy:2"}; !slices.Equal(got, want) {
 				t.Errorf("%s got %q, want %q", h.name, got, want)
 			}
-			if len(h.seen.events) > 0 && h.seen.heard()[0].Origin != "a" {
-				t.Errorf("%s was told that %q took it in, want a", h.name, h.seen.heard()[0].Origin)
+			if len(h.seen.events) > 0 && h.seen.receivedEvents()[0].Origin != "a" {
+				t.Errorf("%s was told that %q took it in, want a", h.name, h.seen.receivedEvents()[0].Origin)
 			}
 		}
 	})
@@ -44,10 +44,10 @@ func TestEventThatNoDatagramBroughtIsRepaired(t *testing.T) {
 func TestEventsMissedWhileDownAreDeliveredOnceAndToNoNewcomer(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
 		var want []string
-		fire := func(n int) { want = client.ticks(a, want, n, 10*time.Millisecond) }
+		fire := func(n int) { want = client.fireTicks(a, want, n, 10*time.Millisecond) }
 		fire(20)
 		c.settle()
 		b.crash()
@@ -74,10 +74,10 @@ func TestEventsMissedWhileDownAreDeliveredOnceAndToNoNewcomer(t *testing.T) {
 func TestNewcomerThatAsksForOldEventsGetsEachOnce(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
 		var want []string
-		fire := func(n int) { want = client.ticks(a, want, n, 10*time.Millisecond) }
+		fire := func(n int) { want = client.fireTicks(a, want, n, 10*time.Millisecond) }
 		fire(100)
 		time.Sleep(3 * time.Minute) // longer than clocks may differ; they live for five
 		e := c.host("e")
@@ -105,7 +105,7 @@ func TestNewcomerThatAsksForOldEventsGetsEachOnce(t *testing.T) {
 func TestClientWaitsForGossipBeforeAnythingIsLost(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
 		var want []string
 		most, begin := 0, time.Now()
@@ -129,15 +129,15 @@ func TestClientWaitsForGossipBeforeAnythingIsLost(t *testing.T) {
 }
 
 // Threat C04: a member marks an event as another's, or alters a mark.
-func TestMarkThatItsOriginDidNotSignIsRefused(t *testing.T) {
+func TestForgedOriginSignatureIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		raw := c.client("memo", "event:*").sign("deploy", "v1")
 		forged := must(wire.SignOrigin(a.identity.Signing, c.root.Trust().Cluster(), wire.OriginSequence{Origin: d.origin(), Sequence: 1}, raw))(t)
-		altered := a.mark(1, raw)
+		altered := a.signAsOrigin(1, raw)
 		altered[15] ^= 2
 		for _, item := range [][]byte{forged, altered} {
-			a.gossips(wire.PacketEvents, item)
+			a.sendToAll(wire.PacketEvents, item)
 		}
 		c.settle()
 		for _, h := range []*host{b, d} {
@@ -155,7 +155,7 @@ func TestMarkThatItsOriginDidNotSignIsRefused(t *testing.T) {
 // marks one event many times. It harms the order of its own events and nothing else.
 func TestOriginThatLiesAboutSequencesHarmsOnlyItsOwn(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
 		time.Sleep(events.MissingAfter) // b and d miss nothing of before their start
 		once := client.sign("once", "")
@@ -183,12 +183,12 @@ func TestOriginThatLiesAboutSequencesHarmsOnlyItsOwn(t *testing.T) {
 }
 
 // Threat C10: a member without a client's key cannot multiply events by marks.
-func TestEventIsPassedOnUnderOneMarkOnly(t *testing.T) {
+func TestEventIsForwardedUnderOneOriginSignatureOnly(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		raw := c.client("memo", "event:*").sign("once", "")
 		for i := range uint32(20) {
-			b.takes(a.mark(1+i, raw))
+			b.injectEvent(a.signAsOrigin(1+i, raw))
 		}
 		time.Sleep(100 * time.Millisecond)
 		if got := d.node.events.Summary().Entries; len(got) != 1 || got[0].Next != 2 || got[0].Bitmap != 0 {
@@ -240,7 +240,7 @@ func TestEventsFromBeforeAStartAreNotMissedHoweverLateTheNextComes(t *testing.T)
 		time.Sleep(2 * events.MissingAfter)
 		spread := func(sequence uint32, name string) {
 			mark := wire.OriginSequence{Origin: a.origin(), Sequence: sequence}
-			a.gossips(wire.PacketEvents, must(wire.SignOrigin(a.identity.Signing, c.root.Trust().Cluster(), mark, client.sign(name, "")))(t))
+			a.sendToAll(wire.PacketEvents, must(wire.SignOrigin(a.identity.Signing, c.root.Trust().Cluster(), mark, client.sign(name, "")))(t))
 		}
 		spread(5, "five")
 		time.Sleep(events.OrderWait + time.Second)
@@ -264,9 +264,9 @@ func TestEventsFromBeforeAStartAreNotMissedHoweverLateTheNextComes(t *testing.T)
 }
 
 // Threat C10: a member that tells tallies without end is answered so often and no more.
-func TestFloodOfTalliesIsAnsweredSoOftenAndNoMore(t *testing.T) {
+func TestAnswersToSummariesAreRateLimited(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		if err := c.client("memo", "event:*").fire(b, "deploy", ""); err != nil {
 			t.Fatal(err)
 		}
@@ -293,7 +293,7 @@ func TestFloodOfTalliesIsAnsweredSoOftenAndNoMore(t *testing.T) {
 func TestFirstEventAfterARestartWaitsForNothingThatExpired(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		client := c.client("memo", "event:*")
 		for range 3 {
 			if err := client.fire(a, "before", ""); err != nil {

@@ -46,20 +46,20 @@ func (t *tape) stop() []memnet.Datagram {
 	return t.datagrams
 }
 
-// logged counts log lines of every level.
-type logged struct {
+// logRecorder counts log lines of every level.
+type logRecorder struct {
 	mu    sync.Mutex
 	lines []string
 }
 
-func (l *logged) Write(line []byte) (int, error) {
+func (l *logRecorder) Write(line []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lines = append(l.lines, string(line))
 	return len(line), nil
 }
 
-func (l *logged) since(n int) []string {
+func (l *logRecorder) since(n int) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.lines[n:])
@@ -70,7 +70,7 @@ type state struct {
 	Members        []Member // with endpoints, statuses and epochs
 	Figures        map[string]string
 	Records        [32]byte
-	Kept           int // in the journal
+	JournalEntries int // in the journal
 	Events         []string
 	MemberEvents   []string
 	EpochsHeld     string
@@ -88,7 +88,7 @@ func stateOf(h *host) (s state, dropped uint64) {
 		EpochsHeld:     h.epochs(),
 		RecordSequence: fmt.Sprintf("%x", h.node.self.Current()),
 	}
-	s.Kept = h.node.journal.Len()
+	s.JournalEntries = h.node.journal.Len()
 	maps.DeleteFunc(s.Figures, func(name, _ string) bool { return strings.HasPrefix(name, "drop_") })
 	for name, n := range h.node.transport.Counters() {
 		if strings.HasPrefix(name, "drop_") {
@@ -103,7 +103,7 @@ var sameEndpoint = cmp.Comparer(func(a, b netip.AddrPort) bool { return a == b }
 // assertDropped replays datagrams in random order, each from its own address and
 // from another one, and holds every node to its state. The clock stands still
 // meanwhile, so there is no other traffic.
-func (c *cluster) assertDropped(when string, recorded []memnet.Datagram, log *logged) {
+func (c *cluster) assertDropped(when string, recorded []memnet.Datagram, log *logRecorder) {
 	c.t.Helper()
 	random := rand.New(rand.NewPCG(2, 0))
 	again := slices.Clone(recorded)
@@ -156,9 +156,9 @@ func TestTenThousandReplayedDatagramsChangeNothing(t *testing.T) {
 	long(t)
 	const enough = 10_000
 	inBubble(t, func(t *testing.T, c *cluster) {
-		log := new(logged)
+		log := new(logRecorder)
 		c.logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		// Only now: until all know each other, what one cannot open yet could be
 		// opened when it comes later.
 		recorder := new(tape)
@@ -211,9 +211,9 @@ func TestTenThousandReplayedDatagramsChangeNothing(t *testing.T) {
 
 		twin := newCluster(t, "demo")
 		defer twin.close()
-		twinLog := new(logged)
+		twinLog := new(logRecorder)
 		twin.logger = slog.New(slog.NewTextHandler(twinLog, &slog.HandlerOptions{Level: slog.LevelDebug}))
-		twin.three()
+		twin.startThree()
 		twin.assertDropped("to another cluster of the same name", recorded, twinLog)
 	})
 }

@@ -11,25 +11,25 @@ import (
 // earlier packets. The node must replace its traffic keys, and the cluster must notice nothing else.
 func TestNodeReplacesItsTrafficKeysWhenItsClockJumpsAhead(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		all := c.crowd(5)
+		all := c.startHosts(5)
 		a, d := all[0], c.host("d")
 		var isCorrected atomic.Bool
 		d.settings = func(config *Config) {
 			config.now = func() time.Time {
 				if isCorrected.Load() {
-					return nowByWrongClock(0)
+					return skewedNow(0)
 				}
-				return nowByWrongClock(-time.Minute)
+				return skewedNow(-time.Minute)
 			}
 		}
 		all = append(all, d.start().join(a))
 		operator := c.client("operator", "admin")
-		fired := operator.ticks(d, nil, 3, time.Second)
+		fired := operator.fireTicks(d, nil, 3, time.Second)
 		before := d.node.self.Boot()
 
 		isCorrected.Store(true)
-		fired = operator.ticks(d, fired, 5, 300*time.Millisecond)
-		fired = operator.ticks(a, fired, 5, 300*time.Millisecond)
+		fired = operator.fireTicks(d, fired, 5, 300*time.Millisecond)
+		fired = operator.fireTicks(a, fired, 5, 300*time.Millisecond)
 		time.Sleep(20 * time.Second)
 
 		after := d.node.self.Boot()

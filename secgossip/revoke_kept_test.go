@@ -41,14 +41,14 @@ func (c *cluster) issuedBy(authority *pki.Authority, h *host, roles ...pki.Role)
 	h.settings = func(config *Config) { must(config.Trust.AddIssuer(h.issued.Chain[1], time.Now()))(c.t) }
 }
 
-// revoked stands for all revocations that a node knows.
-func (h *host) revoked() [wire.RevocationsDigestSize]byte {
+// revocationSum stands for all revocations that a node knows.
+func (h *host) revocationSum() [wire.RevocationsDigestSize]byte {
 	sum, _ := h.node.revocations.Sum()
 	return sum
 }
 
-// loses removes a file of a stopped host's state.
-func (h *host) loses(name string) {
+// removeStateFile removes a file of a stopped host's state.
+func (h *host) removeStateFile(name string) {
 	h.c.t.Helper()
 	if err := os.Remove(filepath.Join(h.state, name)); err != nil {
 		h.c.t.Fatal(err)
@@ -74,10 +74,10 @@ func TestNodeFindsMembersThatAnotherKeeperIssued(t *testing.T) {
 				h.stop()
 			}
 			if release == "first" {
-				b.loses(rejoin.IssuersFile)
+				b.removeStateFile(rejoin.IssuersFile)
 			}
 			b.start()
-			time.Sleep(backWithin)
+			time.Sleep(rejoinDeadline)
 			if got := b.statuses(); !strings.Contains(got, "d alive") {
 				t.Errorf("with the state of %s release b sees %q, want d alive", release, got)
 			}
@@ -103,15 +103,15 @@ func TestRevocationOutlivesARestartWithoutItsKeepersIssuer(t *testing.T) {
 			h.stop()
 		}
 		for _, h := range []*host{b, a} {
-			h.loses(rejoin.IssuersFile)
+			h.removeStateFile(rejoin.IssuersFile)
 			h.start()
-			x.refusedAt("after a restart", h)
+			x.wantRefusedAt("after a restart", h)
 		}
 		b.join(a)
 		time.Sleep(2 * epochs.KeepEvery)
-		x.refusedAt("when they met", b)
+		x.wantRefusedAt("when they met", b)
 		d := c.host("d").start().join(b)
-		x.refusedAt("a newcomer was told", d)
+		x.wantRefusedAt("a newcomer was told", d)
 	})
 }
 
@@ -139,7 +139,7 @@ func TestRevocationOutlivesItsKeepersIssuer(t *testing.T) {
 }
 
 // A void keeper's word displaces nothing that would count without it.
-func TestWhatAVoidKeeperSaidDisplacesNothing(t *testing.T) {
+func TestUnbanByARevokedKeeperDoesNotEndABan(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k, x := c.host("a"), c.host("k", pki.RoleKeeper), c.host("x")
 		ban := evictionOf(x, 10)
@@ -161,7 +161,7 @@ func TestWhatAVoidKeeperSaidDisplacesNothing(t *testing.T) {
 }
 
 // An evicted keeper says something milder about itself, later.
-func TestKeeperSaysNothingAboutItself(t *testing.T) {
+func TestKeeperCannotWeakenItsOwnEviction(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k := c.host("a"), c.host("k", pki.RoleKeeper)
 		mild := evictionOf(k, 30)
@@ -199,19 +199,19 @@ func TestEvictionIsNeverEarlierThanTheOneBefore(t *testing.T) {
 func TestNodeThatNeverJoinedCanBeRevoked(t *testing.T) {
 	for _, verb := range []Verb{VerbEvict, VerbBan} {
 		inBubble(t, func(t *testing.T, c *cluster) {
-			a, b, _ := c.three()
+			a, b, _ := c.startThree()
 			x := c.host("x")
 			a.revoke(verb, "x")
 			x.start()
 			for _, h := range []*host{a, b} {
-				x.refusedAt(string(verb), h)
+				x.wantRefusedAt(string(verb), h)
 			}
 			c.settle()
 			if got := x.epochs(); got != "1*" {
 				t.Errorf("%s: x holds %q, want %q", verb, got, "1*")
 			}
 			x.stop()
-			x.forget()
+			x.resetState()
 			c.issue(x, "x")
 			x.start()
 			if _, err := x.node.Join(t.Context(), []string{b.addr.String()}); (err == nil) != (verb == VerbEvict) {

@@ -11,7 +11,7 @@ import (
 
 // A keeper that is evicted on one side has rotated on the other, as often or more
 // often. When they meet, nobody believes what it said, and all end with one epoch.
-func TestWhoFollowedAKeeperThatWasEvictedElsewhereComesBack(t *testing.T) {
+func TestFollowersOfAnEvictedKeeperConvergeAfterAPartition(t *testing.T) {
 	long(t)
 	for _, rotations := range []int{1, 2, 3} {
 		t.Run(fmt.Sprint(rotations), func(t *testing.T) {
@@ -36,10 +36,10 @@ func TestWhoFollowedAKeeperThatWasEvictedElsewhereComesBack(t *testing.T) {
 						t.Errorf("%s sees %q, want %q", h.name, got, want)
 					}
 				}
-				if a.node.ledger.RevocationSum(mustPrimary(a)) != a.revoked() {
+				if a.node.ledger.RevocationSum(mustPrimary(a)) != a.revocationSum() {
 					t.Error("the epoch in use does not cover the revocation")
 				}
-				if got := primaries(a, d, e); len(got) != 1 {
+				if got := primaryEpochs(a, d, e); len(got) != 1 {
 					t.Errorf("they seal with %q, want one epoch: a %s, d %s, e %s", got, a.epochs(), d.epochs(), e.epochs())
 				}
 			})

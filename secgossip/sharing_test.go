@@ -8,25 +8,25 @@ import (
 )
 
 // Threat C10.
-func TestClientWhosePayloadsNobodyGivesHoldsUpNoOther(t *testing.T) {
+func TestUnavailablePayloadsOfOneClientDelayNoOtherClient(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		flood, other := c.client("flood", "event:*"), c.client("other", "event:*")
 		c.net.Delay(100*time.Millisecond, 100*time.Millisecond) // the flood's take minutes
 		for i := range uint32(events.MaxPulls) {
-			raw := a.mark(1+i, flood.sign("deploy", string(aPayload(int(i), 600))))
-			if got, want := b.takes(raw), i < events.MaxPullsPerClient; got != want {
+			raw := a.signAsOrigin(1+i, flood.sign("deploy", string(testPayload(int(i), 600))))
+			if got, want := b.injectEvent(raw), i < events.MaxPullsPerClient; got != want {
 				t.Fatalf("event %d of one client is taken: %t", i, got)
 			}
 		}
 		c.settle()
-		large := aPayload(1000, 600)
+		large := testPayload(1000, 600)
 		if err := other.fireLarge(a, "deploy", large); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(8 * time.Second)
-		wantSums(t, []string{sumOf("deploy", large)}, b)
+		wantEventDigests(t, []string{eventDigest("deploy", large)}, b)
 		if wanted, _ := b.node.events.PullStatus(); wanted != events.MaxPullsPerClient {
 			t.Errorf("%d payloads are wanted, want the %d of the flood", wanted, events.MaxPullsPerClient)
 		}

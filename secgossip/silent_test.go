@@ -12,7 +12,7 @@ import (
 // Five of fifty fall silent and nobody knows it yet. A query names exactly these five, at
 // its deadline and no later; so does a rotation, which carries all others along. When
 // they are back they follow, though the epoch that they have is gone.
-func TestFiveSilentOfFiftyAreNamedAndHoldNobodyUp(t *testing.T) {
+func TestSilentNodesAreReportedAndDoNotBlockTheOthers(t *testing.T) {
 	long(t)
 	const size, silent = 50, 5
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -22,7 +22,7 @@ func TestFiveSilentOfFiftyAreNamedAndHoldNobodyUp(t *testing.T) {
 			if all = append(all, h); i > 0 {
 				h.join(all[0])
 			}
-			answering(byName, h)
+			answerQueries(answerWithName, h)
 		}
 		c.settle()
 		first, away := all[0], all[size-silent:]

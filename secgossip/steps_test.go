@@ -11,12 +11,12 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 )
 
-func nothing(Progress) {}
+func ignoreProgress(Progress) {}
 
 func TestStepsByHandMakeARotation(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		holds := func(want string) {
 			t.Helper()
 			for _, h := range []*host{a, b, d} {
@@ -25,7 +25,7 @@ func TestStepsByHandMakeARotation(t *testing.T) {
 				}
 			}
 		}
-		done, err := a.node.Install(t.Context(), nothing)
+		done, err := a.node.Install(t.Context(), ignoreProgress)
 		if err != nil || done.Epoch != 2 || done.Using != 3 || len(done.Missing) > 0 {
 			t.Errorf("install: %+v, %v", done, err)
 		}
@@ -33,12 +33,12 @@ func TestStepsByHandMakeARotation(t *testing.T) {
 		// No keeper takes the next step for its operator, however long that takes.
 		time.Sleep(30 * time.Minute)
 		holds("1* 2")
-		if done, err := a.node.Use(t.Context(), 0, nothing); err != nil || done.Epoch != 2 || done.Previous != 1 || done.Using != 3 {
+		if done, err := a.node.Use(t.Context(), 0, ignoreProgress); err != nil || done.Epoch != 2 || done.Previous != 1 || done.Using != 3 {
 			t.Errorf("use: %+v, %v", done, err)
 		}
 		time.Sleep(20 * time.Minute)
 		holds("1 2*")
-		if done, err := a.node.Remove(t.Context(), 1, nothing); err != nil || !done.Removed || done.Using != 3 {
+		if done, err := a.node.Remove(t.Context(), 1, ignoreProgress); err != nil || !done.Removed || done.Using != 3 {
 			t.Errorf("remove: %+v, %v", done, err)
 		}
 		holds("2*")
@@ -47,10 +47,10 @@ func TestStepsByHandMakeARotation(t *testing.T) {
 
 // A keeper asks again and again who still needs an old epoch. Meanwhile its operator is not
 // refused.
-func TestOperatorIsNotRefusedForWhatAKeeperDoesByItself(t *testing.T) {
+func TestBackgroundWorkOfAKeeperDoesNotBlockTheOperator(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, _, d := c.three()
+		a, _, d := c.startThree()
 		if err := os.Rename(d.state, d.state+".gone"); err != nil {
 			t.Fatal(err)
 		}
@@ -58,7 +58,7 @@ func TestOperatorIsNotRefusedForWhatAKeeperDoesByItself(t *testing.T) {
 		time.Sleep(epochs.UnfinishedAfter)
 		c.net.Delay(200*time.Millisecond, 200*time.Millisecond) // asking takes a while
 		for range 60 {
-			if _, err := a.node.Use(t.Context(), 1, nothing); !errors.Is(err, ErrStep) {
+			if _, err := a.node.Use(t.Context(), 1, ignoreProgress); !errors.Is(err, ErrStep) {
 				t.Errorf("got %v, want ErrStep", err)
 			}
 			time.Sleep(time.Second)
@@ -74,8 +74,8 @@ func TestOperatorIsNotRefusedForWhatAKeeperDoesByItself(t *testing.T) {
 func TestForgottenInstallIsUsedAtTheNextRotation(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, _, d := c.three()
-		if _, err := a.node.Install(t.Context(), nothing); err != nil {
+		a, _, d := c.startThree()
+		if _, err := a.node.Install(t.Context(), ignoreProgress); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(DefaultRotateEvery + time.Minute)
@@ -88,13 +88,13 @@ func TestForgottenInstallIsUsedAtTheNextRotation(t *testing.T) {
 func TestStepsThatAnEpochCannotTakeAreRefused(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		ctx := t.Context()
 		use := func(n uint64) func() (Rotation, error) {
-			return func() (Rotation, error) { return a.node.Use(ctx, n, nothing) }
+			return func() (Rotation, error) { return a.node.Use(ctx, n, ignoreProgress) }
 		}
 		remove := func(n uint64) func() (Rotation, error) {
-			return func() (Rotation, error) { return a.node.Remove(ctx, n, nothing) }
+			return func() (Rotation, error) { return a.node.Remove(ctx, n, ignoreProgress) }
 		}
 		for claim, step := range map[string]func() (Rotation, error){
 			"use what is in use":      use(1),
@@ -109,7 +109,7 @@ func TestStepsThatAnEpochCannotTakeAreRefused(t *testing.T) {
 			}
 		}
 		for _, step := range []func(context.Context, func(Progress)) (Rotation, error){b.node.Install, b.node.Rotate} {
-			if _, err := step(ctx, nothing); !errors.Is(err, ErrNotKeeper) {
+			if _, err := step(ctx, ignoreProgress); !errors.Is(err, ErrNotKeeper) {
 				t.Errorf("no keeper: got %v, want ErrNotKeeper", err)
 			}
 		}
@@ -121,7 +121,7 @@ func TestStepsThatAnEpochCannotTakeAreRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.rotate(a)
-		if _, err := a.node.Remove(ctx, 1, nothing); !errors.Is(err, ErrStep) || !strings.Contains(err.Error(), "needed by d") {
+		if _, err := a.node.Remove(ctx, 1, ignoreProgress); !errors.Is(err, ErrStep) || !strings.Contains(err.Error(), "needed by d") {
 			t.Errorf("got %v, want that d needs it", err)
 		}
 		if got := a.epochs(); got != "1 2*" {

@@ -19,7 +19,7 @@ type succession struct {
 	all   [][]byte   // what was signed for it
 }
 
-func (c *cluster) succeed(issuers ...*pki.Authority) *succession {
+func (c *cluster) replaceRootKey(issuers ...*pki.Authority) *succession {
 	t := c.t
 	s := &succession{c: c, key: must(keyring.NewSigningKey())(t), trust: c.trust()}
 	s.learn(must(must(pki.NewRootAuthority(c.root.Signer(), s.trust))(t).Successor(s.key, time.Now()))(t)...)
@@ -39,15 +39,15 @@ func (s *succession) learn(certs ...[]byte) {
 
 func (s *succession) next() *pki.Authority { return must(pki.NewRootAuthority(s.key, s.trust))(s.c.t) }
 
-// tell hands a host everything.
-func (s *succession) tell(h *host) {
+// sendTo hands a host everything.
+func (s *succession) sendTo(h *host) {
 	s.c.t.Helper()
 	if err := h.node.TakeRoots(s.all); err != nil {
 		s.c.t.Fatal(err)
 	}
 }
 
-func (h *host) follows(root *pki.Authority) bool {
+func (h *host) hasNewestRoot(root *pki.Authority) bool {
 	id, _ := h.node.config.Trust.NewestRoot()
 	return id == root.KeyID()
 }
@@ -67,11 +67,11 @@ func TestRootIsReplacedWhileAHostIsAway(t *testing.T) {
 		c.settle()
 		away.stop()
 
-		s := c.succeed(issuer)
-		s.tell(b)
+		s := c.replaceRootKey(issuer)
+		s.sendTo(b)
 		c.settle()
 		for _, h := range []*host{a, b, d} {
-			if !h.follows(s.next()) || h.node.config.Trust.IsRootReplaced() {
+			if !h.hasNewestRoot(s.next()) || h.node.config.Trust.IsRootReplaced() {
 				t.Fatalf("%s has not heard of the new root, or counts the old one out", h.name)
 			}
 		}
@@ -80,7 +80,7 @@ func TestRootIsReplacedWhileAHostIsAway(t *testing.T) {
 			t.Error("the epoch stays whose keeper newcomers would not believe")
 		}
 		s.learn(must(s.next().Retire(time.Now()))(t))
-		s.tell(d)
+		s.sendTo(d)
 		c.settle()
 		for _, h := range []*host{a, b, d} {
 			if !h.node.config.Trust.IsRootReplaced() {
@@ -99,7 +99,7 @@ func TestRootIsReplacedWhileAHostIsAway(t *testing.T) {
 		// Away for all of it, with the old root alone.
 		away.start()
 		time.Sleep(time.Minute)
-		if got := away.statuses(); !strings.Contains(got, "a alive") || !away.follows(s.next()) || !away.node.config.Trust.IsRootReplaced() {
+		if got := away.statuses(); !strings.Contains(got, "a alive") || !away.hasNewestRoot(s.next()) || !away.node.config.Trust.IsRootReplaced() {
 			t.Errorf("the host that was away sees %q", got)
 		}
 		// A newcomer trusts the new root alone.

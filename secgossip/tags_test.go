@@ -4,7 +4,7 @@ import "testing"
 
 func TestNewTagsReachEveryMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		if err := b.node.SetTags(map[string]string{"role": "db"}); err != nil {
 			t.Fatal(err)
 		}

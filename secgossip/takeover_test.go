@@ -18,15 +18,15 @@ func TestNextKeeperRotatesWhileTheFirstCannotWrite(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b", pki.RoleKeeper), c.host("d")
-		disk, log := a.ownDisk()
-		logB := b.rotating(DefaultRotateEvery)
+		disk, log := a.useKeyringDisk()
+		logB := b.setRotateEvery(DefaultRotateEvery)
 		a.start()
 		b.start().join(a)
 		d.start().join(a)
 		c.settle()
-		disk.full()
+		disk.fill()
 		time.Sleep(DefaultRotateEvery + epochs.TakeoverDelay + time.Minute)
-		if got := primaries(b, d); len(got) != 1 || !strings.HasPrefix(got[0], "2 ") {
+		if got := primaryEpochs(b, d); len(got) != 1 || !strings.HasPrefix(got[0], "2 ") {
 			t.Errorf("two minutes after epoch 1 had its time b and d seal with %q, want epoch 2", got)
 		}
 		time.Sleep(5 * time.Minute)
@@ -34,20 +34,20 @@ func TestNextKeeperRotatesWhileTheFirstCannotWrite(t *testing.T) {
 			t.Errorf("a, b and d take %q to act, want b", got)
 		}
 		time.Sleep(DefaultRotateEvery - 5*time.Minute)
-		if got := primaries(b, d); len(got) != 1 || !strings.HasPrefix(got[0], "3 ") {
+		if got := primaryEpochs(b, d); len(got) != 1 || !strings.HasPrefix(got[0], "3 ") {
 			t.Errorf("after another hour b and d seal with %q, want epoch 3", got)
 		}
 		if got := len(lines(log, "level=ERROR")); got > 3 {
 			t.Errorf("in two hours a logs %d errors, want one an hour:\n%s", got, strings.Join(lines(log, "level=ERROR"), ""))
 		}
-		disk.space()
+		disk.free()
 		time.Sleep(2 * time.Minute)
-		c.wantOne(a, b, d)
+		c.wantConverged(a, b, d)
 		if got := a.node.ActingKeeper() + b.node.ActingKeeper() + d.node.ActingKeeper(); got != "aaa" {
 			t.Errorf("with space a, b and d take %q to act, want a", got)
 		}
 		time.Sleep(DefaultRotateEvery)
-		c.wantOne(a, b, d)
+		c.wantConverged(a, b, d)
 		if len(lines(logB, "epoch rotated")) != 2 || len(lines(log, "epoch rotated")) != 1 {
 			t.Errorf("b rotated %d times and a %d times, want 2 and then 1", len(lines(logB, "epoch rotated")), len(lines(log, "epoch rotated")))
 		}
@@ -59,13 +59,13 @@ func TestNextKeeperRotatesWhileTheFirstCannotWrite(t *testing.T) {
 func TestEvictedNodesEpochGoesOutOfUseThoughAKeeperCannotWrite(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, k, d := c.host("a"), c.host("b", pki.RoleKeeper), c.host("c", pki.RoleKeeper), c.host("d")
-		disk, _ := a.ownDisk()
+		disk, _ := a.useKeyringDisk()
 		a.start()
 		for _, h := range []*host{b, k, d} {
 			h.start().join(a)
 		}
 		c.settle()
-		disk.full()
+		disk.fill()
 		must(b.node.rotator.Enact(Order{Verb: VerbEvict, Name: "d"}, time.Now()))(t)
 		time.Sleep(time.Second)
 		b.crash()
@@ -85,11 +85,11 @@ func TestKeepersThatActAtOnceComeToOneEpoch(t *testing.T) {
 	for _, later := range []time.Duration{0, 10 * time.Millisecond, time.Second} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b, d := c.host("a"), c.host("b", pki.RoleKeeper), c.host("d")
-			disk, _ := a.ownDisk()
+			disk, _ := a.useKeyringDisk()
 			a.start()
 			b.start().join(a)
 			d.start().join(a)
-			disk.full()
+			disk.fill()
 			time.Sleep(DefaultRotateEvery + epochs.TakeoverDelay - epochs.KeepEvery)
 			for range 20_000 {
 				if b.epochs() != "1*" {
@@ -98,9 +98,9 @@ func TestKeepersThatActAtOnceComeToOneEpoch(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 			time.Sleep(later)
-			disk.space()
+			disk.free()
 			time.Sleep(3 * time.Minute)
-			c.wantOne(a, b, d)
+			c.wantConverged(a, b, d)
 			if a.epochs() != b.epochs() || b.epochs() != d.epochs() || len(b.node.Epochs()) != 1 {
 				t.Errorf("%v later: a holds %q, b %q and d %q, want one epoch", later, a.epochs(), b.epochs(), d.epochs())
 			}
@@ -110,7 +110,7 @@ func TestKeepersThatActAtOnceComeToOneEpoch(t *testing.T) {
 
 // An evicted keeper has evicted x, and before that the keeper that is to sign this again. About itself that one signs
 // nothing.
-func TestKeeperSignsOthersRevocationsAgainBesideItsOwn(t *testing.T) {
+func TestKeeperSignsRevocationsAgainExceptItsOwnEviction(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		k, a, x := c.host("k"), c.host("a", pki.RoleKeeper), c.host("x")
 		k.start()
@@ -119,9 +119,9 @@ func TestKeeperSignsOthersRevocationsAgainBesideItsOwn(t *testing.T) {
 		c.settle()
 		k.revoke(VerbEvict, "a")
 		a.stop()
-		a.forget()
+		a.resetState()
 		c.issuedBy(c.issuer("first"), a, pki.RoleKeeper)
-		_, log := a.wrong()
+		_, log := a.skewClock()
 		a.start().join(k)
 		c.settle()
 		k.revoke(VerbEvict, "x")
@@ -145,7 +145,7 @@ func TestKeeperSignsOthersRevocationsAgainBesideItsOwn(t *testing.T) {
 func TestRevocationsAreSignedAgainByAKeeperThatCanWrite(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, k, x := c.host("a"), c.host("b", pki.RoleKeeper), c.host("k", pki.RoleKeeper), c.host("x")
-		_, log := a.wrong()
+		_, log := a.skewClock()
 		a.start()
 		for _, h := range []*host{b, k, x} {
 			h.start().join(a)
@@ -177,17 +177,17 @@ func TestRevocationsAreSignedAgainByAKeeperThatCanWrite(t *testing.T) {
 func TestStatusIsRightSoonAfterAKeyringCanBeWrittenAgain(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a")
-		disk, log := a.ownDisk()
+		disk, log := a.useKeyringDisk()
 		a.start()
-		disk.full()
-		if _, err := a.node.Rotate(t.Context(), nothing); !errors.Is(err, ErrUnwritten) {
+		disk.fill()
+		if _, err := a.node.Rotate(t.Context(), ignoreProgress); !errors.Is(err, ErrUnwritten) {
 			t.Fatalf("got %v, want ErrUnwritten", err)
 		}
 		time.Sleep(time.Minute)
 		if got := a.node.Info()["disk"]; got["keyring"] == "" {
 			t.Errorf("with a full disk status says %v", got)
 		}
-		disk.space()
+		disk.free()
 		time.Sleep(2 * persist.RetryEvery)
 		if got := a.node.Info()["disk"]; len(got) > 0 {
 			t.Errorf("with space status says %v", got)

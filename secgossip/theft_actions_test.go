@@ -96,7 +96,7 @@ func (w *theftWorld) signList(at *actor, stay, stolen actorSet) {
 	ended := combine(known).ended | stolen
 	for _, e := range w.evictions {
 		if !e.isByAttacker && e.reached&at.id != 0 {
-			stay &^= e.whom
+			stay &^= e.subjects
 		}
 	}
 	if stay &^= ended; stay&at.id == 0 || !w.knowsRoot(at) || len(w.lists) == pki.MaxTrustLists {
@@ -179,7 +179,7 @@ func (w *theftWorld) restore(at *actor) {
 		w.evictions[i].reached &^= at.id
 	}
 	at.host.stop()
-	at.host.forget()
+	at.host.resetState()
 	copyFolder(w.t, at.backup, at.host.state)
 	at.store(at.firstChain, at.credentials[0])
 	if at.issuer != at.firstIssuer {
@@ -257,7 +257,7 @@ func (w *theftWorld) evict(at, whom *actor, isAttacker bool) {
 	if err != nil {
 		return
 	}
-	fact := evictionFact{by: at.id, whom: whom.id, under: combine(w.lists).ended, isByAttacker: isAttacker, reached: at.id}
+	fact := evictionFact{by: at.id, subjects: whom.id, endedKeepers: combine(w.lists).ended, isByAttacker: isAttacker, reached: at.id}
 	for pair := range slices.Chunk(at.host.node.SignedRevocations(), 2) {
 		if said[0].IsAmong(pair) {
 			fact.items = pair
@@ -269,8 +269,8 @@ func (w *theftWorld) evict(at, whom *actor, isAttacker bool) {
 // evictAll sends a host the evictions of all honest nodes, signed with each credential of the stolen keeper.
 func (w *theftWorld) evictAll(at *actor) {
 	s := w.get(stolenS)
-	fact := evictionFact{by: s.id, whom: oldActors | invitedN | keeperR, isByAttacker: true}
-	for _, a := range w.each(fact.whom) {
+	fact := evictionFact{by: s.id, subjects: oldActors | invitedN | keeperR, isByAttacker: true}
+	for _, a := range w.each(fact.subjects) {
 		raw := must(wire.SignRevocation(s.key, w.operator.Cluster(), wire.Revocation{
 			Verb: wire.VerbEvict, Subject: wire.Subject{Kind: wire.KindNode, Name: string(a.name), Key: [32]byte(a.public())},
 			Before: time.Now().Add(time.Hour), Issued: time.Now(), Keeper: string(s.name), Reason: "stolen",
@@ -294,7 +294,7 @@ func (w *theftWorld) forgeX(keeper *actor) {
 	if len(w.rootKeys) > 1 {
 		w.sign(must(pki.NewRootAuthority(w.rootKeys[0], w.firstRootWith(w.operator)))(w.t), w.get(forgedX))
 	}
-	if slices.ContainsFunc(w.evictions, func(e evictionFact) bool { return e.whom == keeper.id && !e.isByAttacker }) {
+	if slices.ContainsFunc(w.evictions, func(e evictionFact) bool { return e.subjects == keeper.id && !e.isByAttacker }) {
 		w.sign(w.authority(keeper, w.operator), w.get(forgedX))
 	}
 }

@@ -103,8 +103,8 @@ type listFact struct {
 }
 
 type evictionFact struct {
-	by, whom     actorSet
-	under        actorSet // the keepers that had ended by then
+	by, subjects actorSet
+	endedKeepers actorSet // the keepers that had ended by then
 	reached      actorSet
 	isByAttacker bool
 	items        [][]byte
@@ -167,9 +167,9 @@ func (w *theftWorld) expectedMembers() (members, refused actorSet) {
 		if e.isByAttacker {
 			continue
 		}
-		members &^= e.whom
-		if e.under == all.ended && e.by&all.ended == 0 && e.reached&listed&^e.whom != 0 {
-			refused |= e.whom
+		members &^= e.subjects
+		if e.endedKeepers == all.ended && e.by&all.ended == 0 && e.reached&listed&^e.subjects != 0 {
+			refused |= e.subjects
 		}
 	}
 	return members &^ refused, refused

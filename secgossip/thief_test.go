@@ -10,8 +10,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 )
 
-// stolen is a copy of the secret of an epoch.
-func stolen(h *host, number uint64) *keyring.Secret {
+// copyEpochSecret is a copy of the secret of an epoch.
+func copyEpochSecret(h *host, number uint64) *keyring.Secret {
 	h.c.t.Helper()
 	epoch, held := h.file.Keyring().Get(number)
 	if !held {
@@ -24,10 +24,10 @@ func stolen(h *host, number uint64) *keyring.Secret {
 	return must(keyring.SecretFrom(raw.Bytes()))(h.c.t)
 }
 
-// opened counts the datagrams of a recording that a thief opens as those of an
+// countDecryptable counts the datagrams of a recording that a thief opens as those of an
 // epoch. It has everything of every host, as long as none restarts, but the secret:
 // that is what it is given.
-func (c *cluster) opened(recording []memnet.Datagram, number uint64, secret *keyring.Secret) (count int) {
+func (c *cluster) countDecryptable(recording []memnet.Datagram, number uint64, secret *keyring.Secret) (count int) {
 	c.t.Helper()
 	cluster := c.root.Trust().Cluster()
 	for _, to := range c.hosts {
@@ -63,21 +63,21 @@ func TestOldEpochOpensNothingOfTheNext(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		tape := new(tape)
 		c.net.Tap(tape.record)
-		a, _, _ := c.three()
-		one := stolen(a, 1)
+		a, _, _ := c.startThree()
+		one := copyEpochSecret(a, 1)
 		c.rotate(a)
 		time.Sleep(10 * time.Second)
-		two := stolen(a, 2)
+		two := copyEpochSecret(a, 2)
 		recording := tape.stop()
 
-		before, after := c.opened(recording, 1, one), c.opened(recording, 2, two)
+		before, after := c.countDecryptable(recording, 1, one), c.countDecryptable(recording, 2, two)
 		if before == 0 || after == 0 {
 			t.Fatalf("with their own secrets %d datagrams of epoch 1 and %d of epoch 2 open: the thief is no good", before, after)
 		}
-		if got := c.opened(recording, 2, one); got != 0 {
+		if got := c.countDecryptable(recording, 2, one); got != 0 {
 			t.Errorf("of %d datagrams of epoch 2, %d open with the secret of epoch 1", after, got)
 		}
-		if got := c.opened(recording, 1, two); got != 0 {
+		if got := c.countDecryptable(recording, 1, two); got != 0 {
 			t.Errorf("of %d datagrams of epoch 1, %d open with the secret of epoch 2", before, got)
 		}
 	})
@@ -89,14 +89,14 @@ func TestTrafficOlderThanTwoEpochsOpensWithNothingThatIsLeft(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		tape := new(tape)
 		c.net.Tap(tape.record)
-		a, _, _ := c.three()
-		one := stolen(a, 1)
+		a, _, _ := c.startThree()
+		one := copyEpochSecret(a, 1)
 		c.rotate(a)
 		c.rotate(a)
 		c.settle()
 		recording := tape.stop()
 
-		if got := c.opened(recording, 1, one); got == 0 {
+		if got := c.countDecryptable(recording, 1, one); got == 0 {
 			t.Fatal("the secret of epoch 1 opens nothing of it: the thief is no good")
 		}
 		for _, h := range c.hosts {
@@ -107,7 +107,7 @@ func TestTrafficOlderThanTwoEpochsOpensWithNothingThatIsLeft(t *testing.T) {
 			for _, ring := range []*keyring.Keyring{h.file.Keyring(), onDisk.Keyring(), before.Keyring()} {
 				for _, info := range ring.List() {
 					epoch, _ := ring.Get(info.Number)
-					if got := c.opened(recording, 1, epoch.Secret); got != 0 {
+					if got := c.countDecryptable(recording, 1, epoch.Secret); got != 0 {
 						t.Errorf("%d datagrams of epoch 1 open with epoch %d of %s", got, info.Number, h.name)
 					}
 				}

@@ -27,7 +27,7 @@ func (c *client) signAll(name string, payloads ...string) (raws [][]byte) {
 // was away, and after a restart.
 func TestEventsUnderOneSignatureAreDeliveredEach(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
 		d.crash()
 		var payloads, want []string
@@ -62,7 +62,7 @@ func TestEventsUnderOneSignatureAreDeliveredEach(t *testing.T) {
 func TestEventsUnderOneSignatureWaitForTheLastMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
-		b.runs(2)
+		b.setVersion(2)
 		a.start()
 		b.start().join(a)
 		client := c.client("memo", "event:*")
@@ -80,7 +80,7 @@ func TestEventsUnderOneSignatureWaitForTheLastMember(t *testing.T) {
 		}
 		b.stop()
 		refused("it is away and comes back")
-		b.runs(3)
+		b.setVersion(3)
 		b.start().join(a)
 		time.Sleep(2 * time.Second)
 		if errs := a.node.FireAll(raws, client.public()); errs[0] != nil {

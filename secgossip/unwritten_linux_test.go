@@ -68,7 +68,7 @@ func TestJournalIsTriedAgainUntilTheDiskTakesIt(t *testing.T) {
 }
 
 // Queries are refused for want of disk too, on a host where nobody fires events.
-func TestJournalThatTakesNoQueryIsNamed(t *testing.T) {
+func TestJournalErrorOfAQueryIsReported(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
 		client := c.client("memo", "query:*")
@@ -85,7 +85,7 @@ func TestJournalThatTakesNoQueryIsNamed(t *testing.T) {
 
 // An event is on disk with all that it takes to deliver it before it counts as accepted: one that was
 // refused may be fired again.
-func TestEventThatItsLogDidNotTakeMayBeFiredAgain(t *testing.T) {
+func TestEventMayBeFiredAgainAfterALogError(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
 		client := c.client("memo", "event:*")

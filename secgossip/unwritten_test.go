@@ -19,9 +19,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/tags"
 )
 
-// blocked makes it impossible to replace a file of the state folder, as a full disk does,
+// blockWrites makes it impossible to replace a file of the state folder, as a full disk does,
 // and possible again.
-func (h *host) blocked(name string) (unblock func()) {
+func (h *host) blockWrites(name string) (unblock func()) {
 	h.c.t.Helper()
 	// A folder that is not empty cannot be removed, whoever asks.
 	inTheWay := filepath.Join(h.state, name+".new")
@@ -39,7 +39,7 @@ func (h *host) blocked(name string) (unblock func()) {
 
 // What a node knows counts although its disk does not take it, and is written as soon as
 // it does. It is said once, and everybody who asks is told.
-func TestWhatTheDiskDoesNotTakeCountsAndIsWrittenLater(t *testing.T) {
+func TestUnwrittenStateAppliesAndIsWrittenLater(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
@@ -53,7 +53,7 @@ func TestWhatTheDiskDoesNotTakeCountsAndIsWrittenLater(t *testing.T) {
 		var unblock []func()
 		for _, name := range []string{rejoin.RecordsFile, ledger.RevocationsFile, tags.File, persist.ClocksFile} {
 			before[name], _ = os.ReadFile(filepath.Join(b.state, name)) // none of two of them
-			unblock = append(unblock, b.blocked(name))
+			unblock = append(unblock, b.blockWrites(name))
 		}
 		a.revoke(VerbEvict, "d")
 		e := c.host("e").start().join(a)
@@ -98,9 +98,9 @@ func TestWhatTheDiskDoesNotTakeCountsAndIsWrittenLater(t *testing.T) {
 }
 
 // Somebody has copied the state of another cluster here. Each file of it says so.
-func TestEveryKeptFileOfAnotherClusterIsRefusedByName(t *testing.T) {
+func TestEveryStateFileOfAnotherClusterIsRefusedByName(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		a.revoke(VerbEvict, "d")
 		must(a.node.UpdateTags(map[string]string{"role": "web"}, nil))(t)
 		if err := c.client("memo", "event:*").fire(a, "deploy", "v1"); err != nil {
@@ -114,7 +114,7 @@ func TestEveryKeptFileOfAnotherClusterIsRefusedByName(t *testing.T) {
 		for _, name := range []string{rejoin.RecordsFile, tags.File, ledger.RevocationsFile, persist.ClocksFile} {
 			path := filepath.Join(a.state, name)
 			own := must(os.ReadFile(path))(t)
-			if err := a.keptBy(other).Write(name, own[persist.HeaderSize:]); err != nil {
+			if err := a.stateFolderOf(other).Write(name, own[persist.HeaderSize:]); err != nil {
 				t.Fatal(err)
 			}
 			foreign := must(os.ReadFile(path))(t)
@@ -138,14 +138,14 @@ func TestEveryKeptFileOfAnotherClusterIsRefusedByName(t *testing.T) {
 // A host that was restarted because its disk is full is a member all the same.
 func TestNodeStartsOnAFullDisk(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, _ := c.three()
+		a, b, _ := c.startThree()
 		if err := c.client("memo", "event:*").fire(a, "deploy", "v1"); err != nil {
 			t.Fatal(err)
 		}
 		c.settle()
 		b.crash()
 		for _, entry := range must(os.ReadDir(b.state))(t) {
-			b.blocked(entry.Name())
+			b.blockWrites(entry.Name())
 		}
 		b.start()
 		time.Sleep(10 * time.Second)
@@ -159,10 +159,10 @@ func TestNodeStartsOnAFullDisk(t *testing.T) {
 }
 
 // A payload that does not fit is refused, and somebody is told until one of its size does.
-func TestPayloadThatTheDiskDoesNotTakeIsNamed(t *testing.T) {
+func TestUnwritablePayloadIsReported(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
-		client, large := c.client("memo", "event:*"), aPayload(1, 1000)
+		client, large := c.client("memo", "event:*"), testPayload(1, 1000)
 		full := a.state + ".full"
 		if err := os.Rename(a.state, full); err != nil {
 			t.Fatal(err)

@@ -12,8 +12,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// runs has a host's next starts run another version, 1.minor.
-func (h *host) runs(minor uint8) {
+// setVersion has a host's next starts run another version, 1.minor.
+func (h *host) setVersion(minor uint8) {
 	h.settings = func(config *Config) {
 		config.version = &wire.Version{Minor: minor, Release: wire.Release{minor, 0, 0}}
 	}
@@ -28,14 +28,14 @@ func (h *host) versions() string {
 	return strings.Join(all, ", ")
 }
 
-// current puts the version of this program in the place of NOW.
-func current(text string) string {
+// withCurrentVersion puts the version of this program in the place of NOW.
+func withCurrentVersion(text string) string {
 	return strings.ReplaceAll(text, "NOW", fmt.Sprintf("1.%d", wire.Minor))
 }
 
-// comesToSee waits until a host shows these versions. A node that starts again is back within
+// awaitVersions waits until a host shows these versions. A node that starts again is back within
 // seconds, by whichever member it tries first.
-func (h *host) comesToSee(when, want string) {
+func (h *host) awaitVersions(when, want string) {
 	h.c.t.Helper()
 	for range 30 {
 		if h.versions() == want {
@@ -51,16 +51,16 @@ func (h *host) heldBack() string {
 	return strings.Join(slices.Sorted(maps.Keys(h.node.Info()["held_back"])), "; ")
 }
 
-func TestNodeKnowsWhatEachMemberRuns(t *testing.T) {
+func TestNodeKnowsTheVersionOfEachMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
 		a.settings = func(config *Config) { config.Release = "0.9.1-dev" }
-		b.runs(0)
+		b.setVersion(0)
 		a.start()
 		b.start().join(a)
 		d.start().join(b)
 		for _, h := range []*host{a, d} {
-			h.comesToSee("at first", current("a NOW 0.9.1, b 1.0, d NOW"))
+			h.awaitVersions("at first", withCurrentVersion("a NOW 0.9.1, b 1.0, d NOW"))
 		}
 		var lacking []string
 		for _, f := range wire.Features {
@@ -75,7 +75,7 @@ func TestNodeKnowsWhatEachMemberRuns(t *testing.T) {
 		if got := a.heldBack(); got != missing {
 			t.Errorf("a says %q, want %q", got, missing)
 		}
-		if got := a.node.Info()["versions"]; got["protocol"] != current("NOW") || got["release"] != "0.9.1" || got["least_protocol"] != "1.0" || got["least_protocol_on"] != "b" {
+		if got := a.node.Info()["versions"]; got["protocol"] != withCurrentVersion("NOW") || got["release"] != "0.9.1" || got["least_protocol"] != "1.0" || got["least_protocol_on"] != "b" {
 			t.Errorf("a shows %q", got)
 		}
 
@@ -87,16 +87,16 @@ func TestNodeKnowsWhatEachMemberRuns(t *testing.T) {
 		b.settings = nil
 		b.start()
 		for _, h := range []*host{a, b, d} {
-			h.comesToSee("b was upgraded", current("a NOW 0.9.1, b NOW, d NOW"))
+			h.awaitVersions("b was upgraded", withCurrentVersion("a NOW 0.9.1, b NOW, d NOW"))
 			if got := h.heldBack() + h.node.Info()["versions"]["least_protocol_on"]; got != "" {
 				t.Errorf("all run one version, and %s says %q", h.name, got)
 			}
 		}
 
 		d.stop()
-		d.runs(wire.Minor + 1)
+		d.setVersion(wire.Minor + 1)
 		d.start()
-		a.comesToSee("d runs a later version", current(fmt.Sprintf("a NOW 0.9.1, b NOW, d 1.%d %[1]d.0.0", wire.Minor+1)))
+		a.awaitVersions("d runs a later version", withCurrentVersion(fmt.Sprintf("a NOW 0.9.1, b NOW, d 1.%d %[1]d.0.0", wire.Minor+1)))
 		if got, want := a.heldBack(), "this host has an older version than d, and may lack features that are available there"; got != want {
 			t.Errorf("d runs a later version: a says %q, want %q", got, want)
 		}
@@ -115,7 +115,7 @@ func TestNodeKnowsWhatEachMemberRuns(t *testing.T) {
 func TestNobodyElseLowersTheVersionOfAPeer(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, liar := c.host("a"), c.host("b"), c.host("liar")
-		b.runs(0)
+		b.setVersion(0)
 		a.start()
 		b.start().join(a)
 		liar.start().join(a)
@@ -124,8 +124,8 @@ func TestNobodyElseLowersTheVersionOfAPeer(t *testing.T) {
 		b.stop()
 		b.settings = nil
 		b.start()
-		want := current("a NOW, b NOW, liar NOW")
-		a.comesToSee("b was upgraded", want)
+		want := withCurrentVersion("a NOW, b NOW, liar NOW")
+		a.awaitVersions("b was upgraded", want)
 
 		newest := must(wire.ParseRecord(b.node.self.Current()))(t)
 		changed := slices.Clone(newest.Raw)
@@ -149,9 +149,9 @@ func TestNobodyElseLowersTheVersionOfAPeer(t *testing.T) {
 		}
 
 		b.stop()
-		b.runs(0)
+		b.setVersion(0)
 		b.start()
-		a.comesToSee("b went back itself", current("a NOW, b 1.0, liar NOW"))
+		a.awaitVersions("b went back itself", withCurrentVersion("a NOW, b 1.0, liar NOW"))
 	})
 }
 
@@ -159,7 +159,7 @@ func TestNobodyElseLowersTheVersionOfAPeer(t *testing.T) {
 func TestHostThatLeftForGoodHoldsNothingBack(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
-		b.runs(6) // f15e8d8
+		b.setVersion(6) // f15e8d8
 		a.start()
 		b.start().join(a)
 		c.settle()

@@ -14,7 +14,7 @@ func TestEpochIsRotatedByTheVolumeOfAllMembers(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		const mark = 6000
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
-		log := a.rotating(7 * 24 * time.Hour)
+		log := a.setRotateEvery(7 * 24 * time.Hour)
 		settings := a.settings
 		a.settings = func(c *Config) { settings(c); c.volumeMark = mark }
 		a.start()
@@ -34,15 +34,15 @@ func TestEpochIsRotatedByTheVolumeOfAllMembers(t *testing.T) {
 		if own > mark/2 || all <= own {
 			t.Errorf("a alone sealed %d of the %d it knew of: the others need not have been counted", own, all)
 		}
-		if got := primaries(a, b, d); len(got) != 1 || !strings.HasPrefix(got[0], "2 ") {
+		if got := primaryEpochs(a, b, d); len(got) != 1 || !strings.HasPrefix(got[0], "2 ") {
 			t.Errorf("they seal with %q, want epoch 2", got)
 		}
 	})
 }
 
-func TestMembersThatWereNotHeardAreAsked(t *testing.T) {
+func TestOnlyMembersWithoutARecentSyncAreAsked(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b, d := c.three()
+		a, b, d := c.startThree()
 		time.Sleep(rejoin.FreshFor) // until then nodes that are there are asked in any case
 		heard := func(h *host) time.Time {
 			return a.node.transport.PeerStatus(a.node.roster.Get(h.identity.Name)).StateTime

@@ -18,7 +18,7 @@ func TestNobodyIsBlamedForAWeakLink(t *testing.T) {
 			var first *host
 			for i := range 2 * count {
 				h := c.host(fmt.Sprintf("%c", 'a'+i))
-				_, logs[h.name] = h.wrong()
+				_, logs[h.name] = h.skewClock()
 				h.start()
 				if first == nil {
 					first = h
