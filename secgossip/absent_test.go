@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// rejoinDeadline is how soon a host is a member again that nobody helps.
+// rejoinDeadline is the time within which a host must rejoin without an operator's help.
 const rejoinDeadline = 5 * time.Second
 
-// wantRejoined checks that all are one cluster again in time.
+// wantRejoined waits for rejoinDeadline, and checks that the hosts form one cluster.
 func (c *cluster) wantRejoined(hosts ...*host) {
 	c.t.Helper()
 	time.Sleep(rejoinDeadline)
 	c.wantConverged(hosts...)
 }
 
-// The best known complaint about rotated keys: who was away is locked out.
+// Key rotation must not lock out a host that was down, which is a common problem of encrypted gossip.
 func TestHostThatWasAwayForTenRotationsComesBack(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -32,7 +32,7 @@ func TestHostThatWasAwayForTenRotationsComesBack(t *testing.T) {
 	})
 }
 
-// Its disk is as it was ten rotations ago: keyring, known nodes and all.
+// The host's keyring and all its state files are ten rotations old.
 func TestHostThatIsRestoredFromAnOldImageComesBack(t *testing.T) {
 	long(t)
 	for _, running := range []bool{false, true} {
@@ -40,7 +40,7 @@ func TestHostThatIsRestoredFromAnOldImageComesBack(t *testing.T) {
 			a, b, d := c.startThree()
 			time.Sleep(5 * time.Second)
 			image := t.TempDir()
-			if !running { // then the last it wrote is in it
+			if !running { // the image then includes the state written at shutdown
 				d.stop()
 			}
 			copyFolder(t, d.state, image)
@@ -62,7 +62,7 @@ func TestHostThatIsRestoredFromAnOldImageComesBack(t *testing.T) {
 	}
 }
 
-// It was cut off while the others rotated: nothing of it was restarted.
+// The host keeps running while a partition separates it from the rotating members.
 func TestHostThatWasCutOffForTenRotationsComesBack(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {

@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// shareSkewedClock gives hosts one clock, which can be set wrong for all of them at once.
+// shareSkewedClock returns a function that sets the same clock offset on all given hosts.
 func shareSkewedClock(hosts ...*host) (ahead func(time.Duration)) {
 	var clocks []*atomic.Int64
 	for _, h := range hosts {
@@ -25,8 +25,8 @@ func shareSkewedClock(hosts ...*host) (ahead func(time.Duration)) {
 	}
 }
 
-// All clocks are ahead for two hours, in which epochs are made. When they are right again, rotations go on,
-// an evicted node is left behind, and a newcomer gets the epoch in use.
+// All clocks are ahead for two hours, during which epochs are created. After the correction, rotation must
+// still work, exclude an evicted node and include a new node.
 func TestRotationsContinueAfterAllClocksWereAhead(t *testing.T) {
 	long(t)
 	for _, wrong := range []time.Duration{time.Hour, 48 * time.Hour} {
@@ -60,7 +60,7 @@ func TestRotationsContinueAfterAllClocksWereAhead(t *testing.T) {
 	}
 }
 
-// The clock of a lone node was ahead until its time server answered. The second node gets an epoch all the same.
+// The clock of a lone node was ahead until its first time sync. A second node must still get an epoch.
 func TestSecondNodeGetsAnEpochAfterTheClockOfTheFirstWasAhead(t *testing.T) {
 	for _, wrong := range []time.Duration{2 * time.Hour, 48 * time.Hour} {
 		inBubble(t, func(t *testing.T, c *cluster) {
@@ -78,8 +78,8 @@ func TestSecondNodeGetsAnEpochAfterTheClockOfTheFirstWasAhead(t *testing.T) {
 	}
 }
 
-// A keeper whose clock is ahead starts where it reaches nobody, and makes epochs. When its clock is right again the others
-// refuse these epochs, so the keepers that act before it see nothing to do.
+// An isolated keeper creates epochs while its clock is ahead. After the correction, the other nodes reject
+// these epochs, so the acting keeper sees no need to rotate. The first keeper must replace them itself.
 func TestKeeperReplacesTheEpochsThatItMadeWhileItsClockWasAhead(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, k := c.host("a"), c.host("b", pki.RoleKeeper), c.host("k", pki.RoleKeeper)
@@ -100,8 +100,8 @@ func TestKeeperReplacesTheEpochsThatItMadeWhileItsClockWasAhead(t *testing.T) {
 	})
 }
 
-// The clock of a keeper that starts alone may be behind. It must not replace an epoch that only seems to be
-// from the future.
+// The clock of a keeper that starts alone may be slow. The keeper must not replace an epoch that only appears
+// to be from the future.
 func TestLoneKeeperWhoseClockIsBehindReplacesNoEpoch(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a")
@@ -119,8 +119,9 @@ func TestLoneKeeperWhoseClockIsBehindReplacesNoEpoch(t *testing.T) {
 	})
 }
 
-// A keeper evicts a node while all clocks are ahead, and is killed before it makes the new epoch. Then the clocks are
-// set right. Another keeper makes that epoch soon, and not when the time of the eviction has come.
+// A keeper evicts a node while all clocks are ahead, and crashes before it creates the new epoch. After the
+// clocks are corrected, another keeper must create that epoch soon. It must not wait for the time in the
+// eviction.
 func TestEpochFollowsARevocationFromWhenClocksWereAhead(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k, x := c.host("a"), c.host("k", pki.RoleKeeper), c.host("x")
@@ -131,7 +132,7 @@ func TestEpochFollowsARevocationFromWhenClocksWereAhead(t *testing.T) {
 		}
 		c.settle()
 		ahead(30 * time.Minute)
-		time.Sleep(time.Minute) // until each has read the others' clocks again
+		time.Sleep(time.Minute) // until all nodes have compared their clocks again
 		must(k.node.rotator.Enact(Order{Verb: VerbEvict, Name: "x"}, time.Now().Add(30*time.Minute)))(t)
 		time.Sleep(time.Second)
 		k.crash()
@@ -143,7 +144,8 @@ func TestEpochFollowsARevocationFromWhenClocksWereAhead(t *testing.T) {
 	})
 }
 
-// A node is banned while all clocks are ahead. Newcomers do not let it in either, and the ban can be lifted.
+// A node is banned while all clocks are ahead. New members must enforce the ban, and an unban must still
+// work.
 func TestBanFromWhenClocksWereAheadHoldsAndCanBeLifted(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, x := c.host("a"), c.host("b"), c.host("x")
@@ -168,8 +170,8 @@ func TestBanFromWhenClocksWereAheadHoldsAndCanBeLifted(t *testing.T) {
 	})
 }
 
-// A node is evicted while all clocks are ahead. What is issued to it afterwards counts as issued before, until
-// the eviction is lifted like a ban.
+// A node is evicted while all clocks are ahead. Its new certificates then appear older than the eviction,
+// until an unban lifts the eviction.
 func TestEvictionFromWhenClocksWereAheadCanBeLifted(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, x := c.host("a"), c.host("x")
@@ -196,7 +198,8 @@ func TestEvictionFromWhenClocksWereAheadCanBeLifted(t *testing.T) {
 	})
 }
 
-// Threat K17: one stolen keeper unbans another, as far ahead as may be. The root evicts that one all the same.
+// Threat K17: a stolen keeper signs an unban for another keeper, dated as far ahead as allowed. The root key
+// must still be able to evict that keeper.
 func TestRootReplacesARevocationThatIsDatedAhead(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k, thief := c.host("a"), c.host("k", pki.RoleKeeper), c.host("thief", pki.RoleKeeper)

@@ -18,13 +18,14 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// fireLarge hands an event to a host's node, with its payload beside it.
+// fireLarge fires an event with a separate large payload at a host.
 func (c *client) fireLarge(at *host, name string, payload []byte, nodes ...string) error {
 	_, err := at.node.FireLarge(c.sign(name, string(payload), nodes...), payload, c.public())
 	return err
 }
 
-// eventDigests names events with the beginning of the SHA-256 of long payloads.
+// eventDigests returns the names and payloads of the received events. A large payload appears as its size and
+// hash prefix.
 func (r *recorder) eventDigests() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -102,8 +103,7 @@ func TestLargePayloadReachesTwelveNodesThroughLoss(t *testing.T) {
 	})
 }
 
-// The origin is gone meanwhile: whoever has the payload gives it, also after its own
-// restart.
+// The origin is down. Any member that has the payload must serve it, even after its own restart.
 func TestMissedLargePayloadIsFetchedOnceFromAnyMember(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -118,7 +118,7 @@ func TestMissedLargePayloadIsFetchedOnceFromAnyMember(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		d.crash()
 		d.start().join(e)
-		time.Sleep(10 * time.Second) // it has heard of the event again
+		time.Sleep(10 * time.Second) // until d has rejoined
 		a.crash()
 		lost := must(filepath.Glob(filepath.Join(e.state, "payload-*")))(t)
 		if len(lost) != 1 {
@@ -138,8 +138,8 @@ func TestMissedLargePayloadIsFetchedOnceFromAnyMember(t *testing.T) {
 	})
 }
 
-// Threat C06: a payload that nobody gives holds up the events behind it for a while, and
-// is delivered when it comes after all.
+// Threat C06: an unavailable payload delays later events only briefly. Its event is still delivered if the
+// payload arrives later.
 func TestPayloadThatDoesNotComeHoldsUpTheOthersBriefly(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
@@ -153,7 +153,7 @@ func TestPayloadThatDoesNotComeHoldsUpTheOthersBriefly(t *testing.T) {
 		time.Sleep(4 * time.Second)
 		wantEventDigests(t, []string{"one:1", "two:2"}, b)
 		a.spread(client.sign("three", "3"))
-		time.Sleep(time.Second) // they wait no more
+		time.Sleep(time.Second) // later events no longer wait
 		wantEventDigests(t, []string{"one:1", "two:2", "three:3"}, b)
 		a.storePayload(large, large)
 		time.Sleep(2 * events.PullRetryMax)
@@ -161,12 +161,12 @@ func TestPayloadThatDoesNotComeHoldsUpTheOthersBriefly(t *testing.T) {
 	})
 }
 
-// Threat C04: a member gives another payload than its client has signed.
+// Threat C04: a member serves a payload that differs from the signed digest.
 func TestPayloadThatItsClientDidNotSignIsNotDelivered(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		large := testPayload(1, 1000)
-		a.settings = func(config *Config) { config.StateDir = "" } // from disk it would not give them
+		a.settings = func(config *Config) { config.StateDir = "" } // a payload on disk would fail the digest check at a
 		for _, lie := range [][]byte{testPayload(2, 1000), large[:999], append(bytes.Clone(large), 0)} {
 			a.stop()
 			a.start().join(b)
@@ -181,8 +181,8 @@ func TestPayloadThatItsClientDidNotSignIsNotDelivered(t *testing.T) {
 	})
 }
 
-// Threat C10: nothing is pulled for what is not authentic, was seen before or is for
-// others, and no more is wanted at once than there is room for.
+// Threat C10: a node pulls no payload for an event that is forged, unauthorized or addressed to other nodes.
+// Pending and active pulls are limited.
 func TestOnlyPayloadsOfDeliverableEventsArePulled(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -308,8 +308,8 @@ func TestLargeEventsThatArriveTooFastAreRefused(t *testing.T) {
 	})
 }
 
-// Every node looks at its own tags, as they are when the event comes. The others pass it
-// on and know it again.
+// Each node matches the filters against its own current tags. Nodes that do not match still record the event
+// in their journal.
 func TestEventIsDeliveredOnlyWhereItsFiltersMatch(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")

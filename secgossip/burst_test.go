@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// memberlist's own queue drops items of equal length under load. Queries go by a queue of ours: of a burst
-// all reach every node.
+// memberlist's queue drops items of equal length under load, so queries use a separate queue. All queries of
+// a burst must reach every node.
 func TestBurstOfQueriesReachesEverybody(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {

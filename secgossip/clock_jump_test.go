@@ -11,8 +11,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 )
 
-// A host wakes up in another network, and its clock is 400 days ahead for a minute. Its certificate has
-// expired by that clock, so the node can sign no record with its new address then.
+// A host resumes in another network, and its clock is 400 days ahead for a minute. By that clock its
+// certificate has expired, so the node cannot sign a record with its new address until later.
 func TestNodeReturnsAfterItsClockJumped(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, d := c.host("a"), c.host("d")
@@ -38,8 +38,8 @@ func TestNodeReturnsAfterItsClockJumped(t *testing.T) {
 	})
 }
 
-// The clock of a host was ahead, and is set back. When its agent starts again, it signs records that
-// are earlier than those of before: there is no second host all the same.
+// The clock of a host was ahead and is corrected. After a restart, its records have lower sequence numbers
+// than before. Members must not conclude that two hosts share one identity.
 func TestHostWhoseClockWasSetBackIsNotReportedAsCopied(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -65,7 +65,8 @@ func TestHostWhoseClockWasSetBackIsNotReportedAsCopied(t *testing.T) {
 	})
 }
 
-// While the clock of a host is ahead, its events seem to have expired. It still has them for others afterwards.
+// While a host's clock is ahead, its events appear expired. It must still serve them to other members after
+// the correction.
 func TestEventsSurviveAClockThatWasBrieflyAhead(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
@@ -95,8 +96,8 @@ func TestEventsSurviveAClockThatWasBrieflyAhead(t *testing.T) {
 	})
 }
 
-// The clock of a host is 100 days ahead while it boots, and the certificates of all others have expired by that. They
-// do not look for it, because they have lost their state. It still finds each of them.
+// A host boots with a clock that is 100 days ahead, so all other certificates appear expired. The other hosts
+// have lost their state and do not contact it. It must still find each of them.
 func TestHostWhoseClockWasAheadAtItsStartForgetsNobody(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")

@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 )
 
-// skewClock gives a host a clock that can be set wrong, and a log.
+// skewClock gives a host an adjustable clock offset and its own log, from its next start.
 func (h *host) skewClock() (ahead *atomic.Int64, log *logBuffer) {
 	ahead, log = new(atomic.Int64), new(logBuffer)
 	before := h.settings
@@ -28,8 +28,8 @@ func (h *host) skewClock() (ahead *atomic.Int64, log *logBuffer) {
 	return ahead, log
 }
 
-// Threat N16: the clock of a keeper goes an hour wrong. It stays a member, says so
-// once, begins no epoch, and follows those that another keeper begins.
+// Threat N16: the clock of a keeper is off by an hour. The keeper stays a member, logs the fault once, and
+// starts no epoch. It still follows the epochs of another keeper.
 func TestKeeperWithAWrongClockFollowsAndDoesNotAct(t *testing.T) {
 	long(t)
 	for _, off := range []time.Duration{time.Hour, -time.Hour} {
@@ -40,7 +40,7 @@ func TestKeeperWithAWrongClockFollowsAndDoesNotAct(t *testing.T) {
 			}
 			ahead, log := a.skewClock()
 			_, logD := d.skewClock()
-			time.Sleep(3*time.Hour - 5*time.Minute) // certificates of now would not be valid an hour ago
+			time.Sleep(3*time.Hour - 5*time.Minute) // so that the certificates are also valid an hour earlier
 			a.start()
 			b.start().join(a)
 			d.start().join(a)
@@ -78,7 +78,7 @@ func TestKeeperWithAWrongClockFollowsAndDoesNotAct(t *testing.T) {
 				}
 			}
 			ahead.Store(0)
-			time.Sleep(time.Minute) // until the others have read it again
+			time.Sleep(time.Minute) // until the other nodes have compared clocks again
 			if got := a.node.ActingKeeper() + d.node.ActingKeeper(); got != "aa" {
 				t.Errorf("when a's clock is right a and d take %q to act, want a", got)
 			}
@@ -95,8 +95,8 @@ func TestKeeperWithAWrongClockFollowsAndDoesNotAct(t *testing.T) {
 	}
 }
 
-// A node that starts with a wrong clock has read nobody's, and nobody its: it is not let
-// in. Both ends say why, and once the clock is right it is a member again unaided.
+// A node that starts with a wrong clock has not compared clocks with any member, so members reject it. Both
+// sides log the reason. After the correction, the node rejoins by itself.
 func TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight(t *testing.T) {
 	long(t)
 	for _, off := range []time.Duration{time.Hour, -time.Hour} {
@@ -114,7 +114,7 @@ func TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight(t *testing.T) {
 			time.Sleep(time.Minute)
 			ahead.Store(int64(off))
 			d.start()
-			time.Sleep(3 * time.Minute) // what comes in a single minute may be old, of a host that was frozen
+			time.Sleep(3 * time.Minute) // one minute is not enough, because a paused host also sends old times
 			if got := b.statuses(); got != "a alive, b alive, d failed" {
 				t.Errorf("%v off: b sees %s", off, got)
 			}
@@ -136,7 +136,7 @@ func TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight(t *testing.T) {
 	}
 }
 
-// The clock of a host shows the time of another zone when it starts, until a time server has set it.
+// A host starts with its clock set to another time zone, until the first time sync.
 func TestEventRunsOnceThoughTheClockWasAheadAtARestart(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
@@ -165,7 +165,8 @@ func TestEventRunsOnceThoughTheClockWasAheadAtARestart(t *testing.T) {
 	})
 }
 
-// Members bring what the host took for expired, and it takes in at once what is fired when its clock is right.
+// Repair must supply the events that the host wrongly treated as expired. New events must be accepted
+// directly after the correction.
 func TestEventsRunOnceTheClockIsNoLongerAhead(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
@@ -192,7 +193,7 @@ func TestEventsRunOnceTheClockIsNoLongerAhead(t *testing.T) {
 	})
 }
 
-// A journal that begins then must not make the host refuse events for hours.
+// A journal that is created while the clock is ahead must not make the host refuse events for hours.
 func TestNodeTakesEventsThoughTheClockWasAheadAtItsFirstStart(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a")
@@ -208,8 +209,8 @@ func TestNodeTakesEventsThoughTheClockWasAheadAtItsFirstStart(t *testing.T) {
 	})
 }
 
-// Of two clocks nobody can say which is right: no keeper begins an epoch by itself, both
-// ends say so, and an operator still can.
+// With only two clocks, neither node can know which is right. No keeper rotates automatically, and both log a
+// warning. An operator can still rotate.
 func TestNoKeeperActsByItselfWhileTwoClocksDiffer(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -244,7 +245,7 @@ func TestNoKeeperActsByItselfWhileTwoClocksDiffer(t *testing.T) {
 	})
 }
 
-// What /metrics shows of a rotation, and of a member that is gone.
+// The figures for /metrics must reflect a rotation and a failed member.
 func TestFiguresFollowTheCluster(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, _, d := c.startThree()

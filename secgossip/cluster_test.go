@@ -94,7 +94,7 @@ func TestNodeThatLeftMayComeBackAtOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		d.stop()
-		time.Sleep(time.Millisecond) // no process starts in the one in which another has ended
+		time.Sleep(time.Millisecond) // a real restart takes at least a millisecond
 		d.start().join(a)
 		c.settle()
 		for _, h := range []*host{a, b, d} {
@@ -123,12 +123,12 @@ func TestRestartedNodeIsAliveAtOnce(t *testing.T) {
 	})
 }
 
-// A host whose clock was ahead in an earlier life signs records that are older
-// than what the cluster holds. It must overtake them, not stay unheard.
+// If a host's clock was ahead in an earlier run, its new records have lower sequence numbers than the
+// cluster's copy. The node must sign a higher number, or members would ignore it.
 func TestNodeWithItsClockSetBackCanRejoin(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
-		// The earlier life: a record from an hour ahead.
+		// Simulate the earlier run with a record from an hour ahead.
 		raw := d.record(uint64(time.Now().Add(time.Hour).UnixMilli()))
 		for _, h := range []*host{a, b} {
 			if _, err := h.node.roster.Admit(raw, time.Now()); err != nil {
@@ -150,7 +150,7 @@ func TestNodeWithItsClockSetBackCanRejoin(t *testing.T) {
 func TestMemberOfAnotherClusterCannotJoin(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
-		other := newCluster(t, "demo") // the same name, another root
+		other := newCluster(t, "demo") // same cluster name, different root key
 		other.net.Close()
 		other.net = c.net
 		defer func() {
@@ -185,7 +185,7 @@ func TestJoinFailsForInvalidOrSilentAddresses(t *testing.T) {
 	})
 }
 
-// Three addresses that swallow packets would take 12 s.
+// Without the context, three unresponsive addresses would take 12 seconds.
 func TestJoinEndsWithItsContext(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, silent := c.host("a").start(), c.host("b")
@@ -272,7 +272,7 @@ func TestAllNodesMayLeaveAtOnce(t *testing.T) {
 	})
 }
 
-// A host is set up anew under another name, at the address that it had.
+// A host is reinstalled under a new name at its old address.
 func TestNewNameAtAnOldAddressIsASeparateMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()

@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// memberlist fills its buffer and then puts a checksum in front of it.
+// memberlist fills its buffer and then prepends a checksum.
 func TestFullestMemberlistPacketFitsADatagram(t *testing.T) {
 	const checksum = 1 + 4 // hasCrcMsg and a CRC-32, in memberlist's net.go
 	for _, p := range Profiles {
@@ -49,7 +49,7 @@ func TestAllProblemsOfAConfigAreReported(t *testing.T) {
 	}
 }
 
-// rejectingVerifier is a Verifier of a program's own, which takes no event.
+// rejectingVerifier is a custom Verifier that rejects every event.
 type rejectingVerifier struct{ Verifier }
 
 var errRefused = errors.New("refused by the program")

@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 )
 
-// primaryEpochs is the epoch each host seals with, by number and fingerprint.
+// primaryEpochs returns the distinct epochs that the hosts encrypt with, as number and fingerprint.
 func primaryEpochs(hosts ...*host) (all []string) {
 	for _, h := range hosts {
 		for _, e := range h.node.Epochs() {
@@ -25,8 +25,8 @@ func primaryEpochs(hosts ...*host) (all []string) {
 	return slices.Compact(all)
 }
 
-// wantConverged checks that all hosts seal with one epoch, that everybody sees everybody
-// alive, and that an event from each reaches all.
+// wantConverged checks that all hosts use one epoch and see all members alive. It also checks that an event
+// from each host reaches all hosts.
 func (c *cluster) wantConverged(hosts ...*host) {
 	c.t.Helper()
 	if got := primaryEpochs(hosts...); len(got) != 1 {
@@ -53,7 +53,7 @@ func (c *cluster) wantConverged(hosts ...*host) {
 	}
 }
 
-// Both take the same number, and everybody hears of one first and then of the other.
+// Both keepers choose the same epoch number, and the members receive the two epochs in different orders.
 func TestTwoKeepersThatRotateAtOnceEndWithOneEpoch(t *testing.T) {
 	long(t)
 	for seed := range 4 {
@@ -79,8 +79,8 @@ func TestTwoKeepersThatRotateAtOnceEndWithOneEpoch(t *testing.T) {
 	}
 }
 
-// A story: the network is cut in two, and each part has a keeper that rotates. When
-// it is whole again, the cluster is too, whichever part rotated more often.
+// The network splits in two, and a keeper in each part rotates. After the split heals, the cluster must
+// converge, whichever part rotated more often.
 func TestPartitionsThatRotatedSeparatelyConverge(t *testing.T) {
 	long(t)
 	for _, rotations := range [][2]int{{1, 1}, {1, 3}, {4, 1}} {
@@ -93,7 +93,7 @@ func TestPartitionsThatRotatedSeparatelyConverge(t *testing.T) {
 				}
 				c.settle()
 				c.net.Partition([]netip.Addr{a.addr.Addr(), d.addr.Addr()}, []netip.Addr{b.addr.Addr(), e.addr.Addr()})
-				time.Sleep(time.Minute) // each part has declared the other failed
+				time.Sleep(time.Minute) // until each part has marked the other as failed
 				for range rotations[0] {
 					c.rotate(a)
 				}
@@ -109,11 +109,11 @@ func TestPartitionsThatRotatedSeparatelyConverge(t *testing.T) {
 	}
 }
 
-// A keeper was cut off before it could say that its epoch is to be used; the others
-// went on with one of the same number. Whichever counts, all of them use it.
+// A partitioned keeper installs an epoch but never activates it. The other nodes use a different epoch with
+// the same number. After the partition heals, all nodes must use the same one of the two.
 func TestUnusedAndUsedEpochsOfOneNumberConverge(t *testing.T) {
 	long(t)
-	var counted [2]int // whose epoch it was
+	var counted [2]int // how often each of the two epochs won
 	for range 5 {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b, d := c.host("a"), c.host("b", pki.RoleKeeper), c.host("d")

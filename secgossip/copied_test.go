@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// When the copy of a host is removed, the original is reached by UDP again with the next gossip key, without a
-// restart.
+// After the copy of a host stops, UDP to the original must work again with the next epoch, without a restart.
 func TestOriginalIsReachedByUDPAgainWithoutItsCopy(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {

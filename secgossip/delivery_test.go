@@ -16,9 +16,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 )
 
-// A node that is killed before its observer has dealt with an event delivers it again, in
-// order, and no event twice that was acknowledged. What only the node has that took it
-// in, the others get after the power is back.
+// After a crash, a node delivers its unacknowledged events again in order, and omits the acknowledged events.
+// Members that were down get the missed events from the logs of other members.
 func TestEventsOutliveAPowerCutOfTheWholeCluster(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
@@ -32,7 +31,7 @@ func TestEventsOutliveAPowerCutOfTheWholeCluster(t *testing.T) {
 		client := c.client("memo", "event:*")
 		for i := range 6 {
 			if i == 4 {
-				d.crash() // it hears no more
+				d.crash() // d misses the last two events
 			}
 			if err := client.fire(a, "deploy", fmt.Sprint(i)); err != nil {
 				t.Fatal(err)
@@ -66,7 +65,7 @@ func TestEventsOutliveAPowerCutOfTheWholeCluster(t *testing.T) {
 	})
 }
 
-// However many payloads came after theirs.
+// The payloads must survive, even if more payloads than the limit arrive after them.
 func TestLargeEventsThatWaitForHandlersOutliveACrash(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a")
@@ -75,7 +74,7 @@ func TestLargeEventsThatWaitForHandlersOutliveACrash(t *testing.T) {
 		client := c.client("memo", "event:*")
 		var want []string
 		for range 2 {
-			for range 12 { // of one client a minute
+			for range 12 { // the share of one client per minute
 				payload := testPayload(len(want), 600)
 				if err := client.fireLarge(a, "deploy", payload); err != nil {
 					t.Fatal(err)
@@ -92,7 +91,7 @@ func TestLargeEventsThatWaitForHandlersOutliveACrash(t *testing.T) {
 	})
 }
 
-// failingVerifier is a Verifier that finds something wrong with events while a test wants it to.
+// failingVerifier is a Verifier that fails all events while err is set.
 type failingVerifier struct {
 	Verifier
 	err   atomic.Pointer[error]
@@ -107,8 +106,8 @@ func (v *failingVerifier) VerifyEvent(raw []byte, now time.Time) (Event, error) 
 	return v.Verifier.VerifyEvent(raw, now)
 }
 
-// An event of before a restart waits for the certificate of its issuer, or for a clock that is behind.
-// One that is no longer valid is dropped and named.
+// After a restart, a logged event waits if its issuer is unknown or the local clock is slow. An event that is
+// invalid for another reason is dropped and logged.
 func TestOnlyEventsThatMayVerifyLaterWaitAfterARestart(t *testing.T) {
 	for wrong, waits := range map[error]bool{
 		pki.ErrUnknownSigner: true, pki.ErrNotYetValid: true, pki.ErrRevoked: false, errors.New("something else"): false,
@@ -152,7 +151,7 @@ func TestOnlyEventsThatMayVerifyLaterWaitAfterARestart(t *testing.T) {
 	}
 }
 
-// revokingVerifier is a Verifier that knows of a revoked client before other nodes do.
+// revokingVerifier is a Verifier that rejects one client, as if this node had received its revocation first.
 type revokingVerifier struct {
 	Verifier
 	revoked string
@@ -166,7 +165,7 @@ func (v revokingVerifier) VerifyEvent(raw []byte, now time.Time) (Event, error) 
 	return e, err
 }
 
-// Nor is any member asked for it without end, and then named as one that lost events.
+// The rejected event must also not be requested again or reported as missing.
 func TestNoEventWaitsForOneOfARevokedClient(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, log := c.host("a"), c.host("b"), new(logBuffer)
@@ -195,7 +194,7 @@ func TestNoEventWaitsForOneOfARevokedClient(t *testing.T) {
 	})
 }
 
-// Clients of the same host, whose events go first, do not keep them waiting.
+// A stream of events from local clients must not delay the retry of events from members.
 func TestEventsFromMembersAreRetriedAfterAWriteErrorOnABusyHost(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a").start(), c.host("b").start()
@@ -249,8 +248,8 @@ func TestEventsThatExpireWhileTheDiskIsFullAreLogged(t *testing.T) {
 	})
 }
 
-// What waited for the handlers of a host and has expired when it comes back is not run, and
-// somebody is told, once.
+// Events that were waiting for handlers and expire while the host is down must not run. Each run of the node
+// reports them once.
 func TestEventsThatExpireWhileAHostIsDownAreReported(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -286,7 +285,7 @@ func TestEventsThatExpireWhileAHostIsDownAreReported(t *testing.T) {
 	})
 }
 
-// Nobody is there whom gossip could wait for.
+// A node without live members must not wait for its send queues to drain.
 func TestLoneNodeKeepsAcceptingEvents(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -296,7 +295,7 @@ func TestLoneNodeKeepsAcceptingEvents(t *testing.T) {
 		b.crash()
 		time.Sleep(time.Minute)
 		client := c.client("memo", "event:*")
-		const count = gossip.MaxQueued/2 + 100 // more than gossip takes while nobody takes it
+		const count = gossip.MaxQueued/2 + 100 // more than Fire allows in a send queue
 		for i := range count {
 			if err := client.fire(a, "deploy", fmt.Sprint(i)); err != nil {
 				t.Fatalf("event %d: %v", i, err)

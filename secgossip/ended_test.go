@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// timeUntilFailed returns how long it takes until a member has failed for two others.
+// timeUntilFailed waits until a and b have marked a member as failed, and returns the time that this took.
 func timeUntilFailed(gone, a, b *host) time.Duration {
 	begin := time.Now()
 	if !a.awaitStatus(gone.name, StatusFailed) || !b.awaitStatus(gone.name, StatusFailed) {
@@ -15,8 +15,8 @@ func timeUntilFailed(gone, a, b *host) time.Duration {
 	return time.Since(begin)
 }
 
-// A host refuses connections where no agent runs. One that is silent may come back: memberlist
-// suspects it for 4 seconds at least.
+// A host whose agent has crashed refuses connections, which confirms the failure. A silent host may return,
+// so memberlist suspects it for at least 4 seconds.
 func TestCrashedAgentFailsSoonerThanASilentHost(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -34,8 +34,8 @@ func TestCrashedAgentFailsSoonerThanASilentHost(t *testing.T) {
 	})
 }
 
-// Somebody on the way refuses connections in the name of d, lets no packet pass, and a member says
-// that d is dead. But the others hear d, which contradicts.
+// An attacker on the path refuses connections in the name of d and drops its packets, and a member reports d
+// as dead. The other members still reach d, which refutes the report.
 func TestRefusedConnectionsAloneFailNobody(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		all := c.startHosts(5)

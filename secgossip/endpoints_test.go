@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// bindWithAddresses is a host that listens on every address and has these ones.
+// bindWithAddresses makes a host listen on bind, and simulates addrs as the addresses of its interfaces.
 func (h *host) bindWithAddresses(bind string, addrs *atomic.Pointer[[]netip.Addr]) *host {
 	h.settings = func(c *Config) {
 		c.Bind = netip.MustParseAddrPort(bind)
@@ -31,7 +31,7 @@ func addresses(texts ...string) *atomic.Pointer[[]netip.Addr] {
 	return p
 }
 
-// endpointsOf is what a node's record tells others, as another host has it.
+// endpointsOf returns the endpoints in this host's copy of another host's record.
 func (h *host) endpointsOf(of *host) (texts []string) {
 	for _, endpoint := range h.node.roster.Get(pki.Name(of.name)).Record.Endpoints {
 		texts = append(texts, endpoint.String())
@@ -39,8 +39,8 @@ func (h *host) endpointsOf(of *host) (texts []string) {
 	return texts
 }
 
-// The address of a's host changes while it runs. Everybody hears of it, those a
-// does not talk to as well, and nobody counts a as failed.
+// The addresses of host a change while it runs. All members must learn the new addresses, and none may mark a
+// as failed.
 func TestNewAddressOfAHostReachesAllMembers(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
@@ -61,7 +61,7 @@ func TestNewAddressOfAHostReachesAllMembers(t *testing.T) {
 				t.Errorf("%s was told that a is at %q, want %q", h.name, got, want)
 			}
 		}
-		// Without a network it stays with what it said.
+		// Without a usable address, the node keeps advertising its previous addresses.
 		for _, left := range [][]netip.Addr{nil, {netip.MustParseAddr("127.0.0.1")}} {
 			has.Store(&left)
 			time.Sleep(time.Minute)
@@ -75,8 +75,7 @@ func TestNewAddressOfAHostReachesAllMembers(t *testing.T) {
 	})
 }
 
-// The whole cluster hears events while UDP between two of its hosts is blocked,
-// and says so.
+// Events reach all hosts while UDP to one host is blocked, and Member.Path shows the TCP fallback.
 func TestEventsReachAHostWhoseUDPIsBlocked(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()

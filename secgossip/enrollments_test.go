@@ -7,7 +7,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// A keeper learns from the others whom they have let in, and which of them do not say. Nobody else does.
+// A keeper gets the enrollment lists of other keepers, and the names of keepers that did not answer. Other
+// nodes get no lists.
 func TestKeepersShareTheirEnrollmentLists(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k, b := c.host("a"), c.host("k", pki.RoleKeeper), c.host("b")

@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// epochs is which epochs a host holds: "1 2*", the primary with a star.
+// epochs returns the epoch numbers of a host, as in "1 2*". The star marks the epoch in use.
 func (h *host) epochs() string {
 	var out []string
 	for _, e := range h.node.Epochs() {
@@ -88,8 +88,8 @@ func TestNoEventIsLostInRotations(t *testing.T) {
 	})
 }
 
-// The best-known gripe about gossip encryption: a node that was away when the
-// key changed never comes back. Ours does, from any number of rotations.
+// A node that was down during any number of key rotations must be able to rejoin. With Serf's keyring it
+// would be locked out.
 func TestNodeThatMissedRotationsComesBack(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -98,7 +98,7 @@ func TestNodeThatMissedRotationsComesBack(t *testing.T) {
 		for range 5 {
 			c.rotate(a)
 		}
-		a.stop() // not even the keeper is needed
+		a.stop() // rejoining does not need the keeper
 		d.start().join(b)
 		c.settle()
 		if got := d.epochs(); got != "6*" {
@@ -114,7 +114,7 @@ func TestNodeThatMissedRotationsComesBack(t *testing.T) {
 	})
 }
 
-// It comes back by itself, too: nobody tells it whom to join.
+// The node rejoins without a call of Join, although it has missed a rotation.
 func TestRestartedNodeFindsTheClusterByItself(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -137,7 +137,7 @@ func TestRestartedNodeFindsTheClusterByItself(t *testing.T) {
 func TestNewcomerWithAnOldKeyringJoins(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
-		late := c.host("late") // its home holds epoch 1
+		late := c.host("late") // its keyring holds only epoch 1
 		c.rotate(a)
 		c.rotate(a)
 		late.start().join(b)
@@ -151,8 +151,8 @@ func TestNewcomerWithAnOldKeyringJoins(t *testing.T) {
 	})
 }
 
-// d lives and cannot put the epoch on disk: its disk is full, say. It keeps the
-// old epoch, and so does everybody, until it can.
+// d is alive but cannot save the new epoch, as with a full disk. All nodes keep the old epoch until d can
+// follow.
 func TestRotationNamesLiveNodesThatDidNotFollow(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -207,8 +207,8 @@ func TestOnlyAKeeperRotates(t *testing.T) {
 	})
 }
 
-// Threat C09: a member that is no keeper, or a keeper's statement altered,
-// changes nobody's keyring.
+// Threat C09: an altered statement, or a statement of a member that is not a keeper, must not change any
+// keyring.
 func TestStatementsOfOthersThanKeepersAreIgnored(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -253,7 +253,7 @@ func TestStatementsOfOthersThanKeepersAreIgnored(t *testing.T) {
 func TestSecretThatWasNotCommittedToIsNotInstalled(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
-		time.Sleep(rejoin.FreshFor) // nobody brings b the right one meanwhile
+		time.Sleep(rejoin.FreshFor) // so that b does not fetch the real secret meanwhile
 		_, install, err := a.node.rotator.Begin("operator")
 		if err != nil {
 			t.Fatal(err)
@@ -318,8 +318,8 @@ func TestSecondKeeperContinuesTheChain(t *testing.T) {
 	})
 }
 
-// Threat K05: whoever has stolen a host's disk knows all that a rotation could be computed
-// from. From one and the same disk, at the same time, it ends with another secret each time.
+// Threat K05: an attacker who has stolen a host's disk must not be able to compute the next secret. So
+// rotations from identical state must produce different secrets.
 func TestEpochSecretIsIndependentOfEarlierState(t *testing.T) {
 	seen := make(map[string]bool)
 	inBubble(t, func(t *testing.T, c *cluster) {

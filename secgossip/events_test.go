@@ -73,8 +73,7 @@ func TestEventOutsideTheGrantIsRefusedByTheFirstNode(t *testing.T) {
 	})
 }
 
-// Threat K03, C04: a member that was broken into puts events into gossip itself.
-// No other node runs anything for them.
+// Threat K03, C04: a compromised member injects invalid events into gossip. No other node may deliver them.
 func TestMemberCannotMakeOthersRunAnything(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -115,14 +114,13 @@ func TestMemberCannotMakeOthersRunAnything(t *testing.T) {
 	})
 }
 
-// resign puts another signature under what a genuine event says, token included.
+// resign signs the content of a genuine event, including its token, with another key.
 func resign(t *testing.T, c *cluster, key crypto.Signer, genuine []byte) []byte {
 	message := must(cose.Parse(genuine))(t)
 	return must(cose.Sign(key, cose.Context("secgossip/1 event", c.root.Trust().Cluster()), message.Payload))(t)
 }
 
-// Threat C05: an insider sends a genuine event again and again, also after the
-// receiver was restarted.
+// Threat C05: a member replays a genuine event many times, also after a restart of the receiver.
 func TestGenuineEventRunsOnceForEver(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
@@ -146,8 +144,8 @@ func TestGenuineEventRunsOnceForEver(t *testing.T) {
 	})
 }
 
-// Threat C05: without its journal a node cannot know what it ran, so what was fired
-// before its start is not run, give or take what clocks may be apart.
+// Threat C05: a node without its journal cannot know which events it has run. So it rejects events from
+// before its start, apart from the tolerance for clock skew.
 func TestEventFromBeforeTheStartIsRefusedWhenTheJournalIsLost(t *testing.T) {
 	long(t)
 	for name, lose := range map[string]func(path string) error{
@@ -188,7 +186,7 @@ func TestEventFromBeforeTheStartIsRefusedWhenTheJournalIsLost(t *testing.T) {
 				if _, err := b.node.Fire(raw, client.public()); !errors.Is(err, ErrStale) {
 					t.Errorf("fired at b: got %v, want ErrStale", err)
 				}
-				b.crash() // what it does not know it does not know at the next start either
+				b.crash() // the rejection must outlast another restart
 				b.start().join(a)
 				a.spread(raw)
 				c.settle()
@@ -230,8 +228,8 @@ func TestSameEventFiredTwiceIsADuplicate(t *testing.T) {
 	})
 }
 
-// Threat N02, N03: everything on the wire is recorded and sent again, from where
-// it came and from elsewhere, now and after each side restarted.
+// Threat N02, N03: an attacker records all datagrams and replays them, from their original and from other
+// addresses. The replay is repeated after each side has restarted.
 func TestRecordedTrafficIsNeverAcceptedAgain(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		var mu sync.Mutex
@@ -252,7 +250,7 @@ func TestRecordedTrafficIsNeverAcceptedAgain(t *testing.T) {
 		if len(recorded) < 100 {
 			t.Fatalf("only %d datagrams were recorded", len(recorded))
 		}
-		// replay sends everything again, without genuine traffic meanwhile.
+		// replay injects all recorded datagrams while genuine traffic is paused.
 		replay := func(from netip.AddrPort) (accepted, dropped uint64) {
 			c.net.Hold()
 			defer c.net.Release()
@@ -263,13 +261,13 @@ func TestRecordedTrafficIsNeverAcceptedAgain(t *testing.T) {
 					packet.From = from
 				}
 				c.net.Inject(packet)
-				synctest.Wait() // a socket's queue is bounded
+				synctest.Wait() // do not overflow the socket's queue
 			}
 			accepted, dropped = c.packetCounts()
 			return accepted - acceptedBefore, dropped - droppedBefore
 		}
-		// A few were sent before their receiver knew the sender, and not
-		// accepted then. What comes late comes once.
+		// A few datagrams were dropped originally, because the receiver did not know the sender yet. The
+		// first replay may accept these once.
 		replay(netip.AddrPort{})
 		check := func(when string) {
 			t.Helper()
@@ -332,7 +330,7 @@ func TestEventsInQuickSuccessionAllArrive(t *testing.T) {
 	})
 }
 
-// Whoever closes a node may open its folder again at once.
+// The caller of Close may reopen the state folder at once, so a closed node must not write to it.
 func TestNodeThatIsClosedAcceptsNothing(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
@@ -348,7 +346,8 @@ func TestNodeThatIsClosedAcceptsNothing(t *testing.T) {
 	})
 }
 
-// The journal is written after the event and without a sync. What a power cut took from it is in the log.
+// The journal is written after the event log and is not synced. The log must restore the entries that a power
+// cut loses.
 func TestEventThatTheJournalLostIsNotAcceptedAgain(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
@@ -369,16 +368,16 @@ func TestEventThatTheJournalLostIsNotAcceptedAgain(t *testing.T) {
 	})
 }
 
-// What the handlers of a host had yet to do when it stopped is verified again.
+// After a restart, unacknowledged events are verified again.
 func TestEventOfARevokedClientIsNotDeliveredAfterARestart(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a")
-		a.settings = func(config *Config) { config.Acknowledged = true } // which it never does
+		a.settings = func(config *Config) { config.Acknowledged = true } // the test never acknowledges
 		a.start()
 		if err := c.client("memo", "event:*").fire(a, "deploy", "v1"); err != nil {
 			t.Fatal(err)
 		}
-		for _, want := range []int{2, 2} { // the second time its client is revoked
+		for _, want := range []int{2, 2} { // the client is revoked before the second restart
 			a.crash()
 			a.start()
 			time.Sleep(time.Second)

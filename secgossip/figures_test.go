@@ -18,24 +18,24 @@ var (
 	maxFigureNodes = flag.Int("crowd", 500, "the most nodes that -figures has: a thousand need 15 GB")
 )
 
-// What is promised of events, in virtual time. The delays are those of crowd: what one
-// machine computes in takes no time.
+// These are the promised latencies of events, in virtual time. They include the network delays of
+// startTimedCluster, but no CPU time.
 const (
-	maxLatencyUnderLoad = 5 * time.Second // for 99 of 100 arrivals, at 100 a second
-	maxLatencyIdle      = time.Second     // for one event
+	maxLatencyUnderLoad = 5 * time.Second // 99th percentile at 100 events per second
+	maxLatencyIdle      = time.Second     // 99th percentile for single events
 )
 
-// deliveryStats is what became of some events, on all nodes together.
+// deliveryStats holds the parameters and results of a delivery measurement, summed over all nodes.
 type deliveryStats struct {
 	nodes, events int
 	loss          float64
 	missed        int
 	duplicates    int
-	unordered     int // nodes that got them out of order
+	unordered     int // number of nodes that received events out of order
 	latencies     []time.Duration
 }
 
-// timingObserver is an Observer that writes down which events came, and when.
+// timingObserver is an Observer that records the payload and arrival time of each event.
 type timingObserver struct {
 	noObserver
 	mu    sync.Mutex
@@ -49,7 +49,7 @@ func (h *timingObserver) UserEvent(e Event) {
 	h.names, h.times = append(h.names, string(e.Payload)), append(h.times, time.Now())
 }
 
-// startTimedCluster is a cluster at rest that only hears events. Packets take 1 to 50 ms.
+// startTimedCluster starts an idle cluster with a timingObserver on each node. Packets take 1 to 50 ms.
 func startTimedCluster(c *cluster, size int, loss float64) (first *host, ears []*timingObserver) {
 	c.net.Delay(time.Millisecond, 50*time.Millisecond)
 	var joining sync.WaitGroup
@@ -61,19 +61,19 @@ func startTimedCluster(c *cluster, size int, loss float64) (first *host, ears []
 			first = h
 			continue
 		}
-		// Several at a time: each verifies a whole roster.
+		// Join in groups of eight, because each join verifies a whole roster.
 		joining.Go(func() { h.join(first) })
 		if i%8 == 0 {
 			joining.Wait()
 		}
 	}
 	joining.Wait()
-	time.Sleep(rejoin.FreshFor + 5*time.Second) // until then nodes ask each other for being new
+	time.Sleep(rejoin.FreshFor + 5*time.Second) // until new nodes stop their frequent syncs
 	c.net.Loss(loss)
 	return first, ears
 }
 
-// countEvents counts events in a cluster of its own.
+// countEvents measures the delivery of events in a new cluster.
 func countEvents(t *testing.T, f deliveryStats, interval time.Duration) deliveryStats {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		first, ears := startTimedCluster(c, f.nodes, f.loss)
@@ -82,8 +82,8 @@ func countEvents(t *testing.T, f deliveryStats, interval time.Duration) delivery
 	return f
 }
 
-// measure fires events of 64 bytes at one node, one each interval, and has every node
-// count what it got when all had time to arrive.
+// measure fires a 64-byte event at one node every interval. It waits for the events to arrive, and then
+// collects the results of all nodes.
 func (f *deliveryStats) measure(c *cluster, first *host, ears []*timingObserver, interval time.Duration) {
 	client := c.client("memo", "event:*")
 	fired := make(map[string]time.Time)
@@ -115,8 +115,8 @@ func (f *deliveryStats) measure(c *cluster, first *host, ears []*timingObserver,
 	slices.Sort(f.latencies)
 }
 
-// check complains if anything was missed, came twice or out of order, or if one arrival
-// in a hundred took longer than it may.
+// check fails the test if an event was missed, duplicated or reordered, or if the 99th percentile of the
+// latency reaches most.
 func (f deliveryStats) check(t *testing.T, most time.Duration) {
 	t.Helper()
 	if f.missed > 0 || f.duplicates > 0 || f.unordered > 0 {
@@ -134,8 +134,8 @@ func (f deliveryStats) percentile(p int) time.Duration {
 	return f.latencies[(len(f.latencies)-1)*p/100].Round(time.Millisecond)
 }
 
-// 100 events a second reach every node once and in order, also when one datagram in ten
-// is lost and all are reordered.
+// At 100 events per second, every node gets each event once and in order, even with 10 % packet loss and
+// reordering.
 func TestEventsAtARateReachEverybodyOnceInOrder(t *testing.T) {
 	long(t)
 	countEvents(t, deliveryStats{nodes: 3, events: 300, loss: 0.1}, 10*time.Millisecond).check(t, maxLatencyUnderLoad)
@@ -146,8 +146,8 @@ func TestEventsAtARateReachThirtyNodesOnceInOrder(t *testing.T) {
 	countEvents(t, deliveryStats{nodes: 30, events: 30, loss: 0.1}, 10*time.Millisecond).check(t, maxLatencyUnderLoad)
 }
 
-// What `make figures` shows: a row for each size of a cluster, as soon as it is there. Packets,
-// bytes and memory are those of one node.
+// TestFigures prints the table of `make figures`, with one row for each cluster size. Packets, bytes and
+// memory are per node.
 func TestFigures(t *testing.T) {
 	if !*figures {
 		t.Skip("takes minutes: -figures")
@@ -183,8 +183,7 @@ func TestFigures(t *testing.T) {
 	}
 }
 
-// timeRotation rotates the key and returns how long it takes until the keeper knows that all nodes
-// seal with the new one.
+// timeRotation rotates the key, and returns the time until the keeper knows that all nodes use the new key.
 func (c *cluster) timeRotation(keeper *host) (took time.Duration) {
 	c.t.Helper()
 	begin := time.Now()
@@ -199,8 +198,8 @@ func (c *cluster) timeRotation(keeper *host) (took time.Duration) {
 	return took
 }
 
-// measureTraffic returns what a node sends on average while something happens: datagrams, and bytes
-// in them and in streams.
+// measureTraffic returns the average number of datagrams and bytes that a node sends during a function. The
+// bytes include streams.
 func (c *cluster) measureTraffic(during func()) (datagrams, bytes float64) {
 	before := c.net.Traffic()
 	during()
@@ -209,11 +208,11 @@ func (c *cluster) measureTraffic(during func()) (datagrams, bytes float64) {
 	return float64(after.Datagrams-before.Datagrams) / nodes, float64(after.Bytes-before.Bytes) / nodes
 }
 
-// waitUntilIdle waits until each node has met all others, of which it probes one a second, and until they
-// have told each other of all that joined: until they send no less than before.
+// waitUntilIdle waits until each node has probed all others, at one probe per second, and until the traffic
+// has stopped falling.
 func (c *cluster) waitUntilIdle() {
 	time.Sleep(time.Duration(len(c.hosts)) * time.Second)
-	const step = 30 * time.Second // a node checks a path no more often
+	const step = 30 * time.Second // the minimum interval of path checks
 	for before := math.Inf(1); ; {
 		_, bytes := c.measureTraffic(func() { time.Sleep(step) })
 		if bytes > 0.95*before {
@@ -223,7 +222,7 @@ func (c *cluster) waitUntilIdle() {
 	}
 }
 
-// memoryInUse is the memory of this process that holds something.
+// memoryInUse returns the live heap and stack memory of this process, in bytes.
 func memoryInUse() float64 {
 	runtime.GC()
 	var m runtime.MemStats

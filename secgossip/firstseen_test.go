@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
 )
 
-// firstSeen returns when a host first verified an identity of a name; the zero time if it never did.
+// firstSeen returns when a host first verified an identity with this name, or the zero time.
 func (h *host) firstSeen(kind pki.Kind, name string) time.Time {
 	for _, one := range h.node.firstSeen.Records().Identities {
 		if one.Kind == kind && string(one.Name) == name {
@@ -52,7 +52,8 @@ func TestHostRecordsWhenItFirstVerifiedAnIdentity(t *testing.T) {
 	})
 }
 
-// An earlier release has no such file. After the upgrade, the records begin with the nodes and revocations that the agent has.
+// Earlier releases have no file of first-seen records. After an upgrade, the records start with the nodes and
+// revocations that the agent knows.
 func TestRecordsBeginWithTheKnownNodesAfterAnUpgrade(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()

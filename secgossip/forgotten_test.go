@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// The certificate of a host that was removed ends hours later, and the log says nothing of it.
+// The certificate of a forgotten host expires hours later. That must not cause a log message.
 func TestForgottenHostIsNotMentionedAgain(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
@@ -43,7 +43,7 @@ func TestForgottenHostIsNotMentionedAgain(t *testing.T) {
 	})
 }
 
-// Thousands of hosts were killed in the last hours, and the next one joins all the same.
+// The roster is full of hosts that were killed recently. A new host must still be able to join.
 func TestNewHostJoinsARosterFullOfDeadHosts(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {

@@ -10,8 +10,8 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// A firewall is between a and b, or both are behind routers: nothing passes between them, neither datagrams nor
-// streams. The two others forward what they say to each other, and nobody notices.
+// A firewall or NAT blocks all datagrams and streams between a and b. The two other members forward their
+// packets, so that all features still work.
 func TestMembersForwardPacketsBetweenBlockedHosts(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()

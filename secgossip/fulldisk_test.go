@@ -11,15 +11,15 @@ import (
 	"time"
 )
 
-// disk is where a host's keyring is, apart from all else, so that it can be full: no
-// file can be written there. What was there can still be read by whoever has it open.
+// testDisk is a separate folder for a host's keyring, which can simulate a full disk. Then no file can be
+// written, but open files stay readable.
 type testDisk struct {
 	c      *cluster
 	folder string
 }
 
-// useKeyringDisk moves a host's keyring to a disk of its own, before its start, and gives the
-// host a log.
+// useKeyringDisk moves a host's keyring to a testDisk, and gives the host its own log. Call it before the
+// host starts.
 func (h *host) useKeyringDisk() (*testDisk, *logBuffer) {
 	h.c.t.Helper()
 	d := &testDisk{h.c, filepath.Join(h.state, "disk")}
@@ -45,9 +45,8 @@ func (d *testDisk) rename(from, to string) {
 	}
 }
 
-// A node whose keyring cannot be written stays a member with what it has, through
-// rotations, and follows by itself when it can. It says so once an hour: every stream
-// brings it what it cannot keep.
+// A node that cannot write its keyring stays a member with its old epoch, and catches up when the disk has
+// space. It logs the error only once an hour, although every stream offers it the new epoch.
 func TestNodeWithAFullDiskFollowsWhenThereIsSpace(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -90,15 +89,15 @@ func TestNodeWithAFullDiskFollowsWhenThereIsSpace(t *testing.T) {
 		d.crash()
 		a.crash()
 		b.crash()
-		d.start() // with what is on its disk
+		d.start() // with only the epochs on its disk
 		if d.epochs() == "1*" || d.epochs() == "" {
 			t.Errorf("d starts with %q, want what it followed to", d.epochs())
 		}
 	})
 }
 
-// A keeper that cannot write begins nothing, says why, and nobody has heard of an
-// epoch; it rotates as soon as there is space.
+// A keeper that cannot write its keyring announces no epoch, and reports the reason. It rotates as soon as
+// the disk has space.
 func TestKeeperWithAFullDiskStartsNoEpoch(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -116,7 +115,7 @@ func TestKeeperWithAFullDiskStartsNoEpoch(t *testing.T) {
 				t.Errorf("%s: got %v, want %v with the file and what to do", name, err, ErrUnwritten)
 			}
 		}
-		time.Sleep(DefaultRotateEvery + 10*time.Minute) // a rotation is due by itself, too
+		time.Sleep(DefaultRotateEvery + 10*time.Minute) // an automatic rotation also becomes due
 		if a.epochs() != "1*" || b.epochs() != "1*" {
 			t.Errorf("a holds %q and b %q, want epoch 1 alone", a.epochs(), b.epochs())
 		}
@@ -132,8 +131,8 @@ func TestKeeperWithAFullDiskStartsNoEpoch(t *testing.T) {
 	})
 }
 
-// The disk of the keeper fills up after each step of a rotation. It goes on by itself,
-// from where it was, also when it was restarted meanwhile.
+// The keeper's disk fills up after one step of a rotation. The keeper must resume the rotation by itself,
+// even after a restart.
 func TestKeeperWhoseDiskFillsUpInARotationGoesOn(t *testing.T) {
 	long(t)
 	for _, step := range []Step{StepInstalled, StepUsing} {
@@ -177,14 +176,14 @@ func TestKeeperWhoseDiskFillsUpInARotationGoesOn(t *testing.T) {
 	}
 }
 
-// An image of the disk from ten rotations ago: the node starts with it, and is up to
-// date within five seconds, with nobody's help.
+// A node starts from a disk image that is ten rotations old. It must catch up within five seconds, without an
+// operator's help.
 func TestNodeFromAnOldImageCatchesUp(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		c.rotate(a)
-		time.Sleep(time.Minute) // the records of the others are kept
+		time.Sleep(time.Minute) // until d has saved the records of the other nodes
 		if got := d.epochs(); got != "2*" {
 			t.Fatalf("the image holds %q, want %q: this is not the story", got, "2*")
 		}

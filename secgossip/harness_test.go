@@ -31,8 +31,8 @@ import (
 
 var nodeLog = flag.Bool("nodelog", false, "write what the nodes of a story log")
 
-// The locked memory must exist before any bubble: what is made inside one
-// belongs to it.
+// TestMain allocates the locked memory before any synctest bubble, because objects that are created in a
+// bubble belong to it.
 func TestMain(m *testing.M) {
 	memnet.OneProcessor()
 	disk.Watch(noteWrite)
@@ -45,39 +45,38 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// cluster is a test's cluster on a network in memory, inside a bubble.
+// cluster is a test cluster on an in-memory network, inside a synctest bubble.
 type cluster struct {
 	t      *testing.T
 	net    *memnet.Network
 	bundle []byte
 	root   *pki.Authority
-	ring   *keyring.Keyring // what the founder made; homes are given a copy of its file
+	ring   *keyring.Keyring // the founder's keyring; each host gets a copy
 	hosts  map[string]*host
 	logger *slog.Logger
 
-	folder func() string // makes the folder for a host's files; nil: a temporary one
-	age    time.Duration // how long ago the certificates and tokens are issued that it makes
+	folder func() string // creates the folder for a host's files; nil means t.TempDir
+	age    time.Duration // how far new certificates and tokens are backdated
 }
 
-// host is one machine of the cluster: what survives a restart, and the node that
-// runs there.
+// host is one simulated machine: its persistent identity and files, and the node that runs on it.
 type host struct {
 	c           *cluster
 	name        string
 	addr        netip.AddrPort
 	identity    Identity
 	issued      *pki.Issued
-	keyring     string // path
+	keyring     string // path of the keyring file
 	locker      *keyring.Locker
 	state       string
 	seen        *recorder
 	node        *Node
 	file        *keyring.File
-	settings    func(*Config) // changes what the node is started with; nil: nothing
-	spreadCount uint32        // events that it gossiped as spread does
+	settings    func(*Config) // modifies the Config at each start; may be nil
+	spreadCount uint32        // sequence number of the last call of spread
 }
 
-// recorder is an Observer that writes everything down.
+// recorder is an Observer that records all calls.
 type recorder struct {
 	mu      sync.Mutex
 	members []string
@@ -85,7 +84,7 @@ type recorder struct {
 	events  []Event
 	queries []Query
 
-	answer func(Query) // what the host does with a query; nil: nothing
+	answer func(Query) // called for each query; may be nil
 }
 
 func (r *recorder) MemberEvent(kind string, m Member) {
@@ -122,14 +121,14 @@ func (r *recorder) receivedQueries() []Query {
 	return slices.Clone(r.queries)
 }
 
-// clearQueries forgets the queries so far.
+// clearQueries discards the recorded queries.
 func (r *recorder) clearQueries() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.queries = nil
 }
 
-// receivedEvents returns the events so far.
+// receivedEvents returns the recorded events.
 func (r *recorder) receivedEvents() []Event {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -158,7 +157,8 @@ func (r *recorder) epochEvents() []string {
 	return slices.Clone(r.epochs)
 }
 
-// long leaves a test to `make full`, which make check runs: `make test` ends in a minute.
+// long skips a test in short mode, so that `make test` ends within a minute. `make full` and `make check` run
+// it.
 func long(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
@@ -166,11 +166,11 @@ func long(t *testing.T) {
 	}
 }
 
-// parallelTests are the tests that run beside others.
+// parallelTests holds the tests for which inBubble has already decided about t.Parallel.
 var parallelTests sync.Map
 
-// inBubble runs a story in virtual time with a cluster of its own. Under the race detector
-// there is one processor, see memnet.OneProcessor, and nothing is gained by several at once.
+// inBubble runs a test in virtual time with a new cluster. Tests run in parallel unless there is only one
+// processor, as under the race detector (see memnet.OneProcessor).
 func inBubble(t *testing.T, story func(t *testing.T, c *cluster)) {
 	t.Helper()
 	if _, known := parallelTests.LoadOrStore(t, true); !known && runtime.GOMAXPROCS(0) > 1 {
@@ -220,16 +220,15 @@ func (c *cluster) close() {
 		h.stop()
 	}
 	c.net.Close()
-	// memberlist does not wait for its own goroutines: a probe may still be
-	// waiting for its answer.
+	// memberlist does not wait for its goroutines, and a probe may still be waiting for its ack.
 	time.Sleep(time.Minute)
 }
 
-// certificateLifetime is that of homes that `pki issue` makes.
+// certificateLifetime is the lifetime of the certificates that `pki issue` creates.
 const certificateLifetime = 90 * 24 * time.Hour
 
-// host sets a machine up: keys, credential, and a keyring with what the cluster
-// has now. The first one founds the cluster and is a keeper.
+// host creates a host with keys, a credential and a copy of the founder's keyring. The first host founds the
+// cluster and is a keeper.
 func (c *cluster) host(name string, roles ...pki.Role) *host {
 	t := c.t
 	t.Helper()
@@ -276,8 +275,8 @@ func (c *cluster) host(name string, roles ...pki.Role) *host {
 	return h
 }
 
-// start runs the host's node. A host that ran before comes back as after a
-// reboot: with its files and nothing else.
+// start starts the host's node. tags holds pairs of name and value. A restarted host keeps only its files, as
+// after a reboot.
 func (h *host) start(tags ...string) *host {
 	h.c.t.Helper()
 	if err := h.tryStart(tags...); err != nil {
@@ -286,7 +285,7 @@ func (h *host) start(tags ...string) *host {
 	return h
 }
 
-// tryStart is start for a host that may not be able to, as on a full disk.
+// tryStart is like start, but returns the error, such as that of a full disk.
 func (h *host) tryStart(tags ...string) error {
 	h.c.t.Helper()
 	node, err := New(h.config(tags...))
@@ -298,7 +297,7 @@ func (h *host) tryStart(tags ...string) error {
 	return nil
 }
 
-// config is what a host's node is started with.
+// config opens the host's keyring and returns the Config for its node.
 func (h *host) config(tags ...string) Config {
 	h.c.t.Helper()
 	h.file = must(keyring.OpenFile(h.keyring, h.locker))(h.c.t)
@@ -325,7 +324,7 @@ func (h *host) config(tags ...string) Config {
 	return config
 }
 
-// stop ends the node without a word to the others.
+// stop closes the node without a leave message.
 func (h *host) stop() {
 	if h.node != nil {
 		h.node.Close()
@@ -334,7 +333,7 @@ func (h *host) stop() {
 	}
 }
 
-// crash ends the node as a power cut does: nothing it meant to send leaves.
+// crash stops the node like a power cut, so that it sends no further packet.
 func (h *host) crash() {
 	h.c.net.Host(h.addr.Addr()).Kill()
 	h.stop()
@@ -348,7 +347,7 @@ func (h *host) join(other *host) *host {
 	return h
 }
 
-// startThree starts three joined hosts, the first of which is the keeper.
+// startThree starts a cluster of three hosts. The first is the keeper.
 func (c *cluster) startThree() (a, b, d *host) {
 	c.t.Helper()
 	a, b, d = c.host("a"), c.host("b"), c.host("d")
@@ -359,11 +358,11 @@ func (c *cluster) startThree() (a, b, d *host) {
 	return a, b, d
 }
 
-// settle lets gossip do its work: two seconds of virtual time, and a little more, so that a story
-// does not go on in the very instant in which all nodes act.
+// settle waits two seconds of virtual time for gossip. The extra 50 ms keep the test from continuing at the
+// instant when all timers fire.
 func (c *cluster) settle() { time.Sleep(2050 * time.Millisecond) }
 
-// statuses is what a host thinks of everybody: "a alive, b failed".
+// statuses returns the members of a host and their statuses, as in "a alive, b failed".
 func (h *host) statuses() string {
 	var out string
 	for _, m := range h.node.Members() {
@@ -375,7 +374,7 @@ func (h *host) statuses() string {
 	return out
 }
 
-// client is somebody who fires events.
+// client holds the key and token of a client that fires events and asks queries.
 type client struct {
 	c     *cluster
 	key   *keyring.SigningKey
@@ -396,7 +395,8 @@ func (c *cluster) client(name string, grants ...rpcauth.Grant) *client {
 
 func (c *client) public() ed25519.PublicKey { return c.key.Public().(ed25519.PublicKey) }
 
-// signEvent signs an event that change fills in. A payload that does not fit into the event is returned beside it.
+// signEvent signs an event after change has filled in the request. It also returns the payload if that is too
+// large for the event.
 func (c *client) signEvent(name string, change func(*rpcauth.EventRequest)) (raw, beside []byte) {
 	c.c.t.Helper()
 	req := rpcauth.EventRequest{Cluster: c.c.root.Trust().Cluster(), Name: name}
@@ -407,21 +407,21 @@ func (c *client) signEvent(name string, change func(*rpcauth.EventRequest)) (raw
 	return must(rpcauth.SignEvent(c.key, c.token, req, time.Now()))(c.c.t), beside
 }
 
-// sign signs an event for some nodes, or for all.
+// sign signs an event for the given nodes, or for all nodes if none are given.
 func (c *client) sign(name, payload string, nodes ...string) []byte {
 	c.c.t.Helper()
 	raw, _ := c.signEvent(name, func(r *rpcauth.EventRequest) { r.Payload, r.Nodes = []byte(payload), nodes })
 	return raw
 }
 
-// fire hands an event to a host's node.
+// fire signs an event and fires it at a host.
 func (c *client) fire(at *host, name, payload string, nodes ...string) error {
 	_, err := at.node.Fire(c.sign(name, payload, nodes...), c.public())
 	return err
 }
 
-// fireTicks fires so many more events called tick at a host, numbered on, with a pause after
-// each, and returns all their names so far.
+// fireTicks fires count numbered "tick" events at a host, with a pause after each. It continues the numbers
+// of before, and appends the new events to it.
 func (c *client) fireTicks(at *host, before []string, count int, pause time.Duration) []string {
 	c.c.t.Helper()
 	for range count {
@@ -435,7 +435,8 @@ func (c *client) fireTicks(at *host, before []string, count int, pause time.Dura
 	return before
 }
 
-// injectEvent has a node take in an event as if a member had sent it, and reports whether it did.
+// injectEvent passes an event to a node as if a member had sent it. It returns false if the node refused or
+// dropped the event.
 func (h *host) injectEvent(raw []byte) bool {
 	h.c.t.Helper()
 	dropped := func() uint64 {
@@ -444,12 +445,12 @@ func (h *host) injectEvent(raw []byte) bool {
 	}
 	before := dropped()
 	h.node.events.Receive(&guard.Peer{Name: "x"}, wire.PacketEvents, [][]byte{raw})
-	time.Sleep(pace.BurstGap) // the last one was just now
+	time.Sleep(pace.BurstGap) // eventLoop may wait to collect a batch
 	synctest.Wait()
 	return dropped() == before
 }
 
-// storePayload has a node give content to whoever pulls the payload.
+// storePayload makes a node serve content to members that pull payload.
 func (h *host) storePayload(content, payload []byte) {
 	h.c.t.Helper()
 	if err := h.node.events.StorePayload([32]byte{1}, sha256.Sum256(payload), content, time.Now().Add(time.Hour)); err != nil {
@@ -457,12 +458,12 @@ func (h *host) storePayload(content, payload []byte) {
 	}
 }
 
-// origin is what a node marks events with.
+// origin returns the identifier of the node's current run in origin signatures.
 func (h *host) origin() wire.Origin {
 	return wire.Origin{Node: wire.OriginHint(h.node.self.Key()), RunID: wire.RunID(h.node.self.Boot())}
 }
 
-// record is what a host says about itself, signed with another sequence.
+// record returns the host's current record, signed with another sequence number.
 func (h *host) record(sequence uint64) []byte {
 	h.c.t.Helper()
 	said := must(wire.ParseRecord(h.node.self.Current()))(h.c.t).Record
@@ -470,19 +471,19 @@ func (h *host) record(sequence uint64) []byte {
 	return must(wire.SignRecord(h.identity.Signing, h.c.root.Trust().Cluster(), said))(h.c.t)
 }
 
-// hasPendingPull reports whether a node lacks a payload.
+// hasPendingPull reports whether a node is waiting for a payload.
 func (h *host) hasPendingPull() bool {
 	wanted, _ := h.node.events.PullStatus()
 	return wanted > 0
 }
 
-// testPayload is one of many, of the given size.
+// testPayload returns a payload of the given size that is unique for each number.
 func testPayload(number, size int) []byte {
 	return append(bytes.Repeat([]byte{'x'}, size-8), fmt.Sprintf("%08d", number)...)
 }
 
-// spread has a member put anything into gossip as an event that it took in, under a
-// genuine mark of a start that it made up.
+// spread sends arbitrary bytes to all members as an event. They carry a valid origin signature of an invented
+// run of this host.
 func (h *host) spread(raw []byte) {
 	h.c.t.Helper()
 	h.spreadCount++
@@ -494,7 +495,7 @@ func (h *host) spreadAs(sequence uint32, raw []byte) {
 	h.sendToAll(wire.PacketEvents, h.signAsOrigin(sequence, raw))
 }
 
-// sendToAll has a member send anything to all others, as gossip does.
+// sendToAll sends a packet with arbitrary items to all live members.
 func (h *host) sendToAll(kind wire.PacketType, items ...[]byte) {
 	h.c.t.Helper()
 	payload := must(kind.Batch().Append(nil, items))(h.c.t)

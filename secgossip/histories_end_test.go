@@ -14,21 +14,23 @@ import (
 )
 
 const (
-	// convergeDeadline is how soon after the last fault all hosts have one epoch and see each other alive.
+	// convergeDeadline is the time after the last fault within which all hosts must use one epoch and see
+	// each other alive.
 	convergeDeadline = 10 * time.Second
 
-	// newEpochDeadline is how soon another epoch is in use after a revocation. An interrupted rotation is resumed after
-	// 40 s, and waits 20 s for a host whose disk is full.
+	// newEpochDeadline is the time after a revocation within which a new epoch must be in use. An interrupted
+	// rotation resumes after 40 s, and waits 20 s for a host whose disk is full.
 	newEpochDeadline = 90 * time.Second
 
-	// repairDeadline is how soon an event is everywhere that gossip lost, also where the disk has room again. One with a
-	// payload beside it may have to wait until others are old enough, by a clock that was ahead when they came.
+	// repairDeadline is the time within which a lost event must reach all hosts, including hosts whose disk
+	// was full. A large payload may also have to wait until older payloads can be evicted, by a clock that
+	// was ahead.
 	repairDeadline        = 2*persist.RetryEvery + 10*time.Second
 	payloadRepairDeadline = events.PayloadAge + pki.Tolerance + repairDeadline
 )
 
-// wantRecovery ends all faults but one full disk of a keeper, then that too, and wants the cluster to be well each time.
-// It returns how long it took to have one epoch again.
+// wantRecovery ends all faults except the full disk of one keeper, and checks that the cluster recovers. Then
+// it frees that disk and checks again. It returns the time until the hosts first used one epoch.
 func (h *history) wantRecovery() time.Duration {
 	h.c.t.Helper()
 	defer func() {
@@ -40,7 +42,7 @@ func (h *history) wantRecovery() time.Duration {
 	if h.random.IntN(2) == 0 {
 		busy = full
 	}
-	late := h.random.IntN(3) == 0 // a revocation whose epoch the keeper that acts cannot make
+	late := h.random.IntN(3) == 0 // adds a revocation whose epoch the acting keeper cannot write
 	if late {
 		full = h.hosts[0]
 	}
@@ -59,7 +61,7 @@ func (h *history) wantRecovery() time.Duration {
 	others := slices.DeleteFunc(slices.Clone(hosts), func(m *historyHost) bool { return m == full })
 
 	soon := convergeDeadline
-	if !h.planState.punctual { // who was cut off refuses an epoch from while clocks were days behind, until the next is made
+	if !h.planState.punctual { // a partitioned host rejects an epoch that is dated days back, and needs the next
 		soon = newEpochDeadline
 	}
 	took := h.awaitNoProblems(soon, func() []string { return convergenceProblems(others, hosts) })
@@ -80,7 +82,7 @@ func (h *history) wantRecovery() time.Duration {
 	return took
 }
 
-// banBriefly has a keeper ban a stolen home, and interrupts the call before there is another epoch.
+// banBriefly makes a keeper ban a stolen identity, and cancels the call before the new epoch exists.
 func (h *history) banBriefly(keeper *historyHost) {
 	var s *step
 	s = h.addStep(time.Since(h.begin), keeper.name+" bans s0, and is interrupted at once", func() {
@@ -102,7 +104,7 @@ func (h *history) members() (hosts, evicted []*historyHost) {
 		}
 	}
 	for _, m := range h.hosts {
-		// Of an interrupted call nobody knows the result.
+		// The result of an interrupted call is unknown, so ask the keepers.
 		known := m.isEvictionOrdered.Load() && slices.ContainsFunc(h.hosts[:3], func(keeper *historyHost) bool {
 			return slices.ContainsFunc(keeper.node.Revocations(), func(r Revocation) bool { return r.Name == m.name })
 		})
@@ -115,7 +117,8 @@ func (h *history) members() (hosts, evicted []*historyHost) {
 	return hosts, evicted
 }
 
-// awaitNoProblems waits until there are no problems, while scripts go on, and returns how long that took.
+// awaitNoProblems runs the background actions until problems returns nothing, and returns the time that this
+// took. It fails the test after limit.
 func (h *history) awaitNoProblems(limit time.Duration, problems func() []string) time.Duration {
 	h.c.t.Helper()
 	begin := time.Now()
@@ -137,7 +140,8 @@ func (h *history) awaitNoProblems(limit time.Duration, problems func() []string)
 	}
 }
 
-// convergenceProblems says whether these hosts use several epochs, and which members do not see others alive.
+// convergenceProblems reports whether hosts use several epochs, and which members do not see each other
+// alive.
 func convergenceProblems(hosts, members []*historyHost) (problems []string) {
 	if len(epochsInUse(hosts)) != 1 {
 		problems = append(problems, "there are several epochs in use: "+describeEpochs(hosts))
@@ -160,7 +164,7 @@ func epochsInUse(all []*historyHost) []string {
 	return primaryEpochs(hosts...)
 }
 
-// describeEpochs says which epochs hosts have.
+// describeEpochs lists the epochs of each host.
 func describeEpochs(hosts []*historyHost) string {
 	var all []string
 	for _, m := range hosts {
@@ -169,7 +173,7 @@ func describeEpochs(hosts []*historyHost) string {
 	return strings.Join(all, ", ")
 }
 
-// revocationProblems says which hosts do not know the same revocations as the first.
+// revocationProblems describes the hosts whose revocations differ from those of the first host.
 func revocationProblems(hosts []*historyHost) (problems []string) {
 	known := func(m *historyHost) string {
 		var names []string
@@ -188,8 +192,8 @@ func revocationProblems(hosts []*historyHost) (problems []string) {
 	return problems
 }
 
-// staleEpochProblems says which hosts use an epoch from before the last revocation, and which have one in use though they
-// were evicted.
+// staleEpochProblems describes the hosts that use an epoch from before the last revocation, and the evicted
+// hosts that have the current epoch.
 func staleEpochProblems(hosts, evicted []*historyHost) (problems []string) {
 	for _, m := range hosts {
 		_, primary := m.node.EpochState()
@@ -208,7 +212,7 @@ func staleEpochProblems(hosts, evicted []*historyHost) (problems []string) {
 	return problems
 }
 
-// tryRotation rotates, and says why that is not possible or who does not follow.
+// tryRotation rotates the key. It returns a description of the error, or of the hosts that did not follow.
 func (h *history) tryRotation(keeper *historyHost, hosts []*historyHost) []string {
 	rotation, err := keeper.node.Rotate(h.context, ignoreProgress)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// historyMaxPayloads is how many payloads beside events a host keeps, three quarters of them for one client. Each is
-	// safe for a minute, in which clients fire fewer.
+	// historyMaxPayloads is the number of large payloads that a host stores, of which one client may use
+	// three quarters. The client fires fewer than that within PayloadAge.
 	historyMaxPayloads = 20
 	payloadEvery       = 4200 * time.Millisecond
 
@@ -20,7 +20,7 @@ const (
 	loopPause = 600 * time.Millisecond
 )
 
-// historyClients fire events, and remember what they were told.
+// historyClients fires events and records their results.
 type historyClients struct {
 	h      *history
 	client *client
@@ -29,21 +29,21 @@ type historyClients struct {
 	fired []*firedEvent
 }
 
-// firedEvent is an event as its client knows it.
+// firedEvent holds an event and the result that its client got.
 type firedEvent struct {
 	name     string
-	size     int // of its payload
+	size     int // length of the payload
 	at       time.Time
 	by       *historyHost
 	accepted bool
-	refused  error // nil if it was not accepted either: the client has no answer
+	refused  error // the error of Fire; nil if accepted, or if the client got no result
 }
 
 func newHistoryClients(h *history) *historyClients {
 	return &historyClients{h: h, client: h.c.client("memo", "event:*")}
 }
 
-// plan has clients fire now and then, some events with a payload that travels beside them.
+// plan schedules events at random times. Some have a large payload.
 func (c *historyClients) plan() {
 	random := c.h.random
 	for at := c.h.randomDuration(time.Second); at < historyLength; at += c.h.randomDuration(3 * time.Second) {
@@ -56,7 +56,7 @@ func (c *historyClients) plan() {
 	}
 }
 
-// add remembers another event, and returns it with a payload that no other has.
+// add records a new event, and returns it with a unique payload.
 func (c *historyClients) add(by *historyHost, size int) (*firedEvent, []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -67,7 +67,7 @@ func (c *historyClients) add(by *historyHost, size int) (*firedEvent, []byte) {
 	return e, payload
 }
 
-// fire has a client fire an event at a host that is up, and wait for receipts until its context ends.
+// fire fires an event at a host if it is running, and waits for receipts for up to limit.
 func (c *historyClients) fire(at *historyHost, size int, limit time.Duration) {
 	if at.node == nil {
 		return
@@ -84,7 +84,7 @@ func (c *historyClients) fire(at *historyHost, size int, limit time.Duration) {
 	})
 }
 
-// fireTwo has a client hand in two events at once, which the host accepts by a queue.
+// fireTwo fires two events with FireAll, which uses the accept queue.
 func (c *historyClients) fireTwo(at *historyHost) {
 	if at.node == nil {
 		return
@@ -103,7 +103,7 @@ func (c *historyClients) fireTwo(at *historyHost) {
 	})
 }
 
-// recordResult notes what a client was told. Of a node that was killed meanwhile it has no answer.
+// recordResult stores the result of firing an event. A node that was killed meanwhile gives no result.
 func (c *historyClients) recordResult(e *firedEvent, run *run, err error) {
 	if run.isKilled() || errors.Is(err, context.Canceled) {
 		return
@@ -113,8 +113,9 @@ func (c *historyClients) recordResult(e *firedEvent, run *run, err error) {
 	e.accepted, e.refused = err == nil, err
 }
 
-// deliveryProblems names the events that handlers did not run once where they should, and those that ran although they were
-// refused. Events that were fired since end, or have a longer payload than longest, may still come.
+// deliveryProblems describes the accepted events that did not run exactly once, and the refused events that
+// ran. It ignores events that were fired after end. Events whose payload exceeds longest may still be
+// missing.
 func (c *historyClients) deliveryProblems(hosts []*historyHost, end time.Time, longest int) (problems []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -142,29 +143,29 @@ func (c *historyClients) deliveryProblems(hosts []*historyHost, end time.Time, l
 	return problems
 }
 
-// mustRun reports whether a host must run an event once that was accepted: it was a member, and by neither host's
-// clock can the event have expired since.
+// mustRun reports whether a host must run an accepted event. That is the case if it was a member, and if the
+// clocks of the host and the origin have been correct since.
 func (m *historyHost) mustRun(e *firedEvent) bool {
 	return m.joined.Load().Add(2*time.Second).Before(e.at) && !e.at.Before(m.clockCorrectSince) && !e.at.Before(e.by.clockCorrectSince)
 }
 
-// handlers are those of one host. They remember which events they have begun with, also when the node is killed.
+// handlers simulates the handlers of one host. It remembers the started events, even if the node is killed.
 type handlers struct {
 	host *historyHost
 
 	mu      sync.Mutex
 	busy    bool
-	node    *Node   // nil: it is just starting
-	waiting []Event // from this run of the node
+	node    *Node   // nil while the node starts
+	waiting []Event // events of the current run that have not started
 	ran     map[string]bool
-	twice   map[string]bool // events that one run of the node has brought twice
+	twice   map[string]bool // events that one run of the node delivered twice
 }
 
 func newHandlers(m *historyHost) *handlers {
 	return &handlers{host: m, ran: make(map[string]bool), twice: make(map[string]bool)}
 }
 
-// handlerObserver tells handlers of events, and the test of all else.
+// handlerObserver passes user events to handlers, and all other calls to the recorder.
 type handlerObserver struct {
 	*recorder
 	handlers  *handlers
@@ -172,7 +173,8 @@ type handlerObserver struct {
 	delivered map[string]bool
 }
 
-// observe returns the observer of another run of the node. What was waiting is lost, and the node brings it again.
+// observe returns the observer for a new run of the node. It drops the waiting events, which the node must
+// deliver again.
 func (r *handlers) observe(run *run) *handlerObserver {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -202,7 +204,7 @@ func (o *handlerObserver) UserEvent(e Event) {
 	r.beginLocked()
 }
 
-// beginLocked begins with the events that wait, and tells the node.
+// beginLocked starts the waiting events and acknowledges them, unless the handlers are busy.
 func (r *handlers) beginLocked() {
 	if r.busy || r.node == nil {
 		return

@@ -14,22 +14,22 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
-// historyHost is a host that faults happen to.
+// historyHost is a host into which a history injects faults.
 type historyHost struct {
 	*host
-	run               *run // of its node
+	run               *run // the current run of the node
 	handlers          *handlers
-	disk              *smallDisk // nil where it takes rights that the test does not have
+	disk              *smallDisk // nil if the test may not mount a file system
 	isDiskFull        bool
-	clockOffset       atomic.Int64 // what its clock shows too much
-	clockCorrectSince time.Time    // since when its clock is not wrong by more than members tolerate; zero: always
+	clockOffset       atomic.Int64 // how far the clock is ahead, in nanoseconds
+	clockCorrectSince time.Time    // since when the clock has been within tolerance; zero means always
 
-	joined            atomic.Pointer[time.Time] // when it became a member; nil: it is none
-	isEvictionOrdered atomic.Bool               // a keeper was told to evict it
-	isEvicted         atomic.Bool               // and has said that it is
+	joined            atomic.Pointer[time.Time] // when the host joined; nil if it has not
+	isEvictionOrdered atomic.Bool               // a keeper has received the order to evict the host
+	isEvicted         atomic.Bool               // a keeper has confirmed the eviction
 }
 
-// newHost sets up a host whose files are on a small disk of its own.
+// newHost creates a host whose files are on its own small disk.
 func (h *history) newHost(name string, roles ...pki.Role) *historyHost {
 	m := new(historyHost)
 	h.c.folder = func() string {
@@ -53,9 +53,9 @@ func (h *history) newHost(name string, roles ...pki.Role) *historyHost {
 	return m
 }
 
-// skewedNow is what time.Now returns on a host whose clock is ahead. What passes between two such times is right
-// all the same: the runtime measures it by another clock, which nobody sets. In a bubble time.Now has no reading of
-// that clock, and package time has no call to add one.
+// skewedNow returns the result of time.Now on a host whose clock is ahead. The result has a correct monotonic
+// reading, as on a real host. It is built with unsafe, because time.Now has no monotonic reading in a bubble,
+// and package time cannot add one.
 func skewedNow(ahead time.Duration) time.Time {
 	const (
 		hasMonotonic = 1 << 63 // see the fields of time.Time
@@ -77,21 +77,21 @@ func (m *historyHost) noteJoin() {
 	m.joined.Store(&now)
 }
 
-// run is one run of a node until it is killed. What the node does after that, until the test has closed it, never
-// happened.
+// run is one run of a node. After the simulated kill the node keeps running until it is closed, but its
+// effects are discarded.
 type run struct {
 	host *historyHost
 
 	mu     sync.Mutex
-	files  int               // how many more it writes before it is killed; 0: nobody counts
-	image  map[string][]byte // the content of its folder when it was killed
+	files  int               // number of file writes until the kill; 0 means no limit
+	image  map[string][]byte // content of the state folder at the time of the kill
 	killed bool
 }
 
-// runs are all runs, by the folder of the node.
+// runs maps each state folder to the current run of its node.
 var runs sync.Map
 
-// noteWrite hears of every file that is written.
+// noteWrite is called for every written file, and kills a run that reaches its write limit.
 func noteWrite(path string) {
 	r, ok := runs.Load(filepath.Dir(path))
 	if !ok {
@@ -113,7 +113,8 @@ func (r *run) isKilled() bool {
 	return r.killed
 }
 
-// killLocked cuts the node off from network and handlers, and copies its folder.
+// killLocked disconnects the node from the network and its handlers, and takes a snapshot of its state
+// folder.
 func (r *run) killLocked() {
 	if r.killed {
 		return
@@ -122,11 +123,11 @@ func (r *run) killLocked() {
 	r.host.c.net.Host(r.host.addr.Addr()).Kill()
 	r.image = make(map[string][]byte)
 	names, _ := filepath.Glob(filepath.Join(r.host.state, "*"))
-	// The node may be writing an event to these two files. The copy reads them in the reverse order: otherwise
-	// it might have the second entry and not the first.
+	// The node may be writing an event to the log and then to the journal. Read them in reverse order, so
+	// that the snapshot never has only the journal entry.
 	slices.SortStableFunc(names, func(a, b string) int { return writeOrder(b) - writeOrder(a) })
 	for _, name := range names {
-		if content, err := os.ReadFile(name); err == nil { // or it was temporary
+		if content, err := os.ReadFile(name); err == nil { // a temporary file may be gone
 			r.image[name] = content
 		}
 	}
@@ -142,7 +143,7 @@ func writeOrder(path string) int {
 	return 0
 }
 
-// killAfter has the node killed when it has written so many more files.
+// killAfter arranges to kill the node after it has written this number of further files.
 func (m *historyHost) killAfter(files int) {
 	if m.node != nil {
 		m.run.mu.Lock()
@@ -151,7 +152,7 @@ func (m *historyHost) killAfter(files int) {
 	}
 }
 
-// kill kills the node, if it was not killed yet, and puts its folder back to that time.
+// kill kills the node unless it is already killed, and restores its state folder to the time of the kill.
 func (m *historyHost) kill() {
 	if m.node == nil {
 		return
@@ -188,7 +189,7 @@ func (m *historyHost) tryStart() error {
 	return err
 }
 
-// start starts a host that is down, as systemd does: every second until it runs.
+// start starts a host that is down. Like systemd, it retries every second.
 func (h *history) start(m *historyHost) {
 	if m.node == nil && m.tryStart() != nil {
 		h.addBackground(time.Since(h.begin)+time.Second, func() { h.start(m) })

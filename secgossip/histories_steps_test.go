@@ -10,14 +10,14 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// plan chooses the steps.
+// plan chooses the random steps of the history.
 func (h *history) plan() {
 	h.planState.punctual = h.random.IntN(2) == 0
 	h.killBusyHost()
 	var draw []func(at time.Duration)
 	for _, kind := range []struct {
 		weight int
-		add    func(at time.Duration) // adds a step, or none if that is not possible then
+		add    func(at time.Duration) // adds a step, unless it is impossible at that time
 	}{
 		{5, h.rotate},
 		{3, h.evict},
@@ -44,15 +44,16 @@ func (h *history) plan() {
 
 func (h *history) keeper() *historyHost { return h.hosts[h.random.IntN(3)] }
 
-// anyHost returns a host that is never evicted.
+// anyHost returns a random host that is never evicted.
 func (h *history) anyHost() *historyHost { return h.hosts[h.random.IntN(historyHosts-2)] }
 
-// weakHost returns one of the two hosts that are killed or cut off.
+// weakHost returns one of the two hosts that may be killed or partitioned.
 func (h *history) weakHost() *historyHost {
 	return h.hosts[(h.planState.first+3*h.random.IntN(2))%(historyHosts-2)]
 }
 
-// reserveFault returns when a fault ends that begins at a time. It is false while another fault of its kind and host lasts.
+// reserveFault picks the end time of a fault that starts at the given time. It returns false if another fault
+// of this kind is still active on the host.
 func (h *history) reserveFault(at, most time.Duration, kind, host string) (end time.Duration, free bool) {
 	end = min(at+time.Second+h.randomDuration(most), historyLength)
 	if at < h.planState.until[kind+host] {
@@ -62,7 +63,8 @@ func (h *history) reserveFault(at, most time.Duration, kind, host string) (end t
 	return end, true
 }
 
-// pickCallTimeout returns how long a caller waits, and says so. Half of all calls are interrupted.
+// pickCallTimeout returns a random timeout for a call, and a description for the history. Half of all calls
+// are interrupted.
 func (h *history) pickCallTimeout() (limit time.Duration, text string) {
 	if h.random.IntN(2) == 0 {
 		return time.Hour, ""
@@ -71,7 +73,7 @@ func (h *history) pickCallTimeout() (limit time.Duration, text string) {
 	return limit, fmt.Sprintf(", and is interrupted after %v", limit)
 }
 
-// call has an operator call a node if it is up, and notes the result.
+// call runs an operator's call on a node in the background if the node is running, and records the result.
 func (h *history) call(s *step, at *historyHost, limit time.Duration, call func(context.Context, *Node) error) {
 	node := at.node
 	if node == nil {
@@ -97,7 +99,7 @@ func (h *history) rotate(at time.Duration) {
 	})
 }
 
-// evict evicts one of the last two hosts, whose node goes on and tries to come back.
+// evict evicts one of the last two hosts. Its node keeps running and tries to rejoin.
 func (h *history) evict(at time.Duration) {
 	if h.planState.evictions == 2 {
 		return
@@ -119,7 +121,7 @@ func (h *history) evict(at time.Duration) {
 	})
 }
 
-// banSeveral has a script ban homes that were stolen before their first start.
+// banSeveral simulates a script that bans identities which were stolen before their first use.
 func (h *history) banSeveral(at time.Duration) {
 	keeper, limit := h.keeper(), h.randomDuration(2*time.Second)
 	var names []string
@@ -150,8 +152,8 @@ func (h *history) killHost(at time.Duration) {
 	h.addAction(end, func() { h.start(host) })
 }
 
-// killBusyHost kills a host whose handlers were busy for longer than the payloads of their events are safe from newer
-// ones. No other step kills it.
+// killBusyHost kills a host whose handlers have been busy for longer than PayloadAge. No other step kills
+// this host.
 func (h *history) killBusyHost() {
 	host := h.hosts[(h.planState.first+1)%(historyHosts-2)]
 	at := historyLength - 2*time.Second - h.randomDuration(15*time.Second)
@@ -162,7 +164,7 @@ func (h *history) killBusyHost() {
 	h.addAction(at+time.Second, func() { h.start(host) })
 }
 
-// killBetweenWrites kills a host when it has written some more files, before anything else happens there.
+// killBetweenWrites kills a host directly after a random number of further file writes.
 func (h *history) killBetweenWrites(at time.Duration) {
 	host, files := h.weakHost(), 1+h.random.IntN(12)
 	end, free := h.reserveFault(at, 20*time.Second, "run", host.name)
@@ -194,7 +196,7 @@ func (h *history) cutNetwork(at time.Duration) {
 	h.addAction(end, h.c.net.Heal)
 }
 
-// fillDisk leaves a few pages free, so that a write is cut short, or one after it fails.
+// fillDisk leaves only a few pages free, so that a write is truncated or a later write fails.
 func (h *history) fillDisk(at time.Duration) {
 	host, pages := h.anyHost(), h.random.IntN(6)
 	if h.random.IntN(2) == 0 {
@@ -208,8 +210,8 @@ func (h *history) fillDisk(at time.Duration) {
 	h.addAction(end, host.clearDisk)
 }
 
-// pickClockOffset returns how wrong a clock is. By a clock that is hours ahead an event may have expired, so in half of all
-// histories each is wrong by less than members tolerate, and every event must run.
+// pickClockOffset returns a random clock error. Events can expire on a clock that is hours ahead. So half of
+// all histories use only tolerated errors, and there every event must run.
 func (h *history) pickClockOffset() time.Duration {
 	all := []time.Duration{-pki.Tolerance * 3 / 4, pki.Tolerance * 3 / 4, -49 * time.Hour, -time.Hour, 2 * time.Hour, 49 * time.Hour}
 	if h.planState.punctual {
@@ -226,7 +228,7 @@ func (h *history) setClock(at time.Duration) {
 	}
 }
 
-// setAllClocks has all hosts follow a time server that is wrong.
+// setAllClocks simulates a wrong time server for all hosts.
 func (h *history) setAllClocks(at time.Duration) {
 	wrong := h.pickClockOffset()
 	end, free := h.reserveFault(at, 30*time.Second, "clock", "")
@@ -252,7 +254,7 @@ func (h *history) stopHandlers(at time.Duration) {
 	}
 }
 
-// joinHost brings up a host that was set up when the cluster was new.
+// joinHost starts a reserve host, whose keyring dates from the founding of the cluster, and joins it.
 func (h *history) joinHost(at time.Duration) {
 	if h.planState.joins == len(h.reserve) {
 		return
@@ -272,7 +274,7 @@ func (h *history) joinHost(at time.Duration) {
 	})
 }
 
-// fireInALoop has a script fire events at a host with pauses of less than a second.
+// fireInALoop simulates a script that fires events at a host more than once per second.
 func (h *history) fireInALoop(at time.Duration) {
 	host := h.anyHost()
 	end, free := h.reserveFault(at, 30*time.Second, "script", "")

@@ -25,12 +25,12 @@ var (
 
 const (
 	historyHosts = 10
-	// historyLength is how long faults happen to a cluster.
+	// historyLength is the period during which faults are injected.
 	historyLength = 90 * time.Second
 )
 
-// Disks fill up, clocks go wrong, hosts are killed or cut off, and calls are interrupted, while keepers rotate
-// and evict and clients fire events. When the faults are over, the cluster is well again without help.
+// The test injects full disks, wrong clocks, crashes, partitions and interrupted calls. Meanwhile keepers
+// rotate and evict, and clients fire events. After the faults end, the cluster must recover by itself.
 func TestRandomHistoriesEndWell(t *testing.T) {
 	long(t)
 	seeds := []uint64{*historySeed}
@@ -59,8 +59,7 @@ func TestRandomHistoriesEndWell(t *testing.T) {
 	}
 }
 
-// Power goes everywhere at once, in the middle of a rotation, and comes back host by
-// host.
+// All hosts lose power in the middle of a rotation, and restart one by one.
 func TestPowerCutInTheMiddleOfARotationLeavesOneEpoch(t *testing.T) {
 	long(t)
 	for seed := range uint64(3) {
@@ -83,45 +82,46 @@ func TestPowerCutInTheMiddleOfARotationLeavesOneEpoch(t *testing.T) {
 	}
 }
 
-// history is what happens to a cluster: a list of steps, which a seed chooses before the first happens.
+// history is a sequence of faults and operations on a cluster. A seed determines all steps in advance.
 type history struct {
 	c       *cluster
 	random  *rand.Rand
 	begin   time.Time
-	hosts   []*historyHost  // members, and hosts that were evicted; the first three are keepers
-	reserve [2]*historyHost // hosts that may join
+	hosts   []*historyHost  // members and evicted hosts; the first three are keepers
+	reserve [2]*historyHost // hosts that may join later
 	clients *historyClients
-	log     logBuffer // errors of all nodes
+	log     logBuffer // errors that the nodes have logged
 
 	steps   []*step
-	actions []action        // those that are yet to come
-	calls   sync.WaitGroup  // of operators and clients
-	context context.Context // of calls that nobody interrupts
+	actions []action        // actions that have not run yet
+	calls   sync.WaitGroup  // running calls of operators and clients
+	context context.Context // context for calls that are not interrupted
 
-	planState struct { // what plan needs to know of its choices
-		first     int                      // of the hosts that are killed or cut off
-		punctual  bool                     // no clock is wrong by hours
-		until     map[string]time.Duration // when a fault ends, by its kind and host
+	planState struct { // earlier choices of plan
+		first     int                      // index of the first host that may be killed or partitioned
+		punctual  bool                     // all clock errors stay within tolerance
+		until     map[string]time.Duration // end time of each fault, by kind and host
 		evictions int
 		bans      int
 		joins     int
 	}
 }
 
-// step is one line of a history.
+// step is one fault or operation, shown as one line of the history.
 type step struct {
 	number int
 	at     time.Duration
 	what   string
 
 	mu     sync.Mutex
-	result string // of a call
+	result string // result of the step's call, if any
 }
 
-// action is what happens at one time. A step has one or several: a fault begins and ends.
+// action is a function that runs at a given time. A step has one or more actions, such as the start and the
+// end of a fault.
 type action struct {
 	at   time.Duration
-	step *step // nil: it is in no step
+	step *step // nil for a background action
 	do   func()
 }
 
@@ -131,13 +131,13 @@ func newHistory(c *cluster, seed uint64) *history {
 		c.logger = slog.New(slog.NewTextHandler(&h.log, &slog.HandlerOptions{Level: slog.LevelError}))
 	}
 	c.net.Delay(time.Millisecond, 30*time.Millisecond)
-	// Certificates are valid for a host whose clock is days behind.
+	// Backdate the certificates, so that they are valid on a host whose clock is days slow.
 	c.age = 3 * 24 * time.Hour
 	time.Sleep(c.age + time.Hour)
 	var all []*historyHost
 	for i := range historyHosts + len(h.reserve) {
 		var roles []pki.Role
-		if 0 < i && i < 3 { // the founder is one by itself
+		if 0 < i && i < 3 { // the founder is a keeper anyway
 			roles = append(roles, pki.RoleKeeper)
 		}
 		host := h.newHost(fmt.Sprintf("n%d", i), roles...)
@@ -147,7 +147,8 @@ func newHistory(c *cluster, seed uint64) *history {
 	}
 	h.hosts = all[:historyHosts:historyHosts]
 	copy(h.reserve[:], all[historyHosts:])
-	// A host that starts for the first time refuses events from before that, and events live for an hour at most.
+	// A node rejects events from before its first start. Wait until that no longer affects a host whose clock
+	// is an hour slow.
 	time.Sleep(2 * time.Hour)
 	for _, host := range h.hosts {
 		host.must(host.tryStart())
@@ -163,7 +164,7 @@ func newHistory(c *cluster, seed uint64) *history {
 	return h
 }
 
-// addStep adds a line to the history, and its first action.
+// addStep adds a step and its first action to the history.
 func (h *history) addStep(at time.Duration, what string, do func()) *step {
 	s := &step{number: len(h.steps) + 1, at: at, what: what}
 	h.steps = append(h.steps, s)
@@ -176,20 +177,20 @@ func (h *history) addAction(at time.Duration, do func()) {
 	h.actions = append(h.actions, action{at, h.steps[len(h.steps)-1], do})
 }
 
-// addBackground adds an action that is in no step.
+// addBackground adds an action that belongs to no step.
 func (h *history) addBackground(at time.Duration, do func()) {
 	h.actions = append(h.actions, action{at, nil, do})
 }
 
-// randomDuration returns a random time below most.
+// randomDuration returns a random duration of up to most, rounded to 10 ms.
 func (h *history) randomDuration(most time.Duration) time.Duration {
 	return time.Duration(h.random.Int64N(int64(most))).Round(10 * time.Millisecond)
 }
 
-// run does all actions at their times.
+// run runs all actions at their times.
 func (h *history) run() { h.runUntil(1<<63 - 1) }
 
-// runFor does the actions of some time to come.
+// runFor runs the actions that are due within d, and returns after d.
 func (h *history) runFor(d time.Duration) {
 	end := time.Now().Add(d)
 	h.runUntil(end.Sub(h.begin))
@@ -213,7 +214,7 @@ func (h *history) runUntil(end time.Duration) {
 	}
 }
 
-// end notes the result of a call.
+// end records the result of the step's call.
 func (s *step) end(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -222,7 +223,7 @@ func (s *step) end(err error) {
 	}
 }
 
-// String returns the steps in their order, and what the nodes logged as errors.
+// String returns the steps in order, and the errors that the nodes have logged.
 func (h *history) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "what happened to %d hosts, of which n0, n1 and n2 are keepers:\n", historyHosts)

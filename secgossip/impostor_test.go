@@ -11,7 +11,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Threat C15: the copy signs no record. It opens one stream, and shows the genuine record of d.
+// Threat C15: a copy of host d signs no record. It only opens one stream and presents the genuine record of
+// d.
 func TestSilentCopyOfAHomeIsReportedEverywhere(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -41,7 +42,7 @@ func TestSilentCopyOfAHomeIsReportedEverywhere(t *testing.T) {
 	})
 }
 
-// proxiedNetwork is the network of a host whose connections leave from another address than its datagrams.
+// proxiedNetwork is the network of a host whose connections have another source address than its datagrams.
 type proxiedNetwork struct {
 	Network
 	proxy Network

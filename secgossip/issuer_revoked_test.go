@@ -19,7 +19,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// clientOf is a client that an issuer has issued then, with a key of its own.
+// clientOf returns a new client whose token an issuer has signed at the given time.
 func (c *cluster) clientOf(by *pki.Authority, then time.Time, name string, grants ...rpcauth.Grant) *client {
 	c.t.Helper()
 	key := must(keyring.NewSigningKey())(c.t)
@@ -30,8 +30,8 @@ func (c *cluster) clientOf(by *pki.Authority, then time.Time, name string, grant
 	return &client{c: c, key: key, token: token}
 }
 
-// Threat K16: a keeper is evicted, and whoever has stolen its issuing key goes on with it. Nothing comes of
-// that, however far it dates back what it signs. The hosts and clients that the keeper had issued go on too.
+// Threat K16: an attacker keeps using the issuing key of an evicted keeper. All new identities are rejected,
+// even if they are backdated. The hosts and clients that the keeper issued earlier keep working.
 func TestIssuerOfAnEvictedKeeperIsRevoked(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k, b, x := c.host("a"), c.host("k"), c.host("b"), c.host("x")
@@ -52,7 +52,7 @@ func TestIssuerOfAnEvictedKeeperIsRevoked(t *testing.T) {
 		a.revoke(VerbEvict, "k")
 		c.settle()
 
-		// A node, also one that would be a keeper.
+		// The attacker issues a node with the keeper role.
 		thief := c.host("thief")
 		c.issuedBy(by, thief, pki.RoleKeeper)
 		thief.issued = must(by.Node(pki.NodeRequest{
@@ -72,11 +72,11 @@ func TestIssuerOfAnEvictedKeeperIsRevoked(t *testing.T) {
 				t.Errorf("%s wants an epoch of the thief's", h.name)
 			}
 		}
-		// A client.
+		// The attacker issues a client.
 		if err := c.clientOf(by, early, "mallory", "admin").fire(a, "deploy", "evil"); !errors.Is(err, pki.ErrSignerRevoked) {
 			t.Errorf("an event of a client that the thief has made: got %v", err)
 		}
-		// More life for a member than it had, or a begin after its own eviction.
+		// The attacker issues a new, longer certificate for an existing member.
 		if _, err := a.node.roster.Admit(b.recordWithLifetime(by, time.Now(), 300*24*time.Hour), time.Now()); !errors.Is(err, pki.ErrSignerRevoked) {
 			t.Errorf("another certificate for b: got %v", err)
 		}
@@ -99,7 +99,7 @@ func TestIssuerOfAnEvictedKeeperIsRevoked(t *testing.T) {
 		if got := x.seen.names(); len(got) < 2 {
 			t.Errorf("x heard %q", got)
 		}
-		// State of the version before has no list of what was accepted.
+		// The state of the previous version has no list of accepted identities.
 		x.stop()
 		x.removeStateFile(rejoin.AcceptedFile)
 		x.start().join(a)
@@ -110,7 +110,7 @@ func TestIssuerOfAnEvictedKeeperIsRevoked(t *testing.T) {
 	})
 }
 
-// recordWithLifetime is the record of a host with another credential.
+// recordWithLifetime returns a newer record of a host, with a new credential of the given lifetime.
 func (h *host) recordWithLifetime(by *pki.Authority, now time.Time, life time.Duration) []byte {
 	h.c.t.Helper()
 	issued := must(by.Node(pki.NodeRequest{
@@ -121,7 +121,8 @@ func (h *host) recordWithLifetime(by *pki.Authority, now time.Time, life time.Du
 	return must(wire.SignRecord(h.identity.Signing, h.c.root.Trust().Cluster(), said))(h.c.t)
 }
 
-// renewHandler is the issuer of a keeper, with what its node believes.
+// renewHandler returns a Config.Renew function that signs with root and checks requests against this host's
+// Trust.
 func (h *host) renewHandler(root *pki.Authority) func(request []byte) ([]byte, error) {
 	path := filepath.Join(h.c.t.TempDir(), "invitations")
 	return func(request []byte) ([]byte, error) {
@@ -137,9 +138,9 @@ func (h *host) renewHandler(root *pki.Authority) func(request []byte) ([]byte, e
 	}
 }
 
-// Those whom an evicted keeper has issued have another keeper renew their certificates at once: before
-// that, newcomers do not know them. One that was away comes back by a newcomer, which tells it, and hands
-// its request on.
+// Nodes that an evicted keeper has issued renew their certificates at once, because new members reject the
+// old certificates. A node that was down learns of the eviction from a new member, which forwards its renewal
+// request.
 func TestCertificatesFromAnEvictedKeeperAreRenewedAtOnce(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -204,7 +205,7 @@ func TestCertificatesFromAnEvictedKeeperAreRenewedAtOnce(t *testing.T) {
 		c.net.Unblock(away.h.addr.Addr(), a.addr.Addr())
 		c.net.Unblock(away.h.addr.Addr(), b.h.addr.Addr())
 		away.h.join(n)
-		time.Sleep(5 * time.Second) // b may have to ask d whether it is alive
+		time.Sleep(5 * time.Second) // b may need an alive request to d
 		for _, h := range []*host{a, b.h, n, away.h} {
 			if got := strings.Replace(h.statuses(), "k evicted, ", "", 1); got != "a alive, b alive, d alive, n alive" {
 				t.Errorf("%s sees %q", h.name, got)
@@ -215,8 +216,9 @@ func TestCertificatesFromAnEvictedKeeperAreRenewedAtOnce(t *testing.T) {
 	})
 }
 
-// Threat K17: a keeper is evicted whose keys are all stolen. The thief dates back an eviction of the keeper
-// that did it. The root ends this: nobody can undo what it says, and nothing else that is revoked comes back.
+// Threat K17: a keeper whose keys were all stolen is evicted. The attacker backdates an eviction of the
+// keeper that evicted it. A revocation by the root key overrules that permanently, and keeps the other
+// revocations valid.
 func TestRootKeyOverrulesAStolenKeeper(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -242,7 +244,7 @@ func TestRootKeyOverrulesAStolenKeeper(t *testing.T) {
 		if !void(a, b) || void(a, k) {
 			t.Fatal("the thief is no good: it cannot undo its eviction")
 		}
-		time.Sleep(5 * time.Second) // a writes what it knows
+		time.Sleep(5 * time.Second) // until a has saved its state
 
 		if known := ReadKnown(a.state, c.trust(), time.Now()); known.NodeAt(a.addr.Addr()) != "a" || known.NodeAt(x.addr.Addr()) != "x" {
 			t.Errorf("by their addresses, a and x are %q and %q", known.NodeAt(a.addr.Addr()), known.NodeAt(x.addr.Addr()))
@@ -251,7 +253,7 @@ func TestRootKeyOverrulesAStolenKeeper(t *testing.T) {
 		if err != nil || !slices.Equal(valid, []string{"b"}) {
 			t.Fatalf("valid again: %q (%v)", valid, err)
 		}
-		if _, err := x.node.TakeRevocations(t.Context(), signed); err != nil { // it is no keeper
+		if _, err := x.node.TakeRevocations(t.Context(), signed); err != nil { // works although x is not a keeper
 			t.Fatal(err)
 		}
 		c.settle()
@@ -275,7 +277,8 @@ func TestRootKeyOverrulesAStolenKeeper(t *testing.T) {
 	})
 }
 
-// Members of the first release do not judge issuers. As long as there is one, every other member warns of it.
+// Members of the first release do not check whether an issuer is revoked. Other members report a problem
+// while such a member exists.
 func TestMembersThatAcceptTheIssuerOfAnEvictedKeeperAreNamed(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k, old, older := c.host("a"), c.host("k"), c.host("old"), c.host("older")

@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 )
 
-// setRotateEvery is a host whose epochs are rotated that often, with the log it writes.
+// setRotateEvery sets the rotation interval of a host, and returns a log for it.
 func (h *host) setRotateEvery(every time.Duration) *logBuffer {
 	log := new(logBuffer)
 	h.settings = func(c *Config) {
@@ -40,7 +40,7 @@ func TestEpochsAreRotatedByAge(t *testing.T) {
 			t.Errorf("a rotated %d times and b %d times, want the keeper with the lowest name alone",
 				len(lines(logs[0], "epoch rotated")), len(lines(logs[1], "epoch rotated")))
 		}
-		a.crash() // the next one takes over
+		a.crash() // the next keeper takes over
 		time.Sleep(11 * time.Minute)
 		if got := primaryEpochs(b, d); len(got) != 1 || !strings.HasPrefix(got[0], "5 ") {
 			t.Errorf("ten minutes after a is gone they seal with %q, want epoch 5", got)
@@ -51,9 +51,9 @@ func TestEpochsAreRotatedByAge(t *testing.T) {
 	})
 }
 
-// The keeper is gone when everybody holds the new epoch and nobody uses it. Nobody
-// need do anything: the next keeper goes on with it once it sees that the first is
-// gone, or the same one when it is back. Neither waits for time that nobody uses.
+// The keeper crashes after all nodes have installed the new epoch, but before any node uses it. The next
+// keeper resumes the rotation when it detects the failure, or the same keeper does after its restart. Neither
+// waits for the full timeout.
 func TestRotationThatWasCutShortIsResumed(t *testing.T) {
 	long(t)
 	for _, another := range []bool{true, false} {
@@ -96,8 +96,8 @@ func TestRotationThatWasCutShortIsResumed(t *testing.T) {
 	}
 }
 
-// A live member that cannot take the new epoch keeps the old one alive. When it can,
-// the old one goes by itself.
+// The old epoch stays while a live member cannot save the new epoch. It is removed automatically after that
+// member follows.
 func TestOldEpochIsRemovedOnceTheLastMemberFollows(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -122,7 +122,7 @@ func TestOldEpochIsRemovedOnceTheLastMemberFollows(t *testing.T) {
 	})
 }
 
-// Without a keeper the cluster goes on, and says so once an hour.
+// Without a live keeper the cluster keeps working, and logs a warning once an hour.
 func TestClusterWithoutAKeeperWorksAndWarns(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {

@@ -17,7 +17,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// stateFolder is the state folder of a host, and keptBy the same as another cluster takes it.
+// stateFolder returns the state folder of a host. stateFolderOf returns the same folder with the id of
+// another cluster.
 func (h *host) stateFolder() persist.Folder { return h.stateFolderOf(h.c.root.Trust().Cluster()) }
 
 func (h *host) stateFolderOf(cluster pki.ClusterID) persist.Folder {
@@ -33,7 +34,7 @@ func TestDamagedStateFileIsRenamedAndLoggedOnce(t *testing.T) {
 		a.node.rejoin.Save()
 		a.stop()
 		damage := map[string]func([]byte) []byte{
-			rejoin.RecordsFile: func(raw []byte) []byte { return raw[:len(raw)/2] }, // a full disk of others
+			rejoin.RecordsFile: func(raw []byte) []byte { return raw[:len(raw)/2] }, // truncated, as by a full disk
 			tags.File:          func(raw []byte) []byte { raw[len(raw)-1] ^= 1; return raw },
 		}
 		for name, harm := range damage {
@@ -74,7 +75,7 @@ func TestTagsOfClientsOutliveRestartsAndReloads(t *testing.T) {
 		if got := told(); !maps.Equal(got, want) {
 			t.Errorf("b sees %v, want %v", got, want)
 		}
-		// A reload brings other settings, under what clients set.
+		// A reload changes the configured tags, but the changes of clients take precedence.
 		if err := a.node.SetTags(map[string]string{"role": "db", "zone": "2", "rack": "3"}); err != nil {
 			t.Fatal(err)
 		}
@@ -89,7 +90,7 @@ func TestTagsOfClientsOutliveRestartsAndReloads(t *testing.T) {
 		if got := told(); !maps.Equal(got, want) {
 			t.Errorf("after a restart b sees %v, want %v", got, want)
 		}
-		// A tag that was deleted comes back when it is set.
+		// A deleted tag can be set again.
 		must(a.node.UpdateTags(map[string]string{"zone": "9"}, []string{"role"}))(t)
 		c.settle()
 		if got := told(); !maps.Equal(got, map[string]string{"zone": "9", "rack": "3"}) {
@@ -111,7 +112,7 @@ func TestNodeThatMayRejoinKeepsItsRecordsThroughALeave(t *testing.T) {
 		if err := d.node.Leave(); err != nil {
 			t.Fatal(err)
 		}
-		d.wantRecords(4) // that of e too, which came since it wrote them last
+		d.wantRecords(4) // includes e, which joined after the last periodic save
 		c.settle()
 		d.stop()
 		time.Sleep(time.Minute)
@@ -120,16 +121,16 @@ func TestNodeThatMayRejoinKeepsItsRecordsThroughALeave(t *testing.T) {
 	})
 }
 
-// A node may be killed long before it would write again what it knows.
+// A node may be killed before its next periodic save.
 func TestRecordsAreSavedDirectlyAfterAJoin(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a").start(), c.host("b").start()
 		b.join(a)
-		b.wantRecords(2) // its own too
+		b.wantRecords(2) // includes its own record
 	})
 }
 
-// wantRecords says how many nodes the file knows.
+// wantRecords checks the number of records in the host's state file.
 func (h *host) wantRecords(want int) {
 	h.c.t.Helper()
 	content, err := h.stateFolder().Read(rejoin.RecordsFile, wire.MaxRoster)
@@ -141,9 +142,8 @@ func (h *host) wantRecords(want int) {
 	}
 }
 
-// The power goes out everywhere. Half of the hosts get another address, among them
-// some that the others had as failed, and they start in any order. Fifty nodes with
-// -large.
+// All hosts lose power, and restart in random order. Half of them get a new address, including some that were
+// already marked as failed. With -large, the test uses fifty nodes.
 func TestNodesFindEachOtherAfterAPowerCut(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -161,7 +161,7 @@ func TestNodesFindEachOtherAfterAPowerCut(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		for _, h := range all[count-count/10:] {
-			h.crash() // to the others they have failed
+			h.crash() // these hosts crash first, so the others see them fail
 		}
 		time.Sleep(3 * time.Second)
 		for _, h := range all[:count-count/10] {

@@ -9,8 +9,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Of a member that is gone already everybody was told that it is. That it is evicted is
-// news all the same.
+// The observer has already received member-failed for this member. So the eviction adds only member-evict.
 func TestEvictionOfAFailedMemberReportsNoSecondFailure(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -53,7 +52,7 @@ func TestObserverReceivesEveryEpochStep(t *testing.T) {
 	})
 }
 
-// gatedObserver is an observer that a test holds up.
+// gatedObserver blocks in UserEvent until hold is closed.
 type gatedObserver struct {
 	*recorder
 	hold chan struct{}
@@ -64,7 +63,7 @@ func (s gatedObserver) UserEvent(e Event) {
 	s.recorder.UserEvent(e)
 }
 
-// An event that was accepted comes from nobody again: it is told though the node stops.
+// Members do not send an accepted event again, so Close must deliver the queued events.
 func TestAcceptedEventsAreDeliveredDuringClose(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, hold := c.host("a"), make(chan struct{})
@@ -84,7 +83,7 @@ func TestAcceptedEventsAreDeliveredDuringClose(t *testing.T) {
 	})
 }
 
-// watch returns what a host thinks of a member for so long: each status once, in order.
+// watch polls the status of a member for d, and returns the sequence of its distinct statuses.
 func (h *host) watch(name string, d time.Duration) (seen []Status) {
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		for _, m := range h.node.Members() {
@@ -96,7 +95,7 @@ func (h *host) watch(name string, d time.Duration) (seen []Status) {
 	return seen
 }
 
-// awaitStatus waits half a minute until a host thinks so of a member.
+// awaitStatus reports whether a member reaches a status within 30 seconds.
 func (h *host) awaitStatus(name string, want Status) bool {
 	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		if m, ok := h.node.members.Get(name); ok && m.Status == want {
@@ -119,7 +118,7 @@ func TestMemberIsSuspectBeforeItFails(t *testing.T) {
 	})
 }
 
-// A member that is suspected in the wrong says so, and is talked to all the while.
+// A wrongly suspected member refutes the suspicion, and keeps receiving packets meanwhile.
 func TestWronglySuspectedMemberBecomesAliveAgain(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, _, d := c.startThree()

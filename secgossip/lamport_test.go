@@ -18,7 +18,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
-// fireWithSkew fires an event of a client whose clock is ahead by so much.
+// fireWithSkew fires an event of a client whose clock is ahead by the given time.
 func (c *client) fireWithSkew(at *host, ahead time.Duration, ltime uint64) {
 	c.c.t.Helper()
 	now := time.Now().Add(ahead)
@@ -28,8 +28,8 @@ func (c *client) fireWithSkew(at *host, ahead time.Duration, ltime uint64) {
 	must(at.node.Fire(raw, c.public()))(c.c.t)
 }
 
-// Whoever asks a node that has seen an event comes after it, though the clock of that
-// event's client was ahead, and though the node has restarted since.
+// A new event gets a later Lamport time than all events that the node has seen. This also holds if an earlier
+// client's clock was ahead, and after a restart.
 func TestEventThatFollowsAnotherHasALaterTime(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
@@ -45,7 +45,7 @@ func TestEventThatFollowsAnotherHasALaterTime(t *testing.T) {
 		}
 		follows(a, "at once")
 		follows(b, "at once")
-		// What a crash leaves behind is what is on disk now.
+		// Check the state on disk, which is all that a crash would leave.
 		body, err := b.stateFolder().Read(persist.ClocksFile, persist.MaxClocksFile)
 		var saved persist.Times
 		if err = errors.Join(err, cose.Unmarshal(body, &saved)); err != nil || saved.Event != first+1 {
@@ -53,7 +53,7 @@ func TestEventThatFollowsAnotherHasALaterTime(t *testing.T) {
 		}
 		first = uint64(time.Now().Add(time.Minute).UnixMilli())
 		memo.fireWithSkew(a, time.Minute, 0)
-		a.stop() // before it is kept by itself
+		a.stop() // before the periodic save
 		a.start()
 		follows(a, "after a restart")
 		if got := a.node.Info()["gossip"]["event_time"]; got != strconv.FormatUint(first+1, 10) {
@@ -62,8 +62,7 @@ func TestEventThatFollowsAnotherHasALaterTime(t *testing.T) {
 	})
 }
 
-// Threat C03: a client with a wrong clock and bad intent moves nobody's clock further
-// than clocks may be apart.
+// Threat C03: a malicious client cannot advance a Lamport clock by more than the tolerated clock skew.
 func TestClientCannotMoveALamportClockFarAhead(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
@@ -147,7 +146,7 @@ func TestClocksOfAnotherClusterStayAsTheyAre(t *testing.T) {
 	})
 }
 
-// A host without a battery starts with a clock that is behind, and sets it later.
+// A host without a battery-backed clock starts with a slow clock, and corrects it later.
 func TestLamportClocksOutlastAClockThatWasSetBack(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
@@ -155,7 +154,7 @@ func TestLamportClocksOutlastAClockThatWasSetBack(t *testing.T) {
 		before := a.node.EventTime()
 		a.stop()
 		ahead, _ := a.skewClock()
-		const back = 4 * time.Minute // the certificate holds then
+		const back = 4 * time.Minute // small enough that the certificate stays valid
 		ahead.Store(-int64(back))
 		a.start()
 		if got, most := a.node.EventTime(), uint64(time.Now().Add(pki.Tolerance-back).UnixMilli())+1; got != most {

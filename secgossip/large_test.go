@@ -12,8 +12,8 @@ import (
 
 var large = flag.Bool("large", false, "live through stories of hundreds of nodes as well")
 
-// Thirty nodes, one in ten datagrams lost: everybody finds everybody, an event
-// reaches all of them, a rotation carries everybody along, and everybody answers.
+// With 30 nodes and 10 % packet loss, membership converges, and an event, a rotation and queries reach all
+// nodes.
 func TestThirtyNodesOverALossyNetwork(t *testing.T) {
 	long(t)
 	const size = 30
@@ -27,7 +27,7 @@ func TestThirtyNodesOverALossyNetwork(t *testing.T) {
 		time.Sleep(time.Minute)
 		for _, h := range c.hosts {
 			for _, m := range h.node.Members() {
-				if !m.Status.IsLive() { // a lost probe makes a suspect of it for seconds
+				if !m.Status.IsLive() { // a lost probe may make it a suspect for some seconds
 					t.Errorf("%s sees %s %s", h.name, m.Name, m.Status)
 				}
 			}
@@ -57,8 +57,8 @@ func TestThirtyNodesOverALossyNetwork(t *testing.T) {
 	})
 }
 
-// everybodyAnswers asks queries. With one in ten datagrams as many acks are lost: they
-// are said again until somebody has heard them.
+// everybodyAnswers checks that all nodes reply to queries. Lost acks and answers must be resent until they
+// are confirmed.
 func everybodyAnswers(t *testing.T, c *cluster, first *host) {
 	size := len(c.hosts)
 	for _, h := range c.hosts {
@@ -80,8 +80,8 @@ func everybodyAnswers(t *testing.T, c *cluster, first *host) {
 	}
 }
 
-// Of 200 nodes in five rotations, a twentieth of all datagrams lost and 5 to 80 ms on
-// the way, 99 of 100 use the new epoch within five seconds of virtual time.
+// The test rotates five times with 200 nodes, 5 % packet loss and delays of 5 to 80 ms. 99 % of the nodes
+// must use the new epoch within five seconds of virtual time.
 func TestTwoHundredNodesRotateInUnderFiveSeconds(t *testing.T) {
 	if !*large {
 		t.Skip("two hundred nodes take minutes: -large")

@@ -26,7 +26,7 @@ func TestNodeLeavesEvenIfItCannotSignItsLastRecord(t *testing.T) {
 	})
 }
 
-// logBuffer is a log that nodes write to and a test reads.
+// logBuffer collects log output. It is safe for concurrent use.
 type logBuffer struct {
 	mu  sync.Mutex
 	out bytes.Buffer
@@ -66,7 +66,7 @@ func TestNodeThatLeftLooksForNobody(t *testing.T) {
 	})
 }
 
-// lines are those lines of a log that hold all of the texts.
+// lines returns the lines of a log that contain all of the texts.
 func lines(b *logBuffer, texts ...string) []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -83,8 +83,8 @@ next:
 	return found
 }
 
-// Of a member whose UDP is blocked the transport tells, once, and not memberlist
-// at every probe. So does the member itself.
+// If UDP to a member is blocked, each affected node logs one warning. memberlist must not warn at every
+// probe.
 func TestLostProbesByUDPAreNoWarnings(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		log := new(logBuffer)
@@ -99,7 +99,7 @@ func TestLostProbesByUDPAreNoWarnings(t *testing.T) {
 	})
 }
 
-// That nothing gets to a member that was revoked is no warning.
+// Failed sends to a revoked member must not cause warnings.
 func TestEvictedMemberCausesNoWarnings(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		log := c.captureLog()
@@ -112,7 +112,7 @@ func TestEvictedMemberCausesNoWarnings(t *testing.T) {
 	})
 }
 
-// Whoever stops an agent twice closes its node while it leaves, or just before it would.
+// A second stop signal closes the node during Leave, or just before it.
 func TestANodeThatIsClosedDoesNotLeave(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, _, _ := c.startThree()

@@ -9,7 +9,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// announcement is an epoch that keeper a said something about, with its secret.
+// announcement holds the signed statements of a keeper about an epoch, and the secret of that epoch.
 type announcement struct {
 	statement    wire.Statement
 	secret       []byte
@@ -52,8 +52,8 @@ func (h *host) install(a announcement) error {
 	return h.node.ledger.Install(a.request(), append([]byte(nil), a.secret...))
 }
 
-// Whoever was away whenever an epoch was used holds those that were only installed, as
-// many as fit. It takes in the next all the same.
+// The keyring of a node that missed several activations may be full of unused epochs. The node must still
+// install the next epoch.
 func TestEpochsThatNobodyUsedLeaveRoomForTheNext(t *testing.T) {
 	for _, used := range []bool{true, false} {
 		inBubble(t, func(t *testing.T, c *cluster) {
@@ -91,7 +91,7 @@ func TestEpochsThatNobodyUsedLeaveRoomForTheNext(t *testing.T) {
 func TestRotationGoesOnWithAnEpochLeftUnused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
-		for range 2 * keyring.MaxEpochs { // a keeper that is killed again and again
+		for range 2 * keyring.MaxEpochs { // simulates a keeper that crashes repeatedly
 			if _, _, err := a.node.rotator.Begin("operator"); err != nil {
 				t.Fatal(err)
 			}

@@ -8,8 +8,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// A script evicts one node after the other and gives each call a few seconds, while a live member cannot take in
-// epochs. So no rotation comes to an end. Later ones do.
+// A script bans several nodes with a short timeout each, while a live member cannot save epochs. So all these
+// rotations are interrupted. Later rotations must still complete.
 func TestInterruptedRotationsDoNotBlockLaterRotations(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -39,8 +39,8 @@ func TestInterruptedRotationsDoNotBlockLaterRotations(t *testing.T) {
 	})
 }
 
-// A rotation goes on with an epoch that an operator has installed. When a member that could not follow does, the
-// epoch before goes as after any other rotation.
+// A rotation reuses an epoch that an operator has installed. After a delayed member follows, the old epoch is
+// removed as usual.
 func TestRotationCompletesAManuallyInstalledEpoch(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {

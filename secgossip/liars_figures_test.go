@@ -15,8 +15,8 @@ import (
 
 var liarsDuration = flag.Duration("liars", 0, "how long members lie to fifty, in virtual time: an hour takes half an hour")
 
-// One member of fifty, and then three together, say all that they can about everybody: nobody fails,
-// nobody joins, nobody's tags change, and members that die are found as soon as otherwise.
+// One, and then three, of fifty members send all kinds of false reports. No member may fail, join or change
+// its tags because of them. Real failures must be detected about as fast as usual.
 func TestFiftyMembersAndTheirLiars(t *testing.T) {
 	if *liarsDuration == 0 {
 		t.Skip("takes minutes: run it with -liars 1h")
@@ -26,7 +26,7 @@ func TestFiftyMembersAndTheirLiars(t *testing.T) {
 	}
 }
 
-// runWithLiars has so many members of fifty lie.
+// runWithLiars runs a cluster of fifty members, of which count send false reports.
 func (c *cluster) runWithLiars(count int) {
 	t := c.t
 	c.net.Delay(time.Millisecond, 5*time.Millisecond)
@@ -50,7 +50,7 @@ func (c *cluster) runWithLiars(count int) {
 					sent++
 				}
 			}
-			for _, about := range others[:4] { // who accuses five is caught
+			for _, about := range others[:4] { // accusing five members would trigger the quarantine
 				liar.sendDeadClaims(others[4+random.IntN(len(others)-4)], about)
 			}
 		}
@@ -94,8 +94,8 @@ func (c *cluster) runWithLiars(count int) {
 	t.Logf("%d liars told %d lies in %v: a dead member is found after %v, and without them after %v", count, sent, *liarsDuration, found, usual)
 }
 
-// meanDetectionTime cuts a member off several times, as a power cut does, and returns how long it takes on average until
-// all others know. meanwhile is called again and again.
+// meanDetectionTime disconnects a member several times, and returns the mean time until all others mark it as
+// failed. It calls meanwhile repeatedly while it waits.
 func (c *cluster) meanDetectionTime(mortal *host, others []*host, meanwhile func()) time.Duration {
 	c.t.Helper()
 	const times = 5

@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// signedOnly has a host believe signed reports alone.
+// signedOnly makes a host ignore unsigned reports about members.
 func (h *host) signedOnly() {
 	h.settings = func(config *Config) { config.SignedReportsOnly = true }
 }
 
-// Threats C01 and C02: members of releases that sign nothing can say anything of each other, until a
-// host believes only what is signed.
+// Threats C01 and C02: members of older releases sign no reports, so they can forge reports about each other.
+// SignedReportsOnly prevents that.
 func TestUnsignedReportsCountUntilASettingEndsIt(t *testing.T) {
 	for _, signedOnly := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, c *cluster) {
@@ -34,7 +34,8 @@ func TestUnsignedReportsCountUntilASettingEndsIt(t *testing.T) {
 			if got := slices.Contains(a.seen.memberEvents(), "member-update b"); got == signedOnly {
 				t.Errorf("signed reports only: %t. The tags of b were changed by another: %t", signedOnly, got)
 			}
-			// Its agent is one of ours, and says that the other is dead: that must not be heard.
+			// The liar runs real code, which correctly reports b as dead. Quarantine it, so that a ignores
+			// that report.
 			a.node.members.QuarantineMember(a.peer(liar), errors.New("a test"))
 			old.crash()
 			for range 600 {

@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-// Whatever one member says, in any order: the others see what they see without it.
+// Random false reports of one member must not change the member lists or the events of the other members.
 func TestRandomLiesChangeNobodysView(t *testing.T) {
 	long(t)
 	seeds := uint64(4)
 	if *liarsDuration > 0 {
-		seeds = uint64(*liarsDuration / (2 * time.Minute)) // about as long as one takes
+		seeds = uint64(*liarsDuration / (2 * time.Minute)) // one seed takes about two minutes
 	}
 	var want string
 	inBubble(t, func(t *testing.T, c *cluster) { want = c.viewsAfterLies(nil, 0) })
@@ -32,7 +32,8 @@ func TestRandomLiesChangeNobodysView(t *testing.T) {
 	}
 }
 
-// viewsAfterLies returns what honest members see and were told, after some have changed while one told lies.
+// viewsAfterLies changes, crashes and stops some members while one member lies. It returns the member lists
+// and events of the honest members.
 func (c *cluster) viewsAfterLies(lies map[string]lie, seed uint64) string {
 	all := c.startHosts(8)
 	liar, others, random := all[7], all[:7], rand.New(rand.NewPCG(seed, 0))
@@ -55,7 +56,7 @@ func (c *cluster) viewsAfterLies(lies map[string]lie, seed uint64) string {
 		}
 		for range 5 {
 			if len(names) > 0 {
-				if to, about := others[random.IntN(len(others))], all[random.IntN(7)]; about != to { // it may be dead
+				if to, about := others[random.IntN(len(others))], all[random.IntN(7)]; about != to { // about may already be down
 					lies[names[random.IntN(len(names))]](liar, to, about, random)
 				}
 			}
@@ -70,7 +71,7 @@ func (c *cluster) viewsAfterLies(lies map[string]lie, seed uint64) string {
 			seen += fmt.Sprintf(" %s %s %v", m.Name, m.Status, m.Tags)
 		}
 		told := h.changes()
-		if slices.Contains(told, "member-leave n5") { // if it left while somebody suspected it, it may have failed first
+		if slices.Contains(told, "member-leave n5") { // a member that was suspected while it left may fail first
 			told = slices.DeleteFunc(told, func(e string) bool { return e == "member-failed n5" })
 		}
 		slices.Sort(told)

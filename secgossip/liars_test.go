@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// msgpackUint is how memberlist writes one.
+// msgpackUint encodes a number as memberlist does.
 func msgpackUint(n uint32) string {
 	switch {
 	case n < 1<<7:
@@ -28,21 +28,21 @@ func msgpackUint(n uint32) string {
 	return string(binary.BigEndian.AppendUint32([]byte{0xce}, n))
 }
 
-// msgpackString is how it writes a short text.
+// msgpackString encodes a short string as memberlist does.
 func msgpackString(s string) string { return string([]byte{0xa0 + byte(len(s))}) + s }
 
-// The kinds of an accusation.
+// These are memberlist's type bytes for suspect and dead messages.
 const (
 	suspectMessageType = "\x03"
 	deadMessageType    = "\x05"
 )
 
-// accusationMessage is memberlist's packet that says that a member is suspect or dead, by another.
+// accusationMessage returns a memberlist message in which by reports a node as suspect or dead.
 func accusationMessage(kind, node string, incarnation uint32, by string) string {
 	return kind + "\x83\xa4From" + msgpackString(by) + "\xabIncarnation" + msgpackUint(incarnation) + "\xa4Node" + msgpackString(node)
 }
 
-// compoundMessage makes one packet of several.
+// compoundMessage combines count messages into one memberlist packet.
 func compoundMessage(count uint32, packet func(i uint32) string) string {
 	lengths, all := "", ""
 	for i := range count {
@@ -53,13 +53,13 @@ func compoundMessage(count uint32, packet func(i uint32) string) string {
 	return "\x07" + string([]byte{byte(count)}) + lengths + all
 }
 
-// ackMessage is memberlist's answer to a probe.
+// ackMessage returns memberlist's ack for a probe.
 func ackMessage(sequence uint32) string {
 	return "\x02\x82\xa7Payload\xc0\xa5SeqNo" + msgpackUint(sequence)
 }
 
-// sendAsMemberlist has a member send a packet as if its own memberlist had written it: with all evidence that
-// the member has, and signed by it where it speaks itself.
+// sendAsMemberlist sends a packet as if the host's memberlist had written it. The transport attaches the
+// evidence that the host has, and signs the host's own claims.
 func (h *host) sendAsMemberlist(to *host, packet string) {
 	h.c.t.Helper()
 	if _, err := h.node.transport.WriteToAddress([]byte(packet), memberlist.Address{Name: to.name}); err != nil {
@@ -67,8 +67,8 @@ func (h *host) sendAsMemberlist(to *host, packet string) {
 	}
 }
 
-// sendDeadClaims has a member say to another that a third one is dead, as of any incarnation that this one may
-// have, and sign that.
+// sendDeadClaims sends signed reports that about is dead to another member, for each likely incarnation
+// number.
 func (h *host) sendDeadClaims(to, about *host) {
 	h.c.t.Helper()
 	for incarnation := range uint32(8) {
@@ -82,7 +82,7 @@ func (h *host) sendDeadClaims(to, about *host) {
 	}
 }
 
-// wantQuarantined checks that nobody but these members is in quarantine at a host.
+// wantQuarantined checks that exactly these members are in quarantine at a host.
 func (h *host) wantQuarantined(liars ...string) {
 	h.c.t.Helper()
 	if got := slices.Sorted(maps.Keys(h.node.members.ListQuarantined())); !slices.Equal(got, liars) {
@@ -90,12 +90,12 @@ func (h *host) wantQuarantined(liars ...string) {
 	}
 }
 
-// failures are the members that a host was told have failed.
+// failures returns the member-failed events that a host has received.
 func (h *host) failures() string {
 	return strings.Join(slices.DeleteFunc(h.seen.memberEvents(), func(e string) bool { return !strings.HasPrefix(e, "member-failed") }), ", ")
 }
 
-// startHosts starts so many hosts of one cluster, n0 and on.
+// startHosts starts a cluster of hosts that are named n0, n1 and so on.
 func (c *cluster) startHosts(size int) []*host {
 	c.t.Helper()
 	var all []*host
@@ -109,8 +109,8 @@ func (c *cluster) startHosts(size int) []*host {
 	return all
 }
 
-// Threats K02 and C02: whatever a member says of the life of others, and in whose name, nobody
-// fails by it, also while one packet in ten gets lost. It is caught.
+// Threats K02 and C02: false reports of one member never fail another member, in any name and even with 10 %
+// packet loss. The liar is quarantined.
 func TestOneAccuserCannotFailAMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		log := c.captureLog()
@@ -121,7 +121,7 @@ func TestOneAccuserCannotFailAMember(t *testing.T) {
 			for _, to := range others {
 				for _, about := range others {
 					if to == about {
-						continue // it would contradict at once, and have an incarnation that the liar does not guess
+						continue // about would refute at once, and the liar would not guess its incarnation
 					}
 					liar.sendDeadClaims(to, about)
 					liar.sendAsMemberlist(to, compoundMessage(8, func(i uint32) string { return accusationMessage(deadMessageType, about.name, i, others[i%7].name) }))
@@ -144,8 +144,8 @@ func TestOneAccuserCannotFailAMember(t *testing.T) {
 	})
 }
 
-// Threat C02: only who was asked for a member can say that it answers, and no other number than that
-// of the probe will do.
+// Threat C02: a member can forward an ack only if it was asked to probe the target, and only with the
+// sequence number of that probe.
 func TestDeadMemberIsFoundThoughAnotherAnswersForIt(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		all := c.startHosts(12)
@@ -166,7 +166,8 @@ func TestDeadMemberIsFoundThoughAnotherAnswersForIt(t *testing.T) {
 	})
 }
 
-// Threat C01: nobody but a member itself changes its tags, whatever incarnation is made up for that.
+// Threat C01: only a member itself can change its tags, even if another member invents a higher incarnation
+// number.
 func TestNobodyChangesTheTagsOfAnother(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		all := c.startHosts(4)
@@ -195,13 +196,13 @@ func TestNobodyChangesTheTagsOfAnother(t *testing.T) {
 	})
 }
 
-// Threat C01: a member that is dead does not come back by what it signed when it was alive.
+// Threat C01: replaying the old signed messages of a dead member does not revive it.
 func TestDeadMemberStaysDead(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		all := c.startHosts(4)
 		liar, dead, others := all[3], all[2], all[:2]
 		dead.crash()
-		for range 90 { // memberlist forgets the dead after half a minute
+		for range 90 { // memberlist forgets dead members after 30 seconds
 			for _, to := range others {
 				for incarnation := range uint32(3) {
 					liar.sendAsMemberlist(to, aliveMessageWithMeta(liar.peer(dead), incarnation, "\xc0"))
@@ -218,8 +219,8 @@ func TestDeadMemberStaysDead(t *testing.T) {
 	})
 }
 
-// Hosts are upgraded one by one: agents that sign what they say of members, and agents that do not,
-// find each other, hear of new tags and of failures.
+// During a rolling upgrade, some agents sign their reports and others do not. All must see joins, tag changes
+// and failures.
 func TestMembersThatSignAndOthersAreOneCluster(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		var all []*host
@@ -229,7 +230,7 @@ func TestMembersThatSignAndOthersAreOneCluster(t *testing.T) {
 				h.setVersion(1)
 			}
 			if all = append(all, h.start()); i > 0 {
-				h.join(all[0]) // which cannot prove what it says of the others
+				h.join(all[0]) // n0 sends only unsigned reports about the others
 			}
 		}
 		await := func(what string, reached func(h *host) bool) {
@@ -266,13 +267,14 @@ func TestMembersThatSignAndOthersAreOneCluster(t *testing.T) {
 	})
 }
 
-// Threat C02: in a small cluster the member that lies is asked about every other one. It cannot answer for
-// one that is dead.
+// Threat C02: in a small cluster, every indirect probe goes through the liar. It must not be able to forge
+// acks for a dead member.
 func TestMemberCannotAckForADeadMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		all := c.startHosts(3)
 		honest, liar, dead := all[0], all[2], all[1]
-		// Its agent is one of ours, and says that the other is dead: that must not be heard.
+		// The liar runs real code, which correctly reports the dead member. Quarantine it, so that this
+		// report is ignored.
 		honest.node.members.QuarantineMember(honest.peer(liar), errors.New("a test"))
 		dead.crash()
 		for range 300 {
@@ -285,7 +287,7 @@ func TestMemberCannotAckForADeadMember(t *testing.T) {
 	})
 }
 
-// Two members that do not reach each other hear of each other by way of the others.
+// Two members that cannot reach each other stay alive through the other members.
 func TestMembersThatOthersReachAreAlive(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		all := c.startHosts(4)

@@ -12,11 +12,11 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A lie is something false that one member says to another, about a third one.
+// A lie sends a false report about a member from liar to another member.
 type lie func(liar, to, about *host, random *rand.Rand)
 
-// plausibleLies are lies that honest members could have told, or have heard from others: nobody is caught by one.
-// By the threats that they are.
+// plausibleLies are false reports that an honest member could also send or forward, so they cause no
+// quarantine. Each key starts with its threat.
 var plausibleLies = map[string]lie{
 	"C01 tags": func(liar, to, about *host, random *rand.Rand) {
 		liar.sendAsMemberlist(to, aliveMessage(liar.peer(about), randomIncarnation(random), "1"))
@@ -57,7 +57,7 @@ var plausibleLies = map[string]lie{
 	},
 }
 
-// detectableLies are lies that nobody honest tells.
+// detectableLies are messages that an honest member never sends.
 var detectableLies = map[string]lie{
 	"C01 record": func(liar, to, about *host, random *rand.Rand) {
 		said := liar.peer(about).Record
@@ -86,10 +86,10 @@ var detectableLies = map[string]lie{
 	},
 }
 
-// outsideAddress is an address where no member is.
+// outsideAddress is an address that belongs to no member.
 var outsideAddress = netip.MustParseAddr("198.51.100.77")
 
-// randomIncarnation is mostly one that a member may have.
+// randomIncarnation returns a plausible incarnation number in three of four calls, and otherwise a large one.
 func randomIncarnation(random *rand.Rand) uint32 {
 	if random.IntN(4) == 0 {
 		return random.Uint32N(1 << 30)
@@ -97,13 +97,14 @@ func randomIncarnation(random *rand.Rand) uint32 {
 	return random.Uint32N(12)
 }
 
-// indirectProbe is memberlist's packet by which a member has another one probe a third, and tell an address.
+// indirectProbe returns a memberlist message that asks a member to probe about, and to send the result to
+// source.
 func indirectProbe(sequence uint32, about, by string, source [16]byte) string {
 	return "\x01\x88\xa4Nack\xc3\xa4Node" + msgpackString(about) + "\xa4Port\xcd\x1f\x0a\xa5SeqNo" + msgpackUint(sequence) +
 		"\xaaSourceAddr\xb0" + string(source[:]) + "\xaaSourceNode" + msgpackString(by) + "\xaaSourcePort\xcd\x1f\x0a\xa6Target\xb0" + string(source[:])
 }
 
-// send has a member seal any payload for another.
+// send sends an arbitrary payload to another member in a valid encrypted packet.
 func (h *host) send(to *host, kind wire.PacketType, payload []byte) {
 	h.c.t.Helper()
 	if err := h.node.transport.Send(h.peer(to), kind, payload); err != nil {
@@ -111,18 +112,18 @@ func (h *host) send(to *host, kind wire.PacketType, payload []byte) {
 	}
 }
 
-// sendState has a member open a stream to another and exchange any state with it.
+// sendState opens a stream to another member, and sends arbitrary entries as memberlist's push/pull state.
 func (h *host) sendState(to *host, count uint32, entries string) {
 	conn, err := h.node.transport.DialAddressTimeout(memberlist.Address{Name: to.name}, time.Second)
 	if err != nil {
-		return // it has enough streams
+		return // the peer's stream limit is reached
 	}
 	defer conn.Close()
 	header := "\x06\x83\xa4Join\xc2\xa5Nodes" + string(binary.BigEndian.AppendUint16([]byte{0xcd}, uint16(count))) + "\xacUserStateLen\x00"
 	_, _ = conn.Write([]byte(header + entries))
 }
 
-// changes are what a host was told of members, but for who joined or is in quarantine.
+// changes returns the member events of a host, except member-join and member-quarantine.
 func (h *host) changes() (all []string) {
 	for _, e := range h.seen.memberEvents() {
 		if !strings.HasPrefix(e, "member-join ") && !strings.HasPrefix(e, "member-quarantine ") {

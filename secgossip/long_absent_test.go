@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A host was off for so long that all certificates it knows have expired. The others had theirs renewed, and
-// have forgotten the host.
+// A host was down for so long that all certificates in its roster have expired. The other host has renewed
+// its certificate and has forgotten the first host.
 func TestHostThatWasOffForLongFindsTheOthers(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
@@ -24,7 +24,7 @@ func TestHostThatWasOffForLongFindsTheOthers(t *testing.T) {
 			t.Fatalf("b sees %s, want a forgotten", got)
 		}
 		b.stop()
-		a.start() // in vain, and it must still know where b was at its next start
+		a.start() // b is down, and a must keep its address for the next run
 		time.Sleep(time.Minute)
 		a.stop()
 		b.start()

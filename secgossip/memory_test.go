@@ -18,7 +18,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// keepEpochsInMemory makes a host keep its epochs in memory from its next start on.
+// keepEpochsInMemory makes a host keep its epochs only in memory from its next start. It returns a log for
+// the host.
 func (h *host) keepEpochsInMemory() *logBuffer {
 	log := new(logBuffer)
 	h.settings = func(c *Config) {
@@ -30,7 +31,7 @@ func (h *host) keepEpochsInMemory() *logBuffer {
 	return log
 }
 
-// secretsOf are the epochs' secrets that hosts hold now.
+// secretsOf returns the secrets of the epochs that the hosts currently have.
 func secretsOf(t *testing.T, hosts ...*host) (all [][]byte) {
 	t.Helper()
 	for _, h := range hosts {
@@ -44,8 +45,8 @@ func secretsOf(t *testing.T, hosts ...*host) (all [][]byte) {
 	return all
 }
 
-// wantNoEpochOnDisk looks for secrets in every file of the host, as they are and as
-// the host itself can open them.
+// wantNoEpochOnDisk checks that no file of the host contains one of the secrets, either as it is or after
+// decryption.
 func (h *host) wantNoEpochOnDisk(secrets [][]byte) {
 	t := h.c.t
 	t.Helper()
@@ -75,7 +76,7 @@ func (h *host) wantNoEpochOnDisk(secrets [][]byte) {
 	}
 }
 
-// A cluster of one keeper on disk and two nodes that keep their epochs in memory.
+// startMixedStorage starts a keeper that saves its epochs, and two nodes that keep their epochs in memory.
 func (c *cluster) startMixedStorage() (a, b, d *host) {
 	c.t.Helper()
 	a, b, d = c.host("a"), c.host("b"), c.host("d")
@@ -88,7 +89,7 @@ func (c *cluster) startMixedStorage() (a, b, d *host) {
 	return a, b, d
 }
 
-// The epochs of its home are used at its first start, and leave the disk then.
+// At its first start, the node uses the epochs in its keyring file and removes them from the disk.
 func TestNodeInMemoryLeavesNoEpochOnDisk(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startMixedStorage()
@@ -114,17 +115,17 @@ func TestNodeInMemoryLeavesNoEpochOnDisk(t *testing.T) {
 	})
 }
 
-// It starts with nothing and is a member within five seconds, by itself.
+// The node starts without an epoch, and must rejoin by itself within five seconds.
 func TestNodeInMemoryFetchesItsEpochAtBoot(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startMixedStorage()
-		time.Sleep(time.Minute) // the records of the others are kept
+		time.Sleep(time.Minute) // until b has saved the records of the other nodes
 		b.crash()
 		c.rotate(a)
 		time.Sleep(time.Minute)
 		log := b.keepEpochsInMemory()
 		b.start()
-		// The fetch may already be done: that b started without an epoch, its log says.
+		// b may already have fetched the epoch, so check in the log that it started without one.
 		if log.count("no gossip key yet: waiting for a member") != 1 {
 			t.Fatalf("b did not say that it waits, once:\n%s", log.out.String())
 		}
@@ -139,8 +140,8 @@ func TestNodeInMemoryFetchesItsEpochAtBoot(t *testing.T) {
 	})
 }
 
-// The whole cluster was off. Those in memory have no epoch; they wait, find each other
-// and send no datagram. When the keeper is back, it has what all need.
+// The whole cluster was down. The nodes without saved epochs find each other by stream, and send no datagram.
+// The keeper supplies the epoch when it returns.
 func TestClusterInMemoryComesBackWithItsKeeper(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -182,7 +183,7 @@ func TestClusterInMemoryComesBackWithItsKeeper(t *testing.T) {
 	})
 }
 
-// Without the setting the epochs are written again, at the next change.
+// After the memory-only setting is removed, the next change writes the epochs to disk again.
 func TestEpochsAreSavedAgainWithoutMemoryOnly(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startMixedStorage()
@@ -194,15 +195,14 @@ func TestEpochsAreSavedAgainWithoutMemoryOnly(t *testing.T) {
 		for _, h := range []*host{a, b, d} {
 			h.crash()
 		}
-		b.start() // nobody is there to fetch it from
+		b.start() // no member is running that could supply the epoch
 		if got := b.epochs(); got != "2*" {
 			t.Errorf("b starts with %q, want %q from its disk", got, "2*")
 		}
 	})
 }
 
-// A keeper that has lost its epochs makes no new first one beside that of the cluster:
-// it meets a member first.
+// A keeper that has lost its epochs must not create a second first epoch. It waits for a member instead.
 func TestKeeperWithoutAnEpochBeginsNone(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {

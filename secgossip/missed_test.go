@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// missedProblems are the problems of a host that are about events which it missed.
+// missedProblems returns the host's own problems that concern missed events.
 func (h *host) missedProblems() string {
 	var all []string
 	for _, p := range h.node.ListProblems() {
@@ -25,7 +25,8 @@ func (h *host) missedProblems() string {
 	return strings.Join(all, "\n")
 }
 
-// wantMissed checks the beginning of what a host says that it missed; nothing if it is "".
+// wantMissed checks that the host's report of missed events starts with want. If want is "", there must be no
+// report.
 func (h *host) wantMissed(when, want string) {
 	h.c.t.Helper()
 	if got := h.missedProblems(); !strings.HasPrefix(got, want) || want == "" && got != "" {
@@ -33,7 +34,7 @@ func (h *host) wantMissed(when, want string) {
 	}
 }
 
-// fireFor fires an event that lives for so long.
+// fireFor fires an event with the given lifetime.
 func (c *client) fireFor(at *host, name string, life time.Duration, nodes ...string) {
 	c.c.t.Helper()
 	raw, _ := c.signEvent(name, func(r *rpcauth.EventRequest) { r.Nodes, r.Life = nodes, life })
@@ -50,14 +51,14 @@ func (c *cluster) fireAroundAbsence(a, b *host, during int, leave, rejoin func()
 	want = client.fireTicks(a, want, during, 10*time.Millisecond)
 	c.settle()
 	rejoin()
-	want = client.fireTicks(a, want, 20, 10*time.Millisecond) // they come while the others are brought
+	want = client.fireTicks(a, want, 20, 10*time.Millisecond) // these arrive while repair is still running
 	time.Sleep(10 * time.Second)
 	if got := b.seen.names(); !slices.Equal(got, want) {
 		c.t.Errorf("%s got %d events %q, want %d in order", b.name, len(got), got, len(want))
 	}
 }
 
-// Members have a part of what is valid in memory, and the rest on their disks.
+// Members cache only some unexpired events in memory, and must send the rest from their logs.
 func TestAbsentNodeGetsMoreEventsThanMembersHoldInMemory(t *testing.T) {
 	for _, restarted := range []bool{true, false} {
 		inBubble(t, func(t *testing.T, c *cluster) {
@@ -94,7 +95,7 @@ func TestNodeReportsEventsThatExpiredWhileItWasAway(t *testing.T) {
 			switch away {
 			case "stopped":
 				b.stop()
-			case "killed": // a few seconds after its first start
+			case "killed": // only seconds after its first start
 				b.crash()
 			default:
 				c.net.Partition([]netip.Addr{b.addr.Addr()})
@@ -132,7 +133,7 @@ func TestNodeReportsEventsThatExpiredWhileItWasAway(t *testing.T) {
 	}
 }
 
-// What happened before a node was there was not for it, and what nothing on a host is for is not missed.
+// Events from before a node's first start, and events for which it has no handler, do not count as missed.
 func TestNewcomerAndNodeWithoutAHandlerMissNothing(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
@@ -157,7 +158,8 @@ func TestNewcomerAndNodeWithoutAHandlerMissNothing(t *testing.T) {
 	})
 }
 
-// Nobody keeps expired events for ever. The sequences of their origin say how many there were.
+// If no member stores the expired events any more, the gap in the sequence numbers still shows how many were
+// missed.
 func TestEventsThatNoMemberKeepsAreCounted(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -171,7 +173,7 @@ func TestEventsThatNoMemberKeepsAreCounted(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		for _, h := range []*host{a, d} {
 			for _, path := range must(filepath.Glob(filepath.Join(h.state, events.LogFiles)))(t) {
-				if err := os.Truncate(path, 40); err != nil { // its head
+				if err := os.Truncate(path, 40); err != nil { // keep only the file header
 					t.Fatal(err)
 				}
 			}
@@ -185,7 +187,8 @@ func TestEventsThatNoMemberKeepsAreCounted(t *testing.T) {
 	})
 }
 
-// Members of before send nothing from their disks. A node is in order with them as it was.
+// Older members do not send events from their logs. Repair from their memory must still deliver events in
+// order.
 func TestAbsentNodeGetsEventsInOrderFromOlderMembers(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
@@ -199,7 +202,7 @@ func TestAbsentNodeGetsEventsInOrderFromOlderMembers(t *testing.T) {
 	})
 }
 
-// A member without a folder for its state has events in memory alone, and brings these.
+// A member without a state folder sends the events that it has in memory.
 func TestAbsentNodeGetsEventsFromMembersWithoutADisk(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
@@ -218,7 +221,8 @@ func TestAbsentNodeGetsEventsFromMembersWithoutADisk(t *testing.T) {
 	})
 }
 
-// Events are counted, not signatures: those that never came, and those that handlers had not begun with.
+// Each event of a bundle counts as missed. That applies to bundles that never arrived, and to bundles that no
+// handler has started.
 func TestMissedEventsUnderOneSignatureAreCountedEach(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
@@ -245,8 +249,8 @@ func TestMissedEventsUnderOneSignatureAreCountedEach(t *testing.T) {
 	})
 }
 
-// After a crash a node asks again for events that it had heard of and that were not on its disk. Here few payloads fit,
-// and the next one waits until the first is a minute old.
+// After a crash, a node requests the events again that it had received but not saved. Here only one payload
+// fits, so each payload waits until the previous one is a minute old.
 func TestEventsThatWaitForRoomSurviveACrash(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
@@ -263,7 +267,7 @@ func TestEventsThatWaitForRoomSurviveACrash(t *testing.T) {
 			}
 			want = append(want, "large:"+string(payload))
 		}
-		time.Sleep(30 * time.Second) // in which the node notes which events it had
+		time.Sleep(30 * time.Second) // until the node has saved its summary
 		b.crash()
 		b.start()
 		time.Sleep(2 * events.PayloadAge)

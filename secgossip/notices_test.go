@@ -75,8 +75,8 @@ type blockedObserver struct {
 
 func (o blockedObserver) UserEvent(Event) { <-o.release }
 
-// A client asks what handlers have done for an event that still waits for the observer. The answer must not be "no handler",
-// so the agent must know the event.
+// A client asks for the handler results of an event that still waits for the observer. The answer must not be
+// "no handler", so the agent must know the event.
 func TestAcceptedEventIsReportedBeforeTheObserverIsReady(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, release := c.host("a"), make(chan struct{})

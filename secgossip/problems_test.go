@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// problemTexts is what a host lists as problems.
+// problemTexts returns the problems that a host lists.
 func (h *host) problemTexts() (texts []string) {
 	for _, p := range h.node.ListProblems() {
 		texts = append(texts, p.String())
@@ -15,7 +15,7 @@ func (h *host) problemTexts() (texts []string) {
 	return texts
 }
 
-// awaitProblems waits until a host lists these problems and no other.
+// awaitProblems waits until a host lists exactly these problems.
 func (h *host) awaitProblems(when string, limit time.Duration, want ...string) {
 	h.c.t.Helper()
 	for begin := time.Now(); !slices.Equal(h.problemTexts(), want); time.Sleep(time.Second) {
@@ -25,7 +25,7 @@ func (h *host) awaitProblems(when string, limit time.Duration, want ...string) {
 	}
 }
 
-// An operator who looks at one host sees what is wrong on each of them, until it is mended.
+// Each host lists the problems of all hosts, until they are fixed.
 func TestEveryHostListsTheProblemsOfAll(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
@@ -33,7 +33,7 @@ func TestEveryHostListsTheProblemsOfAll(t *testing.T) {
 		b.settings = func(config *Config) {
 			config.Problems = func() []Problem { return found }
 		}
-		d.setVersion(7) // it neither reports nor passes on
+		d.setVersion(7) // too old to report or forward problems
 		a.start()
 		b.start().join(a)
 		d.start().join(a)

@@ -60,7 +60,7 @@ func TestDefaultProfileFollowsTheAdvertisedAddresses(t *testing.T) {
 	}
 }
 
-// The table in docs/configuration.md says what is in force.
+// The table in docs/configuration.md must match the real timings.
 func TestDocumentHasTheValuesOfTheProfiles(t *testing.T) {
 	text, err := os.ReadFile("../docs/configuration.md")
 	if err != nil {

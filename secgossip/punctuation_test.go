@@ -8,7 +8,8 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// A member of an older version refuses such a name, and every event of a client that has a grant for it.
+// An older member rejects names with ':' or '@', and every event of a client that has a grant with such a
+// name.
 func TestNamesWithPunctuationWaitForTheLastMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")

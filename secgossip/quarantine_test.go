@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// sendRawGossip has a member seal any memberlist packet for another.
+// sendRawGossip sends an arbitrary memberlist packet to another member, without evidence.
 func (h *host) sendRawGossip(to *host, packet string) {
 	h.c.t.Helper()
 	peer := h.node.roster.Get(pki.Name(to.name))
@@ -21,24 +21,24 @@ func (h *host) sendRawGossip(to *host, packet string) {
 	}
 }
 
-// aliveMessage is memberlist's packet that says that a node is alive as of an incarnation, with a tag x.
+// aliveMessage returns a memberlist alive message for a node whose tag "x" has the given one-byte value.
 func aliveMessage(p *guard.Peer, incarnation uint32, x string) string {
 	return aliveMessageWithMeta(p, incarnation, "\xa5\xa1\x61x\x61"+x)
 }
 
-// aliveMessageWithMeta is the same with any tags, as memberlist writes them.
+// aliveMessageWithMeta returns a memberlist alive message with already encoded tags.
 func aliveMessageWithMeta(p *guard.Peer, incarnation uint32, tags string) string {
 	addr := p.VirtualAddr.Addr().As16()
 	return "\x04\x86\xa4Addr\xb0" + string(addr[:]) + "\xabIncarnation" + msgpackUint(incarnation) +
 		"\xa4Meta" + tags + "\xa4Node" + msgpackString(string(p.Name)) + "\xa4Port\xcd\x1f\x0a\xa3Vsn\xa6\x01\x05\x02\x01\x01\x01"
 }
 
-// Threat C20: who is caught is told of once, stays a member, and is not believed
-// about others any more where it was caught.
+// Threat C20: a member that sends invalid data is reported once and stays a member. The node that caught it
+// ignores its reports about other members.
 func TestReportsOfAQuarantinedMemberAreIgnored(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, other, d := c.host("a"), c.host("b"), c.host("d")
-		other.setVersion(1) // does not sign its tags
+		other.setVersion(1) // too old to sign its tags
 		_, log := a.skewClock()
 		a.start()
 		other.start().join(a)
@@ -60,7 +60,7 @@ func TestReportsOfAQuarantinedMemberAreIgnored(t *testing.T) {
 			t.Fatal("what d says of b is not heard to begin with")
 		}
 		for range 3 {
-			d.sendRawGossip(a, "\x02\x01") // an answer that is no map
+			d.sendRawGossip(a, "\x02\x01") // a malformed ack
 		}
 		d.sendRawGossip(a, aliveMessage(b, 60, "2"))
 		c.settle()
@@ -87,7 +87,7 @@ func TestReportsOfAQuarantinedMemberAreIgnored(t *testing.T) {
 	})
 }
 
-// A member that was put out, and is issued anew, is another.
+// The quarantine does not apply to a new identity of an evicted member.
 func TestNewIdentityIsNotInQuarantine(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()

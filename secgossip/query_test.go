@@ -19,7 +19,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// signQuery signs a query that is to be handed to a host.
+// signQuery signs a query whose origin is the given host.
 func (c *client) signQuery(at *host, name string, change func(*rpcauth.QueryRequest)) []byte {
 	c.c.t.Helper()
 	req := rpcauth.QueryRequest{
@@ -35,7 +35,7 @@ func (c *client) signQuery(at *host, name string, change func(*rpcauth.QueryRequ
 	return raw
 }
 
-// outcome is what became of a query, in words that can be compared.
+// outcome holds the sorted results of a query.
 type outcome struct {
 	acks, answers, nothing, missing []string
 	took                            time.Duration
@@ -45,7 +45,7 @@ func (o outcome) String() string {
 	return fmt.Sprintf("acks %v, answers %v, nothing %v, missing %v", o.acks, o.answers, o.nothing, o.missing)
 }
 
-// ask asks a query at a host and waits for its end.
+// ask submits a query at a host and waits until it ends.
 func (c *client) ask(at *host, name string, change func(*rpcauth.QueryRequest)) outcome {
 	c.c.t.Helper()
 	begin := time.Now()
@@ -77,7 +77,7 @@ func collect(asked *Asked, begin time.Time) outcome {
 	}
 }
 
-// Nobody who joins later can use it.
+// A member that joins later would only reject the expired query.
 func TestExpiredQueryIsNotSentToLaterMembers(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
@@ -97,7 +97,7 @@ func TestExpiredQueryIsNotSentToLaterMembers(t *testing.T) {
 	})
 }
 
-// answerQueries makes hosts answer every query by what f returns; "" is no answer.
+// answerQueries makes the hosts answer every query with the result of f. For "", they call NoAnswer.
 func answerQueries(f func(h *host, q Query) string, hosts ...*host) {
 	for _, h := range hosts {
 		h.seen.answer = func(q Query) {
@@ -110,7 +110,7 @@ func answerQueries(f func(h *host, q Query) string, hosts ...*host) {
 	}
 }
 
-// spreadQuery has a member send anything to the others as a query that it passes on.
+// spreadQuery sends arbitrary bytes to all members as a gossiped query.
 func (h *host) spreadQuery(raw []byte) {
 	h.c.t.Helper()
 	payload := must(wire.BatchQueries.Append(nil, [][]byte{raw}))(h.c.t)
@@ -133,7 +133,7 @@ func TestEveryNodeAnswersAQuery(t *testing.T) {
 		if want := "acks [a b d], answers [a:a says load 1m b:b says load 1m d:d says load 1m], nothing [], missing []"; got.String() != want {
 			t.Errorf("got  %v\nwant %s", got, want)
 		}
-		// Serf waits for the whole timeout.
+		// Unlike in Serf, a query ends as soon as all nodes have answered.
 		if got.took >= b.node.QueryTimeout() {
 			t.Errorf("it took %v although all had answered", got.took)
 		}
@@ -197,7 +197,7 @@ func TestQueryIsDeliveredOnlyWhereItsFiltersMatch(t *testing.T) {
 	})
 }
 
-// A node that is not alive has no time to answer; who named it learns that.
+// The query does not wait for a named node that is not alive, but reports it as missing.
 func TestANodeThatWasNamedAndIsNotAliveIsMissing(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -227,7 +227,7 @@ func TestASilentNodeIsNamedAtTheDeadline(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		answerQueries(answerWithName, a, b)
-		d.crash() // nobody knows yet
+		d.crash() // the failure is not detected yet
 		got := c.client("memo", "query:*").ask(a, "load", nil)
 		if want := "acks [a b], answers [a:a says load  b:b says load ], nothing [], missing [d]"; got.String() != want {
 			t.Errorf("got  %v\nwant %s", got, want)
@@ -251,7 +251,7 @@ func TestReachabilityNeedsNothingButAcks(t *testing.T) {
 	})
 }
 
-// The timeout is Serf's: 200 ms by 16 by the digits of the size.
+// As in Serf, the timeout is 16 gossip intervals of 200 ms times the number of digits of the cluster size.
 func TestDefaultQueryTimeoutMatchesSerf(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
@@ -313,7 +313,7 @@ func TestAReplyAfterTheDeadlineIsCountedAsLate(t *testing.T) {
 			time.AfterFunc(time.Until(q.Deadline)-10*time.Millisecond, func() { d.node.Answer(q.ID, []byte("late")) })
 		}
 		got := c.client("memo", "query:*").ask(a, "load", nil)
-		if len(got.answers) != 2 || len(got.missing) != 0 { // its ack was in time
+		if len(got.answers) != 2 || len(got.missing) != 0 { // the ack of d arrived in time
 			t.Errorf("got %v", got)
 		}
 		c.settle()
@@ -323,8 +323,7 @@ func TestAReplyAfterTheDeadlineIsCountedAsLate(t *testing.T) {
 	})
 }
 
-// Threat K03, C04: a member that was broken into puts queries into gossip itself. No
-// other node runs anything for them.
+// Threat K03, C04: a compromised member injects invalid queries into gossip. No other node may deliver them.
 func TestMemberCannotMakeOthersAnswer(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -376,8 +375,8 @@ func foreignQuery(c *cluster) []byte {
 	return raw
 }
 
-// Threat C05: an insider sends a genuine query again and again: at once, after its
-// deadline, and after the receiver was restarted.
+// Threat C05: a member replays a genuine query at once, after its deadline, and after a restart of the
+// receiver.
 func TestGenuineQueryIsAnsweredOnceForEver(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
@@ -390,7 +389,7 @@ func TestGenuineQueryIsAnsweredOnceForEver(t *testing.T) {
 		}
 		again()
 		again()
-		time.Sleep(10 * time.Second) // its deadline is over, and the query is good yet for clocks that are behind
+		time.Sleep(10 * time.Second) // past the deadline, but still valid within the clock tolerance
 		again()
 		b.crash()
 		b.start().join(a)
@@ -404,7 +403,7 @@ func TestGenuineQueryIsAnsweredOnceForEver(t *testing.T) {
 	})
 }
 
-// Threat C05: a member withholds a query until its time is over.
+// Threat C05: a member withholds a query until it has expired.
 func TestWithheldQueryIsRejectedAfterItExpires(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -422,8 +421,8 @@ func TestWithheldQueryIsRejectedAfterItExpires(t *testing.T) {
 	})
 }
 
-// Threat K03: a member that was broken into cannot say what another says, not by
-// packet, by relay or by stream, and cannot reply to what nobody asked of it.
+// Threat K03: a compromised member cannot forge the reply of another node, by packet or by stream. It also
+// cannot reply to a query that is not addressed to it.
 func TestNobodyCanReplyForAnother(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -490,7 +489,7 @@ func TestAskRefusesAWrongClientOrOrigin(t *testing.T) {
 	})
 }
 
-// The packet that says that a handler of b runs is lost, and comes again after the answer of b. The query must still wait for d.
+// The "running" reply of b is lost, and is resent after the answer of b. The query must still wait for d.
 func TestLateReasonOfAHostDoesNotEndAQuery(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// firewalledNetwork is a host's network where a firewall swallows what is dialled at one address.
+// firewalledNetwork is a network on which connections to one address time out while closed is true.
 type firewalledNetwork struct {
 	Network
 	to     netip.AddrPort
@@ -24,8 +24,8 @@ func (w firewalledNetwork) Dial(ctx context.Context, addr netip.AddrPort) (net.C
 	return w.Network.Dial(ctx, addr)
 }
 
-// The port of a host is closed for TCP, UDP or both. It is a member by what it opens
-// itself, and every host says so, until the port is open.
+// A host's port is closed for TCP, UDP or both. The host stays a member through its outgoing connections.
+// Every host reports the problem until the port is open.
 func TestClosedPortIsReported(t *testing.T) {
 	long(t)
 	const tcp, udp = "no member can open a TCP connection to this host at 203.0.113.3:7946", "no UDP packet of the other members reaches this host at 203.0.113.3:7946"
@@ -47,7 +47,8 @@ func TestClosedPortIsReported(t *testing.T) {
 			time.Sleep(time.Minute)
 			for h, where := range map[*host]string{a: "d: ", b: "d: ", d: ""} {
 				got := h.node.Info()["problems"]
-				// With both closed, a stream is asked for only while packets do not go by one that d has opened.
+				// If both are closed, members may never dial d, because they use the connection that d has
+				// opened.
 				isUnsure := test.tcp && test.udp
 				if hasKey(got, where+udp) != test.udp || hasKey(got, where+tcp) != test.tcp && !isUnsure || !isUnsure && len(got) != 1 {
 					t.Errorf("closed for TCP %t, UDP %t: %s says %q", test.tcp, test.udp, h.name, got)
@@ -66,12 +67,12 @@ func TestClosedPortIsReported(t *testing.T) {
 	}
 }
 
-// Nothing gets to hosts that are down, and no firewall is to blame for that.
+// A host that is down is unreachable too, but that must not be reported as a firewall problem.
 func TestCrashedHostIsNotReportedAsAClosedPort(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
 		for _, h := range []*host{a, b} {
-			h.settings = func(config *Config) { config.Profile = ProfileInternet } // whoever is down fails late
+			h.settings = func(config *Config) { config.Profile = ProfileInternet } // slow failure detection
 		}
 		a.start()
 		b.start().join(a)

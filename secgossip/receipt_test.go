@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// follow follows an event for so long at most.
+// follow calls Node.Follow with a timeout, and returns the targets and the sorted results.
 func (c *client) follow(at *host, raw []byte, limit time.Duration) (targets, confirmed, missing []string, err error) {
 	ctx, cancel := context.WithTimeout(c.c.t.Context(), limit)
 	defer cancel()
@@ -62,7 +62,7 @@ func TestFollowReportsTheNodesThatHaveAnEvent(t *testing.T) {
 				}
 			}
 		}
-		// Any node can be asked.
+		// Follow also works at a node other than the origin.
 		raw := client.sign("deploy", "v3")
 		if _, err := a.node.Fire(raw, client.public()); err != nil {
 			t.Fatal(err)
@@ -73,7 +73,7 @@ func TestFollowReportsTheNodesThatHaveAnEvent(t *testing.T) {
 	})
 }
 
-// Who has not got an event, or lacks its payload, does not say that it has it.
+// A node sends no receipt until it has both the event and its payload.
 func TestNodeWithoutThePayloadSendsNoReceipt(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, _, _ := c.startThree()
@@ -94,7 +94,7 @@ func TestNodeWithoutThePayloadSendsNoReceipt(t *testing.T) {
 	})
 }
 
-// Threat C21: a member says that others have an event, and floods whoever waits for them.
+// Threat C21: a member floods the origin with receipts, which must not count for other members.
 func TestMemberCannotSendAReceiptForAnother(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -116,7 +116,7 @@ func TestMemberCannotSendAReceiptForAnother(t *testing.T) {
 				}
 			}
 		}()
-		targets, confirmed, missing, err := client.follow(a, raw, 2*time.Second) // b is not yet seen to have failed
+		targets, confirmed, missing, err := client.follow(a, raw, 2*time.Second) // the failure of b is not detected yet
 		close(stop)
 		if err != nil || strings.Join(targets, " ") != "a b d" || strings.Join(confirmed, " ") != "a d" || strings.Join(missing, " ") != "b" {
 			t.Errorf("%q of %q have it, missing %q, %v; want b alone to be missing", confirmed, targets, missing, err)
@@ -124,7 +124,7 @@ func TestMemberCannotSendAReceiptForAnother(t *testing.T) {
 	})
 }
 
-// Threat C10: receipts cost a node little, whoever asks for them.
+// Threat C10: a flood of receipt requests causes only a limited number of answers.
 func TestReceiptsHaveBounds(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
@@ -138,7 +138,7 @@ func TestReceiptsHaveBounds(t *testing.T) {
 		sent := b.node.transport.Counters()["packets_sent"]
 		for i := range 4 * events.MaxReceipts {
 			if i%32 == 0 {
-				time.Sleep(time.Millisecond) // a socket's queue is bounded
+				time.Sleep(time.Millisecond) // do not overflow the socket's queue
 			}
 			_ = a.node.transport.Send(a.node.roster.Get("b"), wire.PacketReceiptRequest, wire.Receipt{Event: event.Key()}.Append(nil))
 		}
@@ -153,7 +153,7 @@ func TestReceiptsHaveBounds(t *testing.T) {
 	})
 }
 
-// A host was killed a moment before a deploy. Nobody waits for it once it has failed.
+// A host was killed just before the event. Follow must stop waiting for it when its failure is detected.
 func TestFollowingEndsWhenTheOthersHaveFailed(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
@@ -174,7 +174,7 @@ func TestFollowingEndsWhenTheOthersHaveFailed(t *testing.T) {
 	})
 }
 
-// Whoever has not got an event when it expires does not get it any more.
+// No node accepts an expired event, so Follow need not wait longer.
 func TestFollowingEndsWhenTheEventExpires(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
@@ -185,7 +185,7 @@ func TestFollowingEndsWhenTheEventExpires(t *testing.T) {
 			t.Fatal(err)
 		}
 		begun := time.Now()
-		_, confirmed, missing, err := client.follow(a, raw, time.Hour) // b is not yet seen to have failed
+		_, confirmed, missing, err := client.follow(a, raw, time.Hour) // the failure of b is not detected yet
 		if err != nil || strings.Join(confirmed, " ") != "a d" || strings.Join(missing, " ") != "b" {
 			t.Errorf("%q have it, missing %q, %v; want b alone to be missing", confirmed, missing, err)
 		}

@@ -64,7 +64,7 @@ func TestEvictionsOfHonestKeepersOutlastTheList(t *testing.T) {
 			t.Errorf("got the bans %+v, want that of y", plan.Bans)
 		}
 		guest := c.host("guest")
-		c.issuedBy(s.issuers["b"], guest) // with the mark
+		c.issuedBy(s.issuers["b"], guest) // carries the trust list mark
 		for _, h := range []*host{s.b, s.y, guest.start()} {
 			h.wantRefused("after the list", s.a, s.x)
 		}
@@ -127,7 +127,7 @@ func TestTheftThatDoesNotFitTheRecordsIsRefused(t *testing.T) {
 	})
 }
 
-// Agents store no address of an evicted member with the other members.
+// The state file of the roster does not store the addresses of evicted members.
 func TestHostsThatRestartWhileEvictedMeetAgain(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.steal()
@@ -203,7 +203,7 @@ func TestKeeperFetchesTheListOfAClient(t *testing.T) {
 			t.Fatal(err)
 		}
 		list, _, err := known.SignRecovery(c.root, plan, "", time.Now())
-		must(s.x.node.config.Trust.AddTrustList(must(list, err)(t)))(t) // x calls no member
+		must(s.x.node.config.Trust.AddTrustList(must(list, err)(t)))(t) // adds the list without sending it to members
 		token := must(rpcauth.InspectToken(c.client("bob", "admin").token))(t)
 		if err := s.a.node.AwaitTrustList(t.Context(), token); err != nil || !s.a.node.config.Trust.HoldsTrustList(list) {
 			t.Errorf("got %v, want that a has fetched the list", err)

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// leaveToReturn ends the node as a restart of its service does.
+// leaveToReturn stops the node as a service restart does.
 func (h *host) leaveToReturn() {
 	h.c.t.Helper()
 	if err := h.node.LeaveToReturn(); err != nil {
@@ -21,7 +21,7 @@ func TestRestartedNodeFindsTheClusterThoughTheFirstHostIsDown(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		log := new(logBuffer)
 		c.logger = slog.New(slog.NewTextHandler(log, nil))
-		a, b, d := c.startThree() // b and d know a from their settings, and each other from a
+		a, b, d := c.startThree() // b and d joined a, and learned of each other from a
 		a.crash()
 		time.Sleep(time.Minute)
 		b.leaveToReturn()
@@ -40,8 +40,8 @@ func TestRestartedNodeFindsTheClusterThoughTheFirstHostIsDown(t *testing.T) {
 	})
 }
 
-// All hosts are shut down one after another, so that the last one has all others on
-// record as left. It gets another address, and is back before them.
+// All hosts shut down in turn, so the last host has recorded all others as left. It gets a new address and
+// starts first.
 func TestClusterThatWasShutDownFindsItselfAgain(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -58,7 +58,7 @@ func TestClusterThatWasShutDownFindsItselfAgain(t *testing.T) {
 	})
 }
 
-// The network between two sites comes up after their hosts.
+// The link between two sites comes up after their hosts have started.
 func TestSitesThatWereShutDownFindEachOther(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -84,8 +84,8 @@ func TestSitesThatWereShutDownFindEachOther(t *testing.T) {
 	})
 }
 
-// After a power cut each host gets the address that another one had, as from a DHCP
-// server that has lost its leases.
+// After a power cut, each host gets the previous address of another host, as from a DHCP server that has lost
+// its leases.
 func TestNodesThatSwappedAddressesFindEachOther(t *testing.T) {
 	long(t)
 	for count := 2; count <= 4; count++ {
@@ -112,8 +112,7 @@ func TestNodesThatSwappedAddressesFindEachOther(t *testing.T) {
 	}
 }
 
-// Another member is found at the address of one that is gone, though both that are left
-// have moved.
+// Both remaining members have moved. One has the old address of a dead member, where the other must find it.
 func TestMemberIsFoundAtTheAddressOfAnother(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -131,8 +130,7 @@ func TestMemberIsFoundAtTheAddressOfAnother(t *testing.T) {
 	})
 }
 
-// A member that left for good is not looked for, and at its own next start it looks for
-// nobody.
+// Members do not contact a node that left for good, and that node contacts no member at its next start.
 func TestNobodyWaitsForAMemberThatLeftForGood(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {

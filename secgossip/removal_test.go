@@ -14,12 +14,12 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// receiveRemovals takes in a packet of removals from b.
+// receiveRemovals simulates a packet of removals from b.
 func (h *host) receiveRemovals(removals [][]byte) {
 	h.node.members.ReceiveRemovals(&guard.Peer{Name: "b"}, wire.PacketRemovals, removals)
 }
 
-// removal signs that a host is gone, by what another holds of it.
+// removal signs a removal of the named node, for the record that host by has of it.
 func (c *client) removal(by *host, name string, prune bool) []byte {
 	c.c.t.Helper()
 	for _, m := range by.node.Members() {
@@ -33,7 +33,7 @@ func (c *client) removal(by *host, name string, prune bool) []byte {
 	return nil
 }
 
-// startWithFailedHost starts three hosts, of which d then fails.
+// startWithFailedHost starts three hosts and lets d fail. It also returns a client that may remove members.
 func (c *cluster) startWithFailedHost() (a, b, d *host, operator *client) {
 	a, b, d = c.startThree()
 	d.crash()
@@ -69,7 +69,7 @@ func TestPrunedMemberIsForgottenEverywhereAndComesBack(t *testing.T) {
 		if status, err := b.node.ForceLeave(operator.removal(b, "d", true), operator.public()); status != "" || err != nil {
 			t.Fatalf("got %q, %v", status, err)
 		}
-		time.Sleep(5 * time.Minute) // syncs of those who have forgotten and who have not
+		time.Sleep(5 * time.Minute) // later syncs must not restore the record
 		for _, h := range []*host{a, b} {
 			if got, want := h.statuses(), "a alive, b alive"; got != want {
 				t.Errorf("%s sees %q, want %q", h.name, got, want)
@@ -86,7 +86,7 @@ func TestPrunedMemberIsForgottenEverywhereAndComesBack(t *testing.T) {
 	})
 }
 
-// Threat C19: a removal is said again when its node is back, or where it never went away.
+// Threat C19: a removal is replayed after its node has rejoined and failed again.
 func TestRemovalDoesNotApplyToALaterRun(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d, operator := c.startWithFailedHost()
@@ -125,7 +125,7 @@ func TestLiveMemberRefutesItsRemoval(t *testing.T) {
 			t.Error("d signed no newer record")
 		}
 		time.Sleep(time.Minute)
-		d.crash() // now it is gone, and still not removed
+		d.crash() // the refuted removal must not apply to this failure
 		time.Sleep(30 * time.Second)
 		for _, h := range []*host{a, b} {
 			if got, want := h.statuses(), "a alive, b alive, d failed"; got != want {
@@ -184,7 +184,7 @@ func TestMembersThatAreGoneAreForgottenInTime(t *testing.T) {
 		}
 		c.settle()
 		b.stop()
-		time.Sleep(5 * time.Second) // d has on disk that b is gone
+		time.Sleep(5 * time.Second) // until d has saved that b is gone
 		d.crash()
 		for _, step := range []struct {
 			after time.Duration
@@ -203,11 +203,11 @@ func TestMembersThatAreGoneAreForgottenInTime(t *testing.T) {
 	})
 }
 
-// Two sides are cut off from each other until each has forgotten the other. The first
-// stream between them makes them one cluster again.
+// A partition lasts until each side has forgotten the other. The first stream between the sides must merge
+// the cluster again.
 func TestSidesThatForgotEachOtherMeetAgain(t *testing.T) {
 	long(t)
-	for _, cut := range []int{1, 2} { // hosts on the smaller side
+	for _, cut := range []int{1, 2} { // number of hosts on the smaller side
 		inBubble(t, func(t *testing.T, c *cluster) {
 			var all []*host
 			var addrs []netip.Addr
@@ -235,7 +235,8 @@ func TestSidesThatForgotEachOtherMeetAgain(t *testing.T) {
 	}
 }
 
-// Threat C03: with a sequence that none is above, a node would never be heard again.
+// Threat C03: members must reject a record with a huge sequence number, because its node could never
+// supersede it.
 func TestSequenceFarAheadSilencesNobody(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()

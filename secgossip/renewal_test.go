@@ -17,7 +17,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// lease has the certificate of a host renewed, as an agent does.
+// lease renews the certificate of a host, as an agent does.
 type lease struct {
 	renewal.Renewer
 	h           *host
@@ -29,7 +29,8 @@ type lease struct {
 	running sync.WaitGroup
 }
 
-// lease issues a host a certificate with that life. by signs the next ones, at the keeper.
+// lease issues a certificate with the given lifetime to a host. If the host is a keeper, it signs renewals
+// with by.
 func (c *cluster) lease(h *host, life time.Duration, by *issuer.Issuer) *lease {
 	c.t.Helper()
 	l := &lease{h: h}
@@ -42,7 +43,7 @@ func (c *cluster) lease(h *host, life time.Duration, by *issuer.Issuer) *lease {
 	h.identity.Certificate = func() (*tls.Certificate, error) { return l.certificate.Load(), nil }
 	h.settings = func(config *Config) {
 		config.Identity.Credential = *l.credential.Load()
-		config.Profile, config.StateDir = ProfileInternet, "" // hours of virtual time: what costs least
+		config.Profile, config.StateDir = ProfileInternet, "" // the cheapest settings for hours of virtual time
 		if former.HasRole(pki.RoleKeeper) {
 			config.Renew = func(request []byte) ([]byte, error) {
 				answer, err := by.Renew(request)
@@ -82,7 +83,7 @@ func (l *lease) use(_ context.Context, certificate, credential []byte) error {
 	return l.h.node.Renew(credential)
 }
 
-// start starts the host, and the renewals beside it.
+// start starts the host and its renewal loop.
 func (l *lease) start() *host {
 	l.h.start()
 	l.Ask, l.Trust = l.h.node.AskKeeper, l.h.node.config.Trust
@@ -97,9 +98,8 @@ func (l *lease) end() {
 	l.running.Wait()
 }
 
-// Five hosts have certificates of five minutes, for three quarters of an hour, while events are fired.
-// One is away for three of these lives. Nobody does anything about it, nobody takes another for
-// failed, and no event is lost.
+// Five hosts run for 45 minutes with five-minute certificates, while events are fired. One host is down for
+// three certificate lifetimes. Renewal must need no operator, cause no false failure and lose no event.
 func TestHostsOutliveTheirCertificates(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -121,7 +121,7 @@ func TestHostsOutliveTheirCertificates(t *testing.T) {
 		away.h.crash()
 		fired = alice.fireTicks(a.h, fired, 50, 20*time.Second)
 
-		// It asks a host that is no keeper.
+		// The expired host asks a member that is not a keeper.
 		config := away.h.config()
 		away.Ask = func(ctx context.Context, request []byte) ([]byte, error) {
 			return AskToReturn(ctx, config, []string{b.h.addr.String()}, request)

@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// cutDatagrams lets nothing to and from a host but streams.
+// cutDatagrams blocks UDP to and from a host.
 func (c *cluster) cutDatagrams(of *host) {
 	for _, other := range c.hosts {
 		c.net.BlockUDP(of.addr.Addr(), other.addr.Addr())
@@ -28,14 +28,14 @@ func TestJoinDeliversMissedEventsWithoutUDP(t *testing.T) {
 		want := client.fireTicks(a, nil, 30, 0)
 		c.settle()
 		b.start().join(d)
-		time.Sleep(4 * pace.BatchWindow) // the loops on its way
+		time.Sleep(4 * pace.BatchWindow) // the batching delays of the delivery loops
 		if got := b.seen.names(); !slices.Equal(got, want) {
 			t.Errorf("b got %d events %q, want %d in order", len(got), got, len(want))
 		}
 	})
 }
 
-// What is more than goes beside a join comes by streams made for it.
+// Events that do not fit in the join stream are fetched by further streams.
 func TestStreamsAloneRepairALongAbsence(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -47,7 +47,7 @@ func TestStreamsAloneRepairALongAbsence(t *testing.T) {
 		c.settle()
 		b.start().join(d)
 		opened := b.node.transport.Counters()["streams_opened"]
-		time.Sleep(time.Second) // no path is known to be blocked yet, so nothing is carried
+		time.Sleep(time.Second) // too short for the TCP fallback to start
 		if got := b.seen.names(); !slices.Equal(got, want) {
 			t.Errorf("b got %d events, want %d in order", len(got), len(want))
 		}
@@ -58,13 +58,12 @@ func TestStreamsAloneRepairALongAbsence(t *testing.T) {
 	})
 }
 
-// Threat C10: a member that lies about what it has is asked again only while it brings
-// what is new.
+// Threat C10: a member that claims to have more events is asked again only while it sends new events.
 func TestMemberIsAskedAgainOnlyIfItSentNewEvents(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
 		client := c.client("memo", "event:*")
-		time.Sleep(rejoin.FreshFor + time.Second) // until then they meet anyway
+		time.Sleep(rejoin.FreshFor + time.Second) // until new nodes stop their frequent syncs
 		lie := b.node.events.Summary()
 		lie.Entries = append(lie.Entries, wire.SummaryEntry{Origin: wire.Origin{Node: lie.To}, Next: 1 << 20})
 		bring := func(items ...[]byte) uint64 {

@@ -39,8 +39,8 @@ func TestEventThatNoDatagramBroughtIsRepaired(t *testing.T) {
 	})
 }
 
-// Whoever was away gets what it missed, once and in order; whoever is new gets nothing
-// that was fired before.
+// A node that was down gets the missed events once and in order. A new node gets no events from before its
+// start.
 func TestEventsMissedWhileDownAreDeliveredOnceAndToNoNewcomer(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -52,7 +52,7 @@ func TestEventsMissedWhileDownAreDeliveredOnceAndToNoNewcomer(t *testing.T) {
 		c.settle()
 		b.crash()
 		fire(200)
-		time.Sleep(5 * time.Second) // nothing of it is gossiped any more
+		time.Sleep(5 * time.Second) // until gossip of these events has ended
 		b.start().join(d)
 		newcomer := c.host("e").start().join(d)
 		time.Sleep(15 * time.Second)
@@ -69,8 +69,8 @@ func TestEventsMissedWhileDownAreDeliveredOnceAndToNoNewcomer(t *testing.T) {
 	})
 }
 
-// Whoever starts without a journal gets what was fired before only if its settings ask
-// for it, and not again when it comes back.
+// With Config.Replay, a node without a journal gets earlier events. It does not get them again after a
+// restart.
 func TestNewcomerThatAsksForOldEventsGetsEachOnce(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -79,7 +79,7 @@ func TestNewcomerThatAsksForOldEventsGetsEachOnce(t *testing.T) {
 		var want []string
 		fire := func(n int) { want = client.fireTicks(a, want, n, 10*time.Millisecond) }
 		fire(100)
-		time.Sleep(3 * time.Minute) // longer than clocks may differ; they live for five
+		time.Sleep(3 * time.Minute) // beyond the clock tolerance, but within the events' lifetime
 		e := c.host("e")
 		e.settings = func(config *Config) { config.Replay = true }
 		e.start().join(d)
@@ -101,7 +101,7 @@ func TestNewcomerThatAsksForOldEventsGetsEachOnce(t *testing.T) {
 	})
 }
 
-// What a client is told was accepted reaches everybody, however fast it fires.
+// Every accepted event must reach all nodes, however fast the client fires.
 func TestClientWaitsForGossipBeforeAnythingIsLost(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -128,7 +128,7 @@ func TestClientWaitsForGossipBeforeAnythingIsLost(t *testing.T) {
 	})
 }
 
-// Threat C04: a member marks an event as another's, or alters a mark.
+// Threat C04: a member forges the origin signature of another node, or alters a signed sequence number.
 func TestForgedOriginSignatureIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -151,13 +151,13 @@ func TestForgedOriginSignatureIsRefused(t *testing.T) {
 	})
 }
 
-// Threat C10: a member claims sequences that nobody can bring, uses one twice, and
-// marks one event many times. It harms the order of its own events and nothing else.
+// Threat C10: a member skips sequence numbers, uses one twice, and signs one event many times. That affects
+// only the order of its own events.
 func TestOriginThatLiesAboutSequencesHarmsOnlyItsOwn(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
-		time.Sleep(events.MissingAfter) // b and d miss nothing of before their start
+		time.Sleep(events.MissingAfter) // so that b and d do not treat gaps as predating their start
 		once := client.sign("once", "")
 		a.spreadAs(1, client.sign("first", ""))
 		c.settle()
@@ -182,7 +182,7 @@ func TestOriginThatLiesAboutSequencesHarmsOnlyItsOwn(t *testing.T) {
 	})
 }
 
-// Threat C10: a member without a client's key cannot multiply events by marks.
+// Threat C10: a member without a client's key cannot multiply an event by signing it many times.
 func TestEventIsForwardedUnderOneOriginSignatureOnly(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -197,7 +197,7 @@ func TestEventIsForwardedUnderOneOriginSignatureOnly(t *testing.T) {
 	})
 }
 
-// Threat C06: an event that its origin counted and gives to nobody is named.
+// Threat C06: an origin numbers an event but never sends it. The gap must be reported.
 func TestWithheldEventIsNamedAndHoldsUpTheOthersBriefly(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		log := new(logBuffer)
@@ -228,8 +228,8 @@ func TestWithheldEventIsNamedAndHoldsUpTheOthersBriefly(t *testing.T) {
 	})
 }
 
-// What an origin fired before a node's start has expired at some time. It is then neither
-// missed nor waited for, whenever the next event comes; a later start is another matter.
+// Events that an origin fired before a node started may have expired. They do not count as missed, however
+// late the next event arrives. Gaps in a later run of the origin do count.
 func TestEventsFromBeforeAStartAreNotMissedHoweverLateTheNextComes(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -263,7 +263,7 @@ func TestEventsFromBeforeAStartAreNotMissedHoweverLateTheNextComes(t *testing.T)
 	})
 }
 
-// Threat C10: a member that tells tallies without end is answered so often and no more.
+// Threat C10: a flood of summaries causes only a limited number of answers.
 func TestAnswersToSummariesAreRateLimited(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
@@ -288,8 +288,8 @@ func TestAnswersToSummariesAreRateLimited(t *testing.T) {
 	})
 }
 
-// What has expired before a restart is nobody's, and the members say so: the first event
-// after it waits for nothing.
+// The members' summaries show that the earlier events are no longer available. So the first event after a
+// restart must not wait for them.
 func TestFirstEventAfterARestartWaitsForNothingThatExpired(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -314,14 +314,14 @@ func TestFirstEventAfterARestartWaitsForNothingThatExpired(t *testing.T) {
 	})
 }
 
-// Who fires once a day is as much in order as who fires a hundred times a second.
+// An origin that fires rarely must keep its sequence numbers like a busy origin.
 func TestEventsHoursApartWaitForNothingAndNoneIsMissed(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
 		a.start()
 		time.Sleep(2 * events.MissingAfter)
-		b.start().join(a) // what a fires is from before b's start, what b fires is not from before a's
+		b.start().join(a) // a started before b, which covers both cases
 		client := c.client("memo", "event:*")
 		time.Sleep(2 * events.MissingAfter)
 		var want []string

@@ -18,7 +18,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/memnet"
 )
 
-// tape is a recording of everything on the wire.
+// tape records all datagrams of the network.
 type tape struct {
 	mu        sync.Mutex
 	stopped   bool
@@ -46,7 +46,7 @@ func (t *tape) stop() []memnet.Datagram {
 	return t.datagrams
 }
 
-// logRecorder counts log lines of every level.
+// logRecorder records log lines of all levels.
 type logRecorder struct {
 	mu    sync.Mutex
 	lines []string
@@ -65,19 +65,19 @@ func (l *logRecorder) since(n int) []string {
 	return slices.Clone(l.lines[n:])
 }
 
-// state is everything of a node that a datagram could change.
+// state holds all state of a node that a datagram could change.
 type state struct {
-	Members        []Member // with endpoints, statuses and epochs
+	Members        []Member // includes endpoints, statuses and epochs
 	Figures        map[string]string
 	Records        [32]byte
-	JournalEntries int // in the journal
+	JournalEntries int
 	Events         []string
 	MemberEvents   []string
 	EpochsHeld     string
 	RecordSequence string
 }
 
-// stateOf is a node's state, and how many datagrams it has dropped.
+// stateOf returns the state of a node, and the number of datagrams that it has dropped.
 func stateOf(h *host) (s state, dropped uint64) {
 	s = state{
 		Members:        h.node.Members(),
@@ -100,9 +100,8 @@ func stateOf(h *host) (s state, dropped uint64) {
 
 var sameEndpoint = cmp.Comparer(func(a, b netip.AddrPort) bool { return a == b })
 
-// assertDropped replays datagrams in random order, each from its own address and
-// from another one, and holds every node to its state. The clock stands still
-// meanwhile, so there is no other traffic.
+// assertDropped replays datagrams in random order, each from its own and from a random address. It checks
+// that no node changes its state. The virtual clock stands still, so there is no other traffic.
 func (c *cluster) assertDropped(when string, recorded []memnet.Datagram, log *logRecorder) {
 	c.t.Helper()
 	random := rand.New(rand.NewPCG(2, 0))
@@ -148,10 +147,9 @@ func (c *cluster) assertDropped(when string, recorded []memnet.Datagram, log *lo
 	}
 }
 
-// Threats N02, N03, N04: everything that three nodes say to each other in a
-// quarter of an hour, with events among it, is recorded and replayed while they run, after
-// restarts and a rotation, and to a cluster of the same name with nodes of the
-// same names at the same addresses.
+// Threats N02, N03, N04: the test records 10,000 datagrams of three nodes, including events. It replays them
+// to the running nodes, after restarts, and after a rotation. It also replays them to another cluster with
+// the same names and addresses.
 func TestTenThousandReplayedDatagramsChangeNothing(t *testing.T) {
 	long(t)
 	const enough = 10_000
@@ -159,8 +157,8 @@ func TestTenThousandReplayedDatagramsChangeNothing(t *testing.T) {
 		log := new(logRecorder)
 		c.logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		a, b, d := c.startThree()
-		// Only now: until all know each other, what one cannot open yet could be
-		// opened when it comes later.
+		// Start recording only now. A datagram that was dropped before the nodes knew each other could be
+		// accepted later.
 		recorder := new(tape)
 		c.net.Tap(recorder.record)
 		client := c.client("memo", "event:*")
@@ -198,7 +196,7 @@ func TestTenThousandReplayedDatagramsChangeNothing(t *testing.T) {
 		c.settle()
 		c.assertDropped("after a rotation", recorded, log)
 
-		// And nothing comes of it later.
+		// The replays must have no delayed effect either.
 		time.Sleep(time.Minute)
 		for _, h := range []*host{a, b, d} {
 			if got := slices.Sorted(slices.Values(h.seen.names())); !slices.Equal(got, slices.Sorted(slices.Values(fired))) {

@@ -20,7 +20,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// issuer makes an authority that the root has signed.
+// issuer returns a new issuing CA that the root key has signed.
 func (c *cluster) issuer(name string) *pki.Authority {
 	c.t.Helper()
 	key := must(keyring.NewSigningKey())(c.t)
@@ -28,7 +28,7 @@ func (c *cluster) issuer(name string) *pki.Authority {
 	return must(pki.NewAuthority(must(x509.ParseCertificate(der))(c.t), key, c.root.Trust()))(c.t)
 }
 
-// issuedBy gives a host an identity that an issuer signs, in the place of the root's.
+// issuedBy replaces the identity of a host with one that the given issuer has signed.
 func (c *cluster) issuedBy(authority *pki.Authority, h *host, roles ...pki.Role) {
 	c.t.Helper()
 	h.issued = must(authority.Node(pki.NodeRequest{
@@ -41,13 +41,13 @@ func (c *cluster) issuedBy(authority *pki.Authority, h *host, roles ...pki.Role)
 	h.settings = func(config *Config) { must(config.Trust.AddIssuer(h.issued.Chain[1], time.Now()))(c.t) }
 }
 
-// revocationSum stands for all revocations that a node knows.
+// revocationSum returns the digest of all revocations that a node knows.
 func (h *host) revocationSum() [wire.RevocationsDigestSize]byte {
 	sum, _ := h.node.revocations.Sum()
 	return sum
 }
 
-// removeStateFile removes a file of a stopped host's state.
+// removeStateFile removes a state file of a stopped host.
 func (h *host) removeStateFile(name string) {
 	h.c.t.Helper()
 	if err := os.Remove(filepath.Join(h.state, name)); err != nil {
@@ -55,8 +55,8 @@ func (h *host) removeStateFile(name string) {
 	}
 }
 
-// The first host is down when another one restarts. Those that are left were issued by
-// different keepers. State of the first release has no issuers.
+// The first host is down when another host restarts. The remaining hosts have different issuers. The state of
+// the first release contains no issuer certificates.
 func TestNodeFindsMembersThatAnotherKeeperIssued(t *testing.T) {
 	long(t)
 	for _, release := range []string{"this", "first"} {
@@ -67,7 +67,7 @@ func TestNodeFindsMembersThatAnotherKeeperIssued(t *testing.T) {
 			b.start().join(a)
 			d.start().join(a)
 			c.settle()
-			for _, h := range []*host{a, b} { // d looks for nobody who says that it goes
+			for _, h := range []*host{a, b} { // d does not contact members that have announced their leave
 				if err := h.node.LeaveToReturn(); err != nil {
 					t.Fatal(err)
 				}
@@ -85,8 +85,8 @@ func TestNodeFindsMembersThatAnotherKeeperIssued(t *testing.T) {
 	}
 }
 
-// A node that lost the issuers of others starts without them. What it knew of revocations holds from
-// its start all the same, and once it says so itself, for newcomers too.
+// A node has lost its file of issuer certificates. Its saved revocations must still apply from its start.
+// After a keeper has signed them again, they also apply at new members.
 func TestRevocationOutlivesARestartWithoutItsKeepersIssuer(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -99,7 +99,7 @@ func TestRevocationOutlivesARestartWithoutItsKeepersIssuer(t *testing.T) {
 		c.settle()
 		k.revoke(VerbBan, "x")
 		c.settle()
-		for _, h := range []*host{a, b, k} { // k is gone for good
+		for _, h := range []*host{a, b, k} { // k never returns
 			h.stop()
 		}
 		for _, h := range []*host{b, a} {
@@ -115,8 +115,8 @@ func TestRevocationOutlivesARestartWithoutItsKeepersIssuer(t *testing.T) {
 	})
 }
 
-// An issuer lives for a year, and newcomers do not take in one that has ended. Before
-// that, another keeper says what its keepers said.
+// An issuer is valid for a year, and new members reject an expired issuer. So another keeper signs the
+// revocations of its keeper again before it expires.
 func TestRevocationOutlivesItsKeepersIssuer(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k, x := c.host("a"), c.host("k"), c.host("x")
@@ -138,7 +138,7 @@ func TestRevocationOutlivesItsKeepersIssuer(t *testing.T) {
 	})
 }
 
-// A void keeper's word displaces nothing that would count without it.
+// An unban that an already revoked keeper has signed must not replace a valid ban.
 func TestUnbanByARevokedKeeperDoesNotEndABan(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k, x := c.host("a"), c.host("k", pki.RoleKeeper), c.host("x")
@@ -160,7 +160,7 @@ func TestUnbanByARevokedKeeperDoesNotEndABan(t *testing.T) {
 	})
 }
 
-// An evicted keeper says something milder about itself, later.
+// An evicted keeper signs a later, weaker revocation of itself.
 func TestKeeperCannotWeakenItsOwnEviction(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k := c.host("a"), c.host("k", pki.RoleKeeper)
@@ -179,7 +179,7 @@ func TestKeeperCannotWeakenItsOwnEviction(t *testing.T) {
 	})
 }
 
-// A keeper whose clock is behind evicts again: nothing that was void is valid by it.
+// A keeper whose clock is slow evicts a node again. That must not make a revoked certificate valid.
 func TestEvictionIsNeverEarlierThanTheOneBefore(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k, x := c.host("a"), c.host("k", pki.RoleKeeper), c.host("x")
@@ -195,7 +195,7 @@ func TestEvictionIsNeverEarlierThanTheOneBefore(t *testing.T) {
 	})
 }
 
-// A home was stolen, or somebody else used an invitation, before the node ever joined: nobody knows its key.
+// An identity or invitation was stolen before its node ever joined, so no member knows its key.
 func TestNodeThatNeverJoinedCanBeRevoked(t *testing.T) {
 	for _, verb := range []Verb{VerbEvict, VerbBan} {
 		inBubble(t, func(t *testing.T, c *cluster) {

@@ -9,8 +9,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// A keeper that is evicted on one side has rotated on the other, as often or more
-// often. When they meet, nobody believes what it said, and all end with one epoch.
+// During a partition, a keeper is evicted on one side, and rotates on the other side at least as often. After
+// the partition heals, all nodes must discard its epochs and converge on one epoch.
 func TestFollowersOfAnEvictedKeeperConvergeAfterAPartition(t *testing.T) {
 	long(t)
 	for _, rotations := range []int{1, 2, 3} {

@@ -9,9 +9,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 )
 
-// Five of fifty fall silent and nobody knows it yet. A query names exactly these five, at
-// its deadline and no later; so does a rotation, which carries all others along. When
-// they are back they follow, though the epoch that they have is gone.
+// Five of fifty nodes become unreachable, and their failure is not detected yet. A query reports exactly
+// these five at its deadline. A rotation also reports them, and completes for all others. When they return,
+// they fetch the new epoch, although their old epoch was removed.
 func TestSilentNodesAreReportedAndDoNotBlockTheOthers(t *testing.T) {
 	long(t)
 	const size, silent = 50, 5
@@ -44,7 +44,7 @@ func TestSilentNodesAreReportedAndDoNotBlockTheOthers(t *testing.T) {
 		if !slices.Equal(got.missing, want) || len(got.acks) != size-silent || len(got.answers) != size-silent {
 			t.Errorf("%d acks, %d answers, missing %v, want %d of each and %v", len(got.acks), len(got.answers), got.missing, size-silent, want)
 		}
-		// Serf's timeout for two digits' worth of nodes: 200 ms by 16 by 2.
+		// Serf's timeout for a two-digit cluster size is 200 ms * 16 * 2.
 		if timeout := 6400 * time.Millisecond; got.took != timeout {
 			t.Errorf("the query took %v, want %v", got.took, timeout)
 		}

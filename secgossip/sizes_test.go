@@ -20,8 +20,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// datagramsOnly is a host whose streams can be cut off: what it hears then, it
-// heard by datagrams.
+// datagramsOnly is a network that refuses all new connections while on is true.
 type datagramsOnly struct {
 	Network
 	on *atomic.Bool
@@ -54,9 +53,9 @@ func (l cutListener) Accept() (net.Conn, error) {
 
 var _ transport.Network = datagramsOnly{}
 
-// What memberlist cannot put into a packet it keeps for ever and says nothing. So
-// the largest things there are must get around by datagrams alone: a node with the
-// longest names, all endpoints and all the tags it may have, and the longest event.
+// memberlist silently keeps a message forever if it does not fit in a packet. So the largest messages must
+// spread by datagrams alone. The test uses the longest names, the most endpoints, the largest inline tags and
+// the longest event.
 func TestNothingThatIsGossipedIsTooLargeToSend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, pki.Name(strings.Repeat("c", wire.MaxName)))

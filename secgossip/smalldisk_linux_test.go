@@ -9,20 +9,20 @@ import (
 	"testing"
 )
 
-// smallDisk is a file system of its own for the files of one host. It can be full, as a real one: then a write
-// is cut short or fails, also to a file that is open, and what is renamed or removed is not affected.
+// smallDisk is a separate file system for the files of one host. When it is full, writes fail or are
+// truncated as on a real disk, even for open files. Renames and removals still work.
 type smallDisk struct {
-	folder string // for the host's files
+	folder string // folder for the host's files
 	others *os.File
 }
 
 const (
 	smallDiskSize = 4 << 20
-	diskPage      = 4096 // in which the kernel gives out room
+	diskPage      = 4096 // allocation unit of the file system
 )
 
-// newSmallDisk makes one in memory. It needs root. No mount is left behind however the test ends: only this
-// process reaches the file system, by a descriptor.
+// newSmallDisk mounts a small tmpfs, which needs root. It detaches the mount at once and keeps only a
+// descriptor, so that no mount outlives the test.
 func newSmallDisk(t *testing.T) (*smallDisk, error) {
 	t.Helper()
 	at := t.TempDir()
@@ -44,7 +44,7 @@ func newSmallDisk(t *testing.T) (*smallDisk, error) {
 	return d, err
 }
 
-// fill leaves so many pages free.
+// fill fills the disk, except for the given number of pages.
 func (d *smallDisk) fill(pages int) error {
 	var now syscall.Statfs_t
 	if err := syscall.Statfs(d.folder, &now); err != nil {
@@ -57,5 +57,5 @@ func (d *smallDisk) fill(pages int) error {
 	return syscall.Fallocate(int(d.others.Fd()), 0, 0, size)
 }
 
-// clear makes room again.
+// clear frees the space that fill has used.
 func (d *smallDisk) clear() error { return d.others.Truncate(0) }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// smallDisk exists on Linux alone.
+// smallDisk is supported only on Linux.
 type smallDisk struct{ folder string }
 
 func newSmallDisk(*testing.T) (*smallDisk, error) { return nil, errors.ErrUnsupported }

@@ -30,7 +30,7 @@ func TestStepsByHandMakeARotation(t *testing.T) {
 			t.Errorf("install: %+v, %v", done, err)
 		}
 		holds("1* 2")
-		// No keeper takes the next step for its operator, however long that takes.
+		// The keeper must not continue a manual rotation before the next rotation is due.
 		time.Sleep(30 * time.Minute)
 		holds("1* 2")
 		if done, err := a.node.Use(t.Context(), 0, ignoreProgress); err != nil || done.Epoch != 2 || done.Previous != 1 || done.Using != 3 {
@@ -45,8 +45,8 @@ func TestStepsByHandMakeARotation(t *testing.T) {
 	})
 }
 
-// A keeper asks again and again who still needs an old epoch. Meanwhile its operator is not
-// refused.
+// A keeper repeatedly checks which members still need an old epoch. That must not make an operator's call
+// fail with ErrRotating.
 func TestBackgroundWorkOfAKeeperDoesNotBlockTheOperator(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -56,7 +56,7 @@ func TestBackgroundWorkOfAKeeperDoesNotBlockTheOperator(t *testing.T) {
 		}
 		c.rotate(a)
 		time.Sleep(epochs.UnfinishedAfter)
-		c.net.Delay(200*time.Millisecond, 200*time.Millisecond) // asking takes a while
+		c.net.Delay(200*time.Millisecond, 200*time.Millisecond) // makes each check take a while
 		for range 60 {
 			if _, err := a.node.Use(t.Context(), 1, ignoreProgress); !errors.Is(err, ErrStep) {
 				t.Errorf("got %v, want ErrStep", err)
@@ -69,8 +69,8 @@ func TestBackgroundWorkOfAKeeperDoesNotBlockTheOperator(t *testing.T) {
 	})
 }
 
-// What was installed by hand and forgotten is used when the epoch before it has had
-// its time. It is as old by then, so the next follows at once.
+// A manually installed epoch that is never activated is used at the next scheduled rotation. It is then due
+// for rotation itself, so another epoch follows at once.
 func TestForgottenInstallIsUsedAtTheNextRotation(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -116,7 +116,7 @@ func TestStepsThatAnEpochCannotTakeAreRefused(t *testing.T) {
 		if got := a.epochs(); got != "1*" {
 			t.Errorf("a holds %q, want %q", got, "1*")
 		}
-		// d cannot take the next one, and needs the old one.
+		// d cannot save the next epoch, so it needs the old one.
 		if err := os.Rename(d.state, d.state+".gone"); err != nil {
 			t.Fatal(err)
 		}

@@ -11,12 +11,12 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 )
 
-// succession replaces the root of a cluster, whose keepers' issuers it knows.
+// succession holds the state of a replacement of the root key.
 type succession struct {
 	c     *cluster
 	key   *keyring.SigningKey
-	trust *pki.Trust // of whoever has the roots
-	all   [][]byte   // what was signed for it
+	trust *pki.Trust // the Trust of the operator who has the root keys
+	all   [][]byte   // all certificates that were signed for the replacement
 }
 
 func (c *cluster) replaceRootKey(issuers ...*pki.Authority) *succession {
@@ -39,7 +39,7 @@ func (s *succession) learn(certs ...[]byte) {
 
 func (s *succession) next() *pki.Authority { return must(pki.NewRootAuthority(s.key, s.trust))(s.c.t) }
 
-// sendTo hands a host everything.
+// sendTo passes all certificates of the replacement to a host.
 func (s *succession) sendTo(h *host) {
 	s.c.t.Helper()
 	if err := h.node.TakeRoots(s.all); err != nil {
@@ -75,7 +75,7 @@ func TestRootIsReplacedWhileAHostIsAway(t *testing.T) {
 				t.Fatalf("%s has not heard of the new root, or counts the old one out", h.name)
 			}
 		}
-		time.Sleep(3 * epochs.KeepEvery) // the founder's epoch rests on the old root alone
+		time.Sleep(3 * epochs.KeepEvery) // the first epoch depends only on the old root key
 		if a.node.ledger.State().Primary == 1 {
 			t.Error("the epoch stays whose keeper newcomers would not believe")
 		}
@@ -88,7 +88,7 @@ func TestRootIsReplacedWhileAHostIsAway(t *testing.T) {
 			}
 		}
 
-		// Whoever has the old root's key makes nobody a member any more.
+		// An attacker with the old root key can no longer create members.
 		thief := c.host("thief")
 		thief.start()
 		if _, err := thief.node.Join(t.Context(), []string{a.addr.String()}); err == nil {
@@ -96,13 +96,13 @@ func TestRootIsReplacedWhileAHostIsAway(t *testing.T) {
 		}
 		thief.stop()
 
-		// Away for all of it, with the old root alone.
+		// This host was down during the whole replacement, and knows only the old root key.
 		away.start()
 		time.Sleep(time.Minute)
 		if got := away.statuses(); !strings.Contains(got, "a alive") || !away.hasNewestRoot(s.next()) || !away.node.config.Trust.IsRootReplaced() {
 			t.Errorf("the host that was away sees %q", got)
 		}
-		// A newcomer trusts the new root alone.
+		// A new host trusts only the new root key.
 		c.bundle = s.trust.Bundle()
 		newcomer := c.host("new")
 		c.issuedBy(must(pki.NewIssuer([]*x509.Certificate{issuer.Certificate(time.Now())}, issuer.Signer(), s.trust))(t), newcomer)

@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// largeTags are all that a node may have.
+// largeTags returns tags of about the maximum total size.
 func largeTags(role string) map[string]string {
 	all := map[string]string{"role": role}
 	for i := range 10 {
@@ -20,13 +20,14 @@ func largeTags(role string) map[string]string {
 	return all
 }
 
-// tagsOf are those that a host knows of another.
+// tagsOf returns the tags that a host knows for another host.
 func (h *host) tagsOf(other *host) map[string]string {
 	m, _ := h.node.members.Get(other.name)
 	return m.Tags
 }
 
-// Tags that memberlist has no room for come all the same, also by way of others and after a change.
+// Tags that exceed memberlist's metadata must reach all members, also through other members and after a
+// change.
 func TestLargeTagsReachEveryMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
@@ -42,7 +43,7 @@ func TestLargeTagsReachEveryMember(t *testing.T) {
 			t.Errorf("b knows %d of its own tags", len(got))
 		}
 
-		// d does not reach b, and fetches them from a.
+		// d cannot reach b, so it fetches the tags from a.
 		c.net.Block(b.addr.Addr(), d.addr.Addr())
 		c.net.Block(d.addr.Addr(), b.addr.Addr())
 		d.start().join(a)
@@ -65,8 +66,8 @@ func TestLargeTagsReachEveryMember(t *testing.T) {
 	})
 }
 
-// A member that nobody can fetch them from is there with its short tags, and others are not bothered
-// without end. It is of an earlier version: later ones give them by packets too.
+// If the full tags of a member cannot be fetched, its short tags are still known. The member runs an older
+// version, because newer versions also send tags in packets.
 func TestShortTagsAreKnownWithoutTheRest(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")

@@ -12,8 +12,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
-// The first keeper is alive, and its disk is full. The next one rotates, and goes on with that until the
-// first one can write again.
+// The first keeper is alive, but its disk is full. The next keeper rotates in its place until the first
+// keeper can write again.
 func TestNextKeeperRotatesWhileTheFirstCannotWrite(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -54,8 +54,8 @@ func TestNextKeeperRotatesWhileTheFirstCannotWrite(t *testing.T) {
 	})
 }
 
-// A keeper evicts d and is killed before it makes the new epoch. Of the keepers that are left, the disk of
-// the first one is full.
+// A keeper evicts d and crashes before it creates the new epoch. The first of the remaining keepers has a
+// full disk.
 func TestEvictedNodesEpochGoesOutOfUseThoughAKeeperCannotWrite(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, k, d := c.host("a"), c.host("b", pki.RoleKeeper), c.host("c", pki.RoleKeeper), c.host("d")
@@ -79,7 +79,7 @@ func TestEvictedNodesEpochGoesOutOfUseThoughAKeeperCannotWrite(t *testing.T) {
 	})
 }
 
-// The disk of the first keeper has space again just when the next one takes over: both begin an epoch.
+// The first keeper's disk gets space just when the next keeper takes over, so both start an epoch.
 func TestKeepersThatActAtOnceComeToOneEpoch(t *testing.T) {
 	long(t)
 	for _, later := range []time.Duration{0, 10 * time.Millisecond, time.Second} {
@@ -108,8 +108,8 @@ func TestKeepersThatActAtOnceComeToOneEpoch(t *testing.T) {
 	}
 }
 
-// An evicted keeper has evicted x, and before that the keeper that is to sign this again. About itself that one signs
-// nothing.
+// Keeper k has evicted x and an earlier identity of keeper a. After k is evicted, a signs the eviction of x
+// again, and skips the eviction of its own name.
 func TestKeeperSignsRevocationsAgainExceptItsOwnEviction(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		k, a, x := c.host("k"), c.host("a", pki.RoleKeeper), c.host("x")
@@ -140,8 +140,8 @@ func TestKeeperSignsRevocationsAgainExceptItsOwnEviction(t *testing.T) {
 	})
 }
 
-// A keeper cannot write its state folder, and is to sign again what an evicted keeper has signed. Another
-// one does.
+// The acting keeper should sign the revocations of an evicted keeper again, but cannot write its state
+// folder. Another keeper must do it.
 func TestRevocationsAreSignedAgainByAKeeperThatCanWrite(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, k, x := c.host("a"), c.host("b", pki.RoleKeeper), c.host("k", pki.RoleKeeper), c.host("x")
@@ -172,8 +172,8 @@ func TestRevocationsAreSignedAgainByAKeeperThatCanWrite(t *testing.T) {
 	})
 }
 
-// An operator asked for a rotation while the disk was full. Nothing else is due, and the status of the node is right
-// again as soon as there is space.
+// A manual rotation fails because the disk is full. The error must leave the node's status when the disk has
+// space, although no further write is due.
 func TestStatusIsRightSoonAfterAKeyringCanBeWrittenAgain(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a")

@@ -163,7 +163,8 @@ func (w *theftWorld) forgeList(at *actor) {
 	}
 }
 
-// restore gives a host its state and identity from before the theft, if other hosts know all that it forgets. It keeps its gossip keys.
+// restore resets a host to its state and identity from before the theft, if other hosts have all lists and
+// evictions that it loses. The host keeps its gossip keys.
 func (w *theftWorld) restore(at *actor) {
 	for _, list := range w.lists {
 		if !slices.ContainsFunc(w.each(oldActors&^at.id), func(other *actor) bool { return other.trust().HasTrustList(list.id) }) {
@@ -183,7 +184,7 @@ func (w *theftWorld) restore(at *actor) {
 	copyFolder(w.t, at.backup, at.host.state)
 	at.store(at.firstChain, at.credentials[0])
 	if at.issuer != at.firstIssuer {
-		// A home keeps the root keys that its certificate needs.
+		// A restored host still has the root certificates that its own certificate needs.
 		settings := at.host.settings
 		at.host.settings = func(config *Config) {
 			config.Trust = must(pki.ParseBundle(w.operator.Bundle()))(w.t)
@@ -210,8 +211,9 @@ func (w *theftWorld) show(at, a *actor) {
 	}
 }
 
-// authorize returns the token with which a keeper obeys a caller, or nil. The operator has a client of the latest list.
-// The attacker tries a client with the latest mark, and a client from before all lists.
+// authorize returns a token that a keeper accepts from a caller, or nil. The operator has a client of the
+// latest list. The attacker tries a client with the latest trust list mark, and a client from before all
+// lists.
 func (w *theftWorld) authorize(at *actor, isAttacker bool) *rpcauth.Token {
 	signers := []*pki.Authority{w.rootWith(w.operator)}
 	if isAttacker {
@@ -288,8 +290,8 @@ func (w *theftWorld) sendEviction(at *actor, index int) {
 	}
 }
 
-// forgeX signs X with keys that should be of no use: a replaced root key, and the issuing key of a keeper that an honest
-// keeper has evicted.
+// forgeX signs node X with keys that should be invalid: a replaced root key, and the issuing key of a keeper
+// that an honest keeper has evicted.
 func (w *theftWorld) forgeX(keeper *actor) {
 	if len(w.rootKeys) > 1 {
 		w.sign(must(pki.NewRootAuthority(w.rootKeys[0], w.firstRootWith(w.operator)))(w.t), w.get(forgedX))

@@ -13,7 +13,7 @@ func identityWith(id Identity, issued *pki.Issued) Identity {
 	return id
 }
 
-// isRevoked reports whether a node refuses the identity that another host has.
+// isRevoked reports whether this host treats the current identity of another host as revoked.
 func (h *host) isRevoked(who *host) bool {
 	h.c.t.Helper()
 	own := must(h.c.root.Trust().ReadVerified(who.identity.Credential))(h.c.t)

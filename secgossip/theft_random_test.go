@@ -20,7 +20,7 @@ var (
 	theftTime = flag.Duration("theft-time", 0, "how long to try further random thefts")
 )
 
-// shortThefts are short sequences in which one rule of trust lists matters, by that rule.
+// shortThefts maps each rule of trust lists to a short sequence of steps that depends on it.
 var shortThefts = map[string]string{
 	"a host takes a list from a host that it refuses": "s evicts all at a; list on b",
 	"a later root key ends the lists of earlier keys": "list on a; new root key on a; list of the old root key to b",
@@ -86,12 +86,12 @@ func TestRandomThefts(t *testing.T) {
 	}
 }
 
-// theftFacts holds what has really happened, independent of what the hosts have concluded.
+// theftFacts holds the true history of the test, independent of the hosts' conclusions.
 type theftFacts struct {
-	lists        []*listFact // those of the operator
+	lists        []*listFact // trust lists that the operator has signed
 	evictions    []evictionFact
 	keys         []keyFact
-	invitedUnder actorSet // the keepers that had ended when the operator invited N
+	invitedUnder actorSet // keepers that trust lists had excluded when the operator invited N
 }
 
 type listFact struct {
@@ -104,7 +104,7 @@ type listFact struct {
 
 type evictionFact struct {
 	by, subjects actorSet
-	endedKeepers actorSet // the keepers that had ended by then
+	endedKeepers actorSet // keepers that trust lists had excluded at the time of the eviction
 	reached      actorSet
 	isByAttacker bool
 	items        [][]byte
@@ -112,7 +112,7 @@ type evictionFact struct {
 
 type keyFact struct {
 	request  wire.SecretRequest
-	lists    []*listFact // that its keeper knew
+	lists    []*listFact // trust lists that the keeper had when it created the key
 	isStolen bool
 }
 

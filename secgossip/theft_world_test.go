@@ -51,11 +51,11 @@ type actor struct {
 	name        pki.Name
 	key         *keyring.SigningKey
 	credentials [][]byte
-	issuer      *x509.Certificate // only of keepers
-	firstIssuer *x509.Certificate // the same before a new root key has signed it
+	issuer      *x509.Certificate // issuing CA; only keepers have one
+	firstIssuer *x509.Certificate // issuing CA before a new root key signed it again
 	issuingKey  *keyring.SigningKey
 
-	host        *host // only of the four running nodes
+	host        *host // set only for the four running nodes
 	certificate atomic.Pointer[tls.Certificate]
 	backup      string   // a copy of the state from before the theft
 	firstChain  [][]byte // the certificates from before the theft
@@ -69,7 +69,7 @@ type theftWorld struct {
 	theftFacts
 	actors   [len(actorNames)]*actor
 	rootKeys []*keyring.SigningKey
-	operator *pki.Trust // has all that the operator has signed
+	operator *pki.Trust // holds all certificates and lists that the operator has signed
 	meeting  atomic.Pointer[[2]netip.Addr]
 }
 
@@ -147,7 +147,7 @@ func (w *theftWorld) get(id actorSet) *actor { return w.each(id)[0] }
 func (w *theftWorld) copyTrust(from *pki.Trust) *pki.Trust {
 	trust := must(pki.ParseBundle(from.Bundle()))(w.t)
 	for _, issuer := range from.Issuers() {
-		_, _ = trust.AddIssuer(issuer, time.Now()) // that of a replaced root key is refused
+		_, _ = trust.AddIssuer(issuer, time.Now()) // fails for issuers of a replaced root key
 	}
 	for _, list := range from.TrustLists() {
 		must(0, trust.RestoreTrustList(list))(w.t)
@@ -155,12 +155,12 @@ func (w *theftWorld) copyTrust(from *pki.Trust) *pki.Trust {
 	return trust
 }
 
-// rootWith returns the present root key, as it signs with the lists of a trust.
+// rootWith returns an Authority for the current root key that uses the trust lists of trust.
 func (w *theftWorld) rootWith(trust *pki.Trust) *pki.Authority {
 	return must(pki.NewRootAuthority(w.rootKeys[len(w.rootKeys)-1], trust))(w.t)
 }
 
-// authority returns the issuing key of a keeper, as it signs with the lists of a trust.
+// authority returns an Authority for a keeper's issuing key that uses the trust lists of lists.
 func (w *theftWorld) authority(keeper *actor, lists *pki.Trust) *pki.Authority {
 	by, err := pki.NewAuthority(keeper.issuer, keeper.issuingKey, lists)
 	if err != nil { // the trust lacks the new root key
@@ -176,7 +176,8 @@ func (w *theftWorld) authority(keeper *actor, lists *pki.Trust) *pki.Authority {
 	return by
 }
 
-// firstRootWith returns a trust that has only the first root key, and a list with the mark of another trust.
+// firstRootWith returns a Trust that has only the first root key, and the lists of that key that lists
+// contains.
 func (w *theftWorld) firstRootWith(lists *pki.Trust) *pki.Trust {
 	trust := w.trust()
 	for _, list := range w.lists {
@@ -210,7 +211,8 @@ func (a *actor) store(chain [][]byte, credential []byte) {
 	a.certificate.Store(&tls.Certificate{Certificate: chain})
 }
 
-// forgeIdentities signs the attacker's nodes with the latest mark. The attacker gets each list from a host that refuses it.
+// forgeIdentities signs the attacker's nodes with the latest trust list mark. The attacker gets each list
+// from the hosts that reject it.
 func (w *theftWorld) forgeIdentities() {
 	by := w.authority(w.get(stolenS), w.operator)
 	for _, a := range w.each(stolenS | forgedM | forgedH | forgedA) {
@@ -218,7 +220,7 @@ func (w *theftWorld) forgeIdentities() {
 	}
 }
 
-// verifies returns a credential of an actor that counts on a host, or nil.
+// verifies returns a credential of an actor that a host accepts, or nil.
 func (w *theftWorld) verifies(at, a *actor) []byte {
 	for i := len(a.credentials) - 1; i >= 0; i-- {
 		if _, err := at.trust().VerifyCredential(a.credentials[i], time.Now()); err == nil {
@@ -266,7 +268,7 @@ func (w *theftWorld) meet(x, y *actor) {
 	}
 }
 
-// renewKeepers renews the certificate of each keeper that lacks the mark, as its agent does.
+// renewKeepers renews the certificate of each keeper that lacks the trust list mark, as its agent does.
 func (w *theftWorld) renewKeepers() {
 	for _, keeper := range w.each(keeperA | keeperB) {
 		if w.renewOwn(keeper, keeper.trust()) {

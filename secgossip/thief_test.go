@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 )
 
-// copyEpochSecret is a copy of the secret of an epoch.
+// copyEpochSecret returns a copy of the secret of one of a host's epochs.
 func copyEpochSecret(h *host, number uint64) *keyring.Secret {
 	h.c.t.Helper()
 	epoch, held := h.file.Keyring().Get(number)
@@ -24,9 +24,8 @@ func copyEpochSecret(h *host, number uint64) *keyring.Secret {
 	return must(keyring.SecretFrom(raw.Bytes()))(h.c.t)
 }
 
-// countDecryptable counts the datagrams of a recording that a thief opens as those of an
-// epoch. It has everything of every host, as long as none restarts, but the secret:
-// that is what it is given.
+// countDecryptable returns how many recorded datagrams an attacker can decrypt with secret as the secret of
+// an epoch. The attacker has all other keys of all hosts. No host may have restarted since the recording.
 func (c *cluster) countDecryptable(recording []memnet.Datagram, number uint64, secret *keyring.Secret) (count int) {
 	c.t.Helper()
 	cluster := c.root.Trust().Cluster()
@@ -57,8 +56,8 @@ func (c *cluster) countDecryptable(recording []memnet.Datagram, number uint64, s
 	return count
 }
 
-// Threat K04: whoever has the secret of an epoch, every key of every host and a
-// recording of the whole rotation reads nothing of the next epoch.
+// Threat K04: an attacker has the secret of an epoch, all host keys and a recording of the rotation. The
+// attacker still cannot decrypt the next epoch.
 func TestOldEpochOpensNothingOfTheNext(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		tape := new(tape)
@@ -83,8 +82,7 @@ func TestOldEpochOpensNothingOfTheNext(t *testing.T) {
 	})
 }
 
-// Threat K05: two rotations later, what was recorded opens with nothing that is left
-// on any host, in memory or on disk.
+// Threat K05: after two rotations, no key in any host's memory or on its disk can decrypt recorded traffic.
 func TestTrafficOlderThanTwoEpochsOpensWithNothingThatIsLeft(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		tape := new(tape)

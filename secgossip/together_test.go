@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// signAll signs several events of one name as few as it can.
+// signAll signs several events of one name in as few bundles as possible.
 func (c *client) signAll(name string, payloads ...string) (raws [][]byte) {
 	c.c.t.Helper()
 	req := rpcauth.EventRequest{Cluster: c.c.root.Trust().Cluster(), Name: name, LTime: uint64(time.Now().UnixMilli())}
@@ -23,8 +23,7 @@ func (c *client) signAll(name string, payloads ...string) (raws [][]byte) {
 	return raws
 }
 
-// An observer hears of each event under one signature, in order and once, also on a node that
-// was away, and after a restart.
+// The observer receives each event of a bundle once and in order, also on a node that was down.
 func TestEventsUnderOneSignatureAreDeliveredEach(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -58,7 +57,7 @@ func TestEventsUnderOneSignatureAreDeliveredEach(t *testing.T) {
 	})
 }
 
-// A member of an older version would never get what it refuses.
+// An older member would reject a bundle and never get its events.
 func TestEventsUnderOneSignatureWaitForTheLastMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")

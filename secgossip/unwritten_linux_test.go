@@ -13,8 +13,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
-// fillDisk makes writing to a file that this process has open fail as on a full disk, until
-// space is called.
+// fillDisk makes writes to an open file of this process fail as on a full disk, until space is called.
 func fillDisk(t *testing.T, path string) (space func()) {
 	t.Helper()
 	for _, entry := range must(os.ReadDir("/proc/self/fd"))(t) {
@@ -54,7 +53,7 @@ func TestJournalIsTriedAgainUntilTheDiskTakesIt(t *testing.T) {
 		if got := a.node.Info()["disk"]; len(got) != 0 {
 			t.Errorf("with space it says %q", got)
 		}
-		// What was tried is no event, and in the way of none.
+		// The probe writes must not count as events or block later events.
 		if err := client.fire(a, "deploy", "v2"); err != nil {
 			t.Error(err)
 		}
@@ -67,7 +66,7 @@ func TestJournalIsTriedAgainUntilTheDiskTakesIt(t *testing.T) {
 	})
 }
 
-// Queries are refused for want of disk too, on a host where nobody fires events.
+// A journal error must also be reported on a host that gets only queries.
 func TestJournalErrorOfAQueryIsReported(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
@@ -83,8 +82,7 @@ func TestJournalErrorOfAQueryIsReported(t *testing.T) {
 	})
 }
 
-// An event is on disk with all that it takes to deliver it before it counts as accepted: one that was
-// refused may be fired again.
+// An event counts as accepted only after it is in the log. So the client can fire a refused event again.
 func TestEventMayBeFiredAgainAfterALogError(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
@@ -105,7 +103,7 @@ func TestEventMayBeFiredAgainAfterALogError(t *testing.T) {
 	})
 }
 
-// While no event can be accepted an operator reads why, all the time, and once in the log.
+// Info shows the write error for as long as it lasts, and the log shows it once.
 func TestEventLogThatCannotBeWrittenIsNamedUntilItCan(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, log := c.host("a"), new(logBuffer)

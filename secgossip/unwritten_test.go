@@ -19,17 +19,16 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/tags"
 )
 
-// blockWrites makes it impossible to replace a file of the state folder, as a full disk does,
-// and possible again.
+// blockWrites makes replacing a state file fail, as on a full disk, until unblock is called.
 func (h *host) blockWrites(name string) (unblock func()) {
 	h.c.t.Helper()
-	// A folder that is not empty cannot be removed, whoever asks.
+	// A non-empty folder blocks the name of the temporary file, even for root.
 	inTheWay := filepath.Join(h.state, name+".new")
 	if err := os.MkdirAll(filepath.Join(inTheWay, "x"), 0o700); err != nil {
 		h.c.t.Fatal(err)
 	}
 	return func() {
-		// In one step: the node may be about to write.
+		// Remove the folder atomically, because the node may be about to write.
 		gone := filepath.Join(h.c.t.TempDir(), "gone")
 		if err := os.Rename(inTheWay, gone); err != nil {
 			h.c.t.Fatal(err)
@@ -37,8 +36,8 @@ func (h *host) blockWrites(name string) (unblock func()) {
 	}
 }
 
-// What a node knows counts although its disk does not take it, and is written as soon as
-// it does. It is said once, and everybody who asks is told.
+// State applies even if it cannot be written, and is written as soon as possible. The error is logged once,
+// and Info shows it meanwhile.
 func TestUnwrittenStateAppliesAndIsWrittenLater(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -52,7 +51,7 @@ func TestUnwrittenStateAppliesAndIsWrittenLater(t *testing.T) {
 		before := make(map[string][]byte)
 		var unblock []func()
 		for _, name := range []string{rejoin.RecordsFile, ledger.RevocationsFile, tags.File, persist.ClocksFile} {
-			before[name], _ = os.ReadFile(filepath.Join(b.state, name)) // none of two of them
+			before[name], _ = os.ReadFile(filepath.Join(b.state, name)) // two of the files do not exist yet
 			unblock = append(unblock, b.blockWrites(name))
 		}
 		a.revoke(VerbEvict, "d")
@@ -90,14 +89,15 @@ func TestUnwrittenStateAppliesAndIsWrittenLater(t *testing.T) {
 		b.crash()
 		a.stop()
 		e.stop()
-		b.start() // with what is on its disk
+		b.start() // with only the state on its disk
 		if got := len(b.node.Revocations()); got != 1 || len(b.node.roster.Peers()) < 3 {
 			t.Errorf("after a restart it knows %d revocations and %d records", got, len(b.node.roster.Peers()))
 		}
 	})
 }
 
-// Somebody has copied the state of another cluster here. Each file of it says so.
+// State files of another cluster were copied to this host. New must reject each file and name it in the
+// error.
 func TestEveryStateFileOfAnotherClusterIsRefusedByName(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
@@ -135,7 +135,7 @@ func TestEveryStateFileOfAnotherClusterIsRefusedByName(t *testing.T) {
 	})
 }
 
-// A host that was restarted because its disk is full is a member all the same.
+// A host that restarts with a full disk must still become a member.
 func TestNodeStartsOnAFullDisk(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
@@ -158,7 +158,7 @@ func TestNodeStartsOnAFullDisk(t *testing.T) {
 	})
 }
 
-// A payload that does not fit is refused, and somebody is told until one of its size does.
+// A payload that cannot be written is refused. Info shows the error until a file of that size can be written.
 func TestUnwritablePayloadIsReported(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()

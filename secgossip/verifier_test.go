@@ -9,7 +9,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// countingVerifier counts what a node has verified.
+// countingVerifier counts the events and queries that a node verifies.
 type countingVerifier struct {
 	Verifier
 	events, queries atomic.Int32
@@ -25,7 +25,7 @@ func (v *countingVerifier) VerifyQuery(raw []byte, now time.Time) (Query, error)
 	return v.Verifier.VerifyQuery(raw, now)
 }
 
-// Gossip brings everything to each node several times, also to the one it began at.
+// Gossip delivers several copies to each node, including the origin.
 func TestEachNodeVerifiesAnEventAndAQueryOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		verifiers := make(map[string]*countingVerifier)

@@ -12,14 +12,14 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// setVersion has a host's next starts run another version, 1.minor.
+// setVersion makes a host run protocol version 1.minor from its next start.
 func (h *host) setVersion(minor uint8) {
 	h.settings = func(config *Config) {
 		config.version = &wire.Version{Minor: minor, Release: wire.Release{minor, 0, 0}}
 	}
 }
 
-// versions is what a host shows of the members' versions: "a 1.1, b 1.0".
+// versions returns the members of a host and their versions, as in "a 1.1, b 1.0".
 func (h *host) versions() string {
 	var all []string
 	for _, m := range h.node.Members() {
@@ -28,13 +28,13 @@ func (h *host) versions() string {
 	return strings.Join(all, ", ")
 }
 
-// withCurrentVersion puts the version of this program in the place of NOW.
+// withCurrentVersion replaces NOW in text with the protocol version of this program.
 func withCurrentVersion(text string) string {
 	return strings.ReplaceAll(text, "NOW", fmt.Sprintf("1.%d", wire.Minor))
 }
 
-// awaitVersions waits until a host shows these versions. A node that starts again is back within
-// seconds, by whichever member it tries first.
+// awaitVersions waits up to 30 seconds until a host shows these versions. A restarted node needs some seconds
+// to rejoin.
 func (h *host) awaitVersions(when, want string) {
 	h.c.t.Helper()
 	for range 30 {
@@ -46,7 +46,7 @@ func (h *host) awaitVersions(when, want string) {
 	h.c.t.Fatalf("%s: %s sees %q, want %q", when, h.name, h.versions(), want)
 }
 
-// heldBack is what it says of features that wait for upgrades, in one text.
+// heldBack returns the host's messages about features that need upgrades, joined into one string.
 func (h *host) heldBack() string {
 	return strings.Join(slices.Sorted(maps.Keys(h.node.Info()["held_back"])), "; ")
 }
@@ -79,7 +79,7 @@ func TestNodeKnowsTheVersionOfEachMember(t *testing.T) {
 			t.Errorf("a shows %q", got)
 		}
 
-		b.stop() // failed, and perhaps back soon with the version that it had
+		b.stop() // a failed member may return with its old version
 		c.settle()
 		if got := a.heldBack(); got != missing {
 			t.Errorf("while b is down, a says %q, want %q", got, missing)
@@ -110,8 +110,8 @@ func TestNodeKnowsTheVersionOfEachMember(t *testing.T) {
 	})
 }
 
-// Threat C23: what a node understands is what it signed last. Neither an older record of it
-// nor the word of another member makes it less.
+// Threat C23: only the newest signed record of a node determines its version. An older record or a report of
+// another member cannot lower it.
 func TestNobodyElseLowersTheVersionOfAPeer(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, liar := c.host("a"), c.host("b"), c.host("liar")
@@ -139,7 +139,7 @@ func TestNobodyElseLowersTheVersionOfAPeer(t *testing.T) {
 			if err := liar.node.transport.Send(liar.peer(a), wire.PacketRecords, payload); err != nil {
 				t.Fatal(err)
 			}
-			for range 100 { // gossip would soon bring the newest record again
+			for range 100 { // check often, because gossip would soon restore the newest record
 				time.Sleep(time.Millisecond)
 				if got := a.versions(); got != want {
 					t.Errorf("a was sent %s, and sees %q, want %q", what, got, want)
@@ -159,7 +159,7 @@ func TestNobodyElseLowersTheVersionOfAPeer(t *testing.T) {
 func TestHostThatLeftForGoodHoldsNothingBack(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
-		b.setVersion(6) // f15e8d8
+		b.setVersion(6) // the version of commit f15e8d8
 		a.start()
 		b.start().join(a)
 		c.settle()

@@ -8,7 +8,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 )
 
-// No member alone seals as much: it is what all of them say that is counted.
+// No single member reaches the limit. The keeper must add the counts that all members report.
 func TestEpochIsRotatedByTheVolumeOfAllMembers(t *testing.T) {
 	long(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -43,7 +43,7 @@ func TestEpochIsRotatedByTheVolumeOfAllMembers(t *testing.T) {
 func TestOnlyMembersWithoutARecentSyncAreAsked(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
-		time.Sleep(rejoin.FreshFor) // until then nodes that are there are asked in any case
+		time.Sleep(rejoin.FreshFor) // until new nodes stop their frequent syncs
 		heard := func(h *host) time.Time {
 			return a.node.transport.PeerStatus(a.node.roster.Get(h.identity.Name)).StateTime
 		}

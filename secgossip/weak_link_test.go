@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// The link between two halves of a cluster fails for 20 seconds every five minutes. Each half reports
-// members of the other as failed, and neither is to blame.
+// The link between two halves of a cluster fails for 20 seconds every five minutes. Each half reports the
+// other as failed, which must not cause a quarantine.
 func TestNobodyIsBlamedForAWeakLink(t *testing.T) {
 	long(t)
-	for _, count := range []int{1, 6} { // in each half
+	for _, count := range []int{1, 6} { // number of hosts in each half
 		inBubble(t, func(t *testing.T, c *cluster) {
 			var far []netip.Addr
 			logs := make(map[string]*logBuffer)
