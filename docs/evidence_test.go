@@ -10,71 +10,71 @@ var defences = map[string]string{
 		"TestRemovedEpochIsNotAddedAgain TestEventIsAcceptedOnceAcrossRestarts " +
 		"TestJournalCutAtEveryByteKeepsWholeEntries TestReplayAcrossRestartIsDropped " +
 		"TestBootNonceThatComesBackGetsNoKeys TestTenThousandReplayedDatagramsChangeNothing " +
-		"TestEveryStartHasABootNonceOfItsOwn",
-	"N04": "TestReplayIntoAnotherPlaceIsDropped TestReflectedDatagramIsDropped " +
+		"TestEveryRunHasABootNonceOfItsOwn",
+	"N04": "TestReplayIntoAnotherContextIsDropped TestReflectedDatagramIsDropped " +
 		"TestSignatureIsBoundToKeyPurposeAndCluster TestCredentialIsBoundToSignerPurposeAndCluster " +
 		"TestRecordVerifiesForItsKeyAndClusterOnly TestStatementVerifiesForItsKeyAndClusterOnly " +
-		"TestRevocationVerifiesForItsKeyAndClusterOnly TestKnockIsBoundToKeyClusterListenerAndTime " +
+		"TestRevocationVerifiesForItsKeyAndClusterOnly TestPreambleIsBoundToKeyClusterListenerAndTime " +
 		"TestMemberOfAnotherClusterCannotJoin TestPacketOfAForeignClusterIsDropped TestForeignListenerIsRefused " +
 		"TestTenThousandReplayedDatagramsChangeNothing TestDocumentIsEnoughToOpenTheVectors",
-	"N05": "TestStrangerCostsOneBlockPerEpoch TestDropsDoNotAllocate TestJunkOfAnyLengthIsDropped " +
+	"N05": "TestJunkCostsOneBlockPerEpoch TestDropsDoNotAllocate TestJunkOfAnyLengthIsDropped " +
 		"TestInboxWithoutEpochsOpensNothing TestDroppedDatagramCostsNoMemory BenchmarkJunkFlood " +
-		"TestStrangersMoveOneLineAMinute TestSummaryIncludesOtherListeners",
+		"TestRejectedTrafficIsLoggedOnceAMinute TestSummaryIncludesOtherListeners",
 	"N06": "TestReplayedHeaderWithOtherBodyIsDroppedAtTheWindow TestWindowIsLikeASetOfTheNewestCounters",
 	"N07": "TestUnwantedFrameIsRefusedByItsHeader TestOverlongMessagesAreRefusedBeforeTheyAreDecoded " +
 		"TestBatchOverItsLimitsIsRefused TestABodyOverTheLimitIsCutOff TestTooLongARequestIsRefused " +
 		"TestACompressedRequestIsRefused TestStreamEndsAtItsLimit TestUnauthenticatedConnectionsAreClosedInTime " +
-		"TestNobodyStaysUnproven TestHeadersHaveALimit",
+		"TestUnauthenticatedConnectionEndsWithinSixSeconds TestHeadersHaveALimit",
 	"N08": "BenchmarkConnections TestABodyThatDoesNotComeIsNotWaitedFor TestUnreadBodyAlsoTimesOut " +
-		"TestAReaderThatStopsIsNotWaitedFor TestAStreamThatIsNotReadIsNotWaitedFor TestSlowKnockIsCutOff " +
-		"TestOneSourceGetsItsShareOfConnections TestStrangersTogetherAreBounded TestMemberThatStallsIsCutOff " +
+		"TestAReaderThatStopsIsNotWaitedFor TestAStreamThatIsNotReadIsNotWaitedFor TestSlowPreambleIsCutOff " +
+		"TestOneSourceGetsItsShareOfConnections TestUnauthenticatedConnectionsAreLimited TestMemberThatStallsIsCutOff " +
 		"TestOneMemberGetsItsShareOfStreams TestPeerThatNeverAnswersCannotHoldADial " +
-		"TestPeerThatNeverReadsHoldsUpNobodyElse TestQueueOfACarrierDropsTheOldest TestFullPoolEvictsTheRightConnection " +
-		"TestNewcomerGetsInThroughACrowd TestSourcesOfMembersAreKnown TestNobodyStaysUnproven " +
+		"TestPeerThatNeverReadsDelaysNoOtherPeer TestFullFallbackQueueDropsTheOldestPacket TestFullPoolEvictsTheRightConnection " +
+		"TestNewNodeConnectsDuringAConnectionFlood TestSourcesOfMembersAreKnown TestUnauthenticatedConnectionEndsWithinSixSeconds " +
 		"TestClientConnectsDuringConnectionFlood TestKnownSourceGetsReservedSlot TestConnectionsOfClientsAreBounded " +
 		"TestCallsAreAnsweredDuringConnectionFlood TestRecentSourcesAreBounded TestServeNeitherSpinsNorEnds " +
-		"TestEightHandlersFitInTheDefaultLimit TestLowDescriptorLimitIsRefusedWithAHint TestSilentOnesMakeRoomFirst " +
-		"TestServeWaitsForEvictedHandler TestCarriersLeaveRoomForOtherStreams TestCarrierWithoutPacketsEnds " +
-		"TestCarriersThatWeOpenAreBounded",
-	"N09": "TestHandshakeThatWaitsHasNoTurn TestHandshakesOfAThiefDelayNoMember TestClientConnectsDuringConnectionFlood",
+		"TestEightHandlersFitInTheDefaultLimit TestLowDescriptorLimitIsRefusedWithAHint TestSilentConnectionsAreClosedFirst " +
+		"TestServeWaitsForEvictedHandler TestFallbacksLeaveRoomForOtherStreams TestFallbackWithOnlyInvalidPacketsIsClosed " +
+		"TestDialledFallbacksAreLimited",
+	"N09": "TestHandshakeThatWaitsHasNoTurn TestHandshakesWithAStolenPreambleKeyDelayNoMember TestClientConnectsDuringConnectionFlood",
 	"N10": "TestBadCertificateOrTokenGetsIdenticalRefusal TestRefusedPeersAllSeeTheSameAlert " +
-		"TestRefusalArrivesInEveryProtocol TestStrangerWithoutAKnockGetsNoByte TestKnockWithAFlippedBitOpensNothing " +
-		"TestReplayedKnockOpensNothing TestKnockRecordedAtOneNodeOpensNoOther TestKnockForAnEndpointOpensNoOther " +
-		"TestKnocksAreRememberedWhileTheyAreValid TestEnrollmentPreambleIsAcceptedOnce",
-	"N11": "TestEveryGenerationHasAKeyOfItsOwn TestClaimOfALaterGenerationCostsNoKey " +
-		"TestConcurrentSealsNeverShareANonce TestWhatCannotBeSealedUsesNoCounter " +
+		"TestRefusalArrivesInEveryProtocol TestPeerWithoutAValidPreambleGetsNoByte TestPreambleWithAFlippedBitIsRejected " +
+		"TestReplayedPreambleIsRejected TestPreambleForOneNodeIsRejectedByAnother TestPreambleIsValidForOneEndpointOnly " +
+		"TestPreamblesAreCachedWhileTheyAreValid TestEnrollmentPreambleIsAcceptedOnce",
+	"N11": "TestEveryGenerationHasAKeyOfItsOwn TestForgedCounterDiscardsNoKey " +
+		"TestConcurrentSealsNeverShareANonce TestFailedSealUsesNoCounter " +
 		"TestSenderStopsBeforeItsCountersRunOut TestEqualPayloadsShareNoBlock " +
-		"TestOneStartOfAPeerHasOneSenderForGood TestEpochThatComesBackIsNotSealedWith " +
+		"TestOneRunOfAPeerKeepsOneSender TestEpochThatComesBackIsNotSealedWith " +
 		"TestEpochIsRotatedByTheVolumeOfAllMembers TestOnlyMembersWithoutARecentSyncAreAsked " +
-		"TestLiarDoesNotRotateTheCluster TestEveryStartHasABootNonceOfItsOwn",
+		"TestLiarDoesNotRotateTheCluster TestEveryRunHasABootNonceOfItsOwn",
 	"N12": "TestEveryFlippedBitIsDropped TestEveryTruncationIsDropped TestEveryBitHasAMeaning " +
 		"TestEveryFlippedBitIsRefused TestEveryTruncationAndExtensionIsRefused FuzzParseHasOneEncoding " +
-		"FuzzNothingUnsealedIsAccepted FuzzDoorHasOneEncoding FuzzPlaintextHasOneEncoding FuzzGossipHasOneEncoding " +
-		"FuzzFrameHasOneEncoding FuzzHelloHasOneEncoding FuzzKnockHasOneEncoding FuzzChallengeHasOneEncoding " +
-		"FuzzResponseHasOneEncoding FuzzCarriedHasOneEncoding FuzzCredentialHasOneEncoding FuzzTokenHasOneEncoding " +
+		"FuzzNothingUnsealedIsAccepted FuzzHeaderHasOneEncoding FuzzPlaintextHasOneEncoding FuzzGossipHasOneEncoding " +
+		"FuzzFrameHasOneEncoding FuzzHelloHasOneEncoding FuzzPreambleHasOneEncoding FuzzChallengeHasOneEncoding " +
+		"FuzzResponseHasOneEncoding FuzzFallbackPacketHasOneEncoding FuzzCredentialHasOneEncoding FuzzTokenHasOneEncoding " +
 		"FuzzEventHasOneEncoding FuzzTagsHaveOneEncoding TestEveryFlippedBitOfADatagramIsDropped " +
-		"TestDocumentIsEnoughToJudgeTheVectors FuzzRevocationHasOneEncoding FuzzNamingStatementHasOneEncoding " +
+		"TestDocumentIsEnoughToVerifyTheVectors FuzzRevocationHasOneEncoding FuzzStatementWithRevocationsHasOneEncoding " +
 		"TestMessageThatNamesAnotherKeyIsRefused",
 	"N13": "TestHandshakeWithTheWrongPeerFails TestNoSessionIsResumed TestTreeKeepsTheRules " +
 		"TestPlaintextMemberlistPacketIsDropped",
-	"N14": "TestEveryPayloadSizeFillsWholeSteps TestPaddingHidesNothing",
+	"N14": "TestEveryPayloadSizeFillsWholeSteps TestNonzeroPaddingIsRefused",
 	"N15": "TestPacketsGoByStreamWhileUDPIsBlockedOneWay TestPacketsGoByStreamWhileUDPIsBlockedBothWays " +
-		"TestPathThatIsTooNarrowCountsAsBlocked TestHostThatNobodyCanDialIsReachedByItsOwnStream " +
+		"TestPathWithASmallMTUCountsAsBlocked TestUndiallableHostIsReachedByItsOwnStream " +
 		"TestLossOfOnePacketInFiveFailsNobody TestPartitionHeals TestThirtyNodesOverALossyNetwork " +
-		"TestCarrierThatAFirewallForgotIsReplaced TestPacketNowAndThenGoesByStreamToo " +
-		"TestPathThatComesAndGoesIsToldOfNowAndThen TestStreamAfterALostProbeHasThePathChecked " +
+		"TestFallbackThatAFirewallDroppedIsReplaced TestRarePacketsUseTheFallbackToo " +
+		"TestWarningsAboutAFlappingPathAreRateLimited TestDialAfterALostProbeTriggersAPathCheck " +
 		"TestEventsGetThroughWhileUDPIsBlockedOneWayAndBothWays TestEventsGetThroughWhereThePathIsTooNarrow " +
 		"TestHostThatMovesIsFollowed TestHostsOfEitherFamilyAreOneCluster TestCheckTakesSixSecondsWhateverTheTickerDoes " +
 		"TestEventThatNoDatagramBroughtIsRepaired TestEventsAtARateReachEverybodyOnceInOrder",
-	"N16": "TestCertificateValidityToleratesClockSkew TestEventIsValidFromIssueToExpiry TestKnockFarFromNowIsRefused " +
-		"TestNodeWithItsClockSetBackCanRejoin TestSyncTellsBothWhatWasSealedAndTheTime TestAnsweredChallengeTellsTheTime " +
-		"TestClockIsNotReadFromALateAnswer TestHostWithAWrongClockIsReachedByWhoeverReadIt " +
-		"TestClockThatWasSetSinceItWasReadCostsOneKnock TestRefusedForTheTimeAloneIsSaidOnceInAWhile " +
+	"N16": "TestCertificateValidityToleratesClockSkew TestEventIsValidFromIssueToExpiry TestPreambleFarFromNowIsRefused " +
+		"TestNodeWithItsClockSetBackCanRejoin TestSyncExchangesSealedCountsAndClocks TestPathCheckMeasuresTheClockOffset " +
+		"TestClockIsNotReadFromALateAnswer TestHostWithAWrongClockIsReachedAfterAClockReading " +
+		"TestOutdatedClockReadingCostsOneDial TestWarningAboutUntimelyPreamblesIsRateLimited " +
 		"TestOnlyAMajorityMarksTheLocalClockWrong TestKeeperWithAWrongClockFollowsAndDoesNotAct " +
 		"TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight TestNoKeeperActsByItselfWhileTwoClocksDiffer",
 	"N17": "TestNodeThatMissedRotationsComesBack TestNewcomerWithAnOldKeyringJoins " +
 		"TestRotationSurvivesARestartOfEveryNode TestRotationNamesLiveNodesThatDidNotFollow " +
-		"TestNoEventIsLostInRotations TestFileReadsAfterAKillAtAnyStep TestEpochsAreFetchedWhereTheyAre " +
+		"TestNoEventIsLostInRotations TestFileReadsAfterAKillAtAnyStep TestSyncFetchesMissingEpochsInEitherDirection " +
 		"TestStreamNeedsNoEpoch TestTwoKeepersThatRotateAtOnceEndWithOneEpoch " +
 		"TestPartitionsThatRotatedSeparatelyConverge TestRotationThatWasCutShortIsResumed " +
 		"TestKilledAgentsEndWithOneEpoch TestOtherKeeperFinishesTheRotationOfAKilledKeeper " +
@@ -95,10 +95,10 @@ var defences = map[string]string{
 	"N21": "TestInvitationForSeveralHostsCountsThemExactly TestSharedInvitationReplacesNoHost " +
 		"TestSharedInvitationEndsByEvictionRevocationOrExpiry TestOnlyNodesShareAnInvitation",
 	"K01": "TestEpochSecretAloneSealsNothing TestMemberOfAnotherClusterCannotJoin " +
-		"TestBadCertificatesEndHandshakesInBothDirections TestKnockAloneAdmitsNobody " +
-		"TestHandshakesOfAThiefDelayNoMember TestHandshakeThatWaitsHasNoTurn TestDocumentIsEnoughToOpenTheVectors",
-	"K02": "TestLeaveIsBelievedWithTheLeaversRecord TestEntryThatIsNotCredibleIsDropped " +
-		"FuzzScreenedStateIsCredibleAndWrittenBackTheSame TestNodeThatLeavesIsNotCalledFailed",
+		"TestBadCertificatesEndHandshakesInBothDirections TestPreambleWithoutAValidCertificateIsRejected " +
+		"TestHandshakesWithAStolenPreambleKeyDelayNoMember TestHandshakeThatWaitsHasNoTurn TestDocumentIsEnoughToOpenTheVectors",
+	"K02": "TestLeaveIsAcceptedOnlyWithTheLeaversRecord TestEntryThatIsNotCredibleIsDropped " +
+		"FuzzFilteredStateIsCredibleAndWrittenBackTheSame TestNodeThatLeavesIsNotCalledFailed",
 	"K03": "TestMemberCannotMakeOthersRunAnything TestEventSignedByAnyOtherKeyIsRefused " +
 		"TestEventOutsideTheGrantIsRefusedByName TestEventWithAnExpiredTokenIsRefused " +
 		"TestEventOutsideTheGrantIsRefusedByTheFirstNode TestMemberCannotMakeOthersAnswer " +
@@ -118,8 +118,8 @@ var defences = map[string]string{
 		"TestTheTableOfSourcesIsBounded",
 	"K11": "TestBadCertificatesAreRefused TestBadCertificatesEndHandshakesInBothDirections " +
 		"TestEveryFlippedBitOfACertificateIsRefused TestWeakSigningKeysVerifyForgeriesAndAreRefused " +
-		"TestWeakAgreementKeysAreRefused TestNodeWhoseCredentialEndsIsHeardAgainOnceRenewed " +
-		"TestCertificatesAndRootsAreAskedForAtEveryHandshake TestReloadOfForeignIdentityChangesNothing",
+		"TestWeakAgreementKeysAreRefused TestExpiredNodeIsAcceptedAgainAfterARenewal " +
+		"TestEveryHandshakeUsesTheCurrentCertificateAndRoots TestReloadOfForeignIdentityChangesNothing",
 	"K12": "TestOnlyTheRootMakesIssuers TestOnlyIssuersOfTheRootAreLearned TestIssuersAreBoundedAndExpiredOnesMakeRoom " +
 		"TestProfileMatchesOutputOfStandardLibrary",
 	"K15": "TestTokensAreRevokedOneByOne TestRenewedIdentityKeepsItsBegin " +
@@ -132,14 +132,14 @@ var defences = map[string]string{
 		"TestTokenOfARevokedClientIsRefused TestQuietStreamOfARevokedClientEnds TestEventsOfARevokedClientAreRefused TestRevocationOfOnePartHoldsInBoth " +
 		"TestRandomRevocationsConvergeInAnyOrder TestSecretIsWithheldUntilItsRevocationsAreKnown " +
 		"TestEpochFollowsARevocationThatWasCutShort TestConcurrentRevocationsConvergeOnOneEpoch " +
-		"TestRevocationClosesStreamsAtOnce TestNoSecretIsServedToWhoWasRevokedMeanwhile " +
-		"TestRevocationsAreToldInASync TestRecordOfARevokedNodeIsNotSent TestDamagedRevocationsAreLearnedAgain " +
+		"TestRevocationClosesStreamsAtOnce TestNoSecretIsServedAfterARevocationDuringTheSync " +
+		"TestSyncExchangesRevocations TestRecordOfARevokedNodeIsNotSent TestDamagedRevocationsAreLearnedAgain " +
 		"TestRevocationHoldsThoughItCannotBeWritten TestRevocationsAreDroppedAfterAllCertificatesExpire " +
-		"TestRevocationCountsAtTheNextVerification TestRevokedPeerIsShutOutOfWhatRuns " +
+		"TestRevocationCountsAtTheNextVerification TestRevokedPeerIsCutOffWithinAMinute " +
 		"TestUnmarshalRefusesASecondEncoding TestClaimsInAnotherEncodingAreRefused " +
 		"TestSigningKeysOfOtherLengthsOrEncodingsAreRefused TestTokenTextHasOneForm " +
 		"TestNodeThatNeverJoinedCanBeRevoked TestEvictedMemberStaysSoWithAnotherRecord " +
-		"TestNewEpochLetsNoRevokedPeerIn TestNodeThatIsRevokedInItsHandshakeIsNotLetIn " +
+		"TestRevokedPeerStaysCutOffInANewEpoch TestNodeRevokedDuringItsHandshakeIsRefused " +
 		"TestEventOfARevokedClientIsNotDeliveredAfterARestart",
 	"K16": "TestOneIssuingKeyCannotFillTheListOfAcceptedIdentities " +
 		"TestIssuerOfAnEvictedKeeperIsRevoked TestCertificatesFromAnEvictedKeeperAreRenewedAtOnce " +
@@ -159,17 +159,17 @@ var defences = map[string]string{
 		"TestEveryFlippedBitOfARecordIsRefused TestMalformedRecordIsRefusedThoughItVerifies " +
 		"TestRecordAndStatementDoNotPassForEachOther TestCredentialAndCertificateMustAgree " +
 		"TestRecordThatIsNotTheNodesOwnIsRefused TestNodeIsAcceptedOnlyAtItsVirtualAddress " +
-		"TestForgedEvidenceIsCountedAndNotBelieved TestKeyIssuedLaterWinsWhateverTheSequence " +
-		"TestMemberWithAnothersRecordIsRefused TestNodeAtAnothersAddressIsRefused TestReplacedKeyIsNotAccepted " +
+		"TestForgedEvidenceIsCountedAndIgnored TestKeyIssuedLaterWinsWhateverTheSequence " +
+		"TestMemberWithAnothersRecordIsRefused TestWrongNodeAtAnEndpointIsRefused TestReplacedKeyIsNotAccepted " +
 		"TestReplacedNodeCannotShowTheRecordOfItsSuccessor",
-	"C02": "TestContradictionThatNobodyWasSentIsRepeated TestUnsignedReportsCountUntilASettingEndsIt " +
+	"C02": "TestUnsentRefutationIsRepeated TestUnsignedReportsCountUntilASettingEndsIt " +
 		"TestMemberCannotAckForADeadMember TestMembersThatOthersReachAreAlive TestMemberThatSuspectsAllOthersIsReported " +
 		"TestUnsignedMessagesAboutThirdMembersAreDropped TestOneAccuserCannotFailAMember TestFilterSelectsMessagesForMemberlist " +
 		"TestDeadMemberIsFoundThoughAnotherAnswersForIt TestSuspectIsSentTheSuspicion " +
-		"TestSuspicionAsOfAnEarlierIncarnationIsAnswered TestRefusedConnectionsAloneFailNobody " +
-		"TestOnlyWhoIsProbedProvesThatItAnswers TestSuspicionFromBeforeARestartIsDropped " +
+		"TestSuspicionOfAnEarlierIncarnationIsAnswered TestRefusedConnectionsAloneFailNobody " +
+		"TestOnlyTheProbedNodeCanVouch TestSuspicionFromBeforeARestartIsDropped " +
 		"TestSenderIsResponsibleForUnsignedSuspicion TestFewFalseSuspicionsAreNotReported " +
-		"TestSuspectIsGivenUpWhenItsHostRefusesTwice",
+		"TestSuspectIsDeclaredDeadWhenItsHostRefusesTwice",
 	"C03": "TestRestartedNodeReceivesItsHighestIncarnation TestIncarnationAboveTheLimitIsRejected " +
 		"TestEntryThatIsNotCredibleIsDropped TestSequenceFarAheadSilencesNobody TestSequenceIsAtMostAYearAhead " +
 		"TestClientCannotMoveALamportClockFarAhead TestSavedClocksOutOfBoundsAreRenamedAndLogged " +
@@ -178,7 +178,7 @@ var defences = map[string]string{
 		"TestEveryTruncationAndExtensionOfAnEventIsRefused TestSignedBodiesOutsideTheProfileAreRefused " +
 		"TestSignedQueriesOutsideTheProfileAreRefused TestReplyVerifiesOnlyWithNodeKeyAndCluster " +
 		"TestQueryIDsOfTwoClientsNeverCollide TestForgedOriginSignatureIsRefused " +
-		"TestMarkHoldsForItsEventOriginAndClusterOnly TestPayloadThatItsClientDidNotSignIsNotDelivered " +
+		"TestOriginSignatureIsBoundToEventOriginAndCluster TestPayloadThatItsClientDidNotSignIsNotDelivered " +
 		"TestAnotherPayloadThanTheAnnouncedIsRefused TestEventNamesALongPayloadByItsDigest " +
 		"TestPayloadMustBeTheOneThatTheEventAnnounces",
 	"C05": "TestEventIsNotAcceptedAgainAfterTheClockWasAhead TestGenuineEventRunsOnceForEver TestEventFromBeforeTheStartIsRefusedWhenTheJournalIsLost " +
@@ -193,16 +193,16 @@ var defences = map[string]string{
 		"TestNoJournalBeginsInTheFuture TestEventThatTheJournalLostIsNotAcceptedAgain",
 	"C06": "TestWithheldEventIsNamedAndHoldsUpTheOthersBriefly TestEventThatNoDatagramBroughtIsRepaired " +
 		"TestPayloadThatDoesNotComeHoldsUpTheOthersBriefly TestUnavailablePayloadIsLoggedWhenItsEventExpires " +
-		"TestEventsAreBroughtInASync TestJoinDeliversMissedEventsWithoutUDP " +
-		"TestStreamsAloneRepairALongAbsence TestVisitHasTheTimeThatTheDialLeaves " +
+		"TestSyncExchangesMissingEvents TestJoinDeliversMissedEventsWithoutUDP " +
+		"TestStreamsAloneRepairALongAbsence TestWithStreamGetsAllTimeLeftAfterTheDial " +
 		"TestEventsFromBeforeAStartAreNotMissedHoweverLateTheNextComes TestEventsFromBeforeThisRunAreAwaitedOnce " +
 		"TestOnlyObtainableEventsAreAwaited TestFirstEventAfterARestartWaitsForNothingThatExpired " +
 		"TestEventsHoursApartWaitForNothingAndNoneIsMissed TestInflatedSummaryDoesNotReorderLaterEvents",
-	"C07": "TestClaimsOfAStreamCostNoMemory TestStateThatNoMemberWritesIsRefused TestStreamIsScreenedAtBothEnds " +
+	"C07": "TestDeclaredLengthsInAStreamCostNoMemory TestStateThatNoMemberWritesIsRefused TestStreamIsFilteredAtBothEnds " +
 		"TestRosterIsFullAt4096Nodes TestDamagedRecordIsRefused TestBatchOverItsLimitsIsRefused",
-	"C08": "TestRelayedProbesAreLimited TestProbeInAnothersNameIsForged TestEndpointThatIsNoHostIsRefused " +
+	"C08": "TestRelayedProbesAreLimited TestProbeWithAFalseSourceIsForged TestEndpointThatIsNoHostIsRefused " +
 		"TestLoopbackOfAnotherHostIsNoEndpoint TestAReplyIsPassedOnOnceAndToItsOriginOnly " +
-		"TestMemberHasUsPassOnFewQuestions TestFewPacketsAreForwardedForOneMember",
+		"TestRelayedVouchesAreLimited TestFewPacketsAreForwardedForOneMember",
 	"C09": "TestStatementsOfOthersThanKeepersAreIgnored TestOnlyAKeeperRotates " +
 		"TestRevocationsOutOfTheirLimitsAreRefused TestRevocationsOfARevokedKeeperAreSignedAgain TestRevocationsAreBounded " +
 		"TestInvalidRevocationOrdersAreRefused TestEveryFlippedBitOfARevocationIsRefused " +
@@ -211,14 +211,14 @@ var defences = map[string]string{
 	"C10": "TestFloodingSenderLeavesRoomForOthers TestLeaveMessagesOfOneMemberAreForwardedOnceAMinute TestTagChangesAreLimited TestJournalIsBounded TestABurstOfEventsCostsOneSignatureCheckEach " +
 		"TestMemoryIsBoundedAndKeepsUsedKeys TestOriginThatLiesAboutSequencesHarmsOnlyItsOwn " +
 		"TestEventIsForwardedUnderOneOriginSignatureOnly TestAnswersToSummariesAreRateLimited TestStoreIsBounded " +
-		"TestClientWaitsForGossipBeforeAnythingIsLost TestTallyThatNobodyHonestTellsIsRefused " +
+		"TestClientWaitsForGossipBeforeAnythingIsLost TestInvalidSummaryIsRefused " +
 		"TestQueriesHaveBounds TestOpenQueriesAreBounded TestQueriesOfOneClientLeaveRoomForOthers " +
 		"TestUnreadAnswersAreBounded TestOneMemberHoldsFewReplySlots " +
 		"TestPendingQueriesAreLimited TestAFilterOutsideItsLimitsIsRefused " +
 		"TestOnlyPayloadsOfDeliverableEventsArePulled TestPayloadsAreBounded " +
 		"TestOneMemberHoldsFewPayloadSlots TestLargeEventsThatArriveTooFastAreRefused TestReceiptsHaveBounds " +
 		"TestQueueOfLargePayloadsIsBounded TestLargePayloadsOfAStreamAreBounded TestBodiesHaveTheLimitOfTheirCall " +
-		"TestFewLargeRequestsAreHeldAtOnce TestFullBatchOfEventsIsDeliveredAtOnce TestWholeTallyHasItsOwnLimit " +
+		"TestFewLargeRequestsAreHeldAtOnce TestFullBatchOfEventsIsDeliveredAtOnce TestFullSummaryHasItsOwnLimit " +
 		"TestRepairThatDoesNotParseEndsTheStream TestMemberIsAskedAgainOnlyIfItSentNewEvents " +
 		"TestFloodingMemberLosesOnlyItsOwnEvents TestFloodingMemberLeavesQueueRoomForOthers " +
 		"TestOneClientCannotUseAllQuerySlots TestUnavailablePayloadsOfOneClientDelayNoOtherClient " +
@@ -230,7 +230,7 @@ var defences = map[string]string{
 		"TestFullBacklogRefusesEvents",
 	"C11": "TestPacketThatMemberlistNeverWritesIsRejected TestEveryTruncationOfAPacketIsRefused TestOneByteMoreIsRefused " +
 		"TestEverythingMemberlistWritesIsAccepted FuzzAcceptedPacketsAreWrittenBackTheSame " +
-		"TestPacketThatNobodyHonestSendsIsRefused TestCarriedPacketsAreChecked",
+		"TestInvalidPacketOfAMemberIsRefused TestFallbackPacketsAreChecked",
 	"C12": "TestShellExecutesNothingOfAnEvent TestNamesAreRefusedAndNeverNormalised TestEventNames TestBadTagsAreRefused " +
 		"TestUnprintableTextStaysOutOfTheEnvironment TestTagCannotReplaceAnyOtherVariable " +
 		"TestMembersAreOneLineEachInSerfsForm TestEnvironmentWithJSONInputHasSixFixedVariables " +
@@ -244,7 +244,7 @@ var defences = map[string]string{
 		"TestBurstTakesThePreforkedShimAndStartsTheRest",
 	"C15": "TestSilentCopyOfAHomeIsReportedEverywhere " +
 		"TestCopiedHostIsNamedEverywhere TestRecordOfAnOverlappingRunIsReported " +
-		"TestBootNonceThatComesBackGetsNoKeys TestOneStartOfAPeerHasOneSenderForGood",
+		"TestBootNonceThatComesBackGetsNoKeys TestOneRunOfAPeerKeepsOneSender",
 	"C16": "TestWitnessesRevealRewrittenRecords TestTamperingIsDetectedWithRecordNumber TestCheckpointsAreSigned " +
 		"TestUnwrittenRecordsStayQueued TestWitnessIsRateLimitedPerNode",
 	"C18": "TestOneFalseCoordinateDistortsEstimatesLittle TestOneAckMovesTheCoordinateByAtMostHalfItsRoundTrip TestInvalidCoordinatesAreRejected",
@@ -253,14 +253,14 @@ var defences = map[string]string{
 		"TestRemovalIsValidForRemovalLife TestRemovalOfAnEarlierRecordIsIgnored TestRemovalThatNobodySignedIsRefused",
 	"C20": "TestConflictingClaimsAreReported TestReportsOfAQuarantinedMemberAreIgnored " +
 		"TestOnlyInvalidPacketsProveMisconduct TestFilterSelectsMessagesForMemberlist " +
-		"TestQuarantineDropsEntriesAboutThirdMembers TestStreamFromQuarantineIsOfItsMemberAlone " +
+		"TestQuarantineDropsEntriesAboutThirdMembers TestQuarantinedMembersStreamCannotDescribeOthers " +
 		"TestNewIdentityIsNotInQuarantine TestProblemsOfTheClusterAreNamed " +
 		"TestQuarantineIsReportedOnce",
 	"C21": "TestMemberCannotSendAReceiptForAnother TestNodeWithoutThePayloadSendsNoReceipt TestFollowReportsTheNodesThatHaveAnEvent",
-	"C22": "TestEvictedKeeperCannotShutOutOtherNodes TestMemberThatGivesNoReasonIsNoted TestReplacedNodeNamesItsReplacement " +
-		"TestRevokedNodeIsToldWhyAndNothingElse TestRevokedNodeCannotHoldAPlace " +
+	"C22": "TestEvictedKeeperCannotShutOutOtherNodes TestRefusalWithoutAReasonIsRecorded TestReplacedNodeNamesItsReplacement " +
+		"TestRevokedNodeReceivesOnlyTheProof TestRevokedNodeCannotHoldASlot " +
 		"TestOnlyTheLocalNodeAdmitsItsRevokedRecord",
-	"C23": "TestNobodyElseLowersTheVersionOfAPeer TestBootNonceWithoutTheMarkIsOfVersion10",
+	"C23": "TestNobodyElseLowersTheVersionOfAPeer TestBootNonceWithoutTheMagicMeansTheFirstVersion",
 	"L01": "TestCallWithoutTLSIsRefused TestGateOverTLS TestContextWithoutGateHasNoPrincipal " +
 		"TestHostSocketAllowsOnlyLocalProcedures TestHostSocketRejectsEscapedPaths",
 	"L02": "TestSecretFileMustBePrivateToItsOwner TestEveryReaderRefusesUnsafeFiles TestNothingPrintsASecret " +
@@ -269,10 +269,10 @@ var defences = map[string]string{
 		"TestTokenFilesAreReadableOnlyByOwner TestBackupIsForItsOwnerAlone",
 	"L03": "TestHardenDisablesDumpsAndRaisesLockLimit TestLiveSecretHasOneCopyAndARetiredOneHasNone " +
 		"TestFailuresLeaveNoLockedMemory TestDerivationWipesItsState TestDerivedKeysAreWiped " +
-		"TestSecretIsUnderAMaskInsideTLS TestRetiredSecretIsNowhereInAnAgentsMemory " +
+		"TestSecretIsMaskedInsideTLS TestRetiredSecretIsNowhereInAnAgentsMemory " +
 		"TestAgentWithALowMemlockLimitNamesTheSetting TestAgentThatCrashesLeavesNoCore " +
 		"TestKeeperKeepsNoCopyOfTheKnockSecret TestRefusedSecretsLeaveNoLockedMemory " +
-		"TestAgreementsThatAreOverAreWiped",
+		"TestUnusedSharedSecretsAreWiped",
 	"L04": "TestNothingIsInheritedFromTheAgentsEnvironment TestHandlerHasThreeDescriptors",
 	"L05": "TestSetuidProgramGainsNothing TestEscapesAreContained TestKernelConfirmsTheConfinement " +
 		"TestBoundingSetIsVerified TestHandlersNeverRunAsRoot TestRootShimIsRefused " +
@@ -356,7 +356,7 @@ var claimsOfSerf = map[string]string{
 		"TestASettingsFileThatOthersCouldWriteIsRefused TestAddresses TestEveryProblemOfTheSettingsIsReportedAtOnce " +
 		"TestSettingsOnTopReplaceValuesAndAddToLists",
 	"join and retry-join that fail; the agent gives up": "TestJoinFailsForInvalidOrSilentAddresses TestScripts",
-	"the addresses that others are told":                "TestOthersAreToldWhatTheyCanReach TestInvalidTargetsAreRefused TestTargetsAreResolvedOnEachCall",
+	"the addresses that others are told":                "TestRecordListsReachableAddresses TestInvalidTargetsAreRefused TestTargetsAreResolvedOnEachCall",
 	"mDNS":                                              "TestNeighboursFindEachOther",
 	"tags persist, bad ones are refused":                "TestTagFlagsAreParsedAndAllMistakesReported TestTagsOfClientsOutliveRestartsAndReloads TestBadTagsAreRefused TestABadTagIsNamedOnce",
 	"calls without a token":                             "TestWithoutATokenOrACertificateNothingAnswers",
@@ -385,7 +385,7 @@ var claimsOfSerf = map[string]string{
 	"statuses": "TestMemberIsSuspectBeforeItFails TestWronglySuspectedMemberBecomesAliveAgain " +
 		"TestMemberIsLeavingUntilItHasLeft",
 	"leave, and return": "TestNodeThatLeavesIsNotCalledFailed TestNodeThatLeftComesBack TestNodeThatLeftMayComeBackAtOnce",
-	"words about a member that come early, late or again: a later one counts, an older one does not, a return undoes a leave": "TestHigherSequenceWinsUnderOneKey TestOlderRecordIsRefused TestLeaveIsBelievedWithTheLeaversRecord " +
+	"words about a member that come early, late or again: a later one counts, an older one does not, a return undoes a leave": "TestHigherSequenceWinsUnderOneKey TestOlderRecordIsRefused TestLeaveIsAcceptedOnlyWithTheLeaversRecord " +
 		"TestSameRecordIsReportedOnce TestForgottenRecordIsRejectedUntilARestart",
 	"a leave that is said again does not go round for ever": "TestRepeatedRemovalIsNotForwarded",
 	"a new name at a known address":                         "TestNewNameAtAnOldAddressIsASeparateMember",
@@ -402,7 +402,7 @@ var claimsOfSerf = map[string]string{
 		"TestRetiredEpochLeavesBothVersions",
 	"keys: install, use, remove, list": "TestRotationReachesEveryNode TestStepsByHandMakeARotation TestStepsThatAnEpochCannotTakeAreRefused " +
 		"TestRotationSurvivesARestartOfEveryNode",
-	"what members tell each other when they meet": "TestEventsAreBroughtInASync TestRevocationsAreToldInASync",
+	"what members tell each other when they meet": "TestSyncExchangesMissingEvents TestSyncExchangesRevocations",
 	"commands: exit codes, filters, JSON":         "TestScripts TestSerfCommandsPrintSerfsOutput",
 	"handlers and settings that people have":      "TestHandlersForSerfDoTheirWork TestSerfSettingsAreImported",
 	"a stranger at a join, on both sides; names, addresses and tags outside their limits": "TestMemberOfAnotherClusterCannotJoin TestNamesAreRefusedAndNeverNormalised " +

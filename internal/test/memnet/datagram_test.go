@@ -21,7 +21,7 @@ func TestLossLosesItsShare(t *testing.T) {
 		loss     float64
 		min, max int // of 200
 	}{{0, 200, 200}, {1, 0, 0}, {0.25, 120, 180}} {
-		story(t, func(t *testing.T, n *Network) {
+		runInBubble(t, func(t *testing.T, n *Network) {
 			from, arrived := pair(t, n)
 			n.Loss(test.loss)
 			got := 0
@@ -37,7 +37,7 @@ func TestLossLosesItsShare(t *testing.T) {
 }
 
 func TestDuplicateArrivesTwice(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		from, arrived := pair(t, n)
 		n.Duplicate(1)
 		mustSend(t, from, addrB, "x")
@@ -46,7 +46,7 @@ func TestDuplicateArrivesTwice(t *testing.T) {
 }
 
 func TestEqualDelaysKeepTheOrder(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		from, arrived := pair(t, n)
 		n.Delay(time.Second, time.Second)
 		var want []string
@@ -62,7 +62,7 @@ func TestEqualDelaysKeepTheOrder(t *testing.T) {
 }
 
 func TestUnequalDelaysReorder(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		from, arrived := pair(t, n)
 		n.Delay(time.Second, 2*time.Second)
 		var want []string
@@ -84,7 +84,7 @@ func TestUnequalDelaysReorder(t *testing.T) {
 
 // A later datagram with a shorter delay must not wait for an earlier one.
 func TestShorterDelayIsNotKeptBackByALongerOne(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		from, arrived := pair(t, n)
 		n.Delay(time.Hour, time.Hour)
 		mustSend(t, from, addrB, "slow")
@@ -97,8 +97,8 @@ func TestShorterDelayIsNotKeptBackByALongerOne(t *testing.T) {
 	})
 }
 
-func TestTapSeesWhatIsLostAndNotWhatIsInjected(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+func TestTapSeesLostButNotInjectedDatagrams(t *testing.T) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		from, arrived := pair(t, n)
 		var seen []Datagram
 		n.Tap(func(d Datagram) { seen = append(seen, d) })
@@ -121,7 +121,7 @@ func TestTapSeesWhatIsLostAndNotWhatIsInjected(t *testing.T) {
 // A recorder that changes what it recorded changes nothing that travels, and it
 // can answer with copies at once.
 func TestTapMayChangeItsCopyAndInject(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		from, arrived := pair(t, n)
 		n.Tap(func(d Datagram) {
 			d.Data[0] = 'X'
@@ -134,7 +134,7 @@ func TestTapMayChangeItsCopyAndInject(t *testing.T) {
 }
 
 func TestInjectPassesEveryRuleAndReportsArrival(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		_, arrived := pair(t, n)
 		n.Loss(1)
 		n.Delay(time.Hour, time.Hour)
@@ -154,7 +154,7 @@ func TestInjectPassesEveryRuleAndReportsArrival(t *testing.T) {
 }
 
 func TestHeldDatagramsArriveOnReleaseInOrder(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		from, arrived := pair(t, n)
 		n.Delay(time.Second, time.Second)
 		mustSend(t, from, addrB, "sent before")
@@ -174,7 +174,7 @@ func TestHeldDatagramsArriveOnReleaseInOrder(t *testing.T) {
 }
 
 func TestTakenDatagramsArriveInAnyOrderOrNever(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		from, arrived := pair(t, n)
 		n.Hold()
 		for _, text := range []string{"one", "two", "three"} {
@@ -192,7 +192,7 @@ func TestTakenDatagramsArriveInAnyOrderOrNever(t *testing.T) {
 }
 
 func TestReleasedDatagramsStillObeyRules(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		from, arrived := pair(t, n)
 		n.Hold()
 		mustSend(t, from, addrB, "held")
@@ -203,7 +203,7 @@ func TestReleasedDatagramsStillObeyRules(t *testing.T) {
 }
 
 func TestConcurrentTapsNeedNoLock(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		seen := 0
 		n.Tap(func(Datagram) { seen++ })
 		from, _ := pair(t, n)

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-func TestDialIsRefusedWhereNobodyListens(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+func TestDialWithoutAListenerIsRefused(t *testing.T) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		a, b := n.Host(addrA), n.Host(addrB)
 		l := mustListen(t, b)
 		if _, err := a.Dial(t.Context(), at(addrB)); err != nil {
@@ -33,8 +33,8 @@ func TestDialIsRefusedWhereNobodyListens(t *testing.T) {
 }
 
 // What a caller sees must be what the real thing says, down to the words.
-func TestRefusalReadsLikeTheRealOne(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+func TestRefusalHasTheSameTextAsOnLinux(t *testing.T) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		_, err := n.Host(addrA).Dial(t.Context(), at(addrB))
 		if got, want := err.Error(), "dial tcp 192.0.2.2:7946: connect: connection refused"; got != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -43,7 +43,7 @@ func TestRefusalReadsLikeTheRealOne(t *testing.T) {
 }
 
 func TestAcceptWaitsForADial(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		l := mustListen(t, n.Host(addrB))
 		accepted := make(chan net.Conn)
 		go func() { c, _ := l.Accept(); accepted <- c }()
@@ -59,7 +59,7 @@ func TestAcceptWaitsForADial(t *testing.T) {
 }
 
 func TestDialTakesOneRoundTrip(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		n.Delay(time.Second, time.Second)
 		mustListen(t, n.Host(addrB))
 		start := time.Now()
@@ -82,7 +82,7 @@ func TestDialIntoABlockHonoursItsContext(t *testing.T) {
 		"back":      func(n *Network) { n.Block(addrB, addrA) },
 		"partition": func(n *Network) { n.Partition([]netip.Addr{addrA}) },
 	} {
-		story(t, func(t *testing.T, n *Network) {
+		runInBubble(t, func(t *testing.T, n *Network) {
 			mustListen(t, n.Host(addrB))
 			block(n)
 			start := time.Now()
@@ -111,7 +111,7 @@ func TestDialIntoABlockHonoursItsContext(t *testing.T) {
 }
 
 func TestDialWithoutDeadlineGivesUp(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		mustListen(t, n.Host(addrB))
 		n.Block(addrA, addrB)
 		start := time.Now()
@@ -124,7 +124,7 @@ func TestDialWithoutDeadlineGivesUp(t *testing.T) {
 }
 
 func TestDialGoesOnWhenThePathOpens(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		l := mustListen(t, n.Host(addrB))
 		n.Partition([]netip.Addr{addrA})
 		go func() {
@@ -145,7 +145,7 @@ func TestDialGoesOnWhenThePathOpens(t *testing.T) {
 }
 
 func TestDialWaitsWhenTheBacklogIsFull(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		a, l := n.Host(addrA), mustListen(t, n.Host(addrB))
 		for range backlog {
 			if _, err := a.Dial(t.Context(), at(addrB)); err != nil {
@@ -171,8 +171,8 @@ func TestDialWaitsWhenTheBacklogIsFull(t *testing.T) {
 	})
 }
 
-func TestClosedListenerUnblocksAcceptAndResetsWhoWaited(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+func TestClosedListenerUnblocksAcceptAndResetsItsBacklog(t *testing.T) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		l := mustListen(t, n.Host(addrB))
 		waiting, err := n.Host(addrA).Dial(t.Context(), at(addrB))
 		if err != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 func TestKilledHostResetsItsPeers(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		n.Delay(time.Second, time.Second)
 		mustWrite(t, b, "last words")
 		n.Host(addrB).Kill()
@@ -26,7 +26,7 @@ func TestPeersCutOffFromAKilledHostSeeNothingUntilTheyAreReached(t *testing.T) {
 		"peer is silent": func(t *testing.T, a net.Conn) {},
 		"peer writes":    func(t *testing.T, a net.Conn) { mustWrite(t, a, "stalled") },
 	} {
-		talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+		runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 			n.Partition([]netip.Addr{addrA})
 			mustWrite(t, b, "stalled, lost with the host")
 			n.Host(addrB).Kill()
@@ -40,8 +40,8 @@ func TestPeersCutOffFromAKilledHostSeeNothingUntilTheyAreReached(t *testing.T) {
 
 // The goroutines of a killed agent still run in the test. They must not reach
 // anybody any more.
-func TestKilledHostIsDeadForWhoStillUsesIt(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+func TestEveryCallOnAKilledHostFails(t *testing.T) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		a, b := n.Host(addrA), n.Host(addrB)
 		mustListen(t, a)
 		packets, listener := mustListenPacket(t, b), mustListen(t, b)
@@ -78,7 +78,7 @@ func TestKilledHostIsDeadForWhoStillUsesIt(t *testing.T) {
 }
 
 func TestRestartedHostHasItsPortsAndNoneOfItsStreams(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		dead := n.Host(addrB)
 		mustListenPacket(t, dead)
 		dead.Kill()

@@ -22,9 +22,9 @@ const port = 7946
 
 func at(addr netip.Addr) netip.AddrPort { return netip.AddrPortFrom(addr, port) }
 
-// story runs a test in a bubble, over a network that is closed at its end. The
+// runInBubble runs a test in a bubble, over a network that is closed at its end. The
 // bubble fails a test that leaves a goroutine behind.
-func story(t *testing.T, test func(t *testing.T, n *Network)) {
+func runInBubble(t *testing.T, test func(t *testing.T, n *Network)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
@@ -210,7 +210,7 @@ func TestSameSeedMakesTheSameChoices(t *testing.T) {
 
 func TestThousandHostsTalkInVirtualTime(t *testing.T) {
 	const hosts, partners = 1000, 5
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		n.Delay(10*time.Millisecond, 90*time.Millisecond)
 		addr := func(i int) netip.Addr {
 			i %= hosts
@@ -241,8 +241,8 @@ func TestThousandHostsTalkInVirtualTime(t *testing.T) {
 	})
 }
 
-func TestTrafficIsWhatWasSentThoughItIsLost(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+func TestTrafficIncludesLostData(t *testing.T) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		n.Loss(1)
 		mustSend(t, mustListenPacket(t, n.Host(addrA)), addrB, "datagram")
 		dialled, _ := mustConnect(t, n.Host(addrA), n.Host(addrB))

@@ -26,7 +26,7 @@ func wantError(t *testing.T, what string, got, want error) {
 }
 
 func TestDatagramArrivesWithItsSource(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		a, b := mustListenPacket(t, n.Host(addrA)), mustListenPacket(t, n.Host(addrB))
 		buffer := []byte("first")
 		if _, err := a.WriteToUDPAddrPort(buffer, at(addrB)); err != nil {
@@ -43,7 +43,7 @@ func TestDatagramArrivesWithItsSource(t *testing.T) {
 
 // A socket for both families writes to ::ffff:192.0.2.2 when it means 192.0.2.2.
 func TestMappedAddressIsTheSameHost(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		mapped := netip.AddrFrom16(addrB.As16())
 		if n.Host(mapped) != n.Host(addrB) {
 			t.Errorf("Host(%v) is not Host(%v)", mapped, addrB)
@@ -55,7 +55,7 @@ func TestMappedAddressIsTheSameHost(t *testing.T) {
 }
 
 func TestLongDatagramIsCutToTheBuffer(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		a, b := mustListenPacket(t, n.Host(addrA)), mustListenPacket(t, n.Host(addrB))
 		mustSend(t, a, addrB, "abcdef")
 		mustSend(t, a, addrB, "next")
@@ -70,7 +70,7 @@ func TestLongDatagramIsCutToTheBuffer(t *testing.T) {
 }
 
 func TestFullQueueDropsTheNewest(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		a, b := mustListenPacket(t, n.Host(addrA)), mustListenPacket(t, n.Host(addrB))
 		for i := range packetQueue + 10 {
 			mustSend(t, a, addrB, fmt.Sprint(i))
@@ -82,8 +82,8 @@ func TestFullQueueDropsTheNewest(t *testing.T) {
 	})
 }
 
-func TestDatagramToNobodyIsNoError(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+func TestDatagramWithoutAReceiverIsNoError(t *testing.T) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		a := mustListenPacket(t, n.Host(addrA))
 		n.Host(addrB)
 		mustSend(t, a, addrB, "closed port")
@@ -92,7 +92,7 @@ func TestDatagramToNobodyIsNoError(t *testing.T) {
 }
 
 func TestImpossibleDatagramsAreRefused(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		a := mustListenPacket(t, n.Host(addrA))
 		var missing *net.AddrError
 		if _, err := a.WriteToUDPAddrPort(nil, netip.AddrPort{}); !errors.As(err, &missing) {
@@ -109,7 +109,7 @@ func TestImpossibleDatagramsAreRefused(t *testing.T) {
 }
 
 func TestClosedPacketConnRefusesEverything(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		a := mustListenPacket(t, n.Host(addrA))
 		if err := a.Close(); err != nil {
 			t.Fatal(err)
@@ -123,8 +123,8 @@ func TestClosedPacketConnRefusesEverything(t *testing.T) {
 	})
 }
 
-func TestBindingReportsWhatAKernelWould(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+func TestBindReturnsTheErrorsOfLinux(t *testing.T) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		h := n.Host(addrA)
 		mustListenPacket(t, h)
 		mustListen(t, h) // datagrams and streams do not share ports
@@ -167,7 +167,7 @@ func TestBindingReportsWhatAKernelWould(t *testing.T) {
 }
 
 func TestAHostRunsOutOfPorts(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		h := n.Host(addrA)
 		for range lastPort - firstPort + 1 {
 			if _, err := h.ListenPacket(netip.AddrPort{}); err != nil {

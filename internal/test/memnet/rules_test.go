@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// trio is three hosts that send each other datagrams.
-type trio struct {
+// hostTrio is three hosts that send each other datagrams.
+type hostTrio struct {
 	sockets map[netip.Addr]PacketConn
 	boxes   map[netip.Addr]*inbox
 }
 
-func mustTrio(t *testing.T, n *Network) trio {
+func mustTrio(t *testing.T, n *Network) hostTrio {
 	t.Helper()
-	three := trio{make(map[netip.Addr]PacketConn), make(map[netip.Addr]*inbox)}
+	three := hostTrio{make(map[netip.Addr]PacketConn), make(map[netip.Addr]*inbox)}
 	for _, addr := range []netip.Addr{addrA, addrB, addrC} {
 		three.sockets[addr] = mustListenPacket(t, n.Host(addr))
 		three.boxes[addr] = mustCollect(three.sockets[addr])
@@ -24,7 +24,7 @@ func mustTrio(t *testing.T, n *Network) trio {
 
 // wantReach sends a datagram each way between all and checks that exactly the
 // pairs in want got theirs.
-func (three trio) wantReach(t *testing.T, when string, want ...path) {
+func (three hostTrio) wantReach(t *testing.T, when string, want ...path) {
 	t.Helper()
 	reached := make(map[path]bool)
 	for _, way := range want {
@@ -44,7 +44,7 @@ func (three trio) wantReach(t *testing.T, when string, want ...path) {
 	}
 }
 
-func TestRulesDecideWhoReachesWhom(t *testing.T) {
+func TestRulesDecideWhichPathsAreOpen(t *testing.T) {
 	all := []path{{addrA, addrB}, {addrA, addrC}, {addrB, addrA}, {addrB, addrC}, {addrC, addrA}, {addrC, addrB}}
 	ab := []path{{addrA, addrB}, {addrB, addrA}}
 	for _, test := range []struct {
@@ -86,7 +86,7 @@ func TestRulesDecideWhoReachesWhom(t *testing.T) {
 			n.Block(netip.AddrFrom16(addrA.As16()), netip.AddrFrom16(addrB.As16()))
 		}, all[1:]},
 	} {
-		story(t, func(t *testing.T, n *Network) {
+		runInBubble(t, func(t *testing.T, n *Network) {
 			three := mustTrio(t, n)
 			test.rules(n)
 			three.wantReach(t, test.name, test.want...)
@@ -96,7 +96,7 @@ func TestRulesDecideWhoReachesWhom(t *testing.T) {
 
 // A path must be open when a datagram leaves and when it arrives.
 func TestDatagramOnItsWayIsDroppedByABlock(t *testing.T) {
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		from, arrived := pair(t, n)
 		n.Delay(time.Second, time.Second)
 		mustSend(t, from, addrB, "sent before the block")

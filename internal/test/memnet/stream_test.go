@@ -15,10 +15,10 @@ import (
 	"time"
 )
 
-// talk is a story about one stream, from host A to host B.
-func talk(t *testing.T, test func(t *testing.T, n *Network, a, b net.Conn)) {
+// runWithStream is a story about one stream, from host A to host B.
+func runWithStream(t *testing.T, test func(t *testing.T, n *Network, a, b net.Conn)) {
 	t.Helper()
-	story(t, func(t *testing.T, n *Network) {
+	runInBubble(t, func(t *testing.T, n *Network) {
 		a, b := mustConnect(t, n.Host(addrA), n.Host(addrB))
 		test(t, n, a, b)
 	})
@@ -60,7 +60,7 @@ func wantSilence(t *testing.T, when string, c net.Conn) {
 }
 
 func TestStreamHasTCPAddresses(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		for _, addr := range []net.Addr{a.LocalAddr(), a.RemoteAddr(), b.LocalAddr(), b.RemoteAddr()} {
 			if _, ok := addr.(*net.TCPAddr); !ok {
 				t.Errorf("address %v is a %T, want a *net.TCPAddr", addr, addr)
@@ -78,7 +78,7 @@ func TestStreamHasTCPAddresses(t *testing.T) {
 // Both directions at once, in pieces that fit no buffer, over a path that comes
 // and goes.
 func TestBytesArriveInOrderWhateverThePathDoes(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		n.Delay(0, 50*time.Millisecond)
 		sent := make([]byte, 10*streamBuffer+1)
 		rand.NewChaCha8([32]byte{}).Read(sent)
@@ -113,7 +113,7 @@ func TestBytesArriveInOrderWhateverThePathDoes(t *testing.T) {
 }
 
 func TestWritesDoNotMix(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		const writers, size = 8, 3 * streamBuffer / 2
 		var work sync.WaitGroup
 		for i := range writers {
@@ -134,7 +134,7 @@ func TestWritesDoNotMix(t *testing.T) {
 }
 
 func TestWriteWaitsWhenTheBufferIsFull(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		a.SetWriteDeadline(time.Now().Add(time.Second))
 		written, err := a.Write(make([]byte, streamBuffer+1))
 		wantError(t, "one byte too many", err, os.ErrDeadlineExceeded)
@@ -158,7 +158,7 @@ func TestWriteWaitsWhenTheBufferIsFull(t *testing.T) {
 }
 
 func TestDeadlineAlsoEndsAWriteBehindAnother(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		done := make(chan error)
 		for range 2 {
 			go func() { _, err := a.Write(make([]byte, streamBuffer+1)); done <- err }()
@@ -173,7 +173,7 @@ func TestDeadlineAlsoEndsAWriteBehindAnother(t *testing.T) {
 
 // Code that asks for nothing is not to wait, nor to see the end.
 func TestEmptyReadsAndWritesReturnAtOnce(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		if count, err := a.Read(nil); count != 0 || err != nil {
 			t.Errorf("empty read: got %d, %v", count, err)
 		}
@@ -186,7 +186,7 @@ func TestEmptyReadsAndWritesReturnAtOnce(t *testing.T) {
 }
 
 func TestHalfCloseEndsOneDirection(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		mustWrite(t, a, "question")
 		half := a.(interface{ CloseWrite() error })
 		if err := half.CloseWrite(); err != nil {
@@ -207,7 +207,7 @@ func TestHalfCloseEndsOneDirection(t *testing.T) {
 }
 
 func TestHalfCloseEndsAWriteThatWaits(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		done := make(chan error)
 		go func() { _, err := a.Write(make([]byte, streamBuffer+1)); done <- err }()
 		synctest.Wait()
@@ -219,8 +219,8 @@ func TestHalfCloseEndsAWriteThatWaits(t *testing.T) {
 	})
 }
 
-func TestCloseDeliversWhatWasWritten(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+func TestCloseDeliversWrittenData(t *testing.T) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		n.Delay(time.Second, time.Minute)
 		mustWrite(t, a, "last ")
 		mustWrite(t, a, "words")
@@ -235,7 +235,7 @@ func TestCloseDeliversWhatWasWritten(t *testing.T) {
 }
 
 func TestClosedStreamRefusesEverything(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		a.Close()
 		wantError(t, "Read", readError(a), net.ErrClosed)
 		wantError(t, "Write", writeError(a), net.ErrClosed)
@@ -250,7 +250,7 @@ func TestClosedStreamRefusesEverything(t *testing.T) {
 }
 
 func TestWriteToAClosedEndIsAnsweredByAReset(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		n.Delay(time.Second, time.Second)
 		b.Close()
 		mustWrite(t, a, "nobody reads this")
@@ -264,7 +264,7 @@ func TestWriteToAClosedEndIsAnsweredByAReset(t *testing.T) {
 }
 
 func TestCloseWithUnreadBytesResets(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		mustWrite(t, b, "arrived")
 		mustWrite(t, a, "never read")
 		b.Close()
@@ -274,12 +274,12 @@ func TestCloseWithUnreadBytesResets(t *testing.T) {
 	})
 }
 
-func TestResetWakesWhoWaits(t *testing.T) {
+func TestResetEndsBlockedCalls(t *testing.T) {
 	for name, call := range map[string]func(net.Conn) error{
 		"Read":  readError,
 		"Write": func(c net.Conn) error { _, err := c.Write(make([]byte, streamBuffer+1)); return err },
 	} {
-		talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+		runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 			done := make(chan error)
 			go func() { done <- call(a) }()
 			synctest.Wait()
@@ -291,8 +291,8 @@ func TestResetWakesWhoWaits(t *testing.T) {
 	}
 }
 
-func TestCutStreamsDropsWhatIsOnItsWay(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+func TestCutStreamsDropsDataInTransit(t *testing.T) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		n.Delay(time.Second, time.Second)
 		mustWrite(t, a, "on its way")
 		n.CutStreams(addrA, addrB)
@@ -302,7 +302,7 @@ func TestCutStreamsDropsWhatIsOnItsWay(t *testing.T) {
 }
 
 func TestCutStreamsLeavesOtherHostsAlone(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		n.CutStreams(addrA, addrC)
 		n.CutStreams(addrB, addrC)
 		mustWrite(t, a, "still here")
@@ -311,7 +311,7 @@ func TestCutStreamsLeavesOtherHostsAlone(t *testing.T) {
 }
 
 func TestPartitionStallsStreamsAndHealResumesThem(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		mustWrite(t, a, "before ")
 		n.Partition([]netip.Addr{addrA}, []netip.Addr{addrB})
 		mustWrite(t, a, "during ")
@@ -336,7 +336,7 @@ func TestPartitionStallsStreamsAndHealResumesThem(t *testing.T) {
 }
 
 func TestAPartitionThatJoinsTwoHostsResumesTheirStreams(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		n.Partition([]netip.Addr{addrA})
 		mustWrite(t, a, "stalled")
 		n.Partition([]netip.Addr{addrA, addrB})
@@ -345,7 +345,7 @@ func TestAPartitionThatJoinsTwoHostsResumesTheirStreams(t *testing.T) {
 }
 
 func TestBytesOnTheirWayIntoABlockArriveLater(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		n.Delay(time.Second, time.Second)
 		mustWrite(t, a, "on its way")
 		a.Close()
@@ -361,7 +361,7 @@ func TestBytesOnTheirWayIntoABlockArriveLater(t *testing.T) {
 }
 
 func TestBlockStallsOneDirectionOnly(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		n.Block(addrA, addrB)
 		mustWrite(t, a, "question")
 		mustWrite(t, b, "answer")
@@ -371,7 +371,7 @@ func TestBlockStallsOneDirectionOnly(t *testing.T) {
 }
 
 func TestBlockUDPLetsStreamsPass(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		n.BlockUDP(addrA, addrB)
 		mustWrite(t, a, "hello")
 		wantRead(t, "datagrams blocked", b, "hello")
@@ -380,7 +380,7 @@ func TestBlockUDPLetsStreamsPass(t *testing.T) {
 
 // Loss, duplicates and holding are about datagrams.
 func TestStreamLosesNothing(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		n.Loss(1)
 		n.Duplicate(1)
 		n.Hold()
@@ -390,7 +390,7 @@ func TestStreamLosesNothing(t *testing.T) {
 }
 
 func TestDeadlineErrorIsATimeout(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		a.SetReadDeadline(time.Now().Add(time.Second))
 		err := readError(a)
 		var timeout net.Error
@@ -400,7 +400,7 @@ func TestDeadlineErrorIsATimeout(t *testing.T) {
 	})
 }
 
-func TestDeadlines(t *testing.T) {
+func TestDeadlinesEndBlockedCalls(t *testing.T) {
 	full := func(c net.Conn) error { _, err := c.Write(make([]byte, streamBuffer+1)); return err }
 	for _, test := range []struct {
 		name string
@@ -412,7 +412,7 @@ func TestDeadlines(t *testing.T) {
 		{"SetWriteDeadline", net.Conn.SetWriteDeadline, full},
 		{"SetDeadline for Write", net.Conn.SetDeadline, full},
 	} {
-		talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+		runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 			start := time.Now()
 			test.set(a, start.Add(3*time.Second))
 			wantError(t, test.name, test.call(a), os.ErrDeadlineExceeded)
@@ -438,7 +438,7 @@ func TestDeadlines(t *testing.T) {
 }
 
 func TestDeadlineOfOneDirectionLeavesTheOther(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		past := time.Now().Add(-time.Second)
 		a.SetReadDeadline(past)
 		mustWrite(t, a, "hello")
@@ -447,8 +447,8 @@ func TestDeadlineOfOneDirectionLeavesTheOther(t *testing.T) {
 	})
 }
 
-func TestPassedReadDeadlineHidesWhatArrived(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+func TestExpiredReadDeadlineFailsEvenWithData(t *testing.T) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		mustWrite(t, a, "hello")
 		b.SetReadDeadline(time.Now())
 		wantError(t, "deadline passed", readError(b), os.ErrDeadlineExceeded)
@@ -457,8 +457,8 @@ func TestPassedReadDeadlineHidesWhatArrived(t *testing.T) {
 	})
 }
 
-func TestOwnCloseWakesWhoWaits(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+func TestCloseEndsABlockedRead(t *testing.T) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		done := make(chan error)
 		go func() { done <- readError(a) }()
 		synctest.Wait()

@@ -46,7 +46,7 @@ func mustTLS(t *testing.T) (server, client *tls.Config) {
 }
 
 func TestTLSRunsOverAStream(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		n.Delay(5*time.Millisecond, 50*time.Millisecond)
 		serverConfig, clientConfig := mustTLS(t)
 		client, server := tls.Client(a, clientConfig), tls.Server(b, serverConfig)
@@ -75,7 +75,7 @@ func TestTLSRunsOverAStream(t *testing.T) {
 }
 
 func TestTLSHandshakeIntoAPartitionEndsAtItsDeadline(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		_, clientConfig := mustTLS(t)
 		n.Partition([]netip.Addr{addrA})
 		client := tls.Client(a, clientConfig)
@@ -87,7 +87,7 @@ func TestTLSHandshakeIntoAPartitionEndsAtItsDeadline(t *testing.T) {
 }
 
 func TestTLSSeesACutStream(t *testing.T) {
-	talk(t, func(t *testing.T, n *Network, a, b net.Conn) {
+	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		serverConfig, clientConfig := mustTLS(t)
 		client, server := tls.Client(a, clientConfig), tls.Server(b, serverConfig)
 		go server.Handshake()

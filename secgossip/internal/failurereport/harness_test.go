@@ -36,17 +36,17 @@ type cluster struct {
 // node is a Checker and what its memberlist reads.
 type node struct {
 	*Checker
-	c       *cluster
-	ctx     context.Context
-	cutOff  atomic.Bool
-	repeats atomic.Int32 // calls of Self.Repeat
-	passed  atomic.Int32 // probes that were passed on to it
-	refuses atomic.Value // a func() bool: whether its host refuses connections
-	starved atomic.Bool
-	aside   atomic.Int32 // packets that it has sent beside memberlist's
+	c              *cluster
+	ctx            context.Context
+	isCutOff       atomic.Bool
+	repeats        atomic.Int32 // calls of Self.Repeat
+	vouchCount     atomic.Int32 // probes that were passed on to it
+	refusesFunc    atomic.Value // a func() bool: whether its host refuses connections
+	isStarved      atomic.Bool
+	untrackedCount atomic.Int32 // packets that it has sent beside memberlist's
 
-	mu   sync.Mutex
-	read [][]byte // packets
+	mu      sync.Mutex
+	packets [][]byte // packets
 }
 
 // inBubble runs a story in virtual time.
@@ -95,7 +95,7 @@ func (c *cluster) startNode(t *testing.T, name pki.Name, number byte) (record []
 		Endpoints: []netip.AddrPort{netip.AddrPortFrom(netip.AddrFrom4([4]byte{203, 0, 113, number}), 7946)},
 	}))(t)
 	n := &node{c: c, ctx: t.Context()}
-	n.refuses.Store(func() bool { return false })
+	n.refusesFunc.Store(func() bool { return false })
 	roster := guard.NewRoster(c.root.Trust(), nil)
 	n.Checker = New(Config{
 		Name: name, Roster: roster, LocalNode: n, Members: n, Transport: n, ProbeInterval: time.Second, Now: time.Now,
@@ -123,12 +123,12 @@ func (n *node) countRead(packet []byte) (times int) {
 	synctest.Wait()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, got := range n.read {
+	for _, got := range n.packets {
 		if slices.Equal(got, packet) {
 			times++
 		}
 	}
-	n.read = nil
+	n.packets = nil
 	return times
 }
 
@@ -140,12 +140,12 @@ func (n *node) IsQuarantined(pki.Name) bool         { return false }
 
 func (n *node) Send(to *guard.Peer, kind wire.PacketType, payload []byte) error {
 	other := n.c.nodes[to.Name]
-	if n.cutOff.Load() || other.cutOff.Load() {
+	if n.isCutOff.Load() || other.isCutOff.Load() {
 		return nil
 	}
 	go func() {
 		if kind == wire.PacketVouch {
-			other.passed.Add(1)
+			other.vouchCount.Add(1)
 			_ = other.ReceiveVouch(other.peer(n), kind, payload)
 			return
 		}
@@ -155,7 +155,7 @@ func (n *node) Send(to *guard.Peer, kind wire.PacketType, payload []byte) error 
 }
 
 func (n *node) SendUntracked(to *guard.Peer, packet []byte, evidence [][]byte) {
-	n.aside.Add(1)
+	n.untrackedCount.Add(1)
 	payload, err := wire.Gossip{Packet: packet, Evidence: evidence}.Append(nil)
 	if err != nil {
 		panic(err)
@@ -166,15 +166,15 @@ func (n *node) SendUntracked(to *guard.Peer, packet []byte, evidence [][]byte) {
 func (n *node) Deliver(_ *guard.Peer, messages []guard.Message) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.read = append(n.read, guard.EncodePacket(messages))
+	n.packets = append(n.packets, guard.EncodePacket(messages))
 	return true
 }
 
 func (n *node) RefusesConnections(_ context.Context, member *guard.Peer) bool {
-	return n.c.nodes[member.Name].refuses.Load().(func() bool)()
+	return n.c.nodes[member.Name].refusesFunc.Load().(func() bool)()
 }
 
-func (n *node) IsStarved(time.Time) bool { return n.starved.Load() }
+func (n *node) IsStarved(time.Time) bool { return n.isStarved.Load() }
 
 func (n *node) CountForged(error) {}
 
@@ -204,13 +204,13 @@ func newAlive(c *cluster, name pki.Name, incarnation uint32) []byte {
 	}{incarnation, string(name), guard.VirtualAddr(c.root.Trust().Cluster(), name).Addr().AsSlice(), guard.VirtualPort, nil, []byte{1, 5, 2, 1, 1, 1}})
 }
 
-type verdict struct {
+type failureReport struct {
 	Incarnation uint32
 	Node        string
 	From        string
 }
 
 func newSuspicion(about, by string, incarnation uint32) []byte {
-	return encode(3, verdict{incarnation, about, by})
+	return encode(3, failureReport{incarnation, about, by})
 }
-func newDeath(about, by string) []byte { return encode(5, verdict{1, about, by}) }
+func newDeath(about, by string) []byte { return encode(5, failureReport{1, about, by}) }

@@ -6,7 +6,7 @@ import (
 )
 
 // Threat C02: a member that missed that this node is alive hears it from this node.
-func TestSuspicionAsOfAnEarlierIncarnationIsAnswered(t *testing.T) {
+func TestSuspicionOfAnEarlierIncarnationIsAnswered(t *testing.T) {
 	inBubble(t, "abd", func(t *testing.T, c *cluster) {
 		a, b, d := c.nodes["a"], c.nodes["b"], c.nodes["d"]
 		before, now := newAlive(c, "b", 1), newAlive(c, "b", 2)
@@ -16,9 +16,9 @@ func TestSuspicionAsOfAnEarlierIncarnationIsAnswered(t *testing.T) {
 		if got := a.countRead(before); got != 0 {
 			t.Errorf("b answered %d times what its memberlist will contradict", got)
 		}
-		a.cutOff.Store(true)
+		a.isCutOff.Store(true)
 		b.gossip(d, now) // and a misses it
-		a.cutOff.Store(false)
+		a.isCutOff.Store(false)
 		time.Sleep(time.Minute) // a goes on to remind b of its suspicion
 		if got := a.countRead(now); got != 1 {
 			t.Errorf("b answered %d times, want once", got)
@@ -32,7 +32,7 @@ func TestSuspicionAsOfAnEarlierIncarnationIsAnswered(t *testing.T) {
 }
 
 // Threat C02: memberlist contradicts a suspicion once, and its queue may drop that. The node says again that it is alive.
-func TestContradictionThatNobodyWasSentIsRepeated(t *testing.T) {
+func TestUnsentRefutationIsRepeated(t *testing.T) {
 	inBubble(t, "ab", func(t *testing.T, c *cluster) {
 		a, b := c.nodes["a"], c.nodes["b"]
 		b.gossip(a, newAlive(c, "b", 1))

@@ -37,10 +37,10 @@ func TestSuspectIsSentTheSuspicion(t *testing.T) {
 func TestSuspectThatWasCutOffIsSentTheSuspicion(t *testing.T) {
 	inBubble(t, "abd", func(t *testing.T, c *cluster) {
 		a, b, d := c.nodes["a"], c.nodes["b"], c.nodes["d"]
-		d.cutOff.Store(true)
+		d.isCutOff.Store(true)
 		a.gossip(b, newSuspicion("d", "a", 1))
 		time.Sleep(2 * maxReminders * time.Second)
-		d.cutOff.Store(false)
+		d.isCutOff.Store(false)
 		time.Sleep(2 * time.Second)
 		if d.countRead(newSuspicion("d", "a", 1)) == 0 {
 			t.Error("d was not sent it")
@@ -50,7 +50,7 @@ func TestSuspectThatWasCutOffIsSentTheSuspicion(t *testing.T) {
 
 // Threat C02: connections to d are refused in its name, and a does not reach it. The contradiction of d comes in time, since
 // others pass both on at once.
-func TestSuspicionAndContradictionArePassedOnAtOnce(t *testing.T) {
+func TestSuspicionAndRefutationAreSpreadAtOnce(t *testing.T) {
 	inBubble(t, "abde", func(t *testing.T, c *cluster) {
 		a, b, d, e := c.nodes["a"], c.nodes["b"], c.nodes["d"], c.nodes["e"]
 		suspicion, alive := newSuspicion("d", "a", 1), newAlive(c, "d", 2)
@@ -66,7 +66,7 @@ func TestSuspicionAndContradictionArePassedOnAtOnce(t *testing.T) {
 }
 
 // A hundred agents on one busy host would otherwise have time for nothing else.
-func TestStarvedNodePassesOnItsOwnSuspicionsAlone(t *testing.T) {
+func TestStarvedNodeSpreadsOnlyItsOwnSuspicions(t *testing.T) {
 	for _, row := range []struct {
 		starved bool
 		from    string
@@ -74,10 +74,10 @@ func TestStarvedNodePassesOnItsOwnSuspicionsAlone(t *testing.T) {
 	}{{false, "a", true}, {true, "a", false}, {true, "b", true}} {
 		inBubble(t, "abde", func(t *testing.T, c *cluster) {
 			b := c.nodes["b"]
-			b.starved.Store(row.starved)
-			before := b.aside.Load()
+			b.isStarved.Store(row.starved)
+			before := b.untrackedCount.Load()
 			b.recordStates(must(guard.CheckPacket(newSuspicion("d", row.from, 1), row.from))(t), row.from == "b")
-			if passedOn := b.aside.Load() > before; passedOn != row.want {
+			if passedOn := b.untrackedCount.Load() > before; passedOn != row.want {
 				t.Errorf("starved %t, a suspicion of %s: passed on %t, want %t", row.starved, row.from, passedOn, row.want)
 			}
 		})
@@ -85,11 +85,11 @@ func TestStarvedNodePassesOnItsOwnSuspicionsAlone(t *testing.T) {
 }
 
 // Threat C02: to refuse connections ends a member only while it is suspect, and if its host does so twice.
-func TestSuspectIsGivenUpWhenItsHostRefusesTwice(t *testing.T) {
+func TestSuspectIsDeclaredDeadWhenItsHostRefusesTwice(t *testing.T) {
 	refuseFor := func(d time.Duration) func(b *node) {
 		return func(b *node) {
 			begun := time.Now()
-			b.refuses.Store(func() bool { return time.Since(begun) < d })
+			b.refusesFunc.Store(func() bool { return time.Since(begun) < d })
 		}
 	}
 	for claim, test := range map[string]struct {

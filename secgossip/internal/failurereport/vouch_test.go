@@ -8,7 +8,7 @@ import (
 )
 
 // Threat C08: a member has this node ask others whether they answer now and then, and no more often.
-func TestMemberHasUsPassOnFewQuestions(t *testing.T) {
+func TestRelayedVouchesAreLimited(t *testing.T) {
 	inBubble(t, "abd", func(t *testing.T, c *cluster) {
 		a, b, d := c.nodes["a"], c.nodes["b"], c.nodes["d"]
 		question := wire.Vouch{Step: wire.VouchAsk, Peer: b.peer(d).Origin().Node}.Append(nil)
@@ -18,7 +18,7 @@ func TestMemberHasUsPassOnFewQuestions(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if got := d.passed.Load(); got == 0 || got > 20 {
+		if got := d.vouchCount.Load(); got == 0 || got > 20 {
 			t.Errorf("of a hundred questions %d were passed on, want some and few", got)
 		}
 	})

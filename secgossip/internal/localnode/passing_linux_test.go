@@ -12,7 +12,7 @@ import (
 )
 
 // The host has an address that it gave up, as those are that hide a host for a day, and one of 464XLAT.
-func TestAddressesThatPassAreTheLastToBeTold(t *testing.T) {
+func TestUnstableAddressesAreALastResort(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("a network of its own needs root")
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// refusing has the roster refuse records while the returned value is set, as it does when the clock of this
+// injectRefusals has the roster refuse records while the returned value is set, as it does when the clock of this
 // host is wrong.
-func refusing(r *Record) *atomic.Bool {
+func injectRefusals(r *Record) *atomic.Bool {
 	refused, admit := new(atomic.Bool), r.config.Admit
 	r.config.Admit = func(raw []byte, now time.Time) (*guard.Peer, error) {
 		if refused.Load() {
@@ -27,8 +27,8 @@ func refusing(r *Record) *atomic.Bool {
 	return refused
 }
 
-// held is the record that others have.
-func (c *cluster) held() wire.Record {
+// storedRecord is the record that others have.
+func (c *cluster) storedRecord() wire.Record {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.record
@@ -37,8 +37,8 @@ func (c *cluster) held() wire.Record {
 // The clock jumps two years ahead, and the node signs a record then. Nobody accepts records that are more
 // than a year ahead, so the sequence of that record must not count.
 func TestRefusedRecordIsNeverInForce(t *testing.T) {
-	r, c, _ := node(t, "203.0.113.1:7946")
-	refused := refusing(r)
+	r, c, _ := newTestRecord(t, "203.0.113.1:7946")
+	refused := injectRefusals(r)
 	open(t, r)
 	before := r.Current()
 	r.config.Now = func() time.Time { return time.Now().Add(2 * 366 * 24 * time.Hour) }
@@ -63,31 +63,31 @@ func TestRefusedRecordIsNeverInForce(t *testing.T) {
 func TestRefusedRecordIsSignedAgain(t *testing.T) {
 	for name, change := range map[string]func(r *Record, h *host){
 		"another credential": func(r *Record, _ *host) { _ = r.Renew([]byte{2}) },
-		"another address":    func(_ *Record, h *host) { h.has("198.51.100.1") },
+		"another address":    func(_ *Record, h *host) { h.setAddresses("198.51.100.1") },
 		"a later record":     func(r *Record, _ *host) { r.Overtake(0) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			r, c, h := node(t, "0.0.0.0:0", "203.0.113.1")
-			refused := refusing(r)
+			r, c, h := newTestRecord(t, "0.0.0.0:0", "203.0.113.1")
+			refused := injectRefusals(r)
 			open(t, r)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			go r.Run(ctx)
-			before := c.held()
+			before := c.storedRecord()
 			refused.Store(true)
 			change(r, h)
 			time.Sleep(10 * addressCheckInterval)
-			if c.held().Sequence != before.Sequence {
+			if c.storedRecord().Sequence != before.Sequence {
 				t.Fatalf("%s: a record was accepted that the roster refuses", name)
 			}
 			refused.Store(false)
 			time.Sleep(2 * addressCheckInterval)
-			after := c.held()
+			after := c.storedRecord()
 			if after.Sequence <= before.Sequence || !slices.Equal(after.Endpoints, r.Endpoints()) || !bytes.Equal(after.Credential, r.Credential()) {
 				t.Errorf("%s: the cluster holds %+v, want a later record with %v and credential %x", name, after, r.Endpoints(), r.Credential())
 			}
 			time.Sleep(10 * addressCheckInterval)
-			if c.held().Sequence != after.Sequence {
+			if c.storedRecord().Sequence != after.Sequence {
 				t.Errorf("%s: a record was signed without a reason", name)
 			}
 		})

@@ -23,9 +23,9 @@ import (
 
 // cluster is what others know about a node: they take only later records.
 type cluster struct {
-	mu        sync.Mutex
-	record    wire.Record
-	announced int
+	mu            sync.Mutex
+	record        wire.Record
+	announcements int
 }
 
 var errStale = errors.New("another record is later")
@@ -47,7 +47,7 @@ func (c *cluster) admit(raw []byte, _ time.Time) (*guard.Peer, error) {
 func (c *cluster) announce(time.Duration) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.announced++
+	c.announcements++
 	return nil
 }
 
@@ -66,7 +66,7 @@ type host struct {
 	addrs []netip.Addr
 }
 
-func (h *host) has(texts ...string) {
+func (h *host) setAddresses(texts ...string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.addrs = nil
@@ -81,15 +81,15 @@ func (h *host) list(only4 bool) []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(h.addrs), func(a netip.Addr) bool { return only4 && !a.Is4() })
 }
 
-// node returns the record of a node that listens at bind, before Open.
-func node(t *testing.T, bind string, addresses ...string) (*Record, *cluster, *host) {
+// newTestRecord returns the record of a node that listens at bind, before Open.
+func newTestRecord(t *testing.T, bind string, addresses ...string) (*Record, *cluster, *host) {
 	t.Helper()
 	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
 	c, h := new(cluster), new(host)
-	h.has(addresses...)
+	h.setAddresses(addresses...)
 	return New(Config{
 		Name: "a", SigningKey: key, Credential: []byte{1}, Cluster: pki.ClusterID{1}, Logger: slog.New(slog.DiscardHandler), Now: time.Now,
 		Bind: netip.MustParseAddrPort(cmp.Or(bind, "[::]:0")), IPv4First: bind == "", Addresses: h.list, Admit: c.admit, Announce: c.announce,
@@ -105,7 +105,7 @@ func open(t *testing.T, r *Record) {
 
 // A host that listens on every address tells the ones it has: public ones first, of the
 // families it listens on, and loopback only if it has nothing else.
-func TestOthersAreToldWhatTheyCanReach(t *testing.T) {
+func TestRecordListsReachableAddresses(t *testing.T) {
 	for _, test := range []struct {
 		bind string // "" is every address, IPv4 first
 		has  []string
@@ -121,7 +121,7 @@ func TestOthersAreToldWhatTheyCanReach(t *testing.T) {
 		{"0.0.0.0:0", []string{"127.0.0.1", "2001:db8::1"}, []string{"127.0.0.1:7946"}},
 		{"203.0.113.9:0", []string{"203.0.113.1"}, []string{"203.0.113.9:7946"}},
 	} {
-		r, c, _ := node(t, test.bind, test.has...)
+		r, c, _ := newTestRecord(t, test.bind, test.has...)
 		open(t, r)
 		if got := c.endpoints(); !slices.Equal(got, test.want) {
 			t.Errorf("bound to %s with %q: told %q, want %q", test.bind, test.has, got, test.want)
@@ -130,7 +130,7 @@ func TestOthersAreToldWhatTheyCanReach(t *testing.T) {
 }
 
 // The router has the address that is named, and leads no host behind it to another one there.
-func TestHostBehindARouterAlsoTellsItsPrivateAddress(t *testing.T) {
+func TestHostWithNATAlsoAdvertisesItsPrivateAddress(t *testing.T) {
 	for _, test := range []struct {
 		named string
 		has   []string
@@ -141,7 +141,7 @@ func TestHostBehindARouterAlsoTellsItsPrivateAddress(t *testing.T) {
 		{"203.0.113.9:7946", []string{"203.0.113.1"}, []string{"203.0.113.9:7946"}},
 		{"127.0.0.1:7946", []string{"10.0.0.1"}, []string{"127.0.0.1:7946"}},
 	} {
-		r, c, _ := node(t, "", test.has...)
+		r, c, _ := newTestRecord(t, "", test.has...)
 		r.config.Advertise = []netip.AddrPort{netip.MustParseAddrPort(test.named)}
 		open(t, r)
 		if got := c.endpoints(); !slices.Equal(got, test.want) {
@@ -151,7 +151,7 @@ func TestHostBehindARouterAlsoTellsItsPrivateAddress(t *testing.T) {
 }
 
 func TestHostWithoutAnAddressIsNotStarted(t *testing.T) {
-	r, _, _ := node(t, "0.0.0.0:7946", "2001:db8::1")
+	r, _, _ := newTestRecord(t, "0.0.0.0:7946", "2001:db8::1")
 	if err := r.Open(7946); err == nil {
 		t.Error("a node runs that nobody can reach")
 	}
@@ -159,7 +159,7 @@ func TestHostWithoutAnAddressIsNotStarted(t *testing.T) {
 
 func TestOtherAddressesAreAnnounced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, c, h := node(t, "0.0.0.0:0", "203.0.113.1")
+		r, c, h := newTestRecord(t, "0.0.0.0:0", "203.0.113.1")
 		open(t, r)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -174,17 +174,17 @@ func TestOtherAddressesAreAnnounced(t *testing.T) {
 			{nil, []string{"203.0.113.1:7946", "198.51.100.1:7946"}, 1},
 			{[]string{"127.0.0.1"}, []string{"203.0.113.1:7946", "198.51.100.1:7946"}, 1},
 		} {
-			h.has(step.has...)
+			h.setAddresses(step.has...)
 			time.Sleep(2 * addressCheckInterval)
-			if got := c.endpoints(); !slices.Equal(got, step.want) || c.announced != step.announced {
-				t.Errorf("with %q: told %q and announced %d times, want %q and %d", step.has, got, c.announced, step.want, step.announced)
+			if got := c.endpoints(); !slices.Equal(got, step.want) || c.announcements != step.announced {
+				t.Errorf("with %q: told %q and announced %d times, want %q and %d", step.has, got, c.announcements, step.want, step.announced)
 			}
 		}
 	})
 }
 
 func TestSequenceThatCannotBeSignedIsNotKept(t *testing.T) {
-	r, _, _ := node(t, "203.0.113.1:7946")
+	r, _, _ := newTestRecord(t, "203.0.113.1:7946")
 	open(t, r)
 	before := r.Current()
 	if err := r.publishAbove(math.MaxInt64); err == nil {
@@ -199,8 +199,8 @@ func TestSequenceThatCannotBeSignedIsNotKept(t *testing.T) {
 }
 
 // Records are signed for several reasons at once, and none gets in another's way.
-func TestRecordsSignedAtOnceAreAllTaken(t *testing.T) {
-	r, _, _ := node(t, "203.0.113.1:7946")
+func TestConcurrentlySignedRecordsAreAllAccepted(t *testing.T) {
+	r, _, _ := newTestRecord(t, "203.0.113.1:7946")
 	open(t, r)
 	var all sync.WaitGroup
 	for range 4 {
@@ -219,7 +219,7 @@ func TestRecordsSignedAtOnceAreAllTaken(t *testing.T) {
 // An earlier run of the node had its clock ahead, and the cluster holds a record of it.
 func TestALaterRecordIsOvertaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, c, _ := node(t, "203.0.113.1:7946")
+		r, c, _ := newTestRecord(t, "203.0.113.1:7946")
 		open(t, r)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -238,8 +238,8 @@ func TestALaterRecordIsOvertaken(t *testing.T) {
 				t.Errorf("%s: the cluster still holds record %d", name, later)
 			}
 		}
-		if c.announced != 1 {
-			t.Errorf("announced %d times, want once, when it was refuted", c.announced)
+		if c.announcements != 1 {
+			t.Errorf("announced %d times, want once, when it was refuted", c.announcements)
 		}
 	})
 }
@@ -247,7 +247,7 @@ func TestALaterRecordIsOvertaken(t *testing.T) {
 // Two records of a copy come before the node can sign one. It exceeds both.
 func TestTheLatestRecordIsOvertaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, c, _ := node(t, "203.0.113.1:7946")
+		r, c, _ := newTestRecord(t, "203.0.113.1:7946")
 		open(t, r)
 		latest := c.record.Sequence + 1_000_000
 		for _, sequence := range []uint64{latest - 10, latest, latest - 5} {
@@ -263,8 +263,8 @@ func TestTheLatestRecordIsOvertaken(t *testing.T) {
 	})
 }
 
-func TestARecordAfterLeaveStillSaysSo(t *testing.T) {
-	r, c, _ := node(t, "203.0.113.1:7946")
+func TestRecordsAfterLeaveKeepTheLeavingFlag(t *testing.T) {
+	r, c, _ := newTestRecord(t, "203.0.113.1:7946")
 	open(t, r)
 	if err := r.Leave(); err != nil {
 		t.Fatal(err)
@@ -279,8 +279,8 @@ func TestARecordAfterLeaveStillSaysSo(t *testing.T) {
 
 // Threat N03: the boot nonce is in every key, and with the one of an earlier start all that was recorded
 // then would open again, and nonces would be used twice.
-func TestEveryStartHasABootNonceOfItsOwn(t *testing.T) {
-	first, _, _ := node(t, "203.0.113.1:7946")
+func TestEveryRunHasABootNonceOfItsOwn(t *testing.T) {
+	first, _, _ := newTestRecord(t, "203.0.113.1:7946")
 	if again := New(first.config); again.Boot() == first.Boot() {
 		t.Errorf("two starts have the boot nonce %x", again.Boot())
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-func stranger() []byte {
+func junkDatagram() []byte {
 	junk := make([]byte, wire.MaxDatagram)
 	rand.NewChaCha8([32]byte{9}).Read(junk)
 	return junk
@@ -34,7 +34,7 @@ func TestDropsDoNotAllocate(t *testing.T) {
 		datagram []byte
 	}{
 		{DropSize, make([]byte, 1300)},
-		{DropHeader, stranger()},
+		{DropHeader, junkDatagram()},
 		{DropSender, unknown},
 		{DropReplay, replayed},
 		{DropSeal, forged},
@@ -78,11 +78,11 @@ func TestSealingAndOpeningAllocateOnlyThePayload(t *testing.T) {
 // what waking another one costs.
 
 // A racer does one thing so many times.
-type racer func(times int)
+type contender func(times int)
 
-// race lets the racers take turns until the benchmark ends, and returns what one
+// compareCosts lets the racers take turns until the benchmark ends, and returns what one
 // time costs each, in nanoseconds. before is not measured.
-func race(b *testing.B, times int, before func(), racers ...racer) []float64 {
+func compareCosts(b *testing.B, times int, before func(), racers ...contender) []float64 {
 	b.Helper()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	turns := make([][]time.Duration, len(racers))
@@ -106,12 +106,12 @@ func race(b *testing.B, times int, before func(), racers ...racer) []float64 {
 
 // Threat N05. memberlist gets the costliest junk there is for it: of its encryption
 // version, so that it tries its key. Its logger is one that it need not format for.
-func BenchmarkRejectStrangerAgainstMemberlist(b *testing.B) {
+func BenchmarkRejectJunkAgainstMemberlist(b *testing.B) {
 	c := newConversation(b)
-	junk := stranger()
+	junk := junkDatagram()
 	junk[0] = 1
 	packet := &memberlist.Packet{Buf: junk, From: new(net.UDPAddr)}
-	theirs := newDeadEnd(b, make([]byte, 32))
+	theirs := newIsolatedMemberlist(b, make([]byte, 32))
 	nobody := make(chan *memberlist.Packet)
 	defer close(nobody)
 	go func() { // takes packets as memberlist does, and does nothing with them
@@ -127,14 +127,14 @@ func BenchmarkRejectStrangerAgainstMemberlist(b *testing.B) {
 			}
 		}
 	}()
-	feed := func(to chan *memberlist.Packet) racer {
+	feed := func(to chan *memberlist.Packet) contender {
 		return func(times int) {
 			for range times {
 				to <- packet // taken when the one before is done with
 			}
 		}
 	}
-	costs := race(b, 500, func() {}, func(times int) {
+	costs := compareCosts(b, 500, func() {}, func(times int) {
 		for range times {
 			c.inbox.Open(junk, nil)
 		}
@@ -162,7 +162,7 @@ func buffers() (all [batch][]byte) {
 func BenchmarkSealAgainstOthers(b *testing.B) {
 	payload := make([]byte, wire.MaxPayload)
 	dst := make([]byte, 0, wire.MaxDatagram)
-	ours := func(b *testing.B) racer {
+	ours := func(b *testing.B) contender {
 		c := newConversation(b)
 		return func(times int) {
 			for range times {
@@ -176,7 +176,7 @@ func BenchmarkSealAgainstOthers(b *testing.B) {
 	b.Run("bare", func(b *testing.B) { // as many bytes, from one place to another, and one block
 		plaintext := make([]byte, wire.LengthSize+wire.MaxPayload)
 		gcm, block, nonce, header := bareGCM(b), mustAES(make([]byte, 32)), make([]byte, 12), make([]byte, 16)
-		costs := race(b, batch, nothing, ours(b), func(times int) {
+		costs := compareCosts(b, batch, nothing, ours(b), func(times int) {
 			for range times {
 				block.Encrypt(header, header)
 				gcm.Seal(dst, nonce, plaintext, header)
@@ -186,7 +186,7 @@ func BenchmarkSealAgainstOthers(b *testing.B) {
 		b.ReportMetric(costs[0]/costs[1], "x-vs-bare")
 	})
 	b.Run("memberlist", func(b *testing.B) { // the same payload
-		costs := race(b, batch, nothing, ours(b), sendEncrypted(b, payload), sendPlain(b, payload))
+		costs := compareCosts(b, batch, nothing, ours(b), sendEncrypted(b, payload), sendPlain(b, payload))
 		b.ReportMetric(costs[0], "ns/seal")
 		b.ReportMetric(costs[1]-costs[2], "ns/memberlist")
 		b.ReportMetric((costs[1]-costs[2])/costs[0], "x-vs-memberlist")
@@ -196,7 +196,7 @@ func BenchmarkSealAgainstOthers(b *testing.B) {
 func BenchmarkOpenAgainstOthers(b *testing.B) {
 	payload := make([]byte, wire.MaxPayload)
 	dst := make([]byte, 0, wire.MaxDatagram) // ours copies a payload there once it is known to be genuine
-	ours := func(b *testing.B) (sealAll func(), open racer) {
+	ours := func(b *testing.B) (sealAll func(), open contender) {
 		c, datagrams := newConversation(b), buffers()
 		return func() { // each opens once
 				for i := range datagrams {
@@ -220,7 +220,7 @@ func BenchmarkOpenAgainstOthers(b *testing.B) {
 			}
 			sealAll()
 		}
-		costs := race(b, batch, before, open, func(times int) {
+		costs := compareCosts(b, batch, before, open, func(times int) {
 			for i := range times {
 				block.Decrypt(datagrams[i][:wire.HeaderSize], datagrams[i][:wire.HeaderSize])
 				if _, err := gcm.Open(dst, nonce, datagrams[i][wire.HeaderSize:], header); err != nil {
@@ -233,7 +233,7 @@ func BenchmarkOpenAgainstOthers(b *testing.B) {
 	})
 	b.Run("memberlist", func(b *testing.B) { // its sealing, which both of ours are held to
 		sealAll, open := ours(b)
-		costs := race(b, batch, sealAll, open, sendEncrypted(b, payload), sendPlain(b, payload))
+		costs := compareCosts(b, batch, sealAll, open, sendEncrypted(b, payload), sendPlain(b, payload))
 		b.ReportMetric(costs[0], "ns/open")
 		b.ReportMetric(costs[1]-costs[2], "ns/memberlist")
 		b.ReportMetric((costs[1]-costs[2])/costs[0], "x-vs-memberlist")
@@ -242,11 +242,13 @@ func BenchmarkOpenAgainstOthers(b *testing.B) {
 
 // sendEncrypted has memberlist seal and send. What it does besides is what it does
 // with its encryption off, and is taken away.
-func sendEncrypted(b *testing.B, payload []byte) racer {
-	return newDeadEnd(b, make([]byte, 32)).send(b, payload)
+func sendEncrypted(b *testing.B, payload []byte) contender {
+	return newIsolatedMemberlist(b, make([]byte, 32)).send(b, payload)
 }
 
-func sendPlain(b *testing.B, payload []byte) racer { return newDeadEnd(b, nil).send(b, payload) }
+func sendPlain(b *testing.B, payload []byte) contender {
+	return newIsolatedMemberlist(b, nil).send(b, payload)
+}
 
 // Replays cost a look into the window.
 func BenchmarkRejectReplay(b *testing.B) {
@@ -267,17 +269,17 @@ func bareGCM(b *testing.B) cipher.AEAD {
 	return gcm
 }
 
-// A deadEnd is memberlist between two ends of ours: packets are handed in, and
+// A isolatedMemberlist is memberlist between two ends of ours: packets are handed in, and
 // what it sends is gone. It probes and gossips nothing of its own accord.
-type deadEnd struct {
+type isolatedMemberlist struct {
 	list    *memberlist.Memberlist
 	packets chan *memberlist.Packet
 }
 
-// newDeadEnd makes one with one key, or without encryption for none.
-func newDeadEnd(b *testing.B, key []byte) *deadEnd {
+// newIsolatedMemberlist makes one with one key, or without encryption for none.
+func newIsolatedMemberlist(b *testing.B, key []byte) *isolatedMemberlist {
 	b.Helper()
-	d := &deadEnd{packets: make(chan *memberlist.Packet)}
+	d := &isolatedMemberlist{packets: make(chan *memberlist.Packet)}
 	config := memberlist.DefaultLANConfig()
 	config.Name = "here"
 	config.Transport = d
@@ -299,7 +301,7 @@ func newDeadEnd(b *testing.B, key []byte) *deadEnd {
 }
 
 // send has memberlist send a payload to whom it does not know.
-func (d *deadEnd) send(b *testing.B, payload []byte) racer {
+func (d *isolatedMemberlist) send(b *testing.B, payload []byte) contender {
 	to := memberlist.Address{Addr: "192.0.2.1:7946", Name: "web-1"}
 	return func(times int) {
 		for range times {
@@ -310,14 +312,14 @@ func (d *deadEnd) send(b *testing.B, payload []byte) racer {
 	}
 }
 
-func (*deadEnd) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+func (*isolatedMemberlist) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return net.IPv4(127, 0, 0, 1), 7946, nil
 }
-func (*deadEnd) WriteTo([]byte, string) (time.Time, error)           { return time.Time{}, nil }
-func (d *deadEnd) PacketCh() <-chan *memberlist.Packet               { return d.packets }
-func (*deadEnd) DialTimeout(string, time.Duration) (net.Conn, error) { return nil, io.EOF }
-func (*deadEnd) StreamCh() <-chan net.Conn                           { return nil }
-func (*deadEnd) Shutdown() error                                     { return nil }
+func (*isolatedMemberlist) WriteTo([]byte, string) (time.Time, error)           { return time.Time{}, nil }
+func (d *isolatedMemberlist) PacketCh() <-chan *memberlist.Packet               { return d.packets }
+func (*isolatedMemberlist) DialTimeout(string, time.Duration) (net.Conn, error) { return nil, io.EOF }
+func (*isolatedMemberlist) StreamCh() <-chan net.Conn                           { return nil }
+func (*isolatedMemberlist) Shutdown() error                                     { return nil }
 
 // What each peer costs a node when an epoch comes.
 func BenchmarkKeysWithAPeer(b *testing.B) {

@@ -16,7 +16,7 @@ func (s plainSecret) Derive(prefix, info []byte, size int) ([]byte, error) {
 	return hkdf.Key(sha256.New, append(bytes.Clone(prefix), s[:]...), nil, string(info), size)
 }
 
-func filled[T ~[32]byte | ~[16]byte](b byte) (out T) {
+func fillBytes[T ~[32]byte | ~[16]byte](b byte) (out T) {
 	for i := range len(out) {
 		out[i] = b
 	}
@@ -24,7 +24,7 @@ func filled[T ~[32]byte | ~[16]byte](b byte) (out T) {
 }
 
 func party(key, boot byte) Party {
-	return Party{Key: filled[[32]byte](key), Boot: filled[[16]byte](boot)}
+	return Party{Key: fillBytes[[32]byte](key), Boot: fillBytes[[16]byte](boot)}
 }
 
 // A conversation is one node that seals, alice, and one that opens, bob, in one
@@ -44,9 +44,9 @@ func newConversation(t testing.TB, changes ...func(*conversation)) *conversation
 	t.Helper()
 	c := &conversation{
 		t:       t,
-		shared:  filled[[32]byte](0x55),
-		secret:  filled[plainSecret](0xee),
-		cluster: filled[[32]byte](0xc1),
+		shared:  fillBytes[[32]byte](0x55),
+		secret:  fillBytes[plainSecret](0xee),
+		cluster: fillBytes[[32]byte](0xc1),
 		epoch:   7,
 		alice:   party(0xa1, 0xa0),
 		bob:     party(0xb1, 0xb0),

@@ -9,7 +9,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-func TestWhatIsSealedOpens(t *testing.T) {
+func TestSealedDatagramOpens(t *testing.T) {
 	c := newConversation(t)
 	for _, packet := range []wire.PacketType{wire.PacketGossip, wire.PacketEvents, wire.PacketEpochs} {
 		for _, size := range []int{0, 1, 30, 31, 94, 95, wire.MaxPayload} {
@@ -90,7 +90,7 @@ func TestJunkOfAnyLengthIsDropped(t *testing.T) {
 }
 
 // Threat N06: what a stranger costs is one AES block for each epoch, or nothing.
-func TestStrangerCostsOneBlockPerEpoch(t *testing.T) {
+func TestJunkCostsOneBlockPerEpoch(t *testing.T) {
 	c := newConversation(t)
 	if err := c.inbox.AddEpoch(8, c.secret); err != nil {
 		t.Fatal(err)
@@ -129,9 +129,9 @@ func TestInboxWithoutEpochsOpensNothing(t *testing.T) {
 	wantDrop(t, "a datagram", empty, c.seal("x"), DropHeader)
 }
 
-func TestSealedNonsenseIsDropped(t *testing.T) {
+func TestAuthenticButInvalidDatagramIsDropped(t *testing.T) {
 	c := newConversation(t)
-	good := padded([]byte("payload"))
+	good := padPayload([]byte("payload"))
 	badPadding := bytes.Clone(good)
 	badPadding[len(badPadding)-1] = 1
 	for i, test := range []struct {

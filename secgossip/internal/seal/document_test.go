@@ -23,9 +23,9 @@ import (
 // and it is written to be read beside section 4.
 
 type document struct {
-	Why       string `json:"why"`
-	Sender    known  `json:"sender"`
-	Receiver  known  `json:"receiver"`
+	Why       string         `json:"why"`
+	Sender    sideParameters `json:"sender"`
+	Receiver  sideParameters `json:"receiver"`
 	Datagrams []struct {
 		Type       byte        `json:"type"`
 		Counter    uint64      `json:"counter"`
@@ -37,7 +37,7 @@ type document struct {
 	} `json:"datagrams"`
 }
 
-type known struct {
+type sideParameters struct {
 	Cluster          hexadecimal `json:"cluster"`
 	Epoch            uint64      `json:"epoch"`
 	Secret           hexadecimal `json:"epoch_secret"`
@@ -49,7 +49,7 @@ type known struct {
 	ReceiverBoot     hexadecimal `json:"receiver_boot"`
 
 	Agreement hexadecimal `json:"agreement"`
-	DoorKey   hexadecimal `json:"door_key"`
+	HeaderKey hexadecimal `json:"door_key"`
 	Hint      hexadecimal `json:"hint"`
 }
 
@@ -62,11 +62,11 @@ func (b *hexadecimal) UnmarshalText(digits []byte) (err error) {
 
 // keys are those of section 4.4.
 type keys struct {
-	agreement, door, hint []byte
-	traffic               [4][]byte
+	agreement, headerKey, hint []byte
+	traffic                    [4][]byte
 }
 
-func (k known) derive(t *testing.T) keys {
+func (k sideParameters) derive(t *testing.T) keys {
 	t.Helper()
 	private, err := ecdh.X25519().NewPrivateKey(k.AgreementPrivate)
 	must(t, err)
@@ -84,7 +84,7 @@ func (k known) derive(t *testing.T) keys {
 	out, err := hkdf.Key(sha256.New, append(bytes.Clone(agreement), k.Secret...), nil, trafficInfo, 38)
 	must(t, err)
 
-	all := keys{agreement: agreement, door: header, hint: out[32:]}
+	all := keys{agreement: agreement, headerKey: header, hint: out[32:]}
 	secret := out[:32]
 	for g := range all.traffic {
 		next, err := hkdf.Expand(sha256.New, secret, "secgossip/1 key", 64)
@@ -92,7 +92,7 @@ func (k known) derive(t *testing.T) keys {
 		all.traffic[g], secret = next[:32], next[32:]
 	}
 	for name, pair := range map[string][2][]byte{
-		"agreement": {all.agreement, k.Agreement}, "door key": {all.door, k.DoorKey}, "hint": {all.hint, k.Hint},
+		"agreement": {all.agreement, k.Agreement}, "door key": {all.headerKey, k.HeaderKey}, "hint": {all.hint, k.Hint},
 	} {
 		if !bytes.Equal(pair[0], pair[1]) {
 			t.Errorf("%s: derived %x, the file has %x", name, pair[0], pair[1])
@@ -114,7 +114,7 @@ func (r *receiver) open(datagram []byte) (kind byte, payload []byte, drop string
 		return 0, nil, "size"
 	}
 	block := make([]byte, 16)
-	aesOf(r.keys.door).Decrypt(block, datagram[:16])
+	aesOf(r.keys.headerKey).Decrypt(block, datagram[:16])
 	if !bytes.Equal(block[12:], make([]byte, 4)) || block[0] < 1 || block[0] > 8 {
 		return 0, nil, "door"
 	}
@@ -151,7 +151,7 @@ func seal(k keys, kind byte, counter uint64, plaintext []byte) []byte {
 	header := append([]byte{kind}, k.hint...)
 	header = append(header, count[3:]...)
 	header = append(header, 0, 0, 0, 0)
-	aesOf(k.door).Encrypt(header, header)
+	aesOf(k.headerKey).Encrypt(header, header)
 	nonce := append(make([]byte, 4), count...)
 	return append(header, gcmOf(k.traffic[counter>>30]).Seal(nil, nonce, plaintext, header)...)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-func TestEveryEpochHeldIsTried(t *testing.T) {
+func TestEveryStoredEpochIsTried(t *testing.T) {
 	c := newConversation(t)
 	var datagrams [][]byte
 	for _, number := range []uint64{9, 5, 6} { // 7 is there; not in order
@@ -63,7 +63,7 @@ func TestRemovedEpochIsNotAddedAgain(t *testing.T) {
 	}
 	wantDrop(t, "again", c.inbox, datagram, DropHeader)
 	// Two keepers had taken the number, and the other one's epoch holds.
-	if err := c.inbox.AddEpoch(7, filled[plainSecret](0xdd)); err != nil {
+	if err := c.inbox.AddEpoch(7, fillBytes[plainSecret](0xdd)); err != nil {
 		t.Errorf("another epoch of that number: %v", err)
 	}
 }
@@ -92,7 +92,7 @@ func TestVeryOldEpochsAreRefusedByNumber(t *testing.T) {
 
 func TestEpochIsNotAddedTwice(t *testing.T) {
 	c := newConversation(t)
-	if err := c.inbox.AddEpoch(7, filled[plainSecret](0xdd)); !errors.Is(err, ErrEpochKnown) {
+	if err := c.inbox.AddEpoch(7, fillBytes[plainSecret](0xdd)); !errors.Is(err, ErrEpochKnown) {
 		t.Errorf("got %v, want ErrEpochKnown", err)
 	}
 	wantDrop(t, "in the one that was there", c.inbox, c.seal("x"), Accepted)
@@ -103,7 +103,7 @@ func TestReceiverOfAnotherNodeIsRefused(t *testing.T) {
 	for name, change := range map[string]func(*conversation){
 		"another node":      func(c *conversation) { c.bob = party(0xd1, 0xb0) },
 		"before we started": func(c *conversation) { c.bob = party(0xb1, 0xbb) },
-		"another cluster":   func(c *conversation) { c.cluster = filled[[32]byte](0xc2) },
+		"another cluster":   func(c *conversation) { c.cluster = fillBytes[[32]byte](0xc2) },
 	} {
 		other := newConversation(t, change)
 		if err := c.inbox.AddPeer(other.receiverOf(other.alice), "alice"); !errors.Is(err, ErrForeignReceiver) {
@@ -145,10 +145,10 @@ func TestPeerAddedTwiceKeepsItsWindow(t *testing.T) {
 	wantDrop(t, "after one removal", c.inbox, c.seal("x"), DropSender)
 }
 
-// sameHint is a secret under which all traffic keys have one hint.
-type sameHint struct{ plainSecret }
+// collidingSecret is a secret under which all traffic keys have one hint.
+type collidingSecret struct{ plainSecret }
 
-func (s sameHint) Derive(prefix, info []byte, size int) ([]byte, error) {
+func (s collidingSecret) Derive(prefix, info []byte, size int) ([]byte, error) {
 	key, err := s.plainSecret.Derive(prefix, info, size)
 	if err == nil && size > trafficKeySize {
 		clear(key[trafficKeySize:])
@@ -156,9 +156,9 @@ func (s sameHint) Derive(prefix, info []byte, size int) ([]byte, error) {
 	return key, err
 }
 
-func TestPeersWithOneHintAreToldApart(t *testing.T) {
+func TestPeersWithCollidingHintsAreDistinguished(t *testing.T) {
 	c := newConversation(t)
-	secret := sameHint{c.secret}
+	secret := collidingSecret{c.secret}
 	inbox := NewInbox[string](c.cluster, c.bob)
 	if err := inbox.AddEpoch(7, secret); err != nil {
 		t.Fatal(err)
@@ -230,13 +230,13 @@ func TestBrokenSecretIsAnError(t *testing.T) {
 	}
 }
 
-// rememberingSecret keeps what it derived, to see what becomes of it.
-type rememberingSecret struct {
+// recordingSecret keeps what it derived, to see what becomes of it.
+type recordingSecret struct {
 	plainSecret
 	derived *[][]byte
 }
 
-func (s rememberingSecret) Derive(prefix, info []byte, size int) ([]byte, error) {
+func (s recordingSecret) Derive(prefix, info []byte, size int) ([]byte, error) {
 	key, err := s.plainSecret.Derive(prefix, info, size)
 	*s.derived = append(*s.derived, key)
 	return key, err
@@ -245,7 +245,7 @@ func (s rememberingSecret) Derive(prefix, info []byte, size int) ([]byte, error)
 func TestDerivedKeysAreWiped(t *testing.T) {
 	c := newConversation(t)
 	var derived [][]byte
-	secret := rememberingSecret{c.secret, &derived}
+	secret := recordingSecret{c.secret, &derived}
 	if err := c.inbox.AddEpoch(8, secret); err != nil {
 		t.Fatal(err)
 	}
@@ -279,7 +279,7 @@ func TestBadAgreementIsAnError(t *testing.T) {
 }
 
 // For the race detector: changes while datagrams come in.
-func TestChangesWhileReading(t *testing.T) {
+func TestInboxCanChangeDuringOpen(t *testing.T) {
 	c := newConversation(t)
 	var all sync.WaitGroup
 	all.Go(func() {
@@ -323,9 +323,9 @@ func TestDropsHaveNames(t *testing.T) {
 }
 
 // Who opens a datagram reads what is held without a lock, so that must not change under it.
-func TestWhatAReaderHasFoundDoesNotChange(t *testing.T) {
+func TestInboxNeverModifiesPublishedSlices(t *testing.T) {
 	c := newConversation(t)
-	secret := sameHint{c.secret}
+	secret := collidingSecret{c.secret}
 	inbox := NewInbox[string](c.cluster, c.bob)
 	for number := range uint64(wire.MaxEpochs) {
 		before := *inbox.epochs.Load()

@@ -20,7 +20,7 @@ type reference struct {
 	sender, receiver Party
 }
 
-func (r reference) doorKey() []byte {
+func (r reference) headerKey() []byte {
 	info := "secgossip/1 door" + string(r.cluster[:]) + string(binary.BigEndian.AppendUint64(nil, r.epoch)) + string(r.receiver.Key[:])
 	key, err := hkdf.Key(sha256.New, r.secret[:], nil, info, 32)
 	if err != nil {
@@ -60,7 +60,7 @@ func (r reference) datagram(packet byte, counter uint64, plaintext []byte) []byt
 	header := append([]byte{packet}, hint...)
 	header = append(header, counterBytes[3:]...)
 	header = append(header, 0, 0, 0, 0)
-	mustAES(r.doorKey()).Encrypt(header, header)
+	mustAES(r.headerKey()).Encrypt(header, header)
 
 	gcm, err := cipher.NewGCM(mustAES(r.trafficKey(counter)))
 	if err != nil {
@@ -78,8 +78,8 @@ func mustAES(key []byte) cipher.Block {
 	return block
 }
 
-// padded is a plaintext that the reference would send.
-func padded(payload []byte) []byte {
+// padPayload is a plaintext that the reference would send.
+func padPayload(payload []byte) []byte {
 	out := binary.BigEndian.AppendUint16(nil, uint16(len(payload)))
 	out = append(out, payload...)
 	for (16+len(out)+16)%64 != 0 {
@@ -88,10 +88,10 @@ func padded(payload []byte) []byte {
 	return out
 }
 
-func TestAnotherImplementationAndOursUnderstandEachOther(t *testing.T) {
+func TestReferenceImplementationInteroperates(t *testing.T) {
 	c := newConversation(t)
 	for counter, payload := range [][]byte{nil, []byte("x"), bytes.Repeat([]byte("y"), 1182)} {
-		want := c.reference().datagram(1, uint64(counter), padded(payload))
+		want := c.reference().datagram(1, uint64(counter), padPayload(payload))
 		got, err := c.sender.Seal(nil, 1, payload)
 		if err != nil || !bytes.Equal(got, want) {
 			t.Errorf("counter %d: got %x (%v), want %x", counter, got, err, want)

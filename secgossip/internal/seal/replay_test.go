@@ -111,7 +111,7 @@ func TestReplayFromRestartedSenderIsDropped(t *testing.T) {
 	seen, unseen := c.seal("seen"), c.seal("recorded on the way")
 	wantDrop(t, "before", c.inbox, seen, Accepted)
 
-	c.alice.Boot = filled[[16]byte](0xaa)
+	c.alice.Boot = fillBytes[[16]byte](0xaa)
 	if err := c.inbox.AddPeer(c.receiverOf(c.alice), "alice"); err != nil {
 		t.Fatal(err)
 	}
@@ -126,7 +126,7 @@ func TestRestartOfTheSenderCountsInAllEpochs(t *testing.T) {
 	c := newConversation(t)
 	before := c.seal("in epoch 7")
 	c.epoch = 8
-	c.alice.Boot = filled[[16]byte](0xaa)
+	c.alice.Boot = fillBytes[[16]byte](0xaa)
 	if err := c.inbox.AddEpoch(8, c.secret); err != nil {
 		t.Fatal(err)
 	}
@@ -136,18 +136,18 @@ func TestRestartOfTheSenderCountsInAllEpochs(t *testing.T) {
 	wantDrop(t, "recorded before, in the other epoch", c.inbox, before, DropSender)
 }
 
-func TestReplayIntoAnotherPlaceIsDropped(t *testing.T) {
+func TestReplayIntoAnotherContextIsDropped(t *testing.T) {
 	datagram := newConversation(t).seal("for bob, epoch 7")
 	for _, test := range []struct {
 		name   string
 		change func(*conversation)
 		want   Drop
 	}{
-		{"another epoch secret", func(c *conversation) { c.secret = filled[plainSecret](0xdd) }, DropHeader},
+		{"another epoch secret", func(c *conversation) { c.secret = fillBytes[plainSecret](0xdd) }, DropHeader},
 		{"another number of the same secret", func(c *conversation) { c.epoch = 8 }, DropHeader},
-		{"another cluster of the same secret", func(c *conversation) { c.cluster = filled[[32]byte](0xc2) }, DropHeader},
+		{"another cluster of the same secret", func(c *conversation) { c.cluster = fillBytes[[32]byte](0xc2) }, DropHeader},
 		{"another receiver", func(c *conversation) { c.bob = party(0xd1, 0xb0) }, DropHeader},
-		{"another agreement", func(c *conversation) { c.shared = filled[[32]byte](0x56) }, DropSender},
+		{"another agreement", func(c *conversation) { c.shared = fillBytes[[32]byte](0x56) }, DropSender},
 		{"another sender", func(c *conversation) { c.alice = party(0xd1, 0xa0) }, DropSender},
 		{"the same place", func(*conversation) {}, Accepted},
 	} {
@@ -180,11 +180,11 @@ func TestEpochSecretAloneSealsNothing(t *testing.T) {
 	r := c.reference()
 	_, hint := r.secretAndHint() // as if read from a recorded door
 	r.shared = [32]byte{}
-	forged := r.datagram(1, 0, padded([]byte("forged")))
+	forged := r.datagram(1, 0, padPayload([]byte("forged")))
 	wantDrop(t, "with a hint of its own", c.inbox, forged, DropSender)
 
 	header := append([]byte{1}, hint...)
 	header = append(header, make([]byte, 9)...)
-	mustAES(r.doorKey()).Encrypt(forged, header)
+	mustAES(r.headerKey()).Encrypt(forged, header)
 	wantDrop(t, "with alice's hint", c.inbox, forged, DropSeal)
 }

@@ -22,7 +22,7 @@ func TestEveryGenerationHasAKeyOfItsOwn(t *testing.T) {
 		for _, counter := range []uint64{g << 30, (g+1)<<30 - 1} {
 			c.sender.counter = counter
 			got := c.seal("x")
-			if want := r.datagram(1, counter, padded([]byte("x"))); !bytes.Equal(got, want) {
+			if want := r.datagram(1, counter, padPayload([]byte("x"))); !bytes.Equal(got, want) {
 				t.Errorf("counter %d: got %x, want %x", counter, got, want)
 			}
 			wantDrop(t, fmt.Sprint(counter), c.inbox, got, Accepted)
@@ -47,10 +47,10 @@ func TestReorderingAcrossTheChangeOfKeysIsAccepted(t *testing.T) {
 
 // A member has the door's key and can claim any counter. That must not cost the
 // receiver the key it is using.
-func TestClaimOfALaterGenerationCostsNoKey(t *testing.T) {
+func TestForgedCounterDiscardsNoKey(t *testing.T) {
 	c := newConversation(t)
 	before := c.seal("before")
-	forged := c.reference().datagram(1, 3<<30, padded([]byte("forged")))
+	forged := c.reference().datagram(1, 3<<30, padPayload([]byte("forged")))
 	forged[len(forged)-1] ^= 1
 	wantDrop(t, "the claim", c.inbox, forged, DropSeal)
 	wantDrop(t, "what was sealed before it", c.inbox, before, Accepted)
@@ -58,10 +58,10 @@ func TestClaimOfALaterGenerationCostsNoKey(t *testing.T) {
 }
 
 // What a receiver keeps leads to no key of a generation that is over.
-func TestKeysOfPastGenerationsAreGivenUp(t *testing.T) {
+func TestKeysOfPastGenerationsAreDiscarded(t *testing.T) {
 	c := newConversation(t)
 	receiver := (*c.inbox.epochs.Load())[0].byKey[c.alice.Key].receiver
-	first := c.reference().datagram(1, 5, padded([]byte("x")))
+	first := c.reference().datagram(1, 5, padPayload([]byte("x")))
 	c.sender.counter = 2 * wire.RekeyAfter
 	wantDrop(t, "of the third generation", c.inbox, c.seal("x"), Accepted)
 	if receiver.keys[0] != nil || receiver.keys[1] == nil || receiver.keys[2] == nil {
@@ -82,7 +82,7 @@ func TestSenderStopsBeforeItsCountersRunOut(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeSealedUsesNoCounter(t *testing.T) {
+func TestFailedSealUsesNoCounter(t *testing.T) {
 	c := newConversation(t)
 	if _, err := c.sender.Seal(nil, wire.PacketGossip, make([]byte, wire.MaxPayload+1)); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("too large: got %v, want ErrTooLarge", err)
@@ -160,7 +160,7 @@ func TestKeysAreNotPrinted(t *testing.T) {
 	for _, value := range []any{c.sender, receiver, c.inbox, *c.inbox.epochs.Load()} {
 		encoded, _ := json.Marshal(value) // an inbox has none, and an error is as good
 		text := fmt.Sprintf("%v %+v %#v %x %s", value, value, value, value, encoded)
-		for _, secret := range [][]byte{key, chainSecret, c.sender.chain.secret[:], c.reference().doorKey(), c.shared[:], c.secret[:]} {
+		for _, secret := range [][]byte{key, chainSecret, c.sender.chain.secret[:], c.reference().headerKey(), c.shared[:], c.secret[:]} {
 			decimal := strings.Trim(fmt.Sprint(secret[:8]), "[]")
 			if strings.Contains(text, hex.EncodeToString(secret[:8])) || strings.Contains(text, decimal) {
 				t.Errorf("%T prints a key: %s", value, text)

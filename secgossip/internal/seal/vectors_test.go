@@ -32,40 +32,40 @@ type vector struct {
 
 // A side is what one of the two knows, and what it derives from that.
 type side struct {
-	Cluster          text   `json:"cluster"`
-	Epoch            uint64 `json:"epoch"`
-	Secret           text   `json:"epoch_secret"`
-	AgreementPrivate text   `json:"own_agreement_private_key"`
-	AgreementPublic  text   `json:"peer_agreement_public_key"`
-	SenderKey        text   `json:"sender_key"`
-	SenderBoot       text   `json:"sender_boot"`
-	ReceiverKey      text   `json:"receiver_key"`
-	ReceiverBoot     text   `json:"receiver_boot"`
+	Cluster          hexBytes `json:"cluster"`
+	Epoch            uint64   `json:"epoch"`
+	Secret           hexBytes `json:"epoch_secret"`
+	AgreementPrivate hexBytes `json:"own_agreement_private_key"`
+	AgreementPublic  hexBytes `json:"peer_agreement_public_key"`
+	SenderKey        hexBytes `json:"sender_key"`
+	SenderBoot       hexBytes `json:"sender_boot"`
+	ReceiverKey      hexBytes `json:"receiver_key"`
+	ReceiverBoot     hexBytes `json:"receiver_boot"`
 
-	Agreement text `json:"agreement"`
-	DoorKey   text `json:"door_key"`
-	Hint      text `json:"hint"`
+	Agreement hexBytes `json:"agreement"`
+	HeaderKey hexBytes `json:"door_key"`
+	Hint      hexBytes `json:"hint"`
 }
 
 // A step is one datagram. Type, counter, key and plaintext are those it was sealed
 // with; what was done to it then is in the vector's reason.
 type step struct {
-	Type       byte   `json:"type"`
-	Counter    uint64 `json:"counter"`
-	TrafficKey text   `json:"traffic_key"`
-	Plaintext  text   `json:"plaintext"`
-	Datagram   text   `json:"datagram"`
+	Type       byte     `json:"type"`
+	Counter    uint64   `json:"counter"`
+	TrafficKey hexBytes `json:"traffic_key"`
+	Plaintext  hexBytes `json:"plaintext"`
+	Datagram   hexBytes `json:"datagram"`
 
-	Outcome string `json:"outcome"` // a Drop's name
-	Payload text   `json:"payload,omitempty"`
+	Outcome string   `json:"outcome"` // a Drop's name
+	Payload hexBytes `json:"payload,omitempty"`
 }
 
-// text is bytes, written in hexadecimal.
-type text []byte
+// hexBytes is bytes, written in hexadecimal.
+type hexBytes []byte
 
-func (b text) MarshalText() ([]byte, error) { return []byte(hex.EncodeToString(b)), nil }
+func (b hexBytes) MarshalText() ([]byte, error) { return []byte(hex.EncodeToString(b)), nil }
 
-func (b *text) UnmarshalText(digits []byte) (err error) {
+func (b *hexBytes) UnmarshalText(digits []byte) (err error) {
 	*b, err = hex.DecodeString(string(digits))
 	return err
 }
@@ -79,7 +79,7 @@ type scene struct {
 type agreementKeys struct{ private, public [32]byte }
 
 func agreementOf(seed byte) agreementKeys {
-	private := mustAgreementKey(filled[[32]byte](seed))
+	private := mustAgreementKey(fillBytes[[32]byte](seed))
 	return agreementKeys{[32]byte(private.Bytes()), [32]byte(private.PublicKey().Bytes())}
 }
 
@@ -98,9 +98,9 @@ func signingKeyOf(seed byte) [32]byte {
 
 func newScene() scene {
 	s := scene{alice: agreementOf(0xa2), bob: agreementOf(0xb2)}
-	s.cluster, s.epoch, s.secret = filled[[32]byte](0xc1), 7, filled[plainSecret](0xee)
-	s.conversation.alice = Party{signingKeyOf(0xa1), filled[[16]byte](0xa0)}
-	s.conversation.bob = Party{signingKeyOf(0xb1), filled[[16]byte](0xb0)}
+	s.cluster, s.epoch, s.secret = fillBytes[[32]byte](0xc1), 7, fillBytes[plainSecret](0xee)
+	s.conversation.alice = Party{signingKeyOf(0xa1), fillBytes[[16]byte](0xa0)}
+	s.conversation.bob = Party{signingKeyOf(0xb1), fillBytes[[16]byte](0xb0)}
 	return s
 }
 
@@ -130,7 +130,7 @@ func (s scene) side(private, public [32]byte) side {
 		AgreementPrivate: private[:], AgreementPublic: public[:],
 		SenderKey: c.alice.Key[:], SenderBoot: c.alice.Boot[:],
 		ReceiverKey: c.bob.Key[:], ReceiverBoot: c.bob.Boot[:],
-		Agreement: r.shared[:], DoorKey: r.doorKey(), Hint: hint,
+		Agreement: r.shared[:], HeaderKey: r.headerKey(), Hint: hint,
 	}
 }
 
@@ -157,8 +157,8 @@ func (s scenario) vector() vector {
 	}
 }
 
-// sealed is a datagram as the sender seals it.
-func sealed(r reference, outcome Drop, packet byte, counter uint64, plaintext []byte) step {
+// sealStep is a datagram as the sender seals it.
+func sealStep(r reference, outcome Drop, packet byte, counter uint64, plaintext []byte) step {
 	s := step{
 		Type: packet, Counter: counter, TrafficKey: r.trafficKey(counter), Plaintext: plaintext,
 		Datagram: r.datagram(packet, counter, plaintext), Outcome: outcome.String(),
@@ -169,9 +169,9 @@ func sealed(r reference, outcome Drop, packet byte, counter uint64, plaintext []
 	return s
 }
 
-// under is a datagram whose traffic key is another than its counter's.
-func under(r reference, key []byte, counter uint64, plaintext []byte) step {
-	s := sealed(r, DropSeal, 1, counter, plaintext)
+// sealWithKey is a datagram whose traffic key is another than its counter's.
+func sealWithKey(r reference, key []byte, counter uint64, plaintext []byte) step {
+	s := sealStep(r, DropSeal, 1, counter, plaintext)
 	gcm, err := cipher.NewGCM(mustAES(key))
 	if err != nil {
 		panic(err)
@@ -181,8 +181,8 @@ func under(r reference, key []byte, counter uint64, plaintext []byte) step {
 	return s
 }
 
-// changed is a datagram after something was done to it.
-func changed(s step, outcome Drop, change func(datagram []byte) []byte) step {
+// modifyStep is a datagram after something was done to it.
+func modifyStep(s step, outcome Drop, change func(datagram []byte) []byte) step {
 	s.Datagram, s.Outcome, s.Payload = change(bytes.Clone(s.Datagram)), outcome.String(), nil
 	return s
 }
@@ -194,10 +194,10 @@ func flip(at int) func([]byte) []byte {
 	}
 }
 
-// withDoor puts another door block before the rest, one that the receiver opens.
-func withDoor(r reference, change func(block []byte)) func([]byte) []byte {
+// modifyHeader puts another door block before the rest, one that the receiver opens.
+func modifyHeader(r reference, change func(block []byte)) func([]byte) []byte {
 	return func(d []byte) []byte {
-		headerCipher := mustAES(r.doorKey())
+		headerCipher := mustAES(r.headerKey())
 		headerCipher.Decrypt(d, d[:16])
 		change(d[:16])
 		headerCipher.Encrypt(d, d[:16])
@@ -208,16 +208,18 @@ func withDoor(r reference, change func(block []byte)) func([]byte) []byte {
 // scenarios are all vectors, the failures first, in the order of the checks that
 // they fail.
 func scenarios() []scenario {
-	short, long := padded([]byte("a short payload")), padded(bytes.Repeat([]byte("z"), 1182))
+	short, long := padPayload([]byte("a short payload")), padPayload(bytes.Repeat([]byte("z"), 1182))
 	one := func(outcome Drop, packet byte, counter uint64, plaintext []byte) func(reference) []step {
-		return func(r reference) []step { return []step{sealed(r, outcome, packet, counter, plaintext)} }
+		return func(r reference) []step { return []step{sealStep(r, outcome, packet, counter, plaintext)} }
 	}
 	damaged := func(outcome Drop, change func([]byte) []byte) func(reference) []step {
-		return func(r reference) []step { return []step{changed(sealed(r, Accepted, 1, 0, short), outcome, change)} }
+		return func(r reference) []step {
+			return []step{modifyStep(sealStep(r, Accepted, 1, 0, short), outcome, change)}
+		}
 	}
 	behindDoor := func(outcome Drop, change func([]byte)) func(reference) []step {
 		return func(r reference) []step {
-			return []step{changed(sealed(r, Accepted, 1, 0, short), outcome, withDoor(r, change))}
+			return []step{modifyStep(sealStep(r, Accepted, 1, 0, short), outcome, modifyHeader(r, change))}
 		}
 	}
 	withPlaintext := func(change func([]byte) []byte) func(reference) []step {
@@ -232,7 +234,7 @@ func scenarios() []scenario {
 		{name: "short-by-a-byte", why: "the last byte is missing", steps: damaged(DropSize, func(d []byte) []byte { return d[:63] })},
 		{name: "long-by-a-byte", why: "a zero more", steps: damaged(DropSize, func(d []byte) []byte { return append(d, 0) })},
 		{name: "over-the-largest", why: "a step more than the largest datagram has", steps: func(r reference) []step {
-			return []step{changed(sealed(r, Accepted, 1, 0, long), DropSize, func(d []byte) []byte { return append(d, make([]byte, 64)...) })}
+			return []step{modifyStep(sealStep(r, Accepted, 1, 0, long), DropSize, func(d []byte) []byte { return append(d, make([]byte, 64)...) })}
 		}},
 		{name: "stranger", why: "64 bytes of chance", steps: damaged(DropHeader, func(d []byte) []byte {
 			rand.NewChaCha8([32]byte{8}).Read(d)
@@ -267,7 +269,7 @@ func scenarios() []scenario {
 		{name: "largest-counter", why: "the largest counter that a door holds",
 			steps: behindDoor(DropReplay, func(block []byte) { copy(block[7:12], bytes.Repeat([]byte{0xff}, 5)) })},
 		{name: "stolen-hint", why: "who has the epoch secret and a hint, and not the agreement, seals with an agreement of zeros",
-			steps: func(r reference) []step { return []step{under(r, thief(r).trafficKey(0), 0, short)} }},
+			steps: func(r reference) []step { return []step{sealWithKey(r, thief(r).trafficKey(0), 0, short)} }},
 		{name: "other-type", why: "a member puts type 3 into the door of another's datagram",
 			steps: behindDoor(DropSeal, func(block []byte) { block[0] = 3 })},
 		{name: "other-counter", why: "a member puts counter 1 into the door of another's datagram",
@@ -275,46 +277,46 @@ func scenarios() []scenario {
 		{name: "damaged-body", why: "one bit behind the door is flipped", steps: damaged(DropSeal, flip(20))},
 		{name: "damaged-tag", why: "one bit of the tag is flipped", steps: damaged(DropSeal, flip(-1))},
 		{name: "short-by-a-step", why: "the last 64 bytes are missing", steps: func(r reference) []step {
-			return []step{changed(sealed(r, Accepted, 1, 0, long), DropSeal, func(d []byte) []byte { return d[:len(d)-64] })}
+			return []step{modifyStep(sealStep(r, Accepted, 1, 0, long), DropSeal, func(d []byte) []byte { return d[:len(d)-64] })}
 		}},
 		{name: "long-by-a-step", why: "64 zeros behind the tag",
 			steps: damaged(DropSeal, func(d []byte) []byte { return append(d, make([]byte, 64)...) })},
 		{name: "earlier-key", why: "a counter of the second key, sealed with the first",
-			steps: func(r reference) []step { return []step{under(r, r.trafficKey(0), 1<<30, short)} }},
+			steps: func(r reference) []step { return []step{sealWithKey(r, r.trafficKey(0), 1<<30, short)} }},
 		{name: "later-key", why: "a counter of the first key, sealed with the second",
-			steps: func(r reference) []step { return []step{under(r, r.trafficKey(1<<30), 0, short)} }},
+			steps: func(r reference) []step { return []step{sealWithKey(r, r.trafficKey(1<<30), 0, short)} }},
 		{name: "padding", why: "the last byte of the padding is 1", steps: withPlaintext(flip(-1))},
 		{name: "extra-step", why: "64 bytes more padding than needed",
 			steps: withPlaintext(func(p []byte) []byte { return append(p, make([]byte, 64)...) })},
 		{name: "length-beyond", why: "a length that ends a byte behind the plaintext",
 			steps: withPlaintext(func(p []byte) []byte { p[1] = 31; return p })},
 		{name: "replay", why: "a datagram comes twice", steps: func(r reference) []step {
-			return []step{sealed(r, Accepted, 1, 0, short), sealed(r, DropReplay, 1, 0, short)}
+			return []step{sealStep(r, Accepted, 1, 0, short), sealStep(r, DropReplay, 1, 0, short)}
 		}},
 		{name: "behind-the-window", why: "8,192 counters behind the newest is too late, 8,191 is not", steps: func(r reference) []step {
-			return []step{sealed(r, Accepted, 1, 8192, short), sealed(r, DropReplay, 1, 0, short), sealed(r, Accepted, 1, 1, short)}
+			return []step{sealStep(r, Accepted, 1, 8192, short), sealStep(r, DropReplay, 1, 0, short), sealStep(r, Accepted, 1, 1, short)}
 		}},
 		{name: "forged-counter", why: "a forged datagram uses up no counter: the genuine one opens after it", steps: func(r reference) []step {
-			genuine := sealed(r, Accepted, 1, 5, short)
-			return []step{changed(genuine, DropSeal, flip(-1)), genuine}
+			genuine := sealStep(r, Accepted, 1, 5, short)
+			return []step{modifyStep(genuine, DropSeal, flip(-1)), genuine}
 		}},
 		{name: "forged-generation", why: "a forged datagram of the last key costs the receiver none of the others", steps: func(r reference) []step {
-			return []step{changed(sealed(r, Accepted, 1, 3<<30, short), DropSeal, flip(-1)), sealed(r, Accepted, 1, 0, short)}
+			return []step{modifyStep(sealStep(r, Accepted, 1, 3<<30, short), DropSeal, flip(-1)), sealStep(r, Accepted, 1, 0, short)}
 		}},
 		{name: "wrong-plaintext-uses-its-counter", why: "the peer sealed it, so its counter is used, though the padding is wrong",
 			steps: func(r reference) []step {
-				return []step{sealed(r, DropPlaintext, 1, 0, flip(-1)(bytes.Clone(short))), sealed(r, DropReplay, 1, 0, short)}
+				return []step{sealStep(r, DropPlaintext, 1, 0, flip(-1)(bytes.Clone(short))), sealStep(r, DropReplay, 1, 0, short)}
 			}},
 
 		{name: "short", why: "one step", steps: one(Accepted, 1, 0, short)},
-		{name: "empty", why: "no payload at all", steps: one(Accepted, 2, 1, padded(nil))},
+		{name: "empty", why: "no payload at all", steps: one(Accepted, 2, 1, padPayload(nil))},
 		{name: "largest", why: "1182 bytes of payload fill 1216", steps: one(Accepted, 3, 2, long)},
 		{name: "path-challenge", why: "token 0102030405060708, the first try", steps: one(Accepted, 5, 3,
-			padded(wire.Challenge{Token: [8]byte{1, 2, 3, 4, 5, 6, 7, 8}}.Append(nil)))},
+			padPayload(wire.Challenge{Token: [8]byte{1, 2, 3, 4, 5, 6, 7, 8}}.Append(nil)))},
 		{name: "next-key", why: "the first counter of the second key", steps: one(Accepted, 1, 1<<30, short)},
 		{name: "last-counter", why: "the last counter there is", steps: one(Accepted, 1, 1<<32-1, short)},
 		{name: "out-of-order", why: "datagrams overtake each other, also where the key changes", steps: func(r reference) []step {
-			return []step{sealed(r, Accepted, 1, 1<<30+1, short), sealed(r, Accepted, 1, 1<<30-1, short), sealed(r, Accepted, 1, 1<<30, short)}
+			return []step{sealStep(r, Accepted, 1, 1<<30+1, short), sealStep(r, Accepted, 1, 1<<30-1, short), sealStep(r, Accepted, 1, 1<<30, short)}
 		}},
 	}
 }

@@ -19,61 +19,61 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// talk lets both nodes send each other a packet a second, for some time, and
+// exchangePackets lets both nodes send each other a packet a second, for some time, and
 // returns how many of them arrived at each.
-func talk(a, b *node, seconds int) (atA, atB int) {
+func exchangePackets(a, b *node, seconds int) (atA, atB int) {
 	for i := range seconds {
-		a.WriteToAddress(ackOf(uint32(i)), b.to())
-		b.WriteToAddress(ackOf(uint32(i)), a.to())
+		a.WriteToAddress(ackOf(uint32(i)), b.address())
+		b.WriteToAddress(ackOf(uint32(i)), a.address())
 		time.Sleep(time.Second)
-		atA += len(a.delivered())
-		atB += len(b.delivered())
+		atA += len(a.takeDelivered())
+		atB += len(b.takeDelivered())
 	}
 	return atA, atB
 }
 
-// logged counts the lines of a node's log that hold a text.
-func (n *node) logged(text string) int { return strings.Count(n.log.String(), text) }
+// countLogLines counts the lines of a node's log that hold a text.
+func (n *node) countLogLines(text string) int { return strings.Count(n.log.String(), text) }
 
 const (
-	saysBlocked = "udp to a member is blocked: its packets go by tcp"
-	saysOpen    = "udp to a member works again"
+	blockedMessage  = "udp to a member is blocked: its packets go by tcp"
+	reopenedMessage = "udp to a member works again"
 )
 
-// detected is how long it may take until a blocked path is found out: until the
+// detectionSeconds is how long it may take until a blocked path is found out: until the
 // next check of one that worked, and six tries.
-const detected = 40
+const detectionSeconds = 40
 
 // A story: UDP from a to b is blocked, and only that. a finds out, its packets go
 // by stream, and b is not concerned. When UDP is back, that ends by itself.
 func TestPacketsGoByStreamWhileUDPIsBlockedOneWay(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		if atA, atB := talk(a, b, 10); atA != 10 || atB != 10 {
+		if atA, atB := exchangePackets(a, b, 10); atA != 10 || atB != 10 {
 			t.Fatalf("%d and %d of 10 packets arrived while all was well", atA, atB)
 		}
 		c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
-		talk(a, b, detected)
-		if atA, atB := talk(a, b, 60); atA != 60 || atB != 60 {
+		exchangePackets(a, b, detectionSeconds)
+		if atA, atB := exchangePackets(a, b, 60); atA != 60 || atB != 60 {
 			t.Errorf("%d and %d of 60 packets arrived with UDP blocked one way", atA, atB)
 		}
-		if a.PeerStatus(a.of(b)).Route != wire.RouteTCP || b.PeerStatus(b.of(a)).Route == wire.RouteTCP {
+		if a.PeerStatus(a.peerOf(b)).Route != wire.RouteTCP || b.PeerStatus(b.peerOf(a)).Route == wire.RouteTCP {
 			t.Error("a does not say that its packets are carried, or b says so of its own")
 		}
-		if a.logged(saysBlocked) != 1 || b.log.String() != "" {
+		if a.countLogLines(blockedMessage) != 1 || b.log.String() != "" {
 			t.Errorf("a logged\n%s\nb logged\n%s", a.log.String(), b.log.String())
 		}
 
 		c.net.Unblock(a.addr.Addr(), b.addr.Addr())
-		talk(a, b, 10)
+		exchangePackets(a, b, 10)
 		before := a.Counters()
-		if atA, atB := talk(a, b, 10); atA != 10 || atB != 10 {
+		if atA, atB := exchangePackets(a, b, 10); atA != 10 || atB != 10 {
 			t.Errorf("%d and %d of 10 packets arrived after UDP was back", atA, atB)
 		}
 		if got := a.Counters()["packets_carried"] - before["packets_carried"]; got != 0 {
 			t.Errorf("%d packets went by stream after UDP was back", got)
 		}
-		if a.PeerStatus(a.of(b)).Route == wire.RouteTCP || a.logged(saysOpen) != 1 || a.logged("\n") != 2 {
+		if a.PeerStatus(a.peerOf(b)).Route == wire.RouteTCP || a.countLogLines(reopenedMessage) != 1 || a.countLogLines("\n") != 2 {
 			t.Errorf("a still carries, or logged\n%s", a.log.String())
 		}
 	})
@@ -81,28 +81,28 @@ func TestPacketsGoByStreamWhileUDPIsBlockedOneWay(t *testing.T) {
 
 // A path that works is checked now and then. When memberlist dials, because a
 // probe by UDP was not answered, it is checked at once.
-func TestStreamAfterALostProbeHasThePathChecked(t *testing.T) {
+func TestDialAfterALostProbeTriggersAPathCheck(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		talk(a, b, 10)
+		exchangePackets(a, b, 10)
 		c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
-		stream, err := a.DialAddressTimeout(b.to(), time.Second)
+		stream, err := a.DialAddressTimeout(b.address(), time.Second)
 		if err != nil {
 			t.Fatal(err)
 		}
 		stream.Close()
-		talk(a, b, 10)
-		if a.PeerStatus(a.of(b)).Route != wire.RouteTCP || b.PeerStatus(b.of(a)).Route == wire.RouteTCP {
+		exchangePackets(a, b, 10)
+		if a.PeerStatus(a.peerOf(b)).Route != wire.RouteTCP || b.PeerStatus(b.peerOf(a)).Route == wire.RouteTCP {
 			t.Error("a has not found out, or b thinks that it is concerned")
 		}
 		c.net.Unblock(a.addr.Addr(), b.addr.Addr())
-		talk(a, b, 10)
+		exchangePackets(a, b, 10)
 		// Where UDP works a stream changes nothing.
-		if stream, err = a.DialAddressTimeout(b.to(), time.Second); err != nil {
+		if stream, err = a.DialAddressTimeout(b.address(), time.Second); err != nil {
 			t.Fatal(err)
 		}
 		stream.Close()
-		if _, atB := talk(a, b, 40); atB != 40 || a.PeerStatus(a.of(b)).Route == wire.RouteTCP || a.logged("\n") != 2 {
+		if _, atB := exchangePackets(a, b, 40); atB != 40 || a.PeerStatus(a.peerOf(b)).Route == wire.RouteTCP || a.countLogLines("\n") != 2 {
 			t.Errorf("%d of 40 packets arrived, and a logged\n%s", atB, a.log.String())
 		}
 	})
@@ -116,34 +116,34 @@ func TestPacketsGoByStreamWhileUDPIsBlockedBothWays(t *testing.T) {
 			c.net.BlockUDP(b.addr.Addr(), a.addr.Addr())
 		}
 		block() // from the start: there never was a datagram between them
-		talk(a, b, detected)
-		if atA, atB := talk(a, b, 60); atA != 60 || atB != 60 {
+		exchangePackets(a, b, detectionSeconds)
+		if atA, atB := exchangePackets(a, b, 60); atA != 60 || atB != 60 {
 			t.Errorf("%d and %d of 60 packets arrived", atA, atB)
 		}
-		if a.logged(saysBlocked) != 1 || b.logged(saysBlocked) != 1 || a.logged("\n") != 1 || b.logged("\n") != 1 {
+		if a.countLogLines(blockedMessage) != 1 || b.countLogLines(blockedMessage) != 1 || a.countLogLines("\n") != 1 || b.countLogLines("\n") != 1 {
 			t.Errorf("a logged\n%s\nb logged\n%s", a.log.String(), b.log.String())
 		}
 		c.net.Unblock(a.addr.Addr(), b.addr.Addr())
 		c.net.Unblock(b.addr.Addr(), a.addr.Addr())
-		talk(a, b, 10)
-		if a.PeerStatus(a.of(b)).Route == wire.RouteTCP || b.PeerStatus(b.of(a)).Route == wire.RouteTCP {
+		exchangePackets(a, b, 10)
+		if a.PeerStatus(a.peerOf(b)).Route == wire.RouteTCP || b.PeerStatus(b.peerOf(a)).Route == wire.RouteTCP {
 			t.Error("they do not find out that UDP is back")
 		}
 	})
 }
 
-// narrow is a network whose packets are lost when they are long: a path MTU that
+// smallMTUNetwork is a network whose packets are lost when they are long: a path MTU that
 // is too small, and nobody who says so.
-type narrow struct{ Network }
+type smallMTUNetwork struct{ Network }
 
-func (n narrow) ListenPacket(addr netip.AddrPort) (PacketConn, error) {
+func (n smallMTUNetwork) ListenPacket(addr netip.AddrPort) (PacketConn, error) {
 	conn, err := n.Network.ListenPacket(addr)
-	return narrowConn{conn}, err
+	return smallMTUConn{conn}, err
 }
 
-type narrowConn struct{ PacketConn }
+type smallMTUConn struct{ PacketConn }
 
-func (c narrowConn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error) {
+func (c smallMTUConn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error) {
 	if len(b) > 1000 {
 		return len(b), nil
 	}
@@ -151,28 +151,28 @@ func (c narrowConn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error)
 }
 
 // Short datagrams pass, so that nothing looks wrong until a long one is needed.
-func TestPathThatIsTooNarrowCountsAsBlocked(t *testing.T) {
+func TestPathWithASmallMTUCountsAsBlocked(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a"), c.node("b").start()
-		a.network = narrow{a.network}
-		a.start().learn(b)
-		b.learn(a)
+		a.network = smallMTUNetwork{a.network}
+		a.start().addPeers(b)
+		b.addPeers(a)
 		long := bytes.Repeat([]byte("x"), wire.MaxEventRaw)
 		payload := must(wire.BatchEvents.Append(nil, [][]byte{long}))(t)
 		for range 10 {
-			a.Send(a.of(b), wire.PacketEvents, payload)
+			a.Send(a.peerOf(b), wire.PacketEvents, payload)
 			time.Sleep(time.Second)
 		}
 		b.mu.Lock()
 		b.batches = nil
 		b.mu.Unlock()
 		for range 10 {
-			a.Send(a.of(b), wire.PacketEvents, payload)
+			a.Send(a.peerOf(b), wire.PacketEvents, payload)
 			time.Sleep(time.Second)
 		}
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		if len(b.batches) != 10 || a.logged(saysBlocked) != 1 {
+		if len(b.batches) != 10 || a.countLogLines(blockedMessage) != 1 {
 			t.Errorf("%d of 10 long packets arrived; a logged\n%s", len(b.batches), a.log.String())
 		}
 	})
@@ -180,17 +180,17 @@ func TestPathThatIsTooNarrowCountsAsBlocked(t *testing.T) {
 
 // b can be reached by nobody, neither by UDP nor by TCP. Once it has opened a
 // stream itself, it is a full member.
-func TestHostThatNobodyCanDialIsReachedByItsOwnStream(t *testing.T) {
+func TestUndiallableHostIsReachedByItsOwnStream(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a").start(), c.node("b")
 		b.endpoints = []netip.AddrPort{netip.MustParseAddrPort("198.51.100.99:7946")} // where nobody is
-		b.start().learn(a)
-		a.learn(b)
+		b.start().addPeers(a)
+		a.addPeers(b)
 		c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
 		c.net.BlockUDP(b.addr.Addr(), a.addr.Addr())
-		a.config.Network = deaf{a.network, b.addr}
-		talk(a, b, detected)
-		if atA, atB := talk(a, b, 60); atA != 60 || atB != 60 {
+		a.config.Network = refusingNetwork{a.network, b.addr}
+		exchangePackets(a, b, detectionSeconds)
+		if atA, atB := exchangePackets(a, b, 60); atA != 60 || atB != 60 {
 			t.Errorf("%d and %d of 60 packets arrived", atA, atB)
 		}
 	})
@@ -198,15 +198,15 @@ func TestHostThatNobodyCanDialIsReachedByItsOwnStream(t *testing.T) {
 
 // A story: b takes a carrier and never reads from it. That costs a the packets to
 // b, and nobody else anything.
-func TestPeerThatNeverReadsHoldsUpNobodyElse(t *testing.T) {
+func TestPeerThatNeverReadsDelaysNoOtherPeer(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		d := c.node("d").start()
-		a.learn(d)
-		d.learn(a)
+		a.addPeers(d)
+		d.addPeers(a)
 		c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
-		talk(a, b, detected)
-		if a.PeerStatus(a.of(b)).Route != wire.RouteTCP {
+		exchangePackets(a, b, detectionSeconds)
+		if a.PeerStatus(a.peerOf(b)).Route != wire.RouteTCP {
 			t.Fatal("a does not carry")
 		}
 		c.net.Block(a.addr.Addr(), b.addr.Addr()) // what is written waits in the stream
@@ -215,7 +215,7 @@ func TestPeerThatNeverReadsHoldsUpNobodyElse(t *testing.T) {
 		const packets = 500
 		start := time.Now()
 		for i := range packets {
-			if err := a.Send(a.of(b), wire.PacketEvents, payload); err != nil {
+			if err := a.Send(a.peerOf(b), wire.PacketEvents, payload); err != nil {
 				t.Fatal(err)
 			}
 			a.gossip(d, ackOf(uint32(i)))
@@ -223,7 +223,7 @@ func TestPeerThatNeverReadsHoldsUpNobodyElse(t *testing.T) {
 		if took := time.Since(start); took != 0 {
 			t.Errorf("sending took %v: it waits for b", took)
 		}
-		if got := len(d.delivered()); got != packets {
+		if got := len(d.takeDelivered()); got != packets {
 			t.Errorf("d got %d of %d packets", got, packets)
 		}
 		// The stream holds 64 KiB, the queue 64 packets.
@@ -242,44 +242,44 @@ func TestPeerThatNeverReadsHoldsUpNobodyElse(t *testing.T) {
 	})
 }
 
-// forgetful is a network with a firewall on the way that forgets streams: what is
+// droppingFirewall is a network with a firewall on the way that forgets streams: what is
 // written to those from before is taken and goes nowhere. New ones work.
-type forgetful struct {
+type droppingFirewall struct {
 	Network
 	forgot *atomic.Bool
 }
 
-func (n forgetful) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
+func (n droppingFirewall) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 	conn, err := n.Network.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	return &forgottenConn{Conn: conn, forgot: n.forgot, young: n.forgot.Load()}, nil
+	return &droppedConn{Conn: conn, forgot: n.forgot, isNew: n.forgot.Load()}, nil
 }
 
-type forgottenConn struct {
+type droppedConn struct {
 	net.Conn
 	forgot *atomic.Bool
-	young  bool
+	isNew  bool
 }
 
-func (c *forgottenConn) Write(b []byte) (int, error) {
-	if !c.young && c.forgot.Load() {
+func (c *droppedConn) Write(b []byte) (int, error) {
+	if !c.isNew && c.forgot.Load() {
 		return len(b), nil
 	}
 	return c.Conn.Write(b)
 }
 
 // Writing into a stream that is dead succeeds. Only what comes back says otherwise.
-func TestCarrierThatAFirewallForgotIsReplaced(t *testing.T) {
+func TestFallbackThatAFirewallDroppedIsReplaced(t *testing.T) {
 	for claim, moves := range map[string]bool{"nothing else happens": false, "the peer says it has moved": true} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b := c.pair()
 			forgot := new(atomic.Bool)
-			a.config.Network = forgetful{a.network, forgot}
+			a.config.Network = droppingFirewall{a.network, forgot}
 			c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
-			talk(a, b, detected)
-			if _, atB := talk(a, b, 2*int(fallbackIdleTimeout.Seconds())); atB != 2*int(fallbackIdleTimeout.Seconds()) {
+			exchangePackets(a, b, detectionSeconds)
+			if _, atB := exchangePackets(a, b, 2*int(fallbackIdleTimeout.Seconds())); atB != 2*int(fallbackIdleTimeout.Seconds()) {
 				t.Errorf("%s: %d packets arrived while all was well", claim, atB)
 			}
 			if got := a.Counters()["streams_opened"]; got != 1 {
@@ -289,11 +289,11 @@ func TestCarrierThatAFirewallForgotIsReplaced(t *testing.T) {
 			least := 600 - int((fallbackIdleTimeout + keepaliveInterval).Seconds())
 			if moves {
 				b.endpoints = []netip.AddrPort{b.addr, netip.MustParseAddrPort("198.51.100.9:7946")}
-				b.say(func(*wire.Record) {})
-				a.learn(b)
+				b.publishRecord(func(*wire.Record) {})
+				a.addPeers(b)
 				least = 600
 			}
-			if _, atB := talk(a, b, 600); atB < least {
+			if _, atB := exchangePackets(a, b, 600); atB < least {
 				t.Errorf("%s: %d of 600 packets arrived, want %d", claim, atB, least)
 			}
 		})
@@ -302,13 +302,13 @@ func TestCarrierThatAFirewallForgotIsReplaced(t *testing.T) {
 
 // b cannot be dialled, takes its carrier for dead and opens another. When the first
 // one has ended, a must write to the other, which it did not open.
-func TestCarrierThatSomethingComesByIsWrittenTo(t *testing.T) {
+func TestFallbackThatLastReceivedIsUsedForWriting(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
 		c.net.BlockUDP(b.addr.Addr(), a.addr.Addr())
-		a.config.Network = deaf{a.network, b.addr}
-		talk(a, b, detected)
+		a.config.Network = refusingNetwork{a.network, b.addr}
+		exchangePackets(a, b, detectionSeconds)
 		p := b.sessions.get("a")
 		p.fallback.mu.Lock()
 		first := p.fallback.streams[0]
@@ -316,10 +316,10 @@ func TestCarrierThatSomethingComesByIsWrittenTo(t *testing.T) {
 		if _, err := b.dialFallback(p); err != nil {
 			t.Fatal(err)
 		}
-		talk(a, b, 5)
+		exchangePackets(a, b, 5)
 		first.NetConn().Close()
-		talk(a, b, 1) // what was written to the first one at that moment is lost
-		if atA, atB := talk(a, b, 60); atA != 60 || atB != 60 {
+		exchangePackets(a, b, 1) // what was written to the first one at that moment is lost
+		if atA, atB := exchangePackets(a, b, 60); atA != 60 || atB != 60 {
 			t.Errorf("%d and %d of 60 packets arrived", atA, atB)
 		}
 		if got := a.Counters()["streams_accepted"]; got != 2 {
@@ -329,21 +329,21 @@ func TestCarrierThatSomethingComesByIsWrittenTo(t *testing.T) {
 }
 
 // Most paths of a large cluster are used less than once a minute.
-func TestPacketNowAndThenGoesByStreamToo(t *testing.T) {
+func TestRarePacketsUseTheFallbackToo(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
-		talk(a, b, detected)
+		exchangePackets(a, b, detectionSeconds)
 		arrived := 0
 		for i := range 20 {
-			a.WriteToAddress(ackOf(uint32(i)), b.to())
+			a.WriteToAddress(ackOf(uint32(i)), b.address())
 			time.Sleep(pathIdleTimeout + 10*time.Second)
-			arrived += len(b.delivered())
+			arrived += len(b.takeDelivered())
 		}
 		if arrived != 20 {
 			t.Errorf("%d of 20 packets arrived", arrived)
 		}
-		if got := a.logged(saysBlocked); got != 1 {
+		if got := a.countLogLines(blockedMessage); got != 1 {
 			t.Errorf("it was said %d times that UDP is blocked", got)
 		}
 	})
@@ -351,7 +351,7 @@ func TestPacketNowAndThenGoesByStreamToo(t *testing.T) {
 
 // Threat N08: carriers last. Members that open all they may, and keep them, leave room
 // for everybody else's streams; and one that sends what is no packet does not last.
-func TestCarriersLeaveRoomForOtherStreams(t *testing.T) {
+func TestFallbacksLeaveRoomForOtherStreams(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		v := c.node("v").start()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -359,7 +359,7 @@ func TestCarriersLeaveRoomForOtherStreams(t *testing.T) {
 		refused := 0
 		good := must(wire.FallbackPacket{Type: wire.PacketGossip, Payload: must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t)}.Append(nil))(t)
 		for i := range maxAcceptedFallbacks/acceptedFallbacksPerMember + 1 {
-			n := c.node(fmt.Sprint("m", i)).start().learn(v)
+			n := c.node(fmt.Sprint("m", i)).start().addPeers(v)
 			for range acceptedFallbacksPerMember + 1 {
 				conn, _, _, err := n.dialMember(ctx, memberlist.Address{Name: "v"}, wire.PurposeFallback)
 				if err != nil {
@@ -372,23 +372,23 @@ func TestCarriersLeaveRoomForOtherStreams(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if got := v.streams(); got != maxAcceptedFallbacks {
+		if got := v.countStreams(); got != maxAcceptedFallbacks {
 			t.Errorf("%d carriers are open, want %d", got, maxAcceptedFallbacks)
 		}
-		honest := c.node("honest").start().learn(v)
-		if _, err := honest.Sync(t.Context(), v.to()); err != nil {
+		honest := c.node("honest").start().addPeers(v)
+		if _, err := honest.Sync(t.Context(), v.address()); err != nil {
 			t.Errorf("a member cannot sync: %v", err)
 		}
 		time.Sleep(fallbackIdleTimeout + fallbackTimeout)
 		synctest.Wait()
-		if got := v.streams(); got != 0 {
+		if got := v.countStreams(); got != 0 {
 			t.Errorf("%d carriers are still open after a silence", got)
 		}
 	})
 }
 
 // What is no packet does not keep a carrier alive.
-func TestCarrierWithoutPacketsEnds(t *testing.T) {
+func TestFallbackWithOnlyInvalidPacketsIsClosed(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -403,48 +403,48 @@ func TestCarrierWithoutPacketsEnds(t *testing.T) {
 			time.Sleep(fallbackIdleTimeout / 4)
 		}
 		synctest.Wait()
-		if got := b.streams(); got != 0 {
+		if got := b.countStreams(); got != 0 {
 			t.Errorf("%d carriers are open", got)
 		}
 	})
 }
 
 // What is carried says nothing about epochs; the sync before it does.
-func TestEpochOfACarriedPeerIsKnown(t *testing.T) {
+func TestEpochOfAPeerIsKnownFromTheSync(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		b.ledger.mu.Lock()
 		b.ledger.highest, b.ledger.primary = 7, 7
 		b.ledger.mu.Unlock()
-		if _, err := a.Sync(t.Context(), b.to()); err != nil {
+		if _, err := a.Sync(t.Context(), b.address()); err != nil {
 			t.Fatal(err)
 		}
-		if got := a.PeerStatus(a.of(b)).Epoch; got != 7 {
+		if got := a.PeerStatus(a.peerOf(b)).Epoch; got != 7 {
 			t.Errorf("whoever dialled sees epoch %d, want 7", got)
 		}
 		a.ledger.mu.Lock()
 		a.ledger.highest, a.ledger.primary = 8, 8
 		a.ledger.mu.Unlock()
-		if _, err := a.Sync(t.Context(), b.to()); err != nil {
+		if _, err := a.Sync(t.Context(), b.address()); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if got := b.PeerStatus(b.of(a)).Epoch; got != 8 {
+		if got := b.PeerStatus(b.peerOf(a)).Epoch; got != 8 {
 			t.Errorf("whoever was dialled sees epoch %d, want 8", got)
 		}
 	})
 }
 
 // Every host with containers has the same address on a bridge of its own, and tells it.
-func TestAnAddressOfOursIsNoEndpointOfAnother(t *testing.T) {
+func TestLocalAddressIsNotUsedAsAPeersEndpoint(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a").start(), c.node("b")
 		b.endpoints = []netip.AddrPort{netip.MustParseAddrPort("198.51.100.99:7946"), a.addr}
 		b.start()
-		a.learn(b)
+		a.addPeers(b)
 		before := a.Counters()
 		for i := range 20 {
-			a.WriteToAddress(ackOf(uint32(i)), b.to())
+			a.WriteToAddress(ackOf(uint32(i)), b.address())
 			time.Sleep(time.Second)
 		}
 		for _, name := range []string{"drop_door", "drop_sender", "strangers_dropped"} {
@@ -457,7 +457,7 @@ func TestAnAddressOfOursIsNoEndpointOfAnother(t *testing.T) {
 
 // The order in which packets wait is kept, and the oldest goes first when there is
 // no more room.
-func TestQueueOfACarrierDropsTheOldest(t *testing.T) {
+func TestFullFallbackQueueDropsTheOldestPacket(t *testing.T) {
 	var q fallback
 	now := time.Unix(1_800_000_000, 0)
 	for i := range maxFallbackQueue + 3 {
@@ -490,23 +490,23 @@ func TestQueueOfACarrierDropsTheOldest(t *testing.T) {
 }
 
 // The dead cost a few challenges and some dials, and then nothing.
-func TestPeerThatIsGoneIsNotAskedForEver(t *testing.T) {
+func TestChallengesToADeadPeerStop(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		talk(a, b, 5)
+		exchangePackets(a, b, 5)
 		b.stop()
 		for i := range 30 { // memberlist goes on for as long, and then gives up
-			a.WriteToAddress(ackOf(uint32(i)), b.to())
+			a.WriteToAddress(ackOf(uint32(i)), b.address())
 			time.Sleep(time.Second)
 		}
 		time.Sleep(2 * time.Minute)
-		record := c.recorded()
+		record := c.recordDatagrams()
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		if len(*record) != 0 {
 			t.Errorf("%d datagrams an hour to a node that is gone", len(*record))
 		}
-		a.nothingLogged("a node that is gone is no blocked path")
+		a.wantEmptyLog("a node that is gone is no blocked path")
 	})
 }
 
@@ -515,18 +515,18 @@ func TestEndpointThatAnswersIsUsed(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a").start(), c.node("b")
 		b.endpoints = []netip.AddrPort{netip.MustParseAddrPort("198.51.100.99:7946"), b.addr}
-		b.start().learn(a)
-		a.learn(b)
+		b.start().addPeers(a)
+		a.addPeers(b)
 		for i := range 4 {
-			a.WriteToAddress(ackOf(uint32(i)), b.to())
+			a.WriteToAddress(ackOf(uint32(i)), b.address())
 			time.Sleep(time.Second)
 		}
-		b.delivered()
-		if at := a.PeerStatus(a.of(b)).Endpoint; at != b.addr {
+		b.takeDelivered()
+		if at := a.PeerStatus(a.peerOf(b)).Endpoint; at != b.addr {
 			t.Errorf("a reaches b at %s, want %s", at, b.addr)
 		}
 		a.gossip(b, ackOf(9))
-		if got := len(b.delivered()); got != 1 {
+		if got := len(b.takeDelivered()); got != 1 {
 			t.Errorf("%d packets arrived, want 1", got)
 		}
 		if got := a.Counters()["packets_carried"]; got != 0 {
@@ -542,15 +542,15 @@ func TestPeerOfAnotherFamilyIsReachedByStream(t *testing.T) {
 		a, b := c.node("a").start(), c.node("b")
 		six := netip.MustParseAddrPort("[2001:db8::b]:7946")
 		b.endpoints = []netip.AddrPort{six}
-		b.start().learn(a)
-		a.learn(b)
+		b.start().addPeers(a)
+		a.addPeers(b)
 		a.config.Network = &mappedNetwork{Network: a.network, from: six, to: b.addr}
-		record := c.recorded()
+		record := c.recordDatagrams()
 		for i := range 10 {
-			a.WriteToAddress(ackOf(uint32(i)), b.to())
+			a.WriteToAddress(ackOf(uint32(i)), b.address())
 			time.Sleep(time.Second)
 		}
-		if got := len(b.delivered()); got != 10 {
+		if got := len(b.takeDelivered()); got != 10 {
 			t.Errorf("%d of 10 packets arrived", got)
 		}
 		for _, d := range *record {
@@ -562,17 +562,17 @@ func TestPeerOfAnotherFamilyIsReachedByStream(t *testing.T) {
 }
 
 // A peer that no socket of ours gets to is not said to be reached by anything.
-func TestPeerThatNothingReachesIsNeitherReachedByUDPNorByStream(t *testing.T) {
+func TestUnreachablePeerHasNoRoute(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a").start(), c.node("b")
 		b.endpoints = []netip.AddrPort{netip.MustParseAddrPort("[2001:db8::b]:7946")}
 		b.start()
-		a.learn(b)
+		a.addPeers(b)
 		for i := range 10 {
-			a.WriteToAddress(ackOf(uint32(i)), b.to())
+			a.WriteToAddress(ackOf(uint32(i)), b.address())
 			time.Sleep(time.Second)
 		}
-		if way := a.PeerStatus(a.of(b)).Route; way != wire.RouteNone {
+		if way := a.PeerStatus(a.peerOf(b)).Route; way != wire.RouteNone {
 			t.Errorf("way %v", way)
 		}
 		if got := a.log.String(); got != "" {
@@ -588,29 +588,29 @@ func TestLoopbackOfAnotherHostIsNoEndpoint(t *testing.T) {
 		a, b := c.node("a").start(), c.node("b")
 		b.endpoints = []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:7946")}
 		b.start()
-		a.learn(b)
-		record := c.recorded()
+		a.addPeers(b)
+		record := c.recordDatagrams()
 		for i := range 10 {
-			a.WriteToAddress(ackOf(uint32(i)), b.to())
+			a.WriteToAddress(ackOf(uint32(i)), b.address())
 			time.Sleep(time.Second)
 		}
-		if _, err := a.DialAddressTimeout(b.to(), time.Second); err == nil {
+		if _, err := a.DialAddressTimeout(b.address(), time.Second); err == nil {
 			t.Error("a dialled itself")
 		}
-		if len(*record) != 0 || a.PeerStatus(a.of(b)).Endpoint.IsValid() {
-			t.Errorf("a sent %d datagrams, and reaches b at %s", len(*record), a.PeerStatus(a.of(b)).Endpoint)
+		if len(*record) != 0 || a.PeerStatus(a.peerOf(b)).Endpoint.IsValid() {
+			t.Errorf("a sent %d datagrams, and reaches b at %s", len(*record), a.PeerStatus(a.peerOf(b)).Endpoint)
 		}
 		// Where all are on one host it is an endpoint as any other.
 		a.endpoints = []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:7947")}
-		a.say(func(*wire.Record) {})
-		if at := a.PeerStatus(a.of(b)).Endpoint; at != b.endpoints[0] {
+		a.publishRecord(func(*wire.Record) {})
+		if at := a.PeerStatus(a.peerOf(b)).Endpoint; at != b.endpoints[0] {
 			t.Errorf("on one host a reaches b at %q", at)
 		}
 	})
 }
 
 // What arrives by stream is held to the same rules as what arrives by datagram.
-func TestCarriedPacketsAreChecked(t *testing.T) {
+func TestFallbackPacketsAreChecked(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		challenge := wire.Challenge{Token: [8]byte{1}, Try: 5}.Append(nil)
@@ -629,25 +629,25 @@ func TestCarriedPacketsAreChecked(t *testing.T) {
 			a.sendByFallback(a.sessions.get("b"), test.packet.Type, test.packet.Payload)
 			synctest.Wait()
 			test.want["streams_accepted"] = b.Counters()["streams_accepted"] - before["streams_accepted"]
-			b.counts(claim, before, test.want)
+			b.wantCounts(claim, before, test.want)
 		}
-		if got := len(b.delivered()); got != 1 {
+		if got := len(b.takeDelivered()); got != 1 {
 			t.Errorf("memberlist was given %d packets, want 1", got)
 		}
 	})
 }
 
 // Where UDP reaches nobody, what we open stays within what we have descriptors for.
-func TestCarriersThatWeOpenAreBounded(t *testing.T) {
+func TestDialledFallbacksAreLimited(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.node("a").start()
 		for i := range maxDialledFallbacks + 5 {
-			n := c.node(fmt.Sprint("n", i)).start().learn(a)
-			a.learn(n)
+			n := c.node(fmt.Sprint("n", i)).start().addPeers(a)
+			a.addPeers(n)
 			a.sendByFallback(a.sessions.get(n.name), wire.PacketGossip, must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t))
 		}
 		synctest.Wait()
-		if got := a.streams(); got != maxDialledFallbacks {
+		if got := a.countStreams(); got != maxDialledFallbacks {
 			t.Errorf("%d streams are open, want %d", got, maxDialledFallbacks)
 		}
 		if got := a.Counters()["packets_dropped"]; got != 5 {
@@ -657,12 +657,12 @@ func TestCarriersThatWeOpenAreBounded(t *testing.T) {
 }
 
 // A carrier that is not used any more is closed by both.
-func TestIdleCarrierIsClosed(t *testing.T) {
+func TestIdleFallbackIsClosed(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		a.sendByFallback(a.sessions.get("b"), wire.PacketGossip, must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t))
 		synctest.Wait()
-		open := func() string { return fmt.Sprint(a.streams(), b.streams()) }
+		open := func() string { return fmt.Sprint(a.countStreams(), b.countStreams()) }
 		if got := open(); got != "1 1" {
 			t.Fatalf("%s streams are open, want one at each", got)
 		}
@@ -674,20 +674,20 @@ func TestIdleCarrierIsClosed(t *testing.T) {
 	})
 }
 
-// streams counts the connections a node has open.
-func (n *node) streams() int {
+// countStreams counts the connections a node has open.
+func (n *node) countStreams() int {
 	n.openConns.mu.Lock()
 	defer n.openConns.mu.Unlock()
 	return len(n.openConns.conns)
 }
 
-// deaf is a network on which one address cannot be dialled.
-type deaf struct {
+// refusingNetwork is a network on which one address cannot be dialled.
+type refusingNetwork struct {
 	Network
 	to netip.AddrPort
 }
 
-func (n deaf) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
+func (n refusingNetwork) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 	if addr == n.to {
 		return nil, syscall.ECONNREFUSED
 	}
@@ -695,20 +695,20 @@ func (n deaf) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 }
 
 // It waits for its stream while memberlist writes the next one.
-func TestPacketThatWaitsDoesNotChange(t *testing.T) {
+func TestQueuedPacketIsACopy(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		payload := must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t)
 		a.sendByFallback(a.sessions.get(b.name), wire.PacketGossip, payload)
 		clear(payload)
 		synctest.Wait()
-		if got := b.delivered(); len(got) != 1 || !bytes.Equal(got[0], ackOf(1)) {
+		if got := b.takeDelivered(); len(got) != 1 || !bytes.Equal(got[0], ackOf(1)) {
 			t.Errorf("%x arrived, want %x", got, ackOf(1))
 		}
 	})
 }
 
-func TestNoCarrierIsOpenedToWhoIsShutOut(t *testing.T) {
+func TestNoFallbackIsOpenedToACutOffPeer(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		p := a.sessions.get(b.name)

@@ -19,31 +19,31 @@ import (
 
 // A story: a is revoked while it talks to b, and nobody tells b to look. Within a
 // minute it is shut out of everything; and once that is taken back it goes on where it was, with its windows.
-func TestRevokedPeerIsShutOutOfWhatRuns(t *testing.T) {
+func TestRevokedPeerIsCutOffWithinAMinute(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		a.sendByFallback(a.sessions.get("b"), wire.PacketGossip, must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t))
-		record := c.recorded()
+		record := c.recordDatagrams()
 		a.gossip(b, ackOf(2))
-		if got := len(b.delivered()); got != 2 {
+		if got := len(b.takeDelivered()); got != 2 {
 			t.Fatalf("%d packets arrived before, want 2", got)
 		}
 		b.config.Trust.SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool { return name == "a" })
-		if _, err := a.Sync(t.Context(), b.to()); err == nil {
+		if _, err := a.Sync(t.Context(), b.address()); err == nil {
 			t.Error("b takes a stream at once after the revocation")
 		}
-		if _, err := b.Sync(t.Context(), a.to()); !errors.Is(err, pki.ErrRevoked) {
+		if _, err := b.Sync(t.Context(), a.address()); !errors.Is(err, pki.ErrRevoked) {
 			t.Errorf("b dials a: got %v, want ErrRevoked", err)
 		}
 		time.Sleep(credentialCheckInterval)
 		synctest.Wait()
-		if got := b.streams(); got != 0 {
+		if got := b.countStreams(); got != 0 {
 			t.Errorf("%d streams with a are still open", got)
 		}
 		before := b.Counters()
 		a.gossip(b, ackOf(3))
-		b.counts("a packet of a's", before, map[string]uint64{"drop_sender": 1})
-		if _, err := b.WriteToAddress(ackOf(1), a.to()); err == nil {
+		b.wantCounts("a packet of a's", before, map[string]uint64{"drop_sender": 1})
+		if _, err := b.WriteToAddress(ackOf(1), a.address()); err == nil {
 			t.Error("b sends to a")
 		}
 
@@ -51,15 +51,15 @@ func TestRevokedPeerIsShutOutOfWhatRuns(t *testing.T) {
 		time.Sleep(credentialCheckInterval)
 		synctest.Wait()
 		a.gossip(b, ackOf(4))
-		if got := len(b.delivered()); got != 1 {
+		if got := len(b.takeDelivered()); got != 1 {
 			t.Errorf("%d packets arrived after it was taken back, want 1", got)
 		}
 		before = b.Counters()
 		for _, d := range (*record)[:1] {
 			b.inject(d.Data, d.From)
 		}
-		b.counts("a packet from before", before, map[string]uint64{"drop_replay": 1})
-		if b.logged("peer rejected") != 1 || b.logged("peer accepted again") != 1 || b.logged("\n")-b.logged("unauthenticated traffic rejected") != 2 {
+		b.wantCounts("a packet from before", before, map[string]uint64{"drop_replay": 1})
+		if b.countLogLines("peer rejected") != 1 || b.countLogLines("peer accepted again") != 1 || b.countLogLines("\n")-b.countLogLines("unauthenticated traffic rejected") != 2 {
 			t.Errorf("b logged\n%s", b.log.String())
 		}
 	})
@@ -70,14 +70,14 @@ func TestRevokedPeerIsShutOutOfWhatRuns(t *testing.T) {
 func TestRevocationClosesStreamsAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		d := c.node("d").start().learn(b)
-		b.learn(d)
+		d := c.node("d").start().addPeers(b)
+		b.addPeers(d)
 		for _, n := range []*node{a, d} {
-			conn := must(n.DialAddressTimeout(b.to(), time.Second))(t)
+			conn := must(n.DialAddressTimeout(b.address(), time.Second))(t)
 			defer conn.Close()
 			defer (<-b.StreamCh()).Close()
 		}
-		dialled := must(b.DialAddressTimeout(a.to(), time.Second))(t)
+		dialled := must(b.DialAddressTimeout(a.address(), time.Second))(t)
 		defer dialled.Close()
 		defer (<-a.StreamCh()).Close()
 		if got := len(b.openConns.conns); got != 3 {
@@ -101,17 +101,17 @@ func TestRevocationClosesStreamsAtOnce(t *testing.T) {
 		}
 		before := b.Counters()
 		a.gossip(b, ackOf(3))
-		b.counts("a packet of a's", before, map[string]uint64{"drop_sender": 1})
+		b.wantCounts("a packet of a's", before, map[string]uint64{"drop_sender": 1})
 	})
 }
 
-// unsecured has no keys to make a mask of.
-type unsecured struct{ net.Conn }
+// plainConn has no keys to make a mask of.
+type plainConn struct{ net.Conn }
 
-func (unsecured) ConnectionState() tls.ConnectionState { return tls.ConnectionState{} }
+func (plainConn) ConnectionState() tls.ConnectionState { return tls.ConnectionState{} }
 
 // A secret is asked for on a stream that was open before. It is not handed out.
-func TestNoSecretIsServedToWhoWasRevokedMeanwhile(t *testing.T) {
+func TestNoSecretIsServedAfterARevocationDuringTheSync(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		ours, theirs := net.Pipe()
@@ -119,10 +119,10 @@ func TestNoSecretIsServedToWhoWasRevokedMeanwhile(t *testing.T) {
 		defer theirs.Close()
 		b.config.Trust.SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool { return name == "a" })
 		go wire.WriteFrame(theirs, wire.FrameSecretRequest, wire.SecretRequest{Number: 1}.Append(nil))
-		if _, err := b.serveEpochs(unsecured{ours}, b.of(a)); !errors.Is(err, pki.ErrRevoked) {
+		if _, err := b.serveEpochs(plainConn{ours}, b.peerOf(a)); !errors.Is(err, pki.ErrRevoked) {
 			t.Errorf("got %v, want ErrRevoked", err)
 		}
-		if len(b.ledger.handed) != 0 {
+		if len(b.ledger.servedSecrets) != 0 {
 			t.Error("a secret was handed out")
 		}
 	})
@@ -130,38 +130,38 @@ func TestNoSecretIsServedToWhoWasRevokedMeanwhile(t *testing.T) {
 
 // A node whose credential ends is not heard any more, and at once again when it
 // shows another for the same key: it need not restart.
-func TestNodeWhoseCredentialEndsIsHeardAgainOnceRenewed(t *testing.T) {
+func TestExpiredNodeIsAcceptedAgainAfterARenewal(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a"), c.node("b").start()
 		request, now := nodeRequest(a)
 		request.Life = pki.MinLife
 		a.issued = must(c.root.Node(request, now))(t)
-		a.start().learn(b)
-		b.learn(a)
+		a.start().addPeers(b)
+		b.addPeers(a)
 		a.gossip(b, ackOf(1))
 		time.Sleep(pki.MinLife + pki.Tolerance + credentialCheckInterval)
 		synctest.Wait()
 		a.gossip(b, ackOf(2))
-		if got := len(b.delivered()); got != 1 {
+		if got := len(b.takeDelivered()); got != 1 {
 			t.Errorf("%d packets arrived, want the one from before the end", got)
 		}
 		a.issued = must(c.root.Node(nodeRequest(a)))(t)
-		must(b.roster.Admit(a.say(func(*wire.Record) {}), time.Now()))(t)
+		must(b.roster.Admit(a.publishRecord(func(*wire.Record) {}), time.Now()))(t)
 		a.gossip(b, ackOf(3))
-		if got := len(b.delivered()); got != 1 {
+		if got := len(b.takeDelivered()); got != 1 {
 			t.Errorf("%d packets arrived after the renewal, want 1", got)
 		}
-		if _, err := a.Sync(t.Context(), b.to()); err != nil {
+		if _, err := a.Sync(t.Context(), b.address()); err != nil {
 			t.Errorf("a stream after the renewal: %v", err)
 		}
 	})
 }
 
-func TestCertificatesAndRootsAreAskedForAtEveryHandshake(t *testing.T) {
+func TestEveryHandshakeUsesTheCurrentCertificateAndRoots(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		sync := func() error {
-			_, err := a.Sync(t.Context(), b.to())
+			_, err := a.Sync(t.Context(), b.address())
 			return err
 		}
 		if err := sync(); err != nil {
@@ -199,7 +199,7 @@ func TestCertificatesAndRootsAreAskedForAtEveryHandshake(t *testing.T) {
 }
 
 // A new epoch has new keys with everybody, but for those that are shut out.
-func TestNewEpochLetsNoRevokedPeerIn(t *testing.T) {
+func TestRevokedPeerStaysCutOffInANewEpoch(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		b.config.Trust.SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool { return name == "a" })
@@ -209,23 +209,23 @@ func TestNewEpochLetsNoRevokedPeerIn(t *testing.T) {
 		b.SetEpochs(2, both)
 		before := b.Counters()
 		a.gossip(b, ackOf(1))
-		b.counts("a packet in the new epoch", before, map[string]uint64{"drop_sender": 1})
+		b.wantCounts("a packet in the new epoch", before, map[string]uint64{"drop_sender": 1})
 	})
 }
 
 // It does not wait until the next packet comes by them, or none for long.
-func TestCarriersOfAShutOutPeerEndAtOnce(t *testing.T) {
+func TestFallbacksOfACutOffPeerCloseAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		a.sendByFallback(a.sessions.get("b"), wire.PacketGossip, must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t))
 		synctest.Wait()
-		if b.streams() == 0 {
+		if b.countStreams() == 0 {
 			t.Fatal("no carrier is open")
 		}
 		b.config.Trust.SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool { return name == "a" })
 		b.sessions.cutOffRevoked()
 		synctest.Wait()
-		if got := b.streams(); got != 0 {
+		if got := b.countStreams(); got != 0 {
 			t.Errorf("%d streams with a are still open", got)
 		}
 	})

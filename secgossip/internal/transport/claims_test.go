@@ -8,11 +8,11 @@ import (
 )
 
 // An older member would close the stream at a removal, or count it as forged.
-func TestRemovalsGoToMembersThatKnowFarewells(t *testing.T) {
+func TestRemovalsGoOnlyToMembersThatUnderstandLeaveMessages(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		for minor, want := range map[uint8]bool{wire.SignedClaims.Since - 1: false, wire.LeaveMessages.Since - 1: false, wire.LeaveMessages.Since: true} {
-			record := b.sign(func(r *wire.Record) { r.Boot = wire.NewBootNonce([8]byte{}, wire.Version{Minor: minor}) })
+			record := b.signRecord(func(r *wire.Record) { r.Boot = wire.NewBootNonce([8]byte{}, wire.Version{Minor: minor}) })
 			s := a.syncClaims(nil, wire.Hello{Purpose: wire.PurposeGossip, Record: record})
 			if got := len(s.removals) > 0; got != want {
 				t.Errorf("version 1.%d gets removals: %t, want %t", minor, got, want)
@@ -22,7 +22,7 @@ func TestRemovalsGoToMembersThatKnowFarewells(t *testing.T) {
 }
 
 // In a large cluster the claims are 400 kB, and one removal is no reason to send them.
-func TestOnlyWhatDiffersIsSent(t *testing.T) {
+func TestSyncSendsOnlyTheListsThatDiffer(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, _ := c.pair()
 		for name, test := range map[string]struct {

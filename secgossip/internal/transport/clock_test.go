@@ -8,42 +8,42 @@ import (
 )
 
 // Either end of a sync learns how much the other has sealed, and what time it is there.
-func TestSyncTellsBothWhatWasSealedAndTheTime(t *testing.T) {
+func TestSyncExchangesSealedCountsAndClocks(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		const wrong = 90 * time.Second
-		b.wrong.Store(int64(wrong))
+		b.clockOffset.Store(int64(wrong))
 		a.gossip(b, ackOf(1))
-		state, err := a.Sync(t.Context(), b.to())
+		state, err := a.Sync(t.Context(), b.address())
 		if err != nil {
 			t.Fatal(err)
 		}
 		// At the least a's packet and a challenge.
-		if got := b.PeerStatus(b.of(a)); got.State.Primary != 1 || got.State.SealedCount < 1 || got.State.SealedCount != a.SealedCount(1) || got.ClockOffset != -wrong {
+		if got := b.PeerStatus(b.peerOf(a)); got.State.Primary != 1 || got.State.SealedCount < 1 || got.State.SealedCount != a.SealedCount(1) || got.ClockOffset != -wrong {
 			t.Errorf("b knows of a %+v, want %d sealed and a clock %v behind", got, a.SealedCount(1), wrong)
 		}
-		if got := a.PeerStatus(a.of(b)); got.State != state || state.SealedCount != b.SealedCount(1) || got.ClockOffset != wrong || got.StateTime.IsZero() {
+		if got := a.PeerStatus(a.peerOf(b)); got.State != state || state.SealedCount != b.SealedCount(1) || got.ClockOffset != wrong || got.StateTime.IsZero() {
 			t.Errorf("a knows of b %+v, want %d sealed and a clock %v ahead", got, b.SealedCount(1), wrong)
 		}
 	})
 }
 
 // A path check reads the clock too: it needs no stream.
-func TestAnsweredChallengeTellsTheTime(t *testing.T) {
+func TestPathCheckMeasuresTheClockOffset(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.net.Delay(time.Second/4, time.Second/4)
 		a, b := c.pair()
 		const wrong = -time.Hour
-		b.wrong.Store(int64(wrong))
+		b.clockOffset.Store(int64(wrong))
 		a.gossip(b, ackOf(1))
 		time.Sleep(3 * time.Second)
-		if got := a.PeerStatus(a.of(b)); got.ClockOffset != wrong || got.ClockReadAt.IsZero() {
+		if got := a.PeerStatus(a.peerOf(b)); got.ClockOffset != wrong || got.ClockReadAt.IsZero() {
 			t.Errorf("a reads b's clock as %v ahead at %v, want %v", got.ClockOffset, got.ClockReadAt, wrong)
 		}
 		// Time goes on, there as here, also when this host's own clock is set.
-		a.wrong.Store(int64(-time.Hour))
+		a.clockOffset.Store(int64(-time.Hour))
 		time.Sleep(10 * time.Second)
-		if got := a.PeerStatus(a.of(b)); got.ClockOffset != 0 {
+		if got := a.PeerStatus(a.peerOf(b)); got.ClockOffset != 0 {
 			t.Errorf("once a's clock is as wrong as b's, b's is %v ahead, want 0", got.ClockOffset)
 		}
 	})
@@ -51,16 +51,16 @@ func TestAnsweredChallengeTellsTheTime(t *testing.T) {
 
 // While a host is suspended, Go's clock stands still. The clocks of others do not, and its own does
 // not either.
-func TestClocksThatWereReadAreRightAfterTheHostWasSuspended(t *testing.T) {
+func TestClockReadingsSurviveASuspend(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		a.gossip(b, ackOf(1))
 		time.Sleep(3 * time.Second)
-		before := a.PeerStatus(a.of(b))
+		before := a.PeerStatus(a.peerOf(b))
 		const night = 8 * time.Hour
 		a.suspended.Store(int64(night))
-		a.wrong.Store(int64(night)) // time goes on in the bubble for all or for nobody
-		if got := a.PeerStatus(a.of(b)); got.ClockOffset != before.ClockOffset || !got.ClockReadAt.Equal(before.ClockReadAt.Add(-night)) {
+		a.clockOffset.Store(int64(night)) // time goes on in the bubble for all or for nobody
+		if got := a.PeerStatus(a.peerOf(b)); got.ClockOffset != before.ClockOffset || !got.ClockReadAt.Equal(before.ClockReadAt.Add(-night)) {
 			t.Errorf("after a night b's clock is %v ahead, as of %v; want %v, and that it was read before the night", got.ClockOffset, got.ClockReadAt, before.ClockOffset)
 		}
 	})
@@ -72,15 +72,15 @@ func TestHostThatSleptReadsClocksAgain(t *testing.T) {
 		a, b := c.pair()
 		a.gossip(b, ackOf(1))
 		time.Sleep(3 * time.Second)
-		before := a.PeerStatus(a.of(b)).ClockReadAt
-		a.wrong.Store(int64(minClockJump - time.Second))
+		before := a.PeerStatus(a.peerOf(b)).ClockReadAt
+		a.clockOffset.Store(int64(minClockJump - time.Second))
 		time.Sleep(3 * time.Second)
-		if read := a.PeerStatus(a.of(b)).ClockReadAt; read != before {
+		if read := a.PeerStatus(a.peerOf(b)).ClockReadAt; read != before {
 			t.Errorf("read again at %v though nothing has changed much since %v", read, before)
 		}
-		a.wrong.Store(int64(minClockJump))
+		a.clockOffset.Store(int64(minClockJump))
 		time.Sleep(3 * time.Second)
-		if read := a.PeerStatus(a.of(b)).ClockReadAt; read == before {
+		if read := a.PeerStatus(a.peerOf(b)).ClockReadAt; read == before {
 			t.Error("not read again")
 		}
 	})
@@ -101,18 +101,18 @@ func TestClockIsNotReadFromALateAnswer(t *testing.T) {
 
 // Threat N16: a host whose clock is an hour off is reached, and reaches others, by
 // whoever has read the other's clock from datagrams.
-func TestHostWithAWrongClockIsReachedByWhoeverReadIt(t *testing.T) {
+func TestHostWithAWrongClockIsReachedAfterAClockReading(t *testing.T) {
 	for _, wrong := range []time.Duration{time.Hour, -time.Hour} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b := c.pair()
 			time.Sleep(2 * time.Hour) // a certificate that was just issued is not valid an hour ago
-			b.wrong.Store(int64(wrong))
+			b.clockOffset.Store(int64(wrong))
 			for _, n := range []*node{a, b} {
 				to := b
 				if n == b {
 					to = a
 				}
-				if _, err := n.Sync(t.Context(), to.to()); err == nil || !strings.Contains(err.Error(), "clock") {
+				if _, err := n.Sync(t.Context(), to.address()); err == nil || !strings.Contains(err.Error(), "clock") {
 					t.Errorf("clock %v off, unread: %s reaches %s: %v; want an error that names the clock", wrong, n.name, to.name, err)
 				}
 			}
@@ -123,7 +123,7 @@ func TestHostWithAWrongClockIsReachedByWhoeverReadIt(t *testing.T) {
 				}
 				n.gossip(to, ackOf(1))
 				time.Sleep(3 * challengeInterval)
-				if _, err := n.Sync(t.Context(), to.to()); err != nil {
+				if _, err := n.Sync(t.Context(), to.address()); err != nil {
 					t.Errorf("clock %v off: %s does not reach %s: %v", wrong, n.name, to.name, err)
 				}
 			}
@@ -132,17 +132,17 @@ func TestHostWithAWrongClockIsReachedByWhoeverReadIt(t *testing.T) {
 }
 
 // The clock there was set since it was read: the next knock bears the cluster's time.
-func TestClockThatWasSetSinceItWasReadCostsOneKnock(t *testing.T) {
+func TestOutdatedClockReadingCostsOneDial(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		b.wrong.Store(int64(time.Hour))
+		b.clockOffset.Store(int64(time.Hour))
 		a.gossip(b, ackOf(1))
 		time.Sleep(3 * challengeInterval)
-		b.wrong.Store(int64(0))
-		if _, err := a.Sync(t.Context(), b.to()); err == nil {
+		b.clockOffset.Store(int64(0))
+		if _, err := a.Sync(t.Context(), b.address()); err == nil {
 			t.Error("a knock an hour ahead is accepted")
 		}
-		if _, err := a.Sync(t.Context(), b.to()); err != nil {
+		if _, err := a.Sync(t.Context(), b.address()); err != nil {
 			t.Errorf("the next one is not: %v", err)
 		}
 	})
@@ -150,14 +150,14 @@ func TestClockThatWasSetSinceItWasReadCostsOneKnock(t *testing.T) {
 
 // A dialler that is refused for its time is not told so. The operator is, and not more
 // often than this for whoever repeats old knocks.
-func TestRefusedForTheTimeAloneIsSaidOnceInAWhile(t *testing.T) {
+func TestWarningAboutUntimelyPreamblesIsRateLimited(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()
 		const said = "connections with a wrong time refused: set the clock"
 		for range 9 {
 			conn := dialFrom(t, c, "198.51.100.66", b)
-			conn.Write(c.knockFor(b, time.Now().Add(-time.Hour)))
-			hearOut(conn)
+			conn.Write(c.newPreambleFor(b, time.Now().Add(-time.Hour)))
+			readUntilClosed(conn)
 			conn.Close()
 			time.Sleep(summaryInterval)
 		}

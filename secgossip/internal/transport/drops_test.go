@@ -14,11 +14,11 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// elsewhere is an address that is nobody's.
-var elsewhere = netip.MustParseAddrPort("198.51.100.66:6666")
+// foreignAddr is an address that is nobody's.
+var foreignAddr = netip.MustParseAddrPort("198.51.100.66:6666")
 
-// recorded returns a pointer to what was sent so far.
-func (c *cluster) recorded() *[]memnet.Datagram {
+// recordDatagrams returns a pointer to what was sent so far.
+func (c *cluster) recordDatagrams() *[]memnet.Datagram {
 	var all []memnet.Datagram
 	c.net.Tap(func(d memnet.Datagram) { all = append(all, d) })
 	return &all
@@ -33,7 +33,7 @@ func (n *node) inject(data []byte, from netip.AddrPort) {
 	synctest.Wait()
 }
 
-func TestPacketArrivesAndSaysWhoseItIs(t *testing.T) {
+func TestPacketArrivesWithItsSender(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		a.gossip(b, ackOf(1))
@@ -42,7 +42,7 @@ func TestPacketArrivesAndSaysWhoseItIs(t *testing.T) {
 			if !bytes.Equal(p.Buf, ackOf(1)) {
 				t.Errorf("b was given %x", p.Buf)
 			}
-			if got, want := p.From.String(), a.to().Addr; got != want {
+			if got, want := p.From.String(), a.address().Addr; got != want {
 				t.Errorf("from %s, want a's virtual address %s", got, want)
 			}
 		default:
@@ -50,7 +50,7 @@ func TestPacketArrivesAndSaysWhoseItIs(t *testing.T) {
 		}
 		for kind, batch := range map[wire.PacketType]wire.Batch{wire.PacketEvents: wire.BatchEvents, wire.PacketEpochs: wire.BatchEpochs} {
 			payload := must(batch.Append(nil, [][]byte{[]byte("one"), fmt.Appendf(nil, "%d", kind)}))(t)
-			if err := a.Send(a.of(b), kind, payload); err != nil {
+			if err := a.Send(a.peerOf(b), kind, payload); err != nil {
 				t.Fatal(err)
 			}
 			synctest.Wait()
@@ -58,24 +58,24 @@ func TestPacketArrivesAndSaysWhoseItIs(t *testing.T) {
 				t.Errorf("b was given %q, want %q", got, want)
 			}
 		}
-		a.counts("sending", nil, map[string]uint64{"packets_sent": 3})
-		b.counts("receiving", nil, map[string]uint64{"packets_received": 3})
+		a.wantCounts("sending", nil, map[string]uint64{"packets_sent": 3})
+		b.wantCounts("receiving", nil, map[string]uint64{"packets_received": 3})
 	})
 }
 
 // exchange lets a send some packets of each kind to b, and returns them.
 func exchange(t *testing.T, c *cluster, a, b *node) []memnet.Datagram {
 	t.Helper()
-	record := c.recorded()
+	record := c.recordDatagrams()
 	for i := range uint32(5) {
 		a.gossip(b, ackOf(i))
 	}
 	payload := must(wire.BatchEvents.Append(nil, [][]byte{[]byte("event")}))(t)
-	if err := a.Send(a.of(b), wire.PacketEvents, payload); err != nil {
+	if err := a.Send(a.peerOf(b), wire.PacketEvents, payload); err != nil {
 		t.Fatal(err)
 	}
 	synctest.Wait()
-	if got := len(b.delivered()); got != 5 || len(b.batches) != 1 || len(*record) != 6 {
+	if got := len(b.takeDelivered()); got != 5 || len(b.batches) != 1 || len(*record) != 6 {
 		t.Fatalf("%d packets sent; %d delivered, and %q", len(*record), got, b.batches)
 	}
 	b.batches = nil
@@ -88,11 +88,11 @@ func replay(what string, record []memnet.Datagram, to *node, want string) {
 	to.t.Helper()
 	before := to.Counters()
 	for _, i := range rand.Perm(len(record)) {
-		to.inject(record[i].Data, elsewhere)
+		to.inject(record[i].Data, foreignAddr)
 		to.inject(record[i].Data, record[i].From)
 	}
-	to.counts(what, before, map[string]uint64{want: uint64(2 * len(record))})
-	to.nothingHappened(what)
+	to.wantCounts(what, before, map[string]uint64{want: uint64(2 * len(record))})
+	to.wantNoEffect(what)
 }
 
 // Threats N02, N06.
@@ -101,12 +101,12 @@ func TestReplayIsDropped(t *testing.T) {
 		a, b := c.pair()
 		record := exchange(t, c, a, b)
 		replay("to its receiver", record, b, "drop_replay")
-		if at := b.PeerStatus(b.of(a)).Endpoint; at != a.addr {
+		if at := b.PeerStatus(b.peerOf(a)).Endpoint; at != a.addr {
 			t.Errorf("b now reaches a at %s: a replay moved it", at)
 		}
 		// What comes after them still opens.
 		a.gossip(b, ackOf(6))
-		if got := len(b.delivered()); got != 1 {
+		if got := len(b.takeDelivered()); got != 1 {
 			t.Errorf("%d packets arrived after the replay, want 1", got)
 		}
 	})
@@ -115,7 +115,7 @@ func TestReplayIsDropped(t *testing.T) {
 func TestReplayToAnotherNodeIsDropped(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		d := c.node("d").start().learn(a, b)
+		d := c.node("d").start().addPeers(a, b)
 		record := exchange(t, c, a, b)
 		replay("to a third node", record, d, "drop_door")
 		replay("back to its sender", record, a, "drop_door")
@@ -128,11 +128,11 @@ func TestReplayAcrossRestartIsDropped(t *testing.T) {
 		restart func(a, b *node)
 		want    string
 	}{
-		"the receiver started anew":                  {func(a, b *node) { b.restart().learn(a) }, "drop_sender"},
+		"the receiver started anew":                  {func(a, b *node) { b.restart().addPeers(a) }, "drop_sender"},
 		"the receiver started anew and knows nobody": {func(_, b *node) { b.restart() }, "drop_sender"},
-		"the sender started anew":                    {func(a, b *node) { a.restart(); b.learn(a) }, "drop_sender"},
+		"the sender started anew":                    {func(a, b *node) { a.restart(); b.addPeers(a) }, "drop_sender"},
 		"the sender started anew, unknown to b":      {func(a, _ *node) { a.restart() }, "drop_replay"},
-		"both started anew":                          {func(a, b *node) { a.restart(); b.restart().learn(a) }, "drop_sender"},
+		"both started anew":                          {func(a, b *node) { a.restart(); b.restart().addPeers(a) }, "drop_sender"},
 		"the epoch is gone":                          {func(_, b *node) { b.SetEpochs(0, nil) }, "drop_door"},
 		"the epoch is gone and is offered again": {func(_, b *node) {
 			b.SetEpochs(0, nil)
@@ -165,18 +165,18 @@ func TestEveryFlippedBitOfADatagramIsDropped(t *testing.T) {
 		}
 		// A bit of the first block makes another block: nobody's door. Any
 		// other leaves the door as it was, and the tag wrong.
-		b.counts("flipped bits", before, map[string]uint64{
+		b.wantCounts("flipped bits", before, map[string]uint64{
 			"drop_door": wire.HeaderSize * 8,
 			"drop_seal": uint64(len(original)-wire.HeaderSize) * 8,
 		})
-		b.nothingHappened("flipped bits")
+		b.wantNoEffect("flipped bits")
 		for n := range original {
 			b.inject(original[:n], a.addr)
 		}
-		b.nothingHappened("truncations")
+		b.wantNoEffect("truncations")
 		// Forgeries have used nothing up.
 		b.inject(original, a.addr)
-		if got := b.delivered(); len(got) != 1 {
+		if got := b.takeDelivered(); len(got) != 1 {
 			t.Errorf("%d packets were delivered, want the original", len(got))
 		}
 	})
@@ -186,19 +186,19 @@ func TestEveryFlippedBitOfADatagramIsDropped(t *testing.T) {
 func TestPlaintextMemberlistPacketIsDropped(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		for _, packet := range genuine {
+		for _, packet := range memberlistPackets {
 			before := b.Counters()
 			b.inject(packet, a.addr)
-			b.counts("as it is", before, map[string]uint64{"drop_size": 1})
+			b.wantCounts("as it is", before, map[string]uint64{"drop_size": 1})
 			// In a length that ours have, in front and behind.
 			padding := make([]byte, wire.DatagramSize(len(packet))-len(packet))
 			b.inject(append(bytes.Clone(packet), padding...), a.addr)
 			b.inject(append(padding, packet...), a.addr)
 			payload := must(wire.AppendPlaintext(nil, packet))(t)
 			b.inject(append(make([]byte, wire.HeaderSize), append(payload, make([]byte, wire.TagSize)...)...), a.addr)
-			b.counts("padded", before, map[string]uint64{"drop_size": 1, "drop_door": 3})
+			b.wantCounts("padded", before, map[string]uint64{"drop_size": 1, "drop_door": 3})
 		}
-		b.nothingHappened("plaintext")
+		b.wantNoEffect("plaintext")
 	})
 }
 
@@ -211,22 +211,22 @@ func TestPacketOfAForeignClusterIsDropped(t *testing.T) {
 			foreign.net = c.net
 			defer foreign.close()
 			if sameSecrets {
-				foreign.epoch, foreign.knock = c.epoch, c.knock
+				foreign.epoch, foreign.preambleKey = c.epoch, c.preambleKey
 			}
 			// Their b has our b's very keys, and their x talks to it.
 			x, twin := foreign.node("x"), foreign.node("b")
-			x.addr, x.endpoints = elsewhere, []netip.AddrPort{elsewhere}
-			x.network = c.net.Host(elsewhere.Addr())
+			x.addr, x.endpoints = foreignAddr, []netip.AddrPort{foreignAddr}
+			x.network = c.net.Host(foreignAddr.Addr())
 			twin.signing, twin.agreement, twin.boot, twin.endpoints = b.signing, b.agreement, b.boot, b.endpoints
 			twin.issued = must(foreign.root.Node(nodeRequest(twin)))(t)
 			x.start()
 			twin.sequence = 1
-			must(x.roster.Admit(twin.sign(func(*wire.Record) {}), time.Now()))(t)
+			must(x.roster.Admit(twin.signRecord(func(*wire.Record) {}), time.Now()))(t)
 			for i := range uint32(10) {
 				x.gossip(twin, ackOf(i))
 			}
-			b.counts("a foreign cluster", nil, map[string]uint64{"drop_door": 10, "strangers_dropped": 1}) // the port check
-			b.nothingHappened("a foreign cluster")
+			b.wantCounts("a foreign cluster", nil, map[string]uint64{"drop_door": 10, "strangers_dropped": 1}) // the port check
+			b.wantNoEffect("a foreign cluster")
 		})
 	}
 }
@@ -236,14 +236,14 @@ func TestPacketOfAForeignClusterIsDropped(t *testing.T) {
 func TestJunkOfEverySizeIsDropped(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		_, b := c.pair()
-		record := c.recorded()
+		record := c.recordDatagrams()
 		random := rand.NewChaCha8([32]byte{})
 		want := make(map[string]uint64)
 		for size := range 1501 {
 			junk := make([]byte, size)
 			random.Read(junk)
 			for _, data := range [][]byte{junk, make([]byte, size), bytes.Repeat([]byte{0xff}, size)} {
-				b.inject(data, elsewhere)
+				b.inject(data, foreignAddr)
 				if size >= wire.MinDatagram && size <= wire.MaxDatagram && size%wire.DatagramStep == 0 {
 					want["drop_door"]++
 				} else {
@@ -251,8 +251,8 @@ func TestJunkOfEverySizeIsDropped(t *testing.T) {
 				}
 			}
 		}
-		b.counts("junk", nil, want)
-		b.nothingHappened("junk")
+		b.wantCounts("junk", nil, want)
+		b.wantNoEffect("junk")
 		if len(*record) != 0 {
 			t.Errorf("%d datagrams were sent in answer to junk", len(*record))
 		}
@@ -275,7 +275,7 @@ func TestDroppedDatagramCostsNoMemory(t *testing.T) {
 		for claim, data := range map[string][]byte{
 			"junk": make([]byte, 128), "an odd length": make([]byte, 100), "a replay": original, "a forgery behind a genuine door": forged,
 		} {
-			if allocations := testing.AllocsPerRun(100, func() { b.handleDatagram(data, elsewhere) }); allocations != 0 {
+			if allocations := testing.AllocsPerRun(100, func() { b.handleDatagram(data, foreignAddr) }); allocations != 0 {
 				t.Errorf("%s: %v allocations, want none", claim, allocations)
 			}
 		}

@@ -13,14 +13,14 @@ func TestFewPacketsAreForwardedForOneMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.node("a").start(), c.node("b").start(), c.node("d").start()
 		for _, n := range []*node{a, b, d} {
-			n.learn(a, b, d)
+			n.addPeers(a, b, d)
 		}
 		var seals = a.sessions.get(d.name).primarySender.Load()
 		forward := func(to [8]byte, kind wire.PacketType, payload []byte, change func(datagram []byte)) {
 			t.Helper()
 			datagram := must(seals.Seal(nil, kind, payload))(t)
 			change(datagram)
-			if err := a.Send(a.of(b), wire.PacketForward, wire.Forward{To: to, Datagram: datagram}.Append(nil)); err != nil {
+			if err := a.Send(a.peerOf(b), wire.PacketForward, wire.Forward{To: to, Datagram: datagram}.Append(nil)); err != nil {
 				t.Fatal(err)
 			}
 			synctest.Wait()
@@ -44,9 +44,9 @@ func TestFewPacketsAreForwardedForOneMember(t *testing.T) {
 			}, maxForwardsPerSecond},
 		} {
 			time.Sleep(time.Second) // packets of the case before do not count
-			before := d.events.heard.Load()
+			before := d.events.packetCount.Load()
 			test.do()
-			if got := d.events.heard.Load() - before; got != test.want {
+			if got := d.events.packetCount.Load() - before; got != test.want {
 				t.Errorf("%s: %d arrived, want %d", claim, got, test.want)
 			}
 		}

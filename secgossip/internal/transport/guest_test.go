@@ -11,11 +11,11 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// shakeAsGuest connects to a node with these first bytes and no certificate.
-func shakeAsGuest(t *testing.T, c *cluster, b *node, knock [wire.PreambleSize]byte) (*tls.Conn, net.Conn, error) {
+// dialAsEnrollee connects to a node with these first bytes and no certificate.
+func dialAsEnrollee(t *testing.T, c *cluster, b *node, preamble [wire.PreambleSize]byte) (*tls.Conn, net.Conn, error) {
 	t.Helper()
 	raw := dialFrom(t, c, "198.51.100.66", b)
-	if _, err := raw.Write(knock[:]); err != nil {
+	if _, err := raw.Write(preamble[:]); err != nil {
 		t.Fatal(err)
 	}
 	conn := tls.Client(raw, pki.FirstContactTLS())
@@ -23,12 +23,12 @@ func shakeAsGuest(t *testing.T, c *cluster, b *node, knock [wire.PreambleSize]by
 }
 
 // A host with an invitation is heard, and everybody who comes with one bit less gets no byte.
-func TestGuestIsServedWithoutACertificate(t *testing.T) {
+func TestEnrolleeIsServedWithoutACertificate(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b")
 		invited := [wire.PreambleSize]byte{1, 2, 3}
-		b.invited = func(knock [wire.PreambleSize]byte) EnrollHandler {
-			if knock != invited {
+		b.matchInvitation = func(preamble [wire.PreambleSize]byte) EnrollHandler {
+			if preamble != invited {
 				return nil
 			}
 			return func(conn *tls.Conn) error {
@@ -37,7 +37,7 @@ func TestGuestIsServedWithoutACertificate(t *testing.T) {
 			}
 		}
 		b.start()
-		conn, _, err := shakeAsGuest(t, c, b, invited)
+		conn, _, err := dialAsEnrollee(t, c, b, invited)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,20 +55,20 @@ func TestGuestIsServedWithoutACertificate(t *testing.T) {
 			almost[i] ^= 0x80
 			raw := dialFrom(t, c, "198.51.100.66", b)
 			raw.Write(append(almost[:], clientHello(t)...))
-			if got := hearOut(raw); len(got.bytes) > 0 || got.after > 0 {
+			if got := readUntilClosed(raw); len(got.bytes) > 0 || got.after > 0 {
 				t.Errorf("byte %d: got %x after %v", i, got.bytes, got.after)
 			}
 			raw.Close()
 		}
-		b.nothingHappened("a guest, and strangers")
+		b.wantNoEffect("a guest, and strangers")
 	})
 }
 
 // Threat N08: a guest has no more time than it takes.
-func TestSilentGuestIsCutOff(t *testing.T) {
+func TestSilentEnrolleeIsCutOff(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b")
-		b.invited = func([wire.PreambleSize]byte) EnrollHandler {
+		b.matchInvitation = func([wire.PreambleSize]byte) EnrollHandler {
 			return func(conn *tls.Conn) error {
 				_, err := io.ReadAll(conn)
 				return err
@@ -76,7 +76,7 @@ func TestSilentGuestIsCutOff(t *testing.T) {
 		}
 		b.start()
 		start := time.Now()
-		conn, raw, err := shakeAsGuest(t, c, b, [wire.PreambleSize]byte{})
+		conn, raw, err := dialAsEnrollee(t, c, b, [wire.PreambleSize]byte{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -86,7 +86,7 @@ func TestSilentGuestIsCutOff(t *testing.T) {
 		raw.Close()
 		silent := dialFrom(t, c, "198.51.100.66", b)
 		silent.Write(make([]byte, wire.PreambleSize))
-		if got := hearOut(silent); got.after != handshakeTimeout || len(got.bytes) > 0 {
+		if got := readUntilClosed(silent); got.after != handshakeTimeout || len(got.bytes) > 0 {
 			t.Errorf("before the handshake: got %x after %v", got.bytes, got.after)
 		}
 		silent.Close()

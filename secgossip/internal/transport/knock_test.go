@@ -15,40 +15,40 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-func TestKnockWithAFlippedBitOpensNothing(t *testing.T) {
+func TestPreambleWithAFlippedBitIsRejected(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()
-		knock := b.validKnock()
+		preamble := b.validPreamble()
 		try := func(says []byte) []byte {
 			conn := dialFrom(t, c, "198.51.100.66", b)
 			defer conn.Close()
 			conn.Write(append(says, clientHello(t)...))
-			return hearOut(conn).bytes
+			return readUntilClosed(conn).bytes
 		}
-		for bit := range len(knock) * 8 {
-			flipped := bytes.Clone(knock)
+		for bit := range len(preamble) * 8 {
+			flipped := bytes.Clone(preamble)
 			flipped[bit/8] ^= 1 << (bit % 8)
 			if got := try(flipped); len(got) != 0 {
 				t.Fatalf("with bit %d flipped it is answered with %d bytes", bit, len(got))
 			}
 		}
 		// All that shows something because the knock itself is answered, once.
-		if got := try(knock); len(got) == 0 {
+		if got := try(preamble); len(got) == 0 {
 			t.Error("the knock as it was is not answered")
 		}
-		if got := try(knock); len(got) != 0 {
+		if got := try(preamble); len(got) != 0 {
 			t.Errorf("the knock is answered a second time, with %d bytes", len(got))
 		}
 	})
 }
 
 // A knock that was recorded opens nothing, as long as its time is accepted.
-func TestReplayedKnockOpensNothing(t *testing.T) {
+func TestReplayedPreambleIsRejected(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		tap := &tappedNetwork{Network: a.network}
 		a.config.Network = tap
-		if _, err := a.Sync(t.Context(), b.to()); err != nil {
+		if _, err := a.Sync(t.Context(), b.address()); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
@@ -59,7 +59,7 @@ func TestReplayedKnockOpensNothing(t *testing.T) {
 			before := b.Counters()
 			conn := dialFrom(t, c, a.addr.Addr().String(), b)
 			conn.Write(append(bytes.Clone(recorded), clientHello(t)...))
-			if got := hearOut(conn); len(got.bytes) != 0 || got.after != 0 {
+			if got := readUntilClosed(conn); len(got.bytes) != 0 || got.after != 0 {
 				t.Errorf("%v later: answered with %d bytes after %v", age, len(got.bytes), got.after)
 			}
 			conn.Close()
@@ -68,20 +68,20 @@ func TestReplayedKnockOpensNothing(t *testing.T) {
 			if age > wire.PreambleTolerance {
 				want["knocks_untimely"] = 1
 			}
-			b.counts(fmt.Sprint(age), before, want)
+			b.wantCounts(fmt.Sprint(age), before, want)
 		}
 	})
 }
 
 // Threat N10: a knock is for one listener. Who records one on its way to a node
 // gets no byte out of any other with it, though both are of one cluster.
-func TestKnockRecordedAtOneNodeOpensNoOther(t *testing.T) {
+func TestPreambleForOneNodeIsRejectedByAnother(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		d := c.node("d").start()
 		tap := &tappedNetwork{Network: a.network}
 		a.config.Network = tap
-		for claim, join := range map[string]memberlist.Address{"by name": b.to(), "by address": {Addr: b.addr.String()}} {
+		for claim, join := range map[string]memberlist.Address{"by name": b.address(), "by address": {Addr: b.addr.String()}} {
 			tap.written.Reset()
 			if _, err := a.Sync(t.Context(), join); err != nil {
 				t.Fatal(err)
@@ -89,19 +89,19 @@ func TestKnockRecordedAtOneNodeOpensNoOther(t *testing.T) {
 			before := d.Counters()
 			conn := dialFrom(t, c, a.addr.Addr().String(), d)
 			conn.Write(append(bytes.Clone(tap.first(wire.PreambleSize)), clientHello(t)...))
-			if got := hearOut(conn); len(got.bytes) != 0 || got.after != 0 {
+			if got := readUntilClosed(conn); len(got.bytes) != 0 || got.after != 0 {
 				t.Errorf("%s: answered with %d bytes after %v", claim, len(got.bytes), got.after)
 			}
 			conn.Close()
 			synctest.Wait()
-			d.counts(claim, before, map[string]uint64{"strangers_dropped": 1})
+			d.wantCounts(claim, before, map[string]uint64{"strangers_dropped": 1})
 		}
 	})
 }
 
 // Behind port mapping a node is dialled at an address it does not have. It knows
 // that one because it tells others about it.
-func TestKnockForAnAdvertisedAddressIsAnswered(t *testing.T) {
+func TestPreambleForAnAdvertisedAddressIsAccepted(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a").start(), c.node("b").start()
 		outside := netip.MustParseAddrPort("198.51.100.7:17946")
@@ -111,7 +111,7 @@ func TestKnockForAnAdvertisedAddressIsAnswered(t *testing.T) {
 			t.Error("b answers to an address that it does not know as its own")
 		}
 		b.endpoints = []netip.AddrPort{outside}
-		b.say(func(*wire.Record) {})
+		b.publishRecord(func(*wire.Record) {})
 		if _, err := a.Sync(t.Context(), seed); err != nil {
 			t.Errorf("b does not answer to the address it tells others: %v", err)
 		}
@@ -131,7 +131,7 @@ func (n *mappedNetwork) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn
 	return n.Network.Dial(ctx, addr)
 }
 
-func TestKnocksAreRememberedWhileTheyAreValid(t *testing.T) {
+func TestPreamblesAreCachedWhileTheyAreValid(t *testing.T) {
 	start := time.Unix(1_800_000_000, 0)
 	for skew := -wire.PreambleTolerance; skew <= wire.PreambleTolerance; skew += 10 * time.Second {
 		for first := time.Duration(0); first < 5*wire.PreambleTolerance; first += 7 * time.Second {
@@ -151,7 +151,7 @@ func TestKnocksAreRememberedWhileTheyAreValid(t *testing.T) {
 	}
 }
 
-func TestMemoryOfKnocksIsBounded(t *testing.T) {
+func TestPreambleCacheIsBounded(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	m := newPreambleCache()
 	for i := range uint64(maxCachedPreambles) {

@@ -33,15 +33,15 @@ func onLoopback(t *testing.T, bindA, bindB, reachB string) (a, b *node) {
 	a.endpoints = []netip.AddrPort{netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), a.Port())}
 	b.endpoints = []netip.AddrPort{netip.AddrPortFrom(netip.MustParseAddr(reachB), b.Port())}
 	for _, n := range []*node{a, b} {
-		n.say(func(*wire.Record) {})
+		n.publishRecord(func(*wire.Record) {})
 	}
-	a.learn(b)
-	b.learn(a)
+	a.addPeers(b)
+	b.addPeers(a)
 	return a, b
 }
 
-// received waits for one packet, as memberlist does.
-func (n *node) received() []byte {
+// waitForPacket waits for one packet, as memberlist does.
+func (n *node) waitForPacket() []byte {
 	n.t.Helper()
 	select {
 	case p := <-n.PacketCh():
@@ -66,19 +66,19 @@ func TestRealSocketsCarryPacketsAndStreams(t *testing.T) {
 			defer a.stop()
 			defer b.stop()
 			for i := range uint32(3) {
-				if _, err := a.WriteToAddress(ackOf(i), b.to()); err != nil {
+				if _, err := a.WriteToAddress(ackOf(i), b.address()); err != nil {
 					t.Fatal(err)
 				}
-				if got := b.received(); !bytes.Equal(got, ackOf(i)) {
+				if got := b.waitForPacket(); !bytes.Equal(got, ackOf(i)) {
 					t.Errorf("b was given %x", got)
 				}
 				// Now b knows where a is, whatever a's record says.
-				if _, err := b.WriteToAddress(ackOf(i), a.to()); err != nil {
+				if _, err := b.WriteToAddress(ackOf(i), a.address()); err != nil {
 					t.Fatal(err)
 				}
-				a.received()
+				a.waitForPacket()
 			}
-			at := b.PeerStatus(b.of(a)).Endpoint
+			at := b.PeerStatus(b.peerOf(a)).Endpoint
 			if at.Addr().Is4In6() || at.Port() != a.Port() || !at.Addr().IsLoopback() {
 				t.Errorf("b reaches a at %s", at)
 			}
@@ -96,40 +96,40 @@ func TestRealSocketsCarryPacketsAndStreams(t *testing.T) {
 }
 
 // Threats N02, N10 over real sockets: no byte for a stranger, on either port.
-func TestRealSocketsAreSilentToStrangers(t *testing.T) {
+func TestRealSocketsSendNothingToUnauthenticatedPeers(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	a, b := onLoopback(t, "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1")
 	defer a.stop()
 	defer b.stop()
 
-	stranger := must(net.DialUDP("udp4", nil, net.UDPAddrFromAddrPort(b.endpoints[0])))(t)
-	defer stranger.Close()
+	outsider := must(net.DialUDP("udp4", nil, net.UDPAddrFromAddrPort(b.endpoints[0])))(t)
+	defer outsider.Close()
 	for _, size := range []int{1, 64, 128, 1216, 1217, 9000} {
-		if _, err := stranger.Write(make([]byte, size)); err != nil {
+		if _, err := outsider.Write(make([]byte, size)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	// Datagrams on one loopback stay in order: once this one has arrived, so
 	// have those before it.
-	if _, err := a.WriteToAddress(ackOf(1), b.to()); err != nil {
+	if _, err := a.WriteToAddress(ackOf(1), b.address()); err != nil {
 		t.Fatal(err)
 	}
-	b.received()
-	b.counts("datagrams of a stranger", nil, map[string]uint64{"packets_received": 1, "drop_size": 3, "drop_door": 3})
-	stranger.SetReadDeadline(time.Now().Add(time.Millisecond))
-	if n, err := stranger.Read(make([]byte, 1500)); !isTimeout(err) {
+	b.waitForPacket()
+	b.wantCounts("datagrams of a stranger", nil, map[string]uint64{"packets_received": 1, "drop_size": 3, "drop_door": 3})
+	outsider.SetReadDeadline(time.Now().Add(time.Millisecond))
+	if n, err := outsider.Read(make([]byte, 1500)); !isTimeout(err) {
 		t.Errorf("the stranger got %d bytes, %v", n, err)
 	}
 
 	for _, says := range [][]byte{make([]byte, wire.PreambleSize), []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\nand more")} {
 		conn := must(net.Dial("tcp", b.endpoints[0].String()))(t)
 		conn.Write(says)
-		if got := hearOut(conn); len(got.bytes) != 0 {
+		if got := readUntilClosed(conn); len(got.bytes) != 0 {
 			t.Errorf("the stranger got %q", got.bytes)
 		}
 		conn.Close()
 	}
-	b.nothingLogged("strangers")
+	b.wantEmptyLog("strangers")
 }
 
 // Nothing waits for a peer that is gone.
@@ -145,7 +145,7 @@ func TestRealSocketsCloseInTheMiddleOfAStream(t *testing.T) {
 	silent := must(net.Dial("tcp", b.endpoints[0].String()))(t)
 	b.stop()
 	<-done
-	if got := hearOut(silent); len(got.bytes) != 0 {
+	if got := readUntilClosed(silent); len(got.bytes) != 0 {
 		t.Errorf("a stranger got %q at the end", got.bytes)
 	}
 	silent.Close()

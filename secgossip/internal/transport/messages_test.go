@@ -13,9 +13,9 @@ import (
 
 // memberlist's messages, as guard's tests show it to write them.
 
-// genuine are packets that memberlist wrote: a probe, an answer, a compound of a
+// memberlistPackets are packets that memberlist wrote: a probe, an answer, a compound of a
 // probe and a suspicion, and three births under a checksum.
-var genuine = func() [][]byte {
+var memberlistPackets = func() [][]byte {
 	var all [][]byte
 	for _, text := range []string{
 		"0085a44e6f6465a162a55365714e6f01aa536f7572636541646472b0fd028d5531cc86d27c2844bc3423abd8aa536f757263654e6f6465a164aa536f75726365506f7274cd1f0a",
@@ -35,7 +35,7 @@ var genuine = func() [][]byte {
 	return all
 }()
 
-func encoded(kind byte, message any) []byte {
+func encodeMessage(kind byte, message any) []byte {
 	out := []byte{}
 	if err := codec.NewEncoderBytes(&out, new(codec.MsgpackHandle)).Encode(message); err != nil {
 		panic(err)
@@ -45,7 +45,7 @@ func encoded(kind byte, message any) []byte {
 
 // ackOf is memberlist's answer to a probe: the simplest packet.
 func ackOf(number uint32) []byte {
-	return encoded(2, struct {
+	return encodeMessage(2, struct {
 		SeqNo   uint32
 		Payload []byte
 	}{SeqNo: number})
@@ -53,7 +53,7 @@ func ackOf(number uint32) []byte {
 
 // pingBy asks for an answer to the node it names.
 func pingBy(asker string) []byte {
-	return encoded(0, struct {
+	return encodeMessage(0, struct {
 		SeqNo      uint32
 		Node       string
 		SourceAddr []byte `codec:",omitempty"`
@@ -64,7 +64,7 @@ func pingBy(asker string) []byte {
 
 // aliveOf says that a node is there.
 func aliveOf(c *cluster, name pki.Name) []byte {
-	return encoded(4, struct {
+	return encodeMessage(4, struct {
 		Incarnation uint32
 		Node        string
 		Addr        []byte
@@ -76,7 +76,7 @@ func aliveOf(c *cluster, name pki.Name) []byte {
 
 // deadBy says that a node is dead; by itself means that it left.
 func deadBy(name, accuser pki.Name) []byte {
-	return encoded(5, struct {
+	return encodeMessage(5, struct {
 		Incarnation uint32
 		Node        string
 		From        string

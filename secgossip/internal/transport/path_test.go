@@ -11,9 +11,9 @@ func (p *path) isDue(now time.Time) bool {
 	return due
 }
 
-// walk lets a path's checks come due until some time has passed, and returns when
+// runChecks lets a path's checks come due until some time has passed, and returns when
 // challenges were sent, counted from now, and what they asked.
-func (p *path) walk(now *time.Time, d time.Duration, endpoints ...netip.AddrPort) (at []time.Duration, tries []uint8, to []netip.AddrPort) {
+func (p *path) runChecks(now *time.Time, d time.Duration, endpoints ...netip.AddrPort) (at []time.Duration, tries []uint8, to []netip.AddrPort) {
 	start := *now
 	for ; now.Sub(start) < d; *now = now.Add(time.Second) {
 		if !p.isDue(*now) {
@@ -32,14 +32,14 @@ func TestPathIsBlockedAfterSixChallengesWithoutAnAnswer(t *testing.T) {
 	if blocked := p.useForPacket(now); blocked {
 		t.Fatal("a new path is blocked")
 	}
-	at, tries, to := p.walk(&now, 6*time.Second, one, two)
+	at, tries, to := p.runChecks(&now, 6*time.Second, one, two)
 	if len(at) != 6 || tries[5] != 5 || to[0] != one || to[1] != two || to[2] != one {
 		t.Errorf("challenges at %v, tries %v, to %v: want one a second to each endpoint in turn", at, tries, to)
 	}
 	if p.useForPacket(now) {
 		t.Error("blocked before the sixth challenge had its second")
 	}
-	at, tries, _ = p.walk(&now, 11*time.Second, one, two)
+	at, tries, _ = p.runChecks(&now, 11*time.Second, one, two)
 	if len(at) != 3 || at[0] != 0 || at[1] != blockedRetryInterval || tries[0] != 6 {
 		t.Errorf("blocked: challenges at %v, tries %v, want one every %v", at, tries, blockedRetryInterval)
 	}
@@ -104,7 +104,7 @@ func TestAnyAnswerOpensThePathAndNamesTheEndpoint(t *testing.T) {
 	one, two := netip.MustParseAddrPort("192.0.2.1:1"), netip.MustParseAddrPort("192.0.2.2:2")
 	var p path
 	p.useForPacket(now)
-	p.walk(&now, 10*time.Second, one, two)
+	p.runChecks(&now, 10*time.Second, one, two)
 	if !p.useForPacket(now) || !p.recordFallback(now) || p.recordFallback(now) {
 		t.Fatal("not blocked, or not told of once")
 	}
@@ -124,21 +124,21 @@ func TestAnyAnswerOpensThePathAndNamesTheEndpoint(t *testing.T) {
 	if _, _, ok := p.recordResponse([8]byte{1, 3}); ok {
 		t.Error("one answer counts twice")
 	}
-	if asked, _, _ := p.walk(&now, pathCheckInterval-blockedRetryInterval, one); len(asked) != 0 {
+	if asked, _, _ := p.runChecks(&now, pathCheckInterval-blockedRetryInterval, one); len(asked) != 0 {
 		t.Errorf("a path that works is asked at %v", asked)
 	}
 }
 
-func TestPathThatNobodyUsesIsLeftAlone(t *testing.T) {
+func TestUnusedPathIsNotChecked(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	one := netip.MustParseAddrPort("192.0.2.1:1")
 	var p path
-	if at, _, _ := p.walk(&now, time.Minute, one); len(at) != 0 {
+	if at, _, _ := p.runChecks(&now, time.Minute, one); len(at) != 0 {
 		t.Errorf("challenges at %v before the first use", at)
 	}
 	p.useForPacket(now)
-	p.walk(&now, pathIdleTimeout+blockedRetryInterval, one)
-	if at, _, _ := p.walk(&now, time.Hour, one); len(at) != 0 {
+	p.runChecks(&now, pathIdleTimeout+blockedRetryInterval, one)
+	if at, _, _ := p.runChecks(&now, time.Hour, one); len(at) != 0 {
 		t.Errorf("challenges at %v long after the last use", at)
 	}
 	// What was found out holds until it is found out otherwise, which is tried at once:
@@ -149,16 +149,16 @@ func TestPathThatNobodyUsesIsLeftAlone(t *testing.T) {
 }
 
 // One that was left while a check was under way may not work.
-func TestCheckThatWasLeftOffBeginsAgain(t *testing.T) {
+func TestInterruptedPathCheckRestarts(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	one := netip.MustParseAddrPort("192.0.2.1:1")
 	var p path
 	p.useForPacket(now)
-	p.walk(&now, time.Second, one)
+	p.runChecks(&now, time.Second, one)
 	p.recordResponse([8]byte{1, 0})
 	now = now.Add(pathCheckInterval)
 	p.useForPacket(now)
-	p.walk(&now, 3*time.Second, one)
+	p.runChecks(&now, 3*time.Second, one)
 	now = now.Add(pathIdleTimeout)
 	p.useForPacket(now)
 	if c, _ := p.nextChallenge(now, [8]byte{}, []netip.AddrPort{one}); c.Try != 0 || p.isWorking() {
@@ -167,14 +167,14 @@ func TestCheckThatWasLeftOffBeginsAgain(t *testing.T) {
 }
 
 // Threat N15: who can drop datagrams makes a path come and go as it likes.
-func TestPathThatComesAndGoesIsToldOfNowAndThen(t *testing.T) {
+func TestWarningsAboutAFlappingPathAreRateLimited(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	one := netip.MustParseAddrPort("192.0.2.1:1")
 	var p path
 	var told, opened int
 	for begin := now; now.Sub(begin) < time.Hour; {
 		p.useForPacket(now)
-		p.walk(&now, 40*time.Second, one)
+		p.runChecks(&now, 40*time.Second, one)
 		if p.recordFallback(now) {
 			told++
 		}
@@ -187,12 +187,12 @@ func TestPathThatComesAndGoesIsToldOfNowAndThen(t *testing.T) {
 	}
 }
 
-func TestPeerThatMovedIsAskedAtOnce(t *testing.T) {
+func TestPathToAMovedPeerIsCheckedAtOnce(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	one := netip.MustParseAddrPort("192.0.2.1:1")
 	var p path
 	p.useForPacket(now)
-	p.walk(&now, time.Second, one)
+	p.runChecks(&now, time.Second, one)
 	p.recordResponse([8]byte{1, 0})
 	p.resetPath()
 	if p.isWorking() || !p.isDue(now) {

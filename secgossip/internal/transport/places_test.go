@@ -12,11 +12,11 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// crowd is strangers' connections to one node, in the order of their arrival.
-type crowd []net.Conn
+// attackerConns is strangers' connections to one node, in the order of their arrival.
+type attackerConns []net.Conn
 
-// join has so many strangers connect from an address, each saying something.
-func (all *crowd) join(t *testing.T, c *cluster, many int, from string, to *node, says func() []byte) {
+// connect has so many strangers connect from an address, each saying something.
+func (all *attackerConns) connect(t *testing.T, c *cluster, many int, from string, to *node, says func() []byte) {
 	t.Helper()
 	for range many {
 		conn := dialFrom(t, c, from, to)
@@ -26,18 +26,18 @@ func (all *crowd) join(t *testing.T, c *cluster, many int, from string, to *node
 	}
 }
 
-func (all crowd) close() {
+func (all attackerConns) close() {
 	for _, conn := range all {
 		conn.Close()
 	}
 }
 
-// open counts the connections that are open, and checks that none got a byte.
-func (all crowd) open(t *testing.T) (n int) {
+// countOpen counts the connections that are open, and checks that none got a byte.
+func (all attackerConns) countOpen(t *testing.T) (n int) {
 	t.Helper()
 	for _, conn := range all {
 		conn.SetReadDeadline(time.Now().Add(time.Nanosecond))
-		switch got := hearOut(conn); {
+		switch got := readUntilClosed(conn); {
 		case len(got.bytes) != 0:
 			t.Errorf("a stranger got %x", got.bytes)
 		case isTimeout(got.err):
@@ -48,7 +48,7 @@ func (all crowd) open(t *testing.T) (n int) {
 	return n
 }
 
-func silence() []byte { return nil }
+func noBytes() []byte { return nil }
 
 // Threat N08: one source cannot use up what there is for all. Where members are, there may be many.
 func TestOneSourceGetsItsShareOfConnections(t *testing.T) {
@@ -59,28 +59,28 @@ func TestOneSourceGetsItsShareOfConnections(t *testing.T) {
 			if share == slotsPerMemberSource {
 				from = a.addr.Addr().String()
 			}
-			var held crowd
-			held.join(t, c, share, from, b, silence)
-			if got := held.open(t); got != share {
+			var held attackerConns
+			held.connect(t, c, share, from, b, noBytes)
+			if got := held.countOpen(t); got != share {
 				t.Errorf("%s: %d of the share are open, want %d", source, got, share)
 			}
-			held.join(t, c, 1, from, b, silence)
-			if got := hearOut(held[0]); got.after != 0 || len(got.bytes) != 0 {
+			held.connect(t, c, 1, from, b, noBytes)
+			if got := readUntilClosed(held[0]); got.after != 0 || len(got.bytes) != 0 {
 				t.Errorf("%s: with one too many, the oldest was closed after %v, want at once", source, got.after)
 			}
-			if got := held.open(t); got != share {
+			if got := held.countOpen(t); got != share {
 				t.Errorf("%s: %d are open with one too many, want %d", source, got, share)
 			}
-			b.counts("one too many", nil, map[string]uint64{"strangers_dropped": 1})
+			b.wantCounts("one too many", nil, map[string]uint64{"strangers_dropped": 1})
 			// Somebody else is served meanwhile.
 			d := c.node("d").start()
-			d.learn(b)
-			if _, err := d.Sync(t.Context(), b.to()); err != nil {
+			d.addPeers(b)
+			if _, err := d.Sync(t.Context(), b.address()); err != nil {
 				t.Errorf("%s: a member from elsewhere: %v", source, err)
 			}
 			time.Sleep(preambleTimeout)
 			synctest.Wait()
-			if got := held.open(t); got != 0 {
+			if got := held.countOpen(t); got != 0 {
 				t.Errorf("%s: %d are open after %v", source, got, preambleTimeout)
 			}
 			held.close()
@@ -90,30 +90,30 @@ func TestOneSourceGetsItsShareOfConnections(t *testing.T) {
 
 // Threat N08: strangers from anywhere never have more than is theirs, a member's
 // place is kept for it, and so is its time.
-func TestStrangersTogetherAreBounded(t *testing.T) {
+func TestUnauthenticatedConnectionsAreLimited(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		var held crowd
+		var held attackerConns
 		defer func() { held.close() }()
 		for i := range 2 * maxUnauthenticated {
-			held.join(t, c, 1, fmt.Sprintf("198.51.%d.%d", i%100, i/100+1), b, silence)
+			held.connect(t, c, 1, fmt.Sprintf("198.51.%d.%d", i%100, i/100+1), b, noBytes)
 		}
 		const most = maxUnauthenticated - reservedSlots
-		if got := held.open(t); got != most {
+		if got := held.countOpen(t); got != most {
 			t.Errorf("%d strangers are connected, want %d", got, most)
 		}
-		if got := held[len(held)-most:].open(t); got != most {
+		if got := held[len(held)-most:].countOpen(t); got != most {
 			t.Errorf("%d of the newest %d are connected", got, most)
 		}
 		if got := b.unauthenticatedSlots.InUse(); got != most {
 			t.Errorf("%d places are taken, want %d", got, most)
 		}
-		b.counts("so many", nil, map[string]uint64{"strangers_dropped": 2*maxUnauthenticated - most})
+		b.wantCounts("so many", nil, map[string]uint64{"strangers_dropped": 2*maxUnauthenticated - most})
 		before := b.Counters()
-		if _, err := a.Sync(t.Context(), b.to()); err != nil {
+		if _, err := a.Sync(t.Context(), b.address()); err != nil {
 			t.Errorf("a member: %v", err)
 		}
-		b.counts("a member among them", before, map[string]uint64{"streams_accepted": 1})
+		b.wantCounts("a member among them", before, map[string]uint64{"streams_accepted": 1})
 		held.close()
 		synctest.Wait()
 		if got := b.unauthenticatedSlots.InUse(); got != 0 {
@@ -124,24 +124,24 @@ func TestStrangersTogetherAreBounded(t *testing.T) {
 
 // Threat N08: a node that nobody knows yet gets in while strangers hold all that
 // strangers may, come back at once, and share its address.
-func TestNewcomerGetsInThroughACrowd(t *testing.T) {
+func TestNewNodeConnectsDuringAConnectionFlood(t *testing.T) {
 	for claim, test := range map[string]struct {
 		from func(i int) string
 		says func(c *cluster) func() []byte
 	}{
-		"silent, from everywhere":      {everywhere, func(*cluster) func() []byte { return silence }},
-		"half a knock":                 {everywhere, func(c *cluster) func() []byte { return func() []byte { return c.nodes["b"].validKnock()[:16] } }},
-		"a knock and then nothing":     {everywhere, func(c *cluster) func() []byte { return c.nodes["b"].validKnock }},
-		"silent, from its own address": {func(int) string { return "203.0.113.2" }, func(*cluster) func() []byte { return silence }},
-		"a knock, from its address":    {func(int) string { return "203.0.113.2" }, func(c *cluster) func() []byte { return c.nodes["b"].validKnock }},
+		"silent, from everywhere":      {attackerAddr, func(*cluster) func() []byte { return noBytes }},
+		"half a knock":                 {attackerAddr, func(c *cluster) func() []byte { return func() []byte { return c.nodes["b"].validPreamble()[:16] } }},
+		"a knock and then nothing":     {attackerAddr, func(c *cluster) func() []byte { return c.nodes["b"].validPreamble }},
+		"silent, from its own address": {func(int) string { return "203.0.113.2" }, func(*cluster) func() []byte { return noBytes }},
+		"a knock, from its address":    {func(int) string { return "203.0.113.2" }, func(c *cluster) func() []byte { return c.nodes["b"].validPreamble }},
 	} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			b := c.node("b").start()
 			x := c.node("x")
-			x.start().learn(b)
-			var held crowd
+			x.start().addPeers(b)
+			var held attackerConns
 			for i := range maxUnauthenticated {
-				held.join(t, c, 1, test.from(i), b, test.says(c))
+				held.connect(t, c, 1, test.from(i), b, test.says(c))
 			}
 			c.net.Delay(20*time.Millisecond, 20*time.Millisecond)
 			// One more of them every 100 ms: 20 times what it takes to hold a share
@@ -162,7 +162,7 @@ func TestNewcomerGetsInThroughACrowd(t *testing.T) {
 				}
 			}()
 			for range 3 {
-				if _, err := x.Sync(t.Context(), b.to()); err != nil {
+				if _, err := x.Sync(t.Context(), b.address()); err != nil {
 					t.Errorf("%s: %v", claim, err)
 				}
 				time.Sleep(time.Second)
@@ -171,22 +171,22 @@ func TestNewcomerGetsInThroughACrowd(t *testing.T) {
 			<-done
 			held.close()
 			synctest.Wait()
-			b.nothingLogged(claim)
+			b.wantEmptyLog(claim)
 		})
 	}
 }
 
-// everywhere is another source for each of 200.
-func everywhere(i int) string { return fmt.Sprintf("198.51.%d.1", i%200) }
+// attackerAddr is another source for each of 200.
+func attackerAddr(i int) string { return fmt.Sprintf("198.51.%d.1", i%200) }
 
 // Whoever has knocked stays while others at its address say nothing.
-func TestSilentOnesMakeRoomFirst(t *testing.T) {
+func TestSilentConnectionsAreClosedFirst(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()
-		var held crowd
-		held.join(t, c, 1, "198.51.100.66", b, c.nodes["b"].validKnock)
-		held.join(t, c, 3*slotsPerSource, "198.51.100.66", b, silence)
-		if got := hearOut(held[0]); got.after != handshakeTimeout {
+		var held attackerConns
+		held.connect(t, c, 1, "198.51.100.66", b, c.nodes["b"].validPreamble)
+		held.connect(t, c, 3*slotsPerSource, "198.51.100.66", b, noBytes)
+		if got := readUntilClosed(held[0]); got.after != handshakeTimeout {
 			t.Errorf("it was closed after %v, want %v", got.after, handshakeTimeout)
 		}
 		held.close()
@@ -195,27 +195,27 @@ func TestSilentOnesMakeRoomFirst(t *testing.T) {
 
 // Threat N08: whoever says the least first, or says it as slowly as it may, is
 // gone within 6 seconds and has got nothing.
-func TestNobodyStaysUnproven(t *testing.T) {
+func TestUnauthenticatedConnectionEndsWithinSixSeconds(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()
 		hello := clientHello(t)
 		for claim, says := range map[string]func(conn net.Conn){
 			"a knock at the last moment": func(conn net.Conn) {
 				time.Sleep(preambleTimeout - time.Millisecond)
-				conn.Write(c.nodes["b"].validKnock())
+				conn.Write(c.nodes["b"].validPreamble())
 			},
 			"a hello byte for byte": func(conn net.Conn) {
-				conn.Write(c.nodes["b"].validKnock())
+				conn.Write(c.nodes["b"].validPreamble())
 				for _, one := range hello {
 					time.Sleep(10 * time.Millisecond)
 					conn.Write([]byte{one})
 				}
 			},
 			"a record of 16 KiB that does not come": func(conn net.Conn) {
-				conn.Write(append(c.nodes["b"].validKnock(), 22, 3, 1, 0x40, 0))
+				conn.Write(append(c.nodes["b"].validPreamble(), 22, 3, 1, 0x40, 0))
 			},
 			"a message of 16 MiB that does not come": func(conn net.Conn) {
-				conn.Write(append(c.nodes["b"].validKnock(), 22, 3, 1, 0, 4, 1, 0xff, 0xff, 0xff))
+				conn.Write(append(c.nodes["b"].validPreamble(), 22, 3, 1, 0, 4, 1, 0xff, 0xff, 0xff))
 			},
 			"a frame of 20 MiB": func(conn net.Conn) {
 				conn.Write([]byte{byte(wire.FrameHello), 1, 0x40, 0, 0})
@@ -223,7 +223,7 @@ func TestNobodyStaysUnproven(t *testing.T) {
 		} {
 			conn := dialFrom(t, c, "198.51.100.66", b)
 			go says(conn)
-			if got := hearOut(conn); got.after > 6*time.Second || len(got.bytes) > 7 || isTimeout(got.err) {
+			if got := readUntilClosed(conn); got.after > 6*time.Second || len(got.bytes) > 7 || isTimeout(got.err) {
 				t.Errorf("%s: closed after %v with %x, %v; want it within 6 s", claim, got.after, got.bytes, got.err)
 			}
 			conn.Close()
@@ -243,7 +243,7 @@ func TestSourcesOfMembersAreKnown(t *testing.T) {
 		record := netip.MustParsePrefix("198.51.100.7/32")
 		own := netip.PrefixFrom(a.addr.Addr(), 32)
 		a.endpoints = []netip.AddrPort{netip.MustParseAddrPort("198.51.100.7:7946"), netip.MustParseAddrPort("198.51.100.7:7947")}
-		a.start().learn(b)
+		a.start().addPeers(b)
 		known := func(when string, want ...netip.Prefix) {
 			t.Helper()
 			for _, source := range []netip.Prefix{record, own} {
@@ -253,29 +253,29 @@ func TestSourcesOfMembersAreKnown(t *testing.T) {
 			}
 		}
 		known("at first")
-		b.learn(a)
+		b.addPeers(a)
 		known("by its record", record)
 		a.gossip(b, ackOf(1))
 		known("by a packet", record, own)
 		a.endpoints = []netip.AddrPort{a.addr}
-		a.say(func(*wire.Record) {})
-		b.learn(a)
+		a.publishRecord(func(*wire.Record) {})
+		b.addPeers(a)
 		known("in its next record", own)
 		b.sources.recordSource("a", record)
 		a.endpoints = []netip.AddrPort{netip.MustParseAddrPort("203.0.113.99:7946")}
-		a.say(func(*wire.Record) {})
-		b.learn(a)
+		a.publishRecord(func(*wire.Record) {})
+		b.addPeers(a)
 		known("where it is seen now", record)
 		b.sources.recordSource("a", own)
 		known("when it is seen elsewhere", own)
 
 		x := c.node("x")
 		x.endpoints = a.endpoints
-		x.start().learn(b)
+		x.start().addPeers(b)
 		if b.sources.isMemberSource(netip.PrefixFrom(x.addr.Addr(), 32)) {
 			t.Error("x is known before it came")
 		}
-		if _, err := x.Sync(t.Context(), b.to()); err != nil {
+		if _, err := x.Sync(t.Context(), b.address()); err != nil {
 			t.Fatal(err)
 		}
 		if !b.sources.isMemberSource(netip.PrefixFrom(x.addr.Addr(), 32)) {
@@ -289,21 +289,21 @@ func TestSourcesOfMembersAreKnown(t *testing.T) {
 
 // Threats K01, N08: whoever has the knock secret and starts one handshake after
 // the other delays a member by less than anybody notices.
-func TestHandshakesOfAThiefDelayNoMember(t *testing.T) {
+func TestHandshakesWithAStolenPreambleKeyDelayNoMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		hello := clientHello(t)
-		var held crowd
+		var held attackerConns
 		for i := range maxUnauthenticated {
-			held.join(t, c, 1, everywhere(i), b, func() []byte { return append(c.nodes["b"].validKnock(), hello...) })
+			held.connect(t, c, 1, attackerAddr(i), b, func() []byte { return append(c.nodes["b"].validPreamble(), hello...) })
 		}
 		start := time.Now()
-		if _, err := a.Sync(t.Context(), b.to()); err != nil || time.Since(start) != 0 {
+		if _, err := a.Sync(t.Context(), b.address()); err != nil || time.Since(start) != 0 {
 			t.Errorf("a member: %v after %v", err, time.Since(start))
 		}
 		for i := range 50 { // they go on while members come
-			held.join(t, c, 1, everywhere(i), b, func() []byte { return append(c.nodes["b"].validKnock(), hello...) })
-			if _, err := a.Sync(t.Context(), b.to()); err != nil {
+			held.connect(t, c, 1, attackerAddr(i), b, func() []byte { return append(c.nodes["b"].validPreamble(), hello...) })
+			if _, err := a.Sync(t.Context(), b.address()); err != nil {
 				t.Errorf("a member: %v", err)
 			}
 		}

@@ -36,9 +36,9 @@ func TestRefusalsOfAHostThatNeverAcceptedAreNoCrash(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, firewall := c.pairWithFirewall()
 		firewall.isRejecting.Store(true)
-		a.learn(b)
+		a.addPeers(b)
 		synctest.Wait()
-		if a.RefusesConnections(t.Context(), a.of(b)) {
+		if a.RefusesConnections(t.Context(), a.peerOf(b)) {
 			t.Error("the rejections of the firewall count as a crash, want that they do not")
 		}
 	})
@@ -47,16 +47,16 @@ func TestRefusalsOfAHostThatNeverAcceptedAreNoCrash(t *testing.T) {
 func TestRefusalsOfAHostThatStillSendsPacketsAreNoCrash(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, firewall := c.pairWithFirewall()
-		a.learn(b)
-		b.learn(a)
+		a.addPeers(b)
+		b.addPeers(a)
 		time.Sleep(time.Second)
 		firewall.isRejecting.Store(true)
-		if !a.RefusesConnections(t.Context(), a.of(b)) {
+		if !a.RefusesConnections(t.Context(), a.peerOf(b)) {
 			t.Error("the first refusal does not count as a crash, want that it does")
 		}
 		time.Sleep(time.Second)
 		b.gossip(a, aliveOf(c, b.name))
-		if a.RefusesConnections(t.Context(), a.of(b)) {
+		if a.RefusesConnections(t.Context(), a.peerOf(b)) {
 			t.Error("a refusal counts as a crash after a packet of the host, want that it does not")
 		}
 	})
@@ -66,11 +66,11 @@ func TestPortCheckIsNoUnauthenticatedTraffic(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a").start(), c.node("b").start()
 		before := b.Counters()
-		a.learn(b)
+		a.addPeers(b)
 		synctest.Wait()
 		if !a.sessions.get(b.name).isPortOpen() {
 			t.Error("the port of b counts as closed, want open")
 		}
-		b.counts("a port check", before, nil)
+		b.wantCounts("a port check", before, nil)
 	})
 }

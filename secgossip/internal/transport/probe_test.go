@@ -13,19 +13,19 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// asks has a node ask another what gets back to it.
-func (n *node) asks(other *node, about ...*node) (ProbeResult, error) {
+// runProbe has a node ask another what gets back to it.
+func (n *node) runProbe(other *node, about ...*node) (ProbeResult, error) {
 	ctx, cancel := context.WithTimeout(n.t.Context(), 15*time.Second)
 	defer cancel()
 	var others []*guard.Peer
 	for _, one := range about {
-		others = append(others, n.of(one))
+		others = append(others, n.peerOf(one))
 	}
-	return n.Probe(ctx, n.of(other), others)
+	return n.Probe(ctx, n.peerOf(other), others)
 }
 
 // A member tells what gets through to each address of the asker, and from where that is heard.
-func TestProbeTellsWhatGetsThrough(t *testing.T) {
+func TestProbeReportsWhichTrafficArrives(t *testing.T) {
 	for name, test := range map[string]struct {
 		change func(c *cluster, a, b *node)
 		want   ProbedEndpoint // of the first endpoint of a
@@ -45,11 +45,11 @@ func TestProbeTellsWhatGetsThrough(t *testing.T) {
 				a, b := c.pair()
 				test.change(c, a, b)
 				// Another address of its own, where nobody is.
-				a.say(func(r *wire.Record) {
+				a.publishRecord(func(r *wire.Record) {
 					r.Endpoints = append(slices.Clone(r.Endpoints), netip.MustParseAddrPort("203.0.113.99:7946"))
 				})
-				b.learn(a)
-				got, err := a.asks(b, b)
+				b.addPeers(a)
+				got, err := a.runProbe(b, b)
 				if err != nil || len(got.Endpoints) != 2 {
 					t.Fatalf("%+v, %v", got, err)
 				}
@@ -72,10 +72,10 @@ func TestProbeTellsWhatGetsThrough(t *testing.T) {
 func TestProbeTriesEveryEndpoint(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		a.prependHoles(b)
-		a.say(func(*wire.Record) {})
-		b.learn(a)
-		got, err := a.asks(b)
+		a.addBlackholes(b)
+		a.publishRecord(func(*wire.Record) {})
+		b.addPeers(a)
+		got, err := a.runProbe(b)
 		if err != nil || len(got.Endpoints) != wire.MaxEndpoints {
 			t.Fatalf("%+v, %v", got, err)
 		}
@@ -97,12 +97,12 @@ func TestProbesAreBounded(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		d := c.node("d").start()
-		d.learn(a, b)
-		a.learn(d)
-		b.learn(d)
+		d.addPeers(a, b)
+		a.addPeers(d)
+		b.addPeers(d)
 		before := a.Counters()["streams_accepted"]
 		for range 100 {
-			_ = a.Send(a.of(b), wire.PacketProbe, wire.Probe{Token: [8]byte{1}}.Append(nil))
+			_ = a.Send(a.peerOf(b), wire.PacketProbe, wire.Probe{Token: [8]byte{1}}.Append(nil))
 		}
 		time.Sleep(probeInterval / 2)
 		synctest.Wait()
@@ -112,8 +112,8 @@ func TestProbesAreBounded(t *testing.T) {
 		token := [8]byte{7}
 		pending := &probe{member: "b", done: make(chan struct{}), result: ProbeResult{Endpoints: make([]ProbedEndpoint, 1)}}
 		a.probes.add(token, pending)
-		_ = d.Send(d.of(a), wire.PacketEcho, wire.Echo{Token: token}.Append(nil))
-		_ = d.Send(d.of(a), wire.PacketReport, wire.Report{Token: token}.Append(nil))
+		_ = d.Send(d.peerOf(a), wire.PacketEcho, wire.Echo{Token: token}.Append(nil))
+		_ = d.Send(d.peerOf(a), wire.PacketReport, wire.Report{Token: token}.Append(nil))
 		synctest.Wait()
 		time.Sleep(time.Second)
 		select {
@@ -131,7 +131,7 @@ func TestProbeOfAMemberThatIsGoneEnds(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		b.stop()
-		if _, err := a.asks(b); !errors.Is(err, errNoReport) {
+		if _, err := a.runProbe(b); !errors.Is(err, errNoReport) {
 			t.Errorf("got %v, want %v", err, errNoReport)
 		}
 	})
@@ -143,7 +143,7 @@ func TestEveryProbeHasATokenOfItsOwn(t *testing.T) {
 		a, b := c.pair()
 		b.stop()
 		for range 2 {
-			go func() { _, _ = a.asks(b) }()
+			go func() { _, _ = a.runProbe(b) }()
 		}
 		synctest.Wait()
 		a.probes.mu.Lock()
@@ -160,13 +160,13 @@ func TestHostRefusesConnectionsIfAllItsEndpointsDo(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a").start(), c.node("b")
 		b.endpoints = []netip.AddrPort{netip.AddrPortFrom(b.addr.Addr(), 1), b.addr}
-		a.learn(b.start())
+		a.addPeers(b.start())
 		synctest.Wait() // the port check
 		refuses := func(want bool) {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			if got := a.RefusesConnections(ctx, a.of(b)); got != want {
+			if got := a.RefusesConnections(ctx, a.peerOf(b)); got != want {
 				t.Errorf("b refuses: %t, want %t", got, want)
 			}
 		}

@@ -9,25 +9,25 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// FuzzMemberlistGetsOnlyWhatGuardAccepts: whatever a member seals, nothing breaks,
+// FuzzMemberlistReceivesOnlyCheckedMessages: whatever a member seals, nothing breaks,
 // and memberlist is handed the part of it that guard has seen and no more (threat
 // C11).
-func FuzzMemberlistGetsOnlyWhatGuardAccepts(f *testing.F) {
+func FuzzMemberlistReceivesOnlyCheckedMessages(f *testing.F) {
 	c := newCluster(f, "demo")
 	c.net = memnet.New()
 	f.Cleanup(c.net.Close)
 	f.Cleanup(c.close)
 	a, b := c.pair()
-	from := b.of(a)
+	from := b.peerOf(a)
 	gossip := func(packet []byte, evidence ...[]byte) []byte {
 		return must(wire.Gossip{Packet: packet, Evidence: evidence}.Append(nil))(f)
 	}
 	f.Add(uint8(wire.PacketGossip), gossip(ackOf(1)))
-	f.Add(uint8(wire.PacketGossip), gossip(pingBy("a"), a.shown()))
-	f.Add(uint8(wire.PacketGossip), gossip(compound(aliveOf(c, "a"), deadBy("b", "b")), a.shown(), b.shown()))
+	f.Add(uint8(wire.PacketGossip), gossip(pingBy("a"), a.currentRecord()))
+	f.Add(uint8(wire.PacketGossip), gossip(compound(aliveOf(c, "a"), deadBy("b", "b")), a.currentRecord(), b.currentRecord()))
 	f.Add(uint8(wire.PacketEvents), must(wire.BatchEvents.Append(nil, [][]byte{[]byte("event")}))(f))
 	f.Add(uint8(wire.PacketEpochs), must(wire.BatchEpochs.Append(nil, [][]byte{[]byte("statement")}))(f))
-	f.Add(uint8(wire.PacketRecords), must(wire.BatchRecords.Append(nil, [][]byte{a.shown(), b.shown()}))(f))
+	f.Add(uint8(wire.PacketRecords), must(wire.BatchRecords.Append(nil, [][]byte{a.currentRecord(), b.currentRecord()}))(f))
 	f.Add(uint8(wire.PacketQueries), must(wire.BatchQueries.Append(nil, [][]byte{[]byte("query")}))(f))
 	f.Add(uint8(wire.PacketReplies), must(wire.BatchReplies.Append(nil, [][]byte{[]byte("reply")}))(f))
 	f.Add(uint8(wire.PacketRelay), must(wire.BatchReplies.Append(nil, [][]byte{[]byte("reply")}))(f))
@@ -38,7 +38,7 @@ func FuzzMemberlistGetsOnlyWhatGuardAccepts(f *testing.F) {
 			return
 		}
 		err := b.dispatchPacket(from, wire.PacketType(kind), payload)
-		delivered := b.delivered()
+		delivered := b.takeDelivered()
 		if err != nil && len(delivered) != 0 {
 			t.Errorf("refused with %v, and delivered %x", err, delivered)
 		}

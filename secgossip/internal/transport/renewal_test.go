@@ -16,7 +16,7 @@ func TestKeeperAnswersARenewalByStream(t *testing.T) {
 			}
 			return append([]byte("for "), request...), nil
 		}
-		keeper := a.of(b)
+		keeper := a.peerOf(b)
 		if got, err := a.Renew(t.Context(), keeper, []byte("a")); err != nil || string(got) != "for a" {
 			t.Errorf("got %q (%v)", got, err)
 		}
@@ -24,7 +24,7 @@ func TestKeeperAnswersARenewalByStream(t *testing.T) {
 		if got, err := a.Renew(t.Context(), keeper, []byte("busy")); !errors.As(err, &refusal) || refusal.Code != wire.RefusedBusy {
 			t.Errorf("of a keeper that cannot sign: got %q (%v)", got, err)
 		}
-		if got, err := b.Renew(t.Context(), b.of(a), []byte("b")); !errors.As(err, &refusal) || refusal.Code != wire.RefusedUnknown {
+		if got, err := b.Renew(t.Context(), b.peerOf(a), []byte("b")); !errors.As(err, &refusal) || refusal.Code != wire.RefusedUnknown {
 			t.Errorf("of a node that is no keeper: got %q (%v)", got, err)
 		}
 		if _, err := a.Renew(t.Context(), keeper, make([]byte, wire.MaxRenewal+1)); !errors.Is(err, wire.ErrFrameSize) {

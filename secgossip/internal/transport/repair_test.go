@@ -12,7 +12,7 @@ import (
 )
 
 // Whoever dials, both sides have afterwards what one of them had.
-func TestEventsAreBroughtInASync(t *testing.T) {
+func TestSyncExchangesMissingEvents(t *testing.T) {
 	for _, test := range []struct {
 		purpose wire.Purpose
 		most    int // 0: no events go by such a stream
@@ -44,9 +44,9 @@ func TestEventsAreBroughtInASync(t *testing.T) {
 				if got := string(bytes.Join(a.events.items, []byte(" "))); got != want {
 					t.Errorf("purpose %d, %s dials: a has %q, want %q", test.purpose, dialler, got, want)
 				}
-				if len(b.events.items) != 2 || b.events.most != test.most {
+				if len(b.events.items) != 2 || b.events.lastLimit != test.most {
 					t.Errorf("purpose %d, %s dials: b has %d items and was asked for %d bytes, want 2 and %d",
-						test.purpose, dialler, len(b.events.items), b.events.most, test.most)
+						test.purpose, dialler, len(b.events.items), b.events.lastLimit, test.most)
 				}
 			})
 		}
@@ -57,7 +57,7 @@ func TestStreamThatRepairsIsClosedAfterwards(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		b.events.items = [][]byte{[]byte("one")}
-		if err := a.Repair(t.Context(), a.of(b)); err != nil {
+		if err := a.Repair(t.Context(), a.peerOf(b)); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
@@ -77,7 +77,7 @@ func TestRepairThatDoesNotParseEndsTheStream(t *testing.T) {
 	} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			b, x := c.node("b").start(), c.node("x").start()
-			conn := x.proveTo(b)
+			conn := x.handshakeWith(b)
 			x.sendHello(conn, x.hello(wire.PurposeRepair))
 			if _, _, err := x.readHello(conn, pki.Identity{Name: "b", Key: b.public()}); err != nil {
 				t.Fatal(err)

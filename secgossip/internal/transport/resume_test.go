@@ -16,14 +16,14 @@ func TestPacketsOfAFormerBootNonceOpenInNeitherDirection(t *testing.T) {
 		sealFor := func(from, to *node) []byte {
 			return must(from.sessions.get(to.name).primarySender.Load().Seal(nil, wire.PacketReceipt, make([]byte, 16)))(t)
 		}
-		if err := b.Send(b.of(a), wire.PacketReceipt, make([]byte, 16)); err != nil {
+		if err := b.Send(b.peerOf(a), wire.PacketReceipt, make([]byte, 16)); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
 		formerToA, formerToB := sealFor(b, a), sealFor(a, b)
 
 		a.boot[4]++
-		a.say(func(*wire.Record) {})
+		a.publishRecord(func(*wire.Record) {})
 		a.SetBoot(a.boot)
 		synctest.Wait() // a syncs with b
 

@@ -14,11 +14,11 @@ func TestForgottenNodeLeavesNothingBehind(t *testing.T) {
 		a, b := c.pair()
 		a.gossip(b, ackOf(1))
 		b.gossip(a, ackOf(2))
-		a.delivered()
-		peer := a.of(b)
+		a.takeDelivered()
+		peer := a.peerOf(b)
 		a.roster.Forget(b.name, time.Now())
 		b.gossip(a, ackOf(3))
-		if got := a.delivered(); len(got) > 0 {
+		if got := a.takeDelivered(); len(got) > 0 {
 			t.Errorf("a packet of a forgotten node was delivered: %x", got)
 		}
 		if seen := a.PeerStatus(peer); seen.Epoch != 0 || a.sources.isMemberSource(slots.SourceOf(b.addr.Addr())) {
@@ -39,18 +39,18 @@ func TestForgottenNodeLeavesNothingBehind(t *testing.T) {
 func TestForgottenNodeThatReturnsHasTheSameKeys(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		record := c.recorded()
+		record := c.recordDatagrams()
 		a.gossip(b, ackOf(1))
 		b.gossip(a, ackOf(2))
-		a.delivered()
-		b.delivered()
+		a.takeDelivered()
+		b.takeDelivered()
 		sender := a.senderTo(b)
 		a.roster.Forget(b.name, time.Now())
 		both := map[uint64]seal.EpochSecret{1: c.epoch, 2: epochSecret{2}}
 		a.SetEpochs(1, both)
 		b.SetEpochs(1, both)
 		a.roster.DeleteTombstone(b.name)
-		a.learn(b)
+		a.addPeers(b)
 		if a.senderTo(b) != sender {
 			t.Error("there is another sender for the same start and epoch")
 		}
@@ -59,7 +59,7 @@ func TestForgottenNodeThatReturnsHasTheSameKeys(t *testing.T) {
 				a.inject(old.Data, b.addr)
 			}
 		}
-		if got := a.delivered(); len(got) > 0 {
+		if got := a.takeDelivered(); len(got) > 0 {
 			t.Errorf("a recorded packet was delivered again: %x", got)
 		}
 		for _, epoch := range []uint64{1, 2} {
@@ -67,10 +67,10 @@ func TestForgottenNodeThatReturnsHasTheSameKeys(t *testing.T) {
 			b.SetEpochs(epoch, both)
 			a.gossip(b, ackOf(3))
 			b.gossip(a, ackOf(4))
-			if toA, toB := len(a.delivered()), len(b.delivered()); toA != 1 || toB != 1 {
+			if toA, toB := len(a.takeDelivered()), len(b.takeDelivered()); toA != 1 || toB != 1 {
 				t.Errorf("epoch %d: %d and %d packets were delivered, want 1 and 1", epoch, toA, toB)
 			}
 		}
-		a.nothingLogged("b returned")
+		a.wantEmptyLog("b returned")
 	})
 }

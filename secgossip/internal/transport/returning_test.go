@@ -11,8 +11,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// away sets up a node whose certificate has expired, and one that answers it.
-func (c *cluster) away() (a, b *node) {
+// pairWithExpiredNode sets up a node whose certificate has expired, and one that answers it.
+func (c *cluster) pairWithExpiredNode() (a, b *node) {
 	c.t.Helper()
 	a = c.node("a")
 	request, now := nodeRequest(a)
@@ -20,26 +20,26 @@ func (c *cluster) away() (a, b *node) {
 	a.issued = must(c.root.Node(request, now))(c.t)
 	time.Sleep(2 * time.Hour)
 	b = c.node("b")
-	b.returning = func(request []byte) ([]byte, error) { return append([]byte("for "), request...), nil }
+	b.renewExpired = func(request []byte) ([]byte, error) { return append([]byte("for "), request...), nil }
 	return a, b.start()
 }
 
-func (n *node) returnTo(ctx context.Context, at netip.AddrPort) ([]byte, error) {
+func (n *node) requestRenewal(ctx context.Context, at netip.AddrPort) ([]byte, error) {
 	r := RenewalClient{Trust: n.c.trust(), Certificate: n.certificate, PreambleMAC: n.c.mac, Network: n.network}
 	return r.RequestCertificate(ctx, at, []byte("a"))
 }
 
-func TestExpiredNodeIsHeardForARenewal(t *testing.T) {
+func TestExpiredNodeCanRequestARenewal(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b := c.away()
+		a, b := c.pairWithExpiredNode()
 		before := b.Counters()
-		if got, err := a.returnTo(t.Context(), b.addr); err != nil || string(got) != "for a" {
+		if got, err := a.requestRenewal(t.Context(), b.addr); err != nil || string(got) != "for a" {
 			t.Errorf("got %q (%v)", got, err)
 		}
-		b.counts("a node that returns", before, map[string]uint64{"streams_refused": 1})
-		b.returning = nil
+		b.wantCounts("a node that returns", before, map[string]uint64{"streams_refused": 1})
+		b.renewExpired = nil
 		b.restart()
-		if got, err := a.returnTo(t.Context(), b.addr); err == nil {
+		if got, err := a.requestRenewal(t.Context(), b.addr); err == nil {
 			t.Errorf("from a node that hears none: got %q", got)
 		}
 	})
@@ -49,14 +49,14 @@ func TestExpiredNodeIsHeardForARenewal(t *testing.T) {
 // nothing at all without its key.
 func TestExpiredNodeGetsNothingElse(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		a, b := c.away()
+		a, b := c.pairWithExpiredNode()
 		thief := func() (*tls.Certificate, error) {
 			return &tls.Certificate{Certificate: a.issued.Chain, PrivateKey: c.node("thief").signing}, nil
 		}
 		for name, own := range map[string]func() (*tls.Certificate, error){"with its key": a.certificate, "with another": thief} {
 			for _, kind := range []wire.FrameType{wire.FrameHello, wire.FrameSecretRequest, wire.FramePacket} {
 				conn := dialFrom(t, c, "198.51.100.66", b)
-				if _, err := conn.Write(b.validKnock()); err != nil {
+				if _, err := conn.Write(b.validPreamble()); err != nil {
 					t.Fatal(err)
 				}
 				secured := tls.Client(conn, c.trust().ClientTLS(own, "b", time.Now))
@@ -71,11 +71,11 @@ func TestExpiredNodeGetsNothingElse(t *testing.T) {
 		}
 		// Its record would do.
 		a.issued.Credential = must(c.root.Node(nodeRequest(a)))(t).Credential
-		a.start().learn(b)
-		if state, err := a.Sync(t.Context(), b.to()); err == nil {
+		a.start().addPeers(b)
+		if state, err := a.Sync(t.Context(), b.address()); err == nil {
 			t.Errorf("it syncs: %+v", state)
 		}
-		if b.roster.Get("a") != nil || len(b.ledger.handed) > 0 {
+		if b.roster.Get("a") != nil || len(b.ledger.servedSecrets) > 0 {
 			t.Error("b took a for a member")
 		}
 	})

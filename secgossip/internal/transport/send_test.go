@@ -18,17 +18,17 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-func TestEvidenceTravelsBesideThePacket(t *testing.T) {
+func TestEvidenceTravelsWithThePacket(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		d := c.node("d").start()
-		a.learn(d)
-		record := c.recorded()
+		a.addPeers(d)
+		record := c.recordDatagrams()
 		a.gossip(b, compound(pingBy("a"), aliveOf(c, "d")))
-		if b.of(d) == nil {
+		if b.peerOf(d) == nil {
 			t.Error("b was told that d is alive and has no record of it")
 		}
-		if got := len(b.delivered()); got != 1 || len(*record) != 1 {
+		if got := len(b.takeDelivered()); got != 1 || len(*record) != 1 {
 			t.Errorf("%d packets in %d datagrams, want one in one", got, len(*record))
 		}
 		// What says nothing about anybody carries no evidence.
@@ -40,30 +40,30 @@ func TestEvidenceTravelsBesideThePacket(t *testing.T) {
 	})
 }
 
-func TestEvidenceThatDoesNotFitGoesAhead(t *testing.T) {
+func TestEvidenceThatDoesNotFitIsSentFirst(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		var parts [][]byte
 		for i := range 9 {
 			n := c.node(fmt.Sprintf("n%d", i)).start()
-			a.learn(n)
+			a.addPeers(n)
 			parts = append(parts, aliveOf(c, n.name))
 		}
-		record := c.recorded()
+		record := c.recordDatagrams()
 		a.gossip(b, compound(parts...))
 		for i := range 9 {
-			if b.of(c.nodes[fmt.Sprintf("n%d", i)]) == nil {
+			if b.peerOf(c.nodes[fmt.Sprintf("n%d", i)]) == nil {
 				t.Errorf("b has no record of n%d", i)
 			}
 		}
-		if got := len(b.delivered()); got != 1 {
+		if got := len(b.takeDelivered()); got != 1 {
 			t.Errorf("%d packets arrived, want 1", got)
 		}
 		// Nine records are more than three datagrams hold beside the packet.
 		if got := len(*record); got < 4 || got > 6 {
 			t.Errorf("it took %d datagrams", got)
 		}
-		b.counts("a packet with much evidence", nil, map[string]uint64{"packets_received": uint64(len(*record))})
+		b.wantCounts("a packet with much evidence", nil, map[string]uint64{"packets_received": uint64(len(*record))})
 	})
 }
 
@@ -94,17 +94,17 @@ func TestPackKeepsAllEvidenceInOrder(t *testing.T) {
 
 // memberlist looks at the type of the error, not at what it wraps: with any other
 // it never comes to suspect a member that cannot be reached.
-func TestWhoCannotBeReachedIsAFailedWriteToMemberlist(t *testing.T) {
+func TestUnreachableMemberIsAWriteErrorForMemberlist(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		d := c.node("d")
 		for claim, attempt := range map[string]func() error{
 			"a name without a record": func() error {
-				_, err := a.WriteToAddress(ackOf(1), d.to())
+				_, err := a.WriteToAddress(ackOf(1), d.address())
 				return err
 			},
 			"an address without a record": func() error {
-				_, err := a.WriteTo(ackOf(1), d.to().Addr)
+				_, err := a.WriteTo(ackOf(1), d.address().Addr)
 				return err
 			},
 			"a real address": func() error {
@@ -116,12 +116,12 @@ func TestWhoCannotBeReachedIsAFailedWriteToMemberlist(t *testing.T) {
 				return err
 			},
 			"ourselves": func() error {
-				_, err := a.WriteToAddress(ackOf(1), a.to())
+				_, err := a.WriteToAddress(ackOf(1), a.address())
 				return err
 			},
 			"no epoch": func() error {
 				a.SetEpochs(0, nil)
-				_, err := a.WriteToAddress(ackOf(1), b.to())
+				_, err := a.WriteToAddress(ackOf(1), b.address())
 				return err
 			},
 		} {
@@ -131,25 +131,25 @@ func TestWhoCannotBeReachedIsAFailedWriteToMemberlist(t *testing.T) {
 			}
 		}
 		b.Shutdown()
-		_, err := b.WriteToAddress(ackOf(1), a.to())
+		_, err := b.WriteToAddress(ackOf(1), a.address())
 		if op, ok := err.(*net.OpError); !ok || op.Op != "write" || op.Net != "udp" {
 			t.Errorf("after Shutdown: got %#v, want a failed write", err)
 		}
-		if _, err := a.WriteToAddress(nil, b.to()); err == nil {
+		if _, err := a.WriteToAddress(nil, b.address()); err == nil {
 			t.Error("nothing was sent as a packet")
 		}
 	})
 }
 
-func TestPacketTooLargeAccusesNobody(t *testing.T) {
+func TestOversizedPacketCausesNoSuspicion(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		payload := bytes.Repeat([]byte{0xff}, wire.MaxGossipPacket-len(ackOf(1))-6)
-		_, err := a.WriteToAddress(make([]byte, wire.MaxGossipPacket), b.to())
+		_, err := a.WriteToAddress(make([]byte, wire.MaxGossipPacket), b.address())
 		if err != nil {
 			t.Errorf("the largest packet: %v", err)
 		}
-		_, err = a.WriteToAddress(append(payload, make([]byte, 100)...), b.to())
+		_, err = a.WriteToAddress(append(payload, make([]byte, 100)...), b.address())
 		if !errors.Is(err, wire.ErrTooLarge) {
 			t.Errorf("a larger one: got %v, want ErrTooLarge", err)
 		}
@@ -160,7 +160,7 @@ func TestPacketTooLargeAccusesNobody(t *testing.T) {
 }
 
 // Threats K02, C08, C11: what a member may not say. The seal is right each time.
-func TestPacketThatNobodyHonestSendsIsRefused(t *testing.T) {
+func TestInvalidPacketOfAMemberIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		d := c.node("d").start()
@@ -207,63 +207,63 @@ func TestPacketThatNobodyHonestSendsIsRefused(t *testing.T) {
 			"an empty epoch statement":           {wire.PacketEpochs, []byte{0, 0}},
 		} {
 			before := b.Counters()
-			if err := a.Send(a.of(b), test.kind, test.payload); err != nil {
+			if err := a.Send(a.peerOf(b), test.kind, test.payload); err != nil {
 				t.Fatalf("%s: %v", claim, err)
 			}
 			synctest.Wait()
-			b.counts(claim, before, map[string]uint64{"packets_received": 1, "drop_forged": 1})
-			b.nothingHappened(claim)
+			b.wantCounts(claim, before, map[string]uint64{"packets_received": 1, "drop_forged": 1})
+			b.wantNoEffect(claim)
 		}
 	})
 }
 
-func TestForgedEvidenceIsCountedAndNotBelieved(t *testing.T) {
+func TestForgedEvidenceIsCountedAndIgnored(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		forged := must(wire.SignRecord(a.signing, c.root.Trust().Cluster(), wire.Record{
 			Name: "a", Sequence: 1 << 60, Boot: a.boot, Endpoints: a.endpoints, Credential: b.issued.Credential,
 		}))(t)
 		payload := must(wire.Gossip{Packet: ackOf(1), Evidence: [][]byte{forged}}.Append(nil))(t)
-		if err := a.Send(a.of(b), wire.PacketGossip, payload); err != nil {
+		if err := a.Send(a.peerOf(b), wire.PacketGossip, payload); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		b.counts("forged evidence", nil, map[string]uint64{"packets_received": 1, "drop_forged": 1})
-		if b.of(a).Record.Sequence == 1<<60 {
+		b.wantCounts("forged evidence", nil, map[string]uint64{"packets_received": 1, "drop_forged": 1})
+		if b.peerOf(a).Record.Sequence == 1<<60 {
 			t.Error("b believes the forged record")
 		}
 	})
 }
 
 // A leave needs the leaver's own last record, and with it anybody may pass it on.
-func TestLeaveIsBelievedWithTheLeaversRecord(t *testing.T) {
+func TestLeaveIsAcceptedOnlyWithTheLeaversRecord(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		d := c.node("d").start()
-		a.learn(d)
+		a.addPeers(d)
 		a.gossip(b, deadBy("d", "d"))
 		a.gossip(b, deadBy("x", "x"))
 		a.gossip(b, deadBy("b", "b"))
-		b.nothingHappened("before d left")
+		b.wantNoEffect("before d left")
 
-		d.say(func(r *wire.Record) { r.Leaving = true })
-		a.learn(d)
+		d.publishRecord(func(r *wire.Record) { r.Leaving = true })
+		a.addPeers(d)
 		a.gossip(b, deadBy("d", "d"))
-		if got := len(b.delivered()); got != 1 || !b.of(d).Record.Leaving {
+		if got := len(b.takeDelivered()); got != 1 || !b.peerOf(d).Record.Leaving {
 			t.Errorf("%d packets were delivered, want the leave", got)
 		}
 		// It came back: the leave is over, whoever still tells of it.
-		d.say(func(*wire.Record) {})
-		b.learn(d)
+		d.publishRecord(func(*wire.Record) {})
+		b.addPeers(d)
 		a.gossip(b, deadBy("d", "d"))
-		if got := len(b.delivered()); got != 0 {
+		if got := len(b.takeDelivered()); got != 0 {
 			t.Error("the leave was believed after d had come back")
 		}
 		a.gossip(b, compound(deadBy("d", "d"), ackOf(1)))
-		if got := b.delivered(); len(got) != 1 || !bytes.Equal(got[0], ackOf(1)) {
+		if got := b.takeDelivered(); len(got) != 1 || !bytes.Equal(got[0], ackOf(1)) {
 			t.Errorf("with such a leave %x was delivered, want the answer beside it", got)
 		}
-		b.counts("what an honest member says late", nil, map[string]uint64{"packets_received": 6})
+		b.wantCounts("what an honest member says late", nil, map[string]uint64{"packets_received": 6})
 	})
 }
 
@@ -272,23 +272,23 @@ func TestOutdatedRecordsAreNotCountedAsForged(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		d := c.node("d").start()
-		old := d.shown()
+		old := d.currentRecord()
 		time.Sleep(time.Hour)
-		d.say(func(*wire.Record) {})
-		b.learn(d)
+		d.publishRecord(func(*wire.Record) {})
+		b.addPeers(d)
 		request, at := nodeRequest(c.node("e"))
 		request.Life = 5 * time.Minute
 		brief := must(c.root.Node(request, at.Add(-10*time.Minute)))(t)
 		e := c.nodes["e"]
 		e.boot[0] = 1
-		expired := e.sign(func(r *wire.Record) { r.Credential = brief.Credential })
+		expired := e.signRecord(func(r *wire.Record) { r.Credential = brief.Credential })
 		payload := must(wire.BatchRecords.Append(nil, [][]byte{old, expired}))(t)
-		if err := a.Send(a.of(b), wire.PacketRecords, payload); err != nil {
+		if err := a.Send(a.peerOf(b), wire.PacketRecords, payload); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		b.counts("outdated records", nil, map[string]uint64{"packets_received": 1})
-		if b.of(e) != nil || b.of(d).Record.Sequence != d.sequence {
+		b.wantCounts("outdated records", nil, map[string]uint64{"packets_received": 1})
+		if b.peerOf(e) != nil || b.peerOf(d).Record.Sequence != d.sequence {
 			t.Error("an outdated record was taken in")
 		}
 	})
@@ -302,8 +302,8 @@ func TestPacketsBeyondTheQueueAreDropped(t *testing.T) {
 		for range packetQueue + 10 {
 			a.gossip(b, ackOf(1))
 		}
-		b.counts("a queue that nobody reads", nil, map[string]uint64{"packets_received": packetQueue + 10, "packets_overflow": 10})
-		if got := len(b.delivered()); got != packetQueue {
+		b.wantCounts("a queue that nobody reads", nil, map[string]uint64{"packets_received": packetQueue + 10, "packets_overflow": 10})
+		if got := len(b.takeDelivered()); got != packetQueue {
 			t.Errorf("%d packets were kept, want %d", got, packetQueue)
 		}
 	})
@@ -312,7 +312,7 @@ func TestPacketsBeyondTheQueueAreDropped(t *testing.T) {
 var _ memberlist.NodeAwareTransport = (*Transport)(nil)
 
 // An error of guard's reaches whoever asks.
-func TestUnknownMemberIsNamed(t *testing.T) {
+func TestErrorForAnUnknownMemberQuotesItsName(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.node("a").start()
 		_, err := a.WriteToAddress(ackOf(1), memberlist.Address{Name: "x\ny"})
@@ -322,25 +322,25 @@ func TestUnknownMemberIsNamed(t *testing.T) {
 	})
 }
 
-// noRoute is the network of a host that listens to both families and has no IPv6 address now.
-type noRoute struct {
+// noIPv6Network is the network of a host that listens to both families and has no IPv6 address now.
+type noIPv6Network struct {
 	Network
-	refuses func() // is called before it says so
+	onRefusal func() // is called before it says so
 }
 
-func (n noRoute) ListenPacket(addr netip.AddrPort) (PacketConn, error) {
+func (n noIPv6Network) ListenPacket(addr netip.AddrPort) (PacketConn, error) {
 	conn, err := n.Network.ListenPacket(addr)
-	return noRouteConn{conn, n.refuses}, err
+	return noIPv6Conn{conn, n.onRefusal}, err
 }
 
-type noRouteConn struct {
+type noIPv6Conn struct {
 	PacketConn
-	refuses func()
+	onRefusal func()
 }
 
-func (c noRouteConn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error) {
+func (c noIPv6Conn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error) {
 	if to.Addr().Is6() {
-		c.refuses()
+		c.onRefusal()
 		return 0, os.NewSyscallError("sendto", syscall.ENETUNREACH)
 	}
 	return c.PacketConn.WriteToUDPAddrPort(b, to)
@@ -351,16 +351,16 @@ func TestPacketGoesWhereThisHostHasARoute(t *testing.T) {
 	for _, stops := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b := c.node("a"), c.node("b")
-			a.network, a.addr = noRoute{a.network, func() {
+			a.network, a.addr = noIPv6Network{a.network, func() {
 				if stops {
 					a.sessions.get("b").wipeKeys()
 				}
 			}}, netip.MustParseAddrPort("[::]:7946")
 			b.endpoints = []netip.AddrPort{netip.MustParseAddrPort("[2001:db8::b]:7946"), b.addr}
-			a.start().learn(b.start())
-			b.learn(a)
+			a.start().addPeers(b.start())
+			b.addPeers(a)
 			a.gossip(b, ackOf(1))
-			if got := b.delivered(); len(got) != 1 {
+			if got := b.takeDelivered(); len(got) != 1 {
 				t.Errorf("stops %t: %d packets arrived by the other address, want 1", stops, len(got))
 			}
 		})

@@ -16,8 +16,8 @@ import (
 func TestPeerThatMovesIsFollowedAfterItsFirstPacket(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		record := c.recorded()
-		if seen := b.PeerStatus(b.of(a)); seen.Endpoint != a.addr || seen.Epoch != 0 {
+		record := c.recordDatagrams()
+		if seen := b.PeerStatus(b.peerOf(a)); seen.Endpoint != a.addr || seen.Epoch != 0 {
 			t.Errorf("before it spoke b reaches a at %s, epoch %d; want its record's %s and none", seen.Endpoint, seen.Epoch, a.addr)
 		}
 		// a's next packet comes from another address.
@@ -27,7 +27,7 @@ func TestPeerThatMovesIsFollowedAfterItsFirstPacket(t *testing.T) {
 		c.net.Release()
 		moved := netip.MustParseAddrPort("198.51.100.7:1234")
 		b.inject(packet, moved)
-		if seen := b.PeerStatus(b.of(a)); seen.Endpoint != moved || seen.Epoch != 1 {
+		if seen := b.PeerStatus(b.peerOf(a)); seen.Endpoint != moved || seen.Epoch != 1 {
 			t.Errorf("b reaches a at %s, epoch %d; want %s, 1", seen.Endpoint, seen.Epoch, moved)
 		}
 		*record = nil
@@ -39,9 +39,9 @@ func TestPeerThatMovesIsFollowedAfterItsFirstPacket(t *testing.T) {
 		damaged := append([]byte{}, packet...)
 		damaged[40] ^= 1
 		for _, data := range [][]byte{packet, damaged, make([]byte, 64)} {
-			b.inject(data, elsewhere)
+			b.inject(data, foreignAddr)
 		}
-		if at := b.PeerStatus(b.of(a)).Endpoint; at != moved {
+		if at := b.PeerStatus(b.peerOf(a)).Endpoint; at != moved {
 			t.Errorf("a stranger moved a to %s", at)
 		}
 	})
@@ -58,7 +58,7 @@ func TestIPv4InIPv6IsIPv4(t *testing.T) {
 			t.Fatalf("%s is no mapped address", mapped)
 		}
 		b.handleDatagram(packet, mapped)
-		if at := b.PeerStatus(b.of(a)).Endpoint; at != netip.AddrPortFrom(a.addr.Addr(), 999) {
+		if at := b.PeerStatus(b.peerOf(a)).Endpoint; at != netip.AddrPortFrom(a.addr.Addr(), 999) {
 			t.Errorf("b reaches a at %s", at)
 		}
 	})
@@ -70,36 +70,36 @@ func TestEndpointsStartWhereThePeerWasSeen(t *testing.T) {
 		first, second, third := netip.MustParseAddrPort("10.0.0.1:1"), a.addr, netip.MustParseAddrPort("[2001:db8::1]:3")
 		a.endpoints = []netip.AddrPort{first, second, third}
 		a.start()
-		b.start().learn(a)
+		b.start().addPeers(a)
 		check := func(what string, want ...netip.AddrPort) {
 			t.Helper()
-			if got := b.sessions.endpoints(b.of(a)); fmt.Sprint(got) != fmt.Sprint(want) {
+			if got := b.sessions.endpoints(b.peerOf(a)); fmt.Sprint(got) != fmt.Sprint(want) {
 				t.Errorf("%s: %v, want %v", what, got, want)
 			}
 		}
 		check("as the record has them", first, second, third)
-		b.sessions.recordDialSuccess(b.of(a), second)
+		b.sessions.recordDialSuccess(b.peerOf(a), second)
 		check("one of them was seen", second, first, third)
-		b.sessions.recordDialSuccess(b.of(a), elsewhere)
-		check("another was seen", elsewhere, first, second, third)
-		if got := b.of(a).Record.Endpoints; got[0] != first || len(got) != 3 {
+		b.sessions.recordDialSuccess(b.peerOf(a), foreignAddr)
+		check("another was seen", foreignAddr, first, second, third)
+		if got := b.peerOf(a).Record.Endpoints; got[0] != first || len(got) != 3 {
 			t.Errorf("the record now has %v", got)
 		}
 		// A later record with the same endpoints says nothing new about them.
-		a.say(func(*wire.Record) {})
-		b.learn(a)
-		check("a later record", elsewhere, first, second, third)
+		a.publishRecord(func(*wire.Record) {})
+		b.addPeers(a)
+		check("a later record", foreignAddr, first, second, third)
 		a.restart()
-		b.learn(a)
-		check("a later start", elsewhere, first, second, third)
+		b.addPeers(a)
+		check("a later start", foreignAddr, first, second, third)
 		a.endpoints = []netip.AddrPort{third}
-		a.say(func(*wire.Record) {})
-		b.learn(a)
+		a.publishRecord(func(*wire.Record) {})
+		b.addPeers(a)
 		check("a record with other endpoints", third)
-		b.sessions.recordDialSuccess(b.of(a), elsewhere)
+		b.sessions.recordDialSuccess(b.peerOf(a), foreignAddr)
 		a.endpoints = []netip.AddrPort{second}
 		a.restart()
-		b.learn(a)
+		b.addPeers(a)
 		check("a start at other endpoints", second)
 	})
 }
@@ -107,8 +107,8 @@ func TestEndpointsStartWhereThePeerWasSeen(t *testing.T) {
 func TestSealedCountsEveryDatagramOfAnEpoch(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		d := c.node("d").start().learn(a)
-		a.learn(d)
+		d := c.node("d").start().addPeers(a)
+		a.addPeers(d)
 		check := func(what string, one, two uint64) {
 			t.Helper()
 			if got1, got2 := a.SealedCount(1), a.SealedCount(2); got1 != one || got2 != two {
@@ -127,7 +127,7 @@ func TestSealedCountsEveryDatagramOfAnEpoch(t *testing.T) {
 		a.gossip(b, ackOf(4))
 		check("in use", 3, 1)
 		b.restart()
-		a.learn(b)
+		a.addPeers(b)
 		a.gossip(b, ackOf(5))
 		check("the peer restarted", 3, 2)
 		a.SetEpochs(2, map[uint64]seal.EpochSecret{2: next})
@@ -143,17 +143,17 @@ func TestBothEndsFollowTheEpochs(t *testing.T) {
 		a.SetEpochs(2, map[uint64]seal.EpochSecret{1: c.epoch, 2: next})
 		before := b.Counters()
 		a.gossip(b, ackOf(1))
-		b.counts("an epoch b lacks", before, map[string]uint64{"drop_door": 1})
+		b.wantCounts("an epoch b lacks", before, map[string]uint64{"drop_door": 1})
 		b.SetEpochs(1, map[uint64]seal.EpochSecret{1: c.epoch, 2: next})
 		a.gossip(b, ackOf(2))
 		b.gossip(a, ackOf(3))
-		if len(a.delivered()) != 1 || len(b.delivered()) != 1 {
+		if len(a.takeDelivered()) != 1 || len(b.takeDelivered()) != 1 {
 			t.Error("between two epochs both hold packets are lost")
 		}
-		if epoch := b.PeerStatus(b.of(a)).Epoch; epoch != 2 {
+		if epoch := b.PeerStatus(b.peerOf(a)).Epoch; epoch != 2 {
 			t.Errorf("b knows a to seal with epoch %d, want 2", epoch)
 		}
-		if epoch := a.PeerStatus(a.of(b)).Epoch; epoch != 1 {
+		if epoch := a.PeerStatus(a.peerOf(b)).Epoch; epoch != 1 {
 			t.Errorf("a knows b to seal with epoch %d, want 1", epoch)
 		}
 	})
@@ -167,14 +167,14 @@ func TestEpochThatComesBackIsNotSealedWith(t *testing.T) {
 		a.SetEpochs(0, nil)
 		a.SetEpochs(1, map[uint64]seal.EpochSecret{1: c.epoch})
 		before := a.Counters()
-		if _, err := a.WriteToAddress(ackOf(2), b.to()); err == nil {
+		if _, err := a.WriteToAddress(ackOf(2), b.address()); err == nil {
 			t.Error("a sealed in an epoch that was removed")
 		}
-		a.counts("an epoch that came back", before, map[string]uint64{"packets_unsent": 1})
+		a.wantCounts("an epoch that came back", before, map[string]uint64{"packets_unsent": 1})
 		// Another epoch of the same number is another epoch.
 		a.SetEpochs(1, map[uint64]seal.EpochSecret{1: epochSecret{9}})
 		b.SetEpochs(1, map[uint64]seal.EpochSecret{1: c.epoch, 2: epochSecret{}})
-		if _, err := a.WriteToAddress(ackOf(3), b.to()); err != nil {
+		if _, err := a.WriteToAddress(ackOf(3), b.address()); err != nil {
 			t.Errorf("another epoch of the same number: %v", err)
 		}
 	})
@@ -188,21 +188,25 @@ func (n *node) senderTo(other *node) *seal.Sender {
 	return nil
 }
 
-func TestOneStartOfAPeerHasOneSenderForGood(t *testing.T) {
+func TestOneRunOfAPeerKeepsOneSender(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		sender := a.senderTo(b)
 		for what, change := range map[string]func(){
-			"a later record":   func() { b.say(func(*wire.Record) {}); a.learn(b) },
-			"other endpoints":  func() { b.endpoints = []netip.AddrPort{elsewhere}; b.say(func(*wire.Record) {}); a.learn(b) },
-			"a leave":          func() { b.say(func(r *wire.Record) { r.Leaving = true }); a.learn(b) },
-			"the record again": func() { a.learn(b) },
+			"a later record": func() { b.publishRecord(func(*wire.Record) {}); a.addPeers(b) },
+			"other endpoints": func() {
+				b.endpoints = []netip.AddrPort{foreignAddr}
+				b.publishRecord(func(*wire.Record) {})
+				a.addPeers(b)
+			},
+			"a leave":          func() { b.publishRecord(func(r *wire.Record) { r.Leaving = true }); a.addPeers(b) },
+			"the record again": func() { a.addPeers(b) },
 			"another epoch":    func() { a.SetEpochs(1, map[uint64]seal.EpochSecret{1: c.epoch, 2: epochSecret{2}}) },
 			"the same epochs":  func() { a.SetEpochs(1, map[uint64]seal.EpochSecret{1: c.epoch, 2: epochSecret{2}}) },
 			"another credential": func() {
 				b.issued = must(c.root.Node(nodeRequest(b)))(t)
-				b.say(func(*wire.Record) {})
-				a.learn(b)
+				b.publishRecord(func(*wire.Record) {})
+				a.addPeers(b)
 			},
 		} {
 			change()
@@ -221,16 +225,16 @@ func TestBootNonceThatComesBackGetsNoKeys(t *testing.T) {
 		record := exchange(t, c, b, a)
 		first := b.boot
 		b.restart()
-		a.learn(b)
+		a.addPeers(b)
 		second := a.senderTo(b)
 		for range 5 {
-			b.say(func(r *wire.Record) { r.Boot = first })
-			a.learn(b)
+			b.publishRecord(func(r *wire.Record) { r.Boot = first })
+			a.addPeers(b)
 			if a.senderTo(b) != second {
 				t.Fatal("a made keys for a boot nonce a second time")
 			}
-			b.say(func(*wire.Record) {})
-			a.learn(b)
+			b.publishRecord(func(*wire.Record) {})
+			a.addPeers(b)
 		}
 		if got := strings.Count(a.log.String(), "\n"); got != 1 || !strings.Contains(a.log.String(), "node=b") {
 			t.Errorf("the operator is told %d times, want once:\n%s", got, a.log.String())
@@ -238,20 +242,20 @@ func TestBootNonceThatComesBackGetsNoKeys(t *testing.T) {
 		a.log.text.Reset()
 		replay("from b's first life", record, a, "drop_sender")
 		// b itself is still heard.
-		b.learn(a)
+		b.addPeers(a)
 		b.gossip(a, ackOf(2))
-		if got := len(a.delivered()); got != 1 {
+		if got := len(a.takeDelivered()); got != 1 {
 			t.Errorf("%d packets of b's second life were delivered, want 1", got)
 		}
 	})
 }
 
-func TestStartsOfEpochsThatAreGoneAreForgotten(t *testing.T) {
+func TestRunsOfRemovedEpochsAreForgotten(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		for range 3 {
 			b.restart()
-			a.learn(b)
+			a.addPeers(b)
 		}
 		both := map[uint64]seal.EpochSecret{1: c.epoch, 2: epochSecret{2}}
 		a.SetEpochs(2, both)
@@ -267,22 +271,22 @@ func TestStartsOfEpochsThatAreGoneAreForgotten(t *testing.T) {
 }
 
 // The same start under two names would be the same keys.
-func TestTwoNamesDoNotShareAStart(t *testing.T) {
+func TestTwoNamesCannotShareTrafficKeys(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		twin := c.node("twin")
 		twin.signing, twin.agreement, twin.boot = b.signing, b.agreement, b.boot
 		twin.issued = must(c.root.Node(nodeRequest(twin)))(t)
-		twin.show(twin.sign(func(*wire.Record) {}))
+		twin.setRecord(twin.signRecord(func(*wire.Record) {}))
 		sender := a.senderTo(b)
-		a.learn(twin)
+		a.addPeers(twin)
 		if a.senderTo(twin) != nil || a.senderTo(b) != sender {
 			t.Error("two names have keys with one start")
 		}
 	})
 }
 
-func TestStartsAreBoundedAndForgottenWithTheirEpochs(t *testing.T) {
+func TestRunsAreLimitedAndRemovedWithTheirEpochs(t *testing.T) {
 	s := newRunSet()
 	party := func(i int) seal.Party { return seal.Party{Boot: [wire.BootSize]byte{byte(i), byte(i >> 8)}} }
 	for i := range maxRuns {
@@ -329,21 +333,21 @@ func TestNodeSetUpAgainGetsNewKeys(t *testing.T) {
 		_, b.signing, _ = ed25519.GenerateKey(nil)
 		request, at := nodeRequest(b)
 		b.issued = must(c.root.Node(request, at.Add(2*1e9)))(t)
-		b.restart().learn(a)
-		a.learn(b)
+		b.restart().addPeers(a)
+		a.addPeers(b)
 		if now := a.senderTo(b); now == nil || now == before {
 			t.Error("a has no keys of its own with b's new identity")
 		}
 		replay("under the old key", record, a, "drop_sender")
 		b.gossip(a, ackOf(9))
-		if got := len(a.delivered()); got != 1 {
+		if got := len(a.takeDelivered()); got != 1 {
 			t.Errorf("%d packets arrived, want 1", got)
 		}
 	})
 }
 
 // Run with the race detector: records, epochs and packets at once.
-func TestKeysChangeWhilePacketsFly(t *testing.T) {
+func TestKeysCanChangeDuringTraffic(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		c.canWait = false
@@ -355,10 +359,10 @@ func TestKeysChangeWhilePacketsFly(t *testing.T) {
 					case <-stop:
 						return
 					default:
-						a.WriteToAddress(ackOf(i), b.to()) // an epoch may be missing at times
+						a.WriteToAddress(ackOf(i), b.address()) // an epoch may be missing at times
 						a.SealedCount(1)
-						b.PeerStatus(b.of(a))
-						b.delivered()
+						b.PeerStatus(b.peerOf(a))
+						b.takeDelivered()
 					}
 				}
 			}()
@@ -368,14 +372,14 @@ func TestKeysChangeWhilePacketsFly(t *testing.T) {
 			both := map[uint64]seal.EpochSecret{number - 1: epochSecret{byte(number - 1)}, number: epochSecret{byte(number)}}
 			a.SetEpochs(number, both)
 			b.SetEpochs(number, both)
-			a.say(func(*wire.Record) {})
-			b.learn(a)
+			a.publishRecord(func(*wire.Record) {})
+			b.addPeers(a)
 		}
 		close(stop)
 		synctest.Wait()
-		b.delivered()
+		b.takeDelivered()
 		a.gossip(b, ackOf(1))
-		if got := len(b.delivered()); got != 1 {
+		if got := len(b.takeDelivered()); got != 1 {
 			t.Errorf("%d packets arrived in the end, want 1", got)
 		}
 	})
@@ -383,7 +387,7 @@ func TestKeysChangeWhilePacketsFly(t *testing.T) {
 
 // What was agreed with a peer is wiped when another start of it takes its place, and when no keys are
 // made with it.
-func TestAgreementsThatAreOverAreWiped(t *testing.T) {
+func TestUnusedSharedSecretsAreWiped(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		var agreed [][]byte
@@ -396,12 +400,12 @@ func TestAgreementsThatAreOverAreWiped(t *testing.T) {
 		old, boot := a.sessions.get(b.name), b.boot
 		agreed = append(agreed, old.sharedSecret)
 		b.restart()
-		a.learn(b)
+		a.addPeers(b)
 		if !old.isCutOff.Load() || old.primarySender.Load() != nil {
 			t.Error("something may still be sent to an earlier start")
 		}
-		b.say(func(r *wire.Record) { r.Boot = boot }) // which has had its keys
-		a.learn(b)
+		b.publishRecord(func(r *wire.Record) { r.Boot = boot }) // which has had its keys
+		a.addPeers(b)
 		for i, want := range []bool{true, false, true} {
 			if got := [32]byte(agreed[i]) == [32]byte{}; got != want {
 				t.Errorf("agreement %d is wiped: %t, want %t", i, got, want)
@@ -421,13 +425,13 @@ func TestTroubleWithKeysIsLoggedOnceAnHour(t *testing.T) {
 			for range 10 { // another start, and the first one again: a copy runs
 				changes++
 				for _, boot := range [][wire.BootSize]byte{{changes}, first} {
-					must(b.roster.Admit(a.sign(func(r *wire.Record) { r.Boot = boot }), time.Now()))(t)
+					must(b.roster.Admit(a.signRecord(func(r *wire.Record) { r.Boot = boot }), time.Now()))(t)
 				}
 			}
 		}
 		for hour := 1; hour <= 3; hour++ {
 			trouble()
-			if got := b.logged("cannot derive traffic keys"); got != hour {
+			if got := b.countLogLines("cannot derive traffic keys"); got != hour {
 				t.Errorf("in hour %d there are %d lines, want one for each:\n%s", hour, got, b.log.String())
 			}
 			time.Sleep(keyWarningInterval)

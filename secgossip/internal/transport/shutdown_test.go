@@ -78,9 +78,9 @@ func TestShutdownInTheMiddleOfEverythingLeavesNothing(t *testing.T) {
 		a, b, d, x := c.node("a").start(), c.node("b"), c.node("d").start(), c.node("x").start()
 		counted := &countedNetwork{Network: b.network}
 		b.network = counted
-		b.start().learn(a, d, x)
+		b.start().addPeers(a, d, x)
 		for _, n := range []*node{a, d, x} {
-			n.learn(b)
+			n.addPeers(b)
 		}
 		c.canWait = false
 		var others sync.WaitGroup // who waits for b, or is served by it
@@ -88,19 +88,19 @@ func TestShutdownInTheMiddleOfEverythingLeavesNothing(t *testing.T) {
 
 		// Strangers: silent, half a knock, a knock and no TLS, half of TLS.
 		hello := clientHello(t)
-		for _, says := range [][]byte{nil, make([]byte, 5), b.validKnock(), append(b.validKnock(), hello[:20]...), append(b.validKnock(), hello...)} {
+		for _, says := range [][]byte{nil, make([]byte, 5), b.validPreamble(), append(b.validPreamble(), hello[:20]...), append(b.validPreamble(), hello...)} {
 			conn := dialFrom(t, c, "198.51.100.66", b)
 			conn.Write(says)
 			others.Go(func() { asMemberlist(conn) })
 		}
 		// Members: in a sync, in the hands of memberlist, and waiting for it.
-		stalled := x.proveTo(b)
+		stalled := x.handshakeWith(b)
 		stalled.Write([]byte{byte(wire.FrameHello), 0})
 		others.Go(func() { asMemberlist(stalled.NetConn()) })
 		here, there := connect(t, a, b)
 		others.Go(func() { asMemberlist(here) })
 		others.Go(func() { asMemberlist(there) })
-		waiting, err := d.DialAddressTimeout(b.to(), 10*time.Second)
+		waiting, err := d.DialAddressTimeout(b.address(), 10*time.Second)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -122,7 +122,7 @@ func TestShutdownInTheMiddleOfEverythingLeavesNothing(t *testing.T) {
 			}
 		})
 		others.Go(func() {
-			if _, err := b.Sync(context.Background(), x.to()); err != nil {
+			if _, err := b.Sync(context.Background(), x.address()); err != nil {
 				failed.Add(1)
 			}
 		})
@@ -139,11 +139,11 @@ func TestShutdownInTheMiddleOfEverythingLeavesNothing(t *testing.T) {
 					return
 				default:
 				}
-				a.WriteToAddress(ackOf(1), b.to())
-				b.WriteToAddress(ackOf(1), a.to())
+				a.WriteToAddress(ackOf(1), b.address())
+				b.WriteToAddress(ackOf(1), a.address())
 				b.SetEpochs(1, map[uint64]seal.EpochSecret{1: c.epoch, 2: epochSecret{byte(number)}})
-				a.say(func(*wire.Record) {})
-				b.learn(a)
+				a.publishRecord(func(*wire.Record) {})
+				b.addPeers(a)
 				time.Sleep(time.Millisecond)
 			}
 		})
@@ -175,13 +175,13 @@ func TestShutdownInTheMiddleOfEverythingLeavesNothing(t *testing.T) {
 		close(stop)
 
 		// What comes afterwards fails, and opens nothing.
-		if _, err := b.DialAddressTimeout(a.to(), time.Hour); err == nil {
+		if _, err := b.DialAddressTimeout(a.address(), time.Hour); err == nil {
 			t.Error("a dial after Shutdown succeeded")
 		}
-		if _, err := b.Sync(context.Background(), a.to()); err == nil {
+		if _, err := b.Sync(context.Background(), a.address()); err == nil {
 			t.Error("a sync after Shutdown succeeded")
 		}
-		if _, err := b.WriteToAddress(ackOf(1), a.to()); err == nil {
+		if _, err := b.WriteToAddress(ackOf(1), a.address()); err == nil {
 			t.Error("a packet was sent after Shutdown")
 		}
 		if err := b.Shutdown(); err != nil {
@@ -275,25 +275,25 @@ func TestFailingSocketsAreTriedAgainWithoutSpinning(t *testing.T) {
 		b.network = broken
 		broken.listener.failures.Store(20)
 		broken.packets.failures.Store(500)
-		b.start().learn(a)
-		a.learn(b)
+		b.start().addPeers(a)
+		a.addPeers(b)
 		time.Sleep(400 * time.Millisecond)
 		if accepts, reads := broken.listener.calls.Load(), broken.packets.calls.Load(); accepts > 5 || reads > 401 {
 			t.Errorf("in 0.4s: %d accepts and %d reads of sockets that fail", accepts, reads)
 		}
 		time.Sleep(2 * time.Second)
 		a.gossip(b, ackOf(1))
-		if got := len(b.delivered()); got != 1 {
+		if got := len(b.takeDelivered()); got != 1 {
 			t.Errorf("%d packets arrived once the socket was well, want 1", got)
 		}
-		if _, err := a.Sync(t.Context(), b.to()); err != nil {
+		if _, err := a.Sync(t.Context(), b.address()); err != nil {
 			t.Errorf("once the listener was well: %v", err)
 		}
 		// Shutdown does not wait for the pause to end.
 		broken.listener.failures.Store(1e9)
 		broken.packets.failures.Store(1e9)
-		a.WriteToAddress(ackOf(2), b.to())
-		a.Sync(t.Context(), b.to())
+		a.WriteToAddress(ackOf(2), b.address())
+		a.Sync(t.Context(), b.address())
 		synctest.Wait()
 		start := time.Now()
 		b.Shutdown()

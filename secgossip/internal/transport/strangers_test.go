@@ -18,18 +18,18 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// refusal is what a stranger got out of a connection.
-type refusal struct {
+// readResult is what a stranger got out of a connection.
+type readResult struct {
 	bytes []byte
 	err   error
 	after time.Duration
 }
 
-// hearOut reads until the other end closes.
-func hearOut(conn net.Conn) refusal {
+// readUntilClosed reads until the other end closes.
+func readUntilClosed(conn net.Conn) readResult {
 	start := time.Now()
 	got, err := io.ReadAll(conn)
-	return refusal{bytes: got, err: err, after: time.Since(start)}
+	return readResult{bytes: got, err: err, after: time.Since(start)}
 }
 
 func isTimeout(err error) bool {
@@ -39,12 +39,12 @@ func isTimeout(err error) bool {
 
 // Threats N07, N08, N10: without a knock of this cluster, of now and not used
 // before, a stranger gets no byte and is gone within knockTimeout.
-func TestStrangerWithoutAKnockGetsNoByte(t *testing.T) {
+func TestPeerWithoutAValidPreambleGetsNoByte(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()
 		foreign := newCluster(t, "demo")
-		sameKnock := newCluster(t, "demo")
-		sameKnock.knock = c.knock
+		sameKey := newCluster(t, "demo")
+		sameKey.preambleKey = c.preambleKey
 		elsewhere := c.node("d")
 		now := time.Now()
 		hello := clientHello(t)
@@ -54,26 +54,26 @@ func TestStrangerWithoutAKnockGetsNoByte(t *testing.T) {
 		}{
 			"nothing":                          {nil, preambleTimeout},
 			"one byte":                         {[]byte{0}, preambleTimeout},
-			"half a knock":                     {b.validKnock()[:16], preambleTimeout},
-			"all but the last byte of a knock": {b.validKnock()[:wire.PreambleSize-1], preambleTimeout},
+			"half a knock":                     {b.validPreamble()[:16], preambleTimeout},
+			"all but the last byte of a knock": {b.validPreamble()[:wire.PreambleSize-1], preambleTimeout},
 			"31 zeros":                         {make([]byte, 31), preambleTimeout},
 			"32 zeros":                         {make([]byte, 32), 0},
 			"much junk":                        {bytes.Repeat([]byte{0xff}, 60_000), 0},
 			"TLS at once":                      {hello, 0},
 			"HTTP":                             {[]byte("GET / HTTP/1.1\r\nHost: 203.0.113.1\r\n\r\n"), 0},
 			"a memberlist push/pull":           {append([]byte{6}, make([]byte, 100)...), 0},
-			"an old knock":                     {c.knockFor(b, now.Add(-wire.PreambleTolerance-time.Second)), 0},
-			"a knock of the future":            {c.knockFor(b, now.Add(wire.PreambleTolerance+time.Hour)), 0},
-			"a knock of 1970":                  {c.knockFor(b, time.Unix(0, 0)), 0},
-			"a knock of a foreign cluster":     {foreign.knockFor(b, now), 0},
-			"the same key, another cluster":    {sameKnock.knockFor(b, now), 0},
-			"a knock for another node":         {append(c.knockFor(elsewhere, now), hello...), 0},
-			"a wrong knock and then TLS":       {append(foreign.knockFor(b, now), hello...), 0},
+			"an old knock":                     {c.newPreambleFor(b, now.Add(-wire.PreambleTolerance-time.Second)), 0},
+			"a knock of the future":            {c.newPreambleFor(b, now.Add(wire.PreambleTolerance+time.Hour)), 0},
+			"a knock of 1970":                  {c.newPreambleFor(b, time.Unix(0, 0)), 0},
+			"a knock of a foreign cluster":     {foreign.newPreambleFor(b, now), 0},
+			"the same key, another cluster":    {sameKey.newPreambleFor(b, now), 0},
+			"a knock for another node":         {append(c.newPreambleFor(elsewhere, now), hello...), 0},
+			"a wrong knock and then TLS":       {append(foreign.newPreambleFor(b, now), hello...), 0},
 		} {
 			before := b.Counters()
 			conn := dialFrom(t, c, "198.51.100.66", b)
 			conn.Write(test.says)
-			got := hearOut(conn)
+			got := readUntilClosed(conn)
 			conn.Close()
 			if len(got.bytes) != 0 || isTimeout(got.err) || got.after != test.after {
 				t.Errorf("%s: got %x, %v after %v; want a close after %v", claim, got.bytes, got.err, got.after, test.after)
@@ -84,24 +84,24 @@ func TestStrangerWithoutAKnockGetsNoByte(t *testing.T) {
 			case "an old knock", "a knock of the future", "a knock of 1970":
 				want["knocks_untimely"] = 1
 			}
-			b.counts(claim, before, want)
-			b.nothingHappened(claim)
+			b.wantCounts(claim, before, want)
+			b.wantNoEffect(claim)
 		}
 	})
 }
 
 // One byte a second is no way to stay.
-func TestSlowKnockIsCutOff(t *testing.T) {
+func TestSlowPreambleIsCutOff(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()
 		conn := dialFrom(t, c, "198.51.100.66", b)
 		go func() {
-			for _, one := range b.validKnock() {
+			for _, one := range b.validPreamble() {
 				conn.Write([]byte{one})
 				time.Sleep(time.Second)
 			}
 		}()
-		if got := hearOut(conn); got.after != preambleTimeout || len(got.bytes) != 0 {
+		if got := readUntilClosed(conn); got.after != preambleTimeout || len(got.bytes) != 0 {
 			t.Errorf("closed after %v with %x", got.after, got.bytes)
 		}
 		conn.Close()
@@ -110,7 +110,7 @@ func TestSlowKnockIsCutOff(t *testing.T) {
 }
 
 // Threats N08, N13: who knocks rightly and then cannot prove to be a node.
-func TestKnockAloneAdmitsNobody(t *testing.T) {
+func TestPreambleWithoutAValidCertificateIsRejected(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()
 		foreign, foreignNet := newCluster(t, "demo"), c.net
@@ -128,14 +128,14 @@ func TestKnockAloneAdmitsNobody(t *testing.T) {
 		own := &tls.Certificate{Certificate: c.node("own").issued.Chain, PrivateKey: thief}
 		selfSigned := selfSignedNode(t, "demo", "b")
 
-		junk := func(says []byte) func(net.Conn) refusal {
-			return func(conn net.Conn) refusal {
+		junk := func(says []byte) func(net.Conn) readResult {
+			return func(conn net.Conn) readResult {
 				conn.Write(says)
-				return hearOut(conn)
+				return readUntilClosed(conn)
 			}
 		}
-		shake := func(config *tls.Config, cert *tls.Certificate) func(net.Conn) refusal {
-			return func(conn net.Conn) refusal {
+		shake := func(config *tls.Config, cert *tls.Certificate) func(net.Conn) readResult {
+			return func(conn net.Conn) readResult {
 				config.InsecureSkipVerify = true
 				if cert != nil {
 					config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cert, nil }
@@ -144,15 +144,15 @@ func TestKnockAloneAdmitsNobody(t *testing.T) {
 				secure := tls.Client(conn, config)
 				// Under TLS 1.3 the dialler is done before it is judged.
 				if err := secure.Handshake(); err != nil {
-					return refusal{err: err, after: time.Since(start)}
+					return readResult{err: err, after: time.Since(start)}
 				}
 				secure.Write([]byte("what a stranger says"))
-				return hearOut(secure)
+				return readUntilClosed(secure)
 			}
 		}
 		modern := func() *tls.Config { return &tls.Config{MinVersion: tls.VersionTLS13} }
 		for claim, test := range map[string]struct {
-			attempt func(net.Conn) refusal
+			attempt func(net.Conn) readResult
 			after   time.Duration
 			shakes  bool
 		}{
@@ -160,7 +160,7 @@ func TestKnockAloneAdmitsNobody(t *testing.T) {
 			"half a hello":                     {junk(clientHello(t)[:100]), handshakeTimeout, false},
 			"a hello and silence":              {junk(clientHello(t)), handshakeTimeout, false},
 			"junk":                             {junk(bytes.Repeat([]byte{0xff}, 1000)), 0, false},
-			"a second knock":                   {junk(b.validKnock()), 0, false},
+			"a second knock":                   {junk(b.validPreamble()), 0, false},
 			"a plaintext push/pull":            {junk(append([]byte{6}, make([]byte, 100)...)), 0, false},
 			"TLS 1.2":                          {shake(&tls.Config{MaxVersion: tls.VersionTLS12}, nil), 0, true},
 			"no certificate":                   {shake(modern(), nil), 0, true},
@@ -173,7 +173,7 @@ func TestKnockAloneAdmitsNobody(t *testing.T) {
 		} {
 			before := b.Counters()
 			conn := dialFrom(t, c, "198.51.100.66", b)
-			conn.Write(b.validKnock())
+			conn.Write(b.validPreamble())
 			start := time.Now()
 			got := test.attempt(conn)
 			conn.Close()
@@ -184,8 +184,8 @@ func TestKnockAloneAdmitsNobody(t *testing.T) {
 				t.Errorf("%s: after the handshake it got %x, %v; want only an error", claim, got.bytes, got.err)
 			}
 			synctest.Wait()
-			b.counts(claim, before, map[string]uint64{"strangers_dropped": 1})
-			b.nothingHappened(claim)
+			b.wantCounts(claim, before, map[string]uint64{"strangers_dropped": 1})
+			b.wantNoEffect(claim)
 		}
 		if got := b.roster.Peers(); len(got) != 1 {
 			t.Errorf("b now knows %d nodes", len(got))

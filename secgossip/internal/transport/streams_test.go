@@ -19,7 +19,7 @@ import (
 // connect opens a stream for memberlist at both ends.
 func connect(t *testing.T, from, to *node) (here, there net.Conn) {
 	t.Helper()
-	here, err := from.DialAddressTimeout(to.to(), 10*time.Second)
+	here, err := from.DialAddressTimeout(to.address(), 10*time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,8 +30,8 @@ func TestStreamJoinsTwoMembers(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		here, there := connect(t, a, b)
-		if here.RemoteAddr().String() != b.to().Addr || there.RemoteAddr().String() != a.to().Addr ||
-			here.LocalAddr().String() != a.to().Addr || there.LocalAddr().String() != b.to().Addr {
+		if here.RemoteAddr().String() != b.address().Addr || there.RemoteAddr().String() != a.address().Addr ||
+			here.LocalAddr().String() != a.address().Addr || there.LocalAddr().String() != b.address().Addr {
 			t.Errorf("the ends are at %v, %v and %v, %v; want virtual addresses",
 				here.LocalAddr(), here.RemoteAddr(), there.LocalAddr(), there.RemoteAddr())
 		}
@@ -55,8 +55,8 @@ func TestStreamJoinsTwoMembers(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		a.counts("dialling", nil, map[string]uint64{"streams_opened": 1})
-		b.counts("listening", nil, map[string]uint64{"streams_accepted": 1})
+		a.wantCounts("dialling", nil, map[string]uint64{"streams_opened": 1})
+		b.wantCounts("listening", nil, map[string]uint64{"streams_accepted": 1})
 		for _, n := range []*node{a, b} {
 			if len(n.openConns.conns) != 0 || n.memberSlots.InUse() != 0 {
 				t.Errorf("%s holds %d connections and %d places after all was closed", n.name, len(n.openConns.conns), n.memberSlots.InUse())
@@ -89,24 +89,24 @@ func TestMemberThatStallsIsCutOff(t *testing.T) {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			b, x := c.node("b").start(), c.node("x").start()
 			start := time.Now()
-			conn := x.proveTo(b)
+			conn := x.handshakeWith(b)
 			says(x, conn)
-			if got := hearOut(conn.NetConn()); got.after != streamTimeout {
+			if got := readUntilClosed(conn.NetConn()); got.after != streamTimeout {
 				t.Errorf("%s: cut off after %v, want %v", claim, time.Since(start), streamTimeout)
 			}
 			conn.NetConn().Close()
 			synctest.Wait()
-			b.counts(claim, nil, map[string]uint64{"streams_refused": 1})
-			b.nothingLogged(claim)
+			b.wantCounts(claim, nil, map[string]uint64{"streams_refused": 1})
+			b.wantEmptyLog(claim)
 		})
 	}
 }
 
-// proveTo knocks and shakes hands, and says nothing yet.
-func (n *node) proveTo(other *node) *tls.Conn {
+// handshakeWith knocks and shakes hands, and says nothing yet.
+func (n *node) handshakeWith(other *node) *tls.Conn {
 	n.t.Helper()
 	raw := dialFrom(n.t, n.c, n.addr.Addr().String(), other)
-	raw.Write(other.validKnock())
+	raw.Write(other.validPreamble())
 	conn := tls.Client(raw, n.config.Trust.ClientTLS(n.certificate, other.name, time.Now))
 	if err := conn.Handshake(); err != nil {
 		n.t.Fatal(err)
@@ -119,12 +119,12 @@ func (n *node) proveTo(other *node) *tls.Conn {
 func TestOneMemberGetsItsShareOfStreams(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		x := c.node("x").start().learn(b)
+		x := c.node("x").start().addPeers(b)
 		var held []*tls.Conn
 		for range streamsPerMember {
-			held = append(held, x.proveTo(b))
+			held = append(held, x.handshakeWith(b))
 		}
-		one, begin := x.proveTo(b), time.Now()
+		one, begin := x.handshakeWith(b), time.Now()
 		_, _, err := wire.ReadFrame(one, wire.FrameHello)
 		if refusal := new(wire.Refusal); !errors.As(err, refusal) || refusal.Code != wire.RefusedBusy || time.Since(begin) != 0 {
 			t.Errorf("one more got %v after %v, want to hear at once that b is busy", err, time.Since(begin))
@@ -132,15 +132,15 @@ func TestOneMemberGetsItsShareOfStreams(t *testing.T) {
 		if _, err := io.Copy(io.Discard, one.NetConn()); time.Since(begin) > handshakeTimeout {
 			t.Errorf("it held its place for %v (%v)", time.Since(begin), err)
 		}
-		b.counts("one too many", nil, map[string]uint64{"streams_refused": 1})
-		if _, err := a.Sync(t.Context(), b.to()); err != nil {
+		b.wantCounts("one too many", nil, map[string]uint64{"streams_refused": 1})
+		if _, err := a.Sync(t.Context(), b.address()); err != nil {
 			t.Errorf("another member: %v", err)
 		}
 		for _, conn := range append(held, one) {
 			conn.NetConn().Close()
 		}
 		synctest.Wait()
-		if _, err := x.Sync(t.Context(), b.to()); err != nil {
+		if _, err := x.Sync(t.Context(), b.address()); err != nil {
 			t.Errorf("when its streams are gone: %v", err)
 		}
 	})
@@ -178,15 +178,15 @@ func TestStreamHasItsDeadlineFromTheHandover(t *testing.T) {
 }
 
 // A stream that memberlist does not take is not kept for it.
-func TestStreamNobodyTakesIsClosed(t *testing.T) {
+func TestStreamThatMemberlistDoesNotAcceptIsClosed(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		conn, err := a.DialAddressTimeout(b.to(), 10*time.Second)
+		conn, err := a.DialAddressTimeout(b.address(), 10*time.Second)
 		if err != nil {
 			t.Fatal(err)
 		}
 		conn.SetDeadline(time.Time{})
-		if got := hearOut(conn); got.after != streamTimeout {
+		if got := readUntilClosed(conn); got.after != streamTimeout {
 			t.Errorf("closed after %v, want %v", got.after, streamTimeout)
 		}
 		conn.Close()
@@ -216,7 +216,7 @@ func TestStreamEndsAtItsLimit(t *testing.T) {
 
 // Threat C07: both who dialled and who was dialled are told by guard what a
 // stream says.
-func TestStreamIsScreenedAtBothEnds(t *testing.T) {
+func TestStreamIsFilteredAtBothEnds(t *testing.T) {
 	for claim, says := range map[string]string{
 		"a header that claims 2^20 nodes":      "\x06\x83\xa4Join\xc2\xa5Nodes\xce\x00\x10\x00\x00\xacUserStateLen\x00",
 		"a header that claims 20 MiB of state": "\x06\x83\xa4Join\xc2\xa5Nodes\x00\xacUserStateLen\xce\x01\x40\x00\x00",
@@ -242,13 +242,13 @@ func TestStreamIsScreenedAtBothEnds(t *testing.T) {
 }
 
 // Threat C20: a member in quarantine tells nothing of others by stream either.
-func TestStreamFromQuarantineIsOfItsMemberAlone(t *testing.T) {
+func TestQuarantinedMembersStreamCannotDescribeOthers(t *testing.T) {
 	for _, quarantined := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b, d := c.node("a").start(), c.node("b"), c.node("d").start()
-			b.quarantined = func(name pki.Name) bool { return quarantined && name == a.name }
-			b.start().learn(a, d)
-			a.learn(b)
+			b.isQuarantined = func(name pki.Name) bool { return quarantined && name == a.name }
+			b.start().addPeers(a, d)
+			a.addPeers(b)
 			here, there := connect(t, a, b)
 			addr := guard.VirtualAddr(c.trust().Cluster(), "d").Addr().As16()
 			said := "\x06\x83\xa4Join\xc2\xa5Nodes\x01\xacUserStateLen\x00" +
@@ -273,7 +273,7 @@ func TestStreamNeedsNoEpoch(t *testing.T) {
 		a, b := c.pair()
 		a.SetEpochs(0, nil)
 		b.SetEpochs(7, map[uint64]seal.EpochSecret{7: epochSecret{7}})
-		if _, err := a.Sync(t.Context(), b.to()); err != nil {
+		if _, err := a.Sync(t.Context(), b.address()); err != nil {
 			t.Error(err)
 		}
 	})

@@ -12,7 +12,7 @@ import (
 )
 
 // Threat N05: strangers do not decide how much is logged.
-func TestStrangersMoveOneLineAMinute(t *testing.T) {
+func TestRejectedTrafficIsLoggedOnceAMinute(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()
 		for minute := 1; minute <= 3; minute++ {
@@ -23,9 +23,9 @@ func TestStrangersMoveOneLineAMinute(t *testing.T) {
 				}
 			}
 			for i := range 1000 {
-				conn := dialFrom(t, c, everywhere(i), b)
+				conn := dialFrom(t, c, attackerAddr(i), b)
 				conn.Write(make([]byte, wire.PreambleSize))
-				hearOut(conn)
+				readUntilClosed(conn)
 				conn.Close()
 			}
 			synctest.Wait()
@@ -58,7 +58,7 @@ func TestSummaryIncludesOtherListeners(t *testing.T) {
 		b := c.node("b")
 		var dropped atomic.Uint64
 		dropped.Store(7)
-		b.others = func() map[string]uint64 { return map[string]uint64{"rpc_strangers_dropped": dropped.Load()} }
+		b.otherCounts = func() map[string]uint64 { return map[string]uint64{"rpc_strangers_dropped": dropped.Load()} }
 		b.start()
 		time.Sleep(time.Hour)
 		dropped.Store(3) // by a listener that has taken the place of another

@@ -17,7 +17,7 @@ import (
 )
 
 // A node may come with an issuer that nobody has heard of. The root vouches.
-func TestIssuerIsLearnedFromWhoeverItVouchesFor(t *testing.T) {
+func TestIssuerIsLearnedFromThePeersChain(t *testing.T) {
 	for _, dialler := range []string{"the newcomer", "the other"} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			b, x := c.node("b").start(), c.node("x")
@@ -37,15 +37,15 @@ func TestIssuerIsLearnedFromWhoeverItVouchesFor(t *testing.T) {
 			}
 			(<-to.StreamCh()).Close()
 			conn.Close()
-			if b.of(x) == nil || len(b.config.Trust.Issuers()) != 1 {
-				t.Errorf("%s dials: b knows %v and %d issuers", dialler, b.of(x), len(b.config.Trust.Issuers()))
+			if b.peerOf(x) == nil || len(b.config.Trust.Issuers()) != 1 {
+				t.Errorf("%s dials: b knows %v and %d issuers", dialler, b.peerOf(x), len(b.config.Trust.Issuers()))
 			}
 		})
 	}
 }
 
 // Issuers are passed on, and in whatever order they came does not show.
-func TestMembersOfManyIssuersHaveNothingToTellEachOther(t *testing.T) {
+func TestMembershipDigestIgnoresTheOrderOfIssuers(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		var issuers [][]byte
@@ -60,8 +60,8 @@ func TestMembersOfManyIssuersHaveNothingToTellEachOther(t *testing.T) {
 			t.Error("the order in which issuers were learned shows")
 		}
 		before := a.membershipDigest()
-		b.say(func(*wire.Record) {})
-		a.learn(b)
+		b.publishRecord(func(*wire.Record) {})
+		a.addPeers(b)
 		if a.membershipDigest() == before {
 			t.Error("a record does not show")
 		}
@@ -69,24 +69,24 @@ func TestMembersOfManyIssuersHaveNothingToTellEachOther(t *testing.T) {
 }
 
 // Revocations are passed on before records and epochs, in both directions.
-func TestRevocationsAreToldInASync(t *testing.T) {
+func TestSyncExchangesRevocations(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		a.revoked.Learn([][]byte{[]byte("one"), []byte("its credential")})
-		b.revoked.Learn([][]byte{[]byte("two"), []byte("its credential")})
+		a.revocations.Learn([][]byte{[]byte("one"), []byte("its credential")})
+		b.revocations.Learn([][]byte{[]byte("two"), []byte("its credential")})
 		if a.membershipDigest() == b.membershipDigest() {
 			t.Fatal("a revocation does not show")
 		}
-		must(a.Sync(t.Context(), b.to()))(t)
+		must(a.Sync(t.Context(), b.address()))(t)
 		for _, n := range []*node{a, b} {
-			if got := len(n.revoked.Revocations()); got != 3 {
+			if got := len(n.revocations.Revocations()); got != 3 {
 				t.Errorf("%s has %d items, want 3", n.name, got)
 			}
 		}
 	})
 }
 
-func TestEpochsAreFetchedWhereTheyAre(t *testing.T) {
+func TestSyncFetchesMissingEpochsInEitherDirection(t *testing.T) {
 	for _, dialler := range []string{"the one that lacks it", "the one that has it"} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b := c.pair()
@@ -98,14 +98,14 @@ func TestEpochsAreFetchedWhereTheyAre(t *testing.T) {
 			}
 			counted := &countedNetwork{Network: from.network}
 			from.config.Network = counted
-			state, err := from.Sync(t.Context(), to.to())
+			state, err := from.Sync(t.Context(), to.address())
 			if open := counted.open.Load(); open != 0 || len(from.openConns.conns) != 0 {
 				t.Errorf("%s dials: %d connections are open after the sync, %d counted", dialler, open, len(from.openConns.conns))
 			}
 			if err != nil || state != (State{Lowest: 1, Highest: 2, Primary: 1}) {
 				t.Errorf("%s dials: %+v, %v", dialler, state, err)
 			}
-			if handed := b.ledger.handed; len(handed) != 1 || !bytes.Equal(handed[0], make([]byte, 32)) {
+			if handed := b.ledger.servedSecrets; len(handed) != 1 || !bytes.Equal(handed[0], make([]byte, 32)) {
 				t.Errorf("%s dials: what was sent is still in memory: %x", dialler, handed)
 			}
 			if got := a.ledger.secrets[2]; !bytes.Equal(got, b.ledger.secrets[2]) {
@@ -117,12 +117,12 @@ func TestEpochsAreFetchedWhereTheyAre(t *testing.T) {
 
 // Threat L03: what TLS keeps in its buffers is not the secret, and is another for
 // every request.
-func TestSecretIsUnderAMaskInsideTLS(t *testing.T) {
+func TestSecretIsMaskedInsideTLS(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b, x := c.node("b").start(), c.node("x").start()
 		secret := bytes.Repeat([]byte{2}, 32)
 		b.ledger.secrets[2] = secret
-		conn := x.proveTo(b)
+		conn := x.handshakeWith(b)
 		x.sendHello(conn, x.hello(wire.PurposeEpoch))
 		x.readHello(conn, pki.Identity{Name: "b", Key: b.public()})
 		x.compareTrustLists(conn)
@@ -157,7 +157,7 @@ func TestEpochThePeerHasDroppedIsNoError(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		a.ledger.wanted = []wire.SecretRequest{{Number: 7}}
-		if state, err := a.Sync(t.Context(), b.to()); err != nil || state != (State{Lowest: 1, Highest: 1, Primary: 1}) {
+		if state, err := a.Sync(t.Context(), b.address()); err != nil || state != (State{Lowest: 1, Highest: 1, Primary: 1}) {
 			t.Errorf("%+v, %v", state, err)
 		}
 	})
@@ -167,16 +167,16 @@ func TestEpochThePeerHasDroppedIsNoError(t *testing.T) {
 // be its own.
 func TestMemberWithAnothersRecordIsRefused(t *testing.T) {
 	for claim, borrow := range map[string]func(x, d *node){
-		"another's record": func(x, d *node) { x.show(d.shown()) },
+		"another's record": func(x, d *node) { x.setRecord(d.currentRecord()) },
 		"a record in another's name": func(x, d *node) {
-			x.show(x.sign(func(r *wire.Record) { r.Name = "d" }))
+			x.setRecord(x.signRecord(func(r *wire.Record) { r.Name = "d" }))
 		},
 		"a record with another's credential": func(x, d *node) {
-			x.show(x.sign(func(r *wire.Record) { r.Name, r.Credential = "d", d.issued.Credential }))
+			x.setRecord(x.signRecord(func(r *wire.Record) { r.Name, r.Credential = "d", d.issued.Credential }))
 		},
 		"a record for another cluster": func(x, d *node) {
 			other := newCluster(x.t, "demo")
-			x.show(must(wire.SignRecord(x.signing, other.root.Trust().Cluster(), wire.Record{
+			x.setRecord(must(wire.SignRecord(x.signing, other.root.Trust().Cluster(), wire.Record{
 				Name: "x", Sequence: 1 << 50, Boot: x.boot, Endpoints: x.endpoints, Credential: x.issued.Credential,
 			}))(x.t))
 		},
@@ -184,7 +184,7 @@ func TestMemberWithAnothersRecordIsRefused(t *testing.T) {
 			twin := *d.c.node("twin")
 			twin.signing, twin.agreement, twin.boot = x.signing, x.agreement, x.boot
 			twin.issued = must(d.c.root.Node(nodeRequest(&twin)))(x.t)
-			x.show(twin.sign(func(*wire.Record) {}))
+			x.setRecord(twin.signRecord(func(*wire.Record) {}))
 		},
 		"the record of who took its place": func(x, d *node) {
 			next := x.c.node("next")
@@ -192,30 +192,30 @@ func TestMemberWithAnothersRecordIsRefused(t *testing.T) {
 			time.Sleep(time.Minute)
 			next.issued = must(d.c.root.Node(nodeRequest(next)))(x.t)
 			next.boot[0] = 1
-			x.show(next.sign(func(*wire.Record) {}))
+			x.setRecord(next.signRecord(func(*wire.Record) {}))
 		},
-		"no record at all": func(x, d *node) { x.show([]byte("nothing")) },
-		"a damaged record": func(x, d *node) { x.shown()[len(x.shown())-1] ^= 1 },
+		"no record at all": func(x, d *node) { x.setRecord([]byte("nothing")) },
+		"a damaged record": func(x, d *node) { x.currentRecord()[len(x.currentRecord())-1] ^= 1 },
 	} {
 		t.Run(claim, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, c *cluster) {
 				b, d, x := c.node("b").start(), c.node("d").start(), c.node("x").start()
-				b.learn(d)
-				x.learn(b)
+				b.addPeers(d)
+				x.addPeers(b)
 				borrow(x, d)
 				before := b.Counters()
-				if _, err := x.DialAddressTimeout(b.to(), 10*time.Second); err == nil {
+				if _, err := x.DialAddressTimeout(b.address(), 10*time.Second); err == nil {
 					t.Error("b let it in")
 				}
 				synctest.Wait()
-				b.counts("as the listener", before, map[string]uint64{"streams_refused": 1})
+				b.wantCounts("as the listener", before, map[string]uint64{"streams_refused": 1})
 				if _, err := b.DialTimeout(x.addr.String(), 10*time.Second); err == nil {
 					t.Error("b was content when it dialled itself")
 				}
-				if p := b.of(x); p != nil && p.Key() == [32]byte(x.public()) || b.of(d).Key() != [32]byte(d.public()) {
+				if p := b.peerOf(x); p != nil && p.Key() == [32]byte(x.public()) || b.peerOf(d).Key() != [32]byte(d.public()) {
 					t.Error("b's roster is not what it was")
 				}
-				b.nothingLogged(claim)
+				b.wantEmptyLog(claim)
 				select {
 				case <-b.StreamCh():
 					t.Error("memberlist was given a stream")
@@ -227,7 +227,7 @@ func TestMemberWithAnothersRecordIsRefused(t *testing.T) {
 }
 
 // Threat C11: a proven member that does not speak as we do.
-func TestMemberThatSpeaksOtherwiseIsRefusedAtOnce(t *testing.T) {
+func TestInvalidFirstFrameIsRefusedAtOnce(t *testing.T) {
 	for claim, says := range map[string][]byte{
 		"HTTP":                    []byte("GET / HTTP/1.1\r\n\r\n"),
 		"a frame nobody knows":    {99, 0, 0, 0, 0},
@@ -238,15 +238,15 @@ func TestMemberThatSpeaksOtherwiseIsRefusedAtOnce(t *testing.T) {
 	} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			b, x := c.node("b").start(), c.node("x").start()
-			conn := x.proveTo(b)
+			conn := x.handshakeWith(b)
 			conn.Write(says)
-			if got := hearOut(conn.NetConn()); got.after != 0 {
+			if got := readUntilClosed(conn.NetConn()); got.after != 0 {
 				t.Errorf("%s: the end came after %v", claim, got.after)
 			}
 			conn.NetConn().Close()
 			synctest.Wait()
-			b.counts(claim, nil, map[string]uint64{"streams_refused": 1})
-			b.nothingLogged(claim)
+			b.wantCounts(claim, nil, map[string]uint64{"streams_refused": 1})
+			b.wantEmptyLog(claim)
 		})
 	}
 }
@@ -255,7 +255,7 @@ func TestMemberThatSpeaksOtherwiseIsRefusedAtOnce(t *testing.T) {
 func TestMemberThatNeverStopsAskingIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b, x := c.node("b").start(), c.node("x").start()
-		conn := x.proveTo(b)
+		conn := x.handshakeWith(b)
 		x.sendHello(conn, x.hello(wire.PurposeEpoch))
 		x.readHello(conn, pki.Identity{Name: "b", Key: b.public()})
 		x.compareTrustLists(conn)
@@ -276,29 +276,29 @@ func TestMemberThatNeverStopsAskingIsRefused(t *testing.T) {
 		}
 		conn.NetConn().Close()
 		synctest.Wait()
-		b.counts("asking on", nil, map[string]uint64{"streams_refused": 1})
+		b.wantCounts("asking on", nil, map[string]uint64{"streams_refused": 1})
 	})
 }
 
 // A peer may show a record older than the one held, after its clock was set back.
 // It is let in, told by the roster, and not believed.
-func TestPeerWithAnOldRecordOfItsOwnIsLetIn(t *testing.T) {
+func TestPeerWithAStaleRecordOfItsOwnIsAccepted(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		old := a.shown()
-		a.say(func(*wire.Record) {})
-		b.learn(a)
-		newest := b.of(a)
-		a.show(old)
+		old := a.currentRecord()
+		a.publishRecord(func(*wire.Record) {})
+		b.addPeers(a)
+		newest := b.peerOf(a)
+		a.setRecord(old)
 		a.roster = guard.NewRoster(a.config.Trust, nil)
 		a.config.Roster = a.roster
-		a.connectHearsay()
+		a.connectChecker()
 		must(a.roster.Admit(old, time.Now()))(t)
-		a.learn(b)
-		if _, err := a.Sync(t.Context(), b.to()); err != nil {
+		a.addPeers(b)
+		if _, err := a.Sync(t.Context(), b.address()); err != nil {
 			t.Error(err)
 		}
-		if b.of(a) != newest {
+		if b.peerOf(a) != newest {
 			t.Error("b believes the older record")
 		}
 		if got := a.roster.Get("a").Record.Sequence; got != newest.Record.Sequence {
@@ -314,16 +314,16 @@ func TestReplacedNodeCannotShowTheRecordOfItsSuccessor(t *testing.T) {
 		defer former.stop()
 		time.Sleep(time.Minute)
 		next := c.node("b").start()
-		a.learn(next)
-		former.show(next.shown())
-		if _, err := former.Sync(t.Context(), a.to()); err == nil {
+		a.addPeers(next)
+		former.setRecord(next.currentRecord())
+		if _, err := former.Sync(t.Context(), a.address()); err == nil {
 			t.Error("it is let in as its successor")
 		}
 	})
 }
 
 // Those that were proven before are looked for when a revocation comes, and this one is not among them yet.
-func TestNodeThatIsRevokedInItsHandshakeIsNotLetIn(t *testing.T) {
+func TestNodeRevokedDuringItsHandshakeIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		a.config.Trust.SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool { return name == "b" })

@@ -13,8 +13,8 @@ func TestPathsThatWorkAreCheckedInTurn(t *testing.T) {
 		var peers []*node
 		for i := range 30 {
 			p := c.node(fmt.Sprint("p", i)).start()
-			a.learn(p)
-			p.learn(a)
+			a.addPeers(p)
+			p.addPeers(a)
 			peers = append(peers, p)
 		}
 		use := func(d time.Duration) {
@@ -32,14 +32,14 @@ func TestPathsThatWorkAreCheckedInTurn(t *testing.T) {
 			t.Errorf("%d answers in %v, want one every %v", n, 2*cycle, checkPause)
 		}
 		for _, p := range peers {
-			if read := a.PeerStatus(a.of(p)).ClockReadAt; read.Before(begin.Add(cycle - checkPause)) {
+			if read := a.PeerStatus(a.peerOf(p)).ClockReadAt; read.Before(begin.Add(cycle - checkPause)) {
 				t.Errorf("the path to %s was last checked %v ago", p.name, time.Since(read))
 			}
 		}
 	})
 }
 
-func TestNodeThatGotItsTurnLateIsStarvedForAMinute(t *testing.T) {
+func TestLateTickMarksTheNodeAsStarvedForAMinute(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.node("a").start()
 		time.Sleep(starvedDuration)

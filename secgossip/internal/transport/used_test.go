@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestPathsAreLookedAtWhileTheyAreUsed(t *testing.T) {
+func TestPathsAreTrackedWhileTheyAreUsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node, p, other := new(Transport), new(session), new(session)
 		want := func(when string, want int) {

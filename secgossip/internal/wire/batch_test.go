@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestBatchOfNothing(t *testing.T) {
+func TestEmptyBatchIsValidOnlyInStreams(t *testing.T) {
 	for _, test := range []struct {
 		batch Batch
 		ok    bool // a stream's answer may be that there is nothing; a datagram's may not

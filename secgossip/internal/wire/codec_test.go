@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-func TestWhatIsWrittenIsReadAgain(t *testing.T) {
+func TestEveryMessageRoundTrips(t *testing.T) {
 	for _, c := range codecs() {
 		raw := c.example(t)
-		again, err := c.again(raw)
+		again, err := c.roundTrip(raw)
 		if err != nil || !bytes.Equal(again, raw) {
 			t.Errorf("%s: got %x (%v), want %x", c.name, again, err, raw)
 		}
@@ -22,8 +22,8 @@ func TestEveryTruncationIsRefused(t *testing.T) {
 	for _, c := range codecs() {
 		raw := c.example(t)
 		for n := range raw {
-			again, err := c.again(raw[:n])
-			if err == nil && (!c.open || !bytes.Equal(again, raw[:n])) {
+			again, err := c.roundTrip(raw[:n])
+			if err == nil && (!c.isOpenEnded || !bytes.Equal(again, raw[:n])) {
 				t.Errorf("%s: %d of %d bytes: accepted", c.name, n, len(raw))
 			}
 		}
@@ -32,11 +32,11 @@ func TestEveryTruncationIsRefused(t *testing.T) {
 
 func TestEveryExtensionIsRefused(t *testing.T) {
 	for _, c := range codecs() {
-		if c.open {
+		if c.isOpenEnded {
 			continue
 		}
 		raw := append(c.example(t), 0)
-		if _, err := c.again(raw); err == nil {
+		if _, err := c.roundTrip(raw); err == nil {
 			t.Errorf("%s: a byte more: accepted", c.name)
 		}
 	}
@@ -48,8 +48,8 @@ func TestEveryBitHasAMeaning(t *testing.T) {
 	for _, c := range codecs() {
 		raw := c.example(t)
 		for i := range len(raw) * 8 {
-			bad := flipped(raw, i)
-			if again, err := c.again(bad); err == nil && !bytes.Equal(again, bad) {
+			bad := flipBit(raw, i)
+			if again, err := c.roundTrip(bad); err == nil && !bytes.Equal(again, bad) {
 				t.Errorf("%s: bit %d flipped: read as %x", c.name, i, again)
 			}
 		}
@@ -58,42 +58,42 @@ func TestEveryBitHasAMeaning(t *testing.T) {
 
 // The package's rule, for each parser: parse, then append, gives the same bytes.
 
-func FuzzDoorHasOneEncoding(f *testing.F)            { fuzzCodec(f, "door") }
-func FuzzPlaintextHasOneEncoding(f *testing.F)       { fuzzCodec(f, "plaintext") }
-func FuzzGossipHasOneEncoding(f *testing.F)          { fuzzCodec(f, "gossip") }
-func FuzzEventsHaveOneEncoding(f *testing.F)         { fuzzCodec(f, "batch of events") }
-func FuzzEpochsHaveOneEncoding(f *testing.F)         { fuzzCodec(f, "batch of epochs") }
-func FuzzQueriesHaveOneEncoding(f *testing.F)        { fuzzCodec(f, "batch of queries") }
-func FuzzRepliesHaveOneEncoding(f *testing.F)        { fuzzCodec(f, "batch of replies") }
-func FuzzReplyHasOneEncoding(f *testing.F)           { fuzzCodec(f, "reply") }
-func FuzzTakenHasOneEncoding(f *testing.F)           { fuzzCodec(f, "taken") }
-func FuzzReceiptHasOneEncoding(f *testing.F)         { fuzzCodec(f, "receipt") }
-func FuzzRosterHasOneEncoding(f *testing.F)          { fuzzCodec(f, "roster") }
-func FuzzIssuersHaveOneEncoding(f *testing.F)        { fuzzCodec(f, "issuers") }
-func FuzzHistoryRequestHasOneEncoding(f *testing.F)  { fuzzCodec(f, "history request") }
-func FuzzStatementsHaveOneEncoding(f *testing.F)     { fuzzCodec(f, "statements") }
-func FuzzRecordHasOneEncoding(f *testing.F)          { fuzzCodec(f, "node record") }
-func FuzzStatementHasOneEncoding(f *testing.F)       { fuzzCodec(f, "epoch statement") }
-func FuzzNamingStatementHasOneEncoding(f *testing.F) { fuzzCodec(f, "naming statement") }
-func FuzzRevocationHasOneEncoding(f *testing.F)      { fuzzCodec(f, "revocation") }
-func FuzzFarewellHasOneEncoding(f *testing.F)        { fuzzCodec(f, "farewell") }
-func FuzzHealthReportHasOneEncoding(f *testing.F)    { fuzzCodec(f, "health report") }
-func FuzzHelloHasOneEncoding(f *testing.F)           { fuzzCodec(f, "hello") }
-func FuzzFrameHasOneEncoding(f *testing.F)           { fuzzCodec(f, "frame") }
-func FuzzSecretRequestHasOneEncoding(f *testing.F)   { fuzzCodec(f, "secret request") }
-func FuzzRefusalHasOneEncoding(f *testing.F)         { fuzzCodec(f, "refusal") }
-func FuzzKnockHasOneEncoding(f *testing.F)           { fuzzCodec(f, "knock") }
-func FuzzChallengeHasOneEncoding(f *testing.F)       { fuzzCodec(f, "challenge") }
-func FuzzResponseHasOneEncoding(f *testing.F)        { fuzzCodec(f, "path response") }
-func FuzzProbeHasOneEncoding(f *testing.F)           { fuzzCodec(f, "probe") }
-func FuzzEchoHasOneEncoding(f *testing.F)            { fuzzCodec(f, "echo") }
-func FuzzReportHasOneEncoding(f *testing.F)          { fuzzCodec(f, "report") }
-func FuzzCarriedHasOneEncoding(f *testing.F)         { fuzzCodec(f, "carried packet") }
-func FuzzForwardHasOneEncoding(f *testing.F)         { fuzzCodec(f, "forward") }
-func FuzzAskPartsHasOneEncoding(f *testing.F)        { fuzzCodec(f, "ask parts") }
-func FuzzPartHasOneEncoding(f *testing.F)            { fuzzCodec(f, "part") }
-func FuzzOfferHasOneEncoding(f *testing.F)           { fuzzCodec(f, "offer") }
-func FuzzSightingHasOneEncoding(f *testing.F)        { fuzzCodec(f, "sighting") }
+func FuzzHeaderHasOneEncoding(f *testing.F)                   { fuzzCodec(f, "door") }
+func FuzzPlaintextHasOneEncoding(f *testing.F)                { fuzzCodec(f, "plaintext") }
+func FuzzGossipHasOneEncoding(f *testing.F)                   { fuzzCodec(f, "gossip") }
+func FuzzEventsHaveOneEncoding(f *testing.F)                  { fuzzCodec(f, "batch of events") }
+func FuzzEpochsHaveOneEncoding(f *testing.F)                  { fuzzCodec(f, "batch of epochs") }
+func FuzzQueriesHaveOneEncoding(f *testing.F)                 { fuzzCodec(f, "batch of queries") }
+func FuzzRepliesHaveOneEncoding(f *testing.F)                 { fuzzCodec(f, "batch of replies") }
+func FuzzReplyHasOneEncoding(f *testing.F)                    { fuzzCodec(f, "reply") }
+func FuzzReplyAckHasOneEncoding(f *testing.F)                 { fuzzCodec(f, "taken") }
+func FuzzReceiptHasOneEncoding(f *testing.F)                  { fuzzCodec(f, "receipt") }
+func FuzzRosterHasOneEncoding(f *testing.F)                   { fuzzCodec(f, "roster") }
+func FuzzIssuersHaveOneEncoding(f *testing.F)                 { fuzzCodec(f, "issuers") }
+func FuzzHistoryRequestHasOneEncoding(f *testing.F)           { fuzzCodec(f, "history request") }
+func FuzzStatementsHaveOneEncoding(f *testing.F)              { fuzzCodec(f, "statements") }
+func FuzzRecordHasOneEncoding(f *testing.F)                   { fuzzCodec(f, "node record") }
+func FuzzStatementHasOneEncoding(f *testing.F)                { fuzzCodec(f, "epoch statement") }
+func FuzzStatementWithRevocationsHasOneEncoding(f *testing.F) { fuzzCodec(f, "naming statement") }
+func FuzzRevocationHasOneEncoding(f *testing.F)               { fuzzCodec(f, "revocation") }
+func FuzzLeaveMessageHasOneEncoding(f *testing.F)             { fuzzCodec(f, "farewell") }
+func FuzzHealthReportHasOneEncoding(f *testing.F)             { fuzzCodec(f, "health report") }
+func FuzzHelloHasOneEncoding(f *testing.F)                    { fuzzCodec(f, "hello") }
+func FuzzFrameHasOneEncoding(f *testing.F)                    { fuzzCodec(f, "frame") }
+func FuzzSecretRequestHasOneEncoding(f *testing.F)            { fuzzCodec(f, "secret request") }
+func FuzzRefusalHasOneEncoding(f *testing.F)                  { fuzzCodec(f, "refusal") }
+func FuzzPreambleHasOneEncoding(f *testing.F)                 { fuzzCodec(f, "knock") }
+func FuzzChallengeHasOneEncoding(f *testing.F)                { fuzzCodec(f, "challenge") }
+func FuzzResponseHasOneEncoding(f *testing.F)                 { fuzzCodec(f, "path response") }
+func FuzzProbeHasOneEncoding(f *testing.F)                    { fuzzCodec(f, "probe") }
+func FuzzEchoHasOneEncoding(f *testing.F)                     { fuzzCodec(f, "echo") }
+func FuzzReportHasOneEncoding(f *testing.F)                   { fuzzCodec(f, "report") }
+func FuzzFallbackPacketHasOneEncoding(f *testing.F)           { fuzzCodec(f, "carried packet") }
+func FuzzForwardHasOneEncoding(f *testing.F)                  { fuzzCodec(f, "forward") }
+func FuzzPartsRequestHasOneEncoding(f *testing.F)             { fuzzCodec(f, "ask parts") }
+func FuzzPartHasOneEncoding(f *testing.F)                     { fuzzCodec(f, "part") }
+func FuzzOfferHasOneEncoding(f *testing.F)                    { fuzzCodec(f, "offer") }
+func FuzzSightingHasOneEncoding(f *testing.F)                 { fuzzCodec(f, "sighting") }
 
 func fuzzCodec(f *testing.F, name string) {
 	for _, v := range vectors(f) { // the ones to refuse are good places to start, too
@@ -105,14 +105,14 @@ func fuzzCodec(f *testing.F, name string) {
 	c := all[slices.IndexFunc(all, func(c codec) bool { return c.name == name })]
 	f.Add(c.example(f))
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		again, err := c.again(raw)
+		again, err := c.roundTrip(raw)
 		if err == nil && !bytes.Equal(again, raw) {
 			t.Errorf("%x is written as %x", raw, again)
 		}
 	})
 }
 
-func flipped(raw []byte, bit int) []byte {
+func flipBit(raw []byte, bit int) []byte {
 	bad := bytes.Clone(raw)
 	bad[bit/8] ^= 1 << (bit % 8)
 	return bad

@@ -63,14 +63,14 @@ func (d document) bytes(name string) []byte {
 	return raw
 }
 
-func TestDocumentIsEnoughToJudgeTheVectors(t *testing.T) {
+func TestDocumentIsEnoughToVerifyTheVectors(t *testing.T) {
 	judges := map[string]func(document){
-		"door": judgeDoor, "plaintext": judgePlaintext, "gossip": judgeGossip, "batch of events": judgeFilling,
-		"batch of queries": judgeQueries, "batch of replies": judgeFilling, "taken": judgeTaken, "receipt": judgeReceipt, "reply": judgeReply,
-		"challenge": judgeChallenge, "path response": judgeResponse,
-		"node record": judgeRecord, "epoch statement": judgeStatement, "revocation": judgeRevocation,
-		"knock": judgeKnock, "frame": judgeFrame, "hello": judgeHello, "secret request": judgeSecretRequest,
-		"ack": judgeAck, "refusal": judgeRefusal, "carried packet": judgeCarried,
+		"door": verifyHeader, "plaintext": verifyPlaintext, "gossip": verifyGossip, "batch of events": verifyLargeItems,
+		"batch of queries": verifyQueries, "batch of replies": verifyLargeItems, "taken": verifyReplyAck, "receipt": verifyReceipt, "reply": verifyReply,
+		"challenge": verifyChallenge, "path response": verifyResponse,
+		"node record": verifyRecord, "epoch statement": verifyStatement, "revocation": verifyRevocation,
+		"knock": verifyPreamble, "frame": verifyFrame, "hello": verifyHello, "secret request": verifySecretRequest,
+		"ack": verifyAck, "refusal": verifyRefusal, "carried packet": verifyFallbackPacket,
 	}
 	files, err := filepath.Glob("testdata/*.txt")
 	must(t, err)
@@ -115,11 +115,11 @@ func TestDocumentIsReadWithoutOurCode(t *testing.T) {
 
 // Sections 4.2 and 4.3.
 
-func judgeDoor(d document) {
+func verifyHeader(d document) {
 	require(len(d.raw) == 16 && (d.raw[0] >= 1 && d.raw[0] <= 11 || d.raw[0] >= 13 && d.raw[0] <= 19) && isZero(d.raw[12:]))
 }
 
-func judgePlaintext(d document) {
+func verifyPlaintext(d document) {
 	length := int(binary.BigEndian.Uint16(d.raw))
 	require(length <= 1182 && 2+length <= len(d.raw))
 	padding := d.raw[2+length:]
@@ -128,7 +128,7 @@ func judgePlaintext(d document) {
 
 // Section 5.
 
-func judgeGossip(d document) {
+func verifyGossip(d document) {
 	require(len(d.raw) > 0 && len(d.raw) <= 1182 && d.raw[0] <= 12)
 	rest := d.raw[1:]
 	for range d.raw[0] {
@@ -137,9 +137,9 @@ func judgeGossip(d document) {
 	require(len(rest) > 0)
 }
 
-func judgeReceipt(d document) { require(len(d.raw) == 16) }
+func verifyReceipt(d document) { require(len(d.raw) == 16) }
 
-func judgeQueries(d document) {
+func verifyQueries(d document) {
 	require(len(d.raw) <= 1182)
 	count := 0
 	for rest := d.raw; len(rest) > 0; count++ {
@@ -148,8 +148,8 @@ func judgeQueries(d document) {
 	require(count >= 1 && count <= 12)
 }
 
-// judgeFilling judges batches of events and of replies: one item may fill a datagram.
-func judgeFilling(d document) {
+// verifyLargeItems judges batches of events and of replies: one item may fill a datagram.
+func verifyLargeItems(d document) {
 	require(len(d.raw) <= 1182)
 	count := 0
 	for rest := d.raw; len(rest) > 0; count++ {
@@ -158,11 +158,11 @@ func judgeFilling(d document) {
 	require(count >= 1 && count <= 12)
 }
 
-func judgeTaken(d document) {
+func verifyReplyAck(d document) {
 	require(len(d.raw) == 17 && d.raw[16] >= 1 && d.raw[16] <= 6)
 }
 
-func judgeReply(d document) {
+func verifyReply(d document) {
 	require(len(d.raw) <= 1048832)
 	fields := openSigned(d, "secgossip/1 reply")
 	query, name, kind := fields.bytes(1), fields.text(2), fields.uint(3)
@@ -183,8 +183,8 @@ func item(list []byte, most int) (item, rest []byte) {
 	return list[2 : 2+length], list[2+length:]
 }
 
-func judgeChallenge(d document) { require(len(d.raw) == 1182 && isZero(d.raw[9:])) }
-func judgeResponse(d document) {
+func verifyChallenge(d document) { require(len(d.raw) == 1182 && isZero(d.raw[9:])) }
+func verifyResponse(d document) {
 	require(len(d.raw) == 16 && isClock(binary.BigEndian.Uint64(d.raw[8:])))
 }
 
@@ -193,7 +193,7 @@ func isClock(millis uint64) bool { return millis >= 1 && millis <= 253_402_300_7
 
 // Sections 3.5, 3.6 and 3.8.
 
-func judgeRecord(d document) {
+func verifyRecord(d document) {
 	require(len(d.raw) <= 800)
 	fields := openSigned(d, "secgossip/1 node record")
 	leaving, leaves := fields.take(6)
@@ -221,7 +221,7 @@ func judgeRecord(d document) {
 	require(loopback == 0 || loopback == len(endpoints))
 }
 
-func judgeStatement(d document) {
+func verifyStatement(d document) {
 	require(len(d.raw) <= 512)
 	fields := openSigned(d, "secgossip/1 epoch")
 	revoked, revokes := fields.take(8)
@@ -253,7 +253,7 @@ func judgeStatement(d document) {
 	}
 }
 
-func judgeRevocation(d document) {
+func verifyRevocation(d document) {
 	require(len(d.raw) <= 448)
 	fields := openSigned(d, "secgossip/1 revocation")
 	verb, kind, name, key := fields.uint(1), fields.uint(2), fields.text(3), fields.bytes(4)
@@ -304,7 +304,7 @@ func appendBytes(dst, b []byte) []byte {
 
 // Section 7.1.
 
-func judgeKnock(d document) {
+func verifyPreamble(d document) {
 	require(len(d.raw) == 32)
 	mac := hmac.New(sha256.New, d.bytes("knock secret"))
 	mac.Write([]byte("secgossip/1 knock"))
@@ -323,14 +323,14 @@ func judgeKnock(d document) {
 
 // Sections 7.3 and 7.4.
 
-func judgeFrame(d document) {
+func verifyFrame(d document) {
 	require(len(d.raw) >= 5 && d.raw[0] >= 1 && d.raw[0] <= 11)
 	most := []uint32{0, 872, 3_284_992, 65_664, 32_896, 40, 32, 32, 129, 1183, 0, 921_600}[d.raw[0]]
 	length := binary.BigEndian.Uint32(d.raw[1:])
 	require(length <= most && int(length) == len(d.raw)-5)
 }
 
-func judgeHello(d document) {
+func verifyHello(d document) {
 	require(len(d.raw) <= 872)
 	fields := readFields(d.raw)
 	purpose, record, digest := fields.uint(1), fields.bytes(2), fields.bytes(3)
@@ -340,20 +340,20 @@ func judgeHello(d document) {
 	require(len(digest) == 32 && primary <= highest && isClock(millis))
 }
 
-func judgeSecretRequest(d document) { require(len(d.raw) == 40 && !isZero(d.raw[:8])) }
+func verifySecretRequest(d document) { require(len(d.raw) == 40 && !isZero(d.raw[:8])) }
 
-func judgeAck(d document) {
+func verifyAck(d document) {
 	require(len(d.raw) == 32)
 	lowest, highest, primary := d.raw[:8], d.raw[8:16], d.raw[16:24]
 	require(bytes.Compare(lowest, highest) <= 0 && bytes.Compare(primary, highest) <= 0)
 	require(bytes.Compare(lowest, primary) <= 0 || bytes.Equal(primary, make([]byte, 8)))
 }
 
-func judgeRefusal(d document) {
+func verifyRefusal(d document) {
 	require(len(d.raw) >= 1 && len(d.raw) <= 129 && d.raw[0] >= 1 && d.raw[0] <= 5 && utf8.Valid(d.raw[1:]))
 }
 
-func judgeCarried(d document) {
+func verifyFallbackPacket(d document) {
 	require(len(d.raw) >= 1 && len(d.raw) <= 1183 && d.raw[0] >= 1 && d.raw[0] <= 8)
 }
 

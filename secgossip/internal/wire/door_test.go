@@ -2,18 +2,18 @@ package wire
 
 import "testing"
 
-func TestDoorWithAWrongCheckIsRefused(t *testing.T) {
+func TestHeaderWithAWrongCheckIsRefused(t *testing.T) {
 	var block [HeaderSize]byte
 	Header{Type: PacketGossip, Hint: [6]byte{1}, Counter: 5}.Put(&block)
 	for bit := 12 * 8; bit < 16*8; bit++ {
-		bad := [HeaderSize]byte(flipped(block[:], bit))
+		bad := [HeaderSize]byte(flipBit(block[:], bit))
 		if d, ok := ParseHeader(&bad); ok {
 			t.Errorf("check bit %d flipped: accepted as %+v", bit, d)
 		}
 	}
 }
 
-func TestDoorOfUnknownTypeIsRefused(t *testing.T) {
+func TestHeaderOfUnknownTypeIsRefused(t *testing.T) {
 	for i := range 256 {
 		block := [HeaderSize]byte{0: byte(i)}
 		want := i >= 1 && i <= 11 || i >= 13 && i <= 30
@@ -23,7 +23,7 @@ func TestDoorOfUnknownTypeIsRefused(t *testing.T) {
 	}
 }
 
-func TestDoorCounterHas40Bits(t *testing.T) {
+func TestHeaderCounterHas40Bits(t *testing.T) {
 	want := Header{Type: PacketEpochs, Hint: [6]byte{255, 255, 255, 255, 255, 255}, Counter: MaxCounter}
 	var block [HeaderSize]byte
 	want.Put(&block)

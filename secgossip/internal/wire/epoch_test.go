@@ -32,7 +32,7 @@ func TestStatementVerifiesForItsKeyAndClusterOnly(t *testing.T) {
 func TestEveryFlippedBitOfAStatementIsRefused(t *testing.T) {
 	raw := mustStatement(t, testStatement())
 	for bit := range len(raw) * 8 {
-		s, err := ParseStatement(flipped(raw, bit))
+		s, err := ParseStatement(flipBit(raw, bit))
 		if err == nil && s.Verify(public(testKey(1)), testCluster) == nil {
 			t.Errorf("bit %d flipped: accepted", bit)
 		}

@@ -31,10 +31,10 @@ func testKey(seed byte) ed25519.PrivateKey {
 
 func public(key ed25519.PrivateKey) ed25519.PublicKey { return key.Public().(ed25519.PublicKey) }
 
-var testKnockSecret = []byte("the knock secret of these tests.")
+var testPreambleKey = []byte("the knock secret of these tests.")
 
 func testMAC(data []byte) [32]byte {
-	h := hmac.New(sha256.New, testKnockSecret)
+	h := hmac.New(sha256.New, testPreambleKey)
 	h.Write(data)
 	return [32]byte(h.Sum(nil))
 }
@@ -79,8 +79,8 @@ func testStatement() Statement {
 	}
 }
 
-// namingStatement is testStatement with all that it can say about revocations.
-func namingStatement() Statement {
+// statementWithRevocations is testStatement with all that it can say about revocations.
+func statementWithRevocations() Statement {
 	s := testStatement()
 	s.RevocationsDigest = [16]byte(bytes.Repeat([]byte{0x0d}, 16))
 	for i := range MaxNamedRevocations {
@@ -138,12 +138,12 @@ func must(t testing.TB) func([]byte, error) []byte {
 
 // A codec reads one kind of message and writes again what it read.
 type codec struct {
-	name    string
-	example func(t testing.TB) []byte
-	again   func(raw []byte) ([]byte, error)
-	// open says that a shorter message may be a message too: its last part has
+	name      string
+	example   func(t testing.TB) []byte
+	roundTrip func(raw []byte) ([]byte, error)
+	// isOpenEnded says that a shorter message may be a message too: its last part has
 	// no length of its own.
-	open bool
+	isOpenEnded bool
 }
 
 var errBool = errors.New("refused")
@@ -166,7 +166,7 @@ func codecs() []codec {
 			var block [HeaderSize]byte
 			Header{Type: PacketEvents, Hint: [6]byte{1, 2, 3, 4, 5, 6}, Counter: 0x0a0b0c0d0e}.Put(&block)
 			return block[:]
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			if len(raw) != HeaderSize {
 				return nil, errBool
 			}
@@ -180,90 +180,90 @@ func codecs() []codec {
 		}},
 		{name: "plaintext", example: func(t testing.TB) []byte {
 			return must(t)(AppendPlaintext(nil, []byte("a payload of 33 bytes, two steps.")))
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			payload, ok := ParsePlaintext(raw)
 			if !ok {
 				return nil, errBool
 			}
 			return AppendPlaintext(nil, payload)
 		}},
-		{name: "gossip", open: true, example: func(t testing.TB) []byte {
+		{name: "gossip", isOpenEnded: true, example: func(t testing.TB) []byte {
 			g := Gossip{Evidence: [][]byte{[]byte("one"), []byte("two")}, Packet: []byte("memberlist")}
 			return must(t)(g.Append(nil))
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			g, err := ParseGossip(raw)
 			if err != nil {
 				return nil, err
 			}
 			return g.Append(nil)
 		}},
-		{name: "batch of events", open: true, example: items(BatchEvents), again: batch(BatchEvents)},
-		{name: "batch of epochs", open: true, example: items(BatchEpochs), again: batch(BatchEpochs)},
-		{name: "roster", open: true, example: items(BatchRoster), again: batch(BatchRoster)},
-		{name: "issuers", open: true, example: items(BatchIssuers), again: batch(BatchIssuers)},
-		{name: "statements", open: true, example: items(BatchStatements), again: batch(BatchStatements)},
+		{name: "batch of events", isOpenEnded: true, example: items(BatchEvents), roundTrip: batch(BatchEvents)},
+		{name: "batch of epochs", isOpenEnded: true, example: items(BatchEpochs), roundTrip: batch(BatchEpochs)},
+		{name: "roster", isOpenEnded: true, example: items(BatchRoster), roundTrip: batch(BatchRoster)},
+		{name: "issuers", isOpenEnded: true, example: items(BatchIssuers), roundTrip: batch(BatchIssuers)},
+		{name: "statements", isOpenEnded: true, example: items(BatchStatements), roundTrip: batch(BatchStatements)},
 		{name: "node record", example: func(t testing.TB) []byte {
 			return mustRecord(t, testRecord())
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			r, err := ParseRecord(raw)
 			if err != nil {
 				return nil, err
 			}
-			return reencoded(r.Raw, r.message.Payload, r.body())
+			return reencode(r.Raw, r.message.Payload, r.body())
 		}},
 		{name: "epoch statement", example: func(t testing.TB) []byte {
 			return mustStatement(t, testStatement())
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			s, err := ParseStatement(raw)
 			if err != nil {
 				return nil, err
 			}
-			return reencoded(s.Raw, s.message.Payload, s.body())
+			return reencode(s.Raw, s.message.Payload, s.body())
 		}},
 		{name: "naming statement", example: func(t testing.TB) []byte {
-			return mustStatement(t, namingStatement())
-		}, again: func(raw []byte) ([]byte, error) {
+			return mustStatement(t, statementWithRevocations())
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			s, err := ParseStatement(raw)
 			if err != nil {
 				return nil, err
 			}
-			return reencoded(s.Raw, s.message.Payload, s.body())
+			return reencode(s.Raw, s.message.Payload, s.body())
 		}},
 		{name: "revocation", example: func(t testing.TB) []byte {
 			return mustRevocation(t, testRevocation())
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			r, err := ParseRevocation(raw)
 			if err != nil {
 				return nil, err
 			}
-			return reencoded(r.Raw, r.message.Payload, r.body())
+			return reencode(r.Raw, r.message.Payload, r.body())
 		}},
 		{name: "farewell", example: func(t testing.TB) []byte {
 			return must(t)(SignLeaveMessage(testKey(1), testCluster, LeaveMessage{Name: "web-1", Sequence: 1_780_000_000_123}))
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			f, err := ParseLeaveMessage(raw)
 			if err != nil {
 				return nil, err
 			}
-			return reencoded(f.Raw, f.message.Payload, leaveBody(f.LeaveMessage))
+			return reencode(f.Raw, f.message.Payload, leaveBody(f.LeaveMessage))
 		}},
 		{name: "health report", example: func(t testing.TB) []byte {
 			return must(t)(SignHealthReport(testKey(1), testCluster, testHealthReport()))
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			r, err := ParseHealthReport(raw)
 			if err != nil {
 				return nil, err
 			}
-			return reencoded(r.Raw, r.message.Payload, r.toBody())
+			return reencode(r.Raw, r.message.Payload, r.toBody())
 		}},
-		{name: "health reports", open: true, example: items(BatchHealth), again: batch(BatchHealth)},
-		{name: "revocations", open: true, example: items(BatchRevocations), again: batch(BatchRevocations)},
-		{name: "removals", open: true, example: items(BatchRemovals), again: batch(BatchRemovals)},
-		{name: "repair", open: true, example: items(BatchRepair), again: batch(BatchRepair)},
-		{name: "revoked", open: true, example: items(BatchAllRevocations), again: batch(BatchAllRevocations)},
+		{name: "health reports", isOpenEnded: true, example: items(BatchHealth), roundTrip: batch(BatchHealth)},
+		{name: "revocations", isOpenEnded: true, example: items(BatchRevocations), roundTrip: batch(BatchRevocations)},
+		{name: "removals", isOpenEnded: true, example: items(BatchRemovals), roundTrip: batch(BatchRemovals)},
+		{name: "repair", isOpenEnded: true, example: items(BatchRepair), roundTrip: batch(BatchRepair)},
+		{name: "revoked", isOpenEnded: true, example: items(BatchAllRevocations), roundTrip: batch(BatchAllRevocations)},
 		{name: "hello", example: func(t testing.TB) []byte {
 			return must(t)(testHello().Append(nil))
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			h, err := ParseHello(raw)
 			if err != nil {
 				return nil, err
@@ -276,7 +276,7 @@ func codecs() []codec {
 				t.Fatal(err)
 			}
 			return out.Bytes()
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			r := bytes.NewReader(raw)
 			frameType, body, err := ReadFrame(r, allFrames()...)
 			if err != nil {
@@ -291,15 +291,15 @@ func codecs() []codec {
 		}},
 		{name: "secret request", example: func(testing.TB) []byte {
 			return SecretRequest{Number: 7, Commitment: testStatement().Commitment}.Append(nil)
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			q, err := ParseSecretRequest(raw)
 			return q.Append(nil), err
 		}},
-		{name: "history request", open: true, example: func(t testing.TB) []byte {
+		{name: "history request", isOpenEnded: true, example: func(t testing.TB) []byte {
 			return must(t)(HistoryRequest{Since: testTime, Summary: Summary{To: [8]byte{0xff}, Entries: []SummaryEntry{
 				{Origin: Origin{Node: [8]byte{1}, RunID: 2}, Next: 3, Bitmap: 4},
 			}}}.Append(nil))
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			r, err := ParseHistoryRequest(raw)
 			if err != nil {
 				return nil, err
@@ -308,13 +308,13 @@ func codecs() []codec {
 		}},
 		{name: "ack", example: func(testing.TB) []byte {
 			return Ack{Lowest: 5, Highest: 7, Primary: 6, SealedCount: 4}.Append(nil)
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			a, err := ParseAck(raw)
 			return a.Append(nil), err
 		}},
-		{name: "refusal", open: true, example: func(t testing.TB) []byte {
+		{name: "refusal", isOpenEnded: true, example: func(t testing.TB) []byte {
 			return must(t)(Refusal{Code: RefusedUnknown, Text: "no epoch 9 here"}.Append(nil))
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			r, err := ParseRefusal(raw)
 			if err != nil {
 				return nil, err
@@ -323,27 +323,27 @@ func codecs() []codec {
 		}},
 		{name: "knock", example: func(testing.TB) []byte {
 			return NewPreamble(testMAC, testCluster, testTarget, testTime, [8]byte{1, 2, 3, 4, 5, 6, 7, 8}).Append(nil)
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			k, err := ParsePreamble(raw)
 			return k.Append(nil), err
 		}},
 		{name: "challenge", example: func(testing.TB) []byte {
 			return Challenge{Token: [8]byte{1, 2, 3, 4, 5, 6, 7, 8}, Try: 3}.Append(nil)
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			c, err := ParseChallenge(raw)
 			return c.Append(nil), err
 		}},
 		{name: "path response", example: func(testing.TB) []byte {
 			return Response{Token: [8]byte{1, 2, 3, 4, 5, 6, 7, 8}, Time: testTime}.Append(nil)
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			r, err := ParseResponse(raw)
 			return r.Append(nil), err
 		}},
-		{name: "batch of queries", open: true, example: items(BatchQueries), again: batch(BatchQueries)},
-		{name: "batch of replies", open: true, example: items(BatchReplies), again: batch(BatchReplies)},
+		{name: "batch of queries", isOpenEnded: true, example: items(BatchQueries), roundTrip: batch(BatchQueries)},
+		{name: "batch of replies", isOpenEnded: true, example: items(BatchReplies), roundTrip: batch(BatchReplies)},
 		{name: "reply", example: func(t testing.TB) []byte {
 			return must(t)(cose.Sign(testKey(1), cose.Context(replyLabel, testCluster), must(t)(cose.Marshal(goodReply()))))
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			r, err := reply.Parse(raw)
 			if err != nil {
 				return nil, err
@@ -352,50 +352,50 @@ func codecs() []codec {
 			if err != nil {
 				return nil, err
 			}
-			return reencoded(raw, message.Payload, replyBody{r.Query[:], r.Node, uint8(r.Kind), r.Payload})
+			return reencode(raw, message.Payload, replyBody{r.Query[:], r.Node, uint8(r.Kind), r.Payload})
 		}},
 		{name: "receipt", example: func(testing.TB) []byte {
 			return Receipt{Event: [ReceiptSize]byte{1, 2, 3}}.Append(nil)
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			r, err := ParseReceipt(raw)
 			return r.Append(nil), err
 		}},
-		{name: "probe", open: true, example: func(testing.TB) []byte {
+		{name: "probe", isOpenEnded: true, example: func(testing.TB) []byte {
 			return Probe{Token: [8]byte{1, 2}, Subjects: [][8]byte{{3}, {4}}}.Append(nil)
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			p, err := ParseProbe(raw)
 			return p.Append(nil), err
 		}},
-		{name: "echo", open: true, example: func(testing.TB) []byte {
+		{name: "echo", isOpenEnded: true, example: func(testing.TB) []byte {
 			return Echo{Token: [8]byte{1, 2}, Endpoint: 3, IsFullSize: true}.Append(nil)
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			e, err := ParseEcho(raw)
 			return e.Append(nil), err
 		}},
-		{name: "report", open: true, example: func(testing.TB) []byte {
+		{name: "report", isOpenEnded: true, example: func(testing.TB) []byte {
 			return Report{
 				Token: [8]byte{1, 2}, From: netip.MustParseAddrPort("203.0.113.7:7946"),
 				DialResults: []DialResult{DialSucceeded, DialWrongPeer}, Routes: []Route{RouteNone, RouteUDP},
 			}.Append(nil)
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			r, err := ParseReport(raw)
 			return r.Append(nil), err
 		}},
 		{name: "audit head", example: func(testing.TB) []byte {
 			return AuditHead{Number: 7, Hash: [32]byte{1, 2, 3}}.Append(nil)
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			h, err := ParseAuditHead(raw)
 			return h.Append(nil), err
 		}},
 		{name: "taken", example: func(testing.TB) []byte {
 			return ReplyAck{Query: [16]byte{1, 2, 3}, Kind: 2}.Append(nil)
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			t, err := ParseReplyAck(raw)
 			return t.Append(nil), err
 		}},
-		{name: "carried packet", open: true, example: func(t testing.TB) []byte {
+		{name: "carried packet", isOpenEnded: true, example: func(t testing.TB) []byte {
 			return must(t)(FallbackPacket{Type: PacketEvents, Payload: []byte("payload")}.Append(nil))
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			c, err := ParseFallbackPacket(raw)
 			if err != nil {
 				return nil, err
@@ -404,40 +404,40 @@ func codecs() []codec {
 		}},
 		{name: "forward", example: func(testing.TB) []byte {
 			return Forward{To: [8]byte{1}, Datagram: make([]byte, MinDatagram)}.Append(nil)
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			f, err := ParseForward(raw)
 			return f.Append(nil), err
 		}},
 		{name: "ask parts", example: func(testing.TB) []byte {
 			return PartsRequest{Digest: [32]byte{1}, First: 2, Bitmap: 3}.Append(nil)
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			a, err := ParsePartsRequest(raw)
 			return a.Append(nil), err
 		}},
-		{name: "part", open: true, example: func(testing.TB) []byte {
+		{name: "part", isOpenEnded: true, example: func(testing.TB) []byte {
 			return Part{DigestPrefix: [8]byte{1}, Number: 2, Content: []byte("content")}.Append(nil)
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			p, err := ParsePart(raw)
 			return p.Append(nil), err
 		}},
 		{name: "offer", example: func(testing.TB) []byte {
 			return Offer{Digest: [32]byte{1}, Size: 2}.Append(nil)
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			o, err := ParseOffer(raw)
 			return o.Append(nil), err
 		}},
 		{name: "sighting", example: func(testing.TB) []byte {
 			return Sighting{Millis: 1, Random: [8]byte{2}, Source: netip.MustParseAddr("203.0.113.3")}.Append(nil)
-		}, again: func(raw []byte) ([]byte, error) {
+		}, roundTrip: func(raw []byte) ([]byte, error) {
 			s, err := ParseSighting(raw)
 			return s.Append(nil), err
 		}},
 	}
 }
 
-// reencoded gives raw back if its payload is how body is encoded. The rest of a
+// reencode gives raw back if its payload is how body is encoded. The rest of a
 // signed message is internal/cose's, which holds the same property.
-func reencoded(raw, payload []byte, body any) ([]byte, error) {
+func reencode(raw, payload []byte, body any) ([]byte, error) {
 	again, err := cose.Marshal(body)
 	if err == nil && !bytes.Equal(payload, again) {
 		return again, nil // shows up as a difference

@@ -59,7 +59,7 @@ func TestMalformedGossipIsRefused(t *testing.T) {
 }
 
 // An item cannot be appended to in place over what follows it.
-func TestPartsOfGossipDoNotReachIntoEachOther(t *testing.T) {
+func TestAppendingToEvidenceDoesNotChangeThePacket(t *testing.T) {
 	raw := must(t)(Gossip{Evidence: [][]byte{[]byte("evidence")}, Packet: []byte("packet")}.Append(nil))
 	g, err := ParseGossip(raw)
 	if err != nil {

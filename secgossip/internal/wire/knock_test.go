@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestKnockIsWhatItsDescriptionSays(t *testing.T) {
+func TestPreambleMACMatchesTheProtocol(t *testing.T) {
 	v4 := []byte{0: 2, 11: 0xff, 12: 0xff, 13: 192, 15: 2, 16: 1, 17: 0x1f, 18: 0x0a}
 	v6 := []byte{2, 0x20, 0x01, 0x0d, 0xb8, 16: 1, 17: 0x1f, 18: 0x0a}
 	for _, test := range []struct {
@@ -29,7 +29,7 @@ func TestKnockIsWhatItsDescriptionSays(t *testing.T) {
 	}
 }
 
-func TestKnockIsBoundToKeyClusterListenerAndTime(t *testing.T) {
+func TestPreambleIsBoundToKeyClusterListenerAndTime(t *testing.T) {
 	otherMAC := func(data []byte) [32]byte { return sha256.Sum256(data) }
 	k := NewPreamble(testMAC, testCluster, testTarget, testTime, [8]byte{8})
 	here := []Target{testTarget}
@@ -54,28 +54,28 @@ func TestKnockIsBoundToKeyClusterListenerAndTime(t *testing.T) {
 		{"a node by its address alone", testMAC, testCluster, []Target{at("192.0.2.1:7946")}, testTime, false},
 		{"a listener that is nothing", testMAC, testCluster, nil, testTime, false},
 	} {
-		if got := checkKnock(k, test.mac, test.cluster, test.targets, test.now); got != test.want {
+		if got := checkPreamble(k, test.mac, test.cluster, test.targets, test.now); got != test.want {
 			t.Errorf("%s: got %t, want %t", test.name, got, test.want)
 		}
 	}
 }
 
 // A member with a broken clock cannot make the difference overflow into the tolerance.
-func TestKnockFarFromNowIsRefused(t *testing.T) {
+func TestPreambleFarFromNowIsRefused(t *testing.T) {
 	for _, millis := range []uint64{0, 1 << 63, 1<<64 - 1} {
 		k := Preamble{Millis: millis}
 		k.MAC = k.computeMAC(testMAC, testCluster, testTarget)
-		if checkKnock(k, testMAC, testCluster, []Target{testTarget}, testTime) {
+		if checkPreamble(k, testMAC, testCluster, []Target{testTarget}, testTime) {
 			t.Errorf("%d ms: accepted", millis)
 		}
 	}
 }
 
-func TestEveryFlippedBitOfAKnockIsRefused(t *testing.T) {
+func TestEveryFlippedBitOfAPreambleIsRefused(t *testing.T) {
 	raw := NewPreamble(testMAC, testCluster, testTarget, testTime, [8]byte{8}).Append(nil)
 	for bit := range len(raw) * 8 {
-		k, err := ParsePreamble(flipped(raw, bit))
-		if err != nil || checkKnock(k, testMAC, testCluster, []Target{testTarget}, testTime) {
+		k, err := ParsePreamble(flipBit(raw, bit))
+		if err != nil || checkPreamble(k, testMAC, testCluster, []Target{testTarget}, testTime) {
 			t.Errorf("bit %d flipped: accepted (%v)", bit, err)
 		}
 	}
@@ -83,7 +83,7 @@ func TestEveryFlippedBitOfAKnockIsRefused(t *testing.T) {
 
 // The endpoint that is dialled is the whole of it: neither port nor address may
 // stand for another.
-func TestKnockForAnEndpointOpensNoOther(t *testing.T) {
+func TestPreambleIsValidForOneEndpointOnly(t *testing.T) {
 	dialled := netip.MustParseAddrPort("192.0.2.1:7946")
 	k := NewPreamble(testMAC, testCluster, EndpointTarget(dialled), testTime, [8]byte{8})
 	for text, want := range map[string]bool{
@@ -91,13 +91,13 @@ func TestKnockForAnEndpointOpensNoOther(t *testing.T) {
 		"[::192.0.2.1]:7946": false, "[::ffff:192.0.2.1]:7946": true,
 	} {
 		target := EndpointTarget(netip.MustParseAddrPort(text))
-		if got := checkKnock(k, testMAC, testCluster, []Target{target}, testTime); got != want {
+		if got := checkPreamble(k, testMAC, testCluster, []Target{target}, testTime); got != want {
 			t.Errorf("%s: got %t, want %t", text, got, want)
 		}
 	}
 }
 
-// checkKnock is what a listener asks, in that order.
-func checkKnock(k Preamble, mac MAC, cluster [32]byte, listener []Target, now time.Time) bool {
+// checkPreamble is what a listener asks, in that order.
+func checkPreamble(k Preamble, mac MAC, cluster [32]byte, listener []Target, now time.Time) bool {
 	return k.IsFor(listener, mac, cluster) && k.ClockOffset(now).Abs() <= PreambleTolerance
 }

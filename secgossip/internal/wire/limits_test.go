@@ -8,7 +8,7 @@ import (
 )
 
 // The arithmetic in limits.go, done by the compiler and by the encoders.
-func TestLimitsAreWhatTheirCommentsSay(t *testing.T) {
+func TestLimitsMatchTheirComments(t *testing.T) {
 	for _, test := range []struct {
 		name      string
 		got, want int
@@ -42,7 +42,7 @@ func TestLargestSignedMessagesFitTheirLimits(t *testing.T) {
 		t.Errorf("the largest record: %v", err)
 	}
 
-	s := namingStatement()
+	s := statementWithRevocations()
 	for i := range s.NamedRevocations {
 		s.NamedRevocations[i].Issued = Forever
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-func TestMarkHoldsForItsEventOriginAndClusterOnly(t *testing.T) {
+func TestOriginSignatureIsBoundToEventOriginAndCluster(t *testing.T) {
 	key := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{1}, ed25519.SeedSize))
 	public := [32]byte(key.Public().(ed25519.PublicKey))
 	cluster := [32]byte{1}
@@ -42,7 +42,7 @@ func TestMarkHoldsForItsEventOriginAndClusterOnly(t *testing.T) {
 	}
 }
 
-func TestLargestMarkedEventFitsADatagram(t *testing.T) {
+func TestLargestOriginEventFitsADatagram(t *testing.T) {
 	key := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{1}, ed25519.SeedSize))
 	raw := must(t)(SignOrigin(key, [32]byte{}, OriginSequence{Sequence: 1}, make([]byte, MaxEventRaw)))
 	if _, err := BatchEvents.Append(nil, [][]byte{raw}); err != nil {

@@ -2,7 +2,7 @@ package wire
 
 import "testing"
 
-func TestPartsArePartsOfAPayload(t *testing.T) {
+func TestPartsRequestStaysWithinTheLargestPayload(t *testing.T) {
 	last := uint16(MaxParts - 1)
 	for _, test := range []struct {
 		ask PartsRequest

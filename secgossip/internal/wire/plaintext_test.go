@@ -36,7 +36,7 @@ func TestPayloadThatDoesNotFitIsRefused(t *testing.T) {
 	}
 }
 
-func TestPaddingHidesNothing(t *testing.T) {
+func TestNonzeroPaddingIsRefused(t *testing.T) {
 	plaintext, err := AppendPlaintext(nil, []byte("short"))
 	if err != nil {
 		t.Fatal(err)

@@ -39,7 +39,7 @@ func TestRecordVerifiesForItsKeyAndClusterOnly(t *testing.T) {
 func TestEveryFlippedBitOfARecordIsRefused(t *testing.T) {
 	raw := mustRecord(t, testRecord())
 	for bit := range len(raw) * 8 {
-		r, err := ParseRecord(flipped(raw, bit))
+		r, err := ParseRecord(flipBit(raw, bit))
 		if err == nil && r.Verify(public(testKey(1)), testCluster) == nil {
 			t.Errorf("bit %d flipped: accepted", bit)
 		}

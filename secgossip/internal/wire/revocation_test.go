@@ -31,7 +31,7 @@ func TestRevocationVerifiesForItsKeyAndClusterOnly(t *testing.T) {
 func TestEveryFlippedBitOfARevocationIsRefused(t *testing.T) {
 	raw := mustRevocation(t, testRevocation())
 	for bit := range len(raw) * 8 {
-		r, err := ParseRevocation(flipped(raw, bit))
+		r, err := ParseRevocation(flipBit(raw, bit))
 		if err == nil && r.Verify(public(testKey(1)), testCluster) == nil {
 			t.Errorf("bit %d flipped: accepted", bit)
 		}

@@ -43,19 +43,19 @@ func TestUnwantedFrameIsRefusedByItsHeader(t *testing.T) {
 		{"an ack that is too long", []byte{byte(FrameAck), 0, 0, 0, AckSize + 1}, ErrFrameSize},
 		{"a refusal over the limit", []byte{byte(FrameRefusal), 0, 0, 1, 0}, ErrFrameSize},
 	} {
-		r := io.MultiReader(bytes.NewReader(test.header), neverRead{t, test.name})
+		r := io.MultiReader(bytes.NewReader(test.header), failingReader{t, test.name})
 		if frameType, body, err := ReadFrame(r, FrameSecret, FrameAck); !errors.Is(err, test.want) {
 			t.Errorf("%s: got type %d, %x, %v, want %v", test.name, frameType, body, err, test.want)
 		}
 	}
 }
 
-type neverRead struct {
+type failingReader struct {
 	t    *testing.T
 	name string
 }
 
-func (r neverRead) Read([]byte) (int, error) {
+func (r failingReader) Read([]byte) (int, error) {
 	r.t.Errorf("%s: read past the header", r.name)
 	return 0, io.EOF
 }
@@ -109,7 +109,7 @@ func TestRefusalTextIsEscaped(t *testing.T) {
 	}
 }
 
-func TestEndOfStreamIsOnlyInOrderBetweenFrames(t *testing.T) {
+func TestReadFrameReturnsEOFOnlyBetweenFrames(t *testing.T) {
 	var stream bytes.Buffer
 	if err := WriteFrame(&stream, FrameHello, []byte("hello")); err != nil {
 		t.Fatal(err)

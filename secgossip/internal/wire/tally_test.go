@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func testTally() Summary {
+func testSummary() Summary {
 	return Summary{
 		From: [8]byte{1}, To: [8]byte{9},
 		Entries: []SummaryEntry{
@@ -17,7 +17,7 @@ func testTally() Summary {
 	}
 }
 
-func TestTallyThatNobodyHonestTellsIsRefused(t *testing.T) {
+func TestInvalidSummaryIsRefused(t *testing.T) {
 	for name, change := range map[string]func(*Summary){
 		"next is zero":                func(t *Summary) { t.Entries[0].Next = 0 },
 		"next is there":               func(t *Summary) { t.Entries[0].Bitmap = 1 },
@@ -27,13 +27,13 @@ func TestTallyThatNobodyHonestTellsIsRefused(t *testing.T) {
 		"above the range":             func(t *Summary) { t.To = [8]byte{8} },
 		"range ends before it begins": func(t *Summary) { t.Entries = nil; t.To = [8]byte{} },
 	} {
-		tally := testTally()
-		change(&tally)
-		if _, err := tally.Append(nil); err == nil {
+		summary := testSummary()
+		change(&summary)
+		if _, err := summary.Append(nil); err == nil {
 			t.Errorf("%s: appended", name)
 		}
 	}
-	raw := must(t)(testTally().Append(nil))
+	raw := must(t)(testSummary().Append(nil))
 	for n := range len(raw) {
 		if n >= 16 && (n-16)%SummaryEntrySize == 0 {
 			continue // a shorter tally
@@ -48,7 +48,7 @@ func TestTallyThatNobodyHonestTellsIsRefused(t *testing.T) {
 }
 
 // On a stream one tally tells of all origins that there can be, and of no more.
-func TestWholeTallyHasItsOwnLimit(t *testing.T) {
+func TestFullSummaryHasItsOwnLimit(t *testing.T) {
 	whole := Summary{To: [8]byte{255, 255, 255, 255, 255, 255, 255, 255}}
 	for i := range MaxFullSummaryEntries {
 		origin := Origin{Node: [8]byte{byte(i >> 11), byte(i >> 3)}, RunID: uint32(i % 8)}
@@ -71,18 +71,18 @@ func TestWholeTallyHasItsOwnLimit(t *testing.T) {
 	}
 }
 
-func FuzzTallyIsWrittenBackTheSame(f *testing.F) {
-	f.Add(must(f)(testTally().Append(nil)))
+func FuzzSummaryHasOneEncoding(f *testing.F) {
+	f.Add(must(f)(testSummary().Append(nil)))
 	f.Add(make([]byte, 16))
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		tally, err := ParseSummary(raw)
+		summary, err := ParseSummary(raw)
 		if err != nil {
 			return
 		}
-		if whole, err := ParseFullSummary(raw); err != nil || len(whole.Entries) != len(tally.Entries) {
+		if whole, err := ParseFullSummary(raw); err != nil || len(whole.Entries) != len(summary.Entries) {
 			t.Errorf("%x is a tally in a packet and none on a stream: %v", raw, err)
 		}
-		if again, err := tally.Append(nil); err != nil || !bytes.Equal(again, raw) {
+		if again, err := summary.Append(nil); err != nil || !bytes.Equal(again, raw) {
 			t.Errorf("%x was written back as %x, %v", raw, again, err)
 		}
 	})

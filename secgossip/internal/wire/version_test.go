@@ -2,7 +2,7 @@ package wire
 
 import "testing"
 
-func TestBootNonceSaysWhichVersionRuns(t *testing.T) {
+func TestBootNonceEncodesTheVersion(t *testing.T) {
 	random := [8]byte{0xa0, 0xa1, 0xa2, 0xa3, 0xa4, 0xa5, 0xa6, 0xa7}
 	want := Version{Minor: 1, Release: Release{0, 1, 255}}
 	boot := NewBootNonce(random, want)
@@ -18,7 +18,7 @@ func TestBootNonceSaysWhichVersionRuns(t *testing.T) {
 }
 
 // An agent of version 1.0 draws 16 random bytes.
-func TestBootNonceWithoutTheMarkIsOfVersion10(t *testing.T) {
+func TestBootNonceWithoutTheMagicMeansTheFirstVersion(t *testing.T) {
 	boot := NewBootNonce([8]byte{1}, Version{Minor: 3, Release: Release{9, 9, 9}})
 	for i := 8; i < 12; i++ {
 		random := boot
@@ -29,7 +29,7 @@ func TestBootNonceWithoutTheMarkIsOfVersion10(t *testing.T) {
 	}
 }
 
-func TestVersionUnderstandsWhatCameUntilThen(t *testing.T) {
+func TestVersionUnderstandsAllEarlierFeatures(t *testing.T) {
 	second := Feature{Since: 2}
 	for minor, want := range []bool{false, false, true, true} {
 		if got := (Version{Minor: uint8(minor)}).Understands(second); got != want {
@@ -43,7 +43,7 @@ func TestVersionUnderstandsWhatCameUntilThen(t *testing.T) {
 	}
 }
 
-func TestRelease(t *testing.T) {
+func TestParseReleaseAcceptsOnlyThreeSmallNumbers(t *testing.T) {
 	for text, want := range map[string]string{
 		"1.2.3": "1.2.3", "v0.1.0": "0.1.0", "0.1.0-dev": "0.1.0", "1.0.255+linux": "1.0.255",
 		"dev": "", "": "", "1.2": "", "1.2.3.4": "", "2026.1.1": "", "1.-2.3": "", "1..3": "",
