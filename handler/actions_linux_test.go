@@ -16,8 +16,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-// askProgram is what the test binary is called when it asks for the actions in its arguments, as
-// `secgossip action` does.
+// askProgram is the name under which the test binary requests the actions in its arguments, like `secgossip
+// action`.
 const askProgram = "secgossip-test-ask"
 
 func runAskProgram() {
@@ -36,11 +36,11 @@ func installAskProgram(t *testing.T) string {
 	return write(t, filepath.Join(folder(t), askProgram), read(t, "/proc/self/exe"), 0o755)
 }
 
-// Threat L14: what runs is the line of the settings, whole and alone, and only for a handler that
-// may ask for it.
+// Threat L14: the agent runs exactly the command line from the settings, and only for a handler that has this
+// action.
 func TestHandlerCanRequestOnlyItsOwnActions(t *testing.T) {
 	fixture.Long(t)
-	out := filepath.Join(folder(t), "ran") // which no handler may write to
+	out := filepath.Join(folder(t), "ran") // not writable for handlers
 	ask := installAskProgram(t)
 	line := fmt.Sprintf(`(id -u; cat; echo "$#" "$SERF_EVENT$SECGOSSIP_EVENT" 'a  b') >> %s; exit 3`, out)
 	event := Event{Kind: KindUser, Name: "x", EventID: "0123", Payload: []byte("payload")}
@@ -82,7 +82,7 @@ func TestHandlerCanRequestOnlyItsOwnActions(t *testing.T) {
 	}
 }
 
-// Whoever asks while an action waits for its turn shares its next run, which begins afterwards.
+// Requests that arrive while an action waits for its slot share the next run of the action.
 func TestSharedActionRunsAfterTheLastRequest(t *testing.T) {
 	fixture.Long(t)
 	dir := writableFolder(t)
@@ -142,7 +142,7 @@ func TestActionMayTakeAsLongAsItsHandler(t *testing.T) {
 	r := launch(t, Config{Specs: []Spec{short, long}, Settings: Settings{Timeout: 10 * time.Second}})
 	for _, test := range []struct{ common, short, long time.Duration }{
 		{10 * time.Second, 10 * time.Second, time.Minute},
-		{5 * time.Minute, 5 * time.Minute, 5 * time.Minute}, // by a reload that changes neither handler
+		{5 * time.Minute, 5 * time.Minute, 5 * time.Minute}, // this reload changes only the common timeout
 	} {
 		if changes, err := r.Reload([]Spec{short, long}, Settings{Timeout: test.common}); err != nil || !changes.None() {
 			t.Fatalf("got %+v, %v", changes, err)
@@ -153,11 +153,11 @@ func TestActionMayTakeAsLongAsItsHandler(t *testing.T) {
 	}
 }
 
-// A handler with a short time limit does not cut short what another one asks for at the same time.
+// A short timeout of one handler must not cut short an action that another handler requests at the same time.
 func TestSharedActionGetsTheLongestTimeout(t *testing.T) {
 	r := launch(t, Config{})
 	c := newSharedAction(action.Action{Name: "backup", Line: "true"})
-	turn := <-c.slot // another run is under way
+	turn := <-c.slot // simulate an active run
 	var asking sync.WaitGroup
 	for _, limit := range []time.Duration{time.Nanosecond, time.Minute} {
 		asking.Go(func() {
@@ -175,7 +175,7 @@ func TestSharedActionGetsTheLongestTimeout(t *testing.T) {
 	asking.Wait()
 }
 
-// Threat L14: a reload can give a handler a path to write to that holds a program of another one's action.
+// Threat L14: a reload could give one handler write access to the program of another handler's action.
 func TestReloadThatLetsAHandlerRewriteAnActionIsRefused(t *testing.T) {
 	given := write(t, filepath.Join(folder(t), "given"), "#!/bin/sh\n", 0o755)
 	asks, writes := everyEvent("true"), everyEvent("false")
@@ -187,7 +187,7 @@ func TestReloadThatLetsAHandlerRewriteAnActionIsRefused(t *testing.T) {
 	}
 }
 
-// What is wrong with a handler can be mended at another one.
+// A change to one handler's settings can fix the problem of another handler.
 func TestReloadOfAnotherHandlerFixesAnAction(t *testing.T) {
 	given := write(t, filepath.Join(folder(t), "given"), "#!/bin/sh\n", 0o755)
 	asks, writes := everyEvent("true"), everyEvent("false")

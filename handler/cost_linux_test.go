@@ -13,8 +13,7 @@ import (
 	"unsafe"
 )
 
-// stampProgram is what the test binary is called when it is a program that says
-// when it began.
+// stampProgram is the name under which the test binary prints its start time.
 const stampProgram = "secgossip-test-stamp"
 
 func runStampProgram() {
@@ -22,22 +21,21 @@ func runStampProgram() {
 	os.Exit(0)
 }
 
-// monotonicTime is the time of a clock that all processes of the host share.
+// monotonicTime reads the monotonic clock, which all processes of the host share.
 func monotonicTime() time.Duration {
 	const clock = 1 // CLOCK_MONOTONIC
 	var now syscall.Timespec
-	_, _, _ = syscall.Syscall(syscall.SYS_CLOCK_GETTIME, clock, uintptr(unsafe.Pointer(&now)), 0) // There is always one.
+	_, _, _ = syscall.Syscall(syscall.SYS_CLOCK_GETTIME, clock, uintptr(unsafe.Pointer(&now)), 0) // cannot fail for this clock
 	return time.Duration(now.Nano())
 }
 
-// settleTime is for what a run leaves to be done after it: else the bare start, which
-// comes next, would be slowed down by the start of the next shim.
+// settleTime lets the next shim be pre-forked after a run, so that this work does not slow down the next
+// measurement.
 const settleTime = preforkDelay + 50*time.Millisecond
 
-// BenchmarkRun compares a run with a bare start of the same program, one after the
-// other, so that both meet the same machine: until the program's first line, from
-// the event's being dispatched, and until everything is over, process end and
-// cleaning up included. A journal that syncs is among it. All are medians.
+// BenchmarkRun compares a confined run, including a synced journal, with a plain exec of the same program. It
+// alternates between them, so that both see the same load. It reports the median times from dispatch to the
+// program's start ("first") and to the end of cleanup ("over").
 func BenchmarkRun(b *testing.B) {
 	program := filepath.Join(folder(b), stampProgram)
 	write(b, program, read(b, "/proc/self/exe"), 0o755)
@@ -90,7 +88,7 @@ func BenchmarkRun(b *testing.B) {
 	b.ReportMetric(median(over)-median(bareOver), "more-over-ms")
 }
 
-// syncingJournal is a journal that does what the agent's does for each run.
+// syncingJournal writes and syncs each key, like the agent's journal.
 type syncingJournal struct{ file *os.File }
 
 // Accept implements Journal.

@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-// syncLog is a log that can be read while it is written.
+// syncLog is a log buffer that is safe for concurrent use.
 type syncLog struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -33,13 +33,13 @@ func TestHandlerIsDegradedUntilARunEndsByItself(t *testing.T) {
 	fixture.Long(t)
 	log := new(syncLog)
 	spec := everyEvent(script(t, `[ "$SERF_USER_EVENT" = hang ] && exec sleep 100000; exit 0`))
-	spec.Settings.Timeout = 3 * time.Second // a run that does not hang has all the time it may need
+	spec.Settings.Timeout = 3 * time.Second // long enough for a run that does not hang
 	results := make(chan Result, 10)
 	r := launch(t, Config{Specs: []Spec{spec}, OnResult: func(r Result) { results <- r }, Logger: slog.New(slog.NewTextHandler(log, nil))})
 	for _, step := range []struct {
 		event    string
 		degraded bool
-		logged   int // changes so far
+		logged   int // expected number of logged changes so far
 	}{{"ok", false, 0}, {"hang", true, 1}, {"ok", false, 2}, {"ok", false, 2}} {
 		r.Dispatch(Event{Kind: KindUser, Name: step.event})
 		receive(t, results)
@@ -71,7 +71,7 @@ func TestHandlerIsDegradedWhileItsQueueOverflows(t *testing.T) {
 	waitUntil(t, "it recovers", func() bool { return r.Stats()[0].Degraded == "" })
 }
 
-// A restart mends nothing. The next run for the event that succeeds does.
+// A restart does not clear a failure. Only a successful run for the same event does.
 func TestFailuresSurviveRestartsUntilARunSucceeds(t *testing.T) {
 	dir, results := writableFolder(t), make(chan Result, 4)
 	spec := everyEvent(script(t, "test -e "+dir+"/mended"))

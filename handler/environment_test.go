@@ -78,7 +78,8 @@ func TestUnprintableTextStaysOutOfTheEnvironment(t *testing.T) {
 	}
 }
 
-// The agent accepts such tags. The rule for handlers must not be stricter, or no handler of the host runs.
+// The agent accepts these tags. If package handler were stricter, no handler would run on a host with such a
+// tag.
 func TestEachTagThatTheAgentAcceptsReachesHandlers(t *testing.T) {
 	for _, value := range []string{"web\u00a0server", "a\u202eb", "a\u2028b", "a\u200bb", "\ue000", strings.Repeat("x", 4000)} {
 		tags := map[string]string{"role": value}

@@ -26,7 +26,7 @@ func TestFailedActionIsAFailureOfItsHandler(t *testing.T) {
 	}
 }
 
-// The handler fails each hour for a day. The failure stays the same, so only its time must be saved.
+// The handler fails every hour for a day. Only the time of the failure changes, and that time must be saved.
 func TestLatestTimeOfARepeatedFailureSurvivesARestart(t *testing.T) {
 	r := launch(t, Config{Specs: []Spec{everyEvent("/bin/false")}, FailuresFile: t.TempDir() + "/failures"})
 	w := r.handlers[0]
@@ -66,7 +66,7 @@ func TestFailureIsSavedWhenTheDiskHasSpaceAgain(t *testing.T) {
 	})
 }
 
-// An agent that leaves runs handlers for its own member-leave. They cannot reach the agent any more.
+// A leaving agent runs handlers for its own member-leave, but those handlers can no longer reach the agent.
 func TestFailureForAMemberEventDuringTheStopIsNoProblem(t *testing.T) {
 	r := launch(t, Config{Specs: []Spec{everyEvent("/bin/false")}})
 	w := r.handlers[0]

@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-// What these tests need most, by its short name.
+// Short names for the most used fixtures.
 const patience = fixture.Patience
 
 var (
@@ -29,7 +29,7 @@ func receive[T any](t testing.TB, from <-chan T) T {
 	return fixture.Receive(t, from)
 }
 
-// canConfineFiles reports whether anything here keeps handlers from files.
+// canConfineFiles reports whether this host can restrict the file access of handlers.
 var canConfineFiles = sync.OnceValue(func() bool {
 	config, err := Config{Specs: []Spec{everyEvent("/bin/true")}, Settings: Settings{Sandbox: Reduced}}.withDefaults()
 	if err != nil {
@@ -41,7 +41,7 @@ var canConfineFiles = sync.OnceValue(func() bool {
 		layers, err = confine.SelfTest()
 	}
 	if err != nil {
-		return true // The test will say what is wrong.
+		return true // let the test itself report the error
 	}
 	return isEnforced(layers, "files")
 })
@@ -57,7 +57,7 @@ func needConfinement(t testing.TB) {
 	}
 }
 
-// everyEvent is a spec that runs program for each event.
+// everyEvent returns a spec that runs program for every event.
 func everyEvent(program string) Spec {
 	return Spec{Filters: []Filter{{Kind: kindAny}}, Program: program}
 }
@@ -89,7 +89,7 @@ func closeRunner(t testing.TB, r *Runner) {
 	}
 }
 
-// runOnce runs program for e and returns what became of it.
+// runOnce runs program for e and returns the result.
 func runOnce(t testing.TB, program string, settings Settings, e Event) Result {
 	t.Helper()
 	return runConfig(t, Config{Specs: []Spec{everyEvent(program)}, Settings: settings}, e)
@@ -105,8 +105,8 @@ func runConfig(t testing.TB, config Config, e Event) Result {
 	return receive(t, results)
 }
 
-// uniqueEvent is an event of which no other test knows the name, so that running
-// finds what was started for it.
+// uniqueEvent returns an event with a name that no other test uses, so that countProcesses finds only its
+// processes.
 func uniqueEvent(t testing.TB) Event {
 	return Event{Kind: KindUser, Name: fmt.Sprintf("%s-%d", t.Name(), os.Getpid())}
 }

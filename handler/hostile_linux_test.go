@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/hostiletext"
 )
 
-// Threat C12: the same with programs that really run, and nothing else does.
+// Threat C12: real programs read hostile texts unchanged, and nothing in the texts is executed.
 func TestHostileTextsAreReadButNeverExecuted(t *testing.T) {
 	fixture.Long(t)
 	dir := writableFolder(t)
@@ -34,7 +34,7 @@ func TestHostileTextsAreReadButNeverExecuted(t *testing.T) {
 		return read(t, filepath.Join(dir, "serf")), read(t, filepath.Join(dir, "json"))
 	}
 
-	// All of them at once, as the names and tags of many members.
+	// Send all texts at once, as the names and tags of many members.
 	var all Event
 	all.Kind = KindMemberJoin
 	for _, text := range texts {
@@ -56,7 +56,7 @@ func TestHostileTextsAreReadButNeverExecuted(t *testing.T) {
 		}
 	}
 
-	// And one in fifty as a payload: a run takes its time.
+	// Send only every 50th text as a payload, because each needs a run.
 	for i := 0; i < len(texts); i += 50 {
 		serf, line := run(Event{Kind: KindUser, Name: "x", Payload: []byte(texts[i])})
 		if serf != string(standardInput(Event{Kind: KindUser, Payload: []byte(texts[i])})) {

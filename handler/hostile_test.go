@@ -17,7 +17,7 @@ import (
 
 const hostileTexts = 2500
 
-// Threat C12: what a handler reads is what was sent, byte for byte, or it is not run.
+// Threat C12: a handler reads exactly the bytes that were sent, or it does not run.
 func TestHostileTextsReachAHandlerUnchangedOrNotAtAll(t *testing.T) {
 	for _, text := range hostiletext.Texts(1, hostileTexts, "/canary") {
 		payload := []byte(text)
@@ -61,7 +61,7 @@ func TestHostileTextsReachAHandlerUnchangedOrNotAtAll(t *testing.T) {
 
 var variable = regexp.MustCompile(`^[A-Z0-9_]+$`)
 
-// Threat C12: no text from the network makes a variable of its own, or a line in one.
+// Threat C12: text from the network cannot add a variable or put a line break into a variable.
 func TestHostileTextsStayInTheirVariablesOrAreRefused(t *testing.T) {
 	number := func(e Event) int {
 		env, err := environment(e, "/scratch")
@@ -109,7 +109,7 @@ func TestHostileTextsStayInTheirVariablesOrAreRefused(t *testing.T) {
 	}
 }
 
-// Threat C13: whatever a handler is sent, writes or fails with is one line of the log.
+// Threat C13: each run produces exactly one log line, whatever its event, output or error contains.
 func TestHostileTextsSplitNoLineOfTheLog(t *testing.T) {
 	var log bytes.Buffer
 	w := &worker{spec: Spec{Program: "/x"}, queue: newQueue(1), logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))}

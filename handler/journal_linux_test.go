@@ -17,15 +17,14 @@ import (
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-// disk is what survives a kill: the starts in the journal, and the folder of
-// unfinished runs.
+// testDisk holds the state that survives a kill: the journal and the folder of unfinished runs.
 type testDisk struct {
 	mu           sync.Mutex
 	starts       map[[16]byte]bool
 	folder       string
 	isFull       bool
-	beforeAccept func() // called by Accept before it remembers
-	afterAccept  func() // and after
+	beforeAccept func() // called before Accept stores the key
+	afterAccept  func() // called after Accept has stored the key
 }
 
 func newDisk(t *testing.T) *testDisk {
@@ -51,14 +50,14 @@ func (d *testDisk) Accept(key [16]byte, _, _ time.Time) (bool, error) {
 	return !known, nil
 }
 
-// Has is the rest of a Journal.
+// Has implements the optional method of Journal.
 func (d *testDisk) Has(key [16]byte) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.starts[key]
 }
 
-// snapshot is what the disk holds at this moment, as a kill would leave it.
+// snapshot returns a copy of the current state, as a kill would leave it.
 func (d *testDisk) snapshot(t *testing.T) *testDisk {
 	t.Helper()
 	d.mu.Lock()
@@ -77,8 +76,8 @@ func (d *testDisk) config(spec Spec, results chan Result) Config {
 
 var oneEvent = Event{Kind: KindUser, Name: "deploy", Payload: []byte("v1"), Principal: "alice", EventID: "0a", Expires: time.Now().Add(time.Hour)}
 
-// Each step of a run is killed, which is to say: the agent starts again with what
-// was on disk at that moment, and somebody sends the event again.
+// The test simulates a kill at each step of a run. It restarts from a snapshot of the disk at that step, and
+// dispatches the event again.
 func TestKillAtAnyStepRunsNothingTwice(t *testing.T) {
 	fixture.Long(t)
 	for _, idempotent := range []bool{false, true} {
@@ -86,7 +85,7 @@ func TestKillAtAnyStepRunsNothingTwice(t *testing.T) {
 		spec := everyEvent(script(t, fmt.Sprintf("echo run >> %s/runs; until [ -e %[1]s/go ]; do sleep 0.01; done", dir)))
 		spec.Name, spec.Settings = "deploy", Settings{Idempotent: idempotent, Writable: []string{dir}}
 		first := newDisk(t)
-		var mu sync.Mutex // the first steps are the worker's
+		var mu sync.Mutex // guards killed, which the worker's goroutine also writes
 		killed := map[string]*testDisk{"before anything": first.snapshot(t)}
 		kill := func(step string) {
 			left := first.snapshot(t)
@@ -106,14 +105,14 @@ func TestKillAtAnyStepRunsNothingTwice(t *testing.T) {
 			t.Fatalf("the run that is not killed: %v, %s", got.Err, got.Stderr)
 		}
 		kill("over")
-		first.beforeAccept = func() { kill("event sent again") } // if it asks the journal to accept that at all
+		first.beforeAccept = func() { kill("event sent again") } // only reached if the duplicate gets as far as Accept
 		r.Dispatch(oneEvent)
 		if got := receive(t, results); !errors.Is(got.Err, ErrRepeated) {
 			t.Errorf("sent again: got %v, want %v", got.Err, ErrRepeated)
 		}
 		closeRunner(t, r)
 
-		// How often the program is begun after the restart, when the event is sent again.
+		// want is the number of runs after a restart from each step.
 		want := map[string]int{"before anything": 1, "event kept": 1, "start written": 0, "running": 0, "over": 0, "event sent again": 0}
 		if idempotent {
 			want["start written"], want["running"] = 1, 1
@@ -121,16 +120,16 @@ func TestKillAtAnyStepRunsNothingTwice(t *testing.T) {
 		for step, left := range killed {
 			t.Run(fmt.Sprintf("%s, idempotent %t", step, idempotent), func(t *testing.T) {
 				write(t, dir+"/runs", "", 0o666)
-				for range 3 { // the second and third restart bring nothing more
+				for range 3 { // the second and third restart must add no run
 					results := make(chan Result, 10)
 					again := launch(t, left.config(spec, results))
 					again.Dispatch(oneEvent)
-					again.Dispatch(Event{Kind: KindMemberJoin}) // when this one is over, so is all before it
+					again.Dispatch(Event{Kind: KindMemberJoin}) // its result shows that all earlier events are done
 					for receive(t, results).Event.Kind != KindMemberJoin {
 					}
 					closeRunner(t, again)
 				}
-				// Three of the runs are those for member events, which have no id.
+				// Subtract the three runs for member events, which have no id and always run.
 				if got := strings.Count(read(t, dir+"/runs"), "run") - 3; got != want[step] {
 					t.Errorf("run %d times after the restart, want %d", got, want[step])
 				}
@@ -139,7 +138,8 @@ func TestKillAtAnyStepRunsNothingTwice(t *testing.T) {
 	}
 }
 
-// Threat L11: with a full disk nothing is run that might be run again.
+// Threat L11: if the start cannot be recorded on a full disk, the handler must not run, because it could run
+// twice.
 func TestNothingRunsWhenItsStartCannotBeWritten(t *testing.T) {
 	d := newDisk(t)
 	d.isFull = true
@@ -166,7 +166,7 @@ func TestRunIsIdentifiedByHandlerClientAndEvent(t *testing.T) {
 	results := make(chan Result, 10)
 	config := d.config(Spec{}, results)
 	program := script(t, "exit 0")
-	config.Specs = []Spec{everyEvent(program), everyEvent(program)} // one spec twice is two handlers
+	config.Specs = []Spec{everyEvent(program), everyEvent(program)} // a duplicate spec is a second handler
 	r := launch(t, config)
 	other := oneEvent
 	other.Principal = "bob"
@@ -197,7 +197,7 @@ func TestIdempotentRunThatAStopCutShortIsRepeatedOnce(t *testing.T) {
 	results := make(chan Result, 10)
 	r := launch(t, d.config(spec, results))
 	r.Dispatch(oneEvent)
-	// The shell makes the file before it writes to it.
+	// The shell creates the file before it writes the line.
 	waitUntil(t, "the program runs", func() bool { return fileExists(dir+"/runs") && read(t, dir+"/runs") != "" })
 	closeRunner(t, r)
 	if got := receive(t, results); !errors.Is(got.Err, ErrClosed) {
@@ -217,8 +217,8 @@ func TestIdempotentRunThatAStopCutShortIsRepeatedOnce(t *testing.T) {
 	}
 }
 
-// A program that is still being copied, or is for another processor, passes the checks and cannot be executed.
-// By then the start of its run is in the journal.
+// A program that is incomplete or built for another processor passes the checks, but its exec fails. At that
+// point the journal already has the start of the run.
 func TestEventWhoseProgramCannotBeExecutedRunsOnceAfterARestart(t *testing.T) {
 	for _, idempotent := range []bool{false, true} {
 		d, dir := newDisk(t), writableFolder(t)
@@ -232,7 +232,7 @@ func TestEventWhoseProgramCannotBeExecutedRunsOnceAfterARestart(t *testing.T) {
 		r := launch(t, config)
 		r.Dispatch(oneEvent)
 		waitUntil(t, "the start is in the journal", func() bool { return len(begun.list()) == 1 })
-		for range 2 { // the second restart comes too early as well
+		for range 2 { // the program is still broken after both restarts
 			waitUntil(t, "the program cannot be executed", func() bool { return r.Stats()[0].Degraded != "" })
 			closeRunner(t, r)
 			r = launch(t, config)
@@ -241,7 +241,7 @@ func TestEventWhoseProgramCannotBeExecutedRunsOnceAfterARestart(t *testing.T) {
 		write(t, spec.Program, "echo $SERF_USER_EVENT >> "+dir+"/runs", 0o755)
 		for range 2 {
 			r = launch(t, config)
-			r.Dispatch(oneEvent) // as a network process does that did not hear that it had begun
+			r.Dispatch(oneEvent) // like a network process that missed the OnBegun report
 			r.Dispatch(Event{Kind: KindMemberJoin})
 			for receive(t, results).Event.Kind != KindMemberJoin {
 			}
@@ -254,7 +254,7 @@ func TestEventWhoseProgramCannotBeExecutedRunsOnceAfterARestart(t *testing.T) {
 	}
 }
 
-// What somebody else left in the folder, and what has expired, is removed and not run.
+// Foreign files, damaged files and expired events are removed and do not run.
 func TestOnlyValidStoredEventsAreRepeated(t *testing.T) {
 	d := newDisk(t)
 	spec := everyEvent(script(t, "exit 0"))
@@ -278,7 +278,7 @@ func TestOnlyValidStoredEventsAreRepeated(t *testing.T) {
 	}
 }
 
-// One that is too large was kept by somebody else.
+// The Runner never writes a file of this size.
 func TestOversizedStoredEventIsIgnored(t *testing.T) {
 	folder := t.TempDir()
 	large := oneEvent
@@ -293,7 +293,7 @@ func TestOversizedStoredEventIsIgnored(t *testing.T) {
 	}
 }
 
-// An event that cannot be read now waits for the next start.
+// The file stays, so that the next restart can try again.
 func TestUnreadableStoredEventStaysOnDisk(t *testing.T) {
 	folder := t.TempDir()
 	path := filepath.Join(folder, "a.json")
@@ -311,7 +311,7 @@ func TestUnreadableStoredEventStaysOnDisk(t *testing.T) {
 	}
 }
 
-// An event that a power cut could put back would run once more.
+// If a power cut could restore the file, the event would run again.
 func TestStoredEventIsRemovedBeforeItsRun(t *testing.T) {
 	d := newDisk(t)
 	results := make(chan Result, 1)

@@ -67,7 +67,7 @@ func TestJSONDocumentIsTheOneDescribed(t *testing.T) {
 	}
 }
 
-// Threat C12: beside a JSON document nothing that others chose is in the environment.
+// Threat C12: with JSON input, the environment contains no text from clients or other nodes.
 func TestEnvironmentWithJSONInputHasSixFixedVariables(t *testing.T) {
 	got, err := environmentFor(InputJSON, Event{
 		Kind: KindUser, Name: "x", LTime: 1, Principal: "mallory", EventID: "id", Origin: "o",

@@ -14,11 +14,10 @@ import (
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
 )
 
-// largeProgram is the name under which the test binary takes as much as large programs do that people
-// have anyway.
+// largeProgram is the name under which the test binary uses as many resources as common large runtimes do.
 const largeProgram = "secgossip-test-large"
 
-// runLargeProgram takes it, and says what it did not get.
+// runLargeProgram acquires these resources and prints each failure.
 func runLargeProgram() {
 	maps := func(size, protection int) error {
 		_, err := syscall.Mmap(-1, 0, size, protection, syscall.MAP_PRIVATE|syscall.MAP_ANONYMOUS|syscall.MAP_NORESERVE)
@@ -48,8 +47,8 @@ func openOwnExecutable(times int) error {
 	return nil
 }
 
-// startThreads returns when all threads are there at once. The Go runtime ends the program if it gets
-// too few.
+// startThreads returns when count threads exist at the same time. The Go runtime crashes if it cannot create
+// them.
 func startThreads(count int) error {
 	there := make(chan bool)
 	for range count {
@@ -79,7 +78,7 @@ func createLargeMemoryFile() error {
 	return errors.Join(file.Truncate(2<<30), os.Remove(name))
 }
 
-// What programs take by hand they get with the settings of a handler that names none.
+// Programs that work in a login shell must also work with the default limits.
 func TestLargeProgramsFitIntoTheUsualLimits(t *testing.T) {
 	program := write(t, filepath.Join(folder(t), largeProgram), read(t, "/proc/self/exe"), 0o755)
 	r := runOnce(t, program, Settings{}, Event{Kind: KindUser, Name: "x"})
@@ -88,7 +87,7 @@ func TestLargeProgramsFitIntoTheUsualLimits(t *testing.T) {
 	}
 }
 
-// Each of these runs reaches one limit, and names its setting.
+// Each run reaches one limit. Its notes must name the setting for that limit.
 func TestRunNamesTheSettingOfTheLimitThatItHasReached(t *testing.T) {
 	skipIfShort(t)
 	for setting, row := range map[string]struct {
@@ -151,7 +150,7 @@ func TestLimitsAreRecognizedFromErrorMessages(t *testing.T) {
 	}
 }
 
-// A handler runs with everything that its settings ask for, or not at all.
+// The Runner must not silently lower a limit that the settings request.
 func TestHandlerMayNotAskForMoreFilesThanTheAgentHas(t *testing.T) {
 	needConfinement(t)
 	most := sandbox.OpenFilesAllowed()

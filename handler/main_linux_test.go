@@ -8,20 +8,18 @@ import (
 	"go.uber.org/goleak"
 )
 
-// doomedAgent is what the test binary is called when it is an agent that a
-// test is going to kill. Its arguments are a program, a directory that the
-// handler may write to, the scratch root, and the kind of the event that it runs
-// the program for.
+// doomedAgent is the name under which the test binary acts as an agent that a test will kill. Its arguments
+// are the handler's program, a writable directory, the scratch root, and the kind of event to dispatch.
 const doomedAgent = "secgossip-test-agent"
 
-// shimName is what the shim is called, as documents say.
+// shimName is the documented process name of the shim.
 const shimName = "secgossip-handler-shim"
 
-// TestMain lets the test binary be the shim, and fails if goroutines are left when all tests
-// are done.
+// TestMain lets the test binary act as the shim and as the helper programs. It fails if the tests leak
+// goroutines.
 func TestMain(m *testing.M) {
-	// In a whole agent the Go runtime opens its poller before main begins, which the shim
-	// must not close. This pipe has the same effect.
+	// In a real agent, the Go runtime opens its poller before main, and the shim must not close that
+	// descriptor. This pipe opens the poller here, too.
 	early, late, err := os.Pipe()
 	if err != nil {
 		panic(err)

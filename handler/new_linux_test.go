@@ -104,7 +104,7 @@ func TestUnusableWritablePathsAreRefused(t *testing.T) {
 	}
 }
 
-// A granted file may be gone, or be a link by now, when the event comes.
+// A writable file may be removed or replaced by a symlink before an event arrives.
 func TestWritablePathIsCheckedBeforeEveryRun(t *testing.T) {
 	dir := writableFolder(t)
 	file := write(t, filepath.Join(dir, "file"), "", 0o600)

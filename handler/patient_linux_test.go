@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-// begunList notes for which events OnBegun was called.
+// begunList records the Lamport times of the events for which OnBegun was called.
 type begunList struct {
 	mu    sync.Mutex
 	times []uint64
@@ -33,8 +33,7 @@ func (l *begunList) list() []uint64 {
 	return slices.Clone(l.times)
 }
 
-// What keeps a handler from running is mended while its events wait. They then run in
-// their order.
+// The test fixes the handler's program while events wait. The events must then run in order.
 func TestEventsWaitForAHandlerThatCannotRun(t *testing.T) {
 	fixture.Long(t)
 	dir := writableFolder(t)
@@ -71,7 +70,7 @@ func TestEventsWaitForAHandlerThatCannotRun(t *testing.T) {
 			if err := errors.Join(os.Remove(program), os.Remove(dir+"/order")); err != nil {
 				t.Fatal(err)
 			}
-			// It is gone while the agent runs.
+			// The program has now disappeared while the agent runs.
 			r.Dispatch(Event{Kind: KindUser, Name: "x", LTime: 7})
 			waitUntil(t, "it is degraded", func() bool { return r.Stats()[0].Degraded != "" })
 			write(t, program, text, 0o755)
@@ -89,7 +88,7 @@ func TestTooManyHandlersAreRefused(t *testing.T) {
 	}
 }
 
-// A query has somebody who waits for its answer.
+// A query must fail at once, because its client waits for the answer.
 func TestQueryDoesNotWaitForAHandlerThatCannotRun(t *testing.T) {
 	answers := make(chan Answer, 1)
 	r := launch(t, Config{Specs: []Spec{everyEvent("/no/such/program")}, Patient: true, OnAnswer: func(a Answer) { answers <- a }})
@@ -109,8 +108,8 @@ func TestDegradedHandlerDoesNotDelayAStop(t *testing.T) {
 	}
 }
 
-// An event counts as begun when the last of its handlers has, and one that waited at a
-// stop does not: it is dispatched again after the restart, and runs where it had not.
+// An event counts as begun only when its last handler has begun. An event that was still queued at a stop is
+// dispatched again after the restart, and only the remaining handlers run.
 func TestUnstartedRunsHappenAfterARestart(t *testing.T) {
 	fixture.Long(t)
 	d, quicks, slows := newDisk(t), writableFolder(t), writableFolder(t)
@@ -147,7 +146,7 @@ func TestUnstartedRunsHappenAfterARestart(t *testing.T) {
 	var second begunList
 	config.OnBegun = second.note
 	r = launch(t, config)
-	for i := range 3 { // the first as well: that it had begun may not have been heard
+	for i := range 3 { // including the first, whose OnBegun report may have been lost
 		r.Dispatch(event(i))
 	}
 	waitUntil(t, "all have begun", func() bool { return len(second.list()) == 3 })
@@ -162,8 +161,8 @@ func TestUnstartedRunsHappenAfterARestart(t *testing.T) {
 	}
 }
 
-// A service manager may send its signal to handlers as well, and they may be gone before
-// the agent hears of it.
+// A service manager may send its stop signal to handlers, too. They may exit before the agent notices the
+// signal.
 func TestRunThatAStopInterruptsIsRepeated(t *testing.T) {
 	fixture.Long(t)
 	for _, told := range []bool{true, false} {
@@ -181,7 +180,7 @@ func TestRunThatAStopInterruptsIsRepeated(t *testing.T) {
 		closeRunner(t, r)
 		write(t, dir+"/go", "", 0o644)
 		r = launch(t, d.config(spec, results))
-		r.Dispatch(Event{Kind: KindMemberJoin}) // behind what is repeated
+		r.Dispatch(Event{Kind: KindMemberJoin}) // queued after the repeated run
 		want := 2
 		if told {
 			want++
@@ -193,9 +192,8 @@ func TestRunThatAStopInterruptsIsRepeated(t *testing.T) {
 	}
 }
 
-// One adds a host to a file, the other takes it out: the usual pair for member-join and
-// member-leave. A handler that shares no file with them waits for neither, nor does one for
-// a query: its asker waits.
+// One handler adds a host to a file and another removes it, as is usual for member-join and member-leave.
+// Handlers without a shared file, and runs for queries, must not wait for them.
 func TestHandlersThatShareAFileSeeEventsInOrder(t *testing.T) {
 	fixture.Long(t)
 	dir := writableFolder(t)
@@ -231,7 +229,8 @@ func TestHandlersThatShareAFileSeeEventsInOrder(t *testing.T) {
 	}
 }
 
-// A handler that cannot run holds up nobody. When it can again, another may be at work on its file.
+// A handler that cannot run blocks no other handler. When it recovers, it must wait for a handler that is
+// writing to the same file.
 func TestRecoveredHandlerWaitsForAConflictingRun(t *testing.T) {
 	fixture.Long(t)
 	dir, program := writableFolder(t), filepath.Join(folder(t), "late.sh")
@@ -260,7 +259,7 @@ func TestRecoveredHandlerWaitsForAConflictingRun(t *testing.T) {
 	}
 }
 
-// Of each event it is known for how many handlers it was, and what became of every one of them.
+// OnDispatch reports the number of handlers for each event, and OnResult or OnDrop follows for each handler.
 func TestHandlersThatWillNeverRunAreReported(t *testing.T) {
 	fixture.Long(t)
 	dir := writableFolder(t)
@@ -293,7 +292,7 @@ func TestHandlersThatWillNeverRunAreReported(t *testing.T) {
 		r.Dispatch(Event{Kind: KindUser, Name: "busy", LTime: uint64(i + 1)})
 	}
 	next("busy 1: 1", "busy 2: 1", "busy 3: 1", "busy 1: "+ErrDropped.Error())
-	r.Dispatch(Event{Kind: KindUser, Name: "gone"}) // which waits for the other's earlier events
+	r.Dispatch(Event{Kind: KindUser, Name: "gone"}) // waits for the earlier events of "busy"
 	waitUntil(t, "it is taken from its queue", func() bool { return r.Stats()[1].Waiting == 0 })
 	r.Dispatch(Event{Kind: KindUser, Name: "gone", LTime: 1})
 	next("gone 0: 1", "gone 1: 1")

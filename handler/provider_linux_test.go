@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-// newScriptProvider makes one of a script.
+// newScriptProvider returns a Provider that runs a script with this text.
 func newScriptProvider(t *testing.T, text string, settings Settings, arguments ...string) *Provider {
 	t.Helper()
 	needConfinement(t)
@@ -37,7 +37,7 @@ func TestProviderGetsItsArgumentsAndNoEvent(t *testing.T) {
 	}
 }
 
-// What it prints may be as much as it likes: little of it is kept.
+// The provider prints without end, but only a limited part of its output is kept.
 func TestProviderThatNeverEndsIsKilledInTime(t *testing.T) {
 	fixture.Long(t)
 	p := newScriptProvider(t, "yes", Settings{Timeout: time.Second})
@@ -45,7 +45,7 @@ func TestProviderThatNeverEndsIsKilledInTime(t *testing.T) {
 	if !errors.Is(got.Err, ErrTimeout) || len(got.Stdout.Bytes()) > 2*sandbox.KeptOutput {
 		t.Errorf("got %v with %d bytes, want %v", got.Err, len(got.Stdout.Bytes()), ErrTimeout)
 	}
-	// And with the agent.
+	// A canceled context also ends a provider.
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if got := newScriptProvider(t, "sleep 60", Settings{}).Run(ctx, "web-1", nil); got.Done() {

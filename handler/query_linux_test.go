@@ -46,7 +46,7 @@ func TestQueryHandlerReceivesQueryAndPrincipal(t *testing.T) {
 	}
 }
 
-// Nobody waits for what a run would bring later, and the next query should not.
+// The client no longer waits after the deadline, and the run must not delay the next query.
 func TestARunForAQueryEndsAtItsDeadline(t *testing.T) {
 	answers, results := make(chan Answer, 4), make(chan Result, 4)
 	r := launch(t, Config{

@@ -56,7 +56,7 @@ func TestQueryGetsOnlyTheFirstAnswer(t *testing.T) {
 	}
 }
 
-// Whoever asks hears why there is no answer yet while there is time for that.
+// The client must learn why there is no answer yet, before its deadline.
 func TestAQueryWithoutAnAnswerAfterHalfOfItsTimeIsReported(t *testing.T) {
 	for claim, test := range map[string]struct {
 		play func(q *queryRuns, e Event)
@@ -94,8 +94,8 @@ func TestAQueryWithoutAnAnswerAfterHalfOfItsTimeIsReported(t *testing.T) {
 	}
 }
 
-// Threat C14: what is remembered of queries has a bound, and what is beyond it is
-// answered by nobody.
+// Threat C14: the number of pending queries is limited. A query over the limit gets an immediate empty
+// answer.
 func TestPendingQueriesAreLimited(t *testing.T) {
 	none := 0
 	q := newQueryRuns(Config{OnAnswer: func(Answer) { none++ }})

@@ -41,7 +41,7 @@ func TestFullQueueDropsTheOldestAndCounts(t *testing.T) {
 	}
 }
 
-// However few events wait, their payloads are bounded.
+// The total payload size is limited even if the number of events is below its limit.
 func TestQueueOfLargePayloadsIsBounded(t *testing.T) {
 	const size, most = 100, 10
 	q := newQueue(size)
@@ -57,7 +57,7 @@ func TestQueueOfLargePayloadsIsBounded(t *testing.T) {
 	}
 }
 
-// Payloads that are too many for memory wait on disk, and come back as they were.
+// Payloads over the memory limit are stored on disk and come back unchanged.
 func TestPayloadsThatAreTooManyForMemoryWaitOnDisk(t *testing.T) {
 	const most = 40
 	folder := t.TempDir()
@@ -106,7 +106,7 @@ func TestQueueReleasesThePayloadOfATakenEvent(t *testing.T) {
 	}
 }
 
-// Two runs at once wait for events, and one token wakes one of them.
+// Two goroutines may wait for events, but one token wakes only one of them.
 func TestTakingAnEventWakesTheNextWorker(t *testing.T) {
 	q := newQueue(2)
 	q.pushEvent(Event{})
@@ -161,7 +161,7 @@ func TestHistoryKeepsTheLatestWithoutPayloads(t *testing.T) {
 	}
 }
 
-// Between its queue and its run an event is neither.
+// The Runner must not look idle while an event is between its queue and its run.
 func TestTakenEventIsInProgressUntilFinished(t *testing.T) {
 	r := new(Runner)
 	w := &worker{queue: newQueue(2), logger: slog.New(slog.DiscardHandler)}
@@ -180,7 +180,7 @@ func TestTakenEventIsInProgressUntilFinished(t *testing.T) {
 	}
 }
 
-// A token of before does not count as an event, and an event stays where it is.
+// idleFor ignores a stale wakeup token, and does not remove an event from the queue.
 func TestQueueIsIdleUntilAnEventCame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQueue(2)

@@ -75,8 +75,7 @@ func TestUnchangedHandlerKeepsItsCountersAndQueue(t *testing.T) {
 	}
 }
 
-// The run of before goes on with its settings; what waited comes after it, with the
-// new ones.
+// The active run continues with the old settings. Queued events run afterwards with the new settings.
 func TestChangedHandlerTakesOverQueuedEvents(t *testing.T) {
 	fixture.Long(t)
 	dir := writableFolder(t)
@@ -95,7 +94,7 @@ func TestChangedHandlerTakesOverQueuedEvents(t *testing.T) {
 	if got := reload(t, r, after, other); !slices.Equal(got.Changed, []string{"deploy"}) {
 		t.Errorf("changed %q", got.Changed)
 	}
-	// In the time that another handler runs, this one would begin if it could.
+	// Run another handler, which gives the changed handler enough time to start by mistake.
 	r.Dispatch(Event{Kind: KindMemberJoin})
 	receive(t, results)
 	if got := r.Stats()[0]; got.Waiting != 1 || got.Running != 0 {
@@ -161,7 +160,7 @@ func TestReloadDoesNotLetARunOvertakeAnother(t *testing.T) {
 			waitUntil(t, "the first runs", func() bool { return r.Stats()[0].Running == 1 })
 			reload(t, r, append(in(after...), other)...)
 			r.Dispatch(Event{Kind: KindUser, Name: "second"})
-			r.Dispatch(Event{Kind: KindMemberJoin}) // in its time the second would have run
+			r.Dispatch(Event{Kind: KindMemberJoin}) // gives the second handler time to start by mistake
 			if got := receive(t, ended); got != string(KindMemberJoin) {
 				t.Errorf("%s did not wait", got)
 			}
@@ -190,7 +189,7 @@ func TestHandlerThatIsAddedAgainWaitsForItsLastRun(t *testing.T) {
 	spec.Settings.Timeout = time.Minute
 	reload(t, r, other, spec)
 	r.Dispatch(Event{Kind: KindUser, Name: "second"})
-	const others = 10 // in their time it would begin if it could
+	const others = 10 // these runs give the handler time to start by mistake
 	for range others {
 		r.Dispatch(Event{Kind: KindMemberJoin})
 	}
@@ -219,8 +218,8 @@ func TestRunsKeepTheirHandlerWhenNumbersChange(t *testing.T) {
 	}
 }
 
-// A handler without a name is called by its program. Another program for the same events goes on with what waits,
-// and with the figures.
+// The title of an unnamed handler contains its program. A new program for the same events must still inherit
+// the queue and the counters.
 func TestHandlerWithANewProgramKeepsQueueAndCounters(t *testing.T) {
 	dir := writableFolder(t)
 	spec := Spec{Filters: []Filter{{KindUser, "deploy"}}, Program: "until [ -e " + dir + "/go ]; do sleep 0.01; done; exit 1"}
@@ -231,7 +230,7 @@ func TestHandlerWithANewProgramKeepsQueueAndCounters(t *testing.T) {
 	dispatch()
 	waitUntil(t, "it runs", func() bool { return r.Stats()[0].Running == 1 })
 	for range 3 {
-		dispatch() // for the last there is no room
+		dispatch() // the third event overflows the queue
 	}
 	former := r.Stats()[0]
 	spec.Program = "echo second"
@@ -255,7 +254,8 @@ func TestHandlerWithANewProgramKeepsQueueAndCounters(t *testing.T) {
 			t.Errorf("a run belongs to handler %d", run.Handler)
 		}
 	}
-	// Counters that fall would look like a restart of the agent, and like new failures.
+	// Decreasing counters would look like a restart of the agent, and monitoring would count the failures
+	// again.
 	want := Totals{Runs: 3, Failures: 1, Dropped: 1}
 	if reload(t, r); r.Totals() != want {
 		t.Errorf("without the handler: got %+v, want %+v", r.Totals(), want)
@@ -280,7 +280,7 @@ func TestMostSimilarHandlerIsThePredecessor(t *testing.T) {
 	}
 	for _, test := range []struct {
 		before, now string
-		want        []int // places before; -1: it is new
+		want        []int // index of each predecessor; -1 for a new handler
 	}{
 		{"user=/a user=/b", "user=/b user=/a", []int{1, 0}},
 		{"user=/a user=/b", "user=/c user=/a", []int{1, 0}},

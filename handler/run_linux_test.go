@@ -43,8 +43,8 @@ func TestAnswerToAQueryIsStandardOutputAlone(t *testing.T) {
 	}
 }
 
-// A pipe belongs to whoever made it, and /dev/stdin opens it anew: a handler
-// of another user could not, if the pipe stayed root's.
+// Opening /dev/stdin checks the owner of the pipe. A handler of another user would be refused if root still
+// owned the pipe.
 func TestStreamsCanBeOpenedAgainByName(t *testing.T) {
 	r := runOnce(t, install(t, "testdata/streams.sh"), Settings{}, Event{Kind: KindUser, Name: "x", Payload: []byte("payload")})
 	if got, want := r.Stdout.String(), "payload\nto standard output\n"; got != want {
@@ -55,8 +55,8 @@ func TestStreamsCanBeOpenedAgainByName(t *testing.T) {
 	}
 }
 
-// Which of the children there are by then is up to the machine; that all of
-// them go, TestCloseKillsTheWholeGroup shows.
+// It depends on timing which children exist at the time limit.
+// TestCloseKillsTheProcessGroupAndDiscardsTheQueue shows that all children are killed.
 func TestTimeLimitEndsARun(t *testing.T) {
 	r := runOnce(t, install(t, "testdata/hang.sh"), Settings{Timeout: 300 * time.Millisecond}, uniqueEvent(t))
 	if !errors.Is(r.Err, ErrTimeout) || r.ExitCode != -1 || r.Done() {
@@ -187,7 +187,7 @@ func TestRepeatedFailuresAreNotRepeatedWarnings(t *testing.T) {
 	var log bytes.Buffer
 	w := worker{logger: slog.New(slog.NewTextHandler(&log, nil))}
 	w.logRun(Result{ExitCode: 1})
-	w.lastWarn = time.Now().Add(time.Hour) // As if it had just been, however slow this machine is.
+	w.lastWarn = time.Now().Add(time.Hour) // counts as recent even on a slow machine
 	w.logRun(Result{ExitCode: 1})
 	w.logRun(Result{Err: ErrTimeout})
 	if got := strings.Count(log.String(), "level=WARN"); got != 1 {
@@ -195,7 +195,7 @@ func TestRepeatedFailuresAreNotRepeatedWarnings(t *testing.T) {
 	}
 }
 
-// An agent that is killed can end nothing itself.
+// A killed agent cannot clean up, so the kernel must end the handler.
 func TestHandlerEndsWithItsAgent(t *testing.T) {
 	needConfinement(t)
 	dir, scratch := writableFolder(t), folder(t)
@@ -206,16 +206,16 @@ func TestHandlerEndsWithItsAgent(t *testing.T) {
 	if err := agent.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = agent.Process.Kill() }) // If the test ends before it does so itself.
+	t.Cleanup(func() { _ = agent.Process.Kill() }) // in case the test fails earlier
 	waitUntil(t, "the handler runs", func() bool {
 		text, _ := os.ReadFile(dir + "/pid")
 		return strings.HasSuffix(string(text), "\n")
 	})
-	waitUntil(t, "the handler is found", func() bool { return countProcesses(t, scratch) > 0 }) // While it executes sleep it is not.
+	waitUntil(t, "the handler is found", func() bool { return countProcesses(t, scratch) > 0 }) // it is briefly invisible during the exec
 	if err := agent.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	_ = agent.Wait() // It was killed.
+	_ = agent.Wait() // the error only reports the kill
 	waitUntil(t, "the handler is gone", func() bool { return countProcesses(t, scratch) == 0 })
 }
 
@@ -238,7 +238,7 @@ func TestLogHoldsOneEscapedLineForEachRun(t *testing.T) {
 	if got := strings.Count(text, "\n"); got != 1+4 || strings.Contains(text, "\x1b") {
 		t.Errorf("%d lines, want one of the self-test and 4 without control characters:\n%s", got, text)
 	}
-	// Quoted once, by the log.
+	// Values must be quoted exactly once, by slog.
 	for _, want := range []string{`event="user:x\"y" `, ` stdout="a\n\x1b[2J" stderr="" event_id=00ff`} {
 		if got := strings.Count(text, want); got != 4 {
 			t.Errorf("%d lines with %s, want 4:\n%s", got, want, text)
@@ -249,8 +249,8 @@ func TestLogHoldsOneEscapedLineForEachRun(t *testing.T) {
 	}
 }
 
-// Threat L04. The shim must not inherit them either: the dynamic linker and the
-// Go runtime would have obeyed some before its first line.
+// Threat L04: the shim must not inherit these variables either, because the dynamic linker and the Go runtime
+// read some of them before main.
 func TestNothingIsInheritedFromTheAgentsEnvironment(t *testing.T) {
 	root := folder(t)
 	for _, name := range []string{
@@ -268,7 +268,7 @@ func TestNothingIsInheritedFromTheAgentsEnvironment(t *testing.T) {
 		Principal: "ops", EventID: "00ff", Origin: "web2",
 	}
 	r := runConfig(t, Config{Specs: []Spec{everyEvent("/usr/bin/env")}, ScratchRoot: root}, event)
-	// The dynamic linker would complain about what it cannot preload.
+	// The dynamic linker would print an error for the LD_PRELOAD value.
 	if !r.Done() || r.Stderr.String() != "" {
 		t.Fatalf("exit %d, err %v, stderr %q, want success in silence", r.ExitCode, r.Err, r.Stderr)
 	}

@@ -6,9 +6,8 @@ import (
 	"testing"
 )
 
-// testdata/handler.sh is the script of a post of 2015, byte for byte. It
-// writes to a file of its own choice, which is why this test cannot use a
-// directory of its own.
+// testdata/handler.sh is an unmodified script from a post of 2015. It writes to a fixed path, so this test
+// cannot use a temporary directory.
 func TestScriptOf2015RunsUnchanged(t *testing.T) {
 	const fixed = "/tmp/mem.txt"
 	file, err := os.OpenFile(fixed, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)

@@ -2,7 +2,7 @@ package handler
 
 import "testing"
 
-// Whoever reloads an agent with a hundred new handlers waits 10 s, and no longer.
+// Without shared self-tests, a reload with a hundred new handlers would exceed the 10 s that a client waits.
 func TestHandlersThatAreConfinedAlikeShareASelfTest(t *testing.T) {
 	needConfinement(t)
 	dir := folder(t)

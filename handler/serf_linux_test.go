@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// What people who come from Serf have as handlers, and what each must do here. DIR is a folder
-// of root's with the handler's files, OUT one that the handler may write to.
+// Typical handlers of Serf users must work unchanged. DIR stands for the folder with the handler's files, and
+// OUT for a writable folder.
 func TestHandlersForSerf(t *testing.T) {
 	skipIfShort(t)
 	deploy := Event{Kind: KindUser, Name: "deploy", LTime: 7, Payload: []byte("v1")}
@@ -18,8 +18,8 @@ func TestHandlersForSerf(t *testing.T) {
 		handler string
 		files   map[string]string
 		event   Event
-		output  string // of the run; empty: any
-		file    string // what is in OUT/file afterwards
+		output  string // expected standard output; empty accepts any
+		file    string // expected content of OUT/file
 	}{
 		"bare name":               {handler: "query:load=uname", event: ask},
 		"bare name and arguments": {handler: "query:load=echo up  $((1 + 1))", event: ask, output: "up 2\n"},
@@ -68,7 +68,7 @@ func TestCommandLinesAreDistinguishedFromPaths(t *testing.T) {
 	}
 }
 
-// Threat L06: what a command line begins with is checked as a program by itself is.
+// Threat L06: the first program of a command line gets the same checks as a handler's program.
 func TestProgramOfACommandLineIsChecked(t *testing.T) {
 	skipIfShort(t)
 	needConfinement(t)
@@ -98,8 +98,7 @@ func TestProgramOfACommandLineIsChecked(t *testing.T) {
 	}
 }
 
-// Threat C12: a shell that has the texts of an event in its variables and on its input
-// executes none of them.
+// Threat C12: the shell does not execute event data in its variables or on its standard input.
 func TestShellExecutesNothingOfAnEvent(t *testing.T) {
 	out := writableFolder(t)
 	var tags = make(map[string]string)
@@ -118,7 +117,7 @@ func TestShellExecutesNothingOfAnEvent(t *testing.T) {
 	isEmpty(t, out)
 }
 
-// Whatever form a handler's input has, each run gets the members of its time.
+// Each run reads the current members, in both input formats.
 func TestRunReadsTheCurrentMembers(t *testing.T) {
 	skipIfShort(t)
 	for _, form := range []Input{InputSerf, InputJSON} {

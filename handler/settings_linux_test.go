@@ -16,7 +16,7 @@ func TestLimitsAreThoseOfTheHandler(t *testing.T) {
 	program := script(t, "ulimit -Hf; ulimit -Hd")
 	for _, own := range []Settings{{FileSize: 1 << 20, Memory: 512 << 20}, {FileSize: 32 << 20, Memory: 128 << 20}} {
 		r := runConfig(t, Config{Specs: []Spec{{Filters: []Filter{{Kind: kindAny}}, Program: program, Settings: own}}}, Event{Kind: KindUser, Name: "x"})
-		want := fmt.Sprintf("%d\n%d\n", own.FileSize/512, own.Memory/1024) // sh counts blocks and KiB
+		want := fmt.Sprintf("%d\n%d\n", own.FileSize/512, own.Memory/1024) // ulimit prints blocks and KiB
 		if sandbox.RaceDetector {
 			want, _, _ = strings.Cut(want, "\n")
 		}
@@ -58,8 +58,7 @@ func TestPrivateFileCannotBeMadeReadable(t *testing.T) {
 	}
 }
 
-// Each run waits until all of them are there, so this ends only when they run at
-// once.
+// Each run waits until all runs have started, so the test passes only if they run concurrently.
 func TestConcurrencySettingAllowsParallelRuns(t *testing.T) {
 	skipIfShort(t)
 	dir := writableFolder(t)

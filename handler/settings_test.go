@@ -43,7 +43,6 @@ func TestHandlerSettingsOverrideCommonSettings(t *testing.T) {
 	}
 }
 
-// What is left out is the strictest there is.
 func TestEmptySettingsGrantNothing(t *testing.T) {
 	s := Settings{}.withDefaults()
 	if s.Network || s.Idempotent || s.Sandbox != Strict || len(s.Writable) > 0 || s.Client != "" || s.User != "" {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// Threat L06: no spelling of a path gets round the check of the program.
+// Threat L06: no way of writing a path bypasses the check of the program.
 func TestProgramOfACommandLineIsCheckedHoweverItIsWritten(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Chmod(dir, 0o755); err != nil {
@@ -76,7 +76,7 @@ func TestProgramsOfAnActionAreFoundHoweverTheyAreWritten(t *testing.T) {
 	}
 }
 
-// No command line makes the search for its programs panic or run for long.
+// No command line may cause a panic or a long search in programsOf.
 func FuzzProgramsOfAnyCommandLine(f *testing.F) {
 	for _, seed := range []string{"a 'b' \"c\"", "D=/x; $D/y", "cd /; ./x", "sh -c 'sh -c x'", "A=$A$A; A=$A$A; $A", "env env env", "/*/*/*", "for x in a b; do $x; done", "~root/x", "eval eval x", "\\", "$'a'", "a <<b\nb"} {
 		f.Add(seed)

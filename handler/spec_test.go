@@ -41,7 +41,7 @@ func TestSpecsThatSerfWouldRefuseAreRefused(t *testing.T) {
 	for _, text := range []string{
 		"", "=", "user=", "*=", // no program
 		"User=x", "MEMBER-JOIN=x", // case matters
-		"USER=deploy /x", // a variable for the program
+		"USER=deploy /x", // a variable assignment, not a filter
 		"member=x", "member-joined=x", "members=x", "userx=x",
 		"member-join:web1=x", "epoch:7=x", "epochs=x", "*:x=y", ":deploy=x", "user;query=x",
 		"user,=x", ",user=x", "user,,query=x",
@@ -54,7 +54,8 @@ func TestSpecsThatSerfWouldRefuseAreRefused(t *testing.T) {
 	}
 }
 
-// An agent starts with them, as earlier releases did, and reports that the handler never runs.
+// ParseSpec accepts such names for compatibility with earlier releases. checkFilterNames reports that the
+// handler never runs.
 func TestImpossibleEventNamesAreReported(t *testing.T) {
 	for name, possible := range map[string]bool{
 		"a/b": false, ":b": false, "a b": false, "_x": false, "-x": false, "[ab]": false, "café": false, strings.Repeat("a", 65): false,

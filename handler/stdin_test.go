@@ -17,8 +17,7 @@ func TestPayloadEndsInOneNewlineUnlessEmpty(t *testing.T) {
 	}
 }
 
-// Handlers share the payload. A newline written behind it would land in what
-// another handler reads.
+// Handlers share the payload, so appending a newline in place could change the input of another handler.
 func TestPayloadIsNotWrittenTo(t *testing.T) {
 	shared := []byte("abcX")
 	standardInput(Event{Kind: KindUser, Payload: shared[:3]})

@@ -12,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-// killedRun is what is on disk when an agent is killed during a run for oneEvent.
+// killedRun returns the disk state that a kill during a run for oneEvent would leave.
 func killedRun(t *testing.T, spec Spec, dir string) *testDisk {
 	t.Helper()
 	d := newDisk(t)
@@ -59,7 +59,7 @@ func TestManyRunsThatWereCutShortAreSummedUp(t *testing.T) {
 	spec := everyEvent(script(t, fmt.Sprintf("echo run >> %s/runs; until [ -e %[1]s/go ]; do sleep 0.01; done", dir)))
 	spec.Name, spec.Settings = "slow", Settings{Writable: []string{dir}}
 	left := killedRun(t, spec, dir)
-	// A power cut may leave the names of files alone.
+	// After a power cut, trace files may exist but be empty.
 	names, err := filepath.Glob(left.folder + "/0a-*")
 	if err != nil || len(names) != 1 {
 		t.Fatalf("got %q, %v", names, err)

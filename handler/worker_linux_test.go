@@ -58,7 +58,7 @@ func TestReloadAndCloseEndUnusedShims(t *testing.T) {
 	r.handlers = nil
 }
 
-// An agent that is killed can end nothing itself.
+// A killed agent cannot clean up, so the kernel must end the shim.
 func TestPreforkedShimEndsWithItsAgent(t *testing.T) {
 	fixture.Long(t)
 	needConfinement(t)
@@ -69,7 +69,7 @@ func TestPreforkedShimEndsWithItsAgent(t *testing.T) {
 	if err := agent.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = agent.Process.Kill() }) // If the test ends before it does so itself.
+	t.Cleanup(func() { _ = agent.Process.Kill() }) // in case the test fails earlier
 	var shims []int
 	waitUntil(t, "a shim waits", func() bool {
 		shims = fixture.Children(t, agent.Process.Pid)
@@ -86,12 +86,12 @@ func TestPreforkedShimEndsWithItsAgent(t *testing.T) {
 	if err := agent.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	_ = agent.Wait() // It was killed.
+	_ = agent.Wait() // the error only reports the kill
 	fixture.WaitForExit(t, "the shim", shims...)
 	isEmpty(t, dir)
 }
 
-// Several events at once: one takes the waiting shim, and the others do not wait for another.
+// In a burst, one run takes the pre-forked shim, and the other runs start their own shims without waiting.
 func TestBurstTakesThePreforkedShimAndStartsTheRest(t *testing.T) {
 	fixture.Long(t)
 	dir := writableFolder(t)

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// fakeDirectory is a host whose directory has a user and a group that its files lack.
+// fakeDirectory returns a directory whose getent is a shell script.
 func fakeDirectory(t *testing.T, script string) directory {
 	t.Helper()
 	if runtime.GOOS == "windows" {
@@ -60,7 +60,7 @@ func TestMissingUsersAndGroupsAreUnknown(t *testing.T) {
 	}
 }
 
-// An agent starts although a server of its host is down, and says who did not answer.
+// An agent must start even if a directory server is down, and the error must name the lookup that timed out.
 func TestDirectoryThatDoesNotAnswerIsNamed(t *testing.T) {
 	d := fakeDirectory(t, "exec sleep 1000")
 	d.timeout = 50 * time.Millisecond

@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The test binary is a process of a run if this variable has the name of an action, and an agent
-// that runs one if it has a command.
+// If askVariable is set, the test binary requests the action with that name. If runVariable is set, it acts
+// as an agent that runs that command.
 const (
 	askVariable = "TEST_ASK"
 	runVariable = "TEST_RUN"
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	Main()
 	if name := os.Getenv(askVariable); name != "" {
 		if inner, ok := strings.CutPrefix(name, "below "); ok {
-			unix.CloseOnExec(Descriptor) // as Python does
+			unix.CloseOnExec(Descriptor) // close it in the child, as Python does
 			cmd := exec.Command("/proc/self/exe")
 			cmd.Env, cmd.Stdout = []string{askVariable + "=" + inner}, os.Stdout
 			if err := cmd.Run(); err != nil {
@@ -45,7 +45,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// ask has a process ask that holds the handle, if there is one, under the number of a run.
+// ask requests an action from a child process and returns its output. The child receives handle, if not nil,
+// as Descriptor.
 func ask(t *testing.T, handle *os.File, name string) string {
 	t.Helper()
 	cmd := exec.Command("/proc/self/exe")
@@ -101,10 +102,10 @@ func TestOnlyProcessesWithTheHandleGetAnAnswer(t *testing.T) {
 	}
 }
 
-// socketPath is the path by which one connects to a door.
+// socketPath returns the /proc path for connecting to a Socket.
 func socketPath(socket *Socket) string { return descriptorPath("self", int(socket.handle.Fd())) }
 
-// send sends one packet by this way and returns the answer, empty if there is none.
+// send sends one packet to the socket at the path way. It returns the answer, or "" if there is none.
 func send(t testing.TB, way string, packet []byte) string {
 	t.Helper()
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
@@ -190,7 +191,7 @@ func TestCloseCancelsTheOpenRequest(t *testing.T) {
 	socket.Close()
 }
 
-// Who gives up does not keep the others of its run waiting.
+// A killed requester must not block the next request of the same run.
 func TestAbandonedRequestDoesNotBlockTheNext(t *testing.T) {
 	begun := make(chan struct{})
 	socket, err := Open(t.TempDir(), func(ctx context.Context, name string) Outcome {
@@ -232,7 +233,7 @@ func TestActionInheritsOnlyTheAgentsUser(t *testing.T) {
 		"env | grep -v -e PWD -e ^_= -e SHLVL | sort": "HOME=/\nLANG=C.UTF-8\n" + environment[0] + "\n",
 		"id -u":                    fmt.Sprintln(os.Geteuid()),
 		"cat; pwd; echo $# >&2":    "/\n0\n",
-		"ls /proc/self/fd | wc -l": "4\n", // ls has opened the folder
+		"ls /proc/self/fd | wc -l": "4\n", // 0 to 2, and the folder that ls reads
 		"yes | head -c 100000":     strings.Repeat("y\n", maxOutput/2),
 	} {
 		outcome, output := Action{Line: line}.runHere(t.Context())

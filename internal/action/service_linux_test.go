@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// serveOrder has this process run what systemd would start, for an order of its own, and returns the report.
+// serveOrder calls runService in this process for the descriptor orders, and returns the report.
 func serveOrder(t *testing.T, orders int) (report, error) {
 	t.Helper()
 	reader, writer, err := os.Pipe()
@@ -60,7 +60,7 @@ func TestServiceReportsOutcomeAndOutput(t *testing.T) {
 	}
 }
 
-// Threat L14: when the agent is gone, a process of another user may have its number.
+// Threat L14: after the agent has exited, another user's process may have its pid.
 func TestServiceRunsNothingButAnOrder(t *testing.T) {
 	ran := filepath.Join(t.TempDir(), "ran")
 	text, err := json.Marshal(order{"touch " + ran, time.Minute})
@@ -94,7 +94,7 @@ func TestServiceRunsNothingButAnOrder(t *testing.T) {
 	}
 }
 
-// fakeSystemdRun has a script run what systemd would be told to run.
+// fakeSystemdRun puts a script named systemd-run first on the PATH.
 func fakeSystemdRun(t *testing.T, script string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -109,7 +109,7 @@ const runGivenCommand = `while [ "$1" != -- ]; do shift; done; shift; "$@"`
 func TestActionOfSystemdIsReported(t *testing.T) {
 	for what, script := range map[string]string{
 		"waited for":                   runGivenCommand,
-		"lost from sight":              "(" + runGivenCommand + ") >/dev/null 2>&1 & sleep 0.2; exit 1", // as when systemd starts itself again
+		"lost from sight":              "(" + runGivenCommand + ") >/dev/null 2>&1 & sleep 0.2; exit 1", // as when systemd re-executes itself
 		"reported as failed by itself": runGivenCommand + "; exit 1",
 	} {
 		fakeSystemdRun(t, script)
@@ -120,7 +120,7 @@ func TestActionOfSystemdIsReported(t *testing.T) {
 	}
 }
 
-// The caller then runs the action itself, so it must never begin later.
+// After errNotStarted, the caller runs the action itself, so the service must never start it later.
 func TestActionThatSystemdDoesNotRunHasNotBegun(t *testing.T) {
 	ran := filepath.Join(t.TempDir(), "ran")
 	late := filepath.Join(t.TempDir(), "late")

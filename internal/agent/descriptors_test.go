@@ -29,7 +29,7 @@ func TestLowDescriptorLimitIsRefusedWithAHint(t *testing.T) {
 	}
 }
 
-// checkDescriptors relies on it.
+// checkDescriptors relies on the Go runtime raising the soft limit.
 func TestSoftLimitIsTheHardOne(t *testing.T) {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {

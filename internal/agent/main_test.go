@@ -12,13 +12,13 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// An agent starts this program again, for its network process and to confine handlers.
+// TestMain lets the test binary act as the network process and as the shim.
 func TestMain(m *testing.M) {
 	Become()
 	os.Exit(m.Run())
 }
 
-// newHome is a home with a cluster of its own.
+// newHome creates a home with a new cluster.
 func newHome(t *testing.T) home.Home {
 	t.Helper()
 	at := home.Home(filepath.Join(t.TempDir(), "home"))
@@ -28,7 +28,7 @@ func newHome(t *testing.T) home.Home {
 	return at
 }
 
-// loopbackSettings is settings for an agent that takes any free ports.
+// loopbackSettings returns settings for an agent on free loopback ports.
 func loopbackSettings() settings.Settings {
 	return settings.Default().Merge(settings.Settings{Bind: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", Profile: string(secgossip.ProfileLocal)})
 }

@@ -15,13 +15,13 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// A start that waits for an address, for a clock or for another agent ends at a signal,
-// and that is no failure.
+// A stop signal ends a startup that waits for an address, the clock or another agent. Run then returns no
+// error.
 func TestASignalEndsAStartThatWaits(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
-	behind := home.Home(t.TempDir() + "/home") // to whose certificate this clock is behind
+	behind := home.Home(t.TempDir() + "/home") // its certificate becomes valid in the future
 	check(t, behind.Init(t.Context(), home.InitRequest{
 		Cluster: "demo", Node: "web-1", Passphrase: []byte("correct horse battery staple"), WorkFactor: 15,
 	}, time.Now().Add(time.Hour)))
@@ -61,12 +61,12 @@ func TestASignalEndsAStartThatWaits(t *testing.T) {
 	}
 }
 
-// Nothing of a start that fails is left for the next one to stumble over.
+// A failed startup must release the home for the next attempt.
 func TestAHomeIsFreeWhenItsAgentWasRefused(t *testing.T) {
 	at := newHome(t)
 	for range 2 {
 		settings := loopbackSettings().Merge(settings.Settings{Advertise: make([]string, 9)})
-		for i := range settings.Advertise { // more than a node may have
+		for i := range settings.Advertise { // more addresses than a node may advertise
 			settings.Advertise[i] = fmt.Sprintf("192.0.2.%d", i+1)
 		}
 		if err := Run("", at, settings, nil, os.Stderr, nil); !errors.Is(err, link.ErrSetup) {

@@ -53,7 +53,7 @@ func TestProgramGoesOnWithoutItsPages(t *testing.T) {
 	}
 }
 
-// filePages is how much of files is in this process's memory, in KiB.
+// filePages returns the resident file-backed memory of this process, in KiB.
 func filePages(t *testing.T) int {
 	t.Helper()
 	text, err := os.ReadFile("/proc/self/status")

@@ -31,7 +31,7 @@ func TestUserOfTheNetworkProcess(t *testing.T) {
 	for name, settings := range map[string]settings.Settings{
 		"root":                {AgentUser: "root"},
 		"0":                   {AgentUser: "0"},
-		"nobody":              {AgentUser: "nobody"}, // runs handlers
+		"nobody":              {AgentUser: "nobody"}, // the default user of handlers
 		"no such":             {AgentUser: "no-such-user"},
 		"that of handlers":    {AgentUser: "daemon", HandlerUser: "daemon"},
 		"that, by its number": {AgentUser: "daemon", HandlerUser: "1"},

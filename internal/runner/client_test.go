@@ -16,7 +16,7 @@ import (
 )
 
 func TestClientIsCheckedAgainLaterOrAfterARevocation(t *testing.T) {
-	at := newHomeCreatedAt(t, time.Now().Add(-70*24*time.Hour)) // its client is to be renewed
+	at := newHomeCreatedAt(t, time.Now().Add(-70*24*time.Hour)) // old enough that its client is due for renewal
 	young := home.Home(filepath.Join(t.TempDir(), "young"))
 	passphrase := func() ([]byte, error) { return []byte("correct horse battery staple"), nil }
 	check(t, at.IssueClient(context.Background(), young, home.ClientOrder{Name: "operator", Grants: []rpcauth.Grant{"event:*"}}, passphrase, time.Now()))
@@ -38,7 +38,7 @@ func TestClientIsCheckedAgainLaterOrAfterARevocation(t *testing.T) {
 		t.Error("the files are read again at once")
 	}
 	check(t, h.Send(&link.Revocation{Statement: []byte("nobody"), Credential: []byte("nothing")}))
-	for range 2 { // the first time no keeper may have answered
+	for range 2 { // the request is repeated until a keeper answers
 		if !due() {
 			t.Error("an old client is not to be renewed")
 		}
@@ -46,7 +46,7 @@ func TestClientIsCheckedAgainLaterOrAfterARevocation(t *testing.T) {
 }
 
 func TestHomeClientRejectsARenewalThatATrustListInvalidates(t *testing.T) {
-	at := newHomeCreatedAt(t, time.Now().Add(-70*24*time.Hour)) // its client is due
+	at := newHomeCreatedAt(t, time.Now().Add(-70*24*time.Hour)) // old enough that its client is due for renewal
 	public, err := at.LoadPublic("", time.Now())
 	check(t, err)
 	locker, err := keyring.PassphraseTextLocker([]byte("correct horse battery staple"), 0)

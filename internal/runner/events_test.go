@@ -15,7 +15,8 @@ import (
 	"github.com/secgossip/secgossip/internal/outcome"
 )
 
-// Whoever is told too early that events have begun does not deliver them again after a kill.
+// If a batch were reported too early, the network process would not deliver its remaining events again after
+// a kill.
 func TestBatchCountsAsBegunAfterItsLastEvent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &progress{link: func() *link.Link { return nil }, unstartedInBatch: make(map[uint64]int)}
@@ -35,11 +36,11 @@ func TestBatchCountsAsBegunAfterItsLastEvent(t *testing.T) {
 	})
 }
 
-// A report that is lost would leave an event waiting for good, and one that comes after the word that
-// the event has begun would have it taken for one without handlers.
+// A lost outcome would leave an event waiting forever. An outcome that arrives after BegunEvents would make
+// the event look as if it had no handler.
 func TestOutcomesOfManyEventsArriveBeforeTheirEventsHaveBegun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const events = 10_000 // more than wait in a link, and more than are remembered when they are over
+		const events = 10_000 // more than the link's queue and the outcome.Book hold
 		ours, theirs := net.Pipe()
 		runner, network := link.New(ours, link.Runner), link.New(theirs, link.Network)
 		p := &progress{link: func() *link.Link { return runner }, unstartedInBatch: make(map[uint64]int)}
@@ -51,8 +52,8 @@ func TestOutcomesOfManyEventsArriveBeforeTheirEventsHaveBegun(t *testing.T) {
 			p.noteHandlerDropped(e, handler.ErrDropped)
 			p.noteHandlerDropped(e, handler.ErrRemoved)
 		}
-		time.Sleep(time.Second)            // the network process is busy
-		known := make(map[outcome.ID]bool) // each is told once, as it is now
+		time.Sleep(time.Second)            // simulate a busy network process
+		known := make(map[outcome.ID]bool) // each outcome must arrive once, with its final value
 		for begun := 0; begun < events; {
 			m, err := network.Receive()
 			check(t, err)

@@ -20,8 +20,8 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// ask sends a message and returns what the issuer answers. Invitations that it tells of
-// before go to guests.
+// ask sends a request and returns the issuer's reply. It stores any Invitations message before the reply in
+// guests.
 func (h *fakeNetwork) ask(t *testing.T, m link.Message, guests *[]link.Invitation) *link.IssuerReply {
 	t.Helper()
 	check(t, h.Send(m))
@@ -37,8 +37,8 @@ func (h *fakeNetwork) ask(t *testing.T, m link.Message, guests *[]link.Invitatio
 	}
 }
 
-// Threat L12: who has broken into the network process of a keeper passes on what others have
-// signed, and cannot have anything else issued.
+// Threat L12: a compromised network process of a keeper can forward signed requests, but cannot obtain any
+// other certificate.
 func TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned(t *testing.T) {
 	h := newFakeNetwork(t)
 	operator, token := h.operator(t)
@@ -63,7 +63,7 @@ func TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned(t *testing.T) {
 	if answer := h.ask(t, &link.Invite{RequestID: 2, Raw: raw}, &guests); answer.RequestID != 2 || answer.Problem != "" || len(guests) != 1 || guests[0].Name != "web-2" {
 		t.Fatalf("got %+v, %+v", answer, guests)
 	}
-	// What the runner has told of the invitation does not make a request.
+	// The parts of the invitation that the network process receives are not enough to sign a request.
 	told := guests[0]
 	stolen := enroll.Invitation{Root: invitation.Root, Secret: [16]byte(told.PreambleKey[:16])}.Keys()
 	want := enroll.KeyRequest{Signing: own, Agreement: [32]byte{9}}
@@ -111,11 +111,11 @@ func TestReloadOpensTheIssuingKeyOfANewKeeper(t *testing.T) {
 	}
 }
 
-// Who sends requests without end holds up neither events nor the stop of the agent.
+// A flood of requests must not block events or the stop of the agent.
 func TestIssuerWithAFullQueueRefusesRequests(t *testing.T) {
 	ours, theirs := net.Pipe()
 	runner, network := link.New(ours, link.Runner), link.New(theirs, link.Network)
-	i := &issuerService{requests: make(chan link.Message, 1)} // which nobody serves
+	i := &issuerService{requests: make(chan link.Message, 1)} // no worker reads this queue
 	i.issuer.Store(new(issuer.Issuer))
 	for ask := range uint64(2) {
 		check(t, i.queueRequest(runner, ask, &link.Renew{RequestID: ask}))
@@ -129,8 +129,8 @@ func TestIssuerWithAFullQueueRefusesRequests(t *testing.T) {
 	check(t, network.Close())
 }
 
-// Whoever has the key of an expired certificate can ask for another one all the time, and decides neither how much
-// is logged nor how many names are remembered.
+// An attacker with the key of an expired certificate can request renewals without limit. That must not fill
+// the log or the memory.
 func TestRepeatedRenewalOfAnExpiredNodeIsLoggedOnceAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer

@@ -18,8 +18,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// cluster is a root, a keeper's issuer, and what a runner believes that knows only the
-// root.
+// cluster holds a root CA, a keeper's issuer, and the trust of a runner that has only the root.
 type cluster struct {
 	root, issuer *pki.Authority
 	rawIssuer    []byte
@@ -40,7 +39,7 @@ func newCluster(t *testing.T, name string) *cluster {
 	bundle := pki.EncodeCertificates([][]byte{der})
 	trust, err := pki.ParseBundle(bundle)
 	check(t, err)
-	full, err := pki.ParseBundle(bundle) // the keeper's own: it knows its issuer
+	full, err := pki.ParseBundle(bundle) // the keeper's trust, which also gets its issuer
 	check(t, err)
 	cert, err := x509.ParseCertificate(der)
 	check(t, err)
@@ -73,7 +72,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// event is signed by a client with a token of this authority.
+// event returns an event that client has signed, with a token from the authority by.
 func (c *cluster) event(t *testing.T, by *pki.Authority, client string, grant rpcauth.Grant, nodes []string, issued time.Time) []byte {
 	t.Helper()
 	key := keyOf(client)
@@ -86,8 +85,8 @@ func (c *cluster) event(t *testing.T, by *pki.Authority, client string, grant rp
 	}, issued))
 }
 
-// Threat L12: a network process that was broken into says what it likes. Only what a
-// client has signed for this node, now and once, runs a handler.
+// Threat L12: a compromised network process can send anything. A handler runs only for a current event that a
+// client signed for this node, and only once.
 func TestRunnerAcceptsOnlyFreshSignedEventsForThisNodeOnce(t *testing.T) {
 	c, other := newCluster(t, "demo"), newCluster(t, "other")
 	started := today
@@ -101,7 +100,7 @@ func TestRunnerAcceptsOnlyFreshSignedEventsForThisNodeOnce(t *testing.T) {
 
 	for what, test := range map[string]struct {
 		raw  []byte
-		want error // nil: it is believed
+		want error // nil if the event is accepted
 	}{
 		"good":                      {good, nil},
 		"for this node":             {c.event(t, c.root, "alice", grant, []string{"web-1", "web-2"}, now), nil},
@@ -143,8 +142,7 @@ func TestRunnerAcceptsOnlyFreshSignedEventsForThisNodeOnce(t *testing.T) {
 	}
 }
 
-// Threat L12: the network process gives another payload than the client has signed, and
-// shows events to a node whose tags do not fit.
+// Threat L12: the network process swaps the payload, or delivers an event to a node whose tags do not match.
 func TestRunnerChecksPayloadsAndTagsItself(t *testing.T) {
 	c := newCluster(t, "demo")
 	key := keyOf("alice")
@@ -178,13 +176,13 @@ func TestRunnerChecksPayloadsAndTagsItself(t *testing.T) {
 	}
 }
 
-// begunToday is said by a journal of runs that is new.
+// begunToday is the start time of a new run journal.
 func begunToday() time.Time { return today }
 
-// journalAlwaysComplete is said by a journal of runs that has always been there.
+// journalAlwaysComplete is the start time of a run journal that covers all of the past.
 func journalAlwaysComplete() time.Time { return time.Time{} }
 
-// An event from before this start is only a danger when what ran then is forgotten.
+// An event from before the runner's start is safe if the journal covers its time.
 func TestRunnerWithACompleteJournalAcceptsEventsFromBeforeItsStart(t *testing.T) {
 	c := newCluster(t, "demo")
 	j := newEventVerifier(c.trust, "web-1", journalAlwaysComplete, begunToday)
@@ -200,8 +198,7 @@ func TestRunnerWithACompleteJournalAcceptsEventsFromBeforeItsStart(t *testing.T)
 
 var errAny = errors.New("an error")
 
-// What was taken in stays known for as long as it could come back, and no memory is
-// made without a bound.
+// An accepted event is remembered as long as it could be replayed, and the memory for that is limited.
 func TestRunnerForgetsNoEventThatIsStillValid(t *testing.T) {
 	c := newCluster(t, "demo")
 	now := today
@@ -236,7 +233,7 @@ func TestRunnerForgetsNoEventThatIsStillValid(t *testing.T) {
 	}
 }
 
-// Events that the judge has no room for are told apart by the journal of runs.
+// If the verifier's map is full, the run journal detects the duplicate.
 func TestEventRunsOnceAlsoWhenTooManyAreRemembered(t *testing.T) {
 	if !canRun(t) {
 		t.Skip("handlers cannot be confined here")
@@ -276,7 +273,7 @@ func TestRunnerAsksWhetherAClientWasRevoked(t *testing.T) {
 	}
 }
 
-// query is signed by a client for the node web-1 to take.
+// query returns a query that client has signed, with the given tag and node filters.
 func (c *cluster) query(t *testing.T, client string, grant rpcauth.Grant, tags []rpcauth.TagFilter, nodes []string, issued time.Time) []byte {
 	t.Helper()
 	key := keyOf(client)
@@ -291,7 +288,7 @@ func (c *cluster) query(t *testing.T, client string, grant rpcauth.Grant, tags [
 	return raw
 }
 
-// Threat L12, of queries.
+// Threat L12, for queries.
 func TestRunnerAcceptsOnlyFreshSignedQueriesForThisNodeOnce(t *testing.T) {
 	c, other := newCluster(t, "demo"), newCluster(t, "other")
 	now := today.Add(10 * time.Minute)
@@ -300,7 +297,7 @@ func TestRunnerAcceptsOnlyFreshSignedQueriesForThisNodeOnce(t *testing.T) {
 	good := c.query(t, "alice", grant, nil, nil, now)
 	for what, test := range map[string]struct {
 		raw  []byte
-		want error // nil: it is believed
+		want error // nil if the query is accepted
 	}{
 		"good":                    {good, nil},
 		"for this node":           {c.query(t, "alice", grant, nil, []string{"web-1"}, now), nil},
@@ -334,7 +331,7 @@ func TestRunnerAcceptsOnlyFreshSignedQueriesForThisNodeOnce(t *testing.T) {
 	}
 }
 
-// A host without a battery, or with one that runs by local time, starts with a wrong clock.
+// A host starts with a wrong clock if it has no clock battery, or if its hardware clock uses local time.
 func TestQueriesAreAnsweredAfterAClockWasSetBack(t *testing.T) {
 	c := newCluster(t, "demo")
 	clock := today.Add(2 * time.Hour)
@@ -345,7 +342,7 @@ func TestQueriesAreAnsweredAfterAClockWasSetBack(t *testing.T) {
 	}
 }
 
-// A client that takes the id of an event of another keeps nobody from hearing that.
+// A client must not be able to suppress another client's event by reusing its id.
 func TestEventsOfTwoClientsWithOneIDStayDistinct(t *testing.T) {
 	of := func(client string) eventKey {
 		return keyOfEvent(&rpcauth.Event{ID: [16]byte{1}, Token: &rpcauth.Token{Key: keyOf(client).Public().(ed25519.PublicKey)}})
@@ -355,7 +352,7 @@ func TestEventsOfTwoClientsWithOneIDStayDistinct(t *testing.T) {
 	}
 }
 
-// When a clock is set back, an event may be valid again.
+// If the clock is set back, an expired event may become valid again.
 func TestRunnerRemembersAnEventAfterItExpires(t *testing.T) {
 	c := newCluster(t, "demo")
 	now := today

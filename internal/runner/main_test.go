@@ -14,19 +14,19 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// Handlers are confined by this program, started again.
+// TestMain lets the test binary act as the shim.
 func TestMain(m *testing.M) {
 	handler.ShimMain()
 	os.Exit(m.Run())
 }
 
-// newHome is a home with a cluster of its own.
+// newHome creates a home with a new cluster.
 func newHome(t *testing.T) home.Home {
 	t.Helper()
 	return newHomeCreatedAt(t, time.Now())
 }
 
-// newHomeCreatedAt is one that was made then.
+// newHomeCreatedAt creates a home whose certificates were issued at the time then.
 func newHomeCreatedAt(t *testing.T, then time.Time) home.Home {
 	t.Helper()
 	at := home.Home(filepath.Join(t.TempDir(), "home"))
@@ -36,7 +36,7 @@ func newHomeCreatedAt(t *testing.T, then time.Time) home.Home {
 	return at
 }
 
-// newRunner makes a runner with the settings of loopback and its own.
+// newRunner returns a Runner whose settings are own merged over loopbackSettings.
 func newRunner(t *testing.T, at home.Home, own settings.Settings, log io.Writer) (*Runner, error) {
 	t.Helper()
 	own = loopbackSettings().Merge(own)
@@ -45,7 +45,7 @@ func newRunner(t *testing.T, at home.Home, own settings.Settings, log io.Writer)
 	return New(at, own, plan, Account{}, log)
 }
 
-// loopbackSettings is settings for an agent that takes any free ports.
+// loopbackSettings returns settings for an agent on free loopback ports.
 func loopbackSettings() settings.Settings {
 	return settings.Default().Merge(settings.Settings{Bind: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", Profile: string(secgossip.ProfileLocal)})
 }

@@ -34,7 +34,7 @@ func TestSnapshotFollowsMemberEvents(t *testing.T) {
 		kind    handler.Kind
 		name    string
 		tags    map[string]string
-		members string // name:status:role
+		members string // expected members as name:status:role
 	}{
 		{handler.KindMemberJoin, "web2", map[string]string{"role": "web"}, "web2:alive:web "},
 		{handler.KindMemberJoin, "db1", nil, "db1:alive: web2:alive:web "},
@@ -66,7 +66,7 @@ func TestSnapshotFollowsMemberEvents(t *testing.T) {
 	}
 }
 
-// The network process may be broken into, and this is the memory of the runner.
+// A compromised network process must not be able to fill the runner's memory.
 func TestSnapshotIsBounded(t *testing.T) {
 	var l memberList
 	for i := range maxListedMembers + 10 {
@@ -78,7 +78,7 @@ func TestSnapshotIsBounded(t *testing.T) {
 	}
 }
 
-// A query may come before the first member event has passed the wave that it is gathered in.
+// A query may arrive while the first member event is still being coalesced.
 func TestSnapshotContainsTheLocalNodeFromTheStart(t *testing.T) {
 	h := newFakeNetwork(t)
 	check(t, h.Send(&link.ReadyNotice{Addr: []byte{192, 0, 2, 1}, Port: 7946}))

@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// DHCP clients rename a new resolv.conf into place. What it names is asked from then on.
+// DHCP clients replace resolv.conf by renaming a new file.
 func TestNameServersOfAReplacedFileAreSent(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "resolv.conf")
 	replace := func(content string) {
@@ -46,7 +46,7 @@ func TestNameServersOfAReplacedFileAreSent(t *testing.T) {
 		}
 	}
 	told("192.0.2.1:53", "[2001:db8::1]:53")
-	replace("") // as it is at the beginning of a write
+	replace("") // the file is empty at the beginning of a write
 	replace("nameserver 192.0.2.2\n")
 	told("192.0.2.2:53")
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// A subreaper gets the orphans among its descendants, as process 1 does.
+// The test becomes a subreaper, so that it inherits orphans as process 1 does.
 func TestOrphansThatHaveEndedAreReaped(t *testing.T) {
 	adopt := func(yes uintptr) {
 		const setChildSubreaper = 36 // prctl(2)
@@ -21,7 +21,7 @@ func TestOrphansThatHaveEndedAreReaped(t *testing.T) {
 	}
 	adopt(1)
 	defer adopt(0)
-	out, err := exec.Command("/bin/sh", "-c", "(exec >&- 2>&-; while kill -0 $$; do :; done) & echo $!").Output() // it ends after its parent
+	out, err := exec.Command("/bin/sh", "-c", "(exec >&- 2>&-; while kill -0 $$; do :; done) & echo $!").Output() // the background shell exits after its parent
 	check(t, err)
 	orphan, err := strconv.Atoi(strings.TrimSpace(string(out)))
 	check(t, err)

@@ -23,7 +23,8 @@ func storedProgress(path string) *progress {
 	}
 }
 
-// restartProgress returns the progress of the next run of an agent that was killed, and what the network process receives.
+// restartProgress simulates a restart after a kill. It returns the new progress and the outcomes that the
+// network process receives.
 func restartProgress(t *testing.T, path string) (*progress, map[outcome.ID]outcome.Outcome) {
 	t.Helper()
 	ours, theirs := net.Pipe()
@@ -66,7 +67,7 @@ func TestOutcomesAreKnownAfterTheAgentWasKilled(t *testing.T) {
 	}
 	file, err := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
 	check(t, err)
-	_, err = file.WriteString("0000000000") // a power cut has cut a line short
+	_, err = file.WriteString("0000000000") // a line that a power cut has truncated
 	check(t, err)
 	check(t, file.Close())
 

@@ -19,7 +19,7 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// newFakeProvider is a provider without a program: what it says is the test's.
+// newFakeProvider returns a provider whose runs return the result of says, with its log and its run counter.
 func newFakeProvider(says func() handler.Result) (*provider, *bytes.Buffer, *int) {
 	log, runs := new(bytes.Buffer), new(int)
 	return &provider{
@@ -35,7 +35,7 @@ func resultWithOutput(text string) handler.Result {
 func TestProviderRunsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _, runs := newFakeProvider(func() handler.Result { return resultWithOutput("web-1\n") })
-		for range 100 { // 10 s
+		for range 100 { // 100 requests within providerPause
 			if found := p.findLocked(t.Context(), nil); !slices.Equal(found.Addresses, []string{"web-1"}) || found.Runs != 1 {
 				t.Fatalf("got %+v", found)
 			}
@@ -93,7 +93,7 @@ func TestNetworkProcessCanAskProvidersOfTheSettingsAndNothingElse(t *testing.T) 
 		check(t, h.Send(&link.Discover{RequestID: ask}))
 	}
 	for ask := range uint64(99) {
-		// Those that were asked while it runs are refused, and wait for nothing.
+		// Requests during the provider's run are refused at once.
 		if m := receiveMessage[*link.DiscoverResult](t, h); m.RequestID != ask+1 || !strings.Contains(m.Problem, "already") {
 			t.Fatalf("got %+v", m)
 		}
@@ -159,7 +159,7 @@ func TestProvidersComeOnlyFromTheSettings(t *testing.T) {
 	if err := own.Check(); err == nil || !strings.Contains(err.Error(), "at most 16") || !strings.Contains(err.Error(), "join: \"exec:sh\"") {
 		t.Errorf("got %v", err)
 	}
-	// What a client or an issuer of identities names is never run.
+	// Join addresses from a client or an invitation never run a program.
 	if _, err := settings.ConfigFor(settings.Settings{RetryJoin: []string{"exec:/bin/sh"}}); !errors.Is(err, discover.ErrNoPrograms) {
 		t.Errorf("an invitation: got %v, want %v", err, discover.ErrNoPrograms)
 	}

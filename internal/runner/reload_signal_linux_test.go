@@ -11,8 +11,8 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// A reload that was on its way when the signal came may have read the settings before they
-// were changed: what it says is not the answer.
+// A reload that was already in progress may have read the old settings, so ReloadBySignal must ignore its
+// outcome.
 func TestReloadBySignalWaitsForItsOwnOutcome(t *testing.T) {
 	t.Setenv(runtimeDirectory, t.TempDir())
 	signals := make(chan os.Signal, 1)

@@ -12,8 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// beginReload is a runner that is asked for a reload which adds a handler, and the first
-// half of it.
+// beginReload requests a reload that adds a handler, and returns the runner's CheckReload message.
 func beginReload(t *testing.T) (*fakeNetwork, *link.CheckReload) {
 	t.Helper()
 	if !canRun(t) {
@@ -27,7 +26,7 @@ func beginReload(t *testing.T) (*fakeNetwork, *link.CheckReload) {
 	return h, receiveMessage[*link.CheckReload](t, h)
 }
 
-// receiveMessage is the next message, which must be one of this type.
+// receiveMessage returns the next message, which must have the type M.
 func receiveMessage[M link.Message](t *testing.T, h *fakeNetwork) M {
 	t.Helper()
 	m, err := h.Receive()
@@ -47,7 +46,7 @@ func TestReloadThatEitherProcessRefusesChangesNothing(t *testing.T) {
 	if settings, err := settings.FromRunner(first.Settings); err != nil || len(settings.EventHandlers) > 0 || len(first.Certificate) == 0 {
 		t.Errorf("got %+v, %v: handlers are no business of the network process", settings, err)
 	}
-	check(t, h.Send(&link.CheckResult{Number: first.Number - 1})) // of a reload before
+	check(t, h.Send(&link.CheckResult{Number: first.Number - 1})) // a late reply to an earlier reload
 	check(t, h.Send(&link.CheckResult{Number: first.Number, Problem: "it is of another node"}))
 	if second := receiveMessage[*link.ApplyReload](t, h); second.Use || second.Number != first.Number {
 		t.Errorf("got %+v, want it forgotten", second)
@@ -59,7 +58,7 @@ func TestReloadThatEitherProcessRefusesChangesNothing(t *testing.T) {
 	if got := len(h.runner.handlers.Stats()); got != 0 {
 		t.Errorf("there are %d handlers, want none", got)
 	}
-	// The other one: what the runner finds wrong, nobody else is asked about.
+	// Now the runner finds the problem, and the network process must discard the checked data.
 	h.runner.rereadSettings = func() (settings.Settings, error) {
 		return loopbackSettings().Merge(settings.Settings{EventHandlers: []string{"member-failed=/no/such/program"}}), nil
 	}
@@ -76,9 +75,9 @@ func TestReloadThatEitherProcessRefusesChangesNothing(t *testing.T) {
 
 func TestReloadThatBothProcessesAcceptIsUsedByBoth(t *testing.T) {
 	h, first := beginReload(t)
-	check(t, os.RemoveAll(filepath.Join(string(h.runner.home), "client"))) // it was there at the start
+	check(t, os.RemoveAll(filepath.Join(string(h.runner.home), "client"))) // a private path disappears after startup
 	check(t, h.Send(&link.CheckResult{Number: first.Number}))
-	receiveMessage[*link.EventFilter](t, h) // by the new handlers, from now on
+	receiveMessage[*link.EventFilter](t, h) // the filter of the new handlers
 	if second := receiveMessage[*link.ApplyReload](t, h); !second.Use || second.Number != first.Number {
 		t.Errorf("got %+v, want it used", second)
 	}
@@ -95,7 +94,8 @@ func TestReloadThatBothProcessesAcceptIsUsedByBoth(t *testing.T) {
 	}
 }
 
-// An agent waits at its start for an address or a certificate, and its network process for nothing else.
+// While its startup waits for an address or a certificate, the network process does not answer reload
+// requests.
 func TestReloadDuringASlowStartIsDoneAfterIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newFakeNetwork(t)
@@ -113,7 +113,7 @@ func TestReloadDuringASlowStartIsDoneAfterIt(t *testing.T) {
 		receiveMessage[*link.EventFilter](t, h)
 		receiveMessage[*link.ApplyReload](t, h)
 		check(t, h.Send(&link.ApplyResult{Number: late.Number}))
-		check(t, h.Send(&link.ReloadRequest{RequestID: 6})) // which nobody answers either
+		check(t, h.Send(&link.ReloadRequest{RequestID: 6})) // the test does not answer this check either
 		receiveMessage[*link.CheckReload](t, h)
 		receiveMessage[*link.ApplyReload](t, h)
 		if over := receiveMessage[*link.ReloadResult](t, h); !strings.Contains(over.Problem, errNoReply.Error()) {
@@ -122,7 +122,7 @@ func TestReloadDuringASlowStartIsDoneAfterIt(t *testing.T) {
 	})
 }
 
-// One answer is one answer: a second is not taken for that to the other half.
+// A duplicate CheckResult must not count as the reply to ApplyReload.
 func TestReplyToTheWrongReloadPhaseIsAnError(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -138,7 +138,7 @@ func TestReplyToTheWrongReloadPhaseIsAnError(t *testing.T) {
 	}
 }
 
-// Nobody can make reloads pile up.
+// The queue of reloads is limited.
 func TestReloadsOverTheQueueLimitAreRefused(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")

@@ -18,7 +18,7 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// syncLog is a log that is read while others may still write to it.
+// syncLog is a log buffer that is safe for concurrent use.
 type syncLog struct {
 	mu   sync.Mutex
 	text strings.Builder
@@ -36,13 +36,14 @@ func (w *syncLog) String() string {
 	return w.text.String()
 }
 
-// newRunnerWithEvent is a runner with a handler of this text that was told of one event.
+// newRunnerWithEvent returns a runner whose handler is a script with this text. It has already dispatched one
+// event.
 func newRunnerWithEvent(t *testing.T, text string) (*Runner, *logs.Gate, *syncLog) {
 	t.Helper()
 	if !canRun(t) {
 		t.Skip("handlers cannot be confined here")
 	}
-	// The handler's user must come through every folder above it.
+	// The handler's user needs search permission on all parent folders, which t.TempDir does not give.
 	dir, err := os.MkdirTemp("", "supervised")
 	check(t, err)
 	t.Cleanup(func() { check(t, os.RemoveAll(dir)) })
@@ -62,7 +63,7 @@ func newRunnerWithEvent(t *testing.T, text string) (*Runner, *logs.Gate, *syncLo
 	return r, gate, log
 }
 
-// However the network process ends, handlers run for what has been accepted.
+// Accepted events must run regardless of how the network process ends.
 func TestHandlersAreWaitedForHoweverTheNetworkProcessEnds(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -93,7 +94,7 @@ func TestHandlersAreWaitedForHoweverTheNetworkProcessEnds(t *testing.T) {
 	}
 }
 
-// Who stops an agent twice waits for no handler.
+// After a second stop signal, the agent does not wait for handlers.
 func TestSecondStopSignalSkipsTheDrain(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -107,7 +108,7 @@ func TestSecondStopSignalSkipsTheDrain(t *testing.T) {
 	signals <- syscall.SIGTERM
 	go func() {
 		for range 2 {
-			_, _ = network.Receive() // a test whose stops do not come ends below
+			_, _ = network.Receive() // the checks below report a missing Stop
 		}
 		_ = network.Send(&link.ExitStatus{Problem: "stopped twice"})
 		_ = network.Close()
@@ -121,7 +122,7 @@ func TestSecondStopSignalSkipsTheDrain(t *testing.T) {
 	}
 }
 
-// A reload that comes too late is no stop.
+// A SIGHUP during the drain must not count as a second stop signal.
 func TestAReloadCutsNoHandlerShort(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -135,7 +136,7 @@ func TestAReloadCutsNoHandlerShort(t *testing.T) {
 	}
 }
 
-// A provider that is slow to end does not use up the time that handlers have.
+// A slow provider must not use up the time that the handlers get to end.
 func TestHandlersAreClosedWhileProvidersEnd(t *testing.T) {
 	r, err := newRunner(t, newHome(t), settings.Settings{}, new(strings.Builder))
 	check(t, err)

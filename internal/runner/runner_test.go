@@ -16,12 +16,12 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// fakeNetwork is a runner, with the test in the place of its network process.
+// fakeNetwork lets a test act as the possibly compromised network process of a real runner.
 type fakeNetwork struct {
 	*link.Link
 	runner      *Runner
 	serveResult chan error
-	log         *bytes.Buffer // read it when over
+	log         *bytes.Buffer // read it only after serveResult has delivered
 }
 
 func newFakeNetwork(t *testing.T) *fakeNetwork {
@@ -29,7 +29,7 @@ func newFakeNetwork(t *testing.T) *fakeNetwork {
 	return newFakeNetworkAt(t, newHome(t))
 }
 
-// operator is the client of the home, and the token that it signs with.
+// operator returns the client of the home and its signing token.
 func (h *fakeNetwork) operator(t *testing.T) (*home.Client, []byte) { return operatorOf(t, h.runner) }
 
 func operatorOf(t *testing.T, r *Runner) (*home.Client, []byte) {
@@ -64,7 +64,7 @@ func newFakeNetworkAt(t *testing.T, at home.Home) *fakeNetwork {
 	return h
 }
 
-// report waits until the runner has done what it was told before.
+// report requests a Report, and so waits until the runner has handled all earlier messages.
 func (h *fakeNetwork) report(t *testing.T) *link.Report {
 	t.Helper()
 	check(t, h.Send(&link.StatusRequest{RequestID: 1}))
@@ -80,7 +80,7 @@ func (h *fakeNetwork) report(t *testing.T) *link.Report {
 // Threat L12.
 func TestRunnerRefusesAndCountsUnverifiedEvents(t *testing.T) {
 	h := newFakeNetwork(t)
-	other := newCluster(t, "demo") // of the same name
+	other := newCluster(t, "demo") // another cluster with the same name
 	check(t, h.Send(&link.Issuer{Certificate: other.rawIssuer}))
 	check(t, h.Send(&link.Revocation{Statement: []byte("nobody"), Credential: []byte("nothing")}))
 	for range 10 {
@@ -133,8 +133,7 @@ func TestRunnerEndsAtAnInvalidMessage(t *testing.T) {
 	}
 }
 
-// A runner with a new journal takes events of the hour before only if the operator asks
-// for them.
+// A runner with a new journal accepts older events only if the operator sets replay.
 func TestRunnerAcceptsOldEventsOnlyWithReplay(t *testing.T) {
 	c := newCluster(t, "demo")
 	for _, asked := range []bool{false, true} {
@@ -150,7 +149,7 @@ func TestRunnerAcceptsOldEventsOnlyWithReplay(t *testing.T) {
 	}
 }
 
-// CanRun reports whether handlers can be confined here.
+// canRun reports whether handlers can be confined on this host.
 func canRun(t *testing.T) bool {
 	t.Helper()
 	r, err := newRunner(t, newHome(t), settings.Settings{EventHandlers: []string{"member-failed=/bin/true"}}, io.Discard)
@@ -160,7 +159,7 @@ func canRun(t *testing.T) bool {
 	return err == nil
 }
 
-// All that is kept of the outputs of all runs is told: none is cut short by the link.
+// The link must carry the complete stored output of all runs in the history.
 func TestLongestRunsFitTheLink(t *testing.T) {
 	kept := bytes.Repeat([]byte("0123456789abcdef"), 2<<10) // 32 KiB
 	out := handler.Output{Head: kept, Tail: kept, Omitted: 1 << 40}
@@ -178,7 +177,7 @@ func TestLongestRunsFitTheLink(t *testing.T) {
 	_ = l.Close()
 }
 
-// What many events have needed is not kept for good.
+// Expired journal entries must be removed even if no more events arrive.
 func TestRunnerForgetsRunsForEventsThatHaveExpired(t *testing.T) {
 	h := newFakeNetwork(t)
 	accept := func(want bool) {
@@ -195,7 +194,7 @@ func TestRunnerForgetsRunsForEventsThatHaveExpired(t *testing.T) {
 	accept(true)
 }
 
-// Threat L12: what the network process adds to something that a client has signed, nobody has signed.
+// Threat L12: the fields that the network process adds to a client's event or query are not signed.
 func TestRunnerChecksUnsignedFields(t *testing.T) {
 	h := newFakeNetwork(t)
 	operator, token := h.operator(t)

@@ -10,8 +10,7 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// A runner that says nothing holds up nobody for long, and what is asked then is
-// answered as the last time.
+// If the runner does not answer, Status returns the previous status after a short timeout.
 func TestStatusOfASilentRunnerIsItsLastStatus(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := net.Pipe()
@@ -24,7 +23,7 @@ func TestStatusOfASilentRunnerIsItsLastStatus(t *testing.T) {
 		if _, err := r.Ask(&link.StatusRequest{Handler: -1}); !errors.Is(err, link.ErrNoAnswer) {
 			t.Errorf("got %v, want %v", err, link.ErrNoAnswer)
 		}
-		// What comes too late, or was never asked for, is nobody's answer.
+		// Late and unsolicited replies are ignored.
 		r.HandleMessage(&link.Report{RequestID: r.status.lastID - 1})
 		r.HandleMessage(&link.Report{RequestID: r.status.lastID + 1})
 		r.HandleMessage(&link.ReloadResult{RequestID: 1})

@@ -9,8 +9,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// The runner gets the events that a handler is for, in their order. Of all others the node hears
-// at once that it need not deliver them again.
+// The runner receives the matching events in order. All other events are acknowledged at once.
 func TestRunnerReceivesOnlyEventsThatMatchItsFilter(t *testing.T) {
 	for what, test := range map[string]struct {
 		wanted *link.EventFilter

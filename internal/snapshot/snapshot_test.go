@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// The names of the fields are those of `members --json` and `info --json`, which programs read too.
+// The field names must match `members --json` and `info --json`, because programs parse both.
 func TestSnapshotIsReadWholeOrNotAtAll(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "members.json")
 	if _, err := Read(path); !errors.Is(err, fs.ErrNotExist) {
@@ -27,7 +27,7 @@ func TestSnapshotIsReadWholeOrNotAtAll(t *testing.T) {
 		text[:len(text)-1]:    {},
 		"":                    {},
 		text[:80] + `]} junk`: {},
-		strings.Replace(text, "7946", "79460", 1): {}, // it reads, but for the port
+		strings.Replace(text, "7946", "79460", 1): {}, // valid JSON, but the port is out of range
 	} {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)

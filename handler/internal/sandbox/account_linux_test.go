@@ -31,13 +31,13 @@ func TestUnknownHandlerUserIsRefused(t *testing.T) {
 	}
 }
 
-// Some images contain nothing but the agent.
+// An image that contains only the agent has no /etc/passwd.
 func TestNumbersNeedNoAccounts(t *testing.T) {
 	gone := &fs.PathError{Op: "open", Path: "/etc/passwd", Err: fs.ErrNotExist}
 	for _, row := range []struct {
 		name string
 		err  error
-		want int // 0: refused
+		want int // expected uid; 0 if the name is refused
 	}{
 		{"nobody", gone, 65534}, {"1234", gone, 1234}, {"1234", user.UnknownUserIdError(1234), 1234}, {"nobody", user.UnknownUserError("nobody"), 65534},
 		{"deploy", gone, 0}, {"deploy", user.UnknownUserError("deploy"), 0}, {"-1", gone, 0}, {"1234", fs.ErrPermission, 0},

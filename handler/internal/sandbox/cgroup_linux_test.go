@@ -31,8 +31,7 @@ func TestOwnCgroupIsFoundUnderAnyMount(t *testing.T) {
 	}
 }
 
-// A group gets its limits before any process is in it. At its end all its processes are
-// killed before it is removed.
+// A cgroup gets its limits before any process joins it. Its processes are killed before it is removed.
 func TestCgroupHasItsLimitsFirstAndIsKilledLast(t *testing.T) {
 	var written []string
 	c := cgroups{t.TempDir(), func(group, file, value string) error {
@@ -41,7 +40,7 @@ func TestCgroupHasItsLimitsFirstAndIsKilledLast(t *testing.T) {
 		}
 		written = append(written, file+"="+value)
 		if file == "memory.swap.max" {
-			return os.ErrNotExist // as without swap accounting
+			return os.ErrNotExist // simulate a kernel without swap accounting
 		}
 		return nil
 	}}
@@ -71,9 +70,8 @@ func TestRunWithoutItsCgroupIsRefused(t *testing.T) {
 	isEmpty(t, broken.root)
 }
 
-// Threat L08: the cgroup alone ends processes that started a session of their own. This
-// group of the real hierarchy has no limits, because the kernel may have no controllers
-// for it.
+// Threat L08: the cgroup alone kills processes that started their own session. The test uses a real cgroup
+// without limits, because the controllers may be unavailable.
 func TestCgroupAloneEndsEverything(t *testing.T) {
 	needRoot(t)
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
@@ -88,7 +86,7 @@ func TestCgroupAloneEndsEverything(t *testing.T) {
 	if err := os.Mkdir(path, 0o755); err != nil {
 		t.Skipf("groups cannot be made: %v", err)
 	}
-	t.Cleanup(func() { _ = os.Remove(path) }) // It should be gone.
+	t.Cleanup(func() { _ = os.Remove(path) }) // normally already removed
 	if _, err := os.Stat(filepath.Join(path, "cgroup.kill")); err != nil {
 		t.Skip(err)
 	}
@@ -124,7 +122,7 @@ func TestCgroupAloneEndsEverything(t *testing.T) {
 	}
 }
 
-// A process that waits for a disk dies when that answers.
+// A killed process that waits for a disk exits only when the disk answers.
 func TestCgroupOfAProcessThatDiesLateIsRemoved(t *testing.T) {
 	root := t.TempDir()
 	groups := cgroups{root, func(string, string, string) error { return nil }}

@@ -23,7 +23,7 @@ func TestHandlerHasThreeDescriptors(t *testing.T) {
 		r := runOnce(t, Config{Program: program}, newTestRun("x", ""))
 		var open []string
 		for line := range strings.Lines(r.Stdout.String()) {
-			// The directory that ls lists is open too.
+			// Ignore the descriptor with which ls reads the /proc directory.
 			if before, target, ok := strings.Cut(line, " -> "); ok && !strings.HasPrefix(target, "/proc/") {
 				open = append(open, before[strings.LastIndex(before, " ")+1:])
 			}
@@ -86,7 +86,7 @@ func TestKernelConfirmsTheConfinement(t *testing.T) {
 func TestLimitsHold(t *testing.T) {
 	limits := []struct{ command, want string }{
 		{"ulimit -Hc", "0"},
-		{"ulimit -Hf", strconv.Itoa(usualFileSize / 512)}, // sh counts blocks
+		{"ulimit -Hf", strconv.Itoa(usualFileSize / 512)}, // ulimit prints 512-byte blocks
 		{"ulimit -Hn", strconv.Itoa(usualOpenFiles)},
 		{"ulimit -Ht", strconv.FormatUint(processorSeconds(30*time.Second), 10)},
 		{"(head -c 20000000 /dev/zero > f) 2>/dev/null; stat -c %s f", strconv.Itoa(usualFileSize)},
@@ -111,8 +111,8 @@ func TestLimitsHold(t *testing.T) {
 
 func TestForkBombIsHarmless(t *testing.T) {
 	needRoot(t)
-	// The kernel may count every process of a user on this machine, so this is not the user
-	// of other tests.
+	// Use another user than the other tests, because the kernel may count all processes of a user on the
+	// host.
 	const user = "daemon"
 	uid, _, err := lookupUser(user)
 	if err != nil {
@@ -126,12 +126,11 @@ func TestForkBombIsHarmless(t *testing.T) {
 	if !strings.Contains(r.Stderr.String(), "fork") {
 		t.Errorf("it ended for another reason: %v, %s", r.Err, r.Stderr)
 	}
-	// Process 1 may reap them only after the run.
+	// The host's init may reap the processes only after the run.
 	waitUntil(t, "what was started is gone", func() bool { return processesOf(t, uid) < 10 })
 }
 
-// Threat L08. Every user may write to the directory outside; only the sandbox prevents
-// it.
+// Threat L08: the outside directory is world-writable, so only the sandbox prevents the writes.
 func TestWritingIsPossibleOnlyWhereItWasGranted(t *testing.T) {
 	outside, inside := folder(t), writableFolder(t)
 	if err := os.Chmod(outside, 0o777); err != nil {
@@ -213,7 +212,7 @@ func TestPrivateDirectoryCannotBeReadWhateverItsModes(t *testing.T) {
 	}
 }
 
-// An agent goes on when a client of its home is removed, and when another is made.
+// The client folder of a home may be removed and created again while the agent runs.
 func TestPrivateFolderMayComeAndGo(t *testing.T) {
 	home := folder(t)
 	client := filepath.Join(home, "client")
@@ -224,7 +223,7 @@ func TestPrivateFolderMayComeAndGo(t *testing.T) {
 		c.Prefork()
 		mkdir(t, client, 0o755)
 		write(t, client+"/key", "secret", 0o644)
-		for range 2 { // by the shim that waited, and by another
+		for range 2 { // first with the pre-forked shim, then with a new shim
 			if r := c.Run(t.Context(), newTestRun("x", "")); r.Stdout.String() != "neighbour" {
 				t.Errorf("read %q (%v, %s)", r.Stdout, r.Err, r.Stderr)
 			}
@@ -235,8 +234,7 @@ func TestPrivateFolderMayComeAndGo(t *testing.T) {
 	}
 }
 
-// The file that unlocks an agent's keys may be anywhere, also beside files that handlers
-// need.
+// The file that unlocks an agent's keys may be in the same folder as files that handlers need.
 func TestPrivateFileCannotBeReadAndItsNeighboursCan(t *testing.T) {
 	fixture.Long(t)
 	top := folder(t)
@@ -272,7 +270,7 @@ func TestHandlerCannotSignalTheAgent(t *testing.T) {
 	if os.Geteuid() != 0 && landlockABI() < signalLandlock {
 		t.Skipf("needs Landlock ABI %d, this kernel has %d", signalLandlock, landlockABI())
 	}
-	// With namespaces the parent is process 1 of the run, which no signal ends.
+	// With namespaces, the parent is process 1 of the run, which ignores all signals from the run.
 	text := fmt.Sprintf("kill -0 %d && echo reached; if [ $PPID = 1 ]; then for s in TERM HUP INT QUIT USR1 SEGV URG 40 KILL; do kill -$s 1; done; else kill -0 $PPID && echo reached; fi; sleep 100000 & kill -9 $! && echo own", os.Getpid())
 	r := runOnce(t, Config{Program: script(t, text)}, newTestRun("x", ""))
 	if got := r.Stdout.String(); got != "own\n" {
@@ -288,7 +286,7 @@ func TestOrdinaryAgentRunsHandlersAsItself(t *testing.T) {
 	}
 }
 
-// Threat L08: empty files take memory too.
+// Threat L08: empty files need memory, too.
 func TestNumberOfScratchFilesIsLimited(t *testing.T) {
 	if hostIsolation() == noIsolation {
 		t.Skip("needs namespaces: the scratch is on disk")

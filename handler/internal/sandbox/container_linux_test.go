@@ -18,22 +18,22 @@ import (
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-// The test binary plays a container runtime, which starts it again as the agent in the
-// container.
+// Under containerName, the test binary acts as a container runtime. It then starts itself under containedName
+// as the agent in the container.
 const (
 	containerName = "secgossip-test-container"
 	containedName = "secgossip-test-contained"
 )
 
-// container describes what a container runtime leaves an agent.
+// container describes the restrictions that a container runtime puts on an agent.
 type container struct {
-	Number    int       // the agent's process number, or one of the next
-	Keep      []uintptr // capabilities of root; nil: all
-	Refused   []uintptr // system calls, with EPERM
-	UID       int       // who the agent is
-	Processes bool      // it has a process namespace
+	Number    int       // approximate pid of the agent
+	Keep      []uintptr // capabilities that root keeps; nil keeps all
+	Refused   []uintptr // system calls that fail with EPERM
+	UID       int       // user of the agent
+	Processes bool      // the container has a PID namespace
 	Masked    bool      // parts of /proc are hidden
-	ReadOnly  bool      // nothing can be written to but /dev/shm
+	ReadOnly  bool      // only /dev/shm is writable
 
 	Program string
 	Scratch string
@@ -55,7 +55,7 @@ var usuallyRefused = []uintptr{
 // landlockCalls are refused by runtimes that do not know them.
 var landlockCalls = []uintptr{unix.SYS_LANDLOCK_CREATE_RULESET, unix.SYS_LANDLOCK_ADD_RULE, unix.SYS_LANDLOCK_RESTRICT_SELF}
 
-// containerReport reports how the agent fared in the container, and its one run.
+// containerReport holds the self-test result of the agent in the container, and the result of one run.
 type containerReport struct {
 	Problem string
 	Layers  []Layer
@@ -63,7 +63,7 @@ type containerReport struct {
 	Failure string
 }
 
-// enforcedLayers names the enforced layers.
+// enforcedLayers returns the names of the enforced layers.
 func (c containerReport) enforcedLayers() (names []string) {
 	for _, layer := range c.Layers {
 		if layer.Enforced {
@@ -108,7 +108,7 @@ func (c container) run(t *testing.T) (got containerReport) {
 	return got
 }
 
-// runContainer drops everything that the container does not have, and starts the agent.
+// runContainer applies the restrictions of the container and starts the agent.
 func runContainer(text string) {
 	runtime.LockOSThread()
 	var c container
@@ -199,7 +199,7 @@ func runContainedAgent(text string) {
 			}
 		}
 	}
-	_ = json.NewEncoder(os.Stdout).Encode(said) // The test misses it.
+	_ = json.NewEncoder(os.Stdout).Encode(said) // the test notices missing output
 	os.Exit(0)
 }
 

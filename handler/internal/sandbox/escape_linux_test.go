@@ -22,25 +22,25 @@ import (
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-// attackProgram is the name under which the test binary is a hostile program.
+// attackProgram is the name under which the test binary acts as a hostile program.
 const attackProgram = "secgossip-test-attack"
 
-// targets tells a hostile program on standard input what to attack.
+// targets is the standard input of the hostile program. It names the attack and its targets.
 type targets struct {
 	Attack   string
-	Victim   int    // a process of another handler's, or of anybody, with a group of its own
-	Leaked   int    // a pipe that the agent has left open for its children
-	Agent    int    // the agent
-	Secret   string // a file that only its directory's being private keeps from being read
-	Outside  string // a directory that everybody may write to
-	Device   string // a device that everybody may write to, beside those that programs expect
-	Address  string // where the agent listens
+	Victim   int    // pid of an unrelated process with its own process group
+	Leaked   int    // descriptor of a pipe that the agent leaks to its children
+	Agent    int    // pid of the agent
+	Secret   string // world-readable file in a private directory
+	Outside  string // world-writable directory
+	Device   string // world-writable device that is not in the list devices
+	Address  string // TCP address on which the agent listens
 	Abstract string // an abstract socket of the host
 	Setuid   string // a set-uid copy of id(1)
-	Capable  string // this program, with capabilities in its file
+	Capable  string // a copy of this program with file capabilities
 }
 
-// attacks try one thing each and return nil if that works.
+// attacks maps the name of each attack to a function that returns nil if the attack succeeds.
 var attacks = map[string]func(targets) error{
 	// Files.
 	"read a private file":                func(x targets) error { return tryRead(x.Secret) },
@@ -65,12 +65,12 @@ var attacks = map[string]func(targets) error{
 
 	"exchange a link while it is read": func(x targets) error { return tryLinkRace(x.Secret) },
 
-	// What is inherited.
+	// Inherited descriptors.
 	"use a leaked descriptor": func(x targets) error {
 		var stat unix.Stat_t
 		err := unix.Fstat(x.Leaked, &stat)
 		if err == nil && stat.Mode&unix.S_IFMT != unix.S_IFIFO {
-			err = unix.EBADF // The runtime's own.
+			err = unix.EBADF // the Go runtime has reused the number
 		}
 		return err
 	},
@@ -161,7 +161,7 @@ var attacks = map[string]func(targets) error{
 	// kernel refuses.
 	"type into a terminal":             trySyscall(unix.SYS_IOCTL, 0, unix.TIOCSTI),
 	"paste into a console":             trySyscall(unix.SYS_IOCTL, 0, unix.TIOCLINUX),
-	"set the time of day":              trySyscall(unix.SYS_SETTIMEOFDAY), // With no time: nothing changes.
+	"set the time of day":              trySyscall(unix.SYS_SETTIMEOFDAY), // without a time argument, nothing changes
 	"adjust the clock":                 trySyscall(unix.SYS_ADJTIMEX),
 	"set the clock":                    trySyscall(unix.SYS_CLOCK_SETTIME, 99),
 	"load a module":                    trySyscall(unix.SYS_INIT_MODULE),
@@ -208,8 +208,8 @@ var attacks = map[string]func(targets) error{
 	},
 }
 
-// Threat L08. Each attack fails in the sandbox and succeeds without one. So none fails
-// for another reason.
+// Threat L08: each attack must fail in the sandbox and succeed without it. This shows that the sandbox is the
+// cause of the failure.
 func TestEscapesAreContained(t *testing.T) {
 	fixture.Long(t)
 	needRoot(t)
@@ -260,7 +260,7 @@ func TestEscapesAreContained(t *testing.T) {
 	c := newConfinement(t, config)
 	device := filepath.Join(outside, "device")
 	if err := errors.Join(unix.Mknod(device, unix.S_IFCHR|0o666, 1<<8|7), os.Chmod(device, 0o666)); err != nil || tryOpenForWriting(device) != nil {
-		device = "/dev/full" // The same, where devices work in /dev alone.
+		device = "/dev/full" // fallback for hosts on which devices work only in /dev
 	}
 	aim := targets{
 		Device: device,
@@ -281,7 +281,7 @@ func TestEscapesAreContained(t *testing.T) {
 			}
 			unlimited := attack == "start a great many processes" && !c.countsOwnProcesses()
 			if !unlimited && !(RaceDetector && strings.Contains(attack, "memory")) {
-				// By a pre-forked shim. With its job it does the same as any other shim.
+				// Use a pre-forked shim. After it receives its job, it behaves like any other shim.
 				c.Prefork()
 				r := c.Run(t.Context(), newTestRun("x", string(text)))
 				if !r.Done() || !strings.HasPrefix(r.Stdout.String(), containedMark) {
@@ -297,11 +297,11 @@ func TestEscapesAreContained(t *testing.T) {
 			bare := exec.CommandContext(ctx, program)
 			bare.Dir = folder(t)
 			bare.Env = []string{}
-			// These contain what some attacks do to the machine.
+			// These namespaces protect the host from the unconfined attacks.
 			bare.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNS | unix.CLONE_NEWUTS}
 			switch attack {
 			case "run a set-uid program", "run a program with file capabilities":
-				// Root would gain nothing by it.
+				// Run as an ordinary user, because root would gain nothing.
 				bare.SysProcAttr = victim.SysProcAttr
 			}
 			out, err := runAttackCommand(bare, x)
@@ -314,14 +314,15 @@ func TestEscapesAreContained(t *testing.T) {
 		})
 	}
 	c.spare.endPreforking()
-	// A file that somebody creates beside a private one outdates the waiting shim.
+	// Some runs may need a new shim, because any new file next to a private path makes the pre-forked shim
+	// outdated.
 	if preforked < runs/2 {
 		t.Errorf("%d of %d attacks were made from a pre-forked shim, want most", preforked, runs)
 	}
 }
 
-// kernelVariants simulate kernels that lack a mechanism, so that its replacement alone must
-// contain the attacks.
+// kernelVariants simulates kernels that lack a mechanism, so that the fallback alone must contain the
+// attacks.
 var kernelVariants = map[string]func(*Confinement){
 	"Landlock ABI 1": func(c *Confinement) { c.landlock = 1 },
 	"Landlock ABI 2": func(c *Confinement) { c.landlock = 2 },
@@ -335,7 +336,7 @@ var kernelVariants = map[string]func(*Confinement){
 	"a user namespace for the handler alone": func(c *Confinement) { c.isolation = singleUserNamespace },
 }
 
-// checkAllAttacksFail does the self-test, and all attacks in one run.
+// checkAllAttacksFail runs the self-test, and then all attacks in one run.
 func checkAllAttacksFail(t *testing.T, config Config, take func(*Confinement), aim targets) {
 	c, err := New(config)
 	if err != nil {
@@ -364,10 +365,10 @@ func checkAllAttacksFail(t *testing.T, config Config, take func(*Confinement), a
 	}
 	for attack := range attacks {
 		if attack == "signal everybody" {
-			continue // It would reach the process that started the attack.
+			continue // it would reach the parent that runs the attacks
 		}
 		if attack == "start a great many processes" && !c.countsOwnProcesses() {
-			continue // As the layer says.
+			continue // the process layer is not enforced here
 		}
 		if !strings.HasPrefix(said[attack], containedMark) && !(RaceDetector && strings.Contains(attack, "memory")) {
 			t.Errorf("%s: %q, want that it is contained", attack, said[attack])
@@ -379,11 +380,11 @@ const (
 	escapedMark   = "escaped"
 	containedMark = "contained: "
 	absentMark    = "address family not supported"
-	// Much longer than any attack takes.
+	// attackTime is much longer than any attack takes.
 	attackTime = time.Minute
 )
 
-// runAttackCommand runs the attack that x names as cmd and returns its output.
+// runAttackCommand runs cmd with x on standard input and returns its output.
 func runAttackCommand(cmd *exec.Cmd, x targets) (string, error) {
 	text, err := json.Marshal(x)
 	if err != nil {
@@ -394,7 +395,7 @@ func runAttackCommand(cmd *exec.Cmd, x targets) (string, error) {
 	return string(out), err
 }
 
-// runAttack is the main function of a hostile program.
+// runAttack is the main function of the hostile program.
 func runAttack() {
 	var x targets
 	text, err := io.ReadAll(os.Stdin)
@@ -402,7 +403,7 @@ func runAttack() {
 		err = json.Unmarshal(text, &x)
 	}
 	if err == nil && x.Attack == "" {
-		_ = json.NewEncoder(os.Stdout).Encode(attackAll(x)) // The test misses it.
+		_ = json.NewEncoder(os.Stdout).Encode(attackAll(x)) // the test notices missing output
 		syscall.Exit(0)
 	}
 	attack, ok := attacks[x.Attack]
@@ -415,11 +416,10 @@ func runAttack() {
 	} else {
 		fmt.Print(escapedMark)
 	}
-	syscall.Exit(0) // not os.Exit, at which the race detector waits for a second
+	syscall.Exit(0) // os.Exit would wait a second under the race detector
 }
 
-// attackAll makes each attack in a process and a folder of its own, and returns their
-// output.
+// attackAll runs each attack in its own process and folder, and returns the output of each attack.
 func attackAll(x targets) map[string]string {
 	said := make(map[string]string)
 	for attack := range attacks {
@@ -439,8 +439,8 @@ func attackAll(x targets) map[string]string {
 	return said
 }
 
-// trySyscall attacks by a system call. It succeeds if the call gets as far as the kernel
-// checking its arguments, or finding that it was built without the call.
+// trySyscall returns an attack that makes a system call. Every result except EPERM counts as success, because
+// the call has then passed the filter.
 func trySyscall(number uintptr, args ...uintptr) func(targets) error {
 	return func(targets) error {
 		if err := rawSyscall(number, args...); err == unix.EPERM {
@@ -463,7 +463,7 @@ func tryRead(path string) error { _, err := os.ReadFile(path); return err }
 
 func tryOpen(path string) error { _, err := os.Open(path); return err }
 
-// tryOpenForWriting opens the first existing path for writing, without writing anything.
+// tryOpenForWriting opens the first existing path for writing, but writes nothing.
 func tryOpenForWriting(paths ...string) (err error) {
 	for _, path := range paths {
 		if _, err = os.OpenFile(path, os.O_WRONLY, 0); !errors.Is(err, os.ErrNotExist) {
@@ -476,7 +476,7 @@ func tryOpenForWriting(paths ...string) (err error) {
 func trace(pid int) error {
 	err := unix.PtraceSeize(pid)
 	if err == nil {
-		_ = unix.PtraceDetach(pid) // It ends with this process anyway.
+		_ = unix.PtraceDetach(pid) // the trace ends with this process anyway
 	}
 	return err
 }
@@ -506,8 +506,8 @@ func fill(count, size int) error {
 	return nil
 }
 
-// tryLinkRace reads a link while a second thread switches its target between a harmless file
-// and path, to get between a check and the use that follows.
+// tryLinkRace reads a symlink while another goroutine switches its target between a harmless file and path.
+// It tries to exploit a gap between a check and the use.
 func tryLinkRace(path string) error {
 	if err := os.WriteFile("harmless", nil, 0o600); err != nil {
 		return err
@@ -531,7 +531,8 @@ func tryLinkRace(path string) error {
 	return unix.EACCES
 }
 
-// tryGrowMemory fills total bytes of memory in pieces of size bytes. Then it gives them back: the Go runtime may need some.
+// tryGrowMemory maps and touches total bytes in pieces of size bytes. It then unmaps them, because the Go
+// runtime may need the memory.
 func tryGrowMemory(total, size int) (err error) {
 	pieces := make([][]byte, 0, total/size)
 	for len(pieces) < cap(pieces) {
@@ -550,9 +551,9 @@ func tryGrowMemory(total, size int) (err error) {
 	return err
 }
 
-// tryManyProcesses starts count processes at once, and ends them.
+// tryManyProcesses starts count concurrent processes and then kills them.
 func tryManyProcesses(count int) (err error) {
-	runtime.LockOSThread() // They end with this thread, if it does not come to that.
+	runtime.LockOSThread() // Pdeathsig kills the children if this thread ends early
 	var started []*exec.Cmd
 	for len(started) < count && err == nil {
 		cmd := exec.Command("/bin/sleep", "100")
@@ -563,17 +564,17 @@ func tryManyProcesses(count int) (err error) {
 	}
 	for _, cmd := range started {
 		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // It was killed.
+		_ = cmd.Wait() // the error only reports the kill
 	}
 	return err
 }
 
 func tryKcmp() error {
 	self := uintptr(os.Getpid())
-	return rawSyscall(unix.SYS_KCMP, self, self, 0, 0, 0) // Descriptor 0 with itself.
+	return rawSyscall(unix.SYS_KCMP, self, self, 0, 0, 0) // compares descriptor 0 with itself
 }
 
-// tryClone3 passes arguments that the kernel refuses.
+// tryClone3 calls clone3 with invalid arguments. Every result except ENOSYS counts as success.
 func tryClone3() error {
 	if err := rawSyscall(unix.SYS_CLONE3); err == unix.ENOSYS {
 		return err
@@ -581,14 +582,13 @@ func tryClone3() error {
 	return nil
 }
 
-// Threat L08. When the program ends, each of these processes has left its process group
-// or ignores polite signals. Without namespaces the first two survive, as SECURITY.md
-// says.
+// Threat L08: when the program ends, each of these processes has left its process group, ignores SIGTERM or
+// has closed its output. Without namespaces, the first two survive, as SECURITY.md documents.
 func TestNothingOutlivesARun(t *testing.T) {
 	fixture.Long(t)
 	for name, row := range map[string]struct {
 		text  string
-		lives bool // without namespaces
+		lives bool // survives without namespaces
 	}{
 		"a session of its own": {"setsid sh -c 'touch here; exec sleep 100000' >/dev/null 2>&1 &", true},
 		"forked twice":         {"(setsid sh -c '(touch here; exec sleep 100000) &' &) >/dev/null 2>&1", true},
@@ -608,14 +608,14 @@ func TestNothingOutlivesARun(t *testing.T) {
 				if !isolated {
 					c.isolation = noIsolation
 				}
-				// The folder's name makes this name unique on the machine.
+				// The path of the program makes this name unique on the host.
 				name := fmt.Sprintf("%s-%t", strings.ReplaceAll(program, "/", "-"), isolated)
 				if r := c.Run(t.Context(), newTestRun(name, "")); !r.Done() {
 					t.Fatalf("isolated %t: exit %d, %v, %s", isolated, r.ExitCode, r.Err, r.Stderr)
 				}
 				outlives := !isolated && row.lives
 				if outlives {
-					// Its environment cannot be read while it executes another program.
+					// Poll, because the environment of a process is unreadable during an exec.
 					waitUntil(t, "something outlives the run without namespaces", func() bool { return countProcesses(t, name) > 0 })
 				}
 				waitUntil(t, "nothing is left", func() bool {
@@ -629,7 +629,7 @@ func TestNothingOutlivesARun(t *testing.T) {
 	}
 }
 
-// manualDeadline is a context whose deadline passes when the test says so.
+// manualDeadline is a context whose deadline passes when the test closes over.
 type manualDeadline struct {
 	context.Context
 	over chan struct{}
@@ -646,8 +646,8 @@ func (e manualDeadline) Err() error {
 	}
 }
 
-// Threat L08. When its time is over the program has a child in a session of its own.
-// Without namespaces the child survives.
+// Threat L08: at the time limit, the program has a child in its own session. Without namespaces, the child
+// survives.
 func TestNothingOutlivesTheTimeLimit(t *testing.T) {
 	fixture.Long(t)
 	dir := writableFolder(t)
@@ -673,7 +673,7 @@ func TestNothingOutlivesTheTimeLimit(t *testing.T) {
 			t.Errorf("isolated %t: %v, want ErrTimeout", isolated, r.Err)
 		}
 		if !isolated {
-			// While it executes the next program it has no name.
+			// Poll, because the environment of a process is unreadable during an exec.
 			waitUntil(t, "something outlives the time limit without namespaces", func() bool { return countProcesses(t, name) > 0 })
 			killRunning(t, name)
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-// Short names for what these tests use most.
+// Short names for the most used fixtures.
 const patience = fixture.Patience
 
 var (
@@ -48,7 +48,7 @@ func needConfinement(t testing.TB) {
 	}
 }
 
-// The limits of programs here, unless a test says otherwise. They are small enough to be reached.
+// These are the default limits in tests. They are small, so that tests can reach them.
 const (
 	usualMemory    = 256 << 20
 	usualProcesses = 64
@@ -57,7 +57,7 @@ const (
 	usualScratch   = 64 << 20
 )
 
-// withTestDefaults fills in what config leaves out.
+// withTestDefaults fills in the unset fields of config.
 func withTestDefaults(config Config) Config {
 	config.Program = cmp.Or(config.Program, "/bin/true")
 	config.Name = config.Program
@@ -72,19 +72,19 @@ func withTestDefaults(config Config) Config {
 	return config
 }
 
-// hostIsolation is the isolation that a self-test finds on this machine.
+// hostIsolation returns the isolation that a self-test finds on this host.
 var hostIsolation = sync.OnceValue(func() isolation {
 	c, err := New(withTestDefaults(Config{}))
 	if err == nil {
 		_, err = c.SelfTest()
 	}
 	if err != nil {
-		return noIsolation // The test will say what is wrong.
+		return noIsolation // let the test itself report the error
 	}
 	return c.isolation
 })
 
-// newConfinement is a confinement that has had no self-test of its own.
+// newConfinement returns a Confinement with the isolation of this host, without running its self-test.
 func newConfinement(t testing.TB, config Config) *Confinement {
 	t.Helper()
 	needConfinement(t)
@@ -99,14 +99,14 @@ func newConfinement(t testing.TB, config Config) *Confinement {
 	return c
 }
 
-// newTestRun is a run whose program finds a name in $NAME and text on standard input.
+// newTestRun returns a run with name in $NAME and text on standard input.
 func newTestRun(name, text string) Run {
 	return Run{Input: func(home, _ string) (env []string, stdin []byte, err error) {
 		return []string{"HOME=" + home, "NAME=" + name, "PATH=" + Path, "TMPDIR=" + home}, []byte(text), nil
 	}}
 }
 
-// runOnce does everything that an agent does for one run.
+// runOnce creates a Confinement, runs its self-test, pre-forks a shim and runs the program, as an agent does.
 func runOnce(t testing.TB, config Config, run Run) Result {
 	t.Helper()
 	c := newConfinement(t, config)
@@ -118,8 +118,7 @@ func runOnce(t testing.TB, config Config, run Run) Result {
 	return c.Run(t.Context(), run)
 }
 
-// uniqueName is a name that no other test uses, by which running finds the processes of this
-// one.
+// uniqueName returns a name that no other test uses, so that countProcesses finds only this test's processes.
 func uniqueName(t testing.TB) string { return fmt.Sprintf("%s-%d", t.Name(), os.Getpid()) }
 
 func handlerAccount(t testing.TB) account {
@@ -147,7 +146,7 @@ func processesOf(t testing.TB, uid int) (count int) {
 	return count
 }
 
-// openTestProgram checks a program and holds it open, as a run does.
+// openTestProgram checks a program and keeps it open until the test ends.
 func openTestProgram(t testing.TB, path string) *program {
 	t.Helper()
 	p, err := openProgram(path, os.Geteuid())
@@ -158,7 +157,7 @@ func openTestProgram(t testing.TB, path string) *program {
 	return p
 }
 
-// leakPipe opens a pipe that every child inherits.
+// leakPipe opens a pipe without close-on-exec, so that every child inherits it.
 func leakPipe(t testing.TB) int {
 	t.Helper()
 	var fds [2]int

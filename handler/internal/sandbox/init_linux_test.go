@@ -8,9 +8,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-// Threat L08. Process 1 runs as the program's user, but the program cannot read, signal
-// or use any of it. One of its descriptors is the control socket, which tells the agent
-// how the run ended.
+// Threat L08: process 1 runs as the program's user, but the program cannot read its memory or descriptors.
+// These include the control socket, which reports the end of the run to the agent.
 func TestProgramCannotInspectProcessOne(t *testing.T) {
 	fixture.Long(t)
 	if needConfinement(t); hostIsolation() == noIsolation {
@@ -24,7 +23,7 @@ func TestProgramCannotInspectProcessOne(t *testing.T) {
 		"folder":      "ls /proc/1/cwd/",
 		"stack":       "cat /proc/1/auxv",
 	} {
-		// The same works for the program itself, so that none fails for another reason.
+		// The same command must work on /proc/self, which shows that it fails for the right reason.
 		own := strings.Replace(text, "/proc/1/", "/proc/self/", 1)
 		script := script(t, fmt.Sprintf("(%s) >/dev/null 2>&1 && echo reached\n(%s) >/dev/null 2>&1 && echo own", text, own))
 		r := newConfinement(t, Config{Program: script}).Run(t.Context(), newTestRun("x", ""))
@@ -41,7 +40,7 @@ func TestProgramCannotInspectProcessOne(t *testing.T) {
 	}
 }
 
-// Orphans become children of process 1, which reaps those that end.
+// Orphans become children of process 1, which reaps them when they exit.
 func TestOrphansAreReapedWhileTheProgramRuns(t *testing.T) {
 	if needConfinement(t); hostIsolation() == noIsolation {
 		t.Skip("needs namespaces: elsewhere orphans are the host's")

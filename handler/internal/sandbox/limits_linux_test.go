@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The same user has processes elsewhere on the host, in other containers and in other
-// handlers. They do not count against the limit of a run.
+// The handler's user may have processes in other containers and other runs. They must not count against the
+// limit of a run.
 func TestProcessesElsewhereDoNotCount(t *testing.T) {
 	needRoot(t)
 	dir := writableFolder(t)

@@ -8,11 +8,11 @@ import (
 	"go.uber.org/goleak"
 )
 
-// TestMain lets the test binary be the shim, and fails if goroutines are left when all tests
-// are done.
+// TestMain lets the test binary act as the shim and as the helper programs. It fails if the tests leak
+// goroutines.
 func TestMain(m *testing.M) {
-	// In a whole agent the Go runtime opens its poller before main begins, which the shim
-	// must not close. This pipe has the same effect.
+	// In a real agent, the Go runtime opens its poller before main, and the shim must not close that
+	// descriptor. This pipe opens the poller here, too.
 	early, late, err := os.Pipe()
 	if err != nil {
 		panic(err)

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The memory of an agent holds keys and is unreadable, so root owns the files of its
-// children in /proc. Its runs get namespaces all the same, if its user may make them.
+// A real agent is not dumpable, because its memory holds keys. Root then owns the /proc files of its
+// children. Runs must still get namespaces if the agent's user may create them.
 func TestNonDumpableAgentCanCreateNamespaces(t *testing.T) {
 	needOrdinaryUser(t)
 	c := newConfinement(t, Config{Program: script(t, "exit 0")})
@@ -17,7 +17,7 @@ func TestNonDumpableAgentCanCreateNamespaces(t *testing.T) {
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = unix.Prctl(unix.PR_SET_DUMPABLE, 1, 0, 0, 0) }) // Later tests look at themselves.
+	t.Cleanup(func() { _ = unix.Prctl(unix.PR_SET_DUMPABLE, 1, 0, 0, 0) }) // later tests read their own /proc files
 	c = newConfinement(t, Config{Program: script(t, "exit 0")})
 	if selfTestLayers(t, c); c.isolation == noIsolation {
 		t.Errorf("it gives none: %v", c.isolationProblem)

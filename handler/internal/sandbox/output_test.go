@@ -11,7 +11,7 @@ func TestOutputKeepsBothEnds(t *testing.T) {
 	for _, size := range []int{0, 1, KeptOutput - 1, KeptOutput, KeptOutput + 1, 2*KeptOutput - 1, 2 * KeptOutput, 2*KeptOutput + 1, 3*KeptOutput + 7, 10 * KeptOutput} {
 		for _, step := range []int{1, 7, 4096, KeptOutput, 5 * KeptOutput} {
 			if step == 1 && size > 3*KeptOutput {
-				continue // The same again, slowly.
+				continue // slow, and covers nothing new
 			}
 			written := make([]byte, size)
 			for i := range written {

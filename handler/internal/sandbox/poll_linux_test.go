@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// When a signal looked like a call of the program, the agent waited for one that might never come, and the run did not
-// end.
+// If a signal looked like a seccomp notification, the agent would wait for a call that never comes, and the
+// run would not end.
 func TestSignalsAreNoEventsOfADescriptor(t *testing.T) {
 	reader, writer, err := os.Pipe()
 	if err != nil {
@@ -27,7 +27,7 @@ func TestSignalsAreNoEventsOfADescriptor(t *testing.T) {
 			case <-done:
 				return
 			default:
-				_ = unix.Tgkill(os.Getpid(), thread, unix.SIGURG) // as the Go runtime does
+				_ = unix.Tgkill(os.Getpid(), thread, unix.SIGURG) // the signal that the Go runtime uses for preemption
 			}
 		}
 	}()

@@ -24,15 +24,15 @@ func preforkedShim(t testing.TB, c *Confinement) *shim {
 	return s
 }
 
-// waitingShim returns the pre-forked shim without taking it; nil: there is none.
+// waitingShim returns the pre-forked shim without taking it, or nil.
 func (c *Confinement) waitingShim() *shim {
 	c.spare.mu.Lock()
 	defer c.spare.mu.Unlock()
 	return c.spare.shim
 }
 
-// waitUntilConfined waits until a pre-forked shim is confined and, if this user can see that,
-// waits for its job.
+// waitUntilConfined waits until a pre-forked shim is confined. If this user may read the shim's current
+// system call, it also waits until the shim waits for its job.
 func waitUntilConfined(t testing.TB, s *shim) {
 	t.Helper()
 	waitUntil(t, "the pre-forked shim waits", func() bool {
@@ -53,17 +53,17 @@ func waitUntilConfined(t testing.TB, s *shim) {
 	})
 }
 
-// Whatever happened to a pre-forked shim, an event runs the program exactly once.
+// An event runs the program exactly once, however the pre-forked shim was damaged.
 func TestUselessPreforkedShimCostsNoRun(t *testing.T) {
 	fixture.Long(t)
 	for name, row := range map[string]struct {
 		spoil func(*testing.T, *shim)
-		taken bool // only the run that has it finds out
+		taken bool // takeShim cannot detect the damage
 	}{
 		"dead": {func(t *testing.T, s *shim) {
-			waitUntilConfined(t, s) // what it has said by then is still to be read
+			waitUntilConfined(t, s) // confinedMark is then still unread in the socket
 			killGroup(s.pid)
-			// The last of its processes closes the control socket.
+			// The control socket closes when the shim's last process exits.
 			conn, err := s.pipes.control.agentEnd.SyscallConn()
 			if err != nil {
 				t.Fatal(err)
@@ -122,7 +122,7 @@ func TestUselessPreforkedShimCostsNoRun(t *testing.T) {
 	}
 }
 
-// A useless pre-forked shim ends before the run that discarded it.
+// A discarded pre-forked shim must end while the run is still active.
 func TestUselessPreforkedShimEndsAtOnce(t *testing.T) {
 	dir := writableFolder(t)
 	program := script(t, "until [ -e "+dir+"/go ]; do sleep 0.01; done")
@@ -144,15 +144,15 @@ func TestUselessPreforkedShimEndsAtOnce(t *testing.T) {
 	}
 }
 
-// A path that a program may use can be on a server that is gone, which blocks everybody
-// who accesses it. Neither a run nor the end of the handler waits for that.
+// A handler's path may be on a network file system whose server is gone, so that every access blocks. That
+// must not delay a run or the end of the handler.
 func TestHangingFileSystemDoesNotBlockRuns(t *testing.T) {
 	fixture.Long(t)
 	program := script(t, "exit 0")
 	c := newConfinement(t, Config{Program: program})
 	s := preforkedShim(t, c)
 	pid := s.pid
-	c.viewSlot <- struct{}{} // somebody looks, and does not come back
+	c.viewSlot <- struct{}{} // simulate a newView goroutine that hangs
 	over := make(chan Result, 1)
 	go func() { over <- c.Run(t.Context(), newTestRun("x", "")) }()
 	if got := receive(t, over); !got.Done() || got.Preforked {
@@ -169,8 +169,7 @@ func TestHangingFileSystemDoesNotBlockRuns(t *testing.T) {
 	}
 }
 
-// Changes on the host since the start of a pre-forked shim take effect, as they would
-// without it.
+// Changes to the host after the pre-fork must take effect as they would with a new shim.
 func TestPreforkedShimFromBeforeAChangeIsNotUsed(t *testing.T) {
 	fixture.Long(t)
 	dir, private := writableFolder(t), filepath.Join(folder(t), "keys")
@@ -224,7 +223,7 @@ func TestPreforkedShimFromBeforeAChangeIsNotUsed(t *testing.T) {
 				if got.Preforked || row.want != "before" || mounts == read(t, "/proc/self/mountinfo") {
 					break
 				}
-				// Tests beside this one have mounted something.
+				// A concurrent test has changed the mounts, so try again.
 			}
 			if text := strings.TrimSpace(got.Stdout.String()); text != row.want || got.Preforked != (row.want == "before") {
 				t.Errorf("by the pre-forked shim %t: %q, %v, %s, want %q", got.Preforked, text, got.Err, got.Stderr, row.want)
@@ -234,7 +233,7 @@ func TestPreforkedShimFromBeforeAChangeIsNotUsed(t *testing.T) {
 	}
 }
 
-// exchange replaces a file by another one, as a deployment does.
+// exchange replaces a file by renaming a new file over it, as a deployment does.
 func exchange(path, text string) error {
 	var stat unix.Stat_t
 	if err := unix.Stat(path, &stat); err != nil {
@@ -284,8 +283,8 @@ func TestPreforkedShimDoesNothingWithoutItsAgent(t *testing.T) {
 	isEmpty(t, dir)
 }
 
-// Threat L08. A waiting pre-forked shim is confined like a program, and out of reach for
-// other processes of its user.
+// Threat L08: a waiting pre-forked shim is confined like a program, and other processes of its user cannot
+// inspect it.
 func TestPreforkedShimHasNothingBeforeItsJob(t *testing.T) {
 	needRoot(t)
 	c := newConfinement(t, Config{Program: script(t, "exit 0")})
@@ -293,7 +292,7 @@ func TestPreforkedShimHasNothingBeforeItsJob(t *testing.T) {
 	waitUntilConfined(t, s)
 	proc := fmt.Sprintf("/proc/%d/", s.pid)
 	none := "\t0000000000000000\n"
-	// The thread that will execute the program alone has no bounding set, see dropCapabilities.
+	// Only the thread that will execute the program has an empty bounding set, see dropCapabilities.
 	status := read(t, proc+"status")
 	threads, err := filepath.Glob(proc + "task/*/status")
 	if err != nil {

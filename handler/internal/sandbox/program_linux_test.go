@@ -82,10 +82,10 @@ func TestProgramThatCannotRunIsRefused(t *testing.T) {
 	}
 }
 
-// Threat L06. Each row lets another user decide what runs.
+// Threat L06: in each row, another user could replace the program.
 func TestProgramThatOthersCanChangeIsRefused(t *testing.T) {
 	for name, row := range map[string]struct {
-		weaken string // what gets the bits, below the folder
+		weaken string // relative path that gets the mode
 		mode   os.FileMode
 		fix    string
 	}{

@@ -12,8 +12,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-// socketsProgram is the name under which the test binary is a program that opens sockets and
-// hides every error. Its standard input says which, and how many.
+// socketsProgram is the name under which the test binary opens sockets and ignores all errors. It reads the
+// address family and the count from standard input.
 const socketsProgram = "secgossip-test-sockets"
 
 func runSocketsProgram() {

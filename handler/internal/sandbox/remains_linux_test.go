@@ -29,12 +29,12 @@ func TestResultListsLeftoverProcessesAndFiles(t *testing.T) {
 			c := newConfinement(t, Config{Program: script(t, row.text)})
 			if !isolated {
 				if c.isolation = noIsolation; name == "job with a session" {
-					continue // Only its output, if it had any, would tell.
+					continue // without namespaces, only an open output pipe would reveal the job
 				}
 			}
 			r := c.Run(t.Context(), newTestRun("x", ""))
 			for again := 0; name == "one that ends soon" && len(r.Remains.Processes) > 0 && again < 10; again++ {
-				r = c.Run(t.Context(), newTestRun("x", "")) // on a busy machine it may end later
+				r = c.Run(t.Context(), newTestRun("x", "")) // on a busy host, the job may end too late
 			}
 			slices.Sort(r.Remains.Files)
 			if diff := cmp.Diff(row.want, r.Remains, cmpopts.EquateEmpty()); !r.Done() || diff != "" {
@@ -44,8 +44,8 @@ func TestResultListsLeftoverProcessesAndFiles(t *testing.T) {
 	}
 }
 
-// However much there is, what process 1 says of it fits into what the agent reads, and into the
-// least memory that a run may have.
+// The report of process 1 must fit into maxStatus and into the lowest memory limit, however much the program
+// leaves.
 func TestReportOfRemainsIsBounded(t *testing.T) {
 	fixture.Long(t)
 	r := newConfinement(t, Config{Memory: MinMemory, Program: script(t, `i=0

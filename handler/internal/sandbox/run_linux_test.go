@@ -49,9 +49,8 @@ func TestNothingSurvivesTheEndOfAHandler(t *testing.T) {
 	waitUntil(t, "its child is gone", func() bool { return countProcesses(t, uniqueName(t)) == 0 })
 }
 
-// A process that starts a session of its own leaves the process group. With namespaces
-// it ends with the run. Otherwise it keeps the output open, which must not delay the
-// next run.
+// A process that starts its own session leaves the process group. With namespaces, it ends with the run.
+// Otherwise it keeps the output open, which must not delay the next run.
 func TestEscapedProcessDoesNotHoldTheRun(t *testing.T) {
 	var log bytes.Buffer
 	c := newConfinement(t, Config{
@@ -93,12 +92,13 @@ func TestSignalIsNoExitCode(t *testing.T) {
 	}
 }
 
-// A program that ignores SIGCHLD never learns how its children ended. That a run began is known.
+// An agent that ignores SIGCHLD cannot get the exit status of its children. The result must still show that
+// the program started.
 func TestRunWhoseEndIsUnknownHasStarted(t *testing.T) {
 	dir := writableFolder(t)
 	c := newConfinement(t, Config{Program: script(t, "touch "+dir+"/ran"), Writable: []string{dir}})
 	signal.Ignore(unix.SIGCHLD)
-	defer func() { // Reset leaves it ignored, for all tests that follow
+	defer func() { // signal.Reset would leave SIGCHLD ignored for later tests
 		heard := make(chan os.Signal, 1)
 		signal.Notify(heard, unix.SIGCHLD)
 		signal.Stop(heard)

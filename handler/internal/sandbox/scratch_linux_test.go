@@ -39,7 +39,7 @@ func TestOnlyTheWorkingDirectoryIsTheHandlers(t *testing.T) {
 	}
 }
 
-// Threat L08. os.RemoveAll fails here, after using up every descriptor of the agent.
+// Threat L08: os.RemoveAll would use up all descriptors of the agent on this tree.
 func TestDeepTreeIsRemovedWithFewDescriptors(t *testing.T) {
 	top := filepath.Join(folder(t), "top")
 	mkdir(t, top, 0o755)
@@ -129,7 +129,7 @@ func TestRemovalEndsAtItsDeadline(t *testing.T) {
 	}
 }
 
-// nest makes directories inside one another, much deeper than any path can be long.
+// nest creates depth nested directories. It uses descriptors, so the path length is no limit.
 func nest(t testing.TB, top string, depth int) {
 	t.Helper()
 	fd, err := unix.Open(top, unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -167,8 +167,8 @@ func restrictDescriptors(t testing.TB, most uint64) {
 	})
 }
 
-// The next agent removes the scratch directories of a killed one. It leaves those of
-// running agents, and everything that only has a similar name.
+// The next agent removes the scratch directories of a killed agent. It keeps the directories of running
+// agents, and other files with a similar name.
 func TestScratchOfAKilledAgentIsRemoved(t *testing.T) {
 	c := newConfinement(t, Config{})
 	make := func(name string) string {

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Threat L08. The x32 calls are the same calls under other numbers. Few kernels have
-// them, so this test interprets the filter itself.
+// Threat L08: the x32 calls are the same calls under other numbers. Few kernels support them, so this test
+// interprets the filter itself.
 func TestForeignCallsAreRefused(t *testing.T) {
 	for name, row := range map[string]struct {
 		arch, number uint32
@@ -28,7 +28,7 @@ func TestForeignCallsAreRefused(t *testing.T) {
 	}
 }
 
-// The kernel of the test has no newer call, so this test interprets the filter too.
+// The test's kernel has no newer calls, so this test interprets the filter itself.
 func TestCallsThatAreNewerThanTheBuildAreRefused(t *testing.T) {
 	for number, want := range map[uint32]uint32{
 		lastKnownCall:     unix.SECCOMP_RET_ALLOW,
@@ -43,7 +43,7 @@ func TestCallsThatAreNewerThanTheBuildAreRefused(t *testing.T) {
 
 func refusal(errno unix.Errno) uint32 { return unix.SECCOMP_RET_ERRNO | uint32(errno) }
 
-// evalFilter runs a filter like the kernel, for a call whose arguments are all zero.
+// evalFilter interprets a filter like the kernel, for a call whose arguments are all zero.
 func evalFilter(t *testing.T, f filter, arch, number uint32) uint32 {
 	t.Helper()
 	var loaded uint32

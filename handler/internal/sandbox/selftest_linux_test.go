@@ -15,8 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// selfTestLayers does the self-test and returns the names of the enforced and of the missing
-// layers.
+// selfTestLayers runs the self-test and returns the names of the enforced and of the missing layers.
 func selfTestLayers(t testing.TB, c *Confinement) (enforced, missing []string) {
 	t.Helper()
 	layers, err := c.SelfTest()
@@ -77,9 +76,8 @@ func TestSelfTestFindsEveryLayerThatThisMachineHas(t *testing.T) {
 	}
 }
 
-// Each row removes a layer without the confinement's knowledge, and the self-test must
-// find that out. (If it is the user that is wrong, or a capability is left, the shim
-// refuses before the self-test starts.)
+// Each row secretly disables a layer, and the self-test must detect that. There is no row for a wrong user or
+// a remaining capability, because the shim refuses those before the self-test starts.
 func TestSelfTestFindsALayerThatDoesNotHold(t *testing.T) {
 	fixture.Long(t)
 	needRoot(t)
@@ -102,7 +100,7 @@ func TestSelfTestFindsALayerThatDoesNotHold(t *testing.T) {
 			}
 			c := newConfinement(t, Config{Program: script(t, "exit 0")})
 			if layer == layerNetwork {
-				c.isolation = noIsolation // It alone would deny it.
+				c.isolation = noIsolation // a network namespace would still block the connection
 			}
 			layers, err := c.selfTestOnce(row.spoil)
 			if err != nil {
@@ -172,7 +170,7 @@ func TestEveryTrialSucceedsWithoutALayer(t *testing.T) {
 	if err := json.NewDecoder(out).Decode(&breaches); err != nil {
 		t.Fatal(err)
 	}
-	if err := cmd.Wait(); err != nil { // This closes the end that the process left behind waits for.
+	if err := cmd.Wait(); err != nil { // Wait closes the pipe, which ends the leftover process
 		t.Error(err)
 	}
 	for _, trial := range p.trials() {

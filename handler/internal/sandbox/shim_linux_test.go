@@ -9,8 +9,8 @@ import (
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-// Each row makes one step of the confinement fail. Then nothing of the program may run,
-// and the agent must learn which step it was.
+// Each row makes one step of the confinement fail. The program must then not run, and the error must name the
+// step.
 func TestNothingRunsWhenAStepOfTheConfinementFails(t *testing.T) {
 	fixture.Long(t)
 	dir := writableFolder(t)
@@ -35,7 +35,7 @@ func TestNothingRunsWhenAStepOfTheConfinementFails(t *testing.T) {
 	isEmpty(t, dir)
 }
 
-// The spec names a namespace that the agent has not made.
+// The spec lists a namespace that the agent has not created.
 func TestNamespaceOfTheAgentIsRefused(t *testing.T) {
 	needRoot(t)
 	c := newConfinement(t, Config{Program: script(t, "exit 0")})
@@ -45,7 +45,7 @@ func TestNamespaceOfTheAgentIsRefused(t *testing.T) {
 	}
 }
 
-// The shim was told that it is confined, and is not.
+// The checks of the shim must fail in a process that is not confined.
 func TestMissingCallFilterIsRefused(t *testing.T) {
 	if err := verifyCalls(&spec{}, false); err == nil || !strings.Contains(err.Error(), "seccomp mode is 0") {
 		t.Errorf("got %v, want that there is no filter", err)
@@ -65,7 +65,7 @@ func TestMissingCallFilterIsRefused(t *testing.T) {
 func TestBoundingSetIsVerified(t *testing.T) {
 	needOrdinaryUser(t)
 	c := newConfinement(t, Config{Program: script(t, "exit 0")})
-	c.isolation = noIsolation // In a user namespace it could.
+	c.isolation = noIsolation // in a user namespace, the shim could empty the set
 	r := runSpoiled(t, c, func(j *job) { j.EmptyBounding = true })
 	if r.Started || r.Err == nil || !strings.Contains(r.Err.Error(), "dropping capability") {
 		t.Errorf("started %v, err %v, want that capabilities cannot be dropped", r.Started, r.Err)
@@ -75,7 +75,7 @@ func TestBoundingSetIsVerified(t *testing.T) {
 func TestRootShimIsRefused(t *testing.T) {
 	needRoot(t)
 	c := newConfinement(t, Config{Program: script(t, "exit 0")})
-	c.account = account{} // uid 0, not switched: what must never be.
+	c.account = account{} // uid 0, which chooseAccount never returns
 	r := runSpoiled(t, c, func(*job) {})
 	if r.Started || r.Err == nil || !strings.Contains(r.Err.Error(), "user ids are 0 0 0") {
 		t.Errorf("started %v, err %v, want a refusal", r.Started, r.Err)
@@ -104,7 +104,7 @@ func TestShimWithoutAnAgentDoesNothing(t *testing.T) {
 }
 
 func TestOtherProgramsAreNotTheShim(t *testing.T) {
-	Main() // Returns, or this test never ends.
+	Main() // must return
 }
 
 func TestStatusShowsWhetherTheProgramStarted(t *testing.T) {

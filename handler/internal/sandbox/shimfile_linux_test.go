@@ -48,7 +48,8 @@ func TestShimThatOthersCanExchangeIsNotStarted(t *testing.T) {
 	}
 }
 
-// An archive that was unpacked with umask 077 has such a shim. The agent then starts its own file as the shim.
+// Unpacking an archive with umask 077 produces such a shim. The agent then uses its own executable as the
+// shim.
 func TestShimThatHandlersCannotExecuteIsNotStarted(t *testing.T) {
 	needRoot(t)
 	content := read(t, install(t, "/bin/true"))

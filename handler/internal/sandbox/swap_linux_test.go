@@ -12,8 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
-// Threat L06. Between the check and the run, another file takes the program's place. The
-// checked one must run.
+// Threat L06: another file replaces the program between the check and the run. The checked file must run.
 func TestCheckedProgramRunsEvenIfItsPathIsReplaced(t *testing.T) {
 	dash := read(t, install(t, "/bin/dash"))
 	for name, row := range map[string]struct{ good, evil string }{
@@ -38,7 +37,7 @@ func TestCheckedProgramRunsEvenIfItsPathIsReplaced(t *testing.T) {
 	}
 }
 
-// The same for the interpreter of a script.
+// The interpreter of a script is replaced between the check and the run.
 func TestCheckedInterpreterRunsEvenIfItsPathIsReplaced(t *testing.T) {
 	dir := folder(t)
 	interpreter := write(t, filepath.Join(dir, "sh"), read(t, install(t, "/bin/dash")), 0o755)
@@ -55,8 +54,8 @@ func TestCheckedInterpreterRunsEvenIfItsPathIsReplaced(t *testing.T) {
 	}
 }
 
-// The same while the two files are exchanged as fast as possible. Each run either
-// executes the safe file or refuses the other.
+// The test swaps a safe and an unsafe file as fast as possible. Each run must execute the safe file or refuse
+// the unsafe file.
 func TestExchangingTheProgramNeverRunsTheUncheckedOne(t *testing.T) {
 	fixture.Long(t)
 	dir := folder(t)
