@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// pair opens a socket on each of two hosts and collects at the second.
+// pair opens a socket on each of two hosts, and collects the datagrams that reach the second host.
 func pair(t *testing.T, n *Network) (from PacketConn, arrived *inbox) {
 	t.Helper()
 	from = mustListenPacket(t, n.Host(addrA))
@@ -19,7 +19,7 @@ func pair(t *testing.T, n *Network) (from PacketConn, arrived *inbox) {
 func TestLossLosesItsShare(t *testing.T) {
 	for _, test := range []struct {
 		loss     float64
-		min, max int // of 200
+		min, max int // expected arrivals out of 200
 	}{{0, 200, 200}, {1, 0, 0}, {0.25, 120, 180}} {
 		runInBubble(t, func(t *testing.T, n *Network) {
 			from, arrived := pair(t, n)
@@ -118,8 +118,7 @@ func TestTapSeesLostButNotInjectedDatagrams(t *testing.T) {
 	})
 }
 
-// A recorder that changes what it recorded changes nothing that travels, and it
-// can answer with copies at once.
+// A tap gets a copy, so its changes do not affect the original datagram.
 func TestTapMayChangeItsCopyAndInject(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
 		from, arrived := pair(t, n)

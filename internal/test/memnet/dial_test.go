@@ -32,7 +32,7 @@ func TestDialWithoutAListenerIsRefused(t *testing.T) {
 	})
 }
 
-// What a caller sees must be what the real thing says, down to the words.
+// Code under test may match the text of the error.
 func TestRefusalHasTheSameTextAsOnLinux(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
 		_, err := n.Host(addrA).Dial(t.Context(), at(addrB))

@@ -38,8 +38,7 @@ func TestPeersCutOffFromAKilledHostSeeNothingUntilTheyAreReached(t *testing.T) {
 	}
 }
 
-// The goroutines of a killed agent still run in the test. They must not reach
-// anybody any more.
+// The goroutines of a killed agent still run in the test, and must not reach other hosts.
 func TestEveryCallOnAKilledHostFails(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
 		a, b := n.Host(addrA), n.Host(addrB)
@@ -56,7 +55,7 @@ func TestEveryCallOnAKilledHostFails(t *testing.T) {
 
 		start := time.Now()
 		b.Kill()
-		b.Kill() // twice is once
+		b.Kill() // Kill is idempotent
 		wantError(t, "dial under way", <-dialling, net.ErrClosed)
 		if took := time.Since(start); took != 0 {
 			t.Errorf("dial under way went on for %v, want its end at once", took)
@@ -88,7 +87,7 @@ func TestRestartedHostHasItsPortsAndNoneOfItsStreams(t *testing.T) {
 		wantError(t, "old stream", readError(a), syscall.ECONNRESET)
 		again, _ := mustConnect(t, n.Host(addrA), n.Host(addrB))
 		mustWrite(t, again, "hello")
-		dead.Kill() // the one before, not this one
+		dead.Kill() // must not affect the restarted host
 		mustSend(t, mustListenPacketAt(t, n.Host(addrA), 0), addrB, "still here")
 		wantTexts(t, "after the old host was killed again", box.take(), "192.0.2.1: still here")
 	})

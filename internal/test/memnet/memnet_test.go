@@ -22,8 +22,7 @@ const port = 7946
 
 func at(addr netip.Addr) netip.AddrPort { return netip.AddrPortFrom(addr, port) }
 
-// runInBubble runs a test in a bubble, over a network that is closed at its end. The
-// bubble fails a test that leaves a goroutine behind.
+// runInBubble runs a test in virtual time with a new network. A leaked goroutine fails the test.
 func runInBubble(t *testing.T, test func(t *testing.T, n *Network)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -50,7 +49,7 @@ func mustSend(t *testing.T, from PacketConn, to netip.Addr, text string) {
 	}
 }
 
-// inbox collects what arrives at a socket, as "sender: text", until it closes.
+// inbox collects the datagrams of a socket as "sender: text", until the socket is closed.
 type inbox struct {
 	mu    sync.Mutex
 	texts []string
@@ -73,7 +72,8 @@ func mustCollect(c PacketConn) *inbox {
 	return box
 }
 
-// take lets the network come to rest and returns what arrived since last time.
+// take waits until all goroutines are blocked, and returns the datagrams that have arrived since the last
+// call.
 func (b *inbox) take() []string {
 	synctest.Wait()
 	b.mu.Lock()
@@ -180,7 +180,7 @@ func TestCloseLeavesNoTimer(t *testing.T) {
 	})
 }
 
-// A seed is of use only if the network draws from nothing else.
+// The network must use no source of randomness other than its seed.
 func TestSameSeedMakesTheSameChoices(t *testing.T) {
 	run := func(seed uint64) (arrived []string) {
 		synctest.Test(t, func(t *testing.T) {

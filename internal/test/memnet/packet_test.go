@@ -9,14 +9,13 @@ import (
 	"testing"
 )
 
-// A transport is written against the four methods, and a UDP socket of the
-// operating system has them too.
+// Both real and simulated sockets implement PacketConn.
 var (
 	_ PacketConn = (*net.UDPConn)(nil)
 	_ PacketConn = (*packetConn)(nil)
 )
 
-// wantError checks a cause and that it comes as package net wraps it.
+// wantError checks that got is a *net.OpError that wraps want.
 func wantError(t *testing.T, what string, got, want error) {
 	t.Helper()
 	var op *net.OpError
@@ -41,7 +40,7 @@ func TestDatagramArrivesWithItsSource(t *testing.T) {
 	})
 }
 
-// A socket for both families writes to ::ffff:192.0.2.2 when it means 192.0.2.2.
+// A dual-stack socket uses ::ffff:192.0.2.2 for 192.0.2.2.
 func TestMappedAddressIsTheSameHost(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
 		mapped := netip.AddrFrom16(addrB.As16())
@@ -127,7 +126,7 @@ func TestBindReturnsTheErrorsOfLinux(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
 		h := n.Host(addrA)
 		mustListenPacket(t, h)
-		mustListen(t, h) // datagrams and streams do not share ports
+		mustListen(t, h) // UDP and TCP have separate port numbers
 		open := map[string]func(netip.AddrPort) (net.Addr, error){
 			"udp": func(addr netip.AddrPort) (net.Addr, error) {
 				c, err := h.ListenPacket(addr)

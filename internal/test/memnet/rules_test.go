@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// hostTrio is three hosts that send each other datagrams.
+// hostTrio holds the sockets and inboxes of three hosts.
 type hostTrio struct {
 	sockets map[netip.Addr]PacketConn
 	boxes   map[netip.Addr]*inbox
@@ -22,8 +22,7 @@ func mustTrio(t *testing.T, n *Network) hostTrio {
 	return three
 }
 
-// wantReach sends a datagram each way between all and checks that exactly the
-// pairs in want got theirs.
+// wantReach sends a datagram on every path, and checks that exactly the paths in want deliver it.
 func (three hostTrio) wantReach(t *testing.T, when string, want ...path) {
 	t.Helper()
 	reached := make(map[path]bool)

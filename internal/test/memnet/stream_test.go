@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// runWithStream is a story about one stream, from host A to host B.
+// runWithStream runs a test with both ends of a stream from host A to host B.
 func runWithStream(t *testing.T, test func(t *testing.T, n *Network, a, b net.Conn)) {
 	t.Helper()
 	runInBubble(t, func(t *testing.T, n *Network) {
@@ -31,7 +31,7 @@ func mustWrite(t *testing.T, c net.Conn, text string) {
 	}
 }
 
-// wantRead reads what is there at once and checks it.
+// wantRead reads once and checks the result.
 func wantRead(t *testing.T, when string, c net.Conn, want string) {
 	t.Helper()
 	buffer := make([]byte, len(want)+10)
@@ -51,7 +51,7 @@ func writeError(c net.Conn) error {
 	return err
 }
 
-// wantSilence checks that a read waits.
+// wantSilence checks that no data arrives within a second.
 func wantSilence(t *testing.T, when string, c net.Conn) {
 	t.Helper()
 	c.SetReadDeadline(time.Now().Add(time.Second))
@@ -75,8 +75,7 @@ func TestStreamHasTCPAddresses(t *testing.T) {
 	})
 }
 
-// Both directions at once, in pieces that fit no buffer, over a path that comes
-// and goes.
+// Both ends write pieces larger than the buffer, while the path is repeatedly blocked.
 func TestBytesArriveInOrderWhateverThePathDoes(t *testing.T) {
 	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		n.Delay(0, 50*time.Millisecond)
@@ -171,7 +170,7 @@ func TestDeadlineAlsoEndsAWriteBehindAnother(t *testing.T) {
 	})
 }
 
-// Code that asks for nothing is not to wait, nor to see the end.
+// An empty read neither blocks nor returns io.EOF.
 func TestEmptyReadsAndWritesReturnAtOnce(t *testing.T) {
 	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		if count, err := a.Read(nil); count != 0 || err != nil {
@@ -378,7 +377,7 @@ func TestBlockUDPLetsStreamsPass(t *testing.T) {
 	})
 }
 
-// Loss, duplicates and holding are about datagrams.
+// Loss, Duplicate and Hold affect only datagrams.
 func TestStreamLosesNothing(t *testing.T) {
 	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
 		n.Loss(1)
@@ -421,7 +420,7 @@ func TestDeadlinesEndBlockedCalls(t *testing.T) {
 			}
 			wantError(t, test.name+", once passed", test.call(a), os.ErrDeadlineExceeded)
 
-			// A deadline set during the wait counts, and so does one taken away.
+			// Removing or changing the deadline affects a call that is already blocked.
 			test.set(a, time.Now().Add(time.Second))
 			done := make(chan error, 1)
 			go func() { done <- test.call(a) }()

@@ -17,8 +17,8 @@ import (
 	"time"
 )
 
-// mustTLS makes two configurations that trust one self-signed certificate, at
-// the bubble's time.
+// mustTLS returns server and client configurations for one self-signed certificate that is valid at the
+// bubble's time.
 func mustTLS(t *testing.T) (server, client *tls.Config) {
 	t.Helper()
 	public, private, err := ed25519.GenerateKey(nil)
@@ -55,7 +55,7 @@ func TestTLSRunsOverAStream(t *testing.T) {
 			_, err := io.Copy(server, server)
 			echoed <- errors.Join(err, server.Close())
 		}()
-		// Before two goroutines use the client: see the package comment.
+		// Finish the handshake before two goroutines use the client; see Network.
 		if err := client.Handshake(); err != nil {
 			t.Fatal(err)
 		}

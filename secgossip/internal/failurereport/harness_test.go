@@ -26,30 +26,30 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// cluster is a group of nodes that know each other. Packets between them arrive at once, but for those to and from a node
-// that is cut off.
+// cluster is a group of nodes that know each other. Packets arrive immediately, unless the sender or receiver
+// is cut off.
 type cluster struct {
 	root  *pki.Authority
 	nodes map[pki.Name]*node
 }
 
-// node is a Checker and what its memberlist reads.
+// node is a Checker with fakes for its transport, member list and memberlist.
 type node struct {
 	*Checker
 	c              *cluster
 	ctx            context.Context
 	isCutOff       atomic.Bool
-	repeats        atomic.Int32 // calls of Self.Repeat
-	vouchCount     atomic.Int32 // probes that were passed on to it
-	refusesFunc    atomic.Value // a func() bool: whether its host refuses connections
+	repeats        atomic.Int32 // calls of RepeatAlive
+	vouchCount     atomic.Int32 // vouch packets that the node has received
+	refusesFunc    atomic.Value // func() bool that reports whether the host refuses connections
 	isStarved      atomic.Bool
-	untrackedCount atomic.Int32 // packets that it has sent beside memberlist's
+	untrackedCount atomic.Int32 // calls of SendUntracked
 
 	mu      sync.Mutex
-	packets [][]byte // packets
+	packets [][]byte // packets that were delivered to memberlist
 }
 
-// inBubble runs a story in virtual time.
+// inBubble runs a test in virtual time, with one node for each letter in names.
 func inBubble(t *testing.T, names string, story func(t *testing.T, c *cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -108,17 +108,17 @@ func (c *cluster) startNode(t *testing.T, name pki.Name, number byte) (record []
 	return record
 }
 
-// peer is another node as this one knows it.
+// peer returns the entry for another node in this node's roster.
 func (n *node) peer(other *node) *guard.Peer { return n.config.Roster.Get(other.config.Name) }
 
-// gossip sends a packet of memberlist, and lets it arrive.
+// gossip sends a memberlist packet and waits until it has arrived.
 func (n *node) gossip(to *node, packet []byte) {
 	evidence, _ := n.TrackSentPacket(n.peer(to), packet)
 	n.SendUntracked(n.peer(to), packet, evidence)
 	synctest.Wait()
 }
 
-// countRead returns how often memberlist was handed a packet since the last call.
+// countRead returns how often packet was delivered to memberlist since the last call.
 func (n *node) countRead(packet []byte) (times int) {
 	synctest.Wait()
 	n.mu.Lock()
@@ -183,7 +183,7 @@ func (n *node) RunInBackground(f func(ctx context.Context)) bool {
 	return true
 }
 
-// memberlist's messages, as guard's tests show it to write them.
+// encode returns a message in memberlist's encoding. The tests of package guard verify the format.
 
 func encode(kind byte, message any) []byte {
 	var out []byte

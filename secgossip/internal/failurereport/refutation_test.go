@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Threat C02: a member that missed that this node is alive hears it from this node.
+// Threat C02: a member that has missed a refutation receives it directly from the suspected node.
 func TestSuspicionOfAnEarlierIncarnationIsAnswered(t *testing.T) {
 	inBubble(t, "abd", func(t *testing.T, c *cluster) {
 		a, b, d := c.nodes["a"], c.nodes["b"], c.nodes["d"]
@@ -17,9 +17,9 @@ func TestSuspicionOfAnEarlierIncarnationIsAnswered(t *testing.T) {
 			t.Errorf("b answered %d times what its memberlist will contradict", got)
 		}
 		a.isCutOff.Store(true)
-		b.gossip(d, now) // and a misses it
+		b.gossip(d, now) // a misses this refutation
 		a.isCutOff.Store(false)
-		time.Sleep(time.Minute) // a goes on to remind b of its suspicion
+		time.Sleep(time.Minute) // a keeps sending its suspicion to b
 		if got := a.countRead(now); got != 1 {
 			t.Errorf("b answered %d times, want once", got)
 		}
@@ -31,7 +31,8 @@ func TestSuspicionOfAnEarlierIncarnationIsAnswered(t *testing.T) {
 	})
 }
 
-// Threat C02: memberlist contradicts a suspicion once, and its queue may drop that. The node says again that it is alive.
+// Threat C02: memberlist refutes a suspicion only once, and its queue may drop the refutation. The node then
+// announces again that it is alive.
 func TestUnsentRefutationIsRepeated(t *testing.T) {
 	inBubble(t, "ab", func(t *testing.T, c *cluster) {
 		a, b := c.nodes["a"], c.nodes["b"]

@@ -7,7 +7,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// Threat C02: a suspect hears of the suspicion from each member that suspects it, whoever gossip goes to.
+// Threat C02: each member that has a suspicion sends it directly to the suspect, independently of gossip.
 func TestSuspectIsSentTheSuspicion(t *testing.T) {
 	inBubble(t, "abd", func(t *testing.T, c *cluster) {
 		a, b, d := c.nodes["a"], c.nodes["b"], c.nodes["d"]
@@ -32,8 +32,8 @@ func TestSuspectIsSentTheSuspicion(t *testing.T) {
 	})
 }
 
-// A member that was cut off for longer than others remind it hears of the suspicion when it is back, in time to
-// contradict.
+// The accuser continues after maxReminders, so a member that returns from an outage can still refute the
+// suspicion.
 func TestSuspectThatWasCutOffIsSentTheSuspicion(t *testing.T) {
 	inBubble(t, "abd", func(t *testing.T, c *cluster) {
 		a, b, d := c.nodes["a"], c.nodes["b"], c.nodes["d"]
@@ -48,8 +48,8 @@ func TestSuspectThatWasCutOffIsSentTheSuspicion(t *testing.T) {
 	})
 }
 
-// Threat C02: connections to d are refused in its name, and a does not reach it. The contradiction of d comes in time, since
-// others pass both on at once.
+// Threat C02: an attacker may forge connection refusals for d. The refutation of d still arrives in time,
+// because other members spread both messages immediately.
 func TestSuspicionAndRefutationAreSpreadAtOnce(t *testing.T) {
 	inBubble(t, "abde", func(t *testing.T, c *cluster) {
 		a, b, d, e := c.nodes["a"], c.nodes["b"], c.nodes["d"], c.nodes["e"]
@@ -65,7 +65,7 @@ func TestSuspicionAndRefutationAreSpreadAtOnce(t *testing.T) {
 	})
 }
 
-// A hundred agents on one busy host would otherwise have time for nothing else.
+// Otherwise a hundred agents on one busy host would overload it.
 func TestStarvedNodeSpreadsOnlyItsOwnSuspicions(t *testing.T) {
 	for _, row := range []struct {
 		starved bool
@@ -84,7 +84,7 @@ func TestStarvedNodeSpreadsOnlyItsOwnSuspicions(t *testing.T) {
 	}
 }
 
-// Threat C02: to refuse connections ends a member only while it is suspect, and if its host does so twice.
+// Threat C02: refused connections count only while the suspicion is open, and only if both dials are refused.
 func TestSuspectIsDeclaredDeadWhenItsHostRefusesTwice(t *testing.T) {
 	refuseFor := func(d time.Duration) func(b *node) {
 		return func(b *node) {
@@ -117,7 +117,7 @@ func TestSuspectIsDeclaredDeadWhenItsHostRefusesTwice(t *testing.T) {
 	}
 }
 
-// A suspect is reminded for a limited time. Run sleeps afterwards.
+// Reminders stop after suspicionLifetime. The same suspicion then counts as new.
 func TestSuspicionIsForgotten(t *testing.T) {
 	inBubble(t, "abd", func(t *testing.T, c *cluster) {
 		a, b, d := c.nodes["a"], c.nodes["b"], c.nodes["d"]

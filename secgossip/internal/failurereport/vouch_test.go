@@ -7,7 +7,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Threat C08: a member has this node ask others whether they answer now and then, and no more often.
+// Threat C08: a member can make this node relay only a few vouch requests each second.
 func TestRelayedVouchesAreLimited(t *testing.T) {
 	inBubble(t, "abd", func(t *testing.T, c *cluster) {
 		a, b, d := c.nodes["a"], c.nodes["b"], c.nodes["d"]

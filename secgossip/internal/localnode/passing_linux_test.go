@@ -11,12 +11,12 @@ import (
 	"testing"
 )
 
-// The host has an address that it gave up, as those are that hide a host for a day, and one of 464XLAT.
+// The host has a deprecated IPv6 address and a 464XLAT address, and later gets a stable address.
 func TestUnstableAddressesAreALastResort(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("a network of its own needs root")
 	}
-	runtime.LockOSThread() // for good: the thread ends with the test, and its network too
+	runtime.LockOSThread() // never unlocked, so that the thread and its namespace end with the test
 	if err := syscall.Unshare(syscall.CLONE_NEWNET); err != nil {
 		t.Skipf("no network of its own: %v", err)
 	}

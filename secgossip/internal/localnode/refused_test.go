@@ -14,8 +14,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// injectRefusals has the roster refuse records while the returned value is set, as it does when the clock of this
-// host is wrong.
+// injectRefusals makes the roster refuse all records while the returned flag is true, as it does when the
+// host's clock is wrong.
 func injectRefusals(r *Record) *atomic.Bool {
 	refused, admit := new(atomic.Bool), r.config.Admit
 	r.config.Admit = func(raw []byte, now time.Time) (*guard.Peer, error) {
@@ -27,15 +27,15 @@ func injectRefusals(r *Record) *atomic.Bool {
 	return refused
 }
 
-// storedRecord is the record that others have.
+// storedRecord returns the record that the cluster has accepted.
 func (c *cluster) storedRecord() wire.Record {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.record
 }
 
-// The clock jumps two years ahead, and the node signs a record then. Nobody accepts records that are more
-// than a year ahead, so the sequence of that record must not count.
+// The clock jumps two years ahead, and the node signs a record. Members refuse records that are more than a
+// year ahead, so later records must not continue from its sequence.
 func TestRefusedRecordIsNeverInForce(t *testing.T) {
 	r, c, _ := newTestRecord(t, "203.0.113.1:7946")
 	refused := injectRefusals(r)
@@ -59,7 +59,7 @@ func TestRefusedRecordIsNeverInForce(t *testing.T) {
 	}
 }
 
-// What a refused record was to say is said as soon as the roster accepts records again.
+// The change is published as soon as the roster accepts records again.
 func TestRefusedRecordIsSignedAgain(t *testing.T) {
 	for name, change := range map[string]func(r *Record, h *host){
 		"another credential": func(r *Record, _ *host) { _ = r.Renew([]byte{2}) },

@@ -21,7 +21,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// cluster is what others know about a node: they take only later records.
+// cluster is a fake roster that accepts only records with a higher sequence.
 type cluster struct {
 	mu            sync.Mutex
 	record        wire.Record
@@ -60,7 +60,7 @@ func (c *cluster) endpoints() (texts []string) {
 	return texts
 }
 
-// host has addresses, which may change.
+// host is a fake host whose addresses a test can change.
 type host struct {
 	mu    sync.Mutex
 	addrs []netip.Addr
@@ -81,7 +81,7 @@ func (h *host) list(only4 bool) []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(h.addrs), func(a netip.Addr) bool { return only4 && !a.Is4() })
 }
 
-// newTestRecord returns the record of a node that listens at bind, before Open.
+// newTestRecord returns an unopened Record for a node that listens at bind.
 func newTestRecord(t *testing.T, bind string, addresses ...string) (*Record, *cluster, *host) {
 	t.Helper()
 	_, key, err := ed25519.GenerateKey(rand.Reader)
@@ -103,11 +103,11 @@ func open(t *testing.T, r *Record) {
 	}
 }
 
-// A host that listens on every address tells the ones it has: public ones first, of the
-// families it listens on, and loopback only if it has nothing else.
+// A host that listens on all addresses advertises its addresses of the bound families, public addresses
+// first. It advertises loopback only if it has no other address.
 func TestRecordListsReachableAddresses(t *testing.T) {
 	for _, test := range []struct {
-		bind string // "" is every address, IPv4 first
+		bind string // "" means all addresses, IPv4 first
 		has  []string
 		want []string
 	}{
@@ -129,7 +129,7 @@ func TestRecordListsReachableAddresses(t *testing.T) {
 	}
 }
 
-// The router has the address that is named, and leads no host behind it to another one there.
+// The configured address belongs to the router. Hosts in the same network cannot reach each other through it.
 func TestHostWithNATAlsoAdvertisesItsPrivateAddress(t *testing.T) {
 	for _, test := range []struct {
 		named string
@@ -137,7 +137,7 @@ func TestHostWithNATAlsoAdvertisesItsPrivateAddress(t *testing.T) {
 		want  []string
 	}{
 		{"203.0.113.9:17946", []string{"127.0.0.1", "192.168.1.20", "172.17.0.1"}, []string{"203.0.113.9:17946", "192.168.1.20:7946"}},
-		{"203.0.113.9:17946", []string{"203.0.113.9", "10.0.0.1"}, []string{"203.0.113.9:17946"}}, // it is no router's
+		{"203.0.113.9:17946", []string{"203.0.113.9", "10.0.0.1"}, []string{"203.0.113.9:17946"}}, // the host has the address, so there is no NAT
 		{"203.0.113.9:7946", []string{"203.0.113.1"}, []string{"203.0.113.9:7946"}},
 		{"127.0.0.1:7946", []string{"10.0.0.1"}, []string{"127.0.0.1:7946"}},
 	} {
@@ -170,7 +170,7 @@ func TestOtherAddressesAreAnnounced(t *testing.T) {
 		}{
 			{[]string{"203.0.113.1"}, []string{"203.0.113.1:7946"}, 0},
 			{[]string{"203.0.113.1", "198.51.100.1"}, []string{"203.0.113.1:7946", "198.51.100.1:7946"}, 1},
-			// Without a network it stays with what it said.
+			// Without a network, the record stays unchanged.
 			{nil, []string{"203.0.113.1:7946", "198.51.100.1:7946"}, 1},
 			{[]string{"127.0.0.1"}, []string{"203.0.113.1:7946", "198.51.100.1:7946"}, 1},
 		} {
@@ -198,7 +198,6 @@ func TestSequenceThatCannotBeSignedIsNotKept(t *testing.T) {
 	}
 }
 
-// Records are signed for several reasons at once, and none gets in another's way.
 func TestConcurrentlySignedRecordsAreAllAccepted(t *testing.T) {
 	r, _, _ := newTestRecord(t, "203.0.113.1:7946")
 	open(t, r)
@@ -216,7 +215,7 @@ func TestConcurrentlySignedRecordsAreAllAccepted(t *testing.T) {
 	all.Wait()
 }
 
-// An earlier run of the node had its clock ahead, and the cluster holds a record of it.
+// The cluster has a record from an earlier run whose clock was ahead.
 func TestALaterRecordIsOvertaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, c, _ := newTestRecord(t, "203.0.113.1:7946")
@@ -244,7 +243,8 @@ func TestALaterRecordIsOvertaken(t *testing.T) {
 	})
 }
 
-// Two records of a copy come before the node can sign one. It exceeds both.
+// Several records from a copied host arrive before the node signs its next record. That record must exceed
+// all of them.
 func TestTheLatestRecordIsOvertaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, c, _ := newTestRecord(t, "203.0.113.1:7946")
@@ -277,8 +277,8 @@ func TestRecordsAfterLeaveKeepTheLeavingFlag(t *testing.T) {
 	}
 }
 
-// Threat N03: the boot nonce is in every key, and with the one of an earlier start all that was recorded
-// then would open again, and nonces would be used twice.
+// Threat N03: every traffic key depends on the boot nonce. A repeated boot nonce would allow replays and
+// repeat AES-GCM nonces.
 func TestEveryRunHasABootNonceOfItsOwn(t *testing.T) {
 	first, _, _ := newTestRecord(t, "203.0.113.1:7946")
 	if again := New(first.config); again.Boot() == first.Boot() {

@@ -72,21 +72,20 @@ func TestSealingAndOpeningAllocateOnlyThePayload(t *testing.T) {
 	}
 }
 
-// What follows are ratios, each measured in one run: the ones who are compared take
-// turns, and of each the median turn counts. So a busy machine slows them alike.
-// They run on one processor, or the packets that memberlist is handed would cost
-// what waking another one costs.
+// The benchmarks below report ratios. The contenders take turns within one run, and the median turn of each
+// counts, so a busy machine affects them equally. They use one processor, because otherwise each packet for
+// memberlist would include the cost of waking another processor.
 
-// A racer does one thing so many times.
+// A contender repeats one operation the given number of times.
 type contender func(times int)
 
-// compareCosts lets the racers take turns until the benchmark ends, and returns what one
-// time costs each, in nanoseconds. before is not measured.
+// compareCosts runs the contenders in turn until the benchmark ends, and returns the nanoseconds per
+// operation of each. The time of before is not measured.
 func compareCosts(b *testing.B, times int, before func(), racers ...contender) []float64 {
 	b.Helper()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	turns := make([][]time.Duration, len(racers))
-	for first := 0; b.Loop(); first++ { // whoever is first finds the cache cold
+	for first := 0; b.Loop(); first++ { // rotate the order, because the first contender has a cold cache
 		before()
 		for i := range racers {
 			i = (first + i) % len(racers)
@@ -100,12 +99,12 @@ func compareCosts(b *testing.B, times int, before func(), racers ...contender) [
 		slices.Sort(durations)
 		costs[i] = float64(durations[len(durations)/2].Nanoseconds()) / float64(times)
 	}
-	b.ReportMetric(0, "ns/op") // of all together: it says nothing
+	b.ReportMetric(0, "ns/op") // hide the meaningless total
 	return costs
 }
 
-// Threat N05. memberlist gets the costliest junk there is for it: of its encryption
-// version, so that it tries its key. Its logger is one that it need not format for.
+// Threat N05. memberlist gets its most expensive junk: the version byte is valid, so memberlist tries its
+// key. Its logger discards all output.
 func BenchmarkRejectJunkAgainstMemberlist(b *testing.B) {
 	c := newConversation(b)
 	junk := junkDatagram()
@@ -114,7 +113,7 @@ func BenchmarkRejectJunkAgainstMemberlist(b *testing.B) {
 	theirs := newIsolatedMemberlist(b, make([]byte, 32))
 	nobody := make(chan *memberlist.Packet)
 	defer close(nobody)
-	go func() { // takes packets as memberlist does, and does nothing with them
+	go func() { // baseline that receives packets like memberlist and ignores them
 		stop := make(chan struct{})
 		for {
 			select {
@@ -130,7 +129,7 @@ func BenchmarkRejectJunkAgainstMemberlist(b *testing.B) {
 	feed := func(to chan *memberlist.Packet) contender {
 		return func(times int) {
 			for range times {
-				to <- packet // taken when the one before is done with
+				to <- packet // blocks until the previous packet is processed
 			}
 		}
 	}
@@ -146,12 +145,11 @@ func BenchmarkRejectJunkAgainstMemberlist(b *testing.B) {
 	b.ReportMetric(memberlists/ours, "x-vs-memberlist")
 }
 
-// batch is how many datagrams are sealed or opened in one turn: few enough to stay
-// in the cache, where a real one has just been put, and enough for a turn to be more
-// than its beginning.
+// batch is the number of datagrams in one turn. It is small enough to stay in the CPU cache like a fresh
+// datagram, and large enough to hide the overhead of a turn.
 const batch = 128
 
-// buffers are room for a batch, made once: what is measured leaves no garbage.
+// buffers returns preallocated buffers for a batch, so that the measured code creates no garbage.
 func buffers() (all [batch][]byte) {
 	for i := range all {
 		all[i] = make([]byte, 0, wire.MaxDatagram)
@@ -173,7 +171,7 @@ func BenchmarkSealAgainstOthers(b *testing.B) {
 		}
 	}
 	nothing := func() {}
-	b.Run("bare", func(b *testing.B) { // as many bytes, from one place to another, and one block
+	b.Run("bare", func(b *testing.B) { // plain AES-GCM of the same size, plus one AES block
 		plaintext := make([]byte, wire.LengthSize+wire.MaxPayload)
 		gcm, block, nonce, header := bareGCM(b), mustAES(make([]byte, 32)), make([]byte, 12), make([]byte, 16)
 		costs := compareCosts(b, batch, nothing, ours(b), func(times int) {
@@ -185,7 +183,7 @@ func BenchmarkSealAgainstOthers(b *testing.B) {
 		b.ReportMetric(costs[0], "ns/seal")
 		b.ReportMetric(costs[0]/costs[1], "x-vs-bare")
 	})
-	b.Run("memberlist", func(b *testing.B) { // the same payload
+	b.Run("memberlist", func(b *testing.B) { // memberlist's encryption of the same payload
 		costs := compareCosts(b, batch, nothing, ours(b), sendEncrypted(b, payload), sendPlain(b, payload))
 		b.ReportMetric(costs[0], "ns/seal")
 		b.ReportMetric(costs[1]-costs[2], "ns/memberlist")
@@ -195,10 +193,10 @@ func BenchmarkSealAgainstOthers(b *testing.B) {
 
 func BenchmarkOpenAgainstOthers(b *testing.B) {
 	payload := make([]byte, wire.MaxPayload)
-	dst := make([]byte, 0, wire.MaxDatagram) // ours copies a payload there once it is known to be genuine
+	dst := make([]byte, 0, wire.MaxDatagram) // Open copies the payload here after authentication
 	ours := func(b *testing.B) (sealAll func(), open contender) {
 		c, datagrams := newConversation(b), buffers()
-		return func() { // each opens once
+		return func() { // new datagrams, because each opens only once
 				for i := range datagrams {
 					datagrams[i], _ = c.sender.Seal(datagrams[i][:0], wire.PacketGossip, payload)
 				}
@@ -231,7 +229,7 @@ func BenchmarkOpenAgainstOthers(b *testing.B) {
 		b.ReportMetric(costs[0], "ns/open")
 		b.ReportMetric(costs[0]/costs[1], "x-vs-bare")
 	})
-	b.Run("memberlist", func(b *testing.B) { // its sealing, which both of ours are held to
+	b.Run("memberlist", func(b *testing.B) { // compared with memberlist's encryption, like Seal
 		sealAll, open := ours(b)
 		costs := compareCosts(b, batch, sealAll, open, sendEncrypted(b, payload), sendPlain(b, payload))
 		b.ReportMetric(costs[0], "ns/open")
@@ -240,8 +238,8 @@ func BenchmarkOpenAgainstOthers(b *testing.B) {
 	})
 }
 
-// sendEncrypted has memberlist seal and send. What it does besides is what it does
-// with its encryption off, and is taken away.
+// sendEncrypted makes memberlist encrypt and send a payload. The benchmarks subtract the cost of sendPlain to
+// isolate the encryption.
 func sendEncrypted(b *testing.B, payload []byte) contender {
 	return newIsolatedMemberlist(b, make([]byte, 32)).send(b, payload)
 }
@@ -250,7 +248,7 @@ func sendPlain(b *testing.B, payload []byte) contender {
 	return newIsolatedMemberlist(b, nil).send(b, payload)
 }
 
-// Replays cost a look into the window.
+// A replay costs only the header and a check of the replay window.
 func BenchmarkRejectReplay(b *testing.B) {
 	c := newConversation(b)
 	datagram := c.seal(string(make([]byte, wire.MaxPayload)))
@@ -269,14 +267,14 @@ func bareGCM(b *testing.B) cipher.AEAD {
 	return gcm
 }
 
-// A isolatedMemberlist is memberlist between two ends of ours: packets are handed in, and
-// what it sends is gone. It probes and gossips nothing of its own accord.
+// An isolatedMemberlist is a memberlist with a fake transport that supplies packets and discards all output.
+// Probing and gossip are disabled.
 type isolatedMemberlist struct {
 	list    *memberlist.Memberlist
 	packets chan *memberlist.Packet
 }
 
-// newIsolatedMemberlist makes one with one key, or without encryption for none.
+// newIsolatedMemberlist returns a memberlist that encrypts with key, or does not encrypt if key is nil.
 func newIsolatedMemberlist(b *testing.B, key []byte) *isolatedMemberlist {
 	b.Helper()
 	d := &isolatedMemberlist{packets: make(chan *memberlist.Packet)}
@@ -300,7 +298,7 @@ func newIsolatedMemberlist(b *testing.B, key []byte) *isolatedMemberlist {
 	return d
 }
 
-// send has memberlist send a payload to whom it does not know.
+// send returns a contender that makes memberlist send a payload to a fixed address.
 func (d *isolatedMemberlist) send(b *testing.B, payload []byte) contender {
 	to := memberlist.Address{Addr: "192.0.2.1:7946", Name: "web-1"}
 	return func(times int) {
@@ -321,7 +319,7 @@ func (*isolatedMemberlist) DialTimeout(string, time.Duration) (net.Conn, error) 
 func (*isolatedMemberlist) StreamCh() <-chan net.Conn                           { return nil }
 func (*isolatedMemberlist) Shutdown() error                                     { return nil }
 
-// What each peer costs a node when an epoch comes.
+// This is the cost of a new epoch for each peer.
 func BenchmarkKeysWithAPeer(b *testing.B) {
 	c := newConversation(b)
 	b.ReportAllocs()

@@ -9,7 +9,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// plainSecret is an epoch secret in plain memory, as keyring defines Derive.
+// plainSecret is an epoch secret in ordinary memory. Its Derive matches package keyring.
 type plainSecret [32]byte
 
 func (s plainSecret) Derive(prefix, info []byte, size int) ([]byte, error) {
@@ -27,8 +27,8 @@ func party(key, boot byte) Party {
 	return Party{Key: fillBytes[[32]byte](key), Boot: fillBytes[[16]byte](boot)}
 }
 
-// A conversation is one node that seals, alice, and one that opens, bob, in one
-// epoch. Everything about it is fixed; tests change what they are about.
+// A conversation is a sender, alice, and a receiver, bob, in one epoch. All values are fixed unless a test
+// changes them.
 type conversation struct {
 	t          testing.TB
 	shared     [32]byte
@@ -37,7 +37,7 @@ type conversation struct {
 	epoch      uint64
 	alice, bob Party
 	sender     *Sender
-	inbox      *Inbox[string] // bob's
+	inbox      *Inbox[string] // bob's inbox
 }
 
 func newConversation(t testing.TB, changes ...func(*conversation)) *conversation {
@@ -65,7 +65,7 @@ func newConversation(t testing.TB, changes ...func(*conversation)) *conversation
 	return c
 }
 
-// senderTo is a sender of alice.
+// senderTo returns a new sender from alice to peer.
 func (c *conversation) senderTo(peer Party) *Sender {
 	c.t.Helper()
 	s, err := NewSender(c.shared[:], c.secret, c.cluster, c.epoch, c.alice, peer)
@@ -75,7 +75,7 @@ func (c *conversation) senderTo(peer Party) *Sender {
 	return s
 }
 
-// receiverOf is a receiver of bob.
+// receiverOf returns a new receiver at bob for datagrams from peer.
 func (c *conversation) receiverOf(peer Party) *Receiver {
 	c.t.Helper()
 	r, err := NewReceiver(c.shared[:], c.secret, c.cluster, c.epoch, c.bob, peer)
@@ -98,7 +98,7 @@ func (c *conversation) seal(payload string) []byte {
 	return datagram
 }
 
-// wantDrop opens a datagram at in and checks what becomes of it.
+// wantDrop opens a datagram and checks the result.
 func wantDrop(t testing.TB, what string, in *Inbox[string], datagram []byte, want Drop) {
 	t.Helper()
 	if opened, got := in.Open(datagram, nil); got != want {

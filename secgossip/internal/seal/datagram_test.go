@@ -29,8 +29,8 @@ func TestSealedDatagramOpens(t *testing.T) {
 	}
 }
 
-// A flipped bit of the door changes the whole block; behind the door the tag
-// sees it. Neither uses up the counter of the datagram that was damaged.
+// A flipped bit in the header garbles the whole block, and the tag detects any other flipped bit. The damaged
+// datagram does not use up the counter.
 func TestEveryFlippedBitIsDropped(t *testing.T) {
 	c := newConversation(t)
 	datagram := c.seal("the payload of a datagram")
@@ -64,8 +64,8 @@ func TestEveryTruncationIsDropped(t *testing.T) {
 	wantDrop(t, "the datagram itself, afterwards", c.inbox, datagram, Accepted)
 }
 
-// Any member can make bob's door. Another type in front of what alice sealed must
-// not turn her gossip into something else: the door is associated data.
+// Any member can encrypt a header for bob. The header is associated data, so a changed type makes the tag
+// invalid.
 func TestMemberCannotChangeTheTypeOfAnothersDatagram(t *testing.T) {
 	c := newConversation(t)
 	gossip := c.seal("gossip")
@@ -89,7 +89,7 @@ func TestJunkOfAnyLengthIsDropped(t *testing.T) {
 	}
 }
 
-// Threat N06: what a stranger costs is one AES block for each epoch, or nothing.
+// Threat N06: junk costs one AES block for each epoch, or no block if its length is invalid.
 func TestJunkCostsOneBlockPerEpoch(t *testing.T) {
 	c := newConversation(t)
 	if err := c.inbox.AddEpoch(8, c.secret); err != nil {
@@ -157,7 +157,7 @@ func TestAuthenticButInvalidDatagramIsDropped(t *testing.T) {
 	}
 }
 
-// memberlist keeps what it is given, and transport reads into the same buffer again.
+// memberlist retains the payload, and the transport reuses the buffer of the datagram.
 func TestPayloadIsAppendedAndSharesNothing(t *testing.T) {
 	c := newConversation(t)
 	datagram := c.seal("payload")
@@ -185,8 +185,8 @@ func TestPayloadIsAppendedAndSharesNothing(t *testing.T) {
 	}
 }
 
-// FuzzNothingUnsealedIsAccepted gives the inbox bytes behind no door, then behind
-// a good one.
+// FuzzNothingUnsealedIsAccepted passes arbitrary bytes to the inbox, first unchanged and then with a valid
+// header.
 func FuzzNothingUnsealedIsAccepted(f *testing.F) {
 	c := newConversation(f)
 	datagram := c.seal("payload")

@@ -18,9 +18,8 @@ import (
 	"testing"
 )
 
-// This file opens the vectors with the rules of docs/protocol.md and nothing else:
-// it is the proof that the document is enough. It must not use any package of ours,
-// and it is written to be read beside section 4.
+// This file opens the vectors using only the rules in section 4 of docs/protocol.md, to show that the
+// document is complete. It must not import any package of this module.
 
 type document struct {
 	Why       string         `json:"why"`
@@ -60,7 +59,7 @@ func (b *hexadecimal) UnmarshalText(digits []byte) (err error) {
 	return err
 }
 
-// keys are those of section 4.4.
+// keys holds the values that section 4.4 derives.
 type keys struct {
 	agreement, headerKey, hint []byte
 	traffic                    [4][]byte
@@ -101,14 +100,14 @@ func (k sideParameters) derive(t *testing.T) keys {
 	return all
 }
 
-// receiver is one with one epoch and one peer.
+// receiver opens the datagrams of one peer in one epoch.
 type receiver struct {
 	keys    keys
 	highest uint64
-	seen    map[uint64]bool // the window, section 4.7
+	seen    map[uint64]bool // the replay window, section 4.7
 }
 
-// open is section 4.6. The words are those of the drops there.
+// open implements section 4.6, and returns the name of the result from that section.
 func (r *receiver) open(datagram []byte) (kind byte, payload []byte, drop string) {
 	if len(datagram) < 64 || len(datagram) > 1216 || len(datagram)%64 != 0 {
 		return 0, nil, "size"
@@ -145,7 +144,7 @@ func (r *receiver) open(datagram []byte) (kind byte, payload []byte, drop string
 	return block[0], plaintext[2 : 2+length], "accepted"
 }
 
-// seal is section 4.5, but for the padding: vectors have it wrong on purpose.
+// seal implements section 4.5 without the padding, because some vectors have wrong padding on purpose.
 func seal(k keys, kind byte, counter uint64, plaintext []byte) []byte {
 	count := binary.BigEndian.AppendUint64(nil, counter)
 	header := append([]byte{kind}, k.hint...)

@@ -13,7 +13,7 @@ import (
 func TestEveryStoredEpochIsTried(t *testing.T) {
 	c := newConversation(t)
 	var datagrams [][]byte
-	for _, number := range []uint64{9, 5, 6} { // 7 is there; not in order
+	for _, number := range []uint64{9, 5, 6} { // unordered; the inbox already has epoch 7
 		c.epoch = number
 		if err := c.inbox.AddEpoch(number, c.secret); err != nil {
 			t.Fatal(err)
@@ -44,7 +44,7 @@ func TestEveryStoredEpochIsTried(t *testing.T) {
 func TestRemovedEpochOpensNothing(t *testing.T) {
 	c := newConversation(t)
 	datagram := c.seal("x")
-	c.inbox.RemoveEpoch(99) // not held
+	c.inbox.RemoveEpoch(99) // an unknown epoch is ignored
 	c.inbox.RemoveEpoch(7)
 	wantDrop(t, "after removal", c.inbox, datagram, DropHeader)
 	if err := c.inbox.AddPeer(c.receiverOf(c.alice), "alice"); !errors.Is(err, ErrEpochUnknown) {
@@ -52,7 +52,7 @@ func TestRemovedEpochOpensNothing(t *testing.T) {
 	}
 }
 
-// A member that was asleep still has the epoch and offers it.
+// A member that was offline may still serve the removed epoch.
 func TestRemovedEpochIsNotAddedAgain(t *testing.T) {
 	c := newConversation(t)
 	datagram := c.seal("x")
@@ -62,7 +62,7 @@ func TestRemovedEpochIsNotAddedAgain(t *testing.T) {
 		t.Errorf("got %v, want ErrEpochSpent", err)
 	}
 	wantDrop(t, "again", c.inbox, datagram, DropHeader)
-	// Two keepers had taken the number, and the other one's epoch holds.
+	// Two keepers have used the same number, and the other keeper's epoch has won.
 	if err := c.inbox.AddEpoch(7, fillBytes[plainSecret](0xdd)); err != nil {
 		t.Errorf("another epoch of that number: %v", err)
 	}
@@ -81,7 +81,7 @@ func TestVeryOldEpochsAreRefusedByNumber(t *testing.T) {
 		fingerprint byte
 		want        bool
 	}{
-		{0, 1, true}, {9, 1, true}, {9, 2, true}, // forgotten one by one
+		{0, 1, true}, {9, 1, true}, {9, 2, true}, // dropped from the list, so only the number counts
 		{10, 1, true}, {10, 2, false}, {wire.MaxRemovedEpochs + 9, 1, true}, {wire.MaxRemovedEpochs + 10, 1, false},
 	} {
 		if got := spent.has(test.number, [16]byte{test.fingerprint}); got != test.want {
@@ -112,15 +112,14 @@ func TestReceiverOfAnotherNodeIsRefused(t *testing.T) {
 	}
 }
 
-// A peer that was lost and found again did not restart: what it sealed before
-// must not open again, what it seals next must.
+// The peer has not restarted, so its old datagrams are replays and its new datagrams are valid.
 func TestRemovedPeerComesBackWithItsWindow(t *testing.T) {
 	c := newConversation(t)
 	seen := c.seal("seen")
 	wantDrop(t, "at first", c.inbox, seen, Accepted)
 
 	c.inbox.RemovePeer(c.alice.Key)
-	c.inbox.RemovePeer(c.bob.Key) // not there
+	c.inbox.RemovePeer(c.bob.Key) // an unknown peer is ignored
 	lost := c.seal("sealed meanwhile")
 	wantDrop(t, "removed", c.inbox, lost, DropSender)
 
@@ -145,7 +144,7 @@ func TestPeerAddedTwiceKeepsItsWindow(t *testing.T) {
 	wantDrop(t, "after one removal", c.inbox, c.seal("x"), DropSender)
 }
 
-// collidingSecret is a secret under which all traffic keys have one hint.
+// collidingSecret derives the same hint for all traffic keys.
 type collidingSecret struct{ plainSecret }
 
 func (s collidingSecret) Derive(prefix, info []byte, size int) ([]byte, error) {
@@ -207,7 +206,7 @@ type brokenSecret struct {
 
 func (s brokenSecret) Derive([]byte, []byte, int) ([]byte, error) { return s.key, s.err }
 
-// A short key must not become a weaker cipher.
+// A short key must not select a weaker cipher.
 func TestBrokenSecretIsAnError(t *testing.T) {
 	c := newConversation(t)
 	destroyed := errors.New("secret is destroyed")
@@ -230,7 +229,7 @@ func TestBrokenSecretIsAnError(t *testing.T) {
 	}
 }
 
-// recordingSecret keeps what it derived, to see what becomes of it.
+// recordingSecret records the derived keys, so that a test can check that they are wiped.
 type recordingSecret struct {
 	plainSecret
 	derived *[][]byte
@@ -278,7 +277,7 @@ func TestBadAgreementIsAnError(t *testing.T) {
 	}
 }
 
-// For the race detector: changes while datagrams come in.
+// This test is for the race detector.
 func TestInboxCanChangeDuringOpen(t *testing.T) {
 	c := newConversation(t)
 	var all sync.WaitGroup
@@ -322,7 +321,7 @@ func TestDropsHaveNames(t *testing.T) {
 	}
 }
 
-// Who opens a datagram reads what is held without a lock, so that must not change under it.
+// Open reads these slices without a lock.
 func TestInboxNeverModifiesPublishedSlices(t *testing.T) {
 	c := newConversation(t)
 	secret := collidingSecret{c.secret}

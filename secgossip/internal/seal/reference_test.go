@@ -10,9 +10,8 @@ import (
 	"testing"
 )
 
-// A reference is the other end of the protocol, written from the package comments
-// of seal and wire alone: it shares no code with them, and it can be told to do
-// what ours never would.
+// A reference is an independent implementation of the sender. It shares no code with seal and wire, and can
+// produce invalid datagrams.
 type reference struct {
 	shared, secret   [32]byte
 	cluster          [32]byte
@@ -39,7 +38,7 @@ func (r reference) secretAndHint() (secret, hint []byte) {
 	return out[:32], out[32:]
 }
 
-// trafficKey is the key that seals a counter.
+// trafficKey returns the key that seals a counter.
 func (r reference) trafficKey(counter uint64) (key []byte) {
 	secret, _ := r.secretAndHint()
 	for range counter>>30 + 1 {
@@ -52,7 +51,7 @@ func (r reference) trafficKey(counter uint64) (key []byte) {
 	return key
 }
 
-// datagram seals any plaintext behind any door.
+// datagram seals any plaintext with any type and counter.
 func (r reference) datagram(packet byte, counter uint64, plaintext []byte) []byte {
 	_, hint := r.secretAndHint()
 	counterBytes := binary.BigEndian.AppendUint64(nil, counter)
@@ -78,7 +77,7 @@ func mustAES(key []byte) cipher.Block {
 	return block
 }
 
-// padPayload is a plaintext that the reference would send.
+// padPayload returns the valid plaintext for a payload.
 func padPayload(payload []byte) []byte {
 	out := binary.BigEndian.AppendUint16(nil, uint16(len(payload)))
 	out = append(out, payload...)

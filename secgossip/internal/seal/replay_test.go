@@ -20,7 +20,7 @@ func TestReplayIsDropped(t *testing.T) {
 	wantDrop(t, "third", c.inbox, datagram, DropReplay)
 }
 
-// A replayed header in front of random bytes dies at the window, before AES-GCM.
+// The replay window rejects the datagram before AES-GCM runs.
 func TestReplayedHeaderWithOtherBodyIsDroppedAtTheWindow(t *testing.T) {
 	c := newConversation(t)
 	opened := 0
@@ -93,8 +93,7 @@ func TestCopiesOpenedAtOnceAreAcceptedOnce(t *testing.T) {
 	}
 }
 
-// bob restarts: his boot nonce is new, his windows are empty, and alice's
-// counters start at zero again towards him.
+// After a restart, bob has a new boot nonce and empty replay windows, and alice's counter starts at zero.
 func TestReplayToRestartedReceiverIsDropped(t *testing.T) {
 	c := newConversation(t)
 	seen, unseen := c.seal("seen"), c.seal("recorded on the way")
@@ -121,7 +120,7 @@ func TestReplayFromRestartedSenderIsDropped(t *testing.T) {
 	wantDrop(t, "sealed by her as she is now", c.inbox, c.seal("now"), Accepted)
 }
 
-// The record with the new boot nonce reaches bob while he holds several epochs.
+// bob learns alice's new boot nonce while he has several epochs.
 func TestRestartOfTheSenderCountsInAllEpochs(t *testing.T) {
 	c := newConversation(t)
 	before := c.seal("in epoch 7")
@@ -155,7 +154,7 @@ func TestReplayIntoAnotherContextIsDropped(t *testing.T) {
 	}
 }
 
-// Back to who sealed it, who has a receiver for bob.
+// The datagram is sent back to alice, who has a receiver for bob.
 func TestReflectedDatagramIsDropped(t *testing.T) {
 	c := newConversation(t)
 	datagram := c.seal("for bob")
@@ -173,12 +172,11 @@ func TestReflectedDatagramIsDropped(t *testing.T) {
 	wantDrop(t, "reflected", alices, datagram, DropHeader)
 }
 
-// Threat K01: who has the epoch secret, but neither agreement key, makes doors
-// that open and nothing behind them.
+// Threat K01: an attacker who has only the epoch secret can forge a header, but not the body.
 func TestEpochSecretAloneSealsNothing(t *testing.T) {
 	c := newConversation(t)
 	r := c.reference()
-	_, hint := r.secretAndHint() // as if read from a recorded door
+	_, hint := r.secretAndHint() // the attacker could decrypt the hint from a recorded header
 	r.shared = [32]byte{}
 	forged := r.datagram(1, 0, padPayload([]byte("forged")))
 	wantDrop(t, "with a hint of its own", c.inbox, forged, DropSender)

@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Threat N11: one key seals 2^30 datagrams and the next goes on where it ended.
+// Threat N11: each key seals 2^30 datagrams, and the counter continues with the next key.
 func TestEveryGenerationHasAKeyOfItsOwn(t *testing.T) {
 	c := newConversation(t)
 	r := c.reference()
@@ -35,7 +35,6 @@ func TestEveryGenerationHasAKeyOfItsOwn(t *testing.T) {
 	}
 }
 
-// Datagrams overtake each other also where the key changes.
 func TestReorderingAcrossTheChangeOfKeysIsAccepted(t *testing.T) {
 	c := newConversation(t)
 	c.sender.counter = wire.RekeyAfter - 2
@@ -45,8 +44,7 @@ func TestReorderingAcrossTheChangeOfKeysIsAccepted(t *testing.T) {
 	}
 }
 
-// A member has the door's key and can claim any counter. That must not cost the
-// receiver the key it is using.
+// Any member has the header key and can forge a high counter. The receiver must keep its current key.
 func TestForgedCounterDiscardsNoKey(t *testing.T) {
 	c := newConversation(t)
 	before := c.seal("before")
@@ -57,7 +55,7 @@ func TestForgedCounterDiscardsNoKey(t *testing.T) {
 	wantDrop(t, "what was sealed after it", c.inbox, c.seal("after"), Accepted)
 }
 
-// What a receiver keeps leads to no key of a generation that is over.
+// The receiver keeps only the keys of the current and the previous generation.
 func TestKeysOfPastGenerationsAreDiscarded(t *testing.T) {
 	c := newConversation(t)
 	receiver := (*c.inbox.epochs.Load())[0].byKey[c.alice.Key].receiver
@@ -119,8 +117,7 @@ func TestConcurrentSealsNeverShareANonce(t *testing.T) {
 	}
 }
 
-// Nothing on the wire is constant: equal payloads give datagrams without an
-// equal block, and none has a readable part.
+// Datagrams have no constant or readable part, even if their payloads are equal.
 func TestEqualPayloadsShareNoBlock(t *testing.T) {
 	c := newConversation(t)
 	blocks := make(map[string]bool)
@@ -158,7 +155,7 @@ func TestKeysAreNotPrinted(t *testing.T) {
 	chainSecret, _ := c.reference().secretAndHint()
 	receiver := c.receiverOf(c.alice)
 	for _, value := range []any{c.sender, receiver, c.inbox, *c.inbox.epochs.Load()} {
-		encoded, _ := json.Marshal(value) // an inbox has none, and an error is as good
+		encoded, _ := json.Marshal(value) // an error prints no key either
 		text := fmt.Sprintf("%v %+v %#v %x %s", value, value, value, value, encoded)
 		for _, secret := range [][]byte{key, chainSecret, c.sender.chain.secret[:], c.reference().headerKey(), c.shared[:], c.secret[:]} {
 			decimal := strings.Trim(fmt.Sprint(secret[:8]), "[]")

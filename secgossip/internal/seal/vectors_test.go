@@ -20,9 +20,8 @@ import (
 
 var update = flag.Bool("update", false, "write the vectors in testdata anew")
 
-// A vector is a file of testdata, for whoever writes the other end of the
-// protocol: what one node sealed with, what another opens with, and what it must
-// make of the datagrams, in this order. testdata/README.md says more.
+// A vector is a file in testdata, for authors of other implementations. It contains the parameters of sender
+// and receiver, and a sequence of datagrams with their expected results. See testdata/README.md.
 type vector struct {
 	Why       string `json:"why"`
 	Sender    side   `json:"sender"`
@@ -30,7 +29,7 @@ type vector struct {
 	Datagrams []step `json:"datagrams"`
 }
 
-// A side is what one of the two knows, and what it derives from that.
+// A side holds the inputs and the derived keys of the sender or the receiver.
 type side struct {
 	Cluster          hexBytes `json:"cluster"`
 	Epoch            uint64   `json:"epoch"`
@@ -47,8 +46,8 @@ type side struct {
 	Hint      hexBytes `json:"hint"`
 }
 
-// A step is one datagram. Type, counter, key and plaintext are those it was sealed
-// with; what was done to it then is in the vector's reason.
+// A step is one datagram with the values from which it was sealed. The field Why of the vector describes any
+// later modification.
 type step struct {
 	Type       byte     `json:"type"`
 	Counter    uint64   `json:"counter"`
@@ -56,11 +55,11 @@ type step struct {
 	Plaintext  hexBytes `json:"plaintext"`
 	Datagram   hexBytes `json:"datagram"`
 
-	Outcome string   `json:"outcome"` // a Drop's name
+	Outcome string   `json:"outcome"` // name of a Drop
 	Payload hexBytes `json:"payload,omitempty"`
 }
 
-// hexBytes is bytes, written in hexadecimal.
+// hexBytes is a byte slice that is encoded in hexadecimal.
 type hexBytes []byte
 
 func (b hexBytes) MarshalText() ([]byte, error) { return []byte(hex.EncodeToString(b)), nil }
@@ -70,7 +69,7 @@ func (b *hexBytes) UnmarshalText(digits []byte) (err error) {
 	return err
 }
 
-// A scene is what the two nodes of a vector know. Scenarios change one of them.
+// A scene holds the keys of both nodes as one side sees them. A scenario may change the scene of either side.
 type scene struct {
 	conversation
 	alice, bob agreementKeys
@@ -104,7 +103,7 @@ func newScene() scene {
 	return s
 }
 
-// reference seals what these keys seal.
+// reference returns a reference sender that uses these X25519 keys.
 func (s scene) reference(private, public [32]byte) reference {
 	peer, err := ecdh.X25519().NewPublicKey(public[:])
 	if err != nil {
@@ -134,10 +133,10 @@ func (s scene) side(private, public [32]byte) side {
 	}
 }
 
-// A scenario is a vector in the making.
+// A scenario describes how to generate one vector.
 type scenario struct {
 	name, why        string
-	sender, receiver func(*scene) // what this side has otherwise; nil: nothing
+	sender, receiver func(*scene) // changes the scene of that side; may be nil
 	steps            func(reference) []step
 }
 
@@ -157,7 +156,7 @@ func (s scenario) vector() vector {
 	}
 }
 
-// sealStep is a datagram as the sender seals it.
+// sealStep returns a step with a correctly sealed datagram.
 func sealStep(r reference, outcome Drop, packet byte, counter uint64, plaintext []byte) step {
 	s := step{
 		Type: packet, Counter: counter, TrafficKey: r.trafficKey(counter), Plaintext: plaintext,
@@ -169,7 +168,7 @@ func sealStep(r reference, outcome Drop, packet byte, counter uint64, plaintext 
 	return s
 }
 
-// sealWithKey is a datagram whose traffic key is another than its counter's.
+// sealWithKey returns a step whose datagram is sealed with the wrong traffic key.
 func sealWithKey(r reference, key []byte, counter uint64, plaintext []byte) step {
 	s := sealStep(r, DropSeal, 1, counter, plaintext)
 	gcm, err := cipher.NewGCM(mustAES(key))
@@ -181,7 +180,7 @@ func sealWithKey(r reference, key []byte, counter uint64, plaintext []byte) step
 	return s
 }
 
-// modifyStep is a datagram after something was done to it.
+// modifyStep returns a step whose datagram was modified after sealing.
 func modifyStep(s step, outcome Drop, change func(datagram []byte) []byte) step {
 	s.Datagram, s.Outcome, s.Payload = change(bytes.Clone(s.Datagram)), outcome.String(), nil
 	return s
@@ -194,7 +193,7 @@ func flip(at int) func([]byte) []byte {
 	}
 }
 
-// modifyHeader puts another door block before the rest, one that the receiver opens.
+// modifyHeader returns a function that decrypts the header of a datagram, changes it and encrypts it again.
 func modifyHeader(r reference, change func(block []byte)) func([]byte) []byte {
 	return func(d []byte) []byte {
 		headerCipher := mustAES(r.headerKey())
@@ -205,8 +204,7 @@ func modifyHeader(r reference, change func(block []byte)) func([]byte) []byte {
 	}
 }
 
-// scenarios are all vectors, the failures first, in the order of the checks that
-// they fail.
+// scenarios returns all scenarios. The failures come first, in the order of the checks that reject them.
 func scenarios() []scenario {
 	short, long := padPayload([]byte("a short payload")), padPayload(bytes.Repeat([]byte("z"), 1182))
 	one := func(outcome Drop, packet byte, counter uint64, plaintext []byte) func(reference) []step {
@@ -377,7 +375,7 @@ func (v vector) fails() bool {
 	return false
 }
 
-// conversation is the two nodes as a side knows them.
+// conversation returns a conversation with the parameters of this side.
 func (s side) conversation(t *testing.T) *conversation {
 	return newConversation(t, func(c *conversation) {
 		c.cluster, c.epoch = [32]byte(s.Cluster), s.Epoch
@@ -387,8 +385,8 @@ func (s side) conversation(t *testing.T) *conversation {
 	})
 }
 
-// check gives the datagrams to a receiver made of the file alone, and for those
-// that ours would send compares what it sends.
+// check opens the datagrams with a receiver that is built only from the vector. It also checks that Sender
+// produces each accepted datagram.
 func (v vector) check(t *testing.T, path string) {
 	sender, receiver := v.Sender.conversation(t).sender, v.Receiver.conversation(t).inbox
 	for i, s := range v.Datagrams {
@@ -402,7 +400,7 @@ func (v vector) check(t *testing.T, path string) {
 		sender.counter = s.Counter
 		again, err := sender.Seal(nil, wire.PacketType(s.Type), s.Payload)
 		if sender.chain.keyCount > generationOf(s.Counter)+1 {
-			continue // ours goes on and never back: this one it has sealed before
+			continue // a Sender cannot return to an earlier key generation
 		}
 		if err != nil || !bytes.Equal(again, s.Datagram) {
 			t.Errorf("%s, datagram %d: got %x (%v), want %x", path, i, again, err, s.Datagram)

@@ -8,7 +8,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A naiveWindow is what a window must do, written so that it cannot be wrong.
+// A naiveWindow is an obviously correct model of a replay window.
 type naiveWindow struct {
 	seen   map[uint64]bool
 	newest uint64
@@ -28,7 +28,7 @@ func TestWindowIsLikeASetOfTheNewestCounters(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var got window
 		want := naiveWindow{seen: make(map[uint64]bool)}
-		// Near the newest, at the edges of words and of the window, far away.
+		// Draw steps near the newest counter, at the edges of words and of the window, and far away.
 		step := rapid.OneOf(
 			rapid.Int64Range(-3, 3),
 			rapid.Int64Range(-wire.ReplayWindow-130, wire.ReplayWindow+130),
@@ -46,7 +46,7 @@ func TestWindowIsLikeASetOfTheNewestCounters(t *testing.T) {
 			if g, w := got.check(counter), want.check(counter); g != w {
 				t.Fatalf("counter %d with %d the newest: got %t, want %t", counter, want.newest, g, w)
 			}
-			// An unmarked check must change nothing: a forgery used no counter.
+			// Skip some marks, as for forged datagrams. A check alone must change nothing.
 			if got.check(counter) && rapid.IntRange(0, 3).Draw(t, "mark") > 0 {
 				got.mark(counter)
 				want.mark(counter)
@@ -68,7 +68,7 @@ func TestNewWindowAcceptsTheFirstCounterOnce(t *testing.T) {
 	}
 }
 
-// A full window's length of counters, each once, in descending order.
+// Every counter in the window is accepted exactly once, in descending order.
 func TestWindowHoldsItsWholeLength(t *testing.T) {
 	for _, newest := range []uint64{wire.ReplayWindow - 1, wire.ReplayWindow, 5*wire.ReplayWindow + 17} {
 		var w window
@@ -88,7 +88,7 @@ func TestWindowHoldsItsWholeLength(t *testing.T) {
 	}
 }
 
-// A cluster has thousands of peers, and most of them seal a few datagrams in an epoch.
+// A cluster has thousands of peers, and most send only a few datagrams in an epoch.
 func TestWindowTakesNoMoreMemoryThanCountersNeed(t *testing.T) {
 	var w window
 	for _, test := range []struct {

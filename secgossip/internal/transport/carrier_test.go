@@ -19,8 +19,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// exchangePackets lets both nodes send each other a packet a second, for some time, and
-// returns how many of them arrived at each.
+// exchangePackets makes both nodes send each other one packet a second. It returns how many packets each node
+// has received.
 func exchangePackets(a, b *node, seconds int) (atA, atB int) {
 	for i := range seconds {
 		a.WriteToAddress(ackOf(uint32(i)), b.address())
@@ -32,7 +32,7 @@ func exchangePackets(a, b *node, seconds int) (atA, atB int) {
 	return atA, atB
 }
 
-// countLogLines counts the lines of a node's log that hold a text.
+// countLogLines returns how often text appears in the node's log.
 func (n *node) countLogLines(text string) int { return strings.Count(n.log.String(), text) }
 
 const (
@@ -40,12 +40,11 @@ const (
 	reopenedMessage = "udp to a member works again"
 )
 
-// detectionSeconds is how long it may take until a blocked path is found out: until the
-// next check of one that worked, and six tries.
+// detectionSeconds is the longest time to detect a blocked path: the interval between checks plus six tries.
 const detectionSeconds = 40
 
-// A story: UDP from a to b is blocked, and only that. a finds out, its packets go
-// by stream, and b is not concerned. When UDP is back, that ends by itself.
+// UDP is blocked only from a to b. Node a switches to the TCP fallback, and b is not affected. When UDP works
+// again, a switches back.
 func TestPacketsGoByStreamWhileUDPIsBlockedOneWay(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -79,8 +78,8 @@ func TestPacketsGoByStreamWhileUDPIsBlockedOneWay(t *testing.T) {
 	})
 }
 
-// A path that works is checked now and then. When memberlist dials, because a
-// probe by UDP was not answered, it is checked at once.
+// memberlist dials a member after a lost UDP probe. That dial triggers a path check before the routine check
+// is due.
 func TestDialAfterALostProbeTriggersAPathCheck(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -97,7 +96,7 @@ func TestDialAfterALostProbeTriggersAPathCheck(t *testing.T) {
 		}
 		c.net.Unblock(a.addr.Addr(), b.addr.Addr())
 		exchangePackets(a, b, 10)
-		// Where UDP works a stream changes nothing.
+		// If UDP works, a dial does not change the route.
 		if stream, err = a.DialAddressTimeout(b.address(), time.Second); err != nil {
 			t.Fatal(err)
 		}
@@ -115,7 +114,7 @@ func TestPacketsGoByStreamWhileUDPIsBlockedBothWays(t *testing.T) {
 			c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
 			c.net.BlockUDP(b.addr.Addr(), a.addr.Addr())
 		}
-		block() // from the start: there never was a datagram between them
+		block() // before the nodes have exchanged any datagram
 		exchangePackets(a, b, detectionSeconds)
 		if atA, atB := exchangePackets(a, b, 60); atA != 60 || atB != 60 {
 			t.Errorf("%d and %d of 60 packets arrived", atA, atB)
@@ -132,8 +131,7 @@ func TestPacketsGoByStreamWhileUDPIsBlockedBothWays(t *testing.T) {
 	})
 }
 
-// smallMTUNetwork is a network whose packets are lost when they are long: a path MTU that
-// is too small, and nobody who says so.
+// smallMTUNetwork silently drops datagrams of more than 1,000 bytes.
 type smallMTUNetwork struct{ Network }
 
 func (n smallMTUNetwork) ListenPacket(addr netip.AddrPort) (PacketConn, error) {
@@ -150,7 +148,7 @@ func (c smallMTUConn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, erro
 	return c.PacketConn.WriteToUDPAddrPort(b, to)
 }
 
-// Short datagrams pass, so that nothing looks wrong until a long one is needed.
+// Short datagrams arrive, so only a full-size challenge reveals the problem.
 func TestPathWithASmallMTUCountsAsBlocked(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a"), c.node("b").start()
@@ -178,12 +176,12 @@ func TestPathWithASmallMTUCountsAsBlocked(t *testing.T) {
 	})
 }
 
-// b can be reached by nobody, neither by UDP nor by TCP. Once it has opened a
-// stream itself, it is a full member.
+// Node b accepts neither UDP nor TCP. After it has opened a fallback connection itself, packets flow in both
+// directions.
 func TestUndiallableHostIsReachedByItsOwnStream(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a").start(), c.node("b")
-		b.endpoints = []netip.AddrPort{netip.MustParseAddrPort("198.51.100.99:7946")} // where nobody is
+		b.endpoints = []netip.AddrPort{netip.MustParseAddrPort("198.51.100.99:7946")} // no host has this address
 		b.start().addPeers(a)
 		a.addPeers(b)
 		c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
@@ -196,8 +194,7 @@ func TestUndiallableHostIsReachedByItsOwnStream(t *testing.T) {
 	})
 }
 
-// A story: b takes a carrier and never reads from it. That costs a the packets to
-// b, and nobody else anything.
+// Node b never reads from its fallback connection. Only the packets to b are lost, and sending never blocks.
 func TestPeerThatNeverReadsDelaysNoOtherPeer(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -209,7 +206,7 @@ func TestPeerThatNeverReadsDelaysNoOtherPeer(t *testing.T) {
 		if a.PeerStatus(a.peerOf(b)).Route != wire.RouteTCP {
 			t.Fatal("a does not carry")
 		}
-		c.net.Block(a.addr.Addr(), b.addr.Addr()) // what is written waits in the stream
+		c.net.Block(a.addr.Addr(), b.addr.Addr()) // written data stalls in the stream
 		before := a.Counters()
 		payload := must(wire.BatchEvents.Append(nil, [][]byte{bytes.Repeat([]byte("x"), 1000)}))(t)
 		const packets = 500
@@ -226,7 +223,7 @@ func TestPeerThatNeverReadsDelaysNoOtherPeer(t *testing.T) {
 		if got := len(d.takeDelivered()); got != packets {
 			t.Errorf("d got %d of %d packets", got, packets)
 		}
-		// The stream holds 64 KiB, the queue 64 packets.
+		// The stream buffers 64 KiB, and the queue holds 64 packets.
 		moved := func(name string) uint64 { return a.Counters()[name] - before[name] }
 		if dropped := moved("packets_dropped"); dropped < packets-200 || dropped > packets {
 			t.Errorf("%d packets were dropped", dropped)
@@ -242,8 +239,8 @@ func TestPeerThatNeverReadsDelaysNoOtherPeer(t *testing.T) {
 	})
 }
 
-// droppingFirewall is a network with a firewall on the way that forgets streams: what is
-// written to those from before is taken and goes nowhere. New ones work.
+// droppingFirewall simulates a firewall that loses its state. Writes to older connections succeed but never
+// arrive. New connections work.
 type droppingFirewall struct {
 	Network
 	forgot *atomic.Bool
@@ -270,7 +267,7 @@ func (c *droppedConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Writing into a stream that is dead succeeds. Only what comes back says otherwise.
+// Writes to a dead connection succeed. Only the missing keepalives reveal the failure.
 func TestFallbackThatAFirewallDroppedIsReplaced(t *testing.T) {
 	for claim, moves := range map[string]bool{"nothing else happens": false, "the peer says it has moved": true} {
 		inBubble(t, func(t *testing.T, c *cluster) {
@@ -300,8 +297,8 @@ func TestFallbackThatAFirewallDroppedIsReplaced(t *testing.T) {
 	}
 }
 
-// b cannot be dialled, takes its carrier for dead and opens another. When the first
-// one has ended, a must write to the other, which it did not open.
+// Node b cannot be dialled, and opens a second fallback connection. After the first connection has closed, a
+// must write to the second.
 func TestFallbackThatLastReceivedIsUsedForWriting(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -318,7 +315,7 @@ func TestFallbackThatLastReceivedIsUsedForWriting(t *testing.T) {
 		}
 		exchangePackets(a, b, 5)
 		first.NetConn().Close()
-		exchangePackets(a, b, 1) // what was written to the first one at that moment is lost
+		exchangePackets(a, b, 1) // a packet written to the closing connection is lost
 		if atA, atB := exchangePackets(a, b, 60); atA != 60 || atB != 60 {
 			t.Errorf("%d and %d of 60 packets arrived", atA, atB)
 		}
@@ -349,8 +346,8 @@ func TestRarePacketsUseTheFallbackToo(t *testing.T) {
 	})
 }
 
-// Threat N08: carriers last. Members that open all they may, and keep them, leave room
-// for everybody else's streams; and one that sends what is no packet does not last.
+// Threat N08: fallback connections last long. Members that open as many as possible still leave slots for
+// other streams. Idle connections are closed.
 func TestFallbacksLeaveRoomForOtherStreams(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		v := c.node("v").start()
@@ -387,7 +384,7 @@ func TestFallbacksLeaveRoomForOtherStreams(t *testing.T) {
 	})
 }
 
-// What is no packet does not keep a carrier alive.
+// Invalid packets do not reset the idle timer.
 func TestFallbackWithOnlyInvalidPacketsIsClosed(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -409,7 +406,7 @@ func TestFallbackWithOnlyInvalidPacketsIsClosed(t *testing.T) {
 	})
 }
 
-// What is carried says nothing about epochs; the sync before it does.
+// Packets on the TCP fallback contain no epoch, so the sync must provide it.
 func TestEpochOfAPeerIsKnownFromTheSync(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -435,7 +432,7 @@ func TestEpochOfAPeerIsKnownFromTheSync(t *testing.T) {
 	})
 }
 
-// Every host with containers has the same address on a bridge of its own, and tells it.
+// Hosts with containers often advertise the same bridge address.
 func TestLocalAddressIsNotUsedAsAPeersEndpoint(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a").start(), c.node("b")
@@ -455,8 +452,6 @@ func TestLocalAddressIsNotUsedAsAPeersEndpoint(t *testing.T) {
 	})
 }
 
-// The order in which packets wait is kept, and the oldest goes first when there is
-// no more room.
 func TestFullFallbackQueueDropsTheOldestPacket(t *testing.T) {
 	var q fallback
 	now := time.Unix(1_800_000_000, 0)
@@ -474,7 +469,7 @@ func TestFullFallbackQueueDropsTheOldestPacket(t *testing.T) {
 	if _, _, ok := q.nextPacket(); ok || q.isWriting {
 		t.Error("the queue does not end")
 	}
-	// A peer that could not be dialled is left alone for a while.
+	// After a failed dial, packets are dropped until the retry delay has passed.
 	if dropped, start := q.queuePacket(wire.FallbackPacket{Type: 1}, now); dropped || !start {
 		t.Error("the queue does not start again")
 	}
@@ -489,13 +484,13 @@ func TestFullFallbackQueueDropsTheOldestPacket(t *testing.T) {
 	}
 }
 
-// The dead cost a few challenges and some dials, and then nothing.
+// A dead peer costs a few challenges and dials, and then no more traffic.
 func TestChallengesToADeadPeerStop(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		exchangePackets(a, b, 5)
 		b.stop()
-		for i := range 30 { // memberlist goes on for as long, and then gives up
+		for i := range 30 { // memberlist sends for about this long before it declares b dead
 			a.WriteToAddress(ackOf(uint32(i)), b.address())
 			time.Sleep(time.Second)
 		}
@@ -510,7 +505,6 @@ func TestChallengesToADeadPeerStop(t *testing.T) {
 	})
 }
 
-// Of several endpoints the one that answers is used.
 func TestEndpointThatAnswersIsUsed(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a").start(), c.node("b")
@@ -535,8 +529,7 @@ func TestEndpointThatAnswersIsUsed(t *testing.T) {
 	})
 }
 
-// An endpoint of a family that our socket cannot send to is no path; a stream may
-// get there.
+// The UDP socket cannot send to the peer's address family, but a TCP dial may work.
 func TestPeerOfAnotherFamilyIsReachedByStream(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a").start(), c.node("b")
@@ -561,7 +554,6 @@ func TestPeerOfAnotherFamilyIsReachedByStream(t *testing.T) {
 	})
 }
 
-// A peer that no socket of ours gets to is not said to be reached by anything.
 func TestUnreachablePeerHasNoRoute(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a").start(), c.node("b")
@@ -581,8 +573,8 @@ func TestUnreachablePeerHasNoRoute(t *testing.T) {
 	})
 }
 
-// Threat N10: a node that runs on another host alone says it is at 127.0.0.1.
-// Whoever believed that would talk to itself, or to whatever listens there.
+// Threat N10: a node on another host advertises 127.0.0.1. Using that address would send traffic to a local
+// program.
 func TestLoopbackOfAnotherHostIsNoEndpoint(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a").start(), c.node("b")
@@ -600,7 +592,7 @@ func TestLoopbackOfAnotherHostIsNoEndpoint(t *testing.T) {
 		if len(*record) != 0 || a.PeerStatus(a.peerOf(b)).Endpoint.IsValid() {
 			t.Errorf("a sent %d datagrams, and reaches b at %s", len(*record), a.PeerStatus(a.peerOf(b)).Endpoint)
 		}
-		// Where all are on one host it is an endpoint as any other.
+		// If both nodes use loopback addresses, the endpoint is valid.
 		a.endpoints = []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:7947")}
 		a.publishRecord(func(*wire.Record) {})
 		if at := a.PeerStatus(a.peerOf(b)).Endpoint; at != b.endpoints[0] {
@@ -609,7 +601,7 @@ func TestLoopbackOfAnotherHostIsNoEndpoint(t *testing.T) {
 	})
 }
 
-// What arrives by stream is held to the same rules as what arrives by datagram.
+// Packets on the TCP fallback pass the same checks as datagrams.
 func TestFallbackPacketsAreChecked(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -637,7 +629,7 @@ func TestFallbackPacketsAreChecked(t *testing.T) {
 	})
 }
 
-// Where UDP reaches nobody, what we open stays within what we have descriptors for.
+// If UDP reaches no peer, the fallback connections stay within the budget of file descriptors.
 func TestDialledFallbacksAreLimited(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.node("a").start()
@@ -656,7 +648,7 @@ func TestDialledFallbacksAreLimited(t *testing.T) {
 	})
 }
 
-// A carrier that is not used any more is closed by both.
+// Both ends close an unused fallback connection.
 func TestIdleFallbackIsClosed(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -674,14 +666,14 @@ func TestIdleFallbackIsClosed(t *testing.T) {
 	})
 }
 
-// countStreams counts the connections a node has open.
+// countStreams returns the number of open connections of a node.
 func (n *node) countStreams() int {
 	n.openConns.mu.Lock()
 	defer n.openConns.mu.Unlock()
 	return len(n.openConns.conns)
 }
 
-// refusingNetwork is a network on which one address cannot be dialled.
+// refusingNetwork refuses dials to one address.
 type refusingNetwork struct {
 	Network
 	to netip.AddrPort
@@ -694,7 +686,7 @@ func (n refusingNetwork) Dial(ctx context.Context, addr netip.AddrPort) (net.Con
 	return n.Network.Dial(ctx, addr)
 }
 
-// It waits for its stream while memberlist writes the next one.
+// memberlist reuses its buffer while the packet waits in the queue.
 func TestQueuedPacketIsACopy(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()

@@ -14,11 +14,10 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Certificates, roots and revocations are asked for when they are needed. A change
-// of any applies to what runs, without a restart.
+// These tests show that changes of certificates, root certificates and revocations apply without a restart.
 
-// A story: a is revoked while it talks to b, and nobody tells b to look. Within a
-// minute it is shut out of everything; and once that is taken back it goes on where it was, with its windows.
+// Node a is revoked, but CutOffRevoked is not called at b. The periodic check cuts a off within a minute.
+// After the revocation is lifted, a is accepted again with its old replay window.
 func TestRevokedPeerIsCutOffWithinAMinute(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -65,8 +64,7 @@ func TestRevokedPeerIsCutOffWithinAMinute(t *testing.T) {
 	})
 }
 
-// Threat K15: told of a revocation, a node closes the streams of whom it is about, at
-// once, and those of nobody else.
+// Threat K15: CutOffRevoked immediately closes the streams of the revoked node, and no other streams.
 func TestRevocationClosesStreamsAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -105,12 +103,12 @@ func TestRevocationClosesStreamsAtOnce(t *testing.T) {
 	})
 }
 
-// plainConn has no keys to make a mask of.
+// plainConn is a connection without TLS, so it cannot export a mask.
 type plainConn struct{ net.Conn }
 
 func (plainConn) ConnectionState() tls.ConnectionState { return tls.ConnectionState{} }
 
-// A secret is asked for on a stream that was open before. It is not handed out.
+// The stream was opened before the revocation.
 func TestNoSecretIsServedAfterARevocationDuringTheSync(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -128,8 +126,7 @@ func TestNoSecretIsServedAfterARevocationDuringTheSync(t *testing.T) {
 	})
 }
 
-// A node whose credential ends is not heard any more, and at once again when it
-// shows another for the same key: it need not restart.
+// The node needs no restart, because the new credential has the same key.
 func TestExpiredNodeIsAcceptedAgainAfterARenewal(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a"), c.node("b").start()
@@ -167,7 +164,7 @@ func TestEveryHandshakeUsesTheCurrentCertificateAndRoots(t *testing.T) {
 		if err := sync(); err != nil {
 			t.Fatal(err)
 		}
-		// a's certificate becomes one that b's roots know nothing of.
+		// Node a gets a certificate from a root key that b does not trust.
 		next := newCluster(t, "demo")
 		ours := a.issued
 		theirs := must(next.root.Node(nodeRequest(a)))(t)
@@ -175,7 +172,7 @@ func TestEveryHandshakeUsesTheCurrentCertificateAndRoots(t *testing.T) {
 		if err := sync(); err == nil {
 			t.Error("b takes a certificate of a root it does not know")
 		}
-		// Both hear of that root.
+		// Both nodes now trust that root key.
 		both := append(append([]byte{}, c.bundle...), next.bundle...)
 		for _, n := range []*node{a, b} {
 			if err := n.config.Trust.Replace(both); err != nil {
@@ -198,7 +195,7 @@ func TestEveryHandshakeUsesTheCurrentCertificateAndRoots(t *testing.T) {
 	})
 }
 
-// A new epoch has new keys with everybody, but for those that are shut out.
+// A new epoch derives receivers for all peers, except for peers that are cut off.
 func TestRevokedPeerStaysCutOffInANewEpoch(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -213,7 +210,7 @@ func TestRevokedPeerStaysCutOffInANewEpoch(t *testing.T) {
 	})
 }
 
-// It does not wait until the next packet comes by them, or none for long.
+// The connections close without waiting for the next packet or the idle timeout.
 func TestFallbacksOfACutOffPeerCloseAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()

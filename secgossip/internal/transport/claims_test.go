@@ -7,7 +7,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// An older member would close the stream at a removal, or count it as forged.
+// An older member would close the stream because of a removal, or count the removal as forged.
 func TestRemovalsGoOnlyToMembersThatUnderstandLeaveMessages(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -21,7 +21,7 @@ func TestRemovalsGoOnlyToMembersThatUnderstandLeaveMessages(t *testing.T) {
 	})
 }
 
-// In a large cluster the claims are 400 kB, and one removal is no reason to send them.
+// In a large cluster the claims take 400 kB, so one different removal must not cause them to be sent.
 func TestSyncSendsOnlyTheListsThatDiffer(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, _ := c.pair()

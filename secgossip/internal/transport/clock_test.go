@@ -7,7 +7,6 @@ import (
 	"time"
 )
 
-// Either end of a sync learns how much the other has sealed, and what time it is there.
 func TestSyncExchangesSealedCountsAndClocks(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -18,7 +17,7 @@ func TestSyncExchangesSealedCountsAndClocks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// At the least a's packet and a challenge.
+		// Node a has sealed at least the gossip packet.
 		if got := b.PeerStatus(b.peerOf(a)); got.State.Primary != 1 || got.State.SealedCount < 1 || got.State.SealedCount != a.SealedCount(1) || got.ClockOffset != -wrong {
 			t.Errorf("b knows of a %+v, want %d sealed and a clock %v behind", got, a.SealedCount(1), wrong)
 		}
@@ -28,7 +27,7 @@ func TestSyncExchangesSealedCountsAndClocks(t *testing.T) {
 	})
 }
 
-// A path check reads the clock too: it needs no stream.
+// The response to a challenge contains the peer's time, so no stream is needed.
 func TestPathCheckMeasuresTheClockOffset(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.net.Delay(time.Second/4, time.Second/4)
@@ -40,7 +39,7 @@ func TestPathCheckMeasuresTheClockOffset(t *testing.T) {
 		if got := a.PeerStatus(a.peerOf(b)); got.ClockOffset != wrong || got.ClockReadAt.IsZero() {
 			t.Errorf("a reads b's clock as %v ahead at %v, want %v", got.ClockOffset, got.ClockReadAt, wrong)
 		}
-		// Time goes on, there as here, also when this host's own clock is set.
+		// The reading stays valid when the local clock is set.
 		a.clockOffset.Store(int64(-time.Hour))
 		time.Sleep(10 * time.Second)
 		if got := a.PeerStatus(a.peerOf(b)); got.ClockOffset != 0 {
@@ -49,8 +48,7 @@ func TestPathCheckMeasuresTheClockOffset(t *testing.T) {
 	})
 }
 
-// While a host is suspended, Go's clock stands still. The clocks of others do not, and its own does
-// not either.
+// While a host is suspended, Go's monotonic clock stops, but all wall clocks continue.
 func TestClockReadingsSurviveASuspend(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -59,14 +57,14 @@ func TestClockReadingsSurviveASuspend(t *testing.T) {
 		before := a.PeerStatus(a.peerOf(b))
 		const night = 8 * time.Hour
 		a.suspended.Store(int64(night))
-		a.clockOffset.Store(int64(night)) // time goes on in the bubble for all or for nobody
+		a.clockOffset.Store(int64(night)) // the bubble's clock cannot advance for only one host
 		if got := a.PeerStatus(a.peerOf(b)); got.ClockOffset != before.ClockOffset || !got.ClockReadAt.Equal(before.ClockReadAt.Add(-night)) {
 			t.Errorf("after a night b's clock is %v ahead, as of %v; want %v, and that it was read before the night", got.ClockOffset, got.ClockReadAt, before.ClockOffset)
 		}
 	})
 }
 
-// A host that slept may wake up in another network. It cannot tell that from a clock that was set.
+// A suspended host may resume in another network. It cannot distinguish a suspend from a clock that was set.
 func TestHostThatSleptReadsClocksAgain(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -86,7 +84,7 @@ func TestHostThatSleptReadsClocksAgain(t *testing.T) {
 	})
 }
 
-// Whoever keeps answers back shifts what is read: what is too old is not read.
+// An attacker who delays an answer shifts the reading, so slow answers are ignored.
 func TestClockIsNotReadFromALateAnswer(t *testing.T) {
 	var p session
 	p.readClock(time.Now(), streamTimeout+time.Millisecond, time.Minute)
@@ -99,13 +97,13 @@ func TestClockIsNotReadFromALateAnswer(t *testing.T) {
 	}
 }
 
-// Threat N16: a host whose clock is an hour off is reached, and reaches others, by
-// whoever has read the other's clock from datagrams.
+// Threat N16: if two clocks differ by an hour, streams work in both directions after path checks have
+// measured the offset.
 func TestHostWithAWrongClockIsReachedAfterAClockReading(t *testing.T) {
 	for _, wrong := range []time.Duration{time.Hour, -time.Hour} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b := c.pair()
-			time.Sleep(2 * time.Hour) // a certificate that was just issued is not valid an hour ago
+			time.Sleep(2 * time.Hour) // so that the certificates are also valid an hour earlier
 			b.clockOffset.Store(int64(wrong))
 			for _, n := range []*node{a, b} {
 				to := b
@@ -131,7 +129,7 @@ func TestHostWithAWrongClockIsReachedAfterAClockReading(t *testing.T) {
 	}
 }
 
-// The clock there was set since it was read: the next knock bears the cluster's time.
+// The peer's clock was set after the reading. The second dial uses the cluster time and succeeds.
 func TestOutdatedClockReadingCostsOneDial(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -148,8 +146,7 @@ func TestOutdatedClockReadingCostsOneDial(t *testing.T) {
 	})
 }
 
-// A dialler that is refused for its time is not told so. The operator is, and not more
-// often than this for whoever repeats old knocks.
+// The dialler receives no reason, so the listener logs a warning. Replayed preambles cannot flood the log.
 func TestWarningAboutUntimelyPreamblesIsRateLimited(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()

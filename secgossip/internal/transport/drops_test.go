@@ -14,17 +14,17 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// foreignAddr is an address that is nobody's.
+// foreignAddr is an address that belongs to no node.
 var foreignAddr = netip.MustParseAddrPort("198.51.100.66:6666")
 
-// recordDatagrams returns a pointer to what was sent so far.
+// recordDatagrams records all datagrams that are sent from now on in the returned slice.
 func (c *cluster) recordDatagrams() *[]memnet.Datagram {
 	var all []memnet.Datagram
 	c.net.Tap(func(d memnet.Datagram) { all = append(all, d) })
 	return &all
 }
 
-// inject lets a datagram arrive at a node from some address.
+// inject delivers a datagram with any source address to the node.
 func (n *node) inject(data []byte, from netip.AddrPort) {
 	n.t.Helper()
 	if !n.c.net.Inject(memnet.Datagram{From: from, To: n.addr, Data: data}) {
@@ -63,7 +63,7 @@ func TestPacketArrivesWithItsSender(t *testing.T) {
 	})
 }
 
-// exchange lets a send some packets of each kind to b, and returns them.
+// exchange sends five gossip packets and one event packet from a to b, and returns the datagrams.
 func exchange(t *testing.T, c *cluster, a, b *node) []memnet.Datagram {
 	t.Helper()
 	record := c.recordDatagrams()
@@ -82,8 +82,8 @@ func exchange(t *testing.T, c *cluster, a, b *node) []memnet.Datagram {
 	return *record
 }
 
-// replay sends recorded datagrams to a node twice, in another order, from where
-// they came from and from elsewhere. want is the drop they are counted as.
+// replay injects the recorded datagrams in random order, each from its original source and from a foreign
+// address. It checks that only the counter want increases.
 func replay(what string, record []memnet.Datagram, to *node, want string) {
 	to.t.Helper()
 	before := to.Counters()
@@ -104,7 +104,7 @@ func TestReplayIsDropped(t *testing.T) {
 		if at := b.PeerStatus(b.peerOf(a)).Endpoint; at != a.addr {
 			t.Errorf("b now reaches a at %s: a replay moved it", at)
 		}
-		// What comes after them still opens.
+		// New packets are still accepted.
 		a.gossip(b, ackOf(6))
 		if got := len(b.takeDelivered()); got != 1 {
 			t.Errorf("%d packets arrived after the replay, want 1", got)
@@ -122,7 +122,7 @@ func TestReplayToAnotherNodeIsDropped(t *testing.T) {
 	})
 }
 
-// Threat N02: also of a recording made before either side started anew.
+// Threat N02: a recording from before a restart of either node is dropped, too.
 func TestReplayAcrossRestartIsDropped(t *testing.T) {
 	for claim, test := range map[string]struct {
 		restart func(a, b *node)
@@ -144,7 +144,7 @@ func TestReplayAcrossRestartIsDropped(t *testing.T) {
 				a, b := c.pair()
 				record := exchange(t, c, a, b)
 				test.restart(a, b)
-				b.log.text.Reset() // what the operator did may be logged
+				b.log.text.Reset() // the restart itself may be logged
 				replay(claim, record, b, test.want)
 			})
 		})
@@ -163,8 +163,7 @@ func TestEveryFlippedBitOfADatagramIsDropped(t *testing.T) {
 			damaged[bit/8] ^= 1 << (bit % 8)
 			b.inject(damaged, a.addr)
 		}
-		// A bit of the first block makes another block: nobody's door. Any
-		// other leaves the door as it was, and the tag wrong.
+		// A flipped bit in the header makes the header invalid. Any other flipped bit makes the tag invalid.
 		b.wantCounts("flipped bits", before, map[string]uint64{
 			"drop_door": wire.HeaderSize * 8,
 			"drop_seal": uint64(len(original)-wire.HeaderSize) * 8,
@@ -174,7 +173,7 @@ func TestEveryFlippedBitOfADatagramIsDropped(t *testing.T) {
 			b.inject(original[:n], a.addr)
 		}
 		b.wantNoEffect("truncations")
-		// Forgeries have used nothing up.
+		// The forgeries have not used up the counter of the original.
 		b.inject(original, a.addr)
 		if got := b.takeDelivered(); len(got) != 1 {
 			t.Errorf("%d packets were delivered, want the original", len(got))
@@ -182,7 +181,7 @@ func TestEveryFlippedBitOfADatagramIsDropped(t *testing.T) {
 	})
 }
 
-// Threat N13: there is no plaintext mode, and nothing that falls back to one.
+// Threat N13: there is no plaintext mode and no downgrade to plaintext.
 func TestPlaintextMemberlistPacketIsDropped(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -190,7 +189,7 @@ func TestPlaintextMemberlistPacketIsDropped(t *testing.T) {
 			before := b.Counters()
 			b.inject(packet, a.addr)
 			b.wantCounts("as it is", before, map[string]uint64{"drop_size": 1})
-			// In a length that ours have, in front and behind.
+			// Pad the packet to a valid datagram size, at either end.
 			padding := make([]byte, wire.DatagramSize(len(packet))-len(packet))
 			b.inject(append(bytes.Clone(packet), padding...), a.addr)
 			b.inject(append(padding, packet...), a.addr)
@@ -202,7 +201,7 @@ func TestPlaintextMemberlistPacketIsDropped(t *testing.T) {
 	})
 }
 
-// Threat N04: a name or even secrets in common do not join two clusters.
+// Threat N04: two clusters stay separate even if they have the same name and secrets.
 func TestPacketOfAForeignClusterIsDropped(t *testing.T) {
 	for _, sameSecrets := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, c *cluster) {
@@ -213,7 +212,8 @@ func TestPacketOfAForeignClusterIsDropped(t *testing.T) {
 			if sameSecrets {
 				foreign.epoch, foreign.preambleKey = c.epoch, c.preambleKey
 			}
-			// Their b has our b's very keys, and their x talks to it.
+			// The foreign b has the same keys and address as the real b, and the foreign x sends packets to
+			// it.
 			x, twin := foreign.node("x"), foreign.node("b")
 			x.addr, x.endpoints = foreignAddr, []netip.AddrPort{foreignAddr}
 			x.network = c.net.Host(foreignAddr.Addr())
@@ -225,14 +225,13 @@ func TestPacketOfAForeignClusterIsDropped(t *testing.T) {
 			for i := range uint32(10) {
 				x.gossip(twin, ackOf(i))
 			}
-			b.wantCounts("a foreign cluster", nil, map[string]uint64{"drop_door": 10, "strangers_dropped": 1}) // the port check
+			b.wantCounts("a foreign cluster", nil, map[string]uint64{"drop_door": 10, "strangers_dropped": 1}) // one connection is the port check
 			b.wantNoEffect("a foreign cluster")
 		})
 	}
 }
 
-// Threats N05, N10, N12: whatever arrives from nobody is dropped by its length or
-// at the door, and nothing goes back.
+// Threats N05, N10, N12: junk is dropped because of its length or its header, and gets no answer.
 func TestJunkOfEverySizeIsDropped(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		_, b := c.pair()
@@ -256,7 +255,7 @@ func TestJunkOfEverySizeIsDropped(t *testing.T) {
 		if len(*record) != 0 {
 			t.Errorf("%d datagrams were sent in answer to junk", len(*record))
 		}
-		// Threat N11: a stranger causes no seal.
+		// Threat N11: junk cannot make the node seal a datagram.
 		if got := b.SealedCount(1); got != 0 {
 			t.Errorf("%d datagrams were sealed", got)
 		}

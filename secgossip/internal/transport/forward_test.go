@@ -8,7 +8,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Threat C08: a member can have packets forwarded to other members alone, and few of them.
+// Threat C08: packets are forwarded only to members, and only at a limited rate.
 func TestFewPacketsAreForwardedForOneMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.node("a").start(), c.node("b").start(), c.node("d").start()
@@ -43,7 +43,7 @@ func TestFewPacketsAreForwardedForOneMember(t *testing.T) {
 				}
 			}, maxForwardsPerSecond},
 		} {
-			time.Sleep(time.Second) // packets of the case before do not count
+			time.Sleep(time.Second) // start a new window of the rate limit
 			before := d.events.packetCount.Load()
 			test.do()
 			if got := d.events.packetCount.Load() - before; got != test.want {

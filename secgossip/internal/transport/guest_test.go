@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// dialAsEnrollee connects to a node with these first bytes and no certificate.
+// dialAsEnrollee sends a preamble and runs a TLS handshake without a client certificate.
 func dialAsEnrollee(t *testing.T, c *cluster, b *node, preamble [wire.PreambleSize]byte) (*tls.Conn, net.Conn, error) {
 	t.Helper()
 	raw := dialFrom(t, c, "198.51.100.66", b)
@@ -22,7 +22,7 @@ func dialAsEnrollee(t *testing.T, c *cluster, b *node, preamble [wire.PreambleSi
 	return conn, raw, conn.HandshakeContext(t.Context())
 }
 
-// A host with an invitation is heard, and everybody who comes with one bit less gets no byte.
+// A host with an invitation is served. A preamble with one wrong bit gets no answer.
 func TestEnrolleeIsServedWithoutACertificate(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b")
@@ -64,7 +64,7 @@ func TestEnrolleeIsServedWithoutACertificate(t *testing.T) {
 	})
 }
 
-// Threat N08: a guest has no more time than it takes.
+// Threat N08: an enrolling host cannot hold a connection beyond the timeouts.
 func TestSilentEnrolleeIsCutOff(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b")

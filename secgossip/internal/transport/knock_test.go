@@ -32,7 +32,7 @@ func TestPreambleWithAFlippedBitIsRejected(t *testing.T) {
 				t.Fatalf("with bit %d flipped it is answered with %d bytes", bit, len(got))
 			}
 		}
-		// All that shows something because the knock itself is answered, once.
+		// As a control, the unchanged preamble is accepted exactly once.
 		if got := try(preamble); len(got) == 0 {
 			t.Error("the knock as it was is not answered")
 		}
@@ -42,7 +42,7 @@ func TestPreambleWithAFlippedBitIsRejected(t *testing.T) {
 	})
 }
 
-// A knock that was recorded opens nothing, as long as its time is accepted.
+// The replay is rejected by the cache at first, and later because of its time.
 func TestReplayedPreambleIsRejected(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -73,8 +73,8 @@ func TestReplayedPreambleIsRejected(t *testing.T) {
 	})
 }
 
-// Threat N10: a knock is for one listener. Who records one on its way to a node
-// gets no byte out of any other with it, though both are of one cluster.
+// Threat N10: a preamble is bound to one listener. A recorded preamble gets no answer from another node of
+// the same cluster.
 func TestPreambleForOneNodeIsRejectedByAnother(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -99,8 +99,8 @@ func TestPreambleForOneNodeIsRejectedByAnother(t *testing.T) {
 	})
 }
 
-// Behind port mapping a node is dialled at an address it does not have. It knows
-// that one because it tells others about it.
+// With port mapping, the dialled address differs from the local address. The node accepts the preamble
+// because it advertises that address.
 func TestPreambleForAnAdvertisedAddressIsAccepted(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a").start(), c.node("b").start()
@@ -118,7 +118,7 @@ func TestPreambleForAnAdvertisedAddressIsAccepted(t *testing.T) {
 	})
 }
 
-// mappedNetwork is behind a router that maps one address to another.
+// mappedNetwork redirects dials from one address to another, like a router with port mapping.
 type mappedNetwork struct {
 	Network
 	from, to netip.AddrPort
@@ -136,7 +136,7 @@ func TestPreamblesAreCachedWhileTheyAreValid(t *testing.T) {
 	for skew := -wire.PreambleTolerance; skew <= wire.PreambleTolerance; skew += 10 * time.Second {
 		for first := time.Duration(0); first < 5*wire.PreambleTolerance; first += 7 * time.Second {
 			m := newPreambleCache()
-			m.addIfNew(wire.Preamble{Millis: 1}, start) // when generations begin
+			m.addIfNew(wire.Preamble{Millis: 1}, start) // starts the first generation
 			seen := start.Add(first)
 			preamble := wire.Preamble{Millis: uint64(seen.Add(skew).UnixMilli())}
 			if !m.addIfNew(preamble, seen) {
@@ -174,7 +174,7 @@ func TestPreambleCacheIsBounded(t *testing.T) {
 	}
 }
 
-// tappedNetwork keeps what is written to the streams it dials.
+// tappedNetwork records the bytes that are written to its dialled connections.
 type tappedNetwork struct {
 	Network
 	written bytes.Buffer

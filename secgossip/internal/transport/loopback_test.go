@@ -13,8 +13,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// The rest of the tests run over a network in memory. These run over the host's
-// own sockets, and show that the two do not differ.
+// The other tests use a network in memory. These tests show the same behaviour with real sockets.
 
 // onLoopback starts two nodes that know each other over real sockets.
 func onLoopback(t *testing.T, bindA, bindB, reachB string) (a, b *node) {
@@ -40,7 +39,7 @@ func onLoopback(t *testing.T, bindA, bindB, reachB string) (a, b *node) {
 	return a, b
 }
 
-// waitForPacket waits for one packet, as memberlist does.
+// waitForPacket returns the next packet for memberlist.
 func (n *node) waitForPacket() []byte {
 	n.t.Helper()
 	select {
@@ -72,7 +71,7 @@ func TestRealSocketsCarryPacketsAndStreams(t *testing.T) {
 				if got := b.waitForPacket(); !bytes.Equal(got, ackOf(i)) {
 					t.Errorf("b was given %x", got)
 				}
-				// Now b knows where a is, whatever a's record says.
+				// Node b now replies to the source address of a's packet.
 				if _, err := b.WriteToAddress(ackOf(i), a.address()); err != nil {
 					t.Fatal(err)
 				}
@@ -95,7 +94,7 @@ func TestRealSocketsCarryPacketsAndStreams(t *testing.T) {
 	}
 }
 
-// Threats N02, N10 over real sockets: no byte for a stranger, on either port.
+// Threats N02, N10 with real sockets: an unauthenticated peer gets no byte by UDP or TCP.
 func TestRealSocketsSendNothingToUnauthenticatedPeers(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	a, b := onLoopback(t, "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1")
@@ -109,8 +108,7 @@ func TestRealSocketsSendNothingToUnauthenticatedPeers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// Datagrams on one loopback stay in order: once this one has arrived, so
-	// have those before it.
+	// Loopback keeps datagrams in order. When this packet has arrived, the junk has arrived too.
 	if _, err := a.WriteToAddress(ackOf(1), b.address()); err != nil {
 		t.Fatal(err)
 	}
@@ -132,7 +130,7 @@ func TestRealSocketsSendNothingToUnauthenticatedPeers(t *testing.T) {
 	b.wantEmptyLog("strangers")
 }
 
-// Nothing waits for a peer that is gone.
+// Shutdown does not wait for open streams.
 func TestRealSocketsCloseInTheMiddleOfAStream(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	a, b := onLoopback(t, "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1")

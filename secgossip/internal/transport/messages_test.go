@@ -11,10 +11,10 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// memberlist's messages, as guard's tests show it to write them.
+// These helpers encode memberlist's messages. The tests of package guard verify the format.
 
-// memberlistPackets are packets that memberlist wrote: a probe, an answer, a compound of a
-// probe and a suspicion, and three births under a checksum.
+// memberlistPackets were recorded from memberlist: a ping, an ack, a compound of a ping and a suspicion, and
+// three alive messages with a checksum.
 var memberlistPackets = func() [][]byte {
 	var all [][]byte
 	for _, text := range []string{
@@ -43,7 +43,7 @@ func encodeMessage(kind byte, message any) []byte {
 	return append([]byte{kind}, out...)
 }
 
-// ackOf is memberlist's answer to a probe: the simplest packet.
+// ackOf returns an ack, the simplest memberlist packet.
 func ackOf(number uint32) []byte {
 	return encodeMessage(2, struct {
 		SeqNo   uint32
@@ -51,7 +51,7 @@ func ackOf(number uint32) []byte {
 	}{SeqNo: number})
 }
 
-// pingBy asks for an answer to the node it names.
+// pingBy returns a ping whose source is asker.
 func pingBy(asker string) []byte {
 	return encodeMessage(0, struct {
 		SeqNo      uint32
@@ -62,7 +62,7 @@ func pingBy(asker string) []byte {
 	}{1, "b", make([]byte, 16), guard.VirtualPort, asker})
 }
 
-// aliveOf says that a node is there.
+// aliveOf returns an alive message for a node.
 func aliveOf(c *cluster, name pki.Name) []byte {
 	return encodeMessage(4, struct {
 		Incarnation uint32
@@ -74,7 +74,8 @@ func aliveOf(c *cluster, name pki.Name) []byte {
 	}{1, string(name), guard.VirtualAddr(c.root.Trust().Cluster(), name).Addr().AsSlice(), guard.VirtualPort, nil, []byte{1, 5, 2, 1, 1, 1}})
 }
 
-// deadBy says that a node is dead; by itself means that it left.
+// deadBy returns a dead message for a node. If the node is its own accuser, the message means that it has
+// left.
 func deadBy(name, accuser pki.Name) []byte {
 	return encodeMessage(5, struct {
 		Incarnation uint32

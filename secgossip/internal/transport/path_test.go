@@ -11,8 +11,8 @@ func (p *path) isDue(now time.Time) bool {
 	return due
 }
 
-// runChecks lets a path's checks come due until some time has passed, and returns when
-// challenges were sent, counted from now, and what they asked.
+// runChecks advances now by d in steps of one second, and makes each challenge that is due. It returns the
+// offset, try number and destination of each challenge.
 func (p *path) runChecks(now *time.Time, d time.Duration, endpoints ...netip.AddrPort) (at []time.Duration, tries []uint8, to []netip.AddrPort) {
 	start := *now
 	for ; now.Sub(start) < d; *now = now.Add(time.Second) {
@@ -48,7 +48,8 @@ func TestPathIsBlockedAfterSixChallengesWithoutAnAnswer(t *testing.T) {
 	}
 }
 
-// A hundred agents that start together on two processors would each open streams to all others.
+// Otherwise a hundred agents that start together on two processors would all open fallback connections to
+// each other.
 func TestPathIsNotBlockedWhileTheHostIsStarved(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	one := netip.MustParseAddrPort("192.0.2.1:1")
@@ -75,7 +76,7 @@ func TestPathIsNotBlockedWhileTheHostIsStarved(t *testing.T) {
 	}
 }
 
-// A ticker that comes a little early must not double the time that a check takes.
+// A tick that is slightly early must not double the duration of a check.
 func TestCheckTakesSixSecondsWhateverTheTickerDoes(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	one := netip.MustParseAddrPort("192.0.2.1:1")
@@ -108,7 +109,7 @@ func TestAnyAnswerOpensThePathAndNamesTheEndpoint(t *testing.T) {
 	if !p.useForPacket(now) || !p.recordFallback(now) || p.recordFallback(now) {
 		t.Fatal("not blocked, or not told of once")
 	}
-	// The newest six are known; this one is too old, and that one was never sent.
+	// Only the newest six challenges are stored. These tokens are too old or were never sent.
 	for _, token := range [][8]byte{{1, 0}, {2, 3}, {}} {
 		if _, _, ok := p.recordResponse(token); ok {
 			t.Errorf("%v is taken for an answer", token)
@@ -141,14 +142,14 @@ func TestUnusedPathIsNotChecked(t *testing.T) {
 	if at, _, _ := p.runChecks(&now, time.Hour, one); len(at) != 0 {
 		t.Errorf("challenges at %v long after the last use", at)
 	}
-	// What was found out holds until it is found out otherwise, which is tried at once:
-	// a packet now and then must not get lost each time.
+	// The path stays blocked until a new check succeeds, so that rare packets are not lost. The new check
+	// starts immediately.
 	if !p.useForPacket(now) || !p.isDue(now) {
 		t.Error("used again the path is not blocked, or is not asked at once")
 	}
 }
 
-// One that was left while a check was under way may not work.
+// If a path becomes idle during a check, it no longer counts as working.
 func TestInterruptedPathCheckRestarts(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	one := netip.MustParseAddrPort("192.0.2.1:1")
@@ -166,7 +167,7 @@ func TestInterruptedPathCheckRestarts(t *testing.T) {
 	}
 }
 
-// Threat N15: who can drop datagrams makes a path come and go as it likes.
+// Threat N15: an attacker who can drop datagrams can make a path flap.
 func TestWarningsAboutAFlappingPathAreRateLimited(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	one := netip.MustParseAddrPort("192.0.2.1:1")

@@ -12,10 +12,10 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// attackerConns is strangers' connections to one node, in the order of their arrival.
+// attackerConns holds unauthenticated connections to one node, oldest first.
 type attackerConns []net.Conn
 
-// connect has so many strangers connect from an address, each saying something.
+// connect opens many connections from an address, and writes the result of says to each.
 func (all *attackerConns) connect(t *testing.T, c *cluster, many int, from string, to *node, says func() []byte) {
 	t.Helper()
 	for range many {
@@ -32,7 +32,7 @@ func (all attackerConns) close() {
 	}
 }
 
-// countOpen counts the connections that are open, and checks that none got a byte.
+// countOpen returns the number of open connections. It fails the test if a connection has received data.
 func (all attackerConns) countOpen(t *testing.T) (n int) {
 	t.Helper()
 	for _, conn := range all {
@@ -50,7 +50,7 @@ func (all attackerConns) countOpen(t *testing.T) (n int) {
 
 func noBytes() []byte { return nil }
 
-// Threat N08: one source cannot use up what there is for all. Where members are, there may be many.
+// Threat N08: one source cannot use all slots. The source of a member gets a larger share.
 func TestOneSourceGetsItsShareOfConnections(t *testing.T) {
 	for source, share := range map[string]int{"198.51.100.66": slotsPerSource, "a member's": slotsPerMemberSource} {
 		inBubble(t, func(t *testing.T, c *cluster) {
@@ -72,7 +72,7 @@ func TestOneSourceGetsItsShareOfConnections(t *testing.T) {
 				t.Errorf("%s: %d are open with one too many, want %d", source, got, share)
 			}
 			b.wantCounts("one too many", nil, map[string]uint64{"strangers_dropped": 1})
-			// Somebody else is served meanwhile.
+			// A node at another address is still served.
 			d := c.node("d").start()
 			d.addPeers(b)
 			if _, err := d.Sync(t.Context(), b.address()); err != nil {
@@ -88,8 +88,7 @@ func TestOneSourceGetsItsShareOfConnections(t *testing.T) {
 	}
 }
 
-// Threat N08: strangers from anywhere never have more than is theirs, a member's
-// place is kept for it, and so is its time.
+// Threat N08: unknown sources together cannot use the reserved slots, so a member can still connect.
 func TestUnauthenticatedConnectionsAreLimited(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -122,8 +121,8 @@ func TestUnauthenticatedConnectionsAreLimited(t *testing.T) {
 	})
 }
 
-// Threat N08: a node that nobody knows yet gets in while strangers hold all that
-// strangers may, come back at once, and share its address.
+// Threat N08: an unknown node can connect while attackers fill all their slots and keep reconnecting, even
+// from its own address.
 func TestNewNodeConnectsDuringAConnectionFlood(t *testing.T) {
 	for claim, test := range map[string]struct {
 		from func(i int) string
@@ -144,8 +143,8 @@ func TestNewNodeConnectsDuringAConnectionFlood(t *testing.T) {
 				held.connect(t, c, 1, test.from(i), b, test.says(c))
 			}
 			c.net.Delay(20*time.Millisecond, 20*time.Millisecond)
-			// One more of them every 100 ms: 20 times what it takes to hold a share
-			// that is given back after knockTimeout, or for a source eight times.
+			// The attackers open another connection every 100 ms, which is faster than their connections time
+			// out.
 			stop := make(chan struct{})
 			done := make(chan struct{})
 			go func() {
@@ -176,10 +175,10 @@ func TestNewNodeConnectsDuringAConnectionFlood(t *testing.T) {
 	}
 }
 
-// attackerAddr is another source for each of 200.
+// attackerAddr returns one of 200 different source addresses.
 func attackerAddr(i int) string { return fmt.Sprintf("198.51.%d.1", i%200) }
 
-// Whoever has knocked stays while others at its address say nothing.
+// A connection with a valid preamble keeps its slot while silent connections from the same address arrive.
 func TestSilentConnectionsAreClosedFirst(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()
@@ -193,8 +192,8 @@ func TestSilentConnectionsAreClosedFirst(t *testing.T) {
 	})
 }
 
-// Threat N08: whoever says the least first, or says it as slowly as it may, is
-// gone within 6 seconds and has got nothing.
+// Threat N08: a peer that sends as little or as slowly as possible is disconnected within 6 seconds, and gets
+// at most a TLS alert.
 func TestUnauthenticatedConnectionEndsWithinSixSeconds(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()
@@ -227,7 +226,7 @@ func TestUnauthenticatedConnectionEndsWithinSixSeconds(t *testing.T) {
 				t.Errorf("%s: closed after %v with %x, %v; want it within 6 s", claim, got.after, got.bytes, got.err)
 			}
 			conn.Close()
-			time.Sleep(time.Minute) // whoever still writes finds it closed
+			time.Sleep(time.Minute) // let the writer notice the closed connection
 		}
 		if got := b.unauthenticatedSlots.InUse(); got != 0 {
 			t.Errorf("%d places are taken", got)
@@ -235,8 +234,8 @@ func TestUnauthenticatedConnectionEndsWithinSixSeconds(t *testing.T) {
 	})
 }
 
-// A source is known by the signed record of a member, and by where a packet or a
-// stream of its came from, and no longer than that.
+// A source counts as a member's source while it is in the member's record, or is the source of its latest
+// packet or stream.
 func TestSourcesOfMembersAreKnown(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a"), c.node("b").start()
@@ -287,8 +286,8 @@ func TestSourcesOfMembersAreKnown(t *testing.T) {
 	})
 }
 
-// Threats K01, N08: whoever has the knock secret and starts one handshake after
-// the other delays a member by less than anybody notices.
+// Threats K01, N08: an attacker with the preamble key who starts many handshakes does not delay a member
+// noticeably.
 func TestHandshakesWithAStolenPreambleKeyDelayNoMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -301,7 +300,7 @@ func TestHandshakesWithAStolenPreambleKeyDelayNoMember(t *testing.T) {
 		if _, err := a.Sync(t.Context(), b.address()); err != nil || time.Since(start) != 0 {
 			t.Errorf("a member: %v after %v", err, time.Since(start))
 		}
-		for i := range 50 { // they go on while members come
+		for i := range 50 { // the attack continues while the member connects
 			held.connect(t, c, 1, attackerAddr(i), b, func() []byte { return append(c.nodes["b"].validPreamble(), hello...) })
 			if _, err := a.Sync(t.Context(), b.address()); err != nil {
 				t.Errorf("a member: %v", err)

@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// runProbe has a node ask another what gets back to it.
+// runProbe makes n send a reachability probe to another node, and returns the result.
 func (n *node) runProbe(other *node, about ...*node) (ProbeResult, error) {
 	ctx, cancel := context.WithTimeout(n.t.Context(), 15*time.Second)
 	defer cancel()
@@ -24,12 +24,12 @@ func (n *node) runProbe(other *node, about ...*node) (ProbeResult, error) {
 	return n.Probe(ctx, n.peerOf(other), others)
 }
 
-// A member tells what gets through to each address of the asker, and from where that is heard.
+// The member reports the result for each endpoint of the asker, and the source address that it sees.
 func TestProbeReportsWhichTrafficArrives(t *testing.T) {
 	for name, test := range map[string]struct {
 		change func(c *cluster, a, b *node)
-		want   ProbedEndpoint // of the first endpoint of a
-		from   bool           // b hears datagrams of a
+		want   ProbedEndpoint // result for the first endpoint of a
+		from   bool           // b receives datagrams from a
 	}{
 		"everything": {func(*cluster, *node, *node) {}, ProbedEndpoint{HasShortEcho: true, HasFullEcho: true, DialResult: wire.DialSucceeded}, true},
 		"no UDP to the asker": {
@@ -44,7 +44,7 @@ func TestProbeReportsWhichTrafficArrives(t *testing.T) {
 			inBubble(t, func(t *testing.T, c *cluster) {
 				a, b := c.pair()
 				test.change(c, a, b)
-				// Another address of its own, where nobody is.
+				// Add a second endpoint at which no host exists.
 				a.publishRecord(func(r *wire.Record) {
 					r.Endpoints = append(slices.Clone(r.Endpoints), netip.MustParseAddrPort("203.0.113.99:7946"))
 				})
@@ -68,7 +68,7 @@ func TestProbeReportsWhichTrafficArrives(t *testing.T) {
 	}
 }
 
-// Addresses that swallow everything use up the time of no other.
+// Endpoints that drop all traffic leave enough time for the working endpoint.
 func TestProbeTriesEveryEndpoint(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -91,8 +91,8 @@ func TestProbeTriesEveryEndpoint(t *testing.T) {
 	})
 }
 
-// Threat N20: a member makes others send to the addresses that it has signed, and to no other, and
-// not as often as it likes. What others say about its probes does not count.
+// Threat N20: a member's probes are answered at a limited rate. Echoes and reports from a member that was not
+// asked are ignored.
 func TestProbesAreBounded(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -137,7 +137,7 @@ func TestProbeOfAMemberThatIsGoneEnds(t *testing.T) {
 	})
 }
 
-// A member answers for the probe that it was asked, and knows the token of no other.
+// With separate tokens, a member cannot answer a probe that was sent to another member.
 func TestEveryProbeHasATokenOfItsOwn(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -161,7 +161,7 @@ func TestHostRefusesConnectionsIfAllItsEndpointsDo(t *testing.T) {
 		a, b := c.node("a").start(), c.node("b")
 		b.endpoints = []netip.AddrPort{netip.AddrPortFrom(b.addr.Addr(), 1), b.addr}
 		a.addPeers(b.start())
-		synctest.Wait() // the port check
+		synctest.Wait() // wait for the port check
 		refuses := func(want bool) {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)

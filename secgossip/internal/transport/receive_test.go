@@ -9,9 +9,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// FuzzMemberlistReceivesOnlyCheckedMessages: whatever a member seals, nothing breaks,
-// and memberlist is handed the part of it that guard has seen and no more (threat
-// C11).
+// FuzzMemberlistReceivesOnlyCheckedMessages sends arbitrary payloads from a member. memberlist must receive
+// only messages that are in the payload and pass guard (threat C11).
 func FuzzMemberlistReceivesOnlyCheckedMessages(f *testing.F) {
 	c := newCluster(f, "demo")
 	c.net = memnet.New()
@@ -48,7 +47,7 @@ func FuzzMemberlistReceivesOnlyCheckedMessages(f *testing.F) {
 				t.Errorf("delivered %x, which is %v to guard", packet, err)
 			}
 			for _, m := range messages {
-				if raw := guard.EncodePacket([]guard.Message{m}); !bytes.Contains(payload, raw[1:]) { // a death is told as a suspicion
+				if raw := guard.EncodePacket([]guard.Message{m}); !bytes.Contains(payload, raw[1:]) { // skip the type, because dead messages become suspicions
 					t.Errorf("delivered %x, which nobody has sent", raw)
 				}
 			}

@@ -11,11 +11,11 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Whoever dials, both sides have afterwards what one of them had.
+// The events arrive regardless of which side dials.
 func TestSyncExchangesMissingEvents(t *testing.T) {
 	for _, test := range []struct {
 		purpose wire.Purpose
-		most    int // 0: no events go by such a stream
+		most    int // byte limit for events; 0: the purpose includes no repair
 	}{
 		{wire.PurposeGossip, maxPiggybackBytes},
 		{wire.PurposeEpoch, 0},
@@ -67,7 +67,7 @@ func TestStreamThatRepairsIsClosedAfterwards(t *testing.T) {
 	})
 }
 
-// Threat C10: a member sends as a tally or as events what is none, or too much of it.
+// Threat C10: a member sends a malformed summary, or malformed or oversized events.
 func TestRepairThatDoesNotParseEndsTheStream(t *testing.T) {
 	whole := must(wire.Summary{To: [8]byte{0xff}}.AppendFull(nil))(t)
 	for name, body := range map[string]struct{ tally, repair []byte }{

@@ -12,7 +12,7 @@ import (
 func TestPacketsOfAFormerBootNonceOpenInNeitherDirection(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		time.Sleep(time.Millisecond) // a packet at the time of the start counts as none
+		time.Sleep(time.Millisecond) // an arrival time of 0 would mean that no packet has arrived
 		sealFor := func(from, to *node) []byte {
 			return must(from.sessions.get(to.name).primarySender.Load().Seal(nil, wire.PacketReceipt, make([]byte, 16)))(t)
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 )
 
-// Of a node that the roster has forgotten nothing stays once the epochs of that time are gone.
+// All state about a forgotten node is removed together with the epochs of its session.
 func TestForgottenNodeLeavesNothingBehind(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -34,8 +34,8 @@ func TestForgottenNodeLeavesNothingBehind(t *testing.T) {
 	})
 }
 
-// A node that was cut off is forgotten, and returns in the same epoch. Keys that were made anew would use
-// nonces again, and would accept recorded datagrams.
+// A node that was cut off is forgotten, and returns in the same epoch. Deriving its keys again would repeat
+// nonces and allow replays.
 func TestForgottenNodeThatReturnsHasTheSameKeys(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()

@@ -11,7 +11,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// pairWithExpiredNode sets up a node whose certificate has expired, and one that answers it.
+// pairWithExpiredNode returns a node a with an expired certificate, and a running node b that answers
+// renewals.
 func (c *cluster) pairWithExpiredNode() (a, b *node) {
 	c.t.Helper()
 	a = c.node("a")
@@ -45,8 +46,7 @@ func TestExpiredNodeCanRequestARenewal(t *testing.T) {
 	})
 }
 
-// Threat K15: with an expired certificate nothing else can be done than to have it renewed, and
-// nothing at all without its key.
+// Threat K15: an expired certificate allows only a renewal, and only together with its key.
 func TestExpiredNodeGetsNothingElse(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pairWithExpiredNode()
@@ -69,7 +69,7 @@ func TestExpiredNodeGetsNothingElse(t *testing.T) {
 				}
 			}
 		}
-		// Its record would do.
+		// A valid credential in the record does not make up for the expired certificate.
 		a.issued.Credential = must(c.root.Node(nodeRequest(a)))(t).Credential
 		a.start().addPeers(b)
 		if state, err := a.Sync(t.Context(), b.address()); err == nil {

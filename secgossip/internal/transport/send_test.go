@@ -31,7 +31,7 @@ func TestEvidenceTravelsWithThePacket(t *testing.T) {
 		if got := len(b.takeDelivered()); got != 1 || len(*record) != 1 {
 			t.Errorf("%d packets in %d datagrams, want one in one", got, len(*record))
 		}
-		// What says nothing about anybody carries no evidence.
+		// An ack makes no statement about a node, so it has no evidence.
 		*record = nil
 		a.gossip(b, ackOf(1))
 		if got, want := len((*record)[0].Data), wire.DatagramSize(1+len(ackOf(1))); got != want {
@@ -59,7 +59,7 @@ func TestEvidenceThatDoesNotFitIsSentFirst(t *testing.T) {
 		if got := len(b.takeDelivered()); got != 1 {
 			t.Errorf("%d packets arrived, want 1", got)
 		}
-		// Nine records are more than three datagrams hold beside the packet.
+		// Nine records and the packet need more than three datagrams.
 		if got := len(*record); got < 4 || got > 6 {
 			t.Errorf("it took %d datagrams", got)
 		}
@@ -92,8 +92,8 @@ func TestPackKeepsAllEvidenceInOrder(t *testing.T) {
 	}
 }
 
-// memberlist looks at the type of the error, not at what it wraps: with any other
-// it never comes to suspect a member that cannot be reached.
+// memberlist checks the type of the error and does not unwrap it. With any other type, it would never suspect
+// an unreachable member.
 func TestUnreachableMemberIsAWriteErrorForMemberlist(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -159,7 +159,7 @@ func TestOversizedPacketCausesNoSuspicion(t *testing.T) {
 	})
 }
 
-// Threats K02, C08, C11: what a member may not say. The seal is right each time.
+// Threats K02, C08, C11: each packet is authentic, but its content is invalid.
 func TestInvalidPacketOfAMemberIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -235,7 +235,7 @@ func TestForgedEvidenceIsCountedAndIgnored(t *testing.T) {
 	})
 }
 
-// A leave needs the leaver's own last record, and with it anybody may pass it on.
+// Any member may forward a leave, together with the last record of the leaving node.
 func TestLeaveIsAcceptedOnlyWithTheLeaversRecord(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -252,7 +252,7 @@ func TestLeaveIsAcceptedOnlyWithTheLeaversRecord(t *testing.T) {
 		if got := len(b.takeDelivered()); got != 1 || !b.peerOf(d).Record.Leaving {
 			t.Errorf("%d packets were delivered, want the leave", got)
 		}
-		// It came back: the leave is over, whoever still tells of it.
+		// After d has returned, the old leave is ignored.
 		d.publishRecord(func(*wire.Record) {})
 		b.addPeers(d)
 		a.gossip(b, deadBy("d", "d"))
@@ -267,7 +267,7 @@ func TestLeaveIsAcceptedOnlyWithTheLeaversRecord(t *testing.T) {
 	})
 }
 
-// A member that relays what has expired or was overtaken is honest.
+// An honest member may forward an expired or superseded record.
 func TestOutdatedRecordsAreNotCountedAsForged(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -294,8 +294,7 @@ func TestOutdatedRecordsAreNotCountedAsForged(t *testing.T) {
 	})
 }
 
-// memberlist reads from a bounded queue. Beyond it packets are dropped, counted,
-// and the transport goes on.
+// If memberlist's queue is full, packets are dropped and counted, and the transport continues.
 func TestPacketsBeyondTheQueueAreDropped(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -311,7 +310,7 @@ func TestPacketsBeyondTheQueueAreDropped(t *testing.T) {
 
 var _ memberlist.NodeAwareTransport = (*Transport)(nil)
 
-// An error of guard's reaches whoever asks.
+// The error wraps guard.ErrUnknownNode and escapes the name.
 func TestErrorForAnUnknownMemberQuotesItsName(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.node("a").start()
@@ -322,10 +321,10 @@ func TestErrorForAnUnknownMemberQuotesItsName(t *testing.T) {
 	})
 }
 
-// noIPv6Network is the network of a host that listens to both families and has no IPv6 address now.
+// noIPv6Network simulates a host that listens on both address families but has no IPv6 route.
 type noIPv6Network struct {
 	Network
-	onRefusal func() // is called before it says so
+	onRefusal func() // called before a write fails
 }
 
 func (n noIPv6Network) ListenPacket(addr netip.AddrPort) (PacketConn, error) {
@@ -346,7 +345,7 @@ func (c noIPv6Conn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error)
 	return c.PacketConn.WriteToUDPAddrPort(b, to)
 }
 
-// The node may stop at that moment, and forget its keys.
+// The retry at another endpoint must also work if the keys are wiped at that moment.
 func TestPacketGoesWhereThisHostHasARoute(t *testing.T) {
 	for _, stops := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, c *cluster) {

@@ -20,7 +20,7 @@ func TestPeerThatMovesIsFollowedAfterItsFirstPacket(t *testing.T) {
 		if seen := b.PeerStatus(b.peerOf(a)); seen.Endpoint != a.addr || seen.Epoch != 0 {
 			t.Errorf("before it spoke b reaches a at %s, epoch %d; want its record's %s and none", seen.Endpoint, seen.Epoch, a.addr)
 		}
-		// a's next packet comes from another address.
+		// The next packet of a comes from another address.
 		c.net.Hold()
 		a.gossip(b, ackOf(1))
 		packet := c.net.Take()[0].Data
@@ -35,7 +35,7 @@ func TestPeerThatMovesIsFollowedAfterItsFirstPacket(t *testing.T) {
 		if got := (*record)[0].To; got != moved {
 			t.Errorf("the answer went to %s, want %s", got, moved)
 		}
-		// A stranger moves nobody: not by junk, a copy or a damaged copy.
+		// Junk, a replay or a damaged replay does not change the endpoint.
 		damaged := append([]byte{}, packet...)
 		damaged[40] ^= 1
 		for _, data := range [][]byte{packet, damaged, make([]byte, 64)} {
@@ -85,7 +85,7 @@ func TestEndpointsStartWhereThePeerWasSeen(t *testing.T) {
 		if got := b.peerOf(a).Record.Endpoints; got[0] != first || len(got) != 3 {
 			t.Errorf("the record now has %v", got)
 		}
-		// A later record with the same endpoints says nothing new about them.
+		// A later record with the same endpoints keeps the preferred endpoint.
 		a.publishRecord(func(*wire.Record) {})
 		b.addPeers(a)
 		check("a later record", foreignAddr, first, second, third)
@@ -135,7 +135,7 @@ func TestSealedCountsEveryDatagramOfAnEpoch(t *testing.T) {
 	})
 }
 
-// The epoch that a peer sealed with last is what it is known by.
+// PeerStatus reports the epoch that the peer last used for sealing.
 func TestBothEndsFollowTheEpochs(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -171,7 +171,7 @@ func TestEpochThatComesBackIsNotSealedWith(t *testing.T) {
 			t.Error("a sealed in an epoch that was removed")
 		}
 		a.wantCounts("an epoch that came back", before, map[string]uint64{"packets_unsent": 1})
-		// Another epoch of the same number is another epoch.
+		// An epoch with the same number and another secret is accepted.
 		a.SetEpochs(1, map[uint64]seal.EpochSecret{1: epochSecret{9}})
 		b.SetEpochs(1, map[uint64]seal.EpochSecret{1: c.epoch, 2: epochSecret{}})
 		if _, err := a.WriteToAddress(ackOf(3), b.address()); err != nil {
@@ -180,7 +180,7 @@ func TestEpochThatComesBackIsNotSealedWith(t *testing.T) {
 	})
 }
 
-// senderTo is the sender a node has for another, to be told from a second one.
+// senderTo returns the node's current sender for another node, or nil.
 func (n *node) senderTo(other *node) *seal.Sender {
 	if p := n.sessions.get(other.name); p != nil {
 		return p.primarySender.Load()
@@ -217,8 +217,8 @@ func TestOneRunOfAPeerKeepsOneSender(t *testing.T) {
 	})
 }
 
-// Two machines with one identity sign records in turn, each with its own boot
-// nonce. The nonce of the first comes back; its keys must not.
+// Two hosts with one identity sign records in turn, each with its own boot nonce. When the first nonce
+// returns, its keys must not be derived again.
 func TestBootNonceThatComesBackGetsNoKeys(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -241,7 +241,7 @@ func TestBootNonceThatComesBackGetsNoKeys(t *testing.T) {
 		}
 		a.log.text.Reset()
 		replay("from b's first life", record, a, "drop_sender")
-		// b itself is still heard.
+		// Packets from the current run of b are still accepted.
 		b.addPeers(a)
 		b.gossip(a, ackOf(2))
 		if got := len(a.takeDelivered()); got != 1 {
@@ -270,7 +270,7 @@ func TestRunsOfRemovedEpochsAreForgotten(t *testing.T) {
 	})
 }
 
-// The same start under two names would be the same keys.
+// The same key and boot nonce under two names would give the same traffic keys.
 func TestTwoNamesCannotShareTrafficKeys(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -323,7 +323,7 @@ func TestRunsAreLimitedAndRemovedWithTheirEpochs(t *testing.T) {
 	}
 }
 
-// A node set up again has a new key and no share in the keys of the old one.
+// A node that was set up again has a new key, so its old traffic keys are dropped.
 func TestNodeSetUpAgainGetsNewKeys(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -346,7 +346,7 @@ func TestNodeSetUpAgainGetsNewKeys(t *testing.T) {
 	})
 }
 
-// Run with the race detector: records, epochs and packets at once.
+// This test changes records and epochs while packets are sent, for the race detector.
 func TestKeysCanChangeDuringTraffic(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -359,7 +359,7 @@ func TestKeysCanChangeDuringTraffic(t *testing.T) {
 					case <-stop:
 						return
 					default:
-						a.WriteToAddress(ackOf(i), b.address()) // an epoch may be missing at times
+						a.WriteToAddress(ackOf(i), b.address()) // may fail while an epoch is missing
 						a.SealedCount(1)
 						b.PeerStatus(b.peerOf(a))
 						b.takeDelivered()
@@ -385,8 +385,7 @@ func TestKeysCanChangeDuringTraffic(t *testing.T) {
 	})
 }
 
-// What was agreed with a peer is wiped when another start of it takes its place, and when no keys are
-// made with it.
+// A shared secret is wiped when a new run replaces its session, and when no session is created for it.
 func TestUnusedSharedSecretsAreWiped(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -404,7 +403,7 @@ func TestUnusedSharedSecretsAreWiped(t *testing.T) {
 		if !old.isCutOff.Load() || old.primarySender.Load() != nil {
 			t.Error("something may still be sent to an earlier start")
 		}
-		b.publishRecord(func(r *wire.Record) { r.Boot = boot }) // which has had its keys
+		b.publishRecord(func(r *wire.Record) { r.Boot = boot }) // keys for this nonce were derived before
 		a.addPeers(b)
 		for i, want := range []bool{true, false, true} {
 			if got := [32]byte(agreed[i]) == [32]byte{}; got != want {
@@ -414,15 +413,14 @@ func TestUnusedSharedSecretsAreWiped(t *testing.T) {
 	})
 }
 
-// A member can cause trouble with its keys as often as it likes. The log says so once an hour, and again
-// when it comes back.
+// A member can cause key errors at any rate. The log reports them once an hour.
 func TestTroubleWithKeysIsLoggedOnceAnHour(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		first := a.boot
 		changes := byte(0)
 		trouble := func() {
-			for range 10 { // another start, and the first one again: a copy runs
+			for range 10 { // alternate between a new and the first nonce, like a copied host
 				changes++
 				for _, boot := range [][wire.BootSize]byte{{changes}, first} {
 					must(b.roster.Admit(a.signRecord(func(r *wire.Record) { r.Boot = boot }), time.Now()))(t)

@@ -19,7 +19,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// countedNetwork knows what it opened and was not closed.
+// countedNetwork counts its open connections.
 type countedNetwork struct {
 	Network
 	open atomic.Int64
@@ -67,7 +67,7 @@ func (c *countedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// asMemberlist serves a stream the way memberlist does: it reads, and closes.
+// asMemberlist reads a stream to its end and closes it, like memberlist.
 func asMemberlist(conn net.Conn) {
 	io.Copy(io.Discard, conn)
 	conn.Close()
@@ -83,17 +83,17 @@ func TestShutdownInTheMiddleOfEverythingLeavesNothing(t *testing.T) {
 			n.addPeers(b)
 		}
 		c.canWait = false
-		var others sync.WaitGroup // who waits for b, or is served by it
+		var others sync.WaitGroup // goroutines that have a connection with b
 		defer others.Wait()
 
-		// Strangers: silent, half a knock, a knock and no TLS, half of TLS.
+		// Unauthenticated peers stop at each stage of the preamble and the handshake.
 		hello := clientHello(t)
 		for _, says := range [][]byte{nil, make([]byte, 5), b.validPreamble(), append(b.validPreamble(), hello[:20]...), append(b.validPreamble(), hello...)} {
 			conn := dialFrom(t, c, "198.51.100.66", b)
 			conn.Write(says)
 			others.Go(func() { asMemberlist(conn) })
 		}
-		// Members: in a sync, in the hands of memberlist, and waiting for it.
+		// Members have streams in the sync, inside memberlist, and waiting for memberlist.
 		stalled := x.handshakeWith(b)
 		stalled.Write([]byte{byte(wire.FrameHello), 0})
 		others.Go(func() { asMemberlist(stalled.NetConn()) })
@@ -105,8 +105,8 @@ func TestShutdownInTheMiddleOfEverythingLeavesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		others.Go(func() { asMemberlist(waiting) })
-		// b's own: a stream it dialled, a dial that gets nowhere, a sync with a
-		// member that does not answer, packets, new records, new epochs.
+		// Node b has a dialled stream, blocked dials and a stalled sync. Meanwhile packets, records and
+		// epochs keep changing.
 		own, ownThere := connect(t, b, d)
 		others.Go(func() { asMemberlist(own) })
 		others.Go(func() { asMemberlist(ownThere) })
@@ -151,7 +151,7 @@ func TestShutdownInTheMiddleOfEverythingLeavesNothing(t *testing.T) {
 
 		start := time.Now()
 		var both sync.WaitGroup
-		for range 2 { // memberlist and the node both call it
+		for range 2 { // memberlist and the node both call Shutdown
 			both.Go(func() {
 				if err := b.Shutdown(); err != nil {
 					t.Errorf("Shutdown: %v", err)
@@ -174,7 +174,7 @@ func TestShutdownInTheMiddleOfEverythingLeavesNothing(t *testing.T) {
 		}
 		close(stop)
 
-		// What comes afterwards fails, and opens nothing.
+		// Later calls fail and open no connection.
 		if _, err := b.DialAddressTimeout(a.address(), time.Hour); err == nil {
 			t.Error("a dial after Shutdown succeeded")
 		}
@@ -222,7 +222,7 @@ func TestKeysAreWipedAtShutdown(t *testing.T) {
 	})
 }
 
-// brokenNetwork has sockets that fail as often as told.
+// brokenNetwork has sockets that fail a configurable number of times.
 type brokenNetwork struct {
 	Network
 	listener brokenListener
@@ -267,7 +267,7 @@ func (p *brokenPackets) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, erro
 	return p.PacketConn.ReadFromUDPAddrPort(b)
 }
 
-// Out of descriptors is a state that passes.
+// Errors such as EMFILE are temporary.
 func TestFailingSocketsAreTriedAgainWithoutSpinning(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a").start(), c.node("b")
@@ -303,12 +303,12 @@ func TestFailingSocketsAreTriedAgainWithoutSpinning(t *testing.T) {
 	})
 }
 
-// Sockets that somebody else closed do not come back.
+// A socket that was closed from outside is not retried.
 func TestClosedSocketsEndTheirLoops(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()
 		c.net.Host(b.addr.Addr()).Kill()
-		b.receiveDatagrams() // both return
+		b.receiveDatagrams() // both loops must return
 		b.acceptStreams()
 		if err := b.Shutdown(); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("Shutdown of closed sockets: %v", err)
@@ -342,7 +342,7 @@ func TestNewLeavesNothingWhenAPortIsTaken(t *testing.T) {
 			if again.Port() != config.Bind.Port() {
 				t.Errorf("%s: it listens on %d, want %d", claim, again.Port(), config.Bind.Port())
 			}
-			again.Shutdown() // without Start
+			again.Shutdown() // Shutdown works without Start
 		}
 	})
 }

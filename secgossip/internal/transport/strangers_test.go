@@ -18,14 +18,14 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// readResult is what a stranger got out of a connection.
+// readResult holds the bytes, error and duration of readUntilClosed.
 type readResult struct {
 	bytes []byte
 	err   error
 	after time.Duration
 }
 
-// readUntilClosed reads until the other end closes.
+// readUntilClosed reads from conn until the peer closes it or a read fails.
 func readUntilClosed(conn net.Conn) readResult {
 	start := time.Now()
 	got, err := io.ReadAll(conn)
@@ -37,8 +37,8 @@ func isTimeout(err error) bool {
 	return errors.As(err, &netErr) && netErr.Timeout()
 }
 
-// Threats N07, N08, N10: without a knock of this cluster, of now and not used
-// before, a stranger gets no byte and is gone within knockTimeout.
+// Threats N07, N08, N10: without a valid, current preamble, a peer gets no byte and is disconnected within
+// preambleTimeout.
 func TestPeerWithoutAValidPreambleGetsNoByte(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()
@@ -90,7 +90,7 @@ func TestPeerWithoutAValidPreambleGetsNoByte(t *testing.T) {
 	})
 }
 
-// One byte a second is no way to stay.
+// Sending one byte a second does not extend the timeout.
 func TestSlowPreambleIsCutOff(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()
@@ -109,7 +109,7 @@ func TestSlowPreambleIsCutOff(t *testing.T) {
 	})
 }
 
-// Threats N08, N13: who knocks rightly and then cannot prove to be a node.
+// Threats N08, N13: the peer sends a valid preamble, but cannot authenticate as a node.
 func TestPreambleWithoutAValidCertificateIsRejected(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()
@@ -119,7 +119,7 @@ func TestPreambleWithoutAValidCertificateIsRejected(t *testing.T) {
 		late := c.node("late")
 		request, at := nodeRequest(late)
 		time.Sleep(time.Hour)
-		synctest.Wait() // a summary's minute ends in the same instant
+		synctest.Wait() // the summary of rejected traffic runs at the same instant
 		request.Life = 5 * time.Minute
 		late.issued = must(c.root.Node(request, at.Add(30*time.Minute)))(t)
 		_, clientKey, _ := ed25519.GenerateKey(nil)
@@ -142,7 +142,7 @@ func TestPreambleWithoutAValidCertificateIsRejected(t *testing.T) {
 				}
 				start := time.Now()
 				secure := tls.Client(conn, config)
-				// Under TLS 1.3 the dialler is done before it is judged.
+				// In TLS 1.3, the client's handshake ends before the server verifies the client.
 				if err := secure.Handshake(); err != nil {
 					return readResult{err: err, after: time.Since(start)}
 				}
@@ -193,7 +193,7 @@ func TestPreambleWithoutAValidCertificateIsRejected(t *testing.T) {
 	})
 }
 
-// selfSignedNode is a certificate that says the right things and is nobody's.
+// selfSignedNode returns a self-signed certificate with the fields of a valid node certificate.
 func selfSignedNode(t *testing.T, name, node pki.Name) *tls.Certificate {
 	t.Helper()
 	other := newCluster(t, name)
@@ -208,7 +208,7 @@ func rootDER(t *testing.T, c *cluster) []byte {
 	return must(pki.ParseCertificates(c.bundle))(t)[0].Raw
 }
 
-// clientHello is the first flight of a TLS 1.3 handshake.
+// clientHello returns the first flight of a TLS 1.3 handshake.
 func clientHello(t *testing.T) []byte {
 	t.Helper()
 	here, there := net.Pipe()

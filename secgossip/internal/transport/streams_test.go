@@ -16,7 +16,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// connect opens a stream for memberlist at both ends.
+// connect opens a gossip stream and returns both ends.
 func connect(t *testing.T, from, to *node) (here, there net.Conn) {
 	t.Helper()
 	here, err := from.DialAddressTimeout(to.address(), 10*time.Second)
@@ -65,7 +65,7 @@ func TestStreamJoinsTwoMembers(t *testing.T) {
 	})
 }
 
-// A member that stalls in the middle of a sync is dropped, like anybody.
+// A member that stalls during the sync is disconnected after streamTimeout.
 func TestMemberThatStallsIsCutOff(t *testing.T) {
 	for claim, says := range map[string]func(x *node, conn *tls.Conn){
 		"nothing":                  func(*node, *tls.Conn) {},
@@ -102,7 +102,7 @@ func TestMemberThatStallsIsCutOff(t *testing.T) {
 	}
 }
 
-// handshakeWith knocks and shakes hands, and says nothing yet.
+// handshakeWith sends a preamble and runs the TLS handshake, but does not start the sync.
 func (n *node) handshakeWith(other *node) *tls.Conn {
 	n.t.Helper()
 	raw := dialFrom(n.t, n.c, n.addr.Addr().String(), other)
@@ -115,7 +115,7 @@ func (n *node) handshakeWith(other *node) *tls.Conn {
 	return conn
 }
 
-// One member cannot use up the places of all.
+// One member cannot use all stream slots.
 func TestOneMemberGetsItsShareOfStreams(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -146,7 +146,7 @@ func TestOneMemberGetsItsShareOfStreams(t *testing.T) {
 	})
 }
 
-// After the sync a stream has a deadline of its own, and memberlist may set others.
+// After the sync, a stream gets a new deadline, which memberlist may replace.
 func TestStreamHasItsDeadlineFromTheHandover(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -177,7 +177,6 @@ func TestStreamHasItsDeadlineFromTheHandover(t *testing.T) {
 	})
 }
 
-// A stream that memberlist does not take is not kept for it.
 func TestStreamThatMemberlistDoesNotAcceptIsClosed(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -197,13 +196,13 @@ func TestStreamThatMemberlistDoesNotAcceptIsClosed(t *testing.T) {
 	})
 }
 
-// Threat C07: there is an end to what memberlist reads from one stream.
+// Threat C07: memberlist can read only a limited amount from one stream.
 func TestStreamEndsAtItsLimit(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		here, there := connect(t, a, b)
 		go func() {
-			here.Write(make([]byte, wire.MaxStreamBytes+1<<16)) // a ping, by its type, and then numbers
+			here.Write(make([]byte, wire.MaxStreamBytes+1<<16)) // type 0 is a ping, and each further zero is a msgpack number
 			here.Close()
 		}()
 		const want = 2
@@ -214,8 +213,7 @@ func TestStreamEndsAtItsLimit(t *testing.T) {
 	})
 }
 
-// Threat C07: both who dialled and who was dialled are told by guard what a
-// stream says.
+// Threat C07: package guard filters the stream at both the dialler and the listener.
 func TestStreamIsFilteredAtBothEnds(t *testing.T) {
 	for claim, says := range map[string]string{
 		"a header that claims 2^20 nodes":      "\x06\x83\xa4Join\xc2\xa5Nodes\xce\x00\x10\x00\x00\xacUserStateLen\x00",
@@ -241,7 +239,7 @@ func TestStreamIsFilteredAtBothEnds(t *testing.T) {
 	}
 }
 
-// Threat C20: a member in quarantine tells nothing of others by stream either.
+// Threat C20: the quarantine also applies to entries about other members in a push/pull.
 func TestQuarantinedMembersStreamCannotDescribeOthers(t *testing.T) {
 	for _, quarantined := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, c *cluster) {
@@ -267,7 +265,7 @@ func TestQuarantinedMembersStreamCannotDescribeOthers(t *testing.T) {
 	}
 }
 
-// A stream needs no epoch in common: that is how a node that slept gets in.
+// Streams need no common epoch, so that a node that was offline can fetch the current epoch.
 func TestStreamNeedsNoEpoch(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()

@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Threat N05: strangers do not decide how much is logged.
+// Threat N05: unauthenticated peers cannot flood the log.
 func TestRejectedTrafficIsLoggedOnceAMinute(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()
@@ -52,7 +52,7 @@ func TestRejectedTrafficIsLoggedOnceAMinute(t *testing.T) {
 	})
 }
 
-// What strangers did at other listeners of the agent is in the same line.
+// The same log line includes the rejected traffic of the agent's other listeners.
 func TestSummaryIncludesOtherListeners(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b")
@@ -61,7 +61,7 @@ func TestSummaryIncludesOtherListeners(t *testing.T) {
 		b.otherCounts = func() map[string]uint64 { return map[string]uint64{"rpc_strangers_dropped": dropped.Load()} }
 		b.start()
 		time.Sleep(time.Hour)
-		dropped.Store(3) // by a listener that has taken the place of another
+		dropped.Store(3) // a new listener starts with lower counts
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		if got := b.log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "rpc_strangers_dropped=7") {

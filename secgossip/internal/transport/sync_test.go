@@ -16,7 +16,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A node may come with an issuer that nobody has heard of. The root vouches.
+// A node may have an issuer that its peer does not know yet. The signature of the root key is sufficient.
 func TestIssuerIsLearnedFromThePeersChain(t *testing.T) {
 	for _, dialler := range []string{"the newcomer", "the other"} {
 		inBubble(t, func(t *testing.T, c *cluster) {
@@ -44,7 +44,6 @@ func TestIssuerIsLearnedFromThePeersChain(t *testing.T) {
 	}
 }
 
-// Issuers are passed on, and in whatever order they came does not show.
 func TestMembershipDigestIgnoresTheOrderOfIssuers(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -68,7 +67,7 @@ func TestMembershipDigestIgnoresTheOrderOfIssuers(t *testing.T) {
 	})
 }
 
-// Revocations are passed on before records and epochs, in both directions.
+// Revocations travel in both directions.
 func TestSyncExchangesRevocations(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -115,8 +114,7 @@ func TestSyncFetchesMissingEpochsInEitherDirection(t *testing.T) {
 	}
 }
 
-// Threat L03: what TLS keeps in its buffers is not the secret, and is another for
-// every request.
+// Threat L03: the buffers of TLS never contain the plain secret, and the mask differs for each request.
 func TestSecretIsMaskedInsideTLS(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b, x := c.node("b").start(), c.node("x").start()
@@ -142,7 +140,7 @@ func TestSecretIsMaskedInsideTLS(t *testing.T) {
 				t.Errorf("request %d was answered with %x", i, body)
 			}
 			seen[string(body)] = true
-			// As the document has it.
+			// Remove the mask as the protocol specifies.
 			state := conn.ConnectionState()
 			pad := must(state.ExportKeyingMaterial("secgossip/1 mask", request.Append(nil), 32))(t)
 			if subtle.XORBytes(body, body, pad); !bytes.Equal(body, secret) {
@@ -163,8 +161,7 @@ func TestEpochThePeerHasDroppedIsNoError(t *testing.T) {
 	})
 }
 
-// Threats C07, C08: who holds a certificate is only who it says. Its record must
-// be its own.
+// Threats C07, C08: the record in a hello must belong to the peer's certificate.
 func TestMemberWithAnothersRecordIsRefused(t *testing.T) {
 	for claim, borrow := range map[string]func(x, d *node){
 		"another's record": func(x, d *node) { x.setRecord(d.currentRecord()) },
@@ -226,7 +223,7 @@ func TestMemberWithAnothersRecordIsRefused(t *testing.T) {
 	}
 }
 
-// Threat C11: a proven member that does not speak as we do.
+// Threat C11: an authenticated member violates the protocol.
 func TestInvalidFirstFrameIsRefusedAtOnce(t *testing.T) {
 	for claim, says := range map[string][]byte{
 		"HTTP":                    []byte("GET / HTTP/1.1\r\n\r\n"),
@@ -251,7 +248,7 @@ func TestInvalidFirstFrameIsRefusedAtOnce(t *testing.T) {
 	}
 }
 
-// A member has MaxEpochs questions, and then is done.
+// A member may request only MaxEpochs+1 secrets in one sync.
 func TestMemberThatNeverStopsAskingIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b, x := c.node("b").start(), c.node("x").start()
@@ -280,8 +277,8 @@ func TestMemberThatNeverStopsAskingIsRefused(t *testing.T) {
 	})
 }
 
-// A peer may show a record older than the one held, after its clock was set back.
-// It is let in, told by the roster, and not believed.
+// After its clock was set back, a peer may send a record that is older than the stored record. The peer is
+// accepted and receives the newer record, which stays in the roster.
 func TestPeerWithAStaleRecordOfItsOwnIsAccepted(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
@@ -307,7 +304,7 @@ func TestPeerWithAStaleRecordOfItsOwnIsAccepted(t *testing.T) {
 	})
 }
 
-// The key of a node that was set up again may be in other hands. Its new record is known to everybody.
+// An attacker may have the old key of a node that was set up again, and the new record is public.
 func TestReplacedNodeCannotShowTheRecordOfItsSuccessor(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, former := c.pair()
@@ -322,7 +319,7 @@ func TestReplacedNodeCannotShowTheRecordOfItsSuccessor(t *testing.T) {
 	})
 }
 
-// Those that were proven before are looked for when a revocation comes, and this one is not among them yet.
+// CutOffRevoked closes only authenticated connections, so the sync must check the revocation again.
 func TestNodeRevokedDuringItsHandshakeIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// What checks cost does not grow with the cluster, and every path has its turn.
+// The rate of routine checks does not grow with the cluster, and every path is checked eventually.
 func TestPathsThatWorkAreCheckedInTurn(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.node("a").start()
@@ -58,11 +58,11 @@ func TestLateTickMarksTheNodeAsStarvedForAMinute(t *testing.T) {
 	})
 }
 
-// What answers one challenge says nothing about another, which may have gone elsewhere.
+// Challenges may go to different endpoints, so a response must identify its challenge.
 func TestEveryChallengeHasATokenOfItsOwn(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		b.stop() // an answer would clear the tokens
+		b.stop() // a response would clear the tokens
 		p := a.sessions.get(b.name)
 		for range 2 {
 			if !a.sendChallenge(p) {

@@ -9,7 +9,7 @@ import (
 func TestEmptyBatchIsValidOnlyInStreams(t *testing.T) {
 	for _, test := range []struct {
 		batch Batch
-		ok    bool // a stream's answer may be that there is nothing; a datagram's may not
+		ok    bool // only a batch in a stream may be empty
 	}{
 		{BatchEvents, false}, {BatchEpochs, false},
 		{BatchRoster, true}, {BatchIssuers, true}, {BatchStatements, true}, {BatchRepair, true},
@@ -48,7 +48,7 @@ func TestBatchOverItsLimitsIsRefused(t *testing.T) {
 			t.Errorf("%v: appending %d items: got %v, want ErrTooLarge", batch, most+1, err)
 		}
 
-		// As many of the longest as there may be: within the total, or refused for it.
+		// The maximum number of maximum-size items is accepted only if it fits the total limit.
 		for i := range items[:most] {
 			items[i] = make([]byte, longest)
 		}

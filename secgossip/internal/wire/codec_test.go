@@ -16,8 +16,8 @@ func TestEveryMessageRoundTrips(t *testing.T) {
 	}
 }
 
-// A truncation is refused. Where the last part has no length of its own it may
-// be another message, but then it is written exactly as it came.
+// A truncated message is refused. If its last field has no length prefix, it may be another valid message,
+// which must round-trip.
 func TestEveryTruncationIsRefused(t *testing.T) {
 	for _, c := range codecs() {
 		raw := c.example(t)
@@ -42,8 +42,7 @@ func TestEveryExtensionIsRefused(t *testing.T) {
 	}
 }
 
-// A flipped bit is refused or gives another message, never the same one: no bit
-// may be without meaning.
+// A message with a flipped bit is either refused or parsed as a different message.
 func TestEveryBitHasAMeaning(t *testing.T) {
 	for _, c := range codecs() {
 		raw := c.example(t)
@@ -56,7 +55,7 @@ func TestEveryBitHasAMeaning(t *testing.T) {
 	}
 }
 
-// The package's rule, for each parser: parse, then append, gives the same bytes.
+// Each fuzz target checks that parsing and appending gives the same bytes.
 
 func FuzzHeaderHasOneEncoding(f *testing.F)                   { fuzzCodec(f, "door") }
 func FuzzPlaintextHasOneEncoding(f *testing.F)                { fuzzCodec(f, "plaintext") }
@@ -96,7 +95,7 @@ func FuzzOfferHasOneEncoding(f *testing.F)                    { fuzzCodec(f, "of
 func FuzzSightingHasOneEncoding(f *testing.F)                 { fuzzCodec(f, "sighting") }
 
 func fuzzCodec(f *testing.F, name string) {
-	for _, v := range vectors(f) { // the ones to refuse are good places to start, too
+	for _, v := range vectors(f) { // invalid vectors are useful seeds, too
 		if v.codec == name {
 			f.Add(v.raw)
 		}

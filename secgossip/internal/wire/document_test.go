@@ -19,10 +19,10 @@ import (
 	"unicode/utf8"
 )
 
-// This file judges the vectors with the rules of docs/protocol.md and nothing else:
-// it is the proof that the document is enough. It must not use any package of ours.
+// This file verifies the vectors using only the rules in docs/protocol.md, to show that the document is
+// complete. It must not import any package of this module.
 
-// errRefused is what every rule gives that does not hold.
+// errRefused is the panic value for a violated rule.
 var errRefused = errors.New("refused")
 
 func require(ok bool) {
@@ -148,7 +148,7 @@ func verifyQueries(d document) {
 	require(count >= 1 && count <= 12)
 }
 
-// verifyLargeItems judges batches of events and of replies: one item may fill a datagram.
+// verifyLargeItems verifies a batch of events or replies, in which one item may fill the datagram.
 func verifyLargeItems(d document) {
 	require(len(d.raw) <= 1182)
 	count := 0
@@ -175,7 +175,7 @@ func verifyReply(d document) {
 	require(len(fields) == 0)
 }
 
-// item splits the first item off a list.
+// item returns the first item of a list and the remaining bytes.
 func item(list []byte, most int) (item, rest []byte) {
 	require(len(list) >= 2)
 	length := int(binary.BigEndian.Uint16(list))
@@ -188,7 +188,7 @@ func verifyResponse(d document) {
 	require(len(d.raw) == 16 && isClock(binary.BigEndian.Uint64(d.raw[8:])))
 }
 
-// A time in milliseconds that is from 1970 on and before the year 10000.
+// isClock reports whether a time in Unix milliseconds is positive and before the year 10000.
 func isClock(millis uint64) bool { return millis >= 1 && millis <= 253_402_300_799_000 }
 
 // Sections 3.5, 3.6 and 3.8.
@@ -267,7 +267,8 @@ func verifyRevocation(d document) {
 	require(len(reason) >= 1 && len(reason) <= 64)
 }
 
-// openSigned is section 3.3: the one shape, and the signature.
+// openSigned verifies the COSE envelope and the signature by section 3.3, and returns the fields of the
+// payload.
 func openSigned(d document, label string) fields {
 	key := ed25519.PublicKey(d.bytes("public key"))
 	keyID := sha256.Sum256(key)
@@ -357,7 +358,7 @@ func verifyFallbackPacket(d document) {
 	require(len(d.raw) >= 1 && len(d.raw) <= 1183 && d.raw[0] >= 1 && d.raw[0] <= 8)
 }
 
-// CBOR, as much of it as section 1 allows.
+// reader decodes the subset of CBOR that section 1 allows.
 
 type reader struct{ rest []byte }
 
@@ -368,7 +369,7 @@ func (r *reader) next(n uint64) []byte {
 	return out
 }
 
-// head reads a kind and a number in its shortest form.
+// head reads a major type and its argument, which must be in the shortest form.
 func (r *reader) head() (kind byte, n uint64) {
 	first := r.next(1)[0]
 	kind, n = first>>5, uint64(first&31)
@@ -407,7 +408,7 @@ func (r *reader) value() any {
 	panic(errRefused)
 }
 
-// fields is a map with small keys. Taking a field removes it.
+// fields is a decoded CBOR map with small integer keys. Reading a field removes it.
 type fields map[uint64]any
 
 func readFields(raw []byte) fields {

@@ -47,8 +47,7 @@ func TestFirstEpochHasNoPrevious(t *testing.T) {
 	}
 }
 
-// The same through both doors: what is not signed is not parsed either, though a
-// keeper signed it.
+// SignStatement and ParseStatement refuse the same statements, even if the signature is valid.
 func TestImpossibleStatementIsRefused(t *testing.T) {
 	for _, test := range []struct {
 		name   string

@@ -15,8 +15,8 @@ import (
 	"github.com/secgossip/secgossip/internal/reply"
 )
 
-// What the tests of this package build their messages from. All of it is fixed:
-// the vectors in testdata depend on it.
+// The tests build their messages from these values. Do not change them, because the vectors in testdata
+// depend on them.
 
 var (
 	testCluster  = [32]byte(bytes.Repeat([]byte{0xc1}, 32))
@@ -52,7 +52,7 @@ func testRecord() Record {
 	}
 }
 
-// largestRecord is as long as a record can be in every field.
+// largestRecord returns a record with the maximum size in every field.
 func largestRecord() Record {
 	r := Record{
 		Name:       strings.Repeat("n", MaxName),
@@ -79,7 +79,7 @@ func testStatement() Statement {
 	}
 }
 
-// statementWithRevocations is testStatement with all that it can say about revocations.
+// statementWithRevocations returns testStatement with a digest and the maximum number of named revocations.
 func statementWithRevocations() Statement {
 	s := testStatement()
 	s.RevocationsDigest = [16]byte(bytes.Repeat([]byte{0x0d}, 16))
@@ -136,13 +136,12 @@ func must(t testing.TB) func([]byte, error) []byte {
 	}
 }
 
-// A codec reads one kind of message and writes again what it read.
+// A codec holds an example of one kind of message, and a function that parses and encodes such a message.
 type codec struct {
 	name      string
 	example   func(t testing.TB) []byte
 	roundTrip func(raw []byte) ([]byte, error)
-	// isOpenEnded says that a shorter message may be a message too: its last part has
-	// no length of its own.
+	// isOpenEnded is true if a truncated message can be valid, because its last field has no length prefix.
 	isOpenEnded bool
 }
 
@@ -435,12 +434,12 @@ func codecs() []codec {
 	}
 }
 
-// reencode gives raw back if its payload is how body is encoded. The rest of a
-// signed message is internal/cose's, which holds the same property.
+// reencode returns raw if payload is the encoding of body. The tests of internal/cose check the same property
+// for the envelope.
 func reencode(raw, payload []byte, body any) ([]byte, error) {
 	again, err := cose.Marshal(body)
 	if err == nil && !bytes.Equal(payload, again) {
-		return again, nil // shows up as a difference
+		return again, nil // the caller sees a difference
 	}
 	return raw, err
 }
@@ -453,7 +452,7 @@ func allFrames() []FrameType {
 	}
 }
 
-// A reply is internal/reply's. Here it is what the document says.
+// Package internal/reply implements replies. The label and body here follow the protocol document.
 const replyLabel = "secgossip/1 reply"
 
 type replyBody struct {

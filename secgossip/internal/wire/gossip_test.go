@@ -58,7 +58,6 @@ func TestMalformedGossipIsRefused(t *testing.T) {
 	}
 }
 
-// An item cannot be appended to in place over what follows it.
 func TestAppendingToEvidenceDoesNotChangeThePacket(t *testing.T) {
 	raw := must(t)(Gossip{Evidence: [][]byte{[]byte("evidence")}, Packet: []byte("packet")}.Append(nil))
 	g, err := ParseGossip(raw)

@@ -24,13 +24,13 @@ func TestImpossibleHelloIsRefused(t *testing.T) {
 			t.Errorf("%s: got %x, %v, want dst unchanged and an error", test.name, raw, err)
 		}
 	}
-	// The one mistake that two correct encodings of Go's values share.
+	// CBOR encodes a nil slice as null, which must not count as a record.
 	if _, err := ParseHello([]byte{0xa6, 1, 1, 2, 0xf6, 3, 0x40, 4, 0, 5, 0, 6, 1}); err == nil {
 		t.Error("null instead of a record: accepted")
 	}
 }
 
-// A newcomer knows no epoch and still gets in.
+// A new node has no epoch yet.
 func TestNewcomersHelloIsAccepted(t *testing.T) {
 	h := testHello()
 	h.Highest, h.Primary = 0, 0

@@ -60,7 +60,7 @@ func TestPreambleIsBoundToKeyClusterListenerAndTime(t *testing.T) {
 	}
 }
 
-// A member with a broken clock cannot make the difference overflow into the tolerance.
+// An extreme timestamp must not overflow into the tolerance.
 func TestPreambleFarFromNowIsRefused(t *testing.T) {
 	for _, millis := range []uint64{0, 1 << 63, 1<<64 - 1} {
 		k := Preamble{Millis: millis}
@@ -81,8 +81,7 @@ func TestEveryFlippedBitOfAPreambleIsRefused(t *testing.T) {
 	}
 }
 
-// The endpoint that is dialled is the whole of it: neither port nor address may
-// stand for another.
+// Both the address and the port must match.
 func TestPreambleIsValidForOneEndpointOnly(t *testing.T) {
 	dialled := netip.MustParseAddrPort("192.0.2.1:7946")
 	k := NewPreamble(testMAC, testCluster, EndpointTarget(dialled), testTime, [8]byte{8})
@@ -97,7 +96,7 @@ func TestPreambleIsValidForOneEndpointOnly(t *testing.T) {
 	}
 }
 
-// checkPreamble is what a listener asks, in that order.
+// checkPreamble makes the checks of a listener: first the MAC, then the time.
 func checkPreamble(k Preamble, mac MAC, cluster [32]byte, listener []Target, now time.Time) bool {
 	return k.IsFor(listener, mac, cluster) && k.ClockOffset(now).Abs() <= PreambleTolerance
 }

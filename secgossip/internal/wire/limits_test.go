@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The arithmetic in limits.go, done by the compiler and by the encoders.
+// This test repeats the arithmetic in the comments of limits.go.
 func TestLimitsMatchTheirComments(t *testing.T) {
 	for _, test := range []struct {
 		name      string

@@ -50,10 +50,9 @@ func TestNonzeroPaddingIsRefused(t *testing.T) {
 	}
 }
 
-// A length that needs fewer or more steps than the datagram has is another
-// encoding of the same payload, or reads past the end.
+// Such a length would give a second encoding of the payload, or point past the end.
 func TestLengthThatBelongsToAnotherSizeIsRefused(t *testing.T) {
-	plaintext := make([]byte, DatagramSize(100)-HeaderSize-TagSize) // 192: payloads of 95 to 158 bytes
+	plaintext := make([]byte, DatagramSize(100)-HeaderSize-TagSize) // a datagram of 192 bytes fits payloads of 95 to 158 bytes
 	for length := range 1 << 16 {
 		binary.BigEndian.PutUint16(plaintext, uint16(length))
 		_, ok := ParsePlaintext(plaintext)

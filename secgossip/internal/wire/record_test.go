@@ -46,7 +46,7 @@ func TestEveryFlippedBitOfARecordIsRefused(t *testing.T) {
 	}
 }
 
-// What a node signs as one thing must not be taken for the other.
+// The domain separation label prevents the use of a signature for another message type.
 func TestRecordAndStatementDoNotPassForEachOther(t *testing.T) {
 	raw := must(t)(cose.SignBody(testKey(1), cose.Context(epochLabel, testCluster), testRecord().body()))
 	r, err := ParseRecord(raw)
@@ -89,10 +89,10 @@ func TestImpossibleRecordIsNotSigned(t *testing.T) {
 
 func TestEndpointThatIsNoHostIsRefused(t *testing.T) {
 	for _, text := range []string{
-		"0.0.0.0:7946", "[::]:7946", // anywhere
-		"224.0.0.251:7946", "[ff02::1]:7946", "255.255.255.255:7946", // everybody
-		"[::ffff:192.0.2.1]:7946", // a second form of 192.0.2.1
-		"[fe80::1%eth0]:7946",     // means something else on each host
+		"0.0.0.0:7946", "[::]:7946", // unspecified
+		"224.0.0.251:7946", "[ff02::1]:7946", "255.255.255.255:7946", // multicast and broadcast
+		"[::ffff:192.0.2.1]:7946", // non-canonical form of 192.0.2.1
+		"[fe80::1%eth0]:7946",     // a zone is only valid on one host
 		"192.0.2.1:0",
 	} {
 		r := testRecord()
@@ -103,7 +103,7 @@ func TestEndpointThatIsNoHostIsRefused(t *testing.T) {
 	}
 }
 
-// What a member with a valid key can sign, against our own checks.
+// A malicious member can sign records that SignRecord would refuse.
 func TestMalformedRecordIsRefusedThoughItVerifies(t *testing.T) {
 	v4 := []byte{192, 0, 2, 1, 0x1f, 0x0a}
 	mapped := append([]byte{10: 0xff, 11: 0xff}, v4...)
@@ -142,7 +142,7 @@ func TestMalformedRecordIsRefusedThoughItVerifies(t *testing.T) {
 	}
 }
 
-// A record outlives the buffer it came in.
+// A record must stay valid after its buffer is reused.
 func TestRecordKeepsNothingOfItsBuffer(t *testing.T) {
 	raw := mustRecord(t, testRecord())
 	r, err := ParseRecord(raw)

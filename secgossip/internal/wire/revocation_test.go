@@ -38,7 +38,7 @@ func TestEveryFlippedBitOfARevocationIsRefused(t *testing.T) {
 	}
 }
 
-// The same through both doors, as for epoch statements.
+// SignRevocation and ParseRevocation refuse the same revocations, even if the signature is valid.
 func TestImpossibleRevocationIsRefused(t *testing.T) {
 	for _, test := range []struct {
 		name   string
@@ -75,7 +75,7 @@ func TestImpossibleRevocationIsRefused(t *testing.T) {
 	}
 }
 
-// Kind, name and key are all of a subject.
+// The hash covers the kind, the name and the key.
 func TestSubjectsHaveHashesOfTheirOwn(t *testing.T) {
 	one := testRevocation().Subject
 	seen := map[[SubjectSize]byte]bool{one.Hash(): true}

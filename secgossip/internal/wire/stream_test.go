@@ -27,8 +27,7 @@ func TestEveryFrameTypeTravelsAtItsLimit(t *testing.T) {
 	}
 }
 
-// Only the header is read: the reader of a frame that must not come neither
-// waits for its body nor makes room for it.
+// ReadFrame rejects such a frame without reading or allocating its body.
 func TestUnwantedFrameIsRefusedByItsHeader(t *testing.T) {
 	for _, test := range []struct {
 		name   string
@@ -134,7 +133,7 @@ func TestWriteFrameReportsTheWritersError(t *testing.T) {
 	}
 }
 
-// shortWriter takes room writes and fails the next.
+// shortWriter accepts room writes, and then fails.
 type shortWriter struct{ room int }
 
 func (w *shortWriter) Write(p []byte) (int, error) {

@@ -36,7 +36,7 @@ func TestInvalidSummaryIsRefused(t *testing.T) {
 	raw := must(t)(testSummary().Append(nil))
 	for n := range len(raw) {
 		if n >= 16 && (n-16)%SummaryEntrySize == 0 {
-			continue // a shorter tally
+			continue // a valid summary with fewer entries
 		}
 		if _, err := ParseSummary(raw[:n]); err == nil {
 			t.Errorf("cut to %d bytes: accepted", n)
@@ -47,7 +47,7 @@ func TestInvalidSummaryIsRefused(t *testing.T) {
 	}
 }
 
-// On a stream one tally tells of all origins that there can be, and of no more.
+// A summary on a stream may have MaxFullSummaryEntries entries, and a summary in a packet may not.
 func TestFullSummaryHasItsOwnLimit(t *testing.T) {
 	whole := Summary{To: [8]byte{255, 255, 255, 255, 255, 255, 255, 255}}
 	for i := range MaxFullSummaryEntries {

@@ -17,7 +17,7 @@ func TestBootNonceEncodesTheVersion(t *testing.T) {
 	}
 }
 
-// An agent of version 1.0 draws 16 random bytes.
+// The boot nonce of a version 1.0 agent has 16 random bytes.
 func TestBootNonceWithoutTheMagicMeansTheFirstVersion(t *testing.T) {
 	boot := NewBootNonce([8]byte{1}, Version{Minor: 3, Release: Release{9, 9, 9}})
 	for i := 8; i < 12; i++ {
