@@ -14,7 +14,7 @@ var (
 	// ErrTooLong is returned if the actual or declared size of an object exceeds the limit.
 	ErrTooLong = errors.New("too long")
 	// ErrMalformed is returned if the input is invalid MessagePack or contains an extension type.
-	ErrMalformed = errors.New("not an object of MessagePack")
+	ErrMalformed = errors.New("not a MessagePack object")
 )
 
 // Append reads one object from in and appends its bytes to dst unchanged. The parameter most limits the size

@@ -20,11 +20,11 @@ import (
 
 func main() {
 	if len(os.Args) != 2 {
-		fmt.Fprintln(os.Stderr, "usage: exported IMPORT-PATH")
+		fmt.Fprintln(os.Stderr, "usage: apirecord IMPORT-PATH")
 		os.Exit(2)
 	}
 	if err := run(os.Args[1], os.Stdout); err != nil {
-		fmt.Fprintln(os.Stderr, "exported:", err)
+		fmt.Fprintln(os.Stderr, "apirecord:", err)
 		os.Exit(1)
 	}
 }

@@ -38,7 +38,7 @@ func (n *narrator) show(format string, args ...any) { n.line("     ", format, ar
 
 func (n *narrator) line(indent, format string, args []any) {
 	if _, err := fmt.Fprintf(n.out, indent+format+"\n", args...); err != nil {
-		n.fail(fmt.Errorf("nobody reads on: %w", err))
+		n.fail(fmt.Errorf("writing the output: %w", err))
 	}
 }
 

@@ -36,7 +36,7 @@ func AwaitFor(ctx context.Context, patience time.Duration, check func(ctx contex
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("still so after %s: %w", patience, last)
+			return fmt.Errorf("still failing after %s: %w", patience, last)
 		case <-time.After(min(max(time.Since(begun)/10, 5*time.Millisecond), 250*time.Millisecond)): // back off, because a check may start a process
 		}
 	}

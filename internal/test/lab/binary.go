@@ -30,7 +30,7 @@ type Binary struct {
 const buildTime = 5 * time.Minute
 
 // ErrNoHistory is returned if Binary.Commit is not available, as in a source archive or a shallow clone.
-var ErrNoHistory = errors.New("the history of the repository is not here")
+var ErrNoHistory = errors.New("the history of the repository is not available")
 
 // Path returns the absolute path of the program. The first call builds the program.
 func (b *Binary) Path() (string, error) {

@@ -30,7 +30,7 @@ type Namespace struct {
 // if it can.
 func WhyNoNetworks(ctx context.Context) string {
 	if runtime.GOOS != "linux" {
-		return "network namespaces are a thing of Linux"
+		return "network namespaces need Linux"
 	}
 	if os.Geteuid() != 0 {
 		return "network namespaces need root"

@@ -73,7 +73,7 @@ func (l *Lab) startAt(ctx context.Context, n *Node, gossip, rpc string) (err err
 		case strings.Contains(string(content), "the address is in use"):
 			return FinalError{errors.Join(errPortTaken, n.agent.kill())} // the agent would wait for the port forever
 		case !strings.Contains(string(content), "agent running!"):
-			return fmt.Errorf("agent %s has not said that it runs", n.Name)
+			return fmt.Errorf("agent %s has not reported that it is running", n.Name)
 		}
 		return nil
 	})
@@ -83,7 +83,7 @@ func (l *Lab) startAt(ctx context.Context, n *Node, gossip, rpc string) (err err
 	return err
 }
 
-var errPortTaken = errors.New("somebody else took the port")
+var errPortTaken = errors.New("another process took the port")
 
 // freePorts returns two loopback addresses with unused TCP ports.
 func freePorts() (gossip, rpc string, err error) {

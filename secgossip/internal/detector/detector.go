@@ -108,7 +108,7 @@ func (d *Detector) Leave() error {
 	}
 	if err != nil {
 		// The broadcast timed out, because the other members are unreachable or are leaving too.
-		d.config.Logger.Warn("no member has heard that this node leaves", slog.Any("error", err))
+		d.config.Logger.Warn("no member received the leave message", slog.Any("error", err))
 	}
 	return nil
 }

@@ -382,7 +382,7 @@ func (r *Rotator) keepers() []string {
 	if names := r.liveKeepers(); len(names) > 0 {
 		return names
 	}
-	return []string{"not in sight"}
+	return []string{"not reachable"}
 }
 
 // liveKeepers returns the names of the live keepers other than this node.

@@ -44,7 +44,7 @@ func (r *Rotator) Use(ctx context.Context, number uint64, report func(Progress))
 		install, ok := r.config.Ledger.VerifiedInstall(number, r.config.Clock.Cluster())
 		switch {
 		case !ok:
-			return Rotation{}, fmt.Errorf("%w: epoch %d is not held here", ErrStep, number)
+			return Rotation{}, fmt.Errorf("%w: epoch %d is not installed on this node", ErrStep, number)
 		case number <= primary:
 			return Rotation{}, fmt.Errorf("%w: epoch %d is active, and an older one cannot be activated", ErrStep, primary)
 		}
@@ -67,9 +67,9 @@ func (r *Rotator) Remove(ctx context.Context, number uint64, report func(Progres
 		epoch, held := r.config.Keyring.Keyring().Get(number)
 		switch {
 		case !held:
-			return Rotation{}, fmt.Errorf("%w: epoch %d is not held here", ErrStep, number)
+			return Rotation{}, fmt.Errorf("%w: epoch %d is not installed on this node", ErrStep, number)
 		case number >= primary:
-			return Rotation{}, fmt.Errorf("%w: epoch %d is in use or is yet to be", ErrStep, number)
+			return Rotation{}, fmt.Errorf("%w: epoch %d is in use or not yet activated", ErrStep, number)
 		}
 		if behind := r.laggingMembers(ctx, primary); len(behind) > 0 {
 			return Rotation{}, fmt.Errorf("%w: epoch %d is needed by %s", ErrStep, number, strings.Join(behind, ", "))

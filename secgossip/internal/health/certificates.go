@@ -83,7 +83,7 @@ func (m *Monitor) expiringCertificates() []problem {
 		all = append(all, problem{
 			key: ownExpires, severity: problems.Warning,
 			summary: fmt.Sprintf("the certificate of this node ends at %s: then no member accepts it", minuteText(own.NotAfter)),
-			cause:   "it has reached no keeper since it was to be renewed",
+			cause:   "this node has reached no keeper since the renewal became due",
 			next:    "let it reach a keeper, which renews it. Or, before that, " + reenrollHint(own),
 		})
 	}
@@ -96,7 +96,7 @@ func (m *Monitor) expiringCertificates() []problem {
 			key: "others' certificates", severity: problems.Warning,
 			summary: "certificates end: " + joinFirst(others),
 			cause:   "these hosts are off, or reach no keeper",
-			next:    "a keeper renews them when these hosts reach it: see their logs. One that is off for more than 30 days after the end has to be enrolled again",
+			next:    "a keeper renews them when these hosts reach it: see their logs. A host that is off for more than 30 days after the expiry must be enrolled again",
 		})
 	}
 	return append(all, m.expiringAuthorities(now)...)
@@ -151,7 +151,7 @@ func endsAt(end, now time.Time) string {
 func joinFirst(all []string) string {
 	const most = 8
 	if more := len(all) - most; more > 0 {
-		all = append(all[:most:most], fmt.Sprintf("and those of %d more", more))
+		all = append(all[:most:most], fmt.Sprintf("and %d more", more))
 	}
 	return strings.Join(all, ", ")
 }

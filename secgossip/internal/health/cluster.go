@@ -31,15 +31,15 @@ func (m *Monitor) hostProblems() (all []problem) {
 	case view.IsOff():
 		all = append(all, problem{
 			key: "clock", kind: problems.Clock, isShared: true, isDerived: true,
-			summary: fmt.Sprintf("the clock of this host is wrong: those of most members are %v ahead of it", view.Offset.Round(time.Second)),
-			cause:   "nothing keeps that clock right",
+			summary: fmt.Sprintf("the clock of this host is wrong: the clocks of most members are %v ahead of it", view.Offset.Round(time.Second)),
+			cause:   "the clock is not synchronized",
 			next:    "set the clock of that host: `timedatectl set-ntp true`",
 		})
 	case !view.IsSure():
 		all = append(all, problem{
 			key: "clocks", kind: problems.Clock, isDerived: true,
 			summary: "clocks differ, and most of them do not agree with this agent's",
-			cause:   "nothing keeps the clocks of some hosts right",
+			cause:   "the clocks of some hosts are not synchronized",
 			next:    "set the clocks; `secgossip info` shows how many were compared",
 		})
 	}
@@ -73,7 +73,7 @@ func (m *Monitor) clusterProblems() (all []problem) {
 		all = append(all, problem{
 			key: "no epoch", kind: problems.Keys, isDerived: true,
 			summary: "this agent has no gossip key yet: it fetches one from the first member it meets",
-			cause:   "it has met none yet",
+			cause:   "this agent has not reached a member yet",
 			next:    "name members in retry-join of its config.yaml, and read its log",
 		})
 	}
@@ -91,7 +91,7 @@ func (m *Monitor) clusterProblems() (all []problem) {
 			key: "quarantine", kind: problems.Security, isDerived: true,
 			summary: "in quarantine for false reports or invalid data: " + strings.Join(caught, ", "),
 			cause:   "these hosts, or their networks, are compromised or faulty",
-			next:    "check these hosts; `secgossip evict NAME` revokes one. This agent's log says what each has sent",
+			next:    "check these hosts; `secgossip evict NAME` revokes one. This agent's log shows the data that each has sent",
 		})
 	}
 	return append(all, m.unansweredMembers(epoch)...)

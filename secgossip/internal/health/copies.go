@@ -144,7 +144,7 @@ func (c *copyDetector) copyProblems(roster Roster) []problem {
 		slices.SortFunc(s.addresses[:], netip.AddrPort.Compare)
 		where := fmt.Sprintf("at %s and at %s", s.addresses[0], s.addresses[1])
 		if s.addresses[0] == s.addresses[1] {
-			where = fmt.Sprintf("which both say that they are at %s", s.addresses[0])
+			where = fmt.Sprintf("which both advertise %s", s.addresses[0])
 		}
 		all = append(all, problem{
 			key:     "copy of " + string(name),

@@ -293,7 +293,7 @@ func TestMissedEventsAreNamed(t *testing.T) {
 		n.missed = append(n.missed, persist.Missed{Name: "tick", Principal: "memo", Count: 7, Issued: at})
 		m.expectProblem(t, "more", "8 events expired while this host was down or cut off: 7 of tick, the last by memo at 2026-12-22 11:40 UTC; deploy by")
 		n.missed = []persist.Missed{{Origin: "b", Count: 300}}
-		m.expectProblem(t, "without names", "300 events missing that no member has any more, taken in by other hosts: 300 from b")
+		m.expectProblem(t, "without names", "300 events missing that no member has any more, accepted by other hosts: 300 from b")
 		n.missed = nil
 		m.expectProblem(t, "none", "")
 	})

@@ -26,16 +26,16 @@ func (m *Monitor) missedEvents() (all []problem) {
 		all = append(all, problem{
 			key: "expired events", severity: problems.Warning, isShared: true,
 			summary: fmt.Sprintf("%s expired while this host was down or cut off: %s", missedEventsText(expiredCount), latestFirst(expired)),
-			cause:   "an event lives for 5 minutes unless whoever fires it says otherwise",
-			next:    "fire them again if they still matter: that ends this warning, and so do 3 days. `event --ttl` gives hosts more time",
+			cause:   "an event expires after 5 minutes unless the client sets another lifetime",
+			next:    "fire them again if they still matter. This warning ends then, or after 3 days. `event --ttl` gives hosts more time",
 		})
 	}
 	if len(lost) > 0 {
 		all = append(all, problem{
 			key: "lost events", severity: problems.Warning, isShared: true,
-			summary: fmt.Sprintf("%s missing that no member has any more, taken in by other hosts: %s", missedEventsText(lostCount), latestFirst(lost)),
-			cause:   "this host was cut off for longer than members keep events, or the host that took them in was lost",
-			next:    "fire again what this host should have run. This warning ends after 3 days",
+			summary: fmt.Sprintf("%s missing that no member has any more, accepted by other hosts: %s", missedEventsText(lostCount), latestFirst(lost)),
+			cause:   "this host was cut off for longer than members keep events, or the host that accepted them was lost",
+			next:    "fire the events again that this host should have run. This warning ends after 3 days",
 		})
 	}
 	return all

@@ -105,12 +105,12 @@ func (m *Monitor) networkProblems() []problem {
 		p := problem{
 			key: "udp out", severity: problems.Warning, isShared: true,
 			summary: "no UDP packet of this host reaches another member: all goes by TCP, which is slower",
-			cause:   "a firewall drops UDP, or a link on the way takes no packets of 1,244 bytes",
+			cause:   "a firewall drops UDP, or a link on the path drops packets of 1,244 bytes",
 			next:    fmt.Sprintf("let UDP through the firewalls between this host and the others, from and to port %d", transport.Port()),
 		}
 		if own := m.config.Roster.Get(m.config.Name); own != nil && !shareFamily(own, m.config.Members.Peers()) {
 			p.cause = "this host and the others have no family of addresses in common, IPv4 or IPv6"
-			p.next = fmt.Sprintf("have the hosts that have both listen at both: `bind: \"[::]:%d\"` in their settings", transport.Port())
+			p.next = fmt.Sprintf("make the hosts that have IPv4 and IPv6 listen on both: `bind: \"[::]:%d\"` in their settings", transport.Port())
 		}
 		all = append(all, p)
 	}

@@ -46,16 +46,16 @@ func (s *ShutOut) causeText() string {
 	case errors.Is(s.cause, pki.ErrNotYetValid):
 		return "the clock of this host is behind"
 	case errors.Is(s.cause, ErrReplaced):
-		return "somebody made an identity of the same name for another host"
+		return "an identity with the same name was issued for another host"
 	}
-	return "a keeper revoked this identity, or made another of its name"
+	return "a keeper revoked this identity, or issued another identity with its name"
 }
 
 var (
 	// ErrReplaced is the cause of a ShutOut if another host has a newer certificate for this node's name.
-	ErrReplaced = errors.New("issued anew")
+	ErrReplaced = errors.New("name was issued again")
 	// ErrRefused is the cause of a ShutOut if members reject this node without proof of a reason.
-	ErrRefused = errors.New("not let in")
+	ErrRefused = errors.New("refused by the members")
 )
 
 // ShutOut returns why the other members do not accept this node, or nil if no reason is known. A reason needs proof: a
@@ -74,7 +74,7 @@ func (m *Monitor) ShutOut() *ShutOut {
 	}
 	if by := m.replacement.currentHolder(standing.LastAccepted); by != nil && m.config.Trust.CheckListed(by.Credential) == nil {
 		return &ShutOut{
-			message: fmt.Sprintf("the name %s was issued anew at %s, and the host at %s uses it: this one is not a member any more",
+			message: fmt.Sprintf("the name %s was issued anew at %s, and the host at %s uses it: this host is not a member any more",
 				by.Name, minuteText(issuedAt(by.Credential)), by.Record.Endpoints[0]),
 			next:  "if that host replaces this one, stop this agent; to keep both, enroll this one under another name: `keeper: secgossip invite NAME` on a keeper, and `secgossip enroll` here once this home is moved away",
 			cause: ErrReplaced,
@@ -167,7 +167,7 @@ func (m *Monitor) refusalError(s transport.Acceptance) *ShutOut {
 	return &ShutOut{
 		message: fmt.Sprintf("members close the connections of this node when they see its certificate, the last one was %s: "+
 			"it was probably evicted, or its name was issued anew", s.RefusedBy),
-		next: fmt.Sprintf("at another host, `other: secgossip evict --list` and `other: secgossip members --name %s` tell which; for a new identity, %s",
+		next: fmt.Sprintf("at another host, `other: secgossip evict --list` and `other: secgossip members --name %s` show the cause; for a new identity, %s",
 			m.config.Name, reenrollHint(m.OwnCredential())),
 		cause: ErrRefused,
 	}

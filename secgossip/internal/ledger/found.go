@@ -61,7 +61,7 @@ func CheckKeyring(ring *keyring.Keyring, trust *pki.Trust) error {
 func checkCluster(statements []byte, cluster pki.ClusterID) error {
 	pairs, err := wire.BatchStatements.Parse(statements)
 	if err != nil || len(pairs) < 2 {
-		return errors.Join(errors.New("its statements do not read"), err)
+		return errors.Join(errors.New("its statements are malformed"), err)
 	}
 	signed, err := wire.ParseStatement(pairs[0])
 	if err != nil {

@@ -98,7 +98,7 @@ func (f Folder) Read(name string, limit int) ([]byte, error) {
 	content := raw[HeaderSize:]
 	whose := pki.ClusterID(raw[len(fileMagic):])
 	if !bytes.Equal(raw[:HeaderSize], Header(whose, content)) {
-		return nil, fmt.Errorf("%s: %w: its checksum is another one", path, ErrDamaged)
+		return nil, fmt.Errorf("%s: %w: wrong checksum", path, ErrDamaged)
 	}
 	if whose != f.Cluster {
 		return nil, fmt.Errorf("%s: %w: of %s, and this is %s; move the file away, or use the home that it belongs to",

@@ -103,7 +103,7 @@ func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, e
 		return nil, fmt.Errorf("event journal: %w", err)
 	}
 	if damaged > 0 {
-		j.damageErr = fmt.Errorf("%s: %w: %d entries do not read or are missing", path, ErrDamaged, damaged)
+		j.damageErr = fmt.Errorf("%s: %w: %d entries are unreadable or missing", path, ErrDamaged, damaged)
 		// The file is replaced below, so keep a hard link for later inspection. The journal also works if the
 		// link fails.
 		bad := path + ".bad"

@@ -14,11 +14,11 @@ var (
 
 	// ErrStale is returned if an event was issued before the journal began, so that it may be a duplicate.
 	// This happens if the journal is memory-only, or was lost or damaged.
-	ErrStale = errors.New("event was fired before this node began its journal, which does not say whether it was accepted; fire another")
+	ErrStale = errors.New("event was fired before this node began its journal, so it may be a duplicate; fire a new event")
 
 	// ErrPunctuation is returned if a member with an older protocol version would reject the name of an event
 	// or query.
-	ErrPunctuation = errors.New("a member of an older version refuses ':' and '@' in the name of an event or query, and in a grant of its client; `secgossip status` says which")
+	ErrPunctuation = errors.New("a member of an older version refuses ':' and '@' in the name of an event or query, and in a grant of its client; `secgossip status` names the member")
 
 	// ErrNotYours is returned if a client submits an event that another client has signed.
 	ErrNotYours = errors.New("event was signed by another client")

@@ -116,7 +116,7 @@ func (e *Exchange) Report(keys []string, own []Problem, joined time.Time) {
 	}
 	raw, err := wire.SignHealthReport(e.config.Signing, e.config.Cluster, r)
 	if err != nil {
-		e.config.Logger.Error("health report cannot be signed", slog.Any("error", err))
+		e.config.Logger.Error("cannot sign the health report", slog.Any("error", err))
 		return
 	}
 	e.config.Gossip.SpreadUntil(now.Add(gossipDuration), raw)

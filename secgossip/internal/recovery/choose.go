@@ -27,7 +27,7 @@ func (p *planner) chooseByTime() error {
 		n.wasMember, n.stays = true, n.evicted == nil
 	}
 	if own := members[p.Own.Name]; !own.stays {
-		return fmt.Errorf("%w: keeper %s has evicted this host, so that it would not stay", ErrNoRecords, own.evicted.Keeper)
+		return fmt.Errorf("%w: keeper %s has evicted this host, so it would not stay", ErrNoRecords, own.evicted.Keeper)
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ func (d *Service) AskEnrollments(ctx context.Context, keeper *guard.Peer, digest
 			_, list, err = wire.ReadFrame(conn, wire.FrameEnrollments)
 		}
 		if err != nil {
-			return fmt.Errorf("asking %s whom it has let in: %w", keeper.Name, err)
+			return fmt.Errorf("fetching the enrollment list of %s: %w", keeper.Name, err)
 		}
 		return nil
 	})

@@ -27,7 +27,7 @@ const (
 	payloadTimeout = 30 * time.Second
 )
 
-var errPayloadMismatch = errors.New("it is another payload")
+var errPayloadMismatch = errors.New("payload does not match its digest or size")
 
 // Pull fetches the payload with the given digest and size from a member. It takes at most payloadTimeout and
 // at most twice size in memory. It returns a wire.Refusal if the member lacks the payload or has no free

@@ -22,7 +22,7 @@ const (
 )
 
 // ErrNotTaken is returned if the querying node did not accept a reply, for example because it is busy.
-var ErrNotTaken = errors.New("reply was not taken")
+var ErrNotTaken = errors.New("reply was not accepted")
 
 // SendReply sends one signed reply to a member over a stream. It takes at most frameTimeout.
 func (d *Service) SendReply(ctx context.Context, to *guard.Peer, raw []byte) error {
