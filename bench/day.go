@@ -48,7 +48,7 @@ func measureDay(ctx context.Context, s system) ([]figure, error) {
 	if err := errors.Join(append(problems, wait(ctx, dayRest))...); err != nil {
 		return nil, err
 	}
-	_, memory, share, err := idle(ctx, s)
+	_, memory, share, err := sampleIdle(ctx, s)
 	if err != nil {
 		return nil, err
 	}

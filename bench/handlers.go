@@ -14,8 +14,8 @@ import (
 const (
 	// handlerEvents is the number of events that are fired one at a time. handlerPause lets the handlers
 	// finish after each event.
-	handlerShots = 60
-	handlerPause = 300 * time.Millisecond
+	handlerEvents = 60
+	handlerPause  = 300 * time.Millisecond
 
 	// handlerWait is the timeout for the handlers of one event.
 	handlerWait = 10 * time.Second
@@ -24,7 +24,7 @@ const (
 // measureHandlers measures the time from firing an event until the handlers of all agents have run. All
 // handlers run on this machine, so with 30 agents they compete for processors.
 func measureHandlers(ctx context.Context, s system) ([]figure, error) {
-	notes, err := openNotes(s)
+	notes, err := watchOutputs(s)
 	if err != nil {
 		return nil, err
 	}
@@ -32,7 +32,7 @@ func measureHandlers(ctx context.Context, s system) ([]figure, error) {
 	var took []time.Duration
 	var silent int
 	var before time.Duration
-	for i := range handlerShots + 1 {
+	for i := range handlerEvents + 1 {
 		if err := wait(ctx, handlerPause); err != nil {
 			return nil, err
 		}
@@ -66,8 +66,8 @@ func measureHandlers(ctx context.Context, s system) ([]figure, error) {
 		{what + ", median", "ms", milliseconds(percentile(took, 50))},
 		{what + ", p99", "ms", milliseconds(percentile(took, 99))},
 		{what + ", longest", "ms", milliseconds(percentile(took, 100))},
-		{what + ": not run within " + handlerWait.String(), "%", 100 * float64(silent) / float64(handlerShots*s.size())},
-		{fmt.Sprintf("processor time of one handler's run, %d agents", s.size()), "ms", milliseconds(after-before) / float64(handlerShots*s.size())},
+		{what + ": not run within " + handlerWait.String(), "%", 100 * float64(silent) / float64(handlerEvents*s.size())},
+		{fmt.Sprintf("processor time of one handler's run, %d agents", s.size()), "ms", milliseconds(after-before) / float64(handlerEvents*s.size())},
 	}, nil
 }
 
@@ -85,20 +85,20 @@ func busyHandlers(s system) (busy time.Duration, err error) {
 
 // outputWatcher waits for handlers to write to their files. It uses inotify, because polling would take CPU
 // time from the measured processes.
-type notes struct {
+type outputWatcher struct {
 	file  *os.File
 	paths map[int32]string // watched files, by watch descriptor
 	read  map[int32]int    // number of bytes already read, by watch descriptor
 }
 
-func openNotes(s system) (*notes, error) {
+func watchOutputs(s system) (*outputWatcher, error) {
 	fd, err := syscall.InotifyInit1(syscall.IN_NONBLOCK | syscall.IN_CLOEXEC)
 	if err != nil {
 		return nil, err
 	}
-	n := &notes{os.NewFile(uintptr(fd), "inotify"), make(map[int32]string), make(map[int32]int)}
+	n := &outputWatcher{os.NewFile(uintptr(fd), "inotify"), make(map[int32]string), make(map[int32]int)}
 	for agent := range s.size() {
-		path := s.notes(agent)
+		path := s.outputFile(agent)
 		watch, err := syscall.InotifyAddWatch(fd, path, syscall.IN_MODIFY)
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("watching %s: %w", path, err), n.file.Close())
@@ -110,7 +110,7 @@ func openNotes(s system) (*notes, error) {
 
 // await waits until all files contain payload or the deadline passes. It returns the time at which the wait
 // ended, and the number of files without the payload.
-func (n *notes) await(payload string, deadline time.Time) (last time.Time, missing int, err error) {
+func (n *outputWatcher) await(payload string, deadline time.Time) (last time.Time, missing int, err error) {
 	if err := n.file.SetReadDeadline(deadline); err != nil {
 		return last, 0, err
 	}

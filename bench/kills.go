@@ -29,7 +29,7 @@ func measureKills(ctx context.Context, s system) ([]figure, error) {
 			if agent == victim {
 				continue
 			}
-			if err := missed(ctx, s, agent, begun.Add(2*time.Minute)); err != nil {
+			if err := awaitFailure(ctx, s, agent, begun.Add(2*time.Minute)); err != nil {
 				return nil, fmt.Errorf("kill %d: %w", i, err)
 			}
 		}
@@ -46,7 +46,7 @@ func measureKills(ctx context.Context, s system) ([]figure, error) {
 }
 
 // awaitFailure waits until an agent lists one live member fewer than the cluster has.
-func missed(ctx context.Context, s system, agent int, deadline time.Time) error {
+func awaitFailure(ctx context.Context, s system, agent int, deadline time.Time) error {
 	for {
 		n, err := s.alive(ctx, agent)
 		switch {

@@ -32,7 +32,7 @@ type system interface {
 	size() int
 	// timeStartup starts and stops an additional agent, and returns the time until that agent answered a
 	// call.
-	ready(ctx context.Context) (time.Duration, error)
+	timeStartup(ctx context.Context) (time.Duration, error)
 	// pid returns the ID of an agent's main process.
 	pid(agent int) int
 	// listen returns a channel with the payloads of the events that an agent receives. The channel is closed
@@ -45,14 +45,14 @@ type system interface {
 	// alive returns the number of members that an agent lists as neither failed nor left.
 	alive(ctx context.Context, agent int) (int, error)
 	// closeClients closes the client connections, which would keep the agents busy. The next call reconnects.
-	rest()
+	closeClients()
 	// kill kills an agent, like a power cut. revive starts it again.
 	kill(agent int) error
 	revive(ctx context.Context, agent int) error
 	// command returns a command-line invocation that calls an agent.
 	command(ctx context.Context, agent int, args ...string) *exec.Cmd
 	// outputFile returns the file to which an agent's handler writes one line per payload.
-	notes(agent int) string
+	outputFile(agent int) string
 	// stop stops all agents.
 	stop() error
 }

@@ -63,7 +63,7 @@ func measureIdle(ctx context.Context, s system) ([]figure, error) {
 	if err := wait(ctx, settleTime); err != nil {
 		return nil, err
 	}
-	busy, memory, share, err := idle(ctx, s)
+	busy, memory, share, err := sampleIdle(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -76,8 +76,8 @@ func measureIdle(ctx context.Context, s system) ([]figure, error) {
 
 // sampleIdle leaves the agents idle for idleTime. It returns the averages per agent of the CPU time, the
 // resident memory and the Pss. Memory is in MiB.
-func idle(ctx context.Context, s system) (busy time.Duration, memory, share float64, err error) {
-	s.rest()
+func sampleIdle(ctx context.Context, s system) (busy time.Duration, memory, share float64, err error) {
+	s.closeClients()
 	before, _, _, err := usage(s)
 	if err != nil {
 		return 0, 0, 0, err
@@ -105,7 +105,7 @@ const starts = 5
 func measureStart(ctx context.Context, s system) ([]figure, error) {
 	var took []time.Duration
 	for range starts {
-		d, err := s.ready(ctx)
+		d, err := s.timeStartup(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -115,24 +115,24 @@ func measureStart(ctx context.Context, s system) ([]figure, error) {
 }
 
 // latencyEvents is the number of events in the latency measurement.
-const shots = 100
+const latencyEvents = 100
 
 func measureLatency(ctx context.Context, s system) ([]figure, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	ears, err := listenAll(ctx, s)
+	streams, err := listenAll(ctx, s)
 	if err != nil {
 		return nil, err
 	}
 	var took []time.Duration
-	for i := range shots {
+	for i := range latencyEvents {
 		payload := fmt.Sprintf("latency-%d", i)
 		begun := time.Now()
 		if err := s.fire(ctx, payload); err != nil {
 			return nil, err
 		}
-		for agent, ear := range ears {
-			if err := hear(ctx, ear, payload); err != nil {
+		for agent, events := range streams {
+			if err := awaitPayload(ctx, events, payload); err != nil {
 				return nil, fmt.Errorf("event %d at agent %d: %w", i, agent, err)
 			}
 		}
@@ -145,11 +145,11 @@ func measureLatency(ctx context.Context, s system) ([]figure, error) {
 }
 
 // awaitPayload waits for one payload, and skips late payloads of earlier events.
-func hear(ctx context.Context, ear <-chan string, payload string) error {
+func awaitPayload(ctx context.Context, events <-chan string, payload string) error {
 	deadline := time.After(30 * time.Second)
 	for {
 		select {
-		case got, ok := <-ear:
+		case got, ok := <-events:
 			if !ok {
 				return errors.New("the stream ended")
 			}
@@ -166,14 +166,14 @@ func hear(ctx context.Context, ear <-chan string, payload string) error {
 
 // lossTimeout is the time without new events after which missing events count as lost. It exceeds Serf's
 // push/pull interval.
-const quiet = 35 * time.Second
+const lossTimeout = 35 * time.Second
 
 // measureLoss fires count events of the given size, one per interval or as fast as possible if interval is 0.
 // It reports the share of accepted events that the other agents did not receive.
 func measureLoss(ctx context.Context, s system, what string, count, size int, interval time.Duration) ([]figure, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	ears, err := listenAll(ctx, s)
+	streams, err := listenAll(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -195,8 +195,8 @@ func measureLoss(ctx context.Context, s system, what string, count, size int, in
 	}
 	took := time.Since(begun)
 	var lost, doubled int
-	for _, ear := range ears[1:] {
-		l, d, err := missing(ctx, ear, fired)
+	for _, events := range streams[1:] {
+		l, d, err := countMissing(ctx, events, fired)
 		if err != nil {
 			return nil, err
 		}
@@ -214,11 +214,11 @@ func measureLoss(ctx context.Context, s system, what string, count, size int, in
 }
 
 // countMissing returns the number of fired events that did not arrive, and the number of duplicates.
-func missing(ctx context.Context, ear <-chan string, fired map[string]bool) (lost, doubled int, err error) {
+func countMissing(ctx context.Context, events <-chan string, fired map[string]bool) (lost, doubled int, err error) {
 	heard := make(map[string]bool)
 	for len(heard) < len(fired) {
 		select {
-		case payload, ok := <-ear:
+		case payload, ok := <-events:
 			switch {
 			case !ok:
 				return 0, 0, errors.New("the stream ended")
@@ -227,7 +227,7 @@ func missing(ctx context.Context, ear <-chan string, fired map[string]bool) (los
 			case fired[payload]:
 				heard[payload] = true
 			}
-		case <-time.After(quiet):
+		case <-time.After(lossTimeout):
 			return len(fired) - len(heard), doubled, nil
 		case <-ctx.Done():
 			return 0, 0, ctx.Err()
@@ -251,15 +251,15 @@ func measureRotation(ctx context.Context, s system) ([]figure, error) {
 	return []figure{{"rotation of the key: new, in use, old one gone, median", "ms", milliseconds(percentile(took, 50))}}, nil
 }
 
-func listenAll(ctx context.Context, s system) (ears []<-chan string, err error) {
+func listenAll(ctx context.Context, s system) (streams []<-chan string, err error) {
 	for agent := range s.size() {
-		ear, err := s.listen(ctx, agent)
+		events, err := s.listen(ctx, agent)
 		if err != nil {
 			return nil, fmt.Errorf("listening at agent %d: %w", agent, err)
 		}
-		ears = append(ears, ear)
+		streams = append(streams, events)
 	}
-	return ears, nil
+	return streams, nil
 }
 
 // padded pads payload to at least size bytes.
@@ -290,7 +290,7 @@ func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 
 // divides each shared page, such as program code, among the processes that map it.
 func usage(s system) (busy time.Duration, memory, share float64, err error) {
 	for agent := range s.size() {
-		for _, pid := range family(s.pid(agent)) {
+		for _, pid := range processTree(s.pid(agent)) {
 			b, m, err := usageOf(pid)
 			if err != nil {
 				return 0, 0, 0, err
@@ -365,13 +365,13 @@ func statOf(pid int) ([]string, error) {
 }
 
 // processTree returns pid and the IDs of all its descendants.
-func family(pid int) []int {
+func processTree(pid int) []int {
 	all := []int{pid}
 	folders, _ := filepath.Glob("/proc/[0-9]*")
 	for _, folder := range folders {
 		child, _ := strconv.Atoi(filepath.Base(folder))
 		if fields, err := statOf(child); err == nil && fields[1] == strconv.Itoa(pid) {
-			all = append(all, family(child)...)
+			all = append(all, processTree(child)...)
 		}
 	}
 	return all

@@ -28,16 +28,16 @@ func measureRate(inFlight int) func(context.Context, system) ([]figure, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		what := fmt.Sprintf("events of %d B, %d at a time", ratePayload, inFlight)
-		ears, err := listenAll(ctx, s)
+		streams, err := listenAll(ctx, s)
 		if err != nil {
 			return nil, err
 		}
-		counts := make([]heard, len(ears))
+		counts := make([]deliveries, len(streams))
 		var hearing sync.WaitGroup
-		for agent, ear := range ears {
-			hearing.Go(func() { counts[agent] = hearRate(ctx, ear) })
+		for agent, events := range streams {
+			hearing.Go(func() { counts[agent] = countDeliveries(ctx, events) })
 		}
-		before, err := busy(s)
+		before, err := totalCPUTime(s)
 		if err != nil {
 			return nil, err
 		}
@@ -50,7 +50,7 @@ func measureRate(inFlight int) func(context.Context, system) ([]figure, error) {
 		if err := wait(ctx, time.Second); err != nil { // include the CPU time of events in flight
 			return nil, err
 		}
-		after, err := busy(s)
+		after, err := totalCPUTime(s)
 		if err != nil {
 			return nil, err
 		}
@@ -59,7 +59,7 @@ func measureRate(inFlight int) func(context.Context, system) ([]figure, error) {
 		for _, c := range counts {
 			lost, doubled, unordered = lost+taken-len(c.seen), doubled+c.doubled, unordered+c.unordered
 		}
-		all := float64(taken * len(ears))
+		all := float64(taken * len(streams))
 		return []figure{
 			{what + ": taken in", "/s", float64(taken) / took.Seconds()},
 			{what + ": processor time of one, client and all agents", "ms", milliseconds(after-before) / float64(taken)},
@@ -95,19 +95,19 @@ func fireAll(ctx context.Context, s system, callers int, deadline time.Time) (in
 }
 
 // deliveries records the events that arrived at one agent.
-type heard struct {
+type deliveries struct {
 	seen      map[[2]int]bool // keyed by caller and event number
 	doubled   int
 	unordered int // events that arrived after a later event of the same caller
 }
 
 // countDeliveries records events until none has arrived for rateTime.
-func hearRate(ctx context.Context, ear <-chan string) heard {
-	h := heard{seen: make(map[[2]int]bool)}
+func countDeliveries(ctx context.Context, events <-chan string) deliveries {
+	h := deliveries{seen: make(map[[2]int]bool)}
 	last := make(map[int]int)
 	for {
 		select {
-		case payload, ok := <-ear:
+		case payload, ok := <-events:
 			if !ok {
 				return h
 			}
@@ -136,7 +136,7 @@ func hearRate(ctx context.Context, ear <-chan string) heard {
 }
 
 // totalCPUTime returns the CPU time that all agents and this process have used.
-func busy(s system) (time.Duration, error) {
+func totalCPUTime(s system) (time.Duration, error) {
 	agents, _, _, err := usage(s)
 	var own syscall.Rusage
 	err = errors.Join(err, syscall.Getrusage(syscall.RUSAGE_SELF, &own))
@@ -214,7 +214,7 @@ func awaitRuns(ctx context.Context, s system) ([]map[string]int, error) {
 	for time.Since(since) < killedWait {
 		var now int64
 		for agent := range s.size() {
-			info, err := os.Stat(s.notes(agent))
+			info, err := os.Stat(s.outputFile(agent))
 			if err != nil {
 				return nil, err
 			}
@@ -229,7 +229,7 @@ func awaitRuns(ctx context.Context, s system) ([]map[string]int, error) {
 	}
 	var all []map[string]int
 	for agent := range s.size() {
-		text, err := os.ReadFile(s.notes(agent))
+		text, err := os.ReadFile(s.outputFile(agent))
 		if err != nil {
 			return nil, err
 		}

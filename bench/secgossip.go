@@ -93,7 +93,7 @@ func (s *secgossip) giveHandler(node *lab.Node) error {
 
 func (s *secgossip) size() int { return len(s.callers) }
 
-func (s *secgossip) notes(agent int) string { return s.Output(s.nodes[agent].Name) }
+func (s *secgossip) outputFile(agent int) string { return s.Output(s.nodes[agent].Name) }
 
 func (s *secgossip) alive(ctx context.Context, agent int) (count int, err error) {
 	// Include suspect members, because Serf reports them as alive.
@@ -102,7 +102,7 @@ func (s *secgossip) alive(ctx context.Context, agent int) (count int, err error)
 }
 
 // closeClients is needed because a connected client pings its agent every ten seconds.
-func (s *secgossip) rest() {
+func (s *secgossip) closeClients() {
 	for agent, c := range s.callers {
 		c.Close()
 		s.callers[agent] = s.client(agent)
@@ -118,7 +118,7 @@ func (s *secgossip) client(agent int) *rpc.Client {
 	return rpc.NewClient(s.operator.Trust.ClientTLS(own, "", time.Now), s.nodes[agent].RPC, func() string { return s.operator.Token })
 }
 
-func (s *secgossip) ready(ctx context.Context) (time.Duration, error) {
+func (s *secgossip) timeStartup(ctx context.Context) (time.Duration, error) {
 	extra := len(s.nodes) - 1
 	node := s.nodes[extra]
 	begun := time.Now()
@@ -196,7 +196,7 @@ func (s *secgossip) rotate(ctx context.Context) error {
 }
 
 func (s *secgossip) stop() error {
-	s.rest()
+	s.closeClients()
 	if s.caller != nil {
 		s.caller.Close() // also destroys the operator's key
 	}

@@ -54,7 +54,7 @@ func startSerf(ctx context.Context, bin, folder string, want setup) (_ system, e
 
 func (s *serf) size() int { return len(s.agents) }
 
-func (s *serf) notes(agent int) string { return filepath.Join(s.folder, s.agents[agent].name+".notes") }
+func (s *serf) outputFile(agent int) string { return filepath.Join(s.folder, s.agents[agent].name+".notes") }
 
 func (s *serf) alive(_ context.Context, agent int) (count int, err error) {
 	members, err := s.agents[agent].caller.Members()
@@ -67,7 +67,7 @@ func (s *serf) alive(_ context.Context, agent int) (count int, err error) {
 }
 
 // closeClients does nothing, because Serf's clients send nothing between calls.
-func (s *serf) rest() {}
+func (s *serf) closeClients() {}
 
 func (s *serf) kill(agent int) error {
 	a := s.agents[agent]
@@ -172,7 +172,7 @@ func (a *serfAgent) stop() error {
 	return nil
 }
 
-func (s *serf) ready(ctx context.Context) (time.Duration, error) {
+func (s *serf) timeStartup(ctx context.Context) (time.Duration, error) {
 	begun := time.Now()
 	a, err := s.start(ctx, "web-new")
 	took := time.Since(begun)

@@ -75,7 +75,7 @@ func (c *cluster) startProxy(t *testing.T, flags ...string) (addr string) {
 }
 
 // buildSerf builds the real Serf command and returns its path.
-func (c *cluster) genuine(t *testing.T) (path string) {
+func (c *cluster) buildSerf(t *testing.T) (path string) {
 	t.Helper()
 	path = filepath.Join(c.Path, "genuine", "serf")
 	said, err := exec.CommandContext(t.Context(), "go", "-C", "compat", "build", "-buildvcs=false", "-o", path, "github.com/hashicorp/serf/cmd/serf").CombinedOutput()

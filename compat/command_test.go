@@ -13,7 +13,7 @@ import (
 // testCommand compares secgossip's `serf` command, which calls the agent directly, with the real command,
 // which calls the proxy. Both must have the same output and exit code.
 func (c *cluster) testCommand(t *testing.T) {
-	genuine := c.genuine(t)
+	genuine := c.buildSerf(t)
 	link := c.In("serf")
 	check(t, os.Symlink(c.Bin, link))
 	run := func(program, rpc string, args []string) (said string, code int) {
@@ -41,7 +41,7 @@ func (c *cluster) testCommand(t *testing.T) {
 			args := strings.Fields(line)
 			theirs, theirCode := run(genuine, c.proxy, args)
 			ours, ourCode := run(link, c.nodes[0].RPC, args)
-			if theirs, ours = comparable(theirs), comparable(ours); theirs != ours || theirCode != ourCode {
+			if theirs, ours = normalizeOutput(theirs), normalizeOutput(ours); theirs != ours || theirCode != ourCode {
 				t.Errorf("Serf's ends with %d:\n%s\nours with %d:\n%s", theirCode, theirs, ourCode, ours)
 			}
 		})
@@ -49,7 +49,7 @@ func (c *cluster) testCommand(t *testing.T) {
 }
 
 // normalizeOutput sorts lines and tags, masks numbers that vary between calls, and removes help texts.
-func comparable(text string) string {
+func normalizeOutput(text string) string {
 	text, _, _ = strings.Cut(text, "Usage:")
 	text = regexp.MustCompile(`(_time|_queue|goroutines|health_score)("?[ :=]+"?)\d+`).ReplaceAllString(text, "$1$2N")
 	text = regexp.MustCompile(`\w+=\w+(,\w+=\w+)+`).ReplaceAllStringFunc(text, func(tags string) string {

@@ -58,7 +58,7 @@ func (n *notices) add(queue chan<- func(), f func()) {
 
 // run calls the observer until ctx ends.
 func (n *notices) run(ctx context.Context) {
-	streams := pace.Of(n.events)
+	streams := pace.New(n.events)
 	for {
 		select {
 		case <-ctx.Done():

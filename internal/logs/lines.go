@@ -88,7 +88,7 @@ func (l *Lines) wakeLocked() {
 
 func (l *Lines) run() {
 	defer close(l.done)
-	streams := pace.Of(l.wake)
+	streams := pace.New(l.wake)
 	for {
 		lines, over := l.joinLines()
 		if over {

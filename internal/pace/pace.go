@@ -27,8 +27,8 @@ type Pace[T any] struct {
 	isBurst bool // more items arrived during the last wait
 }
 
-// Of returns a Pace for a loop that receives from queue.
-func Of[T any](queue <-chan T) *Pace[T] { return &Pace[T]{queue: queue} }
+// New returns a Pace for a loop that receives from queue.
+func New[T any](queue <-chan T) *Pace[T] { return &Pace[T]{queue: queue} }
 
 // Wait delays the loop so that more items can queue up. Call it after receiving an item, then process that
 // item and all queued items.

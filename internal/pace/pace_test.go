@@ -17,7 +17,7 @@ func recordBatches(t *testing.T, pauses ...time.Duration) (at []time.Duration, c
 	queue := make(chan int, len(pauses))
 	begun := time.Now()
 	go func() {
-		streams := Of(queue)
+		streams := New(queue)
 		for {
 			select {
 			case <-queue:
@@ -66,7 +66,7 @@ func TestBurstIsBatchedAndASingleItemIsNot(t *testing.T) {
 
 func TestLoopThatEndsDoesNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		streams := Of(make(chan int))
+		streams := New(make(chan int))
 		ctx, cancel := context.WithCancel(t.Context())
 		streams.Wait(ctx)
 		cancel()

@@ -77,7 +77,7 @@ const (
 
 // View is the result of comparing this host's clock with the members' clocks.
 type View struct {
-	// Offset is the median of all clocks, including this host's, minus this host's clock. Of two middle
+	// Offset is the median of all clocks, including this host's, minus this host's clock. With two middle
 	// values it is the value closer to zero, so that only a strict majority can mark the local clock as
 	// wrong.
 	Offset time.Duration

@@ -85,7 +85,7 @@ func (s *Spreader) Queue(kind wire.PacketType, fallback Fallback) *Queue {
 // items remain.
 func (s *Spreader) Run(ctx context.Context, members Members, transport Transport) {
 	s.members, s.transport = members, transport
-	streams := pace.Of(s.wake)
+	streams := pace.New(s.wake)
 	var tick <-chan time.Time // nil while all queues are empty
 	for {
 		if tick == nil && s.maxQueueLen() > 0 {

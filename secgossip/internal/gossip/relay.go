@@ -165,7 +165,7 @@ func (r *Relay) nextInTrees(event Event, trees int) (to []*guard.Peer) {
 
 // Run sends queued events until ctx ends.
 func (r *Relay) Run(ctx context.Context, transport Transport) {
-	streams := pace.Of(r.wake)
+	streams := pace.New(r.wake)
 	for {
 		select {
 		case <-ctx.Done():

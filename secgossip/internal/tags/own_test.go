@@ -15,17 +15,17 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
-// newTestTags returns an Own that saves to folder and counts its announcements in told.
-func newTestTags(folder string, settings map[string]string, told *int) *Own {
+// newTestTags returns an Own that saves to folder and counts its announcements in announcements.
+func newTestTags(folder string, settings map[string]string, announcements *int) *Own {
 	return New(Config{
 		Settings: settings, State: persist.Folder{Path: folder, Logger: slog.New(slog.DiscardHandler)}, Logger: slog.New(slog.DiscardHandler),
-		Announce: func(time.Duration) error { *told++; return nil },
+		Announce: func(time.Duration) error { *announcements++; return nil },
 	})
 }
 
 func TestClientChangesSurviveNewSettings(t *testing.T) {
-	told, folder := 0, t.TempDir()
-	o := newTestTags(folder, map[string]string{"role": "db", "zone": "1"}, &told)
+	announcements, folder := 0, t.TempDir()
+	o := newTestTags(folder, map[string]string{"role": "db", "zone": "1"}, &announcements)
 	if _, err := o.Update(map[string]string{"role": "web"}, []string{"zone"}); err != nil {
 		t.Fatal(err)
 	}
@@ -34,10 +34,10 @@ func TestClientChangesSurviveNewSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := map[string]string{"role": "web", "rack": "3"}
-	if got := o.Current(); !maps.Equal(got, want) || told != 2 {
-		t.Errorf("got %v, want %v; the cluster was told %d times, want twice", got, want, told)
+	if got := o.Current(); !maps.Equal(got, want) || announcements != 2 {
+		t.Errorf("got %v, want %v; the cluster was told %d times, want twice", got, want, announcements)
 	}
-	o = newTestTags(folder, settings, &told)
+	o = newTestTags(folder, settings, &announcements)
 	if err := o.Load(); err != nil {
 		t.Fatal(err)
 	}
@@ -52,8 +52,8 @@ func TestClientChangesSurviveNewSettings(t *testing.T) {
 }
 
 func TestChangesOutsideTheirLimitsChangeNothing(t *testing.T) {
-	told, settings := 0, map[string]string{"role": "db"}
-	o := newTestTags(t.TempDir(), settings, &told)
+	announcements, settings := 0, map[string]string{"role": "db"}
+	o := newTestTags(t.TempDir(), settings, &announcements)
 	long := strings.Repeat("v", MaxSize/2)
 	for name, change := range map[string]changes{
 		"both":              {Set: map[string]string{"a": "1"}, Deleted: []string{"a"}},
@@ -66,18 +66,18 @@ func TestChangesOutsideTheirLimitsChangeNothing(t *testing.T) {
 			t.Errorf("%s: got %v, %v", name, tags, err)
 		}
 	}
-	if got := o.Current(); !maps.Equal(got, settings) || told != 0 {
-		t.Errorf("got %v; the cluster was told %d times", got, told)
+	if got := o.Current(); !maps.Equal(got, settings) || announcements != 0 {
+		t.Errorf("got %v; the cluster was told %d times", got, announcements)
 	}
 }
 
 func TestChangesThatNoLongerFitTheSettingsAreDropped(t *testing.T) {
-	told, folder, long := 0, t.TempDir(), strings.Repeat("v", MaxSize/2)
-	if _, err := newTestTags(folder, nil, &told).Update(map[string]string{"a": long}, nil); err != nil {
+	announcements, folder, long := 0, t.TempDir(), strings.Repeat("v", MaxSize/2)
+	if _, err := newTestTags(folder, nil, &announcements).Update(map[string]string{"a": long}, nil); err != nil {
 		t.Fatal(err)
 	}
 	settings := map[string]string{"b": long}
-	o := newTestTags(folder, settings, &told)
+	o := newTestTags(folder, settings, &announcements)
 	if err := o.Load(); err != nil {
 		t.Fatal(err)
 	}
@@ -88,8 +88,8 @@ func TestChangesThatNoLongerFitTheSettingsAreDropped(t *testing.T) {
 
 // The tags of the settings and of clients may each fit the limit, but not together.
 func TestTagsOfSettingsAndClientsShareOneLimit(t *testing.T) {
-	told, long := 0, strings.Repeat("v", MaxSize/2)
-	o := newTestTags(t.TempDir(), map[string]string{"a": long}, &told)
+	announcements, long := 0, strings.Repeat("v", MaxSize/2)
+	o := newTestTags(t.TempDir(), map[string]string{"a": long}, &announcements)
 	if _, err := o.Update(map[string]string{"b": long}, nil); !errors.Is(err, ErrRefused) {
 		t.Errorf("by a client: got %v, want ErrRefused", err)
 	}
@@ -99,15 +99,15 @@ func TestTagsOfSettingsAndClientsShareOneLimit(t *testing.T) {
 	if err := o.SetSettings(map[string]string{"a": long, "c": long[:MaxSize/2-14]}); !errors.Is(err, ErrRefused) {
 		t.Errorf("by the settings: got %v, want ErrRefused", err)
 	}
-	if got, want := o.Current(), map[string]string{"a": long, "b": "short"}; !maps.Equal(got, want) || told != 1 {
-		t.Errorf("got %d tags, want %d; the cluster was told %d times, want once", len(got), len(want), told)
+	if got, want := o.Current(), map[string]string{"a": long, "b": "short"}; !maps.Equal(got, want) || announcements != 1 {
+		t.Errorf("got %d tags, want %d; the cluster was told %d times, want once", len(got), len(want), announcements)
 	}
 }
 
 // Modifying a map that was passed in or returned does not change the tags.
 func TestTagsAreCopiedFromAndToCallers(t *testing.T) {
-	told, settings := 0, map[string]string{"role": "db"}
-	o := newTestTags("", nil, &told)
+	announcements, settings := 0, map[string]string{"role": "db"}
+	o := newTestTags("", nil, &announcements)
 	if err := o.SetSettings(settings); err != nil {
 		t.Fatal(err)
 	}
@@ -124,8 +124,8 @@ func TestTagsAreCopiedFromAndToCallers(t *testing.T) {
 
 // A file with invalid changes is renamed and not applied.
 func TestInvalidTagsFileIsPutAside(t *testing.T) {
-	told, folder := 0, t.TempDir()
-	state := newTestTags(folder, nil, &told).config.State
+	announcements, folder := 0, t.TempDir()
+	state := newTestTags(folder, nil, &announcements).config.State
 	body, err := cose.Marshal(changes{Deleted: []string{""}})
 	if err == nil {
 		err = state.Write(File, body)
@@ -133,7 +133,7 @@ func TestInvalidTagsFileIsPutAside(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := newTestTags(folder, nil, &told).Load(); err != nil {
+	if err := newTestTags(folder, nil, &announcements).Load(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(state.File(File) + ".bad"); err != nil {
@@ -144,8 +144,8 @@ func TestInvalidTagsFileIsPutAside(t *testing.T) {
 // A change waits for seconds if no member is reachable. Later changes do not queue behind that wait.
 func TestChangesDoNotWaitForEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		told := 0
-		o := newTestTags("", nil, &told)
+		announcements := 0
+		o := newTestTags("", nil, &announcements)
 		o.config.Announce = func(wait time.Duration) error { time.Sleep(wait); return nil }
 		begun := time.Now()
 		first := make(chan struct{})
@@ -170,8 +170,8 @@ func TestChangesDoNotWaitForEachOther(t *testing.T) {
 }
 
 func TestABadTagIsNamedOnce(t *testing.T) {
-	told := 0
-	_, err := newTestTags("", nil, &told).Update(map[string]string{"role": strings.Repeat("x", MaxSize)}, nil)
+	announcements := 0
+	_, err := newTestTags("", nil, &announcements).Update(map[string]string{"role": strings.Repeat("x", MaxSize)}, nil)
 	if want := `tags refused: tags take 4105 bytes, at most 4096 in all`; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
@@ -179,8 +179,8 @@ func TestABadTagIsNamedOnce(t *testing.T) {
 
 // Each deployment sets a tag with a new name, and deletes the tag of the deployment before.
 func TestTagsCanBeDeletedWithoutLimit(t *testing.T) {
-	told := 0
-	o := newTestTags(t.TempDir(), map[string]string{"role": "web"}, &told)
+	announcements := 0
+	o := newTestTags(t.TempDir(), map[string]string{"role": "web"}, &announcements)
 	for i := range 300 {
 		if _, err := o.Update(map[string]string{fmt.Sprintf("build-%d", i+1): "1"}, []string{fmt.Sprintf("build-%d", i)}); err != nil {
 			t.Fatalf("deployment %d: %v", i, err)
