@@ -54,7 +54,9 @@ func startSerf(ctx context.Context, bin, folder string, want setup) (_ system, e
 
 func (s *serf) size() int { return len(s.agents) }
 
-func (s *serf) outputFile(agent int) string { return filepath.Join(s.folder, s.agents[agent].name+".notes") }
+func (s *serf) outputFile(agent int) string {
+	return filepath.Join(s.folder, s.agents[agent].name+".notes")
+}
 
 func (s *serf) alive(_ context.Context, agent int) (count int, err error) {
 	members, err := s.agents[agent].caller.Members()

@@ -372,6 +372,7 @@ func (r *Rotator) needEpoch() error {
 	return nil
 }
 
+// IsKeeper reports whether this node has the keeper role and is not revoked.
 func (r *Rotator) IsKeeper() bool {
 	p := r.config.Roster.Get(r.config.Name)
 	return p != nil && p.Credential.HasRole(pki.RoleKeeper) && !r.config.Roster.IsRevoked(p)

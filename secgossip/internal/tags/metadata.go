@@ -34,6 +34,7 @@ type Reference struct {
 // ReferenceTo returns the Reference for encoded tags.
 func ReferenceTo(raw []byte) Reference { return Reference{len(raw), sha256.Sum256(raw)} }
 
+// String returns the value of overflowTag: the size and the digest in hex.
 func (w Reference) String() string { return fmt.Sprintf("%d %x", w.Size, w.Digest) }
 
 func parseReference(s string) (w Reference, ok bool) {

@@ -35,7 +35,7 @@ func TestClientChangesSurviveNewSettings(t *testing.T) {
 	}
 	want := map[string]string{"role": "web", "rack": "3"}
 	if got := o.Current(); !maps.Equal(got, want) || announcements != 2 {
-		t.Errorf("got %v, want %v; the cluster was told %d times, want twice", got, want, announcements)
+		t.Errorf("got %v, want %v; %d announcements, want 2", got, want, announcements)
 	}
 	o = newTestTags(folder, settings, &announcements)
 	if err := o.Load(); err != nil {
@@ -67,7 +67,7 @@ func TestChangesOutsideTheirLimitsChangeNothing(t *testing.T) {
 		}
 	}
 	if got := o.Current(); !maps.Equal(got, settings) || announcements != 0 {
-		t.Errorf("got %v; the cluster was told %d times", got, announcements)
+		t.Errorf("got %v; %d announcements", got, announcements)
 	}
 }
 
@@ -100,7 +100,7 @@ func TestTagsOfSettingsAndClientsShareOneLimit(t *testing.T) {
 		t.Errorf("by the settings: got %v, want ErrRefused", err)
 	}
 	if got, want := o.Current(), map[string]string{"a": long, "b": "short"}; !maps.Equal(got, want) || announcements != 1 {
-		t.Errorf("got %d tags, want %d; the cluster was told %d times, want once", len(got), len(want), announcements)
+		t.Errorf("got %d tags, want %d; %d announcements, want 1", len(got), len(want), announcements)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestTagsAreCopiedFromAndToCallers(t *testing.T) {
 	}
 	got["zone"] = "changed"
 	if got := o.Current()["zone"]; got != "1" {
-		t.Errorf("the cluster is told %q, want 1", got)
+		t.Errorf("the tag is %q, want 1", got)
 	}
 }
 
