@@ -37,7 +37,7 @@ var (
 	// ErrDamaged is returned if a file is truncated or altered.
 	ErrDamaged = errors.New("damaged")
 	// ErrForeign is returned if a file is intact, but has another type of content than expected.
-	ErrForeign = errors.New("not what was expected")
+	ErrForeign = errors.New("unexpected content")
 	// ErrNewer is returned if a file has the format of a newer version.
 	ErrNewer = errors.New("made by a newer version")
 	// ErrTooLarge is returned if a file exceeds the size limit.

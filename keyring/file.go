@@ -82,9 +82,9 @@ func OpenFile(path string, l *Locker) (*File, error) {
 	case errors.Is(previousErr, fs.ErrNotExist):
 		return nil, fmt.Errorf("reading keyring %w (and there is no previous version)", err)
 	case !isLost(previousErr):
-		return nil, fmt.Errorf("reading the previous version of keyring %w (the latest one does not read: %v)", previousErr, err)
+		return nil, fmt.Errorf("reading the previous version of keyring %w (the latest version is unreadable: %v)", previousErr, err)
 	}
-	return nil, fmt.Errorf("reading keyring %w (nor does its previous version read: %v)", err, previousErr)
+	return nil, fmt.Errorf("reading keyring %w (the previous version is also unreadable: %v)", err, previousErr)
 }
 
 // isLost reports whether an error of loadFrom means that the version is missing or unusable, rather than

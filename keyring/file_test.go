@@ -95,14 +95,14 @@ func TestDamagedFileFallsBackToItsPreviousVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	good, previous := must(os.ReadFile(path))(t), must(os.ReadFile(path+".prev"))(t)
-	stranger := newTestMachine(t)
+	otherMachine := newTestMachine(t)
 
 	damages := map[string][]byte{
 		"empty":                 {},
 		"garbage":               []byte("garbage"),
 		"zeros":                 make([]byte, len(good)),
 		"appended to":           append(bytes.Clone(good), 0),
-		"for another machine":   mustSeal(t, stranger, []byte("x")),
+		"for another machine":   mustSeal(t, otherMachine, []byte("x")),
 		"for a passphrase":      mustSeal(t, newTestPassphrase(t, "correct horse"), []byte("x")),
 		"not a keyring":         mustSeal(t, l, []byte("not a keyring")),
 		"a truncated keyring":   mustSeal(t, l, mustEncode(t, testImage())[:100]),
@@ -128,7 +128,7 @@ func TestDamagedFileFallsBackToItsPreviousVersion(t *testing.T) {
 		}
 
 		write(t, path+".prev", damaged)
-		if _, err := OpenFile(path, l); err == nil || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), "nor does its previous version read") {
+		if _, err := OpenFile(path, l); err == nil || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), "the previous version is also unreadable") {
 			t.Errorf("%s, both: got %v, want an error with the path", name, err)
 		}
 		os.Remove(path + ".prev")
@@ -139,7 +139,7 @@ func TestDamagedFileFallsBackToItsPreviousVersion(t *testing.T) {
 			t.Errorf("%s, alone: got %v", name, err)
 		}
 	}
-	if _, err := OpenFile(path, stranger); !errors.Is(err, ErrWrongKey) && !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrForeign) {
+	if _, err := OpenFile(path, otherMachine); !errors.Is(err, ErrWrongKey) && !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrForeign) {
 		t.Errorf("another machine: got %v", err)
 	}
 

@@ -142,7 +142,7 @@ func parseImage(raw []byte) (image, error) {
 }
 
 func malformedError(part string) error {
-	return fmt.Errorf("%w: its %s does not read", ErrDamaged, part)
+	return fmt.Errorf("%w: its %s is invalid", ErrDamaged, part)
 }
 
 // CBOR major types (RFC 8949, section 3.1).

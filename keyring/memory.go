@@ -7,8 +7,8 @@ import (
 	"github.com/awnumar/memguard"
 )
 
-// lockedBuffer is locked memory for a secret that is safe to access after it was destroyed. It does not use
-// memguard's Enclave, which can hang forever at the limit of locked memory.
+// lockedBuffer holds a secret in locked memory. After the buffer is destroyed, useLockedBytes returns an error
+// instead of crashing. It does not use memguard's Enclave, which can hang forever at the limit of locked memory.
 //
 // These are the known copies of secrets outside such buffers:
 //

@@ -119,7 +119,7 @@ func headerOf(raw []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%w: it is truncated", ErrDamaged)
 	}
 	if err != nil || !bytes.HasPrefix(raw, header) { // age accepts only the canonical encoding, so header is a prefix of raw
-		return nil, fmt.Errorf("%w: its header does not read", ErrDamaged)
+		return nil, fmt.Errorf("%w: its header is invalid", ErrDamaged)
 	}
 	return header, nil
 }

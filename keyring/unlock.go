@@ -216,7 +216,7 @@ func parseIdentity(line string) (age.Identity, recipient, error) {
 	if identity, err := age.ParseX25519Identity(line); err == nil {
 		return identity, identity.Recipient(), nil
 	}
-	return nil, nil, fmt.Errorf("%w: its key does not read", ErrDamaged)
+	return nil, nil, fmt.Errorf("%w: its key is invalid", ErrDamaged)
 }
 
 func lockedCopy(raw []byte) (lockedBuffer, error) {

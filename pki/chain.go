@@ -26,7 +26,7 @@ func (t *Trust) VerifyChain(certs []*x509.Certificate, now time.Time, kind Kind)
 		return Identity{}, err
 	}
 	if id.Kind != kind {
-		return Identity{}, fmt.Errorf("%w: a certificate of %s %q where a %s was wanted", ErrMismatch, id.Kind, id.Name, kind)
+		return Identity{}, fmt.Errorf("%w: a certificate of %s %q, but expected a %s", ErrMismatch, id.Kind, id.Name, kind)
 	}
 	return id, nil
 }
@@ -91,7 +91,7 @@ func (t *Trust) followChain(certs []*x509.Certificate, now time.Time) ([]*x509.C
 			continue
 		}
 		if _, err := t.addRoot(cert, now); err != nil {
-			return nil, fmt.Errorf("certificate chain %w: it holds a root that is no part of it: %w", ErrProfile, err)
+			return nil, fmt.Errorf("certificate chain %w: it contains an unrelated root: %w", ErrProfile, err)
 		}
 	}
 	return certs[:end], nil
@@ -170,7 +170,7 @@ func verifyUnder(pool *x509.CertPool, certs []*x509.Certificate, at time.Time) (
 	}
 	path := paths[0]
 	if len(path) != len(certs)+1 {
-		return nil, fmt.Errorf("certificate chain %w: it holds a certificate that is no part of it", ErrProfile)
+		return nil, fmt.Errorf("certificate chain %w: it contains an unrelated certificate", ErrProfile)
 	}
 	for i, cert := range path[:len(path)-1] {
 		if !bytes.Equal(cert.AuthorityKeyId, path[i+1].SubjectKeyId) {

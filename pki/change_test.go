@@ -60,21 +60,21 @@ func TestRevocationCountsAtTheNextVerification(t *testing.T) {
 func TestVerifiedCredentialIsReadWithoutItsSigner(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	issued := mustNode(t, c.issuer)
-	stranger := newCluster(t, "prod", seedRoot).trust
-	if _, err := stranger.VerifyCredential(issued.Credential, testNow); !errors.Is(err, ErrUnknownSigner) {
+	otherHost := newCluster(t, "prod", seedRoot).trust
+	if _, err := otherHost.VerifyCredential(issued.Credential, testNow); !errors.Is(err, ErrUnknownSigner) {
 		t.Fatalf("verified: got %v, want ErrUnknownSigner", err)
 	}
-	got, err := stranger.ReadVerified(issued.Credential)
+	got, err := otherHost.ReadVerified(issued.Credential)
 	if err != nil || got.Name != "web-1" || !got.SigningKey.Equal(publicOf(testKey(seedNode))) {
 		t.Fatalf("read: got %+v, %v", got, err)
 	}
-	if end := stranger.SignerEnd(got); !end.IsZero() {
+	if end := otherHost.SignerEnd(got); !end.IsZero() {
 		t.Errorf("the end of an unknown signer is %s", end)
 	}
-	if _, err := stranger.AddIssuer(c.issuerDER, testNow); err != nil {
+	if _, err := otherHost.AddIssuer(c.issuerDER, testNow); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := stranger.SignerEnd(got), mustParse(t, c.issuerDER).NotAfter; !got.Equal(want) {
+	if got, want := otherHost.SignerEnd(got), mustParse(t, c.issuerDER).NotAfter; !got.Equal(want) {
 		t.Errorf("the signer's end: got %s, want %s", got, want)
 	}
 	for what, raw := range map[string][]byte{
@@ -82,7 +82,7 @@ func TestVerifiedCredentialIsReadWithoutItsSigner(t *testing.T) {
 		"cut off":            issued.Credential[:len(issued.Credential)-1],
 		"too long":           append(bytes.Clone(issued.Credential), make([]byte, MaxCredential)...),
 	} {
-		if _, err := stranger.ReadVerified(raw); err == nil {
+		if _, err := otherHost.ReadVerified(raw); err == nil {
 			t.Errorf("%s: it is read", what)
 		}
 	}
@@ -126,8 +126,8 @@ func TestRecheckFollowsTimeAndSigner(t *testing.T) {
 			t.Errorf("%v: got %v, want %v", test.now, err, test.want)
 		}
 	}
-	stranger := newCluster(t, "prod", seedRoot)
-	if err := stranger.trust.Recheck(credential, testNow); !errors.Is(err, ErrUnknownSigner) {
+	otherHost := newCluster(t, "prod", seedRoot)
+	if err := otherHost.trust.Recheck(credential, testNow); !errors.Is(err, ErrUnknownSigner) {
 		t.Errorf("where its issuer is not known: got %v, want ErrUnknownSigner", err)
 	}
 }

@@ -84,7 +84,7 @@ func (c *Credential) Signer() cose.KeyID { return c.signer }
 // the credential of another node.
 func (c *Credential) Matches(id Identity) error {
 	if c.Cluster != id.Cluster || c.Kind != id.Kind || c.Name != id.Name {
-		return fmt.Errorf("%w: a credential of %s %q beside a certificate of %s %q", ErrMismatch, c.Kind, c.Name, id.Kind, id.Name)
+		return fmt.Errorf("%w: a credential of %s %q with a certificate of %s %q", ErrMismatch, c.Kind, c.Name, id.Kind, id.Name)
 	}
 	if !bytes.Equal(c.SigningKey, id.Key) {
 		return fmt.Errorf("%w: the credential and the certificate of %s %q hold different keys", ErrMismatch, c.Kind, c.Name)

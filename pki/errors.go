@@ -18,7 +18,7 @@ var (
 	// ErrProfile is returned if a field differs from the form that an Authority writes.
 	ErrProfile = errors.New("does not fit its profile")
 	// ErrMismatch is returned if an identity is valid, but is not the expected identity.
-	ErrMismatch = errors.New("somebody else's identity")
+	ErrMismatch = errors.New("identity mismatch")
 	// ErrUnknownSigner is returned if the Trust does not have the issuer that signed. To fix it, pass the
 	// issuer's certificate from any member to AddIssuer.
 	ErrUnknownSigner = errors.New("signed by an issuer not known here")

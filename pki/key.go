@@ -19,7 +19,7 @@ func checkSigningKey(key ed25519.PublicKey) error {
 	y := [32]byte(key)
 	y[31] &= 0x7f // clear the sign of x, which does not affect the order
 	if !isReduced(y) {
-		return errors.New("an Ed25519 public key is not in its only encoding")
+		return errors.New("an Ed25519 public key is not canonical")
 	}
 	switch hex.EncodeToString(y[:]) {
 	case "0000000000000000000000000000000000000000000000000000000000000000", // order 4
@@ -37,7 +37,7 @@ func checkSigningKey(key ed25519.PublicKey) error {
 // section 6.1).
 func checkAgreementKey(key [32]byte) error {
 	if key[31]&0x80 != 0 || !isReduced(key) {
-		return errors.New("an X25519 public key is not in its only encoding")
+		return errors.New("an X25519 public key is not canonical")
 	}
 	switch hex.EncodeToString(key[:]) {
 	case "0000000000000000000000000000000000000000000000000000000000000000", // also an unset key

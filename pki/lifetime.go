@@ -54,7 +54,7 @@ func validity(signer *x509.Certificate, now time.Time, life time.Duration) (notB
 		return time.Time{}, time.Time{}, fmt.Errorf("the signing certificate: %w", err)
 	}
 	if life < MinLife {
-		return time.Time{}, time.Time{}, fmt.Errorf("a life of %s is below the shortest, %s", life, MinLife)
+		return time.Time{}, time.Time{}, fmt.Errorf("a lifetime of %s is below the minimum of %s", life, MinLife)
 	}
 	if now.Add(MinLife).After(signer.NotAfter) {
 		return time.Time{}, time.Time{}, fmt.Errorf("the signing certificate is about to be %w: it ends %s", ErrExpired, formatTime(signer.NotAfter))

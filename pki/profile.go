@@ -201,7 +201,7 @@ func checkExtensions(got []pkix.Extension, want []extension) error {
 			}
 		}
 		if !found {
-			return fmt.Errorf("%s missing or not as it must be", w.name)
+			return fmt.Errorf("%s missing or wrong", w.name)
 		}
 	}
 	if len(got) != len(want) {
@@ -243,7 +243,7 @@ func subjectOf(cert *x509.Certificate) (subject, error) {
 		return subject{cluster, classRoot, cluster}, nil
 	}
 	if len(parts) != 3 || parts[1] != classIssuer && parts[1] != classNode && parts[1] != classClient {
-		return subject{}, errors.New("the SPIFFE id is none of an issuer, a node or a client")
+		return subject{}, errors.New("the SPIFFE id names no issuer, node or client")
 	}
 	name, err := ParseName(parts[2])
 	if err != nil {

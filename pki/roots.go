@@ -15,8 +15,9 @@ import (
 // A root key is replaced in two steps, each with a certificate that any host may forward (NewWithOld and
 // OldWithNew in RFC 4210, section 4.4):
 //
-//	1. The old root key signs the new key. From then on both keys are trusted.
-//	2. The new root key signs the old key in a certificate that has already expired. This ends the trust in the old key.
+//  1. The old root key signs the new key. From then on both keys are trusted.
+//  2. The new root key signs the old key in a certificate that has already expired. This ends the trust in
+//     the old key.
 //
 // A host that knows any root of the cluster can follow these certificates to the current root. A root key can
 // sign a successor only after it has replaced its own predecessor.
@@ -30,7 +31,7 @@ const maxLine = 3 * maxRoots
 
 // root holds the certificates of one current or former root key of the cluster.
 type root struct {
-	selfSigned *x509.Certificate // self-signed; nil if unknown or if the root was replaced
+	selfSigned *x509.Certificate // nil if unknown or if the root was replaced
 	link       *x509.Certificate // signed by the previous root key; nil for the first root
 	retirement *x509.Certificate // signed by the next root key to end the trust; nil while trusted
 }
@@ -123,15 +124,15 @@ func (r roots) withCertificate(cert *x509.Certificate) (roots, bool, error) {
 		}
 		all[of].selfSigned, all[of].retirement = nil, cert
 	case of >= 0:
-		return r, false, fmt.Errorf("certificate of a root %w: a root speaks of the next one and the one before", ErrProfile)
+		return r, false, fmt.Errorf("certificate of a root %w: a root key may sign only its successor and its predecessor", ErrProfile)
 	case all[by].retirement != nil:
 		return r, false, fmt.Errorf("certificate of a root: %w", ErrRootReplaced)
 	case by > 0 && all[by-1].retirement == nil:
-		return r, false, fmt.Errorf("certificate of a root %w: its signer has not taken the place of the one before yet", ErrProfile)
+		return r, false, fmt.Errorf("certificate of a root %w: its signer has not replaced the previous root key yet", ErrProfile)
 	case by+1 < len(all) && !signedLater(cert, all[by+1].link):
 		overtaken = true
 	case by+1 >= maxRoots:
-		return r, false, fmt.Errorf("a cluster has %d roots one after another at most", maxRoots)
+		return r, false, fmt.Errorf("a cluster can have at most %d successive root keys", maxRoots)
 	default:
 		all = append(all[:by+1], root{link: cert})
 	}
@@ -236,7 +237,7 @@ func parseRoots(certs []*x509.Certificate) (roots, error) {
 	case len(left) == 1 && len(r.all) == 1 && len(left[0].AuthorityKeyId) == 0:
 		return newRoots([]root{r.all[0], {selfSigned: left[0]}}), nil // the operator trusts two unrelated roots
 	}
-	return roots{}, fmt.Errorf("%d certificates of %d do not belong there: want one root, or what leads from it to its successors", len(left), len(certs))
+	return roots{}, fmt.Errorf("%d of %d certificates are unrelated: want one root, or the chain from it to its successors", len(left), len(certs))
 }
 
 // addRoot adds a certificate that a root key of this cluster has signed for itself or for another root key.
@@ -251,7 +252,7 @@ func (t *Trust) addRoot(cert *x509.Certificate, now time.Time) (added bool, err 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(cert.AuthorityKeyId) == 0 && t.roots.findRoot(cert.SubjectKeyId) == 0 {
-		return false, fmt.Errorf("certificate of %s %w: it is where everybody begins", who, ErrProfile)
+		return false, fmt.Errorf("certificate of %s %w: it is the first root of the cluster", who, ErrProfile)
 	}
 	next, news, err := t.roots.withCertificate(cert)
 	if err != nil || !news {

@@ -89,10 +89,10 @@ func TestIssuerIsReissuedForItsKeeper(t *testing.T) {
 func TestNewSignaturesOfReplacedRootAreRefused(t *testing.T) {
 	s := newSuccession(t)
 	later := testNow.Add(2 * time.Hour)
-	known, stranger := mustNode(t, s.root), nodeRequest()
-	stranger.Name, stranger.SigningKey = "web-9", publicOf(testKey(seedSpare))
-	forged, err := s.root.Node(stranger, testNow) // backdated, as an attacker with the key would do
-	thief := mustIssue(t, forged, err)
+	known, unknown := mustNode(t, s.root), nodeRequest()
+	unknown.Name, unknown.SigningKey = "web-9", publicOf(testKey(seedSpare))
+	forged, err := s.root.Node(unknown, testNow) // backdated, as an attacker with the key would do
+	backdated := mustIssue(t, forged, err)
 	if _, err := s.trust.VerifyCredential(known.Credential, testNow); err != nil {
 		t.Fatal(err)
 	}
@@ -111,8 +111,8 @@ func TestNewSignaturesOfReplacedRootAreRefused(t *testing.T) {
 	}
 	s.addCertificates(t, s.trust, s.retirement)
 	check("known before", known, nil)
-	check("not known before", thief, ErrRootReplaced)
-	check("not known before, as others see it", thief, ErrSignerRevoked)
+	check("not known before", backdated, ErrRootReplaced)
+	check("not known before, as others see it", backdated, ErrSignerRevoked)
 	check("by an issuer", mustNode(t, s.issuer), nil)
 	if added, err := s.trust.AddIssuer(rogue, later); added || !errors.Is(err, ErrForeign) {
 		t.Errorf("another issuer of the old root: got %v, %v", added, err)

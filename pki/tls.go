@@ -54,7 +54,7 @@ func (t *Trust) ClientTLS(own func() (*tls.Certificate, error), wantNode Name, n
 			return err
 		}
 		if wantNode != "" && id.Name != wantNode {
-			return fmt.Errorf("%w: node %q answers where node %q was dialled", ErrMismatch, id.Name, wantNode)
+			return fmt.Errorf("%w: node %q answered instead of node %q", ErrMismatch, id.Name, wantNode)
 		}
 		return nil
 	}

@@ -56,7 +56,7 @@ func TestMalformedBatchIsRefused(t *testing.T) {
 	}
 	request := EventRequest{Cluster: pki.ClusterID{}, Name: "deploy", Payloads: two, Payload: make([]byte, MaxEventPayload+1)}
 	if request.Check() == nil {
-		t.Error("a payload beside several events is taken")
+		t.Error("a batch with an extra payload is accepted")
 	}
 }
 

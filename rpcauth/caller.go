@@ -30,8 +30,8 @@ func PrincipalFrom(ctx context.Context) (*Principal, bool) {
 var (
 	errNoTLS     = errors.New("no TLS connection")
 	errNoToken   = errors.New("no token")
-	errOtherKey  = errors.New("the token is bound to another key than the certificate's")
-	errOtherName = errors.New("the token is another client's")
+	errOtherKey  = errors.New("the token is not bound to the key of the certificate")
+	errOtherName = errors.New("the token belongs to another client")
 )
 
 // authenticate verifies the certificate and the token of the caller. If only the token is invalid, it still

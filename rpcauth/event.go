@@ -62,7 +62,7 @@ type Event struct {
 // CheckPayload returns ErrPayload unless payload matches the digest and size in the event.
 func (e *Event) CheckPayload(payload []byte) error {
 	if len(payload) != e.Size || sha256.Sum256(payload) != e.Digest {
-		return fmt.Errorf("event %q: a payload of %d bytes that is not the one it announces: %w", e.Name, len(payload), ErrPayload)
+		return fmt.Errorf("event %q: the payload of %d bytes does not match its digest and size: %w", e.Name, len(payload), ErrPayload)
 	}
 	return nil
 }
@@ -114,11 +114,11 @@ func (b *eventBody) checkSpecific() error {
 	case len(b.Digest) != sha256.Size:
 		return fmt.Errorf("digest of %d bytes: want %d", len(b.Digest), sha256.Size)
 	case b.Size == 0 || b.Size > MaxLargePayload:
-		return fmt.Errorf("a payload of %d bytes beside the event: 1 to %d are allowed", b.Size, MaxLargePayload)
+		return fmt.Errorf("a separate payload of %d bytes: 1 to %d are allowed", b.Size, MaxLargePayload)
 	case b.Size <= MaxEventPayload && signedSize(b)+int(b.Size) <= maxBatchSize:
 		return fmt.Errorf("a separate payload of %d bytes, although the event has room for it", b.Size)
 	case len(b.Payload) > 0:
-		return errors.New("a payload in the event, and another beside it")
+		return errors.New("the event has both an inline payload and a separate payload")
 	}
 	return nil
 }
@@ -163,7 +163,7 @@ func (r *EventRequest) Check() error {
 // eventBodyOf builds and validates the body of the event.
 func (r *EventRequest) eventBodyOf(rawToken []byte, now time.Time) (*eventBody, error) {
 	if len(r.Payload) > MaxLargePayload {
-		return nil, fmt.Errorf("payload of %d bytes: %d, 1 MiB, is the most that an event may have", len(r.Payload), MaxLargePayload)
+		return nil, fmt.Errorf("payload of %d bytes: the limit for an event is %d (1 MiB)", len(r.Payload), MaxLargePayload)
 	}
 	if _, err := compileTagFilters(r.Tags); err != nil {
 		return nil, err

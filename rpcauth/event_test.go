@@ -52,12 +52,12 @@ func TestEventNamesALongPayloadByItsDigest(t *testing.T) {
 		e := must(NewVerifier(c.trust).VerifyEvent(raw, start))
 		if size == MaxEventPayload {
 			if e.Size != 0 || !bytes.Equal(e.Payload, payload) {
-				t.Errorf("%d bytes: %d are beside the event, %d in it", size, e.Size, len(e.Payload))
+				t.Errorf("%d bytes: %d are separate from the event, %d in it", size, e.Size, len(e.Payload))
 			}
 			continue
 		}
 		if e.Size != size || e.Payload != nil || e.CheckPayload(payload) != nil || len(raw) > 1100 {
-			t.Errorf("%d bytes: %d are beside the event of %d bytes, %d in it", size, e.Size, len(raw), len(e.Payload))
+			t.Errorf("%d bytes: %d are separate from the event of %d bytes, %d in it", size, e.Size, len(raw), len(e.Payload))
 		}
 		for _, other := range [][]byte{nil, payload[1:], append(bytes.Clone(payload), 'x'), append(bytes.Clone(payload[1:]), 'y')} {
 			wantError(t, "another payload", e.CheckPayload(other), ErrPayload)
@@ -186,7 +186,7 @@ func TestEventOutsideTheGrantIsRefusedByName(t *testing.T) {
 		}
 	}
 	_, err := v.VerifyEvent(c.event(t, "ops", c.token(t, "ops", "event:deploy-*", "query:deploy"), "deploy"), start)
-	wantError(t, "a glob beside it and a query", err, ErrGrant)
+	wantError(t, "a non-matching glob and a query", err, ErrGrant)
 }
 
 func TestEventIsValidFromIssueToExpiry(t *testing.T) {
@@ -296,26 +296,26 @@ func TestSignedBodiesOutsideTheProfileAreRefused(t *testing.T) {
 		t.Fatalf("the good one: %v", err)
 	}
 	for name, change := range map[string]func(*eventBody){
-		"no id":                 func(b *eventBody) { b.ID = nil },
-		"an id of 15 bytes":     func(b *eventBody) { b.ID = b.ID[1:] },
-		"an id of 17 bytes":     func(b *eventBody) { b.ID = make([]byte, 17) },
-		"no name":               func(b *eventBody) { b.Name = "" },
-		"a reserved name":       func(b *eventBody) { b.Name = "_a" },
-		"65 bytes of name":      func(b *eventBody) { b.Name = strings.Repeat("a", 65) },
-		"513 bytes":             func(b *eventBody) { b.Payload = make([]byte, 513) },
-		"a filter twice":        func(b *eventBody) { b.Tags = []TagFilter{{"role", "web"}, {"role", "web"}} },
-		"filters out of order":  func(b *eventBody) { b.Tags = []TagFilter{{"zone", "eu"}, {"role", "web"}} },
-		"a filter without name": func(b *eventBody) { b.Tags = []TagFilter{{"", "web"}} },
-		"a bad expression":      func(b *eventBody) { b.Tags = []TagFilter{{"role", "("}} },
-		"a digest without size": func(b *eventBody) { b.Digest = make([]byte, 32) },
-		"a size without digest": func(b *eventBody) { b.Size = 513 },
-		"half a digest":         func(b *eventBody) { b.Digest, b.Size = make([]byte, 16), 513 },
-		"512 bytes beside it":   func(b *eventBody) { b.Digest, b.Size = make([]byte, 32), 512 },
-		"over 1 MiB beside it":  func(b *eventBody) { b.Digest, b.Size = make([]byte, 32), MaxLargePayload+1 },
-		"two payloads":          func(b *eventBody) { b.Digest, b.Size, b.Payload = make([]byte, 32), 513, []byte("x") },
-		"a node twice":          func(b *eventBody) { b.Nodes = []string{"a", "a"} },
-		"nodes out of order":    func(b *eventBody) { b.Nodes = []string{"b", "a"} },
-		"a bad node name":       func(b *eventBody) { b.Nodes = []string{"A"} },
+		"no id":                            func(b *eventBody) { b.ID = nil },
+		"an id of 15 bytes":                func(b *eventBody) { b.ID = b.ID[1:] },
+		"an id of 17 bytes":                func(b *eventBody) { b.ID = make([]byte, 17) },
+		"no name":                          func(b *eventBody) { b.Name = "" },
+		"a reserved name":                  func(b *eventBody) { b.Name = "_a" },
+		"65 bytes of name":                 func(b *eventBody) { b.Name = strings.Repeat("a", 65) },
+		"513 bytes":                        func(b *eventBody) { b.Payload = make([]byte, 513) },
+		"a filter twice":                   func(b *eventBody) { b.Tags = []TagFilter{{"role", "web"}, {"role", "web"}} },
+		"filters out of order":             func(b *eventBody) { b.Tags = []TagFilter{{"zone", "eu"}, {"role", "web"}} },
+		"a filter without name":            func(b *eventBody) { b.Tags = []TagFilter{{"", "web"}} },
+		"a bad expression":                 func(b *eventBody) { b.Tags = []TagFilter{{"role", "("}} },
+		"a digest without size":            func(b *eventBody) { b.Digest = make([]byte, 32) },
+		"a size without digest":            func(b *eventBody) { b.Size = 513 },
+		"half a digest":                    func(b *eventBody) { b.Digest, b.Size = make([]byte, 16), 513 },
+		"512 bytes in a separate payload":  func(b *eventBody) { b.Digest, b.Size = make([]byte, 32), 512 },
+		"over 1 MiB in a separate payload": func(b *eventBody) { b.Digest, b.Size = make([]byte, 32), MaxLargePayload+1 },
+		"two payloads":                     func(b *eventBody) { b.Digest, b.Size, b.Payload = make([]byte, 32), 513, []byte("x") },
+		"a node twice":                     func(b *eventBody) { b.Nodes = []string{"a", "a"} },
+		"nodes out of order":               func(b *eventBody) { b.Nodes = []string{"b", "a"} },
+		"a bad node name":                  func(b *eventBody) { b.Nodes = []string{"A"} },
 		"4 kB of nodes": func(b *eventBody) {
 			for i := range MaxEventNodes {
 				b.Nodes = append(b.Nodes, fmt.Sprintf("%02d%s", i, strings.Repeat("n", 60)))
@@ -373,12 +373,12 @@ func TestEventCheckNamesTheViolatedLimit(t *testing.T) {
 		t.Errorf("the largest: got %v", err)
 	}
 	for want, change := range map[string]func(*EventRequest){
-		"event name of 0 bytes: 1 to 64": func(r *EventRequest) { r.Name = "" },
-		`event name "_x"`:                func(r *EventRequest) { r.Name = "_x" },
-		"payload of 1048577 bytes":       func(r *EventRequest) { r.Payload = make([]byte, MaxLargePayload+1) },
-		`node "Web-1": a name may`:       func(r *EventRequest) { r.Nodes = []string{"Web-1"} },
-		"lives for 1h0m0.001s: 1h0m0s":   func(r *EventRequest) { r.Life = MaxEventLife + time.Millisecond },
-		`filter of tag "role"`:           func(r *EventRequest) { r.Tags = []TagFilter{{Tag: "role", Expr: "("}} },
+		"event name of 0 bytes: 1 to 64":            func(r *EventRequest) { r.Name = "" },
+		`event name "_x"`:                           func(r *EventRequest) { r.Name = "_x" },
+		"payload of 1048577 bytes":                  func(r *EventRequest) { r.Payload = make([]byte, MaxLargePayload+1) },
+		`node "Web-1": a name may`:                  func(r *EventRequest) { r.Nodes = []string{"Web-1"} },
+		"lives for 1h0m0.001s: the limit is 1h0m0s": func(r *EventRequest) { r.Life = MaxEventLife + time.Millisecond },
+		`filter of tag "role"`:                      func(r *EventRequest) { r.Tags = []TagFilter{{Tag: "role", Expr: "("}} },
 	} {
 		r := good
 		change(&r)

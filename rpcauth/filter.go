@@ -64,14 +64,14 @@ func (f TagFilter) compare(other TagFilter) int {
 // expressions from the network are compiled only after the signature is verified.
 func checkTagFilters(filters []TagFilter) error {
 	if len(filters) > MaxTagFilters {
-		return fmt.Errorf("%d filters by tag: %d is the most", len(filters), MaxTagFilters)
+		return fmt.Errorf("%d tag filters: the limit is %d", len(filters), MaxTagFilters)
 	}
 	for i, f := range filters {
 		if err := f.check(); err != nil {
 			return err
 		}
 		if i > 0 && filters[i-1].compare(f) >= 0 {
-			return errors.New("filters by tag out of order")
+			return errors.New("tag filters out of order")
 		}
 	}
 	return nil
@@ -82,9 +82,9 @@ func (f TagFilter) check() error {
 	case f.Tag == "" || len(f.Tag) > MaxTagFilter:
 		return fmt.Errorf("filter of a tag whose name has %d bytes: 1 to %d are allowed", len(f.Tag), MaxTagFilter)
 	case len(f.Expr) > MaxTagExpr:
-		return fmt.Errorf("filter of tag %q: an expression of %d bytes, %d is the most", f.Tag, len(f.Expr), MaxTagExpr)
+		return fmt.Errorf("filter of tag %q: an expression of %d bytes, the limit is %d", f.Tag, len(f.Expr), MaxTagExpr)
 	case !isPlainText(f.Tag) || !isPlainText(f.Expr):
-		return fmt.Errorf("filter of tag %q: text without control characters is allowed", f.Tag)
+		return fmt.Errorf("filter of tag %q: invalid UTF-8 or control characters are not allowed", f.Tag)
 	}
 	return nil
 }
@@ -138,7 +138,7 @@ func compileAnchored(expression string) (*regexp.Regexp, error) {
 		return nil, err
 	}
 	if steps := len(program.Inst); steps > maxSteps {
-		return nil, fmt.Errorf("%d steps when compiled, %d are the most; use smaller repetitions", steps, maxSteps)
+		return nil, fmt.Errorf("%d steps when compiled, the limit is %d; use smaller repetitions", steps, maxSteps)
 	}
 	return regexp.Compile(whole)
 }

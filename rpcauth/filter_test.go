@@ -58,13 +58,13 @@ func TestAFilterOutsideItsLimitsIsRefused(t *testing.T) {
 		{"role", "TAG=EXPRESSION"},
 		{"=web", "1 to 64"},
 		{strings.Repeat("r", 65) + "=web", "1 to 64"},
-		{"role=" + strings.Repeat("a", 129), "128 is the most"},
+		{"role=" + strings.Repeat("a", 129), "the limit is 128"},
 		{"role=(", "missing closing"},
 		{"role=a)|(b", "unexpected )"},
 		{"role=a\\", "trailing backslash"},
 		{"role=a\nb", "control characters"},
 		{"role=\xff", "control characters"},
-		{"role=" + strings.Repeat("a{900}", 20), "1000 are the most"},
+		{"role=" + strings.Repeat("a{900}", 20), "the limit is 1000"},
 		{"role=((a{100}){100}){100}", "invalid repeat count"},
 	} {
 		if _, err := ParseTagFilter(test.filter); err == nil || !strings.Contains(err.Error(), test.want) {
@@ -78,7 +78,7 @@ func TestAFilterOutsideItsLimitsIsRefused(t *testing.T) {
 func TestAnExpressionThatWouldRunLongIsRefused(t *testing.T) {
 	long := "(" + strings.Repeat(".?", 120) + "){1000}"
 	for expression, want := range map[string]string{
-		long: "1000 are the most", strings.Repeat("a", 257): "at most 256",
+		long: "the limit is 1000", strings.Repeat("a", 257): "at most 256",
 		"(": "missing closing", "a)|(b": "unexpected )", `a\`: "trailing backslash",
 	} {
 		if _, err := WholeMatch("--name", expression); err == nil || !strings.HasPrefix(err.Error(), "--name: ") || !strings.Contains(err.Error(), want) {

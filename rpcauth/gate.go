@@ -63,7 +63,7 @@ func NewGate(config GateConfig) (*Gate, error) {
 		missing = append(missing, errors.New("a gate needs a clock"))
 	}
 	if config.Audit == nil {
-		missing = append(missing, errors.New("a gate needs somebody to tell of its refusals"))
+		missing = append(missing, errors.New("a gate needs an Audit function for its refusals"))
 	}
 	for procedure, rule := range config.Rules {
 		if (len(rule.AnyOf) == 0) != rule.Anyone {
@@ -119,7 +119,7 @@ func (g *Gate) decide(r *http.Request) decision {
 	}
 
 	var err error
-	heard := g.limiter.attemptCheck(now, sourceOf(r.RemoteAddr), presentedKey(r), func() checkResult {
+	wasChecked := g.limiter.attemptCheck(now, sourceOf(r.RemoteAddr), presentedKey(r), func() checkResult {
 		d.principal, d.record.Who, err = g.authenticate(r, now)
 		switch {
 		case err == nil:
@@ -130,7 +130,7 @@ func (g *Gate) decide(r *http.Request) decision {
 		return checkFailed
 	})
 	switch {
-	case !heard:
+	case !wasChecked:
 		refuse(ResourceExhausted, "too many failed attempts from this address; wait a little", errTooMany)
 		d.record.Skipped, d.mustAudit = g.limiter.shouldAuditThrottled(now)
 		return d

@@ -53,7 +53,7 @@ func newGate(t testing.TB, c *testCluster) *gateUnderTest {
 		g.passedCalls++
 		principal, ok := PrincipalFrom(r.Context())
 		if !ok {
-			t.Error("no principal behind the gate")
+			t.Error("no principal after the gate")
 			return
 		}
 		io.WriteString(w, string(principal.Name))
@@ -65,7 +65,7 @@ func newGate(t testing.TB, c *testCluster) *gateUnderTest {
 type untouchableBody struct{ t testing.TB }
 
 func (u untouchableBody) Read([]byte) (int, error) {
-	u.t.Error("the body was read before the caller was let in")
+	u.t.Error("the body was read before the caller was authorized")
 	return 0, io.EOF
 }
 
@@ -356,7 +356,7 @@ func TestGuessesAreRateLimitedAndCountedInOneAuditRecord(t *testing.T) {
 		t.Errorf("%d records, want %d", got, sourceBurst+1)
 	}
 	if w := g.call(t, cert, readMembers, good); w.Code != http.StatusOK {
-		t.Errorf("a caller with standing, behind the same address: got %d", w.Code)
+		t.Errorf("an exempt caller, at the same address: got %d", w.Code)
 	}
 	g.now = start.Add(3 * time.Second)
 	for range 5 {
@@ -364,7 +364,7 @@ func TestGuessesAreRateLimitedAndCountedInOneAuditRecord(t *testing.T) {
 	}
 	last := g.records[len(g.records)-1]
 	if last.Verdict != ResourceExhausted || last.Skipped != 1000-sourceBurst-1 {
-		t.Errorf("the last record is %+v, want one that tells of %d others", last, 1000-sourceBurst-1)
+		t.Errorf("the last record is %+v, want one that counts %d others", last, 1000-sourceBurst-1)
 	}
 }
 

@@ -12,7 +12,7 @@ func checkGlob(glob string) error {
 		return fmt.Errorf("no name after the colon; %q stands for all", "*")
 	}
 	if strings.Contains(glob, "**") {
-		return fmt.Errorf("%q says nothing more than %q", "**", "*")
+		return fmt.Errorf("%q means the same as %q", "**", "*")
 	}
 	for _, c := range []byte(glob) {
 		if c != '*' && c != '?' && !isNameByte(c) {

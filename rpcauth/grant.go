@@ -54,7 +54,7 @@ type Grant string
 // the operator typed.
 func ParseGrant(text string) (Grant, error) {
 	if len(text) > maxGrantSize {
-		return "", fmt.Errorf("grant of %d bytes: %d is the most", len(text), maxGrantSize)
+		return "", fmt.Errorf("grant of %d bytes: the limit is %d", len(text), maxGrantSize)
 	}
 	if slices.Contains(plainVerbs, Verb(text)) {
 		return Grant(text), nil
@@ -87,7 +87,7 @@ func ParseGrants[T ~string](texts []T) ([]Grant, error) {
 		return nil, fmt.Errorf("no grants: a token without any allows nothing")
 	}
 	if len(grants) > MaxGrants {
-		return nil, fmt.Errorf("%d grants: %d is the most", len(grants), MaxGrants)
+		return nil, fmt.Errorf("%d grants: the limit is %d", len(grants), MaxGrants)
 	}
 	return grants, nil
 }

@@ -143,7 +143,7 @@ func (b *invitationBody) check() error {
 		return err
 	}
 	if b.Life != 0 && (b.Life < uint64(pki.MinLife/time.Second) || b.Life > uint64(pki.RootLife/time.Second)) {
-		return fmt.Errorf("a life of %d seconds: %d to %d are possible", b.Life, pki.MinLife/time.Second, pki.RootLife/time.Second)
+		return fmt.Errorf("a lifetime of %d seconds: %d to %d are allowed", b.Life, pki.MinLife/time.Second, pki.RootLife/time.Second)
 	}
 	if len(b.Host) != ed25519.PublicKeySize || b.Ends > maxMillis {
 		return errors.New("a key or a time is invalid")

@@ -18,30 +18,30 @@ func fail() checkResult { return checkFailed }
 func TestFailingSourceIsCheckedOnceASecond(t *testing.T) {
 	l := newLimiter()
 	here, elsewhere := prefix("192.0.2.1/32"), prefix("192.0.2.2/32")
-	heard := 0
+	checked := 0
 	for range 100 {
 		if l.attemptCheck(start, here, callerKey{}, fail) {
-			heard++
+			checked++
 		}
 	}
-	if heard != sourceBurst {
-		t.Errorf("100 failures at once: %d heard, want %d", heard, sourceBurst)
+	if checked != sourceBurst {
+		t.Errorf("100 failures at once: %d checked, want %d", checked, sourceBurst)
 	}
 	if l.attemptCheck(start, here, callerKey{1}, pass) {
-		t.Error("a caller without standing is heard from a source that has no attempts left")
+		t.Error("a caller without an exemption is checked from a source that has no attempts left")
 	}
 	if !l.attemptCheck(start, elsewhere, callerKey{}, fail) {
 		t.Error("another source pays for this one's failures")
 	}
 	for second := 1; second <= 5; second++ {
-		at, heard := start.Add(time.Duration(second)*time.Second), 0
+		at, checked := start.Add(time.Duration(second)*time.Second), 0
 		for range 100 {
 			if l.attemptCheck(at, here, callerKey{}, fail) {
-				heard++
+				checked++
 			}
 		}
-		if heard != 1 {
-			t.Errorf("second %d: %d heard, want 1", second, heard)
+		if checked != 1 {
+			t.Errorf("second %d: %d checked, want 1", second, checked)
 		}
 	}
 }
@@ -49,16 +49,16 @@ func TestFailingSourceIsCheckedOnceASecond(t *testing.T) {
 // K08: 100,000 attempts from 1,000 sources within a minute.
 func TestAllSourcesTogetherGet1200FailuresAMinute(t *testing.T) {
 	l := newLimiter()
-	heard := 0
+	checked := 0
 	for try := range 100_000 {
 		at := start.Add(time.Duration(try) * time.Minute / 100_000)
 		source := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, byte(try >> 8 % 4), byte(try)}), 32)
 		if l.attemptCheck(at, source, callerKey{}, fail) {
-			heard++
+			checked++
 		}
 	}
-	if heard > 1200 || heard < 1100 {
-		t.Errorf("%d tries heard, want 1,200 at most and not far fewer", heard)
+	if checked > 1200 || checked < 1100 {
+		t.Errorf("%d tries checked, want 1,200 at most and not far fewer", checked)
 	}
 	if got := len(l.sources); got > maxSources {
 		t.Errorf("%d sources in memory, want at most %d", got, maxSources)
@@ -70,20 +70,20 @@ func TestSuccessfulCallerIsExemptFromRateLimit(t *testing.T) {
 	here := prefix("192.0.2.1/32")
 	good := callerKey{1}
 	if !l.attemptCheck(start, here, good, pass) {
-		t.Fatal("the first call was not heard")
+		t.Fatal("the first call was not checked")
 	}
 	for range 1000 {
 		l.attemptCheck(start, here, callerKey{}, fail)                    // uses up the attempts of the same source
 		l.attemptCheck(start, prefix("192.0.2.2/32"), callerKey{2}, fail) // uses up the total attempts
 		if !l.attemptCheck(start, here, good, pass) {
-			t.Fatal("a caller with standing was turned away")
+			t.Fatal("an exempt caller was rate-limited")
 		}
 	}
 	for range 1000 {
 		l.attemptCheck(start, prefix("192.0.2.3/32"), callerKey{3}, pass)
 	}
 	if l.attemptCheck(start, here, good, fail); l.attemptCheck(start, here, good, pass) {
-		t.Error("standing outlived a failure")
+		t.Error("the exemption outlived a failure")
 	}
 }
 
@@ -92,7 +92,7 @@ func TestSuccessesCostNoAttempts(t *testing.T) {
 	here := prefix("2001:db8::/64")
 	for i := range 1000 {
 		if !l.attemptCheck(start, here, callerKey{byte(i), byte(i >> 8)}, pass) {
-			t.Fatalf("newcomer %d was turned away though nobody had failed", i)
+			t.Fatalf("newcomer %d was rate-limited though nobody had failed", i)
 		}
 	}
 }
@@ -100,24 +100,24 @@ func TestSuccessesCostNoAttempts(t *testing.T) {
 // Threat K16: an attacker who has the key of a revoked keeper can create any number of clients.
 func TestClientsOfRevokedKeeperHaveSeparateRateLimit(t *testing.T) {
 	l := newLimiter()
-	here, heard := prefix("192.0.2.1/32"), 0
+	here, checked := prefix("192.0.2.1/32"), 0
 	for i := range 10 * signerRevokedBurst {
 		if l.attemptCheck(start, here, callerKey{byte(i), byte(i >> 8)}, func() checkResult { return checkSignerRevoked }) {
-			heard++
+			checked++
 		}
 	}
-	if want := signerRevokedBurst + sourceBurst; heard != want {
-		t.Errorf("%d are heard, want %d", heard, want)
+	if want := signerRevokedBurst + sourceBurst; checked != want {
+		t.Errorf("%d are checked, want %d", checked, want)
 	}
 	if l.attemptCheck(start, here, callerKey{}, pass) {
-		t.Error("a client of a revoked keeper has standing")
+		t.Error("a client of a revoked keeper is exempt")
 	}
 }
 
 // Otherwise many concurrent callers could all use the last remaining attempt.
 func TestCallersWithoutExemptionAreCheckedSerially(t *testing.T) {
 	l := newLimiter()
-	var heard, inside atomic.Int64
+	var checked, inside atomic.Int64
 	check := func() checkResult {
 		if inside.Add(1) > 1 {
 			t.Error("two are checked at once")
@@ -133,14 +133,14 @@ func TestCallersWithoutExemptionAreCheckedSerially(t *testing.T) {
 		group.Go(func() {
 			for range 20 {
 				if l.attemptCheck(start, prefix("192.0.2.1/32"), callerKey{}, check) {
-					heard.Add(1)
+					checked.Add(1)
 				}
 			}
 		})
 	}
 	group.Wait()
-	if got := heard.Load(); got != sourceBurst {
-		t.Errorf("%d heard, want %d", got, sourceBurst)
+	if got := checked.Load(); got != sourceBurst {
+		t.Errorf("%d checked, want %d", got, sourceBurst)
 	}
 }
 

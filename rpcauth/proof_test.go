@@ -144,6 +144,6 @@ func TestUnfinishedHandshakeProvesNothing(t *testing.T) {
 		t.Errorf("who shows the same: got %d, want %d", w.Code, http.StatusUnauthorized)
 	}
 	if presentedKey(r) != (callerKey{}) {
-		t.Error("it has the standing of the client")
+		t.Error("it has the rate-limit exemption of the client")
 	}
 }

@@ -161,21 +161,21 @@ func TestAQueryOutsideItsLimitsIsNotSigned(t *testing.T) {
 		many[i] = "n" + strings.Repeat("x", i%60+1) + string(rune('a'+i%26))
 	}
 	for want, change := range map[string]func(*QueryRequest){
-		"query name of 0 bytes: 1 to 64": func(r *QueryRequest) { r.Name = "" },
-		"are reserved":                   func(r *QueryRequest) { r.Name = "_pong" },
-		"has no payload":                 func(r *QueryRequest) { r.Name, r.Payload = PingQuery, []byte("x") },
-		"wants acks":                     func(r *QueryRequest) { r.Name, r.Ack = PingQuery, false },
-		"payload of 513 bytes: 512":      func(r *QueryRequest) { r.Payload = make([]byte, 513) },
-		"64 is the most":                 func(r *QueryRequest) { r.Nodes = many },
-		"8 is the most":                  func(r *QueryRequest) { r.Tags = make([]TagFilter, 9); fill(r.Tags) },
-		"128 is the most":                func(r *QueryRequest) { r.Tags = []TagFilter{{"a", strings.Repeat("a", 129)}} },
-		"missing closing":                func(r *QueryRequest) { r.Tags = []TagFilter{{"a", "("}} },
-		"relay factor 256: 0 to 255":     func(r *QueryRequest) { r.Relay = 256 },
-		"relay factor -1: 0 to 255":      func(r *QueryRequest) { r.Relay = -1 },
-		"timeout of 5ms":                 func(r *QueryRequest) { r.Timeout = 5 * time.Millisecond },
-		"timeout of 11m":                 func(r *QueryRequest) { r.Timeout = 11 * time.Minute },
-		"timeout of -1s: 10ms to 10m0s":  func(r *QueryRequest) { r.Timeout = -time.Second },
-		"1100 is the most": func(r *QueryRequest) {
+		"query name of 0 bytes: 1 to 64":         func(r *QueryRequest) { r.Name = "" },
+		"are reserved":                           func(r *QueryRequest) { r.Name = "_pong" },
+		"must have no payload":                   func(r *QueryRequest) { r.Name, r.Payload = PingQuery, []byte("x") },
+		"must request acks":                      func(r *QueryRequest) { r.Name, r.Ack = PingQuery, false },
+		"payload of 513 bytes: the limit is 512": func(r *QueryRequest) { r.Payload = make([]byte, 513) },
+		"the limit is 64":                        func(r *QueryRequest) { r.Nodes = many },
+		"the limit is 8":                         func(r *QueryRequest) { r.Tags = make([]TagFilter, 9); fill(r.Tags) },
+		"the limit is 128":                       func(r *QueryRequest) { r.Tags = []TagFilter{{"a", strings.Repeat("a", 129)}} },
+		"missing closing":                        func(r *QueryRequest) { r.Tags = []TagFilter{{"a", "("}} },
+		"relay factor 256: 0 to 255":             func(r *QueryRequest) { r.Relay = 256 },
+		"relay factor -1: 0 to 255":              func(r *QueryRequest) { r.Relay = -1 },
+		"timeout of 5ms":                         func(r *QueryRequest) { r.Timeout = 5 * time.Millisecond },
+		"timeout of 11m":                         func(r *QueryRequest) { r.Timeout = 11 * time.Minute },
+		"timeout of -1s: 10ms to 10m0s":          func(r *QueryRequest) { r.Timeout = -time.Second },
+		"the limit is 1100": func(r *QueryRequest) {
 			r.Payload, r.Nodes = make([]byte, 512), many[:20]
 		},
 	} {

@@ -121,7 +121,7 @@ func (b *removalBody) check() error {
 		return fmt.Errorf("key digest of %d bytes", len(b.Key))
 	}
 	if b.Sequence == 0 || b.Issued > maxMillis {
-		return errors.New("a removal names a record and a time")
+		return errors.New("the sequence number or the time is invalid")
 	}
 	return nil
 }

@@ -89,7 +89,7 @@ func (k *requestKind) signRequest(key crypto.Signer, cluster pki.ClusterID, body
 		return nil, err
 	}
 	if len(raw) > k.maxSize {
-		return nil, fmt.Errorf("%s of %d bytes with token and signature: %d is the most; name fewer nodes, "+
+		return nil, fmt.Errorf("%s of %d bytes with token and signature: the limit is %d; name fewer nodes, "+
 			"shorten the payload, or use a token with fewer grants", k.noun, len(raw), k.maxSize)
 	}
 	return raw, nil
@@ -141,10 +141,10 @@ func (k *requestKind) check(body signedBody) error {
 		return err
 	}
 	if len(b.Payload) > k.maxPayload {
-		return fmt.Errorf("payload of %d bytes: %d is the most", len(b.Payload), k.maxPayload)
+		return fmt.Errorf("payload of %d bytes: the limit is %d", len(b.Payload), k.maxPayload)
 	}
 	if len(b.Nodes) > k.maxNodes {
-		return fmt.Errorf("%d node names: %d is the most", len(b.Nodes), k.maxNodes)
+		return fmt.Errorf("%d node names: the limit is %d", len(b.Nodes), k.maxNodes)
 	}
 	for i, node := range b.Nodes {
 		if _, err := pki.ParseName(node); err != nil {
@@ -161,7 +161,7 @@ func (k *requestKind) check(body signedBody) error {
 		return fmt.Errorf("lamport time %d: 1 to %d, which is %v after it was issued", b.LTime, most, pki.Tolerance)
 	}
 	if life := b.Expires - b.Issued; life > uint64(k.maxLife.Milliseconds()) {
-		return fmt.Errorf("%s that lives for %v: %v is the most", k.nounWithArticle, time.Duration(life)*time.Millisecond, k.maxLife)
+		return fmt.Errorf("%s that lives for %v: the limit is %v", k.nounWithArticle, time.Duration(life)*time.Millisecond, k.maxLife)
 	}
 	return body.checkSpecific()
 }

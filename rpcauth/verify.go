@@ -86,7 +86,7 @@ func (v *Verifier) VerifyToken(raw []byte, now time.Time) (*Token, error) {
 	return known.token, err
 }
 
-// checkToken checks what can change during the life of a token: the time, and whether its client or its signer was
+// checkToken checks the validity period of a token, and whether its client or its signer was
 // revoked. It reports the client of a valid token to the trust.
 func (v *Verifier) checkToken(t *Token, now time.Time) error {
 	if err := t.checkTimes(now); err != nil {

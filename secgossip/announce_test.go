@@ -269,7 +269,7 @@ func TestPayloadMustBeTheOneThatTheEventAnnounces(t *testing.T) {
 		}
 		if _, err := rpcauth.SignEvent(client.key, client.token, rpcauth.EventRequest{
 			Cluster: c.root.Trust().Cluster(), Name: "deploy", Payload: make([]byte, rpcauth.MaxLargePayload+1),
-		}, time.Now()); err == nil || !strings.Contains(err.Error(), "1048576, 1 MiB, is the most") {
+		}, time.Now()); err == nil || !strings.Contains(err.Error(), "the limit for an event is 1048576 (1 MiB)") {
 			t.Errorf("a byte more than 1 MiB: got %v, want the limit", err)
 		}
 	})

@@ -74,7 +74,7 @@ func appendRecord(to []byte, r Record, head Head) ([]byte, Head, error) {
 	return append(append(to, body...), '\n'), head, nil
 }
 
-var errRecord = errors.New("it is not as it was written")
+var errRecord = errors.New("it was altered")
 
 // parseRecord parses a line. It does not verify the hash, which depends on the previous record.
 func parseRecord(line []byte) (r Record, body []byte, hash Hash, err error) {

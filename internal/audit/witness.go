@@ -75,7 +75,7 @@ func Check(hashes map[uint64]Hash, last uint64, witnessed map[string][]Head) *Ch
 			case head.Number > last:
 				first = earlierError(first, &ChainError{last + 1, fmt.Sprintf("it is missing: %s has seen up to record %d", who, head.Number)})
 			case kept && hash != head.Hash:
-				first = earlierError(first, &ChainError{good + 1, fmt.Sprintf("it, or one up to record %d, is not the one that %s has seen", head.Number, who)})
+				first = earlierError(first, &ChainError{good + 1, fmt.Sprintf("a record from here to record %d differs from the version that %s has seen", head.Number, who)})
 			case kept:
 				good = max(good, head.Number)
 			}

@@ -233,7 +233,7 @@ func Unmarshal(raw []byte, v any) error {
 		return fmt.Errorf("decoding: %w", err)
 	}
 	if !bytes.Equal(raw, again) {
-		return errors.New("decoding: not in its only allowed encoding")
+		return errors.New("decoding: not the canonical encoding")
 	}
 	return nil
 }

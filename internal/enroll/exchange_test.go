@@ -116,8 +116,8 @@ func (k *keeper) dial(t testing.TB) func(context.Context, netip.AddrPort) (net.C
 		}
 		k.handlers.Go(func() {
 			defer ours.Close()
-			var knock [PreambleSize]byte
-			if _, err := io.ReadFull(ours, knock[:]); err != nil || !k.v.IsPreamble(knock) {
+			var preamble [PreambleSize]byte
+			if _, err := io.ReadFull(ours, preamble[:]); err != nil || !k.v.IsPreamble(preamble) {
 				return
 			}
 			conn := tls.Server(ours, pki.GuestTLS(func() (*tls.Certificate, error) { return &k.certificate, nil }))
@@ -181,9 +181,9 @@ func TestRequestIsRepeatedAfterLostAnswer(t *testing.T) {
 		keys = append(keys, r.Signing)
 		return issue(r)
 	}
-	guest, waited := k.enrollee(t, k.invite()), 0
-	guest.OnRetry = func(error) { waited++ }
-	if _, err := guest.Enroll(t.Context(), newKeyRequest(t)); err != nil {
+	enrollee, waited := k.enrollee(t, k.invite()), 0
+	enrollee.OnRetry = func(error) { waited++ }
+	if _, err := enrollee.Enroll(t.Context(), newKeyRequest(t)); err != nil {
 		t.Fatal(err)
 	}
 	if waited != 2 || len(keys) != 3 || keys[0] != keys[2] {
@@ -220,8 +220,8 @@ func TestEnrollmentErrorsNameCauseAndNextStep(t *testing.T) {
 	issue := k.issue
 	late := invitation
 	late.Ends = time.Now().Add(-time.Minute)
-	stranger := invitation
-	stranger.Secret[0]++
+	unknown := invitation
+	unknown.Secret[0]++
 	refusal := func(r Refusal, detail string) func() {
 		return func() {
 			k.issue = func(*Request) (*Answer, error) { return &Answer{Refusal: r, Detail: detail}, nil }
@@ -240,7 +240,7 @@ func TestEnrollmentErrorsNameCauseAndNextStep(t *testing.T) {
 		{"name taken", invitation, refusal(Taken, "web-2 is alive"), ErrRefused, "web-2 is alive", "another name"},
 		{"disk full", invitation, refusal(NotNow, "disk full\n"), ErrRefused, `disk full\n`, "log"},
 		{"expired", late, func() { k.v.PreambleKey[0]++ }, ErrRefused, "has expired, at", "secgossip invite"},
-		{"unknown", stranger, func() {}, ErrUnreachable, "no invitation like this one", "secgossip invite"},
+		{"unknown", unknown, func() {}, ErrUnreachable, "no such open invitation", "secgossip invite"},
 		{"clock", invitation, func() { k.now = func() time.Time { return time.Now().Add(time.Hour) } }, ErrClock, "1h0m0s behind", "set the clock"},
 	} {
 		k.handlers.Wait()
@@ -268,9 +268,9 @@ func TestTimeoutIsNotReportedAsUnknownInvitation(t *testing.T) {
 		"before the handshake": func(context.Context, netip.AddrPort) (net.Conn, error) { return net.Dial("tcp", deaf.Addr().String()) },
 		"after the handshake":  k.dial(t),
 	} {
-		guest := &Enrollee{Invitation: invitation, Dial: dial, Now: time.Now}
+		enrollee := &Enrollee{Invitation: invitation, Dial: dial, Now: time.Now}
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-		_, _, err := guest.enrollAt(ctx, invitation.Addresses[0], invitation.Keys(), newKeyRequest(t))
+		_, _, err := enrollee.enrollAt(ctx, invitation.Addresses[0], invitation.Keys(), newKeyRequest(t))
 		cancel()
 		if !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "no answer from") || !strings.Contains(hintOf(err), "port") {
 			t.Errorf("%s: got %v (%s), want that there is no answer, and to look at the port", name, err, hintOf(err))
@@ -288,8 +288,8 @@ func TestRequestIsForOneConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer raw.Close()
-	knock := keys.NewPreamble()
-	if _, err := raw.Write(knock[:]); err != nil {
+	preamble := keys.NewPreamble()
+	if _, err := raw.Write(preamble[:]); err != nil {
 		t.Fatal(err)
 	}
 	conn := tls.Client(raw, pki.FirstContactTLS())

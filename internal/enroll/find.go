@@ -8,7 +8,7 @@ import (
 
 var (
 	// ErrNone is returned if a text does not contain the prefix of an invitation.
-	ErrNone = fmt.Errorf("%w: nothing was read that begins with %s", ErrInvitation, prefix)
+	ErrNone = fmt.Errorf("%w: the input has no text that begins with %s", ErrInvitation, prefix)
 	// ErrPart is returned if a text contains only a truncated or altered invitation.
 	ErrPart = fmt.Errorf("%w: a part is missing or was changed", ErrInvitation)
 )

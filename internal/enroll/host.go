@@ -74,14 +74,14 @@ const (
 
 // Enroll connects to the keeper and returns the identity that it issues for the keys in want. If an answer is
 // lost, Enroll repeats the request with the same keys, which the keeper does not count as a second use.
-func (g *Enrollee) Enroll(ctx context.Context, want KeyRequest) (*Admission, error) {
-	keys := g.Invitation.Keys()
+func (e *Enrollee) Enroll(ctx context.Context, want KeyRequest) (*Admission, error) {
+	keys := e.Invitation.Keys()
 	var asked time.Time // first time that a keeper may have received the request
 	for {
 		var problems []error
-		for _, at := range g.Invitation.Addresses {
+		for _, at := range e.Invitation.Addresses {
 			attempt, cancel := context.WithTimeout(ctx, attemptTime)
-			admission, heard, err := g.enrollAt(attempt, at, keys, want)
+			admission, mayHaveArrived, err := e.enrollAt(attempt, at, keys, want)
 			cancel()
 			if err == nil {
 				return admission, nil
@@ -89,7 +89,7 @@ func (g *Enrollee) Enroll(ctx context.Context, want KeyRequest) (*Admission, err
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
-			if heard && asked.IsZero() {
+			if mayHaveArrived && asked.IsZero() {
 				asked = time.Now()
 			}
 			if errors.Is(err, ErrClock) || errors.Is(err, ErrRefused) {
@@ -101,8 +101,8 @@ func (g *Enrollee) Enroll(ctx context.Context, want KeyRequest) (*Admission, err
 		if asked.IsZero() || time.Since(asked) > retryTime {
 			return nil, err
 		}
-		if g.OnRetry != nil {
-			g.OnRetry(err)
+		if e.OnRetry != nil {
+			e.OnRetry(err)
 		}
 		select {
 		case <-ctx.Done():
@@ -113,24 +113,24 @@ func (g *Enrollee) Enroll(ctx context.Context, want KeyRequest) (*Admission, err
 }
 
 // enrollAt makes one attempt at one address. The boolean is true if the keeper may have received the request.
-func (g *Enrollee) enrollAt(ctx context.Context, at netip.AddrPort, keys Keys, want KeyRequest) (_ *Admission, heard bool, err error) {
+func (e *Enrollee) enrollAt(ctx context.Context, at netip.AddrPort, keys Keys, want KeyRequest) (_ *Admission, mayHaveArrived bool, err error) {
 	connecting, cancel := context.WithTimeout(ctx, connectTime)
 	defer cancel()
-	raw, err := g.Dial(connecting, at)
+	raw, err := e.Dial(connecting, at)
 	if err != nil {
 		return nil, false, noConnectionError(at, err)
 	}
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
-	knock := keys.NewPreamble()
-	if _, err := raw.Write(knock[:]); err != nil {
-		return nil, false, g.explainSilence(ctx, at, err)
+	preamble := keys.NewPreamble()
+	if _, err := raw.Write(preamble[:]); err != nil {
+		return nil, false, e.explainSilence(ctx, at, err)
 	}
 	conn := tls.Client(raw, pki.FirstContactTLS())
 	if err := conn.HandshakeContext(ctx); err != nil {
-		return nil, false, g.explainSilence(ctx, at, err)
+		return nil, false, e.explainSilence(ctx, at, err)
 	}
-	trust, err := g.verifyKeeper(ctx, conn, at, keys)
+	trust, err := e.verifyKeeper(ctx, conn, at, keys)
 	if err != nil {
 		return nil, false, err
 	}
@@ -150,14 +150,14 @@ func (g *Enrollee) enrollAt(ctx context.Context, at netip.AddrPort, keys Keys, w
 		if answer.Refusal == NotNow && want.Agreement == [32]byte{} {
 			return nil, true, clientRefusalError(answer)
 		}
-		return nil, true, refusalError(answer, g.Invitation.IsShared)
+		return nil, true, refusalError(answer, e.Invitation.IsShared)
 	}
 	if len(answer.KnockSecret) > 0 {
 		if err := maskKnockSecret(conn, answer.KnockSecret); err != nil {
 			return nil, true, err
 		}
 	}
-	identity, err := verifyIssued(trust, answer, want, g.Now())
+	identity, err := verifyIssued(trust, answer, want, e.Now())
 	if err != nil {
 		return nil, true, notKeeperError(at, err)
 	}
@@ -188,7 +188,7 @@ func verifyIssued(trust *pki.Trust, answer *Answer, want KeyRequest, now time.Ti
 		return pki.Identity{}, errOtherKeys
 	}
 	if want.Name != "" && identity.Name != want.Name {
-		return pki.Identity{}, fmt.Errorf("it has issued something for %q", identity.Name)
+		return pki.Identity{}, fmt.Errorf("it has issued an identity for %q", identity.Name)
 	}
 	if kind == pki.KindClient {
 		token, err := rpcauth.NewVerifier(trust).VerifyToken(answer.Token, now)
@@ -207,7 +207,7 @@ func verifyIssued(trust *pki.Trust, answer *Answer, want KeyRequest, now time.Ti
 	return identity, err
 }
 
-var errOtherKeys = errors.New("it has issued something for other keys")
+var errOtherKeys = errors.New("it has issued an identity for other keys")
 
 func exchangeMessages(conn Conn, request []byte) (*Answer, error) {
 	if err := writeMessage(conn, request); err != nil {
@@ -223,10 +223,10 @@ func exchangeMessages(conn Conn, request []byte) (*Answer, error) {
 // verifyKeeper reads the keeper's welcome and returns the trust store of the cluster. It checks that the peer
 // knows the invitation and is a node under the invitation's root key. The host sends its request only after
 // this check.
-func (g *Enrollee) verifyKeeper(ctx context.Context, conn Conn, at netip.AddrPort, keys Keys) (*pki.Trust, error) {
+func (e *Enrollee) verifyKeeper(ctx context.Context, conn Conn, at netip.AddrPort, keys Keys) (*pki.Trust, error) {
 	raw, err := readMessage(conn)
 	if err != nil {
-		return nil, g.explainSilence(ctx, at, err)
+		return nil, e.explainSilence(ctx, at, err)
 	}
 	hello, err := parseWelcome(raw)
 	if err != nil {
@@ -239,7 +239,7 @@ func (g *Enrollee) verifyKeeper(ctx context.Context, conn Conn, at netip.AddrPor
 	if !hmac.Equal(hello.Proof[:], computeProof(keys.KeeperKey, channel[:])) {
 		return nil, notKeeperError(at, errors.New("it does not know this invitation"))
 	}
-	now := g.Now()
+	now := e.Now()
 	ahead := now.Sub(time.UnixMilli(int64(hello.Millis))).Round(time.Second)
 	if ahead.Abs() > pki.Tolerance {
 		side := "ahead of"
@@ -256,7 +256,7 @@ func (g *Enrollee) verifyKeeper(ctx context.Context, conn Conn, at netip.AddrPor
 	if err != nil {
 		return nil, notKeeperError(at, err)
 	}
-	if !g.Invitation.IsForCluster(trust.Cluster()) {
+	if !e.Invitation.IsForCluster(trust.Cluster()) {
 		return nil, notKeeperError(at, fmt.Errorf("it belongs to cluster %q with id %s", trust.ClusterName(), trust.Cluster()))
 	}
 	if _, err := trust.VerifyChain(presented, now, pki.KindNode); err != nil {
@@ -269,7 +269,7 @@ func (g *Enrollee) verifyKeeper(ctx context.Context, conn Conn, at netip.AddrPor
 func notKeeperError(at netip.AddrPort, err error) error {
 	return &hintedError{
 		fmt.Errorf("%w: another program answers at %s: %w", ErrUnreachable, at, err),
-		"has the keeper another address now? " + inviteAgainHint,
+		"does the keeper have another address now? " + inviteAgainHint,
 	}
 }
 
@@ -290,7 +290,7 @@ func noConnectionError(at netip.AddrPort, err error) error {
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH), errors.Is(err, syscall.EADDRNOTAVAIL):
 		next := "is this host connected to the network?"
 		if at.Addr().Is6() {
-			next = "has this host an IPv6 address? Without one it needs an IPv4 address of the keeper: add that to `advertise` in its config.yaml, restart it and invite again"
+			next = "does this host have an IPv6 address? Without one it needs an IPv4 address of the keeper: add that to `advertise` in its config.yaml, restart it and invite again"
 		}
 		return &hintedError{fmt.Errorf("%w: no route to %s", ErrUnreachable, at), withPrivateAddressHint(at, next)}
 	}
@@ -308,21 +308,21 @@ func withPrivateAddressHint(at netip.AddrPort, next string) string {
 
 // explainSilence returns the error and the hint for a connection that ended without a message. A keeper
 // closes the connection silently if the preamble matches no valid invitation.
-func (g *Enrollee) explainSilence(ctx context.Context, at netip.AddrPort, err error) error {
+func (e *Enrollee) explainSilence(ctx context.Context, at netip.AddrPort, err error) error {
 	if late := ctx.Err(); late != nil { // this host closed the connection, not the keeper
 		return noConnectionError(at, late)
 	}
 	if !isConnectionClosed(err) {
 		return fmt.Errorf("%w: %s: %w", ErrUnreachable, at, err)
 	}
-	if ends := g.Invitation.Ends; g.Now().After(ends) {
+	if ends := e.Invitation.Ends; e.Now().After(ends) {
 		return &hintedError{
 			fmt.Errorf("%w: the invitation has expired, at %s", ErrRefused, ends.Local().Format("15:04:05 on 2006-01-02")),
 			inviteAgainHint,
 		}
 	}
 	return &hintedError{
-		fmt.Errorf("%w: %s closed the connection without an answer, so no invitation like this one is alive there", ErrUnreachable, at),
+		fmt.Errorf("%w: %s closed the connection without an answer, so it has no such open invitation", ErrUnreachable, at),
 		"was another line made for that name later, or by another keeper? then use that one. Otherwise, " + inviteAgainHint,
 	}
 }
@@ -361,11 +361,11 @@ func refusalError(a *Answer, isShared bool) error {
 	case Used:
 		return &hintedError{
 			fmt.Errorf("%w: the invitation was used already: %q", ErrRefused, a.Detail),
-			"if that was not you, somebody else has read the line: on the keeper, `keeper: secgossip evict` that name. Then make another invitation",
+			"if that was not you, another person has read the line: on the keeper, `keeper: secgossip evict` that name. Then make another invitation",
 		}
 	case Ended:
 		if a.Detail != "" {
-			return &hintedError{fmt.Errorf("%w: the invitation is over: %q", ErrRefused, a.Detail), inviteAgainHint}
+			return &hintedError{fmt.Errorf("%w: the invitation is no longer valid: %q", ErrRefused, a.Detail), inviteAgainHint}
 		}
 		return &hintedError{fmt.Errorf("%w: the invitation has expired", ErrRefused), inviteAgainHint}
 	case Taken:
@@ -376,5 +376,5 @@ func refusalError(a *Answer, isShared bool) error {
 		}
 		return &hintedError{fmt.Errorf("%w: the name is taken: %q", ErrRefused, a.Detail), next}
 	}
-	return &hintedError{fmt.Errorf("%w: it cannot sign now: %q", ErrRefused, a.Detail), "the log of the keeper's agent says more"}
+	return &hintedError{fmt.Errorf("%w: it cannot sign now: %q", ErrRefused, a.Detail), "see the log of the keeper's agent for details"}
 }

@@ -205,15 +205,15 @@ const PreambleSize = 32
 // NewPreamble returns the first bytes that the host sends: 16 random bytes and their MAC. It has no
 // timestamp, so that a host with a wrong clock can connect and learn about the clock error.
 func (v Verifier) NewPreamble() [PreambleSize]byte {
-	var knock [PreambleSize]byte
-	rand.Read(knock[:16])
-	copy(knock[16:], computeProof(v.PreambleKey, knock[:16]))
-	return knock
+	var preamble [PreambleSize]byte
+	rand.Read(preamble[:16])
+	copy(preamble[16:], computeProof(v.PreambleKey, preamble[:16]))
+	return preamble
 }
 
 // IsPreamble reports whether the bytes are a preamble for this invitation. The caller must detect replays.
-func (v Verifier) IsPreamble(knock [PreambleSize]byte) bool {
-	return hmac.Equal(knock[16:], computeProof(v.PreambleKey, knock[:16])[:16])
+func (v Verifier) IsPreamble(preamble [PreambleSize]byte) bool {
+	return hmac.Equal(preamble[16:], computeProof(v.PreambleKey, preamble[:16])[:16])
 }
 
 func computeProof(key [32]byte, data []byte) []byte {

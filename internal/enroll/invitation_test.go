@@ -109,19 +109,19 @@ func TestEachInvitationHasDistinctKeys(t *testing.T) {
 		if foreign.PreambleKey == keys.PreambleKey || foreign.KeeperKey == keys.KeeperKey || bytes.Equal(foreign.HostKey, keys.HostKey) {
 			t.Error("two invitations share a key")
 		}
-		if knock := foreign.NewPreamble(); keys.IsPreamble(knock) {
-			t.Error("a knock with another invitation is taken for one with this")
+		if preamble := foreign.NewPreamble(); keys.IsPreamble(preamble) {
+			t.Error("a preamble with another invitation is taken for one with this")
 		}
 	}
-	knock := keys.NewPreamble()
-	if !keys.IsPreamble(knock) || knock == keys.NewPreamble() {
-		t.Error("a knock is not recognised, or two are the same")
+	preamble := keys.NewPreamble()
+	if !keys.IsPreamble(preamble) || preamble == keys.NewPreamble() {
+		t.Error("a preamble is not recognised, or two are the same")
 	}
-	for i := range knock {
-		damaged := knock
+	for i := range preamble {
+		damaged := preamble
 		damaged[i] ^= 1
 		if keys.IsPreamble(damaged) {
-			t.Errorf("a knock is recognised with byte %d changed", i)
+			t.Errorf("a preamble is recognised with byte %d changed", i)
 		}
 	}
 }

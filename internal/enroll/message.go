@@ -205,7 +205,7 @@ func parseWelcome(raw []byte) (welcome, error) {
 // writeMessage sends a message with a 2-byte length prefix.
 func writeMessage(to io.Writer, message []byte) error {
 	if len(message) > maxMessage {
-		return fmt.Errorf("a message of %d bytes: %d is the most", len(message), maxMessage)
+		return fmt.Errorf("a message of %d bytes: the limit is %d", len(message), maxMessage)
 	}
 	_, err := to.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(message))), message...))
 	return err
@@ -219,7 +219,7 @@ func readMessage(from io.Reader) ([]byte, error) {
 	}
 	length := binary.BigEndian.Uint16(size[:])
 	if length > maxMessage {
-		return nil, fmt.Errorf("a message of %d bytes: %d is the most", length, maxMessage)
+		return nil, fmt.Errorf("a message of %d bytes: the limit is %d", length, maxMessage)
 	}
 	message := make([]byte, length)
 	if _, err := io.ReadFull(from, message); err != nil {

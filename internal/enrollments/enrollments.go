@@ -286,9 +286,9 @@ func (e *Enrollment) check() error {
 	case e.Kind != pki.KindNode && e.Kind != pki.KindClient:
 		return fmt.Errorf("unknown %s", e.Kind)
 	case e.FirstBegin <= 0 || e.Begin < e.FirstBegin || e.End <= e.Begin || e.End > maxEnd:
-		return errors.New("impossible times")
+		return errors.New("invalid times")
 	case e.Inviter == "" && len(e.InviterKey) > 0 || e.Inviter != "" && len(e.InviterKey) != len(e.Key):
-		return errors.New("a key without its client, or the other way round")
+		return errors.New("the inviter needs both a name and a key")
 	}
 	return nil
 }

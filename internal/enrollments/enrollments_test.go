@@ -96,15 +96,15 @@ func TestMergeDoesNotDependOnOrder(t *testing.T) {
 
 // An expired identity stays in the list as long as an identity that it has invited is valid.
 func TestExpiredInviterIsKeptWhileItsInviteesAreValid(t *testing.T) {
-	guest := client("guest", "alice", 0)
-	guest.End += 60 * 24 * 3600 // renewed
-	all := List{}.Merge(client("operator", "", 0), client("alice", "operator", 0), guest, client("gone", "operator", 0), node("web-2", "gone", 0))
+	invited := client("invited", "alice", 0)
+	invited.End += 60 * 24 * 3600 // renewed
+	all := List{}.Merge(client("operator", "", 0), client("alice", "operator", 0), invited, client("gone", "operator", 0), node("web-2", "gone", 0))
 	for _, test := range []struct {
 		after time.Duration
 		want  string
 	}{
-		{29 * 24 * time.Hour, "web-2 alice gone guest operator"}, {31 * 24 * time.Hour, "web-2 alice gone guest operator"},
-		{61 * 24 * time.Hour, "alice guest operator"}, {91 * 24 * time.Hour, ""},
+		{29 * 24 * time.Hour, "web-2 alice gone invited operator"}, {31 * 24 * time.Hour, "web-2 alice gone invited operator"},
+		{61 * 24 * time.Hour, "alice invited operator"}, {91 * 24 * time.Hour, ""},
 	} {
 		if got := all.WithoutExpired(start.Add(test.after)).names(); got != test.want {
 			t.Errorf("after %v: got %q, want %q", test.after, got, test.want)

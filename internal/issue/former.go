@@ -24,7 +24,7 @@ func VerifyClient(trust *pki.Trust, chain []*x509.Certificate, rawToken []byte, 
 	}
 	token, err := rpcauth.NewVerifier(trust).VerifyToken(rawToken, at)
 	if err == nil && (token.Subject != who.Name || !token.Key.Equal(who.Key)) {
-		err = fmt.Errorf("%w: the token of %q beside the certificate of %q", pki.ErrMismatch, token.Subject, who.Name)
+		err = fmt.Errorf("%w: the token of %q with the certificate of %q", pki.ErrMismatch, token.Subject, who.Name)
 	}
 	return ClientRenewal{chain[0], token}, err
 }

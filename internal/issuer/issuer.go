@@ -176,7 +176,7 @@ func (i *Issuer) Invite(raw []byte) error {
 		Order: raw, MayReplace: order.MayReplace(now), Hosts: order.Hosts, Names: order.Names, Inviter: order.Token.Subject, Mark: mark,
 	})
 	if next.closeUsed(); len(next.open) > MaxInvitations || len(next.used) > maxUsed {
-		return fmt.Errorf("%w: %d are alive", ErrFull, len(next.open)-1)
+		return fmt.Errorf("%w: %d are open", ErrFull, len(next.open)-1)
 	}
 	return i.saveLocked(next)
 }
@@ -198,7 +198,7 @@ func checkEnd(order *rpcauth.Invitation, now time.Time) error {
 	}
 	switch {
 	case order.Ends.After(now.Add(most + pki.Tolerance)):
-		return fmt.Errorf("invitation of %q: %w: it is valid until %s, and %s is the most", order.Name, rpcauth.ErrNotYetValid,
+		return fmt.Errorf("invitation of %q: %w: it is valid until %s, but the limit is %s", order.Name, rpcauth.ErrNotYetValid,
 			order.Ends.Format(time.RFC3339), most)
 	case order.Ends.After(order.Token.NotAfter.Add(enroll.Life)): // a default invitation may outlast its inviter
 		return fmt.Errorf("client %q, which invites, ends before the invitation, at %s", order.Token.Subject, order.Token.NotAfter.Format(time.RFC3339))
@@ -228,7 +228,7 @@ func (b *invitationBook) closeUsed() {
 
 func (i *Issuer) checkNotBanned(kind pki.Kind, name pki.Name, key []byte, now time.Time) error {
 	if err := i.authority.Trust().CheckRevoked(kind, name, key, now.Add(-pki.Backdate)); err != nil {
-		return fmt.Errorf("%s %q is %w: no member would let it in", kind, name, ErrBanned)
+		return fmt.Errorf("%s %q is %w: no member would accept it", kind, name, ErrBanned)
 	}
 	return nil
 }
@@ -269,17 +269,17 @@ func (i *Issuer) OpenInvitations() (all []OpenInvitation) {
 	defer i.mu.Unlock()
 	for _, one := range i.onDisk.open {
 		if !one.isInvitationExpired(now) {
-			guest := OpenInvitation{
+			open := OpenInvitation{
 				Verifier: one.verifier(), Kind: one.Kind, Name: string(one.Name), Ends: time.Unix(one.Ends, 0).UTC(),
 				MayReplace: one.MayReplace, Hosts: one.Hosts, UseCount: len(one.Uses), Inviter: string(one.Inviter),
 			}
-			copy(guest.Mark[:], one.Mark)
+			copy(open.Mark[:], one.Mark)
 			if one.Hosts > 0 {
-				guest.Name = one.Names
+				open.Name = one.Names
 			} else if one.UsedAt != 0 {
-				guest.UseCount = 1
+				open.UseCount = 1
 			}
-			all = append(all, guest)
+			all = append(all, open)
 		}
 	}
 	return all
@@ -395,7 +395,7 @@ func (i *Issuer) verifyOrder(one invitation, now time.Time) (*rpcauth.Invitation
 }
 
 var (
-	errUnknownInvitation = errors.New("request: made with no invitation that is known here")
+	errUnknownInvitation = errors.New("request: unknown invitation")
 	errNodeOnly          = errors.New("the invitation is for a node, and this host asks for a client")
 )
 

@@ -38,7 +38,7 @@ func (l *lab) node(key ed25519.PrivateKey) []byte {
 // not received it.
 func TestRenewalIsForTheSameNodeAndItsKeyAlone(t *testing.T) {
 	l := newLab(t, "admin")
-	i, key, thief := l.start(), newKey(t), newKey(t)
+	i, key, attacker := l.start(), newKey(t), newKey(t)
 	first := l.node(key)
 	l.now = l.now.Add(40 * time.Minute)
 	answer, err := i.Renew(l.renewal(key, first, l.now))
@@ -58,7 +58,7 @@ func TestRenewalIsForTheSameNodeAndItsKeyAlone(t *testing.T) {
 		want error
 	}{
 		"a client":       {l.renewal(key, client.Credential, l.now), pki.ErrMismatch},
-		"another key":    {l.renewal(thief, first, l.now), cose.ErrSignature},
+		"another key":    {l.renewal(attacker, first, l.now), cose.ErrSignature},
 		"noise":          {[]byte("renew"), nil},
 		"an old request": {l.renewal(key, first, l.now.Add(-time.Hour)), nil},
 		"one of another cluster": {func() []byte {

@@ -37,14 +37,14 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 	// Threat N21: an evicted host still has the invitation, and could return under another name.
 	for _, by := range one.Uses {
 		if i.authority.Trust().CheckRevoked(pki.KindNode, by.Name, by.Key[:], time.Unix(by.At, 0).Add(-pki.Backdate)) != nil {
-			return &enroll.Answer{Refusal: enroll.Ended, Detail: fmt.Sprintf("%s, which came by it, was evicted", by.Name)}, nil
+			return &enroll.Answer{Refusal: enroll.Ended, Detail: fmt.Sprintf("%s, which enrolled with it, was evicted", by.Name)}, nil
 		}
 	}
 	isRetry := slices.ContainsFunc(one.Uses, func(by invitationUse) bool { return by.Key == request.Signing && by.Name == request.Name })
 	switch {
 	case isRetry:
 	case request.Name == "" || !order.Fits(request.Name):
-		return &enroll.Answer{Refusal: enroll.Unfit, Detail: fmt.Sprintf("%s is not %s", request.Name, one.Names)}, nil
+		return &enroll.Answer{Refusal: enroll.Unfit, Detail: fmt.Sprintf("%s does not match %s", request.Name, one.Names)}, nil
 	case inUse != "":
 		return &enroll.Answer{Refusal: enroll.Taken, Detail: inUse}, nil
 	case one.isUsed():

@@ -69,8 +69,8 @@ func TestInvitationForSeveralHostsCountsThemExactly(t *testing.T) {
 	if granted.Load() != hosts {
 		t.Errorf("after a restart the same %d hosts are served again, and it were %d", hosts, granted.Load())
 	}
-	if guests := i.OpenInvitations(); len(guests) != 1 || guests[0].UseCount != hosts || guests[0].Hosts != hosts || guests[0].Name != "web-*" || guests[0].Inviter != "operator" {
-		t.Errorf("listed as %+v", guests)
+	if invitations := i.OpenInvitations(); len(invitations) != 1 || invitations[0].UseCount != hosts || invitations[0].Hosts != hosts || invitations[0].Name != "web-*" || invitations[0].Inviter != "operator" {
+		t.Errorf("listed as %+v", invitations)
 	}
 }
 
@@ -78,7 +78,7 @@ func TestSharedInvitationReplacesNoHost(t *testing.T) {
 	l := newLab(t, "admin")
 	i := l.start()
 	keys := l.invite(i, l.sharedInvitation(9))
-	if guests := i.OpenInvitations(); guests[0].MayReplace {
+	if invitations := i.OpenInvitations(); invitations[0].MayReplace {
 		t.Error("its hosts may replace one that is away")
 	}
 	first := l.enroll(i, l.requestAs(keys, "web-1"), "")
@@ -101,8 +101,8 @@ func TestSharedInvitationReplacesNoHost(t *testing.T) {
 	// A long-lived invitation does not replace a host either.
 	lasting := rpcauth.Invitation{Kind: pki.KindNode, Name: "web-4", Ends: l.now.Add(time.Hour)}
 	l.invite(i, lasting)
-	for _, guest := range i.OpenInvitations() {
-		if guest.Name == "web-4" && guest.MayReplace {
+	for _, open := range i.OpenInvitations() {
+		if open.Name == "web-4" && open.MayReplace {
 			t.Error("a host with an invitation for an hour may replace one that is away")
 		}
 	}

@@ -196,7 +196,7 @@ func Read(answer []byte, events int) ([]Outcome, error) {
 		return nil, err
 	}
 	if len(all) != 2*events {
-		return nil, errors.New("an answer about other events")
+		return nil, errors.New("the answer has the wrong number of events")
 	}
 	outcomes := make([]Outcome, events)
 	for i := range outcomes {

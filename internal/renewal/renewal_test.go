@@ -24,11 +24,11 @@ func TestRenewalIsTriedOftenEnough(t *testing.T) {
 		now, warned, count := time.Now(), 0, 0
 		former := credentialWithLife(life, life/3, now)
 		for ; now.Before(former.NotAfter); count++ {
-			pause, say := tries.planRetry(former, now)
+			pause, shouldLog := tries.planRetry(former, now)
 			if pause <= 0 || pause > 2*time.Hour || count == 0 && pause > 2*time.Second {
 				t.Errorf("life %v: try %d comes after %v", life, count, pause)
 			}
-			if say {
+			if shouldLog {
 				warned++
 			}
 			now = now.Add(pause)
@@ -43,19 +43,19 @@ func TestRenewalIsTriedOftenEnough(t *testing.T) {
 func TestExpiredNodeTriesEveryMinute(t *testing.T) {
 	var tries retryState
 	start := time.Now()
-	now, former, said := start, credentialWithLife(30*24*time.Hour, -time.Hour, start), 0
+	now, former, logged := start, credentialWithLife(30*24*time.Hour, -time.Hour, start), 0
 	for count := 0; now.Before(start.Add(24 * time.Hour)); count++ {
-		pause, say := tries.planRetry(former, now)
-		if pause > 2*expiredPause || count == 0 && !say {
-			t.Fatalf("try %d: the next comes after %v; said: %v", count, pause, say)
+		pause, shouldLog := tries.planRetry(former, now)
+		if pause > 2*expiredPause || count == 0 && !shouldLog {
+			t.Fatalf("try %d: the next comes after %v; logged: %v", count, pause, shouldLog)
 		}
-		if say {
-			said++
+		if shouldLog {
+			logged++
 		}
 		now = now.Add(pause)
 	}
-	if said < 20 || said > 30 {
-		t.Errorf("in a day it was said %d times", said)
+	if logged < 20 || logged > 30 {
+		t.Errorf("in a day it was logged %d times", logged)
 	}
 }
 

@@ -127,9 +127,9 @@ func (r Reply) check() error {
 	case r.Kind != Answer && r.Kind != Failed && len(r.Payload) > 0:
 		return fmt.Errorf("%v with a payload", r.Kind)
 	case r.Kind == Failed && len(r.Payload) > MaxReason:
-		return fmt.Errorf("a reason of %d bytes, %d is the most", len(r.Payload), MaxReason)
+		return fmt.Errorf("a reason of %d bytes, the limit is %d", len(r.Payload), MaxReason)
 	case len(r.Payload) > MaxPayload:
-		return fmt.Errorf("a payload of %d bytes, %d is the most: %w", len(r.Payload), MaxPayload, ErrTooLarge)
+		return fmt.Errorf("a payload of %d bytes, the limit is %d: %w", len(r.Payload), MaxPayload, ErrTooLarge)
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func TestExpressionsThatWouldRunLongAreRefusedByTheAgentToo(t *testing.T) {
 		"status: ":     {Status: long},
 		`tag "role": `: {Tags: map[string]string{"role": long}},
 	} {
-		if _, err := newMemberFilter(req); err == nil || !strings.HasPrefix(err.Error(), want) || !strings.Contains(err.Error(), "1000 are the most") {
+		if _, err := newMemberFilter(req); err == nil || !strings.HasPrefix(err.Error(), want) || !strings.Contains(err.Error(), "the limit is 1000") {
 			t.Errorf("%s: got %v, want an error with the field and the limit", want, err)
 		}
 	}
