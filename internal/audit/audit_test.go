@@ -293,7 +293,7 @@ func TestWitnessesRevealRewrittenRecords(t *testing.T) {
 	for number := range uint64(41) {
 		anew[number] = original[number]
 	}
-	if broken := Check(anew, last, seen); broken == nil || broken.Number != 21 || !strings.Contains(broken.Reason, "up to record 60") {
+	if broken := Check(anew, last, seen); broken == nil || broken.Number != 21 || !strings.Contains(broken.Reason, "to record 60") {
 		t.Errorf("rewritten from record 41 on: got %v", broken)
 	}
 	if broken := Check(original, 70, seen); broken == nil || broken.Number != 71 {

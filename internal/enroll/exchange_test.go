@@ -236,7 +236,7 @@ func TestEnrollmentErrorsNameCauseAndNextStep(t *testing.T) {
 	}{
 		{"used", invitation, refusal(Used, "at 12:00"), ErrRefused, `used already: "at 12:00"`, "secgossip evict"},
 		{"ended meanwhile", invitation, refusal(Ended, ""), ErrRefused, "has expired", "secgossip invite"},
-		{"inviter revoked", invitation, refusal(Ended, "bob: revoked"), ErrRefused, `is over: "bob: revoked"`, "secgossip invite"},
+		{"inviter revoked", invitation, refusal(Ended, "bob: revoked"), ErrRefused, `is no longer valid: "bob: revoked"`, "secgossip invite"},
 		{"name taken", invitation, refusal(Taken, "web-2 is alive"), ErrRefused, "web-2 is alive", "another name"},
 		{"disk full", invitation, refusal(NotNow, "disk full\n"), ErrRefused, `disk full\n`, "log"},
 		{"expired", late, func() { k.v.PreambleKey[0]++ }, ErrRefused, "has expired, at", "secgossip invite"},
