@@ -157,18 +157,18 @@ func (m tagMatcher) match(tags map[string]string) bool {
 const maxExpression = 256
 
 // WholeMatch compiles an expression that selects members and must match a whole string. The limits are 256
-// bytes and 1,000 compiled instructions. An empty expression matches everything. Errors are prefixed with the
-// argument what.
-func WholeMatch(what, expression string) (*regexp.Regexp, error) {
+// bytes and 1,000 compiled instructions. An empty expression matches everything. Errors begin with the
+// argument prefix.
+func WholeMatch(prefix, expression string) (*regexp.Regexp, error) {
 	if expression == "" {
 		expression = "(?s).*"
 	}
 	if len(expression) > maxExpression {
-		return nil, fmt.Errorf("%s: an expression of %d bytes: at most %d", what, len(expression), maxExpression)
+		return nil, fmt.Errorf("%s: an expression of %d bytes: at most %d", prefix, len(expression), maxExpression)
 	}
 	compiled, err := compileAnchored(expression)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", what, err)
+		return nil, fmt.Errorf("%s: %w", prefix, err)
 	}
 	return compiled, nil
 }
