@@ -55,9 +55,9 @@ type entry struct {
 	isInRing bool // the event is in finishedRing
 }
 
-// Of returns the outcome of an event. The outcome is zero if no handler of this host matched the event, or if
+// Lookup returns the outcome of an event. The outcome is zero if no handler of this host matched the event, or if
 // the event is too old.
-func (b *Book) Of(id ID) Outcome {
+func (b *Book) Lookup(id ID) Outcome {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := b.entries[id].Outcome
@@ -178,7 +178,7 @@ func (b *Book) Answer(question []byte) ([]byte, error) {
 	var all []answerEntry
 	for ; len(question) > 0; question = question[size:] {
 		id := ID(question[:size])
-		now, never := b.Of(id), b.Of(invertID(id))
+		now, never := b.Lookup(id), b.Lookup(invertID(id))
 		if now == (Outcome{}) {
 			all = append(all, answerEntry{never.Dropped, never.Removed, never.Missed})
 		} else {

@@ -32,13 +32,13 @@ func TestBookEvictsOldestFinishedEvents(t *testing.T) {
 		if i >= 2*maxFinished {
 			want.Runs = 1
 		}
-		if got := b.Of(number(i)); i > 0 && got != want {
+		if got := b.Lookup(number(i)); i > 0 && got != want {
 			t.Fatalf("event %d: got %+v, want %+v", i, got, want)
 		}
 	}
 	for _, i := range []int{0, waits} {
-		if got := b.Change(number(i), func(o *Outcome) { o.Waiting--; o.Runs++ }); got.Waiting != 0 || got != b.Of(number(i)) {
-			t.Errorf("event %d has waited: got %+v, then %+v", i, got, b.Of(number(i)))
+		if got := b.Change(number(i), func(o *Outcome) { o.Waiting--; o.Runs++ }); got.Waiting != 0 || got != b.Lookup(number(i)) {
+			t.Errorf("event %d has waited: got %+v, then %+v", i, got, b.Lookup(number(i)))
 		}
 	}
 	if len(b.entries) != maxFinished {
@@ -59,11 +59,11 @@ func TestUnacknowledgedEventCountsAsWaiting(t *testing.T) {
 	b.MarkPending(number(1), number(7)) // delivered again
 	b.MarkPending(number(2), number(7)) // event of another client with the same id
 	b.Acknowledge(number(1), number(3))
-	if got := b.Of(number(7)); got.Waiting == 0 {
+	if got := b.Lookup(number(7)); got.Waiting == 0 {
 		t.Errorf("got %+v while one is not acknowledged", got)
 	}
 	b.Acknowledge(number(2))
-	if got := b.Of(number(7)); got != (Outcome{}) || len(b.pendingCounts)+len(b.pendingEvents) > 0 {
+	if got := b.Lookup(number(7)); got != (Outcome{}) || len(b.pendingCounts)+len(b.pendingEvents) > 0 {
 		t.Errorf("got %+v, and %d are kept", got, len(b.pendingCounts)+len(b.pendingEvents))
 	}
 }

@@ -254,7 +254,7 @@ func TestEventRunsOnceAlsoWhenTooManyAreRemembered(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	over := r.handlers.Drain(ctx)
-	if got := r.progress.outcomes.Of(e.ID); !over || got != (outcome.Outcome{Runs: 1}) {
+	if got := r.progress.outcomes.Lookup(e.ID); !over || got != (outcome.Outcome{Runs: 1}) {
 		t.Errorf("got %+v, want one run", got)
 	}
 }

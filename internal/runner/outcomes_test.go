@@ -83,7 +83,7 @@ func TestOutcomesAreKnownAfterTheAgentWasKilled(t *testing.T) {
 	p.noteRunEnded(handler.Result{Event: eventNumber(waits), Err: handler.ErrRepeated})
 	p.noteRunEnded(done(eventNumber(waits)))
 	p.endInterrupted(time.Now())
-	if got := p.outcomes.Of(outcomeNumber(expires)); got.Waiting != 1 {
+	if got := p.outcomes.Lookup(outcomeNumber(expires)); got.Waiting != 1 {
 		t.Errorf("before the event expires: got %+v, want one handler that waits", got)
 	}
 	p.endInterrupted(time.Now().Add(time.Hour))
