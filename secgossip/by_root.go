@@ -26,7 +26,7 @@ import (
 func (k *Known) RevokeByRoot(root *pki.Authority, order Order, now time.Time) (signed [][]byte, valid []string, err error) {
 	refused := func(what string) ([][]byte, []string, error) { return nil, nil, fmt.Errorf("%w: %s", ErrRevoke, what) }
 	if !root.IsRoot() || order.Client || !slices.Contains([]Verb{VerbEvict, VerbBan, VerbUnban}, order.Verb) {
-		return refused("the root key evicts, bans and unbans nodes, and nothing else")
+		return refused("this needs the root key and an order to evict, ban or unban a node")
 	}
 	if _, err := pki.ParseName(order.Name); err != nil {
 		return refused(err.Error())

@@ -239,7 +239,7 @@ func TestEventsThatExpireWhileTheDiskIsFullAreLogged(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(rpcauth.DefaultEventLife + time.Minute)
-		if got := lines(log, "expired before the disk", "count=1"); len(got) != 1 {
+		if got := lines(log, "expired before they could be written", "count=1"); len(got) != 1 {
 			t.Errorf("the log says %q, want that one event has expired", got)
 		}
 		if err := os.Rename(b.state+".full", b.state); err != nil {

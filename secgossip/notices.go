@@ -52,7 +52,7 @@ func (n *notices) add(queue chan<- func(), f func()) {
 	n.dropped.Add(1)
 	now, before := time.Now().Unix(), n.lastLogged.Load()
 	if now-before >= int64(noticeLogInterval/time.Second) && n.lastLogged.CompareAndSwap(before, now) {
-		n.logger.Error("handlers and streams miss member events or queries: they are too slow", slog.Uint64("count", n.dropped.Load()))
+		n.logger.Error("member events or queries dropped: handlers or streams are too slow", slog.Uint64("count", n.dropped.Load()))
 	}
 }
 

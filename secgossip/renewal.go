@@ -15,7 +15,7 @@ import (
 )
 
 // ErrNoKeeper is returned if no live keeper can serve a request.
-var ErrNoKeeper = errors.New("no keeper is alive that can do that")
+var ErrNoKeeper = errors.New("no live keeper can serve the request")
 
 // AskKeeper sends a request for a new certificate to Config.Renew, and then to the live keepers, until a keeper answers. The
 // caller must verify the answer.

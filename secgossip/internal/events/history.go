@@ -136,7 +136,7 @@ func (b *Bus) catchUp(first *guard.Peer) {
 		}
 		asked[string(from.Name)] = true
 		if err := b.readHistory(from, b.missedSince, fullHintRange[0], fullHintRange[1]); err != nil {
-			b.logger.Debug("events not read", slog.String("node", string(from.Name)), slog.Any("error", err))
+			b.logger.Debug("cannot read the event log of a member", slog.String("node", string(from.Name)), slog.Any("error", err))
 		} else {
 			read++
 		}

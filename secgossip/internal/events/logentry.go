@@ -66,7 +66,7 @@ func (l *log) read(f *logFile, take func(kind byte, e loggedEvent)) error {
 		if len(content) < len(head) { // the file was just created
 			return nil
 		}
-		return fmt.Errorf("%s: %w: it does not begin as a log of events", f.path, persist.ErrDamaged)
+		return fmt.Errorf("%s: %w: the file has no event log header", f.path, persist.ErrDamaged)
 	}
 	expires, err := eachEntry(content[len(head):], take)
 	if expires.After(f.expires) {

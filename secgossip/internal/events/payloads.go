@@ -74,10 +74,10 @@ const (
 
 // errPayloadsFull is returned if large events arrive faster than old payloads can be evicted. It wraps
 // ErrBusy.
-var errPayloadsFull = fmt.Errorf("%w: the payloads of the last minute are %d or have %d MiB", ErrBusy, maxPayloads, maxPayloadBytes>>20)
+var errPayloadsFull = fmt.Errorf("%w: the limit of %d large payloads or %d MiB per minute is reached", ErrBusy, maxPayloads, maxPayloadBytes>>20)
 
 // errClientPayloadsFull is returned if the recent payloads of one client exceed its share. It wraps ErrBusy.
-var errClientPayloadsFull = fmt.Errorf("%w: one client's payloads of the last minute are %d or have %d MiB", ErrBusy,
+var errClientPayloadsFull = fmt.Errorf("%w: this client has reached its limit of %d large payloads or %d MiB per minute", ErrBusy,
 	clientShare(maxPayloads), clientShare(maxPayloadBytes>>20))
 
 // clientShare returns the part of a limit that one client may use. Payloads that were loaded from disk count
@@ -159,11 +159,11 @@ func parsePayloadName(name string) (*storedPayload, error) {
 	raw, err := hex.DecodeString(digest)
 	millis, numberErr := strconv.ParseInt(expires, 10, 64)
 	if err != nil || numberErr != nil || len(raw) != sha256.Size {
-		return nil, fmt.Errorf("%q is no payload", name)
+		return nil, fmt.Errorf("%q is not the name of a payload file", name)
 	}
 	h := &storedPayload{digest: payloadDigest(raw), expires: time.UnixMilli(millis)}
 	if h.payloadFileName() != name {
-		return nil, fmt.Errorf("%q is not what we call a payload", name) // payloadPath would not find this file
+		return nil, fmt.Errorf("%q is not a canonical payload file name", name) // payloadPath would not find this file
 	}
 	return h, nil
 }
@@ -316,7 +316,7 @@ func (p *payloads) put(client [32]byte, digest payloadDigest, content []byte, ex
 		next.content = content
 	} else if err := disk.Write(p.payloadPath(next), content); err != nil {
 		p.lastFailedSize = len(content)
-		return fmt.Errorf("keeping a payload: %w", err)
+		return fmt.Errorf("storing a payload: %w", err)
 	}
 	p.replaceSame(next)
 	return nil

@@ -223,7 +223,7 @@ func (b *Bus) pull(w *pull, from *guard.Peer) {
 	if err != nil {
 		w.scheduleRetry(time.Now())
 		p.mu.Unlock()
-		b.logger.Debug("payload not pulled", slog.String("node", string(from.Name)), slog.Any("error", err))
+		b.logger.Debug("cannot download a payload", slog.String("node", string(from.Name)), slog.Any("error", err))
 		return
 	}
 	p.removeLocked(w)

@@ -155,7 +155,7 @@ func (b *Bus) sendSummaries(peer *guard.Peer, kind wire.PacketType) {
 	for _, summary := range b.store.packetSummaries() {
 		payload, err := summary.Append(nil)
 		if err != nil {
-			panic("internal error: a tally of ours: " + err.Error())
+			panic("internal error: cannot encode the event summary: " + err.Error())
 		}
 		if b.transport.Send(peer, kind, payload) != nil {
 			return // the next round tries again

@@ -139,7 +139,7 @@ func (b *Bus) syncLoop() {
 			continue
 		}
 		if err != nil { // the next stream tries again
-			b.logger.Debug("events not brought", slog.String("node", string(m.from.Name)), slog.Any("error", err))
+			b.logger.Debug("cannot fetch missing events", slog.String("node", string(m.from.Name)), slog.Any("error", err))
 		}
 		if !retry.Sleep(b.ctx, SyncPause) {
 			return

@@ -86,7 +86,7 @@ func (l *List) OwnTags() map[string]string { return l.config.Tags() }
 const targetsTimeout = 5 * time.Second
 
 // ErrChoosing is returned if tag filters take too long for a cluster of this size.
-var ErrChoosing = fmt.Errorf("choosing among the members took more than %v: use fewer or simpler tag filters", targetsTimeout)
+var ErrChoosing = fmt.Errorf("selecting the target members took more than %v: use fewer or simpler tag filters", targetsTimeout)
 
 // Targets returns the sorted names of the live members that isFor selects. absent holds the selected members
 // that have failed or are away, followed by the other names in named that are not alive.

@@ -45,7 +45,7 @@ type Query struct {
 var ErrNoQuery = errors.New("no such query waits for an answer")
 
 // ErrOrigin is returned if a client submits a query that names another node as its origin.
-var ErrOrigin = errors.New("query was signed to be handed to another node")
+var ErrOrigin = errors.New("query was signed for submission at another node")
 
 // refusal wraps an error that queries share with events, such as persist.ErrDuplicate, in a message about
 // queries.

@@ -159,7 +159,7 @@ func (x *Exchange) handleQuery(raw []byte) {
 // than the new journal are rejected.
 func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 	if query.Issued.Before(x.journal.Since(x.config.Now()).Add(-pki.Tolerance)) {
-		return &refusal{"query was asked before this node began its journal, which does not say whether it was accepted; ask again", persist.ErrStale}
+		return &refusal{"query is older than the journal of this node, so it may be a replay; ask again", persist.ErrStale}
 	}
 	h := &acceptedQuery{query: query, isForThisNode: query.For(string(x.config.Name), x.config.Members.OwnTags())}
 	if (h.isForThisNode || query.Relay > 0) && !x.remember(h) {

@@ -57,7 +57,7 @@ func (x *Exchange) respond(h *acceptedQuery) {
 // The error is ErrNoQuery or persist.ErrTooLarge.
 func (x *Exchange) Answer(id ID, payload []byte) error {
 	if len(payload) > reply.MaxPayload {
-		return &refusal{fmt.Sprintf("answer of %d bytes: %d is the most", len(payload), reply.MaxPayload), persist.ErrTooLarge}
+		return &refusal{fmt.Sprintf("answer is too large: %d bytes, at most %d", len(payload), reply.MaxPayload), persist.ErrTooLarge}
 	}
 	return x.concludeQuery(id, reply.Answer, payload)
 }
@@ -136,7 +136,7 @@ func (x *Exchange) sendOwnReply(h *acceptedQuery, kind reply.Kind, payload []byt
 		Query: h.query.ID, Node: string(x.config.Name), Kind: kind, Payload: payload,
 	})
 	if err != nil { // the key may already be destroyed during shutdown
-		x.logger.Error("reply not signed", slog.String("query", h.query.Name), slog.Any("error", err))
+		x.logger.Error("cannot sign a reply", slog.String("query", h.query.Name), slog.Any("error", err))
 		return
 	}
 	x.mu.Lock()
@@ -272,7 +272,7 @@ func (x *Exchange) sendByStream(h *acceptedQuery, out *outgoingReply) {
 			return
 		}
 		x.offerReply(origin, out)
-		x.logger.Debug("reply not sent by stream", slog.String("node", string(origin.Name)), slog.Any("error", err))
+		x.logger.Debug("cannot send a reply by stream", slog.String("node", string(origin.Name)), slog.Any("error", err))
 	})
 }
 
