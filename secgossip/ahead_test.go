@@ -54,7 +54,7 @@ func TestRotationsContinueAfterAllClocksWereAhead(t *testing.T) {
 			late := c.host("late").start().join(b)
 			time.Sleep(time.Minute)
 			if got := primaryEpochs(a, b, d, late); len(got) != 1 || strings.HasSuffix(got[0], before) {
-				t.Errorf("%v ahead: they seal with %q, want one epoch that x, which has %s, does not", wrong, got, before)
+				t.Errorf("%v ahead: they use %q, want one epoch that x, which has %s, does not", wrong, got, before)
 			}
 		})
 	}
@@ -139,7 +139,7 @@ func TestEpochFollowsARevocationFromWhenClocksWereAhead(t *testing.T) {
 		ahead(0)
 		time.Sleep(2 * time.Minute)
 		if got := mustPrimary(a); got != 2 {
-			t.Errorf("two minutes later a seals with epoch %d, want 2", got)
+			t.Errorf("two minutes later a uses epoch %d, want 2", got)
 		}
 	})
 }
@@ -210,7 +210,7 @@ func TestRootReplacesARevocationThatIsDatedAhead(t *testing.T) {
 		mild.Verb, mild.Issued, mild.Before = wire.VerbUnban, time.Now().Add(ledger.MaxRevocationAhead-time.Minute), time.Now().Add(-24*time.Hour)
 		a.node.revocations.Learn(c.signRevocation(thief, mild))
 		if got := len(a.node.Revocations()); got != 1 {
-			t.Fatalf("a knows %d revocations, want that of the thief", got)
+			t.Fatalf("a knows %d revocations, want that of the attacker", got)
 		}
 		a.node.rejoin.Save()
 		known := ReadKnown(a.state, c.trust(), time.Now())

@@ -176,7 +176,7 @@ func TestPayloadThatItsClientDidNotSignIsNotDelivered(t *testing.T) {
 		}
 		wantEventDigests(t, nil, b, d)
 		if b.node.events.Payload(sha256.Sum256(large)) != nil {
-			t.Error("b keeps what nobody signed")
+			t.Error("b stores a payload that does not match the signed digest")
 		}
 	})
 }
@@ -236,7 +236,7 @@ func TestUnavailablePayloadIsLoggedWhenItsEventExpires(t *testing.T) {
 		a.spread(c.client("memo", "event:*").sign("deploy", string(testPayload(1, 1000))))
 		time.Sleep(rpcauth.DefaultEventLife + time.Minute)
 		if got := lines(log, "event expired before its payload arrived", "event=deploy", "node=a"); len(got) != 1 || b.node.events.Counters()["payloads_missing"] != 1 {
-			t.Errorf("b said so %d times, want once", len(got))
+			t.Errorf("b logged it %d times, want once", len(got))
 		}
 		if wanted, from := b.node.events.PullStatus(); wanted+len(from) > 0 {
 			t.Errorf("b still wants %d payloads, from %v", wanted, from)
@@ -256,7 +256,7 @@ func TestPayloadMustBeTheOneThatTheEventAnnounces(t *testing.T) {
 			}
 		}
 		if _, err := a.node.FireLarge(client.sign("deploy", "v1"), large, client.public()); !errors.Is(err, ErrPayload) {
-			t.Errorf("beside a whole event: got %v, want ErrPayload", err)
+			t.Errorf("with a payload that the event does not announce: got %v, want ErrPayload", err)
 		}
 		if _, err := a.node.FireLarge(raw, large, client.public()); err != nil {
 			t.Fatal(err)

@@ -33,7 +33,7 @@ func TestNodeReturnsAfterItsClockJumped(t *testing.T) {
 		}
 		a.wantStatuses(t, "a alive, d alive")
 		if told := a.node.roster.Get("d").Record.Endpoints; !slices.Contains(told, netip.AddrPortFrom(second, 7946)) {
-			t.Errorf("a was told that d is at %v, want %v too", told, second)
+			t.Errorf("a has d at %v, want %v too", told, second)
 		}
 	})
 }
@@ -53,7 +53,7 @@ func TestHostWhoseClockWasSetBackIsNotReportedAsCopied(t *testing.T) {
 				time.Sleep(time.Second)
 				for _, h := range append(all, d) {
 					if got := h.node.Info()["problems"]; hasKey(got, "two hosts run") {
-						t.Fatalf("%s says %q", h.name, got)
+						t.Fatalf("%s reports %q", h.name, got)
 					}
 				}
 			}

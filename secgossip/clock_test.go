@@ -51,21 +51,21 @@ func TestKeeperWithAWrongClockFollowsAndDoesNotAct(t *testing.T) {
 				t.Errorf("%v off: a is asked to rotate: %v, want ErrClock with the amount", off, err)
 			}
 			if got := a.node.ActingKeeper() + b.node.ActingKeeper() + d.node.ActingKeeper(); got != "bbb" {
-				t.Errorf("%v off: a, b and d take %q to act, want b", off, got)
+				t.Errorf("%v off: a, b and d report %q as the acting keeper, want b", off, got)
 			}
 			if got := d.problemTexts(); len(got) != 1 || !strings.HasPrefix(got[0], "a: the clock of this host is wrong: ") {
 				t.Errorf("%v off: d lists %q", off, got)
 			}
 			if got := a.node.Info()["clock"]["offset"]; got != (-off).String() {
-				t.Errorf("info says offset %s, want %v", got, -off)
+				t.Errorf("info reports offset %s, want %v", got, -off)
 			}
 			time.Sleep(5 * time.Minute)
 			if got := primaryEpochs(a, b, d); len(got) != 1 || !strings.HasPrefix(got[0], "2 ") {
-				t.Errorf("%v off: they seal with %q, want epoch 2", off, got)
+				t.Errorf("%v off: they use %q, want epoch 2", off, got)
 			}
 			c.rotate(b)
 			if got := primaryEpochs(a, b, d); len(got) != 1 || !strings.HasPrefix(got[0], "3 ") {
-				t.Errorf("%v off: rotated by hand on b they seal with %q, want epoch 3", off, got)
+				t.Errorf("%v off: rotated by hand on b they use %q, want epoch 3", off, got)
 			}
 			if got := d.statuses(); got != "a alive, b alive, d alive" {
 				t.Errorf("%v off: d sees %s", off, got)
@@ -80,7 +80,7 @@ func TestKeeperWithAWrongClockFollowsAndDoesNotAct(t *testing.T) {
 			ahead.Store(0)
 			time.Sleep(time.Minute) // until the other nodes have compared clocks again
 			if got := a.node.ActingKeeper() + d.node.ActingKeeper(); got != "aa" {
-				t.Errorf("when a's clock is right a and d take %q to act, want a", got)
+				t.Errorf("when a's clock is right a and d report %q as the acting keeper, want a", got)
 			}
 			c.wantConverged(a, b, d)
 			for what, want := range map[string]int{"the clock of this host is wrong": 1, "the clock is right again": 1} {
@@ -233,11 +233,11 @@ func TestNoKeeperActsByItselfWhileTwoClocksDiffer(t *testing.T) {
 		}
 		for i, log := range logs {
 			if got := lines(log, "clocks differ"); len(got) != 1 {
-				t.Errorf("node %d says %q, want once that clocks differ", i, got)
+				t.Errorf("node %d reports %q, want once that clocks differ", i, got)
 			}
 		}
 		if got := a.node.Info()["clock"]["right"]; got != "unknown" {
-			t.Errorf("info says that the clock is right: %s, want unknown", got)
+			t.Errorf("info reports that the clock is right: %s, want unknown", got)
 		}
 		if _, err := a.node.Rotate(t.Context(), func(Progress) {}); err != nil {
 			t.Errorf("an operator rotates: %v", err)

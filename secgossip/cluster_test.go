@@ -44,7 +44,7 @@ func TestCrashedNodeIsDeclaredFailed(t *testing.T) {
 				t.Errorf("%s sees %q, want %q", h.name, got, want)
 			}
 			if !slices.Contains(h.seen.memberEvents(), "member-failed d") {
-				t.Errorf("%s was told %v", h.name, h.seen.memberEvents())
+				t.Errorf("%s received %v", h.name, h.seen.memberEvents())
 			}
 		}
 	})
@@ -64,7 +64,7 @@ func TestNodeThatLeavesIsNotCalledFailed(t *testing.T) {
 				t.Errorf("%s sees %q, want %q", h.name, got, want)
 			}
 			if slices.Contains(h.seen.memberEvents(), "member-failed d") {
-				t.Errorf("%s was told %v", h.name, h.seen.memberEvents())
+				t.Errorf("%s received %v", h.name, h.seen.memberEvents())
 			}
 		}
 	})
@@ -118,7 +118,7 @@ func TestRestartedNodeIsAliveAtOnce(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if slices.Contains(b.seen.memberEvents(), "member-failed d") {
-			t.Errorf("b was told %v: the packets of the new start were not understood", b.seen.memberEvents())
+			t.Errorf("b received %v: the packets of the new start were not understood", b.seen.memberEvents())
 		}
 	})
 }
@@ -169,7 +169,7 @@ func TestMemberOfAnotherClusterCannotJoin(t *testing.T) {
 			t.Errorf("a sees %q, want %q", got, want)
 		}
 		if got := a.node.transport.Counters()["strangers_dropped"]; got == 0 {
-			t.Error("the stranger was not counted")
+			t.Error("the unauthenticated peer was not counted")
 		}
 	})
 }
@@ -228,7 +228,7 @@ func TestLossOfOnePacketInFiveFailsNobody(t *testing.T) {
 		for _, h := range []*host{a, b, d} {
 			for _, event := range h.seen.memberEvents() {
 				if event[:len("member-failed")] == "member-failed" {
-					t.Errorf("%s was told %q", h.name, event)
+					t.Errorf("%s received %q", h.name, event)
 				}
 			}
 		}

@@ -65,7 +65,7 @@ func TestVerifierInAConfigDecidesInsteadOfTheNode(t *testing.T) {
 		a.start()
 		client := c.client("deployer", "event:*")
 		if _, err := a.node.Fire(client.sign("deploy", "v1"), client.public()); !errors.Is(err, errRefused) {
-			t.Errorf("got %v, want what the verifier said", err)
+			t.Errorf("got %v, want the error of the verifier", err)
 		}
 	})
 }

@@ -30,7 +30,7 @@ func primaryEpochs(hosts ...*host) (all []string) {
 func (c *cluster) wantConverged(hosts ...*host) {
 	c.t.Helper()
 	if got := primaryEpochs(hosts...); len(got) != 1 {
-		c.t.Errorf("the hosts seal with %q, want one epoch", got)
+		c.t.Errorf("the hosts use %q, want one epoch", got)
 	}
 	client := c.client("memo", "event:*")
 	for _, h := range hosts {
@@ -47,7 +47,7 @@ func (c *cluster) wantConverged(hosts ...*host) {
 	for _, h := range hosts {
 		for _, from := range hosts {
 			if !slices.Contains(h.seen.names(), "from-"+from.name+":") {
-				c.t.Errorf("%s did not hear %s", h.name, from.name)
+				c.t.Errorf("%s did not get the event of %s", h.name, from.name)
 			}
 		}
 	}

@@ -11,7 +11,7 @@ func TestMembersKnowTheirRoundTrips(t *testing.T) {
 		c.net.Delay(30*time.Millisecond, 30*time.Millisecond)
 		a, b, d := c.startThree()
 		if _, err := a.node.Coordinate("nobody"); err == nil {
-			t.Error("nobody has a coordinate")
+			t.Error("an unknown node has a coordinate")
 		}
 		time.Sleep(3 * time.Minute)
 		theirs, own := must(a.node.Coordinate("b"))(t), must(a.node.Coordinate("d"))(t)

@@ -141,11 +141,11 @@ func TestOnlyEventsThatMayVerifyLaterWaitAfterARestart(t *testing.T) {
 				t.Errorf("%v: %d events were delivered in the end, want all: %t", wrong, got, waits)
 			}
 			if got := lines(log, "no longer valid", "count=3", wrong.Error()); (len(got) == 1) == waits {
-				t.Errorf("%v: the log says that %d times", wrong, len(got))
+				t.Errorf("%v: the log shows that %d times", wrong, len(got))
 			}
 			time.Sleep(rpcauth.DefaultEventLife)
 			if got := a.node.Info()["problems"]; len(got) != 0 {
-				t.Errorf("%v: a says %q", wrong, got)
+				t.Errorf("%v: a reports %q", wrong, got)
 			}
 		})
 	}
@@ -189,7 +189,7 @@ func TestNoEventWaitsForOneOfARevokedClient(t *testing.T) {
 		}
 		time.Sleep(2 * events.MissingAfter)
 		if got := b.node.events.Counters()["events_refused"]; got != 1 || len(lines(log, "events missing")) != 0 {
-			t.Errorf("b refused %d events and said %q, want one and nothing", got, lines(log, "events missing"))
+			t.Errorf("b refused %d events and logged %q, want one and nothing", got, lines(log, "events missing"))
 		}
 	})
 }
@@ -240,7 +240,7 @@ func TestEventsThatExpireWhileTheDiskIsFullAreLogged(t *testing.T) {
 		}
 		time.Sleep(rpcauth.DefaultEventLife + time.Minute)
 		if got := lines(log, "expired before they could be written", "count=1"); len(got) != 1 {
-			t.Errorf("the log says %q, want that one event has expired", got)
+			t.Errorf("the log shows %q, want that one event has expired", got)
 		}
 		if err := os.Rename(b.state+".full", b.state); err != nil {
 			t.Fatal(err)
@@ -275,7 +275,7 @@ func TestEventsThatExpireWhileAHostIsDownAreReported(t *testing.T) {
 			b.start()
 			time.Sleep(time.Minute)
 			if got := b.node.Info()["problems"]; !hasKey(got, what) {
-				t.Errorf("b says %q, want %q", got, what)
+				t.Errorf("b reports %q, want %q", got, what)
 			}
 			b.crash()
 		}
@@ -308,7 +308,7 @@ func TestLoneNodeKeepsAcceptingEvents(t *testing.T) {
 		b.start()
 		time.Sleep(30 * time.Second)
 		if got := len(b.seen.names()); got != count {
-			t.Errorf("whoever comes back is brought %d events, want all %d", got, count)
+			t.Errorf("the returning node got %d events, want all %d", got, count)
 		}
 	})
 }

@@ -54,7 +54,7 @@ func TestRefusedConnectionsAloneFailNobody(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		if got := a.failures(); got != "" {
-			t.Errorf("a was told %q", got)
+			t.Errorf("a received %q", got)
 		}
 	})
 }

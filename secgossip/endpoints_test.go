@@ -52,13 +52,13 @@ func TestNewAddressOfAHostReachesAllMembers(t *testing.T) {
 		has.Store(&[]netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("2001:db8::1")})
 		time.Sleep(time.Minute)
 		if got, want := b.endpointsOf(a), []string{"203.0.113.1:7946"}; !slices.Equal(got, want) {
-			t.Errorf("an address of another family: b was told %q, want %q", got, want)
+			t.Errorf("an address of another family: b received %q, want %q", got, want)
 		}
 		has.Store(&[]netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("198.51.100.1")})
 		time.Sleep(40 * time.Second)
 		for _, h := range []*host{a, b, d} {
 			if got, want := h.endpointsOf(a), []string{"203.0.113.1:7946", "198.51.100.1:7946"}; !slices.Equal(got, want) {
-				t.Errorf("%s was told that a is at %q, want %q", h.name, got, want)
+				t.Errorf("%s has a at %q, want %q", h.name, got, want)
 			}
 		}
 		// Without a usable address, the node keeps advertising its previous addresses.
@@ -66,7 +66,7 @@ func TestNewAddressOfAHostReachesAllMembers(t *testing.T) {
 			has.Store(&left)
 			time.Sleep(time.Minute)
 			if got := a.endpointsOf(a); len(got) != 2 {
-				t.Errorf("with the addresses %v a says it is at %q", left, got)
+				t.Errorf("with the addresses %v a reports it is at %q", left, got)
 			}
 		}
 		if got := b.statuses(); got != "a alive, b alive, d alive" {
@@ -94,7 +94,7 @@ func TestEventsReachAHostWhoseUDPIsBlocked(t *testing.T) {
 		c.settle()
 		for _, h := range []*host{a, b, d} {
 			if got := len(h.seen.names()); got != 20 {
-				t.Errorf("%s heard of %d events, want 20", h.name, got)
+				t.Errorf("%s received %d events, want 20", h.name, got)
 			}
 			if got := h.statuses(); got != "a alive, b alive, d alive" {
 				t.Errorf("%s sees %s", h.name, got)

@@ -109,7 +109,7 @@ func TestNodeThatMissedRotationsComesBack(t *testing.T) {
 		}
 		c.settle()
 		if got := d.seen.names(); !slices.Equal(got, []string{"deploy:v1"}) {
-			t.Errorf("d got %q: it is not heard", got)
+			t.Errorf("d got %q, want the event", got)
 		}
 	})
 }
@@ -177,7 +177,7 @@ func TestRotationNamesLiveNodesThatDidNotFollow(t *testing.T) {
 		}
 		time.Sleep(2 * time.Minute)
 		if _, primary := d.node.EpochState(); primary != 2 {
-			t.Errorf("d seals with epoch %d, want 2", primary)
+			t.Errorf("d uses epoch %d, want 2", primary)
 		}
 	})
 }

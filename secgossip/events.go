@@ -25,11 +25,11 @@ import (
 //	Origin    string    name of the node that accepted the event from the client
 //	Digest    [32]byte  SHA-256 of a large payload, which is transferred separately
 //	Size      int       length of the large payload; 0 if there is none
-//	Together  []Event   the single events, if the client signed several as one bundle
+//	Together  []Event   the single events, if the client signed several as one batch
 //	For       func(node string, tags map[string]string) bool
 //
 // For reports whether the event is addressed to a node with this name and these tags. If For is nil, only
-// Nodes decides. The method Each returns the single events of a bundle, and Key returns the key for
+// Nodes decides. The method Each returns the single events of a batch, and Key returns the key for
 // Node.Acknowledge.
 type Event = events.Event
 
@@ -46,7 +46,7 @@ var (
 	// ErrPayload is returned if a payload does not match the digest and size in its event.
 	ErrPayload = events.ErrPayload
 
-	// ErrTogether is returned for a bundle of events if a member is too old to accept bundles. The client can
+	// ErrTogether is returned for a batch of events if a member is too old to accept batches. The client can
 	// sign each event separately.
 	ErrTogether = events.ErrTogether
 	// ErrPunctuation is returned if an older member would reject an event or query, because its name or a
@@ -84,17 +84,17 @@ func (n *Node) FireAll(raws [][]byte, client ed25519.PublicKey) []error {
 	return n.events.FireAll(raws, client)
 }
 
-// TakesTogether reports whether all members support bundles, so that a client may sign several events as one.
+// TakesTogether reports whether all members support batches, so that a client may sign several events as one.
 func (n *Node) TakesTogether() bool { return n.members.Understand(wire.SignedBatches) }
 
 // Follow waits until each live target of an event has confirmed that it has the event and its payload. The
 // client must have signed the event. Follow first calls targets, if not nil, with the members that it waits
-// for. Then it calls said for each confirmation, on the calling goroutine.
+// for. Then it calls onReceipt for each confirmation, on the calling goroutine.
 //
-// Follow returns early if ctx ends, said returns an error, the event expires or all remaining targets have
+// Follow returns early if ctx ends, onReceipt returns an error, the event expires or all remaining targets have
 // failed. The result is the sorted list of the targets that are absent or have not confirmed.
-func (n *Node) Follow(ctx context.Context, raw []byte, client ed25519.PublicKey, targets func([]string), said func(node string) error) (missing []string, err error) {
-	return n.events.Follow(ctx, raw, client, targets, said)
+func (n *Node) Follow(ctx context.Context, raw []byte, client ed25519.PublicKey, targets func([]string), onReceipt func(node string) error) (missing []string, err error) {
+	return n.events.Follow(ctx, raw, client, targets, onReceipt)
 }
 
 // Acknowledge marks events as handled, so that a restart does not deliver them again. The keys come from

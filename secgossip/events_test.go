@@ -36,7 +36,7 @@ func TestEventReachesEveryNodeOnce(t *testing.T) {
 			}
 		}
 		if a.seen.receivedEvents()[0].Principal != "memo" {
-			t.Errorf("a was told that %q fired it", a.seen.receivedEvents()[0].Principal)
+			t.Errorf("a reports the client %q", a.seen.receivedEvents()[0].Principal)
 		}
 	})
 }

@@ -38,7 +38,7 @@ func TestForgottenHostIsNotMentionedAgain(t *testing.T) {
 			t.Errorf("a has a session with b: %+v", seen)
 		}
 		for _, line := range lines(log, "peer rejected") {
-			t.Errorf("the log says: %s", line)
+			t.Errorf("the log shows: %s", line)
 		}
 	})
 }

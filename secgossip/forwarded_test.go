@@ -67,7 +67,7 @@ func TestMembersForwardPacketsBetweenBlockedHosts(t *testing.T) {
 		for _, h := range []*host{a, b, d, e} {
 			h.wantStatuses(t, "a alive, b alive, d alive, e alive")
 			if got := h.failures(); got != "" {
-				t.Errorf("%s was told %s", h.name, got)
+				t.Errorf("%s received %s", h.name, got)
 			}
 		}
 	})

@@ -78,7 +78,7 @@ func TestNodeWithAFullDiskFollowsWhenThereIsSpace(t *testing.T) {
 			t.Errorf("d got the events %q, want the one", got)
 		}
 		if n := len(lines(log, "level=ERROR", "keyring cannot be written", "keyring.age")); n != 1 || len(lines(log, "level=ERROR")) != n {
-			t.Errorf("in ten minutes it was said %d times, want once and nothing else:\n%s", n, strings.Join(lines(log, "level=ERROR"), ""))
+			t.Errorf("in ten minutes it was logged %d times, want once and nothing else:\n%s", n, strings.Join(lines(log, "level=ERROR"), ""))
 		}
 		disk.free()
 		time.Sleep(time.Minute)
@@ -120,7 +120,7 @@ func TestKeeperWithAFullDiskStartsNoEpoch(t *testing.T) {
 			t.Errorf("a holds %q and b %q, want epoch 1 alone", a.epochs(), b.epochs())
 		}
 		if got := lines(log, "level=ERROR"); len(got) != 2 {
-			t.Errorf("in 70 minutes it was said %d times, want twice:\n%s", len(got), strings.Join(got, ""))
+			t.Errorf("in 70 minutes it was logged %d times, want twice:\n%s", len(got), strings.Join(got, ""))
 		}
 		disk.free()
 		time.Sleep(time.Minute)
@@ -155,7 +155,7 @@ func TestKeeperWhoseDiskFillsUpInARotationGoesOn(t *testing.T) {
 				}
 				time.Sleep(2 * time.Minute)
 				if got := primaryEpochs(a, b, d); len(got) != 1 {
-					t.Errorf("full after %s: they seal with %q, want one epoch", step, got)
+					t.Errorf("full after %s: they use %q, want one epoch", step, got)
 				}
 				if restart {
 					a.crash()
@@ -185,7 +185,7 @@ func TestNodeFromAnOldImageCatchesUp(t *testing.T) {
 		c.rotate(a)
 		time.Sleep(time.Minute) // until d has saved the records of the other nodes
 		if got := d.epochs(); got != "2*" {
-			t.Fatalf("the image holds %q, want %q: this is not the story", got, "2*")
+			t.Fatalf("the image holds %q, want %q: the test setup is wrong", got, "2*")
 		}
 		image := make(map[string][]byte)
 		for _, entry := range must(os.ReadDir(d.state))(t) {

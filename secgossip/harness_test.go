@@ -29,7 +29,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-var nodeLog = flag.Bool("nodelog", false, "write what the nodes of a story log")
+var nodeLog = flag.Bool("nodelog", false, "write what the nodes of a test log")
 
 // TestMain allocates the locked memory before any synctest bubble, because objects that are created in a
 // bubble belong to it.

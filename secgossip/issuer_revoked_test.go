@@ -66,15 +66,15 @@ func TestIssuerOfAnEvictedKeeperIsRevoked(t *testing.T) {
 		for _, h := range []*host{a, b, x} {
 			h.node.revocations.Learn(c.signRevocation(thief, ban))
 			if got := len(h.node.Revocations()); got != 1 {
-				t.Errorf("%s believes the thief's revocation: it holds %d", h.name, got)
+				t.Errorf("%s accepts the attacker's revocation: it holds %d", h.name, got)
 			}
 			if wanted := learn(h, c.announce(thief, 9, time.Now()).install); len(wanted) > 0 {
-				t.Errorf("%s wants an epoch of the thief's", h.name)
+				t.Errorf("%s wants an epoch of the attacker", h.name)
 			}
 		}
 		// The attacker issues a client.
 		if err := c.clientOf(by, early, "mallory", "admin").fire(a, "deploy", "evil"); !errors.Is(err, pki.ErrSignerRevoked) {
-			t.Errorf("an event of a client that the thief has made: got %v", err)
+			t.Errorf("an event of a client that the attacker has made: got %v", err)
 		}
 		// The attacker issues a new, longer certificate for an existing member.
 		if _, err := a.node.roster.Admit(b.recordWithLifetime(by, time.Now(), 300*24*time.Hour), time.Now()); !errors.Is(err, pki.ErrSignerRevoked) {
@@ -189,10 +189,10 @@ func TestCertificatesFromAnEvictedKeeperAreRenewedAtOnce(t *testing.T) {
 		c.net.Block(away.h.addr.Addr(), b.h.addr.Addr())
 		away.h.start()
 		if _, err := away.h.node.Join(t.Context(), []string{n.addr.String()}); err == nil {
-			t.Error("the newcomer lets d in")
+			t.Error("the newcomer accepts d")
 		}
 		if got := len(away.h.node.Revocations()); got != 1 {
-			t.Errorf("d has been told of %d revocations, want 1", got)
+			t.Errorf("d received %d revocations, want 1", got)
 		}
 		config := away.h.config()
 		away.Trust, away.Ask = away.h.node.config.Trust, func(ctx context.Context, request []byte) ([]byte, error) {
@@ -242,7 +242,7 @@ func TestRootKeyOverrulesAStolenKeeper(t *testing.T) {
 		early := -8 * 60_000 // in milliseconds
 		a.node.revocations.Learn(c.signRevocation(k, evictionOf(b, early)))
 		if !void(a, b) || void(a, k) {
-			t.Fatal("the thief is no good: it cannot undo its eviction")
+			t.Fatal("the test setup is wrong: the attacker cannot undo its eviction")
 		}
 		time.Sleep(5 * time.Second) // until a has saved its state
 
@@ -269,7 +269,7 @@ func TestRootKeyOverrulesAStolenKeeper(t *testing.T) {
 			}
 		}
 		if _, err := x.node.TakeRevocations(t.Context(), c.signRevocation(k, again)); !errors.Is(err, ErrRevoke) {
-			t.Errorf("what the thief has signed is taken: %v", err)
+			t.Errorf("what the attacker has signed is taken: %v", err)
 		}
 		if _, _, err := ReadKnown(a.state, c.trust(), time.Now()).RevokeByRoot(c.issuer("z"), Order{Verb: VerbEvict, Name: "b"}, time.Now()); !errors.Is(err, ErrRevoke) {
 			t.Errorf("an issuer in the place of the root: %v", err)

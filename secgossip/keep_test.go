@@ -43,7 +43,7 @@ func TestEpochsAreRotatedByAge(t *testing.T) {
 		a.crash() // the next keeper takes over
 		time.Sleep(11 * time.Minute)
 		if got := primaryEpochs(b, d); len(got) != 1 || !strings.HasPrefix(got[0], "5 ") {
-			t.Errorf("ten minutes after a is gone they seal with %q, want epoch 5", got)
+			t.Errorf("ten minutes after a is gone they use %q, want epoch 5", got)
 		}
 		a.start().join(d)
 		c.settle()
@@ -82,7 +82,7 @@ func TestRotationThatWasCutShortIsResumed(t *testing.T) {
 				time.Sleep(epochs.UnfinishedAfter / 4)
 			}
 			if got := primaryEpochs(b, d); len(got) != 1 || !strings.HasPrefix(got[0], "2 ") {
-				t.Errorf("another keeper %t: they seal with %q, want epoch 2", another, got)
+				t.Errorf("another keeper %t: they use %q, want epoch 2", another, got)
 			}
 			if another {
 				a.start().join(d)
@@ -146,7 +146,7 @@ func TestClusterWithoutAKeeperWorksAndWarns(t *testing.T) {
 		}
 		c.settle()
 		if got := len(d.seen.names()); got != 1 {
-			t.Errorf("d heard of %d events, want 1", got)
+			t.Errorf("d received %d events, want 1", got)
 		}
 	})
 }

@@ -55,7 +55,7 @@ func TestDamagedStateFileIsRenamedAndLoggedOnce(t *testing.T) {
 		a.stop()
 		a.start()
 		if got := log.count("renamed to .bad"); got != len(damage) {
-			t.Errorf("it was said %d times, want once for each of %d", got, len(damage))
+			t.Errorf("it was logged %d times, want once for each of %d", got, len(damage))
 		}
 		a.join(b)
 		c.wantRejoined(a, b, d)

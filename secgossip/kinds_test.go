@@ -20,7 +20,7 @@ func TestEvictionOfAFailedMemberReportsNoSecondFailure(t *testing.T) {
 		for _, h := range []*host{a, b} {
 			got := slices.DeleteFunc(h.seen.memberEvents(), func(e string) bool { return e[len(e)-1] != 'd' })
 			if want := []string{"member-join d", "member-failed d", "member-evict d"}; !slices.Equal(got, want) {
-				t.Errorf("%s was told %q, want %q", h.name, got, want)
+				t.Errorf("%s received %q, want %q", h.name, got, want)
 			}
 		}
 	})
@@ -39,7 +39,7 @@ func TestObserverReceivesEveryEpochStep(t *testing.T) {
 		}
 		for _, h := range []*host{a, b} {
 			if got := h.seen.epochEvents(); !slices.Equal(got, want) {
-				t.Errorf("%s was told %q, want %q", h.name, got, want)
+				t.Errorf("%s received %q, want %q", h.name, got, want)
 			}
 		}
 		b.stop()
@@ -47,7 +47,7 @@ func TestObserverReceivesEveryEpochStep(t *testing.T) {
 		b.start().join(a)
 		c.settle()
 		if got := b.seen.epochEvents(); len(got) > 0 {
-			t.Errorf("after a restart b is told %q as news", got)
+			t.Errorf("after a restart b received %q again", got)
 		}
 	})
 }
@@ -78,7 +78,7 @@ func TestAcceptedEventsAreDeliveredDuringClose(t *testing.T) {
 		time.AfterFunc(time.Second, func() { close(hold) })
 		a.stop()
 		if got := len(a.seen.names()); got != 10 {
-			t.Errorf("%d of 10 events are told", got)
+			t.Errorf("%d of 10 events were delivered", got)
 		}
 	})
 }
@@ -134,7 +134,7 @@ func TestWronglySuspectedMemberBecomesAliveAgain(t *testing.T) {
 			t.Errorf("a sees %q, and never that d is alive", a.statuses())
 		}
 		if got := slices.Index(a.seen.memberEvents(), "member-failed d"); got >= 0 {
-			t.Error("a was told that d failed")
+			t.Error("a received member-failed for d")
 		}
 	})
 }

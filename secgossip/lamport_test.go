@@ -165,7 +165,7 @@ func TestLamportClocksOutlastAClockThatWasSetBack(t *testing.T) {
 			t.Errorf("with the clock set they have the time %d, want %d", got, before)
 		}
 		if _, err := os.Stat(filepath.Join(a.state, persist.ClocksFile+".bad")); err == nil {
-			t.Error("the clocks were put aside")
+			t.Error("the clocks were renamed to .bad")
 		}
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-var large = flag.Bool("large", false, "live through stories of hundreds of nodes as well")
+var large = flag.Bool("large", false, "run tests of hundreds of nodes as well")
 
 // With 30 nodes and 10 % packet loss, membership converges, and an event, a rotation and queries reach all
 // nodes.
@@ -76,7 +76,7 @@ func everybodyAnswers(t *testing.T, c *cluster, first *host) {
 		relayed += h.node.queries.Counters()["replies_relayed"]
 	}
 	if relayed < uint64(size) {
-		t.Errorf("%d replies were passed on for others", relayed)
+		t.Errorf("%d replies were forwarded for others", relayed)
 	}
 }
 

@@ -18,7 +18,7 @@ func TestNodeLeavesEvenIfItCannotSignItsLastRecord(t *testing.T) {
 		a, _, _ := c.startThree()
 		a.identity.Signing.(*keyring.SigningKey).Destroy()
 		if err := a.node.Leave(); !errors.Is(err, keyring.ErrDestroyed) {
-			t.Errorf("got %v, want to be told of the key", err)
+			t.Errorf("got %v, want ErrDestroyed", err)
 		}
 		if got := a.node.members.Count(); got != 2 {
 			t.Errorf("got %d members, want the two others", got)
@@ -53,7 +53,7 @@ func TestNodeThatLeftLooksForNobody(t *testing.T) {
 		time.Sleep(time.Minute)
 		const away = "node is still away"
 		if len(lines(log, "at=a", away)) == 0 {
-			t.Fatal("nobody looks for the node that failed")
+			t.Fatal("no member contacts the node that failed")
 		}
 		if err := a.node.Leave(); err != nil {
 			t.Fatal(err)
@@ -121,7 +121,7 @@ func TestANodeThatIsClosedDoesNotLeave(t *testing.T) {
 			t.Error(err)
 		}
 		if err := node.Leave(); err == nil {
-			t.Error("it says that it has left")
+			t.Error("it reports that it has left")
 		}
 	})
 	inBubble(t, func(t *testing.T, c *cluster) {

@@ -67,7 +67,7 @@ func TestEpochsThatNobodyUsedLeaveRoomForTheNext(t *testing.T) {
 				}
 			}
 			if got := b.epochs(); got != "1* 4 6 8" {
-				t.Fatalf("b holds %q: this is not the story", got)
+				t.Fatalf("b holds %q: the test setup is wrong", got)
 			}
 			if wanted := learn(b, c.announce(a, 3, time.Now()).install); len(wanted) > 0 {
 				t.Errorf("b wants %v, for which it has no room", wanted)

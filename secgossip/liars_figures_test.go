@@ -79,19 +79,19 @@ func (c *cluster) runWithLiars(count int) {
 	}
 	for _, h := range others {
 		if got := slices.DeleteFunc(h.changes(), func(e string) bool { return e == "member-failed "+mortal.name }); len(got) > 0 {
-			t.Errorf("%s was told %q", h.name, got)
+			t.Errorf("%s received %q", h.name, got)
 		}
 		if got := len(h.node.Members()); got != len(all) {
 			t.Errorf("%s knows %d members, want %d", h.name, got, len(all))
 		}
 	}
 	if strangers > 0 {
-		t.Errorf("members sent %d packets to somebody else", strangers)
+		t.Errorf("members sent %d packets to an outside address", strangers)
 	}
 	if found > usual*3/2 {
 		t.Errorf("a dead member is found after %v, want at most 1.5 times %v", found, usual)
 	}
-	t.Logf("%d liars told %d lies in %v: a dead member is found after %v, and without them after %v", count, sent, *liarsDuration, found, usual)
+	t.Logf("%d liars sent %d lies in %v: a dead member is found after %v, and without them after %v", count, sent, *liarsDuration, found, usual)
 }
 
 // meanDetectionTime disconnects a member several times, and returns the mean time until all others mark it as

@@ -131,7 +131,7 @@ func TestOneAccuserCannotFailAMember(t *testing.T) {
 		}
 		for _, h := range others {
 			if got := h.failures(); got != "" {
-				t.Errorf("%s was told %s", h.name, got)
+				t.Errorf("%s received %s", h.name, got)
 			}
 			h.wantQuarantined(liar.name)
 			if got := lines(log, "at="+h.name, "member reports live members as failed", "node="+liar.name); len(got) != 1 {
@@ -159,7 +159,7 @@ func TestDeadMemberIsFoundThoughAnotherAnswersForIt(t *testing.T) {
 		}
 		for _, h := range others {
 			if got, want := h.failures(), "member-failed "+dead.name; got != want {
-				t.Errorf("%s was told %q, want %q", h.name, got, want)
+				t.Errorf("%s received %q, want %q", h.name, got, want)
 			}
 			h.wantQuarantined()
 		}
@@ -180,7 +180,7 @@ func TestNobodyChangesTheTagsOfAnother(t *testing.T) {
 		}
 		for _, h := range others {
 			if m, _ := h.node.members.Get(victim.name); len(m.Tags) > 0 || slices.Contains(h.seen.memberEvents(), "member-update "+victim.name) {
-				t.Errorf("%s believes that %s has the tags %v", h.name, victim.name, m.Tags)
+				t.Errorf("%s accepts that %s has the tags %v", h.name, victim.name, m.Tags)
 			}
 		}
 		if err := victim.node.SetTags(map[string]string{"x": "2"}); err != nil {
@@ -189,7 +189,7 @@ func TestNobodyChangesTheTagsOfAnother(t *testing.T) {
 		c.settle()
 		for _, h := range others {
 			if m, _ := h.node.members.Get(victim.name); m.Tags["x"] != "2" {
-				t.Errorf("%s does not hear the tags of %s from itself: %v", h.name, victim.name, m.Tags)
+				t.Errorf("%s does not get the tags of %s from itself: %v", h.name, victim.name, m.Tags)
 			}
 			h.wantQuarantined()
 		}
@@ -212,7 +212,7 @@ func TestDeadMemberStaysDead(t *testing.T) {
 		}
 		for _, h := range others {
 			if got, want := h.failures(), "member-failed "+dead.name; got != want {
-				t.Errorf("%s was told %q, want %q", h.name, got, want)
+				t.Errorf("%s received %q, want %q", h.name, got, want)
 			}
 			h.wantQuarantined()
 		}
@@ -282,7 +282,7 @@ func TestMemberCannotAckForADeadMember(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 		}
 		if got, want := honest.failures(), "member-failed "+dead.name; got != want {
-			t.Errorf("%s was told %q, want %q", honest.name, got, want)
+			t.Errorf("%s received %q, want %q", honest.name, got, want)
 		}
 	})
 }
@@ -297,7 +297,7 @@ func TestMembersThatOthersReachAreAlive(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		for _, h := range all {
 			if got := h.failures(); got != "" {
-				t.Errorf("%s was told %s", h.name, got)
+				t.Errorf("%s received %s", h.name, got)
 			}
 			h.wantQuarantined()
 		}

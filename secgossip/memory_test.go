@@ -109,7 +109,7 @@ func TestNodeInMemoryLeavesNoEpochOnDisk(t *testing.T) {
 			t.Errorf("b holds %q, want %q", got, "4*")
 		}
 		if got := b.node.Info()["keys"]["kept"]; got != "in memory" {
-			t.Errorf("its epochs are kept %s, as b says", got)
+			t.Errorf("its epochs are kept %s, as b reports", got)
 		}
 		c.wantConverged(a, b, d)
 	})
@@ -127,7 +127,7 @@ func TestNodeInMemoryFetchesItsEpochAtBoot(t *testing.T) {
 		b.start()
 		// b may already have fetched the epoch, so check in the log that it started without one.
 		if log.count("no gossip key yet: waiting for a member") != 1 {
-			t.Fatalf("b did not say that it waits, once:\n%s", log.out.String())
+			t.Fatalf("b did not log that it waits, once:\n%s", log.out.String())
 		}
 		time.Sleep(5 * time.Second)
 		if got := b.epochs(); got != "2*" {
@@ -168,7 +168,7 @@ func TestClusterInMemoryComesBackWithItsKeeper(t *testing.T) {
 			}
 			mu.Unlock()
 			if info := h.node.Info()["keys"]; info["primary"] != "0" || info["age"] != "no epoch yet" {
-				t.Errorf("%s says of its epochs %v", h.name, info)
+				t.Errorf("%s reports the epochs %v", h.name, info)
 			}
 		}
 		if got, want := b.statuses(), "a failed, b alive, d alive"; !strings.Contains(got, "d alive") {

@@ -30,7 +30,7 @@ func (h *host) missedProblems() string {
 func (h *host) wantMissed(when, want string) {
 	h.c.t.Helper()
 	if got := h.missedProblems(); !strings.HasPrefix(got, want) || want == "" && got != "" {
-		h.c.t.Errorf("%s: %s says that it missed %q, want %q", when, h.name, got, want)
+		h.c.t.Errorf("%s: %s reports that it missed %q, want %q", when, h.name, got, want)
 	}
 }
 
@@ -221,7 +221,7 @@ func TestAbsentNodeGetsEventsFromMembersWithoutADisk(t *testing.T) {
 	})
 }
 
-// Each event of a bundle counts as missed. That applies to bundles that never arrived, and to bundles that no
+// Each event of a batch counts as missed. That applies to batches that never arrived, and to batches that no
 // handler has started.
 func TestMissedEventsUnderOneSignatureAreCountedEach(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {

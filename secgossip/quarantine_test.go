@@ -57,7 +57,7 @@ func TestReportsOfAQuarantinedMemberAreIgnored(t *testing.T) {
 		c.settle()
 		before := heard()
 		if before == 0 {
-			t.Fatal("what d says of b is not heard to begin with")
+			t.Fatal("a ignores the reports of d even before the quarantine")
 		}
 		for range 3 {
 			d.sendRawGossip(a, "\x02\x01") // a malformed ack
@@ -65,20 +65,20 @@ func TestReportsOfAQuarantinedMemberAreIgnored(t *testing.T) {
 		d.sendRawGossip(a, aliveMessage(b, 60, "2"))
 		c.settle()
 		if heard() > before {
-			t.Error("a believes d about b")
+			t.Error("a accepts the report of d about b")
 		}
 		time.Sleep(time.Minute)
 		if got, want := a.statuses(), "a alive, b alive, d alive"; got != want {
 			t.Errorf("a sees %q, want %q", got, want)
 		}
 		if got := slices.DeleteFunc(a.seen.memberEvents(), func(e string) bool { return !strings.HasPrefix(e, "member-quarantine") }); !slices.Equal(got, []string{"member-quarantine d"}) {
-			t.Errorf("a was told %q", got)
+			t.Errorf("a received %q", got)
 		}
 		if got := a.node.Info()["gossip"]; got["quarantined"] != "1" || got["convictions"] != "1" {
 			t.Errorf("a counts %s in quarantine and %s convictions", got["quarantined"], got["convictions"])
 		}
 		if got := a.node.Info()["quarantine"]; len(got) != 1 || !strings.HasPrefix(got["d"], "for 58m") {
-			t.Errorf("a tells of %q in quarantine, want d for what is left of the hour", got)
+			t.Errorf("a lists %q in quarantine, want d for what is left of the hour", got)
 		}
 		if got := lines(log, "member sent invalid authenticated data", "node=d"); len(got) != 1 {
 			t.Errorf("a logs %q, want one line", got)
@@ -94,7 +94,7 @@ func TestNewIdentityIsNotInQuarantine(t *testing.T) {
 		d.sendRawGossip(a, "\x02\x01")
 		c.settle()
 		if !a.node.members.IsQuarantined("d") || b.node.members.IsQuarantined("d") {
-			t.Error("d is not in quarantine at a, or is at b, to whom it said nothing")
+			t.Error("d is not in quarantine at a, or is at b, to which it sent nothing")
 		}
 		a.revoke(VerbEvict, "d")
 		d.stop()

@@ -138,7 +138,7 @@ func TestEveryNodeAnswersAQuery(t *testing.T) {
 			t.Errorf("it took %v although all had answered", got.took)
 		}
 		if q := d.seen.receivedQueries()[0]; q.Principal != "memo" || q.Origin != "b" {
-			t.Errorf("d was told that %q asked at %q", q.Principal, q.Origin)
+			t.Errorf("d reports the client %q and the origin %q", q.Principal, q.Origin)
 		}
 	})
 }
@@ -191,7 +191,7 @@ func TestQueryIsDeliveredOnlyWhereItsFiltersMatch(t *testing.T) {
 				}
 			}
 			if fmt.Sprint(told) != test.acks {
-				t.Errorf("%v were told of it, want %s", told, test.acks)
+				t.Errorf("%v received it, want %s", told, test.acks)
 			}
 		}
 	})
@@ -246,7 +246,7 @@ func TestReachabilityNeedsNothingButAcks(t *testing.T) {
 			t.Errorf("got %v after %v, want %s at once", got, got.took, want)
 		}
 		if n := len(a.seen.receivedQueries()) + len(b.seen.receivedQueries()) + len(d.seen.receivedQueries()); n != 0 {
-			t.Errorf("handlers were told of %d queries that are none for them", n)
+			t.Errorf("handlers received %d queries that are none for them", n)
 		}
 	})
 }
@@ -354,7 +354,7 @@ func TestMemberCannotMakeOthersAnswer(t *testing.T) {
 			c.settle()
 			for _, h := range []*host{b, d} {
 				if len(h.seen.receivedQueries()) > 0 || len(h.seen.names()) > 0 {
-					t.Errorf("%s: %s was told of it", name, h.name)
+					t.Errorf("%s: %s received it", name, h.name)
 				}
 			}
 			if b.node.queries.Counters()["queries_refused"] == before {
@@ -398,7 +398,7 @@ func TestGenuineQueryIsAnsweredOnceForEver(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		again()
 		if n := len(b.seen.receivedQueries()); n != 1 {
-			t.Errorf("b was told %d times, want once", n)
+			t.Errorf("b received it %d times, want once", n)
 		}
 	})
 }
@@ -416,7 +416,7 @@ func TestWithheldQueryIsRejectedAfterItExpires(t *testing.T) {
 		}
 		client := c.client("memo", "query:*")
 		if _, err := a.node.Ask(raw, client.public()); !errors.Is(err, rpcauth.ErrExpired) {
-			t.Errorf("handed in: got %v, want ErrExpired", err)
+			t.Errorf("submitted by a client: got %v, want ErrExpired", err)
 		}
 	})
 }

@@ -51,7 +51,7 @@ func TestClosedPortIsReported(t *testing.T) {
 				// opened.
 				isUnsure := test.tcp && test.udp
 				if hasKey(got, where+udp) != test.udp || hasKey(got, where+tcp) != test.tcp && !isUnsure || !isUnsure && len(got) != 1 {
-					t.Errorf("closed for TCP %t, UDP %t: %s says %q", test.tcp, test.udp, h.name, got)
+					t.Errorf("closed for TCP %t, UDP %t: %s reports %q", test.tcp, test.udp, h.name, got)
 				}
 			}
 			closed.Store(false)
@@ -60,7 +60,7 @@ func TestClosedPortIsReported(t *testing.T) {
 			time.Sleep(2 * time.Minute)
 			for _, h := range []*host{a, b, d} {
 				if got := h.node.Info()["problems"]; len(got) > 0 {
-					t.Errorf("open again: %s says %q", h.name, got)
+					t.Errorf("open again: %s reports %q", h.name, got)
 				}
 			}
 		})
@@ -81,7 +81,7 @@ func TestCrashedHostIsNotReportedAsAClosedPort(t *testing.T) {
 		for range 60 {
 			time.Sleep(time.Second)
 			if got := a.node.Info()["problems"]; len(got) > 0 {
-				t.Fatalf("a says %q", got)
+				t.Fatalf("a reports %q", got)
 			}
 		}
 	})

@@ -58,7 +58,7 @@ func TestFollowReportsTheNodesThatHaveAnEvent(t *testing.T) {
 			}
 			for _, h := range []*host{b, d} {
 				if digest := sha256.Sum256(beside); len(beside) > 0 && slices.Contains(targets, h.name) && len(h.node.events.Payload(digest)) != len(beside) {
-					t.Errorf("%s says that it has the event and has no payload", h.name)
+					t.Errorf("%s reports that it has the event and has no payload", h.name)
 				}
 			}
 		}

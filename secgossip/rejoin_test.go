@@ -32,7 +32,7 @@ func TestRestartedNodeFindsTheClusterThoughTheFirstHostIsDown(t *testing.T) {
 			t.Errorf("d sees %q", got)
 		}
 		if got := d.seen.memberEvents(); slices.Contains(got, "member-failed b") || !slices.Contains(got, "member-leave b") {
-			t.Errorf("d was told %q, want that b left and came back", got)
+			t.Errorf("d received %q, want that b left and came back", got)
 		}
 		if got := lines(log, "at=b", "level=WARN"); len(got) != 0 {
 			t.Errorf("b warns of %q", got)

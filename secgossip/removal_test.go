@@ -56,7 +56,7 @@ func TestFailedMemberIsMadeToLeaveEverywhere(t *testing.T) {
 				t.Errorf("%s sees %q, want %q", h.name, got, want)
 			}
 			if !slices.Contains(h.seen.memberEvents(), "member-leave d") {
-				t.Errorf("%s was told %v", h.name, h.seen.memberEvents())
+				t.Errorf("%s received %v", h.name, h.seen.memberEvents())
 			}
 		}
 	})
@@ -78,7 +78,7 @@ func TestPrunedMemberIsForgottenEverywhereAndComesBack(t *testing.T) {
 				t.Errorf("%s still holds the record of d", h.name)
 			}
 			if !slices.Contains(h.seen.memberEvents(), "member-reap d") {
-				t.Errorf("%s was told %v", h.name, h.seen.memberEvents())
+				t.Errorf("%s received %v", h.name, h.seen.memberEvents())
 			}
 		}
 		d.start().join(a)

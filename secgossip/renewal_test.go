@@ -148,7 +148,7 @@ func TestHostsOutliveTheirCertificates(t *testing.T) {
 				t.Errorf("%s saw %v", l.h.name, failed)
 			}
 			if heard := l.h.seen.names(); l != away && !slices.Equal(heard, fired) {
-				t.Errorf("%s heard %d events of %d", l.h.name, len(heard), len(fired))
+				t.Errorf("%s received %d events of %d", l.h.name, len(heard), len(fired))
 			}
 			l.end()
 		}

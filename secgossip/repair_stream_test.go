@@ -53,7 +53,7 @@ func TestStreamsAloneRepairALongAbsence(t *testing.T) {
 		}
 		counters := b.node.transport.Counters()
 		if n := counters["streams_opened"] - opened; n > 5 || counters["packets_carried"] > 0 {
-			t.Errorf("b opened %d streams and sent %d packets by carrier, want 5 streams at most", n, counters["packets_carried"])
+			t.Errorf("b opened %d streams and sent %d packets by TCP fallback, want 5 streams at most", n, counters["packets_carried"])
 		}
 	})
 }

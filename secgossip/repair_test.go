@@ -33,7 +33,7 @@ func TestEventThatNoDatagramBroughtIsRepaired(t *testing.T) {
 				t.Errorf("%s got %q, want %q", h.name, got, want)
 			}
 			if len(h.seen.events) > 0 && h.seen.receivedEvents()[0].Origin != "a" {
-				t.Errorf("%s was told that %q took it in, want a", h.name, h.seen.receivedEvents()[0].Origin)
+				t.Errorf("%s reports the origin %q, want a", h.name, h.seen.receivedEvents()[0].Origin)
 			}
 		}
 	})
@@ -192,7 +192,7 @@ func TestEventIsForwardedUnderOneOriginSignatureOnly(t *testing.T) {
 		}
 		time.Sleep(100 * time.Millisecond)
 		if got := d.node.events.Summary().Entries; len(got) != 1 || got[0].Next != 2 || got[0].Bitmap != 0 {
-			t.Errorf("b was sent 20 marks of one event, and d has %+v, want the first", got)
+			t.Errorf("b was sent 20 origin signatures of one event, and d has %+v, want the first", got)
 		}
 	})
 }
@@ -223,7 +223,7 @@ func TestWithheldEventIsNamedAndHoldsUpTheOthersBriefly(t *testing.T) {
 			t.Errorf("b counted %d missing, want 1", n)
 		}
 		if got := lines(log, "events missing", "node=a", "count=1"); len(got) != 1 {
-			t.Errorf("b said so %d times, want once", len(got))
+			t.Errorf("b logged it %d times, want once", len(got))
 		}
 	})
 }

@@ -130,10 +130,10 @@ func TestRevocationOutlivesItsKeepersIssuer(t *testing.T) {
 		k.stop()
 		now := time.Now().Add(pki.IssuerLife - 20*24*time.Hour)
 		if got := len(a.node.revocations.ToSignAgain(now, now.Add(pki.RootLife))); got != 1 {
-			t.Errorf("%d are to be said again 20 days before the issuer's end, want 1", got)
+			t.Errorf("%d are to be signed again 20 days before the issuer's end, want 1", got)
 		}
 		if got := len(a.node.revocations.ToSignAgain(time.Now(), now.Add(pki.RootLife))); got != 0 {
-			t.Errorf("%d are to be said again at once, want none", got)
+			t.Errorf("%d are to be signed again at once, want none", got)
 		}
 	})
 }

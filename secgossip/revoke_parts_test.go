@@ -40,7 +40,7 @@ func TestFollowersOfAnEvictedKeeperConvergeAfterAPartition(t *testing.T) {
 					t.Error("the epoch in use does not cover the revocation")
 				}
 				if got := primaryEpochs(a, d, e); len(got) != 1 {
-					t.Errorf("they seal with %q, want one epoch: a %s, d %s, e %s", got, a.epochs(), d.epochs(), e.epochs())
+					t.Errorf("they use %q, want one epoch: a %s, d %s, e %s", got, a.epochs(), d.epochs(), e.epochs())
 				}
 			})
 		})

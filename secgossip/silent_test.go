@@ -67,7 +67,7 @@ func TestSilentNodesAreReportedAndDoNotBlockTheOthers(t *testing.T) {
 			})
 		}
 		for _, h := range behind {
-			t.Errorf("%s does not seal with epoch %d", h.name, rotation.Epoch)
+			t.Errorf("%s does not use epoch %d", h.name, rotation.Epoch)
 		}
 	})
 }

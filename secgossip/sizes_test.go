@@ -94,7 +94,7 @@ func TestNothingThatIsGossipedIsTooLargeToSend(t *testing.T) {
 		}
 		for _, m := range d.node.Members() {
 			if m.Name == long && (!maps.Equal(m.Tags, all)) {
-				t.Errorf("d was told the tags %q", m.Tags)
+				t.Errorf("d received the tags %q", m.Tags)
 			}
 		}
 		if raw := d.node.roster.Get(pki.Name(long)).Raw; len(raw) < 690 {
@@ -107,7 +107,7 @@ func TestNothingThatIsGossipedIsTooLargeToSend(t *testing.T) {
 		}
 		c.settle()
 		if got := d.seen.names(); len(got) != 1 || got[0] != name+":"+payload {
-			t.Errorf("d heard of %d events", len(got))
+			t.Errorf("d received %d events", len(got))
 		}
 		mu.Lock()
 		defer mu.Unlock()

@@ -72,12 +72,12 @@ func TestRootIsReplacedWhileAHostIsAway(t *testing.T) {
 		c.settle()
 		for _, h := range []*host{a, b, d} {
 			if !h.hasNewestRoot(s.next()) || h.node.config.Trust.IsRootReplaced() {
-				t.Fatalf("%s has not heard of the new root, or counts the old one out", h.name)
+				t.Fatalf("%s has not learned the new root key, or already rejects the old one", h.name)
 			}
 		}
 		time.Sleep(3 * epochs.KeepEvery) // the first epoch depends only on the old root key
 		if a.node.ledger.State().Primary == 1 {
-			t.Error("the epoch stays whose keeper newcomers would not believe")
+			t.Error("epoch 1 is still in use, although new members would reject its keeper")
 		}
 		s.learn(must(s.next().Retire(time.Now()))(t))
 		s.sendTo(d)

@@ -27,15 +27,15 @@ func TestNextKeeperRotatesWhileTheFirstCannotWrite(t *testing.T) {
 		disk.fill()
 		time.Sleep(DefaultRotateEvery + epochs.TakeoverDelay + time.Minute)
 		if got := primaryEpochs(b, d); len(got) != 1 || !strings.HasPrefix(got[0], "2 ") {
-			t.Errorf("two minutes after epoch 1 had its time b and d seal with %q, want epoch 2", got)
+			t.Errorf("two minutes after epoch 1 had its time b and d use %q, want epoch 2", got)
 		}
 		time.Sleep(5 * time.Minute)
 		if got := a.node.ActingKeeper() + b.node.ActingKeeper() + d.node.ActingKeeper(); got != "bbb" {
-			t.Errorf("a, b and d take %q to act, want b", got)
+			t.Errorf("a, b and d report %q as the acting keeper, want b", got)
 		}
 		time.Sleep(DefaultRotateEvery - 5*time.Minute)
 		if got := primaryEpochs(b, d); len(got) != 1 || !strings.HasPrefix(got[0], "3 ") {
-			t.Errorf("after another hour b and d seal with %q, want epoch 3", got)
+			t.Errorf("after another hour b and d use %q, want epoch 3", got)
 		}
 		if got := len(lines(log, "level=ERROR")); got > 3 {
 			t.Errorf("in two hours a logs %d errors, want one an hour:\n%s", got, strings.Join(lines(log, "level=ERROR"), ""))
@@ -44,7 +44,7 @@ func TestNextKeeperRotatesWhileTheFirstCannotWrite(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		c.wantConverged(a, b, d)
 		if got := a.node.ActingKeeper() + b.node.ActingKeeper() + d.node.ActingKeeper(); got != "aaa" {
-			t.Errorf("with space a, b and d take %q to act, want a", got)
+			t.Errorf("with space a, b and d report %q as the acting keeper, want a", got)
 		}
 		time.Sleep(DefaultRotateEvery)
 		c.wantConverged(a, b, d)
@@ -71,7 +71,7 @@ func TestEvictedNodesEpochGoesOutOfUseThoughAKeeperCannotWrite(t *testing.T) {
 		b.crash()
 		time.Sleep(epochs.TakeoverDelay + time.Minute)
 		if got := mustPrimary(k); got != 2 {
-			t.Errorf("two minutes after d was evicted keeper c seals with epoch %d, want 2", got)
+			t.Errorf("two minutes after d was evicted keeper c uses epoch %d, want 2", got)
 		}
 		if got := d.epochs(); got != "1*" {
 			t.Errorf("d holds %q, want %q", got, "1*")
@@ -185,12 +185,12 @@ func TestStatusIsRightSoonAfterAKeyringCanBeWrittenAgain(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if got := a.node.Info()["disk"]; got["keyring"] == "" {
-			t.Errorf("with a full disk status says %v", got)
+			t.Errorf("with a full disk status reports %v", got)
 		}
 		disk.free()
 		time.Sleep(2 * persist.RetryEvery)
 		if got := a.node.Info()["disk"]; len(got) > 0 {
-			t.Errorf("with space status says %v", got)
+			t.Errorf("with space status reports %v", got)
 		}
 		if got := len(lines(log, "level=ERROR")); got != 1 {
 			t.Errorf("it is logged %d times, want once", got)

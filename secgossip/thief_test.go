@@ -71,7 +71,7 @@ func TestOldEpochOpensNothingOfTheNext(t *testing.T) {
 
 		before, after := c.countDecryptable(recording, 1, one), c.countDecryptable(recording, 2, two)
 		if before == 0 || after == 0 {
-			t.Fatalf("with their own secrets %d datagrams of epoch 1 and %d of epoch 2 open: the thief is no good", before, after)
+			t.Fatalf("with their own secrets %d datagrams of epoch 1 and %d of epoch 2 open: the test setup is wrong", before, after)
 		}
 		if got := c.countDecryptable(recording, 2, one); got != 0 {
 			t.Errorf("of %d datagrams of epoch 2, %d open with the secret of epoch 1", after, got)
@@ -95,7 +95,7 @@ func TestTrafficOlderThanTwoEpochsOpensWithNothingThatIsLeft(t *testing.T) {
 		recording := tape.stop()
 
 		if got := c.countDecryptable(recording, 1, one); got == 0 {
-			t.Fatal("the secret of epoch 1 opens nothing of it: the thief is no good")
+			t.Fatal("the secret of epoch 1 opens nothing of it: the test setup is wrong")
 		}
 		for _, h := range c.hosts {
 			onDisk := must(keyring.OpenFile(h.keyring, h.locker))(t)

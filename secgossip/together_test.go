@@ -10,7 +10,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// signAll signs several events of one name in as few bundles as possible.
+// signAll signs several events of one name in as few batches as possible.
 func (c *client) signAll(name string, payloads ...string) (raws [][]byte) {
 	c.c.t.Helper()
 	req := rpcauth.EventRequest{Cluster: c.c.root.Trust().Cluster(), Name: name, LTime: uint64(time.Now().UnixMilli())}
@@ -23,7 +23,7 @@ func (c *client) signAll(name string, payloads ...string) (raws [][]byte) {
 	return raws
 }
 
-// The observer receives each event of a bundle once and in order, also on a node that was down.
+// The observer receives each event of a batch once and in order, also on a node that was down.
 func TestEventsUnderOneSignatureAreDeliveredEach(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
@@ -57,7 +57,7 @@ func TestEventsUnderOneSignatureAreDeliveredEach(t *testing.T) {
 	})
 }
 
-// An older member would reject a bundle and never get its events.
+// An older member would reject a batch and never get its events.
 func TestEventsUnderOneSignatureWaitForTheLastMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")

@@ -46,12 +46,12 @@ func TestJournalIsTriedAgainUntilTheDiskTakesIt(t *testing.T) {
 		}
 		time.Sleep(2 * persist.RetryEvery)
 		if got := a.node.Info()["disk"][persist.JournalFile]; got == "" {
-			t.Errorf("it says nothing of its journal: %q", a.node.Info()["disk"])
+			t.Errorf("Info reports no journal error: %q", a.node.Info()["disk"])
 		}
 		space()
 		time.Sleep(2 * persist.RetryEvery)
 		if got := a.node.Info()["disk"]; len(got) != 0 {
-			t.Errorf("with space it says %q", got)
+			t.Errorf("with free space Info reports %q", got)
 		}
 		// The probe writes must not count as events or block later events.
 		if err := client.fire(a, "deploy", "v2"); err != nil {
@@ -77,7 +77,7 @@ func TestJournalErrorOfAQueryIsReported(t *testing.T) {
 			t.Error("a query is accepted that is not on disk")
 		}
 		if got := a.node.Info()["disk"][persist.JournalFile]; got == "" {
-			t.Errorf("it says nothing of its journal: %q", a.node.Info()["disk"])
+			t.Errorf("Info reports no journal error: %q", a.node.Info()["disk"])
 		}
 	})
 }
@@ -121,19 +121,19 @@ func TestEventLogThatCannotBeWrittenIsNamedUntilItCan(t *testing.T) {
 			}
 			time.Sleep(2 * persist.RetryEvery)
 			if got := a.node.Info()["disk"]; len(got) != 1 || got[events.LogFiles] == "" {
-				t.Errorf("it says of its disk %q, want why %s cannot be written", got, events.LogFiles)
+				t.Errorf("Info reports the disk errors %q, want why %s cannot be written", got, events.LogFiles)
 			}
 		}
 		space()
 		time.Sleep(2 * persist.RetryEvery)
 		if got := a.node.Info()["disk"]; len(got) != 0 {
-			t.Errorf("with space it says %q", got)
+			t.Errorf("with free space Info reports %q", got)
 		}
 		if err := client.fire(a, "deploy", "v3"); err != nil {
 			t.Error(err)
 		}
 		if said, ended := len(lines(log, "cannot be written")), len(lines(log, "can be written again")); said != 1 || ended != 1 {
-			t.Errorf("the log says %d times that it cannot be written, and %d times that it can, want 1 and 1", said, ended)
+			t.Errorf("the log shows %d times that it cannot be written, and %d times that it can, want 1 and 1", said, ended)
 		}
 		a.crash()
 		a.seen = new(recorder)

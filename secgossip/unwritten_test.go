@@ -74,17 +74,17 @@ func TestUnwrittenStateAppliesAndIsWrittenLater(t *testing.T) {
 		}
 		disk := b.node.Info()["disk"]
 		if len(disk) != 3 || disk[rejoin.RecordsFile] == "" || disk[ledger.RevocationsFile] == "" || disk[persist.ClocksFile] == "" || b.node.Figures().Unwritten != 3 {
-			t.Errorf("it says of its disk %q and %d", disk, b.node.Figures().Unwritten)
+			t.Errorf("Info reports the disk errors %q and %d", disk, b.node.Figures().Unwritten)
 		}
 		for _, f := range unblock {
 			f()
 		}
 		time.Sleep(2 * persist.RetryEvery)
 		if disk := b.node.Info()["disk"]; len(disk) != 0 {
-			t.Errorf("with space it says of its disk %q", disk)
+			t.Errorf("with space Info reports the disk errors %q", disk)
 		}
 		if said, ended := len(lines(log, "level=ERROR", "cannot be written")), len(lines(log, "can be written again")); said != 3 || ended != 3 {
-			t.Errorf("it was said %d times, and the end of it %d times, want 3 and 3", said, ended)
+			t.Errorf("it was logged %d times, and the end of it %d times, want 3 and 3", said, ended)
 		}
 		b.crash()
 		a.stop()
@@ -173,7 +173,7 @@ func TestUnwritablePayloadIsReported(t *testing.T) {
 			}
 			time.Sleep(2 * persist.RetryEvery)
 			if got := a.node.Info()["disk"]; got[events.PayloadFiles] == "" {
-				t.Errorf("it says of its disk %q, want why %s cannot be written", got, events.PayloadFiles)
+				t.Errorf("Info reports the disk errors %q, want why %s cannot be written", got, events.PayloadFiles)
 			}
 		}
 		if err := os.Rename(full, a.state); err != nil {
@@ -181,7 +181,7 @@ func TestUnwritablePayloadIsReported(t *testing.T) {
 		}
 		time.Sleep(2 * persist.RetryEvery)
 		if got := a.node.Info()["disk"]; len(got) != 0 {
-			t.Errorf("with space it says %q", got)
+			t.Errorf("with free space Info reports %q", got)
 		}
 		if got := must(filepath.Glob(filepath.Join(a.state, events.PayloadFiles)))(t); len(got) != 0 {
 			t.Errorf("%q are left of what was tried", got)

@@ -73,7 +73,7 @@ func TestNodeKnowsTheVersionOfEachMember(t *testing.T) {
 		slices.Sort(lacking)
 		missing := strings.Join(lacking, "; ")
 		if got := a.heldBack(); got != missing {
-			t.Errorf("a says %q, want %q", got, missing)
+			t.Errorf("a reports %q, want %q", got, missing)
 		}
 		if got := a.node.Info()["versions"]; got["protocol"] != withCurrentVersion("NOW") || got["release"] != "0.9.1" || got["least_protocol"] != "1.0" || got["least_protocol_on"] != "b" {
 			t.Errorf("a shows %q", got)
@@ -82,14 +82,14 @@ func TestNodeKnowsTheVersionOfEachMember(t *testing.T) {
 		b.stop() // a failed member may return with its old version
 		c.settle()
 		if got := a.heldBack(); got != missing {
-			t.Errorf("while b is down, a says %q, want %q", got, missing)
+			t.Errorf("while b is down, a reports %q, want %q", got, missing)
 		}
 		b.settings = nil
 		b.start()
 		for _, h := range []*host{a, b, d} {
 			h.awaitVersions("b was upgraded", withCurrentVersion("a NOW 0.9.1, b NOW, d NOW"))
 			if got := h.heldBack() + h.node.Info()["versions"]["least_protocol_on"]; got != "" {
-				t.Errorf("all run one version, and %s says %q", h.name, got)
+				t.Errorf("all run one version, and %s reports %q", h.name, got)
 			}
 		}
 
@@ -98,14 +98,14 @@ func TestNodeKnowsTheVersionOfEachMember(t *testing.T) {
 		d.start()
 		a.awaitVersions("d runs a later version", withCurrentVersion(fmt.Sprintf("a NOW 0.9.1, b NOW, d 1.%d %[1]d.0.0", wire.Minor+1)))
 		if got, want := a.heldBack(), "this host has an older version than d, and may lack features that are available there"; got != want {
-			t.Errorf("d runs a later version: a says %q, want %q", got, want)
+			t.Errorf("d runs a later version: a reports %q, want %q", got, want)
 		}
 		if err := d.node.Leave(); err != nil {
 			t.Fatal(err)
 		}
 		c.settle()
 		if got := a.heldBack(); got != "" {
-			t.Errorf("d has left, and a says %q", got)
+			t.Errorf("d has left, and a reports %q", got)
 		}
 	})
 }

@@ -29,13 +29,13 @@ func TestEpochIsRotatedByTheVolumeOfAllMembers(t *testing.T) {
 			own, all = a.node.transport.SealedCount(1), a.node.Epochs()[0].Sealed
 		}
 		if got := lines(log, "epoch rotated"); len(got) != 1 || !strings.Contains(got[0], "reason=volume") {
-			t.Fatalf("a has sealed %d and heard of %d, and logs %q, want one rotation by volume", own, all, got)
+			t.Fatalf("a has sealed %d of %d in total, and logs %q, want one rotation by volume", own, all, got)
 		}
 		if own > mark/2 || all <= own {
 			t.Errorf("a alone sealed %d of the %d it knew of: the others need not have been counted", own, all)
 		}
 		if got := primaryEpochs(a, b, d); len(got) != 1 || !strings.HasPrefix(got[0], "2 ") {
-			t.Errorf("they seal with %q, want epoch 2", got)
+			t.Errorf("they use %q, want epoch 2", got)
 		}
 	})
 }
@@ -50,11 +50,11 @@ func TestOnlyMembersWithoutARecentSyncAreAsked(t *testing.T) {
 		before := []time.Time{heard(b), heard(d)}
 		a.node.rotator.SyncStaleMembers(t.Context(), time.Minute)
 		if !heard(b).Equal(before[0]) || !heard(d).Equal(before[1]) {
-			t.Error("members that were just heard are asked")
+			t.Error("members with a recent sync are asked")
 		}
 		a.node.rotator.SyncStaleMembers(t.Context(), time.Second)
 		if !heard(b).After(before[0]) || !heard(d).After(before[1]) {
-			t.Errorf("heard at %v and %v, as before: members that were not heard for long are not asked", heard(b), heard(d))
+			t.Errorf("synced at %v and %v, as before: members without a recent sync are not asked", heard(b), heard(d))
 		}
 	})
 }

@@ -39,7 +39,7 @@ func TestNobodyIsBlamedForAWeakLink(t *testing.T) {
 			time.Sleep(time.Minute)
 			for name, log := range logs {
 				for _, line := range lines(log, "reports live members") {
-					t.Errorf("%d and %d: %s says: %s", count, count, name, line)
+					t.Errorf("%d and %d: %s reports: %s", count, count, name, line)
 				}
 			}
 		})

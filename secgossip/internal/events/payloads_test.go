@@ -314,7 +314,7 @@ func TestPayloadThatCannotBeWrittenIsNotStored(t *testing.T) {
 		t.Errorf("got %v, want what writing gave", err)
 	}
 	if p.has(sha256.Sum256(content), 600) {
-		t.Error("it is there all the same")
+		t.Error("the payload is stored after a failed write")
 	}
 }
 

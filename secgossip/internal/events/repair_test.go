@@ -49,11 +49,11 @@ func TestSummariesAreRareUntilAnEventArrives(t *testing.T) {
 		time.Sleep(quietAfter + quietInterval/2)
 		for range 2 {
 			if n := within(time.Minute); n != int32(time.Minute/quietInterval) {
-				t.Errorf("%d tallies in a quiet minute, want one every %v", n, quietInterval)
+				t.Errorf("%d summaries in a quiet minute, want one every %v", n, quietInterval)
 			}
 			put(b.store, 1, 1, 1, time.Now())
 			if n := within(quietAfter); n < int32(quietAfter/summaryInterval)-1 {
-				t.Errorf("%d tallies in the minute after an event, want one every %v", n, summaryInterval)
+				t.Errorf("%d summaries in the minute after an event, want one every %v", n, summaryInterval)
 			}
 			time.Sleep(quietInterval / 2) // avoid a summary exactly at the boundary of a minute
 		}

@@ -51,7 +51,7 @@ func TestEventsWaitForThoseBeforeThemAndNoLongerThanOrderWait(t *testing.T) {
 		}
 	}
 	if ready, _ := s.tick(now.Add(OrderWait - 1)); len(ready) > 0 {
-		t.Errorf("before its time %q is handed on", eventNames(ready))
+		t.Errorf("before its time %q is delivered", eventNames(ready))
 	}
 	if ready, _ := s.tick(now.Add(OrderWait)); !slices.Equal(eventNames(ready), []string{"1/1/6"}) {
 		t.Errorf("got %q, want the one that waited", eventNames(ready))
@@ -117,7 +117,7 @@ func TestEventsFromBeforeThisRunAreAwaitedOnce(t *testing.T) {
 		t.Errorf("the next: got %q, want that it waits for nothing", got)
 	}
 	if got := add(13, now.Add(OrderWait)); len(got) > 0 {
-		t.Errorf("behind a gap of now: got %q, want that it waits", got)
+		t.Errorf("after a new gap: got %q, want that it waits", got)
 	}
 	if got := add(12, now.Add(OrderWait)); !slices.Equal(got, []string{"12", "13"}) {
 		t.Errorf("when the gap is closed: got %q", got)
@@ -216,7 +216,7 @@ func TestOnlyObtainableEventsAreAwaited(t *testing.T) {
 		m := wire.OriginEvent{OriginSequence: wire.OriginSequence{Origin: wire.Origin{Node: [8]byte{1}, RunID: 1}, Sequence: 5}}
 		ready, _ := s.add(m, make([]byte, wire.OriginSignatureSize), Event{Expires: now.Add(time.Minute)}, true, baseline{missedFrom: 5, oldBelow: 5, completeBelow: complete}, now)
 		if len(ready) != want {
-			t.Errorf("complete below %d: %d of the fifth are handed on, want %d", complete, len(ready), want)
+			t.Errorf("complete below %d: %d of the fifth are delivered, want %d", complete, len(ready), want)
 		}
 	}
 }
@@ -242,14 +242,14 @@ func TestSummariesCoverEveryOrigin(t *testing.T) {
 		return items, lacking
 	}
 	if items, lacking := tell(empty, full); items != 600 || lacking {
-		t.Errorf("who has nothing is brought %d, and %t; want 600", items, lacking)
+		t.Errorf("an empty store gets %d, and %t; want 600", items, lacking)
 	}
 	if items, lacking := tell(full, empty); items != 0 || !lacking {
-		t.Errorf("who has nothing brings %d and lacks: %t", items, lacking)
+		t.Errorf("an empty store sends %d and lacks: %t", items, lacking)
 	}
 	put(empty, 50, 1, 2, now)
 	if items, _ := tell(empty, full); items != 599 {
-		t.Errorf("who has one is brought %d, want 599", items)
+		t.Errorf("a store with one event gets %d, want 599", items)
 	}
 	// A summary also requests the events of unknown origins between two listed origins.
 	put(empty, 200, 1, 1, now)
@@ -259,7 +259,7 @@ func TestSummariesCoverEveryOrigin(t *testing.T) {
 		t.Errorf("of an origin that the asker does not know %d are brought, want 1", items)
 	}
 	if items, _ := tell(full, full); items != 0 {
-		t.Errorf("who has all is brought %d", items)
+		t.Errorf("a full store gets %d", items)
 	}
 }
 

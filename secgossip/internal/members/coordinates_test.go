@@ -117,7 +117,7 @@ func TestOneAckMovesTheCoordinateByAtMostHalfItsRoundTrip(t *testing.T) {
 			c.learnCoordinate("liar", appendCoordinate(nil, &claim), rtt)
 			after := c.client.GetCoordinate()
 			if moved := planarDistance(before, after) + math.Abs(after.Height-before.Height); moved > rtt.Seconds()/2+1e-9 {
-				t.Errorf("%s: moved us by %v s in %v", name, moved, rtt)
+				t.Errorf("%s: moved the coordinate by %v s in %v", name, moved, rtt)
 				break
 			}
 		}

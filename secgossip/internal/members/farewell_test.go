@@ -32,14 +32,14 @@ func TestLeaveMessagesOfOneMemberAreForwardedOnceAMinute(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		if got := l.world.gossip.Len(); got != 1 {
-			t.Errorf("%d farewells of one member were passed on within ten seconds, want 1", got)
+			t.Errorf("%d leave messages of one member were forwarded within ten seconds, want 1", got)
 		}
 		time.Sleep(2 * leaveMessageInterval)
 		l.notifyLeave("d")
 		l.receiveRemovals("d", [][]byte{l.signLeaveMessage("d", 200, key)})
 		synctest.Wait()
 		if got := l.world.gossip.Len(); got != 2 {
-			t.Errorf("%d farewells were passed on, want one more after a while", got)
+			t.Errorf("%d leave messages were forwarded, want one more after a while", got)
 		}
 		if m, _ := l.Get("d"); m.State != StateGone {
 			t.Errorf("d is %s, want it gone", m.State)
@@ -135,7 +135,7 @@ func TestMembersHoldTheSameRemoval(t *testing.T) {
 		})
 	}
 	if digests[0] != digests[1] {
-		t.Error("what is held depends on what came first")
+		t.Error("the stored removal depends on the order of arrival")
 	}
 }
 

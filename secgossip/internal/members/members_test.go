@@ -41,7 +41,7 @@ func TestStatusFollowsMemberlistRecordsAndRevocations(t *testing.T) {
 				t.Errorf("%s: got %q, want %q", step.name, got, step.want)
 			}
 			if got := l.takeObserved(); got != step.told {
-				t.Errorf("%s: the observer was told %q, want %q", step.name, got, step.told)
+				t.Errorf("%s: the observer received %q, want %q", step.name, got, step.told)
 			}
 		}
 	})
@@ -73,7 +73,7 @@ func TestMemberThatFailsWhileItIsEvictedFailsOnce(t *testing.T) {
 			got := strings.Split(l.takeObserved(), ", ")
 			slices.Sort(got)
 			if want := []string{"member-evict d", "member-failed d"}; !slices.Equal(got, want) {
-				t.Errorf("%s first: the observer was told %q, want %q", first, got, want)
+				t.Errorf("%s first: the observer received %q, want %q", first, got, want)
 			}
 		})
 	}
@@ -268,12 +268,12 @@ func TestEvictedMemberStaysSoWithAnotherRecord(t *testing.T) {
 		l.takeObserved()
 		l.record("d", 2, false)
 		if got := l.takeObserved(); got != "" || l.states.isEvicted("d") != true {
-			t.Errorf("the observer was told %q, and that d was evicted is known: %t", got, l.states.isEvicted("d"))
+			t.Errorf("the observer received %q, and that d was evicted is known: %t", got, l.states.isEvicted("d"))
 		}
 		l.world.revoke("d", false)
 		l.record("d", 3, false)
 		if got, want := l.takeObserved(), "member-join d"; got != want {
-			t.Errorf("with a new identity: the observer was told %q, want %q", got, want)
+			t.Errorf("with a new identity: the observer received %q, want %q", got, want)
 		}
 	})
 }

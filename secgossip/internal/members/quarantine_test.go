@@ -11,7 +11,7 @@ func TestQuarantineEndsAnHourAfterTheLastOffence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuarantine()
 		if !q.quarantineMember("d") {
-			t.Error("the first offence is no news")
+			t.Error("the first offence is not reported as new")
 		}
 		time.Sleep(50 * time.Minute)
 		if q.quarantineMember("d") {
@@ -26,7 +26,7 @@ func TestQuarantineEndsAnHourAfterTheLastOffence(t *testing.T) {
 			t.Error("it does not end")
 		}
 		if !q.quarantineMember("d") {
-			t.Error("what comes after that is no news")
+			t.Error("an offence after the quarantine is not reported as new")
 		}
 	})
 }
@@ -38,7 +38,7 @@ func TestQuarantineIsReportedOnce(t *testing.T) {
 			l.QuarantineMember(l.world.Get("d"), errors.New("forged"))
 		}
 		if got, want := l.takeObserved(), "member-quarantine d"; got != want || l.quarantineCount.Load() != 1 {
-			t.Errorf("the observer was told %q, want %q; %d convictions are counted", got, want, l.quarantineCount.Load())
+			t.Errorf("the observer received %q, want %q; %d quarantines are counted", got, want, l.quarantineCount.Load())
 		}
 	})
 }

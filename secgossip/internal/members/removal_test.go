@@ -29,10 +29,10 @@ func TestRepeatedRemovalIsNotForwarded(t *testing.T) {
 			synctest.Wait()
 		}
 		if got := l.world.gossip.Len(); got != 1 {
-			t.Errorf("%d removals are passed on, want the first alone", got)
+			t.Errorf("%d removals are forwarded, want the first alone", got)
 		}
 		if got := l.takeObserved(); got != "member-leave d" || l.Status("d") != StatusLeft {
-			t.Errorf("the observer was told %q, and d is %s", got, l.Status("d"))
+			t.Errorf("the observer received %q, and d is %s", got, l.Status("d"))
 		}
 	})
 }
@@ -76,7 +76,7 @@ func TestRemovalOfAnEarlierRecordIsIgnored(t *testing.T) {
 		l.receiveRemovals("b", [][]byte{l.removal(1, "a", 4, false), l.removal(1, "d", 4, false)})
 		synctest.Wait()
 		if got := l.world.gossip.Len(); got != 0 || len(l.world.refuted) != 0 {
-			t.Errorf("%d removals are passed on, and %d refuted; want none", got, len(l.world.refuted))
+			t.Errorf("%d removals are forwarded, and %d refuted; want none", got, len(l.world.refuted))
 		}
 	})
 }
@@ -159,7 +159,7 @@ func TestAbsentMembersAreForgottenAfterTheirTimeout(t *testing.T) {
 		} {
 			time.Sleep(step.after)
 			if got, told := l.statuses(), l.takeObserved(); got != step.want || told != step.told || len(l.world.Peers()) != step.nodes {
-				t.Errorf("got %q, told %q, %d records; want %q, %q, %d", got, told, len(l.world.Peers()), step.want, step.told, step.nodes)
+				t.Errorf("got %q, events %q, %d records; want %q, %q, %d", got, told, len(l.world.Peers()), step.want, step.told, step.nodes)
 			}
 		}
 		if l.world.overtakeCount == 0 {
@@ -177,7 +177,7 @@ func TestObserverIsNotifiedWhenAnUnseenMemberIsRemoved(t *testing.T) {
 		l.receiveRemovals("b", [][]byte{l.removal(1, "e", 1, false)})
 		synctest.Wait()
 		if got, want := l.takeObserved(), "member-failed e, member-leave e"; got != want {
-			t.Errorf("the observer was told %q, want %q", got, want)
+			t.Errorf("the observer received %q, want %q", got, want)
 		}
 	})
 }
@@ -205,7 +205,7 @@ func TestLeaveReceivedAfterTheFailureCounts(t *testing.T) {
 		l.record("d", 2, true)
 		time.Sleep(2 * reapInterval)
 		if got := l.takeObserved(); got != "member-failed d, member-leave d" || l.Status("d") != StatusLeft {
-			t.Errorf("the observer was told %q, and d is %s", got, l.Status("d"))
+			t.Errorf("the observer received %q, and d is %s", got, l.Status("d"))
 		}
 	})
 }

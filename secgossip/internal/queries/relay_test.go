@@ -19,7 +19,7 @@ func TestAReplyIsPassedOnOnceAndToItsOriginOnly(t *testing.T) {
 		}
 		before := b.counts.repliesRelayed.Load() // b has relayed the ack of d
 		if before != 1 {
-			t.Errorf("b has passed on %d acks of d, want 1", before)
+			t.Errorf("b has forwarded %d acks of d, want 1", before)
 		}
 		for name, raw := range map[string][]byte{
 			"a query that does not ask for it": sign(d, direct.Query.ID, reply.Nothing),
@@ -30,7 +30,7 @@ func TestAReplyIsPassedOnOnceAndToItsOriginOnly(t *testing.T) {
 		} {
 			b.relay(d.peer, raw)
 			if got := b.counts.repliesRelayed.Load(); got != before {
-				t.Errorf("%s: passed on", name)
+				t.Errorf("%s: forwarded", name)
 			}
 		}
 		genuine := sign(d, relayed.Query.ID, reply.Nothing)
@@ -38,17 +38,17 @@ func TestAReplyIsPassedOnOnceAndToItsOriginOnly(t *testing.T) {
 		b.relay(d.peer, genuine)
 		l.revoke("d", false)
 		if got := b.counts.repliesRelayed.Load(); got != before {
-			t.Error("of a revoked node: passed on")
+			t.Error("of a revoked node: forwarded")
 		}
 		b.relay(a.peer, genuine)
 		b.relay(a.peer, sign(a, relayed.Query.ID, reply.Nothing))
 		if got := b.counts.repliesRelayed.Load(); got != before {
-			t.Error("handed in by a node that it is not from: passed on")
+			t.Error("sent by a node that did not sign it: forwarded")
 		}
 		b.relay(d.peer, genuine)
 		b.relay(d.peer, genuine)
 		if got := b.counts.repliesRelayed.Load(); got != before+1 {
-			t.Errorf("the genuine one was passed on %d times, want once", got-before)
+			t.Errorf("the genuine one was forwarded %d times, want once", got-before)
 		}
 		if got := replies(relayed); !slices.Equal(got, []string{"d acks", "d has no answer"}) {
 			t.Errorf("the origin has %q", got)
@@ -57,7 +57,7 @@ func TestAReplyIsPassedOnOnceAndToItsOriginOnly(t *testing.T) {
 			time.Sleep(time.Until(relayed.Query.Deadline.Add(late)))
 			b.relay(d.peer, sign(d, relayed.Query.ID, reply.Answer))
 			if got := b.counts.repliesRelayed.Load(); got != before+1 {
-				t.Errorf("%v after the deadline: passed on", late)
+				t.Errorf("%v after the deadline: forwarded", late)
 			}
 		}
 	})

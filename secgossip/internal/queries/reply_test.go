@@ -18,7 +18,7 @@ func TestAQueryWhoseOriginDiesEndsByItsDeadline(t *testing.T) {
 		time.Sleep(50 * time.Millisecond)
 		l.cut(a, true)
 		if len(b.observedQueries()) != 1 || len(d.observedQueries()) != 1 {
-			t.Fatalf("b has heard %d queries and d %d, want one", len(b.observedQueries()), len(d.observedQueries()))
+			t.Fatalf("b received %d queries and d %d, want one", len(b.observedQueries()), len(d.observedQueries()))
 		}
 		if err := b.Answer(b.observedQueries()[0].ID, []byte("too late")); err != nil {
 			t.Errorf("b answers nobody: %v", err)
