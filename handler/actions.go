@@ -68,7 +68,7 @@ func (c *sharedAction) awaitFreshOutcome(ctx context.Context, r *Runner, limit t
 	case <-run.done:
 		return run.outcome
 	case <-ctx.Done():
-		return action.NotCompleted("nobody waited for its end")
+		return action.NotCompleted("the requester stopped waiting")
 	}
 }
 

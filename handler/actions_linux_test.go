@@ -116,7 +116,7 @@ func TestActionsThatOthersCouldChangeAreRefused(t *testing.T) {
 		"/no/such/program x":     "no such file",
 		"./reload.sh":            "write an absolute path",
 		given:                    "a handler could rewrite it",
-		" ":                      "is no command",
+		" ":                      "is not a command",
 		"cat " + out + "; exit":  "",
 		"systemctl reload proxy": "",
 	} {

@@ -47,7 +47,7 @@ func TestHandlerIsDegradedUntilARunEndsByItself(t *testing.T) {
 			t.Errorf("after %s: degraded %q, want %t", step.event, got, step.degraded)
 		}
 		if got := log.count("handler is degraded") + log.count("handler recovered"); got != step.logged {
-			t.Errorf("after %s: %d lines say so, want %d", step.event, got, step.logged)
+			t.Errorf("after %s: %d changes are logged, want %d", step.event, got, step.logged)
 		}
 	}
 }

@@ -63,7 +63,7 @@ func environmentFor(form Input, e Event, home string) ([]string, error) {
 		return environment(e, home)
 	}
 	if !e.Kind.isKnownKind() {
-		return nil, fmt.Errorf("an event of kind %q, which nobody knows", e.Kind)
+		return nil, fmt.Errorf("unknown event kind %q", e.Kind)
 	}
 	return []string{
 		"HOME=" + home,

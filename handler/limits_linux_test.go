@@ -161,6 +161,6 @@ func TestHandlerMayNotAskForMoreFilesThanTheAgentHas(t *testing.T) {
 	spec.Settings.OpenFiles = int(most) + 1
 	_, err := New(Config{Specs: []Spec{spec}, ScratchRoot: folder(t)})
 	if err == nil || !strings.Contains(err.Error(), "LimitNOFILE=") {
-		t.Errorf("got %v, want what to set", err)
+		t.Errorf("got %v, want a hint with LimitNOFILE", err)
 	}
 }

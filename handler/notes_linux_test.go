@@ -42,7 +42,7 @@ func TestNotesDescribeRefusedWork(t *testing.T) {
 			}
 			line := "may not have done all of its work"
 			if told := strings.Contains(log.String(), line); told != (name != "nothing") {
-				t.Errorf("the log says so: %v\n%s", told, log.String())
+				t.Errorf("the run is logged as incomplete: %v\n%s", told, log.String())
 			}
 		})
 	}

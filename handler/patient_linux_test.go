@@ -157,7 +157,7 @@ func TestUnstartedRunsHappenAfterARestart(t *testing.T) {
 		}
 	}
 	if got := r.Stats()[0]; got.Runs != 0 || got.Failures != 0 {
-		t.Errorf("what was not run again counts as %d runs, %d failures", got.Runs, got.Failures)
+		t.Errorf("the skipped duplicates count as %d runs, %d failures", got.Runs, got.Failures)
 	}
 }
 
@@ -187,7 +187,7 @@ func TestRunThatAStopInterruptsIsRepeated(t *testing.T) {
 		}
 		waitUntil(t, "all has run", func() bool { return r.Stats()[0].Runs == uint64(want-1) })
 		if got := strings.Count(read(t, dir+"/runs"), "run"); got != want {
-			t.Errorf("the agent was told to stop: %t; the program ran %d times, want %d", told, got, want)
+			t.Errorf("Stopping was called: %t; the program ran %d times, want %d", told, got, want)
 		}
 	}
 }
@@ -213,7 +213,7 @@ func TestHandlersThatShareAFileSeeEventsInOrder(t *testing.T) {
 	waitUntil(t, "the third has run, and the query", func() bool { return r.Stats()[2].Runs == 1 && r.Stats()[3].Runs == 1 })
 	for i, want := range [][]int{nil, {0}, nil, nil} {
 		if got := r.Stats()[i].WaitsFor; !slices.Equal(got, want) {
-			t.Errorf("handler %d is said to wait for %d, want %d", i, got, want)
+			t.Errorf("handler %d waits for %d, want %d", i, got, want)
 		}
 	}
 	if got := r.Stats()[1]; got.Runs+uint64(got.Running) > 0 {
@@ -222,7 +222,7 @@ func TestHandlersThatShareAFileSeeEventsInOrder(t *testing.T) {
 	write(t, dir+"/go", "", 0o644)
 	waitUntil(t, "all have run", func() bool { return r.Stats()[1].Runs == 1 })
 	if got := r.Stats()[1].WaitsFor; len(got) > 0 {
-		t.Errorf("the second is said to wait for %d when it has run", got)
+		t.Errorf("the second waits for %d when it has run", got)
 	}
 	if got := read(t, dir+"/hosts"); got != "" {
 		t.Errorf("the host went last, and the file has %q", got)

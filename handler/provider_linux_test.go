@@ -56,7 +56,7 @@ func TestProviderThatNeverEndsIsKilledInTime(t *testing.T) {
 func TestProviderIsConfinedAsAHandlerIs(t *testing.T) {
 	needConfinement(t)
 	if _, err := NewProvider(Config{ScratchRoot: folder(t)}, "/no/such/program", nil); err == nil {
-		t.Error("a program that is not there is taken")
+		t.Error("a missing program is accepted")
 	}
 	private := folder(t)
 	secret := write(t, private+"/secret", "x", 0o644)
@@ -66,6 +66,6 @@ func TestProviderIsConfinedAsAHandlerIs(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := p.Run(t.Context(), "web-1", nil); got.Stdout.String() != "end\n" || len(p.Layers()) == 0 {
-		t.Errorf("got %q with the layers %v, want what is private to be kept", got.Stdout.String(), p.Layers())
+		t.Errorf("got %q with the layers %v, want no output from the private file", got.Stdout.String(), p.Layers())
 	}
 }

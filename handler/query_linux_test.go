@@ -20,7 +20,7 @@ func TestAHandlersWholeOutputAnswersAQuery(t *testing.T) {
 	r.Dispatch(Event{Kind: KindQuery, Name: "load", EventID: "0123", Deadline: time.Now().Add(patience)})
 	got := receive(t, answers)
 	if got.QueryID != "0123" || !got.Found || string(got.Output) != strings.Repeat("x", MaxAnswer) {
-		t.Errorf("told of %d bytes for %q, found %v", len(got.Output), got.QueryID, got.Found)
+		t.Errorf("got an answer of %d bytes for %q, found %v", len(got.Output), got.QueryID, got.Found)
 	}
 	receive(t, results)
 	if history := r.History(); len(history) != 1 || history[0].answer != nil || len(history[0].Stdout.Bytes()) != 2*sandbox.KeptOutput {
@@ -60,7 +60,7 @@ func TestARunForAQueryEndsAtItsDeadline(t *testing.T) {
 		t.Errorf("got %v, want ErrTimeout", got.Err)
 	}
 	if got := receive(t, answers); got.Found {
-		t.Errorf("what it printed before it was killed became the answer: %q", got.Output)
+		t.Errorf("the output of a killed run became the answer: %q", got.Output)
 	}
 	if got := r.Stats()[0]; got.Degraded != "" || len(got.Failing) != 0 {
 		t.Errorf("a client that asks with a short timeout makes the handler a problem of its host: %+v", got)
@@ -70,6 +70,6 @@ func TestARunForAQueryEndsAtItsDeadline(t *testing.T) {
 		t.Errorf("after the deadline: got %v, started %v, want ErrLate", got.Err, got.Started)
 	}
 	if got := receive(t, answers); got.QueryID != "2" || got.Found {
-		t.Errorf("told of %+v", got)
+		t.Errorf("got the answer %+v", got)
 	}
 }

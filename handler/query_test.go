@@ -39,7 +39,7 @@ func TestQueryGetsOnlyTheFirstAnswer(t *testing.T) {
 		var got []string
 		q := newQueryRuns(Config{OnAnswer: func(a Answer) {
 			if a.QueryID != "q" || a.Found != (a.Output != nil) || a.Found && a.Failure != "" {
-				t.Errorf("%s: told of %+v", claim, a)
+				t.Errorf("%s: got the answer %+v", claim, a)
 			}
 			if !a.Found {
 				a.Output = []byte(cmp.Or(a.Failure, "none"))

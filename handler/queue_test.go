@@ -114,7 +114,7 @@ func TestTakingAnEventWakesTheNextWorker(t *testing.T) {
 	<-q.ready
 	q.takeOldest()
 	if len(q.ready) != 1 {
-		t.Error("an event waits, and nobody is woken for it")
+		t.Error("an event waits, but no wakeup is pending")
 	}
 }
 
@@ -128,7 +128,7 @@ func TestPopReturnsNothingAfterCancellation(t *testing.T) {
 	}()
 	cancel()
 	if <-waiting {
-		t.Error("pop returned an event that nobody pushed")
+		t.Error("pop returned an event from an empty queue")
 	}
 	q.pushEvent(Event{})
 	if _, ok := q.pop(ctx); ok {
@@ -156,7 +156,7 @@ func TestHistoryKeepsTheLatestWithoutPayloads(t *testing.T) {
 	}
 	for _, r := range list {
 		if r.Event.Payload != nil || r.Event.Members != nil || r.Event.SelfTags != nil {
-			t.Fatal("a result keeps what only its run needed")
+			t.Fatal("a stored result still has its payload, members or tags")
 		}
 	}
 }
@@ -200,7 +200,7 @@ func TestQueueIsIdleUntilAnEventCame(t *testing.T) {
 		over, cancel := context.WithCancel(t.Context())
 		cancel()
 		if q.idleFor(over, time.Minute) || time.Since(begin) != 2*time.Second {
-			t.Errorf("it was idle for one that is taken out, or until %v", time.Since(begin))
+			t.Errorf("it was idle with a canceled context, or until %v", time.Since(begin))
 		}
 	})
 }

@@ -219,7 +219,7 @@ func (s Settings) Check() error {
 			problems = append(problems, err)
 		}
 		if line := s.Actions[name]; strings.TrimSpace(line) == "" || strings.ContainsRune(line, 0) {
-			problems = append(problems, fmt.Errorf("action %q: %q is no command", name, line))
+			problems = append(problems, fmt.Errorf("action %q: %q is not a command", name, line))
 		}
 	}
 	return errors.Join(problems...)

@@ -40,7 +40,7 @@ func TestHandlerReadsOnlyItsReadablePaths(t *testing.T) {
 		t.Errorf("without the setting it read %q", got)
 	}
 	if got := run(Settings{Readable: []string{named}}); got != "named\n" {
-		t.Errorf("it read %q, want what was named", got)
+		t.Errorf("it read %q, want only the readable file", got)
 	}
 }
 

@@ -77,7 +77,7 @@ func TestErrorForAnUnknownFilterListsValidFilters(t *testing.T) {
 	}
 	for _, want := range []string{`"member-joined"`, "member-join,", "user:NAME"} {
 		if !strings.Contains(err.Error(), want) {
-			t.Errorf("error %q does not say %q", err, want)
+			t.Errorf("error %q does not contain %q", err, want)
 		}
 	}
 }

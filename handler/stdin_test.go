@@ -22,7 +22,7 @@ func TestPayloadIsNotWrittenTo(t *testing.T) {
 	shared := []byte("abcX")
 	standardInput(Event{Kind: KindUser, Payload: shared[:3]})
 	if string(shared) != "abcX" {
-		t.Errorf("memory behind the payload became %q", shared)
+		t.Errorf("memory after the payload became %q", shared)
 	}
 }
 

@@ -45,7 +45,7 @@ func (w *worker) leaveTrace(e Event) (remove func()) {
 		}
 	}
 	if err != nil {
-		w.logger.Debug("no trace of a run", "event_id", e.EventID, "err", err)
+		w.logger.Debug("cannot write the trace file of a run", "event_id", e.EventID, "err", err)
 	}
 	return func() { _ = os.Remove(path) } // a leftover file only causes a false report after a restart
 }

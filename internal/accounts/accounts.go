@@ -114,7 +114,7 @@ func (d directory) lookUpEntry(database, name string, count int) ([]string, erro
 	line, _, _ := strings.Cut(entry.String(), "\n")
 	fields := strings.Split(line, ":")
 	if len(fields) != count || !isNumber(fields[2]) || database == "passwd" && !isNumber(fields[3]) {
-		return nil, fmt.Errorf("`getent %s %s` prints %.100q, which is no entry", database, name, line)
+		return nil, fmt.Errorf("`getent %s %s` prints %.100q, which is not a valid entry", database, name, line)
 	}
 	return fields, nil
 }

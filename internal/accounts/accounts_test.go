@@ -72,7 +72,7 @@ func TestDirectoryThatDoesNotAnswerIsNamed(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	}
-	if _, err := fakeDirectory(t, ldap).user("broken"); err == nil || !strings.Contains(err.Error(), "no entry") {
+	if _, err := fakeDirectory(t, ldap).user("broken"); err == nil || !strings.Contains(err.Error(), "not a valid entry") {
 		t.Errorf("got %v", err)
 	}
 }

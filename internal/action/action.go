@@ -63,7 +63,7 @@ var ErrNone = errors.New("no action can be asked for here")
 
 func parseOutcome(packet []byte) (o Outcome, err error) {
 	if err := json.Unmarshal(packet, &o); err != nil || o.ExitCode < -1 || o.ExitCode > 255 {
-		return Outcome{}, fmt.Errorf("the agent did not say what became of the action (%v)", err)
+		return Outcome{}, fmt.Errorf("the agent sent no valid outcome for the action (%v)", err)
 	}
 	return o, nil
 }

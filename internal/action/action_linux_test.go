@@ -98,7 +98,7 @@ func TestOnlyProcessesWithTheHandleGetAnAnswer(t *testing.T) {
 		t.Errorf("after the end: got %q", got)
 	}
 	if want := []string{"reload", "reload", "bad"}; !slices.Equal(heard, want) {
-		t.Errorf("the agent has heard %q, want %q", heard, want)
+		t.Errorf("the agent received %q, want %q", heard, want)
 	}
 }
 
@@ -147,7 +147,7 @@ func FuzzRequestIsANameOrNothing(f *testing.F) {
 		socket.Close()
 		valid := CheckName(string(packet)) == nil
 		if valid != slices.Equal(heard, []string{string(packet)}) || !valid && len(heard) > 0 {
-			t.Fatalf("%q: the agent has heard %q", packet, heard)
+			t.Fatalf("%q: the agent received %q", packet, heard)
 		}
 		if outcome, err := parseOutcome([]byte(answer)); answer != "" && (err != nil || valid != (outcome.ExitCode == 3)) {
 			t.Errorf("%q: answered %q, %v", packet, answer, err)

@@ -96,7 +96,7 @@ func listenInFolder(folder string) (listener, handle *os.File, err error) {
 		listener.Close()
 		return nil, nil, err
 	}
-	handle = os.NewFile(uintptr(fd), "way to actions")
+	handle = os.NewFile(uintptr(fd), "action socket handle")
 	// The run may have another user, and connecting needs write permission.
 	if err = unix.Chmod(descriptorPath("self", fd), 0o666); err != nil {
 		listener.Close()

@@ -111,7 +111,7 @@ func (a Action) runAsService(ctx context.Context, limit time.Duration, stopping 
 	var r report
 	switch {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return report{}, errors.New("systemd does not report its end")
+		return report{}, errors.New("systemd did not report the end of the action in time")
 	case ctx.Err() != nil && (err != nil || len(text) == 0):
 		return report{Outcome: NotCompleted("the agent is stopping, and does not wait for its end")}, nil
 	case err != nil:
@@ -198,7 +198,7 @@ func readOrder(from *os.File) (o order, err error) {
 		return o, err
 	}
 	if stat, ok := info.Sys().(*syscall.Stat_t); !ok || int(stat.Uid) != os.Geteuid() || name != "/memfd:"+orderName+" (deleted)" {
-		return o, fmt.Errorf("%q is no order of an agent", name)
+		return o, fmt.Errorf("%q is not an order from an agent", name)
 	}
 	return o, json.NewDecoder(from).Decode(&o)
 }

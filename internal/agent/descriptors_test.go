@@ -25,7 +25,7 @@ func TestLowDescriptorLimitIsRefusedWithAHint(t *testing.T) {
 	err := checkDescriptorLimit(need-1, 3)
 	var problem *home.Problem
 	if !errors.As(err, &problem) || !strings.Contains(problem.Hint(), "LimitNOFILE=1024") || !strings.Contains(problem.Hint(), "ulimit -n 1024") {
-		t.Errorf("got %v, want a problem with what to do", err)
+		t.Errorf("got %v, want a problem with a hint", err)
 	}
 }
 

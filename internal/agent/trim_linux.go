@@ -62,7 +62,7 @@ func parsePages(text []byte, file string) (list []pageRange, err error) {
 				continue
 			}
 			if _, err := fmt.Sscanf(fields[0], "%x-%x", &p.from, &p.to); err != nil || p.from >= p.to {
-				return nil, fmt.Errorf("a part of memory %q", fields[0])
+				return nil, fmt.Errorf("invalid address range %q", fields[0])
 			}
 		case len(fields) == 3 && fields[0] == "Anonymous:" && fields[1] == "0" && p.to > 0:
 			list = append(list, p)

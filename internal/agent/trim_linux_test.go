@@ -65,7 +65,7 @@ func filePages(t *testing.T) int {
 			return n
 		}
 	}
-	t.Skip("this kernel does not say how much of files is in memory")
+	t.Skip("this kernel does not report RssFile")
 	return 0
 }
 

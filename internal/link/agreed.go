@@ -12,7 +12,7 @@ import (
 var ErrSetup = errors.New("not started")
 
 // ErrNoAnswer is returned if the runner does not answer a request in time.
-var ErrNoAnswer = errors.New("the runner of the agent did not answer in time; if the log does not say why, restart the agent")
+var ErrNoAnswer = errors.New("the runner of the agent did not answer in time; if the log shows no cause, restart the agent")
 
 // ErrStartCanceled is returned if the agent was stopped during startup.
 var ErrStartCanceled = errors.New("stopped while it was starting")

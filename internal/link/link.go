@@ -148,7 +148,7 @@ func (l *Link) enqueue(m Message, class class) error {
 		l.dropOldestLocked()
 	}
 	if class == classSend && waiting.isFull(maxSentWaiting, len(frame)) {
-		return errors.New("the other process of the agent reads no more")
+		return errors.New("the other process of the agent has stopped reading")
 	}
 	l.queue = append(l.queue, queuedFrame{frame, class})
 	waiting.messages++
@@ -285,13 +285,13 @@ func readFrame(from io.Reader) ([]byte, error) {
 	}
 	size := binary.BigEndian.Uint32(head[:])
 	if size == 0 {
-		return nil, errors.New("a frame of no bytes")
+		return nil, errors.New("empty frame")
 	}
 	if _, err := io.ReadFull(from, head[4:]); err != nil {
 		return nil, fmt.Errorf("reading a frame: %w", err)
 	}
 	if most := maxFrameSize(head[4]); int64(size) > int64(most) {
-		return nil, fmt.Errorf("a frame of %d bytes, of kind %d: %d is the most", size, head[4], most)
+		return nil, fmt.Errorf("frame of %d bytes and kind %d exceeds the limit of %d bytes", size, head[4], most)
 	}
 	frame := make([]byte, size)
 	frame[0] = head[4]

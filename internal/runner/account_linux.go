@@ -56,7 +56,7 @@ func chooseAccount(at home.Home, chosen settings.Settings, plan settings.Plan) (
 		return Account{}, fmt.Errorf("agent-user: %w", err)
 	}
 	if who.uid == 0 || who.gid == 0 {
-		return Account{}, fmt.Errorf("agent-user %q is root, or in its group: what listens to the network is neither", name)
+		return Account{}, fmt.Errorf("agent-user %q is root or in root's group: the network process must be unprivileged", name)
 	}
 	return who, who.checkDistinctFromHandlers(chosen, plan)
 }

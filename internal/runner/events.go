@@ -89,7 +89,7 @@ func (r *Runner) eventOf(e *rpcauth.Event) handler.Event {
 func (r *Runner) runQuery(m *link.Query) error {
 	q, err := r.verifier.verifyQuery(m.Raw, r.tags)
 	if err == nil && q.ID.String() != m.Query {
-		err = fmt.Errorf("query %q: told as another", q.Name)
+		err = fmt.Errorf("query %q: the id in the message differs from the signed id", q.Name)
 	}
 	if err != nil {
 		r.countRefusal(err)
@@ -140,7 +140,7 @@ func (r *Runner) sendQueryDelay(queryID string, busy bool) {
 func (r *Runner) runMemberEvent(m *link.Members) error {
 	kind := handler.Kind(m.Event)
 	if !kind.OfMembers() && m.Event != link.EventKnown {
-		return fmt.Errorf("%w: a member event %q", errInvalidMessage, m.Event)
+		return fmt.Errorf("%w: unknown member event %q", errInvalidMessage, m.Event)
 	}
 	e := handler.Event{Kind: kind, SelfName: string(r.public.Name), SelfTags: r.tags}
 	for _, member := range m.Members {
@@ -152,7 +152,7 @@ func (r *Runner) runMemberEvent(m *link.Members) error {
 		e.Members = append(e.Members, handler.Member{Name: member.Name, Addr: addr, Role: member.Tags["role"], Tags: member.Tags})
 	}
 	if len(e.Members) == 0 {
-		return fmt.Errorf("%w: a member event about nobody", errInvalidMessage)
+		return fmt.Errorf("%w: a member event without members", errInvalidMessage)
 	}
 	for _, member := range m.Members {
 		r.members.noteMemberEvent(kind, member)
@@ -168,7 +168,7 @@ func (r *Runner) runEpochEvent(m *link.Epoch) error {
 	switch secgossip.EpochAction(m.Action) {
 	case secgossip.EpochInstall, secgossip.EpochUse, secgossip.EpochRemove:
 	default:
-		return fmt.Errorf("%w: the step %q of an epoch", errInvalidMessage, m.Action)
+		return fmt.Errorf("%w: unknown epoch action %q", errInvalidMessage, m.Action)
 	}
 	if m.Keeper != "" {
 		if _, err := pki.ParseName(m.Keeper); err != nil {

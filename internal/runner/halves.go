@@ -9,7 +9,7 @@ import (
 )
 
 // errNoReply is returned if the network process does not answer a reload request in time.
-var errNoReply = errors.New("the network process of the agent did not answer in time; if the log does not say why, restart the agent")
+var errNoReply = errors.New("the network process of the agent did not answer in time; if the log shows no cause, restart the agent")
 
 // reloadExchange drives the two phases of a reload in the network process: check and apply. Only one
 // goroutine may send requests.

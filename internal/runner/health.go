@@ -52,7 +52,7 @@ func formatStatusLine(cluster string, health *link.Health, handlers []handler.St
 		text += fmt.Sprintf(" (%d degraded)", degraded)
 	}
 	if len(health.Problems) > 0 {
-		text += "; to mend: " + health.Problems[0]
+		text += "; problem: " + health.Problems[0]
 	}
 	if more := len(health.Problems) - 1; more > 0 {
 		text += fmt.Sprintf(" (and %d more: secgossip status)", more)

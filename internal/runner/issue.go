@@ -62,7 +62,7 @@ func (i *issuerService) openIssuer() {
 	}
 	by, err := i.home.LoadIssuer(i.unlock, i.trust)
 	if err != nil {
-		i.logger.Error("cannot open the issuer's key: this keeper invites nobody", "error", err)
+		i.logger.Error("cannot open the issuer's key: this keeper cannot invite hosts", "error", err)
 		return
 	}
 	opened := issuer.New(by, i.invitations, time.Now)
@@ -89,7 +89,7 @@ func (i *issuerService) queueRequest(l *link.Link, ask uint64, m link.Message) e
 		case i.requests <- m:
 			return nil
 		default:
-			problem = "the issuer has too much to do: try again"
+			problem = "the issuer is overloaded: try again"
 		}
 	}
 	return l.Send(&link.IssuerReply{RequestID: ask, Problem: problem})
@@ -129,7 +129,7 @@ func (i *issuerService) issueRequests(ctx context.Context, l *link.Link) {
 			}
 		}
 		if err := l.Send(answer); err != nil && !errors.Is(err, link.ErrClosed) {
-			i.logger.Error("request to the issuer not answered", "error", err)
+			i.logger.Error("cannot answer a request to the issuer", "error", err)
 		}
 	}
 }
@@ -171,7 +171,7 @@ func (i *issuerService) renewRequester(m *link.Renew) *link.IssuerReply {
 func (i *issuerService) exchangeEnrollments(m *link.EnrollmentList) *link.IssuerReply {
 	byCommands, err := i.home.TokensByCommands(time.Now())
 	if err != nil {
-		i.logger.Warn("cannot read which clients commands have issued on this host", "error", err)
+		i.logger.Warn("cannot read the list of clients that were issued by commands on this host", "error", err)
 	}
 	all, err := i.issuer.Load().Exchange(m.All, byCommands)
 	if err != nil {
@@ -194,10 +194,10 @@ func (i *issuerService) logExpiredRenewal(node string, ended time.Time, refused 
 	i.loggedAt[node] = now
 	logger := i.logger.With("node", node, "until", ended)
 	if refused != "" {
-		logger.Warn("a node whose certificate had expired got no new one", "reason", refused)
+		logger.Warn("cannot renew the expired certificate of a node", "reason", refused)
 		return
 	}
-	logger.Info("a node whose certificate had expired got a new one")
+	logger.Info("expired certificate of a node renewed")
 }
 
 // issuedMessage returns a reply that contains the encoded answer.
@@ -230,6 +230,6 @@ func (i *issuerService) sendInvitations(l *link.Link) {
 		return // the network process expires the earlier invitations itself
 	}
 	if err := l.Send(m); err != nil && !errors.Is(err, link.ErrClosed) {
-		i.logger.Error("cannot tell the network process about invitations", "error", err)
+		i.logger.Error("cannot send the invitations to the network process", "error", err)
 	}
 }

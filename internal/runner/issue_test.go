@@ -58,7 +58,7 @@ func TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned(t *testing.T) {
 
 	var guests []link.Invitation
 	if answer := h.ask(t, &link.Invite{RequestID: 1, Raw: forged}, &guests); answer.RequestID != 1 || answer.Problem == "" || len(guests) > 0 {
-		t.Errorf("an invitation that nobody has signed: got %+v, %+v", answer, guests)
+		t.Errorf("an invitation for another cluster: got %+v, %+v", answer, guests)
 	}
 	if answer := h.ask(t, &link.Invite{RequestID: 2, Raw: raw}, &guests); answer.RequestID != 2 || answer.Problem != "" || len(guests) != 1 || guests[0].Name != "web-2" {
 		t.Fatalf("got %+v, %+v", answer, guests)

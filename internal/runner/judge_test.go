@@ -123,7 +123,7 @@ func TestRunnerAcceptsOnlyFreshSignedEventsForThisNodeOnce(t *testing.T) {
 		_, err := c.trust.AddIssuer(c.rawIssuer, now)
 		check(t, err)
 		if _, err := c.trust.AddIssuer(other.rawIssuer, now); err == nil {
-			t.Fatal("an issuer of another root is taken in")
+			t.Fatal("an issuer of another root is accepted")
 		}
 		e, err := j.verifyEvent(test.raw, nil, nil)
 		switch {

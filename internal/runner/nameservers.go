@@ -41,7 +41,7 @@ func sendNameServers(ctx context.Context, l *link.Link, path string, pause time.
 		if servers, err := readServers(path); err == nil && len(servers) > 0 && !slices.Equal(servers, told) {
 			if err := l.Send(&link.Servers{Addresses: servers}); err != nil {
 				if !errors.Is(err, link.ErrClosed) {
-					logger.Error("cannot tell the network process about changed name servers", "error", err)
+					logger.Error("cannot send the name servers to the network process", "error", err)
 				}
 				return
 			}

@@ -135,7 +135,7 @@ func (p *progress) restoreOutcomes(l *link.Link) error {
 	defer p.mu.Unlock()
 	all, err := p.file.read()
 	if err != nil {
-		p.file.logger.Warn("cannot read what handlers did before the restart", "file", p.file.path, "error", err)
+		p.file.logger.Warn("cannot read the handler results from before the restart", "file", p.file.path, "error", err)
 		return nil
 	}
 	p.interrupted = make(map[outcome.ID]interruption)

@@ -107,14 +107,14 @@ func (r *Runner) discover(l *link.Link, m *link.Discover) error {
 	p, tags := r.providers.list[m.Provider], maps.Clone(r.tags)
 	// Requests are not queued. A request for a running provider gets an error.
 	if !p.mu.TryLock() {
-		return l.Send(&link.DiscoverResult{RequestID: m.RequestID, Provider: m.Provider, Problem: "it is being asked already"})
+		return l.Send(&link.DiscoverResult{RequestID: m.RequestID, Provider: m.Provider, Problem: "it is already running"})
 	}
 	started := r.providers.startProvider(func(ctx context.Context) {
 		found := p.findLocked(ctx, tags)
 		p.mu.Unlock()
 		found.RequestID = m.RequestID
 		if err := l.Send(&found); err != nil && !errors.Is(err, link.ErrClosed) {
-			r.logger.Error("cannot pass on the addresses of a provider", "program", p.path, "error", err)
+			r.logger.Error("cannot send the addresses of a provider to the network process", "program", p.path, "error", err)
 		}
 	})
 	if !started {

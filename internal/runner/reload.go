@@ -69,7 +69,7 @@ func (r *Runner) serveReloads(ctx context.Context, l *link.Link) {
 				continue
 			}
 			if err := l.Send(out.toMessage(ask, err)); err != nil && !errors.Is(err, link.ErrClosed) {
-				r.logger.Error("reload not answered", "error", err)
+				r.logger.Error("cannot answer the reload request", "error", err)
 			}
 		}
 	}
@@ -178,7 +178,7 @@ func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (ReloadResult, er
 	return out, err
 }
 
-// logChanges logs what has changed.
+// logChanges logs the changed handlers and settings.
 func (r ReloadResult) logChanges(logger *slog.Logger) {
 	for _, change := range []struct {
 		what  string

@@ -83,7 +83,7 @@ func ReloadBySignal(ctx context.Context, pid int) (ReloadResult, error) {
 	dir := os.Getenv(runtimeDirectory)
 	if dir == "" {
 		return ReloadResult{}, &home.Problem{
-			Err:  fmt.Errorf("%w: no runtime directory to hear from the agent by", link.ErrSetup),
+			Err:  fmt.Errorf("%w: no runtime directory in which the agent could report the reload", link.ErrSetup),
 			Next: "this is for ExecReload= of a unit that has RuntimeDirectory=secgossip; elsewhere use `secgossip reload`",
 		}
 	}
@@ -117,7 +117,7 @@ func ReloadBySignal(ctx context.Context, pid int) (ReloadResult, error) {
 		}
 		select {
 		case <-ctx.Done():
-			return ReloadResult{}, errors.New("the agent has not read its settings again in time: its log may say why")
+			return ReloadResult{}, errors.New("the agent has not read its settings again in time: see its log")
 		case <-look.C:
 		}
 	}

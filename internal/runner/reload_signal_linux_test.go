@@ -31,7 +31,7 @@ func TestReloadBySignalWaitsForItsOwnOutcome(t *testing.T) {
 	}()
 	_, err := ReloadBySignal(t.Context(), os.Getpid())
 	if got, ok := errors.AsType[*home.Problem](err); !ok || got.Error() != "no such setting" || got.Next != "correct it" {
-		t.Errorf("got %v, want the reason and what to do", err)
+		t.Errorf("got %v, want the reason and the hint", err)
 	}
 }
 

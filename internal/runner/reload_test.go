@@ -134,7 +134,7 @@ func TestReplyToTheWrongReloadPhaseIsAnError(t *testing.T) {
 	receiveMessage[*link.EventFilter](t, h)
 	receiveMessage[*link.ApplyReload](t, h)
 	if over := receiveMessage[*link.ReloadResult](t, h); !strings.Contains(over.Problem, errInvalidMessage.Error()) {
-		t.Errorf("got %+v, want it said that the network process lies", over)
+		t.Errorf("got %+v, want errInvalidMessage", over)
 	}
 }
 

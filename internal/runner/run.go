@@ -86,7 +86,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 	if lockErr == nil {
 		dir := at.StateDir(settings.StateDir)
 		if err := at.Recover(dir); err != nil {
-			return dir.Explain(fmt.Errorf("completing what a killed command has left: %w", err))
+			return dir.Explain(fmt.Errorf("completing the changes of an interrupted command: %w", err))
 		}
 	}
 	if err := awaitClock(at, at.StateDir(settings.StateDir), manager, logger, signals); err != nil {

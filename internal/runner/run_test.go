@@ -58,7 +58,7 @@ func newRunnerWithEvent(t *testing.T, text string) (*Runner, *logs.Gate, *syncLo
 	t.Cleanup(func() { check(t, r.Close()) })
 	member := handler.Member{Name: "web-2"}
 	if n := r.handlers.Dispatch(handler.Event{Kind: handler.KindMemberJoin, Members: []handler.Member{member}}); n != 1 {
-		t.Fatalf("%d handlers are told, want 1", n)
+		t.Fatalf("%d handlers matched, want 1", n)
 	}
 	return r, gate, log
 }

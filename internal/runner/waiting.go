@@ -89,7 +89,7 @@ func (r *Runner) logWaiting(m *link.WaitNotice) {
 	case m.Setting == link.Certificate:
 		r.logger.Warn("the certificate of this node has expired: waiting for a keeper to renew it")
 	case m.IsOver:
-		logger.Info("the address is there: the agent continues")
+		logger.Info("the address is available: the agent continues")
 	case m.IsInUse:
 		// Limit the lookups to one per second, because they are slow and a compromised network process could
 		// send many notices.

@@ -159,7 +159,7 @@ func (r *Runner) Reload(ctx context.Context) (*link.ReloadResult, error) {
 	case r.reloadSlots <- struct{}{}:
 		defer func() { <-r.reloadSlots }()
 	default:
-		return nil, errors.New("other reloads are on their way; try again")
+		return nil, errors.New("too many reloads are in progress; try again")
 	}
 	return r.reloads.askRunner(ctx, func(number uint64) error { return r.link.Send(&link.ReloadRequest{RequestID: number}) })
 }

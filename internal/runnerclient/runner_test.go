@@ -28,7 +28,7 @@ func TestStatusOfASilentRunnerIsItsLastStatus(t *testing.T) {
 		r.HandleMessage(&link.Report{RequestID: r.status.lastID + 1})
 		r.HandleMessage(&link.ReloadResult{RequestID: 1})
 		if r.status.answer == nil || r.status.answer.Report != nil {
-			t.Error("the answer to another question is taken")
+			t.Error("the reply to another request is accepted")
 		}
 		_ = r.link.Close()
 		b.Close()

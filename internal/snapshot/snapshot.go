@@ -33,7 +33,7 @@ func Read(path string) (s Snapshot, err error) {
 		err = json.Unmarshal(text, &s)
 	}
 	if err != nil {
-		return Snapshot{}, fmt.Errorf("what the agent has told this run of the cluster: %w", err)
+		return Snapshot{}, fmt.Errorf("reading the cluster snapshot of this run: %w", err)
 	}
 	return s, nil
 }

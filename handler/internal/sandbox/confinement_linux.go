@@ -170,7 +170,7 @@ func (c *Confinement) checkWritable(path string) error {
 		if err != nil {
 			physical = "the path without symlinks"
 		}
-		return fmt.Errorf("writable path %q goes through a symlink, whose owner could lead it elsewhere; fix: name %s", path, physical)
+		return fmt.Errorf("writable path %q goes through a symlink, whose owner could redirect it; fix: name %s", path, physical)
 	case err != nil:
 		return fmt.Errorf("writable path: %w", err)
 	}
@@ -206,7 +206,7 @@ func (c *Confinement) roots() []string {
 func (c *Confinement) checkReadable(path string) error {
 	physical, err := filepath.EvalSymlinks(path)
 	if err != nil {
-		return fmt.Errorf("readable path: %w; fix: name what exists", err)
+		return fmt.Errorf("readable path: %w; fix: name a path that exists", err)
 	}
 	for _, private := range c.private {
 		if Within(physical, private) {

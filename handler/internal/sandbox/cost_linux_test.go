@@ -2,7 +2,7 @@ package sandbox
 
 import "testing"
 
-// BenchmarkSelfTest measures what each handler adds to the start of the agent.
+// BenchmarkSelfTest measures the time that each handler adds to the agent's startup.
 func BenchmarkSelfTest(b *testing.B) {
 	c := newConfinement(b, Config{})
 	for b.Loop() {

@@ -84,6 +84,6 @@ func TestOutputIsKeptWholeUpToItsLimit(t *testing.T) {
 	}
 	var c capture
 	if c.Write([]byte("x")); c.whole != nil {
-		t.Error("output is kept whole that nobody wants")
+		t.Error("the whole output is kept although maxWhole is 0")
 	}
 }

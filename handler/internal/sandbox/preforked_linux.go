@@ -53,7 +53,7 @@ func (c *Confinement) Preforked() (pid int) {
 func (c *Confinement) tryPrefork() *shim {
 	s, err := c.startSpareShim()
 	if err != nil {
-		c.logger.Debug("pre-forked shim not started", "err", err)
+		c.logger.Debug("cannot pre-fork a shim", "err", err)
 		return nil
 	}
 	return s
@@ -163,7 +163,7 @@ func (c *Confinement) Watch(ctx context.Context) {
 	defer func() {
 		c.spare.endPreforking()
 		if err := c.dyingGroups.remove(); err != nil {
-			c.logger.Warn("cgroup of a run left behind", "err", err)
+			c.logger.Warn("cannot remove the cgroup of a run", "err", err)
 		}
 	}()
 	tick := time.NewTicker(spareCheckInterval)
@@ -232,7 +232,7 @@ type fileIdentity struct {
 }
 
 // errNoView is returned if the file system did not answer within answerTime.
-var errNoView = errors.New("a path that the handler may use does not answer, or an earlier look at one")
+var errNoView = errors.New("a file system that the handler uses does not respond")
 
 // newView takes a snapshot of the host, or returns errNoView after answerTime. A network file system without
 // a server can block forever, so a goroutine does the work. At most one such goroutine exists at a time.

@@ -22,7 +22,7 @@ import (
 var mountFullProc = sync.OnceValue(func() error {
 	folder := os.Getenv("RUNTIME_DIRECTORY") // systemd creates and removes this folder
 	if !filepath.IsAbs(folder) {
-		return errors.New("systemd has given this process no folder")
+		return errors.New("systemd has not set RUNTIME_DIRECTORY")
 	}
 	info, err := os.Stat(folder)
 	if err != nil {
@@ -33,7 +33,7 @@ var mountFullProc = sync.OnceValue(func() error {
 		return err
 	}
 	if info.Mode().Perm() != 0o700 || isShared(string(mounts), folder) {
-		return fmt.Errorf("others could see what is mounted in %q", folder)
+		return fmt.Errorf("a mount in %q would be visible to other users or services", folder)
 	}
 	path := filepath.Join(folder, "proc")
 	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, os.ErrExist) {

@@ -274,7 +274,7 @@ func (r *Result) readExit(ctx context.Context, status string, wait unix.WaitStat
 	case problem != "":
 		r.Err = fmt.Errorf("not run: %s", problem)
 	case !ready && wait.Exited() && wait.ExitStatus() == 0:
-		r.Err = errors.New("not run: the program was started as a shim and ended as if it was none: call handler.ShimMain first in main")
+		r.Err = errors.New("not run: the program was started as a shim but did not act as one: call handler.ShimMain first in main")
 	case !ready:
 		r.Err = fmt.Errorf("not run: the shim ended early (status %#x): %s", int(wait), Excerpt(r.Stderr))
 	case wait.Signaled():

@@ -73,7 +73,7 @@ func TestEscapedProcessDoesNotHoldTheRun(t *testing.T) {
 		t.Errorf("the process did not escape: %v", err)
 	}
 	if !strings.Contains(log.String(), "left its handler's process group") {
-		t.Errorf("the log does not say so: %s", log.String())
+		t.Errorf("the escape is not logged: %s", log.String())
 	}
 }
 

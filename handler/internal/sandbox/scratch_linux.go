@@ -232,7 +232,7 @@ func (c *Confinement) sweepOne(root int, name string, age time.Duration, deadlin
 	}
 	defer lock.Close()
 	if err := removeTree(filepath.Join(c.scratchRoot, name), deadline); err != nil {
-		c.logger.Warn("temporary folder of an earlier agent left behind", "err", err)
+		c.logger.Warn("cannot remove the temporary folder of an earlier agent", "err", err)
 	}
 }
 

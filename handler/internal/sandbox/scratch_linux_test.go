@@ -199,7 +199,7 @@ func TestScratchOfAKilledAgentIsRemoved(t *testing.T) {
 		t.Error("one that was made just now is gone: its agent may not have locked it yet")
 	}
 	if c.sweep(0); fileExists(left) {
-		t.Error("what a killed agent has left is still there")
+		t.Error("the scratch directory of a killed agent still exists")
 	}
 	for _, path := range stay {
 		if _, err := os.Lstat(path); err != nil {

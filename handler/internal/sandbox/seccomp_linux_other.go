@@ -2,8 +2,8 @@
 
 package sandbox
 
-// There is no filter for this architecture: handlers are refused unless the
-// settings say reduced.
+// nativeArch is 0, because this architecture has no seccomp filter. Handlers then
+// run only with a reduced sandbox.
 const nativeArch = 0
 
 var (

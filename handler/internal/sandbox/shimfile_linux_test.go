@@ -23,13 +23,13 @@ func TestShimOfAnotherBuildIsNotStarted(t *testing.T) {
 	}
 	defer same.file.Close()
 	if !same.isUnchanged() {
-		t.Error("it counts as changed, though nobody has written to it")
+		t.Error("it counts as changed, though it was not modified")
 	}
 	if err := os.Chtimes(path, time.Time{}, time.Now().Add(time.Second)); err != nil {
 		t.Fatal(err)
 	}
 	if same.isUnchanged() {
-		t.Error("it counts as unchanged after somebody has written to it")
+		t.Error("it counts as unchanged after a modification")
 	}
 
 	if _, err := openChecked(path, strings.Repeat("0", 64)); err == nil || !strings.Contains(err.Error(), "another build") {

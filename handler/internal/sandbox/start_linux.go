@@ -169,7 +169,7 @@ func (s *shim) endShim() {
 	}
 	if s.pid != 0 {
 		if _, err := s.reap(); err != nil {
-			s.c.logger.Warn("sandbox process left behind", "err", err)
+			s.c.logger.Warn("cannot end a sandbox process", "err", err)
 		}
 	}
 	s.endGroup()
@@ -178,7 +178,7 @@ func (s *shim) endShim() {
 		s.pipes.close()
 	}
 	if err := s.dir.remove(); err != nil {
-		s.c.logger.Warn("temporary folder of a run left behind", "err", err)
+		s.c.logger.Warn("cannot remove the temporary folder of a run", "err", err)
 	}
 }
 

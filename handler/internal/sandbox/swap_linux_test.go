@@ -31,7 +31,7 @@ func TestCheckedProgramRunsEvenIfItsPathIsReplaced(t *testing.T) {
 			}
 			r := c.attemptRun(t.Context(), p, newTestRun("x", "echo good"), nil)
 			if got := r.Stdout.String(); got != "good\n" {
-				t.Errorf("ran %q, want what was checked (%v, %s)", got, r.Err, r.Stderr)
+				t.Errorf("ran %q, want the checked file (%v, %s)", got, r.Err, r.Stderr)
 			}
 		})
 	}
@@ -50,7 +50,7 @@ func TestCheckedInterpreterRunsEvenIfItsPathIsReplaced(t *testing.T) {
 	}
 	r := c.attemptRun(t.Context(), p, newTestRun("x", ""), nil)
 	if got := r.Stdout.String(); got != "good\n" {
-		t.Errorf("ran %q, want what was checked (%v, %s)", got, r.Err, r.Stderr)
+		t.Errorf("ran %q, want the checked file (%v, %s)", got, r.Err, r.Stderr)
 	}
 }
 

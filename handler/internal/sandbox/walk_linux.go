@@ -97,7 +97,7 @@ func openPart(dir int, name, path string) (pathHandle, error) {
 
 func checkPart(p pathHandle, agentUID int) error {
 	if uid := int(p.stat.Uid); uid != 0 && uid != agentUID {
-		return &UnsafeError{p.path, fmt.Sprintf("belongs to uid %d, who could exchange what is there", uid),
+		return &UnsafeError{p.path, fmt.Sprintf("belongs to uid %d, who could replace it", uid),
 			fmt.Sprintf("chown -h %d %s", agentUID, shell.Quote(p.path))}
 	}
 	kind := p.stat.Mode & unix.S_IFMT
