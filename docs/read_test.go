@@ -154,7 +154,7 @@ func flagsOf(t *testing.T, dir string) (flags []string) {
 }
 
 // usesOf returns the command names in the package in dir. It reads the Use fields of cobra commands and the
-// first argument of each call to group.
+// first argument of each call to newGroupCmd.
 func usesOf(t *testing.T, dir string) (uses []string) {
 	add := func(expr ast.Expr) {
 		if use := text(expr); use != "" {
@@ -168,7 +168,7 @@ func usesOf(t *testing.T, dir string) (uses []string) {
 				add(node.Value)
 			}
 		case *ast.CallExpr:
-			if called, ok := node.Fun.(*ast.Ident); ok && called.Name == "group" {
+			if called, ok := node.Fun.(*ast.Ident); ok && called.Name == "newGroupCmd" {
 				add(node.Args[0])
 			}
 		}
