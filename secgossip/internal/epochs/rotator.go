@@ -91,7 +91,7 @@ type Config struct {
 type Followers interface {
 	// Peers returns the live members other than this node, sorted by name.
 	Peers() []*guard.Peer
-	// Expected returns the sorted names of all other members that have not left and are not revoked.
+	// ExpectedNames returns the sorted names of all other members that have not left and are not revoked.
 	ExpectedNames() []string
 }
 

@@ -127,7 +127,7 @@ type Members interface {
 	Status(name pki.Name) members.Status
 	// All returns all members, including this node.
 	All() []members.Member
-	// Quarantine returns the members whose reports are ignored, each with the remaining time.
+	// ListQuarantined returns the members whose reports are ignored, each with the remaining time.
 	ListQuarantined() map[string]string
 	// Count returns the number of live members, including this node.
 	Count() int

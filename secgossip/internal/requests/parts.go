@@ -60,7 +60,7 @@ func (p *partsPulls) openParts(key partsKey) (parts chan wire.Part, ok bool) {
 }
 
 // partsAtOnce is the maximum number of parts per request. It equals the number of bits in
-// wire.AskParts.Wanted.
+// wire.PartsRequest.Bitmap.
 const partsAtOnce = 16
 
 func (p *partsPulls) endParts(key partsKey) {
@@ -131,7 +131,7 @@ func newPartialPayload(size int) *partialPayload {
 }
 
 // missingFrom returns a bitmap of the missing parts among the partsAtOnce parts from number first, for
-// wire.AskParts.
+// wire.PartsRequest.
 func (p *partialPayload) missingFrom(first int) (wanted uint16) {
 	for i, have := range p.have[first:min(first+partsAtOnce, len(p.have))] {
 		if !have {

@@ -59,8 +59,8 @@ type Transport interface {
 	Send(to *guard.Peer, kind wire.PacketType, payload []byte) error
 	HandlePackets(handle transport.PacketHandler, kinds ...wire.PacketType)
 
-	// CanDial reports whether a stream to a member can probably be opened. NoteUndialled records that a dial
-	// did not succeed.
+	// CanDial reports whether a stream to a member can probably be opened. RecordDialFailure records that a
+	// dial did not succeed.
 	CanDial(member *guard.Peer) bool
 	RecordDialFailure(name pki.Name)
 
