@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -37,6 +38,7 @@ type container struct {
 
 	Program string
 	Scratch string
+	Private string
 }
 
 // usualCapabilities are the default capabilities of root in a container.
@@ -183,7 +185,7 @@ func runContainedAgent(text string) {
 	var said containerReport
 	if c.Processes && (os.Getpid() < c.Number || os.Getpid() > c.Number+100) {
 		said.Problem = "the agent has another number"
-	} else if confine, err := New(withTestDefaults(Config{Program: c.Program, ScratchRoot: c.Scratch})); err != nil {
+	} else if confine, err := New(withTestDefaults(Config{Program: c.Program, ScratchRoot: c.Scratch, Private: []string{c.Private}})); err != nil {
 		said.Problem = err.Error()
 	} else if said.Layers, err = confine.SelfTest(); err != nil {
 		said.Problem = err.Error()
@@ -206,7 +208,18 @@ func runContainedAgent(text string) {
 func TestHandlersRunInCommonContainerSetups(t *testing.T) {
 	fixture.Long(t)
 	dir := writableFolder(t)
-	program := script(t, "echo ran; (echo x > "+dir+"/file) 2>/dev/null; exit 0")
+	// The handlers of root cannot enter this home. An ordinary agent owns the home, and so do its handlers.
+	home := folder(t)
+	private := filepath.Join(home, "node")
+	mkdir(t, private, 0o755)
+	key := write(t, filepath.Join(private, "key"), "secret", 0o644)
+	chmod(t, home, 0o700)
+	if os.Geteuid() == 0 {
+		if err := os.Chown(home, 54321, 54321); err != nil {
+			t.Fatal(err)
+		}
+	}
+	program := script(t, "echo ran; (echo x > "+dir+"/file; cat "+key+") 2>/dev/null; exit 0")
 	base := []string{layerPrivileges, layerDescriptors, layerLimits, layerFiles, layerCalls, layerNetwork}
 	root := append([]string{layerUser, layerBounding}, base...)
 	alone := []string{layerNamespaces, layerLifetime, layerScratch, layerProcesses}
@@ -240,7 +253,7 @@ func TestHandlersRunInCommonContainerSetups(t *testing.T) {
 			if landlockABI() == 0 && row.problem == "" && slices.Contains(row.Refused, unix.SYS_UNSHARE) {
 				t.Skip("needs Landlock: such a container gives nothing else")
 			}
-			row.Program = program
+			row.Program, row.Private = program, private
 			got := row.run(t)
 			if row.problem != "" {
 				if !strings.Contains(got.Problem, row.problem) || got.Output != "" {

@@ -42,7 +42,7 @@ func landlockConfig(abi int) landlock.Config {
 
 // restrictFiles applies the Landlock rules. The program may read and execute below spec.Roots, except for
 // private paths. It may write only to its working directory, /dev/null and the writable paths.
-func restrictFiles(spec *spec) error {
+func restrictFiles(spec *spec, private []string) error {
 	if spec.Landlock == 0 {
 		return nil
 	}
@@ -57,7 +57,7 @@ func restrictFiles(spec *spec) error {
 	}
 	var dirs, files []string
 	for _, root := range spec.Roots {
-		moreDirs, moreFiles := listReadableInRoot(root, spec.Private)
+		moreDirs, moreFiles := listReadableInRoot(root, private)
 		dirs, files = append(dirs, moreDirs...), append(files, moreFiles...)
 	}
 	rules = append(rules,

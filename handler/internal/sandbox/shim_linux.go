@@ -115,6 +115,7 @@ func confineSelf(spec *spec) (listener int, err error) {
 	if err := isolate(spec); err != nil {
 		return -1, fmt.Errorf(namespaceErrPrefix+"%w", err)
 	}
+	uncovered := coverClosedFolders(spec)
 	if err := os.Chdir(spec.Work); err != nil {
 		return -1, fmt.Errorf("working directory: %w", err)
 	}
@@ -127,7 +128,7 @@ func confineSelf(spec *spec) (listener int, err error) {
 	if err := rights.ForbidNewPrivileges(); err != nil {
 		return -1, err
 	}
-	if err := restrictFiles(spec); err != nil {
+	if err := restrictFiles(spec, uncovered); err != nil {
 		return -1, err
 	}
 	// All descriptors except 0 to 2 must close when the program is executed. The descriptors of the job
@@ -164,6 +165,7 @@ func execProgram(job *job, control *os.File) error {
 	if err := setLastLimits(job); err != nil {
 		return err
 	}
+	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, defaultSlack, 0, 0, 0) // the program inherits it
 	if job.hasPIDNamespace() {
 		return fmt.Errorf("executing %q: %w", job.Argv[0], runInit(job, control))
 	}

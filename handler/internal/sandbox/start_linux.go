@@ -14,6 +14,15 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
+// Timer slack is the time in nanoseconds by which the kernel may delay a timer.
+const (
+	// shimSlack slows down the monitor thread of the Go runtime. That thread wakes every 20 us, which would take a tenth
+	// of the shim's processor time.
+	shimSlack = 2_000_000
+	// defaultSlack is the default of the kernel.
+	defaultSlack = 50_000
+)
+
 // shim is the agent's handle for the shim process of one run.
 type shim struct {
 	c     *Confinement
@@ -80,6 +89,8 @@ func (s *shim) startShim(executed *os.File) (err error) {
 		// thread, so that the Go runtime cannot end it and thereby kill the program.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
+		_ = unix.Prctl(unix.PR_SET_TIMERSLACK, shimSlack, 0, 0, 0) // the shim inherits it
+		defer unix.Prctl(unix.PR_SET_TIMERSLACK, 0, 0, 0, 0)       // restores the default of this thread
 		proc, err := os.StartProcess(fdPath(shimFD), []string{shimName}, &os.ProcAttr{
 			Dir: "/", Env: shimEnvironment, Files: files, Sys: sys,
 		})
