@@ -106,15 +106,19 @@ func scanFileEnd(path string) (end fileEnd, err error) {
 		if !bytes.HasSuffix(line, []byte("\n")) {
 			break // truncated by a crash
 		}
-		r, body, hash, err := parseRecord(line)
-		if end.size == 0 && r.PreviousHash != nil {
-			end.head.Hash = *r.PreviousHash
-		}
-		if err != nil || end.head.Hash.hashAfter(body) != hash {
-			end.isDamaged = true
+		// If the hash of a record fits the chain, its number is the next one. Parsing all records would delay the start.
+		body, hash, err := splitRecord(line)
+		next := end.head.Number + 1
+		if err != nil || end.size == 0 || end.head.Hash.hashAfter(body) != hash {
+			r, _, _, err := parseRecord(line)
+			if end.size == 0 && r.PreviousHash != nil {
+				end.head.Hash = *r.PreviousHash
+			}
+			end.isDamaged = end.isDamaged || err != nil || end.head.Hash.hashAfter(body) != hash
+			next = max(r.Number, next)
 		}
 		end.size += int64(len(line))
-		end.head = Head{max(r.Number, end.head.Number+1), hash}
+		end.head = Head{next, hash}
 	}
 	return end, err
 }

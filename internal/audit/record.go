@@ -78,10 +78,19 @@ var errRecord = errors.New("it was altered")
 
 // parseRecord parses a line. It does not verify the hash, which depends on the previous record.
 func parseRecord(line []byte) (r Record, body []byte, hash Hash, err error) {
+	body, hash, err = splitRecord(line)
+	if err == nil && json.Unmarshal(body, &r) != nil {
+		err = errRecord
+	}
+	return r, body, hash, err
+}
+
+// splitRecord splits a line into the record and its hash, without parsing the record.
+func splitRecord(line []byte) (body []byte, hash Hash, err error) {
 	line, whole := bytes.CutSuffix(line, []byte("\n"))
 	text, body, ok := bytes.Cut(line, []byte(" "))
-	if !whole || !ok || hash.UnmarshalText(text) != nil || json.Unmarshal(body, &r) != nil {
-		return r, body, hash, errRecord
+	if !whole || !ok || hash.UnmarshalText(text) != nil {
+		err = errRecord
 	}
-	return r, body, hash, nil
+	return body, hash, err
 }

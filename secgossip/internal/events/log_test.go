@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -23,12 +25,38 @@ func testEntry(i int, expires time.Time) loggedEvent {
 
 func openTestLog(t *testing.T, folder string, now time.Time) (*log, []loggedEvent) {
 	t.Helper()
-	l, all, err := openLog(folder, logCluster, now, func(loggedEvent) {})
+	l, all, err := openAndList(t, folder, logCluster, now)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.close() })
 	return l, all
+}
+
+// openAndList opens a log, and returns its valid and its waiting events as one list, in the order of the files.
+func openAndList(t *testing.T, folder string, cluster pki.ClusterID, now time.Time) (*log, []loggedEvent, error) {
+	t.Helper()
+	var seen, all []loggedEvent
+	l, content, err := openLog(folder, cluster, now, func(e loggedEvent) {
+		e.raw, e.needsAck = slices.Clone(e.raw), false
+		seen = append(seen, e)
+	})
+	isValid := make(map[persist.Key]bool)
+	for _, e := range content.valid {
+		isValid[e.Key] = true
+	}
+	for _, e := range seen {
+		if len(content.waiting) > 0 && content.waiting[0].key == e.key {
+			all, content.waiting = append(all, content.waiting[0]), content.waiting[1:]
+		} else if isValid[e.key] {
+			all = append(all, e)
+		}
+		delete(isValid, e.key)
+	}
+	if len(content.waiting) > 0 {
+		t.Errorf("waiting events %q are out of order, want the order of the files", describe(content.waiting))
+	}
+	return l, all, err
 }
 
 // journalSucceeds simulates a successful write of the journal.
@@ -115,7 +143,7 @@ func TestEventLogReadsUpToWhereItWasCut(t *testing.T) {
 		if err := os.WriteFile(path, wrong, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, all, _ := openLog(folder, logCluster, now, func(loggedEvent) {})
+		_, all, _ := openAndList(t, folder, logCluster, now)
 		for i, e := range all {
 			if want := testEntry(i, now); !bytes.Equal(e.raw, want.raw) {
 				t.Fatalf("event %d reads %q", i, e.raw)
@@ -132,7 +160,7 @@ func TestTemporarilyUnreadableEventLogIsKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	restore := disktest.MakeUnreadable(t, l.files[0].path)
-	if l, all, err := openLog(folder, logCluster, now, func(loggedEvent) {}); l != nil || err == nil {
+	if l, all, err := openAndList(t, folder, logCluster, now); l != nil || err == nil {
 		t.Errorf("got a log with %d events, and %v", len(all), err)
 	}
 	restore()
@@ -147,7 +175,7 @@ func TestEventLogOfAnotherClusterIsRefused(t *testing.T) {
 	if err := l.add([]loggedEvent{testEntry(0, now.Add(time.Hour))}, journalSucceeds); err != nil {
 		t.Fatal(err)
 	}
-	if l, _, err := openLog(folder, pki.ClusterID{9}, now, func(loggedEvent) {}); l != nil || !errors.Is(err, pki.ErrForeign) {
+	if l, _, err := openAndList(t, folder, pki.ClusterID{9}, now); l != nil || !errors.Is(err, pki.ErrForeign) {
 		t.Errorf("got %v and a log: %t, want %v and none", err, l != nil, pki.ErrForeign)
 	}
 }
@@ -409,5 +437,36 @@ func TestExpiredEventsOfTheBacklogStayInTheLog(t *testing.T) {
 	expire(l)
 	if l.size > logFileSize+1<<20 {
 		t.Errorf("the log has %d bytes after all events were acknowledged and have expired", l.size)
+	}
+}
+
+func TestStartNeedsNoMemoryForEventsThatAreDoneAndExpired(t *testing.T) {
+	const events, size = 8000, 500
+	folder, now := t.TempDir(), time.Now()
+	content := append([]byte(logMagic), logCluster[:]...)
+	for i := range events {
+		e := entryOf(i, now.Add(-time.Minute))
+		e.raw = fmt.Appendf(nil, "%*d", size, i)
+		if content = appendLogEntry(content, logNeedsAck, e); i != events/2 {
+			content = appendLogEntry(content, logAcknowledged, e)
+		}
+	}
+	if err := os.WriteFile(filepath.Join(folder, "events-000000000001.log"), content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var before, after runtime.MemStats
+	seen := 0
+	runtime.ReadMemStats(&before)
+	l, got, err := openLog(folder, logCluster, now, func(loggedEvent) { seen++ })
+	runtime.ReadMemStats(&after)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.close()
+	if want := fmt.Sprintf("%*d", size, events/2); seen != events || len(got.waiting) != 1 || string(got.waiting[0].raw) != want {
+		t.Errorf("read %d events, of which %q wait; want %d, of which %q waits", seen, describe(got.waiting), events, want)
+	}
+	if used, limit := after.TotalAlloc-before.TotalAlloc, uint64(len(content)/10); used > limit {
+		t.Errorf("allocated %d bytes, want at most %d", used, limit)
 	}
 }

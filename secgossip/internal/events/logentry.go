@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
@@ -51,36 +51,55 @@ type loggedEvent struct {
 // loggedSize returns the size of the event in the log.
 func (e *loggedEvent) loggedSize() int64 { return int64(logEntryHeaderSize + 25 + len(e.raw)) }
 
-// read calls take for each entry of a file, and stops at the first invalid entry.
+// logChunk is the number of bytes that read takes from a file at a time. It must exceed the largest entry.
+const logChunk = 64 << 10
+
+// read calls take for each entry of a file, up to the first incomplete entry. take must not keep the raw bytes of the event.
 func (l *log) read(f *logFile, take func(kind byte, e loggedEvent)) error {
-	content, err := os.ReadFile(f.path) // about logFileSize bytes
+	file, err := os.Open(f.path)
 	if err != nil {
 		return fmt.Errorf("event log: %w", err)
 	}
-	f.size = int64(len(content))
-	head := logMagic + string(l.cluster[:])
-	if !strings.HasPrefix(string(content), head) {
-		if strings.HasPrefix(string(content), logMagic) && len(content) >= len(head) {
-			return fmt.Errorf("%s: %w: of another cluster; move the file away, or use the home that it belongs to", f.path, pki.ErrForeign)
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return fmt.Errorf("event log: %w", err)
+	}
+	f.size = info.Size()
+	chunk := make([]byte, logChunk)
+	head := chunk[:len(logMagic)+len(l.cluster)]
+	switch _, err := file.ReadAt(head, 0); {
+	case err == io.EOF: // the file was just created
+		return nil
+	case err != nil:
+		return fmt.Errorf("event log: %w", err)
+	case string(head[:len(logMagic)]) != logMagic:
+		return fmt.Errorf("%s: %w: the file has no event log header", f.path, persist.ErrDamaged)
+	case pki.ClusterID(head[len(logMagic):]) != l.cluster:
+		return fmt.Errorf("%s: %w: of another cluster; move the file away, or use the home that it belongs to", f.path, pki.ErrForeign)
+	}
+	for offset := int64(len(head)); ; {
+		n, err := file.ReadAt(chunk, offset)
+		if err != nil && err != io.EOF {
+			return fmt.Errorf("event log: %w", err)
 		}
-		if len(content) < len(head) { // the file was just created
+		used, expires, err := eachEntry(chunk[:n], take)
+		if expires.After(f.expires) {
+			f.expires = expires
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", f.path, err)
+		}
+		if used == 0 {
 			return nil
 		}
-		return fmt.Errorf("%s: %w: the file has no event log header", f.path, persist.ErrDamaged)
+		offset += int64(used)
 	}
-	expires, err := eachEntry(content[len(head):], take)
-	if expires.After(f.expires) {
-		f.expires = expires
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", f.path, err)
-	}
-	return nil
 }
 
-// eachEntry calls take for each valid entry at the start of content, which excludes the file header. It
-// returns the latest expiry time of these entries.
-func eachEntry(content []byte, take func(kind byte, e loggedEvent)) (expires time.Time, err error) {
+// eachEntry calls take for each complete entry at the beginning of content. It returns the number of bytes in these
+// entries, and the time at which the last of their events expires.
+func eachEntry(content []byte, take func(kind byte, e loggedEvent)) (used int, expires time.Time, err error) {
 	for len(content) >= logEntryHeaderSize {
 		size := int(binary.BigEndian.Uint32(content))
 		if size == 0 || size > maxLogEntry || len(content) < logEntryHeaderSize+size {
@@ -92,15 +111,15 @@ func eachEntry(content []byte, take func(kind byte, e loggedEvent)) (expires tim
 		}
 		kind, e, ok := parseLogEntry(body)
 		if !ok {
-			return expires, fmt.Errorf("%w: an entry of kind %d", persist.ErrDamaged, kind)
+			return used, expires, fmt.Errorf("%w: an entry of kind %d", persist.ErrDamaged, kind)
 		}
 		if e.expires.After(expires) {
 			expires = e.expires
 		}
 		take(kind, e)
-		content = content[logEntryHeaderSize+size:]
+		content, used = content[logEntryHeaderSize+size:], used+logEntryHeaderSize+size
 	}
-	return expires, nil
+	return used, expires, nil
 }
 
 func parseLogEntry(body []byte) (kind byte, e loggedEvent, ok bool) {

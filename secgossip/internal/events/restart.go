@@ -7,7 +7,6 @@ import (
 
 	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -23,11 +22,12 @@ const (
 // loadEvents reads the event log. It caches the events for repair, and queues the unacknowledged events for
 // delivery.
 func (b *Bus) loadEvents() error {
-	var all []loggedEvent
+	var content logContent
 	var err error
-	b.log, all, err = openLog(b.config.State.Path, b.config.State.Cluster, b.config.Now(), func(e loggedEvent) {
+	now := b.config.Now()
+	b.log, content, err = openLog(b.config.State.Path, b.config.State.Cluster, now, func(e loggedEvent) {
 		if marked, err := wire.ParseOriginEvent(e.raw); err == nil {
-			b.store.restoreEvent(marked, e.key, e.raw, e.expires, b.config.Now())
+			b.store.restoreEvent(marked, e.key, e.raw, e.expires, now)
 		}
 	})
 	if b.log == nil {
@@ -38,17 +38,8 @@ func (b *Bus) loadEvents() error {
 	}
 	b.log.onWrite = func(err error) { b.config.Unwritten.Note(LogFiles, err) }
 	b.payloads.isNeeded = b.log.backlog.needsPayload
-	var entries []persist.Entry
-	for _, e := range all {
-		if e.needsAck {
-			b.undeliveredEvents = append(b.undeliveredEvents, e)
-		}
-		if !b.config.Now().Before(e.expires) {
-			continue
-		}
-		entries = append(entries, persist.Entry{Key: e.key, Expires: e.expires})
-	}
-	b.journal.Remember(entries) // the node may have crashed between the writes of log and journal
+	b.undeliveredEvents = content.waiting
+	b.journal.Remember(content.valid) // the node may have crashed between the writes of log and journal
 	return nil
 }
 

@@ -7,9 +7,11 @@ import (
 	"maps"
 	"math"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/disk"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -89,16 +91,16 @@ const scanInterval = time.Second
 // errJournalFull is returned if events arrive faster than they expire. It wraps ErrBusy.
 var errJournalFull = fmt.Errorf("%w: event journal is full", ErrBusy)
 
-// OpenJournal reads the journal at path, drops expired events and rewrites the file. If path is empty, the
-// journal is in memory only. If the file belongs to another cluster, OpenJournal returns pki.ErrForeign and
-// leaves the file unchanged.
+// OpenJournal reads the journal at path, and rewrites the file if it is damaged or mostly obsolete. If path is
+// empty, the journal is in memory only. If the file belongs to another cluster, OpenJournal returns
+// pki.ErrForeign and leaves the file unchanged.
 func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, error) {
 	j := &Journal{path: path, cluster: cluster, seen: make(map[Key]int64), expired: make(map[Key]int64), clock: newSteady(now), onWrite: func(error) {}}
 	if path == "" {
 		j.beginLocked(now)
 		return j, nil
 	}
-	damaged, err := j.loadEntries(now)
+	damaged, isReusable, err := j.loadEntries(now)
 	if err != nil {
 		return nil, fmt.Errorf("event journal: %w", err)
 	}
@@ -112,6 +114,11 @@ func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, e
 		}
 	}
 	j.loadedSince = j.since
+	// The previous run may have been killed after it replaced the file, and before the new name was on disk.
+	if isReusable && disk.SyncFolder(filepath.Dir(path)) == nil && j.reopenJournal() {
+		return j, nil
+	}
+	// A full disk takes no new file.
 	if err := j.rewriteLocked(); err != nil && !j.reopenJournal() {
 		j.Close()
 		return nil, fmt.Errorf("event journal: %w", err)

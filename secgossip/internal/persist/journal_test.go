@@ -122,7 +122,7 @@ func TestJournalThatCannotBeReplacedAtTheStartGoesOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	for key := range byte(3) {
-		j := openTestJournal(t, path, journalNow)
+		j := openTestJournal(t, path, journalNow.Add(-time.Minute)) // the start time in the file needs a correction
 		accept(t, j, key+1, false)
 		accept(t, j, key+2, true)
 	}
@@ -636,5 +636,31 @@ func TestJournalKnowsItsBeginningAfterASuspension(t *testing.T) {
 	j.clock.suspendedAtOpen -= night
 	if since := j.Since(journalNow.Add(night)); since.After(journalNow) {
 		t.Errorf("it is complete since %v, and began at %v", since, journalNow)
+	}
+}
+
+func TestStartRewritesOnlyAJournalThatIsMostlyObsolete(t *testing.T) {
+	for obsolete, wantRewritten := range map[int]bool{0: false, 5: false, 20: true} {
+		path := filepath.Join(t.TempDir(), JournalFile)
+		content := appendEntry(nil, Key(journalCluster[:16]), neverExpires)
+		for i := range byte(10 + obsolete) {
+			expires := journalNow.Add(time.Minute)
+			if i >= 10 {
+				expires = journalNow.Add(-2 * maxAhead)
+			}
+			content = appendEntry(content, Key{1, i}, expires)
+		}
+		if err := os.WriteFile(path, content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		before, _ := os.Stat(path)
+		accept(t, openTestJournal(t, path, journalNow), 2, true)
+		after, _ := os.Stat(path)
+		if isRewritten := !os.SameFile(before, after); isRewritten != wantRewritten {
+			t.Errorf("with %d obsolete entries: rewritten %t, want %t", obsolete, isRewritten, wantRewritten)
+		}
+		if got := openTestJournal(t, path, journalNow).Len(); got != 11 {
+			t.Errorf("with %d obsolete entries: %d events after the next start, want 11", obsolete, got)
+		}
 	}
 }

@@ -19,21 +19,23 @@ import (
 
 // This file reads, rewrites and appends to the journal file.
 
-// loadEntries reads the file into seen and expired, and returns the number of damaged entries.
-func (j *Journal) loadEntries(now time.Time) (damaged int, err error) {
+// loadEntries reads the file into seen and expired, and returns the number of damaged entries. The file is reusable
+// if it is intact, its since entry needs no correction, and at least half of its entries are still needed.
+func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err error) {
 	file, err := os.Open(j.path)
 	if errors.Is(err, os.ErrNotExist) {
 		j.beginLocked(now)
-		return 0, nil
+		return 0, false, nil
 	}
 	if err != nil {
-		return 0, err
+		return 0, false, err
 	}
 	defer file.Close()
+	j.reserveMaps(file, now)
 	in := bufio.NewReaderSize(file, 64<<10)
 	var entry [EntrySize]byte
-	owned := false
-	for {
+	owned, isSinceCurrent := false, true
+	for total := 0; ; total++ {
 		_, err := io.ReadFull(in, entry[:])
 		if err == io.EOF || err == io.ErrUnexpectedEOF {
 			if !owned {
@@ -42,10 +44,11 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, err error) {
 			}
 			trim(j.seen, maxJournal)
 			trim(j.expired, maxJournal)
-			return damaged, nil
+			isMostlyLive := total-2 <= 2*(len(j.seen)+len(j.expired)) && total <= maxJournal // two entries are no events
+			return damaged, damaged == 0 && err == io.EOF && isSinceCurrent && isMostlyLive, nil
 		}
 		if err != nil {
-			return 0, err
+			return 0, false, err
 		}
 		key, expires, ok := parseEntry(entry[:])
 		switch {
@@ -59,11 +62,12 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, err error) {
 			damaged++
 		case expires.Equal(neverExpires):
 			if key != j.ownerKey() {
-				return 0, fmt.Errorf("%s: %w: of cluster %x..., and this is %s; move the file away, or use the home that it belongs to",
-					j.path, pki.ErrForeign, key[:8], j.cluster)
+				return 0, false, fmt.Errorf("%s: %w: of cluster %x..., and this is %s; move the file away, or use the home that it belongs to",
+					j.path, pki.ErrForeign, entry[:8], j.cluster)
 			}
 			owned = true
 		case key == sinceKey:
+			isSinceCurrent = isSinceCurrent && !expires.After(now) && expires.Add(maxEventLife).After(now)
 			if expires.After(now) { // the clock was ahead in an earlier run
 				expires = now
 			}
@@ -81,6 +85,25 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, err error) {
 			}
 		}
 	}
+}
+
+// reserveMaps creates the maps of the journal with room for the entries of a file. Growing the maps would take longer
+// than reading the file twice.
+func (j *Journal) reserveMaps(file io.ReaderAt, now time.Time) {
+	var valid, expired int
+	nowMilli, oldest := now.UnixMilli(), now.Add(-maxAhead).UnixMilli()
+	in := bufio.NewReaderSize(io.NewSectionReader(file, 0, maxJournal*EntrySize), 64<<10)
+	for entry := make([]byte, EntrySize); ; {
+		if _, err := io.ReadFull(in, entry); err != nil {
+			break // loadEntries reports errors
+		}
+		if expires := int64(binary.BigEndian.Uint64(entry[len(Key{}):])); expires > nowMilli {
+			valid++
+		} else if expires > oldest {
+			expired++
+		}
+	}
+	j.seen, j.expired = make(map[Key]int64, valid), make(map[Key]int64, expired)
 }
 
 // trim reduces all to the most entries that expire last. The dropped entries are those that can be replayed
@@ -139,8 +162,7 @@ func (j *Journal) compactLocked() error {
 	return j.rewriteLocked()
 }
 
-// reopenJournal continues with the intact file of the previous run, for the case that the disk has no room
-// for a new file. It reports whether it succeeded.
+// reopenJournal continues the journal in the file of the previous run, and reports whether that file can be opened.
 func (j *Journal) reopenJournal() bool {
 	if j.file != nil {
 		return false // the file was replaced, but the rename is not durable

@@ -1,0 +1,83 @@
+package events
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
+)
+
+// logContent holds the events of a log that are still needed at a start.
+type logContent struct {
+	waiting []loggedEvent   // not acknowledged, also if expired; in the order of acceptance
+	valid   []persist.Entry // not expired; an event that was written again is listed twice
+}
+
+// logScan collects the logContent from the entries of a log. Its memory does not grow with events that are both
+// acknowledged and expired, which are most events of a log.
+type logScan struct {
+	log *log
+	now time.Time
+
+	valid   []persist.Entry
+	waiting map[persist.Key]scannedEvent
+	added   int      // number of events that were added to waiting
+	spare   [][]byte // buffers of acknowledged events
+}
+
+// scannedEvent is an event with its position in the order of acceptance.
+type scannedEvent struct {
+	position int
+	expires  time.Time
+	raw      []byte
+}
+
+// addEntry applies the next entry of the log. It does not keep e.raw.
+func (s *logScan) addEntry(kind byte, e loggedEvent) {
+	if kind == logWithdrawn {
+		s.withdraw(e.key)
+	}
+	if kind == logAccepted || kind == logNeedsAck {
+		delete(s.log.withdrawnEvents, e.key)
+		if s.now.Before(e.expires) {
+			s.valid = append(s.valid, persist.Entry{Key: e.key, Expires: e.expires})
+			s.log.countLiveLocked(e)
+		}
+	}
+	earlier, isWaiting := s.waiting[e.key]
+	switch {
+	case isWaiting && !e.needsAck:
+		s.spare = append(s.spare, earlier.raw[:0])
+		delete(s.waiting, e.key)
+	case !isWaiting && e.needsAck:
+		var buffer []byte
+		if last := len(s.spare) - 1; last >= 0 {
+			buffer, s.spare = s.spare[last], s.spare[:last]
+		}
+		s.waiting[e.key] = scannedEvent{s.added, e.expires, append(buffer, e.raw...)}
+		s.added++
+	}
+}
+
+// withdraw removes an event that the node has refused after it had written the event. Only earlier releases did that.
+func (s *logScan) withdraw(key persist.Key) {
+	s.valid = slices.DeleteFunc(s.valid, func(e persist.Entry) bool {
+		if e.Key == key {
+			s.log.withdrawnEvents[key] = e.Expires
+		}
+		return e.Key == key
+	})
+}
+
+// content returns the result of the scan.
+func (s *logScan) content() logContent {
+	c := logContent{valid: s.valid}
+	byPosition := func(a, b persist.Key) int { return cmp.Compare(s.waiting[a].position, s.waiting[b].position) }
+	for _, key := range slices.SortedFunc(maps.Keys(s.waiting), byPosition) {
+		e := s.waiting[key]
+		c.waiting = append(c.waiting, loggedEvent{key: key, expires: e.expires, raw: e.raw, needsAck: true})
+	}
+	return c
+}
