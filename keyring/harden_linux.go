@@ -67,7 +67,8 @@ func memlockError(err error, limit uint64, need int) error {
 
 // tryLock tests whether size bytes of memory can be locked, and releases them again.
 func tryLock(size int) error {
-	memory, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	// Read-only pages count towards the limit too, and the kernel does not have to allocate and clear them.
+	memory, err := unix.Mmap(-1, 0, size, unix.PROT_READ, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
 		return err
 	}

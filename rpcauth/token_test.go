@@ -428,3 +428,18 @@ func TestTokensAreRevokedOneByOne(t *testing.T) {
 		t.Errorf("a keeper cannot name it: %v", err)
 	}
 }
+
+// Threat K07: the verification of the decoy must not end at one of the checks that precede the curve arithmetic.
+func TestDecoyNeedsAFullVerification(t *testing.T) {
+	v := NewVerifier(newCluster(t, "prod").trust)
+	if want := public(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))); !v.decoyKey.Equal(want) {
+		t.Errorf("key %x, want the point %x", v.decoyKey, want)
+	}
+	if got, want := v.decoy.KeyID, cose.KeyIDOf(v.decoyKey); got != want {
+		t.Errorf("key id %x, want %x", got, want)
+	}
+	// The order of the curve is a little above 2^252, and the scalar is little-endian.
+	if got := v.decoy.Signature[ed25519.SignatureSize-1]; got == 0 || got >= 0x10 {
+		t.Errorf("highest byte of the scalar %#x, want 0x01 to 0x0f", got)
+	}
+}

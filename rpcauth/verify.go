@@ -3,6 +3,7 @@ package rpcauth
 import (
 	"crypto/ed25519"
 	"crypto/sha256"
+	"crypto/sha512"
 	"errors"
 	"fmt"
 	"sync"
@@ -45,6 +46,9 @@ type cachedToken struct {
 // time.
 const maxCachedTokens = 256
 
+// decoyKey is the Ed25519 public key of a seed of zeros. It is a constant, because computing it takes a millisecond.
+const decoyKey = "\x3b\x6a\x27\xbc\xce\xb6\xa4\x2d\x62\xa3\xa8\xd0\x2a\x6f\x0d\x73\x65\x32\x15\x77\x1d\xe2\x43\xa6\x3a\xc0\x48\xa1\x8b\x59\xda\x29"
+
 // NewVerifier returns a verifier for the cluster of trust.
 func NewVerifier(trust *pki.Trust) *Verifier {
 	v := &Verifier{
@@ -54,16 +58,11 @@ func NewVerifier(trust *pki.Trust) *Verifier {
 		queryContext: cose.Context(queryLabel, trust.Cluster()),
 		tokenCache:   slots.Memory[[sha256.Size]byte, cachedToken]{Limit: maxCachedTokens},
 	}
-	// The decoy key need not be secret, because the result of its check is ignored.
-	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
-	raw, err := cose.Sign(key, v.tokenContext, make([]byte, 200))
-	if err == nil {
-		v.decoy, err = cose.Parse(raw)
-	}
-	if err != nil {
-		panic("internal error: signing the decoy: " + err.Error())
-	}
-	v.decoyKey = key.Public().(ed25519.PublicKey)
+	// The decoy has an invalid signature, whose verification takes as long as that of a valid signature. The last byte
+	// keeps the second half below the order of the curve, because Ed25519 rejects larger values immediately.
+	v.decoyKey = ed25519.PublicKey(decoyKey)
+	v.decoy = cose.Message{KeyID: cose.KeyIDOf(v.decoyKey), Payload: make([]byte, 200), Signature: sha512.Sum512([]byte(decoyKey))}
+	v.decoy.Signature[ed25519.SignatureSize-1] = 0x0a
 	return v
 }
 

@@ -172,13 +172,11 @@ func findThreadMismatch(want map[string]string) (field string, err error) {
 		if err != nil {
 			return "", err
 		}
-		is := make(map[string]string)
-		for line := range strings.Lines(string(status)) {
-			name, value, _ := strings.Cut(line, ":")
-			is[name] = strings.Join(strings.Fields(value), " ")
-		}
+		text := string(status)
 		for field, value := range want {
-			if got, there := is[field]; !there || got != value {
+			_, rest, isThere := strings.Cut(text, "\n"+field+":")
+			line, _, _ := strings.Cut(rest, "\n")
+			if !isThere || strings.Join(strings.Fields(line), " ") != value {
 				return field, nil
 			}
 		}

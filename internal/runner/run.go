@@ -89,15 +89,12 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 			return dir.Explain(fmt.Errorf("completing the changes of an interrupted command: %w", err))
 		}
 	}
-	if err := awaitClock(at, at.StateDir(settings.StateDir), manager, logger, signals); err != nil {
-		return ignoreCanceledStart(err)
-	}
 	gate := &logs.Gate{To: log}
 	defer gate.Release("")
 	// If the home does not exist, New returns an error with a hint.
-	r, err := New(at, settings, plan, who, gate)
+	r, err := awaitClock(manager, logger, signals, func() (*Runner, error) { return New(at, settings, plan, who, gate) })
 	if err != nil {
-		return err
+		return ignoreCanceledStart(err)
 	}
 	r.host, r.rereadSettings, r.manager = host, reread, manager
 	if lockErr != nil {

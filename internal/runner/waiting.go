@@ -59,26 +59,28 @@ func awaitLock(at home.Home, patience time.Duration, logger *slog.Logger, signal
 // clockPause is how often awaitClock checks the clock.
 const clockPause = time.Second
 
-// awaitClock waits while the newest certificate of this node is not valid yet, because a host without a clock
-// battery boots with a time in the past. New reports all other problems of the home.
-func awaitClock(at home.Home, dir home.StateDir, manager *systemd.Manager, logger *slog.Logger, signals <-chan os.Signal) error {
-	said := false
-	err := awaitCondition(signals, clockPause, func() bool {
-		_, problem := at.LoadPublic(dir, time.Now())
-		if !errors.Is(problem, pki.ErrNotYetValid) {
+// awaitClock calls newRunner again while the newest certificate of this node is not valid yet, and returns its last
+// result. A host without a clock battery boots with a time in the past.
+func awaitClock(manager *systemd.Manager, logger *slog.Logger, signals <-chan os.Signal, newRunner func() (*Runner, error)) (r *Runner, err error) {
+	hasWaited := false
+	stopped := awaitCondition(signals, clockPause, func() bool {
+		if r, err = newRunner(); !errors.Is(err, pki.ErrNotYetValid) {
 			return true
 		}
-		if !said {
-			said = true
-			logger.Warn("the clock of this host is behind: waiting until it is set", "error", problem)
+		if !hasWaited {
+			hasWaited = true
+			logger.Warn("the clock of this host is behind: waiting until it is set", "error", err)
 			manager.Waiting("not in the cluster yet: waiting until the clock of this host is set")
 		}
 		return false
 	})
-	if said && err == nil {
+	if stopped != nil {
+		return nil, stopped
+	}
+	if hasWaited {
 		logger.Info("the clock is set: the agent continues")
 	}
-	return err
+	return r, err
 }
 
 // logWaiting logs the reason why the startup of the network process is waiting.
