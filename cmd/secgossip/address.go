@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"sync"
 
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/home"
@@ -61,13 +62,14 @@ func firstIfAllPrivate(all []netip.AddrPort) netip.Addr {
 // the default.
 func (e *env) agentAddress(at home.Home, inHome string) (addr, from string, err error) {
 	theirs := os.Getenv(serfAddrVariable)
+	inSettings := sync.OnceValue(func() string { return settings.RPCAddrOf(at) })
 	switch {
 	case e.rpcAddr != "":
 		addr = e.rpcAddr
 	case inHome != "" && inHome != defaultRPC:
 		addr, from = inHome, "client/rpc-addr of the home"
-	case settings.RPCAddrOf(at) != "":
-		addr, from = settings.RPCAddrOf(at), "config.yaml of the home"
+	case inSettings() != "":
+		addr, from = inSettings(), "config.yaml of the home"
 	case theirs != "":
 		addr, from = theirs, serfAddrVariable
 	}

@@ -69,7 +69,7 @@ func (e *env) connect() (*session, error) {
 func (e *env) connectWithSocket() (*session, error) {
 	s, err := e.connect()
 	if err == nil {
-		s.useHostSocket(e.hostSocket())
+		s.useHostSocket(e.hostSocket)
 		return s, nil
 	}
 	if e.rpcAddr != "" || errors.Is(err, errUsage) || errors.Is(err, errHandlerHasNoClient) {
@@ -147,8 +147,11 @@ func (e *env) callWithSocket(ctx context.Context, f func(ctx context.Context, s 
 // and otherwise nil. The socket is safe to use, because only the local agent can own it. The agent can then
 // report why it was evicted.
 func (e *env) socketIfEvicted(err error) *session {
+	if !errors.Is(err, pki.ErrRevoked) && !errors.Is(err, pki.ErrNotListed) || e.rpcAddr != "" {
+		return nil
+	}
 	socket := e.hostSocket()
-	if !errors.Is(err, pki.ErrRevoked) && !errors.Is(err, pki.ErrNotListed) || e.rpcAddr != "" || client.CheckSocket(socket) != nil {
+	if client.CheckSocket(socket) != nil {
 		return nil
 	}
 	return e.connectToHost(socket)

@@ -31,7 +31,11 @@ var errHandlerHasNoClient = &home.Problem{
 // responses come from the agent's snapshot.
 func (e *env) callToRead(ctx context.Context, f func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error) error {
 	if !e.isHandlerWithoutClient() {
-		return e.callWithSocket(ctx, func(ctx context.Context, s *session) error { return f(ctx, s) })
+		read := func(ctx context.Context, s *session) error { return f(ctx, s) }
+		if socket := e.ownSocket(); socket != "" {
+			return e.callWith(ctx, func() (*session, error) { return e.connectToHost(socket), nil }, read)
+		}
+		return e.callWithSocket(ctx, read)
 	}
 	s, err := readSnapshot()
 	if err != nil {

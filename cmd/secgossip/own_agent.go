@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"os"
 
 	"connectrpc.com/connect/v2"
 
@@ -11,11 +13,33 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
+// ownSocket returns the socket of the home's agent if the user may open it and has named no other agent. Otherwise it
+// returns an empty string. A call through the socket needs half the time of a call by TLS.
+func (e *env) ownSocket() string {
+	if e.rpcAddr != "" || os.Getenv(serfAddrVariable) != "" || e.timeout <= 0 { // connect reports a wrong timeout
+		return ""
+	}
+	at, err := e.home()
+	// Another address on this host may belong to a second agent, or to a tunnel.
+	if err != nil || at.HasClientAlone() || cmp.Or(at.ClientRPCAddr(), defaultRPC) != defaultRPC {
+		return ""
+	}
+	socket := e.hostSocket()
+	if client.CheckSocket(socket) != nil {
+		return ""
+	}
+	return socket
+}
+
 // useHostSocket sends the calls of hostCalls through the local agent's socket, unless the client is an admin.
 // This helps only a user who may open the socket, and the audit log records that user. All other calls still
 // use the client.
-func (s *session) useHostSocket(socket string) {
-	if !s.isLocalAgent || s.isGranted(rpcauth.Admin) || client.CheckSocket(socket) != nil {
+func (s *session) useHostSocket(hostSocket func() string) {
+	if !s.isLocalAgent || s.isGranted(rpcauth.Admin) {
+		return
+	}
+	socket := hostSocket()
+	if client.CheckSocket(socket) != nil {
 		return
 	}
 	s.host = client.OfHost(socket)

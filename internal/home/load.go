@@ -302,6 +302,12 @@ func (h Home) LoadClient(now time.Time) (*Client, error) {
 	}, nil
 }
 
+// ClientRPCAddr returns the RPC address that is stored with the client of this home, or an empty string.
+func (h Home) ClientRPCAddr() string {
+	addr, _ := h.readText(fileClientRPC) // LoadClient reports errors of this file
+	return addr
+}
+
 // readToken reads the client's token and removes whitespace, because mail programs and terminals wrap long
 // lines. This is safe because a token encodes the lengths of its parts, so only a complete token parses.
 func (h Home) readToken() (string, error) {

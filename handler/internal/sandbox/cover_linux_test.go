@@ -23,8 +23,8 @@ func confinedWithClosedHome(t *testing.T, private string) (*Confinement, closedH
 		chmod(t, dir, 0o755)
 	}
 	h.key = write(t, filepath.Join(h.private, "key"), "secret", 0o644)
-	c := confined(t, Config{Program: script(t, `eval "$(cat)"; exit 0`), Private: []string{h.private}})
-	if c.landlock == 0 || !c.ownProcesses() {
+	c := newConfinement(t, Config{Program: script(t, `eval "$(cat)"; exit 0`), Private: []string{h.private}})
+	if c.landlock == 0 || !c.hasPIDNamespace() {
 		t.Skip("needs Landlock and a process namespace: other runs have no cover")
 	}
 	chmod(t, h.closed, 0)
@@ -42,7 +42,7 @@ func chmod(t *testing.T, path string, mode os.FileMode) {
 // outputAfter confines a run, then calls change, and then runs the commands. It returns their output.
 func outputAfter(t *testing.T, c *Confinement, change func() error, commands string) string {
 	t.Helper()
-	run := given("x", commands)
+	run := newTestRun("x", commands)
 	run.Begin = change
 	r := c.Run(t.Context(), run)
 	if !r.Done() {
@@ -69,7 +69,7 @@ func TestClosedFolderStaysHiddenIfItIsOpenedDuringARun(t *testing.T) {
 		"Landlock ABI 1":              func(c *Confinement) { c.landlock = 1 },
 		"without a call filter":       func(c *Confinement) { c.filterCalls = false },
 		"without a process namespace": func(c *Confinement) { c.sharesProcesses = true },
-		"without namespaces":          func(c *Confinement) { c.isolation = shared },
+		"without namespaces":          func(c *Confinement) { c.isolation = noIsolation },
 	} {
 		t.Run(way, func(t *testing.T) {
 			c, h := confinedWithClosedHome(t, "node")
@@ -101,8 +101,8 @@ func TestClosedPrivateFolderInAnOpenHomeCannotBeReadAfterItIsReplaced(t *testing
 }
 
 func TestProgramHasTheDefaultTimerSlack(t *testing.T) {
-	c := confined(t, Config{Program: script(t, "cat /proc/self/timerslack_ns")})
-	if r := c.Run(t.Context(), given("x", "")); r.Stdout.String() != "50000\n" {
+	c := newConfinement(t, Config{Program: script(t, "cat /proc/self/timerslack_ns")})
+	if r := c.Run(t.Context(), newTestRun("x", "")); r.Stdout.String() != "50000\n" {
 		t.Errorf("timer slack %q ns (%v, %s), want 50000", r.Stdout, r.Err, r.Stderr)
 	}
 }

@@ -445,7 +445,7 @@ func TestStartNeedsNoMemoryForEventsThatAreDoneAndExpired(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	content := append([]byte(logMagic), logCluster[:]...)
 	for i := range events {
-		e := entryOf(i, now.Add(-time.Minute))
+		e := testEntry(i, now.Add(-time.Minute))
 		e.raw = fmt.Appendf(nil, "%*d", size, i)
 		if content = appendLogEntry(content, logNeedsAck, e); i != events/2 {
 			content = appendLogEntry(content, logAcknowledged, e)
