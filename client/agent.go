@@ -67,8 +67,8 @@ func (c *agentPin) check(cert *x509.Certificate) error {
 		return nil
 	}
 	return &home.Problem{
-		Err: fmt.Errorf("%w: at %s answers %q, and this client expects %q", ErrOtherNode, c.expected.Addr, got, c.expected.Node),
-		Next: fmt.Sprintf("if %s is meant, say so once: `--rpc-addr %s@%s`. If the address leads to several nodes: `--rpc-addr '*@%s'`",
+		Err: fmt.Errorf("%w: the node at %s is %q, but this client expects %q", ErrOtherNode, c.expected.Addr, got, c.expected.Node),
+		Next: fmt.Sprintf("to accept %s, run the command once with `--rpc-addr %s@%s`. If the address leads to several nodes: `--rpc-addr '*@%s'`",
 			got, got, c.expected.Addr, c.expected.Addr),
 	}
 }

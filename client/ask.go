@@ -181,7 +181,7 @@ func (c *Client) checkReply(said *secgossipv1.QueryReply, id rpcauth.QueryID) (R
 		return Reply{}, err
 	}
 	if credential.Kind != pki.KindNode || string(credential.Name) != signed.Node || signed.Query != id {
-		return Reply{}, errors.New("it is another node's, or to another query")
+		return Reply{}, errors.New("the reply belongs to another node or another query")
 	}
 	return signed.Reply, nil
 }

@@ -211,7 +211,7 @@ func (c *Client) sendBatches(salvos []signedBatch) {
 			return err
 		}
 		if len(answer.GetAnswers()) != len(salvos) {
-			return errors.New("the agent has answered for other events")
+			return errors.New("the agent returned the wrong number of answers")
 		}
 		for _, a := range answer.GetAnswers() {
 			err := answerError(a)

@@ -19,12 +19,13 @@ func newActionCmd(e *env) *cobra.Command {
 	var limit time.Duration // no default, because the agent has its own limit
 	cmd := &cobra.Command{
 		Use:   "action NAME",
-		Short: "Have the agent run an action, from within a handler",
-		Long: `action asks the agent to run a command that handlers have no rights for, such as the
-restart of a service. It waits for the end of the command and exits with its exit code.
+		Short: "Ask the agent to run an action for this handler",
+		Long: `action asks the agent to run a command that a handler has no permission to run,
+such as the restart of a service. It works only inside a handler. It waits for
+the command and exits with the command's exit code.
 
-The agent's settings say which command a name stands for, and which handlers may ask
-for it. It gets no arguments, no input and nothing of the event.`,
+The agent's settings define the command for each NAME, and which handlers may
+request it. The command receives no arguments, no input and no event data.`,
 		Example: "  secgossip action reload-haproxy",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -38,7 +39,7 @@ for it. It gets no arguments, no input and nothing of the event.`,
 			return e.askForAction(ctx, args[0])
 		},
 	}
-	cmd.Flags().DurationVar(&limit, "timeout", 0, "how long to wait for the end of the command (default as long as the handler may run)")
+	cmd.Flags().DurationVar(&limit, "timeout", 0, "wait this long for the command (default: the handler's time limit)")
 	return cmd
 }
 
@@ -50,13 +51,13 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 	switch {
 	case errors.Is(err, action.ErrNone) && os.Getenv(snapshotVariable) != "":
 		return &home.Problem{
-			Err:  fmt.Errorf("%w: this handler may ask for no action", errForbidden),
-			Next: "name it by `actions` in the handler's settings, and its command by `actions` beside `handlers`",
+			Err:  fmt.Errorf("%w: this handler may not request any action", errForbidden),
+			Next: "list the action under `actions` in the handler's settings, and define its command under the top-level `actions`",
 		}
 	case errors.Is(err, action.ErrNone):
 		return fmt.Errorf("%w: only a handler can ask for an action, while the agent runs it", errUsage)
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("action %q: it has not ended within %s, and goes on", name, e.timeout)
+		return fmt.Errorf("action %q: not finished within %s; it is still running", name, e.timeout)
 	case err != nil:
 		return err
 	case outcome.Forbidden:
@@ -85,4 +86,4 @@ func (e *actionError) Error() string {
 	return fmt.Sprintf("action %q: exit code %d", e.name, e.code)
 }
 
-func (e *actionError) Hint() string { return "the log of the agent has its output" }
+func (e *actionError) Hint() string { return "see the agent's log for the command's output" }

@@ -26,14 +26,16 @@ func newAgentCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "agent",
 		Short: "Run the agent",
-		Long: `agent runs this host's node until it is told to stop. It needs a home made by
-init, enroll or pki issue.
+		Long: `agent runs this host's node until you stop it. First create the home (the folder
+with the host's identity and settings) with init, enroll or pki issue.
 
-Settings come from config.yaml in the home. Its keys have the names of these flags,
-and a flag overrides them. SIGINT leaves the cluster, then stops; SIGTERM stops at
-once, and the others list the node as failed until it is back. A second signal stops
-at once. The next start rejoins by itself, but after "secgossip leave" only with
---rejoin.`,
+The agent reads its settings from config.yaml in the home. The keys have the
+same names as these flags, and a flag overrides the file.
+
+On SIGINT, the agent leaves the cluster and stops. On SIGTERM, it stops at once,
+and other members list it as failed until it returns. A second signal always
+stops it at once. The agent rejoins automatically when it starts again. After
+"secgossip leave", it rejoins only with --rejoin.`,
 		Example: "  secgossip agent --bind 0.0.0.0:7946 --advertise 203.0.113.7 --event-handler user:deploy=/usr/local/bin/deploy",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -67,7 +69,7 @@ at once. The next start rejoins by itself, but after "secgossip leave" only with
 				return e.printResult(map[string]bool{"ok": true}, e.withHints(func(w io.Writer) {
 					fmt.Fprintln(w, "An agent can start with these settings, and its handlers can run")
 					if pid := at.LockedBy(); pid != "" {
-						fmt.Fprintf(w, "One is running with this home, process %s: `secgossip reload` or a restart makes it use them\n", pid)
+						fmt.Fprintf(w, "An agent is running with this home, process %s: run `secgossip reload` or restart it to apply the settings\n", pid)
 					}
 				}))
 			}
@@ -84,46 +86,46 @@ at once. The next start rejoins by itself, but after "secgossip leave" only with
 	}
 	defaults := settings.Default()
 	f := cmd.Flags()
-	f.StringVar(&flags.Bind, "bind", "", "`ADDRESS[:PORT]` to listen on for gossip, UDP and TCP (default "+defaults.Bind+")")
-	f.StringArrayVar(&flags.Advertise, "advertise", nil, "`ADDRESS[:PORT]` others reach this node at; repeat for more")
-	f.StringVar(&flags.MetricsAddr, "metrics-addr", "", "`ADDRESS:PORT` or unix:PATH to serve metrics at, without authentication (default off)")
-	f.StringArrayVar(&flags.Join, "join", nil, "`ADDRESS[:PORT]` of a member to join by; at least one must answer")
-	f.StringArrayVar(&flags.RetryJoin, "retry-join", nil, "`ADDRESS[:PORT]` of a member to join by, tried until one answers. Both also take srv:NAME, and exec:PATH [ARGUMENT...], a program that prints addresses")
-	f.StringVar(&flags.Discover, "discover", "", "find nodes on the local network by multicast DNS, under this `NAME` (default off)")
-	f.StringVar(&flags.MDNSIface, "mdns-iface", "", "network `INTERFACE` for --discover (default the system's choice)")
-	f.StringVar(&flags.RetryInterval, "retry-interval", "", "`DURATION` between attempts of --retry-join, give or take a quarter (default "+defaults.RetryInterval+")")
-	f.IntVar(&flags.RetryMax, "retry-max", 0, "`NUMBER` of attempts of --retry-join after which the agent gives up; 0 is no limit")
-	f.BoolVar(&flags.LeaveOnTerminate, "leave-on-terminate", false, "leave the cluster on SIGTERM too")
+	f.StringVar(&flags.Bind, "bind", "", "listen for gossip on `ADDRESS[:PORT]`, UDP and TCP (default "+defaults.Bind+")")
+	f.StringArrayVar(&flags.Advertise, "advertise", nil, "advertise `ADDRESS[:PORT]` to other members; repeatable")
+	f.StringVar(&flags.MetricsAddr, "metrics-addr", "", "serve metrics on `ADDRESS:PORT` or unix:PATH, without authentication (default off)")
+	f.StringArrayVar(&flags.Join, "join", nil, "join through the member at `ADDRESS[:PORT]`; at least one must answer; repeatable")
+	f.StringArrayVar(&flags.RetryJoin, "retry-join", nil, "join through `ADDRESS[:PORT]`, and retry until a member answers. Both join flags also accept srv:NAME, and exec:PATH [ARGUMENT...] for a program that prints addresses")
+	f.StringVar(&flags.Discover, "discover", "", "find nodes that use this `NAME` on the local network with multicast DNS (default off)")
+	f.StringVar(&flags.MDNSIface, "mdns-iface", "", "use this network `INTERFACE` for --discover (default: chosen by the system)")
+	f.StringVar(&flags.RetryInterval, "retry-interval", "", "wait this `DURATION` between attempts of --retry-join, with 25% jitter (default "+defaults.RetryInterval+")")
+	f.IntVar(&flags.RetryMax, "retry-max", 0, "give up after this `NUMBER` of --retry-join attempts; 0 means no limit")
+	f.BoolVar(&flags.LeaveOnTerminate, "leave-on-terminate", false, "also leave the cluster on SIGTERM")
 	f.BoolVar(&flags.SkipLeaveOnInterrupt, "skip-leave-on-interrupt", false, "do not leave the cluster on SIGINT")
-	f.BoolVar(&flags.Rejoin, "rejoin", false, "go back to the cluster at the next start even after secgossip leave")
-	f.BoolVar(&flags.Replay, "replay", false, "without an event journal, also accept events fired before this start")
-	f.BoolVar(&flags.SignedOnly, "signed-reports-only", false, "ignore what is said of members without a signature, as older agents do")
+	f.BoolVar(&flags.Rejoin, "rejoin", false, "rejoin the cluster at startup, even after secgossip leave")
+	f.BoolVar(&flags.Replay, "replay", false, "if there is no event journal, also accept events fired before the agent started")
+	f.BoolVar(&flags.SignedOnly, "signed-reports-only", false, "ignore unsigned reports about members, which older agents send")
 	f.StringVar(&flags.ReconnectTimeout, "reconnect-timeout", "", "remove a failed member after this `DURATION` (default "+formatDefaultDuration(defaults.ReconnectTimeout)+")")
 	f.StringVar(&flags.TombstoneTimeout, "tombstone-timeout", "", "remove a member that left after this `DURATION` (default "+defaults.TombstoneTimeout+")")
-	f.StringArrayVar(&flags.EventHandlers, "event-handler", nil, "`[FILTER=]PROGRAM` to run on events, a path or a command line; several filters have commas between them; repeat for more")
-	f.StringArrayVar(&flags.HandlerWritable, "handler-writable", nil, "`PATH` that handlers may write to; repeat for more")
-	f.BoolVar(&flags.HandlerNetwork, "handler-network", false, "handlers may use the network, unless their own settings say no")
-	f.StringVar(&flags.HandlerUser, "handler-user", "", "`USER` that runs handlers when the agent is root (default "+settings.DefaultHandlerUser+")")
-	f.StringVar(&flags.AgentUser, "agent-user", "", "`USER` of the network process when the agent is root (default "+settings.DefaultAgentUser+", else an unused uid)")
-	f.StringVar(&flags.LocalGroup, "local-group", "", "`GROUP` of this host whose members may look at this agent and reload it, as root may (default none)")
-	f.StringVar(&flags.RotateEvery, "rotate-every", "", "`DURATION` after which a keeper replaces the gossip key (default "+defaults.RotateEvery+")")
-	f.StringVar(&flags.HandlerTimeout, "handler-timeout", "", "`DURATION` that a handler may run (default "+defaults.HandlerTimeout+")")
-	f.StringVar(&flags.HandlerSandbox, "handler-sandbox", "", "`MODE`: strict, or reduced, which runs handlers also where the kernel cannot confine them fully (default "+defaults.HandlerSandbox+")")
-	f.StringVar(&flags.StateDir, "state-dir", "", "`DIR` that the agent writes to, so that the home may be read-only (default $STATE_DIRECTORY, or "+home.InstalledStateDir+" for "+home.InstalledHome+" if it is there, else the home)")
-	f.StringVar(&flags.Keyring, "keyring", "", "`PLACE` of the gossip keys: disk, or memory (not on a keeper), and then fetched from a member at every start (default "+defaults.Keyring+")")
-	f.StringVar(&flags.UnlockPassphraseFile, "unlock-passphrase-file", "", "`FILE` with the passphrase that opens the node's keys (default the credential of systemd, or node/unlock.key)")
-	f.StringVar(&flags.UnlockIdentityFile, "unlock-identity-file", "", "`FILE` with the age identity that opens the node's keys")
-	f.StringArrayVar(&tags, "tag", nil, "`NAME=VALUE` this node tells the cluster; repeat for more")
-	f.StringVar(&flags.Profile, "profile", "", "`NAME` of the timings: lan, wan, local or internet (default internet on a public address, else lan)")
-	f.StringVar(&flags.LogLevel, "log-level", "", "`LEVEL`: debug, info, warn or error (default "+defaults.LogLevel+")")
-	f.StringVar(&flags.LogFormat, "log-format", "", "`FORMAT`: text, or json, one object a line (default "+defaults.LogFormat+")")
-	f.BoolVar(&check, "check", false, "check settings, home and handlers, change nothing, and end with 2 if anything is wrong")
+	f.StringArrayVar(&flags.EventHandlers, "event-handler", nil, "run `[FILTER=]PROGRAM` on events; PROGRAM is a path or a command line; separate filters with commas; repeatable")
+	f.StringArrayVar(&flags.HandlerWritable, "handler-writable", nil, "allow handlers to write to `PATH`; repeatable")
+	f.BoolVar(&flags.HandlerNetwork, "handler-network", false, "allow handlers to use the network, unless their own settings forbid it")
+	f.StringVar(&flags.HandlerUser, "handler-user", "", "run handlers as `USER` if the agent is root (default "+settings.DefaultHandlerUser+")")
+	f.StringVar(&flags.AgentUser, "agent-user", "", "run the network process as `USER` if the agent is root (default "+settings.DefaultAgentUser+", else an unused uid)")
+	f.StringVar(&flags.LocalGroup, "local-group", "", "allow members of this Unix `GROUP` to inspect and reload the agent, like root (default none)")
+	f.StringVar(&flags.RotateEvery, "rotate-every", "", "on a keeper, replace the gossip key after this `DURATION` (default "+defaults.RotateEvery+")")
+	f.StringVar(&flags.HandlerTimeout, "handler-timeout", "", "stop a handler after this `DURATION` (default "+defaults.HandlerTimeout+")")
+	f.StringVar(&flags.HandlerSandbox, "handler-sandbox", "", "set the sandbox `MODE`: strict, or reduced to run handlers even if the kernel cannot fully confine them (default "+defaults.HandlerSandbox+")")
+	f.StringVar(&flags.StateDir, "state-dir", "", "write state to `DIR`, so that the home can be read-only (default $STATE_DIRECTORY, or "+home.InstalledStateDir+" for "+home.InstalledHome+" if it exists, else the home)")
+	f.StringVar(&flags.Keyring, "keyring", "", "store gossip keys in this `PLACE`: disk, or memory to fetch them from a member at every start; keepers need disk (default "+defaults.Keyring+")")
+	f.StringVar(&flags.UnlockPassphraseFile, "unlock-passphrase-file", "", "decrypt the node's keys with the passphrase in `FILE` (default: the systemd credential, or node/unlock.key)")
+	f.StringVar(&flags.UnlockIdentityFile, "unlock-identity-file", "", "decrypt the node's keys with the age identity in `FILE`")
+	f.StringArrayVar(&tags, "tag", nil, "set the tag `NAME=VALUE` on this node; repeatable")
+	f.StringVar(&flags.Profile, "profile", "", "use the timing profile `NAME`: lan, wan, local or internet (default internet on a public address, else lan)")
+	f.StringVar(&flags.LogLevel, "log-level", "", "log at this `LEVEL` and above: debug, info, warn or error (default "+defaults.LogLevel+")")
+	f.StringVar(&flags.LogFormat, "log-format", "", "write the log in this `FORMAT`: text, or json with one object per line (default "+defaults.LogFormat+")")
+	f.BoolVar(&check, "check", false, "only check the settings, home and handlers; exit code 2 means a problem")
 	addFile := func(path string) error {
 		files = append(files, path)
 		return nil
 	}
-	f.Func("config-file", "settings `FILE`; repeat for more, which are merged in this order (default config.yaml and config.d in the home)", addFile)
-	f.Func("config-dir", "`FOLDER` of settings files, merged by name; repeat for more", addFile)
+	f.Func("config-file", "read settings from `FILE`; repeatable, merged in order (default config.yaml and config.d in the home)", addFile)
+	f.Func("config-dir", "read the settings files in `FOLDER`, merged in name order; repeatable", addFile)
 	return cmd
 }
 

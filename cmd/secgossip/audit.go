@@ -24,7 +24,7 @@ import (
 )
 
 func newAuditCmd(e *env) *cobra.Command {
-	return newGroupCmd("audit", "Show what was changed and refused on this host, and check the record of it", "  secgossip audit show --since 24h",
+	return newGroupCmd("audit", "Show or verify the audit log of this host", "  secgossip audit show --since 24h",
 		newAuditShowCmd(e), newAuditVerifyCmd(e))
 }
 
@@ -34,10 +34,12 @@ func newAuditShowCmd(e *env) *cobra.Command {
 	var refused bool
 	cmd := &cobra.Command{
 		Use:   "show",
-		Short: "Show who changed what, and who was refused",
-		Long: `show lists the records of this host's audit log, the oldest first: events and queries
-that it accepted, calls that changed something, gossip keys, revocations, and every
-refusal. Run it as root or as the agent's user. The agent need not run.`,
+		Short: "List the changes and refusals in the audit log",
+		Long: `show lists the records of this host's audit log, oldest first. The log contains
+accepted events and queries, calls that changed something, gossip key changes,
+revocations and every refusal.
+
+Run it as root or as the agent's user. The agent does not need to run.`,
 		Example: "  secgossip audit show --since 24h --by deployer --name 'deploy*'",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
@@ -72,10 +74,10 @@ refusal. Run it as root or as the agent's user. The agent need not run.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.DurationVar(&since, "since", 0, "only what is not older than this `DURATION`, such as 24h (default all)")
-	flags.StringVar(&by, "by", "", "only what this `CLIENT` or node did; or the id of a client's token")
-	flags.StringVar(&name, "name", "", "only what was about this `NAME` of an event or a node; * stands for any characters")
-	flags.BoolVar(&refused, "refused", false, "only refusals and problems")
+	flags.DurationVar(&since, "since", 0, "show only records from the last `DURATION`, such as 24h (default all)")
+	flags.StringVar(&by, "by", "", "show only actions of this `CLIENT`, node or token ID")
+	flags.StringVar(&name, "name", "", "show only records about the event or node `NAME`; * matches any text")
+	flags.BoolVar(&refused, "refused", false, "show only refusals and problems")
 	return cmd
 }
 
@@ -125,7 +127,7 @@ func (e *env) readAudit(each func(audit.Record, audit.Hash) error) (node string,
 	} else if errors.Is(err, fs.ErrPermission) {
 		err = &home.Problem{Err: err, Next: "run this as root, or as the agent's user"}
 	} else if err == nil && head.Number == 0 {
-		err = &home.Problem{Err: fmt.Errorf("%s has no audit log", dir.State()), Next: "the agent of this host writes them when it runs"}
+		err = &home.Problem{Err: fmt.Errorf("%s has no audit log", dir.State()), Next: "start the agent of this host, which writes the audit log"}
 	}
 	return by.Name, head, err
 }
@@ -133,7 +135,7 @@ func (e *env) readAudit(each func(audit.Record, audit.Hash) error) (node string,
 func brokenAudit(broken *audit.ChainError) error {
 	return &home.Problem{
 		Err:  fmt.Errorf("the audit log is not as it was written: %w", broken),
-		Next: "this host was restored from a backup, a disk has failed, or somebody who was root changed it: look at this host, and at the logs of the others for that time",
+		Next: "inspect this host and the logs of the other hosts for that time. Possible causes: a restore from a backup, a disk failure, or a change by root",
 	}
 }
 
@@ -150,11 +152,12 @@ func newAuditVerifyCmd(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify",
 		Short: "Check that no record was changed, moved or removed",
-		Long: `verify follows the chain of hashes through the audit log of this host, and names the
-first record that is not as it was written. Then it asks the other members how far the
-log was when they last heard of it: whoever is root here can write another history, and
-cannot change what they know. That takes a running agent, and a client with the grant
-query:_witness. Exit code 5 means that some members did not answer.`,
+		Long: `verify checks the hash chain of this host's audit log, and names the first
+record that was altered. Root on this host could rewrite the whole chain, so
+verify also compares the log with the checkpoints that other members stored.
+
+The comparison needs a running agent and a client with the grant query:_witness.
+Exit code 5 means that some members did not answer.`,
 		Example: "  secgossip audit verify",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -187,13 +190,13 @@ query:_witness. Exit code 5 means that some members did not answer.`,
 				if len(view.Witnesses) > 0 {
 					fmt.Fprintf(w, "Other members have seen them, and say the same: %s.\n", safeText(strings.Join(view.Witnesses, ", ")))
 				} else if asking == nil && len(missing) == 0 {
-					fmt.Fprintln(w, "No other member has seen them: some are told every minute.")
+					fmt.Fprintln(w, "No other member has seen them yet. The agent notifies some members every minute.")
 				}
 			}); err != nil {
 				return err
 			}
 			if asking != nil {
-				e.warn("the other members could not be asked: " + safeText(errorText(asking)))
+				e.warn("cannot ask the other members: " + safeText(errorText(asking)))
 			}
 			return silentNodesError(missing, "they may have seen other records: run `secgossip audit verify` again when `secgossip members` shows them alive")
 		},

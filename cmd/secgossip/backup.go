@@ -22,12 +22,13 @@ func newBackupCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup FILE",
 		Short: "Back up this host to one encrypted file",
-		Long: `backup writes this host's identity, settings, gossip keys and revocations to a new file,
-encrypted with a passphrase. If the cluster's root is here, it is included, and the
-passphrase must be the root's. - writes to stdout. The agent may run meanwhile.
+		Long: `backup writes this host's identity, settings, gossip keys and revocations to a
+new file, encrypted with a passphrase. Use - as FILE to write to stdout. The
+agent can keep running.
 
-A keeper's backup and its passphrase are enough to restore the cluster, even years
-later.`,
+If this host has the cluster's root key, the backup includes that key, and you
+must use the root key's passphrase. A keeper's backup and its passphrase are
+enough to restore the cluster, even years later.`,
 		Example: "  secgossip backup web-1.backup",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -49,7 +50,7 @@ later.`,
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
 			if at.HasRoot() {
-				order.Passphrase, err = e.passphrase(ctx, passphraseFile, "Passphrase of the root's key: ")
+				order.Passphrase, err = e.passphrase(ctx, passphraseFile, "Passphrase of the root key: ")
 			} else {
 				order.Passphrase, err = e.newPassphrase(ctx, passphraseFile, "Passphrase for the backup: ")
 			}
@@ -70,17 +71,17 @@ later.`,
 			}
 			e.recordChange("a backup was written to %s", out)
 			return e.printResult(map[string]any{"out": out, "root": at.HasRoot()}, func(w io.Writer) {
-				fmt.Fprintf(w, "The backup of %s is in %s. Keep it and its passphrase in two places: whoever has both has this host", at, out)
+				fmt.Fprintf(w, "The backup of %s is in %s. Keep it and its passphrase in two places: anyone who has both controls this host", at, out)
 				if at.HasRoot() {
 					fmt.Fprint(w, " and the cluster.\n")
 					return
 				}
-				fmt.Fprint(w, ".\nThe cluster's root is not here, so it is not in the backup: keep one that has it.\n")
+				fmt.Fprint(w, ".\nThe root key is not on this host, so it is not in the backup. Keep another backup that has it.\n")
 			})
 		},
 	}
 	unlockFlags(cmd, &unlock)
-	cmd.Flags().StringVar(&passphraseFile, "passphrase-file", "", "`FILE` with the passphrase, - for stdin (default: ask)")
+	cmd.Flags().StringVar(&passphraseFile, "passphrase-file", "", "read the passphrase from `FILE`, - for stdin (default: ask)")
 	return cmd
 }
 
@@ -90,11 +91,12 @@ func newRestoreCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Restore a host from its backup",
-		Long: `restore creates the home again from a backup and its passphrase; - reads from stdin. A
-keeper's expired certificates are renewed, for the same keys. It overwrites nothing, and
-leaves nothing behind when it fails.
+		Long: `restore recreates the home from a backup and its passphrase. Use - as FILE to
+read from stdin. On a keeper, it renews expired certificates for the same keys.
+It never overwrites files, and leaves no files if it fails.
 
-With --root it only puts the cluster's root into the home of a node, to make a keeper.`,
+With --root, it only adds the root key to an existing home, so that you can
+create a keeper.`,
 		Example: "  secgossip restore web-1.backup",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -116,7 +118,7 @@ With --root it only puts the cluster's root into the home of a node, to make a k
 				defer file.Close()
 				order.From = file
 			} else if passphraseFile == "" || passphraseFile == "-" {
-				return fmt.Errorf("%w: with the backup on stdin, name a file with its passphrase by --passphrase-file", errUsage)
+				return fmt.Errorf("%w: with the backup on stdin, pass its passphrase in a file with --passphrase-file", errUsage)
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
@@ -132,8 +134,8 @@ With --root it only puts the cluster's root into the home of a node, to make a k
 		},
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&onlyRoot, "root", false, "restore the cluster's root alone, into the home that is here")
-	flags.StringVar(&passphraseFile, "passphrase-file", "", "`FILE` with the passphrase, - for stdin (default: ask)")
+	flags.BoolVar(&onlyRoot, "root", false, "restore only the root key, into the existing home")
+	flags.StringVar(&passphraseFile, "passphrase-file", "", "read the passphrase from `FILE`, - for stdin (default: ask)")
 	return cmd
 }
 
@@ -148,18 +150,18 @@ func (e *env) restoreHome(ctx context.Context, at home.Home, order home.RestoreO
 		"renewed": append([]string{}, restored.Renewed...),
 	}
 	return e.printResult(view, e.withHints(func(w io.Writer) {
-		fmt.Fprintf(w, "%s is what it was at %s, in cluster %s.\n", at, formatDate(restored.Made), restored.Cluster)
+		fmt.Fprintf(w, "%s is restored to its state at %s, in cluster %s.\n", at, formatDate(restored.Made), restored.Cluster)
 		if len(restored.Renewed) > 0 {
 			fmt.Fprintf(w, "Renewed: %s.\n", strings.Join(restored.Renewed, ", "))
 		}
 		if restored.Ended {
-			fmt.Fprintln(w, "Its certificates have ended, and the root, which could renew them, is not in this backup. Restore one that has it.")
+			fmt.Fprintln(w, "Its certificates have expired, and this backup lacks the root key to renew them. Restore a backup that has the root key.")
 		}
 		if restored.Opener != "" {
-			fmt.Fprintf(w, "Its keys open with %s: name that by unlock-passphrase-file or unlock-identity-file, or put it where config.yaml says.\n", restored.Opener)
+			fmt.Fprintf(w, "Its keys open with %s: set unlock-passphrase-file or unlock-identity-file, or put the file at the path in config.yaml.\n", restored.Opener)
 		}
 		if advertised, err := settings.Advertised(at); err == nil && len(advertised) > 0 {
-			fmt.Fprintf(w, "It tells others that it is at %s. If this host has another address, correct `advertise` in %s first.\n",
+			fmt.Fprintf(w, "Its advertised address is %s. If this host has another address, correct `advertise` in %s first.\n",
 				safeText(strings.Join(advertised, ", ")), filepath.Join(string(at), "config.yaml"))
 		}
 		if restored.Node != "" {

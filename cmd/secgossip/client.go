@@ -34,7 +34,7 @@ type session struct {
 // connect loads the client identity from the home and returns a session with the agent.
 func (e *env) connect() (*session, error) {
 	if e.timeout <= 0 {
-		return nil, fmt.Errorf("%w: --timeout %s: want more than nothing", errUsage, e.timeout)
+		return nil, fmt.Errorf("%w: --timeout %s: want a positive duration", errUsage, e.timeout)
 	}
 	if e.isHandlerWithoutClient() {
 		return nil, errHandlerHasNoClient
@@ -64,8 +64,8 @@ func (e *env) connect() (*session, error) {
 	return &session{Client: agent, operator: operator, addr: shown, timeout: e.timeout, isLocalAgent: isOwn}, nil
 }
 
-// connectWithSocket is like connect, but for calls that the agent also allows on its host socket (a Unix
-// socket). It uses the socket if the home has no usable client, or if the client is not an admin.
+// connectWithSocket is like connect. Use it for calls that the agent also allows on its local Unix socket.
+// The session uses that socket if the home has no usable client, or if the client is not an admin.
 func (e *env) connectWithSocket() (*session, error) {
 	s, err := e.connect()
 	if err == nil {
@@ -88,17 +88,17 @@ func (e *env) connectWithSocket() (*session, error) {
 		if at, unnamed := e.home(); unnamed == nil && at.HasNodeAlone() {
 			err = &home.Problem{
 				Err:  fmt.Errorf("the agent of this host does not run; %w", err),
-				Next: "start it: `systemctl start secgossip`, or `secgossip agent`. Root can then look at it without a client. `secgossip doctor` says what keeps it from starting",
+				Next: "start it: `systemctl start secgossip`, or `secgossip agent`. Root can then call it without a client. If it does not start, run `secgossip doctor`",
 			}
 		}
 		return nil, err
 	case errors.Is(wrong, fs.ErrPermission):
 		return nil, &home.Problem{
 			Err:  fmt.Errorf("%w: only root can ask the agent of this host without a client, and the group that local-group names", errForbidden),
-			Next: "run this as root; or name a group that you are in by local-group in the agent's settings, and restart it",
+			Next: "run this as root; or set local-group in the agent's settings to one of your groups, and restart the agent",
 		}
 	case wrong != nil:
-		return nil, &home.Problem{Err: fmt.Errorf("%w: %w", errUnreachable, wrong), Next: "start the agent of this host; `secgossip doctor` says what keeps it from starting"}
+		return nil, &home.Problem{Err: fmt.Errorf("%w: %w", errUnreachable, wrong), Next: "start the agent of this host. If it does not start, run `secgossip doctor`"}
 	}
 	return e.connectToHost(socket), nil
 }
@@ -198,18 +198,18 @@ func (s *session) explainCallError(err error) error {
 	case errors.Is(err, pki.ErrRevoked), errors.Is(err, pki.ErrNotListed):
 		return &home.Problem{
 			Err:  fmt.Errorf("%w: %s: do not believe what answers there: %w", errUnreachable, s.addr, rootCause(err)),
-			Next: "call another agent by --rpc-addr. If the host is yours again, enroll it anew: `keeper: secgossip invite NAME` on a keeper",
+			Next: "call another agent with --rpc-addr. If you control the host again, enroll it again: `keeper: secgossip invite NAME` on a keeper",
 		}
 	case errors.Is(err, pki.ErrExpired), errors.Is(err, pki.ErrNotYetValid):
 		return &home.Problem{
 			Err: fmt.Errorf("%w: the agent at %s runs, but the cluster does not accept its node: %w", errUnreachable, s.addr, rootCause(err)),
-			Next: "until 30 days after its end a keeper renews its certificate: the log there says what is missing. Later, " +
+			Next: "a keeper renews its certificate until 30 days after the expiry: see that agent's log for the obstacle. After that, " +
 				"enroll that host again: `keeper: secgossip invite NAME` on a keeper, and `other: secgossip enroll` there once its home is moved away. If the date here is wrong, set the clock",
 		}
 	case errors.Is(err, pki.ErrRootReplaced):
 		return &home.Problem{
 			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, s.addr, rootCause(err)),
-			Next: "its agent does not know the new root yet. Have it read its home again: `systemctl reload secgossip` on that host, or SIGHUP",
+			Next: "its agent does not know the new root yet. Reload it: `systemctl reload secgossip` on that host, or SIGHUP",
 		}
 	case errors.Is(err, pki.ErrSignerRevoked):
 		return &home.Problem{
@@ -220,7 +220,7 @@ func (s *session) explainCallError(err error) error {
 		return &home.Problem{
 			Err: fmt.Errorf("%w: %s has no valid certificate of this cluster: %w", errUnreachable, s.addr, rootCause(err)),
 			Next: "another cluster's agent may listen there, or bundle.pem in your home is another cluster's; " +
-				"name the right agent by --rpc-addr",
+				"select the right agent with --rpc-addr",
 		}
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return s.stoppedError()
@@ -233,7 +233,7 @@ func (s *session) explainCallError(err error) error {
 	}
 	return &home.Problem{
 		Err:  err,
-		Next: "is the agent running, and is this its RPC address? name another by --rpc-addr",
+		Next: "is the agent running, and is this its RPC address? Use --rpc-addr to call another agent",
 	}
 }
 
@@ -241,14 +241,14 @@ func (s *session) explainCallError(err error) error {
 func (s *session) stoppedError() error {
 	return &home.Problem{
 		Err:  fmt.Errorf("%w: %s ended before its answer was complete", errStopped, s.addr),
-		Next: "its log says why. What was begun may have been done: `secgossip status` and `secgossip keys list` show how things stand",
+		Next: "see its log for the cause. The operation may have completed: check `secgossip status` and `secgossip keys list`",
 	}
 }
 
 // explainRefusal adds a hint to an authentication error. The hint names any problem that a local check of the
 // token finds.
 func (s *session) explainRefusal(err error) error {
-	next := "the agent says why in its log: look for \"rpc audit\""
+	next := "see the agent's log for the reason: look for \"rpc audit\""
 	if s.operator == nil {
 		return err
 	}

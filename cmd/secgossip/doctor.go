@@ -37,14 +37,15 @@ func newDoctorCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Find out why a host does not start or does not join",
-		Long: `doctor looks for what is wrong with this host and its cluster, whether or not the
-agent runs, and says of each problem how it comes about and what mends it. It changes
-nothing. Exit code 0 means that nothing is wrong, 1 that somebody must act, and 5 that
-only other hosts do not answer.
+		Long: `doctor checks this host and its cluster, and shows the cause and the fix for
+each problem. It changes nothing, and also works if the agent is not running.
 
---bundle writes all of it to a new file, with settings, statistics and log, for
-somebody who helps. Keys, tokens, command lines and the output of handlers are left
-out; names and addresses of hosts are in it.`,
+The exit code is 0 if there is no problem, 1 if you need to act, and 5 if the
+only problem is that other hosts do not answer.
+
+Use --bundle to write the results, settings, statistics and log to a file that
+you can share. The file omits keys, tokens, command lines and handler output.
+It does contain the names and addresses of hosts.`,
 		Example: "  secgossip doctor --bundle web-2.json",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -68,7 +69,7 @@ out; names and addresses of hosts are in it.`,
 			return view.asError()
 		},
 	}
-	cmd.Flags().StringVar(&bundle, "bundle", "", "also write a new `FILE` for somebody who helps, without secrets")
+	cmd.Flags().StringVar(&bundle, "bundle", "", "also write a support bundle without secrets to the new `FILE`")
 	return cmd
 }
 
@@ -123,7 +124,7 @@ func (e *env) checkHomeAccess(at home.Home) error {
 		}
 	case errors.Is(err, home.ErrMissing) && !at.HasClientAlone() && e.hasInstalledHomeOnly(at):
 		return &home.Problem{
-			Err:  fmt.Errorf("%w: this user has no home, and that of this host's agent is %s", errForbidden, home.InstalledHome),
+			Err:  fmt.Errorf("%w: this user has no home, and the home of this host's agent is %s", errForbidden, home.InstalledHome),
 			Next: "run this as root: `sudo secgossip doctor`",
 		}
 	}
@@ -147,9 +148,9 @@ func causeOf(err error) string {
 	}
 	switch exitCode(err) {
 	case exitUnreachable:
-		return "the agent there is off, or listens elsewhere; or a firewall is in between"
+		return "the agent is not running, listens on another address, or is blocked by a firewall"
 	case exitForbidden:
-		return "certificate or token of this client have expired, were revoked, or lack a grant"
+		return "the certificate or token of this client has expired, was revoked, or lacks a grant"
 	}
 	return ""
 }

@@ -17,7 +17,7 @@ func (e *env) writeBundle(ctx context.Context, path string, view doctorView) err
 	b.AddHome(at)
 	if view.Agent == "running" {
 		if err := e.addAgent(ctx, at, b); err != nil {
-			e.warn("the bundle has nothing of the agent: " + err.Error())
+			e.warn("cannot add the agent's data to the bundle: " + err.Error())
 		}
 	}
 	if at == home.InstalledHome {

@@ -28,17 +28,17 @@ func newEnrollCmd(e *env) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{
 		Use:   "enroll",
-		Short: "Make this host a member, or its user a client, with a line of `invite`",
-		Long: `enroll reads the line from the terminal or from stdin. It makes this host's keys, which
-never leave it, and gets a certificate for them from the keeper. Then start the agent,
-or, if the invitation was for a client, use the other commands.
+		Short: "Set up this host or a client from an invitation",
+		Long: `enroll reads an invitation from the terminal or stdin. "secgossip invite" prints
+invitations. enroll creates keys, which never leave this host, and requests a
+certificate from the keeper. It needs port 7946 of the keeper, and never
+overwrites files.
 
-On a host that is a member, a line for a client adds the client beside the node.
+After you enroll a host, start the agent. After you enroll a client, you can use
+the other commands. You can also add a client on a host that is a member.
 
-A line of "invite --hosts" is for several hosts. Each gets the name of --node, or its
-host name up to the first dot, in lower case.
-
-It needs port 7946 of the keeper, and overwrites nothing.`,
+With an invitation from "invite --hosts", the node name comes from --node. The
+default is the host name up to the first dot, in lower case.`,
 		Example: "  secgossip enroll",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -74,7 +74,7 @@ It needs port 7946 of the keeper, and overwrites nothing.`,
 			})
 		},
 	}
-	cmd.Flags().StringVar(&node, "node", "", "`NAME` of this host, with a line for several hosts (default: the host name)")
+	cmd.Flags().StringVar(&node, "node", "", "use this node `NAME` with an invitation for several hosts (default: the host name)")
 	agent.addFlags(cmd.Flags())
 	return cmd
 }
@@ -131,7 +131,7 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Setti
 				admitted.RPCAddr = got.Keeper + "@" + got.Join[0]
 			}
 			if admitted.RPCAddr == defaultRPC {
-				e.warn("the agent of the keeper takes calls from its own host only. Elsewhere, name one that takes others by --rpc-addr")
+				e.warn("the keeper's agent accepts calls only from its own host. On another host, use --rpc-addr to select an agent that accepts remote calls")
 			}
 			return admitted, nil
 		}
@@ -146,7 +146,7 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Setti
 func nameFor(invitation enroll.Invitation, node string) (pki.Name, error) {
 	if !invitation.IsShared {
 		if node != "" {
-			return "", fmt.Errorf("%w: --node: the line is for one host, and has its name", errUsage)
+			return "", fmt.Errorf("%w: --node: this invitation is for one host and already contains its name", errUsage)
 		}
 		return "", nil
 	}
@@ -160,7 +160,7 @@ func nameFor(invitation enroll.Invitation, node string) (pki.Name, error) {
 		err = errors.New("every host is called localhost")
 	}
 	if err != nil {
-		return "", &home.Problem{Err: fmt.Errorf("%w: the host name is no name for a node: %w", errUsage, err), Next: "the line was not used; name this host by --node"}
+		return "", &home.Problem{Err: fmt.Errorf("%w: the host name is not a valid node name: %w", errUsage, err), Next: "choose a name with --node; the invitation was not used"}
 	}
 	return name, nil
 }

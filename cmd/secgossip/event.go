@@ -44,20 +44,21 @@ func newEventCmd(e *env) *cobra.Command {
 	cmd := takesPayload(&cobra.Command{
 		Use:   "event NAME [PAYLOAD]",
 		Short: "Fire an event on every host",
-		Long: `event signs an event with your key and your token and hands it to the agent.
-Every host checks both before it runs a handler. PAYLOAD - reads the payload from
-stdin, up to 1 MiB. Put -- before a payload that begins with a dash. The command
-prints the event's id.
+		Long: `event signs an event and sends it to all hosts, or to the hosts that --node and
+--tag select. Each host verifies your key and token before it runs a handler.
+The command prints the event's ID, and retries while the agent is busy.
 
-While the agent is busy, the command retries. With --wait=done it ends when the
-handlers of every host that the event is for are done, and shows what became of it
-on each. With --wait alone it ends when every such host has received the event.
-Exit code 1 means that a handler failed or did not run, and 5 that some hosts have
-not received the event or are not done yet.
+Use - as PAYLOAD to read up to 1 MiB from stdin. Put -- before a payload that
+begins with a dash.
 
-With --stdin it reads many events, one a line: a name, a blank and the payload. It
-sends them in this order, thousands in a second, and prints the line's number and
-the event's id for each.`,
+With --wait, the command waits until every selected host has received the event.
+With --wait=done, it waits for the handlers and shows the result on each host.
+Exit code 1 means that a handler failed or did not run. Exit code 5 means that
+some hosts have not received the event or have not finished.
+
+With --stdin, the command reads one event per line: a name, a space and the
+payload. It sends the events in order, thousands per second, and prints the line
+number and the event ID for each.`,
 		Example: "  secgossip event --tag role=web.* --wait=done deploy v1.2.3\n  secgossip event --stdin <events.txt",
 	}, func(cmd *cobra.Command, name string, payload []string) error {
 		var err error
@@ -96,13 +97,13 @@ the event's id for each.`,
 		return e.fireFromStdin(cmd.Context(), req)
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&lines, "stdin", false, "read events from stdin, one a line: NAME PAYLOAD")
-	flags.BoolVar(&req.Coalesce, "coalesce", true, "a later event of the same name may replace this one")
-	flags.StringArrayVar(&req.Nodes, "node", nil, "only on the node with this `NAME`; repeat for more")
-	flags.StringArrayVar(&tags, "tag", nil, "only on nodes whose tag matches `NAME=EXPRESSION`; repeat for more")
-	flags.DurationVar(&req.Life, "ttl", rpcauth.DefaultEventLife, "how long hosts accept the event")
-	flags.Var(&wait, "wait", "wait until handlers are done on every host (`WHAT` is done, for 5m, or done:DURATION), "+
-		"or until every host has received it (a duration)")
+	flags.BoolVar(&lines, "stdin", false, "read one event per line from stdin, as NAME PAYLOAD")
+	flags.BoolVar(&req.Coalesce, "coalesce", true, "allow a later event of the same name to replace this event")
+	flags.StringArrayVar(&req.Nodes, "node", nil, "send only to the node `NAME`; repeatable")
+	flags.StringArrayVar(&tags, "tag", nil, "send only to nodes whose tag matches `NAME=EXPRESSION`; repeatable")
+	flags.DurationVar(&req.Life, "ttl", rpcauth.DefaultEventLife, "let hosts accept the event for this long")
+	flags.Var(&wait, "wait", "wait for the hosts. `WHAT` is a duration to wait for delivery, "+
+		"or done[:DURATION] to wait for the handlers (done alone waits 5m)")
 	flags.Lookup("wait").NoOptDefVal = defaultWait.String()
 	e.completeNodeFlag(cmd, "node")
 	return cmd
@@ -176,7 +177,7 @@ func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait ev
 		switch {
 		case err != nil:
 		case len(confirmed)+len(missing) == 0:
-			fmt.Fprintln(w, "It is for no live node: see --node and --tag.")
+			fmt.Fprintln(w, "No live node matches the event: check --node and --tag.")
 		case wait.isForHandlers:
 			writeTable(w, resultRows(hosts))
 		default:
@@ -187,7 +188,7 @@ func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait ev
 		return printed
 	}
 	if err != nil {
-		return fmt.Errorf("the event was fired; what became of it is not known: %w", err)
+		return fmt.Errorf("the event was fired, but its result is unknown: %w", err)
 	}
 	if wait.isForHandlers {
 		return resultError(event.ID, hosts)
@@ -254,7 +255,7 @@ func (e *env) readStdin(most int64) ([]byte, error) {
 	// Read one extra byte, so that a longer payload is refused instead of truncated.
 	payload, err := io.ReadAll(io.LimitReader(e.stdin, most+1))
 	if int64(len(payload)) > most {
-		return nil, fmt.Errorf("%w: the payload on stdin has more than %d bytes, which is the most", errUsage, most)
+		return nil, fmt.Errorf("%w: the payload on stdin exceeds the limit of %d bytes", errUsage, most)
 	}
 	return payload, err
 }

@@ -50,7 +50,7 @@ func (e *env) revokeName(ctx context.Context, s *session, req *secgossipv1.Revok
 	answer, err := s.RevokeName(ctx, order)
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
 		if withInvited {
-			return &home.Problem{Err: errors.New("that agent is older than this command, and does not know who invited whom"), Next: "upgrade secgossip there, or name the agent of another keeper by --rpc-addr"}
+			return &home.Problem{Err: errors.New("that agent is older than this command, and does not record inviters"), Next: "upgrade secgossip there, or call another keeper with --rpc-addr"}
 		}
 		if order.Kind == "" {
 			e.warn("that agent is older than this command: for a client of this name, run it again with --client")
@@ -70,15 +70,15 @@ func (e *env) revokeName(ctx context.Context, s *session, req *secgossipv1.Revok
 	case strings.HasPrefix(req.GetName(), string(rpcauth.TokenName(""))):
 		e.warnOfUnknownClient(req.GetName())
 	case answer.GetUnknown() && order.Kind == "client":
-		e.warn(fmt.Sprintf("check the name: no client %s is known. If there is one, it is shut out now", safeText(req.GetName())))
+		e.warn(fmt.Sprintf("check the name: no client %s is known. If it exists, it is locked out now", safeText(req.GetName())))
 	case answer.GetUnknown():
-		e.warn(fmt.Sprintf("check the name: no node %s has been a member here, and no such client is known. Whoever has it is shut out now", safeText(req.GetName())))
+		e.warn(fmt.Sprintf("check the name: no node %s has been a member here, and no such client is known. Any host or client of this name is locked out now", safeText(req.GetName())))
 	}
 	if nearest := answer.GetNearest(); nearest != "" {
 		e.warn(fmt.Sprintf("do you mean %s?", safeText(nearest)))
 	}
 	if answer.GetCallerStays() {
-		e.warn(fmt.Sprintf("client %s goes on, because it runs this command: another client can evict it", safeText(req.GetName())))
+		e.warn(fmt.Sprintf("client %s stays valid, because it runs this command: use another client to evict it", safeText(req.GetName())))
 	}
 	e.warnOfSilent(view, req.GetName())
 	e.warnOfKeeper(ctx, s, view, req)
@@ -109,7 +109,7 @@ func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.Rev
 		return err
 	}
 	if err != nil {
-		e.warn(fmt.Sprintf("a client called %s goes on, if there is one: %s. On a keeper, run `keeper: secgossip %s %[1]s --client`",
+		e.warn(fmt.Sprintf("a client called %s stays valid, if it exists: %s. On a keeper, run `keeper: secgossip %s %[1]s --client`",
 			safeText(req.GetName()), safeText(errorText(err)), req.GetVerb()))
 	}
 	e.warnOfUnknownNode(ctx, s, view, req.GetName())
@@ -124,7 +124,7 @@ func (view *revokedView) addInvited(answer *secgossipv1.RevokeNameResponse) {
 
 func (e *env) warnOfSilent(view revokedView, name string) {
 	if len(view.Silent) > 0 {
-		e.warn(fmt.Sprintf("it is not known whom %s has let in through %s: run this again when these keepers answer, and are upgraded",
+		e.warn(fmt.Sprintf("cannot list the hosts and clients that %s has invited through %s: run this again when these keepers are reachable and upgraded",
 			safeText(name), safeText(strings.Join(view.Silent, ", "))))
 	}
 }
@@ -137,7 +137,7 @@ func (e *env) warnOfKeeper(ctx context.Context, s *session, view revokedView, re
 		return
 	}
 	if m := s.member(ctx, req.GetName()); m.GetKeeper() {
-		e.warn(fmt.Sprintf("%s was a keeper, and who has its keys can undo this. If it was stolen, run `secgossip evict %[1]s --root-file FILE --since TIME`",
+		e.warn(fmt.Sprintf("%s was a keeper, and an attacker with its keys can undo this. If it was stolen, run `secgossip evict %[1]s --root-file FILE --since TIME`",
 			safeText(req.GetName())))
 	}
 }
@@ -186,7 +186,7 @@ func (view *revokedView) showInvited(w io.Writer, name string) {
 		writeTable(w, enrollmentRows(view.Invited))
 	}
 	if len(view.Unrecorded) > 0 {
-		fmt.Fprintf(w, "\nWho let these in is not on record: an earlier version has enrolled them, or a command has made them. If it was %s, evict them too.\n", safeText(name))
+		fmt.Fprintf(w, "\nThe inviter of these hosts and clients is unknown: an earlier version enrolled them, or `pki issue` created them. If it was %s, evict them too.\n", safeText(name))
 		writeTable(w, enrollmentRows(view.Unrecorded))
 	}
 }

@@ -143,7 +143,7 @@ func hintOf(err error) string {
 		return "make a client that may: `keeper: secgossip invite --client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
 	}
 	if exitCode(err) == exitForbidden {
-		return "client/ in your home says who you are; `keeper: secgossip invite --client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here, make another"
+		return "your identity is in client/ of your home. To create another, run `keeper: secgossip invite --client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
 	}
 	return ""
 }

@@ -16,11 +16,13 @@ func newForceLeaveCmd(e *env) *cobra.Command {
 	var prune bool
 	cmd := &cobra.Command{
 		Use:   "force-leave NODE",
-		Short: "Stop looking for a host that died and will not come back",
-		Long: `force-leave is for a host that died and will not come back. It marks the failed member as
-left, so that no node looks for it any longer. With --prune the member, failed or left, is
-removed from the list at once. A member that is alive refutes it, and one that comes back
-is a member again: to keep it out, use evict.`,
+		Short: "Mark a dead host as left",
+		Long: `force-leave marks a failed member as left, so that nodes stop trying to reach
+it. Use it for a host that died and will not return. With --prune, nodes remove
+the failed or left member from their lists at once.
+
+force-leave does not lock the host out. A live host refutes it, and a host that
+returns is a member again. To keep a host out, use "secgossip evict".`,
 		Example: "  secgossip force-leave --prune web-7",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -37,7 +39,7 @@ func (e *env) forceLeave(ctx context.Context, s *session, node string, prune boo
 	if errors.Is(err, client.ErrNoMember) {
 		return &home.Problem{
 			Err:  errors.New(noMember(node, s.fetchMembers(ctx))),
-			Next: "`secgossip members` lists those that the agent knows",
+			Next: "`secgossip members` lists the members that the agent knows",
 		}
 	}
 	if err != nil {

@@ -43,8 +43,8 @@ func newHandlersCmd(e *env) *cobra.Command {
 		Use:   "handlers",
 		Short: "List handlers and their status",
 		Long: `handlers lists the programs that the agent runs on events, with their filters,
-sandbox and counters. A handler is degraded when it cannot run, when its latest run
-was killed by the time limit, or when events come faster than it runs.`,
+sandbox and counters. A handler is degraded if it cannot run, if its latest run
+hit the time limit, or if events arrive faster than it can handle them.`,
 		Example: "  secgossip handlers",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -123,7 +123,7 @@ func showHandlers(w io.Writer, views []handlerView, width int) {
 		}
 	}
 	for _, layers := range slices.Sorted(maps.Keys(missing)) {
-		fmt.Fprintf(w, "not enforced for handler %s: %s (`secgossip info` says why)\n", strings.Join(missing[layers], ", "), layers)
+		fmt.Fprintf(w, "not enforced for handler %s: %s (`secgossip info` shows why)\n", strings.Join(missing[layers], ", "), layers)
 	}
 }
 
@@ -158,10 +158,12 @@ func newRunsCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "runs",
 		Short: "Show the latest runs of handlers",
-		Long: `runs lists the latest runs, newest first: time, handler, event, who fired it, exit
-code, duration, output, and what was refused, such as a write. The agent keeps 64
-runs, and the first and the last 32 KiB of each output. With --node it asks another
-host, which sends 8 KiB of each output at most.`,
+		Long: `runs lists the latest handler runs, newest first. Each run shows its time,
+handler, event, sender, exit code, duration and output, and any operation that
+the sandbox refused.
+
+The agent stores 64 runs, with the first and last 32 KiB of each output. With
+--node, the runs come from another host, with at most 8 KiB of each output.`,
 		Example: "  secgossip handlers runs --event 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -199,11 +201,11 @@ host, which sends 8 KiB of each output at most.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&eventID, "event", "", "only runs for the event with this `ID`")
-	flags.StringVar(&node, "node", "", "runs on the host of this `NAME` (default that of the agent)")
+	flags.StringVar(&eventID, "event", "", "show only runs for the event `ID`")
+	flags.StringVar(&node, "node", "", "show the runs on the host `NAME` (default: the agent's host)")
 	e.completeNodeFlag(cmd, "node")
-	flags.Uint32Var(&handler, "handler", 0, "only runs of the handler with this `NUMBER` (default all)")
-	flags.Uint32Var(&limit, "limit", maxRuns, "show at most so many runs, up to 20")
+	flags.Uint32Var(&handler, "handler", 0, "show only runs of the handler `NUMBER` (default all)")
+	flags.Uint32Var(&limit, "limit", maxRuns, "show at most this many runs, up to 20")
 	return cmd
 }
 
@@ -292,12 +294,13 @@ func newReloadCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reload",
 		Short: "Reload the agent's settings and identity",
-		Long: `reload makes the agent read config.yaml and its identity again, as SIGHUP does.
-Everything is checked first: if anything is wrong, nothing changes. Handlers, tags
-and the log level change at once; settings that need a restart are named.
+		Long: `reload makes the agent read config.yaml and its identity again, like SIGHUP. The
+agent checks everything first, and changes nothing if it finds a mistake.
+Handlers, tags and the log level change at once. The result lists the settings
+that need a restart.
 
-With --service it needs no client: it is for ExecReload= of a systemd unit, sends SIGHUP
-to $MAINPID and waits for the outcome.`,
+Use --service in ExecReload= of a systemd unit. It needs no client, sends SIGHUP
+to $MAINPID and waits for the result.`,
 		Example: "  secgossip reload",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -313,7 +316,7 @@ to $MAINPID and waits for the outcome.`,
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&service, "service", false, "reload the agent of the systemd unit that runs this")
+	cmd.Flags().BoolVar(&service, "service", false, "reload the agent of the calling systemd unit")
 	return cmd
 }
 

@@ -172,7 +172,7 @@ func (v *healthView) add(p *secgossipv1.Problem) {
 		Nodes: p.GetNodes(), Cause: p.GetCause(), Severity: p.GetSeverity(), kind: p.GetKind(), code: errUnhealthy,
 	}
 	if w.Cause == "" && len(w.Nodes) > 0 {
-		w.Cause = "it is on another host, where `secgossip doctor` says more"
+		w.Cause = "the problem is on another host; run `secgossip doctor` there for details"
 	}
 	if p.GetSince() != nil {
 		since := p.GetSince().AsTime()

@@ -33,19 +33,18 @@ func newImportSerfCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "import-serf FILE|FOLDER...",
 		Short: "Translate the settings of a Serf agent",
-		Long: `import-serf translates settings files of Serf, and folders of them, merged in the
-order that Serf merges them in. The result goes to config.d/serf.yaml in the home,
-beside your own settings. Settings that do not exist here are listed, each with what
-to do instead. No other file changes.
+		Long: `import-serf translates Serf's settings files and folders, and merges them in the
+same order as Serf. It writes the result to config.d/serf.yaml in the home, and
+changes no other file. It lists each setting that secgossip lacks, with advice.
 
-While Serf runs on the same hosts, use --beside: the agent gets other ports, and Serf
-keeps its event handlers.`,
+If Serf keeps running on the same hosts, use --beside. The agent then uses other
+ports, and Serf keeps its event handlers.`,
 		Example: "  secgossip import-serf /etc/serf",
 		Args:    usageArgs(cobra.MinimumNArgs(1)),
 		RunE:    func(_ *cobra.Command, args []string) error { return e.importSerf(args, out, beside) },
 	}
 	cmd.Flags().StringVar(&out, "out", "", "write to `FILE`, - for stdout (default config.d/serf.yaml in the home)")
-	cmd.Flags().BoolVar(&beside, "beside", false, "Serf goes on running: leave its ports, its members and its event handlers to it")
+	cmd.Flags().BoolVar(&beside, "beside", false, "run next to Serf, which keeps its ports, join addresses and event handlers")
 	return cmd
 }
 
@@ -82,8 +81,8 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 		view.File = filepath.Join(at.ConfigDir(), "serf.yaml")
 		if node == "" {
 			return &home.Problem{
-				Err:  fmt.Errorf("%w: %s has no node yet, whose settings these could be", errUsage, at),
-				Next: "make one first, by `secgossip init` or `secgossip enroll`, or write to a file by --out",
+				Err:  fmt.Errorf("%w: %s has no node yet to which the settings could apply", errUsage, at),
+				Next: "first run `secgossip init` or `secgossip enroll`, or write to a file with --out",
 			}
 		}
 		if err := os.MkdirAll(at.ConfigDir(), 0o755); err != nil {
@@ -97,7 +96,7 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 	return e.printResult(view, func(w io.Writer) {
 		fmt.Fprintf(w, "%s has the settings.\n", view.File)
 		if len(view.Remarks) > 0 {
-			fmt.Fprint(w, "\nOther than in Serf:\n")
+			fmt.Fprint(w, "\nDifferences from Serf:\n")
 		}
 		for _, r := range view.Remarks {
 			fmt.Fprintf(w, "  %s: %s\n", safeText(r.Setting), safeText(r.Next))

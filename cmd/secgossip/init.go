@@ -20,9 +20,14 @@ func newInitCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init --cluster NAME --node NAME",
 		Short: "Create a cluster with this host as its first keeper",
-		Long: `init creates the root key of a new cluster, encrypted with a passphrase; this node's
-identity, as keeper; the first gossip key; and a client called operator with all
-rights. It overwrites nothing, and leaves nothing behind when it fails.`,
+		Long: `init creates a new cluster. It writes these items to the home:
+
+  - the cluster's root key, encrypted with a passphrase
+  - the identity of this node, as a keeper (a host that issues certificates)
+  - the first gossip key
+  - a client named operator, which has all rights
+
+It never overwrites files, and leaves no files if it fails.`,
 		Example: "  secgossip init --cluster demo --node web-1 --advertise 203.0.113.7",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -55,7 +60,7 @@ rights. It overwrites nothing, and leaves nothing behind when it fails.`,
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			if req.Passphrase, err = e.newPassphrase(ctx, passphraseFile, "Passphrase for the root's key: "); err != nil {
+			if req.Passphrase, err = e.newPassphrase(ctx, passphraseFile, "Passphrase for the root key: "); err != nil {
 				return err
 			}
 			defer clear(req.Passphrase)
@@ -72,7 +77,7 @@ rights. It overwrites nothing, and leaves nothing behind when it fails.`,
 					fmt.Fprintf(w, "Commands will call the agent at %s. This host has no such address, so set rpc-addr in config.yaml to one that it has.\n\n", safeText(e.rpcAddr))
 				}
 				if own := firstIfAllPrivate(hostAddresses()); len(first.Advertise) == 0 && own.IsValid() {
-					fmt.Fprintf(w, "Other hosts are told its private address, %s. If some are in other networks, set `advertise` in config.yaml to the public one%s.\n\n", own, agent.restartText())
+					fmt.Fprintf(w, "This host advertises its private address, %s. If some are in other networks, set `advertise` in config.yaml to the public one%s.\n\n", own, agent.restartText())
 				}
 				fmt.Fprintln(w, agent.startText(at))
 				fmt.Fprint(w, "Then add another host: `secgossip invite NAME` prints a line to paste there, into `other: secgossip enroll`.\n\n")
@@ -81,11 +86,11 @@ rights. It overwrites nothing, and leaves nothing behind when it fails.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&cluster, "cluster", "", "`NAME` of the cluster")
-	flags.StringVar(&node, "node", "", "`NAME` of this node")
+	flags.StringVar(&cluster, "cluster", "", "use `NAME` as the name of the cluster")
+	flags.StringVar(&node, "node", "", "use `NAME` as the name of this node")
 	agent.addFlags(flags)
-	flags.DurationVar(&life, "life", home.NodeLife, "how long the certificates of this node and of the operator are valid")
-	flags.StringVar(&passphraseFile, "passphrase-file", "", "`FILE` with the passphrase that encrypts the root key, at least 8 characters; - for stdin (default: ask)")
+	flags.DurationVar(&life, "life", home.NodeLife, "make the certificates of this node and the operator valid for this long")
+	flags.StringVar(&passphraseFile, "passphrase-file", "", "read the root key's passphrase, at least 8 characters, from `FILE`; - for stdin (default: ask)")
 	return cmd
 }
 

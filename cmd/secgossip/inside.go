@@ -24,7 +24,7 @@ func (e *env) isHandlerWithoutClient() bool {
 // errHandlerHasNoClient is returned if a handler without a client runs a command that must call the agent.
 var errHandlerHasNoClient = &home.Problem{
 	Err:  errors.New("this handler has no client: it can only ask for `members` and `info`"),
-	Next: "name one by `client` in the handler's settings",
+	Next: "set `client` in the handler's settings",
 }
 
 // callToRead runs f, which may only list members and get statistics. In a handler without a client, the

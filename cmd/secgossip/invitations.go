@@ -21,7 +21,7 @@ func checkValidity(valid time.Duration, client bool) error {
 	case valid < time.Minute || valid > enroll.MaxLife:
 		return fmt.Errorf("%w: --valid %s: 1m to %s are possible", errUsage, scalar.FormatDuration(valid), scalar.FormatDuration(enroll.MaxLife))
 	case client && valid > enroll.Life:
-		return fmt.Errorf("%w: --valid: the line of a client is valid for %s at most", errUsage, scalar.FormatDuration(enroll.Life))
+		return fmt.Errorf("%w: --valid: the invitation of a client is valid for %s at most", errUsage, scalar.FormatDuration(enroll.Life))
 	}
 	return nil
 }
@@ -35,7 +35,7 @@ func prepareSharedInvitation(order *rpcauth.Invitation, args []string, client bo
 	}
 	switch {
 	case client:
-		return fmt.Errorf("%w: --hosts goes without --client: each client has a line of its own", errUsage)
+		return fmt.Errorf("%w: --hosts cannot be used with --client: each client needs its own invitation", errUsage)
 	case order.Hosts < 1 || order.Hosts > rpcauth.MaxHosts:
 		return fmt.Errorf("%w: --hosts %d: 1 to %d are possible", errUsage, order.Hosts, rpcauth.MaxHosts)
 	case len(args) > 1, order.Names == "":
@@ -50,7 +50,7 @@ func (e *env) warnOfUnknownInvitation(ctx context.Context, s *session, id string
 	answer, err := s.ListInvitations(ctx, &secgossipv1.ListInvitationsRequest{})
 	isThis := func(one *secgossipv1.OpenInvitation) bool { return one.GetId() == id }
 	if err == nil && !slices.ContainsFunc(answer.GetInvitations(), isThis) {
-		e.warn(fmt.Sprintf("check the name: %s is not open at this keeper. If it is at another, it is closed there", safeText(id)))
+		e.warn(fmt.Sprintf("check the name: %s is not open at this keeper. If it is open at another keeper, it is closed there", safeText(id)))
 	}
 }
 

@@ -28,19 +28,21 @@ func newInviteCmd(e *env) *cobra.Command {
 	var valid time.Duration
 	cmd := &cobra.Command{
 		Use:   "invite [client] NAME...",
-		Short: "Print the line by which a host or a client joins",
-		Long: `invite prints one line. Within 10 minutes, run "secgossip enroll" on the new host and
-paste the line there: the host makes its own keys and gets a certificate for them.
+		Short: "Create an invitation for a host or client",
+		Long: `invite prints an invitation, which is one line of text. Within 10 minutes, run
+"secgossip enroll" on the new host and paste the invitation. The host then
+creates its own keys and gets a certificate. The agent must be a keeper.
 
-The line works once, for this name. Until then whoever reads it can use it. The agent
-must be a keeper's. With several names there is a line for each.
+An invitation works once, and only for NAME. Keep it secret, because anyone who
+reads it can use it. If you give several names, you get one invitation for each.
 
-"invite client alice" is for a user or program that calls agents, for example from a
-laptop. --grant says what the client may do.
+To invite a user or program that calls agents, write "client" before NAME, and
+list its permissions with --grant.
 
-With --hosts 20 one line serves 20 hosts, for an image or a tool that sets up hosts, and
---valid says for how long. Each host gets its host name, which must be new in the cluster;
-NAME is a pattern for these names then, and can be left out.`,
+For an image or a provisioning tool, --hosts 20 creates one invitation for 20
+hosts, and --valid sets its lifetime. Each host enrolls under its host name,
+which must be new in the cluster. NAME is then an optional pattern for the
+allowed names.`,
 		Example: `  secgossip invite web-2
   secgossip invite web-2 | ssh root@web-2 secgossip enroll
   secgossip invite client alice --grant members:read --grant 'event:deploy-*'
@@ -62,7 +64,7 @@ NAME is a pattern for these names then, and can be left out.`,
 			if isKind := len(args) > 1 && args[0] == "client" && !client; isKind && len(grants) > 0 {
 				client, args = true, args[1:]
 			} else if isKind {
-				e.warn("this invites a host that is called client, too. To invite a client, say by --grant what it may do")
+				e.warn("this invites a host that is called client, too. To invite a client, list its permissions with --grant")
 			}
 			if err := checkValidity(valid, client); err != nil {
 				return err
@@ -102,12 +104,12 @@ NAME is a pattern for these names then, and can be left out.`,
 			return e.printInvitations(cmd.Context(), order, names, valid)
 		},
 	}
-	cmd.Flags().BoolVar(&client, "client", false, "the names are of clients, not of hosts")
-	cmd.Flags().IntVar(&order.Hosts, "hosts", 0, fmt.Sprintf("`NUMBER` of new hosts that can use one line, at most %d", rpcauth.MaxHosts))
-	cmd.Flags().DurationVar(&valid, "valid", enroll.Life, fmt.Sprintf("`DURATION` for which hosts can use the line, at most %.0fd", enroll.MaxLife.Hours()/24))
-	cmd.Flags().BoolVar(&list, "list", false, "list the lines that can still be used at this keeper")
-	cmd.Flags().StringArrayVar(&grants, "grant", nil, "`GRANT`: what the client may do; repeat for more")
-	cmd.Flags().DurationVar(&order.Life, "life", 0, "`DURATION` after which a client ends, at least 5m. The certificate of a node lasts so long and is renewed (default 30 days)")
+	cmd.Flags().BoolVar(&client, "client", false, "invite clients instead of hosts")
+	cmd.Flags().IntVar(&order.Hosts, "hosts", 0, fmt.Sprintf("create one invitation for this `NUMBER` of new hosts, at most %d", rpcauth.MaxHosts))
+	cmd.Flags().DurationVar(&valid, "valid", enroll.Life, fmt.Sprintf("keep the invitation valid for this `DURATION`, at most %.0fd", enroll.MaxLife.Hours()/24))
+	cmd.Flags().BoolVar(&list, "list", false, "list the open invitations of this keeper")
+	cmd.Flags().StringArrayVar(&grants, "grant", nil, "give the client the permission `GRANT`; repeatable")
+	cmd.Flags().DurationVar(&order.Life, "life", 0, "let a client expire after this `DURATION`, at least 5m. For a node, set the lifetime of each renewed certificate (default 30 days)")
 	return cmd
 }
 
@@ -157,7 +159,7 @@ func (e *env) printInvitations(ctx context.Context, order rpcauth.Invitation, na
 			}
 		}
 		if at := firstIfAllPrivate(views[0].addresses); at.IsValid() {
-			fmt.Fprintf(e.stderr, "It leads to %s, which other networks do not reach. For a host there, first set `advertise` in config.yaml to the public address of this keeper, and restart its agent.\n", at)
+			fmt.Fprintf(e.stderr, "The invitation points to %s, which other networks cannot reach. For a host there, first set `advertise` in config.yaml to the public address of this keeper, and restart its agent.\n", at)
 		}
 		e.printInvitationUsage(views[0])
 	}), refused.asError())
@@ -171,9 +173,9 @@ func (e *env) printInvitationUsage(view invitationView) {
 	}
 	switch {
 	case view.Hosts > 1:
-		fmt.Fprintf(e.stderr, "Run `secgossip enroll` on each host and give it the line. Until %s it serves %d new hosts, and whoever reads it can add one. To close it earlier: `secgossip evict %s`\n", ends, view.Hosts, view.ID)
+		fmt.Fprintf(e.stderr, "Run `secgossip enroll` on each host and give it the line. Until %s it serves %d new hosts, and anyone who reads it can add a host. To close it earlier: `secgossip evict %s`\n", ends, view.Hosts, view.ID)
 	case time.Until(view.Expires) > enroll.Life:
-		fmt.Fprintf(e.stderr, "Run `secgossip enroll` there and paste the line, before %s. It works once, and for whoever reads it. To close it earlier: `secgossip evict %s`\n", ends, view.ID)
+		fmt.Fprintf(e.stderr, "Run `secgossip enroll` there and paste the line, before %s. It works once, for anyone who reads it. To close it earlier: `secgossip evict %s`\n", ends, view.ID)
 	default:
 		fmt.Fprintf(e.stderr, "Run `secgossip enroll` there and paste the line, before %s. It works once.\n", ends)
 	}
@@ -264,12 +266,12 @@ func parseEndpoints(texts []string) (all []netip.AddrPort, err error) {
 	for _, text := range texts {
 		at, err := netip.ParseAddrPort(text)
 		if err != nil {
-			return nil, fmt.Errorf("the agent tells an address of its own that is none: %w", err)
+			return nil, fmt.Errorf("the agent reported an invalid address for itself: %w", err)
 		}
 		all = append(all, at)
 	}
 	if len(all) == 0 {
-		return nil, errors.New("the agent tells no address of its own")
+		return nil, errors.New("the agent reported no address for itself")
 	}
 	return all, nil
 }
@@ -280,14 +282,14 @@ func explainInvite(err error) error {
 	case connect.CodeAlreadyExists:
 		next := "use another name; or, to replace that host, stop its agent first"
 		if !strings.Contains(err.Error(), "is alive") {
-			next = "use another name; or have it evicted: `secgossip evict NAME`, by a client that may"
+			next = "use another name; or evict it with `secgossip evict NAME`, which needs the grant node:evict"
 		}
 		return &home.Problem{Err: err, Next: next}
 	case connect.CodeFailedPrecondition:
 		if !strings.Contains(err.Error(), "not a keeper") {
 			return err // for example, the name is banned
 		}
-		return &home.Problem{Err: err, Next: "name the agent of a keeper by --rpc-addr: `secgossip status` names one"}
+		return &home.Problem{Err: err, Next: "call a keeper with --rpc-addr: `secgossip status` shows the acting keeper"}
 	case connect.CodeInvalidArgument:
 		if !strings.Contains(err.Error(), rpcauth.ErrMalformed.Error()) {
 			return err

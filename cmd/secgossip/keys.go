@@ -17,7 +17,7 @@ import (
 
 func newKeysCmd(e *env) *cobra.Command {
 	steps := hideCommands(newKeysInstallCmd(e), newKeysUseCmd(e), newKeysRemoveCmd(e))
-	return newGroupCmd("keys", "List and rotate gossip keys, which are numbered in epochs", "  secgossip keys list",
+	return newGroupCmd("keys", "List and rotate gossip keys", "  secgossip keys list",
 		append([]*cobra.Command{newKeysStatusCmd(e), newKeysListCmd(e), newRotateCmd(e), newResealCmd(e)}, steps...)...)
 }
 
@@ -27,7 +27,7 @@ const rotateTimeout = 2 * time.Minute
 // addLongTimeout gives cmd its own --timeout flag, with rotateTimeout as the default.
 func (e *env) addLongTimeout(cmd *cobra.Command) {
 	var limit time.Duration
-	cmd.Flags().DurationVar(&limit, "timeout", rotateTimeout, "how long to wait for the agent")
+	cmd.Flags().DurationVar(&limit, "timeout", rotateTimeout, "wait this long for the agent")
 	cmd.PreRun = func(*cobra.Command, []string) { e.timeout = limit }
 }
 
@@ -36,27 +36,27 @@ func newRotateCmd(e *env) *cobra.Command {
 	cmd := e.stepCmd(&cobra.Command{
 		Use:   "rotate",
 		Short: "Replace the gossip key on all nodes",
-		Long: `rotate replaces the gossip key. Each key has a number, its epoch. Every live node
-installs the new key, then encrypts with it, then removes the old one. The agent must
-be a keeper's, and it goes on if this command is stopped. Keepers also rotate by
-themselves, see the agent's --rotate-every.
+		Long: `rotate replaces the gossip key. Each key has a number, called its epoch. Every
+live node installs the new key, starts to encrypt with it, and removes the old
+key. The agent must be a keeper, and continues if you stop this command. Keepers
+also rotate automatically; see "secgossip agent --rotate-every".
 
-Exit code 5 means that the key is in use, but not yet on the nodes that are named,
-failed ones among them. They fetch it by themselves.`,
+Exit code 5 means that the new key is in use, except on the named nodes, which
+may have failed. These nodes fetch the key automatically.`,
 		Example: "  secgossip keys rotate --dry-run",
 		Args:    usageArgs(cobra.NoArgs),
 	}, req)
-	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "change nothing; say which members a rotation would reach")
+	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "only show which members a rotation would reach")
 	return cmd
 }
 
 func newKeysInstallCmd(e *env) *cobra.Command {
 	return e.stepCmd(&cobra.Command{
 		Use:   "install",
-		Short: "Create a new epoch and distribute it to all nodes",
-		Long: `install is the first step of a rotation: it creates an epoch, and every live node
-fetches its key and can decrypt with it. Nodes encrypt with it after keys use, or
-when the epoch in use is due for replacement.`,
+		Short: "Create a new gossip key and send it to all nodes",
+		Long: `install is the first step of a rotation. It creates a new epoch (a numbered
+gossip key). Every live node fetches the key and can then decrypt with it. Nodes
+encrypt with it after "secgossip keys use", or when the next rotation is due.`,
 		Example: "  secgossip keys install",
 		Args:    usageArgs(cobra.NoArgs),
 	}, &secgossipv1.RotateKeysRequest{Step: secgossipv1.RotationStep_ROTATION_STEP_INSTALL})
@@ -65,7 +65,7 @@ when the epoch in use is due for replacement.`,
 func newKeysUseCmd(e *env) *cobra.Command {
 	return e.stepCmd(&cobra.Command{
 		Use:     "use [N]",
-		Short:   "Switch all nodes to an installed epoch, by default the highest",
+		Short:   "Switch all nodes to epoch N (default: the newest)",
 		Example: "  secgossip keys use 7",
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
 	}, &secgossipv1.RotateKeysRequest{Step: secgossipv1.RotationStep_ROTATION_STEP_USE})
@@ -87,7 +87,7 @@ func (e *env) stepCmd(cmd *cobra.Command, req *secgossipv1.RotateKeysRequest) *c
 		for _, text := range args {
 			number, err := strconv.ParseUint(text, 10, 64)
 			if err != nil || number == 0 {
-				return fmt.Errorf("%w: epoch %q: want its number, as keys list has it", errUsage, text)
+				return fmt.Errorf("%w: epoch %q: want a number from `keys list`", errUsage, text)
 			}
 			req.Epoch = number
 		}
@@ -121,7 +121,7 @@ func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.Rota
 			return errors.New("the agent ended the rotation without a result")
 		}
 		if connect.CodeOf(err) == connect.CodeFailedPrecondition {
-			return &home.Problem{Err: err, Next: "a rotation starts on a keeper whose clock is right, and one at a time; name a keeper's agent by --rpc-addr"}
+			return &home.Problem{Err: err, Next: "call a keeper with --rpc-addr. Its clock must be correct, and no other rotation may be running"}
 		}
 		if err != nil {
 			return err
@@ -199,7 +199,7 @@ type epochView struct {
 func newKeysListCmd(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
-		Short:   "List the epochs of the agent; no key is ever shown",
+		Short:   "List the agent's epochs, without the secret keys",
 		Example: "  secgossip keys list --json",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -252,7 +252,7 @@ type nodeEpochView struct {
 func newKeysStatusCmd(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "status",
-		Short:   "Show which epoch each node uses, and who rotates next",
+		Short:   "Show the epoch of each node and the acting keeper",
 		Example: "  secgossip keys status",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -15,16 +15,16 @@ import (
 func newLeaveCmd(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "leave",
-		Short: "Take this host out of the cluster, before you switch it off for good",
-		Long: `leave is for a host that you switch off for good. Run it there: the agent leaves the
-cluster and stops. At its next start it joins nobody, unless --rejoin is set. To restart
-an agent, use systemctl or SIGINT instead.
+		Short: "Remove this host from the cluster permanently",
+		Long: `leave makes the agent leave the cluster and stop. Run it on a host that you
+switch off permanently. If the agent starts again, it joins no member unless
+--rejoin is set. To restart an agent, use systemctl or SIGINT instead.
 
-When the command ends, the cluster knows that the host has left, and you can switch it
-off. Exit code 5 means that the agent has stopped, but reached no member.
+When the command ends, the cluster knows that the host has left, and you can
+switch it off. Exit code 5 means that the agent stopped but reached no member.
 
-It takes a client. On a host without one, stop the agent, and run "secgossip
-force-leave NODE" on the host of a client some seconds later.`,
+This command needs a client. If the host has no client, stop its agent, wait a
+few seconds, and run "secgossip force-leave NODE" on a host that has a client.`,
 		Example: "  secgossip leave",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

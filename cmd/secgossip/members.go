@@ -86,11 +86,11 @@ func newMembersCmd(e *env) *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&filter.name, "name", "", "only members whose whole name matches this `EXPRESSION` (RE2, at most 256 bytes)")
-	flags.StringVar(&filter.status, "status", "", "only members whose status matches this `EXPRESSION`: "+strings.Join(statuses, ", "))
-	flags.StringArrayVar(&filter.tags, "tag", nil, "only members whose tag matches `NAME=EXPRESSION`; repeat for more")
+	flags.StringVar(&filter.name, "name", "", "list only members whose whole name matches `EXPRESSION` (RE2, at most 256 bytes)")
+	flags.StringVar(&filter.status, "status", "", "list only members whose status matches `EXPRESSION`: "+strings.Join(statuses, ", "))
+	flags.StringArrayVar(&filter.tags, "tag", nil, "list only members whose tag matches `NAME=EXPRESSION`; repeatable")
 	list.addFlags(flags)
-	flags.BoolVar(&detailed, "detailed", false, "show epoch, key, path and versions as well")
+	flags.BoolVar(&detailed, "detailed", false, "also show the epoch, key, path and versions")
 	return cmd
 }
 

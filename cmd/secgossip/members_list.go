@@ -17,10 +17,10 @@ type memberList struct {
 }
 
 func (l *memberList) addFlags(flags *pflag.FlagSet) {
-	flags.StringVar(&l.line, "line", "", "print this `TEXT` for each host of the cluster, also for one that failed or restarts. {name}, {addr} and {host} become its own; {host} is the address as in URLs, and {v6} is 6 if it is an IPv6 address")
-	flags.StringVar(&l.head, "head", "", "print this `TEXT` before the lines")
-	flags.StringVar(&l.path, "write", "", "write the lines to `FILE`, as a whole and only if they are others")
-	flags.StringVar(&l.command, "then", "", "run `COMMAND` after FILE has changed. If it fails, FILE gets its former content back")
+	flags.StringVar(&l.line, "line", "", "print `TEXT` for each host, including failed and restarting hosts. Placeholders: {name}, {addr}, {host} (the address as in a URL) and {v6} (6 for an IPv6 address)")
+	flags.StringVar(&l.head, "head", "", "print `TEXT` before the lines of --line")
+	flags.StringVar(&l.path, "write", "", "write the lines to `FILE` atomically, if they have changed")
+	flags.StringVar(&l.command, "then", "", "run `COMMAND` after FILE has changed, and restore FILE if the command fails")
 }
 
 // linePlaceholders are the placeholders that --line accepts. Tags are excluded, because each host chooses its

@@ -16,9 +16,9 @@ func newMonitorCmd(e *env) *cobra.Command {
 	var level string
 	cmd := &cobra.Command{
 		Use:   "monitor",
-		Short: "Show the agent's log as it is written",
-		Long: `monitor shows the newest 512 lines of the agent's log, and then new ones until it is
-stopped. Events and member changes are among them.`,
+		Short: "Follow the agent's log",
+		Long: `monitor shows the last 512 lines of the agent's log, and then new lines until
+you stop it. The log includes events and member changes.`,
 		Example: "  secgossip monitor --log-level debug",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -32,7 +32,7 @@ stopped. Events and member changes are among them.`,
 			return followStream(cmd.Context(), e, open, e.showLog)
 		},
 	}
-	cmd.Flags().StringVar(&level, "log-level", "info", "show this `LEVEL` and above: debug, info, warn or error; it may be below the agent's own")
+	cmd.Flags().StringVar(&level, "log-level", "info", "show this `LEVEL` and above: debug, info, warn or error; can be lower than the agent's level")
 	return cmd
 }
 

@@ -36,16 +36,18 @@ func newOutcomeCmd(e *env) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
 		Use:   "outcome ID",
-		Short: "Show what handlers did for an event on each host",
-		Long: `outcome asks every live host how many of its handlers have run for an event, whose ID
-event and stream show, and how many of these runs failed. With --wait it asks again
-until all have ended, as long as --timeout says. DROPPED and REMOVED count handlers
-that will never run for the event: too many events waited for them, or a reload has
-removed them.
+		Short: "Show the handler results of an event on each host",
+		Long: `outcome asks every live host how many handlers have run for an event, and how
+many of them failed. The commands event and stream print the ID. With --wait, it
+asks again until all runs have ended or --timeout has passed. Hosts remember the
+latest 4,096 events. The client needs a grant event:GLOB.
 
-Exit code 1 means that a run failed or that a handler will never run, also because a
-host was off until the event had expired, and 5 that some hosts did not answer or have
-not finished. Hosts remember the latest 4,096 events. It needs a grant event:GLOB.`,
+DROPPED counts handlers that will never run because their queue was full.
+REMOVED counts handlers that will never run because a reload removed them.
+
+Exit code 1 means that a run failed or that a handler will never run. That
+includes a host that was off until the event expired. Exit code 5 means that
+some hosts did not answer or have not finished.`,
 		Example: "  secgossip handlers outcome 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7 --wait",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -147,7 +149,7 @@ func (s *session) checkMemberVersions(ctx context.Context, minor int) error {
 // would not forward the built-in query.
 func checkVersions(minor int, members []memberView) error {
 	if older := membersOlderThan(minor, members); len(older) > 0 {
-		return &home.Problem{Err: errors.New("some hosts have an older version, which cannot say it"), Next: "upgrade secgossip on " + strings.Join(older, ", ")}
+		return &home.Problem{Err: errors.New("some hosts have an older version, which does not support this query"), Next: "upgrade secgossip on " + strings.Join(older, ", ")}
 	}
 	return nil
 }
@@ -185,9 +187,9 @@ func outcomeError(id string, hosts []hostOutcome, missing []string) error {
 	problems.add("handlers failed on %s", where(func(h hostOutcome) bool { return h.Failures > 0 }),
 		fmt.Sprintf("see what they wrote: on that host, `other: secgossip handlers runs --event %s`", id))
 	problems.add("handlers did not run on %s: too many events waited for them", where(func(h hostOutcome) bool { return h.Dropped > 0 }),
-		"fire the event again if it still matters; `queue` in a handler's settings says how many events may wait")
+		"fire the event again if it still matters; `queue` in a handler's settings limits the waiting events")
 	problems.add("handlers did not run on %s: a reload has removed them", where(func(h hostOutcome) bool { return h.Removed > 0 }),
-		"fire the event again if other handlers have taken their place")
+		"fire the event again if other handlers have replaced them")
 	problems.add("the agent was restarted before the handlers were done on %s", where(func(h hostOutcome) bool { return h.Missed > 0 && h.Runs > 0 }),
 		"fire the event again if its handlers can be repeated")
 	problems.add("%s received it too late: it had expired", where(func(h hostOutcome) bool { return h.Missed > 0 && h.Runs == 0 }),

@@ -75,7 +75,7 @@ func (e *env) newPassphrase(ctx context.Context, file, prompt string) ([]byte, e
 	if err != nil || file != "" {
 		return first, err
 	}
-	second, err := e.askPassphrase(ctx, "The same once more: ")
+	second, err := e.askPassphrase(ctx, "Repeat the passphrase: ")
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func (e *env) askPassphrase(ctx context.Context, prompt string) ([]byte, error) 
 	if !ok {
 		return nil, &home.Problem{
 			Err:  fmt.Errorf("%w: no terminal to ask for the passphrase", errUsage),
-			Next: "name a file by --passphrase-file, or - to read it from stdin",
+			Next: "use --passphrase-file FILE, or --passphrase-file - to read from stdin",
 		}
 	}
 	e.hasAskedSecret = true

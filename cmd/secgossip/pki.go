@@ -19,7 +19,7 @@ func newPKICmd(e *env) *cobra.Command {
 	issue := newGroupCmd("issue", "Issue an identity for a node or a client", "  secgossip pki issue client deployer --grant event:deploy --out deployer",
 		newIssueNodeCmd(e), newIssueClientCmd(e))
 	repairs := hideCommands(newNarrowCmd(e), newRenewCmd(e))
-	return newGroupCmd("pki", "Show who has which rights and until when, issue identities, and replace the root", "  secgossip pki list",
+	return newGroupCmd("pki", "Manage certificates, tokens and the root key", "  secgossip pki list",
 		append([]*cobra.Command{newPKIListCmd(e), newInspectCmd(e), issue, newMoveRootCmd(e), newRotateRootCmd(e)}, repairs...)...)
 }
 
@@ -30,13 +30,14 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 	var unlock home.Unlock
 	cmd := &cobra.Command{
 		Use:   "node NAME --out DIR",
-		Short: "Issue an identity for another node, as a folder to copy to its host",
-		Long: `node creates the keys, certificate and settings of another node. Copy the folder to
-its host over a channel you trust, and delete it here: it holds private keys.
+		Short: "Issue a node identity as a folder to copy",
+		Long: `node creates a folder with the keys, certificate and settings of another node.
+The folder contains private keys. Copy it to the new host over a secure channel,
+and then delete it here.
 
-Its settings join this host at its advertised address, if it has one. Add
---grant members:read --grant keys:read to make the commands members and status work
-there.`,
+The new node joins through this host's advertised address, if one is set. To use
+the commands members and status on the new host, add
+--grant members:read --grant keys:read.`,
 		Example: "  secgossip pki issue node web-2 --advertise 198.51.100.9 --out web-2",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -92,7 +93,7 @@ there.`,
 			e.recordChange("the home of node %s was made in %s", order.Name, out)
 			if holder := at.Holder(order.StateDir, order.Name, time.Now()); holder != "" {
 				fmt.Fprintf(e.stderr, "secgossip: warning: node %s exists: %s.\n"+
-					"  Used on another host, the new identity shuts that one out. To renew its certificate, put %s/node in the place of node/ in its home.\n",
+					"  If you use the new identity on another host, the existing host is locked out. To renew its certificate, replace node/ in its home with %s/node.\n",
 					order.Name, safeText(holder), safeText(out))
 			}
 			return e.printResult(map[string]string{"node": args[0], "out": out}, func(w io.Writer) {
@@ -103,12 +104,12 @@ there.`,
 	}
 	unlockFlags(cmd, &unlock)
 	flags := cmd.Flags()
-	flags.StringVar(&out, "out", "", "`DIR` to create; absent or empty")
-	flags.StringVar(&role, "role", "", "`ROLE` of the node: keeper may rotate gossip keys and issue identities, and needs the root (default none)")
-	flags.StringVar(&advertise, "advertise", "", "public `ADDRESS[:PORT]` others reach that node at")
-	flags.StringArrayVar(&grants, "grant", nil, "also issue a client with this `GRANT`, for commands on that host; repeat for more")
-	flags.DurationVar(&life, "life", home.NodeLife, "how long the identity is valid")
-	flags.StringVar(&passphraseFile, "passphrase-file", "", "`FILE` with the root's passphrase if the root is needed, - for stdin")
+	flags.StringVar(&out, "out", "", "write the identity to `DIR`, which must be new or empty")
+	flags.StringVar(&role, "role", "", "give the node this `ROLE`. The only role is keeper, which rotates gossip keys and issues identities; it needs the root key (default none)")
+	flags.StringVar(&advertise, "advertise", "", "let the node advertise the public `ADDRESS[:PORT]`")
+	flags.StringArrayVar(&grants, "grant", nil, "also issue a client with this `GRANT`, for commands on that host; repeatable")
+	flags.DurationVar(&life, "life", home.NodeLife, "make the identity valid for this long")
+	flags.StringVar(&passphraseFile, "passphrase-file", "", "read the root key's passphrase, if needed, from `FILE`; - for stdin")
 	rootFileFlag(cmd, &rootFile)
 	return cmd
 }
@@ -128,12 +129,13 @@ func newIssueClientCmd(e *env) *cobra.Command {
 	var unlock home.Unlock
 	cmd := &cobra.Command{
 		Use:   "client NAME --grant GRANT --out DIR",
-		Short: "Issue an identity for a client, with the rights that it has",
-		Long: `client creates the key, certificate and token of a user or program that calls agents.
+		Short: "Issue a client identity with the given grants",
+		Long: `client creates the key, certificate and token for a user or program that calls
+agents. Each grant is a permission.
 
 Grants: members:read, monitor, event:GLOB, query:GLOB, answer:GLOB, keys:read,
-keys:rotate, node:tags, node:join, node:leave, node:evict, enroll:mint (to invite),
-token:mint (to invite clients), admin.`,
+keys:rotate, node:tags, node:join, node:leave, node:evict, enroll:mint (to
+invite), token:mint (to invite clients), admin.`,
 		Example: "  secgossip pki issue client deployer --grant 'event:deploy-*' --out deployer",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -149,7 +151,7 @@ token:mint (to invite clients), admin.`,
 				return err
 			}
 			if len(grants) == 0 {
-				return fmt.Errorf("%w: --grant is missing: a client that may do nothing is of no use", errUsage)
+				return fmt.Errorf("%w: --grant is missing: a client needs at least one grant", errUsage)
 			}
 			if order.Grants, err = rpcauth.ParseGrants(grants); err != nil {
 				return fmt.Errorf("%w: --grant: %w", errUsage, err)
@@ -176,7 +178,7 @@ token:mint (to invite clients), admin.`,
 			}
 			e.recordChange("the home of client %s was made in %s", order.Name, out)
 			if !former.IsZero() {
-				e.warn(fmt.Sprintf("another client %s exists since %s. Log and handlers tell the two apart by their tokens alone: evict the former, or use another name",
+				e.warn(fmt.Sprintf("another client %s exists since %s. Logs and handlers can distinguish the two only by their tokens: evict the older client, or use another name",
 					order.Name, formatDate(former)))
 			}
 			return e.printResult(map[string]string{"client": args[0], "out": out}, func(w io.Writer) {
@@ -186,10 +188,10 @@ token:mint (to invite clients), admin.`,
 	}
 	unlockFlags(cmd, &unlock)
 	flags := cmd.Flags()
-	flags.StringVar(&out, "out", "", "`DIR` to create; absent or empty")
-	flags.StringArrayVar(&grants, "grant", nil, "`GRANT`: what the client may do; repeat for more")
-	flags.DurationVar(&life, "life", pki.ClientLife, "end identity and token after this `DURATION`; without it they are renewed")
-	flags.StringVar(&passphraseFile, "passphrase-file", "", "`FILE` with the root's passphrase if the root is needed, - for stdin")
+	flags.StringVar(&out, "out", "", "write the identity to `DIR`, which must be new or empty")
+	flags.StringArrayVar(&grants, "grant", nil, "give the client the permission `GRANT`; repeatable")
+	flags.DurationVar(&life, "life", pki.ClientLife, "let the client expire after this `DURATION`; without this flag, it is renewed")
+	flags.StringVar(&passphraseFile, "passphrase-file", "", "read the root key's passphrase, if needed, from `FILE`; - for stdin")
 	rootFileFlag(cmd, &rootFile)
 	return cmd
 }
@@ -217,5 +219,5 @@ func checkLife(life time.Duration) error {
 
 // rootPassphrase returns a function that reads the passphrase of the root key on demand.
 func (e *env) rootPassphrase(ctx context.Context, file string) home.Passphrase {
-	return func() ([]byte, error) { return e.passphrase(ctx, file, "Passphrase of the root's key: ") }
+	return func() ([]byte, error) { return e.passphrase(ctx, file, "Passphrase of the root key: ") }
 }

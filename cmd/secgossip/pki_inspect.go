@@ -24,10 +24,12 @@ import (
 func newInspectCmd(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "inspect FILE",
-		Short: "Show what a certificate, credential or token says",
-		Long: `inspect shows whom a file of a home is about, its rights and how long it lives. FILE is
-a certificate (bundle.pem, node.crt, client.crt, issuer.crt, root.crt), node.cred or a
-token; - is stdin. It verifies nothing, needs no agent, and never shows a key.`,
+		Short: "Show the content of a certificate, credential or token",
+		Long: `inspect shows the owner, rights and lifetime of an identity file. FILE is a
+certificate (bundle.pem, node.crt, client.crt, issuer.crt, root.crt), node.cred
+or a token. Use - to read from stdin.
+
+inspect verifies nothing, needs no agent, and never shows a private key.`,
 		Example: "  secgossip pki inspect /etc/secgossip/node/node.crt",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -84,7 +86,7 @@ func (e *env) readInspectInput(name string) ([]byte, error) {
 			return nil, fmt.Errorf("%w: %w", errUsage, err)
 		}
 		if !info.Mode().IsRegular() {
-			return nil, &home.Problem{Err: fmt.Errorf("%w: %q is no file", errUsage, name), Next: "name a file in it, such as node/node.crt or client/token"}
+			return nil, &home.Problem{Err: fmt.Errorf("%w: %q is not a file", errUsage, name), Next: "name a file in it, such as node/node.crt or client/token"}
 		}
 		file, err := os.Open(name)
 		if err != nil {
@@ -101,7 +103,7 @@ func (e *env) readInspectInput(name string) ([]byte, error) {
 }
 
 var (
-	errSecretFile    = fmt.Errorf("%w: it is a private key or an encrypted file, and shows nothing", errUsage)
+	errSecretFile    = fmt.Errorf("%w: it is a private key or an encrypted file, which inspect does not show", errUsage)
 	errUnknownFormat = fmt.Errorf("%w: it is neither a certificate nor a credential nor a token", errUsage)
 )
 

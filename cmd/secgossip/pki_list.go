@@ -36,10 +36,10 @@ type identityView struct {
 func newPKIListCmd(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
-		Short: "List nodes, clients and CAs, with what is left of their lives",
-		Long: `list shows who has a certificate: the root and the issuing CAs of the keepers, the nodes
-that the agent knows, and the clients that were issued in this home, or by its agent,
-with their grants. Each keeper lists the clients that it has issued itself.`,
+		Short: "List nodes, clients and CAs with their expiry",
+		Long: `list shows the root CA, the issuing CAs of the keepers, and the nodes that the
+agent knows. It also shows the clients that this home or its agent has issued,
+with their grants. Each keeper lists only its own clients.`,
 		Example: "  secgossip pki list",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -19,14 +19,14 @@ func newMoveRootCmd(e *env) *cobra.Command {
 	var unlock home.Unlock
 	cmd := &cobra.Command{
 		Use:   "move-root FILE",
-		Short: "Move the cluster's root from this host to an encrypted file",
-		Long: `move-root writes a backup of this host, with the root, to a new file, and reads it back.
-Only then does it remove the root's key from this host. A FILE that is there must be
-such a backup.
+		Short: "Move the root key from this host to an encrypted file",
+		Long: `move-root writes a backup of this host, including the root key, to a new file.
+It verifies the backup, and then removes the root key from this host. If FILE
+exists, it must already be such a backup.
 
-Copy FILE and the passphrase to two places that no network reaches, and delete them here:
-"secgossip status" reminds you until then. The cluster works without the root. Commands
-that need it take the file: see --root-file.`,
+Copy FILE and the passphrase to two offline places, and delete them here. Until
+then, "secgossip status" reminds you. The cluster works without the root key.
+If a command needs the key, pass FILE with --root-file.`,
 		Example: "  secgossip pki move-root root.backup",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -44,7 +44,7 @@ that need it take the file: see --root-file.`,
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
 			if at.HasRoot() {
-				if order.Passphrase, err = e.passphrase(ctx, passphraseFile, "Passphrase of the root's key: "); err != nil {
+				if order.Passphrase, err = e.passphrase(ctx, passphraseFile, "Passphrase of the root key: "); err != nil {
 					return err
 				}
 				defer clear(order.Passphrase)
@@ -58,18 +58,18 @@ that need it take the file: see --root-file.`,
 			e.recordChange("the root was moved to %s", args[0])
 			return e.printResult(map[string]string{"out": args[0]}, func(w io.Writer) {
 				fmt.Fprintf(w, "The cluster's root is in %s, and no longer in %s.\n"+
-					"Copy that file and its passphrase to two places elsewhere, and delete them here: whoever has both has the cluster.\n", args[0], at)
+					"Copy that file and its passphrase to two places elsewhere, and delete them here: anyone who has both controls the cluster.\n", args[0], at)
 			})
 		},
 	}
 	unlockFlags(cmd, &unlock)
-	cmd.Flags().StringVar(&passphraseFile, "passphrase-file", "", "`FILE` with the root's passphrase, - for stdin (default: ask)")
+	cmd.Flags().StringVar(&passphraseFile, "passphrase-file", "", "read the root key's passphrase from `FILE`, - for stdin (default: ask)")
 	return cmd
 }
 
 // rootFileFlag adds the flag --root-file, whose value is the file argument of withRoot.
 func rootFileFlag(cmd *cobra.Command, file *string) {
-	cmd.Flags().StringVar(file, "root-file", "", "take the root from `FILE`, a backup that has it (default: it is in the home)")
+	cmd.Flags().StringVar(file, "root-file", "", "read the root key from the backup `FILE` (default: from the home)")
 }
 
 // withRoot copies the root key from the backup file into the home, runs f, and removes the key again. If file

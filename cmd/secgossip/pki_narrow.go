@@ -18,10 +18,13 @@ func newNarrowCmd(e *env) *cobra.Command {
 	var unlock home.Unlock
 	cmd := &cobra.Command{
 		Use:   "narrow ID --grant GRANT --out FILE",
-		Short: "Make a token with fewer rights, in the place of one that was issued here",
-		Long: `narrow writes a token with fewer rights for the same client. Replace client/token on its
-host with it: without the client's key it is useless, so it needs no safe channel. Then
-revoke the old one with "secgossip evict --client token.ID".`,
+		Short: "Issue a replacement token with fewer grants",
+		Long: `narrow writes a new token with fewer grants for the same client. ID is a token
+that this host has issued; see "secgossip pki list".
+
+Copy the new token to client/token on the client's host. The token is useless
+without the client's key, so it needs no secure channel. Then revoke the old
+token with "secgossip evict --client token.ID".`,
 		Example: "  secgossip pki narrow 6f0d7a1c2b3e4f5061728394a5b6c7d8 --grant members:read --out token",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -50,15 +53,15 @@ revoke the old one with "secgossip evict --client token.ID".`,
 			}
 			e.recordChange("a token was written to %s", out)
 			return e.printResult(map[string]string{"client": string(token.Subject), "token_id": token.IDText(), "out": out}, func(w io.Writer) {
-				fmt.Fprintf(w, "The new token of client %s is in %s. Put it in the place of client/token there. Then revoke the former one:\n"+
+				fmt.Fprintf(w, "The new token of client %s is in %s. Replace client/token on the client's host with it. Then revoke the old token:\n"+
 					"  secgossip evict --client %s\n", token.Subject, out, rpcauth.TokenName(args[0]))
 			})
 		},
 	}
 	unlockFlags(cmd, &unlock)
 	flags := cmd.Flags()
-	flags.StringArrayVar(&grants, "grant", nil, "`GRANT` that the client keeps; repeat for more")
-	flags.StringVar(&out, "out", "", "`FILE` to create")
-	flags.StringVar(&passphraseFile, "passphrase-file", "", "`FILE` with the root's passphrase if the root is needed, - for stdin")
+	flags.StringArrayVar(&grants, "grant", nil, "keep this `GRANT` in the new token; repeatable")
+	flags.StringVar(&out, "out", "", "write the token to the new `FILE`")
+	flags.StringVar(&passphraseFile, "passphrase-file", "", "read the root key's passphrase, if needed, from `FILE`; - for stdin")
 	return cmd
 }

@@ -16,12 +16,13 @@ func newRenewCmd(e *env) *cobra.Command {
 	var unlock home.Unlock
 	cmd := &cobra.Command{
 		Use:   "renew",
-		Short: "Renew the issuing CA of this keeper, for as long as the root lives",
-		Long: `renew is for keepers that an earlier version has made: their issuing CA lasts a year, and
-only the root can sign another certificate for it. Today a keeper gets those of all years
-at once.
+		Short: "Renew this keeper's issuing CA until the root CA expires",
+		Long: `renew is only needed for keepers that an earlier version created. Their issuing
+CA lasts one year, and only the root key can renew it. Newer keepers get the
+certificates for all years when they are created.
 
-It needs the root: --root-file names a backup that has it. Restart the agent afterwards.`,
+If the root key is not in the home, pass its backup with --root-file. Restart
+the agent afterwards.`,
 		Example: "  secgossip pki renew --passphrase-file root.pass",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -52,7 +53,7 @@ It needs the root: --root-file names a backup that has it. Restart the agent aft
 		},
 	}
 	unlockFlags(cmd, &unlock)
-	cmd.Flags().StringVar(&passphraseFile, "passphrase-file", "", "`FILE` with the root's passphrase, - for stdin")
+	cmd.Flags().StringVar(&passphraseFile, "passphrase-file", "", "read the root key's passphrase from `FILE`, - for stdin")
 	rootFileFlag(cmd, &rootFile)
 	return cmd
 }

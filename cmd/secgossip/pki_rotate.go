@@ -37,20 +37,23 @@ func newRotateRootCmd(e *env) *cobra.Command {
 	r := &rootRotation{e: e, stageText: "nothing was changed"}
 	cmd := &cobra.Command{
 		Use:   "rotate",
-		Short: "Replace the root of the cluster",
-		Long: `rotate makes a new root and has all members follow it. The cluster's id stays. It needs the
-old root: --root-file names a backup that has it.
+		Short: "Replace the cluster's root key",
+		Long: `rotate creates a new root key and switches all members to it. The cluster ID
+stays the same. If the old root key is not in the home, pass its backup with
+--root-file.
 
-1. The old root signs the new one, and each member trusts both.
-2. The new root signs the issuing CAs of the keepers, and members renew what needs it.
-3. Each member says that it can do without the old root.
-4. The new root takes the place of the old one, whose key is removed from this home.
-   What the old root signs from then on is refused.
+1. The old root key signs the new root key, and each member trusts both.
+2. The new root key signs the issuing CAs of the keepers, and members renew
+   their certificates if needed.
+3. Each member confirms that it no longer needs the old root key.
+4. The new root key replaces the old key, which is removed from this home.
+   Members refuse everything that the old key signs from then on.
 
-Step 4 waits for every member, failed ones too. Exit code 5 names those that are missing:
-type the same again to go on. --without goes on without some: they follow when they are
-back. Then move the new root to a file, by "secgossip pki move-root": backups from before do
-not have it.`,
+Step 4 waits for every member, including failed members. Exit code 5 lists the
+missing members. Repeat the command to continue, or add --without NAME to skip a
+member. A skipped member switches when it returns.
+
+Finally, run "secgossip pki move-root", because older backups lack the new key.`,
 		Example: "  secgossip pki rotate --passphrase-file root.pass --new-passphrase-file new.pass",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -79,15 +82,15 @@ not have it.`,
 			return s.explainCallError(err)
 		},
 	}
-	cmd.Flags().StringVar(&r.passphraseFile, "passphrase-file", "", "`FILE` with the old root's passphrase, - for stdin")
+	cmd.Flags().StringVar(&r.passphraseFile, "passphrase-file", "", "read the old root key's passphrase from `FILE`, - for stdin")
 	rootFileFlag(cmd, &r.rootFile)
-	cmd.Flags().StringVar(&r.newFile, "new-passphrase-file", "", "`FILE` with the passphrase for the new root")
+	cmd.Flags().StringVar(&r.newFile, "new-passphrase-file", "", "read the new root key's passphrase from `FILE`")
 	e.addLongTimeout(cmd)
-	cmd.Flags().BoolVar(&r.isStatusOnly, "status", false, "show how far each member is, and change nothing")
-	cmd.Flags().BoolVar(&r.isDryRun, "dry-run", false, "check what can be checked, and change nothing")
-	cmd.Flags().StringSliceVar(&r.skippedNodes, "without", nil, "do not wait for the member `NAME`; can be repeated")
+	cmd.Flags().BoolVar(&r.isStatusOnly, "status", false, "only show the progress of each member")
+	cmd.Flags().BoolVar(&r.isDryRun, "dry-run", false, "only check the preconditions")
+	cmd.Flags().StringSliceVar(&r.skippedNodes, "without", nil, "do not wait for the member `NAME`; repeatable")
 	e.completeNodeFlag(cmd, "without")
-	cmd.Flags().BoolVar(&r.isRepeat, "again", false, "replace a root that has replaced another, or begin anew")
+	cmd.Flags().BoolVar(&r.isRepeat, "again", false, "start another rotation, or restart an unfinished rotation")
 	return cmd
 }
 
@@ -143,9 +146,9 @@ func (r *rootRotation) run(ctx context.Context, s *session) error {
 		Trust: trust, Again: r.isRepeat, WorkFactor: r.e.workFactor, Root: r.root,
 		NewRoot: func() ([]byte, error) {
 			if at.HasNextRoot() || at.IsSucceeded(trust) && !r.isRepeat {
-				return r.e.passphrase(ctx, r.newFile, "Passphrase of the new root's key: ")
+				return r.e.passphrase(ctx, r.newFile, "Passphrase of the new root key: ")
 			}
-			return r.e.newPassphrase(ctx, r.newFile, "Passphrase for the new root's key: ")
+			return r.e.newPassphrase(ctx, r.newFile, "Passphrase for the new root key: ")
 		},
 	}
 	if err := errors.Join(at.CheckSuccession(order), r.checkWithout(members)); err != nil {
@@ -162,14 +165,14 @@ func (r *rootRotation) run(ctx context.Context, s *session) error {
 	progress := newProgress(r.e.stderr, time.Now())
 	deadline := time.Now().Add(s.timeout)
 	if trust.IsRootChanging() {
-		r.stageText = "both roots are trusted: type the same again to go on"
+		r.stageText = "both roots are trusted: repeat the command to continue"
 		members, missing, err := r.awaitStates(ctx, s, next, progress, deadline, rootReady, rootReplaced)
 		if err != nil {
 			return err
 		}
 		if len(missing) > 0 {
 			return errors.Join(r.printRotation(trust, members, missing), silentNodesError(missing,
-				"both roots are trusted: type the same again when these hosts are back, or add --without NAME; they then follow later"))
+				"both roots are trusted: repeat the command when these hosts are back, or add --without NAME; they then follow later"))
 		}
 	}
 	// Sign the trust list again with the new root key. Hosts reject a list from a replaced root key, so new
@@ -191,12 +194,12 @@ func (r *rootRotation) run(ctx context.Context, s *session) error {
 		return err
 	}
 	r.e.recordChange("the root was replaced")
-	r.stageText = "the root was replaced, and hosts hear of it by themselves"
+	r.stageText = "the root was replaced, and hosts learn of it automatically"
 	members, missing, err := r.awaitStates(ctx, s, next, progress, deadline, rootReplaced)
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.printRotation(trust, members, missing), silentNodesError(missing, "no action needed: hosts that come back hear of it from the first member they meet"))
+	return errors.Join(r.printRotation(trust, members, missing), silentNodesError(missing, "no action needed: hosts that come back learn of it from the first member they meet"))
 }
 
 // awaitStates sends the agent the certificates of the rotation, and waits until every required member is in

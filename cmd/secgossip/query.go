@@ -42,7 +42,7 @@ var unansweredReasons = map[reply.Kind][2]string{
 	client.Running: {"running", "its handler was still running"},
 	client.Busy:    {"busy", "its handler had events to run for first"},
 	client.Failed:  {"failed", "its handler failed"},
-	client.Ack:     {"silent", "it has the query, and said nothing more in time"},
+	client.Ack:     {"silent", "it received the query, but sent no further reply in time"},
 }
 
 func describeUnanswered(r client.Reply) (view unansweredView, text string) {
@@ -61,14 +61,15 @@ func newQueryCmd(e *env) *cobra.Command {
 	cmd := takesPayload(&cobra.Command{
 		Use:   "query NAME [PAYLOAD]",
 		Short: "Send a query to every host and show the answers",
-		Long: `query signs a query with your key and your token and hands it to the agent. Every
-host checks both before it runs a handler, and signs its answer. PAYLOAD - reads the
-payload from stdin. Put -- before a payload that begins with a dash.
+		Long: `query signs a query and sends it to all hosts, or to the hosts that --node and
+--tag select. Each host verifies your key and token, runs its handler, and signs
+the answer. Use - as PAYLOAD to read from stdin. Put -- before a payload that
+begins with a dash.
 
-It ends when every live host that the query is for has answered, or has said that it
-has no answer, and at the latest after --timeout. Exit code 5 means that some hosts
-were not reached, or did not answer: their handlers failed, were still running, or had
-events to run for first. The output says which.`,
+The command ends when every selected live host has replied, or after --timeout.
+Exit code 5 means that some hosts were not reached or did not answer. The output
+shows whether their handlers failed, were still running, or were busy with
+earlier events.`,
 		Example: "  secgossip query --tag role=web.* load 1m",
 	}, func(cmd *cobra.Command, name string, payload []string) error {
 		var err error
@@ -86,12 +87,12 @@ events to run for first. The output says which.`,
 		return e.showQuery(cmd.Context(), &req, noAck)
 	})
 	flags := cmd.Flags()
-	flags.StringArrayVar(&req.Nodes, "node", nil, "only the node with this `NAME`; repeat for more")
-	flags.StringArrayVar(&tags, "tag", nil, "only nodes whose tag matches `NAME=EXPRESSION`; repeat for more")
-	flags.DurationVar(&req.Timeout, "timeout", 0, "how long to wait for replies (default by the size of the cluster, as in Serf)")
+	flags.StringArrayVar(&req.Nodes, "node", nil, "ask only the node `NAME`; repeatable")
+	flags.StringArrayVar(&tags, "tag", nil, "ask only nodes whose tag matches `NAME=EXPRESSION`; repeatable")
+	flags.DurationVar(&req.Timeout, "timeout", 0, "wait this long for replies (default: based on the cluster size, as in Serf)")
 	flags.BoolVar(&noAck, "no-ack", false, "request no acknowledgements")
 	e.completeNodeFlag(cmd, "node")
-	flags.IntVar(&req.Relay, "relay-factor", 0, "`NUMBER` of hosts that also relay each reply, 0 to 255")
+	flags.IntVar(&req.Relay, "relay-factor", 0, "also relay each reply through this `NUMBER` of hosts, 0 to 255")
 	return cmd
 }
 
@@ -152,7 +153,7 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 // there are no such hosts.
 func queryError(missing []string, unanswered []unansweredView) error {
 	if len(unanswered) == 0 {
-		return silentNodesError(missing, "`secgossip members` shows how they are; a longer --timeout, or --relay-factor, may reach them")
+		return silentNodesError(missing, "`secgossip members` shows their status; a longer --timeout, or --relay-factor, may reach them")
 	}
 	var nodes []string
 	for _, one := range unanswered {
@@ -162,7 +163,7 @@ func queryError(missing []string, unanswered []unansweredView) error {
 	if len(missing) > 0 {
 		err = fmt.Errorf("%w: %s; %w", errNotReached, strings.Join(missing, ", "), err)
 	}
-	return &home.Problem{Err: err, Next: "a longer --timeout gives their handlers more time; on these hosts, `other: secgossip handlers runs` shows what became of them"}
+	return &home.Problem{Err: err, Next: "a longer --timeout gives their handlers more time; on these hosts, `other: secgossip handlers runs` shows the results"}
 }
 
 // askWithWarnings sends a query, and warns of ignored replies and of filters that match no member.
@@ -194,10 +195,12 @@ func (e *env) warn(text string) { fmt.Fprintln(e.stderr, "secgossip: "+e.localiz
 func newRespondCmd(e *env) *cobra.Command {
 	return takesPayload(&cobra.Command{
 		Use:   "respond ID [PAYLOAD]",
-		Short: "Answer a query in the name of this host",
-		Long: `respond answers a query that stream has shown, in the name of the agent's host. The
-first answer of a host counts. PAYLOAD - reads the answer from stdin, up to 1 MiB. Put
--- before an answer that begins with a dash.`,
+		Short: "Answer a query on behalf of this host",
+		Long: `respond answers a query on behalf of the agent's host. "secgossip stream" prints
+the ID. Only the first answer of a host counts.
+
+Use - as PAYLOAD to read up to 1 MiB from stdin. Put -- before an answer that
+begins with a dash.`,
 		Example: "  secgossip respond 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7 0.42",
 	}, func(cmd *cobra.Command, id string, args []string) error {
 		if raw, err := hex.DecodeString(id); err != nil || len(raw) != len(rpcauth.QueryID{}) {

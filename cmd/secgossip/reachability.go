@@ -26,16 +26,17 @@ func newReachabilityCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reachability",
 		Short: "Check whether every host can be reached",
-		Long: `reachability asks every host that is alive to acknowledge a query, and names those
-that do not. It runs no handler. It needs the grant query:_ping. Exit code 5 means
-that some hosts did not answer.`,
+		Long: `reachability asks every live host to acknowledge a query, and lists the hosts
+that do not. It runs no handler. The client needs the grant query:_ping.
+
+Exit code 5 means that some hosts did not answer.`,
 		Example: "  secgossip reachability --verbose",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.reachability(cmd.Context(), verbose)
 		},
 	}
-	cmd.Flags().BoolVar(&verbose, "verbose", false, "show each ack and how long it all took")
+	cmd.Flags().BoolVar(&verbose, "verbose", false, "show each ack and the total time")
 	return cmd
 }
 

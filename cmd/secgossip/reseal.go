@@ -13,8 +13,8 @@ import (
 // unlockFlags adds the flags for the secret that decrypts the node's key files.
 func unlockFlags(cmd *cobra.Command, unlock *home.Unlock) {
 	f := cmd.Flags()
-	f.StringVar(&unlock.PassphraseFile, "unlock-passphrase-file", "", "`FILE` with the passphrase that opens this home's node (default as in config.yaml)")
-	f.StringVar(&unlock.IdentityFile, "unlock-identity-file", "", "`FILE` with the age identity that opens this home's node (default as in config.yaml)")
+	f.StringVar(&unlock.PassphraseFile, "unlock-passphrase-file", "", "decrypt the node's keys with the passphrase in `FILE` (default from config.yaml)")
+	f.StringVar(&unlock.IdentityFile, "unlock-identity-file", "", "decrypt the node's keys with the age identity in `FILE` (default from config.yaml)")
 }
 
 // unlockOf returns the source of the secret that decrypts the node's key files. Flags override the settings
@@ -38,11 +38,14 @@ func newResealCmd(e *env) *cobra.Command {
 	var machine bool
 	cmd := &cobra.Command{
 		Use:   "reseal --to-machine | --to-passphrase-file FILE | --to-identity-file FILE",
-		Short: "Encrypt the node's key files with another secret, while its agent is stopped",
-		Long: `reseal encrypts the key files in node/ with another secret: a new machine key in
-node/; the passphrase on the only line of FILE; or an age identity, as age-keygen
-writes it. It is safe to interrupt: the old or the new secret opens the files. It
-changes no settings, and prints those that the agent then needs.`,
+		Short: "Encrypt the node's key files with another secret",
+		Long: `reseal encrypts the key files in node/ with another secret. Stop the agent
+first. The secret is a new machine key in node/, a passphrase on the only line
+of FILE, or an age identity from age-keygen.
+
+You can safely interrupt the command, because either the old or the new secret
+always decrypts the files. It prints the settings that the agent then needs, but
+does not change them.`,
 		Example: "  secgossip keys reseal --to-passphrase-file unlock",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -91,5 +94,5 @@ func describeUnlock(w io.Writer, to home.Unlock) {
 		fmt.Fprintln(w, "The agent needs no setting for that: take unlock-passphrase-file and unlock-identity-file out of config.yaml.")
 		return
 	}
-	fmt.Fprintf(w, "Set this in config.yaml:\n  %s: %s\nor hand the file to the agent as the credential secgossip.unlock.\n", setting, file)
+	fmt.Fprintf(w, "Set this in config.yaml:\n  %s: %s\nor pass the file to the agent as the credential secgossip.unlock.\n", setting, file)
 }

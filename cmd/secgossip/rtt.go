@@ -21,10 +21,10 @@ type rttView struct {
 func newRTTCmd(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "rtt NODE [NODE]",
-		Short: "Estimate the round trip between two nodes",
-		Long: `rtt estimates the round trip between two nodes from the network coordinates that
-members exchange with each probe. Without a second name it is from the agent's own
-node.`,
+		Short: "Estimate the round-trip time between two nodes",
+		Long: `rtt estimates the round-trip time between two nodes. It uses the network
+coordinates that members exchange with each probe. If you give one NODE, the
+other node is the agent's own.`,
 		Example: "  secgossip rtt web-1 web-2",
 		Args:    usageArgs(cobra.RangeArgs(1, 2)),
 

@@ -167,13 +167,13 @@ func (p printableWriter) Write(text []byte) (int, error) {
 }
 
 // errReported is returned if a command has already printed its error.
-var errReported = errors.New("said already")
+var errReported = errors.New("error already reported")
 
 // withFormat adds Serf's --format flag to cmd. If the flag is set, the command has the output and the exit
 // code of Serf.
 func (e *env) withFormat(cmd *cobra.Command) *cobra.Command {
 	var format string
-	cmd.Flags().StringVar(&format, "format", "", "`FORMAT` of Serf: text or json; --json says more")
+	cmd.Flags().StringVar(&format, "format", "", "print Serf's output in this `FORMAT`: text or json; --json has more details")
 	ours := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if format == "" {

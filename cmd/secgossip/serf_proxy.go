@@ -30,12 +30,12 @@ func newSerfProxyCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "serf-proxy",
 		Short: "Let programs written for Serf call the agent",
-		Long: `serf-proxy speaks the RPC protocol of Serf with programs on this host, until it is
-stopped, and calls the agent for them. They act as the client of the home, with its
-grants. Serf's protocol has no encryption, so it listens on loopback only, and every
-user of this host can connect.
+		Long: `serf-proxy serves Serf's RPC protocol to programs on this host until you stop
+it, and forwards their calls to the agent. The programs act as the client in the
+home, with its grants. Serf's protocol has no encryption, so the proxy listens
+only on loopback. Every user of this host can connect.
 
-Programs can read. What else they may do, --allow says, by the names of Serf's calls:
+By default, programs can only read. Use --allow to permit these Serf calls:
 ` + strings.Join(proxy.MutatingCommands(), ", ") + `, or ` + proxy.All + `.`,
 		Example: "  secgossip serf-proxy --home /etc/serf-proxy --allow event --auth-key-file /etc/serf-proxy/key",
 		Args:    usageArgs(cobra.NoArgs),
@@ -70,7 +70,7 @@ Programs can read. What else they may do, --allow says, by the names of Serf's c
 			case errors.Is(err, proxy.ErrAddress):
 				return fmt.Errorf("%w: --listen %w", errUsage, err)
 			case errors.Is(err, syscall.EADDRINUSE):
-				return &home.Problem{Err: err, Next: "name another port by --listen. 7373 is the agent's, unless its rpc-addr says otherwise"}
+				return &home.Problem{Err: err, Next: "choose another port with --listen. The agent uses 7373 by default"}
 			case err != nil:
 				return err
 			}
@@ -89,9 +89,9 @@ Programs can read. What else they may do, --allow says, by the names of Serf's c
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&listen, "listen", "127.0.0.1:7374", "`ADDRESS:PORT` of loopback for programs to connect to")
-	flags.StringSliceVar(&allow, "allow", allow, "`CALL` of Serf's that programs may use although it changes something; repeat for more")
-	flags.StringVar(&keyFile, "auth-key-file", "", "`FILE` with the auth key that programs must know, on one line (default none)")
+	flags.StringVar(&listen, "listen", "127.0.0.1:7374", "listen on the loopback `ADDRESS:PORT`")
+	flags.StringSliceVar(&allow, "allow", allow, "allow this Serf `CALL`, which changes state; repeatable")
+	flags.StringVar(&keyFile, "auth-key-file", "", "require the auth key on the only line of `FILE` (default none)")
 	return cmd
 }
 

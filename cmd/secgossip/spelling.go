@@ -22,7 +22,7 @@ var serfFlags = []serfFlag{
 	{command: "members", name: "role", hasValue: true, replacement: "--tag=role="},
 	{command: "keys", name: "list", replacement: "list"},
 	{command: "join", name: "replay", hint: "replay is a setting of the agent"},
-	{name: "rpc-auth", hasValue: true, hint: "not needed: client/ in the home says who calls"},
+	{name: "rpc-auth", hasValue: true, hint: "not needed: client/ in the home identifies the caller"},
 }
 
 // normalizeFlags rewrites a command line for pflag. It adds a second dash to long flags, because scripts for

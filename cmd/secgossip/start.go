@@ -26,9 +26,9 @@ type agentSetup struct {
 }
 
 func (a *agentSetup) addFlags(flags *pflag.FlagSet) {
-	flags.StringVar(&a.advertise, "advertise", "", "public `ADDRESS[:PORT]` others reach this node at; written to config.yaml")
-	flags.StringArrayVar(&a.handlers, "event-handler", nil, "`[FILTER=]PROGRAM` to run on events; written to config.yaml; repeat for more")
-	flags.BoolVar(&a.isService, "start", false, "start the agent, and at every boot: systemctl enable --now secgossip")
+	flags.StringVar(&a.advertise, "advertise", "", "advertise the public `ADDRESS[:PORT]` to other members; saved in config.yaml")
+	flags.StringArrayVar(&a.handlers, "event-handler", nil, "run `[FILTER=]PROGRAM` on events; saved in config.yaml; repeatable")
+	flags.BoolVar(&a.isService, "start", false, "start the agent now and at every boot, with systemctl enable --now secgossip")
 }
 
 // firstSettings validates the flags and returns the initial settings of the new home.
@@ -58,7 +58,7 @@ func (a *agentSetup) check(at home.Home) error {
 	}
 	return &home.Problem{
 		Err:  fmt.Errorf("%w: --start: %s is not the home of a service on this host", errUsage, at),
-		Next: "nothing was made. The package brings the service, for " + home.InstalledHome + "; without it leave out --start, and run `secgossip agent`",
+		Next: "nothing was created. The package installs the service for " + home.InstalledHome + "; without it leave out --start, and run `secgossip agent`",
 	}
 }
 
@@ -75,7 +75,7 @@ func (a *agentSetup) startService(ctx context.Context) error {
 	if err != nil {
 		return &home.Problem{
 			Err:  errors.Join(fmt.Errorf("this host is set up, but its agent did not start: %w", err), errors.New(strings.TrimSpace(string(out)))),
-			Next: "`journalctl -u secgossip` says why; then run: systemctl enable --now secgossip",
+			Next: "`journalctl -u secgossip` shows the cause; then run: systemctl enable --now secgossip",
 		}
 	}
 	return nil

@@ -28,14 +28,19 @@ func newStatusCmd(e *env) *cobra.Command {
 	var wait string
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the health of the cluster at a glance",
-		Long: `status shows the cluster as the agent sees it: its members, the gossip key in use
-(its number is the epoch), who replaces it, and each problem with the next step.
+		Short: "Show the health of the cluster",
+		Long: `status shows the cluster as the agent sees it: the members, the epoch (the
+number of the current gossip key), the keeper that rotates the key, and each
+problem with its next step.
 
-With --wait it first waits, as long as --timeout says: until all live members are
-reached and use the same epoch (converged), until a newer epoch is in use (rotated),
-or until a node is evicted and all live members use an epoch that it does not get
-(evicted=NAME). The exit code is then 0, whatever else is wrong.`,
+With --wait, it first waits for a condition, at most until --timeout:
+
+  converged      all live members are reachable and use the same epoch
+  rotated        a newer epoch is in use
+  evicted=NAME   the node is evicted, and all live members use an epoch that
+                 the node does not get
+
+If the condition is met, the exit code is 0 even if there are other problems.`,
 		Example: "  secgossip status --wait converged --timeout 1m",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -143,12 +148,12 @@ func (e *env) warnOfClient(s *session, v *healthView) {
 		}
 	}
 	if overdue {
-		step := fmt.Sprintf("see that a keeper runs and that client/ in the home can be written: then it is renewed. Or, on a keeper, "+
-			"`keeper: secgossip pki issue client %s --grant GRANT --out DIR`; then put DIR/client in the place of client/ here", s.operator.Name)
+		step := fmt.Sprintf("make sure that a keeper runs and that client/ in the home is writable, so that the client is renewed. Or, on a keeper, "+
+			"`keeper: secgossip pki issue client %s --grant GRANT --out DIR`; then replace client/ here with DIR/client", s.operator.Name)
 		next, _ := shell.ReadStep(step)
 		v.Warnings = append(v.Warnings, warningView{
-			What:  fmt.Sprintf("client %s, who runs this command, expires at %s", s.operator.Name, formatDate(until)),
-			Cause: "it has reached no keeper since it was to be renewed, or its files cannot be written",
+			What:  fmt.Sprintf("client %s, which runs this command, expires at %s", s.operator.Name, formatDate(until)),
+			Cause: "it has reached no keeper since its renewal was due, or its files cannot be written",
 			Next:  next, step: step,
 			Severity: "warning", code: errUnhealthy,
 		})
@@ -173,7 +178,7 @@ func (v healthView) timeoutError(wait string, timeout time.Duration) error {
 	if wait == "converged" {
 		err = fmt.Errorf("%w: not converged within %s: %s", errNotReached, timeout, strings.Join(slices.Concat(v.Silent, v.Behind), ", "))
 	}
-	return &home.Problem{Err: err, Next: "`secgossip keys status` shows each node; wait longer by --timeout"}
+	return &home.Problem{Err: err, Next: "`secgossip keys status` shows each node; use --timeout to wait longer"}
 }
 
 // membersText formats the number of members for each status. It omits the short-lived statuses suspect and

@@ -40,12 +40,15 @@ func newStreamCmd(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "stream [FILTER...]",
 		Short: "Show events as they happen",
-		Long: `stream shows events, queries and member changes until it is stopped. A FILTER is
-what an event handler takes, also several with commas between them: user,
-user:NAME, query, query:NAME, member-join, member-leave, member-failed,
-member-update, member-reap, member-evict, member-quarantine, epoch or *. With a
-filter for queries the agent waits for an answer by respond until each query's
-deadline.`,
+		Long: `stream shows events, queries and member changes until you stop it.
+
+A FILTER has the same syntax as for an event handler. You can separate several
+filters with commas: user, user:NAME, query, query:NAME, member-join,
+member-leave, member-failed, member-update, member-reap, member-evict,
+member-quarantine, epoch or *.
+
+With a query filter, the agent waits until each query's deadline for you to
+answer with "secgossip respond".`,
 		Example: "  secgossip stream user:deploy member-failed,member-leave",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {

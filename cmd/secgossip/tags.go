@@ -18,13 +18,14 @@ func newTagsCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tags",
 		Short: "Change the tags of this node",
-		Long: `tags sets and deletes tags of the agent's node and tells the cluster. The changes
-are kept: they override the tags of the settings, also after restarts and reloads.`,
+		Long: `tags sets and deletes tags of the agent's node, and announces them to the
+cluster. The changes survive restarts and reloads, and override the tags in the
+settings.`,
 		Example: "  secgossip tags --set role=web --delete canary",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(set)+len(deleted) == 0 {
-				return fmt.Errorf("%w: nothing to change: name tags by --set or --delete", errUsage)
+				return fmt.Errorf("%w: nothing to change: use --set or --delete", errUsage)
 			}
 			tags, err := parseTags("--set", set)
 			if err != nil {
@@ -52,7 +53,7 @@ are kept: they override the tags of the settings, also after restarts and reload
 			})
 		},
 	}
-	cmd.Flags().StringArrayVar(&set, "set", nil, "`NAME=VALUE`: tag to set; repeat for more")
-	cmd.Flags().StringArrayVar(&deleted, "delete", nil, "`NAME` of a tag to delete; repeat for more")
+	cmd.Flags().StringArrayVar(&set, "set", nil, "set the tag `NAME=VALUE`; repeatable")
+	cmd.Flags().StringArrayVar(&deleted, "delete", nil, "delete the tag `NAME`; repeatable")
 	return cmd
 }

@@ -34,9 +34,9 @@ type theftCommand struct {
 }
 
 func (c *theftCommand) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&c.since, "since", "", "sign a trust list; the host was safe until `TIME`")
-	cmd.Flags().StringSliceVar(&c.stay, "stay", nil, "sign a trust list of these `NAMES`, instead of --since")
-	cmd.Flags().BoolVar(&c.isDryRun, "dry-run", false, "show the trust list, and sign nothing")
+	cmd.Flags().StringVar(&c.since, "since", "", "recover from the theft of a keeper that was safe until `TIME`")
+	cmd.Flags().StringSliceVar(&c.stay, "stay", nil, "keep only the hosts with these `NAMES`, instead of --since")
+	cmd.Flags().BoolVar(&c.isDryRun, "dry-run", false, "preview the result of --since or --stay, and sign nothing")
 }
 
 // isRequested reports whether the command line has a flag for trust lists.

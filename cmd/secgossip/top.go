@@ -18,11 +18,11 @@ func newTopCmd(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "top",
 		Short: "Watch members and events on one screen",
-		Long: `top shows the cluster on one screen that keeps itself up to date: its health, what
-failed handlers wrote, its members, those in trouble first, and events as they pass. The arrow keys scroll through
-the members, and q ends it.
+		Long: `top shows a live view of the cluster: its health, the output of failed handlers,
+the members and the latest events. Members with problems come first. Use the
+arrow keys to scroll, and press q to quit.
 
-Where the output is no terminal, it shows the state of this moment once.`,
+If the output is not a terminal, top prints the current state once.`,
 		Example: "  secgossip top",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

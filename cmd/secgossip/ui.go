@@ -23,12 +23,15 @@ func newUICmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ui",
 		Short: "Show the cluster in a browser on this host",
-		Long: `ui serves a page on loopback, until it is stopped: what top shows, what handlers did
-for each event, when certificates end, and what the agent refused. Members can be
-searched and sorted. Everybody with the address that it prints can see and do what the client of the
-home may.
+		Long: `ui serves a web page on loopback until you stop it. The page shows the same
+information as top, plus handler results, certificate expiry and refused calls.
+You can search and sort the members.
 
-From another host, forward the port: ssh -L 7375:127.0.0.1:7375 HOST`,
+Keep the printed URL secret. Anyone who has it can use the page with the rights
+of the client in the home.
+
+To use the page from another host, forward the port:
+  ssh -L 7375:127.0.0.1:7375 HOST`,
 		Example: "  secgossip ui",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -42,7 +45,7 @@ From another host, forward the port: ssh -L 7375:127.0.0.1:7375 HOST`,
 			case errors.Is(err, ui.ErrAddress):
 				return fmt.Errorf("%w: --listen %w", errUsage, err)
 			case errors.Is(err, syscall.EADDRINUSE):
-				return &home.Problem{Err: err, Next: "name another port by --listen"}
+				return &home.Problem{Err: err, Next: "choose another port with --listen"}
 			case err != nil:
 				return err
 			}
@@ -63,7 +66,7 @@ From another host, forward the port: ssh -L 7375:127.0.0.1:7375 HOST`,
 			return page.Serve(ctx, listener)
 		},
 	}
-	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:7375", "`ADDRESS:PORT` of loopback for browsers to connect to")
+	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:7375", "listen on the loopback `ADDRESS:PORT`")
 	return cmd
 }
 

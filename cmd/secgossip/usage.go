@@ -57,7 +57,7 @@ func (l commandList) write(w io.Writer, root *cobra.Command) {
 		}
 		fmt.Fprintf(w, "  %-17s %s\n", group.title, strings.Join(names, ", "))
 	}
-	fmt.Fprintf(w, "\nExample:\n%s\n\nFlags of all commands:\n%s\n`%s COMMAND --help` explains a command.\n", root.Example, root.PersistentFlags().FlagUsages(), root.Name())
+	fmt.Fprintf(w, "\nExample:\n%s\n\nFlags of all commands:\n%s\nRun `%s COMMAND --help` for details on a command.\n", root.Example, root.PersistentFlags().FlagUsages(), root.Name())
 }
 
 // hideCommands removes commands from the help, because users rarely type them. The commands still work and

@@ -145,7 +145,7 @@ func (w *watcher) keepStreaming(ctx context.Context, read func(context.Context) 
 		forbidden := connect.CodeOf(err) == connect.CodePermissionDenied
 		problem := errorText(err)
 		if forbidden {
-			problem = "this takes a client with the grant monitor"
+			problem = "this needs a client with the grant monitor"
 		}
 		w.updateView(func(now *clusterView) { note(now, problem) })
 		if forbidden {

@@ -27,11 +27,11 @@ type remedy struct {
 
 // remedies apply to the errors of all checks. The first match wins.
 var remedies = []remedy{
-	{keyring.ErrLockedMemory, Limits, "keys lie in locked memory, and this user may lock too little of it", nil},
-	{syscall.EROFS, Disk, "the file system is read-only: in a container, or since the disk had an error", nil},
+	{keyring.ErrLockedMemory, Limits, "keys are stored in locked memory, and this user's limit for it is too low", nil},
+	{syscall.EROFS, Disk, "the file system is read-only: because of a container's mount, or after a disk error", nil},
 	{syscall.ENOSPC, Disk, "the disk is full", nil},
 	{pki.ErrNotYetValid, Clock, "the clock of this host is behind", setClockHint},
-	{pki.ErrExpired, Certificate, "this host was off, or reached no keeper, until 30 days after that", (*host).newIdentityHint},
+	{pki.ErrExpired, Certificate, "this host was off, or reached no keeper, for more than 30 days after the expiry", (*host).newIdentityHint},
 	{pki.ErrRevoked, Certificate, "a keeper revoked the identity of this host", nil},
 	{pki.ErrForeign, Home, mixedHomesCause, (*host).unknownOwnerHint},
 	{pki.ErrUnknownSigner, Home, mixedHomesCause, (*host).unknownOwnerHint},
@@ -43,7 +43,7 @@ var remedies = []remedy{
 	{home.ErrMissing, Home, "this host was not set up, or not all of its files were copied", (*host).missingHomeHint},
 }
 
-const mixedHomesCause = "files of several homes lie in this one"
+const mixedHomesCause = "this home mixes files from several homes"
 
 // remediesByCheck apply to errors that match no entry of remedies. The key is the check that failed.
 var remediesByCheck = map[string][]remedy{
@@ -56,8 +56,8 @@ var remediesByCheck = map[string][]remedy{
 	Settings: {{nil, "", "the settings have a mistake", (*host).editSettingsHint}},
 	Limits:   {{nil, "", "the service manager or the shell sets a limit that is too low", nil}},
 	Handlers: {
-		{fs.ErrNotExist, "", "that program is not there, or not by this path", (*host).editSettingsHint},
-		{nil, "", "the settings name what this host does not have, or does not allow", (*host).editSettingsHint},
+		{fs.ErrNotExist, "", "the program does not exist at this path", (*host).editSettingsHint},
+		{nil, "", "the settings require something that this host lacks or does not allow", (*host).editSettingsHint},
 	},
 }
 
@@ -125,7 +125,7 @@ func (h *host) fillNodeName(next string) string {
 }
 
 func setClockHint(*host) string {
-	return "`timedatectl set-ntp true` has it set and kept right. The agent waits for that"
+	return "`timedatectl set-ntp true` synchronizes the clock. The agent waits until the clock is correct"
 }
 
 // newIdentityHint explains how to get a new identity for this host. A keeper needs the root key, and replaces
@@ -133,7 +133,7 @@ func setClockHint(*host) string {
 func (h *host) newIdentityHint() string {
 	next := h.enrollAgainHint()
 	if h.isKeeper {
-		next = fmt.Sprintf("where the root is, run `root: %s`, and copy %s/node to this host as %s/node.new. Here, run `cd %[3]s && mv node node.old && mv node.new node && rm -r node.old`",
+		next = fmt.Sprintf("on the host with the root key, run `root: %s`, and copy %s/node to this host as %s/node.new. Here, run `cd %[3]s && mv node node.old && mv node.new node && rm -r node.old`",
 			h.issueHomeHint(), h.nodeName(), h.dir())
 	}
 	return next + ", and start the agent. If the date is wrong, set the clock instead"
@@ -160,7 +160,7 @@ func (h *host) missingHomeHint() string {
 	inner := string(h.at.NestedHome())
 	switch _, err := os.Stat(string(h.at)); {
 	case inner != "": // scp -r creates a nested home if the target folder exists
-		return fmt.Sprintf("a home was copied into this folder and not in its place: `mv %s %s.new && rmdir %s && mv %s.new %s`",
+		return fmt.Sprintf("a home was copied into this folder instead of replacing it: `mv %s %s.new && rmdir %s && mv %s.new %s`",
 			shell.Quote(inner), h.dir(), h.dir(), h.dir(), h.dir())
 	case err != nil || h.at.IsEmpty():
 		return "" // the error's own hint covers a missing home
@@ -172,7 +172,7 @@ func (h *host) missingHomeHint() string {
 func (h *host) newHomeHint() string {
 	next := h.enrollAgainHint()
 	if h.isKeeper {
-		next = fmt.Sprintf("where the root is, run `root: %s`, and copy %s to this host as %s.new. Here, run `%s`",
+		next = fmt.Sprintf("on the host with the root key, run `root: %s`, and copy %s to this host as %s.new. Here, run `%s`",
 			h.issueHomeHint(), h.nodeName(), h.dir(), h.replaceHomeHint(fmt.Sprintf("mv %[1]s.new %[1]s", h.dir())))
 	}
 	return "copy one whole home here. Or, " + next
@@ -193,11 +193,11 @@ func (h *host) issueHomeHint() string {
 }
 
 func (h *host) bindAddressHint() string {
-	return fmt.Sprintf("`ip address` shows those of this host: correct the setting in %s. The agent waits for an address that comes later", h.at.Config())
+	return fmt.Sprintf("`ip address` lists the addresses of this host: correct the setting in %s. The agent waits for an address that comes later", h.at.Config())
 }
 
 func (h *host) editSettingsHint() string {
-	return fmt.Sprintf("correct it in %s: `secgossip --home %s agent --check` tells when it is right", h.at.Config(), h.dir())
+	return fmt.Sprintf("correct it in %s, and check the result with `secgossip --home %s agent --check`", h.at.Config(), h.dir())
 }
 
 // Explain converts an error that does not depend on a home to a Finding.
@@ -206,9 +206,9 @@ func Explain(err error) Finding { return new(host).explainFinding(Limits, err) }
 // StoppedFinding returns the finding for an agent that is not running. busy reports whether there are other
 // findings, which may be the cause.
 func StoppedFinding(at home.Home, busy bool) Finding {
-	f := Finding{Agent, "the agent of this host does not run", "nobody has started it, or it was stopped", startAgentHint(at)}
+	f := Finding{Agent, "the agent of this host does not run", "it was never started, or it was stopped", startAgentHint(at)}
 	if busy {
-		f.Cause, f.Next = "what is above, or nobody has started it", "mend what is above, and then "+f.Next
+		f.Cause, f.Next = "the problems above, or it was never started", "fix the problems above, and then "+f.Next
 	}
 	return f
 }
@@ -223,7 +223,7 @@ func NoAnswerFinding(at home.Home, cause string, err error) Finding {
 	}
 	return Finding{
 		Agent, fmt.Sprintf("the agent of this host runs and does not answer: %v", err), "it waits for something before it joins, or is stuck",
-		"`journalctl -u secgossip -n 20`, or wherever its log goes, says what it waits for",
+		"`journalctl -u secgossip -n 20`, or the agent's log elsewhere, shows what it waits for",
 	}
 }
 
@@ -259,7 +259,7 @@ func SandboxNotes(layers map[string]string) (notes []Finding) {
 		said[layer] = true
 		cause, next, found := strings.Cut(strings.TrimSuffix(detail, ")"), "; fix: ")
 		if !found {
-			next = "`secgossip handlers` lists the others: they hold without it"
+			next = "`secgossip handlers` lists the other layers, which remain in effect"
 		}
 		notes = append(notes, Finding{Handlers, fmt.Sprintf("handlers run without a layer of their sandbox: %s", layer), cause, next})
 	}

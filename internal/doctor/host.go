@@ -46,7 +46,7 @@ func Host(ctx context.Context, at home.Home, now time.Time) (found, notes []Find
 		h.findings = append(h.findings, Finding{
 			Check: Permissions, What: fmt.Sprintf("%s belongs to user %s, and this is root", at, owner),
 			Cause: "the agent is started as that user; or the files were copied with the owner that they had elsewhere",
-			Next:  fmt.Sprintf("`sudo -u %s secgossip --home %s doctor` looks as that user. If root starts the agent, `chown -R 0:0 %s`", owner, h.dir(), h.dir()),
+			Next:  fmt.Sprintf("`sudo -u %s secgossip --home %s doctor` checks as that user. If root starts the agent, `chown -R 0:0 %s`", owner, h.dir(), h.dir()),
 		})
 		all = agent.Findings{Limits: all.Limits, Addresses: all.Addresses}
 	}
@@ -94,11 +94,11 @@ func (h *host) checkLife(now time.Time) {
 		Check: Certificate,
 		What:  fmt.Sprintf("the certificate of %s ends at %s", h.node, formatDate(h.credential.NotAfter)),
 		Cause: "this host was off, or its agent reaches no keeper, which would renew it",
-		Next:  "start the agent, and see that a keeper runs: then it is renewed by itself",
+		Next:  "start the agent and make sure that a keeper runs, so that the certificate is renewed automatically",
 	}
 	if now.After(h.credential.NotAfter) {
 		f.What = fmt.Sprintf("the certificate of %s has expired, at %s", h.node, formatDate(h.credential.NotAfter))
-		f.Next = fmt.Sprintf("start the agent, and see that a keeper runs: until %s it is renewed by itself", formatDate(h.credential.NotAfter.Add(pki.ReturnTime)))
+		f.Next = fmt.Sprintf("start the agent and make sure that a keeper runs: until %s, the certificate is renewed automatically", formatDate(h.credential.NotAfter.Add(pki.ReturnTime)))
 	}
 	h.findings = append(h.findings, f)
 }
@@ -114,11 +114,11 @@ func (h *host) checkSpace(dir home.StateDir) {
 	}
 	what := fmt.Sprintf("%s has %d KiB left on its disk, and an agent needs up to %d", dir, free>>10, minFreeSpace>>10)
 	if files == 0 {
-		what = fmt.Sprintf("the disk of %s takes no more files", dir)
+		what = fmt.Sprintf("the disk of %s has no free inodes", dir)
 	}
 	h.findings = append(h.findings, Finding{
 		Check: Disk, What: what, Cause: "the disk is full",
-		Next: fmt.Sprintf("remove what nobody needs there: `df -h %[1]s` shows the disk, `du -xh %[1]s | sort -h | tail` what takes most of this folder", shell.Quote(string(dir))),
+		Next: fmt.Sprintf("free some space: `df -h %[1]s` shows the disk usage, and `du -xh %[1]s | sort -h | tail` shows the largest folders", shell.Quote(string(dir))),
 	})
 }
 
@@ -151,14 +151,14 @@ func (h *host) resolveJoinNames(ctx context.Context, chosen settings.Settings) {
 
 func (h *host) nameFinding(place string, err error) Finding {
 	f := Finding{
-		Check: Names, What: fmt.Sprintf("the agent is to join by %s, which cannot be looked up: %v", place, err),
+		Check: Names, What: fmt.Sprintf("the agent should join through %s, which cannot be looked up: %v", place, err),
 		Cause: "the name is mistyped, or is not known to the name servers of this host",
-		Next:  fmt.Sprintf("correct it in %s, or name the address itself there", h.at.Config()),
+		Next:  fmt.Sprintf("correct it in %s, or use the IP address there", h.at.Config()),
 	}
 	var lookUp *net.DNSError
 	if errors.As(err, &lookUp) && !lookUp.IsNotFound {
 		f.Cause = "no name server answers this host"
-		f.Next = "`cat /etc/resolv.conf` shows which are asked: correct it, or name the address itself in " + h.at.Config()
+		f.Next = "`cat /etc/resolv.conf` lists the name servers: correct it, or use the IP address in " + h.at.Config()
 	}
 	return f
 }
@@ -177,7 +177,7 @@ func (h *host) addressNote(chosen settings.Settings) []Finding {
 			continue
 		}
 		return []Finding{{
-			Check: Addresses, What: fmt.Sprintf("others are told to reach this host at %s, which none of its interfaces has", at.Addr()),
+			Check: Addresses, What: fmt.Sprintf("this host advertises the address %s, which none of its interfaces has", at.Addr()),
 			Cause: "port mapping, which is fine; or the home was copied from another host, or this one has moved",
 			Next:  fmt.Sprintf("if it is wrong, correct `advertise` in %s, and restart the agent", h.at.Config()),
 		}}

@@ -65,25 +65,25 @@ func endpointFinding(at string, all []EndpointResult, seen []string) (Finding, b
 		return f, false // the members are in other networks, where a private address is unreachable
 	case short && !full:
 		f.What = fmt.Sprintf("short UDP packets of other members reach this host at %s, and those of 1,244 bytes do not", at)
-		f.Cause = "a link on the way, such as a tunnel, has a smaller MTU, and the messages of ICMP that say so are dropped"
+		f.Cause = "a link on the way, such as a tunnel, has a smaller MTU, and the ICMP messages that report this are dropped"
 		f.Next = "`ip link` shows the MTU of each link: raise it to 1280 or more by `ip link set mtu 1280 dev DEVICE`, on both hosts and the routers between; or let ICMP through their firewalls"
 	case short && stream:
 		return f, false
 	case !short && !stream && stranger:
-		f.What = fmt.Sprintf("somebody else answers at %s, where other members are told to reach this host", at)
-		f.Cause = "the settings were copied from another host, this host has moved, or port mapping leads to another one"
+		f.What = fmt.Sprintf("another host answers at %s, the address that this host advertises", at)
+		f.Cause = "the settings were copied from another host, this host has moved, or port mapping leads to another host"
 		f.Next = "correct `advertise` in the settings" + observedAddressText(at, seen) + ", and restart the agent"
 	case !short && !stream:
 		f.What = fmt.Sprintf("no member reaches this host at %s, by UDP or TCP", at)
 		f.Cause = "a firewall, or port mapping that does not lead here"
 		f.Next = openPortHint(at, "tcp", "udp") + ". Behind port mapping, forward both, and set `advertise` to the public address" + observedAddressText(at, seen)
 	case !short:
-		f.What = fmt.Sprintf("no UDP packet of other members reaches this host at %s, and TCP does: it works, slower", at)
-		f.Cause = "a firewall drops UDP, or port mapping forwards TCP alone"
+		f.What = fmt.Sprintf("no UDP packet of other members reaches this host at %s, and TCP does: the cluster works, but more slowly", at)
+		f.Cause = "a firewall drops UDP, or port mapping forwards only TCP"
 		f.Next = openPortHint(at, "udp")
 	default:
 		f.What = fmt.Sprintf("no member can open a TCP connection to this host at %s, and UDP gets there", at)
-		f.Cause = "a firewall drops TCP, or port mapping forwards UDP alone"
+		f.Cause = "a firewall drops TCP, or port mapping forwards only UDP"
 		f.Next = openPortHint(at, "tcp")
 	}
 	return f, true

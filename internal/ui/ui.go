@@ -39,7 +39,7 @@ type Page struct {
 }
 
 // ErrAddress is returned if the listen address is not a loopback address with a port.
-var ErrAddress = errors.New("want ADDRESS:PORT of loopback, such as 127.0.0.1:7375")
+var ErrAddress = errors.New("want a loopback ADDRESS:PORT, such as 127.0.0.1:7375")
 
 const (
 	// maxConnections limits concurrent connections. A browser opens up to six connections, so this allows

@@ -34,7 +34,7 @@ func newCall(host Host, what command, args []string) *call {
 	c.flags.BoolVar(&c.wantVersion, "version", false, "")
 	if what.name != "agent" {
 		c.flags.StringVar(&c.rpcAddr, "rpc-addr", os.Getenv("SERF_RPC_ADDR"), "address of the agent's RPC")
-		c.flags.String("rpc-auth", "", "not needed: client/ in the home says who calls")
+		c.flags.String("rpc-auth", "", "not needed: client/ in the home identifies the caller")
 	}
 	return c
 }
@@ -52,7 +52,7 @@ func (c *call) repeatedFlag(name, about string) *[]string {
 var (
 	errFlags    = errors.New("wrong flags") // package flag has already printed the details
 	errVersion  = errors.New("the version is wanted")
-	errReported = errors.New("said already")
+	errReported = errors.New("error already reported")
 )
 
 // usageError is the error for missing or surplus arguments. The help is printed after it.

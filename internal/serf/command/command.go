@@ -42,7 +42,7 @@ func commands() []command {
 		{"force-leave", "Mark a failed member as left", "[options] name", runForceLeaveCommand},
 		{"info", "Show agent statistics", "[options]", runInfoCommand},
 		{"join", "Join the cluster through the addresses of members", "[options] address ...", runJoinCommand},
-		{"keygen", "Print a random key, which no agent of secgossip needs", "", runKeygenCommand},
+		{"keygen", "Print a random key, which secgossip does not need", "", runKeygenCommand},
 		{"keys", "List gossip keys by their fingerprints", "[options]", runKeysCommand},
 		{"leave", "Leave the cluster and stop the agent", "[options]", runLeaveCommand},
 		{"members", "List the members of the cluster", "[options]", runMembersCommand},
@@ -51,7 +51,7 @@ func commands() []command {
 		{"reachability", "Check whether every host can be reached", "[options]", runReachabilityCommand},
 		{"rtt", "Estimate the round trip between two nodes", "[options] node1 [node2]", runRTTCommand},
 		{"tags", "Change the tags of the agent's node", "[options]", runTagsCommand},
-		{"version", "Print the version of Serf that this follows", "", runVersionCommand},
+		{"version", "Print the compatible version of Serf", "", runVersionCommand},
 	}
 }
 

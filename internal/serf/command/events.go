@@ -112,7 +112,7 @@ func runQueryCommand(c *call) error {
 }
 
 func runReachabilityCommand(c *call) error {
-	verbose := c.flags.Bool("verbose", false, "show each acknowledgement, and how long it all took")
+	verbose := c.flags.Bool("verbose", false, "show each acknowledgement, and the total time")
 	agent, err := c.open()
 	if err != nil {
 		return err
@@ -160,6 +160,6 @@ func runReachabilityCommand(c *call) error {
 		return nil
 	}
 	c.printSerfLine("Received less acks than live nodes! Missing acks from:\n%s", strings.Join(missing, "\n"))
-	fmt.Fprintln(c.Stderr, "secgossip: hint: `secgossip status` says what keeps packets from a member, and what to do")
+	fmt.Fprintln(c.Stderr, "secgossip: hint: `secgossip status` shows why a member is unreachable, and the next step")
 	return errReported
 }

@@ -44,7 +44,7 @@ func runKeygenCommand(c *call) error {
 }
 
 func runKeysCommand(c *call) error {
-	list := c.flags.Bool("list", false, "list the keys by their fingerprints, and on how many nodes they are")
+	list := c.flags.Bool("list", false, "list the key fingerprints, with the number of nodes that use each")
 	actions := []struct{ flag, about, begin, failure string }{
 		{"install", "refused: keepers make the keys", "Installing key on all members...", "Error installing key"},
 		{"use", "refused, as -install", "Changing primary key on all members...", "Error changing primary key"},
@@ -154,7 +154,7 @@ func runAgent(c *call) error {
 	var files []string
 	flags.Flags(c.flags)
 	for _, name := range []string{"config-file", "config-dir"} { // one list for both flags preserves their order
-		c.flags.Func(name, "settings of Serf's, *.json; repeat for more", func(path string) error {
+		c.flags.Func(name, "read Serf settings from *.json files; repeat for more", func(path string) error {
 			files = append(files, path)
 			return nil
 		})

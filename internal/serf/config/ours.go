@@ -166,7 +166,7 @@ func (t *translation) clampDurations() {
 		}
 		if got := min(max(wanted, bounds.least), bounds.most); got != wanted {
 			t.settings[o.setting] = got.String()
-			t.addRemark(key, fmt.Sprintf("%v here, the nearest to %s that there is", got, text))
+			t.addRemark(key, fmt.Sprintf("%v here, the nearest allowed value to %s", got, text))
 		}
 	}
 }

@@ -67,7 +67,7 @@ func parseFirstValue(content []byte) (Config, error) {
 	set := func(key string, raw json.RawMessage) {
 		o, ok := optionOf(key)
 		if !ok {
-			problems = append(problems, fmt.Errorf("%q is no setting of Serf", key))
+			problems = append(problems, fmt.Errorf("%q is not a Serf setting", key))
 			return
 		}
 		value, err := o.kind.decodeKind(raw)

@@ -78,10 +78,10 @@ type Proxy struct {
 }
 
 // ErrAllow is returned if an entry of Config.Allow is not a mutating command.
-var ErrAllow = errors.New("no command that changes something")
+var ErrAllow = errors.New("not a command that changes state")
 
 // ErrAddress is returned if the listen address is not a loopback address with a port.
-var ErrAddress = errors.New("want an address of loopback with a port, as in 127.0.0.1:7374")
+var ErrAddress = errors.New("want a loopback address with a port, as in 127.0.0.1:7374")
 
 // New returns a Proxy, or ErrAllow if config.Allow is invalid.
 func New(config Config) (*Proxy, error) {

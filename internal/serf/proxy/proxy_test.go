@@ -482,7 +482,7 @@ func TestOtherProtocolsAreRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 			var head responseHeader
-			if p.read(&head); !strings.HasPrefix(head.Error, "This is no request") {
+			if p.read(&head); !strings.HasPrefix(head.Error, "This is not a request") {
 				t.Errorf("got %+v", head)
 			}
 			p.expectClosed(first)

@@ -51,7 +51,7 @@ func (r *reader) awaitRequest() error {
 }
 
 // errNoRequest is returned if the input is not a request of Serf's protocol.
-var errNoRequest = errors.New("This is no request of Serf's RPC protocol")
+var errNoRequest = errors.New("This is not a request of Serf's RPC protocol")
 
 // read decodes one object of at most most bytes. The error is either errDisconnected or a message for the
 // program.
@@ -72,4 +72,4 @@ func (r *reader) read(object any, most int) error {
 }
 
 // errDisconnected is returned if a program has disconnected or timed out.
-var errDisconnected = errors.New("the program has gone")
+var errDisconnected = errors.New("the program has disconnected")

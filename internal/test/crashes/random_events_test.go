@@ -45,7 +45,7 @@ func (w *world) fireEvent(at *host) {
 	w.logStep("event printed %+v, exit code %d", report, end.code)
 	e.id, e.confirmed = report.ID, report.Confirmed
 	e.isRefused = !end.hasReport && end.code == exitFailed && !strings.Contains(end.stderr, "may have been")
-	isComplete := end.hasReport && !strings.Contains(end.stderr, "what became of it is not known")
+	isComplete := end.hasReport && !strings.Contains(end.stderr, "but its result is unknown")
 	switch {
 	case !end.hasReport && !at.wasDisturbedSince(e.fired) && !strings.Contains(end.stderr, "try again"):
 		w.failf("event on %s ended with %v, want an event id", at.Name, end)

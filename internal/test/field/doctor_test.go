@@ -72,7 +72,7 @@ func TestDoctorNamesWhyAHostIsUnreachable(t *testing.T) {
 	f.must(f.Start(t.Context(), b.Node))
 	f.await(2*lab.Patience, func(ctx context.Context) error {
 		found, err := f.examine(ctx, b)
-		want := "network: somebody else answers at 203.0.113.3:7946"
+		want := "network: another host answers at 203.0.113.3:7946"
 		if text := strings.Join(found, "\n"); err == nil && (!strings.Contains(text, want) || !strings.Contains(text, "others see it at 203.0.113.2")) {
 			err = fmt.Errorf("found %q, want %s", found, want)
 		}

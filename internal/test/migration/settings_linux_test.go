@@ -86,7 +86,7 @@ func TestSerfSettingsAreImported(t *testing.T) {
 		if err != nil || !regexp.MustCompile(c.want).Match(text) {
 			t.Errorf("%s: %v, got\n%swant %q", c.name, err, text, c.want)
 		}
-		if _, remarks, some := strings.Cut(said, "Other than in Serf:"); some != (c.remarks != "") || !regexp.MustCompile(c.remarks).MatchString(remarks) {
+		if _, remarks, some := strings.Cut(said, "Differences from Serf:"); some != (c.remarks != "") || !regexp.MustCompile(c.remarks).MatchString(remarks) {
 			t.Errorf("%s: it says %q, want %q", c.name, said, c.remarks)
 		}
 		if err := checkAgentStarts(t.Context(), slices.Concat(alone, []string{h.Bin, "--home", string(at), "agent"})); err != nil {
