@@ -147,8 +147,8 @@ func newHistory(c *cluster, seed uint64) *history {
 	}
 	h.hosts = all[:historyHosts:historyHosts]
 	copy(h.reserve[:], all[historyHosts:])
-	// A node rejects events from before its first start. Wait until that no longer affects a host whose clock
-	// is an hour slow.
+	// A node rejects events from before its first start. Wait longer than the maximum event lifetime of
+	// an hour, so that this rule affects no event.
 	time.Sleep(2 * time.Hour)
 	for _, host := range h.hosts {
 		host.must(host.tryStart())
