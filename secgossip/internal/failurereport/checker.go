@@ -46,12 +46,12 @@ type LocalNode interface {
 
 // Members tracks the state of each member. Its methods must not block.
 type Members interface {
-	// Claimed receives the messages that the local memberlist sends, and the accepted incoming messages
+	// RecordClaims receives the messages that the local memberlist sends, and the accepted incoming messages
 	// except suspicions.
 	RecordClaims(messages []guard.Message)
-	// Convicted records that a member has sent an authentic packet that no honest member sends.
+	// QuarantineMember quarantines a member that has sent an authentic packet that no honest member sends.
 	QuarantineMember(from *guard.Peer, err error)
-	// Quarantined reports whether a member's statements about other members must be ignored.
+	// IsQuarantined reports whether a member's statements about other members must be ignored.
 	IsQuarantined(name pki.Name) bool
 }
 

@@ -24,12 +24,12 @@ const (
 	// again.
 	suspicionPause = time.Minute
 
-	// If a member has sent maxFalseSuspicions false suspicions of at least maxWronged members, the Filter reports it
-	// to Convicted. In a small cluster, false suspicions of all other members are enough. The count for a
-	// suspect expires mistakesFor after the latest false suspicion.
+	// If a member has sent maxFalseSuspicions false suspicions of at least minFalseSuspects members, the Filter reports it
+	// to MarkUnreliable. In a small cluster, false suspicions of all other members are enough. The count for a
+	// suspect expires suspicionLifetime after the latest false suspicion.
 	//
 	// A host that receives no packets reaches these limits, too. Malicious members can provoke false
-	// suspicions if they do not answer an honest member. But at least maxWronged of them are necessary to
+	// suspicions if they do not answer an honest member. But at least minFalseSuspects of them are necessary to
 	// reach the limit.
 	maxFalseSuspicions = 8
 	minFalseSuspects   = 5
@@ -39,7 +39,7 @@ const (
 // errFalseSuspicions is reported if a member repeatedly suspects members that are alive.
 var errFalseSuspicions = errors.New("it reports live members as failed")
 
-// IsFalseSuspicion reports whether FilterConfig.Convicted received err because of false suspicions, not because of
+// IsFalseSuspicion reports whether FilterConfig.MarkUnreliable received err because of false suspicions, not because of
 // conflicting claims. The cause may be a fault of the member's host or network.
 func IsFalseSuspicion(err error) bool { return errors.Is(err, errFalseSuspicions) }
 
@@ -50,7 +50,7 @@ func (c suspicionCounter) isPaused(accuser, subject pki.Name, now time.Time) boo
 }
 
 // addFalseSuspicion records a false suspicion of subject by accuser. It reports whether the accuser has now reached the
-// limits for a cluster of this size. If excused is true, the suspicion starts a pause, but does not count.
+// limits for a cluster of this size. If isExcused is true, the suspicion starts a pause, but does not count.
 func (c suspicionCounter) addFalseSuspicion(accuser, subject pki.Name, nodeCount int, isExcused bool, now time.Time) bool {
 	all := c[accuser]
 	if all == nil {
@@ -75,7 +75,7 @@ func (c suspicionCounter) addFalseSuspicion(accuser, subject pki.Name, nodeCount
 // suspicion.
 //
 // If the network is split, the members of each half suspect the other half, although all members are honest.
-// So if a node has suspected maxMissed members itself, it does not count the false suspicions of other
+// So if a node has suspected maxOwnSuspicions members itself, it does not count the false suspicions of other
 // members. In a small cluster, suspicions of all other members are enough. As a side effect, three members
 // that do not answer can protect a malicious member.
 type ownSuspicions map[pki.Name]time.Time

@@ -13,7 +13,7 @@ import (
 // broadcasts each change.
 type tagsLimiter struct {
 	digest    [wire.TagsDigestSize]byte
-	busyUntil time.Time // time at which the accepted changes would end at a rate of 1 per changeEvery
+	busyUntil time.Time // time at which the accepted changes would end at a rate of 1 per changeInterval
 }
 
 const (

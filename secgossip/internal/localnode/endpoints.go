@@ -108,8 +108,8 @@ func HostAddresses(only4 bool) []netip.Addr {
 	if err != nil {
 		return nil
 	}
-	var all, passing []netip.Addr
-	isPassing := unstableAddresses()
+	var all, unstable []netip.Addr
+	isUnstable := unstableAddresses()
 	for _, a := range found {
 		ipnet, ok := a.(*net.IPNet)
 		if !ok {
@@ -122,14 +122,14 @@ func HostAddresses(only4 bool) []netip.Addr {
 		addr = addr.Unmap()
 		switch {
 		case addr.IsLinkLocalUnicast(), addr.IsMulticast(), translationPrefix.Contains(addr), only4 && !addr.Is4():
-		case isPassing[addr]:
-			passing = append(passing, addr)
+		case isUnstable[addr]:
+			unstable = append(unstable, addr)
 		default:
 			all = append(all, addr)
 		}
 	}
 	if !slices.ContainsFunc(all, func(a netip.Addr) bool { return a.Is6() && !a.IsLoopback() }) {
-		all = append(all, passing...)
+		all = append(all, unstable...)
 	}
 	return all
 }

@@ -26,7 +26,7 @@ func TestUnstableAddressesAreALastResort(t *testing.T) {
 			t.Skipf("ip %s: %v: %s", line, err, said)
 		}
 	}
-	told := func(want ...string) {
+	wantAddresses := func(want ...string) {
 		t.Helper()
 		var got []string
 		for _, addr := range HostAddresses(false) {
@@ -35,17 +35,17 @@ func TestUnstableAddressesAreALastResort(t *testing.T) {
 			}
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("told %q, want %q", got, want)
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 	ip("link add eth0 type dummy")
 	ip("link set eth0 up")
 	ip("addr add 192.0.0.4/32 dev eth0")
 	ip("addr add 2001:db8::1/64 dev eth0 nodad preferred_lft 0")
-	told("2001:db8::1")
+	wantAddresses("2001:db8::1")
 	ip("addr add 2001:db8::2/64 dev eth0 nodad")
-	told("2001:db8::2")
+	wantAddresses("2001:db8::2")
 	if addr := netip.MustParseAddr("2001:db8::1"); !unstableAddresses()[addr] {
-		t.Errorf("%s does not count as passing", addr)
+		t.Errorf("%s does not count as unstable", addr)
 	}
 }

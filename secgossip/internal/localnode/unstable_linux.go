@@ -22,8 +22,8 @@ func unstableAddresses() map[netip.Addr]bool {
 		if m.Header.Type != syscall.RTM_NEWADDR || len(m.Data) < syscall.SizeofIfAddrmsg {
 			continue
 		}
-		const passing = syscall.IFA_F_TEMPORARY | syscall.IFA_F_DEPRECATED | syscall.IFA_F_TENTATIVE | syscall.IFA_F_DADFAILED
-		if family, flags := m.Data[0], m.Data[2]; family != syscall.AF_INET6 || flags&passing == 0 { // see rtnetlink(7)
+		const unstable = syscall.IFA_F_TEMPORARY | syscall.IFA_F_DEPRECATED | syscall.IFA_F_TENTATIVE | syscall.IFA_F_DADFAILED
+		if family, flags := m.Data[0], m.Data[2]; family != syscall.AF_INET6 || flags&unstable == 0 { // see rtnetlink(7)
 			continue
 		}
 		attributes, err := syscall.ParseNetlinkRouteAttr(&m)

@@ -204,7 +204,7 @@ func FuzzNothingUnsealedIsAccepted(f *testing.F) {
 		}
 		copy(raw, datagram[:wire.HeaderSize])
 		if opened, drop := c.inbox.Open(raw, nil); drop == Accepted && !bytes.Equal(raw, datagram) {
-			t.Errorf("behind a good door: accepted as %+v", opened)
+			t.Errorf("with a valid header: accepted as %+v", opened)
 		}
 	})
 }

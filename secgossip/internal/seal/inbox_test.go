@@ -29,7 +29,7 @@ func TestEveryStoredEpochIsTried(t *testing.T) {
 		order = append(order, epoch.number)
 	}
 	if want := []uint64{9, 7, 6, 5}; !slices.Equal(order, want) {
-		t.Errorf("doors are tried in order %v, want the newest first: %v", order, want)
+		t.Errorf("headers are tried in order %v, want the newest first: %v", order, want)
 	}
 	for i, want := range []uint64{9, 5, 6} {
 		if opened, drop := c.inbox.Open(datagrams[i], nil); drop != Accepted || opened.Epoch != want {
@@ -255,7 +255,7 @@ func TestDerivedKeysAreWiped(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(derived) != 4 {
-		t.Errorf("derived %d keys, want 4: two doors, two directions", len(derived))
+		t.Errorf("derived %d keys, want 4: two headers, two directions", len(derived))
 	}
 	for i, key := range derived {
 		if !bytes.Equal(key, make([]byte, len(key))) {

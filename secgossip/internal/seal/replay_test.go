@@ -30,7 +30,7 @@ func TestReplayedHeaderWithOtherBodyIsDroppedAtTheWindow(t *testing.T) {
 	datagram := c.seal("once")
 	wantDrop(t, "first", c.inbox, datagram, Accepted)
 	clear(datagram[wire.HeaderSize:])
-	wantDrop(t, "its door again", c.inbox, datagram, DropReplay)
+	wantDrop(t, "its header again", c.inbox, datagram, DropReplay)
 	if opened != 1 {
 		t.Errorf("AES-GCM ran %d times, want once", opened)
 	}

@@ -215,7 +215,7 @@ func scenarios() []scenario {
 			return []step{modifyStep(sealStep(r, Accepted, 1, 0, short), outcome, change)}
 		}
 	}
-	behindDoor := func(outcome Drop, change func([]byte)) func(reference) []step {
+	withHeader := func(outcome Drop, change func([]byte)) func(reference) []step {
 		return func(r reference) []step {
 			return []step{modifyStep(sealStep(r, Accepted, 1, 0, short), outcome, modifyHeader(r, change))}
 		}
@@ -223,7 +223,7 @@ func scenarios() []scenario {
 	withPlaintext := func(change func([]byte) []byte) func(reference) []step {
 		return one(DropPlaintext, 1, 0, change(bytes.Clone(short)))
 	}
-	thief := func(r reference) reference {
+	withoutAgreement := func(r reference) reference {
 		r.shared = [32]byte{}
 		return r
 	}
@@ -239,7 +239,7 @@ func scenarios() []scenario {
 			return d
 		})},
 		{name: "damaged-door", why: "one bit of the door is flipped", steps: damaged(DropHeader, flip(0))},
-		{name: "check", why: "the last check byte of the door is 1", steps: behindDoor(DropHeader, func(block []byte) { block[15] = 1 })},
+		{name: "check", why: "the last check byte of the door is 1", steps: withHeader(DropHeader, func(block []byte) { block[15] = 1 })},
 		{name: "unknown-type", why: "type 99", steps: one(DropHeader, 99, 0, short)},
 		{name: "type-zero", why: "type 0", steps: one(DropHeader, 0, 0, short)},
 		{name: "other-epoch", why: "the receiver holds epoch 8", receiver: func(s *scene) { s.epoch = 8 }, steps: one(DropHeader, 1, 0, short)},
@@ -254,7 +254,7 @@ func scenarios() []scenario {
 				s.alice, s.bob = s.bob, s.alice
 			}, steps: one(DropHeader, 1, 0, short)},
 		{name: "unknown-hint", why: "the door names a hint that no peer has",
-			steps: behindDoor(DropSender, func(block []byte) { block[1] ^= 1 })},
+			steps: withHeader(DropSender, func(block []byte) { block[1] ^= 1 })},
 		{name: "receiver-restarted", why: "the receiver's boot nonce is new",
 			receiver: func(s *scene) { s.conversation.bob.Boot[0]++ }, steps: one(DropSender, 1, 0, short)},
 		{name: "sender-restarted", why: "the receiver knows of a new boot nonce of the sender",
@@ -265,13 +265,13 @@ func scenarios() []scenario {
 			sender: func(s *scene) { s.alice = agreementOf(0xd2) }, steps: one(DropSender, 1, 0, short)},
 		{name: "beyond-last", why: "a counter that no key may use", steps: one(DropReplay, 1, 1<<32, short)},
 		{name: "largest-counter", why: "the largest counter that a door holds",
-			steps: behindDoor(DropReplay, func(block []byte) { copy(block[7:12], bytes.Repeat([]byte{0xff}, 5)) })},
+			steps: withHeader(DropReplay, func(block []byte) { copy(block[7:12], bytes.Repeat([]byte{0xff}, 5)) })},
 		{name: "stolen-hint", why: "who has the epoch secret and a hint, and not the agreement, seals with an agreement of zeros",
-			steps: func(r reference) []step { return []step{sealWithKey(r, thief(r).trafficKey(0), 0, short)} }},
+			steps: func(r reference) []step { return []step{sealWithKey(r, withoutAgreement(r).trafficKey(0), 0, short)} }},
 		{name: "other-type", why: "a member puts type 3 into the door of another's datagram",
-			steps: behindDoor(DropSeal, func(block []byte) { block[0] = 3 })},
+			steps: withHeader(DropSeal, func(block []byte) { block[0] = 3 })},
 		{name: "other-counter", why: "a member puts counter 1 into the door of another's datagram",
-			steps: behindDoor(DropSeal, func(block []byte) { block[11] = 1 })},
+			steps: withHeader(DropSeal, func(block []byte) { block[11] = 1 })},
 		{name: "damaged-body", why: "one bit behind the door is flipped", steps: damaged(DropSeal, flip(20))},
 		{name: "damaged-tag", why: "one bit of the tag is flipped", steps: damaged(DropSeal, flip(-1))},
 		{name: "short-by-a-step", why: "the last 64 bytes are missing", steps: func(r reference) []step {

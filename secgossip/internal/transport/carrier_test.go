@@ -320,7 +320,7 @@ func TestFallbackThatLastReceivedIsUsedForWriting(t *testing.T) {
 			t.Errorf("%d and %d of 60 packets arrived", atA, atB)
 		}
 		if got := a.Counters()["streams_accepted"]; got != 2 {
-			t.Errorf("b opened %d carriers, want the two", got)
+			t.Errorf("b opened %d fallback connections, want the two", got)
 		}
 	})
 }
@@ -370,7 +370,7 @@ func TestFallbacksLeaveRoomForOtherStreams(t *testing.T) {
 		}
 		synctest.Wait()
 		if got := v.countStreams(); got != maxAcceptedFallbacks {
-			t.Errorf("%d carriers are open, want %d", got, maxAcceptedFallbacks)
+			t.Errorf("%d fallback connections are open, want %d", got, maxAcceptedFallbacks)
 		}
 		honest := c.node("honest").start().addPeers(v)
 		if _, err := honest.Sync(t.Context(), v.address()); err != nil {
@@ -379,7 +379,7 @@ func TestFallbacksLeaveRoomForOtherStreams(t *testing.T) {
 		time.Sleep(fallbackIdleTimeout + fallbackTimeout)
 		synctest.Wait()
 		if got := v.countStreams(); got != 0 {
-			t.Errorf("%d carriers are still open after a silence", got)
+			t.Errorf("%d fallback connections are still open after a silence", got)
 		}
 	})
 }
@@ -401,7 +401,7 @@ func TestFallbackWithOnlyInvalidPacketsIsClosed(t *testing.T) {
 		}
 		synctest.Wait()
 		if got := b.countStreams(); got != 0 {
-			t.Errorf("%d carriers are open", got)
+			t.Errorf("%d fallback connections are open", got)
 		}
 	})
 }

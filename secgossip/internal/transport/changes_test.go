@@ -217,7 +217,7 @@ func TestFallbacksOfACutOffPeerCloseAtOnce(t *testing.T) {
 		a.sendByFallback(a.sessions.get("b"), wire.PacketGossip, must(wire.Gossip{Packet: ackOf(1)}.Append(nil))(t))
 		synctest.Wait()
 		if b.countStreams() == 0 {
-			t.Fatal("no carrier is open")
+			t.Fatal("no fallback connection is open")
 		}
 		b.config.Trust.SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool { return name == "a" })
 		b.sessions.cutOffRevoked()

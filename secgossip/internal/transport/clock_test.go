@@ -138,7 +138,7 @@ func TestOutdatedClockReadingCostsOneDial(t *testing.T) {
 		time.Sleep(3 * challengeInterval)
 		b.clockOffset.Store(int64(0))
 		if _, err := a.Sync(t.Context(), b.address()); err == nil {
-			t.Error("a knock an hour ahead is accepted")
+			t.Error("a preamble an hour ahead is accepted")
 		}
 		if _, err := a.Sync(t.Context(), b.address()); err != nil {
 			t.Errorf("the next one is not: %v", err)
@@ -160,7 +160,7 @@ func TestWarningAboutUntimelyPreamblesIsRateLimited(t *testing.T) {
 		}
 		synctest.Wait()
 		if log := b.log.String(); strings.Count(log, said) != 1 || !strings.Contains(log, "offset=-1h0m0s") {
-			t.Errorf("after nine such knocks in nine minutes: want one line with the amount, got\n%s", log)
+			t.Errorf("after nine such preambles in nine minutes: want one line with the amount, got\n%s", log)
 		}
 	})
 }

@@ -272,7 +272,7 @@ func TestDroppedDatagramCostsNoMemory(t *testing.T) {
 		forged := bytes.Clone(original)
 		forged[len(forged)-1] ^= 1
 		for claim, data := range map[string][]byte{
-			"junk": make([]byte, 128), "an odd length": make([]byte, 100), "a replay": original, "a forgery behind a genuine door": forged,
+			"junk": make([]byte, 128), "an odd length": make([]byte, 100), "a replay": original, "a forgery with a valid header": forged,
 		} {
 			if allocations := testing.AllocsPerRun(100, func() { b.handleDatagram(data, foreignAddr) }); allocations != 0 {
 				t.Errorf("%s: %v allocations, want none", claim, allocations)

@@ -60,7 +60,7 @@ func TestEnrolleeIsServedWithoutACertificate(t *testing.T) {
 			}
 			raw.Close()
 		}
-		b.wantNoEffect("a guest, and strangers")
+		b.wantNoEffect("an enrollee, and unauthenticated peers")
 	})
 }
 

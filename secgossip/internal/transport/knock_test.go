@@ -34,10 +34,10 @@ func TestPreambleWithAFlippedBitIsRejected(t *testing.T) {
 		}
 		// As a control, the unchanged preamble is accepted exactly once.
 		if got := try(preamble); len(got) == 0 {
-			t.Error("the knock as it was is not answered")
+			t.Error("the preamble as it was is not answered")
 		}
 		if got := try(preamble); len(got) != 0 {
-			t.Errorf("the knock is answered a second time, with %d bytes", len(got))
+			t.Errorf("the preamble is answered a second time, with %d bytes", len(got))
 		}
 	})
 }
@@ -140,11 +140,11 @@ func TestPreamblesAreCachedWhileTheyAreValid(t *testing.T) {
 			seen := start.Add(first)
 			preamble := wire.Preamble{Millis: uint64(seen.Add(skew).UnixMilli())}
 			if !m.addIfNew(preamble, seen) {
-				t.Fatalf("a new knock after %v is taken for a known one", first)
+				t.Fatalf("a new preamble after %v is taken for a known one", first)
 			}
 			for now := seen; !now.After(seen.Add(skew + wire.PreambleTolerance)); now = now.Add(5 * time.Second) {
 				if m.addIfNew(preamble, now) {
-					t.Fatalf("a knock of %v is forgotten %v later", skew, now.Sub(seen))
+					t.Fatalf("a preamble of %v is forgotten %v later", skew, now.Sub(seen))
 				}
 			}
 		}
@@ -156,7 +156,7 @@ func TestPreambleCacheIsBounded(t *testing.T) {
 	m := newPreambleCache()
 	for i := range uint64(maxCachedPreambles) {
 		if !m.addIfNew(wire.Preamble{Millis: i}, now) {
-			t.Fatalf("knock %d is refused", i)
+			t.Fatalf("preamble %d is refused", i)
 		}
 	}
 	if m.addIfNew(wire.Preamble{Millis: maxCachedPreambles}, now) {
@@ -164,13 +164,13 @@ func TestPreambleCacheIsBounded(t *testing.T) {
 	}
 	later := now.Add(2 * wire.PreambleTolerance)
 	if !m.addIfNew(wire.Preamble{Millis: maxCachedPreambles}, later) || m.addIfNew(wire.Preamble{Millis: 1}, later) {
-		t.Error("after a generation: a new knock is refused, or an old one accepted")
+		t.Error("after a generation: a new preamble is refused, or an old one accepted")
 	}
 	if m.addIfNew(wire.Preamble{Millis: maxCachedPreambles}, later.Add(2*wire.PreambleTolerance)) {
-		t.Error("a generation later the knock is forgotten")
+		t.Error("a generation later the preamble is forgotten")
 	}
 	if m.entries.Has(wire.Preamble{Millis: 1}) {
-		t.Error("two generations later a knock is still remembered")
+		t.Error("two generations later a preamble is still remembered")
 	}
 }
 

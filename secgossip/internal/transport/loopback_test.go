@@ -113,21 +113,21 @@ func TestRealSocketsSendNothingToUnauthenticatedPeers(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.waitForPacket()
-	b.wantCounts("datagrams of a stranger", nil, map[string]uint64{"packets_received": 1, "drop_size": 3, "drop_door": 3})
+	b.wantCounts("datagrams of an unauthenticated peer", nil, map[string]uint64{"packets_received": 1, "drop_size": 3, "drop_door": 3})
 	outsider.SetReadDeadline(time.Now().Add(time.Millisecond))
 	if n, err := outsider.Read(make([]byte, 1500)); !isTimeout(err) {
-		t.Errorf("the stranger got %d bytes, %v", n, err)
+		t.Errorf("the unauthenticated peer got %d bytes, %v", n, err)
 	}
 
 	for _, says := range [][]byte{make([]byte, wire.PreambleSize), []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\nand more")} {
 		conn := must(net.Dial("tcp", b.endpoints[0].String()))(t)
 		conn.Write(says)
 		if got := readUntilClosed(conn); len(got.bytes) != 0 {
-			t.Errorf("the stranger got %q", got.bytes)
+			t.Errorf("the unauthenticated peer got %q", got.bytes)
 		}
 		conn.Close()
 	}
-	b.wantEmptyLog("strangers")
+	b.wantEmptyLog("unauthenticated peers")
 }
 
 // Shutdown does not wait for open streams.
@@ -144,7 +144,7 @@ func TestRealSocketsCloseInTheMiddleOfAStream(t *testing.T) {
 	b.stop()
 	<-done
 	if got := readUntilClosed(silent); len(got.bytes) != 0 {
-		t.Errorf("a stranger got %q at the end", got.bytes)
+		t.Errorf("an unauthenticated peer got %q at the end", got.bytes)
 	}
 	silent.Close()
 	asMemberlist(here)

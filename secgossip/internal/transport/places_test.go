@@ -15,12 +15,12 @@ import (
 // attackerConns holds unauthenticated connections to one node, oldest first.
 type attackerConns []net.Conn
 
-// connect opens many connections from an address, and writes the result of says to each.
-func (all *attackerConns) connect(t *testing.T, c *cluster, many int, from string, to *node, says func() []byte) {
+// connect opens count connections from an address, and writes the result of payload to each.
+func (all *attackerConns) connect(t *testing.T, c *cluster, count int, from string, to *node, payload func() []byte) {
 	t.Helper()
-	for range many {
+	for range count {
 		conn := dialFrom(t, c, from, to)
-		conn.Write(says())
+		conn.Write(payload())
 		*all = append(*all, conn)
 		synctest.Wait()
 	}
@@ -39,7 +39,7 @@ func (all attackerConns) countOpen(t *testing.T) (n int) {
 		conn.SetReadDeadline(time.Now().Add(time.Nanosecond))
 		switch got := readUntilClosed(conn); {
 		case len(got.bytes) != 0:
-			t.Errorf("a stranger got %x", got.bytes)
+			t.Errorf("an unauthenticated peer got %x", got.bytes)
 		case isTimeout(got.err):
 			n++
 		}
@@ -59,16 +59,16 @@ func TestOneSourceGetsItsShareOfConnections(t *testing.T) {
 			if share == slotsPerMemberSource {
 				from = a.addr.Addr().String()
 			}
-			var held attackerConns
-			held.connect(t, c, share, from, b, noBytes)
-			if got := held.countOpen(t); got != share {
+			var conns attackerConns
+			conns.connect(t, c, share, from, b, noBytes)
+			if got := conns.countOpen(t); got != share {
 				t.Errorf("%s: %d of the share are open, want %d", source, got, share)
 			}
-			held.connect(t, c, 1, from, b, noBytes)
-			if got := readUntilClosed(held[0]); got.after != 0 || len(got.bytes) != 0 {
+			conns.connect(t, c, 1, from, b, noBytes)
+			if got := readUntilClosed(conns[0]); got.after != 0 || len(got.bytes) != 0 {
 				t.Errorf("%s: with one too many, the oldest was closed after %v, want at once", source, got.after)
 			}
-			if got := held.countOpen(t); got != share {
+			if got := conns.countOpen(t); got != share {
 				t.Errorf("%s: %d are open with one too many, want %d", source, got, share)
 			}
 			b.wantCounts("one too many", nil, map[string]uint64{"strangers_dropped": 1})
@@ -80,10 +80,10 @@ func TestOneSourceGetsItsShareOfConnections(t *testing.T) {
 			}
 			time.Sleep(preambleTimeout)
 			synctest.Wait()
-			if got := held.countOpen(t); got != 0 {
+			if got := conns.countOpen(t); got != 0 {
 				t.Errorf("%s: %d are open after %v", source, got, preambleTimeout)
 			}
-			held.close()
+			conns.close()
 		})
 	}
 }
@@ -92,16 +92,16 @@ func TestOneSourceGetsItsShareOfConnections(t *testing.T) {
 func TestUnauthenticatedConnectionsAreLimited(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		var held attackerConns
-		defer func() { held.close() }()
+		var conns attackerConns
+		defer func() { conns.close() }()
 		for i := range 2 * maxUnauthenticated {
-			held.connect(t, c, 1, fmt.Sprintf("198.51.%d.%d", i%100, i/100+1), b, noBytes)
+			conns.connect(t, c, 1, fmt.Sprintf("198.51.%d.%d", i%100, i/100+1), b, noBytes)
 		}
 		const most = maxUnauthenticated - reservedSlots
-		if got := held.countOpen(t); got != most {
-			t.Errorf("%d strangers are connected, want %d", got, most)
+		if got := conns.countOpen(t); got != most {
+			t.Errorf("%d unauthenticated peers are connected, want %d", got, most)
 		}
-		if got := held[len(held)-most:].countOpen(t); got != most {
+		if got := conns[len(conns)-most:].countOpen(t); got != most {
 			t.Errorf("%d of the newest %d are connected", got, most)
 		}
 		if got := b.unauthenticatedSlots.InUse(); got != most {
@@ -113,7 +113,7 @@ func TestUnauthenticatedConnectionsAreLimited(t *testing.T) {
 			t.Errorf("a member: %v", err)
 		}
 		b.wantCounts("a member among them", before, map[string]uint64{"streams_accepted": 1})
-		held.close()
+		conns.close()
 		synctest.Wait()
 		if got := b.unauthenticatedSlots.InUse(); got != 0 {
 			t.Errorf("%d places are taken when all are gone", got)
@@ -125,22 +125,22 @@ func TestUnauthenticatedConnectionsAreLimited(t *testing.T) {
 // from its own address.
 func TestNewNodeConnectsDuringAConnectionFlood(t *testing.T) {
 	for claim, test := range map[string]struct {
-		from func(i int) string
-		says func(c *cluster) func() []byte
+		from    func(i int) string
+		payload func(c *cluster) func() []byte
 	}{
 		"silent, from everywhere":      {attackerAddr, func(*cluster) func() []byte { return noBytes }},
-		"half a knock":                 {attackerAddr, func(c *cluster) func() []byte { return func() []byte { return c.nodes["b"].validPreamble()[:16] } }},
-		"a knock and then nothing":     {attackerAddr, func(c *cluster) func() []byte { return c.nodes["b"].validPreamble }},
+		"half a preamble":              {attackerAddr, func(c *cluster) func() []byte { return func() []byte { return c.nodes["b"].validPreamble()[:16] } }},
+		"a preamble and then nothing":  {attackerAddr, func(c *cluster) func() []byte { return c.nodes["b"].validPreamble }},
 		"silent, from its own address": {func(int) string { return "203.0.113.2" }, func(*cluster) func() []byte { return noBytes }},
-		"a knock, from its address":    {func(int) string { return "203.0.113.2" }, func(c *cluster) func() []byte { return c.nodes["b"].validPreamble }},
+		"a preamble, from its address": {func(int) string { return "203.0.113.2" }, func(c *cluster) func() []byte { return c.nodes["b"].validPreamble }},
 	} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			b := c.node("b").start()
 			x := c.node("x")
 			x.start().addPeers(b)
-			var held attackerConns
+			var conns attackerConns
 			for i := range maxUnauthenticated {
-				held.connect(t, c, 1, test.from(i), b, test.says(c))
+				conns.connect(t, c, 1, test.from(i), b, test.payload(c))
 			}
 			c.net.Delay(20*time.Millisecond, 20*time.Millisecond)
 			// The attackers open another connection every 100 ms, which is faster than their connections time
@@ -155,8 +155,8 @@ func TestNewNodeConnectsDuringAConnectionFlood(t *testing.T) {
 						return
 					case <-time.After(100 * time.Millisecond):
 						conn := dialFrom(t, c, test.from(i), b)
-						conn.Write(test.says(c)())
-						held = append(held, conn)
+						conn.Write(test.payload(c)())
+						conns = append(conns, conn)
 					}
 				}
 			}()
@@ -168,7 +168,7 @@ func TestNewNodeConnectsDuringAConnectionFlood(t *testing.T) {
 			}
 			close(stop)
 			<-done
-			held.close()
+			conns.close()
 			synctest.Wait()
 			b.wantEmptyLog(claim)
 		})
@@ -182,13 +182,13 @@ func attackerAddr(i int) string { return fmt.Sprintf("198.51.%d.1", i%200) }
 func TestSilentConnectionsAreClosedFirst(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()
-		var held attackerConns
-		held.connect(t, c, 1, "198.51.100.66", b, c.nodes["b"].validPreamble)
-		held.connect(t, c, 3*slotsPerSource, "198.51.100.66", b, noBytes)
-		if got := readUntilClosed(held[0]); got.after != handshakeTimeout {
+		var conns attackerConns
+		conns.connect(t, c, 1, "198.51.100.66", b, c.nodes["b"].validPreamble)
+		conns.connect(t, c, 3*slotsPerSource, "198.51.100.66", b, noBytes)
+		if got := readUntilClosed(conns[0]); got.after != handshakeTimeout {
 			t.Errorf("it was closed after %v, want %v", got.after, handshakeTimeout)
 		}
-		held.close()
+		conns.close()
 	})
 }
 
@@ -198,8 +198,8 @@ func TestUnauthenticatedConnectionEndsWithinSixSeconds(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b := c.node("b").start()
 		hello := clientHello(t)
-		for claim, says := range map[string]func(conn net.Conn){
-			"a knock at the last moment": func(conn net.Conn) {
+		for claim, payload := range map[string]func(conn net.Conn){
+			"a preamble at the last moment": func(conn net.Conn) {
 				time.Sleep(preambleTimeout - time.Millisecond)
 				conn.Write(c.nodes["b"].validPreamble())
 			},
@@ -221,7 +221,7 @@ func TestUnauthenticatedConnectionEndsWithinSixSeconds(t *testing.T) {
 			},
 		} {
 			conn := dialFrom(t, c, "198.51.100.66", b)
-			go says(conn)
+			go payload(conn)
 			if got := readUntilClosed(conn); got.after > 6*time.Second || len(got.bytes) > 7 || isTimeout(got.err) {
 				t.Errorf("%s: closed after %v with %x, %v; want it within 6 s", claim, got.after, got.bytes, got.err)
 			}
@@ -292,21 +292,21 @@ func TestHandshakesWithAStolenPreambleKeyDelayNoMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		hello := clientHello(t)
-		var held attackerConns
+		var conns attackerConns
 		for i := range maxUnauthenticated {
-			held.connect(t, c, 1, attackerAddr(i), b, func() []byte { return append(c.nodes["b"].validPreamble(), hello...) })
+			conns.connect(t, c, 1, attackerAddr(i), b, func() []byte { return append(c.nodes["b"].validPreamble(), hello...) })
 		}
 		start := time.Now()
 		if _, err := a.Sync(t.Context(), b.address()); err != nil || time.Since(start) != 0 {
 			t.Errorf("a member: %v after %v", err, time.Since(start))
 		}
 		for i := range 50 { // the attack continues while the member connects
-			held.connect(t, c, 1, attackerAddr(i), b, func() []byte { return append(c.nodes["b"].validPreamble(), hello...) })
+			conns.connect(t, c, 1, attackerAddr(i), b, func() []byte { return append(c.nodes["b"].validPreamble(), hello...) })
 			if _, err := a.Sync(t.Context(), b.address()); err != nil {
 				t.Errorf("a member: %v", err)
 			}
 		}
-		held.close()
+		conns.close()
 		synctest.Wait()
 		if got := b.unauthenticatedSlots.InUse(); got != 0 {
 			t.Errorf("%d places are taken when all are gone", got)

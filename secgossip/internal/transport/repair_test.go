@@ -70,8 +70,8 @@ func TestStreamThatRepairsIsClosedAfterwards(t *testing.T) {
 // Threat C10: a member sends a malformed summary, or malformed or oversized events.
 func TestRepairThatDoesNotParseEndsTheStream(t *testing.T) {
 	whole := must(wire.Summary{To: [8]byte{0xff}}.AppendFull(nil))(t)
-	for name, body := range map[string]struct{ tally, repair []byte }{
-		"half a tally":     {whole[:15], nil},
+	for name, body := range map[string]struct{ summary, repair []byte }{
+		"half a summary":   {whole[:15], nil},
 		"an empty event":   {whole, []byte{0, 0}},
 		"an endless event": {whole, append([]byte{0x04, 0x9d}, make([]byte, wire.MaxOriginEvent+1)...)},
 	} {
@@ -87,7 +87,7 @@ func TestRepairThatDoesNotParseEndsTheStream(t *testing.T) {
 			x.sendStatements(conn)
 			x.readStatements(conn)
 			wire.WriteFrame(conn, wire.FrameAck, x.stateMessage())
-			wire.WriteFrame(conn, wire.FrameSummary, body.tally)
+			wire.WriteFrame(conn, wire.FrameSummary, body.summary)
 			if _, _, err := wire.ReadFrame(conn, wire.FrameAck); err == nil {
 				x.readSummary(conn)
 				x.readRepair(conn)

@@ -202,7 +202,7 @@ func TestInvalidPacketOfAMemberIsRefused(t *testing.T) {
 			"an audit head of nothing":           {wire.PacketAuditHead, make([]byte, wire.AuditHeadSize)},
 			"a receipt cut off":                  {wire.PacketReceipt, make([]byte, wire.ReceiptSize-1)},
 			"a question for more than a receipt": {wire.PacketReceiptRequest, make([]byte, wire.ReceiptSize+1)},
-			"a tally cut off":                    {wire.PacketSummary, make([]byte, 17)},
+			"a summary cut off":                  {wire.PacketSummary, make([]byte, 17)},
 			"no epoch statements":                {wire.PacketEpochs, nil},
 			"an empty epoch statement":           {wire.PacketEpochs, []byte{0, 0}},
 		} {

@@ -42,7 +42,7 @@ func TestPeerThatMovesIsFollowedAfterItsFirstPacket(t *testing.T) {
 			b.inject(data, foreignAddr)
 		}
 		if at := b.PeerStatus(b.peerOf(a)).Endpoint; at != moved {
-			t.Errorf("a stranger moved a to %s", at)
+			t.Errorf("an unauthenticated peer moved a to %s", at)
 		}
 	})
 }

@@ -162,8 +162,8 @@ func TestShutdownInTheMiddleOfEverythingLeavesNothing(t *testing.T) {
 		if took := time.Since(start); took != 0 {
 			t.Errorf("Shutdown took %v", took)
 		}
-		if strangers, members := b.unauthenticatedSlots.InUse(), b.memberSlots.InUse(); strangers+members != 0 {
-			t.Errorf("Shutdown did not wait for %d strangers and %d members", strangers, members)
+		if unauthenticated, members := b.unauthenticatedSlots.InUse(), b.memberSlots.InUse(); unauthenticated+members != 0 {
+			t.Errorf("Shutdown did not wait for %d unauthenticated peers and %d members", unauthenticated, members)
 		}
 		synctest.Wait()
 		if got := counted.open.Load(); got != 0 {

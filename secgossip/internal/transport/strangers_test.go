@@ -52,23 +52,23 @@ func TestPeerWithoutAValidPreambleGetsNoByte(t *testing.T) {
 			says  []byte
 			after time.Duration
 		}{
-			"nothing":                          {nil, preambleTimeout},
-			"one byte":                         {[]byte{0}, preambleTimeout},
-			"half a knock":                     {b.validPreamble()[:16], preambleTimeout},
-			"all but the last byte of a knock": {b.validPreamble()[:wire.PreambleSize-1], preambleTimeout},
-			"31 zeros":                         {make([]byte, 31), preambleTimeout},
-			"32 zeros":                         {make([]byte, 32), 0},
-			"much junk":                        {bytes.Repeat([]byte{0xff}, 60_000), 0},
-			"TLS at once":                      {hello, 0},
-			"HTTP":                             {[]byte("GET / HTTP/1.1\r\nHost: 203.0.113.1\r\n\r\n"), 0},
-			"a memberlist push/pull":           {append([]byte{6}, make([]byte, 100)...), 0},
-			"an old knock":                     {c.newPreambleFor(b, now.Add(-wire.PreambleTolerance-time.Second)), 0},
-			"a knock of the future":            {c.newPreambleFor(b, now.Add(wire.PreambleTolerance+time.Hour)), 0},
-			"a knock of 1970":                  {c.newPreambleFor(b, time.Unix(0, 0)), 0},
-			"a knock of a foreign cluster":     {foreign.newPreambleFor(b, now), 0},
-			"the same key, another cluster":    {sameKey.newPreambleFor(b, now), 0},
-			"a knock for another node":         {append(c.newPreambleFor(elsewhere, now), hello...), 0},
-			"a wrong knock and then TLS":       {append(foreign.newPreambleFor(b, now), hello...), 0},
+			"nothing":                             {nil, preambleTimeout},
+			"one byte":                            {[]byte{0}, preambleTimeout},
+			"half a preamble":                     {b.validPreamble()[:16], preambleTimeout},
+			"all but the last byte of a preamble": {b.validPreamble()[:wire.PreambleSize-1], preambleTimeout},
+			"31 zeros":                            {make([]byte, 31), preambleTimeout},
+			"32 zeros":                            {make([]byte, 32), 0},
+			"much junk":                           {bytes.Repeat([]byte{0xff}, 60_000), 0},
+			"TLS at once":                         {hello, 0},
+			"HTTP":                                {[]byte("GET / HTTP/1.1\r\nHost: 203.0.113.1\r\n\r\n"), 0},
+			"a memberlist push/pull":              {append([]byte{6}, make([]byte, 100)...), 0},
+			"an old preamble":                     {c.newPreambleFor(b, now.Add(-wire.PreambleTolerance-time.Second)), 0},
+			"a preamble of the future":            {c.newPreambleFor(b, now.Add(wire.PreambleTolerance+time.Hour)), 0},
+			"a preamble of 1970":                  {c.newPreambleFor(b, time.Unix(0, 0)), 0},
+			"a preamble of a foreign cluster":     {foreign.newPreambleFor(b, now), 0},
+			"the same key, another cluster":       {sameKey.newPreambleFor(b, now), 0},
+			"a preamble for another node":         {append(c.newPreambleFor(elsewhere, now), hello...), 0},
+			"a wrong preamble and then TLS":       {append(foreign.newPreambleFor(b, now), hello...), 0},
 		} {
 			before := b.Counters()
 			conn := dialFrom(t, c, "198.51.100.66", b)
@@ -81,7 +81,7 @@ func TestPeerWithoutAValidPreambleGetsNoByte(t *testing.T) {
 			synctest.Wait()
 			want := map[string]uint64{"strangers_dropped": 1}
 			switch claim {
-			case "an old knock", "a knock of the future", "a knock of 1970":
+			case "an old preamble", "a preamble of the future", "a preamble of 1970":
 				want["knocks_untimely"] = 1
 			}
 			b.wantCounts(claim, before, want)
@@ -146,7 +146,7 @@ func TestPreambleWithoutAValidCertificateIsRejected(t *testing.T) {
 				if err := secure.Handshake(); err != nil {
 					return readResult{err: err, after: time.Since(start)}
 				}
-				secure.Write([]byte("what a stranger says"))
+				secure.Write([]byte("what an unauthenticated peer says"))
 				return readUntilClosed(secure)
 			}
 		}
@@ -160,7 +160,7 @@ func TestPreambleWithoutAValidCertificateIsRejected(t *testing.T) {
 			"half a hello":                     {junk(clientHello(t)[:100]), handshakeTimeout, false},
 			"a hello and silence":              {junk(clientHello(t)), handshakeTimeout, false},
 			"junk":                             {junk(bytes.Repeat([]byte{0xff}, 1000)), 0, false},
-			"a second knock":                   {junk(b.validPreamble()), 0, false},
+			"a second preamble":                {junk(b.validPreamble()), 0, false},
 			"a plaintext push/pull":            {junk(append([]byte{6}, make([]byte, 100)...)), 0, false},
 			"TLS 1.2":                          {shake(&tls.Config{MaxVersion: tls.VersionTLS12}, nil), 0, true},
 			"no certificate":                   {shake(modern(), nil), 0, true},

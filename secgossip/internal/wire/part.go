@@ -17,12 +17,12 @@ type PartsRequest struct {
 
 var errParts = errors.New("parts: none is asked for, or more than a payload has")
 
-// Append appends the payload of a PacketAskParts.
+// Append appends the payload of a PacketPartsRequest.
 func (a PartsRequest) Append(dst []byte) []byte {
 	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(append(dst, a.Digest[:]...), a.First), a.Bitmap)
 }
 
-// ParsePartsRequest reads the payload of a PacketAskParts.
+// ParsePartsRequest reads the payload of a PacketPartsRequest.
 func ParsePartsRequest(payload []byte) (a PartsRequest, err error) {
 	if len(payload) != PartsRequestSize {
 		return PartsRequest{}, fmt.Errorf("parts: %d bytes, want %d", len(payload), PartsRequestSize)

@@ -12,12 +12,12 @@ type ReplyAck struct {
 // maxReplyKind is the highest kind of reply. Package internal/reply defines the kinds.
 const maxReplyKind = 6
 
-// Append appends the payload of a PacketTaken to dst.
+// Append appends the payload of a PacketReplyAck to dst.
 func (t ReplyAck) Append(dst []byte) []byte {
 	return append(append(dst, t.Query[:]...), t.Kind)
 }
 
-// ParseReplyAck reads the payload of a PacketTaken.
+// ParseReplyAck reads the payload of a PacketReplyAck.
 func ParseReplyAck(payload []byte) (ReplyAck, error) {
 	if len(payload) != ReplyAckSize {
 		return ReplyAck{}, fmt.Errorf("taken: %d bytes, want %d", len(payload), ReplyAckSize)

@@ -33,10 +33,10 @@ func CompareOrigins(a, b Origin) int {
 	return cmp.Or(bytes.Compare(a.Node[:], b.Node[:]), cmp.Compare(a.RunID, b.RunID))
 }
 
-// Append appends the payload of a PacketTally or PacketLacks to dst.
+// Append appends the payload of a PacketSummary or PacketSummaryReply to dst.
 func (t Summary) Append(dst []byte) ([]byte, error) { return t.append(dst, MaxSummaryEntries) }
 
-// AppendFull appends the body of a FrameTally to dst.
+// AppendFull appends the body of a FrameSummary to dst.
 func (t Summary) AppendFull(dst []byte) ([]byte, error) { return t.append(dst, MaxFullSummaryEntries) }
 
 func (t Summary) append(dst []byte, most int) ([]byte, error) {
@@ -53,10 +53,10 @@ func (t Summary) append(dst []byte, most int) ([]byte, error) {
 	return dst, nil
 }
 
-// ParseSummary reads the payload of a PacketTally or PacketLacks.
+// ParseSummary reads the payload of a PacketSummary or PacketSummaryReply.
 func ParseSummary(raw []byte) (Summary, error) { return parseSummary(raw, MaxSummaryEntries) }
 
-// ParseFullSummary reads the body of a FrameTally.
+// ParseFullSummary reads the body of a FrameSummary.
 func ParseFullSummary(raw []byte) (Summary, error) { return parseSummary(raw, MaxFullSummaryEntries) }
 
 func parseSummary(raw []byte, most int) (Summary, error) {

@@ -80,7 +80,7 @@ func FuzzSummaryHasOneEncoding(f *testing.F) {
 			return
 		}
 		if whole, err := ParseFullSummary(raw); err != nil || len(whole.Entries) != len(summary.Entries) {
-			t.Errorf("%x is a tally in a packet and none on a stream: %v", raw, err)
+			t.Errorf("%x is a summary in a packet and none on a stream: %v", raw, err)
 		}
 		if again, err := summary.Append(nil); err != nil || !bytes.Equal(again, raw) {
 			t.Errorf("%x was written back as %x, %v", raw, again, err)
