@@ -95,14 +95,14 @@ func New(config Config) *Record {
 func (r *Record) Open(port uint16) error {
 	r.config.Bind = netip.AddrPortFrom(r.config.Bind.Addr(), port)
 	if !r.setEndpoints(r.advertisedEndpoints()) {
-		return errors.New("this host has no address in the family of --bind: bind to one that it has, or set --advertise")
+		return errors.New("this host has no address in the family of --bind: bind to an address of this host, or set --advertise")
 	}
 	if r.config.Bind.Addr().IsUnspecified() && r.Endpoint().Addr().IsLoopback() {
 		next := "connect it to a network"
 		if r.config.Bind.Addr().Is4() {
-			next = "0.0.0.0 is IPv4 alone: for a host with IPv6 remove `bind` from the settings"
+			next = "0.0.0.0 is IPv4 only: for a host with IPv6 remove `bind` from the settings"
 		}
-		r.config.Logger.Warn("this node is reachable from this host only: the host has no other address that it listens at",
+		r.config.Logger.Warn("this node is reachable from this host only: it listens on no other address",
 			slog.String("endpoint", r.Endpoint().String()), slog.String("next", next))
 	}
 	return r.publishAbove(0)
@@ -292,7 +292,7 @@ func (r *Record) signNextRecord(above uint64, now time.Time) (wire.Record, error
 	}
 	raw, err := wire.SignRecord(r.config.SigningKey, r.config.Cluster, record)
 	if err != nil {
-		return wire.Record{}, fmt.Errorf("signing our node record: %w", err)
+		return wire.Record{}, fmt.Errorf("signing the record of this node: %w", err)
 	}
 	r.candidate = raw
 	return record, nil

@@ -12,14 +12,14 @@ import (
 // Errors of AddEpoch and AddPeer.
 var (
 	// ErrEpochKnown is returned if the inbox already has an epoch with this number.
-	ErrEpochKnown = errors.New("epoch is already held")
+	ErrEpochKnown = errors.New("epoch is already stored")
 	// ErrEpochUnknown is returned if the inbox has no epoch with this number.
-	ErrEpochUnknown = errors.New("epoch is not held")
+	ErrEpochUnknown = errors.New("epoch is not stored")
 	// ErrEpochRemoved is returned if the epoch was removed earlier. Its replay windows are gone, so adding it
 	// again would allow replays.
 	ErrEpochRemoved = errors.New("epoch was removed before")
 	// ErrTooManyEpochs is returned if the inbox already has wire.MaxEpochs epochs.
-	ErrTooManyEpochs = errors.New("too many epochs held")
+	ErrTooManyEpochs = errors.New("too many epochs")
 	// ErrForeignReceiver is returned if a receiver was made for another node, run or cluster.
 	ErrForeignReceiver = errors.New("receiver does not belong to this inbox")
 )

@@ -60,7 +60,7 @@ func deriveHeaderCipher(secret EpochSecret, cluster [32]byte, epoch uint64, rece
 	info = append(info, receiver[:]...)
 	key, err := deriveKey(secret, nil, info, headerKeySize)
 	if err != nil {
-		return nil, fmt.Errorf("deriving a door key: %w", err)
+		return nil, fmt.Errorf("deriving a header key: %w", err)
 	}
 	defer clear(key)
 	return aes.NewCipher(key)
@@ -78,7 +78,7 @@ func deriveChain(
 	shared []byte, secret EpochSecret, cluster [32]byte, epoch uint64, sender, receiver Party,
 ) (c chain, hint [wire.HintSize]byte, err error) {
 	if len(shared) != sharedSize {
-		return c, hint, fmt.Errorf("an agreement of %d bytes, want %d", len(shared), sharedSize)
+		return c, hint, fmt.Errorf("a shared secret of %d bytes, want %d", len(shared), sharedSize)
 	}
 	// Both directions would have the same key.
 	if sender.Key == receiver.Key {

@@ -57,7 +57,7 @@ func (t *Transport) fetchSecrets(conn tlsStream, wanted []wire.SecretRequest) er
 			return fmt.Errorf("reading the secret of epoch %d: %w", request.Number, err)
 		}
 		if err := t.config.Ledger.Install(request, body); err != nil && !errors.Is(err, ErrNotKept) {
-			t.logger.Error("epoch not installed", slog.Uint64("epoch", request.Number), slog.Any("error", err))
+			t.logger.Error("cannot install epoch", slog.Uint64("epoch", request.Number), slog.Any("error", err))
 		}
 	}
 	return wire.WriteFrame(conn, wire.FrameAck, t.stateMessage())

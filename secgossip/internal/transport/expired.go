@@ -73,7 +73,7 @@ func (t *Transport) serveExpired(conn *tls.Conn, peer pki.Identity) {
 		err = serveRenewal(conn, t.config.RenewExpired)
 	}
 	if err != nil {
-		t.logger.Debug("a node with an expired certificate got no new one", slog.String("node", string(peer.Name)), slog.Any("error", err))
+		t.logger.Debug("cannot renew the expired certificate of a node", slog.String("node", string(peer.Name)), slog.Any("error", err))
 		return
 	}
 	conn.Close() // the exchange is complete, so an error does not matter
@@ -100,7 +100,7 @@ func (t *Transport) serveRevokedIssuer(conn *tls.Conn, peer pki.Identity, refusa
 		}
 	}
 	if err != nil {
-		t.logger.Debug("a node that a revoked keeper had issued got no new certificate", slog.String("node", string(peer.Name)), slog.Any("error", err))
+		t.logger.Debug("cannot renew a certificate from a revoked keeper", slog.String("node", string(peer.Name)), slog.Any("error", err))
 		return
 	}
 	conn.Close() // the exchange is complete, so an error does not matter

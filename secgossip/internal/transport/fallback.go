@@ -274,7 +274,7 @@ func (t *Transport) dialFallback(p *session) (*fallbackConn, error) {
 	return stream, err
 }
 
-var errTooManyFallbacks = errors.New("too many carriers are open")
+var errTooManyFallbacks = errors.New("too many TCP fallback connections")
 
 // openFallback dials a peer and starts a goroutine that reads the connection. The goroutine calls ended after
 // the connection is closed.

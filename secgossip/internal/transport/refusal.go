@@ -19,7 +19,7 @@ import (
 // peer. The peer verifies the signatures, so a malicious member cannot exclude a node with a false refusal.
 
 // errReplaced is returned if the roster has a newer node with the peer's name and another key.
-var errReplaced = errors.New("its name was issued anew")
+var errReplaced = errors.New("its name was issued to another key")
 
 // sendRefusalProof sends a refusal and its proof to a peer whose hello was read. It sends nothing unless err
 // means that the peer is no longer a member.
@@ -70,7 +70,7 @@ func (t *Transport) sendRefusalProof(conn *tls.Conn, peer pki.Identity, hello wi
 		err = awaitRead(conn)
 	}
 	if err != nil {
-		t.logger.Debug("a node was not told that it is no member", slog.String("node", string(peer.Name)), slog.Any("error", err))
+		t.logger.Debug("cannot send the proof of a refusal", slog.String("node", string(peer.Name)), slog.Any("error", err))
 	}
 }
 
@@ -90,7 +90,7 @@ func (t *Transport) refuseBusy(conn *tls.Conn, peer pki.Identity) {
 		err = awaitRead(conn)
 	}
 	if err != nil {
-		t.logger.Debug("a member was not told that it has too many streams", slog.String("node", string(peer.Name)), slog.Any("error", err))
+		t.logger.Debug("cannot notify a member that it has too many streams", slog.String("node", string(peer.Name)), slog.Any("error", err))
 	}
 }
 
@@ -115,7 +115,7 @@ func (t *Transport) sendRevocation(conn *tls.Conn, peer pki.Identity) {
 // errRejected is returned if a member closes the stream after it has seen this node's certificate. Members of
 // version 1.0 send no reason, so the text lists the possible causes.
 var errRejected = errors.New("it closed the connection when it saw this node's certificate: this node may have been evicted, " +
-	"its name may have been issued anew, or one of the two clocks is wrong")
+	"its name may have been issued to another host, or one of the two clocks is wrong")
 
 // handleRejection handles the error of a failed hello exchange, and returns an error for the operator. If the
 // member has refused this node, handleRejection records the refusal and stores the proof.
@@ -133,7 +133,7 @@ func (t *Transport) handleRejection(conn *tls.Conn, member pki.Identity, err err
 		}
 		return errors.Join(err, t.compareTrustLists(conn))
 	case refused && refusal.Code == wire.RefusedBusy:
-		return fmt.Errorf("it has too many connections of this node: %w", err)
+		return fmt.Errorf("it has too many connections from this node: %w", err)
 	case isClosedByPeer(err) && t.sendsRefusalProofs(member.Name):
 		return fmt.Errorf("it closed the connection: it may be starting again, or too busy: %w", err)
 	case isClosedByPeer(err), isAlert(err):

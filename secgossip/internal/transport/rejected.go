@@ -62,7 +62,7 @@ func (t *Transport) logRejectedTraffic() {
 		if goesOn && t.now().Sub(loggedAt) >= warningInterval {
 			loggedAt = t.now()
 			t.logger.Warn("connections with a wrong time refused: set the clock of this host, or of the node that cannot reach it; "+
-				"or somebody replays an old connection", slog.Duration("offset", ahead))
+				"or an attacker replays an old connection", slog.Duration("offset", ahead))
 		}
 	}
 }

@@ -39,7 +39,7 @@ func (t *Transport) sendSummary(conn net.Conn, purpose wire.Purpose) (wire.Summa
 func (t *Transport) readSummary(conn net.Conn) (wire.Summary, error) {
 	_, body, err := wire.ReadFrame(conn, wire.FrameSummary)
 	if err != nil {
-		return wire.Summary{}, fmt.Errorf("reading a tally: %w", err)
+		return wire.Summary{}, fmt.Errorf("reading an event summary: %w", err)
 	}
 	return wire.ParseFullSummary(body)
 }

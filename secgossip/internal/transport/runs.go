@@ -36,7 +36,7 @@ const maxRuns = 1024
 
 var (
 	errBootReused  = errors.New("boot nonce reused: is another machine running a copy of it?")
-	errTooManyRuns = errors.New("it has started too often in this epoch")
+	errTooManyRuns = errors.New("it has restarted too often in this epoch")
 )
 
 func newRunSet() runSet {

@@ -18,7 +18,7 @@ var errNoKeys = errors.New("no keys with this member")
 
 // ErrNotMember is returned if the credential of the destination is revoked or has expired. The transport has
 // logged that already.
-var ErrNotMember = errors.New("this node is no member any more")
+var ErrNotMember = errors.New("the destination is no longer a member")
 
 // WriteToAddress sends a packet for memberlist. It attaches the signed records and claims that prove the
 // packet's messages, so that the receiver need not trust this node.

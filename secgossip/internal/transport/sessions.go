@@ -138,7 +138,7 @@ func (s *sessions) setEpochs(primary uint64, held map[uint64]seal.EpochSecret) (
 		// If the inbox refuses an epoch, this node must not seal with it either. After a removal, new senders
 		// would repeat nonces under the same keys.
 		if err := s.inbox.AddEpoch(number, secret); err != nil {
-			s.config.Logger.Error("epoch not accepted", slog.Uint64("epoch", number), slog.Any("error", err))
+			s.config.Logger.Error("cannot add epoch", slog.Uint64("epoch", number), slog.Any("error", err))
 			continue
 		}
 		s.epochs[number] = secret

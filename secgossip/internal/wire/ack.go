@@ -33,7 +33,7 @@ func ParseAck(body []byte) (Ack, error) {
 		Primary: binary.BigEndian.Uint64(body[16:]), SealedCount: binary.BigEndian.Uint64(body[24:]),
 	}
 	if a.Primary > a.Highest || a.Primary > 0 && a.Primary < a.Lowest || a.Lowest > a.Highest {
-		return Ack{}, errors.New("ack: seals with an epoch it does not hold")
+		return Ack{}, errors.New("ack: primary epoch is outside the stored epochs")
 	}
 	return a, nil
 }

@@ -24,7 +24,7 @@ func ParseAuditHead(payload []byte) (AuditHead, error) {
 	}
 	h := AuditHead{Number: binary.BigEndian.Uint64(payload), Hash: [32]byte(payload[8:])}
 	if h.Number == 0 {
-		return AuditHead{}, fmt.Errorf("audit head: of no record")
+		return AuditHead{}, fmt.Errorf("audit head: record number is zero")
 	}
 	return h, nil
 }

@@ -118,7 +118,7 @@ func (b Batch) String() string {
 func (b Batch) Append(dst []byte, items [][]byte) ([]byte, error) {
 	fewest, most, longest, total := b.limits()
 	if len(items) < fewest {
-		return dst, fmt.Errorf("%v: nothing in it", b)
+		return dst, fmt.Errorf("%v: no items", b)
 	}
 	if len(items) > most {
 		return dst, fmt.Errorf("%v: %d items, at most %d: %w", b, len(items), most, ErrTooLarge)
@@ -151,7 +151,7 @@ func (b Batch) Parse(body []byte) ([][]byte, error) {
 		}
 	}
 	if count < fewest {
-		return nil, fmt.Errorf("%v: nothing in it", b)
+		return nil, fmt.Errorf("%v: no items", b)
 	}
 	if count > most {
 		return nil, fmt.Errorf("%v: %d items, at most %d: %w", b, count, most, ErrTooLarge)

@@ -82,7 +82,7 @@ func ParseClaim(raw []byte) (SignedClaim, error) {
 	return c, nil
 }
 
-var errClaim = errors.New("claim: neither of a live node nor of a suspect")
+var errClaim = errors.New("claim: invalid type, length or accuser")
 
 // Signer returns the OriginHint of the node that must have signed the claim.
 func (c Claim) Signer() [8]byte {
@@ -127,7 +127,7 @@ func (c Claims) Append(dst []byte) ([]byte, error) {
 // ParseClaims reads the body of a FrameClaims.
 func ParseClaims(body []byte) (c Claims, err error) {
 	if len(body) < len(c.Digest) {
-		return Claims{}, errors.New("claims: cut short")
+		return Claims{}, errors.New("claims: truncated")
 	}
 	c.Digest = [32]byte(body[:32])
 	c.Items, err = BatchClaims.Parse(body[32:])

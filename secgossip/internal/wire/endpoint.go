@@ -30,11 +30,11 @@ func checkEndpoint(endpoint netip.AddrPort) error {
 	broadcast := netip.AddrFrom4([4]byte{255, 255, 255, 255})
 	switch {
 	case !addr.IsValid(), addr.IsUnspecified(), addr.IsMulticast(), addr == broadcast:
-		return fmt.Errorf("endpoint %v is no host's address", endpoint)
+		return fmt.Errorf("endpoint %v is not a unicast address", endpoint)
 	case addr.Is4In6():
-		return fmt.Errorf("endpoint %v is IPv4 dressed as IPv6", endpoint)
+		return fmt.Errorf("endpoint %v is an IPv4-mapped IPv6 address", endpoint)
 	case addr.Zone() != "":
-		return fmt.Errorf("endpoint %v means something on one host only", endpoint)
+		return fmt.Errorf("endpoint %v has a zone, which is valid on one host only", endpoint)
 	case endpoint.Port() == 0:
 		return fmt.Errorf("endpoint %v has no port", endpoint)
 	}

@@ -130,7 +130,7 @@ func (s Statement) body() statementBody {
 func (s *Statement) readRevocations(body statementBody) error {
 	if len(body.Revoked) > 0 {
 		if len(body.Revoked) != RevocationsDigestSize || bytes.Equal(body.Revoked, s.RevocationsDigest[:]) {
-			return errors.New("the digest of revocations is none")
+			return errors.New("invalid digest of revocations")
 		}
 		s.RevocationsDigest = [RevocationsDigestSize]byte(body.Revoked)
 	}
@@ -152,7 +152,7 @@ func (s Statement) check() error {
 		return errors.New("number is zero")
 	}
 	if first := s.Number == 1; first != (s.Previous == [32]byte{}) {
-		return errors.New("the first epoch, and no other, has no previous one")
+		return errors.New("every epoch except the first needs a previous epoch, and the first must have none")
 	}
 	if s.Commitment == ([32]byte{}) {
 		return errors.New("no commitment")

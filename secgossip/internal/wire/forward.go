@@ -16,7 +16,7 @@ func (f Forward) Append(dst []byte) []byte { return append(append(dst, f.To[:]..
 func ParseForward(payload []byte) (Forward, error) {
 	size := len(payload) - len(Forward{}.To)
 	if size < MinDatagram || size > MaxForwardedDatagram || size%DatagramStep != 0 {
-		return Forward{}, fmt.Errorf("forward: %d bytes hold no datagram", len(payload))
+		return Forward{}, fmt.Errorf("forward: invalid length of %d bytes", len(payload))
 	}
 	return Forward{[8]byte(payload), payload[8:]}, nil
 }

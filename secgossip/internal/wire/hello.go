@@ -98,7 +98,7 @@ func (h Hello) check() error {
 		return fmt.Errorf("a record of %d bytes, want 1 to %d", len(h.Record), MaxRecord)
 	}
 	if h.Primary > h.Highest {
-		return errors.New("seals with an epoch it does not know")
+		return errors.New("primary epoch is above the highest epoch")
 	}
 	return checkClock(h.Time)
 }

@@ -8,7 +8,7 @@ import (
 
 var (
 	errItemEmpty     = errors.New("an item is empty")
-	errItemTruncated = errors.New("an item is cut off")
+	errItemTruncated = errors.New("an item is truncated")
 )
 
 // appendItem appends a two-byte length and the item to dst. The item must have 1 to most bytes.

@@ -35,7 +35,7 @@ type SignedLeaveMessage struct {
 // SignLeaveMessage signs f with the node's key, for one cluster.
 func SignLeaveMessage(key crypto.Signer, cluster [32]byte, f LeaveMessage) ([]byte, error) {
 	if err := f.check(); err != nil {
-		return nil, fmt.Errorf("farewell: %w", err)
+		return nil, fmt.Errorf("leave message: %w", err)
 	}
 	return cose.SignBody(key, cose.Context(leaveLabel, cluster), leaveBody(f))
 }
@@ -48,7 +48,7 @@ func ParseLeaveMessage(raw []byte) (SignedLeaveMessage, error) {
 		err = LeaveMessage(body).check()
 	}
 	if err != nil {
-		return SignedLeaveMessage{}, fmt.Errorf("farewell: %w", err)
+		return SignedLeaveMessage{}, fmt.Errorf("leave message: %w", err)
 	}
 	return SignedLeaveMessage{LeaveMessage(body), signed}, nil
 }

@@ -51,11 +51,11 @@ type OriginEvent struct {
 // SignOrigin returns event with a prefix that contains position and the origin's signature.
 func SignOrigin(key crypto.Signer, cluster [32]byte, position OriginSequence, event []byte) ([]byte, error) {
 	if position.Sequence == 0 || len(event) == 0 || len(event) > MaxEventRaw {
-		return nil, fmt.Errorf("mark of event %d with %d bytes: out of range", position.Sequence, len(event))
+		return nil, fmt.Errorf("origin signature of event %d with %d bytes: out of range", position.Sequence, len(event))
 	}
 	signature, err := cose.SignBare(key, originLabel, cluster, position.toBeSigned(event))
 	if err != nil {
-		return nil, fmt.Errorf("signing an origin mark: %w", err)
+		return nil, fmt.Errorf("making an origin signature: %w", err)
 	}
 	return append(append(position.append(nil), signature...), event...), nil
 }
@@ -63,16 +63,16 @@ func SignOrigin(key crypto.Signer, cluster [32]byte, position OriginSequence, ev
 // ParseOriginEvent reads an event with its origin signature. The field Event shares the memory of raw.
 func ParseOriginEvent(raw []byte) (OriginEvent, error) {
 	if len(raw) <= OriginSignatureSize {
-		return OriginEvent{}, errors.New("marked event: cut short")
+		return OriginEvent{}, errors.New("origin event: truncated")
 	}
 	if len(raw) > MaxOriginEvent {
-		return OriginEvent{}, fmt.Errorf("marked event: %w", ErrTooLarge)
+		return OriginEvent{}, fmt.Errorf("origin event: %w", ErrTooLarge)
 	}
 	m := OriginEvent{Event: raw[OriginSignatureSize:], Signature: [ed25519.SignatureSize]byte(raw[16:OriginSignatureSize])}
 	copy(m.Node[:], raw)
 	m.RunID, m.Sequence = binary.BigEndian.Uint32(raw[8:]), binary.BigEndian.Uint32(raw[12:])
 	if m.Sequence == 0 {
-		return OriginEvent{}, errors.New("marked event: sequence zero")
+		return OriginEvent{}, errors.New("origin event: sequence is zero")
 	}
 	return m, nil
 }

@@ -15,7 +15,7 @@ type PartsRequest struct {
 	Bitmap uint16 // bit i requests part First+i
 }
 
-var errParts = errors.New("parts: none is asked for, or more than a payload has")
+var errParts = errors.New("parts: the request is empty or out of range")
 
 // Append appends the payload of a PacketPartsRequest.
 func (a PartsRequest) Append(dst []byte) []byte {

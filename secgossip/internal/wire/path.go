@@ -14,7 +14,7 @@ type Challenge struct {
 	Try   uint8   // number of unanswered challenges before this challenge
 }
 
-var errPadding = errors.New("challenge: not filled up with zeros")
+var errPadding = errors.New("challenge: padding is not zero")
 
 // Append appends the payload of a PacketPathChallenge to dst: the token, the try
 // and zeros.
@@ -95,7 +95,7 @@ func (c FallbackPacket) Append(dst []byte) ([]byte, error) {
 // ParseFallbackPacket reads the body of a FramePacket. The payload shares the memory of body.
 func ParseFallbackPacket(body []byte) (FallbackPacket, error) {
 	if len(body) == 0 {
-		return FallbackPacket{}, errors.New("carried packet: nothing in it")
+		return FallbackPacket{}, errors.New("fallback packet: empty")
 	}
 	c := FallbackPacket{Type: PacketType(body[0]), Payload: body[1:]}
 	return c, c.check()
@@ -104,9 +104,9 @@ func ParseFallbackPacket(body []byte) (FallbackPacket, error) {
 func (c FallbackPacket) check() error {
 	switch {
 	case !c.Type.IsKnown():
-		return fmt.Errorf("carried packet: unknown type %d", c.Type)
+		return fmt.Errorf("fallback packet: unknown type %d", c.Type)
 	case len(c.Payload) > MaxPayload:
-		return fmt.Errorf("carried packet: %d bytes: %w", len(c.Payload), ErrTooLarge)
+		return fmt.Errorf("fallback packet: %d bytes: %w", len(c.Payload), ErrTooLarge)
 	}
 	return nil
 }

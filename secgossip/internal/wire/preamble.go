@@ -97,7 +97,7 @@ func (k Preamble) Append(dst []byte) []byte {
 // ParsePreamble reads a preamble. It checks only the length; IsFor checks the content.
 func ParsePreamble(raw []byte) (Preamble, error) {
 	if len(raw) != PreambleSize {
-		return Preamble{}, fmt.Errorf("knock: %d bytes, want %d", len(raw), PreambleSize)
+		return Preamble{}, fmt.Errorf("preamble: %d bytes, want %d", len(raw), PreambleSize)
 	}
 	return Preamble{
 		Millis: binary.BigEndian.Uint64(raw),

@@ -64,7 +64,7 @@ func ParseEcho(payload []byte) (Echo, error) {
 		padding |= b
 	}
 	if padding != 0 {
-		return Echo{}, errors.New("echo: not filled up with zeros")
+		return Echo{}, errors.New("echo: padding is not zero")
 	}
 	return Echo{Token: [8]byte(payload), Endpoint: payload[8], IsFullSize: len(payload) > 9}, nil
 }
@@ -123,13 +123,13 @@ func (r Report) Append(dst []byte) []byte {
 func ParseReport(payload []byte) (Report, error) {
 	var r Report
 	if len(payload) < 10 {
-		return r, errors.New("report: cut short")
+		return r, errors.New("report: truncated")
 	}
 	r.Token = [8]byte(payload)
 	size, rest := int(payload[8]), payload[9:]
 	if size > 0 {
 		if len(rest) <= size {
-			return Report{}, errors.New("report: cut short")
+			return Report{}, errors.New("report: truncated")
 		}
 		var err error
 		if r.From, err = parseEndpoint(rest[:size]); err != nil {

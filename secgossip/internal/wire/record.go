@@ -101,7 +101,7 @@ func (r Record) check() error {
 		}
 	}
 	if local := countLoopback(r.Endpoints); local > 0 && local < len(r.Endpoints) {
-		return errors.New("a loopback endpoint beside others")
+		return errors.New("loopback endpoints mixed with other endpoints")
 	}
 	if len(r.Credential) == 0 || len(r.Credential) > MaxCredential {
 		return fmt.Errorf("a credential of %d bytes, want 1 to %d", len(r.Credential), MaxCredential)

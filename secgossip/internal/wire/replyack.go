@@ -20,11 +20,11 @@ func (t ReplyAck) Append(dst []byte) []byte {
 // ParseReplyAck reads the payload of a PacketReplyAck.
 func ParseReplyAck(payload []byte) (ReplyAck, error) {
 	if len(payload) != ReplyAckSize {
-		return ReplyAck{}, fmt.Errorf("taken: %d bytes, want %d", len(payload), ReplyAckSize)
+		return ReplyAck{}, fmt.Errorf("reply ack: %d bytes, want %d", len(payload), ReplyAckSize)
 	}
 	t := ReplyAck{Query: [QueryIDSize]byte(payload), Kind: payload[QueryIDSize]}
 	if t.Kind == 0 || t.Kind > maxReplyKind {
-		return ReplyAck{}, fmt.Errorf("taken: unknown kind %d", t.Kind)
+		return ReplyAck{}, fmt.Errorf("reply ack: unknown kind %d", t.Kind)
 	}
 	return t, nil
 }

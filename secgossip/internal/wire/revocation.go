@@ -158,7 +158,7 @@ func (r Revocation) check() error {
 		}
 	}
 	if (r.Verb == VerbBan) != r.Before.Equal(Forever) {
-		return errors.New("a ban, and nothing else, is for ever")
+		return errors.New("a ban must be permanent, and other revocations must not be")
 	}
 	if len(r.Reason) == 0 || len(r.Reason) > MaxReason {
 		return fmt.Errorf("a reason of %d bytes, want 1 to %d", len(r.Reason), MaxReason)
@@ -189,13 +189,13 @@ func parseNamedRevocation(raw []byte) (NamedRevocation, error) {
 // must be sorted by subject without duplicates.
 func (s Statement) checkRevocations() error {
 	if (len(s.NamedRevocations) > 0 || s.RevocationsDigest != [RevocationsDigestSize]byte{}) && s.Action != ActionInstall {
-		return errors.New("revocations in a statement that installs nothing")
+		return errors.New("only an install statement may contain revocations")
 	}
 	if len(s.NamedRevocations) > MaxNamedRevocations {
 		return fmt.Errorf("%d revocations are named, at most %d", len(s.NamedRevocations), MaxNamedRevocations)
 	}
 	if len(s.NamedRevocations) > 0 && s.RevocationsDigest == ([RevocationsDigestSize]byte{}) {
-		return errors.New("revocations are named where there are none")
+		return errors.New("named revocations without a digest")
 	}
 	for i, named := range s.NamedRevocations {
 		if ms := named.Issued.UnixMilli(); ms <= 0 || ms > maxUnixSeconds*1000 {

@@ -41,7 +41,7 @@ func (t Summary) AppendFull(dst []byte) ([]byte, error) { return t.append(dst, M
 
 func (t Summary) append(dst []byte, most int) ([]byte, error) {
 	if err := t.check(most); err != nil {
-		return dst, fmt.Errorf("tally: %w", err)
+		return dst, fmt.Errorf("event summary: %w", err)
 	}
 	dst = append(append(dst, t.From[:]...), t.To[:]...)
 	for _, e := range t.Entries {
@@ -61,10 +61,10 @@ func ParseFullSummary(raw []byte) (Summary, error) { return parseSummary(raw, Ma
 
 func parseSummary(raw []byte, most int) (Summary, error) {
 	if len(raw) > 16+most*SummaryEntrySize {
-		return Summary{}, fmt.Errorf("tally: %w", ErrTooLarge)
+		return Summary{}, fmt.Errorf("event summary: %w", ErrTooLarge)
 	}
 	if len(raw) < 16 || (len(raw)-16)%SummaryEntrySize != 0 {
-		return Summary{}, fmt.Errorf("tally: %d bytes", len(raw))
+		return Summary{}, fmt.Errorf("event summary: %d bytes", len(raw))
 	}
 	t := Summary{From: [8]byte(raw[:8]), To: [8]byte(raw[8:16])}
 	for rest := raw[16:]; len(rest) > 0; rest = rest[SummaryEntrySize:] {
@@ -75,7 +75,7 @@ func parseSummary(raw []byte, most int) (Summary, error) {
 		})
 	}
 	if err := t.check(most); err != nil {
-		return Summary{}, fmt.Errorf("tally: %w", err)
+		return Summary{}, fmt.Errorf("event summary: %w", err)
 	}
 	return t, nil
 }
@@ -90,7 +90,7 @@ func (t Summary) check(most int) error {
 	for i, e := range t.Entries {
 		switch {
 		case e.Next == 0 || e.Bitmap&1 != 0:
-			return errors.New("sequence that is both there and lacking")
+			return errors.New("next sequence is zero or marked as present")
 		case bytes.Compare(e.Node[:], t.From[:]) < 0 || bytes.Compare(e.Node[:], t.To[:]) > 0:
 			return errors.New("origin out of range")
 		case i > 0 && CompareOrigins(t.Entries[i-1].Origin, e.Origin) >= 0:

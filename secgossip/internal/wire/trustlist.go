@@ -29,7 +29,7 @@ func AppendTrustLists(dst []byte, lists [][]byte) []byte {
 func ParseTrustLists(body []byte) (lists [][]byte, err error) {
 	for len(body) > 0 {
 		if len(body) < 4 || uint64(len(body)-4) < uint64(binary.BigEndian.Uint32(body)) || len(lists) == maxTrustLists {
-			return nil, errors.New("trust lists: too many, or one is cut off")
+			return nil, errors.New("trust lists: too many, or truncated")
 		}
 		end := 4 + int(binary.BigEndian.Uint32(body))
 		lists, body = append(lists, body[4:end]), body[end:]

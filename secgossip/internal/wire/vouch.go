@@ -65,13 +65,13 @@ func ParseVouch(payload []byte) (v Vouch, err error) {
 	return v, nil
 }
 
-var errVouch = errors.New("vouch: neither a question nor an answer")
+var errVouch = errors.New("vouch: invalid step or length")
 
 // SignVouch returns the signature by which a subject proves to an asker that the subject is alive.
 func SignVouch(key crypto.Signer, cluster [32]byte, asker [8]byte, nonce [NonceSize]byte) (signature [ed25519.SignatureSize]byte, err error) {
 	raw, err := cose.SignBare(key, vouchLabel, cluster, append(asker[:], nonce[:]...))
 	if err != nil {
-		return signature, fmt.Errorf("signing that we are alive: %w", err)
+		return signature, fmt.Errorf("signing a vouch: %w", err)
 	}
 	return [ed25519.SignatureSize]byte(raw), nil
 }
