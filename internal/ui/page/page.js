@@ -1,6 +1,6 @@
 'use strict';
 
-// Whatever comes from the network is set as text, never as HTML.
+// Data from the network is always inserted as text, never as HTML.
 const $ = id => document.getElementById(id);
 
 function element(name, attributes = {}, ...children) {
@@ -11,8 +11,8 @@ function element(name, attributes = {}, ...children) {
   return made;
 }
 
-// show has a parent hold one child for each item, in their order. A child whose item is as it was
-// stays, with the focus that it may have.
+// show updates parent to contain one child per item, in order. It reuses the child of an unchanged item,
+// so that the child keeps its focus.
 function show(parent, items, key, make) {
   const before = new Map([...parent.children].map(child => [child.dataset.key, child]));
   const after = items.map(item => {
@@ -34,7 +34,7 @@ function show(parent, items, key, make) {
   after.forEach((child, i) => { if (parent.children[i] !== child) parent.insertBefore(child, parent.children[i] ?? null); });
 }
 
-// showFirst shows the first items, and a button for more of them.
+// showFirst shows the first items, and a button that shows more.
 const limits = {failing: 4, members: 50, events: 20};
 function showFirst(id, items, key, make) {
   show($(id), items.slice(0, limits[id]), key, make);
@@ -44,13 +44,13 @@ for (const id of Object.keys(limits)) {
   $('more-' + id).addEventListener('click', () => { limits[id] *= 2; showAll(); });
 }
 
-// withCode shows as code what stands between backticks.
+// withCode formats text between backticks as code.
 function withCode(text) {
   const parts = text.split('`');
   return parts.length % 2 ? parts.map((part, i) => i % 2 ? element('code', {}, part) : part) : [text];
 }
 
-// All times are in UTC, and those of today have no date.
+// All times are in UTC. The date is omitted for today.
 const date = text => text.startsWith('0001') || text.startsWith('1970') ? '–' : text.slice(0, 10);
 const clock = text => {
   const at = new Date(text).toISOString(), today = new Date().toISOString();
@@ -65,15 +65,14 @@ const pathOf = m => m.path && m.path !== 'udp' ? ` (${m.path})` : '';
 
 let view, chosen = '';
 
-// statusCell shows how a member is, and below that since when it is away.
+// statusCell shows a member's status and, below it, since when the member is absent.
 function statusCell(m) {
   const [status, since] = m.presence.split(/ since (?=\d)/);
   const style = m.status === 'failed' || m.status === 'suspect' || m.flapping ? 'bad' : live(m) ? 'good' : 'soft';
   return element('td', {class: 'status ' + style}, status, ...since ? [element('div', {class: 'since'}, 'since ' + since)] : []);
 }
 
-// Each column has its heading, what it is sorted by and its cell. The agent sends members in the order of their
-// trouble, which is that of their status.
+// Each column has a heading, a sort key and a cell. Members arrive sorted by status, with problems first.
 const columns = [
   ['Name', m => m.name, m => element('th', {scope: 'row'}, m.name + (m.keeper ? ' (keeper)' : ''))],
   ['Status', null, statusCell],
@@ -97,7 +96,7 @@ for (const [title] of columns) {
 }
 $('search').addEventListener('input', () => showMembers());
 
-// matching returns the members that have each word of the search somewhere, in the chosen order.
+// matching returns the members that match every search word, in the chosen order.
 function matching() {
   const words = $('search').value.toLowerCase().split(/\s+/);
   const found = view.members.filter(m => {
@@ -123,16 +122,16 @@ function showMembers() {
   showFirst('members', found, m => m.name, m => element('tr', {}, ...columns.map(([, , cell]) => cell(m))));
 }
 
-// distance is the round trip between two members, by their coordinates.
+// distance estimates the round-trip time between two members from their coordinates.
 function distance(a, b) {
   if (a === b || !a.place || !b.place) return null;
   return Math.hypot(...a.place.vector.map((x, i) => x - b.place.vector[i])) + a.place.height + b.place.height;
 }
 
-// The map is there only if members are further apart than this, in seconds: within a region it says nothing.
+// The map appears only if members are further apart than this, in seconds. Within one region, it is useless.
 const farApart = 0.02;
 
-// groupsOnMap returns the members that can be told apart on the map, each with those beside it.
+// groupsOnMap groups the members that would overlap on the map.
 function groupsOnMap() {
   const there = view.members.filter(m => live(m) && m.place);
   const span = axis => {
@@ -142,7 +141,7 @@ function groupsOnMap() {
   };
   const x = span('x'), y = span('y'), groups = [];
   if (!(x.wide > farApart)) return groups;
-  const scale = Math.min(480 / x.wide, 130 / y.wide); // the same for both, so that distances are true
+  const scale = Math.min(480 / x.wide, 130 / y.wide); // one scale for both axes preserves distances
   for (const m of there) {
     const at = [270 + (m.place.x - x.middle) * scale, 80 + (m.place.y - y.middle) * scale];
     const near = groups.find(g => Math.abs(g.at[0] - at[0]) < 90 && Math.abs(g.at[1] - at[1]) < 12);
@@ -201,7 +200,7 @@ function showEvents() {
   $('missed').textContent = view.missed;
 }
 
-// showFailing shows what failed handlers have written, until they run without a fault.
+// showFailing shows the output of failed handlers until they succeed again.
 function showFailing() {
   const runs = view.failing ?? [];
   $('failing').closest('section').hidden = !runs.length;
@@ -233,7 +232,7 @@ function showAll() {
   $('fire').hidden = !view.may.includes('event');
 }
 
-// The key comes with the address, and stays in this tab.
+// The key arrives in the URL, and is stored only for this tab.
 const given = new URLSearchParams(location.search).get('key');
 if (given) {
   sessionStorage.setItem('key', given);
