@@ -24,9 +24,9 @@ const (
 	// again.
 	suspicionPause = time.Minute
 
-	// If a member has sent maxFalseSuspicions false suspicions of at least minFalseSuspects members, the Filter reports it
-	// to MarkUnreliable. In a small cluster, false suspicions of all other members are enough. The count for a
-	// suspect expires suspicionLifetime after the latest false suspicion.
+	// If a member has sent maxFalseSuspicions false suspicions of at least minFalseSuspects members, the
+	// Filter reports it to MarkUnreliable. In a small cluster, false suspicions of all other members are
+	// enough. The count for a suspect expires suspicionLifetime after the latest false suspicion.
 	//
 	// A host that receives no packets reaches these limits, too. Malicious members can provoke false
 	// suspicions if they do not answer an honest member. But at least minFalseSuspects of them are necessary to

@@ -425,8 +425,8 @@ func TestEpochsAreOnDiskBeforeTheyAreUsed(t *testing.T) {
 	if err := os.Rename(folder, folder+".gone"); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.installSecret(two); !errors.Is(err, ErrUnwritten) || !errors.Is(err, transport.ErrNotKept) || l.describeKeyring() != "1*" {
-		t.Errorf("without a folder: got %v and %q, want ErrUnwritten, ErrNotKept and epoch 1 alone", err, l.describeKeyring())
+	if err := l.installSecret(two); !errors.Is(err, ErrUnwritten) || !errors.Is(err, transport.ErrNotStored) || l.describeKeyring() != "1*" {
+		t.Errorf("without a folder: got %v and %q, want ErrUnwritten, ErrNotStored and epoch 1 alone", err, l.describeKeyring())
 	}
 	if err := os.Rename(folder+".gone", folder); err != nil {
 		t.Fatal(err)

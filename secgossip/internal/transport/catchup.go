@@ -56,7 +56,7 @@ func (t *Transport) fetchSecrets(conn tlsStream, wanted []wire.SecretRequest) er
 		if err := maskSecret(conn, request, body); err != nil {
 			return fmt.Errorf("reading the secret of epoch %d: %w", request.Number, err)
 		}
-		if err := t.config.Ledger.Install(request, body); err != nil && !errors.Is(err, ErrNotKept) {
+		if err := t.config.Ledger.Install(request, body); err != nil && !errors.Is(err, ErrNotStored) {
 			t.logger.Error("cannot install epoch", slog.Uint64("epoch", request.Number), slog.Any("error", err))
 		}
 	}
