@@ -101,8 +101,8 @@ func scrub() {
 	moveBytes(nowhere[:], zeros[:])
 }
 
-// moveBytes is copy for a length that the compiler does not know, so that it is the
-// runtime's, with its registers.
+// moveBytes calls copy with a length that the compiler cannot see. This forces the copy routine of the
+// runtime, which uses the registers that scrub must overwrite.
 //
 //go:noinline
 func moveBytes(to, from []byte) { copy(to, from) }

@@ -55,8 +55,8 @@ type entry struct {
 	isInRing bool // the event is in finishedRing
 }
 
-// Lookup returns the outcome of an event. The outcome is zero if no handler of this host matched the event, or if
-// the event is too old.
+// Lookup returns the outcome of an event. The outcome is zero if no handler of this host matched the event,
+// or if the event is too old.
 func (b *Book) Lookup(id ID) Outcome {
 	b.mu.Lock()
 	defer b.mu.Unlock()
