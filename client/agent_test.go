@@ -147,17 +147,17 @@ func TestClientAcceptsAnyNodeBehindALoadBalancer(t *testing.T) {
 func TestClientRefusesAnAgentAfterLearningOfItsEviction(t *testing.T) {
 	c := newCluster(t)
 	signed := c.evictByRoot("web-2")
-	thief, stop := c.serve("127.0.0.1:0", &fakeAgent{node: "web-2"})
+	evicted, stop := c.serve("127.0.0.1:0", &fakeAgent{node: "web-2"})
 	defer stop()
 	honest := &fakeAgent{node: "web-3"}
 	other, stop := c.serve("127.0.0.1:0", honest)
 	defer stop()
-	c.want(thief, "web-2", nil)
+	c.want(evicted, "web-2", nil)
 	c.want(other, "web-3", nil)
 	honest.state, honest.trust.Revocations = "1", signed
 	c.want(other, "web-3", nil)
-	c.want(thief, "", pki.ErrRevoked)
-	c.want("web-2@"+thief, "", pki.ErrRevoked)
+	c.want(evicted, "", pki.ErrRevoked)
+	c.want("web-2@"+evicted, "", pki.ErrRevoked)
 	c.want(other, "web-3", nil)
 }
 

@@ -98,9 +98,9 @@ func New(operator *home.Client, addr string) *Client {
 	c.current.Store(operator)
 	c.renewals.openedAt, c.renewals.nextAttempt = time.Now(), files.ClientRenewAt(operator, rand.Float64())
 	own := func() (*tls.Certificate, error) { return c.current.Load().Certificate, nil }
-	callee := newAgentPin(operator, addr)
-	c.connection = rpc.NewClient(callee.tlsConfig(own), callee.expected.Addr, c.token)
-	c.connection.Renew, c.connection.CheckResponse, callee.fetch = c.renewAtOnce, callee.checkAnsweringNode, c.connection.FetchTrust
+	pin := newAgentPin(operator, addr)
+	c.connection = rpc.NewClient(pin.tlsConfig(own), pin.expected.Addr, c.token)
+	c.connection.Renew, c.connection.CheckResponse, pin.fetch = c.renewAtOnce, pin.checkAnsweringNode, c.connection.FetchTrust
 	c.AgentServiceClient = c.connection.AgentServiceClient
 	c.renewByTimer()
 	return c

@@ -51,19 +51,19 @@ func (v *sendQueue) claimSender() bool {
 
 // fireQueued appends events to the send queue and waits for their results.
 func (c *Client) fireQueued(ctx context.Context, reqs []rpcauth.EventRequest) []Fired {
-	shots := make([]*pendingEvent, len(reqs))
+	events := make([]*pendingEvent, len(reqs))
 	for i, req := range reqs {
-		shots[i] = &pendingEvent{ctx: ctx, req: req, done: make(chan struct{})}
+		events[i] = &pendingEvent{ctx: ctx, req: req, done: make(chan struct{})}
 	}
 	c.queue.mu.Lock()
-	c.queue.pending = append(c.queue.pending, shots...)
+	c.queue.pending = append(c.queue.pending, events...)
 	idle := !c.queue.isSending
 	c.queue.mu.Unlock()
 	if idle && c.queue.claimSender() {
 		c.sendPending()
 	}
 	all := make([]Fired, len(reqs))
-	for i, s := range shots {
+	for i, s := range events {
 		select {
 		case <-s.done:
 		case <-ctx.Done():
@@ -88,14 +88,14 @@ func (s *pendingEvent) isFinished() bool {
 }
 
 // finishEvents sets the result of events and wakes their callers.
-func (v *sendQueue) finishEvents(shots []*pendingEvent, err error) {
+func (v *sendQueue) finishEvents(events []*pendingEvent, err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	finishLocked(shots, err)
+	finishLocked(events, err)
 }
 
-func finishLocked(shots []*pendingEvent, err error) {
-	for _, s := range shots {
+func finishLocked(events []*pendingEvent, err error) {
+	for _, s := range events {
 		if s.result.Err = err; isRefused(err) {
 			s.result.Event = Event{}
 		}
@@ -108,14 +108,14 @@ func finishLocked(shots []*pendingEvent, err error) {
 func (c *Client) sendPending() {
 	c.queue.mu.Lock()
 	defer c.queue.mu.Unlock()
-	shots := c.queue.pending
+	events := c.queue.pending
 	c.queue.pending = nil
-	c.queue.isSending = len(shots) > 0 && c.sendTasks.runTask(func() {
+	c.queue.isSending = len(events) > 0 && c.sendTasks.runTask(func() {
 		defer c.sendPending()
-		c.signAndSend(shots)
+		c.signAndSend(events)
 	})
 	if !c.queue.isSending {
-		finishLocked(shots, ErrClosed)
+		finishLocked(events, ErrClosed)
 	}
 }
 
@@ -126,30 +126,30 @@ type signedBatch struct {
 }
 
 // signAndSend signs events and sends them to the agent, in requests of at most maxCallSize bytes.
-func (c *Client) signAndSend(shots []*pendingEvent) {
+func (c *Client) signAndSend(events []*pendingEvent) {
 	c.awaitRenewal(c.ctx) // nodes may refuse the old token
-	for salvos := c.signEvents(shots); len(salvos) > 0; {
+	for batches := c.signEvents(events); len(batches) > 0; {
 		count, size := 0, 0
-		for count < len(salvos) && (count == 0 || size+len(salvos[count].raw) <= maxCallSize) {
-			size += len(salvos[count].raw)
+		for count < len(batches) && (count == 0 || size+len(batches[count].raw) <= maxCallSize) {
+			size += len(batches[count].raw)
 			count++
 		}
-		c.sendBatches(salvos[:count])
-		salvos = salvos[count:]
+		c.sendBatches(batches[:count])
+		batches = batches[count:]
 	}
 }
 
 // signEvents signs consecutive similar events as batches. It skips events whose context has ended.
-func (c *Client) signEvents(shots []*pendingEvent) (salvos []signedBatch) {
-	for len(shots) > 0 {
+func (c *Client) signEvents(events []*pendingEvent) (batches []signedBatch) {
+	for len(events) > 0 {
 		count := 1
-		for count < len(shots) && canShareSignature(shots[0].req, shots[count].req) {
+		for count < len(events) && canShareSignature(events[0].req, events[count].req) {
 			count++
 		}
-		salvos = append(salvos, c.signBatches(shots[:count])...)
-		shots = shots[count:]
+		batches = append(batches, c.signBatches(events[:count])...)
+		events = events[count:]
 	}
-	return salvos
+	return batches
 }
 
 // canShareSignature reports whether two requests are equal except for their payloads.
@@ -158,12 +158,12 @@ func canShareSignature(a, b rpcauth.EventRequest) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-func (c *Client) signBatches(shots []*pendingEvent) (salvos []signedBatch) {
+func (c *Client) signBatches(events []*pendingEvent) (batches []signedBatch) {
 	c.queue.mu.Lock()
 	var live []*pendingEvent
-	req := shots[0].req
+	req := events[0].req
 	req.Payload = nil
-	for _, s := range shots {
+	for _, s := range events {
 		if s.result.Err = s.ctx.Err(); s.result.Err != nil {
 			close(s.done)
 			continue
@@ -179,7 +179,7 @@ func (c *Client) signBatches(shots []*pendingEvent) (salvos []signedBatch) {
 			err = fmt.Errorf("%w: %w", ErrEvent, err)
 		}
 		for _, signed := range all {
-			salvos = append(salvos, signedBatch{signed.Raw, live[:len(signed.IDs)]})
+			batches = append(batches, signedBatch{signed.Raw, live[:len(signed.IDs)]})
 			for i, id := range signed.IDs {
 				live[i].result.Event = Event{ID: id, LTime: signed.LTime + uint64(i), Signed: signed.Raw}
 			}
@@ -190,17 +190,17 @@ func (c *Client) signBatches(shots []*pendingEvent) (salvos []signedBatch) {
 	if err != nil {
 		c.queue.finishEvents(live, err)
 	}
-	return salvos
+	return batches
 }
 
 // sendBatches sends batches to the agent. While the agent is busy, it resends the batches that were not
 // accepted.
-func (c *Client) sendBatches(salvos []signedBatch) {
+func (c *Client) sendBatches(batches []signedBatch) {
 	tries := 0
 	err := c.retryWhileBusy(c.ctx, func() error {
 		tries++
 		var message secgossipv1.FireEventsRequest
-		for _, s := range salvos {
+		for _, s := range batches {
 			message.Events = append(message.Events, s.raw)
 		}
 		var answer *secgossipv1.FireEventsResponse
@@ -210,34 +210,34 @@ func (c *Client) sendBatches(salvos []signedBatch) {
 		}); err != nil {
 			return err
 		}
-		if len(answer.GetAnswers()) != len(salvos) {
+		if len(answer.GetAnswers()) != len(batches) {
 			return errors.New("the agent returned the wrong number of answers")
 		}
 		for _, a := range answer.GetAnswers() {
 			err := answerError(a)
 			switch code := connect.CodeOf(err); {
 			case err == nil, code == connect.CodeAlreadyExists && tries > 1:
-				c.queue.finishEvents(salvos[0].events, nil)
+				c.queue.finishEvents(batches[0].events, nil)
 			case code == connect.CodeResourceExhausted:
 				return err
-			case code == connect.CodeFailedPrecondition && len(salvos[0].events) > 1:
-				c.fireEach(salvos[0].events)
+			case code == connect.CodeFailedPrecondition && len(batches[0].events) > 1:
+				c.fireEach(batches[0].events)
 			default:
-				c.queue.finishEvents(salvos[0].events, err)
+				c.queue.finishEvents(batches[0].events, err)
 			}
-			salvos = salvos[1:]
+			batches = batches[1:]
 		}
 		return nil
 	})
-	for _, s := range salvos {
+	for _, s := range batches {
 		c.queue.finishEvents(s.events, err)
 	}
 }
 
 // fireEach fires each event separately. This is the fallback if a member that does not support batches has
 // just joined.
-func (c *Client) fireEach(shots []*pendingEvent) {
-	for _, s := range shots {
+func (c *Client) fireEach(events []*pendingEvent) {
+	for _, s := range events {
 		event, err := c.fireAlone(s.ctx, s.req)
 		c.queue.mu.Lock()
 		s.result.Event = event
