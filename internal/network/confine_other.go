@@ -5,4 +5,4 @@ package network
 import "github.com/secgossip/secgossip/internal/link"
 
 // newConfineFunc returns nil, because on this platform the agent is a single process that keeps its user.
-func newConfineFunc(*link.Order) confineFunc { return nil }
+func newConfineFunc(*link.StartConfig) confineFunc { return nil }

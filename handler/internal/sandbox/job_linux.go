@@ -165,8 +165,9 @@ func readMemoryFile(fd int, name string, into any) error {
 
 // The shim writes these marks to the control socket:
 //
-// - confinedMark when it is confined and waits for its job - readyMark when it is about to execute the
-// program - endedMark and an exitReport when the program has ended, if the shim is process 1
+//   - confinedMark when it is confined and waits for its job
+//   - readyMark when it is about to execute the program
+//   - endedMark and an exitReport when the program has ended, if the shim is process 1
 //
 // If a step fails, the shim writes the error text, possibly after a mark. The program never has this socket,
 // so it cannot forge a status.
