@@ -18,7 +18,7 @@ import (
 // or an IPv6 address is still tentative. The agent waits for such an address without a time limit.
 //
 // A port may still be in use by a previous agent that is exiting. The agent waits for a port only for
-// link.TakenPatience, because the operator may have started a second agent by mistake.
+// link.InUseTimeout, because the operator may have started a second agent by mistake.
 
 // listenRetryInterval is the time between two attempts to listen on an unavailable address.
 const listenRetryInterval = 250 * time.Millisecond
@@ -30,7 +30,7 @@ func isAddressMissing(err error) bool { return errors.Is(err, syscall.EADDRNOTAV
 func isPortInUse(err error) bool { return errors.Is(err, syscall.EADDRINUSE) }
 
 // awaitAddress retries listen while the address is missing or the port is in use, and notifies the runner of
-// the wait. It gives up if the port stays in use for options.portTimeout. It returns link.ErrCalledOff if
+// the wait. It gives up if the port stays in use for options.portTimeout. It returns link.ErrStartCanceled if
 // startup is cancelled.
 func (a *agent) awaitAddress(options startOptions, setting, address string, listen func() error) error {
 	wait := &link.WaitNotice{Setting: setting, Address: address}

@@ -15,12 +15,12 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// orderTimeout limits the wait for the runner's first message, the link.Order with the settings.
+// orderTimeout limits the wait for the runner's first message, the link.StartConfig with the settings.
 const orderTimeout = 30 * time.Second
 
 // Run is the main function of the network process. It runs an agent with the settings from the runner until
 // the runner stops it, a client asks it to leave, or joining fails. Then it sends the result to the runner.
-// Run calls lost if the link to the runner breaks or no link.Order arrives.
+// Run calls lost if the link to the runner breaks or no link.StartConfig arrives.
 func Run(l *link.Link, log io.Writer, lost func()) {
 	incoming := receiveFromRunner(l, lost)
 	var order *link.StartConfig
