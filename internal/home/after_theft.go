@@ -81,18 +81,12 @@ func (h Home) MakeKeeper(root *pki.Authority, order KeeperOrder, now time.Time) 
 	if order.IsKeyringInMemory {
 		return checkInMemory(&pki.Credential{Roles: node.Roles})
 	}
-	o, err := h.unlockKeys(order.Unlock)
+	// The agent can decrypt the issuing key only if it is encrypted with the same secret as the node keys.
+	o, err := h.unlockAndVerify(order.Unlock)
 	if err != nil {
 		return err
 	}
 	defer o.Destroy()
-	// The issuing key must be encrypted with the same secret as the node keys, or the agent could not decrypt
-	// it.
-	signing, err := keyring.LoadSigningKey(h.filePath(fileSigningKey), o.Locker)
-	if err != nil {
-		return h.explainSealed(o, fileSigningKey, err)
-	}
-	signing.Destroy()
 	return h.withDraft(func(draft Home) error {
 		by, err := draft.createIssuer(former.Name, o.Locker, root, now)
 		if err != nil {

@@ -126,16 +126,11 @@ func (h Home) backUpNode(a *archive, order BackupOrder) error {
 	}
 	a.add(fileNodeCert, 0o644, files.Certificate)
 	a.add(fileNodeCred, 0o644, files.Credential)
-	o, err := h.unlockKeys(order.Unlock)
+	o, err := h.unlockAndVerify(order.Unlock)
 	if err != nil {
 		return err
 	}
 	defer o.Destroy()
-	signing, err := keyring.LoadSigningKey(h.filePath(fileSigningKey), o.Locker)
-	if err != nil {
-		return h.explainSealed(o, fileSigningKey, err)
-	}
-	signing.Destroy()
 	if !o.isMachineKey {
 		a.addFile(o.path, fileRestoredUnlock)
 	}

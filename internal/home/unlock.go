@@ -99,6 +99,21 @@ func (h Home) unlockKeys(u Unlock) (unlocker, error) {
 	return unlocker{Locker: locker, path: path, description: fmt.Sprintf("%q, as %s says", path, chosen)}, nil
 }
 
+// unlockAndVerify is like unlockKeys, but also checks that the secret decrypts the node's signing key.
+func (h Home) unlockAndVerify(u Unlock) (unlocker, error) {
+	o, err := h.unlockKeys(u)
+	if err != nil {
+		return unlocker{}, err
+	}
+	signing, err := keyring.LoadSigningKey(h.filePath(fileSigningKey), o.Locker)
+	if err != nil {
+		defer o.Destroy()
+		return unlocker{}, h.explainSealed(o, fileSigningKey, err)
+	}
+	signing.Destroy()
+	return o, nil
+}
+
 func (h Home) unlockMachine() (unlocker, error) {
 	locker, err := keyring.OpenMachineLocker(h.filePath(fileUnlock))
 	if errors.Is(err, fs.ErrNotExist) {
