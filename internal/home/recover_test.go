@@ -215,12 +215,12 @@ func TestKilledRenewalLeavesOneClient(t *testing.T) {
 const newPassphrase = "another horse battery staple"
 
 // rotateRoot replaces the root key of a home, as `pki rotate` does once all members are ready.
-func rotateRoot(h Home, tell func([][]byte) error) error {
-	return runSuccession(h, SuccessionOrder{Root: ask(passphrase), NewRoot: ask(newPassphrase)}, tell)
+func rotateRoot(h Home, notify func([][]byte) error) error {
+	return runSuccession(h, SuccessionOrder{Root: ask(passphrase), NewRoot: ask(newPassphrase)}, notify)
 }
 
 // runSuccession adds the home's trust to an order, and completes the order.
-func runSuccession(h Home, order SuccessionOrder, tell func([][]byte) error) (err error) {
+func runSuccession(h Home, order SuccessionOrder, notify func([][]byte) error) (err error) {
 	order.WorkFactor = 15
 	if order.Trust, err = h.loadTrust(); err != nil {
 		return err
@@ -230,7 +230,7 @@ func runSuccession(h Home, order SuccessionOrder, tell func([][]byte) error) (er
 		return err
 	}
 	defer next.Close()
-	return next.Finish(tell, time.Now())
+	return next.Finish(notify, time.Now())
 }
 
 func skipNotification([][]byte) error { return nil }

@@ -224,9 +224,9 @@ func (s *Succession) Reissue(issuers map[pki.Name][16]byte, now time.Time) (coun
 // RepeatTrustList signs the trust lists in force with the new root key. It returns nil if that is not necessary.
 func (s *Succession) RepeatTrustList() ([]byte, error) { return s.root.RepeatTrustList() }
 
-// Finish retires the old root key. It first calls tell to send the certificates to an agent, and then
+// Finish retires the old root key. It first calls notify to send the certificates to an agent, and then
 // replaces the old key in the home with the new key.
-func (s *Succession) Finish(tell func(certificates [][]byte) error, now time.Time) error {
+func (s *Succession) Finish(notify func(certificates [][]byte) error, now time.Time) error {
 	if s.Trust.IsRootChanging() {
 		retired, err := s.root.Retire(now)
 		if err != nil {
@@ -236,7 +236,7 @@ func (s *Succession) Finish(tell func(certificates [][]byte) error, now time.Tim
 			return err
 		}
 	}
-	if err := tell(s.Certificates()); err != nil {
+	if err := notify(s.Certificates()); err != nil {
 		return err
 	}
 	return s.home.replaceFiles(func() ([]disk.File, error) {
