@@ -43,7 +43,7 @@ var faults = map[string]fault{
 	"a key that others read":     {script: `chmod 644 $H/node/unlock.key`, check: doctor.Permissions, pattern: `unlock.key": unsafe file: mode 0644`},
 	"a bundle that others write": {script: `chmod 666 $H/bundle.pem`, check: doctor.Permissions, pattern: `mode 0666 lets others change it`},
 	"a home that others write":   {script: `chmod 777 $H`, check: doctor.Permissions, pattern: `mode 0777 lets others change it`},
-	"state that others read":     {script: `mkdir -p $H/runner && chmod 755 $H/runner`, check: doctor.Permissions, pattern: `not a folder of ours alone`},
+	"state that others read":     {script: `mkdir -p $H/runner && chmod 755 $H/runner`, check: doctor.Permissions, pattern: `not a private folder`},
 	"another user's home":        {script: `chown -R 65534 $H`, check: doctor.Permissions, pattern: `belongs to user nobody`, fix: `chown -R 0:0 $H`},
 	"a certificate long over":    {script: `rm -r $H && cp -rp $OLD $H`, check: doctor.Certificate, pattern: `expired: ended 20`, fix: `rm -r $H && cp -rp $S $H`},
 	"a certificate just over":    {script: `rm -r $H && cp -rp $OFF $H`, check: doctor.Certificate, pattern: `the certificate of web-2 has expired, at 20`, fix: `rm -r $H && cp -rp $S $H`},

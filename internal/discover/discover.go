@@ -39,7 +39,7 @@ type Finder struct {
 }
 
 // ErrNoPrograms is returned for an exec: target that does not come from this host's own settings.
-var ErrNoPrograms = errors.New("a program is named by the settings of its own host alone: --join, --retry-join")
+var ErrNoPrograms = errors.New("a program can be named only in the settings of its own host: --join, --retry-join")
 
 // CheckTarget returns an error if the syntax of a join target is invalid.
 func CheckTarget(place string) error {
@@ -102,7 +102,7 @@ func (f Finder) runProvider(ctx context.Context, place string) ([]string, error)
 	}
 	found, err := f.Run(ctx, place)
 	if err == nil && len(found) == 0 {
-		err = errors.New("it names nobody")
+		err = errors.New("it printed no address")
 	}
 	return found, err
 }
@@ -127,7 +127,7 @@ func (f Finder) resolveSRV(ctx context.Context, name string) ([]string, error) {
 		}
 	}
 	if len(addresses) == 0 {
-		return nil, errors.New("no host is named")
+		return nil, errors.New("the SRV records name no host")
 	}
 	return addresses, err // err reports records with invalid names
 }

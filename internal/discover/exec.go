@@ -57,7 +57,7 @@ func checkProvider(place string) error {
 	case len(place) > maxCommand || len(arguments) > maxArguments:
 		return fmt.Errorf("%q: at most %d arguments, and %d bytes in all", targetName(place)[:min(len(targetName(place)), 64)], maxArguments, maxCommand)
 	case !utf8.ValidString(place) || strings.ContainsFunc(place, unicode.IsControl):
-		return fmt.Errorf("%q: a character that is none", targetName(place))
+		return fmt.Errorf("%q: it contains a control character or invalid UTF-8", targetName(place))
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ func Remedy(err error) string {
 	case errors.Is(err, fs.ErrPermission):
 		return "restart the agent as root, which gives its files to the right user"
 	}
-	return "mend what the error names"
+	return "fix the cause that the error names"
 }
 
 // folderOf returns the folder of the path in err, or "." if err contains no path.

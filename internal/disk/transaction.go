@@ -217,7 +217,7 @@ func (t *transaction) commit(files []File) error {
 	t.entries = entries
 	for _, f := range changed {
 		if len(f.Content) > maxTransactionFile {
-			return fmt.Errorf("%s: %d bytes are too much for a transaction", f.Name, len(f.Content))
+			return fmt.Errorf("%s: %d bytes exceed the limit of a transaction", f.Name, len(f.Content))
 		}
 		if f.Content != nil {
 			if err := t.stageFile(f); err != nil {

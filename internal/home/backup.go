@@ -198,7 +198,7 @@ func (a *archive) addFile(path, name string) {
 	if err == nil && info.Size()+int64(a.out.Len()) > keyring.MaxArchive {
 		err = &Problem{
 			Err:  fmt.Errorf("there is more to back up than %d MiB; %s alone has %d", keyring.MaxArchive>>20, a.largestPath, a.largestSize>>20),
-			Next: "move elsewhere what is no part of the home",
+			Next: "move unrelated files out of the home",
 		}
 	}
 	var content []byte

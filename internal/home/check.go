@@ -95,6 +95,6 @@ func checkInMemory(own *pki.Credential) error {
 	}
 	return &Problem{
 		Err:  fmt.Errorf("%w: a keeper keeps its epochs on disk", ErrKeeper),
-		Next: "take `keyring: memory` out of this host's settings: when all hosts lose power, a keeper is who still has the epochs",
+		Next: "take `keyring: memory` out of this host's settings: after a power cut of all hosts, the cluster needs the epochs on the keeper's disk",
 	}
 }

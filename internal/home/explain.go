@@ -55,7 +55,7 @@ func (h Home) explainFileError(name string, err error) error {
 	case errors.Is(err, keyring.ErrNewer):
 		next = "install the version of secgossip that wrote it, or a later one"
 	case errors.Is(err, keyring.ErrPermissions), errors.Is(err, fs.ErrPermission):
-		next = "check who could reach it meanwhile: what others could read or change may be theirs by now"
+		next = "check which users had access: if others could read or change the file, it may be compromised"
 		if errors.Is(err, fs.ErrPermission) {
 			next = "run this as the user the home belongs to"
 		}
@@ -128,7 +128,7 @@ func (h Home) missingFileError(name string) *Problem {
 	}
 	switch {
 	case h.NestedHome() != "":
-		p.Next = fmt.Sprintf("a home was copied into this folder and not in its place: move what is in %s up", h.NestedHome())
+		p.Next = fmt.Sprintf("a home was copied into this folder instead of replacing it: move the contents of %s up one level", h.NestedHome())
 	case len(aside) > 0:
 		p.Next = fmt.Sprintf("a renewal may have stopped halfway: rename the right folder, %s, to %s",
 			strings.Join(aside, " or "), h.filePath(folder))

@@ -86,7 +86,7 @@ func chownFiles(top *os.Root, uid, gid int, names ...string) error {
 			return err
 		}
 		if !info.Mode().IsRegular() || info.Sys().(*syscall.Stat_t).Nlink != 1 {
-			err = fmt.Errorf("%q: %w: it is not a file with one name", name, keyring.ErrPermissions)
+			err = fmt.Errorf("%q: %w: it is not a regular file with a single hard link", name, keyring.ErrPermissions)
 		} else {
 			err = file.Chown(uid, gid)
 		}
@@ -113,7 +113,7 @@ func openNoFollow(top *os.Root, name string) (*os.File, fs.FileInfo, error) {
 	}
 	info, err := file.Stat()
 	if err == nil && !os.SameFile(named, info) {
-		err = fmt.Errorf("%q: %w: it was exchanged", name, keyring.ErrPermissions)
+		err = fmt.Errorf("%q: %w: it was replaced while it was being opened", name, keyring.ErrPermissions)
 	}
 	if err != nil {
 		file.Close()

@@ -167,7 +167,7 @@ func (h Home) issuingAuthority(trust *pki.Trust, unlock Unlock, needRoot bool, a
 	}
 	if !h.HasRoot() {
 		return nil, &Problem{
-			Err:  fmt.Errorf("%s has neither root nor issuer that can do this", h),
+			Err:  fmt.Errorf("%s has neither the root key nor an issuing key that can do this", h),
 			Next: "run this on a keeper; to make a new keeper, name a backup that has the root by --root-file",
 		}
 	}

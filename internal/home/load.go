@@ -393,7 +393,7 @@ func (c *Client) CheckToken(now time.Time) error {
 		return c.home.explainIdentityError(fileClientToken, err)
 	}
 	if token.Subject != c.Name || !token.Key.Equal(c.Key.Public()) {
-		return c.home.explainIdentityError(fileClientToken, fmt.Errorf("%w: the token of client %q beside the certificate of client %q",
+		return c.home.explainIdentityError(fileClientToken, fmt.Errorf("%w: the token of client %q does not match the certificate of client %q",
 			pki.ErrMismatch, token.Subject, c.Name))
 	}
 	if err := pki.CheckTime(token.NotBefore, token.NotAfter, now); err != nil {
@@ -450,7 +450,7 @@ func (h Home) parseBundle(bundle []byte) (*pki.Trust, error) {
 	if err != nil {
 		return nil, &Problem{
 			Err:  fmt.Errorf("%q: %w: %w", h.filePath(fileBundle), keyring.ErrDamaged, err),
-			Next: "copy " + fileBundle + " from another host of this cluster: it is the same everywhere, and no secret",
+			Next: "copy " + fileBundle + " from another host of this cluster: it is the same everywhere and is not secret",
 		}
 	}
 	return trust, nil

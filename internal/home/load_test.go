@@ -428,7 +428,7 @@ func TestAHomeInAHomeIsNamed(t *testing.T) {
 	if err := os.Rename(string(copyOf(t, f.node)), inner); err != nil {
 		t.Fatal(err)
 	}
-	wantHint(t, loadNode(outer), ErrMissing, "move what is in "+inner+" up")
+	wantHint(t, loadNode(outer), ErrMissing, "move the contents of "+inner+" up")
 	if got := outer.NestedHome(); got != Home(inner) {
 		t.Errorf("got %q", got)
 	}

@@ -57,7 +57,7 @@ func checkSameNode(trust *pki.Trust, one, other []byte) error {
 		return err
 	}
 	if a.Name != b.Name || !a.SigningKey.Equal(b.SigningKey) || a.AgreementKey != b.AgreementKey {
-		return fmt.Errorf("%w: of another node or other keys", pki.ErrMismatch)
+		return fmt.Errorf("%w: the credential is for another node or other keys", pki.ErrMismatch)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func OpenClientFiles(c *Client) (*ClientFiles, error) {
 	}
 	if isIdentityReplaced(c) {
 		lock.Close()
-		return nil, fmt.Errorf("%q %w: another client has come in its place", c.home.filePath(fileClientCert), ErrNotReplaceable)
+		return nil, fmt.Errorf("%q %w: another client has replaced it", c.home.filePath(fileClientCert), ErrNotReplaceable)
 	}
 	return &ClientFiles{c.home, lock}, nil
 }
@@ -142,7 +142,7 @@ func withRenewedIdentity(c *Client, chain [][]byte, token []byte, now time.Time)
 	}
 	if inspected, err := rpcauth.InspectToken(token); err == nil {
 		if err := inspected.CheckRevoked(c.Trust); err != nil {
-			return nil, fmt.Errorf("a keeper has returned a token that does not count: %w", err)
+			return nil, fmt.Errorf("a keeper has returned an invalid token: %w", err)
 		}
 	}
 	renewed := *c

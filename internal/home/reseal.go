@@ -34,12 +34,12 @@ func (h Home) Reseal(dir StateDir, from, to Unlock) (with string, err error) {
 		return "", h.explainFileError(fileNodeCert, err)
 	}
 	if err := checkOwner(h.filePath("node")); err != nil {
-		return "", &Problem{Err: err, Next: "run this as that user: the agent could not read what another makes"}
+		return "", &Problem{Err: err, Next: "run this as that user, so that the agent can read the new files"}
 	}
 	if h.isInNodeFolder(to.PassphraseFile) || h.isInNodeFolder(to.IdentityFile) {
 		return "", &Problem{
-			Err:  errors.New("what is to open the files lies among them"),
-			Next: "put it elsewhere, best on other storage: a copy of this folder would open itself",
+			Err:  errors.New("the new unlock secret is in node/, with the files that it protects"),
+			Next: "move it elsewhere, ideally to other storage; otherwise a copy of this folder would include its own secret",
 		}
 	}
 	o, err := h.unlockKeys(from)

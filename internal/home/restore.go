@@ -206,7 +206,7 @@ func parseBackup(plain []byte) (about manifest, files []backupEntry, err error) 
 			one.name = "."
 		}
 		if !one.isFolder && header.Typeflag != tar.TypeReg || !filepath.IsLocal(filepath.FromSlash(one.name)) {
-			return about, nil, fmt.Errorf("the backup %w: it holds %q, which is no file of a home", keyring.ErrForeign, header.Name)
+			return about, nil, fmt.Errorf("the backup %w: it holds %q, which is not a file of a home", keyring.ErrForeign, header.Name)
 		}
 		if one.content, err = io.ReadAll(archive); err != nil {
 			return about, nil, fmt.Errorf("the backup is %w: %w", keyring.ErrDamaged, err)
@@ -214,7 +214,7 @@ func parseBackup(plain []byte) (about manifest, files []backupEntry, err error) 
 		files = append(files, one)
 	}
 	if len(files) == 0 || files[0].name != fileManifest || json.Unmarshal(files[0].content, &about) != nil {
-		return about, nil, fmt.Errorf("%w: it opens, and is no backup of secgossip", keyring.ErrForeign)
+		return about, nil, fmt.Errorf("%w: it decrypts, but is not a secgossip backup", keyring.ErrForeign)
 	}
 	if about.Format != backupFormat {
 		return about, nil, fmt.Errorf("the backup was %w", keyring.ErrNewer)

@@ -149,7 +149,7 @@ func (d StateDir) checkRunner() error {
 	case err != nil:
 		return err
 	case !info.IsDir() || info.Mode().Perm()&0o077 != 0:
-		err = fmt.Errorf("%q: %w: it is not a folder of ours alone; run: chmod 0700 %s", path, keyring.ErrPermissions, shell.Quote(path))
+		err = fmt.Errorf("%q: %w: it is not a private folder; run: chmod 0700 %s", path, keyring.ErrPermissions, shell.Quote(path))
 	default:
 		err = checkOwner(path)
 	}

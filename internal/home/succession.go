@@ -52,7 +52,7 @@ func (h Home) CheckSuccession(order SuccessionOrder) error {
 	case trust.IsRootChanging() && !h.HasNextRoot() && !order.Again:
 		return &Problem{
 			Err:  fmt.Errorf("the root is being replaced already, and the key of the new one is not in %s: %w", h, ErrOtherSuccession),
-			Next: "go on at the host where that began; if its key is lost, --again begins anew",
+			Next: "continue on the host where the replacement began; if its key is lost, start over with --again",
 		}
 	}
 	return nil
@@ -92,7 +92,7 @@ func (h Home) Succeed(order SuccessionOrder, now time.Time) (*Succession, error)
 		s.root, err = h.issuingAuthority(s.Trust, Unlock{}, true, order.NewRoot)
 		if errors.Is(err, keyring.ErrWrongKey) {
 			err = &Problem{
-				Err:  fmt.Errorf("the root was replaced before, and the one of today: %w", err),
+				Err:  fmt.Errorf("the root was replaced before; the current root key: %w", err),
 				Next: "to replace that one too, add --again; to resume the last rotation, give the new passphrase of that",
 			}
 		}
@@ -164,7 +164,7 @@ func (h Home) openNextRoot(order SuccessionOrder) (*keyring.SigningKey, error) {
 	if errors.Is(err, keyring.ErrWrongKey) {
 		next := "give the passphrase that the new root was given when this began"
 		if !order.Trust.IsRootChanging() && !order.Trust.IsRootReplaced() {
-			next += "; if that is lost, remove " + shell.Quote(h.filePath(fileNextRootKey)) + " and begin again: no host has heard of it"
+			next += "; if that is lost, remove " + shell.Quote(h.filePath(fileNextRootKey)) + " and begin again: no host has received it"
 		}
 		return nil, &Problem{Err: fmt.Errorf("the new root: %w", err), Next: next}
 	}

@@ -36,7 +36,7 @@ func (u Unlock) Check() error {
 	}
 	for name, file := range map[string]string{unlockPassphrase: u.PassphraseFile, unlockIdentity: u.IdentityFile} {
 		if file == "-" {
-			problems = append(problems, fmt.Errorf("%s: an agent reads a file, and nothing from its input", name))
+			problems = append(problems, fmt.Errorf("%s: an agent reads a file, not its standard input", name))
 		}
 	}
 	return errors.Join(problems...)
@@ -96,7 +96,7 @@ func (h Home) unlockKeys(u Unlock) (unlocker, error) {
 	if err != nil {
 		return unlocker{}, unlockFileError(chosen, err)
 	}
-	return unlocker{Locker: locker, path: path, description: fmt.Sprintf("%q, as %s says", path, chosen)}, nil
+	return unlocker{Locker: locker, path: path, description: fmt.Sprintf("%q, from %s", path, chosen)}, nil
 }
 
 // unlockAndVerify is like unlockKeys, but also checks that the secret decrypts the node's signing key.
@@ -126,13 +126,13 @@ func (h Home) unlockMachine() (unlocker, error) {
 	if err != nil {
 		return unlocker{}, h.explainFileError(fileUnlock, err)
 	}
-	return unlocker{locker, h.filePath(fileUnlock), fileUnlock + ", for no setting says otherwise", true}, nil
+	return unlocker{locker, h.filePath(fileUnlock), fileUnlock + ", the default", true}, nil
 }
 
 // Hints for errors that a wrong unlock secret causes.
 const (
 	otherUnlockHint = "if its files are sealed with something else, name that by --" + unlockPassphrase + " or --" + unlockIdentity
-	resealHint      = "name what the node's files were sealed with by --" + unlockPassphrase + " or --" + unlockIdentity +
+	resealHint      = "name the secret that the node's files were sealed with by --" + unlockPassphrase + " or --" + unlockIdentity +
 		"; `secgossip keys reseal` seals them with something else"
 )
 
@@ -158,5 +158,5 @@ func (h Home) explainSealed(o unlocker, name string, err error) error {
 	if !o.isMachineKey {
 		next = resealHint
 	}
-	return &Problem{Err: fmt.Errorf("%w; tried was %s", err, o.description), Next: next}
+	return &Problem{Err: fmt.Errorf("%w; tried %s", err, o.description), Next: next}
 }

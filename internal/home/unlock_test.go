@@ -141,7 +141,7 @@ func TestWrongUnlockErrorNamesFileAndSetting(t *testing.T) {
 	}
 	reseal(t, h, Unlock{}, all["classic"])
 	wantHint(t, loadBy(h, Unlock{}), ErrMissing, "--unlock-passphrase-file")
-	wantHint(t, loadBy(h, Unlock{PassphraseFile: "nowhere"}), ErrMissing, "name what")
+	wantHint(t, loadBy(h, Unlock{PassphraseFile: "nowhere"}), ErrMissing, "name the secret")
 	if err := os.Chmod(all["passphrase"].PassphraseFile, 0o640); err != nil {
 		t.Fatal(err)
 	}

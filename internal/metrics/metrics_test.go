@@ -165,7 +165,7 @@ func TestOnlyStaleSocketIsReplaced(t *testing.T) {
 	if err := os.WriteFile(file, []byte("x"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for path, want := range map[string]string{stale: "", taken: "is in use", file: "is no socket"} {
+	for path, want := range map[string]string{stale: "", taken: "is in use", file: "is not a socket"} {
 		listener, err := Listen("unix", path)
 		if listener != nil {
 			listener.Close()

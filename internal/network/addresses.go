@@ -208,6 +208,6 @@ func portInUseError(flag string, at netip.AddrPort) *home.Problem {
 func portDeniedError(flag string, at netip.AddrPort, err error) error {
 	return &home.Problem{
 		Err:  fmt.Errorf("address %s: %w", at, err),
-		Next: fmt.Sprintf("the agent listens without root's rights: name a port from 1024 on by --%s, or let everybody have that port: `sysctl net.ipv4.ip_unprivileged_port_start=%d`", flag, at.Port()),
+		Next: fmt.Sprintf("the agent drops root privileges before it listens: name a port from 1024 on by --%s, or allow that port for all users: `sysctl net.ipv4.ip_unprivileged_port_start=%d`", flag, at.Port()),
 	}
 }

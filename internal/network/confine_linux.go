@@ -35,7 +35,7 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 		var files fileLayer
 		if order.SwitchUser {
 			if err := dir.HandOver(order.UID, order.GID); err != nil {
-				err = fmt.Errorf("handing %s over to user %d: %w", dir, order.UID, err)
+				err = fmt.Errorf("changing the owner of %s to user %d: %w", dir, order.UID, err)
 				if errors.Is(err, fs.ErrPermission) {
 					err = &home.Problem{Err: err, Next: rootCapabilitiesHint}
 				}
@@ -70,7 +70,7 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 			files = fileLayer{mechanism: "Landlock and seccomp", problem: calls}
 		}
 		if err := verifyConfinement(order, calls == nil); err != nil {
-			return nil, fmt.Errorf("giving up rights did not hold: %w", err)
+			return nil, fmt.Errorf("cannot verify that privileges were dropped: %w", err)
 		}
 		return layersOf(order, bounding, files, calls), nil
 	}
@@ -98,7 +98,7 @@ func switchUser(uid, gid int) error {
 	}
 	if err != nil {
 		return &home.Problem{
-			Err:  fmt.Errorf("becoming user %d: %w", uid, err),
+			Err:  fmt.Errorf("switching to user %d: %w", uid, err),
 			Next: rootCapabilitiesHint,
 		}
 	}

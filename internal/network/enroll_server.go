@@ -102,7 +102,7 @@ func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitat
 	defer func() { a.audits.add(record) }()
 	switch answer.Refusal {
 	case enroll.Granted:
-		a.logger.Info("an invited host has its certificate", "subject", guest.Name, "source", source.String())
+		a.logger.Info("invited host enrolled", "subject", guest.Name, "source", source.String())
 		if guest.Client {
 			answer.Join = a.rpcAddressesFor(local)
 		} else {

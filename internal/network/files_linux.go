@@ -90,7 +90,7 @@ func restrictFiles(abi int, order *link.StartConfig, socketFolder string) error 
 		return fmt.Errorf("landlock: %w", err)
 	}
 	if _, err := os.ReadDir("/"); !errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("landlock did not hold: reading / gave %v", err)
+		return fmt.Errorf("landlock is not in force: reading / returned %v", err)
 	}
 	return nil
 }

@@ -50,5 +50,5 @@ func (a *agent) serveHost() {
 	server := rpc.NewServer(rpc.ForHost(&a.dispatcher, func(r *http.Request) {
 		a.audit(rpcauth.AuditRecord{Verdict: rpcauth.Allowed, What: r.URL.Path, Source: r.RemoteAddr})
 	}))
-	a.hostPort.serve(a, server, "the socket of this host stopped")
+	a.hostPort.serve(a, server, "host socket stopped")
 }

@@ -46,11 +46,11 @@ func (a *agent) joinConfigured() error {
 	if errors.Is(err, secgossip.ErrNotNode) && a.node.ShutOut() == nil {
 		// During a migration, Serf may still use that port. Keep running, because other members may contact
 		// this node.
-		a.logger.Warn("no member is where join leads", "error", err, "next", "another cluster or another program, such as Serf, has that port: correct `join` in the settings of this host, or leave it out")
+		a.logger.Warn("no cluster member at the join addresses", "error", err, "next", "another cluster or another program, such as Serf, has that port: correct `join` in the settings of this host, or leave it out")
 		return nil
 	}
 	if err != nil {
-		return a.joinProblem(err, "is that agent running, and reached by UDP and TCP? --retry-join keeps trying instead of giving up")
+		return a.joinProblem(err, "is that agent running, and reachable by UDP and TCP? --retry-join keeps trying instead of giving up")
 	}
 	a.logger.Info("joined", "answered", n)
 	return nil
@@ -187,7 +187,7 @@ func (a *agent) retryJoin() error {
 		}
 		if counts && attempts.count == a.plan.RetryMax {
 			return a.joinProblem(fmt.Errorf("no member answered in %d attempts: %w", attempts.count, err),
-				"are those agents running, and reached by UDP and TCP? without --retry-max it is tried for ever")
+				"are those agents running, and reachable by UDP and TCP? without --retry-max the agent keeps trying")
 		}
 		var pause time.Duration
 		if pause, counts = attempts.nextPause(time.Now()); !retry.Sleep(a.ctx, pause) {

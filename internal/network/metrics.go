@@ -43,7 +43,7 @@ const metricsAddr = "metrics-addr"
 func metricsError(err error) error {
 	return &home.Problem{
 		Err:  fmt.Errorf("metrics-addr: %w", err),
-		Next: "name another address or socket by --metrics-addr; the folder of a socket must be there",
+		Next: "name another address or socket by --metrics-addr; the folder of a socket must exist",
 	}
 }
 
@@ -122,23 +122,23 @@ func (a *agent) collectMetrics() []metrics.Metric {
 		{Name: "secgossip_build_info", Help: "The version of the agent.", Kind: metrics.Gauge, Label: "version", Values: map[string]float64{a.options.release: 1}},
 		{Name: "secgossip_members", Help: "Members by status.", Kind: metrics.Gauge, Label: "status", Values: members},
 		{Name: "secgossip_members_absent", Help: "Members that are not there: away after a stop, unseen since this agent started, or gone for good.", Kind: metrics.Gauge, Label: "state", Values: states},
-		{Name: "secgossip_problems", Help: "What an operator should mend, by kind, on all hosts of the cluster: see secgossip status.", Kind: metrics.Gauge, Label: "kind", Values: problems},
+		{Name: "secgossip_problems", Help: "Problems that need an operator, by kind, on all hosts of the cluster: see secgossip status.", Kind: metrics.Gauge, Label: "kind", Values: problems},
 		metrics.One("secgossip_epoch", "Number of the epoch in use.", metrics.Gauge, float64(f.Epoch)),
-		metrics.One("secgossip_epoch_age_seconds", "How long the epoch in use is there.", metrics.Gauge, f.Age.Seconds()),
+		metrics.One("secgossip_epoch_age_seconds", "Age of the epoch in use.", metrics.Gauge, f.Age.Seconds()),
 		metrics.One("secgossip_epoch_sealed", "Datagrams that live members have sealed in the epoch in use.", metrics.Gauge, float64(f.Sealed)),
 		metrics.One("secgossip_rotations_total", "How often another epoch came into use.", metrics.Counter, float64(f.Rotations)),
 		metrics.One("secgossip_keepers_alive", "Live keepers. With 0 gossip keys are not rotated.", metrics.Gauge, float64(f.Keepers)),
 		metrics.One("secgossip_nodes_behind", "Live members not known to use the epoch in use.", metrics.Gauge, float64(f.Behind)),
 		metrics.One("secgossip_clock_offset_seconds", "How far the clocks of most members are ahead of this host.", metrics.Gauge, f.ClockOffset.Seconds()),
-		metrics.One("secgossip_files_unwritten", "Files of this node that the disk did not take the last time.", metrics.Gauge, float64(f.Unwritten)),
+		metrics.One("secgossip_files_unwritten", "Files of this node whose last write failed.", metrics.Gauge, float64(f.Unwritten)),
 		metrics.One("secgossip_certificates_overdue", "Members whose certificate should have been renewed.", metrics.Gauge, float64(f.Overdue)),
-		{Name: "secgossip_certificate_end_timestamp_seconds", Help: "When certificates end: that of this node, the first issuing CA and the root.",
+		{Name: "secgossip_certificate_end_timestamp_seconds", Help: "Expiry time of the certificates of this node, the first issuing CA to expire and the root CA.",
 			Kind: metrics.Gauge, Label: "what", Values: ends},
-		{Name: "secgossip_gossip_total", Help: "What was sent, received, refused and dropped on the gossip port.",
+		{Name: "secgossip_gossip_total", Help: "Traffic on the gossip port: sent, received, refused and dropped.",
 			Kind: metrics.Counter, Label: "what", Values: gossip},
 		{Name: "secgossip_rpc_total", Help: "Connections to the RPC.", Kind: metrics.Counter, Label: "what", Values: rpc},
-		{Name: "secgossip_handler_total", Help: "What became of runs of handlers.", Kind: metrics.Counter, Label: "what", Values: handlers},
-		{Name: "secgossip_provider_total", Help: "What became of runs of providers.", Kind: metrics.Counter, Label: "what", Values: providers},
+		{Name: "secgossip_handler_total", Help: "Handler runs, failures and dropped events.", Kind: metrics.Counter, Label: "what", Values: handlers},
+		{Name: "secgossip_provider_total", Help: "Provider runs and failures.", Kind: metrics.Counter, Label: "what", Values: providers},
 		metrics.One("secgossip_handler_waiting", "Events that wait for a handler.", metrics.Gauge, float64(waiting)),
 	}
 	// Export each counter also as a separate metric, following the Prometheus naming convention. The labelled
@@ -146,8 +146,8 @@ func (a *agent) collectMetrics() []metrics.Metric {
 	return slices.Concat(all,
 		metrics.Each("secgossip_gossip", "On the gossip port:", gossip),
 		metrics.Each("secgossip_rpc", "On the RPC port:", rpc),
-		metrics.Each("secgossip_handler", "Of handlers:", handlers),
-		metrics.Each("secgossip_provider", "Of providers:", providers))
+		metrics.Each("secgossip_handler", "Handlers:", handlers),
+		metrics.Each("secgossip_provider", "Providers:", providers))
 }
 
 // rpcCounters returns the counters of the RPC that only increase.

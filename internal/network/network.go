@@ -117,7 +117,7 @@ func runAgent(l *link.Link, order *link.StartConfig, paths pathRewriter, incomin
 	// Send the members from the previous run, so that handlers that write member lists include members that
 	// have not answered yet.
 	if err := runner.Members(link.EventKnown, a.node.Members()); err != nil {
-		a.logger.Warn("handlers do not see the members of an earlier run", "error", err)
+		a.logger.Warn("cannot send the members of the previous run to handlers", "error", err)
 	}
 	if err := l.Send(&link.ReadyNotice{Addr: self.Addr().AsSlice(), Port: self.Port()}); err != nil {
 		return errors.Join(err, a.Close())

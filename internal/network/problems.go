@@ -79,7 +79,7 @@ func rootAdvice(report *link.Report) []secgossip.Problem {
 	advice := secgossip.Problem{Severity: secgossip.SeverityAdvice, Kind: secgossip.KindSecurity, Cause: "`secgossip init` makes the root where the first agent runs"}
 	switch {
 	case report.HasRoot:
-		advice.What = "the key of the cluster's root is on this host, where a thief of the host finds it"
+		advice.What = "the key of the cluster's root is on this host, where an attacker who controls the host can take it"
 		advice.Next = "`secgossip pki move-root root.backup` writes it to an encrypted file, to keep elsewhere"
 	case report.HasRootCopies:
 		advice.What = "a backup with the cluster's root, or its passphrase, is still on this host"
@@ -162,7 +162,7 @@ func runProblems(handler string, failing []link.Failure) (all []secgossip.Proble
 		all = append(all, secgossip.Problem{
 			What: fmt.Sprintf("%s failed for %s", handler, strings.Join(failed, ", ")), Severity: secgossip.SeverityCritical,
 			Cause: "its program or an action ended with an exit code other than 0, or was killed",
-			Next:  "`secgossip handlers runs` shows its output; fire the event again when it is mended: that ends this warning, and so does a day",
+			Next:  "`secgossip handlers runs` shows its output; fire the event again after you have fixed the cause; that ends this warning, which otherwise lasts a day",
 		})
 	}
 	if len(undone) > 0 {

@@ -58,7 +58,7 @@ func (a *agent) applyReload(number uint64) (changed []string, err error) {
 	next := a.pendingReload
 	a.pendingReload = nil
 	if next == nil || next.number != number {
-		return nil, errors.New("internal error: nothing of that number was checked")
+		return nil, errors.New("internal error: no checked reload has that number")
 	}
 	if err := a.useReloaded(next.identity); err != nil {
 		return nil, err
@@ -66,7 +66,7 @@ func (a *agent) applyReload(number uint64) (changed []string, err error) {
 	a.logger.Info("identity reloaded", "until", next.identity.Credential.NotAfter)
 	changed, err = a.applySettings(next.settings, next.plan)
 	if renewErr := a.node.Renew(next.identity.Raw); renewErr != nil {
-		a.logger.Error("the new certificate is in use, but the cluster was not told: reload again", "error", renewErr)
+		a.logger.Error("cannot announce the new certificate to the cluster: reload again", "error", renewErr)
 		err = errors.Join(err, renewErr)
 	}
 	return changed, err

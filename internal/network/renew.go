@@ -120,7 +120,7 @@ func (a *agent) renewClient() {
 	defer tick.Stop()
 	for {
 		if err := a.renewClientNow(a.ctx); err != nil && a.ctx.Err() == nil {
-			a.logger.Debug("the client of this home is not renewed yet", "error", err)
+			a.logger.Debug("cannot renew the client of this home yet", "error", err)
 		}
 		select {
 		case <-tick.C:

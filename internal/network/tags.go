@@ -35,7 +35,7 @@ func (t *tags) currentTags() map[string]string { return *t.current.Load() }
 func (t *tags) set(all map[string]string) error {
 	t.current.Store(&all)
 	if err := t.runner.Tags(all); err != nil {
-		return fmt.Errorf("telling the runner of other tags: %w", err)
+		return fmt.Errorf("sending the tags to the runner: %w", err)
 	}
 	return nil
 }

@@ -121,9 +121,9 @@ func (s *connectionQuota) RefusalReason(client clientKey) string {
 	own := s.byClient[client]
 	switch {
 	case own != nil && own.active >= connectionsPerClient && time.Since(own.lastActivated) >= congestionDelay:
-		return fmt.Sprintf("this client has %d connections to this agent, as many as it may: end a program that keeps one open, or use another client", own.active)
+		return fmt.Sprintf("this client has %d connections to this agent, which is the limit: stop a program that keeps a connection open, or use another client", own.active)
 	case s.open >= maxConnections-maxReserved && time.Since(s.lastOpened) >= congestionDelay:
-		return fmt.Sprintf("this agent has %d connections, as many as it can: call another agent, or end programs that keep one open", s.open)
+		return fmt.Sprintf("this agent has %d connections, which is the limit: call another agent, or stop programs that keep a connection open", s.open)
 	}
 	return ""
 }
@@ -178,7 +178,7 @@ func (l *Listener) LimitClients(next http.Handler) http.Handler {
 			if !l.clients.beginStream(client, r.RemoteAddr) {
 				w.Header().Set("Connection", "close")
 				Refuse(w, r, rpcauth.ResourceExhausted, fmt.Sprintf(
-					"%d programs of this client follow events or logs at this agent, as many as may: end one, or use another client", streamsPerClient))
+					"%d programs of this client follow events or logs at this agent, which is the limit: stop one, or use another client", streamsPerClient))
 				return
 			}
 			defer l.clients.endStream(client, r.RemoteAddr)

@@ -55,11 +55,11 @@ func ParseDuration(text string) (time.Duration, error) {
 			unit, ok = timeUnits[strings.ToLower(part[2])]
 		}
 		if !ok {
-			return 0, fmt.Errorf("%.64q: %q is no unit; use s, m, h, d or w, as in 30s, 5m or 3d", text, part[2])
+			return 0, fmt.Errorf("%.64q: %q is not a unit; use s, m, h, d or w, as in 30s, 5m or 3d", text, part[2])
 		}
 		one, err := time.ParseDuration(part[1] + unit.unit)
 		if err != nil || one > (math.MaxInt64-sum)/time.Duration(unit.count) {
-			return 0, fmt.Errorf("%.64q: too long a time", text)
+			return 0, fmt.Errorf("%.64q: the time is too long", text)
 		}
 		sum += one * time.Duration(unit.count)
 		rest = rest[len(part[0]):]
@@ -101,9 +101,9 @@ func ParseSize(text string) (uint64, error) {
 	power, ok := sizeUnits[strings.ToLower(part[2])]
 	if !ok {
 		if unit := strings.ToUpper(part[2]); slices.Contains([]string{"KB", "MB", "GB"}, unit) {
-			return 0, fmt.Errorf("%.64q: %s is 1000 or 1024 times as much, by program; write %s%siB", text, part[2], part[1], unit[:1])
+			return 0, fmt.Errorf("%.64q: %s can mean a power of 1000 or of 1024; write %s%siB", text, part[2], part[1], unit[:1])
 		}
-		return 0, fmt.Errorf("%.64q: %q is no unit; use KiB, MiB or GiB, as in 256MiB", text, part[2])
+		return 0, fmt.Errorf("%.64q: %q is not a unit; use KiB, MiB or GiB, as in 256MiB", text, part[2])
 	}
 	number, err := strconv.ParseFloat(part[1], 64)
 	number = math.Ldexp(number, 10*power)

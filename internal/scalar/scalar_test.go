@@ -22,8 +22,8 @@ func TestTimesAreReadAsPeopleTypeThem(t *testing.T) {
 		}
 	}
 	for text, says := range map[string]string{
-		"": "want a time", "30": "want a time with its unit", "off": "want a time", "5M": `"M" is no unit`, "1y": `"y" is no unit`, "1,5h": "want a time",
-		"1 month": `"month" is no unit`, "5m30": "want a time", "200000w": "too long", "100000w 100000w": "too long", "PT30S": "want a time",
+		"": "want a time", "30": "want a time with its unit", "off": "want a time", "5M": `"M" is not a unit`, "1y": `"y" is not a unit`, "1,5h": "want a time",
+		"1 month": `"month" is not a unit`, "5m30": "want a time", "200000w": "too long", "100000w 100000w": "too long", "PT30S": "want a time",
 		strings.Repeat("9", 400) + "d": "too long", "00:05:00": "want a time", "3d-1h": "want a time",
 	} {
 		if got, err := ParseDuration(text); err == nil || !strings.Contains(err.Error(), says) {
@@ -63,7 +63,7 @@ func TestSizesAreReadAsPeopleTypeThem(t *testing.T) {
 		}
 	}
 	for text, says := range map[string]string{
-		"": "want a number", "1": "with its unit", "256MB": "write 256MiB", "1 gb": "write 1GiB", "1TiB": "no unit", "0MiB": "at least", "-1MiB": "want a number",
+		"": "want a number", "1": "with its unit", "256MB": "write 256MiB", "1 gb": "write 1GiB", "1TiB": "not a unit", "0MiB": "at least", "-1MiB": "want a number",
 		"1,5GiB": "want a number", "99999999GiB": "less than", "0.1B": "at least", "MiB": "want a number", strings.Repeat("9", 400) + "M": "less than",
 	} {
 		if got, err := ParseSize(text); err == nil || !strings.Contains(err.Error(), says) {

@@ -28,7 +28,7 @@ func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameReq
 	}
 	kind, ok := map[string]pki.Kind{"": anyKind, pki.KindNode.String(): pki.KindNode, pki.KindClient.String(): pki.KindClient}[req.GetKind()]
 	if !ok {
-		return nil, connect.NewError(connect.CodeInvalidArgument, "kind: one of node and client, or nothing")
+		return nil, connect.NewError(connect.CodeInvalidArgument, "kind: want node, client or an empty value")
 	}
 	if err := s.awaitTrustList(ctx, principal); err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameReq
 		case what.isCallerExempt && !what.isNode:
 			return nil, errRevokeSelf
 		case what.isNode && what.isClient && what.name == s.Node.Name():
-			return nil, connect.NewError(connect.CodeInvalidArgument, "this keeper and a client are called so. A keeper cannot revoke itself: ask another one, or name the kind")
+			return nil, connect.NewError(connect.CodeInvalidArgument, "both this keeper and a client have this name. A keeper cannot revoke itself: ask another one, or name the kind")
 		}
 		answer := &secgossipv1.RevokeNameResponse{Unknown: what.isUnknown, CallerStays: what.isCallerExempt}
 		if what.isUnknown {

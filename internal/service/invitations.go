@@ -86,7 +86,7 @@ func NameConflict(holder secgossip.Member, mayReplace bool) string {
 	case holder.Status.IsLive():
 		return fmt.Sprintf("a node called %s is alive at %s", holder.Name, holder.Endpoint)
 	case holder.Keeper:
-		return fmt.Sprintf("%s is a keeper, and no invited host takes its place: evict it before", holder.Name)
+		return fmt.Sprintf("%s is a keeper, and an invited host cannot replace it: evict it first", holder.Name)
 	case !mayReplace:
 		return fmt.Sprintf("%s is a host that is away: to replace it takes the grant %q, and an invitation for this name alone that lasts 10 minutes", holder.Name, rpcauth.NodeEvict)
 	}

@@ -122,13 +122,13 @@ func (s *service) rotationFunc(req *secgossipv1.RotateKeysRequest) (func(context
 	case step == secgossipv1.RotationStep_ROTATION_STEP_REMOVE && number > 0:
 		return func(ctx context.Context, r report) (secgossip.Rotation, error) { return s.Node.Remove(ctx, number, r) }, nil
 	case number > 0:
-		return nil, connect.NewError(connect.CodeInvalidArgument, "epoch: the next one is made, whatever its number")
+		return nil, connect.NewError(connect.CodeInvalidArgument, "epoch: this step creates the next epoch and takes no number")
 	case step == secgossipv1.RotationStep_ROTATION_STEP_UNSPECIFIED:
 		return s.Node.Rotate, nil
 	case step == secgossipv1.RotationStep_ROTATION_STEP_INSTALL:
 		return s.Node.Install, nil
 	}
-	return nil, connect.NewError(connect.CodeInvalidArgument, "step: an unknown one, or an epoch to remove is missing")
+	return nil, connect.NewError(connect.CodeInvalidArgument, "step: unknown step, or the epoch to remove is missing")
 }
 
 // dryRunRotation sends the members that a rotation would reach and miss, without changing any key.

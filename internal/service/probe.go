@@ -12,7 +12,7 @@ import (
 // progress.
 func (s *service) ProbeMembers(ctx context.Context, _ *secgossipv1.ProbeMembersRequest) (*secgossipv1.ProbeMembersResponse, error) {
 	if !s.probeMu.TryLock() {
-		return nil, connect.NewError(connect.CodeResourceExhausted, "members are being asked already; try again in some seconds")
+		return nil, connect.NewError(connect.CodeResourceExhausted, "another probe is running; try again in a few seconds")
 	}
 	defer s.probeMu.Unlock()
 	out := new(secgossipv1.ProbeMembersResponse)

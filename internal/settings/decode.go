@@ -72,7 +72,7 @@ func (d *decoder) mappingPairs(node *yaml.Node, spelled func(string) string, dep
 		}
 		name := d.scalarText(key)
 		if slip := missingSpacePattern().FindStringSubmatch(name); slip != nil && key.Style == 0 && isNull(content) {
-			d.noteMistake(key, "a blank is missing behind the colon: write `%s: %s`", slip[1], slip[2])
+			d.noteMistake(key, "a space is missing after the colon: write `%s: %s`", slip[1], slip[2])
 			continue
 		}
 		if line, twice := lines[spelled(name)]; twice {
@@ -125,7 +125,7 @@ func (d *decoder) scalarText(node *yaml.Node) string {
 		return ""
 	case node.ShortTag() == "!!binary":
 		if err := node.Decode(&text); err != nil {
-			d.noteMistake(node, "not the base64 that !!binary announces")
+			d.noteMistake(node, "the value after !!binary is not valid base64")
 		}
 	case node.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0:
 		text = strings.TrimRight(text, "\n")
@@ -300,7 +300,7 @@ func (d *decoder) decodeList(node *yaml.Node) []string {
 		case item.Kind == yaml.ScalarNode:
 			list = append(list, d.scalarText(item))
 		case item.Kind == yaml.MappingNode && len(item.Content) == 2:
-			d.noteMistake(item, "want a text, found %s; put quotes around the text, because it has a colon with a blank behind it", nodeKindName(item))
+			d.noteMistake(item, "want a text, found %s; put quotes around the text, because it contains a colon followed by a space", nodeKindName(item))
 		default:
 			d.noteMistake(item, "want a text, found %s", nodeKindName(item))
 		}

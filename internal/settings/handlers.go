@@ -82,7 +82,7 @@ func (s HandlerSettings) toSpec(what string, actions map[string]string) (handler
 	for _, name := range splitEntries(s.Actions, scalar.SplitWords) {
 		line, ok := actions[name]
 		if !ok {
-			note("actions", fmt.Errorf("%q: there is no such action; name its command in `actions` of the file, beside `handlers`", name))
+			note("actions", fmt.Errorf("%q: there is no such action; name its command in `actions` of the file, at the same level as `handlers`", name))
 			continue
 		}
 		if own.Actions == nil {

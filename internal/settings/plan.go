@@ -116,7 +116,7 @@ func (s Settings) Plan() (Plan, error) {
 	for _, text := range s.EventHandlers {
 		spec, err := handler.ParseSpec(text)
 		if err == nil && secondHandlerPattern().MatchString(spec.Program) {
-			err = fmt.Errorf("%q: it looks like several handlers in one text; write a list, with each on a line of its own behind a dash", text)
+			err = fmt.Errorf("%q: it looks like several handlers in one text; write a list, with each on a line of its own after a dash", text)
 		}
 		noteEntry("event-handler", text, err)
 		if err == nil {
@@ -172,12 +172,12 @@ func (s Settings) Plan() (Plan, error) {
 	if s.Discover != "" {
 		note("discover", discover.CheckNeighbours(s.Discover))
 	} else if s.MDNSIface != "" {
-		note("mdns-iface", errors.New("without discover it means nothing"))
+		note("mdns-iface", errors.New("it has no effect without discover"))
 	}
 	p.RetryInterval, err = parseBetween(s.RetryInterval, time.Second, time.Hour)
 	note("retry-interval", err)
 	if p.RetryMax = s.RetryMax; p.RetryMax < 0 {
-		note("retry-max", fmt.Errorf("%d: 1 or more, or 0 for ever", p.RetryMax))
+		note("retry-max", fmt.Errorf("%d: 1 or more, or 0 for no limit", p.RetryMax))
 	}
 	p.ReconnectTimeout, err = parseBetween(s.ReconnectTimeout, secgossip.MinReap, secgossip.MaxReap)
 	note("reconnect-timeout", err)
@@ -198,7 +198,7 @@ func checkPath(path string) error {
 		return fmt.Errorf("%q: an empty path; name a file or folder, or remove the entry", path)
 	}
 	if strings.HasPrefix(path, "~") {
-		return fmt.Errorf("%q: ~ stands for a home in shells only; write an absolute path", path)
+		return fmt.Errorf("%q: only a shell expands ~; write an absolute path", path)
 	}
 	return nil
 }

@@ -104,8 +104,8 @@ func TestMistakesInAFileAreAllReportedWithTheirLines(t *testing.T) {
 		{"braces for a list", "join: {192.0.2.1, 192.0.2.2}", []string{"line 1: want a list, found keys with values"}},
 		{"word for yes", "rejoin: maybe", []string{`line 1: rejoin: "maybe": use yes or no`}},
 		{"word for a number", "retry-max: ten", []string{`line 1: retry-max: "ten": want a whole number, such as 10`}},
-		{"colon in a list", "event-handler:\n- user: deploy=/x", []string{"line 2: want a text, found keys with values; put quotes around the text, because it has a colon with a blank behind it"}},
-		{"no blank behind a tag", "tag: {role:web, zone: a}", []string{"line 1: a blank is missing behind the colon: write `role: web`"}},
+		{"colon in a list", "event-handler:\n- user: deploy=/x", []string{"line 2: want a text, found keys with values; put quotes around the text, because it contains a colon followed by a space"}},
+		{"no blank behind a tag", "tag: {role:web, zone: a}", []string{"line 1: a space is missing after the colon: write `role: web`"}},
 		{"no blank behind tags", "tag:\n  role:web", []string{"line 2: want NAME: VALUE pairs, found a text; write `role: web`"}},
 		{"value that is a comment", "tag:\n  channel: #ops", []string{`line 2: channel: "#ops" is a comment; put quotes around it if it is the value`}},
 		{"half a quote", "tag: {role: “web, zone: a}", []string{`line 1: "“web": it begins with a quote of a word processor, and has no other; type a plain quote " at both ends`}},
@@ -118,7 +118,7 @@ func TestMistakesInAFileAreAllReportedWithTheirLines(t *testing.T) {
 		{"a list", "- bind", []string{"line 1: want settings, KEY: VALUE, found a list"}},
 		{"a text", "bind", []string{"line 1: want settings, KEY: VALUE, found a text"}},
 		{"tab", "tag:\n\ta: 1", []string{"line 2: found character that cannot start any token; if it is a tab, indent with spaces; if it is ` or @, put quotes around the text"}},
-		{"no-break space", "tag:\n  a:\u00a0 1", []string{"line 2: it has a no-break space, which is no blank here: type a space", "line 2: want NAME: VALUE pairs, found a text; write `a: 1`"}},
+		{"no-break space", "tag:\n  a:\u00a0 1", []string{"line 2: it has a no-break space, which YAML does not treat as a space: type a normal space", "line 2: want NAME: VALUE pairs, found a text; write `a: 1`"}},
 		{"a key that rings", "\"\\a\": 1", []string{`line 1: unknown key "\a"`}},
 	}
 	for _, test := range tests {

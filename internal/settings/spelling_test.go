@@ -76,14 +76,14 @@ func TestSettingsOfEarlierReleasesMeanTheSame(t *testing.T) {
 
 func TestSyntaxMistakesAreReportedWhereTheyAre(t *testing.T) {
 	for text, want := range map[string]string{
-		"bind: 127.0.0.1\nrejoin:true\nlog-level: debug\n": "line 2: write `rejoin: true`, with a colon and a blank behind the key",
-		"log-level = debug\nbind=::1\n":                    "line 1: write `log-level: debug`, with a colon and a blank behind the key\nline 2: write `bind: ::1`, with a colon and a blank behind the key",
-		"log-level = debug\nrejoin: yes":                   "line 1: write `log-level: debug`, with a colon and a blank behind the key",
+		"bind: 127.0.0.1\nrejoin:true\nlog-level: debug\n": "line 2: write `rejoin: true`, with a colon and a space after the key",
+		"log-level = debug\nbind=::1\n":                    "line 1: write `log-level: debug`, with a colon and a space after the key\nline 2: write `bind: ::1`, with a colon and a space after the key",
+		"log-level = debug\nrejoin: yes":                   "line 1: write `log-level: debug`, with a colon and a space after the key",
 		"profile: \"lan\njoin: [a]\n\n\nbind: ::1\n":       "line 1: found unexpected end of stream, scanning a quoted scalar that begins here",
 		"bind: ::1\njoin: [a, b\nlog-level: debug\n":       "line 2: did not find expected ',' or ']', parsing a flow sequence that begins here",
 		"{\n// remark\n\"bind\": \"::1\"}":                 "line 2: unknown key \"// remark \\\"bind\\\"\"; a comment begins with #, not with //",
-		"handler-timeout:\u00a030s\nbind: ::1":             "line 1: write `handler-timeout: 30s`, with a colon and a blank behind the key",
-		"retry-join=exec:/find --pass word\n":              "line 1: write `retry-join: exec:/find ...`, with a colon and a blank behind the key",
+		"handler-timeout:\u00a030s\nbind: ::1":             "line 1: write `handler-timeout: 30s`, with a colon and a space after the key",
+		"retry-join=exec:/find --pass word\n":              "line 1: write `retry-join: exec:/find ...`, with a colon and a space after the key",
 		`{"tag": {"a": "\ud83d"}}`:                         "line 1: found invalid Unicode character escape code",
 	} {
 		if _, err := parseSettings([]byte(text)); err == nil || err.Error() != want {

@@ -34,7 +34,7 @@ func syntaxMistakes(content []byte, err error) []mistake {
 		found.what += "; if it is a tab, indent with spaces; if it is ` or @, put quotes around the text"
 	}
 	if strings.Contains(found.what, "mapping values are not allowed") || strings.Contains(found.what, "did not find expected") && !strings.HasPrefix(one.ContextMsg, "while parsing a flow") {
-		found.what += "; keys of one level begin in the same column, each on a line of its own, and a text with a colon and a blank in it needs quotes"
+		found.what += "; keys of one level begin in the same column, each on a line of its own, and a text that contains a colon and a space needs quotes"
 	}
 	// The parser notices an unclosed bracket or quote only later, so report the line where it was opened.
 	begins := strings.HasPrefix(one.ContextMsg, "while scanning") || strings.HasPrefix(one.ContextMsg, "while parsing a flow")
@@ -74,7 +74,7 @@ func findCommonTypos(content []byte, last int) (slips []mistake) {
 			if more {
 				content += " ..." // the arguments of a program may be secret
 			}
-			slips = append(slips, mistake{number, fmt.Sprintf("write `%s: %s`, with a colon and a blank behind the key", part[1], content)})
+			slips = append(slips, mistake{number, fmt.Sprintf("write `%s: %s`, with a colon and a space after the key", part[1], content)})
 		}
 	}
 	return slips
@@ -86,7 +86,7 @@ func findNoBreakSpaces(content []byte) (found []mistake) {
 	number := 0
 	for line := range bytes.Lines(content) {
 		if number++; bytes.ContainsRune(line, '\u00a0') && len(found) < maxMistakes {
-			found = append(found, mistake{number, "it has a no-break space, which is no blank here: type a space"})
+			found = append(found, mistake{number, "it has a no-break space, which YAML does not treat as a space: type a normal space"})
 		}
 	}
 	return found
