@@ -52,16 +52,16 @@ func fire(node *secgossip.Node, dir, name string) error {
 
 // This example runs a node that answers queries and fires an event.
 func Example_observer() {
-	told := observer{make(chan secgossip.Query, 16)}
-	defer close(told.queries) // runs after the node is closed
+	obs := observer{make(chan secgossip.Query, 16)}
+	defer close(obs.queries) // runs after the node is closed
 	node, err := secgossip.New(secgossip.Config{
-		Observer: told, // set the other fields as in the package example
+		Observer: obs, // set the other fields as in the package example
 	})
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
 	defer node.Close()
-	go answer(node, told.queries)
+	go answer(node, obs.queries)
 	fmt.Println(fire(node, "/etc/deployer", "deploy"))
 }

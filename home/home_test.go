@@ -95,21 +95,21 @@ func TestTheExampleAnswersQueriesAndFiresEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer self.Destroy()
-	told := eventObserver{observer{make(chan secgossip.Query, 16)}, make(chan string, 1)}
-	defer close(told.queries)
+	obs := eventObserver{observer{make(chan secgossip.Query, 16)}, make(chan string, 1)}
+	defer close(obs.queries)
 	node, err := secgossip.New(secgossip.Config{
 		Identity: self.Identity, Trust: self.Trust, Keyring: self.Keyring, StateDir: first.State(),
-		Bind: netip.MustParseAddrPort("127.0.0.1:0"), Profile: secgossip.ProfileLocal, Observer: told,
+		Bind: netip.MustParseAddrPort("127.0.0.1:0"), Profile: secgossip.ProfileLocal, Observer: obs,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer node.Close()
-	go answer(node, told.queries)
+	go answer(node, obs.queries)
 	if err := fire(node, string(first), "deploy"); err != nil {
 		t.Fatal(err)
 	}
-	if got := <-told.events; got != "deploy" {
+	if got := <-obs.events; got != "deploy" {
 		t.Errorf("the observer was told of %q", got)
 	}
 

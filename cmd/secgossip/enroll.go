@@ -121,7 +121,7 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Setti
 			return nil, err
 		}
 		who = got.Identity
-		admitted := &home.IssuedIdentity{Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential, Knock: got.KnockSecret, Token: got.Token}
+		admitted := &home.IssuedIdentity{Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential, PreambleSecret: got.KnockSecret, Token: got.Token}
 		if who.Kind == pki.KindClient {
 			admitted.RPCAddr = cmp.Or(e.rpcAddr, defaultRPC)
 			if clientAlone {

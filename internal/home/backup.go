@@ -213,36 +213,36 @@ func (a *archive) addFile(path, name string) {
 	clear(content)
 }
 
-// addFolder recursively adds a folder, except for the names that skip matches. at maps a name to its path on
-// disk. Symbolic links to files are followed. Links to folders are followed only at the top level, where
+// addFolder recursively adds a folder, except for the names that skip matches. pathOf maps a name to its path
+// on disk. Symbolic links to files are followed. Links to folders are followed only at the top level, where
 // Kubernetes volumes use them.
-func (a *archive) addFolder(at func(name string) string, name string, skip func(name string) bool) {
-	info, err := os.Stat(at(name))
+func (a *archive) addFolder(pathOf func(name string) string, name string, skip func(name string) bool) {
+	info, err := os.Stat(pathOf(name))
 	if err == nil {
 		a.header(&tar.Header{Typeflag: tar.TypeDir, Name: path.Join(".", name) + "/", Mode: int64(info.Mode().Perm())})
 	}
-	entries, readErr := os.ReadDir(at(name))
+	entries, readErr := os.ReadDir(pathOf(name))
 	if err = errors.Join(err, readErr); err != nil && a.err == nil {
 		a.err = err
 	}
 	seen := make(map[string]bool)
 	for _, entry := range entries {
-		// Treat a staged file as its final name, because at chooses between the old and the staged content.
+		// Treat a staged file as its final name, because pathOf chooses between the old and the staged content.
 		base := strings.TrimSuffix(entry.Name(), disk.StagedSuffix)
 		below := path.Join(name, base)
 		if a.err != nil || seen[base] || skip(below) || strings.HasPrefix(base, "..") {
 			continue
 		}
 		seen[base] = true
-		info, err := os.Stat(at(below))
+		info, err := os.Stat(pathOf(below))
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // removed in the meantime, or a dangling link
 		case err != nil:
 			a.err = err
 		case info.IsDir() && (entry.IsDir() || name == ""):
-			a.addFolder(at, below, skip)
+			a.addFolder(pathOf, below, skip)
 		case info.Mode().IsRegular():
-			a.addFile(at(below), below)
+			a.addFile(pathOf(below), below)
 		}
 	}
 }

@@ -25,10 +25,10 @@ type IssuedIdentity struct {
 	Bundle []byte   // root certificates in PEM
 	Chain  [][]byte // certificate and issuer certificate in DER
 
-	// Credential, Knock and Config are set for a node.
-	Credential []byte
-	Knock      []byte // secret for connection preambles; Enroll wipes it
-	Config     []byte // content of config.yaml
+	// Credential, PreambleSecret and Config are set for a node.
+	Credential     []byte
+	PreambleSecret []byte // secret for connection preambles; Enroll wipes it
+	Config         []byte // content of config.yaml
 
 	// Token and RPCAddr are set for a client.
 	Token   []byte
@@ -100,7 +100,7 @@ func (h Home) Enroll(ctx context.Context, ask func(NewKeys) (*IssuedIdentity, er
 		if err != nil {
 			return errors.Join(err, os.Remove(reserve))
 		}
-		defer clear(got.Knock)
+		defer clear(got.PreambleSecret)
 		if err := os.Remove(reserve); err != nil {
 			return err
 		}
@@ -125,7 +125,7 @@ func (h Home) fillNode(signing *keyring.SigningKey, agreement *keyring.Agreement
 		return err
 	}
 	defer locker.Destroy()
-	knock, err := keyring.SecretFrom(got.Knock)
+	knock, err := keyring.SecretFrom(got.PreambleSecret)
 	if err != nil {
 		return err
 	}

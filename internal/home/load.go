@@ -39,12 +39,12 @@ func (h Home) LoadNode(unlock Unlock, now time.Time) (*Node, error) {
 	return h.LoadNodeThen(h.Inside(), unlock, false, nil, now)
 }
 
-// LoadNodeThen is like LoadNode, for a process that drops its privileges. It loads the keys, calls settle if
+// LoadNodeThen is like LoadNode, for a process that drops its privileges. It loads the keys, calls confine if
 // it is not nil, and then opens the keyring in dir.
 //
 // If inMemory is true, it moves the epoch keys from the keyring file to memory. That is an error for a
 // keeper, whose epoch keys must survive a power cut of all hosts.
-func (h Home) LoadNodeThen(dir StateDir, unlock Unlock, inMemory bool, settle func() error, now time.Time) (_ *Node, err error) {
+func (h Home) LoadNodeThen(dir StateDir, unlock Unlock, inMemory bool, confine func() error, now time.Time) (_ *Node, err error) {
 	// Read the public files first, so that a missing node is reported before any unlock error.
 	files, err := h.ReadFiles(dir)
 	if err != nil {
@@ -84,8 +84,8 @@ func (h Home) LoadNodeThen(dir StateDir, unlock Unlock, inMemory bool, settle fu
 	if err = h.copyKeyringToStateDir(dir, o, trust, inMemory); err != nil {
 		return nil, err
 	}
-	if settle != nil {
-		if err = settle(); err != nil {
+	if confine != nil {
+		if err = confine(); err != nil {
 			return nil, err
 		}
 	}

@@ -13,31 +13,31 @@ import (
 	"github.com/secgossip/secgossip/internal/disk"
 )
 
-// MoveRoot writes a backup with the root key to the file to, verifies the backup, and removes the root key
-// from this home. After a crash at any point, the home or the file has the complete key. If the file already
-// exists, it must be such a backup. The paths to and passphraseFile (optional) are recorded for
+// MoveRoot writes a backup with the root key to backupPath, verifies the backup, and removes the root key
+// from this home. After a crash at any point, the home or the backup has the complete key. If the file
+// already exists, it must be such a backup. MoveRoot records backupPath and the optional passphraseFile for
 // HasRootCopies.
-func (h Home) MoveRoot(to string, order BackupOrder, passphraseFile string, now time.Time) error {
+func (h Home) MoveRoot(backupPath string, order BackupOrder, passphraseFile string, now time.Time) error {
 	switch {
 	case !h.HasRoot():
 		return &Problem{Err: fmt.Errorf("%s is %w for this: the root is not here", h, ErrMissing), Next: "there is nothing to do, unless another host has it"}
 	case h.HasNextRoot():
 		return &Problem{Err: errors.New("the root is being replaced"), Next: "complete that first, by `secgossip pki rotate`"}
 	}
-	if !homeFileExists(to) {
+	if !homeFileExists(backupPath) {
 		sealed, err := h.Backup(order, now)
 		if err == nil {
-			err = WriteBackup(to, sealed)
+			err = WriteBackup(backupPath, sealed)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if err := h.checkRootCopy(to, order.Passphrase); err != nil {
+	if err := h.checkRootCopy(backupPath, order.Passphrase); err != nil {
 		return err
 	}
 	var copies strings.Builder
-	for _, path := range []string{to, passphraseFile} {
+	for _, path := range []string{backupPath, passphraseFile} {
 		if whole, err := filepath.Abs(path); err == nil && path != "" {
 			fmt.Fprintln(&copies, whole)
 		}

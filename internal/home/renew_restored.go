@@ -79,8 +79,8 @@ func earlierTime(a, b time.Time) time.Time {
 	return b
 }
 
-// formerNode verifies the node's credential at the past time then, and returns it.
-func (h Home) formerNode(files Files, then time.Time) (*pki.Credential, error) {
+// formerNode returns the node's credential after verifying that it was valid at pastTime.
+func (h Home) formerNode(files Files, pastTime time.Time) (*pki.Credential, error) {
 	trust, err := h.parseBundle(files.Bundle)
 	if err != nil {
 		return nil, err
@@ -90,11 +90,11 @@ func (h Home) formerNode(files Files, then time.Time) (*pki.Credential, error) {
 		return nil, h.damagedFileError(fileNodeCert, err)
 	}
 	for _, issuer := range certs[1:] {
-		if _, err := trust.AddIssuer(issuer.Raw, then); err != nil {
+		if _, err := trust.AddIssuer(issuer.Raw, pastTime); err != nil {
 			return nil, h.explainIdentityError(fileNodeCert, err)
 		}
 	}
-	former, err := trust.VerifyFormer(files.Credential, then)
+	former, err := trust.VerifyFormer(files.Credential, pastTime)
 	if err != nil {
 		return nil, h.explainIdentityError(fileNodeCred, err)
 	}

@@ -12,13 +12,13 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// Reseal decrypts the node's secret files with from and encrypts them with to. It returns a description of
-// the new secret. If to is the zero value, Reseal creates a new machine key (node/unlock.key). It fails if an
-// agent is running.
+// Reseal decrypts the node's secret files with oldSecret and encrypts them with newSecret. It returns a
+// description of the new secret. If newSecret is the zero value, Reseal creates a new machine key
+// (node/unlock.key). It fails if an agent is running.
 //
 // Only the current version of the keyring, from dir, is kept. The old encrypted files and the old machine key
 // are removed, but the file system may retain their blocks.
-func (h Home) Reseal(dir StateDir, from, to Unlock) (with string, err error) {
+func (h Home) Reseal(dir StateDir, oldSecret, newSecret Unlock) (with string, err error) {
 	lock, err := h.Lock()
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", h.missingFileError(fileNodeCert)
@@ -36,18 +36,18 @@ func (h Home) Reseal(dir StateDir, from, to Unlock) (with string, err error) {
 	if err := checkOwner(h.filePath("node")); err != nil {
 		return "", &Problem{Err: err, Next: "run this as that user, so that the agent can read the new files"}
 	}
-	if h.isInNodeFolder(to.PassphraseFile) || h.isInNodeFolder(to.IdentityFile) {
+	if h.isInNodeFolder(newSecret.PassphraseFile) || h.isInNodeFolder(newSecret.IdentityFile) {
 		return "", &Problem{
 			Err:  errors.New("the new unlock secret is in node/, with the files that it protects"),
 			Next: "move it elsewhere, ideally to other storage; otherwise a copy of this folder would include its own secret",
 		}
 	}
-	o, err := h.unlockKeys(from)
+	o, err := h.unlockKeys(oldSecret)
 	if err != nil {
 		return "", err
 	}
 	defer o.Destroy()
-	opener, locker, err := h.newLocker(to)
+	opener, locker, err := h.newLocker(newSecret)
 	if err != nil {
 		return "", err
 	}
@@ -75,11 +75,11 @@ func (h Home) isInNodeFolder(file string) bool {
 }
 
 // newLocker returns the locker for the new encryption, and the change to node/unlock.key. That file gets a
-// new machine key, or is removed if to names another secret.
-func (h Home) newLocker(to Unlock) (opener disk.File, locker *keyring.Locker, err error) {
+// new machine key, or is removed if newSecret names another file.
+func (h Home) newLocker(newSecret Unlock) (opener disk.File, locker *keyring.Locker, err error) {
 	opener.Name = fileUnlock
-	if to.Set() {
-		o, err := h.unlockKeys(to)
+	if newSecret.Set() {
+		o, err := h.unlockKeys(newSecret)
 		return opener, o.Locker, err
 	}
 	if err := keyring.RemoveTemporary(h.filePath(fileUnlock)); err != nil { // left by a killed reseal

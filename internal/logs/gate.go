@@ -28,12 +28,12 @@ func (g *Gate) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Release writes the text first, followed by the buffered lines. Later lines are written immediately.
-func (g *Gate) Release(first string) {
+// Release writes banner, followed by the buffered lines. Later lines are written immediately.
+func (g *Gate) Release(banner string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.isOpen = true
-	if text := append([]byte(first), g.buffer...); len(text) > 0 {
+	if text := append([]byte(banner), g.buffer...); len(text) > 0 {
 		_, _ = g.To.Write(text) // there is no other place to report the error
 	}
 	g.buffer = nil

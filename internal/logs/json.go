@@ -15,13 +15,12 @@ const (
 	JSON = "json" // one object per line; all values are strings
 )
 
-// NewFormatWriter returns a writer that converts the agent's text log to the given format and writes it to
-// to.
-func NewFormatWriter(format string, to io.Writer) io.Writer {
+// NewFormatWriter returns a writer that converts the agent's text log to the given format and writes it to w.
+func NewFormatWriter(format string, w io.Writer) io.Writer {
 	if format == JSON {
-		return jsonWriter{to}
+		return jsonWriter{w}
 	}
-	return to
+	return w
 }
 
 // jsonWriter converts each line of a text log to a JSON object. A line without attributes, such as a banner

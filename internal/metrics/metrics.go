@@ -85,15 +85,16 @@ const (
 const Descriptors = maxConnections + 2 // the listener, and one excess connection that is being closed
 
 // NewServer returns a server for /metrics and /health. /metrics serves the result of gather. /health returns
-// 200 if ailing returns "", and otherwise 503 with that text. The text must not contain node or client names.
-func NewServer(gather func() []Metric, ailing func() string) *http.Server {
+// 200 if unhealthyReason returns "", and otherwise 503 with that text. The text must not contain node or
+// client names.
+func NewServer(gather func() []Metric, unhealthyReason func() string) *http.Server {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
 		_, _ = w.Write(Append(nil, gather())) // fails only if the caller has disconnected
 	})
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, _ *http.Request) {
-		if why := ailing(); why != "" {
+		if why := unhealthyReason(); why != "" {
 			http.Error(w, why, http.StatusServiceUnavailable)
 			return
 		}

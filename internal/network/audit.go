@@ -92,11 +92,11 @@ func (a *auditor) add(r audit.Record) {
 // call. These methods are read-only, or they are recorded later with more details.
 var unauditedPrefixes = []string{"List", "Get", "Stream", "Prepare", "Estimate", "Follow", "FireEvent", "AskQuery", "Invite", "Revoke"}
 
-// auditCallDecision records the authorization decision for a call. about is the name that the call affects,
+// auditCallDecision records the authorization decision for a call. target is the name that the call affects,
 // or empty if that is unknown.
-func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, about string) {
+func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, target string) {
 	what := r.What[strings.LastIndexByte(r.What, '/')+1:]
-	record := audit.Record{Action: what, Actor: string(r.Who), Token: r.Token, Name: about, Detail: "from " + r.Source}
+	record := audit.Record{Action: what, Actor: string(r.Who), Token: r.Token, Name: target, Detail: "from " + r.Source}
 	if r.Verdict != rpcauth.Allowed {
 		if record.Result = string(r.Verdict) + ": " + r.Reason; r.Skipped > 0 {
 			record.Result += fmt.Sprintf(", and %d more", r.Skipped)
@@ -105,7 +105,7 @@ func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, about string) {
 		return
 	}
 	for _, prefix := range unauditedPrefixes {
-		if about == "" && strings.HasPrefix(what, prefix) {
+		if target == "" && strings.HasPrefix(what, prefix) {
 			return
 		}
 	}

@@ -19,7 +19,7 @@ import (
 // The counts in the audit log add up to the number of events, even with signed batches and beyond
 // maxRecordsPerClient.
 func TestAuditLogCountsAllEvents(t *testing.T) {
-	const volleys, together = 3 * maxRecordsPerClient, 10
+	const batches, together = 3 * maxRecordsPerClient, 10
 	dir := t.TempDir()
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	synctest.Test(t, func(t *testing.T) {
@@ -30,7 +30,7 @@ func TestAuditLogCountsAllEvents(t *testing.T) {
 		a := &auditor{log: log, counts: make(map[caller]recordCount)}
 		a.auditSigned("event", caller{"ops", "0a0b"}, "restart", [16]byte{1}, 1, "web-1")
 		time.Sleep(2 * time.Second)
-		for range volleys {
+		for range batches {
 			a.auditSigned("event", caller{"ops", "0a0b"}, "deploy", [16]byte{2}, together, "web-1")
 		}
 		if err := a.close(); err != nil {
@@ -50,7 +50,7 @@ func TestAuditLogCountsAllEvents(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := 1 + volleys*together; all != want || own != 1+maxRecordsPerClient+1 {
+	if want := 1 + batches*together; all != want || own != 1+maxRecordsPerClient+1 {
 		t.Errorf("%d records of %d events, want %d of %d", own, all, maxRecordsPerClient+2, want)
 	}
 	if want := "02000000000000000000000000000000 and 9 more through web-1"; details[1] != want {

@@ -56,13 +56,13 @@ func (a *agent) joinConfigured() error {
 	return nil
 }
 
-// joinProblem adds the hint next to a join error. If a member has reported that this node was revoked or
-// replaced, the hint for that case is used instead.
-func (a *agent) joinProblem(err error, next string) error {
+// joinProblem adds hint to a join error. If a member has reported that this node was revoked or replaced, the
+// hint for that case is used instead.
+func (a *agent) joinProblem(err error, hint string) error {
 	if out := a.node.ShutOut(); out != nil {
 		return &home.Problem{Err: fmt.Errorf("%w (%w)", out, err), Next: out.Step()}
 	}
-	return &home.Problem{Err: err, Next: next}
+	return &home.Problem{Err: err, Next: hint}
 }
 
 // joinTargets resolves addresses, DNS names and discovery providers, and joins the resulting addresses. It

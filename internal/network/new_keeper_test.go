@@ -107,7 +107,7 @@ func (a *agent) inviteNode(t *testing.T, at home.Home, name pki.Name) home.Home 
 		if err != nil {
 			return nil, err
 		}
-		return &home.IssuedIdentity{Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential, Knock: got.KnockSecret}, nil
+		return &home.IssuedIdentity{Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential, PreambleSecret: got.KnockSecret}, nil
 	}))
 	return invited
 }

@@ -13,13 +13,13 @@ type port struct {
 	server       *http.Server // nil until serve is called
 }
 
-// serve runs server in the background until close is called. If the server fails earlier, serve logs the
-// error with the message stopped.
-func (p *port) serve(a *agent, server *http.Server, stopped string) {
+// serve runs server in the background until close is called. If the server fails earlier, serve logs
+// failureMessage and the error.
+func (p *port) serve(a *agent, server *http.Server, failureMessage string) {
 	p.server = server
 	a.goroutines.Go(func() {
 		if err := server.Serve(p.Listener); err != nil && !errors.Is(err, http.ErrServerClosed) {
-			a.logger.Error(stopped, "error", err)
+			a.logger.Error(failureMessage, "error", err)
 		}
 	})
 }

@@ -23,18 +23,17 @@ type localProblem struct {
 	isActive   func() bool // if nil, the problem is active until Clear
 }
 
-// Set adds a problem with the description what and the hint next. It replaces an earlier problem with the
-// same key.
-func (f *problemSet) Set(key, what, next string) { f.SetWhile(nil, key, what, next) }
+// Set adds a problem with its description and hint. It replaces an earlier problem with the same key.
+func (f *problemSet) Set(key, description, hint string) { f.SetWhile(nil, key, description, hint) }
 
-// SetWhile is like Set, but the problem is listed only while holds returns true.
-func (f *problemSet) SetWhile(holds func() bool, key, what, next string) {
+// SetWhile is like Set, but the problem is listed only while isActive returns true.
+func (f *problemSet) SetWhile(isActive func() bool, key, description, hint string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.all == nil {
 		f.all = make(map[string]localProblem)
 	}
-	f.all[key] = localProblem{what, next, holds}
+	f.all[key] = localProblem{description, hint, isActive}
 }
 
 // Clear removes the problem with that key, if there is one.

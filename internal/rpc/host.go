@@ -82,8 +82,8 @@ type peerUserConn struct {
 func (c peerUserConn) RemoteAddr() net.Addr { return c.peer }
 
 // ForHost returns a handler that forwards only hostProcedures to next, and refuses other calls. It calls
-// changes for each call that changes state.
-func ForHost(next http.Handler, changes func(*http.Request)) http.Handler {
+// onChange for each call that changes state.
+func ForHost(next http.Handler, onChange func(*http.Request)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "close") // an idle connection would occupy one of the few slots
 		if !slices.Contains(hostProcedures[:], r.URL.Path) || r.URL.RawPath != "" {
@@ -91,7 +91,7 @@ func ForHost(next http.Handler, changes func(*http.Request)) http.Handler {
 			return
 		}
 		if r.URL.Path == secgossipv1connect.AgentServiceReloadProcedure || r.URL.Path == secgossipv1connect.AgentServiceTakeTrustListProcedure {
-			changes(r)
+			onChange(r)
 		}
 		next.ServeHTTP(w, r)
 	})

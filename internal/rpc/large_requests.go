@@ -29,8 +29,8 @@ func newLargeRequestLimiter() *largeRequestLimiter {
 
 // acquire waits for a slot and returns false on timeout. It acquires the per-client slot first, so that a
 // waiting request does not block other clients.
-func (t *largeRequestLimiter) acquire(client clientKey, patience time.Duration) bool {
-	over := time.NewTimer(patience)
+func (t *largeRequestLimiter) acquire(client clientKey, timeout time.Duration) bool {
+	over := time.NewTimer(timeout)
 	defer over.Stop()
 	own := t.retainClient(client)
 	select {

@@ -137,34 +137,34 @@ func (s *connectionQuota) isCrowded(client clientKey) bool {
 	return own != nil && own.open > streamsPerClient || s.open > maxConnections-maxReserved
 }
 
-// beginStream registers a stream on the connection with the remote address on. It returns false if
-// streamsPerClient other connections of the client already carry streams.
-func (s *connectionQuota) beginStream(client clientKey, on string) bool {
+// beginStream registers a stream on the connection from remoteAddr. It returns false if streamsPerClient
+// other connections of the client already carry streams.
+func (s *connectionQuota) beginStream(client clientKey, remoteAddr string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	own := s.byClient[client]
 	if own == nil { // the connection has been closed in the meantime
 		return false
 	}
-	if own.streams[on] == 0 && len(own.streams) >= streamsPerClient {
+	if own.streams[remoteAddr] == 0 && len(own.streams) >= streamsPerClient {
 		return false
 	}
 	if own.streams == nil {
 		own.streams = make(map[string]int)
 	}
-	own.streams[on]++
+	own.streams[remoteAddr]++
 	return true
 }
 
-func (s *connectionQuota) endStream(client clientKey, on string) {
+func (s *connectionQuota) endStream(client clientKey, remoteAddr string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	own := s.byClient[client]
 	if own == nil {
 		return
 	}
-	if own.streams[on]--; own.streams[on] <= 0 {
-		delete(own.streams, on)
+	if own.streams[remoteAddr]--; own.streams[remoteAddr] <= 0 {
+		delete(own.streams, remoteAddr)
 	}
 }
 

@@ -10,10 +10,10 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// auditChange records in the audit log that the caller performed the action what on the name about, or was
-// refused. The authorization gate cannot record this, because it runs before the request body is read. If
-// what is empty, the name of the procedure is used.
-func (s *service) auditChange(ctx context.Context, what, about string, refusal error) {
+// auditChange writes an audit record with the caller, the action, the affected name (target) and any refusal.
+// The authorization gate cannot record these details, because it runs before the request body is read. If
+// action is empty, the name of the procedure is used.
+func (s *service) auditChange(ctx context.Context, action, target string, refusal error) {
 	r := rpcauth.AuditRecord{Time: time.Now(), Verdict: rpcauth.Allowed}
 	if principal, ok := rpcauth.PrincipalFrom(ctx); ok {
 		r.Who, r.Token = principal.Name, principal.Token.IDText()
@@ -21,11 +21,11 @@ func (s *service) auditChange(ctx context.Context, what, about string, refusal e
 	if call, ok := connect.CallInfoForServerContext(ctx); ok {
 		r.What, r.Source = call.Spec.Procedure, call.PeerAddr
 	}
-	r.What = cmp.Or(what, r.What)
+	r.What = cmp.Or(action, r.What)
 	if refusal != nil {
 		r.Verdict, r.Reason = rpcauth.PermissionDenied, refusal.Error()
 	}
-	s.Audit(r, about)
+	s.Audit(r, target)
 }
 
 // auditedRPCError is like rpcError, for errors about a message that the client has signed. It also records a

@@ -27,17 +27,17 @@ func newTestEnrollments(t *testing.T) *testEnrollments {
 
 func keyOf(name string) (key [32]byte) { return [32]byte(bytes.Repeat([]byte(name+" "), 32)) }
 
-// enroll adds an enrollment. what is "node" for a node, or the grant of a client.
-func (b *testEnrollments) enroll(what, name, by string) {
+// enroll adds a client with the given grant, or a node if grant is "node".
+func (b *testEnrollments) enroll(grant, name, by string) {
 	b.now = b.now.Add(time.Hour)
 	one := enrollments.Enrollment{
 		Kind: pki.KindClient, Name: pki.Name(strings.TrimSuffix(name, "'")), Key: keyOf(name),
 		FirstBegin: b.now.Unix(), Begin: b.now.Unix(), End: b.now.Add(pki.ClientLife).Unix(),
 	}
-	if what == "node" {
+	if grant == "node" {
 		one.Kind = pki.KindNode
 	} else {
-		one.Grants = []rpcauth.Grant{rpcauth.Grant(what)}
+		one.Grants = []rpcauth.Grant{rpcauth.Grant(grant)}
 	}
 	if by != "" {
 		key := keyOf(by)

@@ -14,9 +14,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// fire publishes user events whose names are the numbers from from to to-1.
-func fire(h *Hub, from, to int) {
-	for i := from; i < to; i++ {
+// fire publishes one user event for each number in [start, end), with the number as its name.
+func fire(h *Hub, start, end int) {
+	for i := start; i < end; i++ {
 		name := strconv.Itoa(i)
 		h.publishRecord(handler.Event{Kind: handler.KindUser, Name: name}, &secgossipv1.EventRecord{
 			Kind: &secgossipv1.EventRecord_User{User: &secgossipv1.UserEvent{Name: name}},

@@ -44,8 +44,8 @@ type HandlerSettings struct {
 const maxHandlerName = 64
 
 // toSpec validates the settings of a handler and converts them to a handler.Spec. actions contains the
-// actions that the handler may refer to. toSpec returns all problems, each prefixed with what.
-func (s HandlerSettings) toSpec(what string, actions map[string]string) (handler.Spec, []error) {
+// actions that the handler may refer to. toSpec returns all problems, in which label identifies the handler.
+func (s HandlerSettings) toSpec(label string, actions map[string]string) (handler.Spec, []error) {
 	spec := handler.Spec{Name: s.Name, Program: s.Run}
 	own := handler.Settings{
 		User: s.User, Client: s.Client,
@@ -55,7 +55,7 @@ func (s HandlerSettings) toSpec(what string, actions map[string]string) (handler
 	var problems []error
 	note := func(key string, err error) {
 		if err != nil {
-			problems = append(problems, fmt.Errorf("%s%s: %s: %w", s.Places.errorPrefix(key, ""), what, key, err))
+			problems = append(problems, fmt.Errorf("%s%s: %s: %w", s.Places.errorPrefix(key, ""), label, key, err))
 		}
 	}
 	switch {
@@ -122,7 +122,7 @@ func (s HandlerSettings) toSpec(what string, actions map[string]string) (handler
 	note("scratch-size", err)
 	for _, problem := range splitErrors(own.Check()) {
 		key, _, _ := strings.Cut(problem.Error(), " ")
-		problems = append(problems, fmt.Errorf("%s%s: %w", s.Places.errorPrefix(key, ""), what, problem))
+		problems = append(problems, fmt.Errorf("%s%s: %w", s.Places.errorPrefix(key, ""), label, problem))
 	}
 	spec.Settings = own
 	return spec, problems

@@ -54,12 +54,12 @@ var (
 // separator, the following spaces and the value.
 var settingLinePattern = pattern.New(`^\s*["']?([A-Za-z][A-Za-z_-]*)["']?\s*([:=])(\s*)(.*?)\s*$`)
 
-// findCommonTypos searches the lines up to last for // comments, and for known keys that are not followed by
-// a colon and a space.
-func findCommonTypos(content []byte, last int) (slips []mistake) {
+// findCommonTypos searches the lines up to lastLine for // comments, and for known keys that are not followed
+// by a colon and a space.
+func findCommonTypos(content []byte, lastLine int) (slips []mistake) {
 	number := 0
 	for line := range strings.Lines(string(content)) {
-		if number++; number > last || len(slips) > maxMistakes {
+		if number++; number > lastLine || len(slips) > maxMistakes {
 			break
 		}
 		if strings.HasPrefix(strings.TrimSpace(line), "//") {

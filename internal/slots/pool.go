@@ -48,7 +48,7 @@ func (p *Pool) InUse() int {
 
 // allocate assigns a slot to raw. It returns the new Conn and the evicted connection, if any, which the
 // caller must close. Both are nil if the source is unknown and known sources occupy all slots.
-func (p *Pool) allocate(raw net.Conn) (taken, yields *Conn) {
+func (p *Pool) allocate(raw net.Conn) (taken, victim *Conn) {
 	source := sourceOf(raw.RemoteAddr())
 	c := &Conn{
 		Conn: raw, pool: p, source: source, isKnown: p.isKnown(source),
@@ -75,22 +75,22 @@ func (p *Pool) allocate(raw net.Conn) (taken, yields *Conn) {
 	isUnknown := func(h *Conn) bool { return !h.isKnown }
 	switch {
 	case same >= share:
-		yields = p.pickVictimLocked(func(h *Conn) bool { return h.source == source })
+		victim = p.pickVictimLocked(func(h *Conn) bool { return h.source == source })
 	case c.isKnown && full:
-		if yields = p.pickVictimLocked(isUnknown); yields == nil {
-			yields = p.pickVictimLocked(func(*Conn) bool { return true })
+		if victim = p.pickVictimLocked(isUnknown); victim == nil {
+			victim = p.pickVictimLocked(func(*Conn) bool { return true })
 		}
 	case !c.isKnown && (full || unknown >= p.limits.Total-p.limits.Reserved):
-		if yields = p.pickVictimLocked(isUnknown); yields == nil {
+		if victim = p.pickVictimLocked(isUnknown); victim == nil {
 			return nil, nil
 		}
 	}
-	if yields != nil {
-		p.removeLocked(yields)
-		close(yields.evicted)
+	if victim != nil {
+		p.removeLocked(victim)
+		close(victim.evicted)
 	}
 	p.conns = append(p.conns, c)
-	return c, yields
+	return c, victim
 }
 
 // pickVictimLocked returns the matching connection to evict, or nil if none matches. It picks the oldest

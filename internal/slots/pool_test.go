@@ -56,8 +56,8 @@ func TestFullPoolEvictsTheRightConnection(t *testing.T) {
 		})
 		var there []*Conn
 		for _, who := range strings.Fields(test.held) {
-			c, yields := p.allocate(&fakeConn{from: strings.TrimSuffix(who, "H")})
-			if yields != nil {
+			c, victim := p.allocate(&fakeConn{from: strings.TrimSuffix(who, "H")})
+			if victim != nil {
 				t.Fatalf("%s: the scene cannot be set", claim)
 			}
 			if strings.HasSuffix(who, "H") {
@@ -66,10 +66,10 @@ func TestFullPoolEvictsTheRightConnection(t *testing.T) {
 			there = append(there, c)
 		}
 		before := p.InUse()
-		c, yields := p.allocate(&fakeConn{from: test.comes})
+		c, victim := p.allocate(&fakeConn{from: test.comes})
 		got := -1
-		if yields != nil {
-			got = slices.Index(there, yields)
+		if victim != nil {
+			got = slices.Index(there, victim)
 		}
 		if c == nil {
 			got = -2
@@ -80,7 +80,7 @@ func TestFullPoolEvictsTheRightConnection(t *testing.T) {
 		if after := p.InUse(); after != before && (got != -1 || after != before+1) {
 			t.Errorf("%s: %d places were taken and then %d", claim, before, after)
 		}
-		if yields != nil && (yields.Release() || !c.Release() || c.Release()) {
+		if victim != nil && (victim.Release() || !c.Release() || c.Release()) {
 			t.Errorf("%s: the place is not the new one's alone", claim)
 		}
 	}

@@ -15,9 +15,9 @@ type Item[K comparable, V any] struct {
 	Value V
 }
 
-// NewQueue returns a queue with room for most items.
-func NewQueue[K comparable, V any](most int) *Queue[K, V] {
-	return &Queue[K, V]{NewQuota[K](most, perSenderLimit(most)), make(chan Item[K, V], most)}
+// NewQueue returns an empty queue with the given capacity.
+func NewQueue[K comparable, V any](capacity int) *Queue[K, V] {
+	return &Queue[K, V]{NewQuota[K](capacity, perSenderLimit(capacity)), make(chan Item[K, V], capacity)}
 }
 
 func perSenderLimit(most int) int { return most * 3 / 4 }

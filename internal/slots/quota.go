@@ -11,9 +11,9 @@ type Quota[K comparable] struct {
 	byHolder map[K]int
 }
 
-// NewQuota returns a quota that allows all uses in total, and each uses per holder.
-func NewQuota[K comparable](all, each int) *Quota[K] {
-	return &Quota[K]{total: all, perHolder: each, byHolder: make(map[K]int)}
+// NewQuota returns a quota with a total limit and a limit per holder.
+func NewQuota[K comparable](total, perHolder int) *Quota[K] {
+	return &Quota[K]{total: total, perHolder: perHolder, byHolder: make(map[K]int)}
 }
 
 // Take reserves one use for holder. It returns false if a limit is reached.

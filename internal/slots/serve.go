@@ -36,14 +36,14 @@ func (p *Pool) Serve(ctx context.Context, listener net.Listener, refused func(),
 			sleepOrStop(ctx, acceptPause)
 			continue
 		}
-		conn, yields := p.allocate(raw)
-		if yields != nil {
+		conn, victim := p.allocate(raw)
+		if victim != nil {
 			// Wait for the evicted handler, which normally returns within a millisecond. Otherwise a flood of
 			// connections could pile up terminating goroutines faster than the CPU can finish them.
-			yields.Close()
+			victim.Close()
 			over := time.NewTimer(evictionTimeout)
 			select {
-			case <-yields.released:
+			case <-victim.released:
 			case <-over.C:
 			}
 			over.Stop()
