@@ -22,6 +22,10 @@ type Event struct {
 	ID     string
 	LTime  uint64 // Lamport time of the event
 	Signed []byte // signed event; pass it to FollowEvent to learn which hosts received it
+
+	// DiffersFromValue is true if the name has a value with another text, which later hosts receive instead of this
+	// event. It is always false for events that share a signature.
+	DiffersFromValue bool
 }
 
 // Fire signs an event and passes it to the agent, which sends it to all matching hosts. Fire sets Cluster and
@@ -113,7 +117,7 @@ func (c *Client) fireAlone(ctx context.Context, req rpcauth.EventRequest) (Event
 		return c.callWithinTimeout(ctx, func(ctx context.Context) error {
 			answer, err := c.FireEvent(ctx, message)
 			if err == nil {
-				event.LTime = answer.GetLtime()
+				event.LTime, event.DiffersFromValue = answer.GetLtime(), answer.GetDiffersFromValue()
 			}
 			return err
 		})

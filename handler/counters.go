@@ -1,6 +1,10 @@
 package handler
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/secgossip/secgossip/internal/completion"
+)
 
 // handlerCounters holds the statistics of one handler. If a reload changes the handler, the new worker shares
 // the counters.
@@ -9,6 +13,7 @@ type handlerCounters struct {
 	failures       atomic.Uint64
 	preforkedRuns  atomic.Uint64
 	recentFailures failures
+	values         completion.Tracker
 }
 
 // Totals holds sums over all handlers since New, including handlers that a reload has removed. The sums never

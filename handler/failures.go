@@ -43,6 +43,17 @@ func (f *failures) noteResult(r Result) (changed bool) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if r.Event.Kind == KindValue {
+		if !r.Done() {
+			return false // ValueProgress reports the failure until a run succeeds
+		}
+		// The value has replaced an event of the same name that failed.
+		event := Event{Kind: KindUser, Name: r.Event.Name}.filterText()
+		if _, failed := f.all[event]; failed {
+			delete(f.all, event)
+			defer func() { changed = true }()
+		}
+	}
 	event := r.Event.filterText()
 	before, failed := f.all[event]
 	if r.Done() && !r.isIncomplete && r.failedAction == "" {

@@ -112,6 +112,9 @@ func (s Spec) checkClient(private []string) error {
 // newSandboxRun returns a run that receives e in its environment and on standard input. agent is
 // Config.Agent.
 func newSandboxRun(s Settings, agent string, e Event) sandbox.Run {
+	if e.Kind == KindValue {
+		e.Kind = KindUser
+	}
 	return sandbox.Run{Input: func(home, file string) (env []string, stdin []byte, err error) {
 		if env, err = environmentFor(s.Input, e, home); err == nil {
 			stdin, err = inputFor(s.Input, e)

@@ -17,7 +17,7 @@ import (
 //	query:load=/etc/secgossip/handlers/load.sh   the output answers the query
 //
 // The filters of Serf are member-join, member-leave, member-failed, member-update, member-reap, user,
-// user:NAME, query, query:NAME and *. secgossip adds member-evict, member-quarantine and epoch. A handler
+// user:NAME, query, query:NAME, set:NAME and *. secgossip adds member-evict, member-quarantine and epoch. A handler
 // runs at most once per event, even if several filters match. Serf would run x twice for
 // "user,user:deploy=x".
 //
@@ -175,7 +175,7 @@ func (s Spec) Matches(e Event) bool {
 
 func (f Filter) matchesEvent(e Event) bool {
 	if f.Kind == kindAny {
-		return true
+		return e.Kind != KindValue
 	}
 	if f.Kind != e.Kind {
 		return false

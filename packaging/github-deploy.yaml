@@ -1,5 +1,5 @@
-# A workflow for GitHub Actions that deploys each release by the event `deploy`, and fails unless it
-# has run on all hosts. Copy it to .github/workflows/deploy.yaml.
+# A workflow for GitHub Actions that deploys each release as the value `deploy`, and fails unless all
+# hosts have completed it. Copy it to .github/workflows/deploy.yaml.
 #
 # In the settings of the repository, under "Secrets and variables", put in
 #   the secret SECGOSSIP_CLIENT: a client with the grant event:deploy alone, as docs/people.md packs it
@@ -31,4 +31,4 @@ jobs:
         run: |
           mkdir -m 700 client
           printf %s "$SECGOSSIP_CLIENT" | base64 -d | tar -C client -xz
-          bin/secgossip --home client event --wait=done deploy -- "$VERSION"
+          bin/secgossip --home client set --wait deploy -- "$VERSION"

@@ -69,9 +69,12 @@ const (
 	// RunsQuery asks for the latest handler runs and their output. The payload is a ListRunsRequest of the
 	// RPC API, and the answer is a ListRunsResponse.
 	RunsQuery = "_runs"
+	// ValueQuery asks for the progress of handlers with a value. Its payload is the name of the value, and the answer
+	// is a ValueProgress of the RPC.
+	ValueQuery = "_value"
 )
 
-var builtinQueries = []string{PingQuery, OutcomeQuery, WitnessQuery, RootQuery, RunsQuery}
+var builtinQueries = []string{PingQuery, OutcomeQuery, WitnessQuery, RootQuery, RunsQuery, ValueQuery}
 
 // CheckQueryName is like CheckEventName, but also accepts the names of built-in queries.
 func CheckQueryName(name string) error {

@@ -152,6 +152,9 @@ func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait ev
 		e.warn(fmt.Sprintf("this was an event called %q; to wait for handlers, write --wait=%s", doneWord, doneWord))
 	}
 	s.warnOfNoTarget(ctx, e, req.Nodes, req.Tags)
+	if event.DiffersFromValue && len(req.Nodes)+len(req.Tags) == 0 {
+		e.warn(fmt.Sprintf("%s has a value with another text, and new hosts get that value. To change it, use `secgossip set %[1]s VALUE`", req.Name))
+	}
 	view := firedView{EventID: event.ID, LTime: event.LTime}
 	say := func(w io.Writer) {
 		fmt.Fprintf(w, "Event '%s' dispatched! Coalescing enabled: %t\n%s\n", req.Name, req.Coalesce, view.EventID)

@@ -80,6 +80,9 @@ func (e *env) revokeName(ctx context.Context, s *session, req *secgossipv1.Revok
 	if answer.GetCallerStays() {
 		e.warn(fmt.Sprintf("client %s stays valid, because it runs this command: use another client to evict it", safeText(req.GetName())))
 	}
+	if req.GetVerb() != "unban" {
+		e.warnOfRevokedValues(ctx, s)
+	}
 	e.warnOfSilent(view, req.GetName())
 	e.warnOfKeeper(ctx, s, view, req)
 	return view.asError()

@@ -71,7 +71,8 @@ var settingsErrors = []error{
 // exitCode returns the exit code for the error of a command.
 func exitCode(err error) int {
 	switch {
-	case errors.Is(err, errNotReached), errors.Is(err, errUnanswered), errors.Is(err, errIssuerAccepted), errors.Is(err, errMembersTooOld):
+	case errors.Is(err, errNotReached), errors.Is(err, errUnanswered), errors.Is(err, errIssuerAccepted), errors.Is(err, errMembersTooOld),
+		errors.Is(err, errValuesIgnored):
 		return exitSilent
 	case errors.Is(err, errUnreachable), errors.Is(err, errStopped), errors.Is(err, enroll.ErrUnreachable):
 		return exitUnreachable

@@ -30,7 +30,8 @@ type theftCommand struct {
 
 	home   home.Home
 	keeper home.KeeperOrder
-	agent  *session // uses the host socket, because the attacker may have revoked all clients
+	agent  *session             // uses the host socket, because the attacker may have revoked all clients
+	values []*secgossipv1.Value // the values that the agent stored before the trust list
 }
 
 func (c *theftCommand) addFlags(cmd *cobra.Command) {
@@ -96,6 +97,11 @@ func (c *theftCommand) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	view := newTheftView(theft.Name, plan, c.isDryRun)
+	for _, v := range c.values {
+		if plan.EndsClients {
+			view.Values = append(view.Values, newValueView(v))
+		}
+	}
 	if !c.isDryRun {
 		c.e.warn(fmt.Sprintf("if %s could log in to this host, as by ssh, press Ctrl-C and use another host: the attacker could read the root key", theft.Name))
 		err = c.signAndSpread(ctx, plan, view)
@@ -130,7 +136,8 @@ func (c *theftCommand) checkAgent(ctx context.Context) error {
 			Next: "run this as root on a host of the cluster whose agent runs: `systemctl start secgossip`. An evicted agent starts, too",
 		}
 	}
-	_, err := c.takeList(ctx, new(secgossipv1.TakeTrustListRequest))
+	answer, err := c.takeList(ctx, new(secgossipv1.TakeTrustListRequest))
+	c.values = answer.GetValues()
 	if code := connect.CodeOf(err); code == connect.CodePermissionDenied || code == connect.CodeUnimplemented {
 		return &home.Problem{Err: errors.New("the agent of this host is too old for trust lists"), Next: "upgrade it, and run `systemctl restart secgossip`"}
 	}

@@ -27,6 +27,7 @@ type theftView struct {
 	Stay         []listedView `json:"stay"`
 	Ended        []listedView `json:"ended"`
 	Bans         []bannedView `json:"bans_ended"`
+	Values       []*valueView `json:"values_ended,omitempty"`
 	NewClient    bool         `json:"new_client"`
 	NewKeeper    bool         `json:"new_keeper"`
 	Confirmed    []string     `json:"confirmed"`
@@ -195,6 +196,12 @@ func (view *theftView) showNextSteps(w io.Writer) {
 	}
 	if view.ClientsEnded {
 		fmt.Fprintln(w, "Clients that this host has not seen end too. They are in no table.")
+	}
+	if len(view.Values) > 0 {
+		fmt.Fprintln(w, "The trust list ends all values. The attacker may have set these, so check each before you renew it:")
+	}
+	for _, v := range view.Values {
+		fmt.Fprintf(w, "  %s\n", v.setCommand())
 	}
 	if len(view.Bans) > 0 {
 		fmt.Fprintln(w, "The trust list ends earlier bans. Renew those that you have ordered, on a keeper:")

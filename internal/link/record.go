@@ -17,6 +17,7 @@ type Record[T any, M interface {
 type (
 	HandlerRecord = Record[secgossipv1.Handler, *secgossipv1.Handler]
 	RunRecord     = Record[secgossipv1.Run, *secgossipv1.Run]
+	ValueRecord   = Record[secgossipv1.ValueProgress, *secgossipv1.ValueProgress]
 )
 
 // MarshalBinary encodes the API message deterministically. Package cose calls it.

@@ -90,7 +90,7 @@ func (a *auditor) add(r audit.Record) {
 
 // unauditedPrefixes lists the prefixes of RPC method names that get no audit record when the gate allows a
 // call. These methods are read-only, or they are recorded later with more details.
-var unauditedPrefixes = []string{"List", "Get", "Stream", "Prepare", "Estimate", "Follow", "FireEvent", "AskQuery", "Invite", "Revoke"}
+var unauditedPrefixes = []string{"List", "Get", "Stream", "Prepare", "Estimate", "Follow", "FireEvent", "AskQuery", "Invite", "Revoke", "SetValue"}
 
 // auditCallDecision records the authorization decision for a call. target is the name that the call affects,
 // or empty if that is unknown.

@@ -64,6 +64,7 @@ func (a *agent) localProblems() []secgossip.Problem {
 	for _, h := range status.Handlers {
 		all = append(all, handlerProblems(h, time.Now())...)
 	}
+	all = append(all, valueProblems(status.Report)...)
 	all = append(all, rootAdvice(status.Report)...)
 	all = append(all, restartAdvice(status.Report)...)
 	for i, p := range all {

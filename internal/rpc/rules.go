@@ -42,6 +42,9 @@ func Rules() map[string]rpcauth.Rule {
 		secgossipv1connect.AgentServiceRenewClientProcedure:     {Anyone: true, Mutates: true},
 		secgossipv1connect.AgentServiceFetchTrustProcedure:      {Anyone: true},
 		secgossipv1connect.AgentServiceTakeTrustListProcedure:   {AnyOf: []rpcauth.Verb{rpcauth.NodeEvict}, Mutates: true},
-		secgossipv1connect.AgentServiceReplaceRootProcedure:     {AnyOf: []rpcauth.Verb{rpcauth.Admin}, Mutates: true},
+
+		secgossipv1connect.AgentServiceSetValueProcedure:    {AnyOf: []rpcauth.Verb{rpcauth.FireEvent}, Mutates: true},
+		secgossipv1connect.AgentServiceListValuesProcedure:  {AnyOf: []rpcauth.Verb{rpcauth.FireEvent, rpcauth.Monitor}},
+		secgossipv1connect.AgentServiceReplaceRootProcedure: {AnyOf: []rpcauth.Verb{rpcauth.Admin}, Mutates: true},
 	}
 }

@@ -33,6 +33,7 @@ func (r *Runner) answerStatusRequest(l *link.Link, ask *link.StatusRequest) erro
 		RequestID: ask.RequestID, Refused: r.refusedCount, HasRoot: r.home.HasRoot(), HasRootCopies: r.home.HasRootCopies(),
 		Runs: totals.Runs, Failures: totals.Failures, Dropped: totals.Dropped,
 		Restart: settingsNeedingRestart(r.settings, *r.currentSettings.Load()),
+		Values:  r.listValueProgress(),
 	}
 	for _, m := range append(messages, end) {
 		if err := l.Send(m); err != nil {

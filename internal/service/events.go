@@ -30,7 +30,7 @@ func (s *service) FireEvent(ctx context.Context, req *secgossipv1.FireEventReque
 	if err != nil {
 		return nil, s.auditedRPCError(ctx, err)
 	}
-	return &secgossipv1.FireEventResponse{EventId: hex.EncodeToString(event.ID[:]), Ltime: event.LTime}, nil
+	return &secgossipv1.FireEventResponse{EventId: hex.EncodeToString(event.ID[:]), Ltime: event.LTime, DiffersFromValue: s.differsFromValue(event)}, nil
 }
 
 // FireEvents broadcasts several events and returns a result for each. The caller must be the signer of all
@@ -138,6 +138,9 @@ func parseFilters(texts []string) ([]handler.Filter, error) {
 		filter, err := handler.ParseFilter(text)
 		if err != nil {
 			return nil, err
+		}
+		if filter.Kind == handler.KindValue {
+			return nil, fmt.Errorf("filter %q: streams do not show values; `secgossip get` does", text)
 		}
 		filters = append(filters, filter)
 	}

@@ -15,11 +15,12 @@ import (
 const spreadTimeout = 20 * time.Second
 
 // TakeTrustList accepts a trust list and distributes it to the members. The root key's signature authorizes
-// the list, not the caller. If the request has no list, TakeTrustList only writes the member records to disk.
+// the list, not the caller. If the request has no list, TakeTrustList writes the member records to disk,
+// and returns the values that a trust list would end.
 func (s *service) TakeTrustList(ctx context.Context, req *secgossipv1.TakeTrustListRequest) (*secgossipv1.TakeTrustListResponse, error) {
 	if len(req.GetList()) == 0 {
 		s.Node.SaveRecords()
-		return new(secgossipv1.TakeTrustListResponse), nil
+		return &secgossipv1.TakeTrustListResponse{Values: s.readableValues(ctx)}, nil
 	}
 	if err := s.Node.TakeTrustList(req.GetList(), req.GetRevocations()); err != nil {
 		return nil, s.rpcError(err)

@@ -151,9 +151,11 @@ type FireEventResponse struct {
 	// The event's id: 16 bytes, as 32 lower-case hexadecimal digits.
 	EventId string `protobuf:"bytes,1,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
 	// The event's Lamport time, as the client signed it.
-	Ltime         uint64 `protobuf:"varint,2,opt,name=ltime,proto3" json:"ltime,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Ltime uint64 `protobuf:"varint,2,opt,name=ltime,proto3" json:"ltime,omitempty"`
+	// True if the name of the event has a value with another text than the payload.
+	DiffersFromValue bool `protobuf:"varint,3,opt,name=differs_from_value,json=differsFromValue,proto3" json:"differs_from_value,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *FireEventResponse) Reset() {
@@ -198,6 +200,13 @@ func (x *FireEventResponse) GetLtime() uint64 {
 		return x.Ltime
 	}
 	return 0
+}
+
+func (x *FireEventResponse) GetDiffersFromValue() bool {
+	if x != nil {
+		return x.DiffersFromValue
+	}
+	return false
 }
 
 // FireEventsRequest carries events. The request has at most 64 KiB.
@@ -6110,7 +6119,9 @@ type TakeTrustListResponse struct {
 	// The nodes whose version ignores trust lists.
 	Older []string `protobuf:"bytes,2,rep,name=older,proto3" json:"older,omitempty"`
 	// The nodes that were not reached. They receive the list at their next contact with any member.
-	Missing       []string `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	Missing []string `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	// In the answer to an empty request: the values that the agent stores and the caller may read.
+	Values        []*Value `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6166,6 +6177,464 @@ func (x *TakeTrustListResponse) GetMissing() []string {
 	return nil
 }
 
+func (x *TakeTrustListResponse) GetValues() []*Value {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+// SetValueRequest carries either a signed request, or a name with a text.
+type SetValueRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The request as the client signed it: a COSE_Sign1 of at most 4096 bytes. Any agent
+	// accepts it, and sending the same bytes again creates no second value.
+	Signed []byte `protobuf:"bytes,1,opt,name=signed,proto3" json:"signed,omitempty"`
+	// The name of the value, for a request without a signature. Only the agent of a keeper
+	// accepts such a request.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// The text for that name: 1 to 512 bytes.
+	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	// Remove the value of that name. The text must be empty.
+	Unset         bool `protobuf:"varint,4,opt,name=unset,proto3" json:"unset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetValueRequest) Reset() {
+	*x = SetValueRequest{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[93]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetValueRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetValueRequest) ProtoMessage() {}
+
+func (x *SetValueRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[93]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetValueRequest.ProtoReflect.Descriptor instead.
+func (*SetValueRequest) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{93}
+}
+
+func (x *SetValueRequest) GetSigned() []byte {
+	if x != nil {
+		return x.Signed
+	}
+	return nil
+}
+
+func (x *SetValueRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SetValueRequest) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *SetValueRequest) GetUnset() bool {
+	if x != nil {
+		return x.Unset
+	}
+	return false
+}
+
+// SetValueResponse is the answer of the keeper.
+type SetValueResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// False if the present value has a higher number than the request. The client may then
+	// sign a new request above that number.
+	Accepted bool `protobuf:"varint,1,opt,name=accepted,proto3" json:"accepted,omitempty"`
+	// The value of the name after the request. Its text is empty if the name is unset.
+	Value *Value `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	// The value that the request has replaced, if the name had one.
+	Former *Value `protobuf:"bytes,3,opt,name=former,proto3" json:"former,omitempty"`
+	// The members whose version is too old to store values.
+	OlderNodes    []string `protobuf:"bytes,4,rep,name=older_nodes,json=olderNodes,proto3" json:"older_nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetValueResponse) Reset() {
+	*x = SetValueResponse{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[94]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetValueResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetValueResponse) ProtoMessage() {}
+
+func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[94]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
+func (*SetValueResponse) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{94}
+}
+
+func (x *SetValueResponse) GetAccepted() bool {
+	if x != nil {
+		return x.Accepted
+	}
+	return false
+}
+
+func (x *SetValueResponse) GetValue() *Value {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *SetValueResponse) GetFormer() *Value {
+	if x != nil {
+		return x.Former
+	}
+	return nil
+}
+
+func (x *SetValueResponse) GetOlderNodes() []string {
+	if x != nil {
+		return x.OlderNodes
+	}
+	return nil
+}
+
+// ListValuesRequest selects values.
+type ListValuesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Return only the value of this name. Empty selects all values.
+	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListValuesRequest) Reset() {
+	*x = ListValuesRequest{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[95]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListValuesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListValuesRequest) ProtoMessage() {}
+
+func (x *ListValuesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[95]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListValuesRequest.ProtoReflect.Descriptor instead.
+func (*ListValuesRequest) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{95}
+}
+
+func (x *ListValuesRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+// ListValuesResponse lists values. It omits names that are unset.
+type ListValuesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The selected values.
+	Values []*Value `protobuf:"bytes,1,rep,name=values,proto3" json:"values,omitempty"`
+	// The members whose version is too old to store values.
+	OlderNodes []string `protobuf:"bytes,2,rep,name=older_nodes,json=olderNodes,proto3" json:"older_nodes,omitempty"`
+	// The members that are expected back and are not alive now.
+	AbsentNodes   []string `protobuf:"bytes,3,rep,name=absent_nodes,json=absentNodes,proto3" json:"absent_nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListValuesResponse) Reset() {
+	*x = ListValuesResponse{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[96]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListValuesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListValuesResponse) ProtoMessage() {}
+
+func (x *ListValuesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[96]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListValuesResponse.ProtoReflect.Descriptor instead.
+func (*ListValuesResponse) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{96}
+}
+
+func (x *ListValuesResponse) GetValues() []*Value {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+func (x *ListValuesResponse) GetOlderNodes() []string {
+	if x != nil {
+		return x.OlderNodes
+	}
+	return nil
+}
+
+func (x *ListValuesResponse) GetAbsentNodes() []string {
+	if x != nil {
+		return x.AbsentNodes
+	}
+	return nil
+}
+
+// Value is a name with a text that all hosts store.
+type Value struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name, which follows the rules for the names of events.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// 1 to 512 bytes, or empty if the name was unset.
+	Text []byte `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	// Orders the values of a name: the highest number counts.
+	Number uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	// 32 hexadecimal digits. Runs for the value have it as their event id.
+	Id string `protobuf:"bytes,4,opt,name=id,proto3" json:"id,omitempty"`
+	// The client that set the value.
+	Principal string `protobuf:"bytes,5,opt,name=principal,proto3" json:"principal,omitempty"`
+	// When a keeper accepted the value.
+	Time *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=time,proto3" json:"time,omitempty"`
+	// True if that client was evicted. No host starts a handler for the value.
+	Revoked       bool `protobuf:"varint,7,opt,name=revoked,proto3" json:"revoked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Value) Reset() {
+	*x = Value{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[97]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Value) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Value) ProtoMessage() {}
+
+func (x *Value) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[97]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Value.ProtoReflect.Descriptor instead.
+func (*Value) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{97}
+}
+
+func (x *Value) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Value) GetText() []byte {
+	if x != nil {
+		return x.Text
+	}
+	return nil
+}
+
+func (x *Value) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Value) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Value) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *Value) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *Value) GetRevoked() bool {
+	if x != nil {
+		return x.Revoked
+	}
+	return false
+}
+
+// ValueProgress is the progress of one host with the value that it stores for a name. It is
+// the answer to the query _value, and has only the name if the host stores no value.
+type ValueProgress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the value.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The id of the value.
+	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	// "done", "running", "failed", "not run", "starting" or "no handler".
+	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	// Why the state is "failed" or "not run".
+	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	// When a failed run is repeated.
+	NextRun *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=next_run,json=nextRun,proto3" json:"next_run,omitempty"`
+	// The input of the latest successful run for this name, of a value or an event.
+	CompletedText []byte `protobuf:"bytes,6,opt,name=completed_text,json=completedText,proto3" json:"completed_text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ValueProgress) Reset() {
+	*x = ValueProgress{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[98]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ValueProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ValueProgress) ProtoMessage() {}
+
+func (x *ValueProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[98]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ValueProgress.ProtoReflect.Descriptor instead.
+func (*ValueProgress) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{98}
+}
+
+func (x *ValueProgress) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ValueProgress) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ValueProgress) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *ValueProgress) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *ValueProgress) GetNextRun() *timestamppb.Timestamp {
+	if x != nil {
+		return x.NextRun
+	}
+	return nil
+}
+
+func (x *ValueProgress) GetCompletedText() []byte {
+	if x != nil {
+		return x.CompletedText
+	}
+	return nil
+}
+
 var File_secgossip_v1_agent_proto protoreflect.FileDescriptor
 
 const file_secgossip_v1_agent_proto_rawDesc = "" +
@@ -6173,10 +6642,11 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x18secgossip/v1/agent.proto\x12\fsecgossip.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"B\n" +
 	"\x10FireEventRequest\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\fR\x05event\x12\x18\n" +
-	"\apayload\x18\x02 \x01(\fR\apayload\"D\n" +
+	"\apayload\x18\x02 \x01(\fR\apayload\"r\n" +
 	"\x11FireEventResponse\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12\x14\n" +
-	"\x05ltime\x18\x02 \x01(\x04R\x05ltime\"+\n" +
+	"\x05ltime\x18\x02 \x01(\x04R\x05ltime\x12,\n" +
+	"\x12differs_from_value\x18\x03 \x01(\bR\x10differsFromValue\"+\n" +
 	"\x11FireEventsRequest\x12\x16\n" +
 	"\x06events\x18\x01 \x03(\fR\x06events\"I\n" +
 	"\x12FireEventsResponse\x123\n" +
@@ -6593,16 +7063,50 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x14TakeTrustListRequest\x12\x12\n" +
 	"\x04list\x18\x01 \x01(\fR\x04list\x12 \n" +
 	"\vrevocations\x18\x02 \x03(\fR\vrevocations\x12\x19\n" +
-	"\bwait_for\x18\x03 \x03(\tR\awaitFor\"e\n" +
+	"\bwait_for\x18\x03 \x03(\tR\awaitFor\"\x92\x01\n" +
 	"\x15TakeTrustListResponse\x12\x1c\n" +
 	"\tconfirmed\x18\x01 \x03(\tR\tconfirmed\x12\x14\n" +
 	"\x05older\x18\x02 \x03(\tR\x05older\x12\x18\n" +
-	"\amissing\x18\x03 \x03(\tR\amissing*y\n" +
+	"\amissing\x18\x03 \x03(\tR\amissing\x12+\n" +
+	"\x06values\x18\x04 \x03(\v2\x13.secgossip.v1.ValueR\x06values\"g\n" +
+	"\x0fSetValueRequest\x12\x16\n" +
+	"\x06signed\x18\x01 \x01(\fR\x06signed\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x12\x14\n" +
+	"\x05unset\x18\x04 \x01(\bR\x05unset\"\xa7\x01\n" +
+	"\x10SetValueResponse\x12\x1a\n" +
+	"\baccepted\x18\x01 \x01(\bR\baccepted\x12)\n" +
+	"\x05value\x18\x02 \x01(\v2\x13.secgossip.v1.ValueR\x05value\x12+\n" +
+	"\x06former\x18\x03 \x01(\v2\x13.secgossip.v1.ValueR\x06former\x12\x1f\n" +
+	"\volder_nodes\x18\x04 \x03(\tR\n" +
+	"olderNodes\"'\n" +
+	"\x11ListValuesRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x85\x01\n" +
+	"\x12ListValuesResponse\x12+\n" +
+	"\x06values\x18\x01 \x03(\v2\x13.secgossip.v1.ValueR\x06values\x12\x1f\n" +
+	"\volder_nodes\x18\x02 \x03(\tR\n" +
+	"olderNodes\x12!\n" +
+	"\fabsent_nodes\x18\x03 \x03(\tR\vabsentNodes\"\xbf\x01\n" +
+	"\x05Value\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\fR\x04text\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\x04R\x06number\x12\x0e\n" +
+	"\x02id\x18\x04 \x01(\tR\x02id\x12\x1c\n" +
+	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x12.\n" +
+	"\x04time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x18\n" +
+	"\arevoked\x18\a \x01(\bR\arevoked\"\xbf\x01\n" +
+	"\rValueProgress\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x125\n" +
+	"\bnext_run\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\anextRun\x12%\n" +
+	"\x0ecompleted_text\x18\x06 \x01(\fR\rcompletedText*y\n" +
 	"\fRotationStep\x12\x1d\n" +
 	"\x19ROTATION_STEP_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15ROTATION_STEP_INSTALL\x10\x01\x12\x15\n" +
 	"\x11ROTATION_STEP_USE\x10\x02\x12\x18\n" +
-	"\x14ROTATION_STEP_REMOVE\x10\x032\xc7\x14\n" +
+	"\x14ROTATION_STEP_REMOVE\x10\x032\xe3\x15\n" +
 	"\fAgentService\x12L\n" +
 	"\tFireEvent\x12\x1e.secgossip.v1.FireEventRequest\x1a\x1f.secgossip.v1.FireEventResponse\x12O\n" +
 	"\n" +
@@ -6642,7 +7146,10 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\vReplaceRoot\x12 .secgossip.v1.ReplaceRootRequest\x1a!.secgossip.v1.ReplaceRootResponse\x12O\n" +
 	"\n" +
 	"FetchTrust\x12\x1f.secgossip.v1.FetchTrustRequest\x1a .secgossip.v1.FetchTrustResponse\x12X\n" +
-	"\rTakeTrustList\x12\".secgossip.v1.TakeTrustListRequest\x1a#.secgossip.v1.TakeTrustListResponseB=Z;github.com/secgossip/secgossip/api/secgossip/v1;secgossipv1b\x06proto3"
+	"\rTakeTrustList\x12\".secgossip.v1.TakeTrustListRequest\x1a#.secgossip.v1.TakeTrustListResponse\x12I\n" +
+	"\bSetValue\x12\x1d.secgossip.v1.SetValueRequest\x1a\x1e.secgossip.v1.SetValueResponse\x12O\n" +
+	"\n" +
+	"ListValues\x12\x1f.secgossip.v1.ListValuesRequest\x1a .secgossip.v1.ListValuesResponseB=Z;github.com/secgossip/secgossip/api/secgossip/v1;secgossipv1b\x06proto3"
 
 var (
 	file_secgossip_v1_agent_proto_rawDescOnce sync.Once
@@ -6657,7 +7164,7 @@ func file_secgossip_v1_agent_proto_rawDescGZIP() []byte {
 }
 
 var file_secgossip_v1_agent_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 101)
+var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 107)
 var file_secgossip_v1_agent_proto_goTypes = []any{
 	(RotationStep)(0),                 // 0: secgossip.v1.RotationStep
 	(*FireEventRequest)(nil),          // 1: secgossip.v1.FireEventRequest
@@ -6753,38 +7260,44 @@ var file_secgossip_v1_agent_proto_goTypes = []any{
 	(*FetchTrustResponse)(nil),        // 91: secgossip.v1.FetchTrustResponse
 	(*TakeTrustListRequest)(nil),      // 92: secgossip.v1.TakeTrustListRequest
 	(*TakeTrustListResponse)(nil),     // 93: secgossip.v1.TakeTrustListResponse
-	nil,                               // 94: secgossip.v1.ListMembersRequest.TagsEntry
-	nil,                               // 95: secgossip.v1.Member.TagsEntry
-	nil,                               // 96: secgossip.v1.GetInfoResponse.SectionsEntry
-	nil,                               // 97: secgossip.v1.InfoSection.ValuesEntry
-	nil,                               // 98: secgossip.v1.MemberProbe.WaysEntry
-	nil,                               // 99: secgossip.v1.UpdateTagsRequest.SetEntry
-	nil,                               // 100: secgossip.v1.UpdateTagsResponse.TagsEntry
-	nil,                               // 101: secgossip.v1.Problem.CommandsEntry
-	(*timestamppb.Timestamp)(nil),     // 102: google.protobuf.Timestamp
+	(*SetValueRequest)(nil),           // 94: secgossip.v1.SetValueRequest
+	(*SetValueResponse)(nil),          // 95: secgossip.v1.SetValueResponse
+	(*ListValuesRequest)(nil),         // 96: secgossip.v1.ListValuesRequest
+	(*ListValuesResponse)(nil),        // 97: secgossip.v1.ListValuesResponse
+	(*Value)(nil),                     // 98: secgossip.v1.Value
+	(*ValueProgress)(nil),             // 99: secgossip.v1.ValueProgress
+	nil,                               // 100: secgossip.v1.ListMembersRequest.TagsEntry
+	nil,                               // 101: secgossip.v1.Member.TagsEntry
+	nil,                               // 102: secgossip.v1.GetInfoResponse.SectionsEntry
+	nil,                               // 103: secgossip.v1.InfoSection.ValuesEntry
+	nil,                               // 104: secgossip.v1.MemberProbe.WaysEntry
+	nil,                               // 105: secgossip.v1.UpdateTagsRequest.SetEntry
+	nil,                               // 106: secgossip.v1.UpdateTagsResponse.TagsEntry
+	nil,                               // 107: secgossip.v1.Problem.CommandsEntry
+	(*timestamppb.Timestamp)(nil),     // 108: google.protobuf.Timestamp
 }
 var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	5,   // 0: secgossip.v1.FireEventsResponse.answers:type_name -> secgossip.v1.EventAnswer
-	94,  // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
+	100, // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
 	10,  // 2: secgossip.v1.ListMembersResponse.members:type_name -> secgossip.v1.Member
 	9,   // 3: secgossip.v1.ListMembersResponse.authorities:type_name -> secgossip.v1.Authority
-	102, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
-	102, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
+	108, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
+	108, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
 	8,   // 6: secgossip.v1.Authority.certificate:type_name -> secgossip.v1.Certificate
-	95,  // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
+	101, // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
 	8,   // 8: secgossip.v1.Member.certificate:type_name -> secgossip.v1.Certificate
 	52,  // 9: secgossip.v1.Member.coordinate:type_name -> secgossip.v1.Coordinate
-	102, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
-	96,  // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
-	97,  // 12: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
+	108, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
+	102, // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
+	103, // 12: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
 	16,  // 13: secgossip.v1.StreamEventsResponse.records:type_name -> secgossip.v1.EventRecord
-	102, // 14: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
+	108, // 14: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
 	17,  // 15: secgossip.v1.EventRecord.user:type_name -> secgossip.v1.UserEvent
 	18,  // 16: secgossip.v1.EventRecord.member:type_name -> secgossip.v1.MemberEvent
 	60,  // 17: secgossip.v1.EventRecord.query:type_name -> secgossip.v1.Query
 	75,  // 18: secgossip.v1.EventRecord.epoch:type_name -> secgossip.v1.EpochEvent
-	102, // 19: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
-	102, // 20: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
+	108, // 19: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
+	108, // 20: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
 	10,  // 21: secgossip.v1.MemberEvent.members:type_name -> secgossip.v1.Member
 	0,   // 22: secgossip.v1.RotateKeysRequest.step:type_name -> secgossip.v1.RotationStep
 	23,  // 23: secgossip.v1.RotateKeysResponse.progress:type_name -> secgossip.v1.RotationProgress
@@ -6795,105 +7308,115 @@ var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	29,  // 28: secgossip.v1.RevokeNameResponse.done:type_name -> secgossip.v1.RevokeResponse
 	32,  // 29: secgossip.v1.RevokeNameResponse.invited:type_name -> secgossip.v1.Enrollment
 	32,  // 30: secgossip.v1.RevokeNameResponse.unrecorded:type_name -> secgossip.v1.Enrollment
-	102, // 31: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
+	108, // 31: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
 	35,  // 32: secgossip.v1.ListRevocationsResponse.revocations:type_name -> secgossip.v1.Revocation
-	102, // 33: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
-	102, // 34: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
-	102, // 35: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
+	108, // 33: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
+	108, // 34: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
+	108, // 35: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
 	39,  // 36: secgossip.v1.ListHandlersResponse.handlers:type_name -> secgossip.v1.Handler
 	40,  // 37: secgossip.v1.Handler.layers:type_name -> secgossip.v1.Layer
-	102, // 38: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
+	108, // 38: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
 	43,  // 39: secgossip.v1.ListRunsResponse.runs:type_name -> secgossip.v1.Run
-	102, // 40: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
+	108, // 40: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
 	52,  // 41: secgossip.v1.EstimateRoundTripResponse.from_coordinate:type_name -> secgossip.v1.Coordinate
 	52,  // 42: secgossip.v1.EstimateRoundTripResponse.to_coordinate:type_name -> secgossip.v1.Coordinate
 	50,  // 43: secgossip.v1.ProbeMembersResponse.probes:type_name -> secgossip.v1.MemberProbe
 	51,  // 44: secgossip.v1.MemberProbe.endpoints:type_name -> secgossip.v1.ProbedEndpoint
-	98,  // 45: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
+	104, // 45: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
 	57,  // 46: secgossip.v1.AskQueryResponse.start:type_name -> secgossip.v1.QueryStart
 	58,  // 47: secgossip.v1.AskQueryResponse.replies:type_name -> secgossip.v1.QueryReply
 	59,  // 48: secgossip.v1.AskQueryResponse.summary:type_name -> secgossip.v1.QuerySummary
 	58,  // 49: secgossip.v1.QuerySummary.unanswered:type_name -> secgossip.v1.QueryReply
-	102, // 50: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
+	108, // 50: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
 	65,  // 51: secgossip.v1.JoinResponse.failures:type_name -> secgossip.v1.JoinFailure
-	99,  // 52: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
-	100, // 53: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
+	105, // 52: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
+	106, // 53: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
 	74,  // 54: secgossip.v1.FollowEventResponse.summary:type_name -> secgossip.v1.FollowSummary
 	82,  // 55: secgossip.v1.ListInvitationsResponse.invitations:type_name -> secgossip.v1.OpenInvitation
-	102, // 56: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
+	108, // 56: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
 	89,  // 57: secgossip.v1.ListProblemsResponse.problems:type_name -> secgossip.v1.Problem
-	102, // 58: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
-	101, // 59: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
-	13,  // 60: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
-	1,   // 61: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
-	3,   // 62: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
-	6,   // 63: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
-	11,  // 64: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
-	87,  // 65: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
-	14,  // 66: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
-	19,  // 67: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
-	21,  // 68: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
-	25,  // 69: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
-	28,  // 70: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
-	30,  // 71: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
-	33,  // 72: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
-	37,  // 73: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
-	41,  // 74: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
-	44,  // 75: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
-	46,  // 76: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
-	48,  // 77: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
-	53,  // 78: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
-	55,  // 79: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
-	61,  // 80: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
-	63,  // 81: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
-	66,  // 82: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
-	68,  // 83: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
-	70,  // 84: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
-	72,  // 85: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
-	76,  // 86: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
-	78,  // 87: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
-	80,  // 88: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
-	83,  // 89: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
-	85,  // 90: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
-	90,  // 91: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
-	92,  // 92: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
-	2,   // 93: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
-	4,   // 94: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
-	7,   // 95: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
-	12,  // 96: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
-	88,  // 97: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
-	15,  // 98: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
-	20,  // 99: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
-	22,  // 100: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
-	26,  // 101: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
-	29,  // 102: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
-	31,  // 103: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
-	34,  // 104: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
-	38,  // 105: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
-	42,  // 106: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
-	45,  // 107: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
-	47,  // 108: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
-	49,  // 109: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
-	54,  // 110: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
-	56,  // 111: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
-	62,  // 112: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
-	64,  // 113: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
-	67,  // 114: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
-	69,  // 115: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
-	71,  // 116: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
-	73,  // 117: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
-	77,  // 118: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
-	79,  // 119: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
-	81,  // 120: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
-	84,  // 121: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
-	86,  // 122: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
-	91,  // 123: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
-	93,  // 124: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
-	93,  // [93:125] is the sub-list for method output_type
-	61,  // [61:93] is the sub-list for method input_type
-	61,  // [61:61] is the sub-list for extension type_name
-	61,  // [61:61] is the sub-list for extension extendee
-	0,   // [0:61] is the sub-list for field type_name
+	108, // 58: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
+	107, // 59: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
+	98,  // 60: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
+	98,  // 61: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
+	98,  // 62: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
+	98,  // 63: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
+	108, // 64: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
+	108, // 65: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
+	13,  // 66: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
+	1,   // 67: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
+	3,   // 68: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
+	6,   // 69: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
+	11,  // 70: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
+	87,  // 71: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
+	14,  // 72: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
+	19,  // 73: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
+	21,  // 74: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
+	25,  // 75: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
+	28,  // 76: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
+	30,  // 77: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
+	33,  // 78: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
+	37,  // 79: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
+	41,  // 80: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
+	44,  // 81: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
+	46,  // 82: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
+	48,  // 83: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
+	53,  // 84: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
+	55,  // 85: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
+	61,  // 86: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
+	63,  // 87: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
+	66,  // 88: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
+	68,  // 89: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
+	70,  // 90: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
+	72,  // 91: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
+	76,  // 92: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
+	78,  // 93: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
+	80,  // 94: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
+	83,  // 95: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
+	85,  // 96: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
+	90,  // 97: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
+	92,  // 98: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
+	94,  // 99: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
+	96,  // 100: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
+	2,   // 101: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
+	4,   // 102: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
+	7,   // 103: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
+	12,  // 104: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
+	88,  // 105: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
+	15,  // 106: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
+	20,  // 107: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
+	22,  // 108: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
+	26,  // 109: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
+	29,  // 110: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
+	31,  // 111: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
+	34,  // 112: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
+	38,  // 113: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
+	42,  // 114: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
+	45,  // 115: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
+	47,  // 116: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
+	49,  // 117: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
+	54,  // 118: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
+	56,  // 119: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
+	62,  // 120: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
+	64,  // 121: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
+	67,  // 122: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
+	69,  // 123: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
+	71,  // 124: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
+	73,  // 125: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
+	77,  // 126: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
+	79,  // 127: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
+	81,  // 128: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
+	84,  // 129: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
+	86,  // 130: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
+	91,  // 131: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
+	93,  // 132: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
+	95,  // 133: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
+	97,  // 134: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
+	101, // [101:135] is the sub-list for method output_type
+	67,  // [67:101] is the sub-list for method input_type
+	67,  // [67:67] is the sub-list for extension type_name
+	67,  // [67:67] is the sub-list for extension extendee
+	0,   // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_secgossip_v1_agent_proto_init() }
@@ -6914,7 +7437,7 @@ func file_secgossip_v1_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_secgossip_v1_agent_proto_rawDesc), len(file_secgossip_v1_agent_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   101,
+			NumMessages:   107,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -121,6 +121,20 @@ func (h hosts) run(t *testing.T, page string, before map[string]func()) {
 	}
 }
 
+// runSections runs the commands of some sections of a page. If on is not nil, it replaces the hosts that the page names.
+func (h hosts) runSections(t *testing.T, page string, on []string, sections ...string) {
+	for _, s := range stepsOf(t, page) {
+		if on != nil {
+			s.hosts = on
+		}
+		for _, name := range s.hosts {
+			if slices.Contains(sections, s.section) {
+				h.runStep(t, page, s, name)
+			}
+		}
+	}
+}
+
 // runStep runs the commands of one block on a host.
 func (h hosts) runStep(t *testing.T, page string, s step, name string) {
 	m := h[name]
@@ -203,12 +217,13 @@ func tryOnOneHost(t *testing.T, m *machine.Machine) {
 func (h hosts) runQuickStart(t *testing.T) {
 	t.Helper()
 	h.run(t, "README.md", nil)
-	h.run(t, "docs/deploy.md", nil)
+	h.runSections(t, "docs/deploy.md", nil, "Set up each host", "Deploy")
 	for _, name := range []string{"web-1", "web-2", "web-3"} {
 		h[name].Await(name+" has the release", func() (string, bool) {
 			got, _ := h[name].Run("readlink", "/srv/app/current")
 			return got, got == "releases/v1.2.3"
 		})
+		h[name].Must("sh", "-c", "cd /srv/app/releases && mkdir v1.2.5 v1.2.6 v2 v4") // for other pages and tests
 	}
 }
 
@@ -257,10 +272,12 @@ func TestProceduresOfTheManual(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3", "web-4")
 	tryOnOneHost(t, h["web-4"])
 	h.runQuickStart(t)
+	h.runSections(t, "docs/deploy.md", nil, "Try a release on one host", "Deploy host by host", "Roll back")
 
 	// The example service records each time that it starts.
 	for _, name := range []string{"web-2", "web-3"} {
 		h[name].Write("etc/systemd/system/app.service", "[Service]\nExecStart=/bin/sh -c 'date >> /var/lib/app-starts; exec sleep infinity'\n", 0o644)
+		h[name].Must("systemctl", "daemon-reload")
 	}
 	h.run(t, "docs/restart.md", nil)
 	for _, name := range []string{"web-2", "web-3"} {
@@ -274,6 +291,7 @@ func TestProceduresOfTheManual(t *testing.T) {
 
 	h.run(t, "docs/add-host.md", nil)
 	h.awaitMembers("web-1", "web-1", "web-2", "web-3", "web-4")
+	h.runSections(t, "docs/deploy.md", []string{"web-4"}, "Set up each host", "A new host")
 	h.run(t, "docs/remove-host.md", nil)
 	h.awaitMembers("web-1", "web-1", "web-2", "web-3")
 	h.run(t, "docs/certificates.md", nil)

@@ -3,6 +3,7 @@ package manual
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -31,7 +32,12 @@ func TestStatusNamesTheProblemsOfOtherHosts(t *testing.T) {
 		})
 	}
 	const status, isWell = "secgossip status", `(?s)^[^W]*(All is well|TO DO)`
-	deploy := func() { _, _ = h["web-1"].Run("secgossip", "event", "--wait=done:5s", "deploy", "v2") }
+	// The script does nothing for the release that already runs, so the releases alternate.
+	releases := []string{"v2", "v4"}
+	deploy := func() {
+		slices.Reverse(releases)
+		_, _ = h["web-1"].Run("secgossip", "event", "--wait=done:5s", "deploy", releases[0])
+	}
 	for _, atOnce := range [][]fault{{{
 		host: "web-2", inject: `chmod 644 /usr/local/lib/secgossip/deploy`,
 		statusPattern: `web-2: handler 0 \(.*deploy\) is degraded: .* is not executable\.\n  next: on web-2: chmod`,

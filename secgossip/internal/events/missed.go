@@ -1,7 +1,9 @@
 package events
 
 import (
+	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"log/slog"
 	"slices"
 	"sync"
@@ -20,10 +22,20 @@ const (
 	maxMissed = 64
 )
 
-// isSupersededBy reports whether the event by has the same name as the missed events and was fired after
-// them. An earlier event does not count, because a restart may deliver it again.
+// isSupersededBy reports whether the event by makes up for missed events. It needs the same name and a later Lamport
+// time, because a restart may deliver an earlier event again. An event for named hosts also needs the payload of the
+// latest missed event: it may be a test or a rollback, which leaves this host behind the others.
 func isSupersededBy(one persist.Missed, by Event) bool {
-	return one.Name == by.Name && one.LTime < by.LTime
+	return one.Name == by.Name && one.LTime < by.LTime &&
+		(len(by.Nodes) == 0 || one.Payload == nil || bytes.Equal(one.Payload, digestPayload(by)))
+}
+
+// digestPayload returns the SHA-256 of the payload of an event, also if the payload travels separately.
+func digestPayload(e Event) []byte {
+	if e.Size == 0 {
+		e.Digest = sha256.Sum256(e.Payload)
+	}
+	return e.Digest[:]
 }
 
 // missedList holds the missed events, with one entry per event name. Events of unknown name have one entry
@@ -44,7 +56,9 @@ func (m *missedList) add(one persist.Missed) {
 	if i := slices.IndexFunc(m.list, func(e persist.Missed) bool { return e.Name == one.Name && (e.Name != "" || e.Origin == one.Origin) }); i >= 0 {
 		before := m.list[i]
 		one.Count += before.Count
-		one.LTime = max(one.LTime, before.LTime)
+		if before.LTime > one.LTime {
+			one.LTime, one.Payload = before.LTime, before.Payload
+		}
 		if before.Issued.After(one.Issued) {
 			one.Issued, one.Principal, one.Origin = before.Issued, before.Principal, before.Origin
 		}
@@ -86,7 +100,7 @@ func (b *Bus) recordMissed(event Event) {
 		if b.config.OnMissed != nil && !b.config.OnMissed(one) {
 			continue
 		}
-		b.missed.add(persist.Missed{Name: one.Name, Principal: one.Principal, Origin: one.Origin, Count: 1, Issued: one.Issued, Noted: b.config.Now(), LTime: one.LTime, IDs: [][16]byte{one.ID}})
+		b.missed.add(persist.Missed{Name: one.Name, Principal: one.Principal, Origin: one.Origin, Count: 1, Issued: one.Issued, Noted: b.config.Now(), LTime: one.LTime, IDs: [][16]byte{one.ID}, Payload: digestPayload(one)})
 		b.SaveSoon()
 		b.logger.Debug("event missed", slog.String("event", one.Name), slog.String("principal", one.Principal))
 	}

@@ -33,6 +33,7 @@ type savedSummary struct {
 // is new and has missed no events.
 func (b *Bus) loadSummary() error {
 	b.startTime = b.config.Now()
+	b.openTime = time.Now()
 	b.missedSince = b.startTime
 	return b.config.State.Load(SummaryFile, maxSummaryFileSize, func(content []byte) error {
 		var k savedSummary

@@ -26,6 +26,10 @@ const (
 	// unseenTimeout is how long after its start a node waits for a known member before that member counts as
 	// failed. The node tries each known member several times meanwhile.
 	unseenTimeout = time.Minute
+
+	// recordSettleTime is the time after the record of an unknown node in which its leave message or its first alive
+	// message arrives.
+	recordSettleTime = 2 * time.Second
 )
 
 // ExpectKnownNodes lists all unrevoked nodes of the roster as members, because they are known from an earlier
@@ -42,6 +46,29 @@ func (l *List) ExpectKnownNodes() {
 // ExpectNode lists one node as a member, like ExpectKnownNodes. It is for a saved record that was accepted
 // late.
 func (l *List) ExpectNode(name pki.Name) { l.states.expectMember(string(name)) }
+
+// ExpectAbsentNodes lists the nodes as members that were down when this node joined. Their records have arrived, but
+// memberlist ignores them. Call it after a join, when the removals have arrived, too.
+func (l *List) ExpectAbsentNodes() {
+	l.removals.mu.Lock()
+	defer l.removals.mu.Unlock()
+	for _, p := range l.config.Roster.Peers() {
+		l.expectAbsentLocked(p)
+	}
+}
+
+// expectAbsentLocked lists a node as a member unless it has left for good, was removed or was evicted. Older versions
+// do not pass on leave messages, so the record of a node proves nothing while such a version is in the cluster.
+func (l *List) expectAbsentLocked(p *guard.Peer) {
+	_, isRemoved := l.removals.byNode[string(p.Name)]
+	one := l.states.copyState(string(p.Name))
+	if one.isMember() || isRemoved || p.Name == l.config.Name || l.config.Roster.IsRevoked(p) {
+		return
+	}
+	if p.Record.Version().Understands(wire.LeaveMessages) && l.Understand(wire.LeaveMessages) {
+		l.states.expectMember(string(p.Name))
+	}
+}
 
 // presence returns the status and state of a member, and the time of the last change. All results are zero if
 // the node is not a member.

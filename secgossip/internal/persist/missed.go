@@ -18,4 +18,7 @@ type Missed struct {
 
 	// IDs are the ids of the latest events, at most MaxMissedIDs.
 	IDs [][16]byte `cbor:"8,keyasint,omitempty"`
+
+	// Payload is the SHA-256 of the payload of the latest event. It is nil in the files of earlier versions.
+	Payload []byte `cbor:"9,keyasint,omitempty"`
 }

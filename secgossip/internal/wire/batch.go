@@ -26,6 +26,8 @@ const (
 	BatchRepair // body of FrameRepair: events with their origin signatures
 
 	BatchClaims // in the body of FrameClaims: claims of live nodes, then removals and leave messages
+
+	BatchValues // body of FrameValues: signed values, each followed by a credential
 )
 
 // Batch returns the kind of batch that packets of this type contain, or 0 if they contain no batch.
@@ -63,6 +65,8 @@ func (b Batch) limits() (fewest, most, item, total int) {
 		return 1, MaxPacketItems, MaxEventRaw, MaxPayload
 	case BatchHealth:
 		return 1, MaxPacketItems, MaxHealthReport, MaxPayload
+	case BatchValues:
+		return 0, 2 * MaxValues, MaxValue, MaxValuesBody
 	case BatchClaims:
 		return 0, MaxClaims + MaxRecords, MaxEventRaw, MaxClaims*(LengthSize+MaxClaim) + MaxRemovals
 	case BatchEpochs:
@@ -107,6 +111,8 @@ func (b Batch) String() string {
 		return "batch of removals"
 	case BatchHealth:
 		return "batch of health reports"
+	case BatchValues:
+		return "batch of values"
 	case BatchClaims:
 		return "batch of claims"
 	}

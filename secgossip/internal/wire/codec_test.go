@@ -77,6 +77,8 @@ func FuzzStatementWithRevocationsHasOneEncoding(f *testing.F) { fuzzCodec(f, "na
 func FuzzRevocationHasOneEncoding(f *testing.F)               { fuzzCodec(f, "revocation") }
 func FuzzLeaveMessageHasOneEncoding(f *testing.F)             { fuzzCodec(f, "farewell") }
 func FuzzHealthReportHasOneEncoding(f *testing.F)             { fuzzCodec(f, "health report") }
+func FuzzValueHasOneEncoding(f *testing.F)                    { fuzzCodec(f, "value") }
+func FuzzValuesHaveOneEncoding(f *testing.F)                  { fuzzCodec(f, "values") }
 func FuzzHelloHasOneEncoding(f *testing.F)                    { fuzzCodec(f, "hello") }
 func FuzzFrameHasOneEncoding(f *testing.F)                    { fuzzCodec(f, "frame") }
 func FuzzSecretRequestHasOneEncoding(f *testing.F)            { fuzzCodec(f, "secret request") }

@@ -255,6 +255,16 @@ func codecs() []codec {
 			}
 			return reencode(r.Raw, r.message.Payload, r.toBody())
 		}},
+		{name: "value", example: func(t testing.TB) []byte {
+			return must(t)(SignValue(testKey(1), testCluster, largestValue()))
+		}, roundTrip: func(raw []byte) ([]byte, error) {
+			v, err := ParseValue(raw)
+			if err != nil {
+				return nil, err
+			}
+			return reencode(v.Raw, v.message.Payload, v.toBody())
+		}},
+		{name: "values", isOpenEnded: true, example: items(BatchValues), roundTrip: batch(BatchValues)},
 		{name: "health reports", isOpenEnded: true, example: items(BatchHealth), roundTrip: batch(BatchHealth)},
 		{name: "revocations", isOpenEnded: true, example: items(BatchRevocations), roundTrip: batch(BatchRevocations)},
 		{name: "removals", isOpenEnded: true, example: items(BatchRemovals), roundTrip: batch(BatchRemovals)},

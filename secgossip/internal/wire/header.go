@@ -49,11 +49,13 @@ const (
 	PacketOffer        PacketType = 29 // an Offer: a large reply is ready for download
 
 	PacketSighting PacketType = 30 // a Sighting: a stream in the receiver's name from an unknown address
+
+	PacketValuesDigest PacketType = 31 // the digest of the values that the sender stores
 )
 
 // IsKnown reports whether t is a defined packet type.
 func (t PacketType) IsKnown() bool {
-	return t >= PacketGossip && t <= PacketSummaryReply || t >= PacketQueries && t <= PacketSighting
+	return t >= PacketGossip && t <= PacketSummaryReply || t >= PacketQueries && t <= PacketValuesDigest
 }
 
 // A Header is the decrypted first block of a datagram. It contains the values that the receiver needs to

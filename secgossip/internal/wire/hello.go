@@ -23,10 +23,12 @@ const (
 	PurposeHistory  Purpose = 8 // ask for events from the log of a member; see History
 
 	PurposeEnrollments Purpose = 9 // ask a keeper for its list of enrolled identities
+
+	PurposeValues Purpose = 10 // exchange values, or pass a request for a value to a keeper
 )
 
 func (p Purpose) isKnownPurpose() bool {
-	return p >= PurposeGossip && p <= PurposeEnrollments
+	return p >= PurposeGossip && p <= PurposeValues
 }
 
 // IncludesRepair reports whether the sync of such a stream also exchanges missing events.

@@ -220,6 +220,25 @@ const (
 	// for five problems with their next steps.
 	MaxHealthReport = MaxPayload - LengthSize
 
+	// MaxValues is the maximum number of names that a host stores values for. Keepers accept 64 names with a text, and
+	// the remaining slots hold names that were unset.
+	MaxValues = 256
+
+	// MaxValueText is the maximum length of the text of a value, as of the payload of an event.
+	MaxValueText = 512
+
+	// MaxValue is the maximum length of a signed value. It has room for the longest names and text.
+	MaxValue = 1024
+
+	// MaxValuesBody is the maximum length of a BatchValues: all values with their credentials.
+	MaxValuesBody = 2 * MaxValues * (LengthSize + MaxValue)
+
+	// MaxValueRequest is the maximum length of a client's request to set a value, with the longest token.
+	MaxValueRequest = 4096
+
+	// ValuesDigestSize is the length of the digest of a host's values, a SHA-256.
+	ValuesDigestSize = 32
+
 	// MaxRevocations is the maximum number of revoked subjects in a cluster. Their revocations and
 	// credentials take up to 922 KB in a stream.
 	MaxRevocations = 1024

@@ -101,6 +101,10 @@ const (
 	AgentServiceFetchTrustProcedure = "/secgossip.v1.AgentService/FetchTrust"
 	// AgentServiceTakeTrustListProcedure is the procedure name of the AgentService's TakeTrustList RPC.
 	AgentServiceTakeTrustListProcedure = "/secgossip.v1.AgentService/TakeTrustList"
+	// AgentServiceSetValueProcedure is the procedure name of the AgentService's SetValue RPC.
+	AgentServiceSetValueProcedure = "/secgossip.v1.AgentService/SetValue"
+	// AgentServiceListValuesProcedure is the procedure name of the AgentService's ListValues RPC.
+	AgentServiceListValuesProcedure = "/secgossip.v1.AgentService/ListValues"
 )
 
 var (
@@ -328,6 +332,20 @@ var (
 			Procedure:  AgentServiceTakeTrustListProcedure,
 		}
 	})
+	agentServiceSetValueSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     v1.File_secgossip_v1_agent_proto.Services().ByName("AgentService").Methods().ByName("SetValue"),
+			Procedure:  AgentServiceSetValueProcedure,
+		}
+	})
+	agentServiceListValuesSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     v1.File_secgossip_v1_agent_proto.Services().ByName("AgentService").Methods().ByName("ListValues"),
+			Procedure:  AgentServiceListValuesProcedure,
+		}
+	})
 )
 
 // AgentServiceClient is a client for the secgossip.v1.AgentService service.
@@ -438,6 +456,14 @@ type AgentServiceClient interface {
 	// TakeTrustList distributes a trust list: the statement of the root key about the nodes that stay
 	// after a theft. Members accept it for its signature. Grant: node:evict.
 	TakeTrustList(context.Context, *v1.TakeTrustListRequest) (*v1.TakeTrustListResponse, error)
+	// SetValue sets or removes a value: a name with a text that all hosts store, and that
+	// handlers for set:NAME complete. The agent passes the request to a keeper. The code
+	// failed_precondition means that nothing has changed, and aborted that the keeper did not
+	// answer. Grant: event:NAME.
+	SetValue(context.Context, *v1.SetValueRequest) (*v1.SetValueResponse, error)
+	// ListValues returns the values that the agent stores and the caller may read, ordered
+	// by name. Grant: event:NAME or monitor.
+	ListValues(context.Context, *v1.ListValuesRequest) (*v1.ListValuesResponse, error)
 }
 
 // NewAgentServiceClient constructs a client for the secgossip.v1.AgentService service. Multiple
@@ -655,6 +681,14 @@ type AgentServiceHandler interface {
 	// TakeTrustList distributes a trust list: the statement of the root key about the nodes that stay
 	// after a theft. Members accept it for its signature. Grant: node:evict.
 	TakeTrustList(context.Context, *v1.TakeTrustListRequest) (*v1.TakeTrustListResponse, error)
+	// SetValue sets or removes a value: a name with a text that all hosts store, and that
+	// handlers for set:NAME complete. The agent passes the request to a keeper. The code
+	// failed_precondition means that nothing has changed, and aborted that the keeper did not
+	// answer. Grant: event:NAME.
+	SetValue(context.Context, *v1.SetValueRequest) (*v1.SetValueResponse, error)
+	// ListValues returns the values that the agent stores and the caller may read, ordered
+	// by name. Grant: event:NAME or monitor.
+	ListValues(context.Context, *v1.ListValuesRequest) (*v1.ListValuesResponse, error)
 }
 
 // RegisterAgentServiceHandler registers svc as the secgossip.v1.AgentService implementation on
@@ -694,6 +728,8 @@ func RegisterAgentServiceHandler(server *connect.Server, svc AgentServiceHandler
 		connect.Method{Spec: agentServiceReplaceRootSpec(), Handler: adapter.replaceRoot},
 		connect.Method{Spec: agentServiceFetchTrustSpec(), Handler: adapter.fetchTrust},
 		connect.Method{Spec: agentServiceTakeTrustListSpec(), Handler: adapter.takeTrustList},
+		connect.Method{Spec: agentServiceSetValueSpec(), Handler: adapter.setValue},
+		connect.Method{Spec: agentServiceListValuesSpec(), Handler: adapter.listValues},
 	)
 }
 
@@ -902,6 +938,14 @@ func (UnimplementedAgentServiceHandler) FetchTrust(context.Context, *v1.FetchTru
 
 func (UnimplementedAgentServiceHandler) TakeTrustList(context.Context, *v1.TakeTrustListRequest) (*v1.TakeTrustListResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, "secgossip.v1.AgentService.TakeTrustList is not implemented")
+}
+
+func (UnimplementedAgentServiceHandler) SetValue(context.Context, *v1.SetValueRequest) (*v1.SetValueResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "secgossip.v1.AgentService.SetValue is not implemented")
+}
+
+func (UnimplementedAgentServiceHandler) ListValues(context.Context, *v1.ListValuesRequest) (*v1.ListValuesResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "secgossip.v1.AgentService.ListValues is not implemented")
 }
 
 type agentServiceClient struct {
@@ -1159,6 +1203,22 @@ func (c *agentServiceClient) FetchTrust(ctx context.Context, req *v1.FetchTrustR
 func (c *agentServiceClient) TakeTrustList(ctx context.Context, req *v1.TakeTrustListRequest) (*v1.TakeTrustListResponse, error) {
 	var res v1.TakeTrustListResponse
 	if err := c.client.CallUnary(ctx, agentServiceTakeTrustListSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+func (c *agentServiceClient) SetValue(ctx context.Context, req *v1.SetValueRequest) (*v1.SetValueResponse, error) {
+	var res v1.SetValueResponse
+	if err := c.client.CallUnary(ctx, agentServiceSetValueSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+func (c *agentServiceClient) ListValues(ctx context.Context, req *v1.ListValuesRequest) (*v1.ListValuesResponse, error) {
+	var res v1.ListValuesResponse
+	if err := c.client.CallUnary(ctx, agentServiceListValuesSpec(), req, &res); err != nil {
 		return nil, err
 	}
 	return &res, nil
@@ -1524,6 +1584,30 @@ func (h agentServiceHandler) takeTrustList(ctx context.Context, _ connect.Spec, 
 		return err
 	}
 	res, err := h.svc.TakeTrustList(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+func (h agentServiceHandler) setValue(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.SetValueRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.SetValue(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+func (h agentServiceHandler) listValues(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.ListValuesRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.ListValues(ctx, &req)
 	if err != nil {
 		return err
 	}

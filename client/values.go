@@ -1,0 +1,163 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+const (
+	// maxSetTries limits how often a request is signed again while other clients set the same name.
+	maxSetTries = 8
+
+	// keeperTime is added to the client's timeout for a call that the agent passes to keepers, some of which may be off.
+	keeperTime = 20 * time.Second
+
+	// progressTimeout is how long hosts have to report their progress. A healthy host needs milliseconds.
+	progressTimeout = 3 * time.Second
+)
+
+var (
+	// ErrValue is returned if the name or the text of a value is invalid.
+	ErrValue = errors.New("invalid value")
+
+	// ErrNoValue is returned if a name has no value.
+	ErrNoValue = errors.New("no value")
+)
+
+// The states of HostProgress that the client determines. secgossipv1.ValueProgress lists the states that hosts report.
+const (
+	StateOff        = "off"           // the host is down, and runs the value when it returns
+	StateOlder      = "older version" // the agent of the host ignores values
+	StateOtherValue = "other value"   // the host has not received the value yet, or has a later value
+	StateNoAnswer   = "no answer"     // the host counts as alive, and did not answer
+)
+
+// HostProgress is the progress of one host with a value.
+type HostProgress struct {
+	Node    string
+	State   string    // "done", "running", "failed", "not run", "starting", "no handler", or a State constant
+	Reason  string    // why the state is "failed" or "not run"
+	NextRun time.Time // when a failed run is repeated; zero if that is not known
+	Text    []byte    // input of the latest successful run for this name, of a value or an event
+}
+
+// Set sets the value of a name for the whole cluster. Each host with a handler for set:NAME completes the value, also a
+// host that joins or returns later. Set returns when a keeper has stored the value; Progress reports the handlers.
+//
+// The errors are ErrValue and those of the call SetValue. The code FailedPrecondition means that nothing has changed.
+func (c *Client) Set(ctx context.Context, name string, text []byte) (*secgossipv1.SetValueResponse, error) {
+	answer, err := c.changeValue(ctx, rpcauth.ValueRequest{Name: name, Text: text})
+	return answer, c.orClosed(err)
+}
+
+// Unset removes the value of a name. Hosts undo nothing. The errors are those of Set.
+func (c *Client) Unset(ctx context.Context, name string) (*secgossipv1.SetValueResponse, error) {
+	answer, err := c.changeValue(ctx, rpcauth.ValueRequest{Name: name, Unset: true})
+	return answer, c.orClosed(err)
+}
+
+// changeValue signs a request, and signs it again with a higher number if the keeper knows a later value.
+func (c *Client) changeValue(ctx context.Context, req rpcauth.ValueRequest) (*secgossipv1.SetValueResponse, error) {
+	if err := req.Check(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrValue, err)
+	}
+	if _, err := c.clock.fetchTime(ctx, c); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.timeout()+keeperTime)
+	defer cancel()
+	for range maxSetTries {
+		now := time.Now()
+		token, err := c.signingToken(ctx, now)
+		if err != nil {
+			return nil, err
+		}
+		req.Cluster, req.LTime = c.operator.Trust.Cluster(), c.clock.reserveTimes(now, 1)
+		signed, err := rpcauth.SignValue(c.operator.Key, token, req, now)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrValue, err)
+		}
+		answer, err := c.SetValue(ctx, &secgossipv1.SetValueRequest{Signed: signed})
+		if err != nil || answer.GetAccepted() {
+			return answer, err
+		}
+		req.Above = answer.GetValue().GetNumber()
+	}
+	return nil, fmt.Errorf("other clients keep setting %q: nothing was changed", req.Name)
+}
+
+// Get returns the value of a name as the agent stores it. It returns ErrNoValue if the name has none.
+func (c *Client) Get(ctx context.Context, name string) (*secgossipv1.Value, error) {
+	listed, err := c.listValue(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if len(listed.GetValues()) == 0 {
+		return nil, fmt.Errorf("%q has %w", name, ErrNoValue)
+	}
+	return listed.GetValues()[0], nil
+}
+
+func (c *Client) listValue(ctx context.Context, name string) (listed *secgossipv1.ListValuesResponse, err error) {
+	if err := (rpcauth.ValueRequest{Name: name, Unset: true}).Check(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrValue, err)
+	}
+	err = c.callWithinTimeout(ctx, func(ctx context.Context) (err error) {
+		listed, err = c.ListValues(ctx, &secgossipv1.ListValuesRequest{Name: name})
+		return err
+	})
+	return listed, c.orClosed(err)
+}
+
+// Progress asks all hosts once for their progress with a value from Set or Get. It returns an entry for each member
+// that has not left for good, ordered by name. Each host signs its answer.
+func (c *Client) Progress(ctx context.Context, value *secgossipv1.Value) ([]HostProgress, error) {
+	var hosts []HostProgress
+	var silent []string
+	query := rpcauth.QueryRequest{Name: rpcauth.ValueQuery, Payload: []byte(value.GetName()), Timeout: min(c.timeout(), progressTimeout)}
+	missing, err := c.Ask(ctx, query, Asking{
+		Replied: func(r Reply) {
+			p := new(secgossipv1.ValueProgress)
+			if r.Kind != Answer || proto.Unmarshal(r.Payload, p) != nil {
+				silent = append(silent, r.Node)
+				return
+			}
+			host := HostProgress{Node: r.Node, State: StateOtherValue, Text: p.GetCompletedText()}
+			if p.GetId() == value.GetId() {
+				host.State, host.Reason = p.GetState(), p.GetReason()
+				if p.GetNextRun() != nil {
+					host.NextRun = p.GetNextRun().AsTime()
+				}
+			}
+			hosts = append(hosts, host)
+		},
+		Unanswered: func(r Reply) { silent = append(silent, r.Node) },
+	})
+	if err != nil {
+		return nil, err
+	}
+	listed, err := c.listValue(ctx, value.GetName())
+	if err != nil {
+		return nil, err
+	}
+	for _, node := range slices.Concat(missing, silent) {
+		host := HostProgress{Node: node, State: StateNoAnswer}
+		if slices.Contains(listed.GetOlderNodes(), node) {
+			host.State = StateOlder
+		} else if slices.Contains(listed.GetAbsentNodes(), node) {
+			host.State = StateOff
+		}
+		hosts = append(hosts, host)
+	}
+	slices.SortStableFunc(hosts, func(a, b HostProgress) int { return cmp.Compare(a.Node, b.Node) })
+	return slices.CompactFunc(hosts, func(a, b HostProgress) bool { return a.Node == b.Node }), nil
+}

@@ -1,0 +1,189 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"github.com/spf13/cobra"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// errValuesIgnored is returned if a value is set, but some agents are too old to store it.
+var errValuesIgnored = errors.New("some hosts have an older version that ignores values")
+
+// valueView is a value as --json shows it.
+type valueView struct {
+	Name    string    `json:"name"`
+	Value   string    `json:"value"` // empty after unset
+	ID      string    `json:"id"`
+	Number  uint64    `json:"number"`
+	SetBy   string    `json:"set_by"`
+	SetAt   time.Time `json:"set_at"`
+	Revoked bool      `json:"client_evicted"`
+
+	Replaces *valueView       `json:"replaces,omitempty"`
+	Older    []string         `json:"too_old,omitempty"`
+	Hosts    *[]hostValueView `json:"hosts,omitempty"` // with get and set --wait
+}
+
+func newValueView(v *secgossipv1.Value) *valueView {
+	if v == nil {
+		return nil
+	}
+	return &valueView{
+		Name: v.GetName(), Value: string(v.GetText()), ID: v.GetId(), Number: v.GetNumber(),
+		SetBy: v.GetPrincipal(), SetAt: v.GetTime().AsTime(), Revoked: v.GetRevoked(),
+	}
+}
+
+// describe returns the text of the value with its client and its time.
+func (v *valueView) describe() string {
+	return fmt.Sprintf("%s, set by %s at %s", safeText(v.Value), safeText(v.SetBy), v.SetAt.UTC().Format(time.RFC3339))
+}
+
+// setCommand returns the command that sets the value again.
+func (v *valueView) setCommand() string {
+	text := shell.Quote(safeText(v.Value))
+	if strings.HasPrefix(v.Value, "-") {
+		text = "-- " + text
+	}
+	return fmt.Sprintf("secgossip set %s %s", safeText(v.Name), text)
+}
+
+func newSetCmd(e *env) *cobra.Command {
+	var wait bool
+	cmd := &cobra.Command{
+		Use:   "set NAME VALUE",
+		Short: "Set a value that every host completes, also later",
+		Long: `set stores a value, such as a release, on all hosts. Each host runs its handlers for
+set:NAME until they succeed. Unlike an event, a value also reaches a host that joins,
+returns or is restored later. VALUE has 1 to 512 bytes. Put -- before a value that begins
+with a dash. The client needs the grant event:NAME, and a keeper must be alive.
+
+With --wait, set waits for the handlers of all live hosts, at most for --timeout.
+Exit code 1 means that a handler failed, or that the value was not set. Exit code 5 means
+that the value is set, but some hosts are off, still running, or too old for values.`,
+		Example: "  secgossip set --wait deploy v1.2.4",
+		Args:    usageArgs(cobra.ExactArgs(2)),
+	}
+	limit := cmd.Flags().Duration("timeout", defaultHandlerWait, "how long --wait waits for the handlers")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the handlers, and show the result on each host")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *limit <= 0 {
+			return fmt.Errorf("%w: --timeout %s: want a positive duration", errUsage, *limit)
+		}
+		e.timeout = min(e.timeout, *limit)
+		if !wait {
+			*limit = 0
+		}
+		return e.changeValue(cmd.Context(), rpcauth.ValueRequest{Name: args[0], Text: []byte(args[1])}, *limit)
+	}
+	return cmd
+}
+
+func newUnsetCmd(e *env) *cobra.Command {
+	return &cobra.Command{
+		Use:   "unset NAME",
+		Short: "Remove a value, without undoing its work",
+		Long: `unset removes the value of a name from all hosts. No host starts a handler for the value
+any more, and nothing is undone. The client needs the grant event:NAME.`,
+		Example: "  secgossip unset deploy",
+		Args:    usageArgs(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return e.changeValue(cmd.Context(), rpcauth.ValueRequest{Name: args[0], Unset: true}, 0)
+		},
+	}
+}
+
+// changeValue sets or unsets a value and prints the result. If wait is positive, it waits for the handlers.
+func (e *env) changeValue(ctx context.Context, req rpcauth.ValueRequest, wait time.Duration) error {
+	if err := req.Check(); err != nil {
+		return fmt.Errorf("%w: %w", errUsage, err)
+	}
+	s, err := e.connect()
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	var answer *secgossipv1.SetValueResponse
+	if req.Unset {
+		answer, err = s.Unset(ctx, req.Name)
+	} else {
+		answer, err = s.Set(ctx, req.Name, req.Text)
+	}
+	if err != nil {
+		return explainValueError(s.explainCallError(err), req.Name)
+	}
+	e.recordChange("the value of %s was changed", req.Name)
+	view := newValueView(answer.GetValue())
+	view.Replaces, view.Older = newValueView(answer.GetFormer()), answer.GetOlderNodes()
+	if !e.json {
+		fmt.Fprintln(e.stdout, view.summary())
+	}
+	if wait > 0 {
+		return e.awaitValue(ctx, s, answer.GetValue(), view, wait)
+	}
+	if err := e.printResult(view, func(io.Writer) {}); err != nil || len(view.Older) == 0 || req.Unset {
+		return err
+	}
+	return &home.Problem{Err: fmt.Errorf("%w: %s", errValuesIgnored, safeText(strings.Join(view.Older, ", "))), Next: upgradeForValues}
+}
+
+const upgradeForValues = "upgrade secgossip there, and then add the handler for set:NAME. Until then, reach these hosts with `secgossip event --node NAME`"
+
+// summary returns the line that set and unset print.
+func (v *valueView) summary() string {
+	switch {
+	case v.Value == "" && v.Replaces == nil:
+		return fmt.Sprintf("%s had no value.", v.Name)
+	case v.Value == "":
+		return fmt.Sprintf("%s is unset. It was %s.", v.Name, v.Replaces.describe())
+	case v.Replaces == nil:
+		return fmt.Sprintf("%s is %s.", v.Name, safeText(v.Value))
+	}
+	return fmt.Sprintf("%s is %s. It was %s.", v.Name, safeText(v.Value), v.Replaces.describe())
+}
+
+// explainValueError adds the next step to an error of a call about values.
+func explainValueError(err error, name string) error {
+	switch code := connect.CodeOf(err); {
+	case errors.Is(err, client.ErrValue):
+		return fmt.Errorf("%w: %w", errUsage, err)
+	case errors.Is(err, client.ErrNoValue):
+		return &home.Problem{Err: err, Next: fmt.Sprintf("`secgossip get` lists all values, and `secgossip set %s VALUE` sets this one", name)}
+	case code == connect.CodeUnimplemented:
+		return &home.Problem{Err: errors.New("this agent is too old for values"), Next: "upgrade it, and run `systemctl restart secgossip`"}
+	case code == connect.CodeFailedPrecondition && strings.Contains(err.Error(), "keeper that stores values"):
+		return &home.Problem{Err: err, Next: "start or upgrade a keeper, and run the command again. Events work without a keeper"}
+	case code == connect.CodeAborted, code == connect.CodeDeadlineExceeded && name != "":
+		return &home.Problem{Err: err, Next: fmt.Sprintf("`secgossip get %s` shows the present value. You can safely run the command again", name)}
+	}
+	return err
+}
+
+// warnOfRevokedValues prints the commands that renew the values of evicted clients.
+func (e *env) warnOfRevokedValues(ctx context.Context, s *session) {
+	if !s.isGranted(rpcauth.FireEvent) && !s.isGranted(rpcauth.Monitor) {
+		return
+	}
+	listed, err := s.ListValues(ctx, new(secgossipv1.ListValuesRequest))
+	if err != nil {
+		return // an older agent has no values
+	}
+	for _, v := range listed.GetValues() {
+		if v.GetRevoked() {
+			fmt.Fprintf(e.stderr, "secgossip: no host starts this value of %s any more. If it is right, renew it: %s\n",
+				safeText(v.GetPrincipal()), newValueView(v).setCommand())
+		}
+	}
+}

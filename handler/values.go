@@ -1,0 +1,232 @@
+package handler
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/completion"
+	"github.com/secgossip/secgossip/internal/disk"
+)
+
+// KindValue is the kind of a run for a value. Its filter is set:NAME. The filter * does not match it, because failed
+// runs are repeated. The program receives KindUser, so that one script serves events and values.
+const KindValue Kind = "set"
+
+// ErrSuperseded is passed to Config.OnDrop if a handler skips an event or a value because a later value exists.
+var ErrSuperseded = errors.New("not run: a later value has replaced it")
+
+// ValueProgress is the progress of all handlers of a Runner with one value.
+type ValueProgress struct {
+	Handlers  int    // handlers that match the value
+	Completed int    // handlers that have completed the value
+	Text      []byte // input of the latest successful run for this name, of a value or an event
+
+	Failure string    // why a handler has failed or cannot run; empty if none has
+	NextRun time.Time // when that handler runs again; zero if that is not known
+}
+
+// valueSchedule holds the present values of a Runner.
+type valueSchedule struct {
+	present atomic.Pointer[[]Event]
+	wake    chan struct{} // holds a token if a run may be due
+
+	fileMu    sync.Mutex  // held while Config.ValuesFile is written
+	isUnsaved atomic.Bool // the latest write failed
+}
+
+// SetValues replaces the present values. Each is an Event of KindValue, whose LTime is the number of the value and whose
+// EventID identifies the value. Each matching handler runs until it has completed the value, also after a Reload.
+func (r *Runner) SetValues(values []Event) {
+	r.values.present.Store(&values)
+	r.values.wakeUp()
+}
+
+// ValueProgress returns the progress with a value. The Runner need not have received the value.
+func (r *Runner) ValueProgress(value Event) (sum ValueProgress) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for _, w := range r.matchingLocked(value) {
+		p := w.values.Progress(value.Name)
+		sum.Handlers++
+		if p.ID == value.EventID {
+			sum.Completed++
+		} else if problem := w.currentProblem(); problem != "" {
+			sum.Failure, sum.NextRun = "the handler cannot run: "+problem, time.Time{}
+		} else if p.Present.ID == value.EventID && p.Failure != "" {
+			sum.Failure, sum.NextRun = p.Failure, p.NextRun
+		}
+		if sum.Handlers == 1 || p.ID != value.EventID {
+			sum.Text = p.Text
+		}
+	}
+	return sum
+}
+
+func (s *valueSchedule) wakeUp() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (s *valueSchedule) list() []Event {
+	if values := s.present.Load(); values != nil {
+		return *values
+	}
+	return nil
+}
+
+func identifyValue(e Event) completion.Value {
+	return completion.Value{Name: e.Name, ID: e.EventID, Number: e.LTime}
+}
+
+// scheduleValues queues the runs for values when they are due, until the Runner stops.
+func (r *Runner) scheduleValues() {
+	var due <-chan time.Time
+	for {
+		select {
+		case <-r.startCtx.Done():
+			return
+		case <-r.stopping:
+			return
+		case <-r.values.wake:
+		case <-due:
+		}
+		if r.values.isUnsaved.Load() {
+			r.saveValues()
+		}
+		due = nil
+		if pause, ok := r.queueDueValues(); ok {
+			due = time.After(pause)
+		}
+	}
+}
+
+// queueDueValues queues a run for each handler that has to run for a value now. It returns the pause until the next
+// run or write is due, if one is.
+func (r *Runner) queueDueValues() (pause time.Duration, isDue bool) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	var pauses []time.Duration
+	if r.values.isUnsaved.Load() {
+		pauses = append(pauses, failuresRetry)
+	}
+	for _, e := range r.values.list() {
+		e.sequence = r.lastSequence.Add(1)
+		for _, w := range r.matchingLocked(e) {
+			if isDue, next := w.values.Claim(identifyValue(e), time.Now()); isDue {
+				w.queueEvent(e)
+			} else if !next.IsZero() {
+				pauses = append(pauses, time.Until(next))
+			}
+		}
+	}
+	if len(pauses) == 0 {
+		return 0, false
+	}
+	return slices.Min(pauses), true
+}
+
+// retryValues saves the progress after a Reload, and repeats failed runs at once, because their cause may be fixed.
+func (r *Runner) retryValues(changes Changes) {
+	r.mu.RLock()
+	for _, w := range r.handlers {
+		w.values.EndPauses()
+	}
+	r.mu.RUnlock()
+	if !changes.None() {
+		r.saveValues()
+	}
+	r.values.wakeUp()
+}
+
+// isSuperseded reports whether a queued run must be skipped: its value is not present any more, or its event is older
+// than the value of its name.
+func (w *worker) isSuperseded(e Event) bool {
+	switch e.Kind {
+	case KindValue:
+		return !w.spec.Matches(e) || !slices.ContainsFunc(w.schedule.list(), func(v Event) bool { return v.EventID == e.EventID })
+	case KindUser:
+		return w.values.IsSuperseded(e.Name, e.LTime, time.Now()) && w.spec.Matches(Event{Kind: KindValue, Name: e.Name})
+	}
+	return false
+}
+
+// noteValueResult records the result of a run for a value, or for an event with the name of a value.
+func (w *worker) noteValueResult(r *Runner, result Result) {
+	e := result.Event
+	switch {
+	case e.Kind == KindValue && result.Done():
+		w.endValueRun(e, "")
+		r.saveValues()
+	case e.Kind == KindValue:
+		w.endValueRun(e, cmp.Or(textOf(result.Err), fmt.Sprintf("exit code %d", result.ExitCode)))
+	case e.Kind == KindUser && result.Done() && w.values.NoteEvent(e.Name, e.Payload):
+		r.saveValues()
+	}
+}
+
+// endValueRun lets the handler run for the name of a value again. An empty failure means that it completed the value.
+func (w *worker) endValueRun(e Event, failure string) {
+	w.values.End(identifyValue(e), e.Payload, failure, time.Now())
+	w.schedule.wakeUp()
+}
+
+// saveValues writes the completed values to Config.ValuesFile, by the titles of the handlers. After an error,
+// scheduleValues tries again.
+func (r *Runner) saveValues() {
+	if r.config.ValuesFile == "" {
+		return
+	}
+	r.values.fileMu.Lock()
+	defer r.values.fileMu.Unlock()
+	byTitle := make(map[string][]completion.Record)
+	r.mu.RLock()
+	for _, w := range r.handlers {
+		if records := w.values.Records(); len(records) > 0 {
+			byTitle[w.title] = records
+		}
+	}
+	r.mu.RUnlock()
+	if _, err := os.Lstat(r.config.ValuesFile); len(byTitle) == 0 && errors.Is(err, fs.ErrNotExist) {
+		r.values.isUnsaved.Store(false)
+		return
+	}
+	content, err := json.Marshal(byTitle)
+	if err == nil {
+		err = disk.Write(r.config.ValuesFile, content)
+	}
+	if wasUnsaved := r.values.isUnsaved.Swap(err != nil); err != nil && !wasUnsaved {
+		r.logger().Warn("cannot save the completed values: after a restart, handlers would run for them again", "error", err)
+		r.values.wakeUp()
+	}
+}
+
+// loadValues reads the file that saveValues has written. It ignores handlers that do not exist any more.
+func (r *Runner) loadValues() {
+	content, err := os.ReadFile(r.config.ValuesFile)
+	if r.config.ValuesFile == "" || errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	var byTitle map[string][]completion.Record
+	if err == nil {
+		err = json.Unmarshal(content, &byTitle)
+	}
+	if err != nil {
+		r.logger().Warn("cannot read the completed values: handlers run for them again", "error", err)
+		return
+	}
+	for title, records := range byTitle {
+		if w := r.findWorker(title); w != nil {
+			w.values.Restore(records)
+		}
+	}
+}

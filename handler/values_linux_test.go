@@ -1,0 +1,65 @@
+package handler
+
+import (
+	"errors"
+	"path/filepath"
+	"testing"
+)
+
+func valueHandler(program string) Spec {
+	return Spec{Filters: []Filter{{Kind: KindValue, Name: "deploy"}, {Kind: KindUser, Name: "deploy"}}, Program: program}
+}
+
+func deployValue(text string, number uint64) Event {
+	return Event{Kind: KindValue, Name: "deploy", Payload: []byte(text), LTime: number, EventID: text}
+}
+
+func TestHandlerCompletesAValueOnceAlsoAfterARestart(t *testing.T) {
+	results := make(chan Result, 10)
+	config := Config{
+		Specs:      []Spec{valueHandler(script(t, "echo $SERF_EVENT $SERF_USER_EVENT; cat")), everyEvent(script(t, "echo other"))},
+		ValuesFile: filepath.Join(t.TempDir(), "values"), OnResult: func(r Result) { results <- r },
+	}
+	r := launch(t, config)
+	r.SetValues([]Event{deployValue("v1", 1)})
+	if got := receive(t, results); got.Stdout.String() != "user deploy\nv1\n" {
+		t.Errorf("got %q, want the input of an event", got.Stdout)
+	}
+	restarted := launch(t, config)
+	if got := restarted.ValueProgress(deployValue("v1", 1)); got.Handlers != 1 || got.Completed != 1 || string(got.Text) != "v1" {
+		t.Errorf("after a restart: got %+v, want one handler that has completed v1", got)
+	}
+}
+
+func TestReloadRunsNewHandlersAndRepeatsFailedRuns(t *testing.T) {
+	results := make(chan Result, 10)
+	r := launch(t, Config{OnResult: func(r Result) { results <- r }})
+	r.SetValues([]Event{deployValue("v1", 1)})
+	reload(t, r, valueHandler(script(t, "exit 3")))
+	receive(t, results)
+	if got := r.ValueProgress(deployValue("v1", 1)); got.Failure != "exit code 3" || got.NextRun.IsZero() {
+		t.Errorf("got %+v, want a failure and the time of the next run", got)
+	}
+	reload(t, r, valueHandler(script(t, "cat")))
+	if got := receive(t, results); got.Stdout.String() != "v1\n" {
+		t.Errorf("got %q, want the present value", got.Stdout)
+	}
+}
+
+func TestEventThatIsOlderThanTheValueIsSkipped(t *testing.T) {
+	results, drops := make(chan Result, 10), make(chan error, 10)
+	r := launch(t, Config{
+		Specs:    []Spec{valueHandler(script(t, "cat"))},
+		OnResult: func(r Result) { results <- r }, OnDrop: func(_ Event, why error) { drops <- why },
+	})
+	r.SetValues([]Event{deployValue("v2", 2)})
+	receive(t, results)
+	r.Dispatch(Event{Kind: KindUser, Name: "deploy", Payload: []byte("v1"), LTime: 1})
+	r.Dispatch(Event{Kind: KindUser, Name: "deploy", Payload: []byte("v3"), LTime: 3})
+	if got := receive(t, results); got.Stdout.String() != "v3\n" {
+		t.Errorf("got a run for %q, want only the later event", got.Stdout)
+	}
+	if why := receive(t, drops); !errors.Is(why, ErrSuperseded) {
+		t.Errorf("the earlier event: got %v, want ErrSuperseded", why)
+	}
+}

@@ -1,0 +1,182 @@
+// Package completion decides when a handler runs for a value: a name with a text that the whole cluster stores.
+//
+// Each handler has a Tracker. The Tracker grants one run at a time until the handler has completed the present value,
+// and waits longer after each failure. It never grants a run for a value that is older than a completed value. The
+// package reads no clock and starts no program, so that tests can drive it in virtual time.
+package completion
+
+import (
+	"cmp"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// The pause after a failed run doubles from firstPause to maxPause, and is shortened at random by up to a half.
+	firstPause = 5 * time.Second
+	maxPause   = time.Hour
+
+	// maxAhead is how far the number of a value can be ahead of the clock if all clocks are right. A higher number
+	// comes from a wrong clock or a stolen keeper, and must not block later values and events.
+	maxAhead = 10 * time.Minute
+
+	// maxNames is the maximum number of names in a Tracker. It exceeds the number of names that a host stores.
+	maxNames = 512
+
+	// MaxText is the maximum length of Progress.Text, in bytes.
+	MaxText = 512
+)
+
+// Value identifies a value.
+type Value struct {
+	Name   string
+	ID     string
+	Number uint64 // a Lamport time in milliseconds, from the same clock as those of events
+}
+
+// Record is the part of a handler's progress that must survive a restart.
+type Record struct {
+	Value        // the latest completed value
+	Text  []byte // input of the latest successful run, which may have been a run for an event of the same name
+}
+
+// Progress is the progress of a handler with the values of one name.
+type Progress struct {
+	Record
+	Present Value     // the value of the latest call of Claim
+	IsBusy  bool      // a run is queued or has started
+	Failure string    // why the latest run for the present value failed; empty if none failed
+	NextRun time.Time // earliest time of the next run after a failure
+
+	failures int
+}
+
+// Tracker holds the progress of one handler. The zero value is ready for use. It is safe for concurrent use.
+type Tracker struct {
+	mu     sync.Mutex
+	byName map[string]*Progress
+}
+
+func (t *Tracker) progressLocked(name string) *Progress {
+	if t.byName == nil {
+		t.byName = make(map[string]*Progress)
+	}
+	if t.byName[name] == nil {
+		if len(t.byName) >= maxNames {
+			oldest := slices.MinFunc(slices.Collect(maps.Keys(t.byName)), func(a, b string) int {
+				return cmp.Compare(t.byName[a].highestNumber(), t.byName[b].highestNumber())
+			})
+			delete(t.byName, oldest)
+		}
+		t.byName[name] = &Progress{Record: Record{Value: Value{Name: name}}}
+	}
+	return t.byName[name]
+}
+
+func (p *Progress) highestNumber() uint64 { return max(p.Number, p.Present.Number) }
+
+// isAfter reports whether number is higher than another number, and plausible by the clock.
+func isAfter(number, other uint64, now time.Time) bool {
+	return number > other && number <= uint64(now.Add(maxAhead).UnixMilli())
+}
+
+// Claim reports whether the handler must run for the present value now. The caller then calls End after the run. If
+// the handler waits after a failure, Claim returns the time at which to call it again.
+func (t *Tracker) Claim(present Value, now time.Time) (isDue bool, next time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.progressLocked(present.Name)
+	if p.Present != present {
+		p.Present, p.failures, p.Failure, p.NextRun = present, 0, "", time.Time{}
+	}
+	switch {
+	case p.IsBusy || p.ID == present.ID:
+		return false, time.Time{}
+	case isAfter(p.Number, present.Number, now):
+		p.Failure = "this host has completed a later value"
+		return false, time.Time{}
+	case now.Before(p.NextRun):
+		return false, p.NextRun
+	}
+	p.IsBusy = true
+	return true, time.Time{}
+}
+
+// End records the end of a run that Claim has granted. An empty failure means that the handler completed the value.
+func (t *Tracker) End(v Value, text []byte, failure string, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.progressLocked(v.Name)
+	p.IsBusy = false
+	switch {
+	case failure == "":
+		p.Record, p.Failure, p.NextRun = Record{v, text}, "", time.Time{}
+	case v == p.Present:
+		pause := min(firstPause<<min(p.failures, 16), maxPause)
+		p.failures, p.Failure, p.NextRun = p.failures+1, failure, now.Add(pause-rand.N(pause/2))
+	}
+}
+
+// EndPauses lets Claim grant the repetition of failed runs at once.
+func (t *Tracker) EndPauses() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, p := range t.byName {
+		p.NextRun = time.Time{}
+	}
+}
+
+// IsSuperseded reports whether an event is older than the present or the completed value of its name. A host that
+// returns may receive the value before the event, and the event would then undo the value.
+func (t *Tracker) IsSuperseded(name string, ltime uint64, now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.byName[name]
+	return p != nil && (isAfter(p.Number, ltime, now) || isAfter(p.Present.Number, ltime, now))
+}
+
+// NoteEvent records a successful run for an event with the name of a value. It reports whether a Record changed.
+func (t *Tracker) NoteEvent(name string, payload []byte) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p, text := t.byName[name], payload[:min(len(payload), MaxText)]
+	if p == nil || slices.Equal(p.Text, text) {
+		return false
+	}
+	p.Text = slices.Clone(text)
+	return true
+}
+
+// Progress returns the progress with the values of a name.
+func (t *Tracker) Progress(name string) Progress {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if p := t.byName[name]; p != nil {
+		return *p
+	}
+	return Progress{}
+}
+
+// Records returns the state to store, ordered by name.
+func (t *Tracker) Records() (records []Record) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(t.byName)) {
+		if p := t.byName[name]; p.ID != "" {
+			records = append(records, p.Record)
+		}
+	}
+	return records
+}
+
+// Restore adds the records of an earlier run of the agent.
+func (t *Tracker) Restore(records []Record) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, record := range records {
+		t.progressLocked(record.Name).Record = record
+	}
+}

@@ -1,0 +1,82 @@
+package network
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/audit"
+	"github.com/secgossip/secgossip/internal/completion"
+	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// noteValues writes new values to the audit log, and wakes forwardValues.
+func (a *agent) noteValues(news []secgossip.Value) {
+	for _, v := range news {
+		record := audit.Record{
+			Action: "set", Actor: v.Principal, Token: hex.EncodeToString(v.TokenID[:]), Name: v.Name,
+			Detail: hex.EncodeToString(v.ID[:]) + " through " + v.Keeper,
+		}
+		if len(v.Text) == 0 {
+			record.Action = "unset"
+		}
+		a.audits.add(record)
+	}
+	select {
+	case a.valuesChanged <- struct{}{}:
+	default:
+	}
+}
+
+// forwardValues sends the values to the runner after each change, until the agent stops.
+func (a *agent) forwardValues() {
+	for hadValues := false; ; {
+		// IsCurrent is read first, so that it never describes values that were read before the comparison.
+		values := &link.Values{IsCurrent: a.node.HasCurrentValues()}
+		if values.Items = a.node.SignedValues(); hadValues || len(values.Items) > 0 {
+			if err := a.runner.SendValues(values); err != nil {
+				if errors.Is(err, link.ErrClosed) || !retry.Sleep(a.ctx, time.Second) {
+					return
+				}
+				continue
+			}
+		}
+		hadValues = len(values.Items) > 0
+		select {
+		case <-a.ctx.Done():
+			return
+		case <-a.valuesChanged:
+		}
+	}
+}
+
+// valueProblems returns a problem for each value that a handler of this host has not completed. Other hosts show these
+// problems, too, so they do not contain the text of the value.
+func valueProblems(report *link.Report) (all []secgossip.Problem) {
+	for _, record := range report.Values {
+		name, reason := record.Shown.GetName(), record.Shown.GetReason()
+		p := secgossip.Problem{Kind: secgossip.KindHandlers, Severity: secgossip.SeverityAdvice}
+		switch record.Shown.GetState() {
+		case completion.StateFailed:
+			p.Severity, p.Cause = secgossip.SeverityCritical, "a handler for the value has failed or cannot run"
+			p.Next = "`secgossip handlers runs` shows the output. The agent repeats the run by itself, and at once after `secgossip reload`"
+		case completion.StateNotRun:
+			p.Severity, p.Cause = secgossip.SeverityWarning, "a host runs a value only while its client and its keeper are valid"
+			p.Next = fmt.Sprintf("check the value with `secgossip get %s`, and set it again", name)
+		case completion.StateStarting:
+			reason = "the agent has started, and first compares its values with other hosts"
+			p.Next = "wait: this takes at most 2 minutes"
+		case completion.StateRunning:
+			reason = "a handler is running or waits for its turn"
+			p.Next = fmt.Sprintf("wait: `secgossip get %s` shows the progress", name)
+		default:
+			continue
+		}
+		p.What = fmt.Sprintf("value %s is not completed: %s", name, reason)
+		all = append(all, p)
+	}
+	return all
+}

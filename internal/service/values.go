@@ -1,0 +1,100 @@
+package service
+
+import (
+	"bytes"
+	"context"
+	"encoding/hex"
+	"errors"
+	"slices"
+
+	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// SetValue passes a signed request to a keeper. On a keeper it also accepts a request without a signature.
+func (s *service) SetValue(ctx context.Context, req *secgossipv1.SetValueRequest) (*secgossipv1.SetValueResponse, error) {
+	principal, ok := rpcauth.PrincipalFrom(ctx)
+	if !ok {
+		return nil, connect.NewError(connect.CodeUnauthenticated, "unauthenticated")
+	}
+	var result secgossip.ValueResult
+	var err error
+	switch {
+	case len(req.GetSigned()) == 0:
+		plain := rpcauth.ValueRequest{Name: req.GetName(), Text: []byte(req.GetText()), Unset: req.GetUnset()}
+		result, err = s.Node.SetValueFor(ctx, principal.Token, plain)
+	case req.GetName() != "" || req.GetText() != "" || req.GetUnset():
+		return nil, connect.NewError(connect.CodeInvalidArgument, "send either a signed request, or a name with a text")
+	default:
+		result, err = s.Node.SetValue(ctx, req.GetSigned(), principal.Key)
+	}
+	switch {
+	case errors.Is(err, secgossip.ErrNotKeeper):
+		return nil, connect.NewError(connect.CodeFailedPrecondition, "this node is not a keeper: call the agent of a keeper, or sign the request")
+	case errors.Is(err, secgossip.ErrValueNotSet):
+		return nil, connect.NewError(connect.CodeFailedPrecondition, err.Error())
+	case errors.Is(err, secgossip.ErrValueUnconfirmed):
+		return nil, connect.NewError(connect.CodeAborted, err.Error())
+	case err != nil:
+		return nil, s.auditedRPCError(ctx, err)
+	}
+	answer := &secgossipv1.SetValueResponse{Accepted: result.IsAccepted, Value: valueRecord(result.Present), OlderNodes: s.Node.NodesWithoutValues()}
+	if len(result.Former.Text) > 0 {
+		answer.Former = valueRecord(result.Former)
+	}
+	return answer, nil
+}
+
+// ListValues lists the values that the caller may read.
+func (s *service) ListValues(ctx context.Context, req *secgossipv1.ListValuesRequest) (*secgossipv1.ListValuesResponse, error) {
+	principal, ok := rpcauth.PrincipalFrom(ctx)
+	if !ok {
+		return nil, connect.NewError(connect.CodeUnauthenticated, "unauthenticated")
+	}
+	answer := &secgossipv1.ListValuesResponse{OlderNodes: s.Node.NodesWithoutValues()}
+	answer.Values = s.readableValues(ctx)
+	if name := req.GetName(); name != "" {
+		if err := rpcauth.CheckEventName(name); err != nil {
+			return nil, connect.NewError(connect.CodeInvalidArgument, err.Error())
+		}
+		if err := principal.Token.RequireValueRead(name); err != nil {
+			return nil, s.auditedRPCError(ctx, err)
+		}
+		answer.Values = slices.DeleteFunc(answer.Values, func(v *secgossipv1.Value) bool { return v.GetName() != name })
+	}
+	for _, m := range s.Node.Members() {
+		if m.Status == secgossip.StatusFailed || m.State == secgossip.StateAway {
+			answer.AbsentNodes = append(answer.AbsentNodes, m.Name)
+		}
+	}
+	return answer, nil
+}
+
+// readableValues returns the values that the caller's grants cover. A call without a client comes from root on this
+// host, which can read the state folder anyway.
+func (s *service) readableValues(ctx context.Context) (all []*secgossipv1.Value) {
+	principal, hasClient := rpcauth.PrincipalFrom(ctx)
+	for _, v := range s.Node.Values() {
+		if !hasClient || principal.Token.RequireValueRead(v.Name) == nil {
+			all = append(all, valueRecord(v))
+		}
+	}
+	return all
+}
+
+// differsFromValue reports whether the name of an event has a value with another text than the payload.
+func (s *service) differsFromValue(event secgossip.Event) bool {
+	v, exists := s.Node.Value(event.Name)
+	return exists && !bytes.Equal(v.Text, event.Payload)
+}
+
+func valueRecord(v secgossip.Value) *secgossipv1.Value {
+	return &secgossipv1.Value{
+		Name: v.Name, Text: v.Text, Number: v.Number, Id: hex.EncodeToString(v.ID[:]),
+		Principal: v.Principal, Time: timestamppb.New(v.Time), Revoked: v.IsRevoked,
+	}
+}

@@ -1,0 +1,80 @@
+package events
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+const (
+	// lateAge is the age at which a repaired event shows that this node is catching up, not that one packet was lost.
+	lateAge = 3 * time.Second
+
+	// Late events are delivered after lateQuiet without a new event, and at most lateDelay after the first.
+	lateQuiet = time.Second
+	lateDelay = 10 * time.Second
+
+	// maxLateEvents is the maximum number of events that are sorted together.
+	maxLateEvents = 8192
+)
+
+// lateBuffer collects the events that arrive while this node catches up, and sorts them by Lamport time. Repair
+// delivers the events origin by origin, so a later deploy could otherwise run before an earlier deploy. Only eventLoop
+// uses it.
+type lateBuffer struct {
+	events      []Event
+	first, last time.Time // when the first and the latest event arrived
+}
+
+// isLate reports whether an event that repair has delivered was missed while this node was off or cut off.
+func (b *Bus) isLate(event Event) bool {
+	return event.Issued.Before(b.startTime) || b.config.Now().Sub(event.Issued) > lateAge
+}
+
+// orderLateEvents returns the events to deliver now. While the node catches up, it holds back all events.
+func (b *Bus) orderLateEvents(events []Event) []Event {
+	now, l := time.Now(), &b.late
+	// After a start, a new event can arrive before the first member has sent the missed events.
+	isStarting := b.needsCatchUp.Load() && now.Sub(b.openTime) < lateDelay
+	if len(l.events) == 0 {
+		if len(events) == 0 || !isStarting && !slices.ContainsFunc(events, func(e Event) bool { return e.isLate }) {
+			return events
+		}
+		l.first, l.last = now, time.Time{}
+	}
+	l.events = append(l.events, events...)
+	if slices.ContainsFunc(events, func(e Event) bool { return e.isLate }) {
+		l.last = now
+	}
+	isComplete := !isStarting && now.Sub(l.last) >= lateQuiet && !b.store.hasWaitingEvents()
+	if !isComplete && len(l.events) < maxLateEvents && now.Sub(l.first) < lateDelay {
+		return nil
+	}
+	events, l.events = l.events, nil
+	return sortByLamportTime(events)
+}
+
+// sortByLamportTime sorts events by Lamport time. The events of one origin keep their order, even if a client has
+// signed a lower time than an earlier client.
+func sortByLamportTime(events []Event) []Event {
+	highest := make(map[string]uint64)
+	for i := range events {
+		e := &events[i]
+		e.sortKey = max(e.LTime, highest[e.Origin])
+		highest[e.Origin] = e.sortKey
+	}
+	slices.SortStableFunc(events, func(a, b Event) int { return cmp.Compare(a.sortKey, b.sortKey) })
+	return events
+}
+
+// hasWaitingEvents reports whether an event waits for its payload or for an earlier event of its origin.
+func (s *store) hasWaitingEvents() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, o := range s.origins {
+		if len(o.waiting) > 0 {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,323 @@
+package values
+
+import (
+	"context"
+	"crypto"
+	"errors"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/transport"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+const (
+	// announceInterval is the time between two digests to a random member while no value changes.
+	announceInterval = 15 * time.Second
+
+	// After a change, a host sends its digest to fanout members, spreadRounds times, with spreadPause between.
+	fanout       = 3
+	spreadRounds = 4
+	spreadPause  = 200 * time.Millisecond
+
+	// syncTimeout limits the stream on which two members send each other their values.
+	syncTimeout = 3 * time.Second
+
+	// syncPause follows a stream that changed nothing, so that wrong digests cannot keep a host busy.
+	syncPause = time.Second
+
+	// StartWait is the maximum time for which a host compares its values after a start, before handlers run.
+	StartWait = 2 * time.Minute
+
+	// lagLimit is how long the digests of members may differ from the local digest before IsLagging reports it.
+	lagLimit = 2 * time.Minute
+)
+
+// Config holds what an Exchange needs from its node.
+type Config struct {
+	Name       pki.Name
+	Signing    crypto.Signer
+	Credential func() []byte // the present credential of this node
+	Trust      *pki.Trust
+	Logger     *slog.Logger
+	Now        func() time.Time // the cluster's time
+	Store      *Store
+	Members    Members
+	Transport  Transport
+
+	// AwaitTrustList returns an error if this node lacks the trust list under which a client was issued.
+	AwaitTrustList func(ctx context.Context, client *rpcauth.Token) error
+
+	// OnChange is called with new values, and without values if handlers may start or must stop. It must not block.
+	OnChange func(news []*Value)
+}
+
+// Members lists the other members of the cluster.
+type Members interface {
+	Peers() []*guard.Peer           // the live members
+	Random(count int) []*guard.Peer // some live members
+	ExpectedNames() []string        // the members that have not left for good, alive or not
+}
+
+// Transport sends packets to members and opens streams to them.
+type Transport interface {
+	Send(to *guard.Peer, kind wire.PacketType, payload []byte) error
+	WithStream(ctx context.Context, member *guard.Peer, purpose wire.Purpose, limit time.Duration, do func(net.Conn) error) error
+	HandlePackets(handle transport.PacketHandler, kinds ...wire.PacketType)
+	HandleStreams(serve transport.StreamHandler, purpose wire.Purpose)
+}
+
+// Exchange keeps the values of this host equal to those of the other members, and passes the requests of clients to
+// a keeper.
+type Exchange struct {
+	config   Config
+	ctx      context.Context // ends with the node
+	verifier func() *rpcauth.Verifier
+
+	isCurrent  atomic.Bool               // the comparison after the start is over
+	lagBegin   atomic.Pointer[time.Time] // first digest that differed since the last equal digest or change
+	changed    chan struct{}             // holds a token if members should receive the digest soon
+	candidates chan *guard.Peer          // holds a member whose digest differs
+}
+
+// NewExchange returns an Exchange and registers it with the transport. Call Run when the transport has started.
+func NewExchange(ctx context.Context, config Config) *Exchange {
+	x := &Exchange{
+		config: config, ctx: ctx, changed: make(chan struct{}, 1), candidates: make(chan *guard.Peer, 1),
+		verifier: sync.OnceValue(func() *rpcauth.Verifier { return rpcauth.NewVerifier(config.Trust) }),
+	}
+	config.Transport.HandlePackets(x.receiveDigest, wire.PacketValuesDigest)
+	config.Transport.HandleStreams(x.serveStream, wire.PurposeValues)
+	return x
+}
+
+// IsCurrent reports whether this host has compared its values since its start. Before that, a stored value may have
+// been replaced, and no handler must run for it.
+func (x *Exchange) IsCurrent() bool { return x.isCurrent.Load() }
+
+// IsLagging reports whether members have had other values for a while, which this host could not obtain.
+func (x *Exchange) IsLagging() bool {
+	begin := x.lagBegin.Load()
+	return begin != nil && time.Since(*begin) > lagLimit && len(x.config.Members.Peers()) > 0
+}
+
+// Recheck applies new revocations and trust lists to the stored values.
+func (x *Exchange) Recheck() {
+	x.config.Store.removeEnded()
+	if len(x.config.Store.List()) > 0 {
+		x.announceSoon() // a keeper may have to sign values again
+	}
+	x.config.OnChange(nil)
+}
+
+// Run exchanges values with members until ctx ends.
+func (x *Exchange) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { x.syncCandidates(ctx) })
+	running.Go(func() { x.compareAtStart(ctx) })
+	for rounds := 0; ; rounds = max(0, rounds-1) {
+		pause := announceInterval
+		if rounds > 0 {
+			pause = spreadPause
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-x.changed:
+			rounds = spreadRounds
+		case <-time.After(pause):
+		}
+		x.renewSignatures()
+		count, digest := 1, x.config.Store.digest()
+		if rounds > 0 {
+			count = fanout
+		}
+		for _, member := range x.pickMembers(count) {
+			_ = x.config.Transport.Send(member, wire.PacketValuesDigest, digest[:]) // the next digest replaces a lost digest
+		}
+	}
+}
+
+// compareAtStart waits until this host has compared its values with the live keepers and some other hosts. It gives
+// up after StartWait. A host without values only sends its digest, so that a cluster without values opens no stream.
+func (x *Exchange) compareAtStart(ctx context.Context) {
+	defer x.markCurrent()
+	isAnnounced := false
+	for deadline := time.Now().Add(StartWait); time.Now().Before(deadline) && !x.IsCurrent(); {
+		hasValues, hasPeers := len(x.config.Store.List()) > 0, len(x.config.Members.Peers()) > 0
+		pause := spreadPause
+		switch {
+		case hasValues && hasPeers:
+			if x.compare(ctx) {
+				return
+			}
+			pause = syncPause
+		case hasValues && len(x.config.Members.ExpectedNames()) == 0:
+			return
+		case hasPeers && !isAnnounced:
+			isAnnounced = true
+			x.announceSoon()
+		}
+		if !retry.Sleep(ctx, pause) {
+			return
+		}
+	}
+}
+
+func (x *Exchange) markCurrent() {
+	if x.ctx.Err() == nil && !x.isCurrent.Swap(true) {
+		x.config.OnChange(nil)
+	}
+}
+
+// compare syncs with the live keepers and with random members at the same time. It reports whether all answered.
+func (x *Exchange) compare(ctx context.Context) bool {
+	members := x.liveKeepers()
+	for _, member := range x.pickMembers(fanout) {
+		if !slices.ContainsFunc(members, func(keeper *guard.Peer) bool { return keeper.Name == member.Name }) {
+			members = append(members, member)
+		}
+	}
+	errs := make([]error, len(members))
+	var running sync.WaitGroup
+	for i, member := range members {
+		running.Go(func() { errs[i] = x.syncWith(ctx, member) })
+	}
+	running.Wait()
+	return errors.Join(errs...) == nil
+}
+
+func storesValues(member *guard.Peer) bool { return member.Record.Version().Understands(wire.Values) }
+
+// pickMembers returns up to count random live members that store values.
+func (x *Exchange) pickMembers(count int) []*guard.Peer {
+	members := x.config.Members.Random(count)
+	if slices.ContainsFunc(members, func(member *guard.Peer) bool { return !storesValues(member) }) {
+		members = slices.DeleteFunc(x.config.Members.Random(wire.MaxRecords), func(member *guard.Peer) bool { return !storesValues(member) })
+	}
+	return members[:min(count, len(members))]
+}
+
+// liveKeepers returns the other live keepers that store values.
+func (x *Exchange) liveKeepers() (keepers []*guard.Peer) {
+	for _, member := range x.config.Members.Peers() {
+		if storesValues(member) && x.config.Trust.IsKeeper(member.Credential) {
+			keepers = append(keepers, member)
+		}
+	}
+	return keepers
+}
+
+// receiveDigest queues a sync with a member whose digest differs from the local digest.
+func (x *Exchange) receiveDigest(from *guard.Peer, _ wire.PacketType, payload []byte) error {
+	if len(payload) != wire.ValuesDigestSize {
+		return guard.ErrMalformed
+	}
+	if [32]byte(payload) == x.config.Store.digest() {
+		x.lagBegin.Store(nil)
+		return nil
+	}
+	x.lagBegin.CompareAndSwap(nil, new(time.Now()))
+	select {
+	case x.candidates <- from:
+	default:
+	}
+	return nil
+}
+
+// syncCandidates syncs with the members that receiveDigest queues, until ctx ends.
+func (x *Exchange) syncCandidates(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case member := <-x.candidates:
+			before := x.config.Store.digest()
+			if err := x.syncWith(ctx, member); err != nil {
+				x.config.Logger.Debug("cannot compare values", slog.String("node", string(member.Name)), slog.Any("error", err))
+			}
+			if x.config.Store.digest() == before {
+				retry.Sleep(ctx, syncPause)
+			}
+		}
+	}
+}
+
+// syncWith sends all values to a member, and merges the values of that member.
+func (x *Exchange) syncWith(ctx context.Context, member *guard.Peer) error {
+	return x.config.Transport.WithStream(ctx, member, wire.PurposeValues, syncTimeout, func(conn net.Conn) error {
+		if err := writeValues(conn, x.config.Store.List()...); err != nil {
+			return err
+		}
+		items, err := readValues(conn)
+		if err == nil {
+			x.applyChanges(x.config.Store.merge(items, x.config.Now())...)
+		}
+		return err
+	})
+}
+
+// serveStream answers the stream of a member: a sync, or the request of a client.
+func (x *Exchange) serveStream(conn net.Conn, _ *guard.Peer) error {
+	kind, body, err := wire.ReadFrame(conn, wire.FrameValues, wire.FrameValueRequest)
+	if err != nil {
+		return err
+	}
+	if kind == wire.FrameValueRequest {
+		return x.serveRequest(conn, body)
+	}
+	items, err := wire.BatchValues.Parse(body)
+	if err != nil {
+		return err
+	}
+	x.applyChanges(x.config.Store.merge(items, x.config.Now())...)
+	return writeValues(conn, x.config.Store.List()...)
+}
+
+// applyChanges passes stored values on to the node and to other members.
+func (x *Exchange) applyChanges(changes ...change) {
+	if len(changes) == 0 {
+		return
+	}
+	var news []*Value
+	for _, c := range changes {
+		if c.former == nil || c.former.ID != c.value.ID { // otherwise only the signature is new
+			news = append(news, c.value)
+		}
+	}
+	x.lagBegin.Store(nil)
+	x.config.OnChange(news)
+	x.announceSoon()
+}
+
+func (x *Exchange) announceSoon() {
+	select {
+	case x.changed <- struct{}{}:
+	default:
+	}
+}
+
+func writeValues(conn net.Conn, values ...*Value) error {
+	body, err := wire.BatchValues.Append(nil, Items(values...))
+	if err != nil {
+		return err
+	}
+	return wire.WriteFrame(conn, wire.FrameValues, body)
+}
+
+func readValues(conn net.Conn) ([][]byte, error) {
+	_, body, err := wire.ReadFrame(conn, wire.FrameValues)
+	if err != nil {
+		return nil, err
+	}
+	return wire.BatchValues.Parse(body)
+}

@@ -1,0 +1,211 @@
+package values
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// File is the name of the state file that holds the values, as a wire.BatchValues.
+const File = "values"
+
+// MaxSet is the maximum number of names that have a text. Keepers refuse a further name.
+const MaxSet = 64
+
+// ErrFull is returned if a client sets a new name while MaxSet names have a value.
+var ErrFull = fmt.Errorf("%d names have a value, which is the limit: remove a value with `secgossip unset NAME`", MaxSet)
+
+// Store holds the latest value of each name. Hosts that have received the same values store the same values, in
+// whatever order they received them. It is safe for concurrent use.
+type Store struct {
+	trust     *pki.Trust
+	folder    persist.Folder
+	unwritten *persist.Unwritten
+
+	mu     sync.Mutex
+	byName map[string]*Value
+}
+
+// NewStore returns an empty store that writes its values to folder.
+func NewStore(trust *pki.Trust, folder persist.Folder, unwritten *persist.Unwritten) *Store {
+	return &Store{trust: trust, folder: folder, unwritten: unwritten, byName: make(map[string]*Value)}
+}
+
+// Get returns the value of a name, which may be an unset value. It returns nil if the name is unknown.
+func (s *Store) Get(name string) *Value {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.byName[name]
+}
+
+// List returns all values, ordered by name. It includes unset values.
+func (s *Store) List() []*Value {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return sortByName(s.byName)
+}
+
+func sortByName(byName map[string]*Value) []*Value {
+	return slices.SortedFunc(maps.Values(byName), func(a, b *Value) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// digest returns the SHA-256 of the digests of all values.
+func (s *Store) digest() [32]byte {
+	hash := sha256.New()
+	for _, v := range s.List() {
+		hash.Write(v.Digest[:])
+	}
+	return [32]byte(hash.Sum(nil))
+}
+
+// A change is a value that the store has accepted.
+type change struct {
+	value  *Value
+	former *Value // nil if the name was unknown
+}
+
+// merge verifies the values of another host, and stores each value that replaces the stored value of its name. If the
+// disk refuses the file, the values still count, and Save writes them later.
+func (s *Store) merge(items [][]byte, now time.Time) (changes []change) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for pair := range slices.Chunk(items[:len(items)&^1], 2) {
+		signed, err := wire.ParseValue(pair[0])
+		former := s.byName[signed.Name]
+		if err != nil || former != nil && compareValues(signed, former.SignedValue) <= 0 {
+			continue
+		}
+		v, err := Verify(s.trust, pair[0], pair[1], now)
+		if err != nil {
+			s.folder.Logger.Debug("value refused", slog.String("value", signed.Name), slog.Any("error", err))
+			continue
+		}
+		if putValue(s.byName, v) {
+			changes = append(changes, change{v, former})
+		}
+	}
+	if len(changes) > 0 {
+		_ = s.writeLocked(s.byName)
+	}
+	return changes
+}
+
+// add stores a value that this keeper has signed, and writes it to disk. It changes nothing if the write fails, or
+// if the stored value of the name is not older. It returns the value that was stored before the call.
+func (s *Store) add(v *Value) (former *Value, isStored bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	former = s.byName[v.Name]
+	if former != nil && compareValues(v.SignedValue, former.SignedValue) <= 0 {
+		return former, false, nil
+	}
+	next := maps.Clone(s.byName)
+	isNewName := v.IsSet() && (former == nil || !former.IsSet())
+	if isNewName && countSet(s.byName) >= MaxSet || !putValue(next, v) {
+		return former, false, ErrFull
+	}
+	if err := s.writeLocked(next); err != nil {
+		return former, false, fmt.Errorf("writing the value: %w", err)
+	}
+	s.byName = next
+	return former, true, nil
+}
+
+func countSet(byName map[string]*Value) (count int) {
+	for _, v := range byName {
+		if v.IsSet() {
+			count++
+		}
+	}
+	return count
+}
+
+// putValue adds v to the map. Above wire.MaxValues names it removes the oldest unset value, or the oldest value if all
+// are set. It reports whether v stays.
+func putValue(byName map[string]*Value, v *Value) bool {
+	byName[v.Name] = v
+	if len(byName) <= wire.MaxValues {
+		return true
+	}
+	oldest := slices.MinFunc(sortByName(byName), func(a, b *Value) int {
+		return cmp.Or(cmp.Compare(min(len(a.Text), 1), min(len(b.Text), 1)), compareValues(a.SignedValue, b.SignedValue))
+	})
+	delete(byName, oldest.Name)
+	return oldest != v
+}
+
+// removeEnded removes the values that a trust list has ended. An attacker may have set them.
+func (s *Store) removeEnded() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := len(s.byName)
+	maps.DeleteFunc(s.byName, func(_ string, v *Value) bool { return v.isEnded(s.trust) })
+	if count := before - len(s.byName); count > 0 {
+		s.folder.Logger.Warn("values removed: a trust list has ended their clients", slog.Int("count", count))
+		_ = s.writeLocked(s.byName)
+	}
+}
+
+// Save writes the file again, after the disk has refused it.
+func (s *Store) Save() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_ = s.writeLocked(s.byName)
+}
+
+// writeLocked writes the file and reports the result to s.unwritten, which calls Save after an error.
+func (s *Store) writeLocked(byName map[string]*Value) error {
+	body, err := wire.BatchValues.Append(nil, Items(sortByName(byName)...))
+	if err == nil {
+		err = s.folder.Write(File, body)
+	}
+	s.unwritten.Note(File, err)
+	return err
+}
+
+// Load reads the values of an earlier run. The trust lists must be loaded already. The errors are those of
+// persist.Folder.Load.
+func (s *Store) Load() error {
+	defer s.removeEnded()
+	return s.folder.Load(File, wire.MaxValuesBody, func(body []byte) error {
+		items, err := wire.BatchValues.Parse(body)
+		if err != nil || len(items)%2 != 0 {
+			return cmp.Or(err, errors.New("a value has no credential"))
+		}
+		byName := make(map[string]*Value)
+		for pair := range slices.Chunk(items, 2) {
+			v, err := s.parseStored(pair[0], pair[1])
+			if err != nil {
+				return err
+			}
+			byName[v.Name] = v
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.byName = byName
+		return nil
+	})
+}
+
+// parseStored parses a value that this host has verified earlier. The issuer of its keeper may have expired since.
+func (s *Store) parseStored(raw, credential []byte) (*Value, error) {
+	signed, err := wire.ParseValue(raw)
+	if err != nil {
+		return nil, err
+	}
+	keeper, err := s.trust.ReadVerified(credential)
+	if err != nil {
+		return nil, err
+	}
+	return verifySignature(s.trust, signed, credential, keeper)
+}

@@ -1,0 +1,182 @@
+package secgossip
+
+import (
+	"bytes"
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip/internal/values"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// Value is a name with a text that all hosts of the cluster store, also hosts that join later. A client sets it, and
+// a keeper signs it.
+type Value struct {
+	Name   string
+	Text   []byte    // empty if a client has unset the name
+	Number uint64    // a Lamport time from the clock of events; the highest number counts
+	ID     [16]byte  // id of the client's request
+	Time   time.Time // when a keeper accepted the request
+
+	Principal string   // name of the client that set the value
+	TokenID   [16]byte // id of that client's token
+	Keeper    string   // name of the keeper that signed the value
+
+	// IsRevoked reports whether the client or its token was evicted. No host may start work for such a value.
+	IsRevoked bool
+}
+
+// ValueResult is the answer of a keeper to a request to set a value.
+type ValueResult struct {
+	// IsAccepted is false if Present has a higher number than the request. The client may sign a new request with that
+	// number in rpcauth.ValueRequest.Above.
+	IsAccepted bool
+
+	Present Value // the value of the name after the request
+	Former  Value // the value that the request has replaced; zero if there was none
+}
+
+var (
+	// ErrValueNotSet is returned if no keeper has accepted a value. Nothing has changed.
+	ErrValueNotSet = values.ErrNotSet
+
+	// ErrValueUnconfirmed is returned if a keeper received a request and did not answer. The value may have been set.
+	ErrValueUnconfirmed = values.ErrUnconfirmed
+)
+
+func exportValue(v *values.Value, trust *pki.Trust) Value {
+	if v == nil {
+		return Value{}
+	}
+	return Value{
+		Name: v.Name, Text: bytes.Clone(v.Text), Number: v.Number, ID: v.ID, Time: v.Time,
+		Principal: v.Client, TokenID: v.Token, Keeper: v.Keeper, IsRevoked: v.IsClientRevoked(trust),
+	}
+}
+
+// Values returns the values that this node stores, ordered by name. It omits names that were unset.
+func (n *Node) Values() (all []Value) {
+	for _, v := range n.listSetValues() {
+		all = append(all, exportValue(v, n.config.Trust))
+	}
+	return all
+}
+
+// Value returns the value of a name. It reports false if the name has no value.
+func (n *Node) Value(name string) (Value, bool) {
+	if v := n.valueStore.Get(name); v != nil && v.IsSet() {
+		return exportValue(v, n.config.Trust), true
+	}
+	return Value{}, false
+}
+
+func (n *Node) listSetValues() []*values.Value {
+	return slices.DeleteFunc(n.valueStore.List(), func(v *values.Value) bool { return !v.IsSet() })
+}
+
+// HasCurrentValues reports whether the node has compared its values with other members since its start, or has
+// tried that for 2 minutes. Before that, Values may return a value that was replaced while the node was off.
+func (n *Node) HasCurrentValues() bool { return n.values.IsCurrent() }
+
+// NodesWithoutValues returns the names of the members whose version is too old to store values.
+func (n *Node) NodesWithoutValues() (names []string) {
+	for _, name := range n.members.ExpectedNames() {
+		if p := n.roster.Get(pki.Name(name)); p != nil && !p.Record.Version().Understands(wire.Values) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// SetValue passes a request, the result of rpcauth.SignValue, to a keeper. client is the public key of the signer.
+// The errors are ErrValueNotSet, ErrValueUnconfirmed, ErrNotYours, ErrClosed and those of rpcauth.Verifier.VerifyValue.
+func (n *Node) SetValue(ctx context.Context, request []byte, client ed25519.PublicKey) (ValueResult, error) {
+	if n.ctx.Err() != nil {
+		return ValueResult{}, ErrClosed
+	}
+	result, err := n.values.Set(ctx, request, client)
+	return n.exportValueResult(result), err
+}
+
+// SetValueFor sets a value without a signed request, for a client that the caller has authenticated. It returns
+// ErrNotKeeper unless this node is a keeper, because a keeper does not trust another node's word about a client.
+func (n *Node) SetValueFor(ctx context.Context, client *rpcauth.Token, req rpcauth.ValueRequest) (ValueResult, error) {
+	if n.ctx.Err() != nil {
+		return ValueResult{}, ErrClosed
+	}
+	if err := req.Check(); err != nil {
+		return ValueResult{}, fmt.Errorf("%w: %w", rpcauth.ErrMalformed, err)
+	}
+	if err := client.Require(rpcauth.EventGrant(req.Name)); err != nil {
+		return ValueResult{}, err
+	}
+	if !n.values.IsKeeper() {
+		return ValueResult{}, ErrNotKeeper
+	}
+	change := &rpcauth.ValueChange{Name: req.Name, Text: req.Text, Token: client}
+	rand.Read(change.ID[:])
+	change.Number = rpcauth.LamportTime(n.clock.Cluster(), n.EventTime())
+	result, err := n.values.Accept(ctx, change)
+	if err == nil && !result.IsAccepted {
+		change.Number = result.Present.Number + 1
+		result, err = n.values.Accept(ctx, change)
+	}
+	return n.exportValueResult(result), err
+}
+
+func (n *Node) exportValueResult(r values.Result) ValueResult {
+	trust := n.config.Trust
+	return ValueResult{IsAccepted: r.IsAccepted, Present: exportValue(r.Present, trust), Former: exportValue(r.Former, trust)}
+}
+
+// SignedValues returns the values for another process, which calls VerifyValue. Each signed value is followed by the
+// credential of its keeper.
+func (n *Node) SignedValues() [][]byte { return values.Items(n.listSetValues()...) }
+
+// VerifyValue verifies one value of Node.SignedValues with the credential that follows it. If the value is well-formed
+// and does not verify, the result contains only its name and id.
+func VerifyValue(trust *pki.Trust, raw, credential []byte, now time.Time) (Value, error) {
+	v, err := values.Verify(trust, raw, credential, now)
+	if err != nil {
+		unverified, _ := wire.ParseValue(raw)
+		return Value{Name: unverified.Name, ID: unverified.ID}, err
+	}
+	return exportValue(v, trust), nil
+}
+
+// onValuesChanged logs new values and passes them to Config.OnValues.
+func (n *Node) onValuesChanged(news []*values.Value) {
+	var exported []Value
+	for _, v := range news {
+		n.clocks.WitnessEvent(v.Number) // an event that is fired later must have a higher number than the value
+		n.config.Logger.Info("value changed", slog.String("value", v.Name),
+			slog.String("principal", v.Client), slog.String("event_id", fmt.Sprintf("%x", v.ID)))
+		exported = append(exported, exportValue(v, n.config.Trust))
+	}
+	if n.config.OnValues != nil {
+		n.config.OnValues(exported)
+	}
+}
+
+// listLocalProblems returns the problems of Config.Problems, and a problem if this node cannot obtain the values.
+func (n *Node) listLocalProblems() (all []Problem) {
+	if n.config.Problems != nil {
+		all = n.config.Problems()
+	}
+	if n.values.IsLagging() {
+		all = append(all, Problem{
+			What:     "the values of this host differ from those of other members",
+			Cause:    "no TCP connection to a member succeeds, or a host cannot verify the keeper that signed a value",
+			Next:     "`secgossip doctor` tests the connections; if they work, start a keeper, or set the values again",
+			Severity: SeverityWarning, Kind: KindHandlers,
+		})
+	}
+	return all
+}

@@ -1,0 +1,265 @@
+package secgossip
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip/internal/values"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// signValue signs a request at the given time. An empty text unsets the name.
+func (c *client) signValue(name, text string, above uint64, now time.Time) []byte {
+	req := rpcauth.ValueRequest{Cluster: c.c.root.Trust().Cluster(), Name: name, Text: []byte(text), Unset: text == "", Above: above}
+	return must(rpcauth.SignValue(c.key, c.token, req, now))(c.c.t)
+}
+
+// trySet sets a value as package client does, with a clock that is wrong by offset. It returns the accepted request.
+func (c *client) trySet(at *host, name, text string, offset time.Duration) (request []byte, err error) {
+	var result ValueResult
+	for range 2 {
+		request = c.signValue(name, text, result.Present.Number, time.Now().Add(offset))
+		if result, err = at.node.SetValue(c.c.t.Context(), request, c.public()); err != nil || result.IsAccepted {
+			return request, err
+		}
+	}
+	return nil, errors.New("a request above the present number was not accepted")
+}
+
+func (c *client) set(at *host, name, text string) []byte {
+	c.c.t.Helper()
+	return must(c.trySet(at, name, text, 0))(c.c.t)
+}
+
+// isolate cuts a host off from all other hosts.
+func (c *cluster) isolate(h *host) {
+	var others []netip.Addr
+	for _, other := range c.hosts {
+		if other != h {
+			others = append(others, other.addr.Addr())
+		}
+	}
+	c.net.Partition([]netip.Addr{h.addr.Addr()}, others)
+}
+
+// wantValues checks the values of hosts, written as "name=text name=text".
+func (c *cluster) wantValues(when, want string, hosts ...*host) {
+	c.t.Helper()
+	for _, h := range hosts {
+		var got []string
+		for _, v := range h.node.Values() {
+			got = append(got, v.Name+"="+string(v.Text))
+		}
+		if strings.Join(got, " ") != want {
+			c.t.Errorf("%s: %s stores %q, want %q", when, h.name, got, want)
+		}
+	}
+}
+
+func TestValueReachesHostsThatReturnOrJoinWithoutAKeeper(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, d := c.startThree()
+		alice := c.client("alice", "event:*")
+		alice.set(b, "deploy", "v1")
+		alice.set(b, "proxy", "on")
+		c.wantValues("after set", "deploy=v1 proxy=on", a, b, d)
+		d.crash()
+		alice.set(a, "deploy", "v2")
+		alice.set(a, "proxy", "")
+		a.crash()
+		time.Sleep(time.Minute)
+		if _, err := alice.trySet(b, "deploy", "v3", 0); !errors.Is(err, ErrValueNotSet) {
+			t.Errorf("without a keeper: got %v, want ErrValueNotSet", err)
+		}
+		d.start()
+		n := c.host("new").start().join(b)
+		time.Sleep(20 * time.Second)
+		c.wantValues("later", "deploy=v2", b, d, n)
+	})
+}
+
+func TestStoredValuesAreNotCurrentUntilTheyAreCompared(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, _ := c.startThree()
+		c.client("alice", "event:*").set(a, "deploy", "v1")
+		b.crash()
+		c.isolate(b)
+		b.start()
+		c.wantValues("after a restart", "deploy=v1", b)
+		if time.Sleep(values.StartWait - time.Second); b.node.HasCurrentValues() {
+			t.Error("the values of a host that reaches no member are current before the end of the wait")
+		}
+		if time.Sleep(2 * time.Second); !b.node.HasCurrentValues() {
+			t.Error("the values are not current after the end of the wait")
+		}
+	})
+}
+
+func TestSlowClockAndRepeatedRequestDoNotBringAnOldValueBack(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, d := c.startThree()
+		alice := c.client("alice", "event:*")
+		first := alice.set(b, "deploy", "v1")
+		again := must(d.node.SetValue(t.Context(), first, alice.public()))(t)
+		if !again.IsAccepted || again.Former.Name != "" {
+			t.Errorf("the same request: got %+v, want that it is accepted and replaces nothing", again)
+		}
+		must(alice.trySet(b, "deploy", "v2", -time.Minute))(t)
+		if must(d.node.SetValue(t.Context(), first, alice.public()))(t).IsAccepted {
+			t.Error("an old request replaced a later value")
+		}
+		c.settle()
+		c.wantValues("at the end", "deploy=v2", a, b, d)
+	})
+}
+
+func TestSecondKeeperComparesItsValuesBeforeItSigns(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a := c.host("a").start()
+		k := c.host("k", pki.RoleKeeper)
+		alice := c.client("alice", "event:*")
+		must(alice.trySet(a, "deploy", "v1", time.Minute))(t)
+		k.start().join(a)
+		alice.set(k, "deploy", "v2")
+		c.settle()
+		c.wantValues("at the end", "deploy=v2", a, k)
+	})
+}
+
+func TestOnlyAClientWithTheGrantSetsAValue(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, _ := c.startThree()
+		alice, bob := c.client("alice", "event:deploy"), c.client("bob", "event:other")
+		if _, err := bob.trySet(b, "deploy", "v1", 0); !errors.Is(err, rpcauth.ErrGrant) {
+			t.Errorf("without the grant: got %v, want ErrGrant", err)
+		}
+		if _, err := b.node.SetValue(t.Context(), alice.signValue("deploy", "v1", 0, time.Now()), bob.public()); !errors.Is(err, ErrNotYours) {
+			t.Errorf("the request of another client: got %v, want ErrNotYours", err)
+		}
+		ahead := alice.signValue("deploy", "v1", uint64(time.Now().Add(time.Hour).UnixMilli()), time.Now())
+		if _, err := b.node.SetValue(t.Context(), ahead, alice.public()); !errors.Is(err, ErrValueNotSet) {
+			t.Errorf("a number far ahead: got %v, want ErrValueNotSet", err)
+		}
+		plain, verifier := rpcauth.ValueRequest{Name: "deploy", Text: []byte("v1")}, rpcauth.NewVerifier(c.trust())
+		if _, err := a.node.SetValueFor(t.Context(), must(verifier.VerifyToken(bob.token, time.Now()))(t), plain); !errors.Is(err, rpcauth.ErrGrant) {
+			t.Errorf("unsigned and without the grant: got %v, want ErrGrant", err)
+		}
+		if _, err := b.node.SetValueFor(t.Context(), must(verifier.VerifyToken(alice.token, time.Now()))(t), plain); !errors.Is(err, ErrNotKeeper) {
+			t.Errorf("unsigned at another host: got %v, want ErrNotKeeper", err)
+		}
+		c.wantValues("at the end", "", a, b)
+	})
+}
+
+// forgeValue signs a value with the node key of a host, as an attacker on that host could.
+func (h *host) forgeValue(text string, number time.Time) (raw, credential []byte) {
+	return must(wire.SignValue(h.identity.Signing, h.c.root.Trust().Cluster(), wire.Value{
+		Name: "deploy", Text: []byte(text), Number: uint64(number.UnixMilli()), Time: time.Now(),
+		Client: "alice", TokenBegin: time.Now(), Keeper: h.name, Issued: time.Now(),
+	}))(h.c.t), h.identity.Credential
+}
+
+func TestValueNeedsTheSignatureOfAValidKeeper(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b := c.host("a").start(), c.host("b")
+		k := c.host("k", pki.RoleKeeper).start().join(a)
+		verify := func(raw, credential []byte) error {
+			_, err := VerifyValue(a.node.config.Trust, raw, credential, time.Now())
+			return err
+		}
+		raw, credential := k.forgeValue("v1", time.Now())
+		must(0, verify(raw, credential))(t)
+		for name, err := range map[string]error{
+			"of a node that is no keeper":   verify(b.forgeValue("v1", time.Now())),
+			"with another credential":       verify(raw, a.identity.Credential),
+			"with a changed signature":      verify(append(slices.Clone(raw[:len(raw)-1]), raw[len(raw)-1]^1), credential),
+			"with a number of a later year": verify(k.forgeValue("v1", time.Now().AddDate(1, 0, 0))),
+		} {
+			if err == nil {
+				t.Errorf("a value %s verifies", name)
+			}
+		}
+		c.settle()
+		a.revoke(VerbEvict, "k")
+		if err := verify(k.forgeValue("v1", time.Now())); !errors.Is(err, pki.ErrRevoked) {
+			t.Errorf("a value of an evicted keeper: got %v, want ErrRevoked", err)
+		}
+	})
+}
+
+func TestValueOfAnEvictedKeeperIsSignedAgainForNewHosts(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a := c.host("a").start()
+		k := c.host("k", pki.RoleKeeper).start().join(a)
+		c.settle()
+		c.client("alice", "event:*").set(k, "deploy", "v1")
+		before, _ := a.node.Value("deploy")
+		k.crash()
+		a.revoke(VerbEvict, "k")
+		n := c.host("new").start().join(a)
+		time.Sleep(20 * time.Second)
+		if got, _ := n.node.Value("deploy"); got.ID != before.ID || got.Keeper != "a" {
+			t.Errorf("the new host stores %+v, want the same value with the signature of a", got)
+		}
+	})
+}
+
+func TestTrustListEndsAllValues(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		s := c.steal()
+		s.alice.set(s.a, "proxy", "on")
+		must(s.mallory.trySet(s.k, "deploy", "evil", time.Minute))(t)
+		c.settle()
+		s.y.crash()
+		c.recoverFrom(s.a, Theft{Name: "k", Since: s.since})
+		time.Sleep(time.Minute)
+		s.y.start()
+		time.Sleep(time.Minute)
+		c.wantValues("after the list", "", s.a, s.b, s.x, s.y)
+	})
+}
+
+func TestUnsetNamesDoNotCountTowardsTheLimit(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a := c.host("a").start()
+		alice := c.client("alice", "event:*")
+		for i := range values.MaxSet {
+			alice.set(a, fmt.Sprint("name-", i), "x")
+		}
+		if _, err := alice.trySet(a, "another", "x", 0); !errors.Is(err, values.ErrFull) || !errors.Is(err, ErrValueNotSet) {
+			t.Errorf("above the limit: got %v, want ErrFull", err)
+		}
+		alice.set(a, "name-0", "")
+		alice.set(a, "another", "x")
+		if got := len(a.node.Values()); got != values.MaxSet {
+			t.Errorf("%d names have a value, want %d", got, values.MaxSet)
+		}
+	})
+}
+
+func TestHostThatCannotObtainTheValuesReportsIt(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a := c.host("a").start()
+		k := c.host("k", pki.RoleKeeper).start().join(a)
+		b := c.host("b").start().join(a)
+		c.settle()
+		c.client("alice", "event:*").set(k, "deploy", "v1")
+		k.crash()
+		a.node.revocations.Learn(c.signRevocation(a, evictionOf(k, 0)))
+		a.crash() // before it signs the value again
+		time.Sleep(time.Second)
+		b.node.revocations.Learn(c.signRevocation(a, evictionOf(k, 0)))
+		n := c.host("new").start().join(b)
+		time.Sleep(3 * time.Minute)
+		if !slices.ContainsFunc(n.node.ListProblems(), func(p Problem) bool { return strings.Contains(p.What, "values of this host differ") }) {
+			t.Errorf("the new host stores %v and reports %v, want a problem about values", n.node.Values(), n.node.ListProblems())
+		}
+	})
+}
