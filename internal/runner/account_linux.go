@@ -22,11 +22,12 @@ type Account struct {
 	isOtherUser bool // the user differs from the runner's user
 }
 
-// This is systemd's uid range for services without an account. If the agent is root and the default account
-// does not exist, the network process uses a uid from this range.
+// If the agent is root and the default account does not exist, the network process uses a uid from this range.
+// systemd leaves the range unused (https://systemd.io/UIDS-GIDS). It gives the uids from 61184 to services with
+// DynamicUser=, and such a service could then read the files of the network process.
 const (
-	firstDynamicUID = 61184
-	lastDynamicUID  = 65519
+	firstDynamicUID = 60706
+	lastDynamicUID  = 61183
 )
 
 // chooseAccount selects the user of the network process. An agent that is not root cannot change its user.

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"os"
+	"strconv"
 	"testing"
 
 	"github.com/secgossip/secgossip/handler"
@@ -43,5 +44,15 @@ func TestUserOfTheNetworkProcess(t *testing.T) {
 	runs.Handlers[0].Settings.User = "daemon"
 	if who, err := chooseAccount(at, settings.Settings{AgentUser: "daemon"}, runs); err == nil {
 		t.Errorf("that of one handler: got %+v, want an error", who)
+	}
+}
+
+// systemd gives the uids from 60001 to 60705 and from 61184 to 65519 to users that /etc/passwd does not list.
+func TestUIDWithoutAccountIsNoneOfSystemd(t *testing.T) {
+	for i := range 100 {
+		who, err := dynamicAccount(home.Home("/srv/home-" + strconv.Itoa(i)))
+		if err != nil || who.uid <= 60705 || who.uid >= 61184 {
+			t.Fatalf("got the uid %d (%v), want 60706 to 61183", who.uid, err)
+		}
 	}
 }

@@ -178,7 +178,7 @@ func TestProcessesOfAnAgentHaveOnlyWhatTheyNeed(t *testing.T) {
 			if os.Geteuid() == 0 && n.Prefix == nil {
 				want["CapBnd"] = none
 				var uid int
-				if _, err := fmt.Sscan(status["Uid"], &uid); err != nil || uid < 61184 || uid > 65519 {
+				if _, err := fmt.Sscan(status["Uid"], &uid); err != nil || uid < 60706 || uid > 61183 {
 					t.Errorf("it runs as user %s, want one that no account has", status["Uid"])
 				}
 			}
