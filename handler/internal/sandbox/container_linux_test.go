@@ -279,3 +279,11 @@ func TestHandlersRunInCommonContainerSetups(t *testing.T) {
 		})
 	}
 }
+
+// systemd's group @system-service lacks seccomp(2), and the unit makes forbidden calls fail with EPERM.
+func TestFilterOfTheServiceIsNotTakenForAnOldKernel(t *testing.T) {
+	got := container{Refused: []uintptr{unix.SYS_SECCOMP}, Program: "/bin/true", Private: folder(t)}.run(t)
+	if !strings.Contains(got.Problem, "SystemCallFilter=") || strings.Contains(got.Problem, "CONFIG_SECCOMP_FILTER") {
+		t.Errorf("got %q, want an error that names SystemCallFilter= and not the kernel", got.Problem)
+	}
+}

@@ -33,7 +33,7 @@ func runSocketsProgram() {
 
 func TestResultReportsARefusedNetworkSocket(t *testing.T) {
 	fixture.Long(t)
-	if !canFilterCalls() {
+	if checkCallFilter() != nil {
 		t.Skip("needs seccomp")
 	}
 	program := write(t, filepath.Join(folder(t), socketsProgram), read(t, "/proc/self/exe"), 0o755)

@@ -230,17 +230,24 @@ func verifyCalls(spec *spec, asks bool) error {
 // requireCallFilter reports whether runs get a seccomp filter. It returns an error if no filter is possible
 // and the sandbox is not reduced.
 func requireCallFilter(reduced bool) (bool, error) {
-	can := canFilterCalls()
-	if !can && !reduced {
-		return false, errors.New("this kernel cannot refuse system calls to handlers; " +
-			"fix: a kernel with CONFIG_SECCOMP_FILTER on amd64 or arm64, or --handler-sandbox reduced")
+	err := checkCallFilter()
+	if reduced {
+		return err == nil, nil
 	}
-	return can, nil
+	return err == nil, err
 }
 
-// canFilterCalls reports whether this kernel supports filters that refuse a call.
-func canFilterCalls() bool {
+// checkCallFilter returns an error if this process cannot install a filter that refuses a call.
+func checkCallFilter() error {
 	action := uint32(unix.SECCOMP_RET_ERRNO)
 	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_GET_ACTION_AVAIL, 0, uintptr(unsafe.Pointer(&action)))
-	return nativeArch != 0 && errno == 0
+	switch {
+	case errno == unix.EPERM || errno == unix.EACCES: // the kernel itself returns neither for this operation
+		return errors.New("a filter of the service or container forbids the system call seccomp, which the sandbox of handlers needs; " +
+			"fix: remove your SystemCallFilter= lines with `systemctl edit secgossip`, or allow the call in the container's profile")
+	case errno != 0 || nativeArch == 0:
+		return errors.New("this kernel cannot refuse system calls to handlers; " +
+			"fix: a kernel with CONFIG_SECCOMP_FILTER on amd64 or arm64, or --handler-sandbox reduced")
+	}
+	return nil
 }
