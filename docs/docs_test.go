@@ -284,7 +284,7 @@ func TestVariablesAreThoseOfTheHandlers(t *testing.T) {
 	for _, name := range allMatches(`prefix\+"([A-Z_]+)"`, source) {
 		want = append(want, "SERF_"+name)
 	}
-	want = append(want, "SERF_TAG_NAME", "PATH", "HOME", "TMPDIR", "LANG")
+	want = append(want, "SERF_TAG_NAME", "PATH", "HOME", "TMPDIR", "LANG", "PYTHONUNBUFFERED")
 	var got []string
 	for _, row := range rows(t, "handlers.md", "## What a handler is given") {
 		got = append(got, strings.Split(row[0], ", ")...)

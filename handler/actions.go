@@ -205,7 +205,7 @@ func (c Config) checkRewritable(s Spec) error {
 	for _, name := range slices.Sorted(maps.Keys(s.Settings.Actions)) {
 		for _, program := range programsIn(s.Settings.Actions[name]) {
 			for _, other := range c.Specs {
-				i := slices.IndexFunc(other.Settings.Writable, func(path string) bool { return sandbox.Within(program, path) })
+				i := slices.IndexFunc(other.Settings.Writable, func(path string) bool { return sandbox.Within(program, sandbox.Resolve(path)) })
 				if i >= 0 {
 					problems = append(problems, fmt.Errorf("action %q: its program %q lies in the writable path %q: a handler could rewrite it",
 						name, program, other.Settings.Writable[i]))

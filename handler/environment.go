@@ -30,6 +30,8 @@ func environment(e Event, home string) ([]string, error) {
 		"HOME":   home,
 		"TMPDIR": home,
 		"LANG":   "C.UTF-8",
+		// Python buffers its output to a pipe, and loses that output if the time limit ends the run.
+		"PYTHONUNBUFFERED": "1",
 	}
 	for _, prefix := range []string{"SERF_", "SECGOSSIP_"} {
 		vars[prefix+"EVENT"] = string(e.Kind)

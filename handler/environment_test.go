@@ -13,7 +13,7 @@ import (
 func TestEnvironmentOfEachKindOfEvent(t *testing.T) {
 	self := Event{SelfName: "web1", SelfTags: map[string]string{"role": "web", "bad-tag": "a b"}}
 	common := []string{
-		"HOME=/h", "LANG=C.UTF-8", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "TMPDIR=/h",
+		"HOME=/h", "LANG=C.UTF-8", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "PYTHONUNBUFFERED=1", "TMPDIR=/h",
 		"SERF_SELF_NAME=web1", "SERF_SELF_ROLE=web", "SERF_TAG_BAD_TAG=a b", "SERF_TAG_ROLE=web",
 		"SECGOSSIP_SELF_NAME=web1", "SECGOSSIP_SELF_ROLE=web", "SECGOSSIP_TAG_BAD_TAG=a b", "SECGOSSIP_TAG_ROLE=web",
 	}

@@ -69,6 +69,7 @@ func environmentFor(form Input, e Event, home string) ([]string, error) {
 		"HOME=" + home,
 		"LANG=C.UTF-8",
 		"PATH=" + sandbox.Path,
+		"PYTHONUNBUFFERED=1",
 		"SECGOSSIP_EVENT=" + string(e.Kind),
 		"SERF_EVENT=" + string(e.Kind),
 		"TMPDIR=" + home,

@@ -74,7 +74,7 @@ func TestEnvironmentWithJSONInputHasSixFixedVariables(t *testing.T) {
 		SelfName: "self", SelfTags: map[string]string{"role": "web", "zone": "z"},
 	}, "/scratch")
 	want := []string{
-		"HOME=/scratch", "LANG=C.UTF-8", "PATH=" + sandbox.Path, "SECGOSSIP_EVENT=user", "SERF_EVENT=user", "TMPDIR=/scratch",
+		"HOME=/scratch", "LANG=C.UTF-8", "PATH=" + sandbox.Path, "PYTHONUNBUFFERED=1", "SECGOSSIP_EVENT=user", "SERF_EVENT=user", "TMPDIR=/scratch",
 	}
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Errorf("%v (-want +got):\n%s", err, diff)

@@ -61,8 +61,12 @@ func (l limit) isReached(r sandbox.Result) bool {
 // isQueryExpired reports whether e is a query whose deadline has passed.
 func (e Event) isQueryExpired() bool { return !e.Deadline.IsZero() && !time.Now().Before(e.Deadline) }
 
-// timeoutNote returns the note for a run that timed out. The note explains how to allow more time.
-func timeoutNote(e Event) string {
+// timeoutNote returns the note for a run that timed out. The note explains how to allow more time, unless
+// the run had a refusal. Many programs retry a refused operation forever.
+func timeoutNote(e Event, hadRefusal bool) string {
+	if hadRefusal {
+		return "killed: its time was over; fix the refusal first, because the program may have waited for that operation"
+	}
 	if e.isQueryExpired() {
 		return "killed: the time of the query was over; to allow more, ask it with a longer --timeout"
 	}

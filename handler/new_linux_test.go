@@ -73,26 +73,27 @@ func TestUnusableWritablePathsAreRefused(t *testing.T) {
 	mkdir(t, filepath.Join(home, "node"), 0o755)
 	mkdir(t, filepath.Join(dir, "real"), 0o755)
 	write(t, filepath.Join(dir, "real", "file"), "", 0o666)
-	symlink(t, "real", filepath.Join(dir, "link"))
-	symlink(t, "real/file", filepath.Join(dir, "filelink"))
+	shared := writableFolder(t)
+	symlink(t, filepath.Join(dir, "real"), filepath.Join(shared, "link"))
+	symlink(t, filepath.Join(dir, "real", "file"), filepath.Join(shared, "filelink"))
 	if err := syscall.Mkfifo(filepath.Join(dir, "fifo"), 0o666); err != nil {
 		t.Fatal(err)
 	}
 	readOnly := filepath.Join(dir, "read-only")
 	mkdir(t, readOnly, 0o555)
 	for path, want := range map[string]string{
-		filepath.Join(dir, "absent"):    "does not exist",
-		filepath.Join(dir, "filelink"):  "name " + filepath.Join(dir, "real", "file"),
-		filepath.Join(dir, "link/file"): "name " + filepath.Join(dir, "real", "file"),
-		filepath.Join(dir, "fifo"):      "neither",
-		"/dev/null":                     "neither",
-		dir:                             "rewrite it",
-		"/":                             "rewrite it",
-		program:                         "rewrite it",
-		home:                            "agent alone",
-		filepath.Join(home, "node"):     "agent alone",
-		readOnly:                        "chown",
-		dir + "/real/\xff":              "UTF-8",
+		filepath.Join(dir, "absent"):       "does not exist",
+		filepath.Join(shared, "filelink"):  "name " + filepath.Join(dir, "real", "file"),
+		filepath.Join(shared, "link/file"): "name " + filepath.Join(dir, "real", "file"),
+		filepath.Join(dir, "fifo"):         "neither",
+		"/dev/null":                        "neither",
+		dir:                                "rewrite it",
+		"/":                                "rewrite it",
+		program:                            "rewrite it",
+		home:                               "agent alone",
+		filepath.Join(home, "node"):        "agent alone",
+		readOnly:                           "chown -R",
+		dir + "/real/\xff":                 "UTF-8",
 	} {
 		_, err := New(Config{
 			Specs: []Spec{everyEvent(program)}, Settings: Settings{Writable: []string{path}},

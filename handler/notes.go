@@ -15,13 +15,33 @@ import (
 // The notes come from the sandbox's observations and from the program's standard error. Most refusals that
 // the program does not print stay unnoticed. undone reports whether work was refused or killed. Files left in
 // the temporary folder do not count, because they are usually disposable.
-func collectNotes(r sandbox.Result) (notes []string, undone bool) {
+//
+// omittedGroups returns the groups that the handler's user has and the run lacked.
+func collectNotes(r sandbox.Result, omittedGroups func() []string) (notes []string, undone bool) {
+	if mailRefusal().Match(r.Stderr.Bytes()) {
+		notes = append(notes, "refused: the mail queue, because set-gid and set-uid programs gain no rights; "+
+			"to send mail, name the command in actions, and call `secgossip action NAME` in its place")
+	}
 	for _, path := range refusedPaths(r.Stderr) {
+		if socketPath().MatchString(path) {
+			notes = append(notes, fmt.Sprintf("refused: the socket %q; to connect, set user to a member of the socket's group, "+
+				"and groups: yes (handler-user, handler-groups)", path))
+			continue
+		}
 		notes = append(notes, fmt.Sprintf("refused: %q; to write there, name it or its folder in writable (handler-writable), "+
 			"and let it belong to the handler's user; to read or run it, let its mode allow that to this user", path))
 	}
 	if hasRefusalWithoutPath(r.Stderr) {
 		notes = append(notes, "refused: a file that the program does not name by its whole path; to write there, name its folder in writable (handler-writable)")
+	}
+	if refusal().Match(r.Stderr.Bytes()) {
+		if groups := omittedGroups(); len(groups) > 0 {
+			notes = append(notes, fmt.Sprintf("refused: the run lacks the groups of its user (%s); "+
+				"to allow them, set groups: yes in its entry of handlers, or handler-groups: yes for all", quoteList(groups)))
+		}
+	}
+	if foreignRepository().Match(r.Stderr.Bytes()) {
+		notes = append(notes, "refused: a repository of another user; to use it, give it to the handler's user with `chown -R`, or set user to its owner")
 	}
 	if needsRoot().Match(r.Stderr.Bytes()) {
 		notes = append(notes, "refused: work as root; to have the agent do it, name the command in actions, and call `secgossip action NAME` in its place")
@@ -41,6 +61,9 @@ func collectNotes(r sandbox.Result) (notes []string, undone bool) {
 		notes = append(notes, fmt.Sprintf("ended with the run: %s, left in the background; a handler must wait for what it starts", quoteList(left)))
 	}
 	undone = len(notes) > 0
+	if missingCredentials().Match(r.Stderr.Bytes()) {
+		notes = append(notes, "no credentials: if they are in the home of the handler's user, set home: yes in its entry of handlers, or handler-home: yes for all")
+	}
 	if left := r.Remains.Files; len(left) > 0 {
 		notes = append(notes, fmt.Sprintf("removed with the temporary folder: %s; what is to stay belongs into a path of writable (handler-writable)", quoteList(left)))
 	}
@@ -68,6 +91,18 @@ var (
 
 // needsRoot matches the errors that sudo, systemctl and similar programs print for unprivileged users.
 var needsRoot = pattern.New(`(?im)no new privileges|interactive authentication required|failed to .*: access denied|effective uid is not 0|must be (?:run as )?root|are you root|^(?:password: )?su: `)
+
+// mailRefusal matches the errors of Postfix, Exim and mail(1) that cannot write to their queue or temporary file.
+var mailRefusal = pattern.New(`(?im)^(?:.* )?(?:postdrop|sendmail|exim4?|mailx?): .*(?:permission denied|read-only file system|operation not permitted)|(?:create|open) spool file .*permission denied`)
+
+// foreignRepository matches the error of Git for a repository that belongs to another user.
+var foreignRepository = pattern.New(`detected dubious ownership|unsafe repository`)
+
+// missingCredentials matches the errors of Git, Docker, npm and the AWS client that have found no settings in HOME.
+var missingCredentials = pattern.New(`(?i)could not read Username|identity unknown|no basic auth credentials|may require 'docker login'|\bENEEDAUTH\b|unable to locate credentials`)
+
+// socketPath matches the usual names of Unix sockets.
+var socketPath = pattern.New(`(?:\.sock(?:et)?|[/-]sock(?:et)?)$`)
 
 // hiddenProcess matches the error that kill or nginx prints for a process outside the sandbox, usually a
 // service.

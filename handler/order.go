@@ -121,8 +121,8 @@ func (o *runOrder) waitsFor(w *worker) (numbers []int) {
 
 // sharesFiles reports whether two handlers may write to the same file.
 func (w *worker) sharesFiles(other *worker) bool {
-	return slices.ContainsFunc(w.spec.Settings.Writable, func(path string) bool {
-		return slices.ContainsFunc(other.spec.Settings.Writable, func(another string) bool {
+	return slices.ContainsFunc(w.writable, func(path string) bool {
+		return slices.ContainsFunc(other.writable, func(another string) bool {
 			return sandbox.Within(path, another) || sandbox.Within(another, path)
 		})
 	})

@@ -51,5 +51,5 @@ func (p *Provider) Layers() []Layer { return p.layers }
 func (p *Provider) Run(ctx context.Context, name string, tags map[string]string) Result {
 	run := newSandboxRun(Settings{Input: InputSerf}, "", Event{Kind: kindDiscover, SelfName: name, SelfTags: tags})
 	run.Arguments = p.arguments
-	return resultOf(p.confine.Run(ctx, run))
+	return resultOf(p.confine.Run(ctx, run), func() []string { return nil }) // no setting gives groups to a provider
 }

@@ -62,8 +62,8 @@ type Result struct {
 
 // resultOf converts the result of the sandbox and adds the notes. The caller sets the handler, the event and
 // the times.
-func resultOf(r sandbox.Result) Result {
-	notes, undone := collectNotes(r)
+func resultOf(r sandbox.Result, omittedGroups func() []string) Result {
+	notes, undone := collectNotes(r, omittedGroups)
 	return Result{
 		Started: r.Started, ExitCode: r.ExitCode, Err: r.Err, Stdout: r.Stdout, Stderr: r.Stderr,
 		wasPreforked: r.Preforked, signal: r.Signal, answer: r.WholeStdout, Notes: notes, isIncomplete: undone,

@@ -70,7 +70,8 @@ func (c Config) confine(s Spec) (*sandbox.Confinement, error) {
 	}
 	confinement, err := sandbox.New(sandbox.Config{
 		Program: program, Name: s.title(),
-		User: own.User, Writable: own.Writable, Readable: own.Readable, Private: c.Private, Network: own.Network || own.Client != "",
+		User: own.User, Groups: own.Groups, Home: own.Home,
+		Writable: own.Writable, Readable: own.Readable, Private: c.Private, Network: own.Network || own.Client != "",
 		Timeout: own.Timeout, Memory: own.Memory, Processes: own.Processes,
 		OpenFiles: own.OpenFiles, FileSize: own.FileSize, ScratchSize: own.ScratchSize,
 		Reduced:     own.Sandbox == Reduced,

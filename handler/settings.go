@@ -79,7 +79,7 @@ const (
 // selects the default limits.
 //
 // A handler never runs as root. If the agent is root, handlers run as another user without supplementary
-// groups. Otherwise they run as the agent's user. A handler has no capabilities and cannot gain any, even
+// groups, unless Groups is set. Otherwise they run as the agent's user. A handler has no capabilities and cannot gain any, even
 // through set-uid programs.
 //
 // By default, a handler can read and execute the same files as its user, except Config.Private. It can write
@@ -98,8 +98,16 @@ type Settings struct {
 	// `nobody`. An agent that is not root accepts only its own user.
 	User string
 
-	// Writable lists the files and directories that a handler may write to. They must exist, and their paths
-	// must contain no symlink.
+	// Groups gives a handler the supplementary groups of User, except group 0. It is off by default, because a
+	// group such as docker is as powerful as root. The groups are read when the handler is added or changed.
+	Groups bool
+
+	// Home sets HOME to the home directory of the handler's user instead of the temporary directory. It also sets
+	// USER, LOGNAME and XDG_CACHE_HOME. The home is read-only unless Writable lists it.
+	Home bool
+
+	// Writable lists the files and directories that a handler may write to. They must exist. A path may contain
+	// symlinks that only root can change, and each run follows them again.
 	Writable []string
 
 	// Readable, if not empty, restricts reading to these paths, the system directories and Writable. If it is
@@ -120,7 +128,7 @@ type Settings struct {
 	Actions map[string]string
 
 	// Timeout is the time limit of a run and of each action that the run requests. An action gets at least
-	// the Timeout of Config.Settings.
+	// the Timeout of Config.Settings. At the limit, the processes get SIGTERM, and SIGKILL 3 s later.
 	Timeout time.Duration
 
 	Concurrency int    // maximum number of concurrent runs
@@ -145,6 +153,8 @@ type Settings struct {
 func (s Settings) withOwn(own Settings) Settings {
 	return Settings{
 		User:        cmp.Or(own.User, s.User),
+		Groups:      own.Groups || s.Groups,
+		Home:        own.Home || s.Home,
 		Writable:    slices.Concat(s.Writable, own.Writable),
 		Readable:    slices.Concat(s.Readable, own.Readable),
 		Network:     own.Network || s.Network,

@@ -105,6 +105,8 @@ stops it at once. The agent rejoins automatically when it starts again. After
 	f.StringArrayVar(&flags.EventHandlers, "event-handler", nil, "run `[FILTER=]PROGRAM` on events; PROGRAM is a path or a command line; separate filters with commas; repeatable")
 	f.StringArrayVar(&flags.HandlerWritable, "handler-writable", nil, "allow handlers to write to `PATH`; repeatable")
 	f.BoolVar(&flags.HandlerNetwork, "handler-network", false, "allow handlers to use the network, unless their own settings forbid it")
+	f.BoolVar(&flags.HandlerGroups, "handler-groups", false, "give handlers the groups of their user, such as docker")
+	f.BoolVar(&flags.HandlerHome, "handler-home", false, "give handlers the home of their user, read-only")
 	f.StringVar(&flags.HandlerUser, "handler-user", "", "run handlers as `USER` if the agent is root (default "+settings.DefaultHandlerUser+")")
 	f.StringVar(&flags.AgentUser, "agent-user", "", "run the network process as `USER` if the agent is root (default "+settings.DefaultAgentUser+", else an unused uid)")
 	f.StringVar(&flags.LocalGroup, "local-group", "", "allow members of this Unix `GROUP` to inspect and reload the agent, like root (default none)")

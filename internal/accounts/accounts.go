@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os/exec"
 	"os/user"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -23,6 +24,9 @@ func User(name string) (*user.User, error) { return getent.user(name) }
 // Group looks up a group by name or gid. If there is no such group, it returns an error for which IsUnknown
 // is true.
 func Group(name string) (*user.Group, error) { return getent.lookUpGroup(name) }
+
+// GroupIDs returns the sorted ids of all groups of a user, including the primary group.
+func GroupIDs(u *user.User) ([]int, error) { return getent.groupIDs(u) }
 
 // IsUnknown reports whether err means that the user or group does not exist, or that the account file is
 // missing.
@@ -84,6 +88,28 @@ func (d directory) lookUpGroup(name string) (*user.Group, error) {
 	return &user.Group{Name: fields[0], Gid: fields[2]}, nil
 }
 
+func (d directory) groupIDs(u *user.User) ([]int, error) {
+	local, err := u.GroupIds()
+	if err != nil && !IsUnknown(err) {
+		return nil, err
+	}
+	// name gid gid ...
+	line, err := d.ask("initgroups", u.Username)
+	if err != nil {
+		return nil, err
+	}
+	var ids []int
+	for _, text := range slices.Concat([]string{u.Gid}, local, strings.Fields(strings.TrimPrefix(line, u.Username))) {
+		id, err := strconv.ParseUint(text, 10, 32)
+		if err != nil {
+			return nil, fmt.Errorf("user %q has the group id %.100q, which is not a number", u.Username, text)
+		}
+		ids = append(ids, int(id))
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids), nil
+}
+
 func isNumber(name string) bool {
 	_, err := strconv.ParseUint(name, 10, 32)
 	return err == nil
@@ -92,8 +118,21 @@ func isNumber(name string) bool {
 // lookUpEntry returns the count fields of an entry, or nil if there is no such entry. It returns an error if
 // getent times out or prints an invalid entry.
 func (d directory) lookUpEntry(database, name string, count int) ([]string, error) {
+	line, err := d.ask(database, name)
+	if line == "" {
+		return nil, err
+	}
+	fields := strings.Split(line, ":")
+	if len(fields) != count || !isNumber(fields[2]) || database == "passwd" && !isNumber(fields[3]) {
+		return nil, fmt.Errorf("`getent %s %s` prints %.100q, which is not a valid entry", database, name, line)
+	}
+	return fields, nil
+}
+
+// ask returns the first line that getent prints for name, or an empty string if there is no such entry.
+func (d directory) ask(database, name string) (string, error) {
 	if name == "" || strings.HasPrefix(name, "-") || strings.ContainsAny(name, "\x00\n:") {
-		return nil, nil // not a valid name, and getent might take it for an option
+		return "", nil // not a valid name, and getent might take it for an option
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), d.timeout)
 	defer cancel()
@@ -105,18 +144,14 @@ func (d directory) lookUpEntry(database, name string, count int) ([]string, erro
 	err := cmd.Run()
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, nil // without getent, only the local files exist
+		return "", nil // without getent, only the local files exist
 	case ctx.Err() != nil:
-		return nil, fmt.Errorf("the directories of this host do not answer: `getent %s %s` took longer than %v", database, name, d.timeout)
+		return "", fmt.Errorf("the directories of this host do not answer: `getent %s %s` took longer than %v", database, name, d.timeout)
 	case err != nil:
-		return nil, nil // getent exits with an error for an unknown name
+		return "", nil // getent exits with an error for an unknown name
 	}
 	line, _, _ := strings.Cut(entry.String(), "\n")
-	fields := strings.Split(line, ":")
-	if len(fields) != count || !isNumber(fields[2]) || database == "passwd" && !isNumber(fields[3]) {
-		return nil, fmt.Errorf("`getent %s %s` prints %.100q, which is not a valid entry", database, name, line)
-	}
-	return fields, nil
+	return line, nil
 }
 
 // limitedBuffer is a buffer whose Write fails beyond maxEntry bytes.

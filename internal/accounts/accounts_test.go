@@ -2,8 +2,10 @@ package accounts
 
 import (
 	"os"
+	"os/user"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -74,5 +76,13 @@ func TestDirectoryThatDoesNotAnswerIsNamed(t *testing.T) {
 	}
 	if _, err := fakeDirectory(t, ldap).user("broken"); err == nil || !strings.Contains(err.Error(), "not a valid entry") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestGroupsOfADirectoryUserAreFound(t *testing.T) {
+	d := fakeDirectory(t, `[ "$1 $2" = "initgroups ldap-deploy" ] && echo "ldap-deploy           54324 54323"`)
+	got, err := d.groupIDs(&user.User{Username: "ldap-deploy", Uid: "54321", Gid: "54322"})
+	if want := []int{54322, 54323, 54324}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %v (%v), want %v", got, err, want)
 	}
 }

@@ -312,3 +312,20 @@ func waitUntil(t *testing.T, holds func() bool) {
 		time.Sleep(2 * time.Millisecond)
 	}
 }
+
+func TestActionCanCleanUpBeforeItIsKilled(t *testing.T) {
+	lock := filepath.Join(t.TempDir(), "lock")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	go func() {
+		defer cancel()
+		for ctx.Err() == nil && unix.Access(lock, unix.F_OK) != nil {
+			time.Sleep(time.Millisecond)
+		}
+	}()
+	line := fmt.Sprintf("trap 'rmdir %[1]s; exit 0' TERM; mkdir %[1]s; while :; do sleep 0.05; done", lock)
+	outcome, _ := Action{Line: line}.runHere(ctx)
+	if _, err := os.Stat(lock); err == nil || !strings.HasPrefix(outcome.Problem, "killed") {
+		t.Errorf("lock exists: %t, outcome %+v; want no lock, and an action that was killed", err == nil, outcome)
+	}
+}

@@ -18,13 +18,15 @@ const (
 	// outputTime is how long to wait for output after a command has exited. A service that the command
 	// started may keep the pipe open forever.
 	outputTime = time.Second
+	// graceTime is the time between SIGTERM and SIGKILL, as for handlers.
+	graceTime = 3 * time.Second
 )
 
 // environment is the complete environment of an action. PATH is the same as for handlers.
 var environment = []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/", "LANG=C.UTF-8"}
 
 // Run runs an action without input, and returns its outcome and the end of its output. After limit, the
-// command is killed. Processes in their own session, such as services, survive.
+// command gets SIGTERM, and SIGKILL after graceTime. Processes in their own session, such as services, survive.
 //
 // If systemd started this process as root, the command runs as a separate service with full root privileges
 // and survives this process. Otherwise it has the privileges of this process, and is killed when this process
@@ -68,7 +70,11 @@ func (a Action) run(ctx context.Context) (Outcome, []byte) {
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", a.Line)
 	cmd.Dir, cmd.Env = "/", environment
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	isTerminated := false // cmd.Run waits for Cancel
+	cmd.Cancel = func() error {
+		isTerminated = terminateGroup(cmd.Process.Pid)
+		return nil
+	}
 	cmd.WaitDelay = outputTime
 	var output tailBuffer
 	cmd.Stdout, cmd.Stderr = &output, &output
@@ -76,7 +82,7 @@ func (a Action) run(ctx context.Context) (Outcome, []byte) {
 	switch state := cmd.ProcessState; {
 	case state == nil:
 		return NotCompleted("not run: " + err.Error()), nil
-	case state.Exited():
+	case state.Exited() && !isTerminated:
 		return Outcome{ExitCode: state.ExitCode()}, output.text
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return NotCompleted("killed: it took too long"), output.text
@@ -84,6 +90,21 @@ func (a Action) run(ctx context.Context) (Outcome, []byte) {
 		return NotCompleted("killed: the agent is stopping"), output.text
 	}
 	return NotCompleted("ended by a signal: " + err.Error()), output.text
+}
+
+// terminateGroup sends SIGTERM to a process group, and SIGKILL if the group still exists after graceTime. It reports
+// whether the group existed.
+func terminateGroup(leader int) bool {
+	if syscall.Kill(-leader, syscall.SIGTERM) != nil {
+		return false
+	}
+	for end := time.Now().Add(graceTime); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		if syscall.Kill(-leader, 0) != nil {
+			return true
+		}
+	}
+	_ = syscall.Kill(-leader, syscall.SIGKILL) // the group may have ended by now
+	return true
 }
 
 // closeInherited sets close-on-exec on all descriptors above 2, so that an action does not get the

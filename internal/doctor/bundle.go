@@ -36,7 +36,8 @@ const redactedText = "(left out)"
 
 // publicSettings are the settings whose values are never secret.
 var publicSettings = strings.Fields(`bind advertise rpc-addr metrics-addr join retry-join discover mdns-iface retry-interval retry-max
-	profile log-level log-format handler-writable handler-network handler-user agent-user local-group rotate-every handler-timeout handler-sandbox leave-on-terminate
+	profile log-level log-format handler-writable handler-network handler-user handler-groups handler-home
+	agent-user local-group rotate-every handler-timeout handler-sandbox leave-on-terminate
 	skip-leave-on-interrupt rejoin replay signed-reports-only reconnect-timeout tombstone-timeout state-dir keyring`)
 
 // AddHome adds the settings and the file list of a home.

@@ -210,7 +210,8 @@ func (r ReloadResult) toMessage(ask uint64, err error) *link.ReloadResult {
 
 // reloadableFields are the fields of settings.Settings that a reload applies.
 var reloadableFields = []string{
-	"Tags", "LogLevel", "EventHandlers", "HandlerWritable", "HandlerNetwork", "HandlerUser", "HandlerTimeout", "HandlerSandbox", "Handlers", "Actions",
+	"Tags", "LogLevel", "EventHandlers", "HandlerWritable", "HandlerNetwork", "HandlerUser", "HandlerGroups", "HandlerHome",
+	"HandlerTimeout", "HandlerSandbox", "Handlers", "Actions",
 	"LeaveOnTerminate", "SkipLeaveOnInterrupt",
 }
 

@@ -20,6 +20,8 @@ type HandlerSettings struct {
 	On          []string `yaml:"on"`
 	Run         string   `yaml:"run"`
 	User        string   `yaml:"user"`
+	Groups      string   `yaml:"groups"`
+	Home        string   `yaml:"home"`
 	Writable    []string `yaml:"writable"`
 	Readable    []string `yaml:"readable"`
 	Network     string   `yaml:"network"`
@@ -104,6 +106,10 @@ func (s HandlerSettings) toSpec(label string, actions map[string]string) (handle
 	note("timeout", err)
 	own.Network, err = parseOptional(s.Network, scalar.ParseYes)
 	note("network", err)
+	own.Groups, err = parseOptional(s.Groups, scalar.ParseYes)
+	note("groups", err)
+	own.Home, err = parseOptional(s.Home, scalar.ParseYes)
+	note("home", err)
 	own.Idempotent, err = parseOptional(s.Idempotent, scalar.ParseYes)
 	note("idempotent", err)
 	own.Concurrency, err = parseOptional(s.Concurrency, parseCount)

@@ -139,3 +139,22 @@ func TestNetworkOfAllHandlersIsOverruledByTheirOwnSettings(t *testing.T) {
 		t.Errorf("who may use the network (-want +got):\n%s", diff)
 	}
 }
+
+func TestGroupsAndHomeOfAllHandlersAreOverruledByTheirOwnSettings(t *testing.T) {
+	settings, err := parseSettings([]byte("handler-groups: yes\nhandler-home: yes\nevent-handler: [user=/bin/true]\n" +
+		"handlers:\n- {run: a, home: no}\n- {run: b, groups: no}\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan, err := Default().Merge(settings).Plan()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got [][2]bool
+	for _, spec := range plan.Handlers {
+		got = append(got, [2]bool{spec.Settings.Groups, spec.Settings.Home})
+	}
+	if diff := cmp.Diff([][2]bool{{true, true}, {true, false}, {false, true}}, got); diff != "" {
+		t.Errorf("groups and home (-want +got):\n%s", diff)
+	}
+}

@@ -120,7 +120,7 @@ func (s Settings) Plan() (Plan, error) {
 		}
 		noteEntry("event-handler", text, err)
 		if err == nil {
-			spec.Settings.Network = s.HandlerNetwork
+			spec.Settings.Network, spec.Settings.Groups, spec.Settings.Home = s.HandlerNetwork, s.HandlerGroups, s.HandlerHome
 			p.Handlers = append(p.Handlers, spec)
 		}
 	}
@@ -133,6 +133,12 @@ func (s Settings) Plan() (Plan, error) {
 		}
 		if own.Network == "" && s.HandlerNetwork {
 			own.Network = "yes"
+		}
+		if own.Groups == "" && s.HandlerGroups {
+			own.Groups = "yes"
+		}
+		if own.Home == "" && s.HandlerHome {
+			own.Home = "yes"
 		}
 		spec, wrong := own.toSpec(what, s.Actions)
 		if own.Name != "" && named[own.Name] {

@@ -42,6 +42,8 @@ type Settings struct {
 	HandlerWritable []string          `yaml:"handler-writable"`
 	HandlerNetwork  bool              `yaml:"handler-network"`
 	HandlerUser     string            `yaml:"handler-user"`
+	HandlerGroups   bool              `yaml:"handler-groups"`
+	HandlerHome     bool              `yaml:"handler-home"`
 	AgentUser       string            `yaml:"agent-user"`
 	LocalGroup      string            `yaml:"local-group"`
 	RotateEvery     string            `yaml:"rotate-every"`
@@ -158,6 +160,8 @@ func (s Settings) Merge(over Settings) Settings {
 	replace(&s.TombstoneTimeout, over.TombstoneTimeout)
 	s.RetryMax = cmp.Or(over.RetryMax, s.RetryMax)
 	s.HandlerNetwork = s.HandlerNetwork || over.HandlerNetwork
+	s.HandlerGroups = s.HandlerGroups || over.HandlerGroups
+	s.HandlerHome = s.HandlerHome || over.HandlerHome
 	s.LeaveOnTerminate = s.LeaveOnTerminate || over.LeaveOnTerminate
 	s.SkipLeaveOnInterrupt = s.SkipLeaveOnInterrupt || over.SkipLeaveOnInterrupt
 	s.Rejoin = s.Rejoin || over.Rejoin
@@ -298,6 +302,7 @@ func (s Settings) providerPrograms() (places []string) {
 // ForNetwork encodes the settings for the network process, without the definitions of handlers and actions.
 func (s Settings) ForNetwork() ([]byte, error) {
 	s.EventHandlers, s.HandlerWritable, s.Handlers, s.Actions, s.HandlerUser, s.HandlerNetwork = nil, nil, nil, nil, "", false
+	s.HandlerGroups, s.HandlerHome = false, false
 	return json.Marshal(s)
 }
 

@@ -10,6 +10,7 @@ import (
 
 // account is the Unix user under which programs run.
 type account struct {
+	name        string // name or uid for a lookup
 	uid, gid    int
 	groups      []int // supplementary groups
 	isOtherUser bool  // the user differs from the agent's user
@@ -29,7 +30,7 @@ const (
 // chmod(2).
 func chooseAccount(name string, euid, egid int, groups []int) (account, error) {
 	if euid != 0 && name == "" {
-		return account{uid: euid, gid: egid, groups: groups}, nil
+		return account{name: strconv.Itoa(euid), uid: euid, gid: egid, groups: groups}, nil
 	}
 	if name == "" {
 		name = defaultUser
@@ -41,9 +42,9 @@ func chooseAccount(name string, euid, egid int, groups []int) (account, error) {
 	case euid != 0 && uid != euid:
 		return account{}, fmt.Errorf("handler user %q: only an agent that is root can run handlers as another user", name)
 	case euid != 0:
-		return account{uid: euid, gid: egid, groups: groups}, nil
+		return account{name: strconv.Itoa(euid), uid: euid, gid: egid, groups: groups}, nil
 	}
-	return account{uid: uid, gid: gid, isOtherUser: true}, refuseRoot(name, uid, gid)
+	return account{name: name, uid: uid, gid: gid, isOtherUser: true}, refuseRoot(name, uid, gid)
 }
 
 func refuseRoot(name string, uid, gid int) error {

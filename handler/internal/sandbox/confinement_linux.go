@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"os/user"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -26,7 +27,10 @@ type Confinement struct {
 	account     account
 	agentUID    int
 	writable    []string
-	private     []string // unreadable paths, with symlinks resolved
+	linkedPaths []string   // writable paths that contain symlinks
+	login       *user.User // account whose home the program gets; nil without Config.Home
+	lacksGroups bool       // the program runs without the supplementary groups of its user
+	private     []string   // unreadable paths, with symlinks resolved
 	scratchRoot string
 	timeout     time.Duration
 	landlock    int       // Landlock ABI version for runs; 0 without Landlock
@@ -82,6 +86,9 @@ func New(config Config) (*Confinement, error) {
 	groups, err := os.Getgroups()
 	report(err)
 	c.account, err = chooseAccount(config.User, os.Geteuid(), os.Getegid(), groups)
+	if err == nil {
+		err = c.applyLogin(config)
+	}
 	report(err)
 	c.canDropAll, err = holdsCapability(unix.CAP_SETPCAP)
 	report(err)
@@ -158,19 +165,20 @@ func usableRoot(path string, agentUID int) (string, error) {
 	return found.path, nil
 }
 
-// checkWritable checks a path that programs may write to. The self-test checks later that their user has
-// write permission.
+// checkWritable checks a path that programs may write to, and adds a path with symlinks to c.linkedPaths. The
+// self-test checks later that their user has write permission.
 func (c *Confinement) checkWritable(path string) error {
-	fd, err := openWritable(path)
+	physical, err := resolveRootsLinks(path)
+	if err != nil {
+		return err
+	}
+	if physical != filepath.Clean(path) {
+		c.linkedPaths = append(c.linkedPaths, path)
+	}
+	fd, err := openWritable(physical)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("writable path %q does not exist; fix: install -d -o %d %s", path, c.account.uid, shell.Quote(path))
-	case errors.Is(err, unix.ELOOP):
-		physical, err := filepath.EvalSymlinks(path)
-		if err != nil {
-			physical = "the path without symlinks"
-		}
-		return fmt.Errorf("writable path %q goes through a symlink, whose owner could redirect it; fix: name %s", path, physical)
+		return fmt.Errorf("writable path %q does not exist; fix: install -d -o %d %s", path, c.account.uid, shell.Quote(physical))
 	case err != nil:
 		return fmt.Errorf("writable path: %w", err)
 	}
@@ -182,12 +190,7 @@ func (c *Confinement) checkWritable(path string) error {
 	if kind := stat.Mode & unix.S_IFMT; kind != unix.S_IFREG && kind != unix.S_IFDIR {
 		return fmt.Errorf("writable path %q is neither a regular file nor a directory", path)
 	}
-	for _, private := range c.private {
-		if Within(path, private) || Within(private, path) {
-			return fmt.Errorf("writable path %q overlaps %q, which belongs to the agent alone", path, private)
-		}
-	}
-	return nil
+	return c.checkOverlap(path, physical)
 }
 
 // systemRoots are the directories that every program needs to read.
@@ -223,7 +226,7 @@ func (c *Confinement) checkProgram() error {
 	}
 	defer p.close()
 	for _, path := range c.writable {
-		if Within(p.path, path) {
+		if Within(p.path, Resolve(path)) {
 			return fmt.Errorf("handler %q: its program lies in the writable path %q: a handler could rewrite it", c.name, path)
 		}
 	}

@@ -48,7 +48,11 @@ func runInit(job *job, control *os.File) error {
 			syscall.Exit(1) // the agent notices the missing exit report
 		}
 		how := exitReport{Status: ended}
-		if awaitChildren() {
+		limit := lingerTime
+		if isTerminating() {
+			limit = GraceTime // a shell may end at once, while the script that it started still cleans up
+		}
+		if awaitChildren(limit) {
 			how.Remains.Processes = processNames(func(pid, _ int) bool { return pid != os.Getpid() })
 		}
 		how.Remains.Files, how.Full = filesIn("."), isFull(".")

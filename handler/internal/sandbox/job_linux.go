@@ -98,10 +98,14 @@ func (j *job) descriptors() []*int {
 }
 
 func (c *Confinement) newSpec(dir *scratch) (*spec, error) {
+	writable, err := c.writablePaths()
+	if err != nil {
+		return nil, err
+	}
 	s := &spec{
 		Work:     dir.work,
 		Roots:    c.roots(),
-		Readable: []string{dir.program}, Writable: c.writable, Private: c.private,
+		Readable: []string{dir.program}, Writable: writable, Private: c.private,
 		UID: c.account.uid, GID: c.account.gid, Groups: c.account.groups, Switched: c.account.isOtherUser,
 		EmptyBounding: c.canEmptyBounding(),
 		Landlock:      c.landlock,

@@ -42,6 +42,9 @@ func (*Confinement) Run(context.Context, Run) Result {
 	return Result{ExitCode: -1, Err: ErrUnsupported}
 }
 
+// OmittedGroups returns nil.
+func (*Confinement) OmittedGroups() []string { return nil }
+
 // Prefork does nothing.
 func (*Confinement) Prefork() {}
 

@@ -5,6 +5,14 @@ import (
 	"strings"
 )
 
+// Resolve returns path without symlinks, or path itself if it cannot be resolved.
+func Resolve(path string) string {
+	if physical, err := filepath.EvalSymlinks(path); err == nil {
+		return physical
+	}
+	return path
+}
+
 // Within reports whether path is dir or lies below dir. Both paths must be absolute.
 func Within(path, dir string) bool {
 	path, dir = filepath.Clean(path), filepath.Clean(dir)

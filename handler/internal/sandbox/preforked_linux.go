@@ -290,8 +290,12 @@ func (c *Confinement) fillView(v *hostView) (err error) {
 	if err := unix.Uname(&v.uname); err != nil {
 		return err
 	}
+	writable, err := c.writablePaths()
+	if err != nil {
+		return err
+	}
 	var stat unix.Stat_t
-	for _, path := range c.writable {
+	for _, path := range writable {
 		fd, err := openWritable(path)
 		if err != nil {
 			return err

@@ -1,7 +1,6 @@
 package sandbox
 
 import (
-	"bytes"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -23,10 +22,10 @@ const (
 	maxRemainName = 48
 )
 
-// awaitChildren waits up to lingerTime until this process has no children. It reports whether any children
+// awaitChildren waits up to limit until this process has no children. It reports whether any children
 // remain.
-func awaitChildren() (left bool) {
-	for end := time.Now().Add(lingerTime); ; {
+func awaitChildren(limit time.Duration) (left bool) {
+	for end := time.Now().Add(limit); ; {
 		reaped, err := unix.Wait4(-1, nil, unix.WNOHANG, nil)
 		switch {
 		case err == unix.ECHILD:
@@ -40,10 +39,10 @@ func awaitChildren() (left bool) {
 	}
 }
 
-// awaitSession waits up to lingerTime until only the leader is left in a session. It returns the names of the
+// awaitSession waits up to limit until only the leader is left in a session. It returns the names of the
 // other remaining processes.
-func awaitSession(leader int) (names []string) {
-	for end := time.Now().Add(lingerTime); ; time.Sleep(10 * time.Millisecond) {
+func awaitSession(leader int, limit time.Duration) (names []string) {
+	for end := time.Now().Add(limit); ; time.Sleep(10 * time.Millisecond) {
 		names = processNames(func(pid, session int) bool { return session == leader && pid != leader })
 		if len(names) == 0 || time.Now().After(end) {
 			return names
@@ -54,27 +53,11 @@ func awaitSession(leader int) (names []string) {
 // processNames returns the names of up to maxRemains live processes for which wanted returns true. It omits
 // the arguments, which may be secret.
 func processNames(wanted func(pid, session int) bool) (names []string) {
-	folder, err := os.Open("/proc")
-	if err != nil {
-		return nil
-	}
-	defer folder.Close()
-	entries, _ := folder.Readdirnames(-1)
-	for _, entry := range entries {
-		pid, err := strconv.Atoi(entry)
-		if err != nil {
+	for _, p := range listProcesses() {
+		if !wanted(p.pid, p.session) {
 			continue
 		}
-		stat, _ := os.ReadFile("/proc/" + entry + "/stat")
-		// The format is "PID (NAME) STATE PARENT GROUP SESSION ...", and NAME may contain any character.
-		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-		if len(fields) < 4 || fields[0] == "Z" {
-			continue // the process has exited
-		}
-		if session, err := strconv.Atoi(fields[3]); err != nil || !wanted(pid, session) {
-			continue
-		}
-		line, _ := os.ReadFile("/proc/" + entry + "/cmdline")
+		line, _ := os.ReadFile("/proc/" + strconv.Itoa(p.pid) + "/cmdline")
 		name, _, _ := strings.Cut(string(line), "\x00")
 		if names = append(names, truncateName(filepath.Base(name))); len(names) == maxRemains {
 			break

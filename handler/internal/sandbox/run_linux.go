@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -28,8 +29,8 @@ const (
 	answerTime = time.Second
 )
 
-// Run runs the program once. It kills the program at the timeout or when ctx ends. It returns when the
-// program and its process group are gone.
+// Run runs the program once. At the timeout or when ctx ends, the run gets SIGTERM, and SIGKILL after GraceTime.
+// Run returns when the program and its process group are gone.
 func (c *Confinement) Run(ctx context.Context, run Run) Result {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -111,7 +112,7 @@ func (s *shim) prepareShim(p *program, run Run) (*preparedRun, error) {
 	if err != nil {
 		return nil, err
 	}
-	job := &job{spec: s.spec, Program: s.c.path, Argv: append(argv, run.Arguments...), Env: env}
+	job := &job{spec: s.spec, Program: s.c.path, Argv: append(argv, run.Arguments...), Env: s.c.withHome(env, s.dir.work)}
 	if run.ExtraFile != nil {
 		job.PassedAs = run.ExtraFD
 	}
@@ -151,9 +152,15 @@ func (r *preparedRun) superviseRun(ctx context.Context) (result Result, again bo
 	pipes := r.pipes
 	exited := make(chan struct{})
 	var killer sync.WaitGroup
+	var hasJob atomic.Bool
+	var terminatedAt atomic.Pointer[time.Time]
 	killer.Go(func() {
 		select {
 		case <-ctx.Done():
+			if hasJob.Load() {
+				terminatedAt.Store(new(time.Now()))
+				r.terminate(exited)
+			}
 			killGroup(r.pid)
 		case <-exited:
 		}
@@ -171,6 +178,7 @@ func (r *preparedRun) superviseRun(ctx context.Context) (result Result, again bo
 			}
 		}
 		sendErr = sendJob(pipes.control.agentEnd, r.job, r.filesOfJob())
+		hasJob.Store(sendErr == nil)
 	}
 
 	stdout, stderr := capture{maxWhole: r.maxWhole}, capture{}
@@ -193,8 +201,13 @@ func (r *preparedRun) superviseRun(ctx context.Context) (result Result, again bo
 	}
 	waitErr := waitUntilExited(r.pid)
 	var left Remains
-	if !r.spec.hasPIDNamespace() && r.selfTest == nil && ctx.Err() == nil {
-		left = Remains{Processes: awaitSession(r.pid), Files: filesIn(r.dir.work)}
+	terminated := terminatedAt.Load()
+	switch {
+	case r.spec.hasPIDNamespace() || r.selfTest != nil:
+	case terminated != nil:
+		awaitSession(r.pid, GraceTime-time.Since(*terminated))
+	case ctx.Err() == nil:
+		left = Remains{Processes: awaitSession(r.pid, lingerTime), Files: filesIn(r.dir.work)}
 	}
 	close(exited)
 	killer.Wait()
@@ -213,6 +226,10 @@ func (r *preparedRun) superviseRun(ctx context.Context) (result Result, again bo
 		ExitCode: -1, Stdout: stdout.output(), Stderr: stderr.output(), WholeStdout: stdout.whole, Remains: left, Reached: r.reachedLimits, hasSurvivor: outlived,
 	}
 	ready := result.readExit(ctx, status, state)
+	if terminated != nil {
+		// The program has not completed its work, even if it exits with 0 after SIGTERM.
+		result.ExitCode, result.Signal, result.Remains, result.Err = -1, 0, Remains{}, killReason(ctx)
+	}
 	if err := errors.Join(statusErr, waitErr, reapErr); err != nil {
 		// If it is unknown whether the program ran, report it as started, so that the caller does not repeat
 		// the run.
@@ -267,10 +284,8 @@ func (r *Result) readExit(ctx context.Context, status string, wait unix.WaitStat
 		r.Err = fmt.Errorf("handler ended by a signal: %v", r.Signal)
 	case end != nil:
 		r.ExitCode = end.Status.ExitStatus()
-	case wait.Signaled() && wait.Signal() == syscall.SIGKILL && errors.Is(ctx.Err(), context.DeadlineExceeded):
-		r.Err = ErrTimeout
 	case wait.Signaled() && wait.Signal() == syscall.SIGKILL && ctx.Err() != nil:
-		r.Err = ErrClosed
+		r.Err = killReason(ctx)
 	case problem != "":
 		r.Err = fmt.Errorf("not run: %s", problem)
 	case !ready && wait.Exited() && wait.ExitStatus() == 0:
@@ -284,4 +299,12 @@ func (r *Result) readExit(ctx context.Context, status string, wait unix.WaitStat
 		r.ExitCode = wait.ExitStatus()
 	}
 	return ready
+}
+
+// killReason returns the error for a run that was ended because ctx is done.
+func killReason(ctx context.Context) error {
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return ErrTimeout
+	}
+	return ErrClosed
 }

@@ -32,7 +32,9 @@ type Config struct {
 	Name    string // name of the program in errors
 
 	User     string   // user that runs the program if the agent is root; default: the user `nobody`
-	Writable []string // writable files and directories; the paths must contain no symlinks
+	Groups   bool     // gives the program the supplementary groups of its user, except group 0
+	Home     bool     // sets HOME to the home of the user, and makes that folder readable
+	Writable []string // writable files and directories; only root may be able to change their symlinks
 	Readable []string // if not empty, the only readable paths apart from the system folders
 	Private  []string // unreadable regardless of their modes; they may be created later
 	Network  bool     // allows the program to use the host's network
@@ -60,6 +62,10 @@ const (
 	MinOpenFiles   = 16
 	MaxProcesses   = 4096
 )
+
+// GraceTime is the time between SIGTERM and SIGKILL for a run that must end. It is shorter than the 5 s for which a
+// stopping agent waits for its runs.
+const GraceTime = 3 * time.Second
 
 // Run holds the input of one run of the program.
 type Run struct {

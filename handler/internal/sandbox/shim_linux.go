@@ -217,7 +217,7 @@ func checkAccess(job *job) error {
 	}
 	for _, path := range job.Writable {
 		if err := unix.Access(path, unix.W_OK); err != nil {
-			return fmt.Errorf("uid %d may not write to %q: %w; fix: chown %d %s", job.UID, path, err, job.UID, shell.Quote(path))
+			return fmt.Errorf("uid %d may not write to %q: %w; fix: chown -R %d %s", job.UID, path, err, job.UID, shell.Quote(path))
 		}
 	}
 	return nil

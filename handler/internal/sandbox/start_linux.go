@@ -127,6 +127,9 @@ func (s *shim) attributes() (sys *syscall.SysProcAttr, err error) {
 	if s.c.account.isOtherUser {
 		// An empty Credential.Groups clears the supplementary groups.
 		sys.Credential = &syscall.Credential{Uid: uint32(s.c.account.uid), Gid: uint32(s.c.account.gid)}
+		for _, gid := range s.c.account.groups {
+			sys.Credential.Groups = append(sys.Credential.Groups, uint32(gid))
+		}
 	}
 	if s.group != nil {
 		sys.UseCgroupFD, sys.CgroupFD = true, int(s.group.dir.Fd())

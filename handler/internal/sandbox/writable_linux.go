@@ -1,0 +1,89 @@
+package sandbox
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// writablePaths returns the writable paths for a new run, without symlinks. A link such as `current` may lead to
+// another release each time. The agent resolves the links, because a user namespace may hide their owners from the shim.
+func (c *Confinement) writablePaths() ([]string, error) {
+	paths := slices.Clone(c.writable)
+	for i, path := range paths {
+		if !slices.Contains(c.linkedPaths, path) {
+			continue // any access could block the agent, if a network file system has lost its server
+		}
+		physical, err := resolveRootsLinks(path)
+		if err == nil {
+			err = c.checkOverlap(path, physical)
+		}
+		if err != nil {
+			return nil, err
+		}
+		paths[i] = physical
+	}
+	return paths, nil
+}
+
+// checkOverlap returns an error if physical, the target of a writable path, overlaps a private path.
+func (c *Confinement) checkOverlap(path, physical string) error {
+	for _, private := range c.private {
+		if Within(physical, private) || Within(private, physical) {
+			return fmt.Errorf("writable path %q overlaps %q, which belongs to the agent alone", path, private)
+		}
+	}
+	return nil
+}
+
+// resolveRootsLinks returns a writable path without symlinks. The path need not exist.
+//
+// Threat L07: it refuses a link that a user other than root could replace. The shim opens the result with openWritable,
+// which refuses links that were added in the meantime.
+func resolveRootsLinks(path string) (string, error) {
+	physical, pending := "/", strings.Split(path, "/")
+	for links := 0; len(pending) > 0; {
+		next := filepath.Join(physical, pending[0])
+		pending = pending[1:]
+		if info, err := os.Lstat(next); err != nil || info.Mode()&fs.ModeSymlink == 0 {
+			physical = next
+			continue
+		}
+		if !isRootsFolder(physical) {
+			target, err := filepath.EvalSymlinks(path)
+			if err != nil {
+				target = "the path without symlinks"
+			}
+			return "", fmt.Errorf("writable path %q goes through the symlink %q, which a user other than root could redirect; "+
+				"fix: name %s, or a folder that contains the link and its target", path, next, target)
+		}
+		target, err := os.Readlink(next)
+		if err != nil {
+			return "", fmt.Errorf("writable path: %w", err)
+		}
+		if links++; links > maxLinks {
+			return "", fmt.Errorf("writable path %q: too many symlinks", path)
+		}
+		if filepath.IsAbs(target) {
+			physical = "/"
+		}
+		pending = append(strings.Split(target, "/"), pending...)
+	}
+	return physical, nil
+}
+
+// isRootsFolder reports whether only root can replace the folder or change its entries. The sticky bit is not enough,
+// because a user could move a link of root into such a folder.
+func isRootsFolder(path string) bool {
+	found, err := walk(path, 0)
+	if err != nil {
+		return false
+	}
+	unix.Close(found.fd)
+	return found.stat.Mode&0o022 == 0
+}

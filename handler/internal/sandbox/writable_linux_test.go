@@ -1,0 +1,55 @@
+package sandbox
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestEachRunFollowsTheLinkOfRoot(t *testing.T) {
+	needRoot(t)
+	current, private := filepath.Join(folder(t), "current"), writableFolder(t)
+	first, second := writableFolder(t), writableFolder(t)
+	point := func(target string) {
+		_ = os.Remove(current) // missing at first
+		symlink(t, target, current)
+	}
+	point(first)
+	program := script(t, "touch "+current+"/new "+first+"/$NAME")
+	c := newConfinement(t, Config{Program: program, Writable: []string{current}, Private: []string{private}})
+	t.Cleanup(c.spare.endPreforking)
+	if got := c.Run(t.Context(), newTestRun("early", "")); !got.Done() {
+		t.Fatalf("got %v and %q, want success", got.Err, got.Stderr)
+	}
+
+	c.Prefork()
+	point(second)
+	got := c.Run(t.Context(), newTestRun("late", ""))
+	if inNew, inOld := fileExists(second+"/new"), fileExists(first+"/late"); !inNew || inOld {
+		t.Errorf("wrote to the new release: %t, to the old release: %t (%v); want only the new release", inNew, inOld, got.Err)
+	}
+
+	point(private)
+	if got := c.Run(t.Context(), newTestRun("x", "")); got.Started || !strings.Contains(got.Err.Error(), "agent alone") {
+		t.Errorf("link to a private folder: started %t, %v; want a refusal", got.Started, got.Err)
+	}
+}
+
+func TestLinkThatAnotherUserCanReplaceIsRefused(t *testing.T) {
+	needRoot(t)
+	shared, below := filepath.Join(folder(t), "shared"), filepath.Join(writableFolder(t), "root's")
+	mkdir(t, shared, 0o777|fs.ModeSticky)
+	mkdir(t, below, 0o755)
+	for _, dir := range []string{writableFolder(t), shared, below} {
+		link, chain := filepath.Join(dir, "link"), filepath.Join(folder(t), "chain")
+		symlink(t, writableFolder(t), link)
+		symlink(t, link, chain)
+		for _, path := range []string{link, chain} {
+			if got, err := resolveRootsLinks(path); err == nil || !strings.Contains(err.Error(), link) {
+				t.Errorf("%s: got %q and %v, want an error that names %s", path, got, err, link)
+			}
+		}
+	}
+}

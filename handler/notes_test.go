@@ -1,0 +1,24 @@
+package handler
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/secgossip/secgossip/handler/internal/sandbox"
+)
+
+func TestFirstNoteNamesTheSettingThatAProgramNeeds(t *testing.T) {
+	for stderr, want := range map[string]string{
+		"postdrop: warning: mail_queue_enter: create file maildrop/123.4: Permission denied": "actions",
+		"mail: /tmp/mail.RsXXXXaBcDeF: Permission denied":                                    "actions",
+		"dial unix /var/run/docker.sock: connect: permission denied":                         "groups: yes",
+		"fatal: detected dubious ownership in repository at '/srv/site'":                     "chown -R",
+		"fatal: could not read Username for 'https://example.org': No such device":           "home: yes",
+		"npm error code ENEEDAUTH": "home: yes",
+	} {
+		notes, _ := collectNotes(sandbox.Result{Stderr: Output{Head: []byte(stderr)}}, func() []string { return nil })
+		if len(notes) == 0 || !strings.Contains(notes[0], want) {
+			t.Errorf("%s: got the notes %q, want %q in the first", stderr, notes, want)
+		}
+	}
+}
