@@ -12,17 +12,25 @@ const calls = 50
 
 // measureCommands measures the wall time of the most common commands, including process startup.
 func measureCommands(ctx context.Context, s system) (figures []figure, err error) {
-	for _, args := range [][]string{{"members"}, {"event", "bench"}} {
+	for _, c := range []struct {
+		name       string
+		hasAddress bool
+		args       []string
+	}{
+		{"members", false, []string{"members"}},
+		{"members --rpc-addr", true, []string{"members"}},
+		{"event", true, []string{"event", "bench"}},
+	} {
 		var took []time.Duration
 		for range calls {
-			command := s.command(ctx, 0, args...)
+			command := s.command(ctx, c.hasAddress, c.args...)
 			begun := time.Now()
 			if out, err := command.CombinedOutput(); err != nil {
-				return nil, fmt.Errorf("%v: %w: %s", args, err, out)
+				return nil, fmt.Errorf("%v: %w: %s", c.name, err, out)
 			}
 			took = append(took, time.Since(begun))
 		}
-		figures = append(figures, figure{"the command `" + args[0] + "`, median", "ms", milliseconds(percentile(took, 50))})
+		figures = append(figures, figure{"the command `" + c.name + "`, median", "ms", milliseconds(percentile(took, 50))})
 	}
 	return figures, nil
 }

@@ -49,8 +49,9 @@ type system interface {
 	// kill kills an agent, like a power cut. revive starts it again.
 	kill(agent int) error
 	revive(ctx context.Context, agent int) error
-	// command returns a command-line invocation that calls an agent.
-	command(ctx context.Context, agent int, args ...string) *exec.Cmd
+	// command returns a command-line invocation that calls the first agent. If hasAddress is false, the command finds
+	// the agent as it does on the agent's own host.
+	command(ctx context.Context, hasAddress bool, args ...string) *exec.Cmd
 	// outputFile returns the file to which an agent's handler writes one line per payload.
 	outputFile(agent int) string
 	// stop stops all agents.
@@ -86,6 +87,8 @@ type cluster struct {
 var parts = []part{
 	{"basics", []cluster{{setup{agents: 3}, basics}}},
 	{"day", []cluster{{setup{agents: 3, life: dayLife}, []measurement{{"the events of a day", measureDay}}}}},
+	{"commands", []cluster{{setup{agents: 3}, []measurement{{"start", measureStart}, {"commands", measureCommands}}}}},
+	{"stored", []cluster{{setup{agents: 1, life: dayLife}, []measurement{{"start with stored events", measureStoredEvents}}}}},
 	{"handlers", []cluster{
 		{setup{agents: 3, handlers: true}, []measurement{{"events to handlers", measureHandlers}}},
 		{setup{agents: 30, handlers: true}, []measurement{{"events to handlers", measureHandlers}}},

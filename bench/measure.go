@@ -29,8 +29,6 @@ type measurement struct {
 // basics lists the measurements of the part "basics", which run in order on one cluster.
 var basics = []measurement{
 	{"idle", measureIdle},
-	{"start", measureStart},
-	{"commands", measureCommands},
 	{"latency of an event", measureLatency},
 	{"1,000 events at 100/s", func(ctx context.Context, s system) ([]figure, error) {
 		return measureLoss(ctx, s, "1,000 of 64 B at 100/s", 1000, 64, 10*time.Millisecond)

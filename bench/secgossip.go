@@ -74,7 +74,7 @@ func startSecgossip(ctx context.Context, bin string, want setup) (_ system, err 
 		s.callers = append(s.callers, s.client(i))
 	}
 	s.caller = client.New(s.operator, s.nodes[0].RPC)
-	return s, nil
+	return s, s.storeRPCAddr()
 }
 
 // giveHandler gives a node the handler that records its payloads, with all sandbox layers that this machine
@@ -135,8 +135,21 @@ func (s *secgossip) timeStartup(ctx context.Context) (time.Duration, error) {
 	return took, errors.Join(err, node.Stop())
 }
 
-func (s *secgossip) command(ctx context.Context, agent int, args ...string) *exec.Cmd {
-	return exec.CommandContext(ctx, s.Bin, slices.Concat([]string{"--home", s.In("web-1"), "--rpc-addr", s.nodes[agent].RPC}, args)...)
+func (s *secgossip) command(ctx context.Context, hasAddress bool, args ...string) *exec.Cmd {
+	if hasAddress {
+		args = slices.Concat([]string{"--rpc-addr", s.nodes[0].RPC}, args)
+	}
+	return exec.CommandContext(ctx, s.Bin, slices.Concat([]string{"--home", s.In("web-1")}, args)...)
+}
+
+// storeRPCAddr adds the RPC address of the first agent to its settings, where commands without --rpc-addr find it.
+func (s *secgossip) storeRPCAddr() error {
+	file, err := os.OpenFile(filepath.Join(s.In("web-1"), "config.yaml"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(file, "rpc-addr: %s\n", s.nodes[0].RPC)
+	return errors.Join(err, file.Close())
 }
 
 func (s *secgossip) pid(agent int) int { return s.nodes[agent].PID() }

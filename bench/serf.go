@@ -184,8 +184,8 @@ func (s *serf) timeStartup(ctx context.Context) (time.Duration, error) {
 	return took, a.stop()
 }
 
-func (s *serf) command(ctx context.Context, agent int, args ...string) *exec.Cmd {
-	args = slices.Insert(args, 1, "-rpc-addr="+s.agents[agent].rpc) // flags must precede the event name
+func (s *serf) command(ctx context.Context, _ bool, args ...string) *exec.Cmd {
+	args = slices.Insert(args, 1, "-rpc-addr="+s.agents[0].rpc) // flags must precede the event name
 	return exec.CommandContext(ctx, s.bin, args...)
 }
 
