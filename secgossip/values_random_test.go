@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/completion"
+	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 	"github.com/secgossip/secgossip/secgossip/internal/values"
 )
 
@@ -37,7 +38,7 @@ type deployHost struct {
 
 // deployDisk is the part of a disk that a snapshot restores. Releases are numbered in the order of set.
 type deployDisk struct {
-	values             []byte // content of the state file; only in a snapshot
+	files              map[string][]byte // state files; only in a snapshot
 	records            []completion.Record
 	started, completed int
 }
@@ -118,7 +119,12 @@ func (w *deployWorld) step() {
 		w.setCutOff(h, true)
 	case action == 20:
 		h.copy = new(h.disk)
-		h.copy.values, _ = os.ReadFile(filepath.Join(h.state, values.File))
+		h.copy.files = make(map[string][]byte)
+		for _, name := range []string{values.File, rejoin.RecordsFile} {
+			if content, err := os.ReadFile(filepath.Join(h.state, name)); err == nil {
+				h.copy.files[name] = content
+			}
+		}
 	case action <= 22:
 		w.restore(h, action == 21)
 	case action == 23 && h != w.hosts[0] && w.isStoredElsewhere(h):
@@ -191,8 +197,8 @@ func (w *deployWorld) restore(h *deployHost, isSnapshot bool) {
 	h.disk = deployDisk{started: h.disk.started}
 	if isSnapshot {
 		h.disk.records, h.disk.completed = h.copy.records, h.copy.completed
-		if h.copy.values != nil {
-			must(0, os.WriteFile(filepath.Join(h.state, values.File), h.copy.values, 0o600))(w.t)
+		for name, content := range h.copy.files {
+			must(0, os.WriteFile(filepath.Join(h.state, name), content, 0o600))(w.t)
 		}
 	}
 	w.boot(h)
@@ -262,6 +268,7 @@ func (w *deployWorld) checkEnd() {
 		}
 		w.setCutOff(h, false)
 		h.hasHandler, h.failRate = true, 0
+		h.tracker.EndPauses() // as the reload after the repair does
 	}
 	w.pass(3 * time.Minute)
 	for _, h := range w.hosts {

@@ -161,8 +161,8 @@ func (x *Exchange) compareAtStart(ctx context.Context) {
 				return
 			}
 			pause = syncPause
-		case hasValues && len(x.config.Members.ExpectedNames()) == 0:
-			return
+		case hasValues && len(x.config.Members.ExpectedNames()) == 0 && x.IsKeeper():
+			return // this host is the whole cluster
 		case hasPeers && !isAnnounced:
 			isAnnounced = true
 			x.announceSoon()
