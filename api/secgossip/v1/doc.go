@@ -1,13 +1,12 @@
 // Package secgossipv1 is the RPC contract between an agent and its operators.
 //
-// The contract is agent.proto; everything else in this directory is generated
-// from it and committed, so that building the product needs no generator. After
-// a change to agent.proto run, anywhere in the repository,
+// The file agent.proto defines the service and its messages. The Go code is generated from it and committed,
+// so that a build needs no generator. After you change agent.proto, run this at the top of the repository:
 //
 //	go generate ./api/...
 //
-// which lints the contract and writes the Go code anew. Nothing has to be
-// installed for that; the first run builds buf, which takes a minute or two.
+// The command lints the contract and regenerates the Go code. It needs no installed tools. The first run builds
+// buf, which takes a minute or two.
 package secgossipv1
 
 //go:generate go -C ../.. tool -modfile=../tools/buf/go.mod buf lint

@@ -15,10 +15,10 @@ import (
 
 var record = flag.Bool("record", false, "write down what there is now, as a part of each release")
 
-// released lists what the last release has.
+// released lists the calls, fields and enum values of the last release.
 const released = "testdata/released.txt"
 
-// Programs of the last release, and scripts that post JSON, go on working.
+// Programs built for the last release, and scripts that post JSON, must keep working.
 func TestWhatWasReleasedIsStillThere(t *testing.T) {
 	now := contract(secgossipv1.File_secgossip_v1_agent_proto)
 	if *record {
@@ -41,7 +41,7 @@ func TestWhatWasReleasedIsStillThere(t *testing.T) {
 	}
 }
 
-// contract lists calls by their paths, fields by their numbers, and the values of enums.
+// contract returns the paths of calls, the numbers of fields, and the values of enums.
 func contract(file protoreflect.FileDescriptor) []string {
 	var all []string
 	for i := range file.Services().Len() {

@@ -184,8 +184,8 @@ const (
 	MaxCredential = 448
 
 	// MaxRecord is the maximum size of a signed node record: 94 COSE + 1 map + 66 name + 10 sequence + 18
-	// boot nonce + 154 endpoints + 452 credential + 2 leaving = 797. A packet with such a record has 1182 - 1
-	// - 2 - 800 = 379 bytes left for memberlist.
+	// boot nonce + 154 endpoints + 452 credential + 2 leaving = 797. A packet with such a record has
+	// 1182 - 1 - 2 - 800 = 379 bytes left for memberlist.
 	MaxRecord = 800
 
 	// MaxReason is the maximum length of the reason in an epoch statement or revocation.
