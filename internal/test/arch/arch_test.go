@@ -21,6 +21,7 @@ var checks = map[string]func(tree) []string{
 	"the runner opens no socket":        func(t tree) []string { return t.checkUses(layout) },
 	"every row is a package":            func(t tree) []string { return t.checkRows(layout) },
 	"every package has a comment":       tree.checkComments,
+	"comments use plain English":        tree.checkWording,
 	"nothing runs before main":          tree.checkInit,
 	"memberlist decides no security":    tree.checkMemberlist,
 	"one function signs identities":     tree.checkSigning,

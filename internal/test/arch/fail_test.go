@@ -68,6 +68,12 @@ func TestBrokenTreesAreFound(t *testing.T) {
 			"pki has no package comment"},
 		{"command without a comment", "cmd/secgossip/main.go", "package main",
 			"cmd/secgossip has no package comment"},
+		{"unclear comment", "pki/b.go", "package pki\n/" + "/ A key is what signs.",
+			"pki/b.go:2 has unclear wording"},
+		{"unclear comment in a test of another module", "tools/tool/a_test.go", "package tool /" + "/ Of two, the first.",
+			"tools/tool/a_test.go:1 has unclear wording"},
+		{"unclear comment in a .proto file", "api/a.proto", "/" + "/ Leave tells the cluster.",
+			"api/a.proto:1 has unclear wording"},
 		{"init", "pki/b.go", "package pki\nfunc init() {}",
 			"pki/b.go has an init function"},
 		{"init in a test", "pki/b_test.go", "package pki\nfunc init() {}",
@@ -95,7 +101,7 @@ func TestBrokenTreesAreFound(t *testing.T) {
 			"internal/runner imports net, which the layout does not allow"},
 		{"a program in the runner", "internal/runner/b.go", "package runner\nimport _ \"os/exec\"",
 			"internal/runner imports os/exec, which the layout does not allow"},
-		{"stranger at the top", "scripts/a.sh", "x",
+		{"unknown name at the top", "scripts/a.sh", "x",
 			"scripts is not a name of the top level"},
 		{"path of a machine", "docs/b.md", "see " + "/" + "work/notes.txt",
 			"docs/b.md contains " + "/" + "work/notes.txt, a path of one machine"},
@@ -132,6 +138,7 @@ func TestBrokenTreesAreFound(t *testing.T) {
 			problems = append(problems, tree.checkUses(rows)...)
 			problems = append(problems, tree.checkRows(rows)...)
 			problems = append(problems, tree.checkComments()...)
+			problems = append(problems, tree.checkWording()...)
 			problems = append(problems, tree.checkInit()...)
 			problems = append(problems, tree.checkMemberlist()...)
 			problems = append(problems, tree.checkSigning()...)
