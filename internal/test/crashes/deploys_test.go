@@ -175,7 +175,7 @@ func (c *deployCluster) setHandler(h *deployHost, fails bool) {
 func (c *deployCluster) restore(h *deployHost) {
 	file := c.In(fmt.Sprint(h.Name, "-", c.random.Uint64(), ".backup"))
 	run := func(command string) {
-		_, err := c.Run(c.Context(), lab.Command{
+		_, err := c.Lab.Run(c.Context(), lab.Command{
 			Args: []string{"--home", c.In(h.Name), command, file, "--passphrase-file", "-"}, Stdin: "a passphrase for this test only\n",
 		})
 		c.must(err)
